@@ -171,6 +171,40 @@ def replace_lost_server(w: World, rng: Random) -> None:
     server.close()
 
 
+def holds(w: World, server: Server) -> int:
+    nodes = w.get("nodes")["nodes"]
+    return sum(node["holds"] for node in nodes if node["id"] == server.name)
+
+
+@step(can_spare_one)
+def repair_unattended(w: World, rng: Random) -> None:
+    """A server is lost for good. The operator comes only when the cluster has mended that."""
+    replicate_all(w)
+    w.kvsctl("settings", "change", "--repair-after", "3s")
+    server = pick(w, rng)
+    w.servers = [other for other in w.servers if other is not server]
+    server.kill()
+    if len(w.servers) < 3:
+        start_new(w, w.options.version)
+    w.patiently(lambda: soon(holds(w, server) == 0, f"{server.name} keeps replicas"))
+    w.kvsctl("settings", "change", "--repair-after", "15m")
+    take_out(w, server)
+    server.close()
+
+
+@step(all_well, lambda w: len(w.servers) == 3)
+def join_unattended(w: World, rng: Random) -> None:
+    def is_balanced() -> None:
+        states = [job["state"] for job in w.get("jobs")["jobs"]]
+        is_done = holds(w, w.servers[-1]) > 0 and "running" not in states
+        soon(is_done, f"{w.servers[-1].name} has not got its replicas")
+
+    w.kvsctl("settings", "change", "--auto-balance", "1")
+    start_new(w, w.options.version)
+    w.patiently(is_balanced)
+    w.kvsctl("settings", "change", "--auto-balance", "0")
+
+
 @step(can_spare_one)
 def rebuild_with_empty_disk(w: World, rng: Random) -> None:
     """The machine first boots with its old settings, before the operator is there."""

@@ -4,9 +4,11 @@ kvs_plugin(KIND service NAME metadata LIBS jansson PkgConfig::SODIUM
   SOURCES metadata.c propose.c lead.c monitor.c lease.c members.c reach.c guide.c map.c
     tables.c replicas.c cluster.c tokens.c peers.c admin.c grow.c quorum.c join.c page.c
     claim.c clocks.c setback.c rebuild.c levels.c methods.c schemas.c
-    plan/advice.c plan/census.c plan/planner.c plan/steer.c plan/survey.c plan/upkeep.c plan/zones.c
+    plan/advice.c plan/census.c plan/planner.c plan/steer.c plan/survey.c plan/upkeep.c
+    plan/voters.c plan/zones.c
     status/archives.c status/events.c status/evidence.c status/sideline.c status/health.c status/outages.c status/traffic.c
     machine/state.c machine/lines.c machine/spec.c machine/settings.c machine/nodes.c machine/alter.c
     machine/election.c machine/fitness.c machine/placement.c machine/spread.c machine/moves.c machine/jobs.c
     machine/growth.c machine/trust.c machine/eras.c machine/origin.c machine/rebuild.c machine/guided.c
+    machine/marks.c
     machine/save.c machine/load.c)

@@ -350,6 +350,24 @@ static int replicas_valid(struct metadata *self, struct kvs_request *req, const 
     return 1;
 }
 
+/* Whether one of the new replicas is on a server that has a memory limit. */
+static int needs_room(const struct metadata *self, const struct meta_partition *p,
+                      const json_t *list)
+{
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        uint32_t slot = 0;
+
+        (void)state_node(&self->view->state, json_string_value(json_array_get(list, i)), &slot);
+        if (!state_slot_in(p->replicas, p->replica_count, slot) &&
+            traffic_memory(self, slot).limit != 0) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+enum { ARG_MOVE_FORCE = 3 };
+
 static void reassign_on_leader(struct metadata *self, struct kvs_request *req)
 {
     static const char *const MEMBERS[] = {"replicas", NULL};
@@ -365,9 +383,13 @@ static void reassign_on_leader(struct metadata *self, struct kvs_request *req)
         metadata_problem(self, req, 409, "conflict", 0,
                          "the partition is already being moved: cancel the running job first");
     } else if (replicas_valid(self, req, list, t, partition)) {
+        int waits =
+            req->args[ARG_MOVE_FORCE].u == 0 && needs_room(self, &t->partitions[partition], list);
+
         metadata_propose(self, req,
-                         json_pack("{s:s, s:s, s:I, s:O}", "op", "partition.reassign", "table",
-                                   t->name, "partition", (json_int_t)partition, "replicas", list),
+                         json_pack("{s:s, s:s, s:I, s:O, s:o*}", "op", "partition.reassign",
+                                   "table", t->name, "partition", (json_int_t)partition, "replicas",
+                                   list, "guided", waits ? steer_flag(self) : NULL),
                          subject(req, "a replica list of table", t->name), reassigned);
     }
     json_decref(body);

@@ -18,62 +18,75 @@ struct preview {
     const struct node_share *shares;
     uint32_t partitions, copies;
     int32_t holds[META_NODE_MAX], leads[META_NODE_MAX];
-    uint64_t gets[META_NODE_MAX]; /* bytes of new replicas */
+    uint64_t gets[META_NODE_MAX], gives[META_NODE_MAX]; /* bytes of new and of former replicas */
 };
 
-static uint64_t size_of(const struct preview *v, const struct meta_change *c)
+static void preview_step(struct preview *v, const struct step *step)
 {
-    uint16_t holder = c->table->partitions[c->partition].replicas[0];
-
-    return v->sizes != NULL ? v->sizes[c->partition]
-                            : traffic_memory(v->self, holder).used / v->shares[holder].holds;
+    v->leads[step->before.at[0]]--;
+    v->leads[step->after.at[0]]++;
+    for (uint8_t r = 0; r < step->before.count; r++) {
+        if (!slots_have(&step->after, step->before.at[r])) {
+            v->holds[step->before.at[r]]--;
+            v->gives[step->before.at[r]] += step->bytes;
+        }
+    }
+    for (uint8_t r = 0; r < step->after.count; r++) {
+        if (!slots_have(&step->before, step->after.at[r])) {
+            v->holds[step->after.at[r]]++;
+            v->gets[step->after.at[r]] += step->bytes;
+            v->copies++;
+        }
+    }
 }
 
 static int preview_change(void *arg, const struct meta_change *c)
 {
     const struct meta_partition *p = &c->table->partitions[c->partition];
+    struct step step = {.before.count = p->replica_count, .after.count = c->count};
     struct preview *v = arg;
 
+    step.bytes = v->sizes != NULL ? v->sizes[c->partition]
+                                  : traffic_memory(v->self, p->replicas[0]).used /
+                                        v->shares[p->replicas[0]].holds;
+    memcpy(step.before.at, p->replicas, sizeof step.before.at);
+    memcpy(step.after.at, c->target, sizeof step.after.at);
+    preview_step(v, &step);
     v->partitions++;
-    v->leads[p->replicas[0]]--;
-    v->leads[c->target[0]]++;
-    for (uint8_t r = 0; r < p->replica_count; r++) {
-        v->holds[p->replicas[r]]--;
-    }
-    for (uint8_t r = 0; r < c->count; r++) {
-        v->holds[c->target[r]]++;
-        if (!state_slot_in(p->replicas, p->replica_count, c->target[r])) {
-            v->gets[c->target[r]] += size_of(v, c);
-            v->copies++;
-        }
-    }
     return 0;
 }
 
-/* Returns 0 after refusing the request. */
-static int fits(struct metadata *self, struct kvs_request *req, const struct preview *v)
+/* The first node that would exceed its limit, or -1. */
+static int overfilled(const struct metadata *self, const struct preview *v)
 {
     for (uint32_t i = 0; i < self->view->state.node_count; i++) {
         struct node_memory m = traffic_memory(self, i);
 
         if (v->gets[i] > 0 && m.limit > 0 && m.needed + v->gets[i] > m.limit) {
-            metadata_problem(
-                self, req, 409, "memory_limit", 0,
-                "server '%s' would need about %" PRIu64 " MiB, but its memory_limit is %" PRIu64
-                " MiB: raise it, or add a server",
-                self->view->state.nodes[i].id, MIB(m.needed + v->gets[i]) + 1, MIB(m.limit));
-            return 0;
+            return (int)i;
         }
     }
-    return 1;
+    return -1;
 }
 
+static void refuse_overfilled(struct metadata *self, struct kvs_request *req, uint32_t slot,
+                              uint64_t gets)
+{
+    struct node_memory m = traffic_memory(self, slot);
+
+    metadata_problem(self, req, 409, "memory_limit", 0,
+                     "server '%s' would need about %" PRIu64
+                     " MiB, but its memory_limit is %" PRIu64 " MiB: raise it, or add a server",
+                     self->view->state.nodes[slot].id, MIB(m.needed + gets) + 1, MIB(m.limit));
+}
+
+/* ---- another replication factor -------------------------------------------------------------- */
+
 int grow_may_replicate(struct metadata *self, struct kvs_request *req, const struct meta_table *t,
-                       uint32_t factor, const uint64_t *sizes)
+                       uint32_t factor)
 {
     const struct meta_state *s = &self->view->state;
     const struct meta_job *job = state_growth_running(s, t->id);
-    struct preview v = {.self = self, .sizes = sizes};
 
     if (job != NULL && factor != t->spec.replication_factor) {
         metadata_problem(self, req, 409, "conflict", 0,
@@ -90,8 +103,60 @@ int grow_may_replicate(struct metadata *self, struct kvs_request *req, const str
             factor, state_active_nodes(s));
         return 0;
     }
-    state_plan(s, t->id, factor, preview_change, &v);
-    return fits(self, req, &v);
+    return 1;
+}
+
+struct search {
+    struct wish wish;
+    metadata_fn *then;
+    uint32_t slot; /* of the node that the plan by numbers overfills */
+    uint64_t gets;
+};
+
+static void room_planned(struct survey_plan *take_plan)
+{
+    struct kvs_request *req = take_plan->arg;
+    const struct search *search = req->state;
+
+    if (take_plan->rc != 0 || take_plan->plan.lack_bytes > 0) {
+        refuse_overfilled(take_plan->self, req, search->slot, search->gets);
+    } else {
+        search->then(take_plan->self, req);
+    }
+    survey_free(take_plan);
+}
+
+/* What fits by numbers is accepted at any level. The planner may find room for more. */
+static void room_measured(struct metadata *self, struct kvs_request *req, const uint64_t *sizes)
+{
+    struct search *search = req->state;
+    struct preview v = {.self = self, .sizes = sizes};
+    int slot;
+
+    state_plan(&self->view->state, search->wish.draft.table_id, search->wish.draft.factor,
+               preview_change, &v);
+    slot = overfilled(self, &v);
+    if (slot < 0) {
+        search->then(self, req);
+        return;
+    }
+    search->slot = (uint32_t)slot;
+    search->gets = v.gets[slot];
+    if (members_level(self) < KVS_LEVEL_GUIDED ||
+        survey_begin(self, &search->wish, room_planned, req) != 0) {
+        refuse_overfilled(self, req, search->slot, search->gets);
+    }
+}
+
+void grow_find_room(struct metadata *self, struct kvs_request *req, const struct meta_table *t,
+                    uint32_t factor, metadata_fn *then)
+{
+    struct search *search = kvs_arena_xcalloc(&req->arena, sizeof *search);
+
+    search->wish = (struct wish){.repairs = -1, .draft = {.table_id = t->id, .factor = factor}};
+    search->then = then;
+    req->state = search;
+    replicas_measure(self, req, t, room_measured);
 }
 
 /* ---- balancing ------------------------------------------------------------------------------- */
@@ -125,44 +190,33 @@ static void balance_accepted(struct metadata *self, struct kvs_request *req)
     job_accepted(self, req, JOB_BALANCE, "", 0, 0);
 }
 
-/* Adds the sizes to a preview. */
+/* A preview with sizes. */
 static json_t *plan_json(const struct metadata *self, const struct survey_plan *v)
 {
     const struct meta_state *s = &v->census.state;
     struct node_share shares[META_NODE_MAX];
-    struct preview counts = {.shares = shares, .partitions = (uint32_t)plan_length(&v->plan)};
-    int64_t change[META_NODE_MAX] = {0};
+    struct preview counts = {.shares = shares, .partitions = v->plan.partitions};
     uint64_t bytes = 0;
     size_t shown = 0;
     json_t *o;
 
     node_shares(s, shares);
     for (size_t i = 0; i < plan_length(&v->plan); i++) {
-        const struct step *step = plan_step(&v->plan, i);
-
-        counts.leads[step->before.at[0]]--;
-        counts.leads[step->after.at[0]]++;
-        for (uint8_t r = 0; r < step->before.count; r++) {
-            counts.holds[step->before.at[r]]--;
-            change[step->before.at[r]] -= (int64_t)step->bytes;
-        }
-        for (uint8_t r = 0; r < step->after.count; r++) {
-            counts.holds[step->after.at[r]]++;
-            change[step->after.at[r]] += (int64_t)step->bytes;
-            counts.copies += !slots_have(&step->before, step->after.at[r]);
-            bytes += slots_have(&step->before, step->after.at[r]) ? 0 : step->bytes;
-        }
+        preview_step(&counts, plan_step(&v->plan, i));
+    }
+    for (uint32_t i = 0; i < s->node_count; i++) {
+        bytes += counts.gets[i];
     }
     o = preview_json(s, &counts);
     (void)json_object_set_new(o, "bytes", json_integer((json_int_t)bytes));
     for (uint32_t i = 0; i < s->node_count; i++) {
         json_int_t used = (json_int_t)traffic_memory(self, i).used;
+        json_int_t after = used + (json_int_t)counts.gets[i] - (json_int_t)counts.gives[i];
 
         if (s->nodes[i].state != NODE_REMOVED) {
             (void)json_object_update_new(json_array_get(json_object_get(o, "nodes"), shown++),
                                          json_pack("{s:I, s:I}", "memory_bytes", used,
-                                                   "memory_bytes_after",
-                                                   used + change[i] < 0 ? 0 : used + change[i]));
+                                                   "memory_bytes_after", after < 0 ? 0 : after));
         }
     }
     return o;
@@ -191,13 +245,14 @@ static void balance_by_numbers(struct metadata *self, struct kvs_request *req)
     const struct meta_state *s = &self->view->state;
     struct node_share shares[META_NODE_MAX];
     struct preview v = {.self = self, .shares = shares};
+    int slot;
 
     node_shares(s, shares);
     state_plan(s, 0, 0, preview_change, &v);
-    if (!fits(self, req, &v)) {
-        return;
-    }
-    if (req->args[ARG_DRY_RUN].u != 0) {
+    slot = overfilled(self, &v);
+    if (slot >= 0) {
+        refuse_overfilled(self, req, (uint32_t)slot, v.gets[slot]);
+    } else if (req->args[ARG_DRY_RUN].u != 0) {
         metadata_reply(self, req, 200, preview_json(s, &v));
     } else {
         metadata_propose(self, req, json_pack("{s:s}", "op", "cluster.balance"), "the balance",
@@ -212,7 +267,7 @@ static void balance_on_leader(struct metadata *self, struct kvs_request *req)
     if (members_level(self) < KVS_LEVEL_GUIDED) {
         balance_by_numbers(self, req);
     } else {
-        rc = survey_begin(self, (struct wish){1, -1}, balance_planned, req);
+        rc = survey_begin(self, &(struct wish){.balances = 1, .repairs = -1}, balance_planned, req);
     }
     if (rc != 0) {
         metadata_failed(self, req, rc);

@@ -251,8 +251,6 @@ struct metadata {
     char *telling_body;      /* NULL: no such call in progress */
     uint64_t told_ns;
     struct planning planning;
-    struct kvs_proposal promotion; /* of a standby, after a voter was removed */
-    uint32_t wants_voter, promoting;
     struct joining joining;
     json_t *offers; /* R25: the last body of nodes.offer, by server; or NULL */
     struct clocks clocks;
@@ -525,7 +523,10 @@ void replicas_measure(struct metadata *self, struct kvs_request *req, const stru
 kvs_handler_fn cluster_balance;
 /* Whether the table can get this replication factor; 0 after refusing the request. */
 int grow_may_replicate(struct metadata *self, struct kvs_request *req, const struct meta_table *t,
-                       uint32_t factor, const uint64_t *sizes);
+                       uint32_t factor);
+/* Calls `then` if the servers have the memory for it, and refuses the request otherwise. */
+void grow_find_room(struct metadata *self, struct kvs_request *req, const struct meta_table *t,
+                    uint32_t factor, metadata_fn *then);
 /* Appends to a list of suggestions. `member` is "command" or "advice". */
 void suggest(json_t *list, const char *code, json_t *take_text, const char *member,
              json_t *take_step);
@@ -567,8 +568,6 @@ void join_end(struct metadata *self);
 int quorum_abdicate(struct metadata *self);
 /* R18: the same for a server that stays; it is repeated now and then. */
 void quorum_give_way(struct metadata *self, uint64_t now);
-/* Lets a standby take the place of a voter that this leader has removed. */
-void quorum_refill(struct metadata *self);
 kvs_handler_fn quorum_get, quorum_join, quorum_endpoints, quorum_add, quorum_remove,
     quorum_transfer, quorum_snapshot;
 

@@ -64,6 +64,15 @@ static const struct kvs_param PARTITION_PARAMS[] = {
     MAP_VERSION,
 };
 
+static const struct kvs_param REASSIGN_PARAMS[] = {
+    IN_PATH("table", "name of the table"),
+    KVS_PATH("partition", UINT, .flags = KVS_PARAM_REQUIRED, .min = 0,
+             .max = KVS_PARTITION_COUNT_MAX, .help = "number of the partition"),
+    MAP_VERSION,
+    KVS_QUERY("force", BOOL, .fallback = "false",
+              .help = "move it even if a server then exceeds its memory_limit"),
+};
+
 static const struct kvs_param REMOVE_PARAMS[] = {
     IN_PATH("id", "id of the server"),
     MAP_VERSION,
@@ -281,9 +290,9 @@ const struct kvs_method METADATA_METHODS[] = {
                    "Move a server's replicas to other servers, then remove it from the cluster"),
     KVS_METHOD("partitions.reassign", POST, "/v1/tables/{table}/partitions/{partition}/reassign",
                OPERATOR, partitions_reassign, .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE,
-               KVS_PARAMS(PARTITION_PARAMS), KVS_ANSWERS(ACCEPTED),
-               .body_types = "application/json", .body_schema = "Reassignment",
-               .body_size_max = BODY_MAX, .summary = "Move a partition to other replicas"),
+               KVS_PARAMS(REASSIGN_PARAMS), KVS_ANSWERS(ACCEPTED), .body_types = "application/json",
+               .body_schema = "Reassignment", .body_size_max = BODY_MAX,
+               .summary = "Move a partition to other replicas"),
     KVS_METHOD(
         "partitions.elect_unclean", POST,
         "/v1/tables/{table}/partitions/{partition}/elect-unclean", ADMIN, partitions_elect_unclean,

@@ -341,7 +341,7 @@ static void monitor_tick(void *arg)
     if (!self->leading || self->view == NULL || self->draining) {
         self->monitor_ns = 0;
         self->moves_ns = 0;
-        self->planning.jobs = self->wants_voter = 0; /* a later term makes its own plan */
+        self->planning.jobs = self->planning.wants_voter = 0; /* a later term makes its own plan */
         metric_set(self, ZONE_RISKS, 0);
         traffic_measure(self);
         if (look_if_due(self, now) && !self->draining) {
@@ -360,7 +360,7 @@ static void monitor_tick(void *arg)
         steer_tick(self, now);
         rebalance(self, now);
     }
-    quorum_refill(self);
+    voters_refill(self);
     if (look_if_due(self, now)) {
         upkeep_tick(self, now);
         metric_set(self, ZONE_RISKS, advice_zone_risks(self, &self->view->state));

@@ -112,7 +112,8 @@ struct quorum_op {
     struct metadata *self;
     struct kvs_request *req;
     uint32_t change, role;
-    uint32_t is_leaving; /* the leader hands over, so that its successor removes it */
+    enum meta_mark_kind mark; /* of a member that is added */
+    uint32_t is_leaving;      /* the leader hands over, so that its successor removes it */
     char id[META_NODE_ID_SIZE], address[128];
 };
 
@@ -193,6 +194,24 @@ static void remove_again(struct metadata *self, struct kvs_request *req)
     }
 }
 
+static void reply_added(struct metadata *self, struct kvs_request *req)
+{
+    reply_quorum(self, req, 201, 0);
+}
+
+/* A standby that an operator has asked for stays one when voters move between zones. */
+static void mark_added(const struct quorum_op *op)
+{
+    struct metadata *self = op->self;
+
+    if (self->view != NULL && members_level(self) >= KVS_LEVEL_GUIDED &&
+        state_mark(&self->view->state, op->id) != op->mark) {
+        metadata_propose(self, op->req, voters_mark(op->id, op->mark), "the member", reply_added);
+    } else {
+        reply_added(self, op->req);
+    }
+}
+
 static void change_done(struct kvs_proposal *p, int rc)
 {
     struct quorum_op *op = KVS_CONTAINER_OF(p, struct quorum_op, p);
@@ -216,7 +235,7 @@ static void change_done(struct kvs_proposal *p, int rc)
                       remove_again, remove_again);
         return;
     }
-    self->wants_voter |= op->change == CHANGE_REMOVE && op->role == KVS_ROLE_VOTER;
+    self->planning.wants_voter |= op->change == CHANGE_REMOVE && op->role == KVS_ROLE_VOTER;
     if (op->change == CHANGE_REMOVE && self->view != NULL && !self->forgetting &&
         state_member(&self->view->state, op->id) != NULL) {
         metadata_propose_own(
@@ -224,8 +243,11 @@ static void change_done(struct kvs_proposal *p, int rc)
             json_pack("{s:s, s:s, s:[]}", "op", "member.endpoints", "id", op->id, "endpoints"),
             &self->forgetting);
     }
-    reply_quorum(self, op->req, op->change == CHANGE_ADD ? 201 : 200,
-                 op->change == CHANGE_SNAPSHOT ? p->index : 0);
+    if (op->change == CHANGE_ADD) {
+        mark_added(op);
+    } else {
+        reply_quorum(self, op->req, 200, op->change == CHANGE_SNAPSHOT ? p->index : 0);
+    }
 }
 
 static void change_begin(struct quorum_op *op)
@@ -307,6 +329,7 @@ static void add_on_leader(struct metadata *self, struct kvs_request *req)
                          "'role' is voter or standby");
     } else {
         op->role = strcmp(role, "voter") == 0 ? KVS_ROLE_VOTER : KVS_ROLE_STANDBY;
+        op->mark = op->role == KVS_ROLE_STANDBY ? MARK_STANDBY : MARK_NONE;
         change_begin(op);
     }
     json_decref(body);
@@ -446,38 +469,6 @@ void quorum_give_way(struct metadata *self, uint64_t now)
     if (now >= self->gives_way_ns) {
         self->gives_way_ns = now + timing_calm_ms(metadata_timing(self)) * NS_PER_MS;
         abdicate(self);
-    }
-}
-
-static void promoted(struct kvs_proposal *p, int rc)
-{
-    struct metadata *self = KVS_CONTAINER_OF(p, struct metadata, promotion);
-
-    self->pending--;
-    self->promoting = 0;
-    self->wants_voter = rc == KVS_EBUSY;
-    if (rc == 0) {
-        KVS_LOG(self->host, KVS_LOG_INFO, "quorum_changed", "change=promote");
-    }
-}
-
-void quorum_refill(struct metadata *self)
-{
-    struct kvs_proposal *p = &self->promotion;
-    struct kvs_consensus_status st;
-    const struct kvs_member *m;
-
-    if (!self->wants_voter || self->promoting) {
-        return;
-    }
-    st = metadata_quorum(self);
-    m = metadata_voters(self) == QUORUM_VOTERS_WANTED - 1 ? advice_standby(self, &st) : NULL;
-    self->wants_voter = m != NULL;
-    if (m != NULL) {
-        *p = (struct kvs_proposal){.timeout_ms = JOIN_TIMEOUT_MS, .cb = promoted};
-        self->promoting = self->consensus->member_add(self->consensus_self, m->id, m->address,
-                                                      KVS_ROLE_VOTER, p) == 0;
-        self->pending += self->promoting;
     }
 }
 

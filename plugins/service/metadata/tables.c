@@ -190,7 +190,11 @@ static json_t *with_first_epoch(json_t *command, json_int_t epoch)
     return command;
 }
 
-static void create_on_view(struct metadata *self, struct kvs_request *req)
+static metadata_fn create_on_view;
+static void create_planned(struct survey_plan *take_plan);
+
+/* plan: where its replicas go; NULL: there is none yet. */
+static void create(struct metadata *self, struct kvs_request *req, const struct plan *plan)
 {
     const struct meta_state *s = &self->view->state;
     json_t *body = without_nulls(metadata_body(self, req));
@@ -208,6 +212,7 @@ static void create_on_view(struct metadata *self, struct kvs_request *req)
         return;
     }
     spec_defaults(&spec, state_table_room(s, s->level));
+    spec.partitions = (uint32_t)setting_get(s, SETTING_DEFAULT_PARTITIONS);
     rc = spec_parse(body, SPEC_CREATE, &spec, name, &next_index_id, &member, &err);
     rc = rc != 0 ? rc : spec_check(&spec, NULL, &err);
     if (rc != 0) {
@@ -224,15 +229,41 @@ static void create_on_view(struct metadata *self, struct kvs_request *req)
         metadata_wait(self, req, s->version + 1, NODES_LOOK_MS, create_on_view, create_on_view);
         return;
     }
+    if (plan == NULL && survey_is_uneven(self) &&
+        survey_begin(self,
+                     &(struct wish){.repairs = -1,
+                                    .draft = {.partitions = spec.partitions,
+                                              .factor = spec.replication_factor}},
+                     create_planned, req) == 0) {
+        json_decref(body);
+        return;
+    }
     spec_plain(body, &spec);
     self->host->random(self->host->ctx, &seed, sizeof seed);
     req->state = kvs_arena_xstrdup(&req->arena, kvs_slice_str(name));
-    metadata_propose(self, req,
-                     with_first_epoch(json_pack("{s:s, s:i, s:o, s:o}", "op", "table.create",
-                                                "provisional", is_provisional(self, body), "body",
-                                                body, "seed", json_sprintf("%016" PRIx64, seed)),
-                                      epoch),
-                     subject(req, kvs_slice_str(name)), created);
+    metadata_propose(
+        self, req,
+        with_first_epoch(json_pack("{s:s, s:i, s:o, s:o, s:o*}", "op", "table.create",
+                                   "provisional", is_provisional(self, body), "body", body, "seed",
+                                   json_sprintf("%016" PRIx64, seed), "placement",
+                                   plan == NULL ? NULL : plan_placement(plan)),
+                         epoch),
+        subject(req, kvs_slice_str(name)), created);
+}
+
+static void create_planned(struct survey_plan *take_plan)
+{
+    if (take_plan->rc != 0) {
+        metadata_failed(take_plan->self, take_plan->arg, take_plan->rc);
+    } else {
+        create(take_plan->self, take_plan->arg, &take_plan->plan);
+    }
+    survey_free(take_plan);
+}
+
+static void create_on_view(struct metadata *self, struct kvs_request *req)
+{
+    create(self, req, NULL);
 }
 
 struct awaited {
@@ -324,8 +355,10 @@ static int take_factor(json_t *body, struct meta_spec *spec, const char **ret_me
     return rc;
 }
 
-/* sizes: of the partitions; NULL: not measured yet. */
-static void alter(struct metadata *self, struct kvs_request *req, const uint64_t *sizes)
+static metadata_fn alter_with_room;
+
+/* has_room: for another replication factor; 0: that is not known yet. */
+static void alter(struct metadata *self, struct kvs_request *req, int has_room)
 {
     struct meta_table *t = tables_wanted(self, req);
     json_t *body = t == NULL ? NULL : metadata_body(self, req), *command;
@@ -353,9 +386,11 @@ static void alter(struct metadata *self, struct kvs_request *req, const uint64_t
     rc = rc != 0 ? rc : spec_check(&spec, &t->spec, &err);
     if (rc != 0) {
         spec_problem(self, req, rc, member, &err);
-    } else if (replicates && sizes == NULL) {
-        replicas_measure(self, req, t, alter);
-    } else if (!replicates || grow_may_replicate(self, req, t, spec.replication_factor, sizes)) {
+    } else if (replicates && !grow_may_replicate(self, req, t, spec.replication_factor)) {
+        /* refused */
+    } else if (replicates && !has_room) {
+        grow_find_room(self, req, t, spec.replication_factor, alter_with_room);
+    } else {
         spec_plain(body, &spec);
         command =
             json_pack("{s:s, s:s, s:O, s:o*, s:o*}", "op", "table.alter", "name", t->name, "body",
@@ -371,7 +406,12 @@ static void alter(struct metadata *self, struct kvs_request *req, const uint64_t
 
 static void alter_on_view(struct metadata *self, struct kvs_request *req)
 {
-    alter(self, req, NULL);
+    alter(self, req, 0);
+}
+
+static void alter_with_room(struct metadata *self, struct kvs_request *req)
+{
+    alter(self, req, 1);
 }
 
 static void reply_dropped(struct metadata *self, struct kvs_request *req)

@@ -308,10 +308,11 @@ static enum outcome move_run(struct ctl *ctl)
         (void)json_array_append_new(replicas, json_string(this_one ? to : json_string_value(v)));
     }
     ctl->act = textf(ctl, "%s is being moved", word);
-    job = ctl_send(
-        ctl, "POST",
-        textf(ctl, "%s%" PRIu64 "/reassign", path_of(ctl, "/v1/tables/%s/partitions/", table), n),
-        json_pack("{s:o}", "replicas", replicas));
+    job = ctl_send(ctl, "POST",
+                   textf(ctl, "%s%" PRIu64 "/reassign%s",
+                         path_of(ctl, "/v1/tables/%s/partitions/", table), n,
+                         option_set(ctl, "force") ? "?force=true" : ""),
+                   json_pack("{s:o}", "replicas", replicas));
     return job == NULL
                ? ctl->outcome
                : job_follow(ctl, job, word, textf(ctl, "moved %s from %s to %s", word, from, to));
@@ -535,6 +536,7 @@ static const struct option_row RECOVER_OPTIONS[] = {
 };
 
 static const struct option_row MOVE_OPTIONS[] = {
+    {"force", NULL, "go on even if the server exceeds its memory_limit", OPTION_FLAG},
     {"no-wait", NULL, "return immediately; the job continues", OPTION_FLAG},
     {NULL, NULL, NULL, 0},
 };

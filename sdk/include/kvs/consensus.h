@@ -143,6 +143,11 @@ struct kvs_consensus_ops {
      * leader, or by a barrier of its own. That may have been before a restart. UINT64_MAX: unknown.
      * Thread-safe. May be NULL; a service then has to propose entries to find out. */
     uint64_t (*age_ms)(void *self);
+    /* --- end of 1.4 --- */
+    /* Makes a voter a STANDBY. It is a change like member_remove, and has the same codes. May be
+     * NULL; voters are then not moved between zones. */
+    int (*member_demote)(void *self, const char *id, struct kvs_proposal *p);
+    /* --- end of 1.5 --- */
 };
 
 #endif

@@ -5,7 +5,7 @@
     placement.py SOURCE_DIR BUILD_DIR [NAME..]"""
 import os
 
-from servers import Cluster, filled, kill, kvsctl, named, run_tests, until
+from servers import RAFT, Cluster, Server, filled, kill, kvsctl, named, run_tests, until
 
 LIMIT = "plugins.service.storage.memory_limit="
 
@@ -62,6 +62,56 @@ def no_room():
         assert nodes(a)[empty.name]["holds"] == 2
 
 
+def uneven():
+    """New tables avoid a small server, and a move to it waits unless the operator insists."""
+    c = Cluster(3, LIMIT + "256MiB")
+    c.servers[2].settings = [LIMIT + "8MiB"]
+    with c:
+        a, *_ = c.servers
+        until("three limits", lambda: len(nodes(a)) == 3 and all(n.get("memory_limit_bytes") for n in nodes(a).values()))
+        c.create("t", partitions=1, replication_factor=1)
+        c.create("many", partitions=8, replication_factor=1)
+        assert nodes(a)["c"]["holds"] == 0, nodes(a)
+        for first in range(0, 1000, 100):
+            a.must("POST", "/v1/tables/t/batch",
+                   [{"op": "put", "key": str(key), "value": os.urandom(5000).hex()} for key in range(first, first + 100)])
+        holder = c.leader("t").name
+        job = a.must("POST", "/v1/tables/t/partitions/0/reassign", {"replicas": ["c"]})["id"]
+        named(a, "c", "job_waits")
+        assert a.must("GET", f"/v1/jobs/{job}")["waits_for"]["cause"] == "memory" and nodes(a)["c"]["holds"] == 0
+        kvsctl(a, "partitions", "move", "t/0", holder, "c", "--force")
+        assert c.leader("t").name == "c"
+        kvsctl(a, "partitions", "move", "t/0", "c", holder)
+
+
+def roles(s):
+    return {m["id"]: m["role"] for m in s.must("GET", "/v1/quorum")["members"]}
+
+
+def voters_move():
+    """Two of three voters share a zone. Of two standbys in a third zone, the operator has asked for one as such."""
+    c = Cluster(3)
+    for s, zone in zip(c.servers, "xxy"):
+        s.settings = ["node.rack=" + zone]
+    with c:
+        a = c.servers[0]
+        filled(c, "t")
+        for name in "de":
+            s = Server(c, name)
+            s.settings = ["node.rack=z", RAFT + "members=[]", RAFT + "join=true"]
+            c.servers.append(s)
+            if name == "d":
+                s.start()
+                a.must("POST", "/v1/quorum/members", {"id": "d", "address": s.raft, "role": "standby"}, also=[409])
+                until("the advice", lambda: suggestions(a).get("voters_share_zone", {}).get("command"))
+            else:
+                s.start(f"plugins.service.metadata.join=[{a.url}]")
+        until("a voter in each zone", lambda: {n for n, role in roles(a).items() if role == "voter"} in ({"a", "c", "e"}, {"b", "c", "e"}))
+        kill(c.servers.pop())
+        kvsctl(a, "quorum", "remove", "e")
+        until("a standby without `join` votes", lambda: roles(a)["d"] == "voter")
+
+
 def zones():
     """A table is created while a zone is down, and three of five voters are in one zone."""
     c = Cluster(5)
@@ -86,4 +136,4 @@ def zones():
         until("no risk", lambda: a.must("GET", "/v1/cluster")["tolerates"]["zone"])
 
 
-run_tests(repair_and_return, no_room, zones)
+run_tests(repair_and_return, no_room, uneven, zones, voters_move)

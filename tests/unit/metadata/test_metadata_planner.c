@@ -111,7 +111,7 @@ static void life_begin(struct life *l, uint64_t seed)
     l->w.now_ms = 1000000;
 }
 
-static void plan_for(const struct life *l, struct wish wish, struct plan *ret)
+static void plan_for(const struct life *l, const struct wish *wish, struct plan *ret)
 {
     struct census *c = calloc(1, sizeof *c);
 
@@ -219,7 +219,7 @@ static void job_run(struct life *l, int balances)
     for (uint32_t round = 0; state_guided_jobs(&l->w.s) != 0; round++) {
         struct plan plan;
 
-        plan_for(l, (struct wish){0, -1}, &plan);
+        plan_for(l, &(struct wish){.repairs = -1}, &plan);
         CHECK(l, round < 4 && (!balances || round == 0 || plan_length(&plan) == 0));
         for (size_t i = 0; i < plan_length(&plan); i++) {
             step_take(l, &plan, plan_step(&plan, i), balances);
@@ -282,9 +282,36 @@ static void balance(struct life *l)
     }
 }
 
+/* A successor that the planner says fits does, and has no replica on a node that is shunned. */
+static void successor_check(struct life *l)
+{
+    const struct meta_table *t = l->w.s.tables[dice(l, l->w.s.table_count)];
+    struct wish wish = {.repairs = -1,
+                        .draft = {.table_id = t->id,
+                                  .partitions = 2 * t->spec.partitions,
+                                  .factor = t->spec.replication_factor}};
+    uint64_t used[NODES_MAX];
+    struct plan plan;
+
+    wish.draft.is_shunned[dice(l, l->w.s.node_count)] = 1;
+    used_count(l, used);
+    plan_for(l, &wish, &plan);
+    CHECK(l, plan_length(&plan) == wish.draft.partitions);
+    for (uint32_t i = 0; i < wish.draft.partitions; i++) {
+        const struct slots *at = &plan_step(&plan, i)->after;
+
+        for (uint8_t r = 0; r < at->count; r++) {
+            used[at->at[r]] += l->sizes[t->id][i / 2] / 2;
+            CHECK(l, !wish.draft.is_shunned[at->at[r]]);
+            CHECK(l, plan.lack_bytes > 0 || used[at->at[r]] <= l->limits[at->at[r]]);
+        }
+    }
+    kvs_buf_fini(&plan.steps);
+}
+
 static void operate(struct life *l)
 {
-    uint32_t node = dice(l, l->w.s.node_count), what = dice(l, 5);
+    uint32_t node = dice(l, l->w.s.node_count), what = dice(l, 7);
 
     if (what == 0) {
         node_add(l);
@@ -298,6 +325,14 @@ static void operate(struct life *l)
     } else if (what == 3) {
         (void)metadata_run(&l->w, "{\"op\":\"node.fence\",\"id\":\"n%u\"}", node);
         (void)metadata_run(&l->w, "{\"op\":\"node.repair\",\"guided\":1,\"id\":\"n%u\"}", node);
+    } else if (what == 5 && l->w.s.nodes[node].state == NODE_ACTIVE &&
+               l->w.s.tables[0]->partitions[0].leader >= 0) {
+        (void)metadata_run(&l->w,
+                           "{\"op\":\"partition.reassign\",\"guided\":1,\"table\":\"t1\","
+                           "\"partition\":0,\"replicas\":[\"n%u\"]}",
+                           node);
+    } else if (what == 6) {
+        successor_check(l);
     }
     job_run(l, 0);
     if (what == 0 || what == 4) {
@@ -388,6 +423,64 @@ static void test_planner__small_clusters__near_the_best_placement(void **state)
     assert_true(excess / (double)seed_count < 0.03);
 }
 
+/* Each node leads consecutive partitions, and so on all of its loops. */
+static void test_planner__new_table__in_proportion_to_free_memory(void **state)
+{
+    static struct life l;
+    uint32_t holds[3] = {0}, runs = 0;
+    const struct meta_table *t;
+    struct plan plan;
+
+    (void)state;
+    life_begin(&l, 1);
+    l.zone_count = 1;
+    for (uint32_t i = 0; i < 3; i++) {
+        node_add(&l);
+        l.limits[i] = 1024 * MIB;
+    }
+    table_add(&l, 2, 1);
+    l.sizes[1][0] = 1000 * MIB;
+    l.sizes[1][1] = 512 * MIB;
+    plan_for(&l, &(struct wish){.repairs = -1, .draft = {.partitions = 12, .factor = 1}}, &plan);
+    command(&l, json_pack("{s:s, s:s, s:o, s:{s:s, s:i, s:i}}", "op", "table.create", "seed", "1",
+                          "placement", plan_placement(&plan), "body", "name", "t2", "partitions",
+                          12, "replication_factor", 1));
+    t = state_table(&l.w.s, "t2");
+    for (uint32_t i = 0; i < 12; i++) {
+        holds[t->partitions[i].leader]++;
+        runs += i == 0 || t->partitions[i].leader != t->partitions[i - 1].leader;
+    }
+    assert_true(holds[0] == 0 && holds[1] == 4 && holds[2] == 8 && runs == 2);
+    kvs_buf_fini(&plan.steps);
+    metadata_world_fini(&l.w);
+}
+
+/* The other empty node is too small, which the state machine does not know. */
+static void test_planner__receiver_is_lost__planned_anew_where_there_is_room(void **state)
+{
+    static struct life l;
+    struct plan plan;
+
+    (void)state;
+    life_begin(&l, 1);
+    l.zone_count = 1;
+    for (uint32_t i = 0; i < 4; i++) {
+        node_add(&l);
+        l.limits[i] = (i == 1 ? 100 : 1024) * MIB;
+    }
+    table_add(&l, 1, 1);
+    l.sizes[1][0] = 500 * MIB;
+    CHECK(&l, metadata_run(&l.w, "{\"op\":\"node.remove\",\"guided\":1,\"id\":\"n0\"}") == 0);
+    plan_for(&l, &(struct wish){.repairs = -1}, &plan);
+    assert_int_equal(plan_step(&plan, 0)->after.at[0], 2);
+    moves_propose(&l, json_pack("[[i, i, [i], [i]]]", 1, 0, 0, 2), &plan);
+    CHECK(&l, metadata_run(&l.w, "{\"op\":\"node.fence\",\"id\":\"n2\"}") == 0);
+    job_run(&l, 0);
+    assert_int_equal(l.w.s.tables[0]->partitions[0].replicas[0], 3);
+    kvs_buf_fini(&plan.steps);
+    metadata_world_fini(&l.w);
+}
+
 /* Of 100,000 partitions on 99 servers, a new one gets its share, and nothing else is copied. */
 static void test_planner__large_cluster__copies_only_to_the_new_server(void **state)
 {
@@ -405,7 +498,7 @@ static void test_planner__large_cluster__copies_only_to_the_new_server(void **st
         node_add(&l);
         l.limits[i] = 0;
     }
-    plan_for(&l, (struct wish){1, -1}, &plan);
+    plan_for(&l, &(struct wish){.balances = 1, .repairs = -1}, &plan);
     for (size_t i = 0; i < plan_length(&plan); i++) {
         const struct step *step = plan_step(&plan, i);
 
@@ -424,6 +517,8 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_planner__random_operations__goals_hold_after_each_move),
         cmocka_unit_test(test_planner__small_clusters__near_the_best_placement),
+        cmocka_unit_test(test_planner__new_table__in_proportion_to_free_memory),
+        cmocka_unit_test(test_planner__receiver_is_lost__planned_anew_where_there_is_room),
         cmocka_unit_test(test_planner__large_cluster__copies_only_to_the_new_server),
     };
 

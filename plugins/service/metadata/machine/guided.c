@@ -73,6 +73,12 @@ static void move_take(struct meta_work *w, const json_t *move)
         before.count == t->partitions[i].replica_count &&
         memcmp(before.at, t->partitions[i].replicas, sizeof before.at) == 0 &&
         state_may_move(s, t, &t->partitions[i], &target)) {
+        struct meta_job *job = state_reassignment(s, t->id, (uint32_t)i);
+
+        if (job != NULL && job->target_count == target.count &&
+            memcmp(job->target, target.at, sizeof target.at) == 0) {
+            reassign_begun(job);
+        }
         move_begin(w, t, (uint32_t)i, target.at, target.count);
     }
 }

@@ -32,8 +32,7 @@ struct meta_job *state_job_running(const struct meta_state *s, uint32_t kind, co
     return NULL;
 }
 
-static struct meta_job *running_for_partition(const struct meta_state *s, uint32_t table,
-                                              uint32_t partition)
+struct meta_job *state_reassignment(const struct meta_state *s, uint32_t table, uint32_t partition)
 {
     for (uint32_t i = 0; i < s->job_count; i++) {
         if (s->jobs[i].state == JOB_RUNNING && s->jobs[i].kind == JOB_REASSIGN &&
@@ -185,11 +184,27 @@ static int is_lost(const struct meta_state *s, const struct meta_partition *p, u
            ((is_new && !is_chosen) || state_job_running(s, JOB_REMOVE, n->id) != NULL);
 }
 
-/* Sends a move to another node if one of its target is lost. Returns whether it did. */
+/* Whether the leader would plan the move anew, and for a node with room, if it were undone. */
+static int is_replanned(const struct meta_state *s, const struct meta_table *t,
+                        const struct meta_partition *p, uint32_t lost)
+{
+    for (uint32_t i = 0; i < s->job_count; i++) {
+        if (s->jobs[i].state == JOB_RUNNING && !s->jobs[i].is_guided &&
+            s->jobs[i].kind != JOB_DRAIN &&
+            job_needs(s, &s->jobs[i], t, (uint32_t)(p - t->partitions))) {
+            return 0;
+        }
+    }
+    return state_guided_jobs(s) != 0 &&
+           state_slot_in(p->replicas + (p->replica_count - p->adding_count), p->adding_count, lost);
+}
+
+/* Undoes a move, or sends it to another node, if one of its target is lost. Returns whether it did.
+ */
 static int divert_one(struct meta_work *w, struct meta_table *t, uint32_t partition, uint32_t *load)
 {
     const struct meta_partition *p = &t->partitions[partition];
-    struct meta_job *chooser = running_for_partition(w->s, t->id, partition);
+    struct meta_job *chooser = state_reassignment(w->s, t->id, partition);
     int is_chosen = chooser != NULL && chooser->begun;
 
     for (uint8_t i = 0; i < p->target_count && p->replica_count < META_SLOT_MAX; i++) {
@@ -199,14 +214,19 @@ static int divert_one(struct meta_work *w, struct meta_table *t, uint32_t partit
                 ? -1
                 : placement_pick(w->s, p->replicas, p->replica_count, (int)lost, NULL, load);
 
-        if (other >= 0) {
-            if (is_chosen) {
-                job_end(w, chooser, JOB_FAILED); /* the partition gets other replicas */
-            }
+        if (other < 0) {
+            continue;
+        }
+        if (is_chosen) {
+            job_end(w, chooser, JOB_FAILED); /* the partition gets other replicas */
+        }
+        t = state_own(w->s, t);
+        if (!is_replanned(w->s, t, &t->partitions[partition], lost) ||
+            move_cancel(w, t, partition) != 0) {
             move_divert(w, t, partition, lost, (uint32_t)other);
             load[other]++;
-            return 1;
         }
+        return 1;
     }
     return 0;
 }
@@ -273,11 +293,19 @@ static int remove_step(struct meta_work *w, struct meta_job *job)
     return begun || !left;
 }
 
+void reassign_begun(struct meta_job *job)
+{
+    job->begun = 1;
+    job->is_guided = 0;
+    job->lack_bytes = job->lack_slot = 0;
+}
+
 static int reassign_step(struct meta_work *w, struct meta_job *job)
 {
     struct meta_table *t = state_table_by_id(w->s, job->table);
     struct meta_partition *p =
         t == NULL || job->partition >= t->spec.partitions ? NULL : &t->partitions[job->partition];
+    struct slots target = {.count = job->target_count};
     int possible;
 
     if (p == NULL) {
@@ -306,8 +334,12 @@ static int reassign_step(struct meta_work *w, struct meta_job *job)
         state_moves_running(w->s) >= setting_get(w->s, SETTING_REPLICA_MOVES_MAX)) {
         return 0;
     }
+    memcpy(target.at, job->target, sizeof target.at);
+    if (job->is_guided && state_may_move(w->s, t, p, &target)) {
+        return 0; /* the leader begins it when there is room */
+    }
     move_begin(w, t, job->partition, job->target, job->target_count);
-    job->begun = 1;
+    reassign_begun(job);
     return 1;
 }
 
@@ -509,7 +541,8 @@ static int target_read(const struct meta_state *s, const json_t *list, struct me
 }
 
 /* R12: {"op":"partition.reassign","table":name,"partition":n,"replicas":[id..]}: returns the job.
- * KVS_ECONFLICT: the partition is already being moved. */
+ * KVS_ECONFLICT: the partition is already being moved. A job that is not guided replaces one that
+ * waits for room. */
 int job_reassign(struct meta_work *w, const json_t *cmd, uint64_t *ret_id)
 {
     const char *name = command_text(cmd, "table", KVS_TABLE_NAME_SIZE_MAX);
@@ -524,13 +557,17 @@ int job_reassign(struct meta_work *w, const json_t *cmd, uint64_t *ret_id)
         return t == NULL ? KVS_ENOTFOUND : KVS_EINVAL;
     }
     p = &t->partitions[at];
-    if (p->target_count > 0 || running_for_partition(w->s, t->id, (uint32_t)at) != NULL) {
+    job = state_reassignment(w->s, t->id, (uint32_t)at);
+    if (p->target_count > 0 || (job != NULL && (!job->is_guided || w->is_guided))) {
         return KVS_ECONFLICT;
     }
     memset(&wanted, 0, sizeof wanted);
     rc = target_read(w->s, json_object_get(cmd, "replicas"), p, &wanted);
     if (rc != 0 || wanted.target_count < t->spec.min_isr) {
         return rc != 0 ? rc : KVS_EINVAL;
+    }
+    if (job != NULL) {
+        job_end(w, job, JOB_CANCELED);
     }
     job = job_new(w, JOB_REASSIGN);
     if (job == NULL) {
@@ -560,7 +597,7 @@ static void remove_cancel(struct meta_work *w, struct meta_job *job)
 
             if (p->target_count > 0 && state_slot_in(p->replicas, p->replica_count, slot) &&
                 !state_slot_in(p->target, p->target_count, slot) &&
-                running_for_partition(s, t->id, i) == NULL) {
+                state_reassignment(s, t->id, i) == NULL) {
                 (void)move_cancel(w, t, i);
             }
         }
@@ -580,7 +617,7 @@ static void growth_cancel(struct meta_work *w, struct meta_job *job)
             struct meta_table *t = s->tables[k];
 
             if ((job->kind != JOB_REPLICATE || t->id == job->table) &&
-                t->partitions[i].adding_count > 0 && running_for_partition(s, t->id, i) == NULL) {
+                t->partitions[i].adding_count > 0 && state_reassignment(s, t->id, i) == NULL) {
                 (void)move_cancel(w, t, i);
             }
         }

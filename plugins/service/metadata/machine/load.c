@@ -550,6 +550,7 @@ static int load_rest(struct meta_state *s, const json_t *root)
     s->lost = seen_map_read(json_object_get(root, "lost"));
     s->short_leases = json_is_true(json_object_get(root, "short_leases"));
     rc = rc != 0 ? rc : load_members(s, json_object_get(root, "members"));
+    rc = rc != 0 ? rc : marks_load(s, root);
     rc = rc != 0 ? rc : load_jobs(s, json_object_get(root, "jobs"));
     rc = rc != 0 ? rc : load_tokens(s, root);
     rc = rc != 0 ? rc : load_buf(&s->outages, json_object_get(root, "outages"));

@@ -121,7 +121,14 @@ int move_finish(struct meta_work *w, const json_t *cmd);
 
 /* ---- placement (placement.c) ----------------------------------------------------------------- */
 
-void place_table(struct meta_work *w, struct meta_table *t);
+/* Places all partitions of a new table; the first replica leads. Replicas on nodes that are not
+ * active join the ISR later. The caller has checked that there is room, and an active node.
+ * placement: the slots that the planner has chosen for each partition, or NULL. What it lacks, or
+ * is no longer possible, is chosen by numbers of replicas. */
+void place_table(struct meta_work *w, struct meta_table *t, const json_t *placement);
+/* Gives the partitions of each leader of a new table consecutive numbers. Partitions go round the
+ * loops of a server, so it then leads on all of them, however many there are. */
+void place_over_loops(struct meta_table *t);
 /* Counts the replicas on each node. */
 void placement_load(const struct meta_state *s, uint32_t load[META_NODE_MAX]);
 /* How many of `slots`, except `without`, are in the rack of the node `slot`. */
@@ -152,6 +159,10 @@ int level_raise(struct meta_work *w, const json_t *cmd);
 int member_endpoints(struct meta_work *w, const json_t *cmd);
 void node_drain_set(struct meta_work *w, uint32_t slot, uint32_t drain);
 void node_session_end(struct meta_work *w, uint32_t slot, const struct evidence *e);
+/* marks.c */
+int member_mark(struct meta_work *w, const json_t *cmd);
+void marks_save(const struct meta_state *s, json_t *root);
+int marks_load(struct meta_state *s, const json_t *root);
 /* eras.c: era_note is called after a command has made a new version. */
 void era_note(struct meta_work *w, const json_t *cmd);
 int history_doubt(struct meta_work *w, const json_t *cmd);
@@ -176,6 +187,7 @@ int job_drain(struct meta_work *w, const json_t *cmd, uint64_t *ret_id);
 int job_undrain(struct meta_work *w, const json_t *cmd);
 int job_remove(struct meta_work *w, const json_t *cmd, uint64_t *ret_id);
 int job_reassign(struct meta_work *w, const json_t *cmd, uint64_t *ret_id);
+void reassign_begun(struct meta_job *job); /* its move has */
 int job_cancel(struct meta_work *w, const json_t *cmd);
 /* Called after every command to advance the jobs. */
 void jobs_step(struct meta_work *w);

@@ -119,9 +119,23 @@ static void add_replicas(int (*may)(const struct meta_state *s, const struct met
     }
 }
 
-/* Places all partitions of a new table; the first replica leads. Replicas on nodes that are not
- * active join the ISR later. The caller has checked that there is room, and an active node. */
-void place_table(struct meta_work *w, struct meta_table *t)
+static void add_planned(const struct meta_state *s, struct meta_partition *p, uint32_t factor,
+                        const json_t *list, uint32_t *load)
+{
+    struct slots planned = {0};
+
+    if (list == NULL || load_slots(list, s->node_count, planned.at, &planned.count) != 0) {
+        return;
+    }
+    for (uint8_t i = 0; i < planned.count && p->replica_count < factor; i++) {
+        if (s->nodes[planned.at[i]].state == NODE_ACTIVE) {
+            p->replicas[p->replica_count++] = planned.at[i];
+            load[planned.at[i]]++;
+        }
+    }
+}
+
+void place_table(struct meta_work *w, struct meta_table *t, const json_t *placement)
 {
     uint32_t load[META_NODE_MAX], leads[META_NODE_MAX] = {0}, own[META_NODE_MAX] = {0};
     struct meta_state *s = w->s;
@@ -135,6 +149,7 @@ void place_table(struct meta_work *w, struct meta_table *t)
     for (uint32_t i = 0; i < t->spec.partitions; i++) {
         struct meta_partition *p = &t->partitions[i];
 
+        add_planned(s, p, t->spec.replication_factor, json_array_get(placement, i), load);
         add_replicas(is_active, s, p, t->spec.replication_factor, load);
         prefer_least_leading(p, own, leads);
         own[p->replicas[0]]++;
@@ -152,5 +167,22 @@ void place_table(struct meta_work *w, struct meta_table *t)
         p->leader = p->replicas[0];
         p->leader_epoch = s->dropped_epoch + 1;
         p->partition_epoch = 1;
+    }
+}
+
+void place_over_loops(struct meta_table *t)
+{
+    struct meta_partition *parts = t->partitions;
+
+    for (uint32_t next = 1; next < t->spec.partitions; next++) {
+        for (uint32_t i = next; i < t->spec.partitions; i++) {
+            if (parts[i].leader == parts[next - 1].leader) {
+                const struct meta_partition other = parts[next];
+
+                parts[next] = parts[i];
+                parts[i] = other;
+                break;
+            }
+        }
     }
 }

@@ -14,6 +14,7 @@
  *               "alter_count":N,"altered_at":N,"unsynced_until":N}],      likewise
  *    "jobs":[[id,kind,state,created_at,finished_at,total,table,partition,begun,"node",[target],
  *             [left,lack_slot,lack_bytes]]],          the last only if it is guided
+ *    "marks":[{"id","mark":N}],                       only if there are any
  *    "level":N,                                       only from level 3 on
  *    "short_leases":true,                             only if it is set
  *    "former_leases":N,"former_leases_until":N,       both only if they are set
@@ -36,7 +37,7 @@
 #include <sodium.h>
 
 #include "kvs/support.h"
-#include "state.h"
+#include "machine.h"
 
 #define PARTITION_TEXT_MAX (10u * 11u + 6u * (META_SLOT_MAX + 1u) * 6u)
 
@@ -282,6 +283,7 @@ char *state_save(const struct meta_state *s)
     }
     former_leases_save(s, root);
     history_save(s, root);
+    marks_save(s, root);
     text_save(root, "outages", &s->outages);
     text_save(root, "lasting", &s->lasting);
     text_save(root, "archives", &s->archives);

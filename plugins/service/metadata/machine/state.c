@@ -21,6 +21,7 @@
  *   leaders.prefer partition.recover                                             election.c
  *   node.drain node.undrain node.remove partition.reassign job.cancel            jobs.c
  *   moves.begin node.repair                                                      guided.c
+ *   member.mark                                                                  marks.c
  *   move.finish                                                                  moves.c */
 #include <sodium.h>
 #include <stdio.h>
@@ -380,7 +381,10 @@ static int table_create(struct meta_work *w, const json_t *cmd, uint64_t *ret_id
     t->changed = s->version + 1;
     t->spec = spec;
     t->partitions = state_must_alloc(s, spec.partitions * sizeof *t->partitions);
-    place_table(w, t);
+    place_table(w, t, json_object_get(cmd, "placement"));
+    if (w->level >= KVS_LEVEL_GUIDED) {
+        place_over_loops(t);
+    }
     if (json_integer_value(json_object_get(cmd, "provisional")) != 0) {
         provisional_begin(w, t);
     }
@@ -573,6 +577,7 @@ static const struct meta_op {
     {"nodes.fence", KVS_LEVEL_SURVIVORS, nodes_fence, NULL},
     {"moves.begin", KVS_LEVEL_GUIDED, moves_begin, NULL},
     {"node.repair", KVS_LEVEL_GUIDED, NULL, job_repair},
+    {"member.mark", KVS_LEVEL_GUIDED, member_mark, NULL},
     {"rebuild.piece", KVS_LEVEL_REBUILD, rebuild_piece, NULL},
     {"rebuild.apply", KVS_LEVEL_REBUILD, rebuild_apply, NULL},
 };

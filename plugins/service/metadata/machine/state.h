@@ -225,6 +225,18 @@ struct meta_member {
     struct meta_endpoint endpoints[META_ENDPOINT_MAX];
 };
 
+/* What is decided about the role of a metadata server; see plan/voters.c. */
+enum meta_mark_kind {
+    MARK_NONE = 0,
+    MARK_STANDBY = 1,  /* an operator has added it as one */
+    MARK_RELIEVED = 2, /* a voter whose place a standby in another zone takes */
+};
+
+struct meta_mark {
+    char id[META_NODE_ID_SIZE];
+    uint32_t kind; /* enum meta_mark_kind; MARK_NONE: the entry is free */
+};
+
 struct meta_table {
     uint32_t id;
     uint32_t next_index_id;
@@ -275,6 +287,7 @@ struct meta_state {
     struct meta_table **tables;          /* sorted by name */
     uint64_t settings[META_SETTING_MAX]; /* by setting index; UINT64_MAX: default */
     struct meta_member members[META_MEMBER_MAX];
+    struct meta_mark marks[META_MEMBER_MAX];
     struct meta_job *jobs;   /* [META_JOB_MAX] by id; NULL until the first job */
     struct kvs_buf tokens;   /* API tokens, as lines of a tokens file; see tokens.c */
     uint64_t tokens_version; /* state version of their last change; 0: none */
@@ -343,6 +356,7 @@ uint32_t state_active_nodes(const struct meta_state *s);
  * KVS_LEVEL_ENFORCED on also those that are down or drained, unless they are being removed. */
 uint32_t state_table_room(const struct meta_state *s, uint64_t level);
 const struct meta_member *state_member(const struct meta_state *s, const char *id);
+uint32_t state_mark(const struct meta_state *s, const char *id); /* enum meta_mark_kind */
 /* The feature level of the release that the cluster comes from, at least 3; see origin.c. */
 uint32_t state_origin(const struct meta_state *s);
 /* The level that a command needs; 0: unknown command. */
@@ -350,6 +364,8 @@ uint32_t state_op_level(const char *op);
 struct meta_job *state_job(const struct meta_state *s, uint64_t id);
 /* The running job of that kind for the node, or NULL. */
 struct meta_job *state_job_running(const struct meta_state *s, uint32_t kind, const char *node);
+/* The running JOB_REASSIGN of the partition, or NULL. */
+struct meta_job *state_reassignment(const struct meta_state *s, uint32_t table, uint32_t partition);
 
 /* ---- questions about partitions (election.c, jobs.c) ----------------------------------------- */
 

@@ -4,38 +4,6 @@
  * suggestions and no reasons: the cluster works, and programs may wait until it is healthy. */
 #include "metadata.h"
 
-static const char *zone_of(const struct meta_state *s, const struct kvs_member *m)
-{
-    const struct meta_member *known = state_member(s, m->id);
-
-    return known == NULL ? "" : known->rack;
-}
-
-static uint32_t voters_in(const struct meta_state *s, const struct kvs_consensus_status *st,
-                          const char *zone)
-{
-    uint32_t n = 0;
-
-    for (uint32_t i = 0; i < st->member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
-        n += st->members[i].role == KVS_ROLE_VOTER &&
-             (zone == NULL || strcmp(zone_of(s, &st->members[i]), zone) == 0);
-    }
-    return n;
-}
-
-/* A zone without which the voters have no majority, or NULL. Voters without one are in none. */
-static const char *zone_needed(const struct meta_state *s, const struct kvs_consensus_status *st)
-{
-    for (uint32_t i = 0; i < st->member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
-        const char *zone = zone_of(s, &st->members[i]);
-
-        if (zone[0] != '\0' && 2 * voters_in(s, st, zone) >= voters_in(s, st, NULL)) {
-            return zone;
-        }
-    }
-    return NULL;
-}
-
 json_t *advice_tolerance(const struct metadata *self)
 {
     const struct meta_state *s = &self->view->state;
@@ -49,7 +17,7 @@ json_t *advice_tolerance(const struct metadata *self)
     }
     return json_pack("{s:b, s:b}", "server", e.to_server == 0 && up > voters / 2 + 1, "zone",
                      e.to_server == 0 && up > voters / 2 + 1 && e.zone_count > 1 &&
-                         e.to_zone == 0 && zone_needed(s, &st) == NULL);
+                         e.to_zone == 0 && voters_zone_needed(s, &st) == NULL);
 }
 
 uint32_t advice_zone_risks(const struct metadata *self, const struct meta_state *s)
@@ -58,36 +26,18 @@ uint32_t advice_zone_risks(const struct metadata *self, const struct meta_state 
     struct exposure e = zones_exposure(s);
 
     return e.misplaced +
-           (e.zone_count > 1 && voters_in(s, &st, NULL) > 2 && zone_needed(s, &st) != NULL);
-}
-
-const struct kvs_member *advice_standby(const struct metadata *self,
-                                        const struct kvs_consensus_status *st)
-{
-    const struct meta_state *s = &self->view->state;
-    const struct kvs_member *best = NULL;
-
-    for (uint32_t i = 0; i < st->member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
-        const struct kvs_member *m = &st->members[i];
-        const struct meta_member *known = state_member(s, m->id);
-
-        if (m->role == KVS_ROLE_STANDBY && (m->online || !self->leading) && known != NULL &&
-            known->level >= members_voters_level(self) &&
-            (best == NULL || voters_in(s, st, known->rack) < voters_in(s, st, zone_of(s, best)))) {
-            best = m;
-        }
-    }
-    return best;
+           (e.zone_count > 1 && voters_in(s, &st, NULL) > 2 && voters_zone_needed(s, &st) != NULL);
 }
 
 static void advise_voters(json_t *list, const struct metadata *self, uint32_t zone_count)
 {
     const struct meta_state *s = &self->view->state;
     struct kvs_consensus_status st = metadata_quorum(self);
-    const char *zone = voters_in(s, &st, NULL) > 2 ? zone_needed(s, &st) : NULL;
-    const struct kvs_member *m = zone == NULL || zone_count < 3 ? NULL : advice_standby(self, &st);
+    const char *zone = voters_in(s, &st, NULL) > 2 ? voters_zone_needed(s, &st) : NULL;
+    const struct kvs_member *m =
+        zone == NULL || zone_count < 3 ? NULL : voters_standby(self, &st, STANDBY_ANY);
 
-    m = m != NULL && voters_in(s, &st, zone_of(s, m)) < voters_in(s, &st, zone) ? m : NULL;
+    m = m != NULL && voters_in(s, &st, voters_zone_of(s, m)) < voters_in(s, &st, zone) ? m : NULL;
     if (zone != NULL) {
         suggest(list, "voters_share_zone",
                 json_sprintf("the quorum would stop without zone %s, which has %u of %u voters",

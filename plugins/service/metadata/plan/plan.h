@@ -44,10 +44,24 @@ void census_needs(const struct census *c, const struct meta_state *s,
 
 /* ---- planner.c ------------------------------------------------------------------------------- */
 
+/* A table as a request would have it.
+ *
+ *   table_id alone     the table gets `factor` replicas
+ *   partitions alone   a new, empty table, which is spread in proportion to free memory
+ *   both               a new table that replaces that one, and divides each of its partitions
+ *
+ * A plan for a new table has nothing else: one step for each partition, in order, with the table id
+ * 0. Replicas that do not fit are placed anyway, and counted as a lack. See plan_placement. */
+struct draft {
+    uint32_t table_id, partitions, factor, evicts;
+    uint8_t is_shunned[META_NODE_MAX]; /* by slot: it gets no replica of a new table */
+};
+
 /* What to plan besides the guided jobs that are running. */
 struct wish {
     uint32_t balances;
     int32_t repairs; /* the slot of a node that is down, or -1 */
+    struct draft draft;
 };
 
 struct step {
@@ -58,6 +72,7 @@ struct step {
 
 struct plan {
     struct kvs_buf steps; /* struct step */
+    uint32_t partitions;  /* those that the steps move; some move twice */
     /* Replicas that a job has to place, and for which there is no room; and the node that would
      * have got the last of them. */
     uint64_t lack_bytes;
@@ -65,7 +80,10 @@ struct plan {
 };
 
 /* Returns 0 or KVS_ENOMEM. Free ret->steps in either case. */
-int plan_make(const struct census *c, struct wish wish, struct plan *ret);
+int plan_make(const struct census *c, const struct wish *wish, struct plan *ret);
+
+/* The plan for a new table as place_table (machine.h) reads it from a command. A new reference. */
+json_t *plan_placement(const struct plan *p);
 
 static inline size_t plan_length(const struct plan *p)
 {

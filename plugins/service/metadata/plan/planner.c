@@ -37,7 +37,7 @@ struct planner {
     const struct meta_state *s;
     struct plan *plan;
     struct seat *seats; /* [seat_count] */
-    uint32_t *holds;    /* [table_count][node_count]: replicas, or at the end preferred leaders */
+    uint32_t *holds;    /* [table_count + 1][node_count]: replicas; at the end leaders */
     uint32_t seat_count;
     uint16_t zones[META_NODE_MAX];
     uint64_t needs[META_NODE_MAX];
@@ -97,6 +97,7 @@ static void step_add(struct planner *pl, struct seat *seat, const struct slots *
         pl->s->tables[seat->table]->id, seat->partition, seat->bytes, seat->need, seat->at, *after};
 
     kvs_buf_append(&pl->plan->steps, &step, sizeof step);
+    pl->plan->partitions += seat->step == 0;
     seat->step = plan_length(pl->plan);
     seat->at = *after;
 }
@@ -160,6 +161,12 @@ static int receiver(const struct planner *pl, const struct seat *seat, const str
     return best;
 }
 
+static void lack_note(struct planner *pl, const struct seat *seat, int slot)
+{
+    pl->plan->lack_bytes += seat->need > 0 ? seat->need : 1;
+    pl->plan->lack_slot = (uint32_t)slot;
+}
+
 /* For a replica that an operator has asked for. Notes it if only room is missing. */
 static int receiver_needed(struct planner *pl, const struct seat *seat, const struct slots *at,
                            int from)
@@ -168,8 +175,7 @@ static int receiver_needed(struct planner *pl, const struct seat *seat, const st
     int wanted = slot >= 0 ? -1 : receiver(pl, seat, at, (struct search){from, ROOM_ANY, 0});
 
     if (wanted >= 0) {
-        pl->plan->lack_bytes += seat->need > 0 ? seat->need : 1;
-        pl->plan->lack_slot = (uint32_t)wanted;
+        lack_note(pl, seat, wanted);
     }
     return slot;
 }
@@ -214,19 +220,19 @@ static uint8_t least_needed(const struct planner *pl, const struct meta_partitio
     return found;
 }
 
-static void resize(struct planner *pl, struct seat *seat, const struct meta_table *t)
+static void resize(struct planner *pl, struct seat *seat, uint32_t factor)
 {
+    const struct meta_table *t = pl->s->tables[seat->table];
     struct slots after = seat->at;
     int slot = 0;
 
-    while (after.count > t->spec.replication_factor) {
+    while (after.count > factor) {
         uint8_t i = least_needed(pl, &t->partitions[seat->partition], &after);
 
         memmove(&after.at[i], &after.at[i + 1], (size_t)(--after.count - i) * sizeof *after.at);
         after.at[after.count] = 0;
     }
-    while (after.count < t->spec.replication_factor &&
-           (slot = receiver_needed(pl, seat, &after, -1)) >= 0) {
+    while (after.count < factor && (slot = receiver_needed(pl, seat, &after, -1)) >= 0) {
         after.at[after.count++] = (uint16_t)slot;
     }
     if (after.count != seat->at.count) {
@@ -234,13 +240,126 @@ static void resize(struct planner *pl, struct seat *seat, const struct meta_tabl
     }
 }
 
-static void replicate(struct planner *pl, uint32_t table_id)
+static void replicate(struct planner *pl, uint32_t table_id, uint32_t factor)
 {
     for (struct seat *seat = pl->seats; seat < pl->seats + pl->seat_count; seat++) {
         if (!seat->is_fixed && pl->s->tables[seat->table]->id == table_id) {
-            resize(pl, seat, pl->s->tables[seat->table]);
+            resize(pl, seat, factor);
         }
     }
+}
+
+/* The operator has chosen the replicas and the leader, so nothing else in the plan changes them. */
+static void reassign(struct planner *pl, const struct meta_job *job)
+{
+    struct slots after = {.count = job->target_count};
+    struct seat *seat = pl->seats;
+
+    while (seat < pl->seats + pl->seat_count &&
+           (seat->partition != job->partition || pl->s->tables[seat->table]->id != job->table)) {
+        seat++;
+    }
+    if (seat == pl->seats + pl->seat_count || seat->is_fixed) {
+        return;
+    }
+    seat->is_fixed = 1;
+    memcpy(after.at, job->target, sizeof after.at);
+    for (uint8_t i = 0; i < after.count; i++) {
+        if (!slots_have(&seat->at, after.at[i]) &&
+            !has_room(pl, after.at[i], seat->need, ROOM_ALL)) {
+            lack_note(pl, seat, after.at[i]);
+            return;
+        }
+    }
+    seat_change(pl, seat, &after);
+}
+
+/* ---- new tables ------------------------------------------------------------------------------ */
+
+/* What the nodes have free for a new table to grow into, once the one that it replaces is gone. */
+static void spares_count(struct planner *pl, uint32_t replaced_id, double *ret_spares)
+{
+    for (struct seat *seat = pl->seats; seat < pl->seats + pl->seat_count; seat++) {
+        for (uint8_t i = 0; pl->s->tables[seat->table]->id == replaced_id && i < seat->at.count;
+             i++) {
+            pl->loads[seat->at.at[i]] -= seat->weight;
+        }
+    }
+    for (uint32_t i = 0; i < pl->s->node_count; i++) {
+        double spare = pl->limits[i] - (pl->c->limit[i] == 0 ? 0 : pl->loads[i]);
+
+        ret_spares[i] = spare < 1 ? 1 : spare;
+    }
+}
+
+/* A node with room, then in the least used zone, then with the least of the table for its spare
+ * memory, as seats in a parliament are allotted; -1: none. */
+static int founder(const struct planner *pl, const struct seat *seat, const struct draft *draft,
+                   const double *spares)
+{
+    uint32_t best_rank = UINT32_MAX;
+    double best_part = 0;
+    int best = -1;
+
+    for (uint32_t i = 0; i < pl->s->node_count; i++) {
+        double part = (holds_of(pl, seat)[i] + 0.5) / spares[i];
+        uint32_t rank;
+
+        if (!is_active(pl, i) || draft->is_shunned[i] || slots_have(&seat->at, i)) {
+            continue;
+        }
+        rank = (has_room(pl, i, seat->need, ROOM_ALL) ? 0 : META_SLOT_MAX) +
+               sharing(pl, &seat->at, -1, i);
+        if (rank != best_rank  ? rank < best_rank
+            : part < best_part ? 1
+                               : part <= best_part && pl->loads[i] < pl->loads[best]) {
+            best = (int)i;
+            best_rank = rank;
+            best_part = part;
+        }
+    }
+    return best;
+}
+
+static void found(struct planner *pl, const struct draft *draft)
+{
+    uint32_t parents;
+    const uint64_t *sizes = census_sizes(pl->c, draft->table_id, &parents);
+    double spares[META_NODE_MAX];
+
+    spares_count(pl, draft->table_id, spares);
+    for (uint32_t i = 0; i < draft->partitions; i++) {
+        struct seat seat = {.table = pl->s->table_count};
+        struct step step;
+        int slot = 0;
+
+        if (sizes != NULL) {
+            seat.bytes = sizes[i * parents / draft->partitions] * parents / draft->partitions;
+            seat.need = draft->evicts ? 0 : seat.bytes;
+        }
+        while (seat.at.count < draft->factor && (slot = founder(pl, &seat, draft, spares)) >= 0) {
+            if (!has_room(pl, (uint32_t)slot, seat.need, ROOM_ALL)) {
+                lack_note(pl, &seat, slot);
+            }
+            seat.at.at[seat.at.count++] = (uint16_t)slot;
+        }
+        seat_enter(pl, &seat);
+        step =
+            (struct step){.partition = i, .bytes = seat.bytes, .need = seat.need, .after = seat.at};
+        kvs_buf_append(&pl->plan->steps, &step, sizeof step);
+    }
+}
+
+json_t *plan_placement(const struct plan *p)
+{
+    json_t *list = json_array();
+
+    for (size_t i = 0; i < plan_length(p); i++) {
+        const struct slots *at = &plan_step(p, i)->after;
+
+        (void)json_array_append_new(list, slots_json(at->at, at->count));
+    }
+    return list;
 }
 
 /* ---- balancing ------------------------------------------------------------------------------- */
@@ -442,41 +561,58 @@ static void seats_take(struct planner *pl)
     qsort(pl->seats, pl->seat_count, sizeof *pl->seats, by_size);
 }
 
-static void wishes_plan(struct planner *pl, struct wish wish)
+static int is_planned(const struct meta_job *job)
 {
-    const struct meta_state *s = pl->s;
-    int may_repair = !zones_in_outage(s);
-    uint32_t slot;
-
-    if (wish.repairs >= 0 && may_repair) {
-        vacate(pl, (uint32_t)wish.repairs, 0);
-    }
-    for (uint32_t i = 0; i < s->job_count; i++) {
-        const struct meta_job *job = &s->jobs[i];
-
-        if (job->state != JOB_RUNNING || !job->is_guided) {
-            continue;
-        }
-        wish.balances |= job->kind == JOB_BALANCE;
-        if (job->kind == JOB_REPLICATE) {
-            replicate(pl, job->table);
-        } else if (state_node(s, job->node, &slot) != NULL &&
-                   (job->kind == JOB_REMOVE || may_repair)) {
-            vacate(pl, slot, job->kind == JOB_REMOVE);
-        }
-    }
-    if (wish.balances) {
-        balance(pl);
-    }
-    spread_leads(pl, wish.balances != 0);
+    return job->state == JOB_RUNNING && job->is_guided;
 }
 
-int plan_make(const struct census *c, struct wish wish, struct plan *ret)
+static void job_plan(struct planner *pl, const struct meta_job *job, int may_repair)
+{
+    const struct meta_table *t = state_table_by_id(pl->s, job->table);
+    uint32_t slot;
+
+    if (job->kind == JOB_REPLICATE && t != NULL) {
+        replicate(pl, t->id, t->spec.replication_factor);
+    } else if (state_node(pl->s, job->node, &slot) != NULL &&
+               (job->kind == JOB_REMOVE || may_repair)) {
+        vacate(pl, slot, job->kind == JOB_REMOVE);
+    }
+}
+
+static void wishes_plan(struct planner *pl, const struct wish *wish)
+{
+    const struct meta_state *s = pl->s;
+    int may_repair = !zones_in_outage(s), balances = wish->balances != 0;
+
+    if (wish->repairs >= 0 && may_repair) {
+        vacate(pl, (uint32_t)wish->repairs, 0);
+    }
+    for (uint32_t i = 0; i < s->job_count; i++) {
+        if (is_planned(&s->jobs[i]) && s->jobs[i].kind == JOB_REASSIGN) {
+            reassign(pl, &s->jobs[i]);
+        }
+    }
+    for (uint32_t i = 0; i < s->job_count; i++) {
+        if (is_planned(&s->jobs[i])) {
+            balances |= s->jobs[i].kind == JOB_BALANCE;
+            job_plan(pl, &s->jobs[i], may_repair);
+        }
+    }
+    if (wish->draft.table_id != 0) {
+        replicate(pl, wish->draft.table_id, wish->draft.factor);
+    }
+    if (balances) {
+        balance(pl);
+    }
+    spread_leads(pl, balances);
+}
+
+int plan_make(const struct census *c, const struct wish *wish, struct plan *ret)
 {
     const struct meta_state *s = &c->state;
     uint32_t count = c->first[s->table_count];
     size_t seats_size = (count + 1) * sizeof(struct seat);
-    size_t holds_size = ((size_t)s->table_count * s->node_count + 1) * sizeof(uint32_t);
+    size_t holds_size = (((size_t)s->table_count + 1) * s->node_count + 1) * sizeof(uint32_t);
     struct planner pl = {.c = c, .s = s, .plan = ret, .seat_count = count};
 
     *ret = (struct plan){0};
@@ -485,7 +621,11 @@ int plan_make(const struct census *c, struct wish wish, struct plan *ret)
     pl.holds = kvs_calloc(s->host, &TAG, holds_size);
     if (pl.seats != NULL && pl.holds != NULL) {
         seats_take(&pl);
-        wishes_plan(&pl, wish);
+        if (wish->draft.partitions > 0) {
+            found(&pl, &wish->draft);
+        } else {
+            wishes_plan(&pl, wish);
+        }
     }
     kvs_free(s->host, &TAG, pl.seats, seats_size);
     kvs_free(s->host, &TAG, pl.holds, holds_size);

@@ -5,6 +5,7 @@
  *   survey.c   asks the storage servers for sizes, and lets a thread plan
  *   steer.c    begins the steps of guided jobs, as far as there is room (machine/guided.c)
  *   upkeep.c   begins jobs by itself: repairs, and a balance after a server has joined
+ *   voters.c   lets standbys vote in the place of others
  *   advice.c   whether a server or a zone may fail, and what to do otherwise */
 #ifndef KVS_METADATA_PLANNING_H
 #define KVS_METADATA_PLANNING_H
@@ -37,12 +38,18 @@ struct planning {
     uint64_t jobs;                   /* state_guided_jobs when it began to plan for them */
     uint32_t had_moves;              /* moves were running at that time */
     uint32_t is_planning, is_proposing, is_probing, is_starting;
+    struct kvs_proposal role_change; /* of a metadata server */
+    uint32_t is_changing_roles;
+    uint32_t wants_voter; /* this leader has removed one */
 };
 
 /* Plans for the current view. Returns 0 if `done` will be called, later. */
-int survey_begin(struct metadata *self, struct wish wish,
+int survey_begin(struct metadata *self, const struct wish *wish,
                  void (*done)(struct survey_plan *take_plan), void *arg);
 void survey_free(struct survey_plan *take_plan); /* may be NULL */
+/* Whether the free memory of the nodes differs by a fifth. If not, the best place for a new table
+ * follows from numbers of replicas, which the state machine has. */
+int survey_is_uneven(const struct metadata *self);
 
 /* The leader calls both regularly. */
 void steer_tick(struct metadata *self, uint64_t now);
@@ -53,14 +60,26 @@ json_t *steer_flag(const struct metadata *self);
  * balance began; else -1. */
 int upkeep_newcomer(const struct meta_state *s);
 
+/* The leader calls both regularly. */
+void voters_refill(struct metadata *self);
+void voters_spread(struct metadata *self);
+json_t *voters_mark(const char *id, enum meta_mark_kind kind); /* the command */
+const char *voters_zone_of(const struct meta_state *s, const struct kvs_member *m); /* "": none */
+/* The number of voters in a zone; for NULL, in all. */
+uint32_t voters_in(const struct meta_state *s, const struct kvs_consensus_status *st,
+                   const char *zone);
+/* A zone without which the voters have no majority, or NULL. Voters without one are in none. */
+const char *voters_zone_needed(const struct meta_state *s, const struct kvs_consensus_status *st);
+/* The standby that should vote next: one in the zone with the fewest voters; or NULL. */
+enum standbys { STANDBY_ANY, STANDBY_UNMARKED /* and with a zone */ };
+const struct kvs_member *voters_standby(const struct metadata *self,
+                                        const struct kvs_consensus_status *st, enum standbys which);
+
 /* The member "tolerates" of GET /v1/cluster. */
 json_t *advice_tolerance(const struct metadata *self);
 /* The partitions that the loss of one zone would stop although they have replicas to spare, plus 1
  * if it would stop the quorum. */
 uint32_t advice_zone_risks(const struct metadata *self, const struct meta_state *s);
-/* The standby that should vote next: one in the zone with the fewest voters; or NULL. */
-const struct kvs_member *advice_standby(const struct metadata *self,
-                                        const struct kvs_consensus_status *st);
 /* Appends suggestions; see grow_suggestions. */
 void advice_zones(json_t *list, const struct metadata *self);
 void advice_repair(json_t *list, const struct meta_state *s);

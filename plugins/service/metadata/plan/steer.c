@@ -177,6 +177,6 @@ void steer_tick(struct metadata *self, uint64_t now)
     if (g->planned_ns == 0 || now - g->planned_ns >= REPLAN_NS || (running == 0 && g->had_moves)) {
         g->planned_ns = now;
         g->had_moves = running > 0;
-        g->is_planning = survey_begin(self, (struct wish){0, -1}, on_planned, NULL) == 0;
+        g->is_planning = survey_begin(self, &(struct wish){.repairs = -1}, on_planned, NULL) == 0;
     }
 }

@@ -51,7 +51,7 @@ static void plan_run(struct kvs_work *work)
     struct survey_plan *v = KVS_CONTAINER_OF(work, struct survey_plan, work);
 
     sizes_guess(v);
-    v->rc = plan_make(&v->census, v->wish, &v->plan);
+    v->rc = plan_make(&v->census, &v->wish, &v->plan);
 }
 
 static void plan_done(struct kvs_work *work)
@@ -118,7 +118,7 @@ static void node_ask(struct survey_plan *v, uint32_t slot)
     }
 }
 
-int survey_begin(struct metadata *self, struct wish wish,
+int survey_begin(struct metadata *self, const struct wish *wish,
                  void (*done)(struct survey_plan *take_plan), void *arg)
 {
     const struct meta_state *s = &self->view->state;
@@ -139,7 +139,7 @@ int survey_begin(struct metadata *self, struct wish wish,
     v->work.reply_loop = METADATA_HOME;
     v->work.run = plan_run;
     v->work.done = plan_done;
-    v->wish = wish;
+    v->wish = *wish;
     v->done = done;
     v->arg = arg;
     v->left = 1;
@@ -148,4 +148,20 @@ int survey_begin(struct metadata *self, struct wish wish,
     }
     one_less(v);
     return 0;
+}
+
+int survey_is_uneven(const struct metadata *self)
+{
+    const struct meta_state *s = &self->view->state;
+    uint64_t least = UINT64_MAX, most = 0;
+
+    for (uint32_t i = 0; i < s->node_count; i++) {
+        struct node_memory m = traffic_memory(self, i);
+
+        if (s->nodes[i].state == NODE_ACTIVE && m.limit != 0) {
+            least = timing_at_most(least, m.limit - timing_at_most(m.needed, m.limit));
+            most = timing_at_least(most, m.limit - timing_at_most(m.needed, m.limit));
+        }
+    }
+    return members_level(self) >= KVS_LEVEL_GUIDED && least < most - most / 5;
 }

@@ -84,7 +84,7 @@ static void repair_if_due(struct metadata *self, uint64_t now)
         if (shares[slot].holds > 0 && !zones_in_outage(s)) {
             g->repairs_next = slot + 1;
             g->is_probing =
-                survey_begin(self, (struct wish){0, (int32_t)slot}, on_probed, NULL) == 0;
+                survey_begin(self, &(struct wish){.repairs = (int32_t)slot}, on_probed, NULL) == 0;
             return;
         }
     }
@@ -154,4 +154,5 @@ void upkeep_tick(struct metadata *self, uint64_t now)
         balance_if_due(self);
     }
     repair_if_due(self, now);
+    voters_spread(self);
 }

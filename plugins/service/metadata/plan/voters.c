@@ -1,0 +1,195 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Which metadata servers vote; see planning.h. A standby takes the place of a voter that was
+ * removed. And in clusters that began at KVS_LEVEL_GUIDED, three voters move into three zones:
+ *
+ *   1. A voter in the crowded zone is marked as relieved.
+ *   2. A standby in a zone without voters begins to vote.
+ *   3. The relieved voter becomes a standby, and loses its mark.
+ *
+ * So there are never fewer than three, and a new leader goes on where the former one stopped. */
+#include "metadata.h"
+
+#define CHANGE_TIMEOUT_MS 10000u
+
+const char *voters_zone_of(const struct meta_state *s, const struct kvs_member *m)
+{
+    const struct meta_member *known = state_member(s, m->id);
+
+    return known == NULL ? "" : known->rack;
+}
+
+uint32_t voters_in(const struct meta_state *s, const struct kvs_consensus_status *st,
+                   const char *zone)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < st->member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
+        n += st->members[i].role == KVS_ROLE_VOTER &&
+             (zone == NULL || strcmp(voters_zone_of(s, &st->members[i]), zone) == 0);
+    }
+    return n;
+}
+
+const char *voters_zone_needed(const struct meta_state *s, const struct kvs_consensus_status *st)
+{
+    for (uint32_t i = 0; i < st->member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
+        const char *zone = voters_zone_of(s, &st->members[i]);
+
+        if (zone[0] != '\0' && 2 * voters_in(s, st, zone) >= voters_in(s, st, NULL)) {
+            return zone;
+        }
+    }
+    return NULL;
+}
+
+const struct kvs_member *voters_standby(const struct metadata *self,
+                                        const struct kvs_consensus_status *st, enum standbys which)
+{
+    const struct meta_state *s = &self->view->state;
+    const struct kvs_member *best = NULL;
+
+    for (uint32_t i = 0; i < st->member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
+        const struct kvs_member *m = &st->members[i];
+        const struct meta_member *known = state_member(s, m->id);
+
+        if (m->role == KVS_ROLE_STANDBY && (m->online || !self->leading) && known != NULL &&
+            known->level >= members_voters_level(self) &&
+            (which == STANDBY_ANY ||
+             (state_mark(s, m->id) != MARK_STANDBY && known->rack[0] != '\0')) &&
+            (best == NULL ||
+             voters_in(s, st, known->rack) < voters_in(s, st, voters_zone_of(s, best)))) {
+            best = m;
+        }
+    }
+    return best;
+}
+
+/* ---- changes --------------------------------------------------------------------------------- */
+
+static void changed(struct kvs_proposal *p, int rc)
+{
+    struct metadata *self = KVS_CONTAINER_OF(p, struct metadata, planning.role_change);
+
+    self->pending--;
+    self->planning.is_changing_roles = 0;
+    self->planning.wants_voter &= rc == KVS_EBUSY;
+    if (rc == 0) {
+        KVS_LOG(self->host, KVS_LOG_INFO, "quorum_changed", "change=role voters=%u",
+                metadata_voters(self));
+    }
+}
+
+/* Makes a standby a voter, or a voter a standby. */
+static void role_change(struct metadata *self, const struct kvs_member *m)
+{
+    const struct kvs_consensus_ops *c = self->consensus;
+    struct kvs_proposal *p = &self->planning.role_change;
+    int rc;
+
+    *p = (struct kvs_proposal){.timeout_ms = CHANGE_TIMEOUT_MS, .cb = changed};
+    rc = m->role == KVS_ROLE_VOTER
+             ? c->member_demote(self->consensus_self, m->id, p)
+             : c->member_add(self->consensus_self, m->id, m->address, KVS_ROLE_VOTER, p);
+    self->planning.is_changing_roles = rc == 0;
+    self->pending += rc == 0;
+}
+
+json_t *voters_mark(const char *id, enum meta_mark_kind kind)
+{
+    return json_pack("{s:s, s:s, s:i}", "op", "member.mark", "id", id, "mark", (int)kind);
+}
+
+void voters_refill(struct metadata *self)
+{
+    struct kvs_consensus_status st;
+    const struct kvs_member *m;
+
+    if (!self->planning.wants_voter || self->planning.is_changing_roles) {
+        return;
+    }
+    st = metadata_quorum(self);
+    m = metadata_voters(self) == QUORUM_VOTERS_WANTED - 1 ? voters_standby(self, &st, STANDBY_ANY)
+                                                          : NULL;
+    self->planning.wants_voter = m != NULL;
+    if (m != NULL) {
+        role_change(self, m);
+    }
+}
+
+/* ---- zones ----------------------------------------------------------------------------------- */
+
+/* The standby that would spread three voters, all of which are up, over more zones; or NULL. */
+static const struct kvs_member *relief(const struct metadata *self,
+                                       const struct kvs_consensus_status *st)
+{
+    const struct meta_state *s = &self->view->state;
+    const struct kvs_member *m = voters_standby(self, st, STANDBY_UNMARKED);
+
+    for (uint32_t i = 0; i < st->member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
+        if (st->members[i].role == KVS_ROLE_VOTER && !st->members[i].online) {
+            return NULL;
+        }
+    }
+    return m != NULL && voters_in(s, st, NULL) == QUORUM_VOTERS_WANTED &&
+                   voters_zone_needed(s, st) != NULL && voters_in(s, st, voters_zone_of(s, m)) == 0
+               ? m
+               : NULL;
+}
+
+static void relieve(struct metadata *self, const struct kvs_consensus_status *st)
+{
+    const struct meta_state *s = &self->view->state;
+
+    for (uint32_t i = st->member_count; i > 0 && i <= KVS_CONSENSUS_MEMBER_MAX; i--) {
+        const struct kvs_member *m = &st->members[i - 1];
+
+        if (m->role == KVS_ROLE_VOTER && strcmp(m->id, st->id) != 0 &&
+            strcmp(voters_zone_of(s, m), voters_zone_needed(s, st)) == 0) {
+            metadata_propose_own(self, voters_mark(m->id, MARK_RELIEVED),
+                                 &self->planning.is_changing_roles);
+            return;
+        }
+    }
+}
+
+/* The next step for a voter that is marked as relieved. */
+static void replace(struct metadata *self, const struct kvs_consensus_status *st, const char *id)
+{
+    const struct kvs_member *m = quorum_member(st, id), *other = relief(self, st);
+    int votes = m != NULL && m->role == KVS_ROLE_VOTER;
+
+    if (votes && metadata_voters(self) == QUORUM_VOTERS_WANTED + 1) {
+        if (strcmp(id, st->id) == 0) {
+            quorum_give_way(self, kvs_mono_ns(self->host));
+        } else {
+            role_change(self, m);
+        }
+    } else if (votes && other != NULL) {
+        role_change(self, other);
+    } else {
+        metadata_propose_own(self, voters_mark(id, MARK_NONE), &self->planning.is_changing_roles);
+    }
+}
+
+void voters_spread(struct metadata *self)
+{
+    const struct meta_state *s = &self->view->state;
+    struct kvs_consensus_status st;
+
+    if (self->planning.is_changing_roles || self->planning.wants_voter ||
+        state_origin(s) < KVS_LEVEL_GUIDED || !KVS_HAS(self->consensus, member_demote) ||
+        self->consensus->member_demote == NULL) {
+        return;
+    }
+    st = metadata_quorum(self);
+    for (uint32_t i = 0; i < META_MEMBER_MAX; i++) {
+        if (s->marks[i].kind == MARK_RELIEVED) {
+            replace(self, &st, s->marks[i].id);
+            return;
+        }
+    }
+    if (relief(self, &st) != NULL) {
+        relieve(self, &st);
+    }
+}
