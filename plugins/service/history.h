@@ -24,6 +24,7 @@ struct history {
 struct seen_map {
     json_int_t version, era, next_table_id;
     json_int_t table_created_at; /* of its newest table, in Unix ms */
+    json_int_t split_id;         /* S5: of the table that was split last; 0: none was */
 };
 
 /* Whether the state with this history and version is the one that was seen, or follows from it.
@@ -67,15 +68,17 @@ static inline void history_parse(const json_t *list, struct history *ret)
 static inline json_t *seen_map_json(const struct seen_map *seen)
 {
     return seen->era == 0 ? NULL
-                          : json_pack("[I, I, I, I]", seen->version, seen->era, seen->next_table_id,
-                                      seen->table_created_at);
+                          : json_pack("[I, I, I, I, o*]", seen->version, seen->era,
+                                      seen->next_table_id, seen->table_created_at,
+                                      seen->split_id == 0 ? NULL : json_integer(seen->split_id));
 }
 
 static inline struct seen_map seen_map_read(const json_t *list)
 {
     struct seen_map seen = {
         json_integer_value(json_array_get(list, 0)), json_integer_value(json_array_get(list, 1)),
-        json_integer_value(json_array_get(list, 2)), json_integer_value(json_array_get(list, 3))};
+        json_integer_value(json_array_get(list, 2)), json_integer_value(json_array_get(list, 3)),
+        json_integer_value(json_array_get(list, 4))};
     int is_valid = seen.era != 0 && seen.version > 0 && seen.version < (json_int_t)1 << 52 &&
                    seen.next_table_id >= 0 && seen.next_table_id <= INT32_MAX;
 

@@ -32,3 +32,11 @@ uint32_t kvs_hash_bucket(struct kvs_slice key, uint64_t seed, uint32_t count)
 {
     return kvs_hash_jump(kvs_hash64(key, seed), count);
 }
+
+uint32_t kvs_hash_bucket2(struct kvs_slice key, uint64_t seed, uint32_t roots, uint32_t count)
+{
+    uint32_t root = kvs_hash_bucket(key, seed, roots), each = count / roots;
+
+    return each <= 1 ? root
+                     : root * each + (uint32_t)((kvs_hash64(key, seed + 1) >> 32) * each >> 32);
+}

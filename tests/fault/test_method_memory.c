@@ -305,6 +305,11 @@ static void peer_requests_make(struct kvs_slice cluster, uint32_t epoch)
     kvs_write_bytes(&w, cluster.ptr, cluster.len);
     kvs_write_u8(&w, 'b');
     binary_end("$snapshot", &w);
+    w = binary_begin("$divide");
+    WORDS(&w, head, 0, 0, 1, 0, 0, 0);
+    kvs_write_bytes(&w, cluster.ptr, cluster.len);
+    kvs_write_u8(&w, 'b');
+    binary_end("$divide", &w);
 }
 
 static void storage_server_start(void)

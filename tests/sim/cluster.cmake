@@ -6,7 +6,7 @@ if(TARGET service-storage AND TARGET service-metadata AND TARGET persistence-wal
     ${folder}/wire.c ${folder}/agreed.c ${folder}/trouble.c ${folder}/operator.c
     ${folder}/client.c ${folder}/batch.c ${folder}/pass.c ${folder}/wait.c ${folder}/follow.c
     ${folder}/bank.c ${folder}/lasting.c ${folder}/disks.c ${folder}/clocks.c
-    ${folder}/memory.c ${folder}/invariants.c)
+    ${folder}/memory.c ${folder}/split.c ${folder}/counts.c ${folder}/shares.c ${folder}/invariants.c)
   set_target_properties(cluster_sim PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
   target_include_directories(cluster_sim PRIVATE ${folder}
     ${CMAKE_SOURCE_DIR}/plugins/service/metadata ${CMAKE_SOURCE_DIR}/plugins/service/storage)
@@ -38,6 +38,11 @@ if(TARGET service-storage AND TARGET service-metadata AND TARGET persistence-wal
   cluster_sim_mode(cluster_sim_small --metadata 1 --storage 2)
   foreach(mode operators changes interval procedures lasting links disks clocks memory)
     cluster_sim_mode(cluster_sim_${mode} --${mode})
+  endforeach()
+  cluster_sim_mode(cluster_sim_splits --splits --changes)
+  cluster_sim_test(cluster_sim_splits_single sim --seeds 1-4 --splits --changes --single)
+  foreach(mode disks operators procedures)
+    cluster_sim_test(cluster_sim_splits_${mode}_long "sim;long" --seeds 1-60 --splits --${mode})
   endforeach()
   file(STRINGS ${KVS_AREA_DIR}/seeds/cluster seeds REGEX "^[0-9]")
   foreach(line ${seeds})

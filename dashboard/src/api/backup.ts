@@ -30,6 +30,7 @@ const linesIn = (bytes: Uint8Array) => bytes.reduce((n, b) => n + Number(b === 0
  * moment. A restore checks the number of items and the checksum in the last line. */
 export async function backUp(table: Table): Promise<Blob> {
   const path = `/v1/tables/${table.name}/backup?partition=`;
+  const of = 'roots' in table ? `&of=${table.partitions}` : ''; /* it was split */
   const parts: Uint8Array<ArrayBuffer>[] = [];
   let crc = 0;
   let items = 0;
@@ -41,7 +42,7 @@ export async function backUp(table: Table): Promise<Blob> {
 
   add(line({ format: 'kvs-table-1', as_of: Date.now(), table }));
   for (let partition = 0; partition < table.partitions; partition++) {
-    const begun = await callJson<{ cursor: string }>('POST', path + partition);
+    const begun = await callJson<{ cursor: string }>('POST', path + partition + of);
 
     for (let cursor: string | null = begun.cursor; cursor;) {
       const page = await call('GET', `${path}${partition}&cursor=${cursor}`);

@@ -5,8 +5,9 @@
 #include <strings.h>
 
 #include "backup.h"
+#include "kvs/levels.h"
 
-#define ARGS_MAX 6u
+#define ARGS_MAX 7u
 
 /* ---- on the loop ----------------------------------------------------------------------------- */
 
@@ -115,11 +116,18 @@ int ask_leader(struct archiver *a, const struct table *t, uint32_t partition, co
         archive_text(json_array_get(partitions, t->first_partition + partition), "leader");
     struct kvs_call_arg all[ARGS_MAX] = {{"table", kvs_slice_str(t->series.table)}};
     uint64_t count = 1;
+    char of[12];
     int rc;
 
     a->ask.is_missing = 0;
     if (*leader == '\0') {
         return kvs_err(err, KVS_EPEER, "partition %" PRIu32 " has no leader", partition);
+    }
+    /* After a split, the same number stands for other items. */
+    if (archive_number(a->map, "feature_level") >= KVS_LEVEL_SPLITS &&
+        (strcmp(method, "items.changes") == 0 || strcmp(method, "backup.begin") == 0)) {
+        (void)snprintf(of, sizeof of, "%" PRIu32, t->partition_count);
+        all[count++] = (struct kvs_call_arg){"of", kvs_slice_str(of)};
     }
     for (; args->name != NULL; args++) {
         KVS_ASSERT(a->host, count < ARGS_MAX);

@@ -19,8 +19,8 @@ static const char *subject(struct kvs_request *req, const char *kind, const char
 
 json_t *job_view(const struct meta_state *s, const struct meta_job *job)
 {
-    static const char *const KINDS[] = {"drain",     "remove",  "reassign",
-                                        "replicate", "balance", "repair"};
+    static const char *const KINDS[] = {"drain",   "remove", "reassign", "replicate",
+                                        "balance", "repair", "split"};
     static const char *const STATES[] = {"running", "done", "failed", "canceled"};
     const struct meta_node *holdup = state_job_holdup(s, job);
     uint32_t left = state_job_left(s, job);
@@ -47,6 +47,9 @@ json_t *job_view(const struct meta_state *s, const struct meta_job *job)
         const struct meta_table *t = state_table_by_id(s, job->table);
 
         (void)json_object_set_new(o, "table", t == NULL ? json_null() : json_string(t->name));
+    }
+    if (job->kind == JOB_SPLIT) {
+        split_job_show(job, o);
     }
     if (job->kind == JOB_REPLICATE) {
         (void)json_object_set_new(o, "min_in_sync_replicas", json_integer(job->min_isr));

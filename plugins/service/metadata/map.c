@@ -195,6 +195,12 @@ static json_t *head_json(const struct metadata *self, int with_secret, uint64_t 
         (void)json_object_set_new(root, "cluster_secret", json_string(secret));
         history_save(s, root);
     }
+    /* A storage server would take a map without it for the end of the split. */
+    if (with_secret && s->split.table != 0 &&
+        json_object_set_new(root, "split", split_map(s)) != 0) {
+        json_decref(root);
+        return NULL;
+    }
     if (root != NULL && with_secret && (since == 0 || s->tokens_version > since)) {
         tokens_save(s, root);
     }

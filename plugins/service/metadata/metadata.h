@@ -43,6 +43,7 @@
 #include "kvs/transport.h"
 #include "machine/state.h"
 #include "plan/planning.h"
+#include "split/split.h"
 #include "status/sideline.h"
 
 #define METADATA_HOME 0u /* all requests run on this loop */
@@ -251,6 +252,7 @@ struct metadata {
     char *telling_body;      /* NULL: no such call in progress */
     uint64_t told_ns;
     struct planning planning;
+    struct splitting splitting;
     struct joining joining;
     json_t *offers; /* R25: the last body of nodes.offer, by server; or NULL */
     struct clocks clocks;

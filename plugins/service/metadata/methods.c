@@ -32,6 +32,13 @@ static const struct kvs_param TABLE_PARAM[] = {
     MAP_VERSION,
 };
 
+static const struct kvs_param ALTER_PARAMS[] = {
+    IN_PATH("table", "name of the table"),
+    KVS_QUERY("dry_run", BOOL, .fallback = "false",
+              .help = "with `partitions`: only show where the new partitions would go"),
+    MAP_VERSION,
+};
+
 static const struct kvs_param DROP_PARAMS[] = {
     IN_PATH("table", "name of the table"),
     KVS_QUERY("id", UINT, .min = 1, .max = UINT32_MAX,
@@ -129,6 +136,8 @@ static const struct kvs_answer TABLE_CREATED[] = {
     KVS_ANSWER(201, "application/json", "Table", "Location " METADATA_MAP_VERSION, "the new table"),
 };
 static const struct kvs_answer TABLE_ANSWER[] = {ONE_ANSWER(200, "Table", "the table")};
+static const struct kvs_answer ALTER_ANSWER[] = {
+    ONE_ANSWER(200, "TableOrPlan", "the table; with dry_run, the plan of the split")};
 static const struct kvs_answer TABLES_ANSWER[] = {
     ONE_ANSWER(200, "Tables", "the tables that the token covers, by name")};
 static const struct kvs_answer DROPPED[] = {
@@ -209,10 +218,10 @@ const struct kvs_method METADATA_METHODS[] = {
                KVS_ANSWERS(TABLE_ANSWER), .summary = "Get a table"),
     KVS_METHOD(
         "tables.alter", PATCH, "/v1/tables/{table}", OPERATOR, tables_alter,
-        .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE, KVS_PARAMS(TABLE_PARAM),
-        KVS_ANSWERS(TABLE_ANSWER), .body_types = "application/json application/merge-patch+json",
+        .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE, KVS_PARAMS(ALTER_PARAMS),
+        KVS_ANSWERS(ALTER_ANSWER), .body_types = "application/json application/merge-patch+json",
         .body_schema = "TablePatch", .body_size_max = BODY_MAX,
-        .summary = "Change the ttl, acks, replication, limits or secondary indexes of a table"),
+        .summary = "Change the ttl, acks, replication, partitions, limits or indexes of a table"),
     KVS_METHOD("tables.drop", DELETE, "/v1/tables/{table}", OPERATOR, tables_drop,
                .flags = KVS_METHOD_WRITE, KVS_PARAMS(DROP_PARAMS), KVS_ANSWERS(DROPPED),
                .summary = "Delete a table and all its items"),

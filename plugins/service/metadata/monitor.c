@@ -358,6 +358,7 @@ static void monitor_tick(void *arg)
         levels_raise(self);
         finish_moves(self, now);
         steer_tick(self, now);
+        split_tick(self, now);
         rebalance(self, now);
     }
     voters_refill(self);

@@ -314,6 +314,7 @@ static void heartbeat(struct metadata *self, struct kvs_request *req, const json
     self->nodes[slot].confirms_reads = (uint32_t)flag_of(body, "confirms_reads");
     levels_heard(self, slot, body);
     traffic_take(self, slot, json_object_get(body, "stats"));
+    split_heard(self, slot, json_object_get(json_object_get(body, "stats"), "split"));
     clocks_heard(self, n->id, json_object_get(body, "stats"));
     if (!leaving || !shutdown_step(self, req, n, slot, flag_of(body, "for_disk"))) {
         heartbeat_reply(self, req, n, 0);

@@ -32,12 +32,23 @@
 const struct kvs_schema METADATA_SCHEMAS[] = {
     {"Object", "object"},
     {"TableSpec", "{partitions?: " SPEC ", " FIRST_EPOCH "}"},
-    {"TablePatch", "{" ALTERABLE ", add_indexes?: " INDEXES
-                   ", drop_indexes?: [string], replication_factor?: integer 1..9 (A job adds or "
-                   "removes replicas.), " FIRST_EPOCH "}"},
+    {"TablePatch",
+     "{" ALTERABLE ", add_indexes?: " INDEXES
+     ", drop_indexes?: [string], replication_factor?: integer 1..9 (A job adds or "
+     "removes replicas.), partitions?: integer 1..256 (A job splits the table to 2 to 8 times as "
+     "many; the present number cancels it. Only `servers` may come with it.), servers?: [string] "
+     "(Where the new partitions go; default: anywhere.), " FIRST_EPOCH "}"},
+    {"SplitPlan", "{servers: [{name: string, replicas: integer, bytes: integer (Of these replicas, "
+                  "in addition to the table until the split ends.)}]}"},
+    {"TableOrPlan", "Table|SplitPlan"},
     {"Table", "{id: integer, state?: string, created_at?: integer, ttl_ms?: integer, hash: "
-              "{algorithm?: string, version?: integer, seed?: string}, job?: Job (After a change "
-              "of replication_factor.), alter_count?: integer (Only in the map: how often it was "
+              "{algorithm?: string, version?: integer, seed?: string}, first_id?: integer (Its id "
+              "before the first split.), roots?: integer (Its partitions before the first split.), "
+              "split_at?: integer (When it was last split.), split?: {partitions: integer, state: "
+              "'copying'|'switching', progress: number (From 0 to 1.)} (While it is being split.), "
+              "job?: Job (After a change "
+              "of replication_factor or partitions.), alter_count?: integer (Only in the map: how "
+              "often it was "
               "changed.), altered_at?: integer (Only in the map: when it was last changed.), "
               "partitions: " SPEC "}"},
     {"Tables", "{next?: string, tables: [Table]}"},
@@ -74,10 +85,12 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
     {"Recovery", "{accept_data_loss: true}"},
     {"UncleanElection", "{node?: string|null, accept_data_loss: true}"},
     {"Job",
-     "{id: integer, kind: 'drain'|'remove'|'reassign'|'replicate'|'balance'|'repair', state: "
+     "{id: integer, kind: 'drain'|'remove'|'reassign'|'replicate'|'balance'|'repair'|'split', "
+     "state: "
      "'running'|'done'|'failed'|'canceled', created_at?: integer, finished_at?: "
      "integer|null, progress: {total?: integer, left?: integer}, node?: string, table?: "
-     "string|null, partition?: integer, replicas?: [string], min_in_sync_replicas?: integer "
+     "string|null, partition?: integer, partitions?: integer (After a split.), failure?: string "
+     "(Why a split has failed.), replicas?: [string], min_in_sync_replicas?: integer "
      "(Of the table when the job is done.), waits_for?: {node: string, cause: "
      "'lost'|'disk_full'|'memory', bytes?: integer (Memory that is missing.)} (A server that "
      "cannot take its new replicas.)}"},

@@ -38,10 +38,18 @@ json_t *table_view(const struct meta_table *t)
     (void)json_object_set_new(o, "ttl_ms", json_integer((json_int_t)t->spec.ttl_ms));
     (void)json_object_set_new(o, "state", json_string("active"));
     (void)json_object_set_new(o, "created_at", json_integer((json_int_t)t->created_at));
-    (void)json_object_set_new(o, "hash",
-                              json_pack("{s:s, s:i, s:s}", "algorithm",
-                                        has_slots ? REDIS_SLOTS_HASH : KVS_HASH_ALGORITHM,
-                                        "version", 1, "seed", seed));
+    (void)json_object_set_new(
+        o, "hash",
+        json_pack("{s:s, s:i, s:s}", "algorithm", has_slots ? REDIS_SLOTS_HASH : KVS_HASH_ALGORITHM,
+                  "version", t->roots != 0 && !has_slots ? KVS_HASH_VERSION2 : KVS_HASH_VERSION,
+                  "seed", seed));
+    if (t->roots != 0 &&
+        json_object_update_new(o, json_pack("{s:I, s:I, s:I}", "first_id", (json_int_t)t->first_id,
+                                            "roots", (json_int_t)t->roots, "split_at",
+                                            (json_int_t)t->split_at)) != 0) {
+        json_decref(o);
+        return NULL;
+    }
     return o;
 }
 
@@ -308,7 +316,7 @@ static void reply_table(struct metadata *self, struct kvs_request *req)
     struct meta_table *t = tables_wanted(self, req);
 
     if (t != NULL) {
-        metadata_reply(self, req, 200, table_view(t));
+        metadata_reply(self, req, 200, split_table_view(&self->view->state, t));
     }
 }
 
@@ -412,7 +420,15 @@ static void alter(struct metadata *self, struct kvs_request *req, int has_room)
 
 static void alter_on_view(struct metadata *self, struct kvs_request *req)
 {
-    alter(self, req, 0);
+    const struct meta_table *t = tables_wanted(self, req);
+    json_t *body = t == NULL ? NULL : metadata_body(self, req);
+
+    if (json_object_get(body, "partitions") != NULL) {
+        split_request(self, req);
+    } else if (body != NULL && split_allows_change(self, req, t)) {
+        alter(self, req, 0);
+    }
+    json_decref(body);
 }
 
 static void alter_with_room(struct metadata *self, struct kvs_request *req)
@@ -435,7 +451,8 @@ static void drop_on_view(struct metadata *self, struct kvs_request *req)
 {
     struct meta_table *t = tables_wanted(self, req);
 
-    if (t != NULL && kvs_arg_given(req, ARG_ID) && req->args[ARG_ID].u != t->id) {
+    if (t != NULL && kvs_arg_given(req, ARG_ID) &&
+        (req->args[ARG_ID].u < state_first_id(t) || req->args[ARG_ID].u > t->id)) {
         metadata_problem(self, req, 404, "table_not_found", 0, "table '%s' has the id %" PRIu32,
                          t->name, t->id);
     } else if (t != NULL) {
@@ -454,7 +471,7 @@ static void list_on_view(struct metadata *self, struct kvs_request *req)
         const struct meta_table *t = self->view->state.tables[i];
 
         if (table_is_in(t, req->tables)) {
-            (void)json_array_append_new(list, table_view(t));
+            (void)json_array_append_new(list, split_table_view(&self->view->state, t));
         }
     }
     metadata_reply_list(self, req, 0, "tables", "name", list);

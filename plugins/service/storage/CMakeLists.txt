@@ -4,15 +4,17 @@ include_directories(${CMAKE_CURRENT_SOURCE_DIR})
 kvs_plugin(KIND service NAME storage
   SOURCES storage.c map.c answer.c
     api/admit.c api/backup.c api/backup_table.c api/batch.c api/batch_answer.c api/batch_away.c api/batch_read.c
+    api/batch_groups.c
     api/changes.c api/changes_answer.c api/changes_away.c api/changes_query.c api/changes_read.c
     api/cursor.c api/items.c api/list.c api/list_away.c api/list_share.c api/methods.c api/procedures.c api/render.c
     api/repeats.c api/restore.c api/sizes.c api/status.c api/wait.c
     reach/retry.c reach/gather.c reach/refuse.c reach/route.c
     node/alter.c node/figures.c node/guide.c node/indexes.c node/map_read.c node/memory.c node/recover.c node/session.c node/watch.c
     node/contact.c node/disk.c node/newer.c node/usage.c node/notes.c node/ping.c node/caches.c node/seen.c
-    node/aside.c node/departure.c node/left_out.c node/map_file.c
+    node/aside.c node/departure.c node/left_out.c node/map_file.c node/split.c
     replica/channel.c replica/fetch.c replica/filling.c replica/follow.c replica/lead.c replica/leave.c replica/pace.c replica/part.c
     replica/probation.c replica/rebuild.c replica/repair.c replica/roles.c replica/snapshots.c replica/waits.c
+    replica/pages.c replica/split/child.c replica/split/parent.c
   LIBS storage-engine kvshash PkgConfig::SODIUM PkgConfig::JANSSON)
 # For tests, which link the objects.
 target_include_directories(service-storage-objects INTERFACE ${CMAKE_CURRENT_SOURCE_DIR})

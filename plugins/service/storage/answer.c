@@ -80,8 +80,10 @@ int answer_too_new(struct storage *s, struct kvs_request *req, const struct tabl
 int answer_misplaced(struct storage *s, struct kvs_request *req, const struct table *t,
                      const struct write_op *op)
 {
-    if (t->limits.slot_ranges <= 1 || op->kind != WRITE_PUT || op->partition_key.ptr != NULL ||
-        !redis_item_is_misplaced(op->key, op->content_type, op->value, t->limits.slot_ranges)) {
+    uint32_t count = t->successor_count != 0 ? t->successor_count : t->partition_count; /* S3 */
+
+    if (t->limits.slot_ranges == 0 || op->kind != WRITE_PUT || op->partition_key.ptr != NULL ||
+        !redis_item_is_misplaced(op->key, op->content_type, op->value, count)) {
         return 0;
     }
     kvs_refuse(req, 409, "conflict",

@@ -37,7 +37,7 @@ struct table *map_table_by_name(const struct map *m, struct kvs_slice name)
         int c = kvs_slice_cmp(kvs_slice_str(m->tables[middle]->name), name);
 
         if (c == 0) {
-            return m->tables[middle];
+            return m->tables[middle] != m->successor ? m->tables[middle] : NULL;
         }
         if (c < 0) {
             low = middle + 1;
@@ -129,8 +129,20 @@ void map_release(struct storage *s, struct map *m)
 
 uint32_t table_partition(const struct table *t, struct kvs_slice key)
 {
-    return t->limits.slot_ranges > 1 ? redis_item_partition(key, t->partition_count)
-                                     : kvs_hash_bucket(key, t->seed, t->partition_count);
+    return t->limits.slot_ranges > 1
+               ? redis_item_partition(key, t->partition_count)
+               : kvs_hash_bucket2(key, t->seed, t->root_count, t->partition_count);
+}
+
+struct table *map_table_of_lineage(const struct map *m, uint32_t first_id)
+{
+    struct table *t = map_table_by_id(m, first_id);
+
+    for (uint32_t i = 0; t == NULL && i < m->table_count; i++) {
+        t = m->tables[i]->first_id == first_id && m->tables[i] != m->successor ? m->tables[i]
+                                                                               : NULL;
+    }
+    return t;
 }
 
 int map_node_index(const struct map *m, const char *id)

@@ -18,6 +18,7 @@
 /* Maximum number of replicas of a partition, including those being added or removed. */
 #define STORAGE_FACTOR_MAX  9u /* a partition has more replicas only during a move */
 #define STORAGE_REPLICA_MAX 12u
+#define SPLIT_FACTOR_MAX    8u /* children of a partition */
 #define NODE_ID_SIZE        64u
 
 struct storage;
@@ -65,6 +66,12 @@ struct table {
     /* Why this server neither serves the table nor deletes its data; NULL: it serves it. */
     const char *refusal;
     char *definition; /* R25: the JSON from which it was read */
+    /* S1: its id and its number of partitions when it was created, and when it was last split. */
+    uint32_t first_id, root_count;
+    uint64_t split_at_ms;
+    uint32_t successor_count; /* the partitions that a running split gives it; or 0 */
+    uint32_t freeze;          /* S4: the leader epoch with which it was frozen; or 0 */
+    uint32_t parent_id;       /* not 0: it is the successor of that table, and has no name yet */
     uint32_t min_isr;
     struct placement *placements;   /* [partition_count] */
     struct part **parts;            /* [partition_count]; NULL: this server has no replica */
@@ -79,9 +86,10 @@ struct map {
     uint32_t feature_level;
     /* All lower ids have been assigned: if one is missing from the map, its table was dropped. */
     uint32_t next_table_id;
-    int me;                /* index of this server in nodes; -1: it is not registered */
-    struct table **tables; /* sorted by name */
-    struct table **by_id;  /* the same tables, sorted by id */
+    int me;                  /* index of this server in nodes; -1: it is not registered */
+    struct table **tables;   /* sorted by name */
+    struct table **by_id;    /* the same tables, sorted by id */
+    struct table *successor; /* one of them while a table is split; or NULL */
     struct map_node *nodes;
     struct cluster_settings settings;
     struct history history;
@@ -95,8 +103,17 @@ struct map {
 void map_release(struct storage *s, struct map *m);
 struct table *map_table_by_name(const struct map *m, struct kvs_slice name);
 struct table *map_table_by_id(const struct map *m, uint32_t id);
+/* S6: the table that began with this id, and may have a later one by now; NULL: it was dropped. */
+struct table *map_table_of_lineage(const struct map *m, uint32_t first_id);
 /* The partition of the items with this partition key, or else this key. */
 uint32_t table_partition(const struct table *t, struct kvs_slice key);
+
+/* S1: how many partitions each of its first ones has become. */
+static inline uint32_t table_fanout(const struct table *t)
+{
+    return t->partition_count / t->root_count;
+}
+
 int map_node_index(const struct map *m, const char *id); /* -1: unknown */
 /* A number for the id of a server, to share it between threads; never 0. */
 uint64_t node_mark(const char *id);

@@ -21,6 +21,7 @@
  *   upkeep       what each loop does for its partitions ten times per second (storage.c)
  *   incarnation  the random id of a server process, new at each start
  *   R1 to R25    the rules in replication.md, which also explains ISR and node epoch
+ *   S1 to S10    the rules in splitting.md, which also explains successor, parent and child
  *
  * Threads. Partition i of a table belongs to loop (table id + i) % loops. Every loop has its own
  * pointer to the current map. A loop may only access the parts of its own partitions: other loops
@@ -189,6 +190,8 @@ struct storage {
     void (*part_ends)(struct part *part); /* ends the backup of this part */
     /* Asks the metadata service to change an ISR (struct alter). Runs on loop 0. */
     void (*alter)(struct kvs_task *task);
+    struct kvs_task split_news; /* for loop 0: a replica of a successor has become complete */
+    _Atomic uint32_t has_split_news;
     struct loop loops[STORAGE_LOOP_MAX];
     struct sealers sealers;
     _Atomic uint32_t recovered;

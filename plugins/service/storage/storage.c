@@ -195,6 +195,7 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
     }
     probation_upkeep(part, now_ns);
     repair_look(part);
+    child_look(part);
     rebuild_look(part);
     sum->has_builds |= indexes_are_due(part);
     if (!part_is_kept_up(part)) {
@@ -214,10 +215,13 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
     figures_evicted(s, usage_of_part(t, part, &st));
     note_crowded(sum, t, &st);
     sum->has_waiters |= st.has_waiters;
-    sum->items += st.item_count;
-    sum->bytes += st.key_bytes + st.value_bytes;
     sum->full += was_full(&st, now_ns) || journal_is_full(s);
-    sum->behind += part->lead == NULL && part->leader_hw > st.leo ? part->leader_hw - st.leo : 0;
+    if (t->parent_id == 0) {
+        sum->items += st.item_count;
+        sum->bytes += st.key_bytes + st.value_bytes;
+        sum->behind +=
+            part->lead == NULL && part->leader_hw > st.leo ? part->leader_hw - st.leo : 0;
+    }
     snapshots_look(l, part, &st, now_ms);
 }
 
@@ -314,6 +318,7 @@ static int storage_init(const struct kvs_host *host, const void *conf, void **re
     atomic_init(&s->gets_room, GETS_SIZE_MAX);
     s->part_ends = backup_end;
     s->alter = alter_take;
+    s->split_news.run = split_tell;
     states_init(s);
     s->drain = kvs_arena_xcalloc(&s->states, sizeof *s->drain);
     memory_begin(s);

@@ -75,11 +75,17 @@ static void ask_part(struct part *p, const char *verb, uint64_t timeout_ms, kvs_
     struct run *r = p->run;
     char path[256];
     const struct kvs_ask ask = {.verb = verb, .path = path, .timeout_ms = timeout_ms};
+    const json_t *definition = r->pull->tables[p->table].definition;
+    int len;
 
     /* Names of tables and cursors need no encoding. */
-    (void)snprintf(path, sizeof path, "/v1/tables/%s/backup?partition=%" PRIu64 "%s%s",
+    len = snprintf(path, sizeof path, "/v1/tables/%s/backup?partition=%" PRIu64 "%s%s",
                    r->pull->tables[p->table].name, p->number,
                    p->cursor == NULL ? "" : "&cursor=", p->cursor == NULL ? "" : p->cursor);
+    if (p->cursor == NULL && has(definition, "roots")) { /* it was split */
+        (void)snprintf(path + len, sizeof path - (size_t)len, "&of=%" PRIu64,
+                       u_of(definition, "partitions"));
+    }
     while (kvs_ask_start(r->pull->ctl->client, &ask, done, p) != 0) {
         (void)kvs_client_wait(r->pull->ctl->client, 10); /* too many requests in progress */
     }

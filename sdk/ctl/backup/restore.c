@@ -193,20 +193,6 @@ static enum outcome check_empty(struct restore *r, const struct target *t)
                        t->name);
 }
 
-/* Whether the Redis protocol is on, and uses a table of this name. */
-static int is_for_redis(struct ctl *ctl, const char *name)
-{
-    const json_t *options = redis_options(ctl);
-    const char *prefix = s_of(find_in(options, "name", "table_prefix"), "value");
-
-    if (options == NULL || strncmp(name, prefix, strlen(prefix)) != 0) {
-        return 0;
-    }
-    name += strlen(prefix);
-    return strcmp(name, "channels") == 0 ||
-           (*name != '\0' && name[strspn(name, "0123456789")] == '\0');
-}
-
 /* A database of Redis is found only in a table with one partition. */
 static enum outcome check_partitions(struct restore *r, const struct target *t)
 {

@@ -15,9 +15,9 @@ static const char *subject_of(struct ctl *ctl, const json_t *job)
     if (has(job, "partition")) {
         return textf(ctl, "%s/%" PRIu64, s_of(job, "table"), u_of(job, "partition"));
     }
-    return has(job, "node")    ? s_of(job, "node")
-           : has(job, "table") ? s_of(job, "table")
-                               : "cluster";
+    return has(job, "table")  ? s_of(job, "table")
+           : has(job, "node") ? s_of(job, "node")
+                              : "cluster";
 }
 
 static const char *kind_of(const json_t *job)
@@ -65,15 +65,19 @@ static const char *show_holdup(struct ctl *ctl, const json_t *job, const char *s
 static void show_progress(struct ctl *ctl, const json_t *job, const char *subject, uint64_t begin)
 {
     uint64_t done, total, passed = mono_us() - begin, left_ms = 0;
+    const char *count = "";
 
     progress_of(job, &done, &total);
     if (done > 0 && done < total) {
         left_ms = passed / 1000 * (total - done) / done;
     }
+    if (!has(job, "partitions")) { /* a split counts in percent */
+        count = textf(ctl, "   %" PRIu64 " of %" PRIu64 " %s", done, total,
+                      has(job, "node") ? "replicas" : "partitions");
+    }
     live(ctl,
-         textf(ctl, "%s  %s  %" PRIu64 " %%   %" PRIu64 " of %" PRIu64 " %s%s", subject,
-               bar(ctl, done, total), (total == 0 ? 0 : done * 100 / total), done, total,
-               has(job, "node") ? "replicas" : "partitions",
+         textf(ctl, "%s  %s  %" PRIu64 " %%%s%s", subject, bar(ctl, done, total),
+               (total == 0 ? 0 : done * 100 / total), count,
                left_ms < 1000 ? ""
                               : textf(ctl, "   %s left", span_text(ctl, left_ms / 1000 * 1000))));
 }
@@ -117,6 +121,10 @@ enum outcome job_follow(struct ctl *ctl, const json_t *job, const char *subject,
         suggest(ctl, "kvsctl jobs show %" PRIu64, id);
     } else if (strcmp(state, "done") == 0) {
         tell(ctl, "%s", done);
+    }
+    if (has(job, "failure")) {
+        return fail(ctl, REFUSED, "job %" PRIu64 " for %s failed%s%s: %s", id, subject,
+                    has(job, "node") ? " on " : "", s_of(job, "node"), s_of(job, "failure"));
     }
     return strcmp(state, "done") == 0 || strcmp(state, "running") == 0
                ? DONE

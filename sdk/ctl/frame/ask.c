@@ -273,3 +273,16 @@ const json_t *redis_options(struct ctl *ctl)
     }
     return options;
 }
+
+int is_for_redis(struct ctl *ctl, const char *name)
+{
+    const json_t *options = redis_options(ctl);
+    const char *prefix = s_of(find_in(options, "name", "table_prefix"), "value");
+
+    if (options == NULL || strncmp(name, prefix, strlen(prefix)) != 0) {
+        return 0;
+    }
+    name += strlen(prefix);
+    return strcmp(name, "channels") == 0 ||
+           (*name != '\0' && name[strspn(name, "0123456789")] == '\0');
+}

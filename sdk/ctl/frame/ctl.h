@@ -258,6 +258,8 @@ void ctl_wait(struct ctl *ctl, const size_t *open);
 const char *cluster_name(struct ctl *ctl);
 /* The settings of transport-resp, as in GET /v1/plugins. Returns NULL if no server has it. */
 const json_t *redis_options(struct ctl *ctl);
+/* Whether the Redis protocol is on, and uses a table of this name. */
+int is_for_redis(struct ctl *ctl, const char *name);
 
 /* ---- exact.c --------------------------------------------------------------------------------- */
 

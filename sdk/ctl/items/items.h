@@ -14,6 +14,11 @@ enum outcome deletion_confirm(struct ctl *ctl, const char *what, const char *mor
 /* kvsctl items delete TABLE --prefix. The key of `op` is the prefix. */
 enum outcome deletion_by_prefix(struct ctl *ctl, const struct kvs_op *op);
 
+/* kvsctl tables change --partitions. take_options: all that were given, by their API names. */
+enum outcome table_split(struct ctl *ctl, json_t *take_options);
+/* Prints how far the split of this table is, if one is running. */
+void table_split_show(struct ctl *ctl, const json_t *table);
+
 /* How many items an index leaves out, by the leaders in GET /v1/tables/{table}/partitions. */
 uint64_t left_out_count(const json_t *partitions, const char *index);
 /* Why the index with this definition cannot hold a value of the item; NULL if it holds all. */

@@ -191,6 +191,7 @@ static enum outcome show_run(struct ctl *ctl)
                                      plural(ctl, copies, "server", "servers"))
                              : textf(ctl, "%s with a replica behind", number_text(ctl, behind)));
     show_facts(ctl, table);
+    table_split_show(ctl, table);
     show_left_out(ctl, table, partitions);
     return DONE;
 }
@@ -230,7 +231,13 @@ static const struct option_row CREATE_OPTIONS[] = {
 
 static const struct option_row CHANGE_OPTIONS[] = {
     {"replication-factor", "N", "add or remove replicas while the table is in use", OPTION_NUMBER},
-    {"no-wait", NULL, "do not wait for the replicas", OPTION_FLAG},
+    {"partitions", "N",
+     "split it while it is in use, to 2 to 8 times\nas many; the present number cancels that",
+     OPTION_NUMBER},
+    {"on", "SERVER,..", "put the new partitions on these servers", OPTION_TEXT},
+    {"dry-run", NULL, "only show where the new partitions would go", OPTION_FLAG},
+    {OPTION_CONFIRM},
+    {"no-wait", NULL, "do not wait for the replicas or partitions", OPTION_FLAG},
     {"min-in-sync-replicas", "N", "replicas that must be in sync for a write", OPTION_NUMBER},
     {"acks", "all|leader|none",
      "replicas that store a write before it succeeds;\nall: those that are in sync", OPTION_CHOICE},
@@ -307,7 +314,8 @@ static json_t *spec_of(struct ctl *ctl)
         const struct option_row *row = option_find(ctl->line.command, g->name);
         const char *name = g->name, *member;
 
-        if (option_find(NULL, name) != NULL || strcmp(name, "no-wait") == 0) {
+        if (option_find(NULL, name) != NULL || strcmp(name, "no-wait") == 0 ||
+            strcmp(name, "confirm") == 0) {
             continue;
         }
         if (strstr(name, "index") != NULL) {
@@ -374,6 +382,9 @@ static enum outcome change_run(struct ctl *ctl)
     const char *name = ctl->line.words[0];
     json_t *patch = spec_of(ctl), *table;
 
+    if (has(patch, "partitions") || has(patch, "on") || has(patch, "dry_run")) {
+        return table_split(ctl, patch);
+    }
     if (json_object_size(patch) == 0) {
         json_decref(patch);
         (void)fail(ctl, MISUSED, "name a setting to change:");
@@ -435,6 +446,7 @@ const struct command TABLES_COMMANDS[] = {
     {"tables", "change", "TABLE", "change settings or indexes of a table", CHANGE_OPTIONS,
      "kvsctl tables change carts --ttl 48h\n"
      "kvsctl tables change carts --replication-factor 3\n"
+     "kvsctl tables change carts --partitions 16\n"
      "kvsctl tables change notes --add-index legs:number:/legs --drop-index color",
      change_run, 0, NULL},
     {"tables", "delete", "TABLE", "delete a table and all its items", DELETE_OPTIONS,

@@ -22,7 +22,8 @@ extern "C" {
 /* ---- numbered buckets ------------------------------------------------------------------------ */
 
 #define KVS_HASH_ALGORITHM "jump-xxh3-64"
-#define KVS_HASH_VERSION   1u
+#define KVS_HASH_VERSION   1u /* of kvs_hash_bucket */
+#define KVS_HASH_VERSION2  2u /* of kvs_hash_bucket2 */
 
 /* XXH3-64 of the bytes with the seed. Thread-safe. */
 uint64_t kvs_hash64(struct kvs_slice key, uint64_t seed);
@@ -34,6 +35,11 @@ uint32_t kvs_hash_jump(uint64_t hash, uint32_t count);
 /* Combines both functions: returns the partition of a key in a table with `count` partitions.
  * Thread-safe. */
 uint32_t kvs_hash_bucket(struct kvs_slice key, uint64_t seed, uint32_t count);
+
+/* The same for a table that was created with `roots` partitions and split to `count`, a multiple of
+ * them. A second hash divides each root, so if count is multiplied by k, the keys of partition p
+ * stay in the partitions p * k to p * k + k - 1. Thread-safe. */
+uint32_t kvs_hash_bucket2(struct kvs_slice key, uint64_t seed, uint32_t roots, uint32_t count);
 
 /* ---- named servers --------------------------------------------------------------------------- */
 

@@ -54,5 +54,6 @@
 /* Leaders record the responses of procedures, so that a call can be repeated. */
 #define KVS_LEVEL_REPEATS 6u
 #define KVS_LEVEL_SLOTS   6u /* tables accept `slots` */
+#define KVS_LEVEL_SPLITS  6u /* a table can get more partitions (S1 to S10) */
 
 #endif

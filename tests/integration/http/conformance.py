@@ -119,7 +119,9 @@ TABLES = [
         members={"ttl_ms": 3600000, "acks": "leader"}),
     Row("PATCH", T, 200, body={"ttl": "none", "acks": "all"}, headers=[
         ("Content-Type", "application/merge-patch+json")], members={"ttl_ms": 0}),
-    Row("PATCH", T, 400, "invalid_body", {"partitions": 8}, [JSON]),
+    Row("PATCH", T, 400, "invalid_body", {"partitions": 6}, [JSON]),
+    Row("PATCH", T + "?dry_run=true", 200, body={"partitions": 8}, headers=[JSON],
+        members={"servers.0.name": "standalone-1", "servers.0.replicas": 8}),
     Row("PATCH", T, 400, "unknown_member", {"tttl": "1h"}, [JSON]),
     Row("PATCH", T, 400, "malformed", {"ttl": "1h"}, [JSON, ("If-Match", '"1"')]),
     Row("PATCH", "/v1/tables/none", 404, "table_not_found", {"ttl": "1h"}, [JSON]),

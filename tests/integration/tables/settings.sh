@@ -49,7 +49,7 @@ limits() {
 }
 
 alterations() {
-    alter small '{"partitions":2}'
+    alter small '{"partitions":2,"acks":"all"}'
     expect_code 400 invalid_body
     alter small '{"min_in_sync_replicas":2}'
     expect_code 400 invalid_body

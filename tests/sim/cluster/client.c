@@ -149,6 +149,8 @@ static void write_line(struct client *c, const struct exchange *x, enum history_
     if (outcome != HISTORY_UNKNOWN) {
         (void)snprintf(end, sizeof end, "%" PRIu64, w->now);
     }
+    /* After a split, a number names another log. The writes of one key stay in one order. */
+    partition = w->conf->splits && partition[0] != '\0' ? c->key_text + 1 : partition;
     /* Otherwise another node may have been the leader when it was written. */
     if (ok && partition[0] != '\0' && !c->doubt) {
         (void)snprintf(place, sizeof place, "%u%s@%s", c->table + 1, partition,
@@ -456,6 +458,7 @@ void load_calm(struct world *w)
     w->load->calm = 1;
     load_resume(w->load);
     operator_begin(&drain);
+    splits_calm(w);
     world_run(w, CALM_MS);
     operator_end(&drain);
     world_run(w, CALM_MS);

@@ -12,6 +12,7 @@
  *   lasting.c     faults that stay, in place of that list; the cluster must make progress
  *   disks.c       disks that lose files, return older ones, or are set back
  *   clocks.c      a clock that is wrong, and jumps
+ *   split.c       an operator who splits tables, and troubles at the worst moment
  *   client.c      clients, and the history of the responses they received
  *   batch.c       clients that send many operations at once
  *   pass.c        reading whole tables, page by page
@@ -19,7 +20,9 @@
  *   follow.c      clients that follow the changes of a table
  *   bank.c        clients of a procedure that moves amounts between items
  *   memory.c      a memory limit, and clients that fill it
+ *   counts.c      clients that repeat batches of adds, also long after their response
  *   invariants.c  what must be true for the replicas after every step
+ *   shares.c      what must be true when a successor takes over
  *   main.c        seeds, digests, and which troubles are needed for a failure
  *
  * All random numbers come from world->rng or from a node's fake host, which is seeded from it.
@@ -58,6 +61,8 @@ struct conf {
     uint32_t links;      /* with lasting: many links break */
     uint32_t disks;      /* a disk loses what was synced (disks.c) */
     uint32_t clocks;     /* the clock of one server jumps (clocks.c) */
+    uint32_t splits;     /* tables are split (split.c) */
+    uint32_t single;     /* tables have one replica, and no disk is lost */
     uint32_t verbose;    /* 1: print events; 2: also every call */
     const char *storage_plugin, *metadata_plugin;
 };
@@ -122,6 +127,9 @@ struct world {
     struct banks *banks;     /* only with conf.procedures */
     struct lasting *lasting; /* only with conf.lasting */
     struct disks *disks;     /* only with conf.disks */
+    struct splits *splits;   /* only with conf.splits, like the next two */
+    struct counts *counts;
+    struct shares *shares;
 };
 
 uint64_t world_random(struct world *w, uint64_t below);
@@ -253,6 +261,8 @@ struct trouble {
 /* Draws the troubles of a seed, ordered by time, and returns their number. */
 uint32_t trouble_draw(const struct conf *conf, uint64_t seed, struct trouble list[TROUBLE_MAX]);
 void trouble_print(const struct trouble *t, FILE *out);
+/* Begins one more trouble, which is not in the list. */
+void trouble_add(struct trouble t);
 /* Schedules the troubles. */
 void trouble_begin(struct world *w);
 
@@ -296,6 +306,37 @@ void disks_decide(struct world *w);
 void clocks_begin(struct world *w);
 /* Without other troubles: that server must lead nothing, and be named. Then its clock is set. */
 void clocks_judge(struct world *w);
+
+/* ---- split.c --------------------------------------------------------------------------------- */
+
+#define SPLIT_COUNT_MAX 24u /* partitions of a table */
+
+/* Splits tables and cancels splits, beside the other troubles and for as long. */
+void splits_begin(struct world *w);
+/* To be called when an entry has changed the true metadata. */
+void splits_agreed(struct world *w);
+/* Without troubles: begins one more split, which no client may notice. */
+void splits_calm(struct world *w);
+void splits_tell(const struct world *w); /* prints how many there were */
+
+/* ---- counts.c -------------------------------------------------------------------------------- */
+
+void counts_begin(struct world *w);
+/* Sends this server a batch that is written in several slices. */
+void counts_send_large(struct world *w, uint32_t node);
+/* Without troubles: each counter must equal the adds that have succeeded. */
+void counts_judge(struct world *w);
+
+/* ---- shares.c -------------------------------------------------------------------------------- */
+
+struct part;
+/* To be called when a leader has committed more. */
+void shares_committed(const struct node *n, const struct part *part);
+/* To be called before an entry that may swap a successor in is applied, and after it. */
+void shares_before(struct world *w);
+void shares_after(struct world *w);
+/* The id of the table that this one has succeeded, and its partitions; 0: there is none. */
+uint32_t shares_parent(const struct world *w, uint32_t table_id, uint32_t *ret_count);
 
 /* ---- client.c -------------------------------------------------------------------------------- */
 
@@ -370,7 +411,9 @@ void watch_step(struct node *n);
 void watch_forget(struct node *n);
 /* To be called when an entry is agreed on. */
 void watch_agreed(struct world *w, uint64_t index, struct kvs_slice entry);
-/* The offset after the last committed record of a partition. */
+/* The replica of a node. NULL: it has none, or one that may have lost data. */
+const struct part *replica_on(const struct node *n, uint64_t stream);
+/* The offset after the last committed record of a partition, in any layout of its table. */
 uint64_t watch_committed(const struct world *w, const char *table, uint32_t partition);
 /* A client was told that changes are no longer available, and needs those from next[partition] on.
  * Fails if all replicas have them. */

@@ -402,6 +402,22 @@ static void take_list(struct follower *f, const json_t *page)
     f->judges = f->judges && next != NULL;
 }
 
+/* S8: a split ends only cursors that are still copying. */
+static void check_gone(const struct follower *f, const struct exchange *x)
+{
+    struct world *w = f->all->world;
+    struct kvs_problem_seen problem;
+
+    kvs_problem_read(x->reply, &problem);
+    if (strstr(problem.detail, "was split") == NULL || !f->starts) {
+        watch_gone(w, f->table, f->now.next, PARTITIONS);
+    }
+    if (w->splits != NULL && w->disks == NULL && strstr(problem.detail, "no longer kept") == NULL &&
+        !f->starts) {
+        world_fail(w, "a follower of %s was told: %s", f->table, problem.detail);
+    }
+}
+
 static void on_answer(struct exchange *x, int rc)
 {
     struct follower *f = x->arg;
@@ -409,7 +425,7 @@ static void on_answer(struct exchange *x, int rc)
         rc != 0 || x->status != 200 ? NULL : json_loadb(x->reply.ptr, x->reply.len, 0, NULL);
 
     if (page == NULL && rc == 0 && x->status == 410) {
-        watch_gone(f->all->world, f->table, f->now.next, PARTITIONS);
+        check_gone(f, x);
         begin_anew(f);
     } else if (page == NULL && x->status >= 400 && x->status < 500 && x->status != 429) {
         world_fail(f->all->world, "a follower of %s was refused: %.*s", f->table, (int)x->reply.len,

@@ -12,7 +12,7 @@
 #include "cluster.h"
 #include "machine/state.h"
 
-#define STREAM_SLOTS 256u         /* partitions, including those of dropped tables */
+#define STREAM_SLOTS 2048u        /* partitions, including those of dropped tables */
 #define DIGESTED_MAX (512u << 10) /* larger ones (memory.c) are compared only at the end */
 
 /* State of a replica after the last step. */
@@ -121,12 +121,15 @@ void watch_agreed(struct world *w, uint64_t index, struct kvs_slice entry)
 {
     uint64_t value, before = w->watch->truth.version;
 
+    shares_before(w);
     (void)state_apply(&w->watch->truth, index, entry, &value); /* the entry may be refused */
     check_accused(w);
     if (w->conf->verbose > 0 && w->watch->truth.version != before) {
         world_tell(w, "agreed: %.*s", entry.len > 600 ? 600 : (int)entry.len, entry.ptr);
         tell_changes(w);
     }
+    shares_after(w);
+    splits_agreed(w);
 }
 
 /* ---- replicas -------------------------------------------------------------------------------- */
@@ -136,8 +139,7 @@ static const struct storage *storage_of(const struct node *n)
     return n->up && !n->is_metadata ? n->instances[n->instance_count - 1].self : NULL;
 }
 
-/* NULL: it has no replica, or one that may have lost data. */
-static const struct part *replica_on(const struct node *n, uint64_t stream)
+const struct part *replica_on(const struct node *n, uint64_t stream)
 {
     const struct storage *s = storage_of(n);
     uint32_t table = (uint32_t)(stream >> 32), number = (uint32_t)stream;
@@ -249,6 +251,7 @@ static void check_leases(const struct node *n, const struct log *log, const stru
 
         if (former != NULL && former->leader_epoch < part->leader_epoch &&
             partition_knows_committed(former->partition) &&
+            !partition_is_frozen(former->partition) &&
             (former->lead == NULL || node_clock(other, w->now) < former->svc->lease_until_ns)) {
             world_fail(w,
                        "partition %" PRIx64
@@ -256,6 +259,16 @@ static void check_leases(const struct node *n, const struct log *log, const stru
                        "reads in epoch %u",
                        log->stream, n->id, part->leader_epoch, other->id, former->leader_epoch);
         }
+    }
+}
+
+/* S4: a table and its successor never both serve. */
+static void check_parent_leases(const struct node *n, const struct part *part)
+{
+    uint32_t count = 0, id = shares_parent(n->world, (uint32_t)(part->stream >> 32), &count);
+
+    for (uint32_t i = 0; id != 0 && i < count; i++) {
+        check_leases(n, log_of(n->world->watch, kvs_stream(id, i)), part);
     }
 }
 
@@ -322,12 +335,14 @@ static void look(const struct node *n, const struct part *part)
     if (is_trusted && (!seen->is_trusted || seen->leader_epoch != part->leader_epoch)) {
         check_leader(n, log, part);
     }
-    if (leads && hw > seen->hw) {
+    if ((leads || part->role == ROLE_ALONE) && hw > seen->hw) {
         check_committed(n, log, part);
         log->committed = hw > log->committed ? hw : log->committed;
+        shares_committed(n, part);
     }
     if (leads && hw > seen->hw && hw > partition_epoch_start(part->partition)) {
         check_leases(n, log, part);
+        check_parent_leases(n, part);
     }
     if (serves) {
         check_served(n, log, part);
@@ -367,8 +382,20 @@ void watch_step(struct node *n)
 uint64_t watch_committed(const struct world *w, const char *table, uint32_t partition)
 {
     const struct meta_table *t = state_table(&w->watch->truth, table);
+    uint32_t count = t == NULL ? 0 : t->spec.partitions;
+    uint64_t end = 0;
 
-    return t == NULL ? 0 : log_of(w->watch, kvs_stream(t->id, partition))->committed;
+    for (uint32_t id = t == NULL ? 0 : t->id; id != 0; id = shares_parent(w, id, &count)) {
+        /* The response may be from before a split, or have records from before it. */
+        uint32_t numbers[] = {partition, partition * count / t->spec.partitions};
+
+        for (size_t i = 0; i < KVS_ARRAY_COUNT(numbers); i++) {
+            uint64_t committed = log_of(w->watch, kvs_stream(id, numbers[i]))->committed;
+
+            end = committed > end ? committed : end;
+        }
+    }
+    return end;
 }
 
 /* Searches all replicas for the changes that a client was told are gone. */
@@ -423,12 +450,12 @@ void watch_gone(struct world *w, const char *table, const uint64_t *next, uint32
 
     search->world = w;
     search->table = table;
-    for (uint32_t i = 0; i < partitions; i++) {
+    for (uint32_t i = 0; i < t->spec.partitions; i++) {
         const struct meta_partition *p = &t->partitions[i];
 
         for (uint32_t k = 0; k < p->replica_count; k++) {
             probe(search, world_node(w, truth->nodes[p->replicas[k]].id), kvs_stream(t->id, i),
-                  next[i]);
+                  t->spec.partitions == partitions ? next[i] : 0);
         }
     }
 }
@@ -516,5 +543,5 @@ const char *watch_unhealed(struct world *w)
             }
         }
     }
-    return why;
+    return why == NULL && truth->split.table != 0 ? "a split has not ended" : why;
 }

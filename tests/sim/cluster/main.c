@@ -28,6 +28,8 @@ static const char USAGE[] =
     "  --links        the same with many broken links between storage servers\n"
     "  --disks        a disk loses files, returns older ones, or is set back\n"
     "  --clocks       the clock of one server is wrong, and jumps\n"
+    "  --splits       tables are split, and splits are canceled\n"
+    "  --single       tables have one replica, and no disk is lost\n"
     "  --twice        run each seed two times: the digests must be equal\n"
     "  --must-fail    succeed if a seed fails: for plugins that break a rule\n"
     "  --service-storage FILE, --service-metadata FILE    plugins to try instead\n"
@@ -82,6 +84,10 @@ static uint64_t run(uint64_t seed)
     if (conf.clocks) {
         clocks_begin(w);
     }
+    if (conf.splits) {
+        counts_begin(w);
+        splits_begin(w);
+    }
     if (conf.lasting) {
         lasting_run(w);
     } else {
@@ -118,6 +124,10 @@ static uint64_t run(uint64_t seed)
     }
     if (conf.procedures) {
         banks_judge(w);
+    }
+    if (conf.splits) {
+        counts_judge(w);
+        splits_tell(w);
     }
     load_judge(w);
     if (conf.disks) {
@@ -276,6 +286,8 @@ enum {
     LINKS,
     DISKS,
     CLOCKS,
+    SPLITS,
+    SINGLE,
     TWICE,
     MUST_FAIL,
     STORAGE_SO,
@@ -298,6 +310,8 @@ static const struct option OPTIONS[] = {
     {"links", no_argument, NULL, LINKS},
     {"disks", no_argument, NULL, DISKS},
     {"clocks", no_argument, NULL, CLOCKS},
+    {"splits", no_argument, NULL, SPLITS},
+    {"single", no_argument, NULL, SINGLE},
     {"twice", no_argument, NULL, TWICE},
     {"must-fail", no_argument, NULL, MUST_FAIL},
     {"service-storage", required_argument, NULL, STORAGE_SO},
@@ -353,6 +367,12 @@ int main(int argc, char **argv)
         case CLOCKS:
             conf.clocks = 1;
             break;
+        case SPLITS:
+            conf.splits = 1;
+            break;
+        case SINGLE:
+            conf.single = 1;
+            break;
         case TWICE:
             twice = 1;
             break;
@@ -380,7 +400,7 @@ int main(int argc, char **argv)
     }
     if (optind < argc || conf.metadata_count == 0 || conf.storage_count == 0 ||
         conf.metadata_count + conf.storage_count > NODE_MAX ||
-        (conf.lasting && (conf.storage_count < 3 || shrinks))) {
+        (conf.lasting && (conf.storage_count < 3 || shrinks || conf.splits))) {
         return usage();
     }
     return shrinks ? shrink(first) : many(first, last, must_fail);

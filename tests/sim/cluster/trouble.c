@@ -62,7 +62,9 @@ uint32_t trouble_draw(const struct conf *conf, uint64_t seed, struct trouble lis
     uint64_t at_ms = 0, end_ms = conf->seconds * 1000;
     /* Both in one run might leave no replica that is known to be complete, which would require an
      * operator. */
-    uint32_t disks = conf->disks ? 3 : (uint32_t)world_random(&dice, conf->operators ? 3 : 2);
+    uint32_t disks = conf->disks    ? 3
+                     : conf->single ? 2
+                                    : (uint32_t)world_random(&dice, conf->operators ? 3 : 2);
 
     while (n < TROUBLE_MAX && (at_ms += world_random(&dice, PAUSE_MS)) < end_ms) {
         struct trouble t = {.at_ms = at_ms, .kind = draw_kind(&dice, conf)};
@@ -257,6 +259,14 @@ static void begin(void *arg)
         return;
     }
     world_after(w, t->for_ms * MS, end, t);
+}
+
+void trouble_add(struct trouble t)
+{
+    struct trouble *kept = world_alloc(sizeof *kept);
+
+    *kept = t;
+    world_after(t.world, t.at_ms * MS, begin, kept);
 }
 
 void trouble_begin(struct world *w)

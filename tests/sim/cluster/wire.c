@@ -290,6 +290,15 @@ static void call_self(void *arg, struct kvs_call *call)
     call_send(n, n->index, call);
 }
 
+/* A child asks its parent within the process if they are on the same server. */
+static void call_here(void *node, struct kvs_call *call)
+{
+    struct node *n = node;
+
+    call->status = 0; /* it is answered later */
+    call_send(n, n->index, call);
+}
+
 void wire_attach(struct node *n)
 {
     static const struct kvs_transport_ops OPS = {
@@ -298,4 +307,6 @@ void wire_attach(struct node *n)
     kvs_mock_add(n->mock, KVS_KIND_TRANSPORT, "rest", &OPS, n); /* replaces the mock's own */
     kvs_mock_on_call(n->mock, "quorum.endpoints", call_self, n);
     kvs_mock_on_call(n->mock, "quorum.clock", call_self, n);
+    kvs_mock_on_call(n->mock, "replica.snapshot", call_here, n);
+    kvs_mock_on_call(n->mock, "replica.divide", call_here, n);
 }

@@ -189,7 +189,7 @@ const struct node *world_node(const struct world *w, const char *id)
 
 uint32_t world_factor(const struct world *w)
 {
-    return w->conf->storage_count < 3 ? w->conf->storage_count : 3;
+    return w->conf->single ? 1 : w->conf->storage_count < 3 ? w->conf->storage_count : 3;
 }
 
 static void set_clocks(void *arg)

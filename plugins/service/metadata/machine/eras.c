@@ -62,6 +62,7 @@ void history_leap(struct meta_work *w, uint64_t version, uint32_t next_table_id)
     s->dropped_epoch = epoch_after(w, s->dropped_epoch);
     s->history.count = 0;
     s->lost = (struct seen_map){0};
+    split_abort(w, SPLIT_SET_BACK, ""); /* the table may have been written since its freeze */
     for (uint32_t slot = 0; slot < s->node_count; slot++) {
         if (state_is_live(&s->nodes[slot])) {
             node_session_end(w, slot, &(struct evidence){.loss = LOSS_NONE});
@@ -85,7 +86,7 @@ int history_accept(struct meta_work *w, const json_t *cmd)
     struct meta_state *s = w->s;
 
     (void)cmd;
-    if (!state_is_set_back(s) || state_id_reused(s) != NULL) {
+    if (!state_is_set_back(s) || state_id_reused(s) != NULL || state_lacks_swap(s)) {
         return KVS_ECONFLICT;
     }
     history_leap(w, (uint64_t)s->lost.version, (uint32_t)s->lost.next_table_id);

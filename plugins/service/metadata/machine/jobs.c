@@ -6,7 +6,7 @@
  *   remove    moves the node's replicas to others, a few partitions at a time, then removes it
  *   reassign  gives one partition the requested replicas
  *
- * growth.c and guided.c have the others. A setting limits how many moves run at once. */
+ * growth.c, guided.c and split.c have the others. A setting limits how many moves run at once. */
 #include "machine.h"
 
 /* ---- the list of jobs ------------------------------------------------------------------------ */
@@ -105,6 +105,9 @@ uint32_t state_job_left(const struct meta_state *s, const struct meta_job *job)
     if (job->kind == JOB_REASSIGN) {
         return 1;
     }
+    if (job->kind == JOB_SPLIT) {
+        return job->total - s->split.percent;
+    }
     if (job->is_guided && (job->kind == JOB_BALANCE || job->kind == JOB_REPAIR)) {
         return job->left + state_moves_running(s);
     }
@@ -156,6 +159,9 @@ const struct meta_node *state_job_holdup(const struct meta_state *s, const struc
 
     if (job->state != JOB_RUNNING || job->kind == JOB_DRAIN) {
         return NULL;
+    }
+    if (job->kind == JOB_SPLIT) {
+        return state_split_holdup(s);
     }
     for (uint32_t k = 0; k < s->table_count; k++) {
         for (uint32_t i = 0; i < s->tables[k]->spec.partitions; i++) {
@@ -359,6 +365,9 @@ static int job_step(struct meta_work *w, struct meta_job *job)
     }
     if (job->kind == JOB_REPAIR) {
         return repair_step(w, job);
+    }
+    if (job->kind == JOB_SPLIT) {
+        return split_step(w);
     }
     if (state_job_left(w->s, job) > 0) {
         return 0;
@@ -646,6 +655,10 @@ int job_cancel(struct meta_work *w, const json_t *cmd)
     }
     if (job->kind == JOB_DRAIN) {
         undrain(w, job->node);
+        return 0;
+    }
+    if (job->kind == JOB_SPLIT) {
+        split_abort(w, SPLIT_OK, "");
         return 0;
     }
     if (job->kind != JOB_REASSIGN) {

@@ -258,8 +258,9 @@ static int load_guidance(json_t *v, uint32_t node_count, struct meta_job *j)
 
 static int load_job(const json_t *v, uint32_t node_count, struct meta_job *j)
 {
-    static const uint64_t MAX[9] = {INT64_MAX,  JOB_REPAIR, JOB_CANCELED, INT64_MAX, INT64_MAX,
-                                    UINT32_MAX, UINT32_MAX, UINT32_MAX,   1};
+    static const uint64_t MAX[9] = {INT64_MAX,  JOB_SPLIT,  JOB_CANCELED,
+                                    INT64_MAX,  INT64_MAX,  UINT32_MAX,
+                                    UINT32_MAX, UINT32_MAX, SPLIT_FAULTS - 1};
     const char *node = json_string_value(json_array_get(v, 9));
     uint64_t n[9];
 
@@ -404,7 +405,8 @@ static int load_table(struct meta_state *s, const json_t *o, struct meta_table *
     t->min_isr_wanted = (uint32_t)min_isr_wanted;
     t->next_index_id = (uint32_t)next_index_id;
     (void)json_object_set_new(spec, "name", json_string(t->name));
-    if (load_spec(spec, t) != 0 || json_array_size(parts) != t->spec.partitions) {
+    if (load_spec(spec, t) != 0 || lineage_load(o, t) != 0 ||
+        json_array_size(parts) != t->spec.partitions) {
         t->spec.partitions = 0;
         return KVS_ECORRUPT;
     }
@@ -552,6 +554,7 @@ static int load_rest(struct meta_state *s, const json_t *root)
     rc = rc != 0 ? rc : load_members(s, json_object_get(root, "members"));
     rc = rc != 0 ? rc : marks_load(s, root);
     rc = rc != 0 ? rc : load_jobs(s, json_object_get(root, "jobs"));
+    rc = rc != 0 ? rc : split_load(s, root);
     rc = rc != 0 ? rc : load_tokens(s, root);
     rc = rc != 0 ? rc : load_buf(&s->outages, json_object_get(root, "outages"));
     rc = rc != 0 ? rc : load_buf(&s->archives, json_object_get(root, "archives"));

@@ -32,6 +32,7 @@ int command_hex(const json_t *cmd, const char *key, uint64_t *ret_v);
  * `max`. If it is missing, *ret_v is unchanged. */
 int command_u64(const json_t *cmd, const char *key, uint64_t max, uint64_t *ret_v);
 void *state_must_alloc(struct meta_state *s, size_t size);
+void state_free(struct meta_state *s, void *take_p, size_t size); /* what that has returned */
 void state_must_grow(struct meta_state *s, void **list, uint32_t count, uint32_t *cap, size_t each);
 
 /* Returns the table for modification: `t` itself, or a copy that replaces it if copies of the state
@@ -169,6 +170,20 @@ int history_doubt(struct meta_work *w, const json_t *cmd);
 int history_accept(struct meta_work *w, const json_t *cmd);
 /* Lets the state continue after a map with this version and next id, which it does not have. */
 void history_leap(struct meta_work *w, uint64_t version, uint32_t next_table_id);
+/* split.c */
+int split_begin(struct meta_work *w, const json_t *cmd, uint64_t *ret_id);
+int split_progress(struct meta_work *w, const json_t *cmd);
+int split_freeze(struct meta_work *w, const json_t *cmd);
+int split_thaw(struct meta_work *w, const json_t *cmd);
+int split_swap(struct meta_work *w, const json_t *cmd);
+int split_fail(struct meta_work *w, const json_t *cmd);
+/* Ends the running split, if there is one: with SPLIT_OK as canceled, otherwise as failed. */
+void split_abort(struct meta_work *w, enum split_fault fault, const char *node);
+int split_step(struct meta_work *w);
+/* Reads what split_save has written; after the tables and the jobs. */
+int split_load(struct meta_state *s, const json_t *root);
+/* Reads first_id, roots and split_at into a table that has its id and settings. */
+int lineage_load(const json_t *o, struct meta_table *t);
 /* rebuild.c */
 int rebuild_piece(struct meta_work *w, const json_t *cmd);
 int rebuild_apply(struct meta_work *w, const json_t *cmd);

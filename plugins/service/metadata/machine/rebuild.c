@@ -101,10 +101,13 @@ static int partition_take(const json_t *v, const struct cast *cast, struct meta_
 /* Reads what table_view has written. */
 static int definition_take(json_t *view, struct meta_table *t)
 {
-    static const char *const FACTS[] = {"id",   "ttl_ms",      "state",     "created_at",
-                                        "hash", "alter_count", "altered_at"};
+    static const char *const FACTS[] = {"id",    "ttl_ms",      "state",      "created_at",
+                                        "hash",  "alter_count", "altered_at", "first_id",
+                                        "roots", "split_at"};
     const char *seed = command_text(json_object_get(view, "hash"), "seed", 20);
     uint64_t id = 0;
+    json_t *settings;
+    int rc;
 
     if (seed == NULL || kvs_u64_parse(kvs_slice_str(seed), &t->seed) != 0 ||
         command_u64(view, "id", INT32_MAX, &id) != 0 ||
@@ -113,13 +116,16 @@ static int definition_take(json_t *view, struct meta_table *t)
         command_u64(view, "altered_at", INT64_MAX, &t->altered_at) != 0) {
         return KVS_EINVAL;
     }
+    settings = json_copy(view);
     for (size_t i = 0; i < KVS_ARRAY_COUNT(FACTS); i++) {
-        (void)json_object_del(view, FACTS[i]);
-    }
-    if (load_spec(view, t) != 0) {
-        return KVS_EINVAL;
+        (void)json_object_del(settings, FACTS[i]);
     }
     t->id = (uint32_t)id;
+    rc = load_spec(settings, t);
+    json_decref(settings);
+    if (rc != 0 || lineage_load(view, t) != 0) {
+        return KVS_EINVAL;
+    }
     t->next_index_id = INDEX_IDS_SKIPPED;
     for (uint32_t i = 0; i < t->spec.index_count; i++) {
         uint32_t next = t->spec.indexes[i].id + INDEX_IDS_SKIPPED;

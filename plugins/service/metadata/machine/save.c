@@ -11,7 +11,8 @@
  *    "tables":[{"id","name","seed":hex,"created_at","changed","next_index_id","spec":{..},
  *               "partitions":["<numbers>",..],
  *               "provisional_until":N,"min_isr_wanted":N,       each only if it is set
- *               "alter_count":N,"altered_at":N,"unsynced_until":N}],      likewise
+ *               "alter_count":N,"altered_at":N,"unsynced_until":N,        likewise
+ *               "first_id":N,"roots":N,"split_at":N}],                    likewise
  *    "jobs":[[id,kind,state,created_at,finished_at,total,table,partition,begun,"node",[target],
  *             [left,lack_slot,lack_bytes]]],          the last only if it is guided
  *    "marks":[{"id","mark":N}],                       only if there are any
@@ -22,6 +23,7 @@
  *    "outages":"<lines>","lasting":"<object>",        each only if there are any
  *    "eras":[..],"lost":[..],                         likewise; see ../../history.h
  *    "rebuilt":N,"interim_id":"..","plan":"<text>",   likewise; see rebuild.c
+ *    "split":{..},                                    likewise; see split.c
  *    "archives":"<object>"}                           likewise
  *
  * A partition is a string of decimal numbers separated by spaces: leader slot + 1 (0: none), leader
@@ -154,14 +156,16 @@ static json_t *table_json(const struct meta_table *t)
     for (uint32_t i = 0; i < t->spec.partitions; i++) {
         (void)json_array_append_new(parts, partition_json(&t->partitions[i]));
     }
-    return json_pack("{s:I, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:o*, s:o*, s:o*, s:o*, s:o*}", "id",
-                     (json_int_t)t->id, "name", t->name, "seed", hex64(t->seed), "created_at",
-                     (json_int_t)t->created_at, "changed", (json_int_t)t->changed, "next_index_id",
-                     (json_int_t)t->next_index_id, "spec", spec_json(&t->spec), "partitions", parts,
-                     "provisional_until", unless_zero(t->provisional_until), "min_isr_wanted",
-                     unless_zero(t->min_isr_wanted), "alter_count", unless_zero(t->alter_count),
-                     "altered_at", unless_zero(t->altered_at), "unsynced_until",
-                     unless_zero(t->unsynced_until));
+    return json_pack(
+        "{s:I, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*}",
+        "id", (json_int_t)t->id, "name", t->name, "seed", hex64(t->seed), "created_at",
+        (json_int_t)t->created_at, "changed", (json_int_t)t->changed, "next_index_id",
+        (json_int_t)t->next_index_id, "spec", spec_json(&t->spec), "partitions", parts,
+        "provisional_until", unless_zero(t->provisional_until), "min_isr_wanted",
+        unless_zero(t->min_isr_wanted), "alter_count", unless_zero(t->alter_count), "altered_at",
+        unless_zero(t->altered_at), "unsynced_until", unless_zero(t->unsynced_until), "first_id",
+        unless_zero(t->first_id), "roots", unless_zero(t->roots), "split_at",
+        unless_zero(t->split_at));
 }
 
 static json_t *settings_json(const struct meta_state *s)
@@ -284,6 +288,7 @@ char *state_save(const struct meta_state *s)
     former_leases_save(s, root);
     history_save(s, root);
     marks_save(s, root);
+    split_save(s, root);
     text_save(root, "outages", &s->outages);
     text_save(root, "lasting", &s->lasting);
     text_save(root, "archives", &s->archives);

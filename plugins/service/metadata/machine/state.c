@@ -17,6 +17,7 @@
  *   token.create token.limit token.delete outages.note archives.expect           lines.c
  *   history.doubt history.accept                                                 eras.c
  *   rebuild.piece rebuild.apply                                                  rebuild.c
+ *   split.begin split.progress split.freeze split.thaw split.swap split.fail     split.c
  *   isr.alter                                                                    alter.c
  *   leaders.prefer partition.recover                                             election.c
  *   node.drain node.undrain node.remove partition.reassign job.cancel            jobs.c
@@ -131,6 +132,11 @@ void *state_must_alloc(struct meta_state *s, size_t size)
 
     KVS_ASSERT(s->host, p != NULL);
     return p;
+}
+
+void state_free(struct meta_state *s, void *take_p, size_t size)
+{
+    kvs_free(s->host, &TAG, take_p, size);
 }
 
 void state_must_grow(struct meta_state *s, void **list, uint32_t count, uint32_t *cap, size_t each)
@@ -443,6 +449,9 @@ static int table_alter(struct meta_work *w, const json_t *cmd)
     if (first_epoch_read(cmd, &first_epoch) != 0) {
         return KVS_EINVAL;
     }
+    if (s->split.table == t->id) {
+        return KVS_ECONFLICT; /* S2 */
+    }
     spec = t->spec;
     next_id = t->next_index_id;
     rc = spec_parse(json_object_get(cmd, "body"), SPEC_ALTER, &spec, NULL, &next_id, &member, NULL);
@@ -580,6 +589,12 @@ static const struct meta_op {
     {"member.mark", KVS_LEVEL_GUIDED, member_mark, NULL},
     {"rebuild.piece", KVS_LEVEL_REBUILD, rebuild_piece, NULL},
     {"rebuild.apply", KVS_LEVEL_REBUILD, rebuild_apply, NULL},
+    {"split.begin", KVS_LEVEL_SPLITS, NULL, split_begin},
+    {"split.progress", KVS_LEVEL_SPLITS, split_progress, NULL},
+    {"split.freeze", KVS_LEVEL_SPLITS, split_freeze, NULL},
+    {"split.thaw", KVS_LEVEL_SPLITS, split_thaw, NULL},
+    {"split.swap", KVS_LEVEL_SPLITS, split_swap, NULL},
+    {"split.fail", KVS_LEVEL_SPLITS, split_fail, NULL},
 };
 
 static const struct meta_op *op_find(const char *name)

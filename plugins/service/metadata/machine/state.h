@@ -195,6 +195,7 @@ enum meta_job_kind {
     JOB_REPLICATE = 3,
     JOB_BALANCE = 4,
     JOB_REPAIR = 5,
+    JOB_SPLIT = 6,
 };
 enum meta_job_state { JOB_RUNNING = 0, JOB_DONE = 1, JOB_FAILED = 2, JOB_CANCELED = 3 };
 
@@ -206,13 +207,18 @@ struct meta_job {
     uint32_t kind;  /* enum meta_job_kind */
     uint32_t state; /* enum meta_job_state */
     uint32_t total; /* how much had to be moved at the start */
-    uint32_t table; /* JOB_REASSIGN, JOB_REPLICATE */
+    uint32_t table; /* JOB_REASSIGN, JOB_REPLICATE, JOB_SPLIT */
     union {
-        uint32_t partition; /* JOB_REASSIGN */
-        uint32_t min_isr;   /* JOB_REPLICATE: of the table at the end */
+        uint32_t partition;  /* JOB_REASSIGN */
+        uint32_t min_isr;    /* JOB_REPLICATE: of the table at the end */
+        uint32_t partitions; /* JOB_SPLIT: likewise */
     };
-    uint32_t begun;               /* JOB_REASSIGN: the move has started */
-    char node[META_NODE_ID_SIZE]; /* JOB_DRAIN, JOB_REMOVE, JOB_REPAIR */
+    union {
+        uint32_t begun; /* JOB_REASSIGN: the move has started */
+        uint32_t fault; /* JOB_SPLIT: enum split_fault */
+    };
+    char
+        node[META_NODE_ID_SIZE]; /* JOB_DRAIN, JOB_REMOVE, JOB_REPAIR; what a JOB_SPLIT failed on */
     uint16_t target[META_SLOT_MAX];
     uint8_t target_count, is_guided, reserved[6]; /* is_guided: the leader plans it; see guided.c */
     uint32_t left; /* of a guided balance or repair: steps to begin */
@@ -254,6 +260,10 @@ struct meta_table {
     uint64_t provisional_until;
     uint64_t unsynced_until; /* R8: writes may be unsynced until this Unix time; or 0 */
     uint32_t min_isr_wanted; /* by a change of the factor that has not been completed; or 0 */
+    /* S1: the id and the number of partitions before its first split, and the Unix ms of the last
+     * one. All 0: it was never split. */
+    uint32_t first_id, roots;
+    uint64_t split_at;
     struct meta_spec spec;
     struct meta_partition *partitions; /* [spec.partitions] */
     /* The members from here on are not part of the state. The live state and its copies share
@@ -264,6 +274,31 @@ struct meta_table {
     uint64_t *versions;
     char *text;
     size_t text_table_len, text_partitions_len;
+};
+
+#define SPLIT_PARTITIONS_MAX 256u
+#define SPLIT_FACTOR_MAX     8u
+
+/* Why a split has failed. Logs and snapshots have these numbers. */
+enum split_fault {
+    SPLIT_OK,
+    SPLIT_DROPPED,    /* the table was */
+    SPLIT_REMOVED,    /* a node of the successor is being removed */
+    SPLIT_REPLICATED, /* the replication factor has changed */
+    SPLIT_SET_BACK,   /* R23 */
+    SPLIT_NO_MEMORY,  /* on a node of the successor */
+    SPLIT_MISPLACED,  /* the table has data of Redis that would be scattered */
+    SPLIT_FAULTS,
+};
+
+/* The split that is running (split.c), or all 0. Its successor is no table of the state until the
+ * swap, so elections, moves and the status do not know it. */
+struct meta_split {
+    uint32_t table, successor; /* ids */
+    uint32_t partitions;
+    uint32_t freeze;  /* S4: the leader epoch with which the table was frozen; 0: it serves */
+    uint32_t percent; /* of the copy */
+    struct slots replicas[SPLIT_PARTITIONS_MAX];
 };
 
 struct meta_state {
@@ -298,6 +333,7 @@ struct meta_state {
     struct kvs_buf outages;  /* past outages: lines of JSON, oldest first; see outages.c */
     struct kvs_buf lasting;  /* current outages: a JSON object, by name; "": none */
     struct kvs_buf archives; /* expected archives: a JSON object, see archives.c; "": none */
+    struct meta_split split;
     struct history history;
     /* R23: a storage server has seen this map, which the state lacks. Until an operator accepts
      * that, most commands are rejected with KVS_EFAILED. All 0: there is none. */
@@ -430,6 +466,24 @@ void state_plan(const struct meta_state *s, uint32_t table, uint32_t factor, met
  * NULL. */
 struct meta_job *state_growth_running(const struct meta_state *s, uint32_t table);
 
+/* ---- splits (split.c) ------------------------------------------------------------------------ */
+
+static inline uint32_t state_first_id(const struct meta_table *t)
+{
+    return t->first_id != 0 ? t->first_id : t->id;
+}
+
+/* Whether a table with `from` partitions can be split to `to`. */
+int state_may_split(uint64_t from, uint64_t to);
+/* The successor of the running split without its partitions, which stay NULL. */
+void state_successor(const struct meta_state *s, struct meta_table *ret_t);
+int state_split_uses(const struct meta_state *s, uint32_t slot);
+/* Whether each child has min ISR replicas on the nodes that are marked, by slot. */
+int state_split_suffices(const struct meta_state *s, const uint8_t *is_marked);
+/* A node that is down, and without which the split cannot end; or NULL. */
+const struct meta_node *state_split_holdup(const struct meta_state *s);
+void split_save(const struct meta_state *s, json_t *root);
+
 /* ---- metadata that was set back (eras.c) ----------------------------------------------------- */
 
 static inline int state_is_set_back(const struct meta_state *s)
@@ -441,6 +495,12 @@ static inline int state_is_set_back(const struct meta_state *s)
 static inline int state_is_blank(const struct meta_state *s)
 {
     return s->next_table_id == 1;
+}
+
+/* S5: whether the storage servers have a table only under an id that this state lacks. */
+static inline int state_lacks_swap(const struct meta_state *s)
+{
+    return s->lost.split_id != 0 && state_table_by_id(s, (uint64_t)s->lost.split_id) == NULL;
 }
 
 /* A table that has got the id of one that was lost, or NULL. */

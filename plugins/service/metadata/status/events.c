@@ -115,6 +115,11 @@ static void compare_leaders(struct scribe *w, const struct meta_table *was,
     }
 }
 
+static int is_same_table(const struct meta_table *t, const struct meta_table *other)
+{
+    return other != NULL && state_first_id(t) == state_first_id(other);
+}
+
 static void compare_tables(struct scribe *w, const struct meta_state *was,
                            const struct meta_state *is)
 {
@@ -123,7 +128,8 @@ static void compare_tables(struct scribe *w, const struct meta_state *was,
         const struct meta_table *t = is->tables[i], *b = state_table_then(was, t);
 
         if (b == NULL) {
-            note(w, "info", t->name, "was created");
+            note(w, "info", t->name,
+                 is_same_table(t, state_table(was, t->name)) ? "was split" : "was created");
         } else if (b != t && t->changed != b->changed) {
             json_t *before = spec_json(&b->spec), *now = spec_json(&t->spec);
 
@@ -136,7 +142,7 @@ static void compare_tables(struct scribe *w, const struct meta_state *was,
         }
     }
     for (uint32_t i = 0; i < was->table_count; i++) {
-        if (state_table_then(is, was->tables[i]) == NULL) {
+        if (!is_same_table(was->tables[i], state_table(is, was->tables[i]->name))) {
             note(w, "info", was->tables[i]->name, "was deleted");
         }
     }

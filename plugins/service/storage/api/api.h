@@ -103,9 +103,9 @@ void answer_forgotten(struct storage *s, struct kvs_request *req); /* for CALL_I
 /* ---- cursor.c -------------------------------------------------------------------------------- */
 
 struct cursor {
-    uint64_t query; /* hash of the query */
-    uint32_t table_id, secondary_id;
-    struct kvs_slice position; /* the next page starts after this position */
+    uint64_t query;                  /* hash of the query */
+    uint32_t table_id, secondary_id; /* S8: the first id of the table */
+    struct kvs_slice position;       /* the next page starts after this position */
 };
 
 /* Encodes a cursor in the arena. Returns NULL if out of memory. */
@@ -145,7 +145,7 @@ kvs_handler_fn items_share, backup_begin, backup_page, backup_stop, tables_resto
 int changes_is_stream(const struct kvs_request *req); /* for items_changes */
 kvs_handler_fn procedures_run, procedures_read, procedures_prepare;
 
-#define STORAGE_METHOD_COUNT 21u
+#define STORAGE_METHOD_COUNT 22u
 extern const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT];
 extern const struct kvs_schema STORAGE_SCHEMAS[];
 
@@ -246,7 +246,8 @@ enum {
     CHANGES_MAX_BYTES,
     CHANGES_MAP_VERSION,
     CHANGES_ACCEPT,
-    CHANGES_LAST_EVENT_ID
+    CHANGES_LAST_EVENT_ID,
+    CHANGES_OF
 };
 enum {
     CALL_TABLE,
@@ -261,7 +262,7 @@ enum {
 };
 enum { STATUS_TABLE, STATUS_DIGEST };
 enum { BACKUP_TABLE, BACKUP_PARTITION, BACKUP_MAP_VERSION, BACKUP_CURSOR };
-enum { BACKUP_AT = BACKUP_CURSOR, BACKUP_DIGEST, BACKUP_YIELD };
+enum { BACKUP_AT = BACKUP_CURSOR, BACKUP_DIGEST, BACKUP_YIELD, BACKUP_OF };
 enum { RESTORE_TABLE, RESTORE_REPLICAS, RESTORE_PARTITIONS };
 
 #endif

@@ -31,9 +31,10 @@
 #define SLICES_MAX  64u    /* a page ends after this many slices, even if it has few items */
 #define IDLE_MS     30000u /* a backup without requests for this long is ended */
 #define YIELD_MS    120000u
-#define ID_LEN      18u    /* length of the cursor's first part, including the dot */
-#define AHEAD_MAX   65536u /* how far `at` may be beyond the current offset */
-#define KIND_DATA   'b'    /* first character of a cursor */
+#define RECOUNT_MS  600000u /* for so long after a split, a caller has to give `of` */
+#define ID_LEN      18u     /* length of the cursor's first part, including the dot */
+#define AHEAD_MAX   65536u  /* how far `at` may be beyond the current offset */
+#define KIND_DATA   'b'     /* first character of a cursor */
 #define KIND_DIGEST 'd'
 
 static const struct kvs_mem_tag backup_memory = {"storage.backups"};
@@ -455,6 +456,17 @@ static void page(struct route *r, const struct table *t, struct partition *p)
 
 /* Sends the request to its partition, where `run` is called. any_replica: prefer a replica on this
  * server, even if it is not the leader. */
+/* S9: a caller that has counted the partitions before a split would copy only some of them. */
+static int answer_miscounted(struct storage *s, struct kvs_request *req, const struct table *t)
+{
+    if (kvs_arg_given(req, BACKUP_OF) || req->args[BACKUP_DIGEST].u != 0 || t->split_at_ms == 0 ||
+        kvs_now_ms(s->host) > t->split_at_ms + RECOUNT_MS) {
+        return answer_other_layout(s, req, t, BACKUP_OF);
+    }
+    answer_layout_changed(s, req, t);
+    return 1;
+}
+
 static void start(struct storage *s, struct kvs_request *req, uint32_t any_replica,
                   void (*run)(struct route *r, const struct table *t, struct partition *p))
 {
@@ -462,7 +474,7 @@ static void start(struct storage *s, struct kvs_request *req, uint32_t any_repli
     uint64_t partition;
     struct route *r;
 
-    if (t == NULL) {
+    if (t == NULL || (run == begin && answer_miscounted(s, req, t))) {
         return;
     }
     partition = req->args[BACKUP_PARTITION].u;

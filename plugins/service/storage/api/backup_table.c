@@ -31,13 +31,14 @@ struct asked {
     struct save *save;
     uint32_t partition, busy;
     char number[12];
-    struct kvs_call_arg args[3];
+    struct kvs_call_arg args[4];
 };
 
 struct save {
     struct storage *svc;
     struct kvs_request *req;
     struct kvs_slice table;
+    const char *of; /* the number of partitions; NULL: the leaders may not know that parameter */
     const char *method; /* the method that is being called on the partitions */
     /* at: next partition; left: number of partitions left; open: number of calls in progress. */
     uint32_t at, left, open;
@@ -191,7 +192,8 @@ static void ask(struct save *v, struct asked *a, uint32_t partition)
     a->e.wanted_by = v->method == STOP ? NULL : v->req;
     a->e.call.method = v->method;
     a->e.call.args = a->args;
-    a->e.call.arg_count = 3;
+    a->args[3] = (struct kvs_call_arg){"of", kvs_slice_str(v->of)};
+    a->e.call.arg_count = v->method == BEGIN && v->of != NULL ? 4 : 3;
     v->open++;
     retried_run(&a->e);
 }
@@ -265,6 +267,8 @@ void backup_table(struct storage *s, struct kvs_request *req, const struct table
     v->req = req;
     v->table = kvs_arg(req, BACKUP_TABLE);
     v->count = t->partition_count;
+    v->of =
+        t->limits.feature_level >= KVS_LEVEL_SPLITS ? render_number(&req->arena, v->count) : NULL;
     for (uint32_t i = 0; i < t->partition_count; i++) {
         uint32_t epoch = t->placements[i].leader_epoch;
 

@@ -28,16 +28,25 @@ static int comes_again(const struct group *g)
     return g->rc == KVS_EUNREACHABLE || g->rc == KVS_ECONFLICT || g->undecided;
 }
 
+/* A forwarded request is not handed back once a part of it was executed. */
+static int waits_for_split(struct batch_request *b)
+{
+    return (b->has_begun || !b->req->forwarded) && route_wait_frozen(b->svc, b->req, groups_again);
+}
+
 static void finish(struct gather *gathered)
 {
     struct batch_request *b = KVS_CONTAINER_OF(gathered, struct batch_request, gather);
     uint32_t turned_back = 0;
 
     for (uint32_t i = 0; i < b->group_count; i++) {
-        turned_back += (uint32_t)comes_again(&b->groups[i]);
+        const struct group *g = b->groups[i];
+
+        turned_back += comes_again(g) || g->is_cut;
+        b->has_begun |= g->is_cut && !comes_again(g);
     }
     b->req->state = b;
-    if (turned_back == 0 || !route_wait(b->svc, b->req, groups_again)) {
+    if (turned_back == 0 || !(waits_for_split(b) || route_wait(b->svc, b->req, groups_again))) {
         batch_answer(b);
     }
 }
@@ -91,24 +100,32 @@ static void on_written(struct write_batch *wb, int rc)
 }
 
 /* The engine remembers each slice under its own key: the client's key, a zero byte (which clients
- * cannot use) and the position of the slice. A repeated request is divided in the same way, so it
+ * cannot use) and the place of the slice (S7). A repeated request is divided in the same way, so it
  * finds the same keys. */
 static int slice_key(struct group *g, struct kvs_slice *key)
 {
     char *name;
 
-    if (key->ptr == NULL || g->given == 0) {
+    if (key->ptr == NULL || g->place == 0) {
         return 0;
     }
-    name = kvs_arena_alloc(&g->arena, key->len + 1 + sizeof g->given);
+    name = kvs_arena_alloc(&g->arena, key->len + 1 + sizeof g->place);
     if (name == NULL) {
         return KVS_ENOMEM;
     }
     memcpy(name, key->ptr, key->len);
     name[key->len] = '\0';
-    memcpy(name + key->len + 1, &g->given, sizeof g->given);
-    *key = kvs_slice(name, key->len + 1 + sizeof g->given);
+    memcpy(name + key->len + 1, &g->place, sizeof g->place);
+    *key = kvs_slice(name, key->len + 1 + sizeof g->place);
     return 0;
+}
+
+/* Whether the table is frozen, or was split, by the map of this loop. */
+static int is_switching(const struct batch_request *b)
+{
+    const struct table *t = map_table_by_id(loop_here(b->svc)->map, b->table_id);
+
+    return t == NULL || t->freeze != 0;
 }
 
 /* Writes the next slice of a group. `work` limits its size. Returns 1 if there are more. */
@@ -123,10 +140,11 @@ static int group_write(struct group *g, uint32_t *work)
     *s = (struct slice){g->wb, g};
     s->wb.ops += g->given;
     s->wb.count -= g->given;
+    s->wb.begin = g->place;
     s->wb.work = work;
     s->wb.cb = on_written;
-    rc = p == NULL ? part_missing(svc, g->b->table_id) : slice_key(g, &s->wb.idempotency_key);
-    g->under_way += g->given == 0 ? 2 : 1;
+    rc = p == NULL ? part_missing(svc, g->b->first_id) : slice_key(g, &s->wb.idempotency_key);
+    g->under_way += g->slices++ == 0 ? 2 : 1;
     if (rc == 0) {
         rc = partition_write(p, &s->wb);
     }
@@ -134,10 +152,13 @@ static int group_write(struct group *g, uint32_t *work)
         s->wb.count = g->wb.count - g->given;
         slice_failed(s, rc == KVS_ENOTLEADER ? KVS_EUNREACHABLE : rc);
         g->under_way--;
-    }
-    g->given += s->wb.count;
-    if (g->given < g->wb.count) {
-        return 1;
+        g->is_cut = rc == KVS_ENOTLEADER && g->given > 0 && is_switching(g->b);
+    } else {
+        g->given += s->wb.count;
+        g->place = s->wb.end;
+        if (g->given < g->wb.count) {
+            return 1;
+        }
     }
     admit_end(svc, &g->ticket);
     slice_end(g);
@@ -166,7 +187,7 @@ static void loop_arrives(struct kvs_task *task)
         if (must_wait(l->b, g->partition, task)) {
             return;
         }
-        if (work != 0 && g->given == 0) {
+        if (work != 0 && g->slices == 0) {
             g->wb.verdict =
                 l->b->verdict != WAIT ? l->b->verdict : admit(l->b->svc, &g->ticket, g->size, task);
             if (g->wb.verdict == WAIT) {
@@ -180,88 +201,7 @@ static void loop_arrives(struct kvs_task *task)
     }
 }
 
-/* ---- grouping -------------------------------------------------------------------------------- */
-
-static void group_init(struct group *g, struct batch_request *b, uint32_t partition,
-                       struct write_op *ops)
-{
-    g->b = b;
-    g->partition = partition;
-    g->goes = 1;
-    g->wb.ops = ops;
-    g->wb.atomic = b->atomic;
-    g->wb.acks = b->acks;
-    g->wb.reads = 1; /* cleared if the group has a write */
-    g->wb.arena = &g->arena;
-    g->wb.room = &b->room;
-    g->wb.node_room = &b->svc->gets_room;
-    kvs_arena_init(&g->arena, b->svc->host, NULL, 0);
-}
-
-static void room_give(struct batch_request *b, int64_t n)
-{
-    (void)atomic_fetch_add_explicit(&b->room, n, memory_order_relaxed);
-    (void)atomic_fetch_add_explicit(&b->svc->gets_room, n, memory_order_relaxed);
-}
-
-void groups_fini(struct batch_request *b)
-{
-    int64_t left = atomic_exchange_explicit(&b->room, (int64_t)b->max_bytes, memory_order_relaxed);
-
-    (void)atomic_fetch_add_explicit(&b->svc->gets_room, (int64_t)b->max_bytes - left,
-                                    memory_order_relaxed);
-    for (uint32_t i = 0; i < b->group_count; i++) {
-        kvs_arena_fini(&b->groups[i].arena);
-    }
-}
-
-/* Sorts the operations by partition with a counting sort, which keeps their order. */
-static int group_up(struct batch_request *b, const struct table *t)
-{
-    struct kvs_arena *arena = &b->req->arena;
-    uint32_t *counts = kvs_arena_alloc(arena, t->partition_count * sizeof *counts), at = 0;
-    struct group **groups = kvs_arena_alloc(arena, t->partition_count * sizeof(struct group *));
-
-    b->loops = kvs_arena_alloc(arena, b->svc->host->loop_count * sizeof *b->loops);
-    if (counts == NULL || groups == NULL || b->loops == NULL) {
-        return KVS_ENOMEM;
-    }
-    memset(counts, 0, t->partition_count * sizeof *counts);
-    for (uint32_t i = 0; i < b->count; i++) {
-        if (b->ops[i].wrong == NULL) {
-            b->group_count += counts[b->ops[i].partition]++ == 0;
-        }
-    }
-    b->sorted = kvs_arena_alloc(arena, (b->count + 1) * sizeof *b->sorted);
-    b->groups = kvs_arena_alloc(arena, (b->group_count + 1) * sizeof *b->groups);
-    if (b->sorted == NULL || b->groups == NULL) {
-        b->group_count = 0;
-        return KVS_ENOMEM;
-    }
-    memset(b->groups, 0, (b->group_count + 1) * sizeof *b->groups);
-    b->group_count = 0;
-    for (uint32_t p = 0; p < t->partition_count; p++) {
-        if (counts[p] > 0) {
-            groups[p] = &b->groups[b->group_count++];
-            group_init(groups[p], b, p, &b->sorted[at]);
-            at += counts[p];
-        }
-    }
-    for (uint32_t i = 0; i < b->count; i++) {
-        struct operation *o = &b->ops[i];
-
-        if (o->wrong == NULL) {
-            o->group = groups[o->partition];
-            o->position = o->group->wb.count++;
-            o->group->wb.reads &= o->op.kind == WRITE_GET;
-            o->group->wb.ops[o->position] = o->op;
-            if (o->op.kind == WRITE_PUT || o->op.kind == WRITE_ADD) {
-                o->group->size += o->op.key.len + o->op.value.len;
-            }
-        }
-    }
-    return 0;
-}
+/* ---- sending --------------------------------------------------------------------------------- */
 
 static struct kvs_task *groups_of(struct gather *g, uint32_t loop)
 {
@@ -279,7 +219,7 @@ static void send_groups(struct batch_request *b)
         b->loops[i] = (struct batch_loop){.b = b, .task.run = loop_arrives};
     }
     for (uint32_t i = b->group_count; i > 0; i--) {
-        struct group *g = &b->groups[i - 1];
+        struct group *g = b->groups[i - 1];
         struct batch_loop *l = &b->loops[loop_of(b->svc, b->table_id, g->partition)];
 
         count += g->goes;
@@ -292,7 +232,7 @@ static void send_groups(struct batch_request *b)
     b->verdict = admit_together(b->svc, size);
     gather_begin(&b->gather, b->svc, count, finish);
     for (uint32_t i = 0; i < b->group_count; i++) {
-        struct group *g = &b->groups[i];
+        struct group *g = b->groups[i];
 
         if (g->goes && g->rc != 0) {
             group_done(g, g->rc);
@@ -335,7 +275,7 @@ static void claim_arrives(struct kvs_task *task)
     if (must_wait(b, b->home, task)) {
         return;
     }
-    rc = p == NULL ? part_missing(b->svc, b->table_id) : partition_write(p, &b->claim);
+    rc = p == NULL ? part_missing(b->svc, b->first_id) : partition_write(p, &b->claim);
     if (rc != 0) {
         on_claimed(&b->claim, rc);
     }
@@ -345,7 +285,7 @@ static int only_reads(const struct batch_request *b)
 {
     uint32_t i = 0;
 
-    while (i < b->group_count && b->groups[i].wb.reads) {
+    while (i < b->group_count && b->groups[i]->wb.reads) {
         i++;
     }
     return i == b->group_count;
@@ -363,7 +303,7 @@ static void batch_go(struct batch_request *b, const struct table *t)
     b->home = key.ptr == NULL ? 0 : route_home(t, key);
     if (key.ptr == NULL || only_reads(b) || b->req->forwarded ||
         owner_of(m, t, b->home) != OWNER_HERE ||
-        (b->group_count == 1 && b->groups[0].partition == b->home)) {
+        (b->group_count == 1 && b->groups[0]->partition == b->home)) {
         send_groups(b);
         return;
     }
@@ -371,7 +311,7 @@ static void batch_go(struct batch_request *b, const struct table *t)
                                     .claim = 1,
                                     .idempotency_key = key,
                                     .idempotency_hash = b->hash,
-                                    .former_hash = former_hash(b->req),
+                                    .former_hash = b->former_hash,
                                     .arena = &b->req->arena,
                                     .cb = on_claimed};
     b->claim_task.run = claim_arrives;
@@ -413,12 +353,11 @@ static int check_atomic(struct batch_request *b)
 static void identify(struct batch_request *b)
 {
     struct kvs_slice key = kvs_arg(b->req, BATCH_IDEMPOTENCY_KEY), whole = {NULL, 0};
-    uint64_t former;
 
     if (key.ptr == NULL) {
         return;
     }
-    former = former_hash(b->req);
+    b->former_hash = former_hash(b->req);
     if (b->req->forwarded && b->req->param != NULL) {
         whole = b->req->param(b->req, BATCH_HASH_ARG, 0);
     }
@@ -429,28 +368,31 @@ static void identify(struct batch_request *b)
     if (whole.ptr != NULL && kvs_u64_parse(whole, &b->hash) != 0) {
         b->hash = 0;
     }
-    for (uint32_t i = 0; i < b->group_count; i++) {
-        b->groups[i].wb.idempotency_key = key;
-        b->groups[i].wb.idempotency_hash = b->hash;
-        b->groups[i].wb.former_hash = former;
-    }
 }
 
 /* Determines which groups other servers have to execute. If there is only one group, and another
- * server leads its partition, forwards the whole request and returns 1. */
+ * server leads its partition, forwards the whole request and returns 1. So it does after handing a
+ * request back to a server that does not know of a split yet. */
 static int place_groups(struct batch_request *b, const struct table *t)
 {
     struct storage *s = b->svc;
     const struct map *m = loop_here(s)->map;
+    int stays = b->req->forwarded && !b->has_begun;
 
+    if (stays && b->group_count > 1 && t->first_id != t->id) {
+        groups_fini(b);
+        kvs_postpone(b->req, status_no_leader(b->req), "no_leader", 0, "the table was split");
+        kvs_complete(s->host, b->req);
+        return 1;
+    }
     for (uint32_t i = 0; i < b->group_count; i++) {
-        struct group *g = &b->groups[i];
+        struct group *g = b->groups[i];
         int owner = owner_of(m, t, g->partition);
 
         if (!g->goes || owner == OWNER_HERE) {
             continue;
         }
-        if (owner == OWNER_NONE || b->req->forwarded || m->nodes[owner].peer[0] == '\0') {
+        if (owner == OWNER_NONE || stays || m->nodes[owner].peer[0] == '\0') {
             g->rc = KVS_EUNREACHABLE;
         } else if (b->group_count == 1) {
             groups_fini(b);
@@ -463,51 +405,41 @@ static int place_groups(struct batch_request *b, const struct table *t)
     return 0;
 }
 
-/* Restores the operations to their state before a failed attempt, and discards its results. */
-static void ops_renew(struct batch_request *b)
-{
-    for (uint32_t i = 0; i < b->count; i++) {
-        const struct operation *o = &b->ops[i];
-        struct write_op *op = o->group == NULL ? NULL : &o->group->wb.ops[o->position];
-
-        if (op != NULL && o->group->goes) {
-            room_give(b, (int64_t)op->got.value.len); /* return the memory reserved for the value */
-            *op = o->op;
-        }
-    }
-    for (uint32_t i = 0; i < b->group_count; i++) {
-        if (b->groups[i].goes) {
-            kvs_arena_fini(&b->groups[i].arena);
-            kvs_arena_init(&b->groups[i].arena, b->svc->host, NULL, 0);
-        }
-    }
-}
-
 /* Sends the groups of a failed attempt again. Runs on the request's loop, after a newer map has
  * arrived. */
 static void groups_again(struct storage *s, struct kvs_request *req)
 {
     struct batch_request *b = req->state;
-    const struct table *t;
+    const struct table *t = map_table_of_lineage(s->loops[req->loop].map, b->first_id);
+    uint32_t is_cut = 0;
 
     if (s->loops[req->loop].ending) {
         batch_answer(b);
         return;
     }
-    t = map_table_by_id(s->loops[req->loop].map, b->table_id);
-    for (uint32_t i = 0; i < b->group_count; i++) {
-        struct group *g = &b->groups[i];
-
-        g->goes = (uint32_t)comes_again(g);
-        if (g->goes) {
-            g->given = g->undecided = g->anew = 0;
-        }
-        if (g->goes) {
-            g->away.call.peer = NULL;
-            g->rc = t == NULL ? KVS_ENOTFOUND : 0;
-        }
+    if (waits_for_split(b)) {
+        return;
     }
-    ops_renew(b);
+    for (uint32_t i = 0; i < b->group_count; i++) {
+        b->groups[i]->goes = (uint32_t)comes_again(b->groups[i]);
+        is_cut |= b->groups[i]->is_cut;
+    }
+    if (t != NULL && (t->id != b->table_id || is_cut)) {
+        if (groups_remake(b, t) != 0) {
+            batch_answer(b);
+            return;
+        }
+        if (check_atomic(b) != 0) {
+            groups_fini(b);
+            kvs_complete(s->host, req);
+            return;
+        }
+    } else {
+        groups_renew(b);
+    }
+    for (uint32_t i = 0; t == NULL && i < b->group_count; i++) {
+        b->groups[i]->rc = b->groups[i]->goes ? KVS_ENOTFOUND : b->groups[i]->rc;
+    }
     if (t == NULL || !place_groups(b, t)) {
         send_groups(b);
     }
@@ -553,7 +485,6 @@ static void begin(struct batch_request *b, const struct table *t)
             o->group->wb.ops[o->position].spares_part = o->op.spares_part;
         }
     }
-    identify(b);
     if (!place_groups(b, t)) { /* returns 1 if the whole request was forwarded */
         batch_go(b, t);
     }
@@ -571,7 +502,9 @@ static void read_some(struct batch_request *b, const struct table *t)
         return;
     }
     if (rc == 0) {
-        rc = group_up(b, t);
+        identify(b);
+        detail = "the shape does not match the operations";
+        rc = groups_make(b, t);
     }
     if (rc != 0) {
         refuse(b, rc, detail);
@@ -587,8 +520,10 @@ static void read_on(struct kvs_task *task)
     struct batch_request *b = KVS_CONTAINER_OF(task, struct batch_request, later);
     const struct table *t = map_table_by_id(b->svc->loops[b->req->loop].map, b->table_id);
 
-    if (t == NULL) {
+    if (t == NULL && part_missing(b->svc, b->first_id) == KVS_ENOTFOUND) {
         refuse(b, KVS_ENOTFOUND, NULL);
+    } else if (t == NULL) {
+        items_batch(b->svc, b->req); /* it was split */
     } else {
         read_some(b, t);
     }
@@ -607,11 +542,16 @@ void items_batch(void *self, struct kvs_request *req)
     b->svc = s;
     b->req = req;
     b->table_id = t->id;
+    b->first_id = t->first_id;
     b->max_value_bytes = t->limits.max_value_bytes;
     b->ndjson = (uint32_t)text_is_media(req->content_type, NDJSON);
     b->atomic = req->args[BATCH_ATOMIC].u != 0;
     b->acks = kvs_arg_given(req, BATCH_ACKS) ? (uint32_t)req->args[BATCH_ACKS].u : t->acks;
     b->max_bytes = req->args[BATCH_MAX_BYTES].u;
     atomic_init(&b->room, (int64_t)b->max_bytes);
-    read_some(b, t);
+    if (shape_take(b) != 0) {
+        refuse(b, KVS_EINVAL, "the shape is longer than the body");
+    } else {
+        read_some(b, t);
+    }
 }

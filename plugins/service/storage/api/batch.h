@@ -4,6 +4,7 @@
  *
  *   batch.c         sends the operations to their partitions
  *   batch_read.c    parses operations
+ *   batch_groups.c  sorts them by partition
  *   batch_away.c    operations for partitions that other servers lead
  *   batch_answer.c  writes the results
  *
@@ -25,6 +26,7 @@ struct reading;
 struct operation {
     struct write_op op;
     uint32_t partition, position; /* position: index within its group */
+    uint32_t begin;               /* S7: the place at which the first slice of its group begins */
     struct group *group;          /* NULL if the operation is invalid */
     const char *wrong;            /* why it is invalid, or NULL */
     struct kvs_slice text;        /* the operation as written in the body */
@@ -39,8 +41,13 @@ struct group {
     struct ticket ticket;
     uint64_t size; /* of the keys and values that it adds */
     uint32_t partition;
-    uint32_t goes;      /* 1 if the group is sent in this attempt */
-    uint32_t given;     /* number of operations already passed to the partition */
+    uint32_t goes;   /* 1 if the group is sent in this attempt */
+    uint32_t given;  /* number of operations already passed to the partition */
+    uint32_t slices; /* in how many slices */
+    uint32_t place;  /* S7: where the next slice begins */
+    /* The table was frozen or split while the group was written, and `given` operations were not
+     * refused. */
+    uint32_t is_cut;
     uint32_t under_way; /* slices in progress, plus 1 until all have been passed */
     uint32_t undecided; /* the result of a get is not known yet (WRITE_UNDECIDED) */
     uint32_t anew;      /* a write was executed, not replayed from an earlier request */
@@ -63,15 +70,20 @@ struct batch_request {
     struct storage *svc;
     struct kvs_request *req;
     struct operation *ops;    /* [count]; names and values point into the body or the arena */
-    struct write_op *sorted;  /* [count], sorted by partition */
-    struct group *groups;     /* [group_count] */
+    struct group **groups;    /* [group_count] */
+    struct kvs_slice *roots;  /* for write_batch.root, by root; NULL without an idempotency key */
+    struct kvs_slice shape;   /* of a group that another server has sent; see batch_groups.c */
+    struct kvs_slice body;    /* of the request, without that */
+    uint32_t first_id;        /* of the table */
+    uint32_t has_begun;       /* a group was cut, so the request cannot start again elsewhere */
     struct batch_loop *loops; /* [loop_count] */
     uint32_t count, group_count, table_id, ndjson, atomic, acks;
     enum verdict verdict;           /* of admit_together, for the groups on this server */
     uint64_t max_value_bytes, hash; /* hash: hash of all operations */
-    uint64_t max_bytes;             /* maximum size of the response */
-    _Atomic int64_t room;           /* bytes of max_bytes left for the values of gets */
-    struct write_batch claim;       /* claims the idempotency key before the groups are sent */
+    uint64_t former_hash;
+    uint64_t max_bytes;       /* maximum size of the response */
+    _Atomic int64_t room;     /* bytes of max_bytes left for the values of gets */
+    struct write_batch claim; /* claims the idempotency key before the groups are sent */
     struct kvs_task claim_task;
     uint32_t home;
     struct gather gather;
@@ -90,7 +102,22 @@ void batch_later(struct batch_request *b, void (*run)(struct kvs_task *task));
  * set. */
 int batch_read(struct batch_request *b, const struct table *t, const char **ret_detail);
 
-#define BATCH_HASH_ARG "idempotency_hash" /* used only between servers */
+/* Used only between servers. */
+#define BATCH_HASH_ARG  "idempotency_hash"
+#define BATCH_SHAPE_ARG "shape_size"
+
+/* batch_groups.c. Takes the shape off the body of a forwarded group, if it has one. Returns 0 or
+ * KVS_EINVAL. */
+int shape_take(struct batch_request *b);
+/* The shape with which a group has to be forwarded, in its arena; empty if it needs none. */
+struct kvs_slice shape_of(struct group *g);
+/* Makes the groups, once all operations are parsed. Returns 0, KVS_EINVAL or KVS_ENOMEM. */
+int groups_make(struct batch_request *b, const struct table *t);
+/* S6: makes new groups, by the partitions that the table has now, of the operations that were not
+ * executed: those of the groups that go again, and what follows a cut. Returns 0 or KVS_ENOMEM. */
+int groups_remake(struct batch_request *b, const struct table *t);
+/* Restores the operations of the groups that go again, and discards their results. */
+void groups_renew(struct batch_request *b);
 
 /* batch_away.c. Sends a group to the server that leads its partition, and calls group_done with the
  * result. */
@@ -98,7 +125,7 @@ void group_send_away(struct group *g);
 /* batch.c */
 void group_done(struct group *g, int rc);
 
-/* batch.c. Frees what the groups have allocated. */
+/* batch_groups.c. Frees what the groups have allocated. */
 void groups_fini(struct batch_request *b);
 
 /* batch_answer.c. Writes all results, then completes the request. */

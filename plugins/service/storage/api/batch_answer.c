@@ -161,16 +161,16 @@ static void render_one(struct batch_request *b, struct kvs_buf *out, const struc
  * send again. For such a batch, sets the error and returns 1. */
 static int answer_whole(struct batch_request *b)
 {
-    int rc = b->group_count == 0 ? 0 : b->groups[0].rc, comes_again;
+    int rc = b->group_count == 0 ? 0 : b->groups[0]->rc, comes_again;
     struct kvs_problem problem;
     const char *detail;
 
-    if (b->req->forwarded && b->group_count == 1 && b->groups[0].undecided) {
+    if (b->req->forwarded && b->group_count == 1 && b->groups[0]->undecided) {
         kvs_postpone(b->req, status_no_leader(b->req), "not_committed", 100, UNDECIDED);
         return 1;
     }
     for (uint32_t i = 1; i < b->group_count; i++) {
-        rc = b->groups[i].rc == rc ? rc : 0;
+        rc = b->groups[i]->rc == rc ? rc : 0;
     }
     comes_again = rc == KVS_EUNREACHABLE || rc == KVS_ECONFLICT;
     if (rc == 0 || (!b->atomic && rc != KVS_EREUSED && !(comes_again && b->req->forwarded))) {
@@ -189,7 +189,7 @@ static uint32_t outcome_of(const struct batch_request *b)
     const char *detail;
 
     for (uint32_t i = 0; i < b->group_count; i++) {
-        const struct group *g = &b->groups[i];
+        const struct group *g = b->groups[i];
 
         if (g->results != NULL && !g->wb.reads) {
             return KVS_OUTCOME_UNKNOWN; /* the results of another server are not parsed */
@@ -218,7 +218,7 @@ static int is_replayed(const struct batch_request *b)
     uint32_t writes = 0;
 
     for (uint32_t i = 0; i < b->group_count; i++) {
-        const struct group *g = &b->groups[i];
+        const struct group *g = b->groups[i];
 
         if (g->anew || g->rc != 0) {
             return 0;

@@ -60,19 +60,21 @@ static void on_answer(struct away *a, int rc)
     group_done(g, rc);
 }
 
-static struct kvs_slice body_make(struct group *g)
+static struct kvs_slice body_make(struct group *g, struct kvs_slice shape)
 {
     struct batch_request *b = g->b;
-    size_t len = 2;
+    size_t len = shape.len + 2;
     char *body, *at;
 
     for (uint32_t i = 0; i < b->count; i++) {
         len += b->ops[i].group == g ? b->ops[i].text.len + 1 : 0;
     }
     body = at = kvs_arena_alloc(&g->arena, len);
-    if (at == NULL) {
+    if (at == NULL || shape.ptr == NULL) {
         return kvs_slice(NULL, 0);
     }
+    memcpy(at, shape.ptr, shape.len);
+    at += shape.len;
     *at++ = '[';
     for (uint32_t i = 0; i < b->count; i++) {
         if (b->ops[i].group == g) {
@@ -92,11 +94,13 @@ void group_send_away(struct group *g)
     struct kvs_call *call = &g->away.call;
     const struct kvs_request *req = g->b->req;
     struct kvs_call_arg *args =
-        kvs_arena_alloc(&g->arena, (KVS_ARRAY_COUNT(PASSED) + 1) * sizeof *args);
+        kvs_arena_alloc(&g->arena, (KVS_ARRAY_COUNT(PASSED) + 2) * sizeof *args);
     const char *hash = kvs_arena_printf(&g->arena, "%" PRIu64, g->b->hash);
+    struct kvs_slice shape = shape_of(g);
+    const char *shape_size = kvs_arena_printf(&g->arena, "%zu", shape.len);
 
-    call->body = body_make(g);
-    if (args == NULL || hash == NULL || call->body.ptr == NULL) {
+    call->body = body_make(g, shape);
+    if (args == NULL || hash == NULL || shape_size == NULL || call->body.ptr == NULL) {
         group_done(g, KVS_ENOMEM);
         return;
     }
@@ -108,6 +112,9 @@ void group_send_away(struct group *g)
         }
     }
     args[call->arg_count++] = (struct kvs_call_arg){BATCH_HASH_ARG, kvs_slice_str(hash)};
+    if (shape.len > 0) {
+        args[call->arg_count++] = (struct kvs_call_arg){BATCH_SHAPE_ARG, kvs_slice_str(shape_size)};
+    }
     call->method = "items.batch";
     call->args = args;
     call->content_type = "application/json";

@@ -502,7 +502,7 @@ static int reading_begin(struct batch_request *b)
         return KVS_ENOMEM;
     }
     *rd = (struct reading){.b = b, .now_ms = kvs_now_ms(b->svc->host)};
-    kvs_json_begin(&rd->r, b->req->body, &b->req->arena);
+    kvs_json_begin(&rd->r, b->body, &b->req->arena);
     rd->end = rd->r.end;
     b->reading = rd;
     return b->ndjson ? 0 : read_array_begin(rd);

@@ -276,7 +276,8 @@ static int shares_make(struct feed *f, const struct table *t)
     const struct map *m = loop_here(s)->map;
     struct kvs_arena *arena = &f->req->arena;
     size_t most = s->host->loop_count + m->node_count;
-    struct feed_part **order = kvs_arena_alloc(arena, f->part_count * sizeof(struct feed_part *));
+    struct feed_part **order =
+        kvs_arena_alloc(arena, (f->part_count + 1) * sizeof(struct feed_part *));
 
     f->is_at_leaders = (uint32_t)feed_is_beginning(f);
     f->share_count = 0;

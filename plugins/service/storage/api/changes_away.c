@@ -315,6 +315,7 @@ void changes_share(void *self, struct kvs_request *req)
     f->is_away = 1;
     rc = take_request(f, &t);
     if (rc == 0) {
+        f->first_id = t->first_id;
         feed_begin(f, t);
     } else if (rc == KVS_ENOTFOUND) {
         answer_no_leader(s, req, "this server does not know the table");

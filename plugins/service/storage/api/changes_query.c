@@ -4,19 +4,21 @@
  * changes.h. With after=start, the client first gets a copy of all existing items, one partition
  * after the other. A cursor consists of
  *
- *   u8 format (4), u64 hash of the query, u32 table id, then varints:
+ *   u8 format (4 or 5), u64 hash of the query, u32 first id of the table, then varints:
+ *   only with format 5, for a table that was split: its number of partitions
  *   0 if nothing is being copied. Otherwise the index of the partition being copied, plus 1;
  *   whether its copy has begun; and the length and the name of the last item copied
  *   for each partition of the query: epoch and offset
  *   u32 hash of the cluster's id, u32 CRC-32C of everything before; cursors of 0.2.0 lack these two
  *
  * and a signature (cursor.c). Positions mean the same on every replica, so a client can continue at
- * any server. */
+ * any server. A position in a partition is also one in each of its children (S8). */
 #include "api/changes.h"
 
-#define FORMAT 4u
-#define HEAD   13u
-#define TAIL   8u
+#define FORMAT       4u
+#define FORMAT_SPLIT 5u
+#define HEAD         13u
+#define TAIL         8u
 
 /* ---- cursors --------------------------------------------------------------------------------- */
 
@@ -36,7 +38,7 @@ const char *feed_cursor(const struct feed *f, struct kvs_arena *arena)
 {
     int copies = f->copying < f->part_count;
     size_t size =
-        HEAD + (f->part_count + 3u) * 20u + (copies ? f->copied->len : 0) + TAIL + CURSOR_MAC;
+        HEAD + (f->part_count + 4u) * 20u + (copies ? f->copied->len : 0) + TAIL + CURSOR_MAC;
     char *bytes = kvs_arena_alloc(arena, size);
     struct kvs_writer w;
 
@@ -44,9 +46,12 @@ const char *feed_cursor(const struct feed *f, struct kvs_arena *arena)
         return NULL;
     }
     w = kvs_write_begin(bytes, size - CURSOR_MAC);
-    kvs_write_u8(&w, FORMAT);
+    kvs_write_u8(&w, f->first_id != f->table_id ? FORMAT_SPLIT : FORMAT);
     kvs_write_u64(&w, f->query);
-    kvs_write_u32(&w, f->table_id);
+    kvs_write_u32(&w, f->first_id);
+    if (f->first_id != f->table_id) {
+        kvs_write_varint(&w, f->partition_count);
+    }
     kvs_write_varint(&w, copies ? f->copying + 1u : 0);
     if (copies) {
         kvs_write_varint(&w, !f->parts[f->copying].from_now);
@@ -90,14 +95,47 @@ static void take_copy(struct feed *f, struct kvs_reader *in)
     }
 }
 
-/* Reads a cursor. Returns KVS_EINVAL with the reason in *ret_why, or KVS_ENOTFOUND if the cursor
- * belongs to another table, in this cluster or in another one. */
-static int cursor_take(struct feed *f, struct kvs_slice text, const char **ret_why)
+/* Reads the positions of a cursor from the time when the table had `count` partitions. */
+static int take_positions(struct feed *f, struct kvs_reader *in, uint64_t count)
+{
+    uint64_t children = count == 0 ? 0 : f->partition_count / count;
+
+    if (count > f->partition_count) {
+        return KVS_ENOTLEADER;
+    }
+    if (children == 0 || f->part_count % children != 0) {
+        return KVS_EINVAL;
+    }
+    for (uint32_t i = 0; i < f->part_count; i++) {
+        f->parts[i].from_now = 0;
+    }
+    take_copy(f, in);
+    if (children > 1 && f->copied != NULL) {
+        return KVS_ESTATE;
+    }
+    for (uint32_t i = 0; i < f->part_count; i++) {
+        if (i % children == 0) {
+            f->parts[i].at.epoch = (uint32_t)kvs_read_varint(in);
+            f->parts[i].at.offset = kvs_read_varint(in);
+        } else {
+            f->parts[i].at = f->parts[i - 1].at;
+        }
+    }
+    return in->failed ? KVS_EINVAL : 0;
+}
+
+/* Reads a cursor. Returns KVS_EINVAL with the reason in *ret_why; KVS_ENOTFOUND if the cursor
+ * belongs to another table, in this cluster or in another one; KVS_ESTATE if the table was split
+ * while it was copied; KVS_ENOTLEADER if this server does not know of a split yet. */
+static int cursor_take(struct feed *f, const struct table *t, struct kvs_slice text,
+                       const char **ret_why)
 {
     struct kvs_reader in = {0};
     int rc = cursor_open(f->svc, &f->req->arena, text, FORMAT, &in.rest);
     uint64_t query;
+    uint8_t format;
 
+    rc = rc == KVS_EINVAL ? cursor_open(f->svc, &f->req->arena, text, FORMAT_SPLIT, &in.rest) : rc;
     *ret_why =
         "`after` is not a cursor of this cluster: use `next` of the previous response, unchanged";
     if (rc == KVS_EACCES) {
@@ -106,9 +144,9 @@ static int cursor_take(struct feed *f, struct kvs_slice text, const char **ret_w
     if (rc != 0 || in.rest.len < HEAD) {
         return rc != 0 ? rc : KVS_EINVAL;
     }
-    (void)kvs_read_u8(&in); /* the format */
+    format = kvs_read_u8(&in);
     query = kvs_read_u64(&in);
-    if (kvs_read_u32(&in) != f->table_id) {
+    if (kvs_read_u32(&in) != f->first_id) {
         return KVS_ENOTFOUND;
     }
     if (query != f->query) {
@@ -116,15 +154,7 @@ static int cursor_take(struct feed *f, struct kvs_slice text, const char **ret_w
             "the cursor belongs to another query: send the same `prefix` and `partitions` with it";
         return KVS_EINVAL;
     }
-    for (uint32_t i = 0; i < f->part_count; i++) {
-        f->parts[i].from_now = 0;
-    }
-    take_copy(f, &in);
-    for (uint32_t i = 0; i < f->part_count; i++) {
-        f->parts[i].at.epoch = (uint32_t)kvs_read_varint(&in);
-        f->parts[i].at.offset = kvs_read_varint(&in);
-    }
-    return in.failed ? KVS_EINVAL : 0;
+    return take_positions(f, &in, format == FORMAT ? t->root_count : kvs_read_varint(&in));
 }
 
 /* ---- parameters ------------------------------------------------------------------------------ */
@@ -148,13 +178,29 @@ static int range_of(struct kvs_slice text, uint32_t count, uint64_t *ret_first, 
     return *ret_first <= *ret_last ? 0 : KVS_EINVAL;
 }
 
-/* Reads the parameter `partitions`. Returns nonzero if the request was refused. */
+/* S9: names a range of partitions in the coarsest layout that has it, so that a cursor stays valid
+ * for the same keys. `fanout` is that of the layout in which the range is given. */
+static uint64_t range_name(uint64_t first, uint64_t end, uint64_t fanout)
+{
+    for (uint64_t d = fanout; d > 1; d--) {
+        if (first % d == 0 && end % d == 0 && fanout % d == 0) {
+            return (fanout / d - 1) << 48 | first / d << 32 | (end / d - 1);
+        }
+    }
+    return (fanout - 1) << 48 | first << 32 | (end - 1);
+}
+
+/* Reads the parameters `partitions` and `of`. Returns nonzero if the request was refused. */
 static int take_partitions(struct feed *f, const struct table *t)
 {
     struct kvs_request *req = f->req;
-    uint64_t first, last;
+    uint32_t of = kvs_arg_given(req, CHANGES_OF) ? t->partition_count : t->root_count;
+    uint64_t first, last, end;
 
-    if (range_of(kvs_arg(req, CHANGES_PARTITIONS), t->partition_count, &first, &last) != 0) {
+    if (answer_other_layout(f->svc, req, t, CHANGES_OF)) {
+        return 1;
+    }
+    if (range_of(kvs_arg(req, CHANGES_PARTITIONS), of, &first, &last) != 0) {
         answer_malformed(f->svc, req,
                          "`partitions` must be a number or a range, such as 3 or 0-31");
         return 1;
@@ -165,15 +211,19 @@ static int take_partitions(struct feed *f, const struct table *t)
         kvs_complete(f->svc->host, req);
         return 1;
     }
-    if (last - first >= FEED_PARTITIONS_MAX) {
+    f->query = kvs_hash64(f->prefix, range_name(first, last + 1, of / t->root_count));
+    /* Numbers from `of` on are valid, and have no keys. */
+    end = timing_at_most(last + 1, of) * (t->partition_count / of);
+    first = timing_at_most(first, of) * (t->partition_count / of);
+    if (end - first > FEED_PARTITIONS_MAX) {
         answer_malformed(
             f->svc, req,
             "a request can follow at most 256 partitions: send several requests, each with a "
             "range such as partitions=0-255");
         return 1;
     }
-    f->part_count = (uint32_t)(last - first) + 1;
-    f->parts = kvs_arena_calloc(&req->arena, f->part_count * sizeof *f->parts);
+    f->part_count = (uint32_t)(end - first);
+    f->parts = kvs_arena_calloc(&req->arena, (f->part_count + 1) * sizeof *f->parts);
     if (f->parts == NULL) {
         kvs_complete(f->svc->host, req);
         return 1;
@@ -183,7 +233,6 @@ static int take_partitions(struct feed *f, const struct table *t)
         f->parts[i].from_now = 1;
     }
     f->copying = f->part_count;
-    f->query = kvs_hash64(f->prefix, first << 32 | last);
     return 0;
 }
 
@@ -210,15 +259,21 @@ static int take_after(struct feed *f, const struct table *t)
     }
     if (starts) {
         f->is_first = 1;
+        f->has_copied = f->part_count == 0;
         feed_copies(f, 0);
         return 0;
     }
-    rc = cursor_take(f, after, &why);
+    rc = cursor_take(f, t, after, &why);
     if (rc == KVS_ENOTFOUND) {
         feed_gone(f, KVS_REASON_NEW_TABLE,
                   "the cursor belongs to another table, such as one of this name that was "
                   "deleted, or restored from another cluster");
         kvs_complete(f->svc->host, req);
+    } else if (rc == KVS_ESTATE) {
+        feed_gone(f, KVS_REASON_TOO_OLD, "the table was split while its items were being copied");
+        kvs_complete(f->svc->host, req);
+    } else if (rc == KVS_ENOTLEADER) {
+        answer_no_leader(f->svc, req, "the table was split, and this server does not know it yet");
     } else if (rc != 0) {
         answer_unreadable(f->svc, req, rc, why);
     }
@@ -272,6 +327,8 @@ void items_changes(void *self, struct kvs_request *req)
     f->svc = s;
     f->req = req;
     f->table_id = t->id;
+    f->first_id = t->first_id;
+    f->partition_count = t->partition_count;
     f->values = req->args[CHANGES_VALUES].u != 0;
     f->max_bytes = req->args[CHANGES_MAX_BYTES].u;
     f->until_ns = req->start_ns + req->args[CHANGES_WAIT].u * UINT64_C(1000000);

@@ -104,7 +104,8 @@ static struct part *part_of(struct feed_share *sh, const struct feed_part *d)
     struct part *part = part_find(l, sh->feed->table_id, d->partition);
 
     if (l->map == NULL || map_table_by_id(l->map, sh->feed->table_id) == NULL) {
-        fail(sh, FEED_DROPPED);
+        fail(sh, part_missing(sh->feed->svc, sh->feed->first_id) == KVS_ENOTFOUND ? FEED_DROPPED
+                                                                                  : FEED_MOVED);
     } else if (part == NULL || part->closed || part->waits || !part_may_read(part, READ_ANY)) {
         fail(sh, FEED_MOVED);
     } else {

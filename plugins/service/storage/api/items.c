@@ -243,7 +243,7 @@ static void on_claimed(struct write_batch *wb, int rc)
     const struct table *t;
 
     if (rc == 0 && part_here(w->route.svc, w->route.table_id, w->route.partition, &t) == NULL) {
-        rc = part_missing(w->route.svc, w->route.table_id);
+        rc = part_missing(w->route.svc, w->route.first_id);
     }
     if (rc != 0) {
         answer_failed(w, wb, rc, (int)wb->replayed);

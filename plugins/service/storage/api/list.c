@@ -49,7 +49,7 @@ static struct share *next_share(struct list *l, int *ret_stop)
 static void put_next(struct list *l, struct kvs_buf *b, struct kvs_slice last)
 {
     struct cursor c = {.query = l->q.hash,
-                       .table_id = l->q.table_id,
+                       .table_id = l->q.first_id,
                        .secondary_id = l->q.secondary_id,
                        .position = last};
     const char *text = cursor_make(l->svc, &l->req->arena, &c);
@@ -377,7 +377,7 @@ static int take_cursor(struct storage *s, struct kvs_request *req, struct query 
             "this is not a cursor of this cluster: use `next` of the previous response, unchanged");
         return KVS_EINVAL;
     }
-    if (c.table_id != q->table_id || c.secondary_id != q->secondary_id || c.query != q->hash) {
+    if (c.table_id != q->first_id || c.secondary_id != q->secondary_id || c.query != q->hash) {
         answer_malformed(s, req,
                          "the cursor belongs to another query: send the same parameters with it");
         return KVS_EINVAL;
@@ -431,6 +431,7 @@ void items_list(void *self, struct kvs_request *req)
         return;
     }
     q.table_id = t->id;
+    q.first_id = t->first_id;
     q.prefix = kvs_arg(req, LIST_PREFIX);
     q.low = kvs_arg(req, LIST_START);
     q.high = kvs_arg(req, LIST_END);
@@ -557,6 +558,7 @@ void items_query(void *self, struct kvs_request *req)
         return;
     }
     q.table_id = t->id;
+    q.first_id = t->first_id;
     q.secondary_id = def->id;
     q.descending = req->args[QUERY_ORDER].u == ORDER_DESCENDING;
     q.hash = mix(mix(mix(mix(2 + q.descending, kvs_arg(req, QUERY_EQ)), kvs_arg(req, QUERY_FROM)),

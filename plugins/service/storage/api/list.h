@@ -8,7 +8,8 @@
 
 /* A list or an index query. Its slices point into the request. */
 struct query {
-    uint32_t table_id, secondary_id, descending, with_value, read, ndjson, single, partition;
+    uint32_t table_id, first_id, secondary_id, descending, with_value, read, ndjson, single,
+        partition;
     uint64_t limit, max_bytes, now_ms, hash;
     /* Bounds: keys for a list, positions for an index query; ptr is NULL if there is none. */
     struct kvs_slice prefix, low, high;

@@ -232,6 +232,7 @@ void items_share(void *self, struct kvs_request *req)
         return;
     }
     l->q.only = only;
+    l->q.first_id = t->first_id;
     if (list_begin_away(l, t) != 0) {
         kvs_no_memory(req);
         kvs_complete(s->host, req);

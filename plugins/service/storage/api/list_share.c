@@ -210,7 +210,8 @@ int share_run(struct share *sh)
     int more = 0;
 
     if (t == NULL) {
-        sh->gone = 1;
+        sh->gone = part_missing(s, sh->list->q.first_id) == KVS_ENOTFOUND;
+        sh->not_leader = !sh->gone;
         return 0;
     }
     n = t->partition_count / host->loop_count + 2;

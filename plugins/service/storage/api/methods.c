@@ -180,6 +180,9 @@ static const struct kvs_param CHANGES_PARAMS[] = {
         "Last-Event-ID", STR, .min = 1, .max = 16384,
         .help =
             "position to continue from; overrides `after`. Browsers send this when they reconnect"),
+    KVS_QUERY("of", UINT, .min = 1, .max = KVS_PARTITION_COUNT_MAX,
+              .help = "the number of partitions that `partitions` assumes; default: the number "
+                      "before the table's first split"),
 };
 
 #define PROCEDURE                                                                                  \
@@ -232,6 +235,9 @@ static const struct kvs_param BACKUP_PARAMS[] = {
     KVS_QUERY("yield", BOOL, .fallback = "false",
               .help = "let waiting backups go first, and give way to one after two minutes. Always "
                       "true for the roles viewer and writer"),
+    KVS_QUERY("of", UINT, .min = 1, .max = KVS_PARTITION_COUNT_MAX,
+              .help = "the number of partitions that the caller assumes; required for ten minutes "
+                      "after a split"),
 };
 static const struct kvs_param BACKUP_PAGE_PARAMS[] = {
     TABLE,
@@ -412,7 +418,10 @@ const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT] = {
                .summary = "This server's part of a page of changes (changes_away.c)"),
     KVS_METHOD("replica.snapshot", NONE, NULL, PEER, replica_snapshot,
                .flags = KVS_METHOD_BODY_REQUIRED, KVS_ANSWERS(FETCH_ANSWERS), .body_types = "*",
-               .summary = "A page of a partition for a replica that is being rebuilt (rebuild.c)"),
+               .summary = "A page of a partition for a replica that is being rebuilt (pages.h)"),
+    KVS_METHOD("replica.divide", NONE, NULL, PEER, replica_divide,
+               .flags = KVS_METHOD_BODY_REQUIRED, KVS_ANSWERS(FETCH_ANSWERS), .body_types = "*",
+               .summary = "The next records of a partition for one of its children (split.h)"),
     KVS_METHOD("replica.fetch", NONE, NULL, PEER, replica_fetch,
                .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_LONG_POLL, KVS_ANSWERS(FETCH_ANSWERS),
                .body_types = "*",

@@ -61,7 +61,7 @@ static int number_read(struct storage *s, struct kvs_request *req, const struct 
         answer_malformed(s, req, "the argument " NUMBER_ARG " is malformed");
         return 0;
     }
-    if (table_id != t->id) { /* one of the two servers has an older map */
+    if (table_id != t->first_id) { /* one of the two servers has an older map */
         answer_no_leader(s, req, "another table has this name now");
         return 0;
     }
@@ -73,7 +73,8 @@ static int number_take(struct storage *s, struct kvs_request *req, const struct 
                        uint32_t partition, struct call_number *ret)
 {
     const struct placement *pl = &t->placements[partition];
-    uint64_t place = t->id; /* the other arguments stay the same, and so choose the partition */
+    uint64_t place =
+        t->first_id; /* the other arguments stay the same, and so choose the partition */
     struct kvs_sequence *q = req->sequence;
 
     if (!q->is_repeated) {
@@ -93,7 +94,7 @@ static int number_take(struct storage *s, struct kvs_request *req, const struct 
     if (q->is_repeatable) {
         *ret = (struct call_number){q->sender,   q->number,      q->floor,
                                     q->first_ns, q->is_repeated, (uint32_t)q->epoch};
-        number_write(s, req, t->id, ret);
+        number_write(s, req, t->first_id, ret);
     }
     return 1;
 }

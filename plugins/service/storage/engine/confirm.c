@@ -29,7 +29,7 @@ int partition_may_confirm(const struct partition *p)
     int is_stalled = p->hw < p->stalled_end && p->hw < p->leo;
 
     return p->conf.replicated && partition_knows_committed(p) && p->is_witnessed && !is_stalled &&
-           !p->refuse_all && !p->closing && p->failed == 0;
+           !p->refuse_all && !p->closing && p->failed == 0 && !p->conf.limits.is_frozen;
 }
 
 /* Makes sure that the log has a record which no follower has. */

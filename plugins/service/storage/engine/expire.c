@@ -94,7 +94,7 @@ uint32_t partition_expire(struct partition *p, uint64_t now_ms, uint32_t max)
 {
     uint32_t n = 0, forgotten = answers_trim(p, now_ms, max);
 
-    while (n < max && !p->closing && p->role == PARTITION_LEADER && p->long_call == NULL &&
+    while (n < max && !p->closing && takes_writes(p) && p->long_call == NULL &&
            expired_first(p, now_ms) != NULL) {
         struct batch *b = removals_open(p);
         /* Look up the item only now: if the journal has refused the previous batch, the items in it

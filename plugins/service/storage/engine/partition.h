@@ -68,6 +68,7 @@ struct table_limits {
     uint32_t feature_level; /* see kvs_txn */
     uint32_t txn_flags;     /* KVS_TXN_SEPARATE, KVS_TXN_UNPACKED and those for slots */
     uint32_t slot_ranges;   /* with KVS_TXN_SLOTS, the number of partitions; otherwise 0 */
+    uint32_t is_frozen;     /* S4: it serves nothing, and a leader writes only empty records */
 };
 
 /* A link in a ring of watches (struct partition_watch), or the head of the ring. */
@@ -235,6 +236,7 @@ struct write_op {
     const char *not_indexed;
     int32_t failed;       /* for the caller: the code with which the write failed */
     uint32_t spares_part; /* refuse it if the present item has KVS_PART_TYPE */
+    uint32_t place;       /* see write_batch.root */
 };
 
 /* Whether `type` can be returned as a Content-Type. */
@@ -273,7 +275,12 @@ struct write_batch {
     /* Hash of the whole request. If the key was used with another hash, the write fails with
      * KVS_EREUSED. */
     uint64_t idempotency_hash;
-    uint64_t former_hash;    /* the hash that journal format 1 used */
+    uint64_t former_hash; /* the hash that journal format 1 used */
+    /* S7: the operations of the request in the same root, in order: an odd byte for each add, and
+     * an even one for the others. `ops` are some of them, each at its `place`. If it is empty, they
+     * are all. The response is remembered for the places from `begin` to `end`, which is out. */
+    struct kvs_slice root;
+    uint32_t begin, end;
     struct kvs_arena *arena; /* for `got` and `detail` */
     _Atomic int64_t *room;   /* how many bytes the gets of the request may still return; or NULL */
     /* If room is set: how many bytes the gets of all batches on this server may still return. The
@@ -427,6 +434,7 @@ int partition_truncate(struct partition *p, uint64_t offset);
  * reading: the process may have been paused, and another replica may lead by now. For uncommitted
  * reads, it only has to be the leader. */
 int partition_may_read(const struct partition *p, uint32_t read);
+int partition_is_frozen(const struct partition *p); /* see table_limits */
 /* R14: whether a leader that may not read for lack of a lease can use partition_confirm. */
 int partition_may_confirm(const struct partition *p);
 /* Called after reading. Calls `done` later: with 0 once it is certain that no other leader had

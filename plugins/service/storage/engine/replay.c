@@ -10,7 +10,8 @@
  * end it is correct, because the log has the newer version, too.
  *
  * Snapshot blocks are sequences of (varint epoch, varint offset, record): a PUT per item, an ANSWER
- * or REPLY per remembered response, and a REPLY for the floor of each sender. */
+ * or REPLY per remembered response, and a REPLY for the floor of each sender. The first snapshot of
+ * a child ends with a NOOP, up to which it needs its log (S3). */
 #include "replay.h"
 
 #include "partition_private.h"
@@ -102,8 +103,8 @@ static int replay_block(struct partition *p, struct kvs_slice raw, struct kvs_er
         if (in.failed || epoch > UINT32_MAX) {
             return damaged(err, "a snapshot block has a damaged version");
         }
-        if (offset >= REPLAY_POSITION || record_take(&raw, &r) != 0 ||
-            (r.kind != RECORD_PUT && r.kind != RECORD_ANSWER && r.kind != RECORD_REPLY)) {
+        if (offset >= REPLAY_POSITION || record_take(&raw, &r) != 0 || r.kind == RECORD_DELETE ||
+            r.kind == RECORD_TOUCH) {
             return damaged(err, "a snapshot block has a damaged record");
         }
         p->recover_end = offset >= p->recover_end ? offset + 1 : p->recover_end;

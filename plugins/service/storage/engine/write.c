@@ -249,6 +249,9 @@ static int run_ops(struct partition *p, struct batch *b, struct write_batch *wb)
         return rc;
     }
     p->written += p->work - begun;
+    if (wb->count > 0 && wb->end <= answer_place(wb, wb->count - 1)) {
+        wb->end = answer_place(wb, wb->count - 1) + 1;
+    }
     if (rc != 0 && wb->atomic) {
         undo(p, b, wb, leo, len, count);
     }
@@ -334,7 +337,7 @@ static int replay_answer(struct partition *p, struct write_batch *wb)
     rc = answer_give(a, wb);
     /* The first attempt changed nothing. Its response was remembered only for the number of
      * operations, so execute the same ones again. */
-    if (rc == 0 && !decided(wb)) {
+    if (rc == 0 && wb->count > 0 && !decided(wb)) {
         wb->replayed = 0;
         wb->work = NULL;
         return 0;
@@ -410,7 +413,7 @@ int partition_write(struct partition *p, struct write_batch *wb)
     if (p->failed != 0 && !wb->reads) {
         return p->failed;
     }
-    if (p->role != PARTITION_LEADER) {
+    if (!takes_writes(p)) {
         return KVS_ENOTLEADER;
     }
     for (uint32_t i = 0; i < wb->count; i++) {
@@ -418,6 +421,7 @@ int partition_write(struct partition *p, struct write_batch *wb)
         wb->ops[i].not_indexed = NULL;
     }
     wb->replayed = wb->more = 0;
+    wb->end = wb->begin;
     if (kvs_arena_failed(wb->arena)) {
         return KVS_ENOMEM; /* the operations may be incomplete */
     }

@@ -269,7 +269,7 @@ json_t *figures(struct storage *s)
     }
     return json_pack(
         "{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
-        "s:I, s:o*, s:o*, s:I, s:I, s:o*, s:o*}",
+        "s:I, s:o*, s:o*, s:I, s:I, s:o*, s:o*, s:o*}",
         "version", host->version, "configuration", s->figures->configuration, "items",
         (json_int_t)items, "bytes", (json_int_t)bytes, "memory_bytes", (json_int_t)memory.used,
         "memory_limit_bytes", (json_int_t)account_limit(&s->account), "evictable_bytes",
@@ -281,5 +281,5 @@ json_t *figures(struct storage *s)
         (json_int_t)s->figures->writes.p99_us, "sync_us", (json_int_t)s->disk_time.sync_us,
         "cut_from", contact_marked(s, MARK_CUT), "slow", contact_marked(s, MARK_SLOW), "wait_us",
         (json_int_t)wait_us(s), "ping_us", (json_int_t)ping_us(s), "diverged", diverged, "crowded",
-        crowded);
+        crowded, "split", split_report(s));
 }

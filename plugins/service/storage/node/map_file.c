@@ -79,9 +79,11 @@ int map_file_write(struct storage *s, const struct map *m, struct kvs_error *err
     kvs_buf_append_str(&b, "{");
     kvs_buf_append_str(&b, m->head);
     kvs_buf_append_str(&b, ",\"tables\":[");
-    for (uint32_t i = 0; i < m->table_count; i++) {
-        kvs_buf_append(&b, ",", i > 0);
-        put_table(&b, m->tables[i]);
+    for (uint32_t i = 0, count = 0; i < m->table_count; i++) {
+        if (m->tables[i] != m->successor) { /* rebuilt metadata continues no job */
+            kvs_buf_append(&b, ",", count++ > 0);
+            put_table(&b, m->tables[i]);
+        }
     }
     kvs_buf_append_str(&b, "]}\n");
     if (!b.failed) {

@@ -4,7 +4,8 @@
  *
  * If "delta" is set, the JSON has only the tables that changed after version "since", and the ids
  * of all tables. If "sparse" is set, too, it has only their partitions that changed. The rest is
- * copied from the newest map of this server. */
+ * copied from the newest map of this server. While a table is split, every map has "split", with
+ * the successor and its placements. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -103,6 +104,9 @@ static struct table *read_table(struct storage *s, const json_t *o)
     t->id = (uint32_t)number_at(o, "id");
     t->partition_count = (uint32_t)number_at(o, "partitions");
     t->seed = strtoull(text_at(json_object_get(o, "hash"), "seed"), NULL, 0);
+    t->first_id = (uint32_t)setting_at(o, "first_id", t->id);
+    t->root_count = (uint32_t)setting_at(o, "roots", t->partition_count);
+    t->split_at_ms = number_at(o, "split_at");
     t->ttl_ms = number_at(o, "ttl_ms");
     t->created_at_ms = number_at(o, "created_at");
     t->acks = strcmp(acks, "none") == 0 ? 0 : strcmp(acks, "leader") == 0 ? 1 : 2;
@@ -134,8 +138,9 @@ static struct table *read_table(struct storage *s, const json_t *o)
             kvs_calloc(s->host, &storage_service, t->partition_count * sizeof(struct part *));
     }
     t->definition = map_text_of(s, o, 0);
-    if (t->partition_count == 0 || t->placements == NULL || t->parts == NULL ||
-        t->definition == NULL || read_secondaries(s, t, json_object_get(o, "indexes")) != 0) {
+    if (t->root_count == 0 || t->partition_count % t->root_count != 0 || t->placements == NULL ||
+        t->parts == NULL || t->definition == NULL ||
+        read_secondaries(s, t, json_object_get(o, "indexes")) != 0) {
         table_free(s, t);
         return NULL;
     }
@@ -317,6 +322,7 @@ static struct table *table_copy(struct storage *s, const struct table *old,
         return NULL;
     }
     *t = *old;
+    t->successor_count = t->freeze = t->limits.is_frozen = 0; /* see split_read */
     t->secondaries =
         kvs_calloc(s->host, &storage_service, (t->secondary_count + 1) * sizeof *t->secondaries);
     t->placements = kvs_calloc(s->host, &storage_service, n * sizeof *t->placements);
@@ -368,17 +374,32 @@ static int copy_tables(struct storage *s, struct map *m, const json_t *ids, uint
 
 /* ---- the whole map --------------------------------------------------------------------------- */
 
+/* Its name ends with a character that no other name has. It is for logs and metrics. */
+static struct table *successor_read(struct storage *s, const json_t *o)
+{
+    struct table *t = read_table(s, o);
+
+    if (t != NULL) {
+        (void)snprintf(t->name, sizeof t->name, "%.*s+", (int)sizeof t->name - 2,
+                       text_at(o, "name"));
+        t->limits.syncs_later = 0; /* S5: the swap deletes the only other copy */
+    }
+    return t;
+}
+
 static int read_tables(struct storage *s, struct map *m, const json_t *root)
 {
     const json_t *list = json_object_get(root, "tables"), *ids = json_object_get(root, "table_ids");
     size_t brought = json_array_size(list);
+    const json_t *successor = json_object_get(json_object_get(root, "split"), "successor");
+    uint32_t hidden = successor != NULL;
     int delta = json_is_true(json_object_get(root, "delta"));
 
-    m->table_count = (uint32_t)(delta ? json_array_size(ids) : brought);
+    m->table_count = (uint32_t)(delta ? json_array_size(ids) : brought) + hidden;
     m->tables =
         kvs_calloc(s->host, &storage_service, (m->table_count + 1) * sizeof(struct table *));
     m->by_id = kvs_calloc(s->host, &storage_service, (m->table_count + 1) * sizeof(struct table *));
-    if (m->tables == NULL || m->by_id == NULL || brought > m->table_count ||
+    if (m->tables == NULL || m->by_id == NULL || brought + hidden > m->table_count ||
         (delta && (s->newest == NULL || number_at(root, "since") > s->newest->version))) {
         return KVS_EPEER;
     }
@@ -388,7 +409,33 @@ static int read_tables(struct storage *s, struct map *m, const json_t *root)
             return KVS_ENOMEM;
         }
     }
-    return delta ? copy_tables(s, m, ids, (uint32_t)brought) : 0;
+    if (hidden) {
+        m->successor = m->tables[brought] = successor_read(s, successor);
+        if (m->successor == NULL) {
+            return KVS_ENOMEM;
+        }
+    }
+    return delta ? copy_tables(s, m, ids, (uint32_t)brought + hidden) : 0;
+}
+
+/* Tells a table that it is being split, and places its successor. */
+static int split_read(struct map *m, const json_t *split)
+{
+    struct table *t = map_table_by_id(m, (uint32_t)number_at(split, "table"));
+
+    if (m->successor == NULL) {
+        return 0;
+    }
+    if (t == NULL || t == m->successor || m->successor->partition_count % t->partition_count != 0 ||
+        m->successor->partition_count / t->partition_count > SPLIT_FACTOR_MAX) {
+        return KVS_EPEER;
+    }
+    m->successor->parent_id = t->id;
+    t->successor_count = m->successor->partition_count;
+    t->freeze = (uint32_t)number_at(split, "freeze");
+    t->limits.is_frozen = t->freeze != 0;
+    read_placements(m, json_object_get(split, "partitions"));
+    return 0;
 }
 
 static int sort_tables(struct map *m)
@@ -449,7 +496,8 @@ struct map *map_read(struct storage *s, struct kvs_slice text)
     m->head = map_file_head(s, root);
     is_read = m->head != NULL && !seen_rules_out(s, m) &&
               read_nodes(s, m, json_object_get(root, "nodes")) == 0 &&
-              read_tables(s, m, root) == 0 && sort_tables(m) == 0;
+              read_tables(s, m, root) == 0 && sort_tables(m) == 0 &&
+              split_read(m, json_object_get(root, "split")) == 0;
     if (is_read) {
         read_placements(m, json_object_get(root, "partitions"));
     }

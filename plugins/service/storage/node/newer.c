@@ -41,7 +41,8 @@ static int is_known_hash(const json_t *hash)
 
     return (algorithm == NULL || strcmp(name, KVS_HASH_ALGORITHM) == 0 ||
             strcmp(name, REDIS_SLOTS_HASH) == 0) &&
-           (version == NULL || json_integer_value(version) == KVS_HASH_VERSION);
+           (version == NULL || json_integer_value(version) == KVS_HASH_VERSION ||
+            json_integer_value(version) == KVS_HASH_VERSION2);
 }
 
 const char *newer_table(const struct storage *s, const struct table *t, const json_t *o)

@@ -201,6 +201,13 @@ json_t *contact_marked(const struct storage *s, enum mark_kind kind);
 void ping_look(struct storage *s, uint64_t now_ns); /* called like disk_look */
 uint64_t ping_us(const struct storage *s);          /* the shorter of two round trips; 0: unknown */
 
+/* ---- split.c --------------------------------------------------------------------------------- */
+
+/* The member "split" of a heartbeat; NULL: this server has no replica of a successor. On loop 0. */
+json_t *split_report(const struct storage *s);
+/* Has it sent soon. The task is storage.split_news. */
+void split_tell(struct kvs_task *task);
+
 /* ---- figures.c ------------------------------------------------------------------------------- */
 
 /* The statistics for a heartbeat. */

@@ -7,7 +7,7 @@
 #include "node/node.h"
 
 #define SEEN_NAME "map"
-#define SEEN_SIZE 32u
+#define SEEN_SIZE 40u /* the last 8 bytes are there only if a table was split */
 
 struct seen_note {
     struct kvs_work work;
@@ -34,6 +34,7 @@ int seen_recall(struct storage *s, const struct map *first, struct kvs_error *er
     s->seen.era = (json_int_t)kvs_read_u64(&in);
     s->seen.next_table_id = (json_int_t)kvs_read_u64(&in);
     s->seen.table_created_at = (json_int_t)kvs_read_u64(&in);
+    s->seen.split_id = (json_int_t)kvs_read_u64(&in);
     return follows(s, first) ? 0
                              : kvs_err(err, KVS_ESTATE,
                                        "the metadata is older than what the storage servers have "
@@ -79,8 +80,11 @@ static void note_run(struct kvs_work *work)
     kvs_write_u64(&w, (uint64_t)n->seen.era);
     kvs_write_u64(&w, (uint64_t)n->seen.next_table_id);
     kvs_write_u64(&w, (uint64_t)n->seen.table_created_at);
+    if (n->seen.split_id != 0) {
+        kvs_write_u64(&w, (uint64_t)n->seen.split_id);
+    }
     if ((uint64_t)n->seen.version == atomic_load(&s->seen_version) && /* else a newer one follows */
-        (s->persistence->blob_put(s->persistence_self, SEEN_NAME, kvs_slice(bytes, sizeof bytes),
+        (s->persistence->blob_put(s->persistence_self, SEEN_NAME, kvs_slice(bytes, kvs_written(&w)),
                                   &err) != 0 ||
          (journal_proves(s) && map_file_write(s, n->map, &err) != 0))) {
         KVS_LOG(s->host, KVS_LOG_WARN, "map_not_noted",
@@ -101,7 +105,11 @@ void seen_note(struct storage *s, struct map *m)
     s->seen.version = (json_int_t)m->version;
     s->seen.era = m->history.eras[m->history.count - 1].id;
     s->seen.next_table_id = m->next_table_id;
+    s->seen.split_id = 0;
     for (uint32_t i = 0; i < m->table_count; i++) {
+        if (m->by_id[i]->first_id != m->by_id[i]->id && m->by_id[i] != m->successor) {
+            s->seen.split_id = m->by_id[i]->id;
+        }
         if ((json_int_t)m->tables[i]->created_at_ms > s->seen.table_created_at) {
             s->seen.table_created_at = (json_int_t)m->tables[i]->created_at_ms;
         }

@@ -181,6 +181,11 @@ void usage_attach(struct storage *s, struct map *m)
             u->next = *at;
             *at = u;
         }
+        if (strcmp((*at)->name, t->name) != 0) { /* a successor has got the name of its table */
+            series_end(s, (*at)->series);
+            left_out_end(s, *at);
+            memcpy((*at)->name, t->name, sizeof t->name);
+        }
         t->usage = *at;
         t->memory_bytes = &t->usage->memory_bytes;
         at = &(*at)->next;

@@ -31,7 +31,7 @@ enum route_stage { ROUTE_FIRST, ROUTE_AGAIN, ROUTE_AT_PARTITION, ROUTE_FORWARDED
 struct route {
     struct storage *svc;
     struct kvs_request *req;
-    uint32_t table_id, partition;
+    uint32_t table_id, first_id, partition;
     uint32_t any_replica; /* a replica may answer even if it is not the leader */
     /* Called on the loop of the partition. It may queue req->task, which does route_resume. */
     void (*run)(struct route *r, const struct table *t, struct partition *p);
@@ -86,6 +86,9 @@ int route_again(struct storage *s, struct kvs_request *req);
 /* Like route_again, but continues with `then` on the request's loop. req->state is kept. */
 int route_wait(struct storage *s, struct kvs_request *req,
                void (*then)(struct storage *s, struct kvs_request *req));
+/* S6: like route_wait, if the table is frozen. That is repeated until the request is due. */
+int route_wait_frozen(struct storage *s, struct kvs_request *req,
+                      void (*then)(struct storage *s, struct kvs_request *req));
 /* Starts the request again if possible, otherwise refuses it because there is no leader. */
 void answer_no_leader(struct storage *s, struct kvs_request *req, const char *detail);
 /* The status of a response if the partition has no leader here. 421 makes a server that has
@@ -98,8 +101,8 @@ static inline uint32_t status_no_leader(const struct kvs_request *req)
 struct partition *part_here(struct storage *s, uint32_t table_id, uint32_t partition,
                             const struct table **ret_table);
 /* Why part_here found nothing: KVS_ENOTFOUND if the table was dropped, KVS_ENOTLEADER if the
- * replica was removed. */
-int part_missing(const struct storage *s, uint32_t table_id);
+ * replica was removed or the table was split. */
+int part_missing(const struct storage *s, uint32_t first_id);
 
 /* ---- refuse.c -------------------------------------------------------------------------------- */
 
@@ -120,6 +123,10 @@ void problem_stopping(struct kvs_request *req);
 /* Describes why a write failed with `rc`. begun: the write was not refused immediately, so its
  * outcome may be unknown. *ret_detail is a constant text. */
 struct kvs_problem write_problem(int rc, int begun, const char **ret_detail);
+/* S9: if the parameter `arg` names another number of partitions than the table has, responds or
+ * starts the request again, and returns 1. */
+int answer_other_layout(struct storage *s, struct kvs_request *req, const struct table *t,
+                        uint32_t arg);
 /* Refuses a strong read. If too_few is set, too few replicas are in sync (partition_too_few);
  * looking for another leader would not help, so the response is sent immediately. Otherwise like
  * answer_no_leader. */

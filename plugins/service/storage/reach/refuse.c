@@ -131,3 +131,17 @@ void answer_undecided(struct storage *s, struct kvs_request *req)
         kvs_complete(s->host, req);
     }
 }
+
+int answer_other_layout(struct storage *s, struct kvs_request *req, const struct table *t,
+                        uint32_t arg)
+{
+    if (!kvs_arg_given(req, arg) || req->args[arg].u == t->partition_count) {
+        return 0;
+    }
+    /* The caller may know a newer map. */
+    if (req->args[arg].u < t->partition_count || req->routing.restarts > 0 ||
+        !route_again(s, req)) {
+        answer_layout_changed(s, req, t);
+    }
+    return 1;
+}

@@ -10,7 +10,8 @@
  *
  * While the leader changes, not all servers have the same map: a request may reach a server that no
  * longer leads, or does not lead yet. Then the newest map is fetched, and the request is routed
- * again. This is repeated for about a second, and for long polls as long as they may wait. */
+ * again. This is repeated for about a second, and for long polls as long as they may wait.
+ * While a split has frozen the table, the server that the client has called keeps the request. */
 #include "../../cut_off.h"
 #include "reach/reach.h"
 #include "transaction.h"
@@ -29,10 +30,12 @@ struct parked {
 /* If another server returns a long poll after more than this time, that server had accepted it at
  * first. The attempts are then counted from zero again. */
 #define HEARD_NS           UINT64_C(1000000000)
+#define RESTARTS_EAGER     2u /* from this one on, a request waits for a newer map */
 #define RESTARTS_MAX       10u
 #define RESTARTS_FORWARDED 2u /* for a request that another server forwarded */
 #define RESTARTS_LONG_POLL 60u
 #define NOT_HERE           "this server no longer leads the partition"
+#define FROZEN             "the table is switching to more partitions"
 
 #define TO(stage) (1u << (stage))
 #define ONWARD    (TO(ROUTE_AT_PARTITION) | TO(ROUTE_FORWARDED) | TO(ROUTE_PARKED))
@@ -91,7 +94,7 @@ static void park(struct storage *s, struct kvs_request *req,
     *k = (struct parked){.w = {.svc = s,
                                .run = park_again,
                                .loop = req->loop,
-                               .patient = req->routing.restarts >= 2},
+                               .patient = req->routing.restarts >= RESTARTS_EAGER},
                          .req = req,
                          .then = then};
     route_move(s, req, ROUTE_PARKED);
@@ -132,13 +135,35 @@ uint64_t route_timeout_ms(const struct storage *s, const struct kvs_request *req
     return left_ms < ms ? left_ms : ms;
 }
 
+static int may_wait(const struct storage *s, const struct kvs_request *req)
+{
+    return !loop_here(s)->ending && !kvs_canceled(req) && due_in_ms(s, req) > 0 &&
+           s->out_of_contact == NULL;
+}
+
+int route_wait_frozen(struct storage *s, struct kvs_request *req,
+                      void (*then)(struct storage *s, struct kvs_request *req))
+{
+    const struct map *m = map_routing(loop_here(s));
+    const struct table *t =
+        m == NULL || m->successor == NULL ? NULL : map_table_by_name(m, kvs_arg(req, 0));
+
+    if (t == NULL || t->freeze == 0 || s->is_stopping || !may_wait(s, req)) {
+        return 0;
+    }
+    req->routing.restarts = RESTARTS_EAGER; /* it has all others left when the pause is over */
+    req->response = (struct kvs_response){0};
+    park(s, req, then);
+    return 1;
+}
+
 int route_wait(struct storage *s, struct kvs_request *req,
                void (*then)(struct storage *s, struct kvs_request *req))
 {
-    const struct loop *l = loop_here(s);
-
-    if (req->routing.restarts >= restarts_max(s, req) || l->ending || goes_direct(req) ||
-        kvs_canceled(req) || due_in_ms(s, req) == 0 || s->out_of_contact != NULL) {
+    if (!req->forwarded && route_wait_frozen(s, req, then)) {
+        return 1;
+    }
+    if (req->routing.restarts >= restarts_max(s, req) || goes_direct(req) || !may_wait(s, req)) {
         return 0;
     }
     req->routing.restarts++;
@@ -189,7 +214,7 @@ static int is_meant(struct kvs_request *req, const struct table *t)
         req->param == NULL ? kvs_slice(NULL, 0) : req->param(req, TABLE_ID_ARG, 0);
     uint64_t n;
 
-    return id.ptr == NULL || (kvs_u64_parse(id, &n) == 0 && n == t->id);
+    return id.ptr == NULL || (kvs_u64_parse(id, &n) == 0 && n >= t->first_id && n <= t->id);
 }
 
 static const struct table *table_find(struct storage *s, struct kvs_request *req,
@@ -214,6 +239,9 @@ static const struct table *table_find(struct storage *s, struct kvs_request *req
         kvs_refuse(req, 501, "not_supported", "table '%s' is not served here: %s", t->name,
                    t->refusal);
         kvs_complete(s->host, req);
+        return NULL;
+    } else if (t->freeze != 0 && !req->forwarded) {
+        answer_no_leader(s, req, FROZEN);
         return NULL;
     } else {
         usage_charge(req, t);
@@ -248,12 +276,12 @@ struct partition *part_here(struct storage *s, uint32_t table_id, uint32_t parti
     return t->parts[partition]->partition;
 }
 
-int part_missing(const struct storage *s, uint32_t table_id)
+int part_missing(const struct storage *s, uint32_t first_id)
 {
     const struct loop *l = loop_here(s);
 
-    return l->map == NULL || map_table_by_id(l->map, table_id) == NULL ? KVS_ENOTFOUND
-                                                                       : KVS_ENOTLEADER;
+    return l->map == NULL || map_table_of_lineage(l->map, first_id) == NULL ? KVS_ENOTFOUND
+                                                                            : KVS_ENOTLEADER;
 }
 
 /* ---- keys ------------------------------------------------------------------------------------ */
@@ -266,7 +294,7 @@ static void arrive(struct kvs_task *task)
     struct partition *p = part_here(r->svc, r->table_id, r->partition, &t);
 
     if (p == NULL) { /* the partition was removed after the request was sent to this loop */
-        if (part_missing(r->svc, r->table_id) == KVS_ENOTFOUND) {
+        if (part_missing(r->svc, r->first_id) == KVS_ENOTFOUND) {
             no_table(r->svc, req);
         } else {
             answer_no_leader(r->svc, req, NOT_HERE);
@@ -292,6 +320,7 @@ void route_here(struct route *r, const struct table *t, uint32_t partition)
 
     route_move(r->svc, r->req, ROUTE_AT_PARTITION);
     r->table_id = t->id;
+    r->first_id = t->first_id;
     r->partition = partition;
     r->req->state = r;
     r->req->task.run = arrive;

@@ -18,8 +18,8 @@
 
 #define ALTER_RETRY_NS 500000000u
 #define REFUSED_NS     10000000000u
-#define SHRINK_NS      1000000000u   /* how long a follower's lack of memory is remembered */
-#define HOLD_NS        300000000000u /* how long the journal is kept for a silent follower */
+#define SHRINK_NS      1000000000u /* how long a follower's lack of memory is remembered */
+
 /* A silent follower counts as late only after this many calls of lead_upkeep. If this loop was
  * paused, it might not have read the requests of the follower yet. */
 #define READ_UPKEEPS 10u
@@ -328,12 +328,11 @@ void lead_altered(struct kvs_task *task)
 
 /* ---- the journal ----------------------------------------------------------------------------- */
 
-/* Makes the journal keep what followers that were recently active have not fetched yet. */
-static void hold_update(struct part *part, uint64_t now_ns)
+void hold_update(struct part *part, uint64_t now_ns)
 {
     const struct leader *lead = part->lead;
     struct storage *s = part->svc;
-    uint64_t from = UINT64_MAX;
+    uint64_t from = parent_held(part, now_ns);
 
     for (uint32_t i = 0; lead != NULL && i < lead->count; i++) {
         const struct replica *r = &lead->replicas[i];

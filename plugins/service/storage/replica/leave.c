@@ -37,6 +37,7 @@ void part_close(struct part *part, void (*at_rest)(void *part))
     part->closed = 1;
     part->at_rest = at_rest;
     part_end(part);
+    kvs_timer_end(part->svc->host, &part->child.timer);
     if (part->health == HEALTH_COPYING) {
         rebuild_cancel(part); /* part_close_again is called when it has ended */
         return;

@@ -98,6 +98,7 @@ void part_free(struct storage *s, struct part *part)
         part_end(part);
         partition_free(part->partition);
         kvs_free(s->host, &storage_service, part->lead, sizeof *part->lead);
+        parent_end(part);
         kvs_free(s->host, &storage_service, part, sizeof *part);
     }
 }
@@ -118,12 +119,12 @@ static int part_new(struct storage *s, struct partition_conf *conf, struct table
     part->snapshot_ms = kvs_now_ms(s->host);
     part->saved = atomic_load_explicit(&s->save_wishes, memory_order_relaxed);
     part->held = UINT64_MAX;
-    part->stale = t->placements[i].replica_count > 1;
+    part->stale = t->placements[i].replica_count > 1 || t->parent_id != 0;
     conf->stream = part->stream;
     conf->purger = &s->loops[part->loop].purger;
     conf->sealer = &s->loops[part->loop].sealer;
     conf->leader_epoch = t->placements[i].leader_epoch;
-    conf->replicated = t->placements[i].replica_count > 1;
+    conf->replicated = t->placements[i].replica_count > 1 || t->parent_id != 0;
     conf->on_progress_arg = part;
     rc = partition_new(conf, &part->partition, err);
     if (rc != 0) {

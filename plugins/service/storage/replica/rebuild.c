@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * Rebuilds a replica if its log cannot be continued with the records of its leader. The replica
- * gets a copy of the leader's items with the method replica.snapshot; see replica.h.
+ * gets a copy of the leader's items with the method replica.snapshot; see pages.h.
  *
  * The leader returns its items page by page, while they continue to change. Each page is added to a
  * new partition and written to disk as a block of a snapshot. When the snapshot is complete, the
@@ -21,36 +21,19 @@
  * leader can shrink it, the copy then starts again, and asks for a smaller size. Only a leader that
  * has said so is asked. It returns no page until the cache fits.
  *
- *   request                              answer
- *   u8   version, 1                      u8   version, 1
- *   u8   length of the cluster id        u8   1 done
- *   u8   length of the node id           u16  1 it can shrink; 2 ask later
- *   u8   1 without history; 2 and a size u32  leader epoch; 0: not the leader
- *   u32  leader epoch                    u64  first page: where the log continues
- *   u64  stream                          u32  length of the history of epochs (first page)
- *   u64  node epoch                      u32  length of the last key
- *        cluster id, node id,            u32  length of the block
- *        u64 that size,                  u32  0
- *        key after which to continue          history, key, block */
+ * A child (split/split.h) gets its first items in the same way, from the leader of its parent. */
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "answer.h"
 #include "engine/replay.h"
+#include "replica/pages.h"
 #include "replica/replica.h"
 
-#define VERSION     1u
-#define ANSWER_SIZE 32u
-#define PAGE_BYTES  (1u << 20)
-#define CALL_MS     30000u
-#define AGAIN_MS    1000u
-#define PAGE_CLAIM  (UINT64_C(3) * PAGE_BYTES) /* as a response, as a block, and as items */
-#define CROWDED_MS  5u   /* until the next look whether another page has been stored */
-#define LATERS_MAX  100u /* an upkeep each; then the cache is copied as it is */
-#define FIT_ANY     UINT64_MAX
-
-enum { ASK_NO_HISTORY = 1, ASK_FIT = 2 };
-enum { PAGE_SHRINKS = 1, PAGE_LATER = 2 };
+#define CALL_MS    30000u
+#define AGAIN_MS   1000u
+#define PAGE_CLAIM (UINT64_C(3) * PAGE_BYTES) /* as a response, as a block, and as items */
+#define CROWDED_MS 5u   /* until the next look whether another page has been stored */
+#define LATERS_MAX 100u /* an upkeep each; then the cache is copied as it is */
 
 static const struct kvs_mem_tag rebuild_memory = {"storage.rebuild"};
 
@@ -63,190 +46,11 @@ struct rebuild {
     struct kvs_buf body, after, meta, block;
     uint64_t offset, bytes, begin_ns;
     uint32_t leader_epoch, done, first;
-    uint32_t flags, laters; /* of the last page; how many had PAGE_LATER */
-    uint32_t has_claim;     /* it counts in loop.pages */
+    uint32_t flags, laters;        /* of the last page; how many had PAGE_LATER */
+    uint32_t has_claim;            /* it counts in loop.pages */
+    uint32_t is_child, millionths; /* of its parent's items that the pages have passed */
     char endpoint[128];
 };
-
-/* ---- the leader's side ----------------------------------------------------------------------- */
-
-struct page {
-    struct kvs_task task;
-    struct kvs_journal_read read; /* finds out where the leader's journal begins */
-    uint64_t oldest;              /* the first offset in the journal; UINT64_MAX: not needed */
-    struct storage *svc;
-    struct kvs_request *req;
-    char id[NODE_ID_SIZE];
-    uint64_t stream, node_epoch, fit_bytes;
-    uint32_t leader_epoch, asked; /* asked: ASK_* */
-    struct kvs_slice after;
-};
-
-/* Returns PAGE_* flags. A cache that has to fit does not grow during the copy. */
-static uint16_t cache_fit(const struct page *pg, struct part *part)
-{
-    const struct partition *p = part->partition;
-    int is_later;
-
-    if (!partition_may_evict(p) || (pg->asked & ASK_FIT) == 0) {
-        return partition_may_evict(p) ? PAGE_SHRINKS : 0;
-    }
-    is_later = pg->after.len == 0 && partition_holding(p).cached > pg->fit_bytes;
-    lead_asked_to_shrink(part, partition_hw(p), is_later ? SHRINK_MAX : 0);
-    return is_later ? PAGE_SHRINKS | PAGE_LATER : PAGE_SHRINKS;
-}
-
-static int page_answer(struct page *pg, struct part *part, struct kvs_buf *out)
-{
-    static const char NOT_LEADER[ANSWER_SIZE] = {VERSION};
-    struct kvs_buf block, meta, next;
-    uint64_t offset = 0;
-    uint32_t done = 0;
-    uint16_t flags;
-    int rc = 0;
-
-    if (part == NULL || part->lead == NULL || part->leader_epoch != pg->leader_epoch) {
-        kvs_buf_append(out, NOT_LEADER, sizeof NOT_LEADER);
-        return 0;
-    }
-    kvs_buf_init(&block, pg->svc->host, &rebuild_memory);
-    kvs_buf_init(&meta, pg->svc->host, &rebuild_memory);
-    kvs_buf_init(&next, pg->svc->host, &rebuild_memory);
-    flags = cache_fit(pg, part);
-    if ((flags & PAGE_LATER) != 0) {
-        offset = partition_hw(part->partition);
-    } else {
-        rc = partition_export(part->partition, pg->after, PAGE_BYTES, &block, &meta, &offset, &next,
-                              &done);
-    }
-    /* Batches from before the first epoch that the leader knows are not part of its history. */
-    if (rc == 0 && pg->after.len == 0 && pg->oldest < offset &&
-        partition_knows_history(part->partition, pg->oldest)) {
-        offset = pg->oldest;
-        kvs_buf_clear(&meta);
-        partition_epochs(part->partition, offset, &meta);
-        rc = meta.failed ? KVS_ENOMEM : 0;
-    }
-    if (rc == 0) {
-        lead_hold(part, pg->id, pg->node_epoch, pg->after.len == 0 ? offset : UINT64_MAX);
-        kvs_buf_u8(out, VERSION);
-        kvs_buf_u8(out, (uint8_t)done);
-        kvs_buf_u16(out, flags);
-        kvs_buf_u32(out, part->leader_epoch);
-        kvs_buf_u64(out, offset);
-        kvs_buf_u32(out, (uint32_t)meta.len);
-        kvs_buf_u32(out, (uint32_t)next.len);
-        kvs_buf_u32(out, (uint32_t)block.len);
-        kvs_buf_u32(out, 0);
-        kvs_buf_append(out, meta.ptr, meta.len);
-        kvs_buf_append(out, next.ptr, next.len);
-        kvs_buf_append(out, block.ptr, block.len);
-    }
-    kvs_buf_fini(&block);
-    kvs_buf_fini(&meta);
-    kvs_buf_fini(&next);
-    return rc;
-}
-
-static struct part *part_of(const struct page *pg)
-{
-    return part_find(loop_here(pg->svc), (uint32_t)(pg->stream >> 32), (uint32_t)pg->stream);
-}
-
-static void page_make(struct page *pg)
-{
-    struct storage *s = pg->svc;
-    struct kvs_buf out;
-    int rc;
-
-    kvs_buf_init(&out, s->host, &rebuild_memory);
-    rc = page_answer(pg, part_of(pg), &out);
-    if (rc != 0) {
-        kvs_buf_fini(&out);
-        kvs_problem_code(pg->req, rc,
-                         rc == KVS_ENOMEM ? "out of memory" : "not a position in this partition");
-    } else {
-        kvs_respond_buf(pg->req, 200, "application/octet-stream", &out);
-    }
-    kvs_complete(s->host, pg->req);
-}
-
-static void on_oldest(struct kvs_journal_read *read, int rc)
-{
-    struct page *pg = KVS_CONTAINER_OF(read, struct page, read);
-
-    pg->oldest = rc == 0 ? 0 : rc == KVS_ENOTFOUND ? read->next_offset : UINT64_MAX;
-    if (rc == 0) {
-        read->free(read);
-    }
-    page_make(pg);
-}
-
-/* Runs on the partition's loop. The first page tells the replica from which offset to follow the
- * log, so the beginning of the journal may have to be read first. */
-static void page_arrives(struct kvs_task *task)
-{
-    struct page *pg = KVS_CONTAINER_OF(task, struct page, task);
-    const struct storage *s = pg->svc;
-    struct part *part = part_of(pg);
-
-    pg->oldest = UINT64_MAX;
-    pg->read = (struct kvs_journal_read){
-        .stream = pg->stream, .max_bytes = 1, .next_offset = UINT64_MAX, .cb = on_oldest};
-    if (pg->after.len > 0 || pg->asked != 0 || part == NULL || !KVS_HAS(s->persistence, read) ||
-        s->persistence->read == NULL || !lead_gives_history(part, pg->id) ||
-        s->persistence->read(s->persistence_self, &pg->read) != 0) {
-        page_make(pg);
-    }
-}
-
-static int page_read(struct page *pg, struct kvs_slice b)
-{
-    struct kvs_reader in = kvs_read_begin(b);
-    uint8_t version = kvs_read_u8(&in);
-    uint8_t cluster_len = kvs_read_u8(&in);
-    uint8_t id_len = kvs_read_u8(&in);
-    struct kvs_slice cluster, id;
-
-    pg->asked = kvs_read_u8(&in);
-    pg->leader_epoch = kvs_read_u32(&in);
-    pg->stream = kvs_read_u64(&in);
-    pg->node_epoch = kvs_read_u64(&in);
-    if (!in.failed && version != VERSION) {
-        return KVS_EFORMAT;
-    }
-    cluster = kvs_read_bytes(&in, cluster_len);
-    id = kvs_read_bytes(&in, id_len);
-    pg->fit_bytes = (pg->asked & ASK_FIT) != 0 ? kvs_read_u64(&in) : FIT_ANY;
-    if (in.failed || id.len == 0 || id.len >= sizeof pg->id || in.rest.len > EXPORT_POSITION_MAX) {
-        return KVS_EINVAL;
-    }
-    memcpy(pg->id, id.ptr, id.len);
-    pg->after = in.rest;
-    return peer_cluster(pg->svc, cluster);
-}
-
-void replica_snapshot(void *self, struct kvs_request *req)
-{
-    struct storage *s = self;
-    struct page *pg = kvs_arena_xcalloc(&req->arena, sizeof *pg);
-    int rc;
-
-    if (answer_without_map(s, req)) {
-        return;
-    }
-    pg->svc = s;
-    pg->req = req;
-    rc = page_read(pg, req->body);
-    if (rc != 0) {
-        peer_refuse(s, req, rc, "replica.snapshot");
-        return;
-    }
-    pg->task.run = page_arrives;
-    kvs_post(s->host, loop_of(s, (uint32_t)(pg->stream >> 32), (uint32_t)pg->stream), &pg->task);
-}
-
-/* ---- the replica's side ---------------------------------------------------------------------- */
 
 static void on_page(struct kvs_call *call, int rc);
 
@@ -320,29 +124,34 @@ static void ask_now(struct rebuild *r)
     int leader = l->map == NULL ? -1 : map_node_index(l->map, part->leader), rc;
     const char *endpoint =
         leader < 0 ? "" : node_way(&l->map->nodes[leader], part->rebuild_unreachable);
+    const char *peer = r->is_child ? child_peer(part, r->endpoint) : r->endpoint;
 
-    if (endpoint[0] == '\0' || part->leader_epoch != r->leader_epoch || part->closed || l->ending) {
+    if ((endpoint[0] == '\0' && peer != NULL) || part->leader_epoch != r->leader_epoch ||
+        part->closed || l->ending || r->is_child != (part->role == ROLE_CHILD)) {
         rebuild_end(r, KVS_ENOTLEADER, "ask for a page");
         return;
     }
     kvs_buf_clear(&r->body);
-    kvs_buf_u8(&r->body, VERSION);
+    kvs_buf_u8(&r->body, PAGE_VERSION);
     kvs_buf_u8(&r->body, (uint8_t)cluster_len);
     kvs_buf_u8(&r->body, (uint8_t)id_len);
     kvs_buf_u8(&r->body, (uint8_t)((part->filling == FILLING_ITEMS_ONLY ? ASK_NO_HISTORY : 0) |
-                                   (must_fit(r) ? ASK_FIT : 0)));
+                                   (must_fit(r) ? ASK_FIT : 0) | (r->is_child ? ASK_CHILD : 0)));
     kvs_buf_u32(&r->body, r->leader_epoch);
-    kvs_buf_u64(&r->body, part->stream);
+    kvs_buf_u64(&r->body, r->is_child ? child_source(part) : part->stream);
     kvs_buf_u64(&r->body, l->node_epoch);
     kvs_buf_append(&r->body, s->cluster_id, cluster_len);
     kvs_buf_append(&r->body, s->host->node_id, id_len);
     if (must_fit(r)) {
         kvs_buf_u64(&r->body, part->fit.bytes);
     }
+    if (r->is_child) {
+        kvs_buf_u64(&r->body, part->stream);
+    }
     kvs_buf_append(&r->body, r->after.ptr, r->after.len);
     claim_set(r, 1);
     (void)snprintf(r->endpoint, sizeof r->endpoint, "%s", endpoint);
-    r->call = (struct kvs_call){.peer = r->endpoint,
+    r->call = (struct kvs_call){.peer = peer,
                                 .method = "replica.snapshot",
                                 .body = kvs_buf_slice(&r->body),
                                 .content_type = "application/octet-stream",
@@ -473,7 +282,7 @@ static int snapshot_begin(struct rebuild *r)
 
 static int is_later(const struct rebuild *r)
 {
-    return (r->flags & PAGE_LATER) != 0 && r->first && must_fit(r);
+    return (r->flags & PAGE_LATER) != 0 && (r->is_child || (r->first && must_fit(r)));
 }
 
 /* Adds a page to the partition. Returns an error if the page is invalid. */
@@ -482,7 +291,7 @@ static int take_page(struct rebuild *r, struct kvs_slice b)
     struct kvs_reader in = kvs_read_begin(b);
     uint8_t version = kvs_read_u8(&in);
     uint8_t done = kvs_read_u8(&in);
-    uint32_t leader_epoch, meta_len, next_len, block_len;
+    uint32_t leader_epoch, meta_len, next_len, block_len, millionths;
     struct kvs_slice meta, next;
     uint64_t offset;
     int rc = 0;
@@ -493,14 +302,15 @@ static int take_page(struct rebuild *r, struct kvs_slice b)
     meta_len = kvs_read_u32(&in);
     next_len = kvs_read_u32(&in);
     block_len = kvs_read_u32(&in);
-    (void)kvs_read_u32(&in);
-    if (in.failed || version != VERSION) {
+    millionths = kvs_read_u32(&in);
+    if (in.failed || version != PAGE_VERSION) {
         return KVS_EPEER;
     }
     if (leader_epoch != r->leader_epoch) {
         return KVS_ENOTLEADER;
     }
     if (is_later(r)) {
+        r->part->child.report.is_misplaced = (r->flags & PAGE_MISPLACED) != 0;
         return 0;
     }
     r->done = done;
@@ -525,6 +335,10 @@ static int take_page(struct rebuild *r, struct kvs_slice b)
         rc = KVS_ENOMEM;
     }
     r->bytes += block_len;
+    if (r->is_child) {
+        r->millionths += millionths;
+        child_paged(r->part, r->offset, r->millionths);
+    }
     return rc != 0 ? rc
                    : partition_recover_block(r->part->partition, kvs_buf_slice(&r->block), NULL);
 }
@@ -628,14 +442,16 @@ void rebuild_look(struct part *part)
     struct rebuild *r;
 
     if (part->health != HEALTH_LOST || part->rebuild_timer != NULL || part->closed ||
-        part->role != ROLE_FOLLOWER || s->loops[part->loop].ending ||
-        !KVS_HAS(s->persistence, reset) || s->persistence->reset == NULL) {
+        (part->role != ROLE_FOLLOWER && part->role != ROLE_CHILD) || part->leader[0] == '\0' ||
+        s->loops[part->loop].ending || !KVS_HAS(s->persistence, reset) ||
+        s->persistence->reset == NULL) {
         return;
     }
     r = kvs_xcalloc(s->host, &rebuild_memory, sizeof *r);
     r->svc = s;
     r->part = part;
     r->first = 1;
+    r->is_child = part->role == ROLE_CHILD;
     r->leader_epoch = part->leader_epoch;
     r->begin_ns = kvs_mono_ns(s->host);
     kvs_buf_init(&r->body, s->host, &rebuild_memory);

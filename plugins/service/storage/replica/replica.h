@@ -6,6 +6,7 @@
 #ifndef STORAGE_REPLICA_H
 #define STORAGE_REPLICA_H
 
+#include "replica/split/split.h"
 #include "service.h"
 
 /* What a leader knows about one of its replicas. */
@@ -61,10 +62,11 @@ struct leader {
  *      |
  *      |-- map names another server ----> FOLLOWER
  *      |-- map has no other replica ----> ALONE
+ *      |-- its table is a successor ----> CHILD
  *      '-- no leader, or it is removed -> NONE
  *
  * A replica that is incomplete (part_whole) is never ELECTED. */
-enum part_role { ROLE_NONE, ROLE_FOLLOWER, ROLE_ELECTED, ROLE_LEADER, ROLE_ALONE };
+enum part_role { ROLE_NONE, ROLE_FOLLOWER, ROLE_ELECTED, ROLE_LEADER, ROLE_ALONE, ROLE_CHILD };
 
 /* Whether the log of a replica can be used. Only part_health_move changes it:
  *
@@ -123,7 +125,8 @@ struct part {
     struct leader *lead;   /* of ROLE_LEADER; kept in ROLE_ELECTED if it led the epoch before */
     uint32_t leader_epoch; /* epoch of the current leader */
     uint32_t epoch_wanted; /* ROLE_ELECTED: the epoch in which it will lead */
-    /* ROLE_FOLLOWER: its leader, by id, because indexes into the map's nodes change; else "". */
+    /* ROLE_FOLLOWER: its leader, by id, because indexes into the map's nodes change. ROLE_CHILD:
+     * that of its parent. Otherwise "". */
     char leader[NODE_ID_SIZE];
     uint64_t leader_hw; /* high watermark in the last response of the leader */
     /* When the fetch in progress was sent to the leader; 0: there is none, or its response had new
@@ -154,6 +157,8 @@ struct part {
     uint64_t hits, misses, evictions; /* of `partition`, as far as the metrics have them */
     uint64_t backup_wanted_ms;        /* when a backup that does not yield was last refused; or 0 */
     struct part *next_dirty;
+    struct child child;    /* of ROLE_CHILD */
+    struct parent *parent; /* while it leads a partition that children ask; or NULL */
     /* For adding and removing replicas (leave.c). waits: it gets no role until the former replica
      * with the same stream is removed; forgetting: its stream is being deleted. */
     uint32_t waits, forgetting;
@@ -270,6 +275,9 @@ void lead_asked_to_shrink(struct part *part, uint64_t offset, int percent);
 int lead_shrink(struct part *part, int own, uint64_t now_ns);
 /* R3, R18: proposes to remove replicas from the ISR that have fallen behind, or are slow. */
 void lead_upkeep(struct part *part, uint64_t now_ns);
+/* Makes the journal keep what followers and children that were recently active still need. */
+#define HOLD_NS 300000000000u /* how long that is */
+void hold_update(struct part *part, uint64_t now_ns);
 /* Keeps the journal for a replica that is being rebuilt and will follow from `offset`. UINT64_MAX
  * leaves the known offset unchanged. */
 void lead_hold(struct part *part, const char *id, uint64_t node_epoch, uint64_t offset);
@@ -346,7 +354,7 @@ void waits_fetched(struct part *part, const char *id);
 void waits_add(struct waits *sum, const struct part *part, uint64_t now_ns);
 void waits_show(const struct waits *sum, struct sums *to);
 
-/* ---- rebuild.c ------------------------------------------------------------------------------- */
+/* ---- pages.c, rebuild.c ---------------------------------------------------------------------- */
 
 void replica_snapshot(void *self, struct kvs_request *req);
 /* Starts to rebuild a replica if it is lost and the next attempt is due. */

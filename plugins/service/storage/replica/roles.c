@@ -43,7 +43,7 @@ int part_may_read(const struct part *part, uint32_t read)
     if (read != READ_ANY) {
         return partition_may_read(part->partition, read);
     }
-    return part_whole(part) && !part->stale;
+    return part_whole(part) && !part->stale && !partition_is_frozen(part->partition);
 }
 
 int part_in_touch(const struct part *part)
@@ -231,6 +231,11 @@ void roles_take(struct loop *l, const struct table *t, struct part *part)
         return;
     }
     part->adding = pl->adding;
+    if (t->parent_id != 0) {
+        role_enter(part, ROLE_CHILD);
+        child_place(part);
+        return;
+    }
     if (pl->replica_count == 1 && is_trusted_alone(l, pl)) {
         partition_replicated_set(part->partition, 0);
         lead_alone(l, part, pl);
@@ -278,6 +283,7 @@ static void on_round(struct kvs_task *task)
         } else if (partition_role(part->partition) == PARTITION_FOLLOWER) {
             partition_hw_set(part->partition, part->leader_hw);
         }
+        child_look(part);
     }
     if (l->has_repaired && !l->ending) {
         l->has_repaired = 0;

@@ -81,4 +81,10 @@ void reply_committed(struct partition *p, struct answer *a); /* which may free i
 uint32_t senders_trim(struct partition *p, uint32_t max);
 void senders_free(struct partition *p);
 
+/* S7: the place of the i-th operation among those of its root. */
+static inline uint32_t answer_place(const struct write_batch *wb, uint32_t i)
+{
+    return wb->root.len == 0 ? wb->begin + i : wb->ops[i].place;
+}
+
 #endif

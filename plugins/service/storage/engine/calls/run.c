@@ -113,7 +113,7 @@ int partition_run(struct partition *p, struct procedure_call *call)
     struct transaction t;
     int rc;
 
-    if (p->closing || p->role != PARTITION_LEADER) {
+    if (p->closing || !takes_writes(p)) {
         return p->closing ? KVS_ECANCELED : KVS_ENOTLEADER;
     }
     KVS_ASSERT(p->host, p->long_call == NULL); /* see partition_defer */
@@ -186,7 +186,7 @@ int partition_upkeep(struct partition *p)
         return 0;
     }
     procedures_wake(p);
-    if (p->closing || p->leo - p->hw > BACKLOG_MAX) {
+    if (p->closing || !takes_writes(p) || p->leo - p->hw > BACKLOG_MAX) {
         return 0;
     }
     for (struct procedure_state *s = p->procedures; s != NULL; s = s->next) {

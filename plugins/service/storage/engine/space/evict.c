@@ -50,7 +50,7 @@ static int is_crowded(const struct partition *p, struct need n)
 
 int partition_may_evict(const struct partition *p)
 {
-    return p->conf.limits.evicts && p->role == PARTITION_LEADER && !p->refuse_all && !p->closing &&
+    return p->conf.limits.evicts && takes_writes(p) && !p->refuse_all && !p->closing &&
            p->failed == 0 && p->long_call == NULL;
 }
 

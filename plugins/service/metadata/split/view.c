@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * What clients and storage servers see of a split; see split.h. */
+#include "metadata.h"
+
+json_t *split_table_view(const struct meta_state *s, const struct meta_table *t)
+{
+    json_t *o = table_view(t);
+
+    if (s->split.table == t->id) {
+        (void)json_object_set_new(o, "split",
+                                  json_pack("{s:I, s:s, s:f}", "partitions",
+                                            (json_int_t)s->split.partitions, "state",
+                                            s->split.freeze != 0 ? "switching" : "copying",
+                                            "progress", s->split.percent / 100.0));
+    }
+    return o;
+}
+
+json_t *split_map(const struct meta_state *s)
+{
+    struct meta_table successor;
+    json_t *children;
+
+    if (s->split.table == 0) {
+        return NULL;
+    }
+    state_successor(s, &successor);
+    children = json_array();
+    for (uint32_t i = 0; i < s->split.partitions; i++) {
+        const struct slots *replicas = &s->split.replicas[i];
+        json_t *child =
+            json_pack("{s:I, s:I, s:o}", "table", (json_int_t)successor.id, "partition",
+                      (json_int_t)i, "replicas", node_ids(s, replicas->at, replicas->count));
+
+        if (json_array_size(json_object_get(child, "replicas")) != replicas->count) {
+            json_decref(child);
+            child = NULL;
+        }
+        if (json_array_append_new(children, child) != 0) {
+            json_decref(children);
+            return NULL;
+        }
+    }
+    return json_pack("{s:I, s:I, s:o, s:o}", "table", (json_int_t)s->split.table, "freeze",
+                     (json_int_t)s->split.freeze, "successor", table_view(&successor), "partitions",
+                     children);
+}
+
+void split_job_show(const struct meta_job *job, json_t *o)
+{
+    static const char *const FAULTS[SPLIT_FAULTS] = {
+        [SPLIT_DROPPED] = "the table was deleted",
+        [SPLIT_REMOVED] = "a server that was to get new partitions is being removed: start the "
+                          "split again",
+        [SPLIT_REPLICATED] = "the table's replication factor has changed: start the split again",
+        [SPLIT_SET_BACK] = "the metadata was recovered from an older copy: start the split again",
+        [SPLIT_NO_MEMORY] = "a server has reached 95 % of its memory_limit: raise that, or add "
+                            "servers for the new partitions",
+        [SPLIT_MISPLACED] = "the table has data of Redis that the split would scatter: turn slots "
+                            "on, and split it with kvsctl, which moves that data first",
+    };
+
+    (void)json_object_set_new(o, "partitions", json_integer(job->partitions));
+    if (job->fault != SPLIT_OK) {
+        (void)json_object_set_new(o, "failure", json_string(FAULTS[job->fault]));
+    }
+}

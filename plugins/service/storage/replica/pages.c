@@ -1,0 +1,240 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The leader's side of a rebuild: answers replica.snapshot; see pages.h. */
+#include "replica/pages.h"
+
+#include "answer.h"
+#include "replica/replica.h"
+
+#define ANSWER_SIZE 32u
+
+static const struct kvs_mem_tag rebuild_memory = {"storage.rebuild"};
+
+struct page {
+    struct kvs_task task;
+    struct kvs_journal_read read; /* finds out where the leader's journal begins */
+    uint64_t oldest;              /* the first offset in the journal; UINT64_MAX: not needed */
+    struct storage *svc;
+    struct kvs_request *req;
+    char id[NODE_ID_SIZE];
+    uint64_t stream, node_epoch, fit_bytes, child_stream;
+    uint32_t leader_epoch, asked; /* asked: ASK_* */
+    struct kvs_slice after;
+};
+
+/* Returns PAGE_* flags. A cache that has to fit does not grow during the copy. */
+static uint16_t cache_fit(const struct page *pg, struct part *part)
+{
+    const struct partition *p = part->partition;
+    int is_later;
+
+    if (!partition_may_evict(p) || (pg->asked & ASK_FIT) == 0) {
+        return partition_may_evict(p) ? PAGE_SHRINKS : 0;
+    }
+    is_later = pg->after.len == 0 && partition_holding(p).cached > pg->fit_bytes;
+    lead_asked_to_shrink(part, partition_hw(p), is_later ? SHRINK_MAX : 0);
+    return is_later ? PAGE_SHRINKS | PAGE_LATER : PAGE_SHRINKS;
+}
+
+/* The members of a response. */
+struct content {
+    struct kvs_buf meta, next, block;
+    uint64_t offset;
+    uint32_t done, millionths;
+    uint16_t flags;
+};
+
+static int content_export(const struct page *pg, struct partition *p, struct content *c)
+{
+    int rc = partition_export(p, pg->after, PAGE_BYTES, &c->block, &c->meta, &c->offset, &c->next,
+                              &c->done);
+
+    /* Batches from before the first epoch that the leader knows are not part of its history. */
+    if (rc == 0 && pg->after.len == 0 && pg->oldest < c->offset &&
+        partition_knows_history(p, pg->oldest)) {
+        c->offset = pg->oldest;
+        kvs_buf_clear(&c->meta);
+        partition_epochs(p, c->offset, &c->meta);
+        rc = c->meta.failed ? KVS_ENOMEM : 0;
+    }
+    return rc;
+}
+
+static int content_for_replica(const struct page *pg, struct part *part, struct content *c)
+{
+    int rc = 0;
+
+    c->flags = cache_fit(pg, part);
+    if ((c->flags & PAGE_LATER) != 0) {
+        c->offset = partition_hw(part->partition);
+    } else {
+        rc = content_export(pg, part->partition, c);
+    }
+    if (rc == 0) {
+        lead_hold(part, pg->id, pg->node_epoch, pg->after.len == 0 ? c->offset : UINT64_MAX);
+    }
+    return rc;
+}
+
+static int content_for_child(const struct page *pg, struct part *part, struct content *c)
+{
+    struct partition_stats st;
+    struct asker asker;
+    uint64_t items;
+    int rc;
+
+    if (!parent_admit(part, pg->child_stream, pg->id, &asker)) {
+        c->flags = PAGE_LATER;
+        return 0;
+    }
+    rc = content_export(pg, part->partition, c);
+    rc = rc != 0 ? rc
+                 : partition_divide_page(part->partition, &asker.sieve, c->done, &c->block, &items);
+    if (rc == KVS_ECONFLICT) {
+        c->flags = PAGE_LATER | PAGE_MISPLACED;
+        kvs_buf_clear(&c->block);
+        return 0;
+    }
+    if (rc == 0) {
+        partition_stats(part->partition, &st);
+        c->millionths =
+            (uint32_t)(items * 1000000u / (st.item_count > items ? st.item_count : items + 1));
+        parent_hold(part, &asker, pg->after.len == 0 ? c->offset : UINT64_MAX);
+    }
+    return rc;
+}
+
+static int page_answer(const struct page *pg, struct part *part, struct kvs_buf *out)
+{
+    static const char NOT_LEADER[ANSWER_SIZE] = {PAGE_VERSION};
+    int is_child = (pg->asked & ASK_CHILD) != 0, rc;
+    struct content c = {0};
+
+    if (part == NULL || (part->lead == NULL && !is_child) ||
+        part->leader_epoch != pg->leader_epoch) {
+        kvs_buf_append(out, NOT_LEADER, sizeof NOT_LEADER);
+        return 0;
+    }
+    kvs_buf_init(&c.block, pg->svc->host, &rebuild_memory);
+    kvs_buf_init(&c.meta, pg->svc->host, &rebuild_memory);
+    kvs_buf_init(&c.next, pg->svc->host, &rebuild_memory);
+    rc = is_child ? content_for_child(pg, part, &c) : content_for_replica(pg, part, &c);
+    if (rc == 0) {
+        kvs_buf_u8(out, PAGE_VERSION);
+        kvs_buf_u8(out, (uint8_t)c.done);
+        kvs_buf_u16(out, c.flags);
+        kvs_buf_u32(out, part->leader_epoch);
+        kvs_buf_u64(out, c.offset);
+        kvs_buf_u32(out, (uint32_t)c.meta.len);
+        kvs_buf_u32(out, (uint32_t)c.next.len);
+        kvs_buf_u32(out, (uint32_t)c.block.len);
+        kvs_buf_u32(out, c.millionths);
+        kvs_buf_append(out, c.meta.ptr, c.meta.len);
+        kvs_buf_append(out, c.next.ptr, c.next.len);
+        kvs_buf_append(out, c.block.ptr, c.block.len);
+    }
+    kvs_buf_fini(&c.block);
+    kvs_buf_fini(&c.meta);
+    kvs_buf_fini(&c.next);
+    return rc;
+}
+
+static struct part *part_of(const struct page *pg)
+{
+    return part_find(loop_here(pg->svc), (uint32_t)(pg->stream >> 32), (uint32_t)pg->stream);
+}
+
+static void page_make(struct page *pg)
+{
+    struct storage *s = pg->svc;
+    struct kvs_buf out;
+    int rc;
+
+    kvs_buf_init(&out, s->host, &rebuild_memory);
+    rc = page_answer(pg, part_of(pg), &out);
+    if (rc != 0) {
+        kvs_buf_fini(&out);
+        kvs_problem_code(pg->req, rc,
+                         rc == KVS_ENOMEM ? "out of memory" : "not a position in this partition");
+    } else {
+        kvs_respond_buf(pg->req, 200, "application/octet-stream", &out);
+    }
+    kvs_complete(s->host, pg->req);
+}
+
+static void on_oldest(struct kvs_journal_read *read, int rc)
+{
+    struct page *pg = KVS_CONTAINER_OF(read, struct page, read);
+
+    pg->oldest = rc == 0 ? 0 : rc == KVS_ENOTFOUND ? read->next_offset : UINT64_MAX;
+    if (rc == 0) {
+        read->free(read);
+    }
+    page_make(pg);
+}
+
+/* Runs on the partition's loop. The first page tells the replica from which offset to follow the
+ * log, so the beginning of the journal may have to be read first. */
+static void page_arrives(struct kvs_task *task)
+{
+    struct page *pg = KVS_CONTAINER_OF(task, struct page, task);
+    const struct storage *s = pg->svc;
+    struct part *part = part_of(pg);
+
+    pg->oldest = UINT64_MAX;
+    pg->read = (struct kvs_journal_read){
+        .stream = pg->stream, .max_bytes = 1, .next_offset = UINT64_MAX, .cb = on_oldest};
+    if (pg->after.len > 0 || (pg->asked & (ASK_NO_HISTORY | ASK_FIT)) != 0 || part == NULL ||
+        !KVS_HAS(s->persistence, read) || s->persistence->read == NULL ||
+        ((pg->asked & ASK_CHILD) == 0 && !lead_gives_history(part, pg->id)) ||
+        s->persistence->read(s->persistence_self, &pg->read) != 0) {
+        page_make(pg);
+    }
+}
+
+static int page_read(struct page *pg, struct kvs_slice b)
+{
+    struct kvs_reader in = kvs_read_begin(b);
+    uint8_t version = kvs_read_u8(&in);
+    uint8_t cluster_len = kvs_read_u8(&in);
+    uint8_t id_len = kvs_read_u8(&in);
+    struct kvs_slice cluster, id;
+
+    pg->asked = kvs_read_u8(&in);
+    pg->leader_epoch = kvs_read_u32(&in);
+    pg->stream = kvs_read_u64(&in);
+    pg->node_epoch = kvs_read_u64(&in);
+    if (!in.failed && version != PAGE_VERSION) {
+        return KVS_EFORMAT;
+    }
+    cluster = kvs_read_bytes(&in, cluster_len);
+    id = kvs_read_bytes(&in, id_len);
+    pg->fit_bytes = (pg->asked & ASK_FIT) != 0 ? kvs_read_u64(&in) : FIT_ANY;
+    pg->child_stream = (pg->asked & ASK_CHILD) != 0 ? kvs_read_u64(&in) : 0;
+    if (in.failed || id.len == 0 || id.len >= sizeof pg->id || in.rest.len > EXPORT_POSITION_MAX) {
+        return KVS_EINVAL;
+    }
+    memcpy(pg->id, id.ptr, id.len);
+    pg->after = in.rest;
+    return peer_cluster(pg->svc, cluster);
+}
+
+void replica_snapshot(void *self, struct kvs_request *req)
+{
+    struct storage *s = self;
+    struct page *pg = kvs_arena_xcalloc(&req->arena, sizeof *pg);
+    int rc;
+
+    if (answer_without_map(s, req)) {
+        return;
+    }
+    pg->svc = s;
+    pg->req = req;
+    rc = page_read(pg, req->body);
+    if (rc != 0) {
+        peer_refuse(s, req, rc, "replica.snapshot");
+        return;
+    }
+    pg->task.run = page_arrives;
+    kvs_post(s->host, loop_of(s, (uint32_t)(pg->stream >> 32), (uint32_t)pg->stream), &pg->task);
+}
