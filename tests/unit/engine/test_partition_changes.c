@@ -422,10 +422,48 @@ static void test_changes__no_longer_followed__new_replicas_miss_nothing(void **s
     world_close(&w);
 }
 
+static void test_expiry__many_with_followers__each_round_waits_for_its_commit(void **state)
+{
+    struct world w;
+    uint32_t n, all = 0;
+
+    (void)state;
+    open_world(&w, 1, 0, 1);
+    assert_int_equal(partition_lead(w.p, 2), 0);
+    for (uint32_t i = 0; i < 2000; i++) {
+        struct request q = {.fired = 0};
+        struct write_op op;
+        char key[16];
+
+        (void)snprintf(key, sizeof key, "%u", i);
+        op = op_put(key, "v");
+        op.expires_at_ms = world_now(&w) + 1000000;
+        assert_int_equal(world_submit(&w, &q, &op, 1, 0, 2), 0);
+        world_settle(&w);
+        partition_hw_set(w.p, partition_leo(w.p));
+        request_fini(&q);
+    }
+    while ((n = partition_expire(w.p, UINT64_MAX, 100)) > 0) {
+        all += n;
+    }
+    assert_in_range(all, 100, 1000);
+    while (all < 2000) {
+        world_settle(&w);
+        partition_hw_set(w.p, partition_leo(w.p));
+        assert_true(partition_may_expire_more(w.p));
+        while ((n = partition_expire(w.p, UINT64_MAX, 100)) > 0) {
+            all += n;
+        }
+    }
+    world_settle(&w);
+    world_close(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_changes__any_schedule__the_committed_log),
+        cmocka_unit_test(test_expiry__many_with_followers__each_round_waits_for_its_commit),
         cmocka_unit_test(test_changes__of_each_kind__told_apart),
         cmocka_unit_test(test_changes__another_log__told),
         cmocka_unit_test(test_changes__no_longer_followed__new_replicas_miss_nothing),

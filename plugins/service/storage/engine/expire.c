@@ -3,8 +3,15 @@
  * Removes items whose deadline has passed; see partition_private.h.
  *
  * R16: only the leader does so, with delete records. They are in batches of their own, whose flag
- * tells clients that follow changes that nobody has asked for these deletes. */
+ * tells clients that follow changes that nobody has asked for these deletes.
+ *
+ * A write is committed only after all records before it. So removals go in rounds, each of which
+ * waits until followers have the former one. A round grows by what clients have written meanwhile,
+ * so that it keeps up with them. */
 #include "partition_private.h"
+
+#define ROUND_MIN 512u
+#define ROUND_MAX 8192u
 
 static int expiry_add_visit(void *arg, void *entry)
 {
@@ -90,11 +97,40 @@ int item_remove(struct partition *p, struct batch *b, const struct item *it)
     return 0;
 }
 
+int partition_may_expire_more(const struct partition *p)
+{
+    return p->round_end != 0 && (p->hw >= p->round_end || p->leo < p->round_end);
+}
+
+/* How many removals may be written now, but at most `max`. */
+static uint32_t round_allows(struct partition *p, uint32_t max)
+{
+    if (!p->conf.replicated) {
+        return max;
+    }
+    if (partition_may_expire_more(p)) {
+        uint64_t size = ROUND_MIN + (p->leo > p->round_end ? p->leo - p->round_end : 0);
+
+        p->round_size = size < ROUND_MAX ? (uint32_t)size : ROUND_MAX;
+        p->round_end = p->round_done = 0;
+    }
+    return p->round_end != 0 ? 0 : max;
+}
+
+static void round_count(struct partition *p, uint32_t n)
+{
+    p->round_done += n;
+    if (n > 0 && p->conf.replicated && p->round_done >= ROUND_MIN &&
+        p->round_done >= p->round_size) {
+        p->round_end = p->leo;
+    }
+}
+
 uint32_t partition_expire(struct partition *p, uint64_t now_ms, uint32_t max)
 {
-    uint32_t n = 0, forgotten = answers_trim(p, now_ms, max);
+    uint32_t n = 0, forgotten = answers_trim(p, now_ms, max), allowed = round_allows(p, max);
 
-    while (n < max && !p->closing && p->role == PARTITION_LEADER && p->long_call == NULL &&
+    while (n < allowed && !p->closing && p->role == PARTITION_LEADER && p->long_call == NULL &&
            expired_first(p, now_ms) != NULL) {
         struct batch *b = removals_open(p);
         /* Look up the item only now: if the journal has refused the previous batch, the items in it
@@ -107,6 +143,7 @@ uint32_t partition_expire(struct partition *p, uint64_t now_ms, uint32_t max)
         n++;
     }
     p->expirations += n;
+    round_count(p, n);
     removals_seal(p);
     return n > forgotten ? n : forgotten;
 }

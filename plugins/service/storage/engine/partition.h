@@ -535,6 +535,8 @@ void partition_wake(struct partition *p);
 /* Writes delete records for at most `max` expired items, and removes at most `max` remembered
  * responses. Returns the larger of the two numbers; if that is `max`, there may be more. */
 uint32_t partition_expire(struct partition *p, uint64_t now_ms, uint32_t max);
+/* Whether partition_expire has waited for a commit that has now happened. */
+int partition_may_expire_more(const struct partition *p);
 /* Evicts about `max` items at most while the partition exceeds its limits. Returns their number. */
 uint32_t partition_evict(struct partition *p, uint32_t max);
 /* Whether this replica evicts, and its evictions would be committed. */
