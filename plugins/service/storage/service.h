@@ -69,6 +69,7 @@ enum storage_metric {
 struct storage_conf {
     struct kvs_str_list metadata;
     const char *replication_transport;
+    int64_t idle_min;
     uint64_t memory_limit;
     uint64_t idempotency_window_ms;
     int64_t idempotency_keys_max;
@@ -129,10 +130,13 @@ struct loop {
     /* Selects the partition with which the next fetch starts, so that every partition gets its
      * turn. */
     uint32_t fetch_turn;
-    struct kvs_timer *hw_timer; /* runs while followers wait for a newer high watermark */
-    struct fetcher *fetchers;   /* one for each server that leads partitions of this loop */
-    struct channel *channels;   /* only on loop 0 (channel.h) */
-    struct part *leaving;       /* parts being closed, or whose stream is being deleted */
+    uint32_t upkeep_count, part_count; /* part_count: at the last upkeep */
+    struct kvs_timer *hw_timer;        /* runs while followers wait for a newer high watermark */
+    /* Whether a partition in a waiting FETCH_IDLE has made progress; or got a high watermark. */
+    uint32_t has_idle_news, has_idle_hw;
+    struct fetcher *fetchers; /* for each server that leads partitions of this loop */
+    struct channel *channels; /* only on loop 0 (channel.h) */
+    struct part *leaving;     /* parts being closed, or whose stream is being deleted */
 };
 
 #define MARKS_MAX    8u

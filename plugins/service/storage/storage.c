@@ -18,6 +18,9 @@
 /* A full disk is reported for this long, unless a write succeeds. */
 #define FULL_TOLD_NS UINT64_C(60000000000)
 #define WORK_MAX     200u /* maximum number of items to delete or index at a time */
+/* In a loop with so many partitions, one in which nothing happens skips so many upkeeps. */
+#define REST_PARTS_MIN 256u
+#define REST_UPKEEPS   9u
 
 const struct kvs_mem_tag storage_service = {"storage.service"};
 
@@ -29,6 +32,9 @@ static const struct kvs_opt options[] = {
     {"replication.transport", KVS_OPT_STR, 0, NULL, 0, 32, AT(replication_transport), NULL,
      "Transport plugin for replication and forwarded requests between storage servers: rest or "
      "grpc. Default: grpc between servers that both have it, otherwise rest."},
+    {"replication.idle_min", KVS_OPT_INT, 0, "16", 1, INT32_MAX, AT(idle_min), NULL,
+     "Once so many partitions of one leader and event loop are idle, a follower asks for them in a "
+     "request of their own, so that they add nothing to the cost of writes."},
     {"memory_limit", KVS_OPT_BYTES, KVS_OPT_RELOAD, "0", 0, INT64_MAX, AT(memory_limit), NULL,
      "Refuse writes (507) while items, indexes, remembered responses and procedures use more "
      "memory than this, and no cache can give way. 0: three quarters of the container's limit "
@@ -124,9 +130,9 @@ static void on_work(struct kvs_task *task)
 
 /* Totals over the partitions of a loop. */
 struct totals {
-    int has_builds;
+    int has_builds, may_rest;
     int shrink; /* see account_shrink */
-    uint32_t has_waiters, diverged_count, crowded_count;
+    uint32_t part_count, has_waiters, diverged_count, crowded_count;
     uint64_t diverged[DIVERGED_MAX], crowded[CROWDED_MAX];
     uint64_t items, bytes, behind, full, alone;
     uint64_t remembered_since_ms;
@@ -174,16 +180,54 @@ static void note_crowded(struct totals *sum, const struct table *t,
     }
 }
 
+static void totals_add(struct loop *l, const struct table *t, struct part *part, uint64_t now_ms,
+                       struct totals *sum)
+{
+    const struct partition_stats *st = &part->stats;
+
+    if (st->remembered_since_ms < sum->remembered_since_ms) {
+        sum->remembered_since_ms = st->remembered_since_ms;
+    }
+    note_crowded(sum, t, st);
+    sum->has_waiters |= st->has_waiters;
+    sum->items += st->item_count;
+    sum->bytes += st->key_bytes + st->value_bytes;
+    sum->behind += part->lead == NULL && part->leader_hw > st->leo ? part->leader_hw - st->leo : 0;
+    snapshots_look(l, part, st, now_ms);
+}
+
+/* Whether nothing in it has to happen within a second, unless its log or its role changes. */
+static int may_rest(const struct part *part, uint64_t former_leo)
+{
+    const struct partition_stats *st = &part->stats;
+
+    return st->leo == former_leo && st->hw == st->leo && st->expiring == 0 && !st->has_waiters &&
+           st->failed == 0 && st->full_until_ns == 0 && !part->busy && !part->snapshot_busy &&
+           part->health == HEALTH_SOUND && part->role != ROLE_NONE && part->role != ROLE_ELECTED &&
+           (part->lead == NULL ||
+            (!part->lead->altering && !part->lead->is_alone && part->lead->probation_epoch == 0));
+}
+
 static void upkeep_part(struct loop *l, const struct table *t, struct part *part, uint64_t now_ms,
                         struct totals *sum)
 {
     struct storage *s = l->svc;
-    struct partition_stats st;
-    uint64_t now_ns = kvs_mono_ns(s->host);
+    uint64_t now_ns, former_leo;
 
     if (part == NULL || part->closed) {
         return;
     }
+    sum->part_count++;
+    former_leo = part->stats.leo;
+    /* Only replicated partitions report their progress. */
+    if (part->rests > 0 && sum->may_rest &&
+        (part->role != ROLE_ALONE || partition_leo(part->partition) == former_leo)) {
+        part->rests--;
+        totals_add(l, t, part, now_ms, sum);
+        return;
+    }
+    part->rests = 0;
+    now_ns = kvs_mono_ns(s->host);
 #ifdef KVS_CHECKS
     KVS_ASSERT(s->host, partition_has_posted(part->partition));
 #endif
@@ -207,18 +251,14 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
     partition_shrink(part->partition, lead_shrink(part, sum->shrink, now_ns));
     part_work(part, now_ms);
     partition_slim(part->partition);
-    partition_stats(part->partition, &st);
-    if (st.remembered_since_ms < sum->remembered_since_ms) {
-        sum->remembered_since_ms = st.remembered_since_ms;
+    partition_stats(part->partition, &part->stats);
+    figures_evicted(s, usage_of_part(t, part, &part->stats));
+    sum->full += was_full(&part->stats, now_ns) || journal_is_full(s);
+    totals_add(l, t, part, now_ms, sum);
+    if (sum->may_rest && may_rest(part, former_leo) && !indexes_are_due(part)) {
+        /* The tables take turns, so that no upkeep has all of them. */
+        part->rests = REST_UPKEEPS - (l->upkeep_count + t->id) % (REST_UPKEEPS + 1);
     }
-    figures_evicted(s, usage_of_part(t, part, &st));
-    note_crowded(sum, t, &st);
-    sum->has_waiters |= st.has_waiters;
-    sum->items += st.item_count;
-    sum->bytes += st.key_bytes + st.value_bytes;
-    sum->full += was_full(&st, now_ns) || journal_is_full(s);
-    sum->behind += part->lead == NULL && part->leader_hw > st.leo ? part->leader_hw - st.leo : 0;
-    snapshots_look(l, part, &st, now_ms);
 }
 
 static void upkeep(void *arg)
@@ -229,6 +269,8 @@ static void upkeep(void *arg)
     struct totals sum = {.shrink = account_shrink(&s->account), .remembered_since_ms = UINT64_MAX};
     struct balance memory;
 
+    sum.may_rest =
+        l->part_count >= REST_PARTS_MIN && sum.shrink == SHRINK_NONE && !journal_is_full(s);
     for (uint32_t i = 0; l->map != NULL && i < l->map->table_count; i++) {
         const struct table *t = l->map->tables[i];
 
@@ -239,6 +281,8 @@ static void upkeep(void *arg)
         }
         left_out_count(l, t);
     }
+    l->part_count = sum.part_count;
+    l->upkeep_count++;
     sum.full += leave_upkeep(l, kvs_mono_ns(s->host));
     follow_upkeep(l);
     waits_show(&sum.waits, &s->sums[l->index]);

@@ -70,9 +70,21 @@ static void add_storage(struct node *n)
     /* In every second seed, each transfer is a long call with a batch for each record. */
     const char *const turn =
         n->world->conf->procedures && n->world->seed % 2 == 0 ? "procedures.turn" : NULL;
-    const char *const storage[] = {
-        "memory_limit", memory_limit_of(n),      "metadata", quorum, "rejoin", "true", turn,
-        "0ms",          "procedures.writes_max", "100",      NULL};
+    /* In every third, each idle partition changes to a fetcher of its own. */
+    const char *const idle_min = n->world->seed % 3 == 0 ? "1" : "16";
+    const char *const storage[] = {"replication.idle_min",
+                                   idle_min,
+                                   "memory_limit",
+                                   memory_limit_of(n),
+                                   "metadata",
+                                   quorum,
+                                   "rejoin",
+                                   "true",
+                                   turn,
+                                   "0ms",
+                                   "procedures.writes_max",
+                                   "100",
+                                   NULL};
     size_t len = 0;
 
     for (uint32_t i = 0; i < n->world->conf->metadata_count; i++) {

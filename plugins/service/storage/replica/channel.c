@@ -186,7 +186,9 @@ static void body_write(const struct storage *s, struct flight *f, uint32_t wait_
     kvs_write_u8(&w, (uint8_t)(1 + f->calls->shrink));
     kvs_write_u32(&w, (uint32_t)(f->size / FETCH_POSITION_SIZE));
     kvs_write_u64(&w, f->calls->node_epoch);
-    kvs_write_u32(&w, (uint32_t)bytes | (journal_is_full(s) ? FETCH_DISK_FULL : 0));
+    kvs_write_u32(&w, ((uint32_t)bytes & ~(FETCH_DISK_FULL | FETCH_IDLE)) |
+                          (f->calls->is_idle ? FETCH_IDLE : 0) |
+                          (journal_is_full(s) ? FETCH_DISK_FULL : 0));
     kvs_write_u32(&w, wait_ms);
     kvs_buf_init(&f->body, s->host, &channel_memory);
     kvs_buf_append(&f->body, head, sizeof head);

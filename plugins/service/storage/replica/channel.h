@@ -18,7 +18,8 @@ struct fetch_call {
     /* Set by the caller, and unchanged until `done` is called on its loop. */
     struct storage *svc;
     void (*done)(struct fetch_call *call);
-    uint64_t leader; /* its node_mark */
+    uint64_t leader;  /* its node_mark; inverted with is_idle, which is a channel of its own */
+    uint32_t is_idle; /* see FETCH_IDLE */
     char endpoint[128];
     struct kvs_buf positions; /* without any, the call travels alone */
     uint64_t node_epoch;

@@ -59,7 +59,7 @@ struct fetch {
     struct kvs_request *req;
     char id[NODE_ID_SIZE];
     uint64_t node_epoch;
-    uint32_t max_bytes, wait_ms, count, is_full;
+    uint32_t max_bytes, wait_ms, count, is_full, is_idle;
     int shrink;                 /* of the follower; see account_shrink */
     uint32_t share_bytes;       /* part of max_bytes for each loop */
     uint32_t phase, woken;      /* used by the request's loop */
@@ -244,7 +244,7 @@ static void visit_one(struct fetch_share *sh, const struct fetch_position *at)
         e.status = FETCH_TOO_OLD;
     }
     if (e.status == FETCH_OK && !sh->final) {
-        waits_fetched(part, sh->fetch->id);
+        waits_fetched(part, sh->fetch->id, sh->fetch->is_idle);
     }
     if (e.status == FETCH_OK) {
         lead_fetched(part, sh->fetch->id, sh->fetch->node_epoch, at->offset, sh->fetch->is_full);
@@ -273,15 +273,19 @@ static void visit_one(struct fetch_share *sh, const struct fetch_position *at)
     put_entry(sh, &e, where);
 }
 
-/* Counts the positions for which a visit would find something new, but at most `max` of them. */
+/* Counts the positions for which a visit would find something new, but at most `max` of them. The
+ * partitions of a FETCH_IDLE are marked, so that it is checked only after progress of its own. */
 static uint32_t news(const struct fetch_share *sh, uint32_t max)
 {
     uint32_t n = 0;
 
     for (uint32_t i = 0; i < sh->count && n < max; i++) {
         const struct fetch_position *at = &sh->fetch->at[sh->first + i];
-        const struct part *part = part_of(sh, at);
+        struct part *part = part_of(sh, at);
 
+        if (part != NULL) {
+            part->is_awaited |= sh->fetch->is_idle;
+        }
         n += !is_ahead(part, at) &&
              (!leads_at(part, at) || partition_sealed(part->partition) > at->offset);
     }
@@ -381,10 +385,12 @@ static void on_visit(struct kvs_task *task)
 void fetch_progress(struct loop *l)
 {
     struct fetch_share *sh = l->fetches, *next;
+    uint32_t has_idle_news = l->has_idle_news;
 
+    l->has_idle_news = 0;
     for (; sh != NULL; sh = next) {
         next = sh->next;
-        if (news(sh, 1) > 0) {
+        if ((!sh->fetch->is_idle || has_idle_news) && news(sh, 1) > 0) {
             unlist(l, sh);
             run_there(sh->fetch->svc, sh->fetch->req->loop, &sh->woken, home_woken);
         }
@@ -409,21 +415,25 @@ static void tell_hw(void *arg)
 {
     struct loop *l = arg;
     struct fetch_share *sh = l->fetches, *next;
+    uint32_t has_idle_hw = l->has_idle_hw;
 
+    l->has_idle_hw = 0;
     l->hw_timer = NULL; /* a timer that has fired is freed by the host */
     for (; sh != NULL; sh = next) {
         next = sh->next;
-        if (has_newer_hw(sh)) {
+        if ((!sh->fetch->is_idle || has_idle_hw) && has_newer_hw(sh)) {
             unlist(l, sh);
             run_there(sh->fetch->svc, sh->fetch->req->loop, &sh->woken, home_woken);
         }
     }
 }
 
-void fetch_hw_moved(struct loop *l)
+void fetch_hw_moved(const struct part *part)
 {
+    struct loop *l = &part->svc->loops[part->loop];
     const struct kvs_host *host = l->svc->host;
 
+    l->has_idle_hw |= part->is_awaited;
     if (l->fetches != NULL && l->hw_timer == NULL) {
         l->hw_timer = host->timer_start(host->ctx, NEWS_MS, 0, tell_hw, l);
     }
@@ -596,6 +606,7 @@ static int read_head(struct fetch *f, struct kvs_reader *in)
     f->node_epoch = kvs_read_u64(in);
     f->max_bytes = kvs_read_u32(in);
     f->is_full = f->max_bytes & FETCH_DISK_FULL;
+    f->is_idle = (f->max_bytes & FETCH_IDLE) != 0;
     f->wait_ms = kvs_read_u32(in);
     if (!in->failed && version != FETCH_VERSION) {
         return KVS_EFORMAT;

@@ -8,6 +8,11 @@
  * write waits for one round trip and one fdatasync. The calls of all loops travel together
  * (channel.h).
  *
+ * A request names all partitions of its fetcher. So if many are idle, a second fetcher asks for
+ * those, and its requests seldom end early. Before a request, each of the two takes from the other
+ * the partitions that should be its own; the other then ignores what it still receives for them. So
+ * at any time some request is waiting for each partition, and only one response counts.
+ *
  * R18: a leader that does not answer is reported to the metadata service, which gives its
  * partitions to others. Its fetcher stays in any case, and sends only empty requests until the
  * leader answers again. */
@@ -43,6 +48,8 @@ struct fetcher {
      * process is not taken for one of the leader. has_failed: the last request has. */
     uint64_t unanswered_ms;
     uint32_t has_failed;
+    uint32_t takes;       /* the other fetcher of this leader has partitions for this one */
+    uint32_t has_news;    /* the last response had entries for its partitions */
     uint32_t is_knocking; /* the last request was for no partition */
     uint32_t unreachable; /* failed calls since the last map; selects the address */
     /* Milliseconds until replicas that were left out may fetch again (pace_wait_ms). 0: the last
@@ -53,6 +60,7 @@ struct fetcher {
 };
 
 static void fetch_begin(struct fetcher *f);
+static struct fetcher *fetcher_of(struct loop *l, const char *id, uint32_t is_idle);
 
 static struct timing timing_of(const struct fetcher *f)
 {
@@ -87,6 +95,56 @@ static int each_part(struct fetcher *f, int (*fn)(struct fetcher *f, struct part
         }
     }
     return 0;
+}
+
+/* Whether it has everything, and nothing has happened for two requests. */
+static int has_settled(const struct fetcher *f, const struct part *part, uint64_t now_ns)
+{
+    return now_ns - part->news_ns > 2 * timing_fetch_wait_ms(timing_of(f)) * 1000000u &&
+           is_follower(part) && !part->stale && !part->adding && !partition_busy(part->partition);
+}
+
+static void parts_take(struct fetcher *f)
+{
+    struct fetcher *other = fetcher_of(&f->svc->loops[f->loop], f->id, !f->call.is_idle);
+    struct part **parts = (struct part **)(void *)other->parts.ptr;
+    uint64_t now_ns = kvs_mono_ns(f->svc->host);
+    size_t kept = 0;
+
+    f->takes = 0;
+    for (size_t i = 0; i < other->parts.len / sizeof(struct part *); i++) {
+        if ((uint32_t)has_settled(f, parts[i], now_ns) == f->call.is_idle &&
+            kvs_buf_reserve(&f->parts, sizeof(struct part *)) != NULL) {
+            parts[i]->is_idle = f->call.is_idle;
+            parts[i]->asked_ns = 0;
+            kvs_buf_append(&f->parts, &parts[i], sizeof(struct part *));
+        } else {
+            parts[kept++] = parts[i];
+        }
+    }
+    other->parts.len = kept * sizeof(struct part *);
+}
+
+/* Lets the other fetcher of this leader take what should be its own. */
+static void parts_offer(const struct fetcher *f)
+{
+    struct fetcher *other = fetcher_of(&f->svc->loops[f->loop], f->id, !f->call.is_idle);
+
+    other->wanted = other->takes = 1;
+    fetch_begin(other);
+}
+
+static void parts_offer_idle(const struct fetcher *f, uint64_t now_ns)
+{
+    struct part *const *parts = (struct part *const *)(const void *)f->parts.ptr;
+    int64_t count = 0;
+
+    for (size_t i = 0; i < f->parts.len / sizeof(struct part *); i++) {
+        count += has_settled(f, parts[i], now_ns);
+    }
+    if (count >= f->svc->conf->idle_min) {
+        parts_offer(f);
+    }
 }
 
 /* ---- requests -------------------------------------------------------------------------------- */
@@ -212,6 +270,10 @@ static void ask(struct fetcher *f)
         knock(f);
         return;
     }
+    if (f->parts.len == 0 && f->has_failed) {
+        knock(f); /* otherwise the failure would last, and count against the leader */
+        return;
+    }
     call_prepare(f);
     f->durable_seen = f->waiting = f->is_knocking = 0;
     (void)each_part(f, put_position);
@@ -236,6 +298,9 @@ static void ask(struct fetcher *f)
 static void fetch_begin(struct fetcher *f)
 {
     if (!f->busy && f->backoff == NULL && f->wanted && !f->svc->loops[f->loop].ending) {
+        if (f->takes) {
+            parts_take(f);
+        }
         if (each_part(f, is_busy)) {
             return;
         }
@@ -306,9 +371,12 @@ static void take_entry(struct fetcher *f, const struct fetch_entry *e, struct kv
     int rc = 0;
 
     if (part == NULL || !is_follower(part) || strcmp(part->leader, f->id) != 0 ||
+        part->is_idle != f->call.is_idle ||
         (e->status != FETCH_NOT_LEADER && e->leader_epoch != part->leader_epoch)) {
         return;
     }
+    part->news_ns = kvs_mono_ns(f->svc->host);
+    f->has_news = 1;
     part->asked_ns = e->status == FETCH_OK ? part->asked_ns : 0;
     switch (e->status) {
     case FETCH_OK:
@@ -419,7 +487,7 @@ static void on_fetched(struct fetch_call *call)
     struct fetcher *f = (struct fetcher *)call;
     int rc = call->rc;
 
-    f->busy = f->upkeeps = 0;
+    f->busy = f->upkeeps = f->has_news = 0;
     f->has_failed = rc != 0 || call->status != 200;
     f->unanswered_ms = f->has_failed ? f->unanswered_ms : 0;
     f->unreachable += rc == KVS_EUNREACHABLE;
@@ -448,24 +516,30 @@ static void on_fetched(struct fetch_call *call)
     } else if (!f->fruitless) {
         f->backoff_ms = 0;
     }
+    if (f->call.is_idle && f->has_news) {
+        parts_offer(f);
+    }
     fetch_begin(f);
 }
 
 /* ---- choosing leaders ------------------------------------------------------------------------ */
 
-static struct fetcher *fetcher_of(struct loop *l, const char *id)
+static struct fetcher *fetcher_of(struct loop *l, const char *id, uint32_t is_idle)
 {
     struct fetcher *f = l->fetchers;
 
-    while (f != NULL && strcmp(f->id, id) != 0) {
+    while (f != NULL && (f->call.is_idle != is_idle || strcmp(f->id, id) != 0)) {
         f = f->next;
     }
     if (f == NULL) {
         f = kvs_xcalloc(l->svc->host, &follow_memory, sizeof *f);
         f->svc = l->svc;
         f->loop = l->index;
-        f->call = (struct fetch_call){
-            .svc = l->svc, .done = on_fetched, .leader = node_mark(id), .loop = l->index};
+        f->call = (struct fetch_call){.svc = l->svc,
+                                      .done = on_fetched,
+                                      .leader = is_idle ? ~node_mark(id) : node_mark(id),
+                                      .is_idle = is_idle,
+                                      .loop = l->index};
         (void)snprintf(f->id, sizeof f->id, "%s", id);
         kvs_buf_init(&f->call.positions, l->svc->host, &follow_memory);
         kvs_buf_init(&f->parts, l->svc->host, &follow_memory);
@@ -482,7 +556,7 @@ static void want(struct loop *l, struct part *part)
     if (part == NULL || part->closed || part->role != ROLE_FOLLOWER) {
         return;
     }
-    f = fetcher_of(l, part->leader);
+    f = fetcher_of(l, part->leader, part->is_idle);
     f->wanted = 1;
     /* If out of memory, the partition is added with the next map. */
     kvs_buf_append(&f->parts, &part, sizeof(struct part *));
@@ -506,7 +580,7 @@ static void ask_anew(struct loop *l, struct fetcher *f)
         memcpy(id, f->id, sizeof id);
         f->id[0] = '\0';
         f->wanted = 0;
-        fresh = fetcher_of(l, id);
+        fresh = fetcher_of(l, id, f->call.is_idle);
         fresh->wanted = 1;
         fresh->unanswered_ms = f->unanswered_ms;
         kvs_buf_append(&fresh->parts, f->parts.ptr, f->parts.len);
@@ -563,6 +637,9 @@ void follow_upkeep(struct loop *l)
         f->unanswered_ms += is_sent || f->has_failed ? UPKEEP_MS : 0;
         if (!f->busy && ++f->upkeeps > 1) {
             channel_pass(&f->call); /* a long unit here does not hold up the other loops */
+        }
+        if (f->wanted && !f->call.is_idle && !f->has_failed && !l->ending) {
+            parts_offer_idle(f, now_ns);
         }
         if (!is_cut(f)) {
             continue;

@@ -91,7 +91,10 @@ void lead_advance(struct part *part)
         hw > partition_hw(part->partition) && hw > partition_epoch_start(part->partition)) {
         KVS_ASSERT(part->svc->host, holders(part, hw) >= lead->min_isr); /* R1 */
         partition_hw_set(part->partition, hw);
-        fetch_hw_moved(&part->svc->loops[part->loop]);
+        fetch_hw_moved(part);
+        if (partition_may_expire_more(part->partition)) {
+            part_work_soon(part);
+        }
     }
     if (partition_knows_committed(part->partition)) {
         part->stale = 0;
@@ -417,6 +420,7 @@ void lead_asked_to_shrink(struct part *part, uint64_t offset, int percent)
 {
     struct leader *lead = part->lead;
 
+    part->rests = 0;
     lead->shrink_ns = kvs_mono_ns(part->svc->host);
     if (offset >= partition_hw(part->partition) && percent > lead->shrink) {
         lead->shrink = percent < SHRINK_MAX ? percent : SHRINK_MAX;

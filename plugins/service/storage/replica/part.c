@@ -170,6 +170,7 @@ void part_health_move(struct part *part, enum part_health to)
 
     KVS_ASSERT(part->svc->host, to == part->health || (ALLOWED[part->health] & 1u << to) != 0);
     part->health = to;
+    part->rests = 0;
 }
 
 int table_parts_new(struct storage *s, const struct map *m, struct table *t, struct kvs_error *err)

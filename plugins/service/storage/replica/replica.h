@@ -25,7 +25,7 @@ struct replica {
     /* R18 (waits.c): how long it last took to acknowledge a response, when that was, and by how
      * much its slow times outweigh the others. */
     uint64_t wait_us, waited_ns, slow_ns;
-    uint32_t is_slow;
+    uint32_t is_slow, is_idle; /* is_idle: its last fetch had FETCH_IDLE */
     uint32_t in_isr, adding, removing;
     uint32_t is_full;     /* its last fetch had FETCH_DISK_FULL */
     uint32_t is_left_out; /* R18: it belongs in the ISR only if min ISR needs it */
@@ -115,6 +115,8 @@ struct part {
     /* The most memory since the start of the last complete snapshot, and of the last attempt. */
     uint64_t peak_bytes, next_peak_bytes;
     uint32_t snapshot_busy, closed;
+    uint32_t rests;               /* upkeeps that it skips; set to 0 if something happens */
+    struct partition_stats stats; /* as of its last upkeep */
     /* Numbers of the snapshot requests that the current and the last snapshot fulfil. */
     uint32_t saving, saved;
     uint32_t busy; /* there are more items to delete or index */
@@ -131,6 +133,9 @@ struct part {
     uint64_t asked_ns;
     int logged_rc; /* why it could not take the last response; logged only when that changes */
     uint32_t asked_epoch; /* epoch of the leader that was last asked */
+    uint32_t is_idle;     /* ROLE_FOLLOWER: it belongs to the fetcher of idle partitions */
+    uint32_t is_awaited;  /* a FETCH_IDLE of a follower may be waiting for it */
+    uint64_t news_ns;     /* when it last began to follow, or a response had an entry for it */
     uint64_t fresh_ns;    /* it had every committed record at this time */
     uint64_t heard_ns;    /* when the last request that got a response was sent */
     uint32_t dirty;       /* it has made progress in this round, and is in loop.dirty */
@@ -316,9 +321,9 @@ void peer_refuse(struct storage *s, struct kvs_request *req, int rc, const char 
 /* Called when partitions of this loop have made progress. Answers the followers that wait for
  * them. */
 void fetch_progress(struct loop *l);
-/* Called when a high watermark of this loop has increased. Followers that serve reads get it soon,
+/* Called when the high watermark has increased. Followers that serve reads get it soon,
  * instead of at the end of their long poll. */
-void fetch_hw_moved(struct loop *l);
+void fetch_hw_moved(const struct part *part);
 /* Ends all waiting requests of followers when the server stops. */
 void fetch_end(struct loop *l);
 
@@ -342,7 +347,7 @@ struct waits {
 };
 
 /* Called when a fetch arrives, before lead_fetched. */
-void waits_fetched(struct part *part, const char *id);
+void waits_fetched(struct part *part, const char *id, uint32_t is_idle);
 void waits_add(struct waits *sum, const struct part *part, uint64_t now_ns);
 void waits_show(const struct waits *sum, struct sums *to);
 

@@ -139,7 +139,8 @@ static void follow(struct loop *l, struct part *part, const struct placement *pl
     part->leader_epoch = pl->leader_epoch;
     part->leader_hw = 0;
     divergence_end(part);
-    part->asked_ns = 0;
+    part->asked_ns = part->is_idle = 0;
+    part->news_ns = kvs_mono_ns(l->svc->host);
     memcpy(part->leader, id, sizeof part->leader);
     if (part->health != HEALTH_COPYING) {
         /* During a rebuild, rebuild.c calls this function at the end. */
@@ -231,6 +232,7 @@ void roles_take(struct loop *l, const struct table *t, struct part *part)
         return;
     }
     part->adding = pl->adding;
+    part->rests = 0;
     if (pl->replica_count == 1 && is_trusted_alone(l, pl)) {
         partition_replicated_set(part->partition, 0);
         lead_alone(l, part, pl);
@@ -256,6 +258,19 @@ static void look_at_health(struct part *part)
     }
 }
 
+static void role_continue(struct loop *l, struct part *part)
+{
+    if (part->role == ROLE_ELECTED) {
+        lead_try(l, part);
+    }
+    if (part->lead != NULL) {
+        look_at_health(part);
+        lead_advance(part);
+    } else if (partition_role(part->partition) == PARTITION_FOLLOWER) {
+        partition_hw_set(part->partition, part->leader_hw);
+    }
+}
+
 static void on_round(struct kvs_task *task)
 {
     struct loop *l = KVS_CONTAINER_OF(task, struct loop, progress);
@@ -266,18 +281,11 @@ static void on_round(struct kvs_task *task)
     for (; part != NULL; part = next) {
         next = part->next_dirty;
         part->dirty = 0;
-        if (part->closed) {
-            continue;
+        if (!part->closed) {
+            role_continue(l, part);
         }
-        if (part->role == ROLE_ELECTED) {
-            lead_try(l, part);
-        }
-        if (part->lead != NULL) {
-            look_at_health(part);
-            lead_advance(part);
-        } else if (partition_role(part->partition) == PARTITION_FOLLOWER) {
-            partition_hw_set(part->partition, part->leader_hw);
-        }
+        l->has_idle_news |= part->is_awaited;
+        part->is_awaited = 0; /* fetch_progress sets it again */
     }
     if (l->has_repaired && !l->ending) {
         l->has_repaired = 0;
@@ -292,6 +300,7 @@ void part_progress(void *arg)
     struct part *part = arg;
     struct loop *l = &part->svc->loops[part->loop];
 
+    part->rests = 0;
     if (!part->dirty) {
         part->dirty = 1;
         part->next_dirty = l->dirty;

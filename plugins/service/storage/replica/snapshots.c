@@ -228,6 +228,7 @@ void snapshots_begin(struct loop *l, const struct balance *memory, uint64_t now_
     if (part != NULL && l->snapshots->count == 0 &&
         partition_snapshot_begin(part->partition, SLICE, on_snapshot, part) == 0) {
         part->snapshot_busy = 1;
+        part->rests = 0;
         part->saving = l->snapshots->wish;
         part->snapshot_ms = now_ms;
         part->next_peak_bytes = 0;

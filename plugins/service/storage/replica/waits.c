@@ -45,14 +45,19 @@ static void judge(const struct part *part, struct replica *r)
     r->is_slow = r->slow_ns == SLOW_NS || (r->is_slow && r->slow_ns > 0);
 }
 
-void waits_fetched(struct part *part, const char *id)
+/* A fetch of the other kind does not follow a response: the former one may still be waiting. */
+void waits_fetched(struct part *part, const char *id, uint32_t is_idle)
 {
     for (uint32_t i = 0; i < part->lead->count; i++) {
         struct replica *r = &part->lead->replicas[i];
 
-        if (r->fetched_ns != 0 && strcmp(r->id, id) == 0) {
+        if (strcmp(r->id, id) != 0) {
+            continue;
+        }
+        if (r->fetched_ns != 0 && r->is_idle == is_idle) {
             judge(part, r);
         }
+        r->is_idle = is_idle;
     }
 }
 

@@ -36,6 +36,8 @@
 /* A bit of the maximum bytes, which leaders before 0.4 take for part of the number: the follower's
  * disk is full, and it can store only a few more batches. */
 #define FETCH_DISK_FULL 1u
+/* Another such bit: the positions have not changed for a while, and there may be thousands. */
+#define FETCH_IDLE 2u
 
 enum fetch_status {
     FETCH_OK = 0,
