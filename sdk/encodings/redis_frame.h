@@ -30,7 +30,7 @@
  *
  *   channel  u8 1 for a shard channel; sized name; u32 receivers
  *
- * Questions. A unit may need what other databases have: a script, a function, or their numbers of
+ * Questions. A unit may need what other partitions have: a script, a function, or their numbers of
  * keys. Then it ends with a NOTE_QUESTIONS. The transport sends these commands to the others, and
  * the unit again with their replies, in RESP2.
  *
@@ -44,10 +44,11 @@
 
 #include "kvs/binary.h"
 
-#define FRAME_FORMAT       2u
-#define FRAME_FORMAT_ADDED 3u
-#define FRAME_PROTOCOL_AT  3u
-#define FRAME_TRAILER_SIZE 8u
+#define FRAME_FORMAT          2u
+#define FRAME_FORMAT_ADDED    3u
+#define FRAME_PROTOCOL_AT     3u
+#define FRAME_TRAILER_SIZE    8u
+#define CURSOR_PARTITION_BITS 8u /* the lowest of a cursor of SCAN name its partition */
 
 enum frame_kind {
     /* Each command is a unit. One that is tried again has the context of its NOTE_BLOCK. */
@@ -88,6 +89,11 @@ enum frame_kind {
     /* A pipeline of FUNCTION commands for the selected database. It is refused unless the token has
      * its own libraries there; then they go to database 0. */
     FRAME_OWN_LIBRARIES = 16,
+    /* From kvsctl, before a table with slots gets more partitions. Has no commands, and moves some
+     * items that are misplaced (redis_slots.h). The context is a cursor, empty at first. The reply
+     * is an error, or an array: how many such items it has met; the next cursor, or an empty one.
+     * None is left once a whole pass has met none. */
+    FRAME_RELOCATE = 17,
 };
 
 enum addition_kind {
@@ -97,18 +103,22 @@ enum addition_kind {
     ADDED_CLEARANCE = 2, /* u8 of enum clearance; the rest as it says */
     /* With an ADDED_MEMBER: u8 of enum tracking_flag; then sized prefixes, if it tracks those. */
     ADDED_TRACKING = 3,
-    ADDED_NAMES = 4,    /* u32 number of the database; the prefix of all tables */
+    ADDED_NAMES = 4, /* u32 number of the database; the prefix of all tables */
+    ADDED_ANY_SLOT =
+        5, /* no body: its units may use all keys of the partition, as plain input may */
     ADDED_ANSWERS = 16, /* u32 number of the database; answers. Without it, a unit must not ask */
 };
 
 enum tracking_flag { TRACKS_READS = 1, TRACKS_NO_LOOP = 2 };
 
-/* Who gets a question, besides the database that asks. */
+/* Which partitions get a question, besides the one that asks. Of all databases, unless it says otherwise. */
 enum audience {
     ASK_ANY = 1, /* until one has a reply that is not an error */
     ASK_EACH,    /* that replies soon */
-    ASK_HOME,    /* database 0 */
+    ASK_HOME,    /* the first one of database 0 */
     TELL_ALL,    /* the command writes */
+    ASK_FIRST,   /* the first one of its own database */
+    TELL_OWN,    /* those of its own database; the command writes */
 };
 
 /* Whether the units of a frame may publish. */
@@ -151,6 +161,7 @@ enum note_kind {
     NOTE_QUESTIONS = 16, /* that the next unit needs answered */
     NOTE_ERROR = 17, /* for statistics: the sized name of a command; the beginning of its error */
     NOTE_RESET = 18, /* the statistics start anew */
+    NOTE_CROSS_SLOT = 19, /* the name of a command with which a unit has left its slot */
 };
 
 /* Appends the beginning of a frame without additions. Its commands follow. */

@@ -32,6 +32,9 @@ void call_execute(struct call *c)
     alignas(16) char first[ARENA_SIZE];
 
     c->txn = c->request->txn;
+    if (KVS_UNLIKELY(c->request->bound != BOUND_NONE) && !slots_admit(c)) {
+        return;
+    }
     c->variant = ROWS[c->command->id].variant;
     kvs_arena_init(&c->arena, c->request->db->host, first, sizeof first);
     uses_note(c);

@@ -91,6 +91,9 @@ void reply_failure(struct request *r)
         reply_error(&r->out, "ERR the reply would exceed %u MiB, so nothing was done: ask for less",
                     REPLY_SIZE_MAX >> 20);
         break;
+    case FAILURE_CROSS_SLOT:
+        reply_line(&r->out, '-', kvs_slice_str(r->db->slot_texts.error));
+        break;
     case FAILURE_PUBLISH_REFUSED:
         reply_line(&r->out, '-', r->clearance.rest);
         break;

@@ -39,13 +39,10 @@ static int run_commands(struct request *r, struct kvs_slice *commands)
         r->kind = FRAME_PIPELINE;
         return has_own_libraries(r) ? pipeline_run(r, commands) : KVS_EINVAL;
     case FRAME_MIXED:
-        return pipeline_run(r, commands);
     case FRAME_EXEC:
-        if (watches_hold(r)) {
-            return pipeline_run(r, commands);
-        }
-        commands->len = 0;
-        return 0;
+        return pipeline_run(r, commands);
+    case FRAME_RELOCATE:
+        return relocate_run(r);
     case FRAME_WAIT:
         blocked_wait(r);
         return 0;
@@ -84,6 +81,11 @@ static int run_commands(struct request *r, struct kvs_slice *commands)
     }
 }
 
+static enum key_bound bound_of_tools(const struct kvs_txn *txn)
+{
+    return partition_count(txn) > 1 ? BOUND_PARTITION : BOUND_NONE;
+}
+
 static void additions_read(struct request *r, struct kvs_slice additions)
 {
     struct kvs_reader all = kvs_read_begin(additions);
@@ -101,6 +103,8 @@ static void additions_read(struct request *r, struct kvs_slice additions)
             r->tracking = body.rest;
         } else if (kind == ADDED_NAMES) {
             r->names = body.rest;
+        } else if (kind == ADDED_ANY_SLOT) {
+            r->bound = bound_of_tools(r->txn);
         } else if (kind == ADDED_ANSWERS) {
             r->database = kvs_read_u32(&body);
             r->answers = body.rest;
@@ -123,6 +127,8 @@ static int run_frame(struct request *r, struct kvs_slice input)
     struct kvs_slice commands;
     int rc;
 
+    r->bound =
+        (r->txn->flags & (KVS_TXN_SLOTS | KVS_TXN_SLOTS_WARN)) != 0 ? BOUND_SLOT : BOUND_NONE;
     r->kind = kvs_read_u8(&in);
     r->out.protocol = kvs_read_u8(&in) == 3 ? 3 : 2;
     r->facts = kvs_read_sized(&in);
@@ -147,6 +153,7 @@ static int run_plain(struct request *r, struct kvs_slice input)
     struct kvs_buf arrays;
     int rc = 0;
 
+    r->bound = bound_of_tools(r->txn);
     if (input.len > 0 && input.ptr[0] == '*') {
         return pipeline_run(r, &input);
     }

@@ -293,6 +293,10 @@ static enum form execute_all(struct request *r, struct kvs_slice *commands)
 {
     uint64_t replies = 0;
 
+    if (r->kind == FRAME_EXEC && !watches_hold(r)) {
+        commands->len = 0;
+        return FORM_COMMANDS;
+    }
     while (commands->len > 0 && is_sound(r)) {
         const struct taken *t;
 

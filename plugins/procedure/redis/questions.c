@@ -39,7 +39,7 @@ static int question_add(struct need *need, enum audience whom, struct kvs_slice 
     if (need->is_previewing || (need->kind == NOTE_QUESTIONS && is_asked(need, question, count))) {
         return 1;
     }
-    if (*count >= QUESTIONS_MAX && whom != TELL_ALL) {
+    if (*count >= QUESTIONS_MAX && whom != TELL_ALL && whom != TELL_OWN) {
         return 0;
     }
     if (need->kind != NOTE_QUESTIONS) {
@@ -60,7 +60,7 @@ int question_ask(struct call *c, enum audience whom, const struct kvs_slice *arg
     int is_settled;
 
     *ret_answers = kvs_read_begin(kvs_slice("", 0));
-    if (r->answers.ptr == NULL || c->place == CALL_IN_SCRIPT) {
+    if (!questions_reach(c)) {
         return 1;
     }
     buf_init(&question, r->db);
@@ -72,12 +72,12 @@ int question_ask(struct call *c, enum audience whom, const struct kvs_slice *arg
     return call_spend(c, count) && is_settled;
 }
 
-int others_tell(struct call *c, const struct kvs_slice *argv, uint32_t argc)
+int others_tell(struct call *c, enum audience whom, const struct kvs_slice *argv, uint32_t argc)
 {
     struct kvs_reader answers;
     struct answer a;
 
-    if (!question_ask(c, TELL_ALL, argv, argc, &answers)) {
+    if (!question_ask(c, whom, argv, argc, &answers)) {
         return 0;
     }
     while (answer_next(&answers, &a)) {

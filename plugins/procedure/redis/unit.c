@@ -98,6 +98,9 @@ enum unit_outcome unit_end(struct request *r)
             u->outcome = unit_drop(r, outcome_of_failure(u));
         }
     }
+    if (KVS_UNLIKELY(u->crossing != NULL) && u->outcome <= UNIT_REFUSED) {
+        crossing_note(r);
+    }
     if (KVS_UNLIKELY(u->need.body.ptr != NULL)) {
         kvs_buf_fini(&u->need.body);
     }

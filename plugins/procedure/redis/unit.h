@@ -28,11 +28,13 @@ enum failure {
     FAILURE_COMMAND_TIME,
     FAILURE_SCRIPT_TIME,
     FAILURE_SCRIPT_MEMORY,
+    FAILURE_CROSS_SLOT,
     FAILURE_REMOVAL, /* these two have no reply; see store/removals.c */
     FAILURE_OWN_REMOVAL,
     FAILURE_COUNT
 };
 
+/* Up to UNIT_REFUSED, the attempt is the last one. */
 enum unit_outcome {
     UNIT_KEPT,
     UNIT_BLOCKED,    /* kept; a note takes the place of its reply */
@@ -77,6 +79,8 @@ struct unit {
     struct budget budget;
     struct drafts *drafts; /* see store/drafts.c */
     uint64_t postponed;    /* for each removal that it has postponed, a bit chosen by the id */
+    const struct command *crossing; /* with which it has left its slot, or NULL; see slots.c */
+    uint32_t slot_plus_one;         /* 0: it has used no key yet */
     uint32_t removes_at_once;
     uint32_t has_written;
     uint32_t only_adds; /* all its writes so far were those of commands that add data */

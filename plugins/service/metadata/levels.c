@@ -18,7 +18,8 @@
 
 #include "metadata.h"
 
-#define NAMED_MAX 5u /* servers that a message names */
+#define NAMED_MAX       5u    /* servers that a message names */
+#define REPORTS_COME_MS 5000u /* after an election, from the members of a new cluster */
 
 static uint32_t member_level(const struct metadata *self, const char *id)
 {
@@ -138,11 +139,19 @@ json_t *levels_behind(const struct metadata *self, uint32_t level)
     return ids;
 }
 
+/* Whether this member is only behind because it has yet to introduce itself. */
+static int report_may_come(const struct metadata *self, const char *id)
+{
+    return state_member(&self->view->state, id) == NULL &&
+           state_node(&self->view->state, id, NULL) == NULL &&
+           kvs_mono_ns(self->host) - self->leader_since_ns < REPORTS_COME_MS * NS_PER_MS;
+}
+
 int levels_require(struct metadata *self, struct kvs_request *req, uint32_t level)
 {
     const char *names = "";
     json_t *ids;
-    size_t count;
+    size_t count, awaited_count = 0;
 
     if (level <= 1 || members_level(self) >= level) {
         return 1;
@@ -152,9 +161,10 @@ int levels_require(struct metadata *self, struct kvs_request *req, uint32_t leve
     for (size_t i = 0; i < count && i < NAMED_MAX; i++) {
         names = kvs_arena_xprintf(&req->arena, "%s%s%s", names, i == 0 ? "" : ", ",
                                   json_string_value(json_array_get(ids, i)));
+        awaited_count += (size_t)report_may_come(self, json_string_value(json_array_get(ids, i)));
     }
     json_decref(ids);
-    if (count == 0) {
+    if (count == awaited_count) {
         metadata_problem(self, req, 503, "not_ready", 1,
                          "the cluster is about to reach feature level %" PRIu32 ": try again",
                          level);

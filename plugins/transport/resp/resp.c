@@ -242,7 +242,13 @@ static void metrics_begin(struct resp *r)
         "kvs_redis_repeated_total", COUNTER, "",
         "Requests with Redis commands that were sent again because their outcome was unknown.",
         "It grows with a failover. Otherwise, connections between servers are breaking.");
+    static const struct kvs_metric CROSS_SLOT = KVS_METRIC(
+        "kvs_redis_cross_slot_total", COUNTER, "",
+        "Redis commands, transactions and scripts that have used several slots, in databases with "
+        "slots: on or warn.",
+        "With slots: on, they fail. The log names the commands (cross_slot).");
 
+    r->cross_slot = r->host->metric(r->host->ctx, &CROSS_SLOT, "");
     r->repeated = r->host->metric(r->host->ctx, &REPEATED, "");
     r->connections = r->host->metric(r->host->ctx, &CONNECTIONS, "");
     r->executed = r->host->metric(r->host->ctx, &EXECUTED, "");

@@ -171,18 +171,39 @@ static int stamps_hold(struct request *r, struct kvs_slice stamps)
     return 1;
 }
 
-int watches_hold(struct request *r)
+static int stamps_admit(struct request *r, struct kvs_slice stamps)
+{
+    struct kvs_reader watches = kvs_read_begin(stamps);
+    struct stamped s;
+    int is_admitted = 1;
+
+    while (is_admitted && stamp_read(&watches, &s)) {
+        is_admitted = slot_admit(r, redis_item_slot(s.key), redis_key(s.key));
+    }
+    return is_admitted;
+}
+
+static int watches_pass(struct request *r, int (*test)(struct request *r, struct kvs_slice stamps))
 {
     struct kvs_reader notes = kvs_read_begin(kvs_buf_slice(&r->notes));
-    int holds = stamps_hold(r, r->context);
+    int holds = test(r, r->context);
     struct kvs_slice body;
     enum note_kind kind;
 
     (void)kvs_read_bytes(&notes, r->watches_at);
     while (holds && note_next(&notes, &kind, &body)) {
-        holds = kind != NOTE_WATCH || stamps_hold(r, body);
+        holds = kind != NOTE_WATCH || test(r, body);
     }
     return holds;
+}
+
+/* The slots come first: a key of another partition would look changed, and be tried for ever. A unit
+ * that is run again at once has passed, and its own undone writes must not count. */
+int watches_hold(struct request *r)
+{
+    r->command = NULL;
+    return (r->bound == BOUND_NONE || watches_pass(r, stamps_admit)) &&
+           (r->unit.removes_at_once || watches_pass(r, stamps_hold));
 }
 
 /* ---- waiting --------------------------------------------------------------------------------- */

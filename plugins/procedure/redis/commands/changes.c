@@ -366,7 +366,7 @@ void changes_notice(struct database *db, const struct kvs_txn_change *told)
         outbox_lose(db); /* it may have events that never happened */
         return;
     }
-    if ((before == NULL && after == NULL) || db->is_removing ||
+    if ((before == NULL && after == NULL) || db->is_rearranging ||
         !key_find(after != NULL ? after : before, &change.key)) {
         return;
     }

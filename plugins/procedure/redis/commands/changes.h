@@ -80,11 +80,13 @@ struct kvs_slice notifications_text(const struct request *r, char text[NOTIFY_TE
 /* For CONFIG SET; the value is at this index. Returns 0 if the command must end: it has been
  * refused, or is executed again. */
 int notifications_set(struct call *c, uint32_t i);
+/* Stores the setting as a table with slots needs it. Returns 0 if it is stored so already. */
+int notifications_relocate(struct call *c);
 
 /* ---- outbox.c -------------------------------------------------------------------------------- */
 
 /* `names` is the body of an ADDED_NAMES. */
-void outbox_open(struct database *db, struct kvs_slice names);
+void outbox_open(struct database *db, const struct kvs_txn *txn, struct kvs_slice names);
 void outbox_add(struct database *db, struct effect e);
 /* Notifications may have been missed, so their subscribers must be disconnected. */
 void outbox_lose(struct database *db);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * INFO. It has three sources: the facts of the transport about its server, this database, and the
- * INFO of the other databases. Fields about what kvs does not do, such as forks, have the values of
+ * INFO. It has three sources: the facts of the transport about its server, this partition, and the
+ * INFO of the others, in all databases. Fields about what kvs does not do, such as forks, have the values of
  * a Redis that has never done it. Fields whose true values are not known are left out. */
 #include <inttypes.h>
 #include <stdio.h>
@@ -10,6 +10,7 @@
 #include "lua/lua_private.h"
 
 #define DATABASES_MAX 1024u
+#define PARTITIONS    "kvs_partitions" /* a field that only a database with several has */
 
 /* The figures that are added up over the databases. */
 enum figure { USED, PEAK, LUA, EXPIRED, EVICTED, HITS, MISSES, FIGURE_COUNT };
@@ -17,12 +18,19 @@ static const char *const FIGURES[FIGURE_COUNT] = {
     "used_memory_dataset", "used_memory_peak", "used_memory_lua", "expired_keys",
     "evicted_keys",        "keyspace_hits",    "keyspace_misses"};
 
+struct keyspace {
+    uint64_t keys, expiring;
+    uint32_t silent_count; /* of its partitions; then the figures are left out */
+    uint32_t is_heard;
+};
+
 struct info {
     struct call *call;
     struct kvs_buf text;
-    struct kvs_txn_counts own;
+    uint32_t database;
+    uint64_t limited_bytes; /* what counts towards the limit of its table */
     uint64_t sums[FIGURE_COUNT];
-    struct kvs_slice *keyspaces; /* [DATABASES_MAX] of the others, or NULL */
+    struct keyspace *keyspaces; /* [DATABASES_MAX] */
 };
 
 /* ---- the text of INFO as a source ------------------------------------------------------------ */
@@ -93,20 +101,68 @@ void info_reset(struct database *db, struct kvs_txn *txn)
     db->uncounted.misses = n.misses;
 }
 
+/* A transport of 0.3 names the database only in the last line of its facts. */
+static uint32_t database_of(const struct request *r)
+{
+    struct kvs_slice digits = r->facts;
+    uint64_t number;
+
+    if (r->answers.ptr != NULL || digits.len == 0) {
+        return r->database;
+    }
+    for (digits = kvs_slice(digits.ptr + digits.len, 0);
+         digits.ptr > r->facts.ptr && digits.ptr[-1] != 'b';) {
+        digits = kvs_slice(digits.ptr - 1, digits.len + 1);
+    }
+    return kvs_u64_parse(digits, &number) == 0 ? (uint32_t)number : 0;
+}
+
 static void own_count(struct info *i)
 {
     struct database *db = i->call->request->db;
     struct kvs_txn *txn = i->call->txn;
+    struct kvs_txn_counts own;
 
     info_upkeep(db, txn);
-    txn->count(txn, &i->own);
-    i->sums[USED] = i->own.memory_bytes;
+    txn->count(txn, &own);
+    i->database = database_of(i->call->request) % DATABASES_MAX;
+    i->limited_bytes = KVS_HAS(txn, used_bytes) ? txn->used_bytes : 0;
+    i->keyspaces = kvs_arena_xcalloc(&i->call->arena, DATABASES_MAX * sizeof *i->keyspaces);
+    i->keyspaces[i->database] = (struct keyspace){own.items, own.expiring, .is_heard = 1};
+    i->sums[USED] = own.memory_bytes;
     i->sums[PEAK] = db->peak_bytes;
     i->sums[LUA] = db->interpreter == NULL ? 0 : db->interpreter->memory;
     i->sums[EXPIRED] = KVS_HAS(txn, expirations) ? txn->expirations - db->uncounted.expirations : 0;
-    i->sums[EVICTED] = i->own.evictions - db->uncounted.evictions;
-    i->sums[HITS] = i->own.hits - db->uncounted.hits;
-    i->sums[MISSES] = i->own.misses - db->uncounted.misses;
+    i->sums[EVICTED] = own.evictions - db->uncounted.evictions;
+    i->sums[HITS] = own.hits - db->uncounted.hits;
+    i->sums[MISSES] = own.misses - db->uncounted.misses;
+}
+
+/* Removes the first member of a text such as keys=3,expires=1, and returns its value. */
+static uint64_t member_next(struct kvs_slice *text)
+{
+    struct kvs_slice member = kvs_list_next(text, ',');
+    uint64_t number;
+
+    (void)kvs_list_next(&member, '=');
+    return kvs_u64_parse(member, &number) == 0 ? number : 0;
+}
+
+static void answer_count(struct info *i, const struct answer *a)
+{
+    struct kvs_slice line = info_field(a->text, "db0");
+    struct keyspace *k = &i->keyspaces[a->database];
+    uint32_t count = (uint32_t)number_in(a->text, PARTITIONS);
+
+    k->keys += member_next(&line);
+    k->expiring += member_next(&line);
+    k->silent_count = k->is_heard ? k->silent_count : count;
+    k->silent_count -= k->silent_count > 0;
+    k->is_heard = 1;
+    i->limited_bytes += a->database == i->database ? number_in(a->text, "used_memory") : 0;
+    for (uint32_t n = 0; n < FIGURE_COUNT; n++) {
+        i->sums[n] += number_in(a->text, FIGURES[n]);
+    }
 }
 
 /* Returns 0 if they have yet to answer. Each believes that it is database 0. */
@@ -120,14 +176,11 @@ static int others_count(struct info *i)
     if (!question_ask(i->call, ASK_EACH, question, KVS_ARRAY_COUNT(question), &answers)) {
         return 0;
     }
+    if (questions_reach(i->call)) { /* otherwise it tells of this partition alone */
+        i->keyspaces[i->database].silent_count = partition_count(i->call->txn) - 1;
+    }
     while (answer_next(&answers, &a) && a.database < DATABASES_MAX) {
-        if (i->keyspaces == NULL) {
-            i->keyspaces = kvs_arena_xcalloc(&i->call->arena, DATABASES_MAX * sizeof *i->keyspaces);
-        }
-        i->keyspaces[a.database] = info_field(a.text, "db0");
-        for (uint32_t k = 0; k < FIGURE_COUNT; k++) {
-            i->sums[k] += number_in(a.text, FIGURES[k]);
-        }
+        answer_count(i, &a);
     }
     return 1;
 }
@@ -178,7 +231,7 @@ static void memory_write(struct info *i)
     struct kvs_txn_memory server = server_memory(c->request->db);
     uint64_t resident = number_in(c->request->facts, "kvs_resident_bytes");
 
-    bytes_write(i, "used_memory", limit > 0 ? c->txn->used_bytes : all);
+    bytes_write(i, "used_memory", limit > 0 ? i->limited_bytes : all);
     bytes_write(i, FIGURES[PEAK], i->sums[PEAK]);
     kvs_buf_printf(&i->text, "used_memory_peak_perc:%.2f%%\r\n",
                    i->sums[PEAK] == 0 ? 100 : 100 * (double)all / (double)i->sums[PEAK]);
@@ -187,6 +240,9 @@ static void memory_write(struct info *i)
     number_write(i, "number_of_cached_scripts", stored_count(c, SCRIPT_PREFIX));
     bytes_write(i, "maxmemory", limit);
     kvs_buf_printf(&i->text, "maxmemory_policy:%s\r\n", eviction_policy(c));
+    if (partition_count(c->txn) > 1) {
+        number_write(i, PARTITIONS, partition_count(c->txn));
+    }
     number_write(i, "kvs_memory_bytes", server.used_bytes);
     number_write(i, "kvs_memory_limit_bytes", server.limit_bytes);
     if (resident > 0) {
@@ -237,33 +293,14 @@ static void cluster_write(struct info *i)
     zeros_write(i, "cluster_enabled");
 }
 
-/* A transport of 0.3 names the database only in the last line of its facts. */
-static uint32_t database_of(const struct request *r)
-{
-    struct kvs_slice digits = r->facts;
-    uint64_t number;
-
-    if (r->answers.ptr != NULL || digits.len == 0) {
-        return r->database;
-    }
-    for (digits = kvs_slice(digits.ptr + digits.len, 0);
-         digits.ptr > r->facts.ptr && digits.ptr[-1] != 'b';) {
-        digits = kvs_slice(digits.ptr - 1, digits.len + 1);
-    }
-    return kvs_u64_parse(digits, &number) == 0 ? (uint32_t)number : 0;
-}
-
 static void keyspace_write(struct info *i)
 {
-    uint32_t own = database_of(i->call->request);
-
     for (uint32_t n = 0; n < DATABASES_MAX; n++) {
-        if (n == own && i->own.items > 0) {
+        const struct keyspace *k = &i->keyspaces[n];
+
+        if (k->keys > 0 && k->silent_count == 0) {
             kvs_buf_printf(&i->text, "db%u:keys=%" PRIu64 ",expires=%" PRIu64 ",avg_ttl=0\r\n", n,
-                           i->own.items, i->own.expiring);
-        } else if (i->keyspaces != NULL && i->keyspaces[n].len > 0) {
-            kvs_buf_printf(&i->text, "db%u:%.*s\r\n", n, (int)i->keyspaces[n].len,
-                           i->keyspaces[n].ptr);
+                           k->keys, k->expiring);
         }
     }
 }

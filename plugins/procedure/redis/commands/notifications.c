@@ -3,19 +3,72 @@
  * The setting notify-keyspace-events; see changes.h.
  *
  * Each database stores it, so that it survives a failover: a part with the key NOTIFY_KEY, whose
- * value is the u32 of enum notification and the body of an ADDED_NAMES. */
+ * value is the u32 of enum notification and the body of an ADDED_NAMES. A table with slots has a copy
+ * for every SLOT_STEP-th slot instead, with that slot after the key. So each partition has one, however
+ * many there are after a split or a restore. */
 #include "changes.h"
 #include "kvs/levels.h"
 
-void notifications_load(struct database *db, struct kvs_txn *txn)
+#define SLOT_STEP (REDIS_SLOT_COUNT / REDIS_PARTITIONS_MAX)
+#define KEY_SIZE  (PREFIX_SIZE + REDIS_SLOT_SIZE) /* of a copy */
+
+/* Returns the stored value, which is empty if there is none. */
+static struct kvs_slice setting_find(struct kvs_txn *txn)
+{
+    struct kvs_txn_cursor at;
+
+    return txn->seek(txn, &at, kvs_slice_str(NOTIFY_KEY), kvs_slice(NULL, 0), 0) &&
+                   at.item.key.len <= KEY_SIZE
+               ? at.item.value
+               : kvs_slice(NULL, 0);
+}
+
+static void setting_delete(struct call *c)
+{
+    struct kvs_txn_cursor at;
+
+    for (int more = c->txn->seek(c->txn, &at, kvs_slice_str(NOTIFY_KEY), kvs_slice(NULL, 0), 0);
+         more && at.item.key.len <= KEY_SIZE && !call_has_failed(c);
+         more = c->txn->next(c->txn, &at)) {
+        item_delete(c, at.item.key);
+    }
+}
+
+static void setting_store(struct call *c, struct kvs_slice value)
+{
+    char key[KEY_SIZE] = NOTIFY_KEY;
+
+    setting_delete(c);
+    if ((c->txn->flags & KVS_TXN_SLOTS) == 0) {
+        part_put(c, kvs_slice(key, PREFIX_SIZE), value);
+        return;
+    }
+    for (uint32_t slot = 0; slot < REDIS_SLOT_COUNT; slot += SLOT_STEP) {
+        if (redis_slot_partition(slot, partition_count(c->txn)) == partition_own(c->txn)) {
+            redis_slot_put(key + PREFIX_SIZE, slot);
+            part_put(c, kvs_slice(key, sizeof key), value);
+        }
+    }
+}
+
+int notifications_relocate(struct call *c)
 {
     struct kvs_txn_item item;
-    struct kvs_reader value = kvs_read_begin(
-        txn->peek(txn, kvs_slice_str(NOTIFY_KEY), &item) ? item.value : kvs_slice(NULL, 0));
+
+    if (!c->txn->peek(c->txn, kvs_slice_str(NOTIFY_KEY), &item)) {
+        return 0;
+    }
+    setting_store(c, item.value);
+    return 1;
+}
+
+void notifications_load(struct database *db, struct kvs_txn *txn)
+{
+    struct kvs_reader value = kvs_read_begin(setting_find(txn));
 
     db->notifies = kvs_read_u32(&value);
     if (db->notifies != 0) {
-        outbox_open(db, value.rest);
+        outbox_open(db, txn, value.rest);
     }
     if (db->notifies != 0 && db->notify_setting == SETTING_UNREAD) {
         outbox_lose(db); /* that of the former leader */
@@ -27,15 +80,10 @@ void notifications_load(struct database *db, struct kvs_txn *txn)
  * that one, and so never publishes anything. */
 static int is_foreign(const struct request *r)
 {
-    struct kvs_txn_item item;
-    struct kvs_reader value;
+    struct kvs_reader value = kvs_read_begin(setting_find(r->txn));
 
-    if (r->names.len == 0 || !r->txn->peek(r->txn, kvs_slice_str(NOTIFY_KEY), &item)) {
-        return 0;
-    }
-    value = kvs_read_begin(item.value);
     (void)kvs_read_u32(&value);
-    return !kvs_slice_eq(value.rest, r->names);
+    return r->names.len > 0 && !value.failed && !kvs_slice_eq(value.rest, r->names);
 }
 
 struct kvs_slice notifications_text(const struct request *r, char text[NOTIFY_TEXT_SIZE])
@@ -77,7 +125,7 @@ static int setting_spread(struct call *c, struct kvs_slice text)
     const struct kvs_slice argv[] = {kvs_slice_str("config"), kvs_slice_str("set"),
                                      kvs_slice_str(NOTIFY_SETTING), text};
 
-    return others_tell(c, argv, KVS_ARRAY_COUNT(argv));
+    return others_tell(c, TELL_ALL, argv, KVS_ARRAY_COUNT(argv));
 }
 
 int notifications_set(struct call *c, uint32_t i)
@@ -103,14 +151,14 @@ int notifications_set(struct call *c, uint32_t i)
     }
     r->db->notify_setting = SETTING_CHANGED;
     if (flags == 0) {
-        item_delete(c, kvs_slice_str(NOTIFY_KEY));
+        setting_delete(c);
         return 1;
     }
     buf_init(&value, r->db);
     kvs_buf_u32(&value, flags);
     kvs_buf_append(&value, r->names.ptr, r->names.len);
     if (call_check(c, value.failed ? FAILURE_MEMORY : 0)) {
-        part_put(c, kvs_slice_str(NOTIFY_KEY), kvs_buf_slice(&value));
+        setting_store(c, kvs_buf_slice(&value));
     }
     kvs_buf_fini(&value);
     return 1;

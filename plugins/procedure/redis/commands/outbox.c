@@ -10,8 +10,8 @@
  *                        commit, is the next frame, or nothing.
  *   FRAME_NOTIFICATIONS  to the channels. The context is the u32 number of the database, the u64 id
  *                        of its leader, and the u64 position of the effects that follow. From 0.6
- *                        on, it also has the u64 position up to which effects were sent before, and
- *                        the u64 nanoseconds since then.
+ *                        on, it also has the u64 position up to which effects were sent before, the
+ *                        u64 nanoseconds since then, and the u32 number of the partition.
  *
  * A relay shares no memory with its database, which may be closed at any time. It ends at any
  * failure, and the database starts another. The positions keep them from publishing twice. A new
@@ -31,11 +31,13 @@
 
 struct tables {
     char own[KVS_TABLE_NAME_SIZE_MAX + 1], channels[KVS_TABLE_NAME_SIZE_MAX + 1];
+    char partition[NUMBER_TEXT_SIZE],
+        of[NUMBER_TEXT_SIZE]; /* of its own; "" if that has only one */
 };
 
 struct outbox {
     struct tables tables;
-    uint32_t database;
+    uint32_t database, partition;
     struct kvs_buf effects;
     size_t at;                    /* the bytes before this are published */
     uint64_t position;            /* of `at` */
@@ -47,7 +49,7 @@ struct outbox {
 
 struct relay {
     struct kvs_call call; /* must be first */
-    struct kvs_call_arg args[2];
+    struct kvs_call_arg args[4];
     struct kvs_task start;
     const struct kvs_host *host;
     struct tables tables;
@@ -56,7 +58,7 @@ struct relay {
     struct kvs_buf frame;
 };
 
-#define NOTIFICATIONS_CONTEXT_SIZE (sizeof(uint32_t) + 4 * sizeof(uint64_t))
+#define NOTIFICATIONS_CONTEXT_SIZE (2 * sizeof(uint32_t) + 4 * sizeof(uint64_t))
 
 static void relay_free(struct relay *relay)
 {
@@ -67,13 +69,16 @@ static void relay_free(struct relay *relay)
 static void relay_send(struct relay *relay, const char *method, const char *table,
                        void (*cb)(struct kvs_call *call, int rc))
 {
+    int has_partitions = table == relay->tables.own && relay->tables.of[0] != '\0';
     struct kvs_error err = {0};
 
     relay->args[0] = (struct kvs_call_arg){"table", kvs_slice_str(table)};
     relay->args[1] = (struct kvs_call_arg){"procedure", kvs_slice_str("redis")};
+    relay->args[2] = (struct kvs_call_arg){"partition", kvs_slice_str(relay->tables.partition)};
+    relay->args[3] = (struct kvs_call_arg){"of", kvs_slice_str(relay->tables.of)};
     relay->call = (struct kvs_call){.method = method,
                                     .args = relay->args,
-                                    .arg_count = KVS_ARRAY_COUNT(relay->args),
+                                    .arg_count = has_partitions ? 4 : 2,
                                     .body = kvs_buf_slice(&relay->frame),
                                     .content_type = "application/octet-stream",
                                     .timeout_ms = REQUEST_MS,
@@ -155,7 +160,7 @@ static void relay_start(struct database *db)
 
 /* ---- the outbox ------------------------------------------------------------------------------ */
 
-void outbox_open(struct database *db, struct kvs_slice names)
+void outbox_open(struct database *db, const struct kvs_txn *txn, struct kvs_slice names)
 {
     struct kvs_reader r = kvs_read_begin(names);
     struct outbox *box = db->outbox;
@@ -171,6 +176,11 @@ void outbox_open(struct database *db, struct kvs_slice names)
                    box->database);
     (void)snprintf(box->tables.channels, sizeof box->tables.channels, "%.*schannels",
                    (int)r.rest.len, prefix);
+    box->partition = partition_own(txn);
+    if (partition_count(txn) > 1) {
+        (void)snprintf(box->tables.partition, NUMBER_TEXT_SIZE, "%" PRIu32, box->partition);
+        (void)snprintf(box->tables.of, NUMBER_TEXT_SIZE, "%" PRIu32, partition_count(txn));
+    }
 }
 
 static void outbox_drop(struct outbox *box, size_t len)
@@ -257,6 +267,7 @@ void outbox_fetch(struct request *r)
     kvs_buf_u64(r->out.buf, box->position);
     kvs_buf_u64(r->out.buf, box->fetched);
     kvs_buf_u64(r->out.buf, box->heard_ns - box->fetched_ns);
+    kvs_buf_u32(r->out.buf, box->partition);
     kvs_buf_append(r->out.buf, box->effects.ptr + box->at, len);
     if (box->position + len > box->fetched) {
         box->fetched = box->position + len;
@@ -271,8 +282,21 @@ struct source {
 };
 
 struct sources {
-    struct source of[DATABASES_MAX];
+    struct source *of[DATABASES_MAX]; /* [REDIS_PARTITIONS_MAX], or NULL */
 };
+
+#define SOURCES_SIZE (REDIS_PARTITIONS_MAX * sizeof(struct source))
+
+static struct source *source_of(struct database *db, uint32_t database, uint32_t partition)
+{
+    if (db->sources == NULL) {
+        db->sources = kvs_xcalloc(db->host, &redis_memory, sizeof *db->sources);
+    }
+    if (db->sources->of[database] == NULL) {
+        db->sources->of[database] = kvs_xcalloc(db->host, &redis_memory, SOURCES_SIZE);
+    }
+    return &db->sources->of[database][partition];
+}
 
 void outbox_free(struct database *db)
 {
@@ -280,6 +304,9 @@ void outbox_free(struct database *db)
         kvs_buf_fini(&db->outbox->effects);
     }
     kvs_free(db->host, &redis_memory, db->outbox, sizeof *db->outbox);
+    for (uint32_t i = 0; db->sources != NULL && i < DATABASES_MAX; i++) {
+        kvs_free(db->host, &redis_memory, db->sources->of[i], SOURCES_SIZE);
+    }
     kvs_free(db->host, &redis_memory, db->sources, sizeof *db->sources);
 }
 
@@ -365,20 +392,19 @@ int outbox_publish(struct request *r, struct kvs_slice *effects)
     struct kvs_reader context = kvs_read_begin(r->context), all = kvs_read_begin(*effects);
     uint32_t database = kvs_read_u32(&context);
     uint64_t id = kvs_read_u64(&context), position = kvs_read_u64(&context);
+    uint64_t fetched = kvs_read_u64(&context), age_ns = kvs_read_u64(&context);
+    uint32_t partition = kvs_read_u32(&context);
     struct call c = call_of_frame(r);
     struct source source;
     struct effect e;
 
-    if (database >= DATABASES_MAX || (r->txn->flags & KVS_TXN_READ_ONLY) != 0 ||
+    if (database >= DATABASES_MAX || partition >= REDIS_PARTITIONS_MAX ||
+        (r->txn->flags & KVS_TXN_READ_ONLY) != 0 ||
         caller_tables(r->txn) != NULL) { /* only a relay sends them */
         return KVS_EINVAL;
     }
-    if (r->db->sources == NULL) {
-        r->db->sources = kvs_xcalloc(r->db->host, &redis_memory, sizeof *r->db->sources);
-    }
-    source = r->db->sources->of[database];
+    source = *source_of(r->db, database, partition);
     if (source.id != id) {
-        uint64_t fetched = kvs_read_u64(&context), age_ns = kvs_read_u64(&context);
         /* A successor begins at 0. So this may be a deposed leader, whose effects are late. */
         int is_late = source.id != 0 && position > 0;
 
@@ -400,6 +426,6 @@ int outbox_publish(struct request *r, struct kvs_slice *effects)
         }
     }
     source.position = position > source.position ? position : source.position;
-    r->db->sources->of[database] = source;
+    *source_of(r->db, database, partition) = source;
     return 0;
 }

@@ -5,7 +5,11 @@
  * A cursor must be a number, and may come back on another connection. Within a collection it is the
  * hash at which to go on. For SCAN it names a slot that has the next key. A scan keeps its slot
  * until it ends, or until it has rested longest when no slot is free. An unknown cursor starts
- * again at the beginning, which is allowed, because a scan may return a key twice. */
+ * again at the beginning, which is allowed, because a scan may return a key twice.
+ *
+ * The lowest bits of such a cursor are its partition, by which the transport routes it. A scan takes
+ * one partition after the other. If they are split meanwhile, its number stands for the same keys
+ * or earlier ones, so it misses none. */
 #include "commands.h"
 
 #define SLOTS         4096u
@@ -161,11 +165,16 @@ void scans_free(struct database *db)
     kvs_free(db->host, &redis_memory, db->scans, sizeof *db->scans);
 }
 
+static uint64_t slot_number(uint64_t cursor)
+{
+    return (cursor >> CURSOR_PARTITION_BITS) % SLOTS;
+}
+
 /* Returns the slot of a cursor, with its position first, or NULL. */
 static struct position *slot_find(const struct database *db, uint64_t cursor)
 {
     struct position *slot =
-        cursor == 0 || db->scans == NULL ? NULL : db->scans->slots[cursor % SLOTS];
+        cursor == 0 || db->scans == NULL ? NULL : db->scans->slots[slot_number(cursor)];
 
     if (slot != NULL && slot[1].cursor == cursor) {
         struct position newest = slot[0];
@@ -203,7 +212,7 @@ static uint32_t slot_choose(struct database *db)
 static uint64_t position_keep(struct call *c, struct position *slot, struct kvs_slice key)
 {
     struct database *db = c->request->db;
-    uint64_t number = slot != NULL ? slot[0].cursor % SLOTS : slot_choose(db);
+    uint64_t number = slot != NULL ? slot_number(slot[0].cursor) : slot_choose(db);
 
     if (slot == NULL) {
         slot = db->scans->slots[number];
@@ -212,7 +221,10 @@ static uint64_t position_keep(struct call *c, struct position *slot, struct kvs_
     db->scans->used[number] = ++db->scans->uses;
     position_clear(db, &slot[1]);
     slot[1] = slot[0];
-    number += SLOTS * (1 + call_random(c, (UINT64_C(1) << NUMBER_BITS) / SLOTS - 1));
+    number +=
+        SLOTS *
+        (1 + call_random(c, (UINT64_C(1) << (NUMBER_BITS - CURSOR_PARTITION_BITS)) / SLOTS - 1));
+    number = number << CURSOR_PARTITION_BITS | partition_own(c->txn);
     slot[0] = (struct position){
         number, memcpy(kvs_xcalloc(db->host, &redis_memory, key.len), key.ptr, key.len), key.len};
     return number;
@@ -316,7 +328,9 @@ void cmd_scan(struct call *c)
     if (!more && slot != NULL) {
         slot_clear(c->request->db, slot);
     }
-    reply_page(c, begin, count, more ? position_keep(c, slot, at.item.key) : 0);
+    reply_page(c, begin, count,
+               more ? position_keep(c, slot, at.item.key)
+                    : (partition_own(c->txn) + 1) % partition_count(c->txn));
 }
 
 /* ---- RANDOMKEY ------------------------------------------------------------------------------- */

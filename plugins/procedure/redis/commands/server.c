@@ -53,7 +53,7 @@ void cmd_save(struct call *c)
                     "ERR table '%.*s' has the durability 'interval': its writes reach the disk "
                     "within 100 ms, but SAVE cannot wait for that",
                     (int)c->txn->table.len, c->txn->table.ptr);
-    } else if (others_tell(c, c->argv, c->argc)) {
+    } else if (others_tell(c, TELL_ALL, c->argv, c->argc)) {
         c->txn->count(c->txn, &counts);
         reply_ok(c->out);
     }
@@ -67,7 +67,7 @@ void cmd_lastsave(struct call *c)
 
 uint64_t memory_limit(const struct call *c)
 {
-    return KVS_HAS(c->txn, max_bytes) ? c->txn->max_bytes : 0;
+    return KVS_HAS(c->txn, max_bytes) ? c->txn->max_bytes * partition_count(c->txn) : 0;
 }
 
 const char *eviction_policy(const struct call *c)
@@ -194,10 +194,18 @@ static int changes_nothing(struct call *c, struct kvs_slice name, struct kvs_sli
     return 0;
 }
 
+/* Tells the other partitions of this database of the setting at this index. */
+static int block_spread(struct call *c, uint32_t i)
+{
+    const struct kvs_slice argv[] = {c->argv[0], c->argv[1], c->argv[i], c->argv[i + 1]};
+
+    return partition_count(c->txn) == 1 || others_tell(c, TELL_OWN, argv, KVS_ARRAY_COUNT(argv));
+}
+
 static void config_set(struct call *c)
 {
     int64_t block = (int64_t)c->request->db->stream_block;
-    uint32_t notify_at = 0;
+    uint32_t notify_at = 0, block_at = 0;
 
     for (uint32_t i = 2; i < c->argc; i += 2) {
         if (arg_is(c, i, STREAM_BLOCK_NAME)) {
@@ -205,6 +213,7 @@ static void config_set(struct call *c)
                 !arg_least(c, i + 1, 0, NOT_POSITIVE, &block)) {
                 return;
             }
+            block_at = i;
         } else if (arg_is(c, i, NOTIFY_SETTING)) {
             notify_at = i + 1;
         } else if (!changes_nothing(c, c->argv[i], c->argv[i + 1])) {
@@ -215,7 +224,8 @@ static void config_set(struct call *c)
             return;
         }
     }
-    if (notify_at != 0 && !notifications_set(c, notify_at)) {
+    if ((block_at != 0 && !block_spread(c, block_at)) ||
+        (notify_at != 0 && !notifications_set(c, notify_at))) {
         return;
     }
     c->request->db->stream_block = (uint64_t)block;

@@ -55,7 +55,7 @@ static struct kvs_slice look_up(struct sort *s, struct kvs_slice pattern, struct
 {
     const char *star = memchr(pattern.ptr, '*', pattern.len), *end = pattern.ptr + pattern.len,
                *arrow = star;
-    struct kvs_slice none = {NULL, 0}, field;
+    struct kvs_slice none = {NULL, 0}, key, field;
     struct call *c = s->call;
     struct collection k;
     struct value v;
@@ -70,8 +70,10 @@ static struct kvs_slice look_up(struct sort *s, struct kvs_slice pattern, struct
     kvs_buf_append(&s->key, pattern.ptr, (size_t)(star - pattern.ptr));
     kvs_buf_append(&s->key, element.ptr, element.len);
     kvs_buf_append(&s->key, star + 1, (size_t)(arrow - star - 1));
+    key = kvs_buf_slice(&s->key);
     if (!call_check(c, s->key.failed ? FAILURE_MEMORY : 0) ||
-        !value_find(c, kvs_buf_slice(&s->key), &v)) {
+        (c->request->bound != BOUND_NONE && !slot_admit(c->request, redis_key_slot(key), key)) ||
+        !value_find(c, key, &v)) {
         return none;
     }
     if (arrow == end) {

@@ -5,7 +5,8 @@
  * A library can be replaced, so there must be only one copy: that in database 0. The transport
  * sends FUNCTION there, and other databases ask for the library with each call.
  * A token that is limited to some databases must not change that copy. It has the libraries of its
- * own database instead, under the OWN_ prefixes, and may only call the shared ones.
+ * own database instead, under the OWN_ prefixes, and may only call the shared ones. In a database
+ * with several partitions, the first one has the libraries, and the others ask it.
  *
  *   library   key: LIBRARY_PREFIX, name
  *             value: SHA-1 of the code in hexadecimal; sized code; its declarations
@@ -17,6 +18,8 @@
 
 #define KEY_SIZE    (PREFIX_SIZE + FUNCTION_NAME_MAX)
 #define NO_FUNCTION "ERR Function not found"
+#define SHARED_ITEM "kvs-item" /* the subcommands with which library_search asks */
+#define OWN_ITEM    "kvs-own-item"
 
 struct library {
     struct kvs_slice sha, code;
@@ -142,37 +145,54 @@ static int library_delete(struct call *c, struct kvs_slice name)
 
 /* ---- FCALL ----------------------------------------------------------------------------------- */
 
-/* Finds the value of the item of the function's library, here or in database 0. */
-static int library_fetch(struct call *c, struct kvs_slice *ret)
+enum search { FUNCTION_FOUND, FUNCTION_MISSING, FUNCTION_ENDED /* with a reply, or a question */ };
+
+/* Finds the value of the item of the function's library: among those of this database if the variant
+ * is OWN_LIBRARIES, otherwise in database 0. */
+static enum search library_search(struct call *c, struct kvs_slice *ret)
 {
-    const struct kvs_slice question[] = {kvs_slice_str("function"), kvs_slice_str("kvs-item"),
-                                         c->argv[1]};
+    uint32_t is_own = call_has(c, OWN_LIBRARIES);
+    const struct kvs_slice question[] = {
+        kvs_slice_str("function"), kvs_slice_str(is_own ? OWN_ITEM : SHARED_ITEM), c->argv[1]};
     struct kvs_reader answers;
     struct answer a;
-    int has_own = has_own_libraries(c->request);
 
-    c->variant = OWN_LIBRARIES;
-    if (has_own && function_find(c, c->argv[1], ret)) {
-        return 1;
-    }
-    c->variant = 0;
-    if (c->request->database == 0) {
-        return function_find(c, c->argv[1], ret) || refuse(c, NO_FUNCTION);
+    if (partition_own(c->txn) == 0 && (is_own || c->request->database == 0)) {
+        return function_find(c, c->argv[1], ret) ? FUNCTION_FOUND : FUNCTION_MISSING;
     }
     if (!name_is_valid(c->argv[1])) {
-        return refuse(c, NO_FUNCTION);
+        return FUNCTION_MISSING;
     }
-    if (!question_ask(c, ASK_HOME, question, KVS_ARRAY_COUNT(question), &answers)) {
-        return 0;
+    if (!question_ask(c, is_own ? ASK_FIRST : ASK_HOME, question, KVS_ARRAY_COUNT(question),
+                      &answers)) {
+        return FUNCTION_ENDED;
     }
-    if (!answer_next(&answers, &a) || (has_own && a.kind == '-' && is_denial(a.text))) {
-        return refuse(c, NO_FUNCTION);
+    if (!answer_next(&answers, &a) ||
+        (a.kind == '-' && (kvs_slice_eq_str(a.text, NO_FUNCTION) ||
+                           (has_own_libraries(c->request) && is_denial(a.text))))) {
+        return FUNCTION_MISSING;
     }
     if (a.kind == '-') {
         reply_line(c->out, '-', a.text);
+        return FUNCTION_ENDED;
     }
     *ret = a.text;
-    return a.kind != '-';
+    return FUNCTION_FOUND;
+}
+
+static int library_fetch(struct call *c, struct kvs_slice *ret)
+{
+    enum search result = FUNCTION_MISSING;
+
+    if (has_own_libraries(c->request)) {
+        c->variant = OWN_LIBRARIES;
+        result = library_search(c, ret);
+    }
+    if (result == FUNCTION_MISSING) {
+        c->variant = 0;
+        result = library_search(c, ret);
+    }
+    return result == FUNCTION_MISSING ? refuse(c, NO_FUNCTION) : result == FUNCTION_FOUND;
 }
 
 void cmd_fcall(struct call *c)
@@ -510,8 +530,10 @@ static void function_stats(struct call *c)
 void cmd_function(struct call *c)
 {
     struct kvs_slice value = {NULL, 0};
+    int is_question = arg_is(c, 1, SHARED_ITEM) || arg_is(c, 1, OWN_ITEM);
+    int is_own = is_question ? arg_is(c, 1, OWN_ITEM) : has_own_libraries(c->request);
 
-    c->variant = has_own_libraries(c->request) && !arg_is(c, 1, "kvs-item") ? OWN_LIBRARIES : 0;
+    c->variant = is_own ? OWN_LIBRARIES : 0;
     if (c->request->database != 0 && !call_has(c, OWN_LIBRARIES)) {
         (void)refuse(c, "ERR FUNCTION works in a transaction only in database 0, which holds the "
                         "functions of all databases");
@@ -531,7 +553,7 @@ void cmd_function(struct call *c)
         function_stats(c);
     } else if (arg_is(c, 1, "kill") && c->argc == 2) {
         (void)refuse(c, NOT_BUSY);
-    } else if (!arg_is(c, 1, "kvs-item") || c->argc != 3) { /* the question of library_fetch */
+    } else if (!is_question || c->argc != 3) {
         refuse_subcommand(c);
     } else if (function_find(c, c->argv[2], &value) || refuse(c, NO_FUNCTION)) {
         reply_bulk(c->out, value);

@@ -7,10 +7,10 @@
  * newest EVALS_MAX of those are kept. Where SCRIPT LOAD finds no room, it stores the script as EVAL
  * does: clients need it to release locks and to finish jobs.
  *
- * A script belongs to the cluster. A database that lacks it asks the others, and keeps a copy as if
+ * A script belongs to the cluster. A partition that lacks it asks the others, and keeps a copy as if
  * it had come with EVAL.
  *
- *   item   key: SCRIPT_PREFIX, SHA-1
+ *   item   key: SCRIPT_PREFIX; the first slot of the partition, unless that is 0; SHA-1
  *          value: u64 time of its first EVAL, or 0 after SCRIPT LOAD; text */
 #include <gnutls/crypto.h>
 
@@ -20,7 +20,7 @@
 #define FREE_SIZE  (64u << 10) /* up to this size, a script is stored even if memory is full */
 #define FREE_TOTAL (1u << 20)  /* beyond this, it then takes the place of the oldest ones */
 #define TIME_SIZE  8u
-#define KEY_SIZE   (PREFIX_SIZE + SHA_LEN)
+#define KEY_SIZE   (PREFIX_SIZE + REDIS_SLOT_SIZE + SHA_LEN) /* at most */
 
 const char *const SCRIPT_FLAGS[] = {
     "no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys", NULL};
@@ -53,9 +53,17 @@ static void script_hash(struct interpreter *it, struct script *s)
 
 /* ---- stored scripts -------------------------------------------------------------------------- */
 
-static struct kvs_slice key_of(const struct script *s, char room[KEY_SIZE])
+static struct kvs_slice key_of(const struct call *c, const struct script *s, char room[KEY_SIZE])
 {
-    return key_join(room, SCRIPT_PREFIX, kvs_slice(s->sha, SHA_LEN));
+    struct kvs_writer w = kvs_write_begin(room, KEY_SIZE);
+
+    kvs_write_bytes(&w, SCRIPT_PREFIX, PREFIX_SIZE);
+    if (partition_own(c->txn) > 0) {
+        redis_slot_put(kvs_write_room(&w, REDIS_SLOT_SIZE),
+                       redis_first_slot(partition_own(c->txn), partition_count(c->txn)));
+    }
+    kvs_write_bytes(&w, s->sha, SHA_LEN);
+    return kvs_slice(room, kvs_written(&w));
 }
 
 static uint64_t time_of(const struct kvs_txn_item *item)
@@ -67,7 +75,7 @@ static int script_find(struct call *c, const struct script *s, struct kvs_txn_it
 {
     char room[KEY_SIZE];
 
-    return c->txn->peek(c->txn, key_of(s, room), ret) && ret->value.len >= TIME_SIZE;
+    return c->txn->peek(c->txn, key_of(c, s, room), ret) && ret->value.len >= TIME_SIZE;
 }
 
 enum search { SCRIPT_MISSING, SCRIPT_HERE, SCRIPT_ELSEWHERE, SCRIPT_ASKED_FOR };
@@ -108,6 +116,7 @@ static int scripts_first(struct call *c, struct kvs_txn_cursor *at)
 /* The scripts that may be forgotten. */
 struct evals {
     uint64_t count, bytes;
+    size_t oldest_len;
     char oldest[KEY_SIZE];
 };
 
@@ -118,13 +127,16 @@ static struct evals evals_survey(struct call *c)
     struct evals all = {0};
 
     for (int more = scripts_first(c, &at); more; more = c->txn->next(c->txn, &at)) {
-        uint64_t ms = at.item.key.len == KEY_SIZE ? time_of(&at.item) : 0;
+        uint64_t ms = at.item.key.len >= PREFIX_SIZE + SHA_LEN && at.item.key.len <= KEY_SIZE
+                          ? time_of(&at.item)
+                          : 0;
 
         all.count += ms != 0;
         all.bytes += ms != 0 ? at.item.value.len : 0;
         if (ms != 0 && ms <= oldest_ms) {
             oldest_ms = ms;
-            memcpy(all.oldest, at.item.key.ptr, KEY_SIZE);
+            all.oldest_len = at.item.key.len;
+            memcpy(all.oldest, at.item.key.ptr, all.oldest_len);
         }
     }
     return all;
@@ -142,7 +154,7 @@ static int eval_put(struct call *c, const struct kvs_txn_item *item)
     int is_small = item->value.len <= TIME_SIZE + FREE_SIZE, rc;
 
     if (all.count >= EVALS_MAX) {
-        item_delete(c, kvs_slice(all.oldest, KEY_SIZE));
+        item_delete(c, kvs_slice(all.oldest, all.oldest_len));
     }
     if (is_small && all.bytes + item->value.len <= FREE_TOTAL) {
         return c->txn->put(c->txn, item, KVS_PUT_FREES);
@@ -156,7 +168,7 @@ static int eval_put(struct call *c, const struct kvs_txn_item *item)
         if (all.bytes + item->value.len <= bytes_max) {
             return c->txn->put(c->txn, item, KVS_PUT_FREES);
         }
-        item_delete(c, kvs_slice(all.oldest, KEY_SIZE));
+        item_delete(c, kvs_slice(all.oldest, all.oldest_len));
     }
     return rc;
 }
@@ -175,7 +187,7 @@ static int script_put(struct call *c, const struct script *s, uint64_t time_ms)
     }
     kvs_put_u64(value, time_ms);
     memcpy(value + TIME_SIZE, s->text.ptr, s->text.len);
-    item = (struct kvs_txn_item){key_of(s, room), kvs_slice(value, TIME_SIZE + s->text.len),
+    item = (struct kvs_txn_item){key_of(c, s, room), kvs_slice(value, TIME_SIZE + s->text.len),
                                  kvs_slice_str(KVS_PART_TYPE), 0};
     return time_ms != 0 ? eval_put(c, &item) : c->txn->put(c->txn, &item, 0);
 }
@@ -357,7 +369,7 @@ static void scripts_flush(struct call *c)
         (void)refuse(c, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
         return;
     }
-    if (!others_tell(c, c->argv, 2)) {
+    if (!others_tell(c, TELL_ALL, c->argv, 2)) {
         return;
     }
     for (int more = scripts_first(c, &at); more; more = c->txn->next(c->txn, &at)) {

@@ -149,6 +149,15 @@ static int is_garbage(struct kvs_txn *txn, const struct kvs_txn_item *marker)
            (!k.is_spread || memcmp(k.id, marker->key.ptr + PREFIX_SIZE, ID_SIZE) != 0);
 }
 
+int cleaner_adopt(struct database *db, struct kvs_txn *txn, const struct kvs_txn_item *marker)
+{
+    if (!is_garbage(txn, marker)) {
+        return 0;
+    }
+    note(db->cleaner, marker->key.ptr + PREFIX_SIZE, 0);
+    return 1;
+}
+
 static void remember(struct kvs_buf *b, struct kvs_slice key)
 {
     kvs_buf_clear(b);
@@ -200,9 +209,7 @@ static void sweep(struct database *db, struct kvs_txn *txn)
     int more = resume(txn, &at, kvs_slice_str(MARKER_PREFIX), &c->swept);
 
     for (uint32_t n = 1; more; more = txn->next(txn, &at), n++) {
-        if (is_garbage(txn, &at.item)) {
-            note(c, at.item.key.ptr + PREFIX_SIZE, 0);
-        } else if (removal_find(txn, &at.item, &k)) {
+        if (!cleaner_adopt(db, txn, &at.item) && removal_find(txn, &at.item, &k)) {
             cleaner_note_removal(db, k.id);
         }
         if (n == SWEEP_COUNT) {

@@ -151,9 +151,9 @@ int removal_step(struct database *db, struct kvs_txn *txn, struct collection k)
         return 0; /* a restore has yet to bring the other parts */
     }
     kvs_arena_init(&c.arena, db->host, NULL, 0);
-    db->is_removing = 1;
+    db->is_rearranging = 1;
     step(&k);
-    db->is_removing = 0;
+    db->is_rearranging = 0;
     kvs_arena_fini(&c.arena);
     if (call_has_failed(&c)) {
         txn->undo(txn);

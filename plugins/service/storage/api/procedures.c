@@ -17,7 +17,6 @@ struct call {
     uint64_t limit_ms;
     struct kvs_task repetition; /* after a confirmation */
     struct ticket ticket;
-    uint32_t is_outdated; /* it assumes another number of partitions, and must not run */
 };
 
 /* Finds the plugin that the request names. Otherwise sets the response and returns 0. */
@@ -236,10 +235,6 @@ static void call_run(struct route *r, const struct table *t, struct partition *p
     if (call_may_recur(&c->engine) && call_recall(c, p)) {
         return;
     }
-    if (c->is_outdated) {
-        answer_layout_changed(s, r->req, t);
-        return;
-    }
     c->engine.wb.verdict =
         c->engine.is_read_only ? GRANTED : admit(s, &c->ticket, c->engine.input.len, &r->req->task);
     if (c->engine.wb.verdict == WAIT) {
@@ -249,7 +244,10 @@ static void call_run(struct route *r, const struct table *t, struct partition *p
     keys_clear(c);
     kvs_buf_init(&c->key_bytes, s->host, &output_memory);
     rc = partition_run(p, &c->engine);
-    if (rc != CALL_IS_LONG) {
+    if (rc == CALL_IS_OUTDATED) {
+        admit_end(s, &c->ticket);
+        answer_layout_changed(s, r->req, t);
+    } else if (rc != CALL_IS_LONG) {
         on_ran(&c->engine, p, rc);
     }
 }
@@ -284,7 +282,7 @@ static int partition_find(struct call *c, const struct table *t, uint32_t *ret)
     if (of > t->partition_count && req->routing.restarts == 0 && route_again(s, req)) {
         return 0; /* the caller may know a newer map */
     }
-    c->is_outdated = of != t->partition_count;
+    c->engine.is_outdated = of != t->partition_count;
     *ret = (uint32_t)(partition * t->partition_count / of);
     return 1;
 }
@@ -323,7 +321,7 @@ static void call_begin(struct storage *s, struct kvs_request *req, uint32_t is_r
         (!is_read_only && !repeats_prepare(s, req, t, partition, &c->engine))) {
         return;
     }
-    if (c->is_outdated && !c->engine.number.is_repeated &&
+    if (c->engine.is_outdated && !c->engine.number.is_repeated &&
         c->engine.wb.idempotency_key.ptr == NULL) {
         answer_layout_changed(s, req, t);
     } else {

@@ -40,6 +40,9 @@ struct procedure_call {
     uint64_t reserved_bytes; /* what the account has set aside for it */
     uint32_t is_upkeep;      /* no client has sent it, and the account refuses it nothing */
     uint32_t is_read_only;
+    /* It assumes another number of partitions. A leader, which has looked for earlier attempts,
+     * returns CALL_IS_OUTDATED instead of running it. */
+    uint32_t is_outdated;
     uint32_t is_confirmed; /* this replica has still led after the request arrived (R14) */
     /* Implements kvs_txn.wait. */
     void (*wait)(struct procedure_call *call, struct kvs_slice key, uint64_t limit_ms);
@@ -55,6 +58,7 @@ struct procedure_call {
 #define CALL_IS_UNCONFIRMED 2
 #define CALL_IS_RECALLED    3
 #define CALL_IS_FORGOTTEN   4
+#define CALL_IS_OUTDATED    5
 
 static inline int call_may_recur(const struct procedure_call *call)
 {

@@ -269,6 +269,7 @@ void conn_receive(struct conn *c)
         c->has_ended = 1;
     } else if (n > 0 && c->state != CONN_CLOSING) {
         kvs_buf_append(&c->in, c->hub->scratch, (size_t)n);
+        c->received += (size_t)n;
         c->heard_ms = c->hub->swept_ms;
     }
 }

@@ -19,6 +19,7 @@
 #include "kvs/transport.h"
 #include "protocol/commands.h"
 #include "redis_frame.h"
+#include "redis_slots.h"
 
 #define HUB_MAX        64u
 #define DATABASES_MAX  1024u
@@ -28,7 +29,9 @@
 #define READ_AHEAD_MAX (1u << 20) /* input that is read while earlier commands are not done */
 #define POLL_MS        8000u      /* the longest wait of one request */
 #define MEMBER_BUCKETS 4096u
-#define UNKNOWN_LOGGED 64u
+#define NAMES_LOGGED   64u
+#define OPEN_BUCKETS   1024u
+#define CHANNELS_DB    UINT32_MAX /* stands for the table of the channels */
 
 #define BUFFERS_FULL "OOM the buffers of this server are full: see buffers_size_max"
 
@@ -59,7 +62,7 @@ enum total {
     TOTAL_COUNT
 };
 
-#define ERROR_CODE_COUNT 18u
+#define ERROR_CODE_COUNT 19u
 
 /* Only its loop writes them, and all read them. */
 struct stats {
@@ -98,6 +101,27 @@ struct rounds {
     uint64_t until_ns; /* 0: this round has done nothing yet */
 };
 
+/* A partition, and of how many. */
+struct place {
+    uint32_t partition, count;
+};
+
+static inline int places_equal(struct place a, struct place b)
+{
+    return a.partition == b.partition && a.count == b.count;
+}
+
+TAILQ_HEAD(open_calls, call);
+
+/* What a loop knows of a table. It reads no map: storage names the number of partitions when a
+ * request has assumed another. */
+struct layout {
+    uint32_t count;
+    /* For numbers.c: the calls that have a number, and the last one that may assume another count. */
+    struct open_calls open;
+    uint64_t outdated_number;
+};
+
 struct hub {
     struct resp *resp;
     const struct kvs_host *host;
@@ -113,16 +137,21 @@ struct hub {
     _Atomic uint32_t monitor_count;
     struct kvs_buf monitored; /* the commands of this round; see monitor.c */
     struct kvs_task monitored_end;
-    uint32_t last_number;           /* of a member */
-    uint32_t paused_count;          /* of calls */
-    _Atomic size_t largest_backlog; /* of its connections, or somewhat more */
-    /* For numbers.c. The calls that have a number, by database and then for the channels. */
-    uint64_t sender, last_frame;
-    TAILQ_HEAD(open_calls, call) open[DATABASES_MAX + 1];
+    uint32_t last_number;                     /* of a member */
+    uint32_t paused_count;                    /* of calls */
+    _Atomic size_t largest_backlog;           /* of its connections, or somewhat more */
+    struct layout layouts[DATABASES_MAX + 1]; /* the last one is that of the channels */
+    uint64_t sender, last_frame;              /* for numbers.c, like the next */
+    struct open_calls open_by_partition[OPEN_BUCKETS];
     struct stats stats;
     char scratch[READ_SIZE];
-    uint32_t unknown_logged[UNKNOWN_LOGGED]; /* checksums of names that were logged */
+    uint32_t logged[NAMES_LOGGED]; /* checksums of the names of commands that were logged */
 };
+
+static inline struct layout *layout_of(struct hub *hub, uint32_t database)
+{
+    return &hub->layouts[database == CHANNELS_DB ? DATABASES_MAX : database];
+}
 
 struct resp {
     const struct kvs_host *host;
@@ -138,7 +167,7 @@ struct resp {
     unsigned char run_id[20];
     struct slowlog *slowlog;
     struct stats uncounted; /* the sums at CONFIG RESETSTAT; any loop writes them */
-    struct kvs_metric_ref *connections, *executed, *unknown, *repeated;
+    struct kvs_metric_ref *connections, *executed, *unknown, *repeated, *cross_slot;
     _Atomic uint32_t endpoint_count, is_draining, monitor_count;
     _Atomic uint32_t listing_count; /* tasks on their way between loops */
     _Atomic uint32_t search_count;  /* those that look for connections, which must not move then */
@@ -240,6 +269,7 @@ struct conn {
 
     struct kvs_buf in, output;
     size_t in_at, sent; /* the bytes before these are used up */
+    uint64_t received;  /* all bytes so far */
     struct lent {       /* replies that precede `output`, and are not sent yet (loan.c) */
         struct loan *loan;
         struct kvs_slice rest;
@@ -273,7 +303,14 @@ struct conn {
     struct tracking *tracking;
     struct monitor *monitor;
     struct multi *multi;
+    struct ahead *ahead; /* these two are NULL until a database with partitions needs them */
+    struct fanout *fanout;
 };
+
+static inline uint32_t partition_count(const struct conn *c) /* of its database */
+{
+    return c->hub->layouts[c->database].count;
+}
 
 static inline int is_subscribed(const struct conn *c)
 {

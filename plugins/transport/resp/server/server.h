@@ -36,12 +36,12 @@ void about_server(const struct conn *c, struct kvs_buf *b);
 /* ---- stats.c, traffic.c, slowlog.c ----------------------------------------------------------- */
 
 void stats_command(struct conn *c, const struct command *command, uint64_t ns);
-/* The same for the first `len` bytes of the job's commands. Returns their number. */
-uint32_t stats_commands(struct conn *c, size_t len, uint64_t ns_each);
-/* Tells the host of the job's commands, within `done` of its call. `rows` may go on beyond them.
- * `o` is NULL if they were refused as a whole. */
-void stats_frame(struct conn *c, struct kvs_slice commands, const struct kvs_buf *rows, uint64_t ns,
-                 const struct output *o);
+/* The same for the rows in the first `len` bytes of a frame's commands. Returns their number. */
+uint32_t stats_commands(struct conn *c, const struct kvs_buf *rows, size_t len, uint64_t ns_each);
+/* Tells the host of the commands of a call of the job, within its `done`.
+ * `rows` may go on beyond them. `o` is NULL if they were refused as a whole. */
+void stats_frame(const struct call *call, struct kvs_slice commands, const struct kvs_buf *rows,
+                 uint64_t ns, const struct output *o);
 /* `command` may be NULL. `error` begins with its code. */
 void stats_error(struct conn *c, const struct command *command, struct kvs_slice error,
                  int was_executed);
@@ -51,13 +51,14 @@ void stats_reset(struct resp *r);
 void stats_write(const struct resp *r, struct kvs_buf *b);
 
 void unknown_count(struct conn *c, struct kvs_slice name);
+void cross_slot_count(const struct call *call, struct kvs_slice name);
 /* Refuses and counts a subcommand, unless it is HELP. */
 void local_unknown(const struct local *l);
 
 struct slowlog *slowlog_new(const struct kvs_host *host);
 void slowlog_free(const struct kvs_host *host, struct slowlog *log);
-/* Lists the request of the connection's job. */
-void slowlog_add(struct conn *c, struct kvs_slice commands, uint32_t count, uint64_t ns);
+/* Lists a request of a connection. */
+void slowlog_add(const struct call *call, struct kvs_slice commands, uint32_t count, uint64_t ns);
 void slowlog_command(const struct local *l);
 void latency_command(const struct local *l);
 

@@ -51,19 +51,20 @@ static size_t kept_len(size_t len)
 
 /* A setting may be a password. And a transaction may begin with what the readers of its table must
  * not see, such as AUTH or PUBLISH. */
-static uint32_t words_shown(const struct conn *c, struct kvs_slice name, uint32_t argc)
+static uint32_t words_shown(const struct call *call, struct kvs_slice name, uint32_t argc)
 {
-    const struct command *command = command_find(&c->hub->resp->commands, name);
+    const struct command *command = command_find(&call->hub->resp->commands, name);
 
-    if (command == NULL || (c->job->call->database != CHANNELS_DB &&
+    if (command == NULL || (call->database != CHANNELS_DB &&
                             (command_is(command, AFTER_UNIT) || command_is(command, CHANNELS)))) {
         return 1;
     }
     return command->id == CMD_config && argc > 3 ? 3 : argc;
 }
 
-void slowlog_add(struct conn *c, struct kvs_slice commands, uint32_t count, uint64_t ns)
+void slowlog_add(const struct call *call, struct kvs_slice commands, uint32_t count, uint64_t ns)
 {
+    const struct conn *c = call->conn;
     struct slowlog *log = c->hub->resp->slowlog;
     struct kvs_slice argv[WORDS_MAX];
     struct scanner scanner = {0};
@@ -77,12 +78,12 @@ void slowlog_add(struct conn *c, struct kvs_slice commands, uint32_t count, uint
                       .argc = scanner.count,
                       .command_count = count};
     command_split(commands.ptr, s.argc < WORDS_MAX ? s.argc : WORDS_MAX, argv);
-    s.argc = words_shown(c, argv[0], s.argc);
+    s.argc = words_shown(call, argv[0], s.argc);
     for (uint32_t i = 0; i < s.argc && i < WORDS_MAX; i++) {
         s.words[i].len = argv[i].len;
         memcpy(s.words[i].bytes, argv[i].ptr, kept_len(argv[i].len));
     }
-    memcpy(s.table, c->job->call->table, sizeof s.table);
+    memcpy(s.table, call->table, sizeof s.table);
     memcpy(s.peer, c->peer, sizeof s.peer);
     (void)snprintf(s.client, sizeof s.client, "%.*s", (int)c->name.len,
                    c->name.len == 0 ? "" : c->name.ptr);

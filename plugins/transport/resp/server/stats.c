@@ -13,9 +13,9 @@
 
 /* Scripts can make up other codes, which may contain data. Those count only in the total. */
 static const char *const CODES[ERROR_CODE_COUNT + 1] = {
-    "BUSYGROUP", "BUSYKEY",   "ERR",       "EXECABORT", "INVALIDOBJ", "LOADING",  "MISCONF",
-    "NOAUTH",    "NOGROUP",   "NOPERM",    "NOPROTO",   "NOREPLICAS", "NOSCRIPT", "NOTBUSY",
-    "OOM",       "UNBLOCKED", "WRONGPASS", "WRONGTYPE", NULL};
+    "BUSYGROUP", "BUSYKEY", "CROSSSLOT", "ERR",       "EXECABORT", "INVALIDOBJ", "LOADING",
+    "MISCONF",   "NOAUTH",  "NOGROUP",   "NOPERM",    "NOPROTO",   "NOREPLICAS", "NOSCRIPT",
+    "NOTBUSY",   "OOM",     "UNBLOCKED", "WRONGPASS", "WRONGTYPE", NULL};
 
 static uint64_t value_of(const _Atomic uint64_t *counter)
 {
@@ -80,14 +80,15 @@ void stats_command(struct conn *c, const struct command *command, uint64_t ns)
     counter_add(&s->commands[command->id].ns, ns);
 }
 
-uint32_t stats_commands(struct conn *c, size_t len, uint64_t ns_each)
+uint32_t stats_commands(struct conn *c, const struct kvs_buf *rows, size_t len, uint64_t ns_each)
 {
-    const struct row *rows = (const void *)c->job->rows.ptr;
+    const struct row *all = (const void *)rows->ptr;
     uint32_t count = 0;
 
-    for (; count < c->job->rows.len / sizeof *rows && rows[count].at < len; count++) {
-        stats_command(c, &COMMANDS[rows[count].id], ns_each);
+    for (; count < rows->len / sizeof *all && all[count].at < len; count++) {
+        stats_command(c, &COMMANDS[all[count].id], ns_each);
     }
+    c->hub->host->metric_add(c->hub->host->ctx, c->hub->resp->executed, count);
     return count;
 }
 
@@ -182,24 +183,51 @@ void stats_write(const struct resp *r, struct kvs_buf *b)
     }
 }
 
-void unknown_count(struct conn *c, struct kvs_slice name)
+/* Makes a name fit for the log. Returns 0 if it was logged recently with this `seed`. */
+static int name_is_news(struct hub *hub, uint32_t seed, struct kvs_slice name,
+                        char shown[NAME_SHOWN + 1])
 {
-    const struct kvs_host *host = c->hub->host;
-    char shown[NAME_SHOWN + 1] = "";
-    uint32_t sum;
+    size_t len = name.len < NAME_SHOWN ? name.len : NAME_SHOWN;
+    uint32_t sum, *last;
 
-    for (size_t i = 0; i < name.len && i < NAME_SHOWN; i++) {
+    for (size_t i = 0; i < len; i++) {
         shown[i] =
             (char)(name.ptr[i] > ' ' && name.ptr[i] < 127 && name.ptr[i] != '\'' ? name.ptr[i]
                                                                                  : '?');
     }
-    sum = kvs_crc32c(0, shown, strlen(shown));
+    shown[len] = '\0';
+    sum = kvs_crc32c(seed, shown, len);
+    last = &hub->logged[sum % NAMES_LOGGED];
+    if (*last == sum) {
+        return 0;
+    }
+    *last = sum;
+    return 1;
+}
+
+void unknown_count(struct conn *c, struct kvs_slice name)
+{
+    const struct kvs_host *host = c->hub->host;
+    char shown[NAME_SHOWN + 1];
+
     host->metric_add(host->ctx, c->hub->resp->unknown, 1);
-    if (c->hub->unknown_logged[sum % UNKNOWN_LOGGED] != sum) {
-        c->hub->unknown_logged[sum % UNKNOWN_LOGGED] = sum;
+    if (name_is_news(c->hub, 0, name, shown)) {
         KVS_LOG(host, KVS_LOG_WARN, "unknown_command",
                 "name='%s' peer=%s effect='the client gets an error, which it may hide'", shown,
                 c->peer);
+    }
+}
+
+void cross_slot_count(const struct call *call, struct kvs_slice name)
+{
+    const struct kvs_host *host = call->hub->host;
+    char shown[NAME_SHOWN + 1];
+
+    host->metric_add(host->ctx, call->hub->resp->cross_slot, 1);
+    if (name_is_news(call->hub, 1 + call->database, name, shown)) {
+        KVS_LOG(host, KVS_LOG_WARN, "cross_slot",
+                "table=%s command=%s peer=%s effect='with slots: on, it fails with CROSSSLOT'",
+                call->table, shown, call->conn->peer);
     }
 }
 

@@ -54,11 +54,11 @@ static void failures_count(const struct conn *c, struct kvs_reader notes, struct
     }
 }
 
-void stats_frame(struct conn *c, struct kvs_slice commands, const struct kvs_buf *rows, uint64_t ns,
-                 const struct output *o)
+void stats_frame(const struct call *call, struct kvs_slice commands, const struct kvs_buf *rows,
+                 uint64_t ns, const struct output *o)
 {
+    const struct conn *c = call->conn;
     const struct kvs_host *host = c->hub->host;
-    const struct call *call = c->job->call;
     struct traffic t = {{.size = sizeof t.told,
                          .start_ns = c->job->began_ns,
                          .duration_ns = ns,
@@ -66,7 +66,7 @@ void stats_frame(struct conn *c, struct kvs_slice commands, const struct kvs_buf
                         commands.ptr,
                         (const void *)rows->ptr};
 
-    if (call == NULL || !call->is_counted || c->hub->is_stopped || host->count_commands == NULL) {
+    if (!call->is_counted || c->hub->is_stopped || host->count_commands == NULL) {
         return;
     }
     for (size_t i = 0; i < rows->len / sizeof *t.rows && t.rows[i].at < commands.len; i++) {

@@ -10,11 +10,12 @@
  *                          |  v            WAIT     the last command is blocked: blocked.c
  *                          RETRY --> READY, also when its time is over
  *
- * A SURVEY takes the place of ASK if the next unit has questions to other databases: survey.c.
+ * A SURVEY takes the place of ASK if the next unit has questions to other partitions: survey.c.
+ * SHARES take the place of PIPELINE if its commands go to several partitions: shares.h.
  *
  * If a frame fails, each of its commands gets the error. The connection stays open: some clients
  * would otherwise send the commands again, and an INCR could count twice. */
-#include "session.h"
+#include "shares.h"
 
 #define FLUSHDB  "*1\r\n$7\r\nflushdb\r\n"
 #define EXEC     "*1\r\n$4\r\nexec\r\n"
@@ -42,7 +43,7 @@ static void on_subscribed(struct conn *c, size_t taken, struct kvs_slice replies
 void job_init(struct conn *c)
 {
     conn_buf_init(c, &c->job->publishes);
-    conn_buf_init(c, &c->job->yield);
+    conn_buf_init(c, &c->job->yields);
     conn_buf_init(c, &c->job->rows);
 }
 
@@ -50,13 +51,13 @@ void job_weigh(const struct job *j, struct weight *w)
 {
     w->size += j->call == NULL ? 0 : j->call->frame.cap; /* if that has failed, it is refused */
     weigh(w, &j->publishes);
-    weigh(w, &j->yield);
+    weigh(w, &j->yields);
     w->size += j->rows.cap;
 }
 
 /* Starts a job whose frame has commands of the client, with these flags. */
 static struct call *commands_begin(struct conn *c, const struct job_kind *job, enum frame_kind kind,
-                                   uint32_t flags, struct kvs_slice context)
+                                   uint32_t flags, uint32_t partition, struct kvs_slice context)
 {
     struct call *call = job_call(c, job);
     struct kvs_buf facts;
@@ -74,8 +75,9 @@ static struct call *commands_begin(struct conn *c, const struct job_kind *job, e
     } else {
         frame_begin(call, kind, context);
     }
+    call->place.partition = partition;
     if (kind == FRAME_PIPELINE && (flags & AT_HOME) == AT_HOME) {
-        call->database = 0;
+        call_aim(call, 0, 0);
     }
     if ((flags & NEEDS_NAMES) != 0 && !is_plain(c)) {
         frame_add_names(call);
@@ -110,7 +112,7 @@ static int may_have_own_libraries(struct conn *c)
     return !goes_home && c->database != 0 && (token_refusal(c, &who) != NULL || who.is_limited);
 }
 
-void job_pipeline(struct conn *c, size_t len, uint32_t count, uint32_t flags)
+void job_pipeline(struct conn *c, size_t len, uint32_t flags, uint32_t partition)
 {
     enum frame_kind kind = (flags & IS_MIXED) != 0              ? FRAME_MIXED
                            : (flags & SUBSCRIBES) == SUBSCRIBES ? FRAME_SUBSCRIBER
@@ -124,31 +126,31 @@ void job_pipeline(struct conn *c, size_t len, uint32_t count, uint32_t flags)
         c->subscriber->replied = on_subscribed;
         subscriber_frame(c, job_call(c, &JOB_SUBSCRIBE));
     } else {
-        (void)commands_begin(c, &JOB_PIPELINE, kind, flags,
+        (void)commands_begin(c, &JOB_PIPELINE, kind, flags, partition,
                              kind == FRAME_MIXED ? kvs_buf_slice(&c->multi->watches)
                                                  : kvs_slice(NULL, 0));
     }
     c->job->call->frame.failed |= c->multi->watches.failed | c->job->rows.failed;
-    c->job->count = count;
     job_send(c, kvs_slice(c->in.ptr + c->in_at, len), flags);
 }
 
 void job_exec(struct conn *c)
 {
     const struct multi *m = c->multi;
+    struct kvs_slice watches = kvs_buf_slice(&m->watches), queued = kvs_buf_slice(&m->queued);
     struct call *call =
-        commands_begin(c, &JOB_EXEC, FRAME_EXEC, m->flags, kvs_buf_slice(&m->watches));
+        commands_begin(c, &JOB_EXEC, FRAME_EXEC, m->flags, route_unit(c, watches, queued), watches);
 
     call->frame.failed |= m->queued.failed | m->watches.failed;
-    job_send(c, kvs_buf_slice(&m->queued), m->flags);
+    job_send(c, queued, m->flags);
 }
 
-static void flush(struct conn *c, uint32_t database)
+static void flush(struct conn *c, uint32_t database, uint32_t partition)
 {
     struct call *call = job_call(c, &JOB_FLUSHALL);
 
     frame_begin(call, FRAME_PIPELINE, kvs_slice(NULL, 0));
-    call->database = database;
+    call_aim(call, database, partition);
     call->may_create = 0;
     call->is_delayed = 1;
     job_send(c, kvs_slice_str(FLUSHDB), FREES);
@@ -156,22 +158,28 @@ static void flush(struct conn *c, uint32_t database)
 
 void job_flushall(struct conn *c)
 {
-    flush(c, 0);
+    flush(c, 0, 0);
+}
+
+static void track(struct conn *c, uint32_t partition)
+{
+    (void)commands_begin(c, &JOB_TRACK, FRAME_PIPELINE, 0, partition, kvs_slice(NULL, 0));
+    job_send(c, kvs_slice(NULL, 0), 0);
 }
 
 void job_track(struct conn *c)
 {
-    (void)commands_begin(c, &JOB_TRACK, FRAME_PIPELINE, 0, kvs_slice(NULL, 0));
-    job_send(c, kvs_slice(NULL, 0), 0);
+    track(c, 0);
 }
 
-static void job_wait(struct conn *c, const struct job_kind *kind, struct kvs_slice context,
-                     uint64_t ms)
+static void job_wait(struct conn *c, const struct job_kind *kind, struct place place,
+                     struct kvs_slice context, uint64_t ms)
 {
     uint32_t is_again = job_was(c, kind) != 0; /* the last wait may have ended at once */
     struct call *call = job_call(c, kind);
 
     frame_begin(call, FRAME_WAIT, context);
+    call->place = place;
     call->is_delayed = is_again;
     call->may_create = 0;
     call->wait_ms = ms < POLL_MS ? ms : POLL_MS;
@@ -181,10 +189,33 @@ static void job_wait(struct conn *c, const struct job_kind *kind, struct kvs_sli
     call_send(call);
 }
 
+/* Returns the first of job.yields, and the size that it has there. */
+static size_t yield_first(const struct job *j, struct place *ret_place, struct block_note *ret)
+{
+    struct kvs_reader r = kvs_read_begin(kvs_buf_slice(&j->yields));
+
+    ret_place->partition = kvs_read_u32(&r);
+    ret_place->count = kvs_read_u32(&r);
+    *ret = block_note_read(kvs_read_sized(&r));
+    return r.failed ? j->yields.len : j->yields.len - r.rest.len;
+}
+
+static void job_yield(struct conn *c)
+{
+    struct block_note yield;
+    struct place place;
+    size_t size = yield_first(c->job, &place, &yield);
+
+    job_wait(c, &JOB_YIELD, place, yield.context, yield.timeout_ms);
+    kvs_buf_drop(&c->job->yields, size);
+}
+
 static void job_retry(struct conn *c)
 {
     struct block_note note = block_note_read(kvs_buf_slice(&c->blocked->note));
-    struct call *call = commands_begin(c, &JOB_RETRY, FRAME_PIPELINE, 0, note.context);
+    struct call *call =
+        commands_begin(c, &JOB_RETRY, FRAME_PIPELINE, 0,
+                       route_unit(c, kvs_slice(NULL, 0), note.command), note.context);
 
     call->is_delayed = c->blocked->retry == RETRY_SOON;
     c->blocked->retry = RETRY_NONE;
@@ -212,7 +243,7 @@ static void on_orphan_done(struct call *call, struct kvs_slice bytes, const char
         if (kind == NOTE_PUBLISH) {
             kvs_buf_append(&last->frame, body.ptr, body.len);
         } else if (kind == NOTE_BLOCK) {
-            blocked_withdraw(call->conn, body);
+            blocked_withdraw(call->conn, call->place, body);
         }
     }
     if (last != NULL) {
@@ -229,8 +260,14 @@ void job_end(struct conn *c)
 
     c->job->call = NULL;
     kvs_buf_fini(&c->job->publishes);
-    kvs_buf_fini(&c->job->yield);
+    kvs_buf_fini(&c->job->yields);
     kvs_buf_fini(&c->job->rows);
+    if (c->ahead != NULL) {
+        ahead_end(c);
+    }
+    if (c->fanout != NULL) {
+        fanout_end(c);
+    }
     if (call == NULL) {
         return;
     }
@@ -257,14 +294,13 @@ void job_next(struct conn *c)
     } else if (c->job->publishes.len > 0) {
         intent_frame(job_call(c, &JOB_PUBLISH), FRAME_PUBLISH, c->job->intent);
         job_send(c, kvs_buf_slice(&c->job->publishes), FREES);
-    } else if (c->job->yield.len > 0) {
-        struct block_note yield = block_note_read(kvs_buf_slice(&c->job->yield));
-
-        job_wait(c, &JOB_YIELD, yield.context, yield.timeout_ms);
+    } else if (c->job->yields.len > 0) {
+        job_yield(c);
     } else if (need_fetch(c)) {
         return;
     } else if ((ms = blocked_time_left_ms(c)) > 0) {
-        job_wait(c, &JOB_WAIT, block_note_read(kvs_buf_slice(&c->blocked->note)).context, ms);
+        job_wait(c, &JOB_WAIT, c->blocked->place,
+                 block_note_read(kvs_buf_slice(&c->blocked->note)).context, ms);
     } else {
         conn_state_set(c, CONN_READY);
     }
@@ -272,40 +308,49 @@ void job_next(struct conn *c)
 
 /* ---- outputs and errors ---------------------------------------------------------------------- */
 
-/* Returns whether a command is blocked. */
+void job_note(struct conn *c, const struct call *call, enum note_kind kind, struct kvs_slice body)
+{
+    if (kind == NOTE_WATCH) {
+        multi_watch(c, body);
+    } else if (kind == NOTE_UNWATCH) {
+        kvs_buf_fini(&c->multi->watches);
+    } else if (kind == NOTE_PUBLISH) {
+        kvs_buf_append(&c->job->publishes, body.ptr, body.len);
+    } else if (kind == NOTE_BLOCK) {
+        blocked_begin(c, call->place, body);
+    } else if (kind == NOTE_YIELD) {
+        kvs_buf_u32(&c->job->yields, call->place.partition);
+        kvs_buf_u32(&c->job->yields, call->place.count);
+        kvs_buf_sized(&c->job->yields, body);
+    } else if (kind == NOTE_ASK || kind == NOTE_QUESTIONS) {
+        need_note(c, call->place, kind, body);
+    } else if (kind == NOTE_ERROR) {
+        stats_note(c, body);
+    } else if (kind == NOTE_RESET) {
+        stats_reset(c->hub->resp);
+    } else if (kind == NOTE_PUSH) {
+        tracking_note(c, body);
+    } else if (kind == NOTE_LINE && call->member != NULL) {
+        member_confirm(call->member, body);
+    } else if (kind == NOTE_UNKNOWN) {
+        unknown_count(c, body);
+    } else if (kind == NOTE_CROSS_SLOT) {
+        cross_slot_count(call, body);
+    } else {
+        subscriber_note(c, kind, body);
+    }
+}
+
+/* Returns whether a command is blocked. A note may end the connection, and with it the call. */
 static int notes_take(struct conn *c, struct kvs_reader notes)
 {
     struct kvs_slice body;
     enum note_kind kind;
     int is_blocked = 0;
 
-    while (note_next(&notes, &kind, &body)) {
-        if (kind == NOTE_WATCH) {
-            multi_watch(c, body);
-        } else if (kind == NOTE_UNWATCH) {
-            kvs_buf_fini(&c->multi->watches);
-        } else if (kind == NOTE_PUBLISH) {
-            kvs_buf_append(&c->job->publishes, body.ptr, body.len);
-        } else if (kind == NOTE_BLOCK) {
-            blocked_begin(c, body);
-            is_blocked = 1;
-        } else if (kind == NOTE_YIELD) {
-            kvs_buf_append(&c->job->yield, body.ptr, body.len);
-        } else if (kind == NOTE_ASK || kind == NOTE_QUESTIONS) {
-            need_note(c, kind, body);
-        } else if (kind == NOTE_ERROR) {
-            stats_note(c, body);
-        } else if (kind == NOTE_RESET) {
-            stats_reset(c->hub->resp);
-        } else if (kind == NOTE_PUSH) {
-            tracking_note(c, body);
-        } else if (kind == NOTE_LINE && c->job->call != NULL && c->job->call->member != NULL) {
-            member_confirm(c->job->call->member, body);
-        } else if (kind == NOTE_UNKNOWN) {
-            unknown_count(c, body);
-        } else {
-            subscriber_note(c, kind, body);
-        }
+    while (c->job->call != NULL && note_next(&notes, &kind, &body)) {
+        job_note(c, c->job->call, kind, body);
+        is_blocked |= kind == NOTE_BLOCK;
     }
     return is_blocked;
 }
@@ -316,26 +361,33 @@ static uint64_t job_age_ns(const struct conn *c)
 }
 
 /* Returns how long the frame with these commands has taken, and lists it if that was slow. */
-static uint64_t job_time(struct conn *c, struct kvs_slice commands, uint32_t count)
+static uint64_t job_time(const struct call *call, struct kvs_slice commands, uint32_t count)
 {
-    uint64_t ns = job_age_ns(c);
+    uint64_t ns = job_age_ns(call->conn);
 
-    if (KVS_UNLIKELY(ns / 1000 > SLOWLOG_US && c->job->call != NULL)) {
-        slowlog_add(c, commands, count, ns);
+    if (KVS_UNLIKELY(ns / 1000 > SLOWLOG_US && count > 0)) {
+        slowlog_add(call, commands, count, ns);
     }
     return ns;
+}
+
+uint32_t job_count(const struct call *call, struct kvs_slice commands, const struct kvs_buf *rows,
+                   const struct output *o)
+{
+    uint32_t count = (uint32_t)(rows->len / sizeof(struct row));
+    uint64_t ns = job_time(call, commands, count);
+
+    stats_frame(call, commands, rows, ns, o);
+    return stats_commands(call->conn, rows, commands.len, count == 0 ? 0 : ns / count);
 }
 
 static void commands_drop(struct conn *c, const struct output *o)
 {
     size_t len = o->taken;
     int is_cut = len < c->job->len && o->replies.len >= READ_SIZE;
-    struct kvs_slice commands = {c->in.ptr + c->in_at, len};
-    uint64_t ns = job_time(c, commands, c->job->count);
-    uint32_t count = stats_commands(c, len, ns / c->job->count);
+    uint32_t count =
+        job_count(c->job->call, kvs_slice(c->in.ptr + c->in_at, len), &c->job->rows, o);
 
-    stats_frame(c, commands, &c->job->rows, ns, o);
-    c->hub->host->metric_add(c->hub->host->ctx, c->hub->resp->executed, count);
     /* The rest of a pipeline with large replies is not scanned and copied for each piece. */
     c->job->count_max = is_cut ? 2 * count : 0;
     monitor_show(c, c->database, kvs_slice(c->in.ptr + c->in_at, len));
@@ -371,7 +423,8 @@ static void replies_take(struct conn *c, const struct output *o)
     enum frame_kind kind = c->job->call->kind;
 
     if ((kind != FRAME_EXEC && kind != FRAME_MIXED) || !gaps_begin(c, o, kind)) {
-        if (c->job->publishes.len > 0 || c->job->yield.len > 0) { /* the next job holds them back */
+        if (c->job->publishes.len > 0 ||
+            c->job->yields.len > 0) { /* the next job holds them back */
             kvs_buf_append(c->out.buf, o->replies.ptr, o->replies.len);
         } else {
             conn_reply(c, o->replies, c->job->call->loan);
@@ -380,10 +433,13 @@ static void replies_take(struct conn *c, const struct output *o)
     tracking_replied(c, 0);
 }
 
-/* Returns whether the commands should be sent again in other frames: the leader runs 0.3; or the
- * token or the table is wrong, which does not concern all commands of a FRAME_MIXED. */
+/* Returns whether the commands should be sent again in other frames: the table has other
+ * partitions; the leader runs 0.3; or the token or the table is wrong, which does not concern all commands of a FRAME_MIXED. */
 static int falls_back(struct conn *c, const struct call *call)
 {
+    if (call->is_outdated) {
+        return 1;
+    }
     if (call->kind == FRAME_OWN_LIBRARIES) {
         c->job->goes_home = call->status == 400 || call->status == 403;
         return c->job->goes_home != 0;
@@ -426,8 +482,8 @@ static void pipeline_refuse(struct conn *c, const char *error, int may_repeat)
     if (may_repeat) {
         session_repeat(c);
     } else {
-        stats_frame(c, kvs_slice(c->in.ptr + c->in_at, c->job->len), &c->job->rows, job_age_ns(c),
-                    NULL);
+        stats_frame(c->job->call, kvs_slice(c->in.ptr + c->in_at, c->job->len), &c->job->rows,
+                    job_age_ns(c), NULL);
         session_refuse(c, c->job->len, error);
     }
 }
@@ -493,7 +549,8 @@ static void exec_refuse(struct conn *c, const char *error, int may_repeat)
         session_insert(c, kvs_slice_str(EXEC));
     } else {
         reply_line(&c->out, '-', kvs_slice_str(error));
-        stats_frame(c, kvs_buf_slice(&c->multi->queued), &c->multi->rows, job_age_ns(c), NULL);
+        stats_frame(c->job->call, kvs_buf_slice(&c->multi->queued), &c->multi->rows, job_age_ns(c),
+                    NULL);
         multi_end(c->multi);
     }
 }
@@ -510,10 +567,10 @@ static int exec_done(struct conn *c, const struct output *o, const char *error)
     if (need_is_open(c)) {
         session_insert(c, kvs_slice_str(EXEC));
     } else {
-        uint64_t ns = job_time(c, kvs_buf_slice(&c->multi->queued), c->multi->count);
+        uint64_t ns = job_time(c->job->call, kvs_buf_slice(&c->multi->queued), c->multi->count);
 
         stats_command(c, &COMMANDS[CMD_exec], ns);
-        stats_frame(c, kvs_buf_slice(&c->multi->queued), &c->multi->rows, ns, o);
+        stats_frame(c->job->call, kvs_buf_slice(&c->multi->queued), &c->multi->rows, ns, o);
         c->tracking->is_excepted = 0;
         multi_end(c->multi);
     }
@@ -523,9 +580,9 @@ static int exec_done(struct conn *c, const struct output *o, const char *error)
 
 static int yield_done(struct conn *c, const struct output *o, const char *error)
 {
+    (void)c;
     (void)o;
     (void)error;
-    kvs_buf_fini(&c->job->yield);
     return 0;
 }
 
@@ -545,7 +602,9 @@ static void command_refuse(struct conn *c, const char *error, int may_repeat)
 
 static int retry_done(struct conn *c, const struct output *o, const char *error)
 {
-    if (error != NULL) {
+    if (c->job->call->is_outdated) {
+        c->blocked->retry = RETRY_NOW;
+    } else if (error != NULL) {
         error_take(c, error, command_refuse);
     } else if (output_take(c, o)) {
         replies_take(c, o);
@@ -568,20 +627,25 @@ static int publish_done(struct conn *c, const struct output *o, const char *erro
     return 0;
 }
 
+/* It takes one partition after the other. As with SCAN, a split meanwhile leaves out no key. */
 static int flushall_done(struct conn *c, const struct output *o, const char *error)
 {
-    int is_missing = error != NULL && (c->job->call->status == 404 || c->job->call->is_foreign);
-    uint32_t next = c->job->call->database + (is_missing || o->taken > 0);
+    const struct call *call = c->job->call;
+    int is_missing = error != NULL && (call->status == 404 || call->is_foreign);
+    uint32_t next = call->is_outdated ? 0 : call->place.partition + (o->taken > 0);
 
-    if (error != NULL && !is_missing) {
+    if (error != NULL && !is_missing && !call->is_outdated) {
         error_take(c, error, command_refuse);
     } else if (o->replies.len > 0 && o->replies.ptr[0] == '-') {
         kvs_buf_append(c->out.buf, o->replies.ptr, o->replies.len);
-    } else if (next == c->hub->resp->conf->database_count) {
-        reply_ok(&c->out);
-    } else {
-        flush(c, next);
+    } else if (!is_missing && next < layout_of(c->hub, call->database)->count) {
+        flush(c, call->database, next);
         return 1;
+    } else if (call->database + 1 < c->hub->resp->conf->database_count) {
+        flush(c, call->database + 1, 0);
+        return 1;
+    } else {
+        reply_ok(&c->out);
     }
     return 0;
 }
@@ -593,8 +657,16 @@ static int track_done(struct conn *c, const struct output *o, const char *error)
     const struct call *call = c->job->call;
     int is_wide = (c->tracking->options & TRACKING_BCAST) != 0;
 
+    if (call->is_outdated) {
+        track(c, 0);
+        return 1;
+    }
     if (error == NULL || (call->status == 403 && !(is_wide && call->has_created))) {
         (void)notes_take(c, o->notes);
+        if (error == NULL && is_wide && call->place.partition + 1 < partition_count(c)) {
+            track(c, call->place.partition + 1);
+            return 1;
+        }
         reply_ok(&c->out);
         return 0;
     }

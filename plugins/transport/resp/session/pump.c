@@ -3,7 +3,7 @@
  * Creates a connection with all its parts, and drives it; see session.h. */
 #include <stdio.h>
 
-#include "session.h"
+#include "shares.h"
 
 #define HELD_INPUT_MAX (255u << 20) /* READ_AHEAD_MAX while the client has to read */
 #define STALL_MS       60000u       /* for a handshake, and for a client that must read */
@@ -63,11 +63,11 @@ static void on_wake(struct kvs_task *task)
     }
 }
 
-/* A server that stops lets only the command in progress finish. */
+/* A server that stops lets only the commands in progress finish. */
 static int must_stop(const struct conn *c)
 {
     return atomic_load_explicit(&c->hub->resp->is_draining, memory_order_relaxed) &&
-           !c->gaps.is_open;
+           !c->gaps.is_open && !ahead_is_open(c);
 }
 
 static int waits_for_client(const struct conn *c)
@@ -240,6 +240,12 @@ static void parts_weigh(const struct conn *c, struct weight *w)
     survey_weigh(c->survey, w);
     clearance_weigh(c->clearance, w);
     tracking_weigh(c->tracking, w);
+    if (c->ahead != NULL) {
+        ahead_weigh(c->ahead, w);
+    }
+    if (c->fanout != NULL) {
+        fanout_weigh(c->fanout, w);
+    }
 }
 
 static void parts_end(struct conn *c)

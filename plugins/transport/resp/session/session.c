@@ -2,15 +2,13 @@
  *
  * Takes commands from the input of a connection; see session.h.
  *
- * Commands that follow each other and go to the same table form one frame. That of a database also
+ * Commands that follow each other and go to the same partition form one frame. That of a database also
  * takes whole transactions, PUBLISH and PING, so that they share its commit. The others are
  * answered here, one at a time: those about the connection, those that MULTI queues, and wrong
  * ones. */
-#include "session.h"
+#include "shares.h"
 
-#define FRAME_COUNT_MAX   1024u
-#define FRAME_SIZE_MAX    (256u << 10) /* unless one command is larger */
-#define STRANGER_SIZE_MAX (16u << 10)  /* of a command before the token is known */
+#define STRANGER_SIZE_MAX (16u << 10) /* of a command before the token is known */
 #define ARGV_SMALL        16u
 #define NO_WORDS          "*0\r\n"
 
@@ -127,12 +125,6 @@ static int first_scan(struct conn *c)
     return result == SCAN_DONE;
 }
 
-static const struct command *command_at(const struct conn *c, size_t at, const struct scanner *s)
-{
-    return command_find(&c->hub->resp->commands,
-                        kvs_slice(c->in.ptr + at + s->name_at, s->name_len));
-}
-
 /* ---- commands for the procedure -------------------------------------------------------------- */
 
 /* Commands with the same result may share a frame. */
@@ -164,12 +156,39 @@ struct stretch {
     uint32_t is_open; /* it ends within a transaction */
     const struct command *last;
     struct kvs_buf *rows;
+    /* In a database with several partitions: */
+    uint32_t partition;
+    uint32_t has_key;   /* the open transaction has had one */
+    uint32_t continues; /* in another partition */
 };
 
-static int may_mix(const struct conn *c)
+/* Watched keys choose the partition of their transaction, which is left to job_exec. */
+int session_may_mix(const struct conn *c)
 {
     return c->hub->swept_ms >= c->unmixed_until_ms &&
-           (c->multi->watches.len == 0 || c->multi->watched_database == c->database);
+           (c->multi->watches.len == 0 ||
+            (c->multi->watched_database == c->database && partition_count(c) == 1));
+}
+
+/* Whether the next command goes to the partition of the stretch, or is the first to choose that. */
+static int stretch_routes(struct conn *c, struct stretch *s, const struct command *next,
+                          uint32_t argc)
+{
+    const char *bytes = c->in.ptr + c->in_at + s->len;
+    uint32_t partition = !s->is_open  ? route_alone(c, next, bytes, argc)
+                         : s->has_key ? ROUTE_ANY
+                                      : route_queued(c, next, bytes, argc);
+
+    s->has_key = s->is_open && (s->has_key || partition != ROUTE_ANY);
+    if (partition == ROUTE_ANY || partition == s->partition) {
+        return 1;
+    }
+    if (partition == ROUTE_SEVERAL || s->partition != ROUTE_ANY) {
+        s->continues = partition != ROUTE_SEVERAL;
+        return 0;
+    }
+    s->partition = partition;
+    return 1;
 }
 
 static int selects_same(const struct conn *c, size_t at)
@@ -208,12 +227,14 @@ static void stretch_add(struct stretch *s, const struct command *next,
     s->last = next;
 }
 
-/* Finds the commands that share a frame with the first. There are none if that is a MULTI whose
- * transaction does not fit. */
-static struct stretch stretch_find(const struct conn *c, const struct command *first)
+/* Finds the commands that share a frame with the first, which goes to this partition. There are none
+ * if that is a MULTI whose transaction does not fit. */
+static struct stretch stretch_find(struct conn *c, const struct command *first, int is_routed,
+                                   uint32_t partition)
 {
-    int is_mixable = frame_class(first) == 0 && may_mix(c);
-    struct stretch all = {.rows = &c->job->rows}, whole = {0};
+    int is_mixable = frame_class(first) == 0 && session_may_mix(c);
+    struct stretch all = {.rows = &c->job->rows, .partition = partition}, whole = all;
+    size_t len_max = ahead_is_open(c) ? ahead_room(c) : FRAME_SIZE_MAX;
     uint32_t count_max = c->tracking->is_excepted ? 1
                          : c->job->count_max == 0 ? FRAME_COUNT_MAX
                                                   : c->job->count_max;
@@ -224,27 +245,46 @@ static struct stretch stretch_find(const struct conn *c, const struct command *f
            c->in_at + all.len < c->in.len && !c->gaps.is_open && c->reply != REPLY_SKIPPING) {
         const struct command *next;
         struct scanner s = {0};
+        int is_alike;
 
-        whole = all.is_open ? whole : all;
         if (!all.is_open && all.last->id == CMD_config) {
             break; /* RESETSTAT takes effect when its frame ends */
         }
         if (command_scan(&s, input_at(c, c->in_at + all.len)) != SCAN_DONE || s.count == 0 ||
-            all.len + s.len > FRAME_SIZE_MAX) {
+            all.len + s.len > len_max) {
             break;
         }
         next = command_at(c, c->in_at + all.len, &s);
-        if (!all.is_open && is_for_frame(c, next, s.count) &&
-            frame_class(next) == frame_class(first)) {
-            stretch_add(&all, next, &s, flags_of(next));
-        } else if (is_mixable && next != NULL && command_takes(next, s.count) &&
-                   mixes(c, &all, next)) {
-            stretch_add(&all, next, &s, flags_of(next) | IS_MIXED);
-        } else {
+        is_alike = !all.is_open && is_for_frame(c, next, s.count) &&
+                   frame_class(next) == frame_class(first);
+        if ((!is_alike && !(is_mixable && next != NULL && command_takes(next, s.count) &&
+                            mixes(c, &all, next))) ||
+            (is_routed && !stretch_routes(c, &all, next, s.count))) {
             break;
         }
+        if (next->id == CMD_multi) {
+            whole = all;
+        }
+        stretch_add(&all, next, &s, flags_of(next) | (is_alike ? 0 : IS_MIXED));
     }
-    return all.is_open ? whole : all;
+    whole.continues = all.continues;
+    all = all.is_open ? whole : all;
+    if (!all.rows->failed) {
+        all.rows->len = all.count * sizeof(struct row);
+    }
+    return all;
+}
+
+/* A stranger must not cause a request for each partition. */
+static void fan_out(struct conn *c, const struct command *command)
+{
+    const char *refusal = admit(c);
+
+    if (refusal != NULL) {
+        session_refuse(c, c->scanner.len, refusal);
+    } else {
+        fanout_begin(c, command);
+    }
 }
 
 /* Sends the first command, and the following ones that fit with it. Returns 0 if it has to be
@@ -253,17 +293,30 @@ static int frame_send(struct conn *c, const struct command *first)
 {
     int is_multi = first != NULL && first->id == CMD_multi && c->scanner.count == 1 &&
                    c->multi->state == MULTI_NONE && c->is_admitted && !only_subscribes(c);
-    struct stretch s = {0};
+    uint32_t partition = 0;
+    struct stretch s;
+    int is_routed;
 
-    if (is_multi ? may_mix(c) : is_for_frame(c, first, c->scanner.count)) {
-        s = stretch_find(c, first);
+    if (!(is_multi ? session_may_mix(c) : is_for_frame(c, first, c->scanner.count))) {
+        return 0;
     }
+    is_routed = partition_count(c) > 1 && (frame_class(first) & ~COMMITS) == 0;
+    if (is_routed) {
+        partition = route_alone(c, first, c->in.ptr + c->in_at, c->scanner.count);
+    }
+    if (partition == ROUTE_SEVERAL) {
+        fan_out(c, first);
+        return 1;
+    }
+    s = stretch_find(c, first, is_routed, partition);
     if (s.count == 0) {
         return 0;
     }
     c->scanner = (struct scanner){0};
     c->last = s.last;
-    job_pipeline(c, s.len, s.count, s.flags);
+    if (!s.continues || !ahead_begin(c)) {
+        job_pipeline(c, s.len, s.flags, s.partition == ROUTE_ANY ? 0 : s.partition);
+    }
     return 1;
 }
 
@@ -376,7 +429,8 @@ static int finds_no_functions(const struct conn *c, const struct command *comman
 
 void session_refuse(struct conn *c, size_t len, const char *error)
 {
-    for (size_t end = c->in_at + len; c->in_at < end && first_scan(c);) {
+    for (size_t end = c->in_at + len;
+         c->state != CONN_CLOSING && c->in_at < end && first_scan(c);) {
         const struct command *command = command_at(c, c->in_at, &c->scanner);
 
         if (command->id == CMD_exec || (c->multi->state == MULTI_NONE && !is_local(command) &&
@@ -422,6 +476,9 @@ int session_step(struct conn *c)
     }
     if (c->in.failed) {
         return 0;
+    }
+    if (KVS_UNLIKELY(c->ahead != NULL) && ahead_step(c)) {
+        return 1;
     }
     if (c->in_at < c->in.len && c->in.ptr[c->in_at] != '*') {
         return lines_convert(c);

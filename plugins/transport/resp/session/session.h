@@ -5,6 +5,7 @@
  *   pump.c     creates a connection and drives it;  moves.c  takes it to another loop
  *   session.c  takes commands from the input, and decides what goes into a frame
  *   jobs.c     the kinds of jobs for them, and which follows which
+ *   route.c    the partition of a command;  shares.h  commands for several partitions at once
  *   multi.c    MULTI and WATCH, up to EXEC
  *   local.c    commands about the connection;  caching.c  CLIENT TRACKING
  *   clients.c  CLIENT LIST, KILL and UNBLOCK, which visit all loops */
@@ -35,6 +36,9 @@ int conn_move(struct conn *c);
 
 /* ---- session.c ------------------------------------------------------------------------------- */
 
+#define FRAME_COUNT_MAX 1024u
+#define FRAME_SIZE_MAX  (256u << 10) /* unless one command is larger */
+
 /* Answers the next command, or starts a job for the next ones. Returns 0 if none is complete. */
 int session_step(struct conn *c);
 /* The first command of a frame has not finished, and stays in the input. */
@@ -44,6 +48,15 @@ void session_insert(struct conn *c, struct kvs_slice command);
 /* Removes `len` bytes of commands from the input. Those that need a leader get this error. */
 void session_refuse(struct conn *c, size_t len, const char *error);
 void session_reply_set(struct conn *c, enum reply_mode reply);
+
+int session_may_mix(const struct conn *c); /* whether it may send a FRAME_MIXED */
+
+static inline const struct command *command_at(const struct conn *c, size_t at,
+                                               const struct scanner *s)
+{
+    return command_find(&c->hub->resp->commands,
+                        kvs_slice(c->in.ptr + at + s->name_at, s->name_len));
+}
 
 static inline uint32_t flags_of(const struct command *command)
 {
@@ -60,13 +73,49 @@ void job_init(struct conn *c);
 void job_weigh(const struct job *j, struct weight *w);
 void job_end(struct conn *c); /* the connection closes, or has nothing to do */
 /* Each makes the connection BUSY. job_pipeline takes commands from c->in_at on; `flags` are those
- * of all of them. job_exec takes those of c->multi-> */
-void job_pipeline(struct conn *c, size_t len, uint32_t count, uint32_t flags);
+ * of all of them. job_exec takes those of c->multi. */
+void job_pipeline(struct conn *c, size_t len, uint32_t flags, uint32_t partition);
 void job_exec(struct conn *c);
 void job_flushall(struct conn *c);
 void job_track(struct conn *c); /* tells the leader that the connection tracks, and replies OK */
 /* Starts what follows the last job, or makes the connection READY. */
 void job_next(struct conn *c);
+/* Acts on a note in the output of a call of the job. */
+void job_note(struct conn *c, const struct call *call, enum note_kind kind, struct kvs_slice body);
+/* Counts the commands that such a call has executed, which are the first of `rows`, and lists it if
+ * it was slow. Returns their number. */
+uint32_t job_count(const struct call *call, struct kvs_slice commands, const struct kvs_buf *rows,
+                   const struct output *o);
+
+/* ---- route.c --------------------------------------------------------------------------------- */
+
+#define ROUTE_ANY     UINT32_MAX       /* it may go wherever its neighbours go */
+#define ROUTE_SEVERAL (UINT32_MAX - 1) /* it needs a fan-out */
+#define WORDS_SMALL   16u
+
+struct words {
+    struct kvs_slice *argv; /* [count] */
+    uint32_t count;
+    struct kvs_slice small[WORDS_SMALL];
+};
+
+/* Splits a command. Returns 0 if out of memory; then the pump closes the connection. */
+int words_init(struct words *w, struct conn *c, const char *command, uint32_t count);
+void words_fini(struct words *w, const struct conn *c);
+
+static inline uint32_t route_key(const struct conn *c, struct kvs_slice key)
+{
+    return redis_slot_partition(redis_key_slot(key), partition_count(c));
+}
+
+/* The partition of a command whose arity is right: outside of a transaction, or within one, where
+ * the first that is not ROUTE_ANY decides. */
+uint32_t route_alone(struct conn *c, const struct command *command, const char *bytes,
+                     uint32_t argc);
+uint32_t route_queued(struct conn *c, const struct command *command, const char *bytes,
+                      uint32_t argc);
+/* That of a unit with these watches and commands; 0 if it has no keys. */
+uint32_t route_unit(struct conn *c, struct kvs_slice watches, struct kvs_slice commands);
 
 /* ---- multi.c --------------------------------------------------------------------------------- */
 

@@ -127,7 +127,7 @@ void frame_begin_with_facts(struct call *call, enum frame_kind kind, struct kvs_
     call->member = NULL;
     call->head_len = call->frame.len;
     call->kind = kind;
-    call->database = c == NULL || (1u << kind & FOR_CHANNELS) != 0 ? CHANNELS_DB : c->database;
+    call_aim(call, c == NULL || (1u << kind & FOR_CHANNELS) != 0 ? CHANNELS_DB : c->database, 0);
     call->may_write = call->needs_all = call->is_counted = call->is_delayed = 0;
     call->may_create = 1;
     call->wait_ms = call->intent = 0;
@@ -199,6 +199,12 @@ static struct kvs_slice param_of(struct kvs_request *req, const char *name, uint
     }
     if (nth == 0 && name[0] == 'p' && strcmp(name, "procedure") == 0) {
         return kvs_slice_str("redis");
+    }
+    if (call->place.count > 1 && nth == 0 && strcmp(name, "partition") == 0) {
+        return kvs_slice_str(call->partition_text);
+    }
+    if (call->place.count > 1 && nth == 0 && strcmp(name, "of") == 0) {
+        return kvs_slice_str(call->count_text);
     }
     if (nth == 0 && call->needs_all && strcmp(name, "acks") == 0) {
         return kvs_slice_str("all");
@@ -430,6 +436,12 @@ static void on_doubt(struct call *call, const struct kvs_problem_seen *p)
     call->done(call, kvs_slice(NULL, 0), text);
 }
 
+static int is_layout_change(const struct call *call, const struct kvs_problem_seen *p)
+{
+    return strcmp(p->code, "layout_changed") == 0 && p->outcome != KVS_OUTCOME_UNKNOWN &&
+           call->database != CHANNELS_DB && p->limit > 0 && p->limit <= REDIS_PARTITIONS_MAX;
+}
+
 /* Goes on after a response that is not the output of the frame. */
 static void on_problem(struct call *call, int was_creating, struct kvs_slice body)
 {
@@ -438,6 +450,11 @@ static void on_problem(struct call *call, int was_creating, struct kvs_slice bod
 
     kvs_problem_read(body, &p);
     call->is_in_doubt |= call->open_in != NULL && p.outcome != KVS_OUTCOME_NOT_APPLIED;
+    call->is_outdated = (uint32_t)is_layout_change(call, &p);
+    if (call->is_outdated) {
+        call->is_in_doubt = 0;
+        layout_learn(call->hub, call->database, (uint32_t)p.limit);
+    }
     call->is_foreign = !call->is_in_doubt && strcmp(p.code, "malformed") == 0;
     if (call->is_in_doubt) {
         on_doubt(call, &p);
@@ -573,6 +590,15 @@ static void request_send(struct call *call, const char *method)
     host->dispatch(host->ctx, req);
 }
 
+static void number_text(uint32_t number, char to[NUMBER_TEXT_SIZE])
+{
+    char room[NUMBER_TEXT_SIZE];
+    struct kvs_slice text = integer_text(number, room);
+
+    memcpy(to, text.ptr, text.len);
+    to[text.len] = '\0';
+}
+
 void call_send(struct call *call)
 {
     KVS_ASSERT(host_of(call), call->state == CALL_IDLE);
@@ -580,7 +606,11 @@ void call_send(struct call *call)
     if (call->wait_ms > 0) {
         (void)snprintf(call->wait_text, sizeof call->wait_text, "%" PRIu64 "ms", call->wait_ms);
     }
-    call->first_ns = call->has_created = call->is_in_doubt = 0;
+    if (call->place.count > 1) {
+        number_text(call->place.partition, call->partition_text);
+        number_text(call->place.count, call->count_text);
+    }
+    call->first_ns = call->has_created = call->is_in_doubt = call->is_outdated = 0;
     if (call->is_delayed) {
         pause_for(call, 1);
     } else {

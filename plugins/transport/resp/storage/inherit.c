@@ -22,6 +22,11 @@ static void on_got(struct call *call, struct kvs_slice bytes, const char *error)
     struct scanner s = {0};
     struct output o;
 
+    if (call->is_outdated && !call->hub->is_stopped) {
+        call_aim(call, 0, 0);
+        call_send(call);
+        return;
+    }
     if (error == NULL && output_read(bytes, &o) && command_scan(&s, o.replies) == SCAN_DONE &&
         s.count == 2) {
         command_split(o.replies.ptr, 2, pair);
@@ -32,6 +37,7 @@ static void on_got(struct call *call, struct kvs_slice bytes, const char *error)
     }
     frame_begin(call, FRAME_PIPELINE, kvs_slice(NULL, 0));
     call->database = call->heir->database;
+    call->place = (struct place){0, 1}; /* as it was just created */
     frame_add_names(call);
     kvs_buf_append_str(&call->frame, SET);
     reply_bulk(&(struct out){.buf = &call->frame, .protocol = 2}, pair[1]);
@@ -51,7 +57,8 @@ void inherit_begin(struct call *heir)
     }
     kvs_buf_append_str(&call->frame, GET);
     call->heir = heir;
-    call->database = call->may_create = 0;
+    call_aim(call, 0, 0);
+    call->may_create = 0;
     call->done = on_got;
     call_send(call);
 }

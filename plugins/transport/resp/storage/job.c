@@ -11,7 +11,7 @@ static void on_done(struct call *call, struct kvs_slice bytes, const char *error
 
     if (error == NULL && (!output_read(bytes, &o) || o.taken > c->job->len)) {
         o = (struct output){0};
-        error = "ERR outcome unknown: the leader has sent a malformed response";
+        error = MALFORMED_OUTPUT;
         call->is_in_doubt = 1;
     }
     if (!c->job->kind->done(c, &o, error) && c->state == CONN_BUSY) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * One poll for all connections of a loop that wait for the same table with the same token; see
+ * One poll for all connections of a loop that wait for the same partition with the same token; see
  * storage.h, and "Lines" in redis_frame.h. The host checks the token with each poll.
  *
  *   NEW -- a member is confirmed --> POLLED -- a poll fails; the incarnation changes --> LOST
@@ -15,6 +15,7 @@ struct line {
     LIST_ENTRY(line) others;
     struct hub *hub;
     LIST_HEAD(, member) members;
+    struct place place;
     uint32_t database, is_lost;
     struct kvs_buf authorization;
     uint64_t id, incarnation, received; /* the incarnation of a NEW line is 0 */
@@ -26,20 +27,22 @@ struct line {
 
 static void on_turn(struct turn *turn);
 
-static struct line *line_of(struct conn *c, uint32_t database)
+static struct line *line_of(struct conn *c, uint32_t database, struct place place)
 {
     struct kvs_slice authorization = kvs_buf_slice(&c->authorization);
     struct hub *hub = c->hub;
     struct line *line = LIST_FIRST(&hub->lines);
 
-    while (line != NULL && (line->is_lost || line->database != database ||
-                            !kvs_slice_eq(kvs_buf_slice(&line->authorization), authorization))) {
+    while (line != NULL &&
+           (line->is_lost || line->database != database || !places_equal(line->place, place) ||
+            !kvs_slice_eq(kvs_buf_slice(&line->authorization), authorization))) {
         line = LIST_NEXT(line, others);
     }
     if (line == NULL) {
         line = kvs_xcalloc(hub->host, &resp_memory, sizeof *line);
         line->hub = hub;
         line->database = database;
+        line->place = place;
         line->turn.run = on_turn;
         hub->host->random(hub->host->ctx, &line->id, sizeof line->id);
         conn_buf_init(c, &line->left);
@@ -109,7 +112,8 @@ void member_add(struct member *m, struct call *call)
         }
         m->conn = call->conn;
         m->database = call->database;
-        m->line = line_of(m->conn, m->database);
+        m->place = call->place;
+        m->line = line_of(m->conn, m->database, m->place);
         m->number = hub->last_number;
         m->frame_number = 0;
         LIST_INSERT_HEAD(&m->line->members, m, in_line);
@@ -234,6 +238,7 @@ static struct call *line_call(struct line *line, enum frame_kind kind)
     kvs_write_u64(&w, line->received);
     frame_begin(call, kind, kvs_slice(context, sizeof context));
     call->database = line->database;
+    call->place = line->place;
     call->may_create = 0;
     return call;
 }

@@ -14,8 +14,9 @@ void need_add(struct conn *c, struct call *call, int may_ask, int may_publish)
     }
 }
 
-void need_note(struct conn *c, enum note_kind kind, struct kvs_slice body)
+void need_note(struct conn *c, struct place from, enum note_kind kind, struct kvs_slice body)
 {
+    c->survey->own = from;
     c->clearance->is_needed |= kind == NOTE_ASK;
     kvs_buf_append(kind == NOTE_ASK ? &c->clearance->bytes : &c->survey->questions, body.ptr,
                    body.len);
@@ -24,6 +25,11 @@ void need_note(struct conn *c, enum note_kind kind, struct kvs_slice body)
 int need_is_open(const struct conn *c)
 {
     return c->clearance->is_needed || c->survey->questions.len > 0;
+}
+
+int need_is_fetched(const struct conn *c)
+{
+    return c->clearance->kind != CLEARANCE_NONE || c->survey->answers.len > 0;
 }
 
 void need_used(struct conn *c, int has_progress)

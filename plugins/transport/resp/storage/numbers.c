@@ -3,36 +3,66 @@
  * Numbers the frames that may write, so that one whose outcome is unknown can be sent again; see
  * storage.h, and struct kvs_sequence in kvs/transport.h.
  *
- * Each loop is a sender. It has a floor for each table, so that one without a leader does not make
- * the others keep their responses. */
+ * Each loop is a sender. It has a floor for each partition, so that one without a leader does not
+ * make the others keep their responses. But after a split, a frame for a former partition is looked
+ * up in a new one. So while such a frame is open, the floor is that of the whole table. */
 #include "storage.h"
-
-static struct open_calls *open_calls_of(const struct call *call)
-{
-    return &call->hub->open[call->database == CHANNELS_DB ? DATABASES_MAX : call->database];
-}
 
 void numbers_init(struct hub *hub)
 {
     hub->host->random(hub->host->ctx, &hub->sender, sizeof hub->sender);
-    for (size_t i = 0; i < KVS_ARRAY_COUNT(hub->open); i++) {
-        TAILQ_INIT(&hub->open[i]);
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(hub->layouts); i++) {
+        hub->layouts[i].count = 1;
+        TAILQ_INIT(&hub->layouts[i].open);
+    }
+    for (size_t i = 0; i < OPEN_BUCKETS; i++) {
+        TAILQ_INIT(&hub->open_by_partition[i]);
+    }
+}
+
+void layout_learn(struct hub *hub, uint32_t database, uint32_t count)
+{
+    struct layout *layout = layout_of(hub, database);
+
+    if (layout->count != count) {
+        layout->count = count;
+        layout->outdated_number = hub->last_frame;
+    }
+}
+
+/* Partitions that share a bucket only have a lower floor. */
+static void number_begin(struct call *call, struct layout *layout)
+{
+    struct hub *hub = call->hub;
+
+    call->sequence.sender = hub->sender;
+    call->sequence.number = ++hub->last_frame;
+    call->sequence.is_repeatable = 0;
+    call->open_in = &layout->open;
+    TAILQ_INSERT_TAIL(call->open_in, call, open);
+    if (call->place.count != layout->count) {
+        layout->outdated_number = hub->last_frame;
+    } else if (layout->count > 1) {
+        uint32_t number = call->database * (REDIS_PARTITIONS_MAX + 1) + call->place.partition;
+
+        call->bucket = &hub->open_by_partition[number % OPEN_BUCKETS];
+        TAILQ_INSERT_TAIL(call->bucket, call, in_bucket);
     }
 }
 
 struct kvs_sequence *number_give(struct call *call)
 {
+    struct layout *layout = layout_of(call->hub, call->database);
     struct kvs_sequence *q = &call->sequence;
 
     if (call->open_in == NULL) {
-        call->open_in = open_calls_of(call);
-        TAILQ_INSERT_TAIL(call->open_in, call, open);
-        q->sender = call->hub->sender;
-        q->number = ++call->hub->last_frame;
-        q->is_repeatable = 0;
+        number_begin(call, layout);
     }
     q->is_repeated = call->is_in_doubt;
-    q->floor = TAILQ_FIRST(call->open_in)->sequence.number;
+    q->floor = TAILQ_FIRST(&layout->open)->sequence.number;
+    if (call->bucket != NULL && q->floor > layout->outdated_number) {
+        q->floor = TAILQ_FIRST(call->bucket)->sequence.number;
+    }
     return q;
 }
 
@@ -41,5 +71,9 @@ void number_end(struct call *call)
     if (call->open_in != NULL) {
         TAILQ_REMOVE(call->open_in, call, open);
         call->open_in = NULL;
+    }
+    if (call->bucket != NULL) {
+        TAILQ_REMOVE(call->bucket, call, in_bucket);
+        call->bucket = NULL;
     }
 }

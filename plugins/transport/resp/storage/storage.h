@@ -6,7 +6,7 @@
  *   numbers.c  lets a leader recognize a frame that is sent again
  *   job.c      what a busy connection waits for
  *   need.c     what a unit lacks: the right to publish (clearance.c), or answers (survey.c)
- *   lines.c    one poll for all connections of a loop that wait for a table */
+ *   lines.c    one poll for all connections of a loop that wait for a partition */
 #ifndef RESP_STORAGE_H
 #define RESP_STORAGE_H
 
@@ -14,11 +14,10 @@
 
 /* ---- call.c, inherit.c ----------------------------------------------------------------------- */
 
-#define CHANNELS_DB UINT32_MAX /* stands for the table of the channels */
-
-/* A frame on its way to the leader of a table and back. After a failure that may pass, it is
+/* A frame on its way to the leader of a partition and back. After a failure that may pass, it is
  * sent again for retry_timeout. A missing table is created. Once an attempt may have had an effect,
- * the call is in doubt: it keeps its bytes and its number, and only its output ends the doubt.
+ * the call is in doubt: it keeps its bytes, its place and its number. Only its output ends the doubt, or
+ * layout_changed, which storage says only after it has looked for earlier attempts.
  *
  *   IDLE -> SENT -> IDLE, and `done` is called
  *            ^ |
@@ -37,7 +36,8 @@ struct call {
     struct kvs_task collection;
     enum { CALL_IDLE, CALL_SENT, CALL_CREATING, CALL_INHERITING, CALL_PAUSED } state;
     uint32_t is_answered;
-    struct call *heir; /* that waits for this one; see inherit.c */
+    struct call *heir;   /* that waits for this one; see inherit.c */
+    struct share *share; /* that it belongs to; see session/shares.h */
     STAILQ_ENTRY(call) answered;
     /* Set by the caller, with frame_begin: */
     struct kvs_buf frame;
@@ -45,6 +45,7 @@ struct call {
     enum frame_kind kind;
     uint64_t intent; /* that the frame needs closed, or 0 */
     uint32_t database, may_write, may_create;
+    struct place place;
     uint32_t is_counted;   /* its commands will be; see stats_frame */
     uint32_t needs_all;    /* acks=all, if it may write */
     struct member *member; /* that was added to the frame, or NULL */
@@ -56,14 +57,17 @@ struct call {
     uint32_t status;       /* of the last response; valid in `done` */
     uint32_t is_in_doubt;  /* in `done`: the error says that the outcome is unknown */
     uint32_t is_foreign;   /* or that the table has a form that no database can have */
+    uint32_t is_outdated;  /* or that it has had no effect, and must be routed again */
     uint32_t is_abandoned; /* `done` will not be called, and the call frees itself */
     uint32_t has_created;  /* it has had to create its table */
     uint64_t first_ns;     /* when it first failed; 0: it has not */
     struct kvs_sequence sequence;
     struct open_calls *open_in; /* NULL: it has no number */
-    TAILQ_ENTRY(call) open;
+    struct open_calls *bucket;  /* NULL: nor several partitions */
+    TAILQ_ENTRY(call) open, in_bucket;
     struct kvs_timer *timer;
     char table[KVS_TABLE_NAME_SIZE_MAX + 1], wait_text[24];
+    char partition_text[NUMBER_TEXT_SIZE], count_text[NUMBER_TEXT_SIZE];
 };
 
 struct call *call_new(struct conn *c);
@@ -72,10 +76,17 @@ struct call *call_for_line(struct hub *hub, struct line *line, struct kvs_slice 
 void call_abandon(struct call *call);
 /* To be called when the client may have left: its write then no longer waits for a leader. */
 void call_doubt(struct call *call);
-/* Starts call->frame for the connection's database, without the right to write. */
+/* Starts call->frame for the first partition of the connection's database, without the right to write. */
 void frame_begin(struct call *call, enum frame_kind kind, struct kvs_slice context);
 void frame_begin_with_facts(struct call *call, enum frame_kind kind, struct kvs_slice facts,
                             struct kvs_slice context);
+/* Chooses another partition, by the number of them that was last heard of. */
+static inline void call_aim(struct call *call, uint32_t database, uint32_t partition)
+{
+    call->database = database;
+    call->place = (struct place){partition, layout_of(call->hub, database)->count};
+}
+
 /* Adds to the head of a frame, before its commands are appended. The body has two parts. */
 void frame_add(struct call *call, enum addition_kind kind, struct kvs_slice head,
                struct kvs_slice rest);
@@ -112,7 +123,8 @@ int token_may_read(struct conn *c, uint32_t database);
 
 /* ---- numbers.c ------------------------------------------------------------------------------- */
 
-void numbers_init(struct hub *hub);
+void numbers_init(struct hub *hub); /* and the layouts */
+void layout_learn(struct hub *hub, uint32_t database, uint32_t count);
 /* For each attempt. A call keeps its number until number_end, which accepts one without any. */
 struct kvs_sequence *number_give(struct call *call);
 void number_end(struct call *call);
@@ -124,6 +136,7 @@ enum job_trait {
     JOB_HOLDS_REPLIES = 2, /* earlier replies are not sent before it ends */
     JOB_MAY_BE_LEFT = 4,   /* it is given up if the client has ended, or the server stops */
     JOB_SUBSCRIBES = 8,
+    JOB_HAS_SHARES = 16, /* it sends these instead of job.call */
 };
 
 struct job_kind {
@@ -132,6 +145,8 @@ struct job_kind {
     int (*done)(struct conn *c, const struct output *o, const char *error);
     uint32_t traits;
 };
+
+#define MALFORMED_OUTPUT "ERR outcome unknown: the leader has sent a malformed response"
 
 /* A command of a frame. */
 struct row {
@@ -150,14 +165,14 @@ struct job {
     const struct job_kind *kind; /* or that of the last one; only for job.c */
     struct call *call;           /* kept for the next job; or NULL */
     size_t len;                  /* bytes of commands in the frame */
-    uint32_t count;              /* their number */
-    struct kvs_buf rows;         /* a struct row for each */
+    struct kvs_buf rows;         /* a struct row for each of them */
     uint32_t goes_home;          /* its FRAME_OWN_LIBRARIES was refused */
     uint64_t began_ns;           /* when they were sent */
     uint32_t count_max;          /* for the next frame, if the last one was cut short; or 0 */
     struct kvs_buf publishes;    /* commands that are still to follow the units of the frame */
-    struct kvs_buf yield;        /* the body of a NOTE_YIELD that is still to be followed */
-    uint64_t intent;             /* that the last of `publishes` closes, or 0 */
+    struct kvs_buf
+        yields;      /* still to be followed: two u32 of a place and a sized NOTE_YIELD each */
+    uint64_t intent; /* that the last of `publishes` closes, or 0 */
 };
 
 /* Both make the connection BUSY. The second returns the call for the job's frame. */
@@ -172,8 +187,10 @@ void job_finish(struct conn *c);
 
 /* Adds what has been fetched to a frame. */
 void need_add(struct conn *c, struct call *call, int may_ask, int may_publish);
-void need_note(struct conn *c, enum note_kind kind, struct kvs_slice body); /* ASK or QUESTIONS */
+/* Takes a NOTE_ASK or NOTE_QUESTIONS from this partition. */
+void need_note(struct conn *c, struct place from, enum note_kind kind, struct kvs_slice body);
 int need_is_open(const struct conn *c);
+int need_is_fetched(const struct conn *c); /* and waits for the next frame */
 /* After a frame. Forgets what was fetched for it, unless the same unit is sent again. */
 void need_used(struct conn *c, int has_progress);
 /* Starts or continues the job that fetches it. Returns 0 if nothing is missing. */
@@ -209,7 +226,10 @@ struct survey {
     struct kvs_buf questions; /* that have no answers yet; the first is being asked */
     struct kvs_buf replies;   /* to that one */
     struct kvs_buf answers;   /* for the next frame */
-    uint32_t next;            /* database to ask */
+    struct place own;         /* the partition that asks */
+    /* Whom to ask next. Step 0 is its own database, and any other is the database step - 1. */
+    uint32_t step, partition;
+    uint32_t is_outdated; /* a database has more partitions than were asked */
     struct call *calls[SURVEY_CALLS];
     struct kvs_timer *timer;
 };
@@ -228,12 +248,13 @@ struct member {
     LIST_ENTRY(member) in_line, in_bucket;
     struct line *line; /* NULL: it is in none */
     struct conn *conn;
+    struct place place;
     uint32_t database, number, frame_number;
     /* Never called within a pump; one follows. After EVENT_LOST it is in no line. */
     void (*told)(struct member *m, enum event_kind kind, struct kvs_slice body);
 };
 
-/* Adds the member to a frame, and first to the line for its table and token unless it is in one. */
+/* Adds the member to a frame, and first to the line for its partition and token unless it is in one. */
 void member_add(struct member *m, struct call *call);
 /* Takes the body of the NOTE_LINE that answers such a frame. */
 void member_confirm(struct member *m, struct kvs_slice note);

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * Puts the questions of a unit to other databases; see "Questions" in redis_frame.h.
+ * Puts the questions of a unit to other partitions; see "Questions" in redis_frame.h.
  *
- * One question follows the other, and each goes to several databases at once. Most of them usually
- * have no table, which takes a look at the newest map to tell. */
+ * One question follows the other, and each goes to several partitions at once, those of its own
+ * database first. Most databases usually have no table, which takes a look at the newest map to tell.
+ * If one turns out to have other partitions than were asked, the question is put again. */
 #include "storage.h"
 
 /* A database that has no leader must not hold up the others for long. But a script is worth waiting
@@ -51,14 +52,15 @@ static void calls_end(struct conn *c)
         call_abandon(s->calls[i]);
         s->calls[i] = NULL;
     }
-    s->next = (uint32_t)c->hub->resp->conf->database_count;
+    s->step = UINT32_MAX;
+    s->is_outdated = 0;
     kvs_timer_end(c->hub->host, &s->timer);
 }
 
 void survey_end(struct conn *c)
 {
     calls_end(c);
-    c->survey->next = 0;
+    c->survey->step = c->survey->partition = 0;
     kvs_buf_fini(&c->survey->questions);
     kvs_buf_fini(&c->survey->replies);
     kvs_buf_fini(&c->survey->answers);
@@ -76,6 +78,16 @@ void survey_add(struct conn *c, struct call *call)
     }
 }
 
+static int is_for_one(enum audience whom)
+{
+    return whom == ASK_HOME || whom == ASK_FIRST;
+}
+
+static int is_order(enum audience whom)
+{
+    return whom == TELL_ALL || whom == TELL_OWN;
+}
+
 /* A table that is missing, is no database, or that the token does not cover, has nothing to say.
  * Nor has a leader of 0.3 any setting to turn off. */
 static void error_take(struct call *call, enum audience whom, const char *error)
@@ -83,7 +95,7 @@ static void error_take(struct call *call, enum audience whom, const char *error)
     struct kvs_buf *b = &call->conn->survey->replies;
 
     if (call->status != 404 && !call_is_too_new(call) &&
-        (whom == ASK_HOME || (whom == TELL_ALL && call->status != 403 && !call->is_foreign))) {
+        (is_for_one(whom) || (is_order(whom) && call->status != 403 && !call->is_foreign))) {
         kvs_buf_u32(b, call->database);
         kvs_buf_varint(b, 1 + strlen(error) + 2);
         kvs_buf_printf(b, "-%s\r\n", error);
@@ -100,7 +112,9 @@ static void on_done(struct call *call, struct kvs_slice bytes, const char *error
     for (uint32_t i = 0; i < SURVEY_CALLS; i++) {
         s->calls[i] = s->calls[i] == call ? NULL : s->calls[i];
     }
-    if (error != NULL) {
+    if (call->is_outdated) {
+        s->is_outdated = 1;
+    } else if (error != NULL) {
         error_take(call, whom, error);
     } else if (output_read(bytes, &o) && o.replies.len > 0 &&
                (whom != ASK_ANY || o.replies.ptr[0] != '-')) {
@@ -132,7 +146,7 @@ static int is_named(struct kvs_slice command, const char *name)
            is_word(kvs_slice(command.ptr + s.name_at, s.name_len), name);
 }
 
-static struct call *ask(struct conn *c, struct question q, uint32_t database)
+static struct call *ask(struct conn *c, struct question q, uint32_t database, uint32_t partition)
 {
     struct call *call = call_new(c);
 
@@ -140,36 +154,60 @@ static struct call *ask(struct conn *c, struct question q, uint32_t database)
     if (!call->frame.failed) {
         call->frame.ptr[FRAME_PROTOCOL_AT] = 2;
     }
-    call->database = database;
+    call_aim(call, database, partition);
     if (is_named(q.command, "config") && !is_plain(c)) {
         frame_add_names(call);
     }
     kvs_buf_append(&call->frame, q.command.ptr, q.command.len);
     call->may_create = 0;
-    call->may_write = q.whom == TELL_ALL;
+    call->may_write = (uint32_t)is_order(q.whom);
     call->needs_all = (uint32_t)is_named(q.command, "save");
     call->done = on_done;
     call_send(call);
     return call;
 }
 
-/* Asks further databases. Returns whether any has yet to answer. */
+/* How many partitions of the database at the current step get the question. */
+static uint32_t audience_size(const struct conn *c, enum audience whom, uint32_t database)
+{
+    int is_own = database == c->database;
+
+    if (is_own != (c->survey->step == 0) || (whom == ASK_HOME && database != 0) ||
+        (!is_own && (whom == ASK_FIRST || whom == TELL_OWN))) {
+        return 0;
+    }
+    return is_for_one(whom) ? 1 : layout_of(c->hub, database)->count;
+}
+
+/* Returns NULL if all have been asked. */
+static struct call *ask_next(struct conn *c, struct question q)
+{
+    struct survey *s = c->survey;
+
+    for (; s->step <= c->hub->resp->conf->database_count; s->step++, s->partition = 0) {
+        uint32_t database = s->step == 0 ? c->database : s->step - 1;
+
+        s->partition += s->step == 0 && s->partition == s->own.partition;
+        if (s->partition < audience_size(c, q.whom, database)) {
+            return ask(c, q, database, s->partition++);
+        }
+    }
+    return NULL;
+}
+
+/* Asks further partitions. Returns whether any has yet to answer. */
 static int question_goes_on(struct conn *c, struct question q)
 {
     const struct kvs_host *host = c->hub->host;
-    uint32_t end = q.whom == ASK_HOME ? 1 : (uint32_t)c->hub->resp->conf->database_count;
     struct survey *s = c->survey;
     int is_open = 0;
 
-    if (s->next == 0 && (q.whom == ASK_ANY || q.whom == ASK_EACH)) {
+    if (s->step == 0 && s->partition == 0 && (q.whom == ASK_ANY || q.whom == ASK_EACH)) {
         s->timer =
             host->timer_start(host->ctx, q.whom == ASK_ANY ? ANY_MS : EACH_MS, 0, on_time, c);
     }
     for (uint32_t i = 0; i < SURVEY_CALLS; i++) {
-        s->next += s->next == c->database;
-        if (s->calls[i] == NULL && s->next < end) {
-            s->calls[i] = ask(c, q, s->next++);
-        }
+        s->calls[i] = s->calls[i] != NULL ? s->calls[i] : ask_next(c, q);
         is_open |= s->calls[i] != NULL;
     }
     return is_open;
@@ -187,14 +225,20 @@ int survey_goes_on(struct conn *c)
             job_begin(c, &SURVEY);
             return 1;
         }
-        kvs_buf_sized(&s->answers, q.command);
-        kvs_buf_varint(&s->answers, s->replies.len);
-        kvs_buf_append(&s->answers, s->replies.ptr, s->replies.len);
-        s->answers.failed |= s->replies.failed;
+        if (s->own.count != partition_count(c)) {
+            survey_end(c); /* another partition runs the unit now, and asks for itself */
+            return 0;
+        }
+        if (!s->is_outdated) {
+            kvs_buf_sized(&s->answers, q.command);
+            kvs_buf_varint(&s->answers, s->replies.len);
+            kvs_buf_append(&s->answers, s->replies.ptr, s->replies.len);
+            s->answers.failed |= s->replies.failed;
+            kvs_buf_drop(&s->questions, q.size);
+        }
         kvs_buf_fini(&s->replies);
-        kvs_buf_drop(&s->questions, q.size);
         kvs_timer_end(c->hub->host, &s->timer);
-        s->next = 0;
+        s->step = s->partition = s->is_outdated = 0;
     }
     return 0;
 }

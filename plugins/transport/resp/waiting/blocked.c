@@ -42,7 +42,7 @@ static uint64_t now_ms(const struct conn *c)
 }
 
 /* The time of a command runs from its first note. */
-void blocked_begin(struct conn *c, struct kvs_slice note)
+void blocked_begin(struct conn *c, struct place place, struct kvs_slice note)
 {
     struct blocked *b = c->blocked;
     uint64_t timeout_ms = block_note_read(note).timeout_ms;
@@ -52,6 +52,7 @@ void blocked_begin(struct conn *c, struct kvs_slice note)
         b->until_ms = timeout_ms == 0 ? UINT64_MAX : now_ms(c) + timeout_ms + 1;
         (void)atomic_fetch_add_explicit(&c->hub->resp->blocked_count, 1, memory_order_relaxed);
     }
+    b->place = place;
     b->note.len = 0;
     kvs_buf_append(&b->note, note.ptr, note.len);
 }
@@ -133,11 +134,12 @@ int blocked_waited(struct conn *c, int has_news, int has_failed)
     return 1;
 }
 
-void blocked_withdraw(struct conn *c, struct kvs_slice note)
+void blocked_withdraw(struct conn *c, struct place place, struct kvs_slice note)
 {
     struct call *call = call_new(c);
 
     frame_begin(call, FRAME_UNBLOCK, block_note_read(note).context);
+    call->place = place;
     call_send_last(call);
 }
 
@@ -155,7 +157,7 @@ void blocked_end(struct conn *c, enum blocked_end why)
         reply_null_array(&c->out);
     }
     if (why != BLOCKED_SERVED) {
-        blocked_withdraw(c, kvs_buf_slice(&b->note));
+        blocked_withdraw(c, b->place, kvs_buf_slice(&b->note));
     }
     b->is_on = b->ends_in_error = 0;
     kvs_buf_fini(&b->note);

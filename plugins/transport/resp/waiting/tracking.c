@@ -2,7 +2,7 @@
  *
  * Invalidations for clients that cache; see waiting.h, and commands/tracking.c of procedure-redis.
  *
- * The connection is a member of a line for each database that it uses, and the leader sends its
+ * The connection is a member of a line for each partition that it uses, and the leader sends its
  * invalidations there. They could overtake the reply that they invalidate, so they are held while a
  * frame is on its way. If a line is lost, the connection is closed, and its client empties the
  * cache. */
@@ -10,7 +10,7 @@
 
 #define PUSH_HEAD    ">2\r\n$10\r\ninvalidate\r\n"
 #define MESSAGE_HEAD "*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n"
-#define ALL_KEYS     "_\r\n"
+#define EVERY_KEY    "_\r\n"
 
 struct tracker {
     struct member member;
@@ -47,7 +47,7 @@ static void on_redirected(struct hub *hub, struct conn *c, struct kvs_slice push
         backlog_push(c, push);
     } else if (is_subscribed(c)) {
         backlog_add(c, kvs_slice_str(MESSAGE_HEAD),
-                    kvs_slice_eq_str(keys, ALL_KEYS) ? kvs_slice_str("$-1\r\n") : keys);
+                    kvs_slice_eq_str(keys, EVERY_KEY) ? kvs_slice_str("$-1\r\n") : keys);
     }
 }
 
@@ -101,7 +101,7 @@ void tracking_end(struct conn *c)
 void tracking_abort(struct conn *c)
 {
     if (c->tracking->redirect != NULL && !redirect_is_broken(c->tracking)) {
-        redirect_send(c, kvs_slice_str(PUSH_HEAD ALL_KEYS));
+        redirect_send(c, kvs_slice_str(PUSH_HEAD EVERY_KEY));
     }
     tracking_end(c);
 }
@@ -110,7 +110,10 @@ void tracking_abort(struct conn *c)
 
 static int is_reading(const struct conn *c)
 {
-    return (job_traits(c) & JOB_READS_KEYS) != 0 && c->job->call->database != CHANNELS_DB;
+    uint32_t traits = job_traits(c);
+
+    return (traits & JOB_READS_KEYS) != 0 &&
+           ((traits & JOB_HAS_SHARES) != 0 || c->job->call->database != CHANNELS_DB);
 }
 
 static void on_told(struct member *m, enum event_kind kind, struct kvs_slice body)
@@ -129,11 +132,12 @@ static void on_told(struct member *m, enum event_kind kind, struct kvs_slice bod
     }
 }
 
-static struct tracker *tracker_find(const struct conn *c, uint32_t database)
+static struct tracker *tracker_find(const struct conn *c, const struct call *call)
 {
     struct tracker *t = c->tracking->trackers;
 
-    while (t != NULL && t->member.database != database) {
+    while (t != NULL &&
+           (t->member.database != call->database || !places_equal(t->member.place, call->place))) {
         t = t->next;
     }
     return t;
@@ -152,7 +156,7 @@ void tracking_add(struct conn *c, struct call *call, int may_opt_in)
     if (t->options == 0 || call->database == CHANNELS_DB) {
         return;
     }
-    tracker = tracker_find(c, call->database);
+    tracker = tracker_find(c, call);
     if (tracker == NULL) {
         tracker = kvs_xcalloc(c->hub->host, &resp_memory, sizeof *tracker);
         tracker->member.told = on_told;
@@ -176,7 +180,7 @@ void tracking_replied(struct conn *c, int is_in_doubt)
     struct kvs_reader all;
 
     if (is_in_doubt && t->options != 0) { /* those of its own changes were in the lost response */
-        kvs_buf_sized(&t->held, kvs_slice_str(PUSH_HEAD ALL_KEYS));
+        kvs_buf_sized(&t->held, kvs_slice_str(PUSH_HEAD EVERY_KEY));
     }
     if (t->held.failed || t->held.ptr == NULL) {
         return; /* without memory, the pump closes the connection */

@@ -14,6 +14,7 @@ struct blocked {
     uint32_t ends_in_error;                           /* when its time is over */
     enum { RETRY_NONE, RETRY_NOW, RETRY_SOON } retry; /* whether its command is due again */
     struct kvs_buf note;                              /* the body of its last NOTE_BLOCK */
+    struct place place;                               /* from which that has come */
     uint64_t until_ms;                                /* on the monotonic clock */
     struct member member;
     struct kvs_timer *timer; /* while it waits for its line, unless it has no timeout */
@@ -33,7 +34,7 @@ void blocked_weigh(const struct blocked *b, struct weight *w);
 void blocked_end(struct conn *c, enum blocked_end why);
 struct block_note block_note_read(struct kvs_slice body);
 /* A command is blocked, or is still blocked after another try. */
-void blocked_begin(struct conn *c, struct kvs_slice note);
+void blocked_begin(struct conn *c, struct place place, struct kvs_slice note);
 /* How long it may still wait. 0: no command is blocked, or its timeout has just been answered. */
 uint64_t blocked_time_left_ms(struct conn *c);
 /* After a FRAME_WAIT. Returns whether it now waits for its line. */
@@ -42,7 +43,7 @@ int blocked_waited(struct conn *c, int has_news, int has_failed);
  * called within a pump. */
 void blocked_expire(struct conn *c, int with_error);
 /* Tells the leader that a blocked command will not be tried again, so that nobody waits for it. */
-void blocked_withdraw(struct conn *c, struct kvs_slice note);
+void blocked_withdraw(struct conn *c, struct place place, struct kvs_slice note);
 
 /* ---- subscriber.c ---------------------------------------------------------------------------- */
 
@@ -79,7 +80,7 @@ struct tracking {
     uint32_t is_excepted;    /* CLIENT CACHING applies to the next command */
     struct kvs_buf prefixes; /* each sized */
     struct kvs_buf held;     /* sized invalidations that must not overtake the replies of a frame */
-    struct tracker *trackers; /* one for each database that it has used */
+    struct tracker *trackers; /* one for each partition that it has used */
     struct conn *redirect;    /* held, and maybe on another loop; or NULL */
 };
 

@@ -116,6 +116,9 @@ int partition_run(struct partition *p, struct procedure_call *call)
     if (p->closing || p->role != PARTITION_LEADER) {
         return p->closing ? KVS_ECANCELED : KVS_ENOTLEADER;
     }
+    if (call->is_outdated) {
+        return CALL_IS_OUTDATED;
+    }
     KVS_ASSERT(p->host, p->long_call == NULL); /* see partition_defer */
     rc = call->is_read_only ? 0 : batch_prepare(p);
     if (rc != 0) {
