@@ -190,9 +190,11 @@ static void totals_add(struct loop *l, const struct table *t, struct part *part,
     }
     note_crowded(sum, t, st);
     sum->has_waiters |= st->has_waiters;
-    sum->items += st->item_count;
+    if (t->parent_id == 0) { /* a successor would count the items twice */
+sum->items += st->item_count;
     sum->bytes += st->key_bytes + st->value_bytes;
     sum->behind += part->lead == NULL && part->leader_hw > st->leo ? part->leader_hw - st->leo : 0;
+}
     snapshots_look(l, part, st, now_ms);
 }
 
