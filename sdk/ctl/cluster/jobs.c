@@ -193,6 +193,10 @@ static enum outcome show_run(struct ctl *ctl)
     }
     (void)printf("%s of %s: %s at %s\n", kind_of(job), subject, s_of(job, "state"),
                  time_text(ctl, u_of(job, "finished_at")));
+    if (has(job, "failure")) {
+        (void)printf("Reason%s%s: %s\n", has(job, "node") ? " on " : "", s_of(job, "node"),
+                     s_of(job, "failure"));
+    }
     return DONE;
 }
 

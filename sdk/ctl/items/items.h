@@ -16,6 +16,8 @@ enum outcome deletion_by_prefix(struct ctl *ctl, const struct kvs_op *op);
 
 /* kvsctl tables change --partitions. take_options: all that were given, by their API names. */
 enum outcome table_split(struct ctl *ctl, json_t *take_options);
+/* Mends what would make the split of a Redis database fail (redis/relocate.c). */
+enum outcome collections_relocate(struct ctl *ctl, const char *table, uint64_t partition_count);
 /* Prints how far the split of this table is, if one is running. */
 void table_split_show(struct ctl *ctl, const json_t *table);
 

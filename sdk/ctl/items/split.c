@@ -111,9 +111,26 @@ static enum outcome job_show(struct ctl *ctl, const json_t *before, const json_t
     return ctl->outcome;
 }
 
+/* Returns DONE if the split may begin. Nothing is changed if the server would refuse it. */
+static enum outcome prepare(struct ctl *ctl, const json_t *table, const char *dry_path,
+                            json_t *body)
+{
+    const char *name = s_of(table, "name");
+    enum outcome how = check_users(ctl, table);
+
+    if (how != DONE || option_set(ctl, "dry-run") || strcmp(s_of(table, "slots"), "on") != 0 ||
+        !is_for_redis(ctl, name)) {
+        return how;
+    }
+    return ctl_send(ctl, "PATCH", dry_path, json_incref(body)) == NULL
+               ? ctl->outcome
+               : collections_relocate(ctl, name, u_of(table, "partitions"));
+}
+
 enum outcome table_split(struct ctl *ctl, json_t *take_options)
 {
     const char *name = ctl->line.words[0], *path = path_of(ctl, "/v1/tables/%s", name);
+    const char *dry_path = textf(ctl, "%s?dry_run=true", path);
     uint64_t count = u_of(take_options, "partitions");
     json_t *body = body_of(ctl, take_options);
     const json_t *before = body == NULL ? NULL : ctl_get(ctl, path), *reply;
@@ -121,14 +138,14 @@ enum outcome table_split(struct ctl *ctl, json_t *take_options)
 
     json_decref(take_options);
     if (before != NULL && count > u_of(before, "partitions") && !has(before, "split")) {
-        how = check_users(ctl, before);
+        how = prepare(ctl, before, dry_path, body);
     }
     if (how != DONE) {
         json_decref(body);
         return how;
     }
     if (option_set(ctl, "dry-run")) {
-        reply = ctl_send(ctl, "PATCH", textf(ctl, "%s?dry_run=true", path), body);
+        reply = ctl_send(ctl, "PATCH", dry_path, body);
         return reply == NULL ? ctl->outcome : plan_show(ctl, name, reply);
     }
     reply = ctl_send(ctl, "PATCH", path, body);
