@@ -92,4 +92,24 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
     "fail(sh, FEED_TOO_OLD); return part == NULL ? read_begin(sh, part, 0) : 0;" --changes)
   # A client that waits for an item is not notified of its change.
   broken_rule(c10 1 storage api/wait.c "partition_watch(p, k->key, &k->watch) != 0" "0 != 0" --changes)
+  # A freeze raises no epoch.
+  broken_rule(s4_epoch 1 metadata machine/split.c "table_epochs_raise(w, t, highest_epoch(t));" "" --splits)
+  # A frozen table accepts writes.
+  broken_rule(s4_writes 1 storage engine/write.c "if (!takes_writes(p)) {" "if (p->role != PARTITION_LEADER) {" --splits)
+  # A frozen table serves reads.
+  broken_rule(s4_reads 1 storage engine/partition.c "return p->conf.limits.is_frozen != 0;" "return p == NULL;" --splits)
+  # A child is complete before the cut is committed.
+  broken_rule(s5_cut 1 storage replica/split/parent.c "freeze, &cut)) {"
+    "freeze, &cut)) { return q->freeze == freeze && q->at.offset == d->end ? freeze : 0;" --splits)
+  # The cut of an earlier freeze counts.
+  broken_rule(s5_report 20 storage node/split.c "cut >> 32 == parent->freeze" "cut != 0" --splits)
+  # Children begin with an epoch of their own.
+  broken_rule(s5_epoch 6 metadata machine/split.c ".leader_epoch = epoch," ".leader_epoch = epoch > 0," --splits)
+  # Children do not inherit the remembered responses.
+  broken_rule(s7_answers 1 storage engine/split/divide.c "return !is_of_item ||" "return !is_of_item ? r->kind != RECORD_ANSWER :" --splits)
+  # The operations of a batch are numbered within their partition.
+  broken_rule(s7_places 1 storage api/batch_groups.c "b->loops = kvs_arena_alloc("
+    "struct table flat = *t; flat.root_count = t->partition_count; t = &flat; b->loops = kvs_arena_alloc(" --splits)
+  # A cursor continues at the end of the children's logs.
+  broken_rule(s8 3 storage api/changes_query.c "f->parts[i].from_now = 0;" "f->parts[i].from_now = children > 1;" --splits --changes)
 endif()

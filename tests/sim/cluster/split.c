@@ -18,6 +18,7 @@ struct splits {
     uint64_t until;             /* the end of the troubles */
     uint32_t successor, freeze; /* as the true metadata last had them */
     uint32_t begun, frozen, swapped;
+    const struct node *spared; /* by the last split. Its troubles hold up only the parents. */
 };
 
 static uint32_t some_server(struct world *w)
@@ -38,16 +39,26 @@ static void on_asked(struct exchange *x, int rc) /* a refusal is acceptable */
     (void)rc;
 }
 
-static void partitions_ask(struct world *w, const struct meta_table *t, uint32_t count)
+/* `spared`: a server that gets none of the new replicas, or NULL. */
+static void partitions_ask(struct world *w, const struct meta_table *t, uint32_t count,
+                           const struct node *spared)
 {
     const char **params = world_alloc(3 * sizeof *params);
-    char *body = world_alloc(32);
+    json_t *servers = spared == NULL ? NULL : json_array(), *body;
+
+    for (uint32_t i = w->conf->metadata_count; spared != NULL && i < w->node_count; i++) {
+        if (&w->nodes[i] != spared) {
+            (void)json_array_append_new(servers, json_string(w->nodes[i].id));
+        }
+    }
+    body = json_pack("{s:i, s:o*}", "partitions", (int)count, "servers", servers);
 
     params[0] = "table";
     params[1] = strdup(t->name);
-    (void)snprintf(body, 32, "{\"partitions\":%u}", count);
-    wire_ask(w, (uint32_t)world_random(w, w->conf->metadata_count), "tables.alter", params, body,
-             "application/json", on_asked, NULL);
+
+    wire_ask(w, (uint32_t)world_random(w, w->conf->metadata_count), "tables.alter", params,
+             json_dumps(body, 0), "application/json", on_asked, NULL);
+    json_decref(body);
 }
 
 static void cancel(void *world)
@@ -56,7 +67,7 @@ static void cancel(void *world)
     const struct meta_table *t = state_table_by_id(truth, truth->split.table);
 
     if (t != NULL) {
-        partitions_ask(world, t, t->spec.partitions);
+        partitions_ask(world, t, t->spec.partitions, NULL);
     }
 }
 
@@ -66,11 +77,13 @@ static void split_some(struct world *w, uint32_t count_max)
     uint32_t first = (uint32_t)world_random(w, truth->table_count);
     uint32_t factor = 2 + (world_random(w, 3) == 0);
 
+    w->splits->spared = world_random(w, 3) == 0 ? &w->nodes[some_server(w)] : NULL;
+
     for (uint32_t i = 0; i < truth->table_count; i++) {
         const struct meta_table *t = truth->tables[(first + i) % truth->table_count];
 
         if (t->spec.partitions * factor <= count_max) {
-            partitions_ask(w, t, t->spec.partitions * factor);
+            partitions_ask(w, t, t->spec.partitions * factor, w->splits->spared);
             return;
         }
     }
@@ -185,7 +198,7 @@ static void trouble_soon(struct splits *all, uint64_t within_ms)
                         .at_ms = world_random(w, within_ms),
                         .for_ms = 100 + world_random(w, 7000),
                         .kind = KINDS[world_random(w, KVS_ARRAY_COUNT(KINDS))],
-                        .node = some_server(w),
+                        .node = all->spared != NULL ? all->spared->index : some_server(w),
                         .amount = 1 + (uint32_t)world_random(w, 60)};
 
     t.other = (t.node + 1 + (uint32_t)world_random(w, w->node_count - 1)) % w->node_count;
@@ -258,7 +271,7 @@ void splits_calm(struct world *w)
                           : state_table(watch_truth(w), world_random(w, 2) ? "tree" : "hash");
 
     if (t != NULL) {
-        partitions_ask(w, t, t->spec.partitions * CALM_MAX);
+        partitions_ask(w, t, t->spec.partitions * CALM_MAX, NULL);
     }
 }
 
