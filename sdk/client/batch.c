@@ -10,7 +10,8 @@
  *
  * The call has one idempotency key, from which the keys of its requests are derived. If the caller
  * repeats the same operations with the same key, the requests must be the same as before, with or
- * without a map; see "Repeating a batch" in protocol.md. */
+ * without a map. So the partitions are those before any split; see "Repeating a batch" in
+ * protocol.md. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -318,7 +319,7 @@ static void key_of_request(const struct part *p, char key[128])
 
     do {
         (void)snprintf(key, 128, "%s.%d.%x.%x", b->key, p->partition, p->number, i);
-    } while (p->partition >= 0 && map_partition(t, kvs_slice_str(key)) != p->partition &&
+    } while (p->partition >= 0 && map_root(t, kvs_slice_str(key)) != p->partition &&
              ++i < CLIENT_KEY_TRIES);
 }
 
@@ -469,7 +470,7 @@ static void split(struct call *call)
         fail_all(b, r);
         return;
     }
-    part_count = whole ? 1 : t->partition_count;
+    part_count = whole ? 1 : t->root_count;
     b->parts = calloc(part_count, sizeof *b->parts);
     if (b->parts == NULL) {
         record_fail(call->record, KVS_ENOMEM, "this program is out of memory");
@@ -483,7 +484,7 @@ static void split(struct call *call)
     }
     for (uint32_t i = 0; i < b->count; i++) {
         struct kvs_slice place = {b->text.ptr + b->lines[i].place, b->lines[i].place_len};
-        struct part *p = &b->parts[whole || b->lines[i].is_wrong ? 0 : map_partition(t, place)];
+        struct part *p = &b->parts[whole || b->lines[i].is_wrong ? 0 : map_root(t, place)];
 
         if (b->lines[i].is_wrong) {
             continue;

@@ -250,7 +250,10 @@ static void read_servers(struct map *m, const json_t *root, struct server *from)
 static struct table *table_new(const json_t *o)
 {
     const json_t *hash = json_object_get(o, "hash");
-    uint64_t count = number_of(o, "partitions");
+    uint64_t count = number_of(o, "partitions"), version = number_of(hash, "version");
+    uint64_t roots = version == KVS_HASH_VERSION    ? count
+                     : version == KVS_HASH_VERSION2 ? number_of(o, "roots")
+                                                    : 0;
     const char *name = text_of(o, "name");
     struct table *t;
 
@@ -262,11 +265,12 @@ static struct table *table_new(const json_t *o)
         (void)snprintf(t->name, sizeof t->name, "%s", name);
         t->id = (uint32_t)number_of(o, "id");
         t->partition_count = (uint32_t)count;
+        t->root_count = (uint32_t)roots;
         t->ttl_ms = number_of(o, "ttl_ms");
         t->evicts = strcmp(text_of(o, "when_full"), "evict") == 0;
         t->known = kvs_u64_parse(kvs_slice_str(text_of(hash, "seed")), &t->seed) == 0 &&
-                   strcmp(text_of(hash, "algorithm"), KVS_HASH_ALGORITHM) == 0 &&
-                   number_of(hash, "version") == KVS_HASH_VERSION;
+                   strcmp(text_of(hash, "algorithm"), KVS_HASH_ALGORITHM) == 0 && roots > 0 &&
+                   count % roots == 0;
     }
     return t;
 }
@@ -425,5 +429,11 @@ int map_partition(const struct table *t, struct kvs_slice partition_key)
 {
     return t == NULL || !t->known
                ? -1
-               : (int)kvs_hash_bucket(partition_key, t->seed, t->partition_count);
+               : (int)kvs_hash_bucket2(partition_key, t->seed, t->root_count, t->partition_count);
+}
+
+int map_root(const struct table *t, struct kvs_slice partition_key)
+{
+    return t == NULL || !t->known ? -1
+                                  : (int)kvs_hash_bucket(partition_key, t->seed, t->root_count);
 }

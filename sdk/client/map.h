@@ -42,6 +42,7 @@ struct server {
 struct table {
     char name[KVS_TABLE_NAME_SIZE_MAX + 1];
     uint32_t id, partition_count;
+    uint32_t root_count; /* of partitions before its first split */
     uint64_t seed;
     uint64_t ttl_ms; /* the default of its items; 0: none */
     uint32_t known;  /* the client supports the hash; otherwise only servers can locate keys */
@@ -80,5 +81,7 @@ int map_read(struct map *m, struct kvs_slice json, struct server *from);
 const struct table *map_table(const struct map *m, const char *name);
 /* Returns the partition of a key, or -1 if only servers can determine it. */
 int map_partition(const struct table *t, struct kvs_slice partition_key);
+/* The same for the partition that it had before the first split. */
+int map_root(const struct table *t, struct kvs_slice partition_key);
 
 #endif

@@ -53,6 +53,7 @@ class Servers:
         self.requests: list[Request] = []  # except those for the map and for forms
         self.forms: dict[str, str] = {}  # of batches, by idempotency key
         self.has_map = not situation.get("map_later")
+        self.is_split = False
         self.listeners: dict[str, asyncio.Server] = {}
         self.ports: dict[str, int] = {}
         self.advertised: dict[str, int] = {}
@@ -288,6 +289,10 @@ class Servers:
             "ttl_ms": self.situation.get("table_ttl", 0),
             "hash": {"algorithm": "jump-xxh3-64", "version": 1, "seed": "5"},
         }
+        if self.is_split:
+            table |= {"roots": count, "partitions": 6 * count}
+            table["hash"]["version"] = 2
+            count *= 6
         if "when_full" in self.situation:
             table["when_full"] = self.situation["when_full"]
         partitions = [

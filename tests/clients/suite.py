@@ -101,6 +101,7 @@ async def play(situation: Json, answers: Json, ask: Ask) -> list[str]:
     first = len(servers.requests)
     if "then" in situation:
         servers.has_map = not situation.get("map_lost")
+        servers.is_split = situation.get("split_later", False)
         key = got[-1].get("key") if isinstance(got[-1], dict) else None
         calls = with_text(situation["then"], "$key", key or "")
         got += await ask(client | {"calls": calls})

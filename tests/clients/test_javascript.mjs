@@ -10,6 +10,7 @@ import { promisify } from 'node:util';
 
 import * as kvs from '../../sdk/javascript/dist/index.js';
 import { KEY_MAX, partition } from '../../sdk/javascript/dist/hashing.js';
+import { TableLayout } from '../../sdk/javascript/dist/map.js';
 import { fromJson, toJson } from '../../sdk/javascript/dist/values.js';
 
 const url = process.env.KVS_URL;
@@ -31,6 +32,27 @@ test('hashes as the servers do', () => {
     assert.equal(
       partition(Buffer.from(key_hex, 'hex'), BigInt(seed), count),
       bucket,
+    );
+  }
+});
+
+test('finds the keys of a table that was split', () => {
+  const { vectors, ...hash } = JSON.parse(
+    readFileSync(new URL('../data/hashing.json', here)),
+  ).buckets2;
+  for (const { key_hex, seed, roots, count, bucket } of vectors) {
+    const key = Buffer.from(key_hex, 'hex');
+    const layout = new TableLayout({
+      partitions: count,
+      roots,
+      hash: { ...hash, seed },
+    });
+    const isKnown = key.length <= KEY_MAX;
+    if (key.length === 0) continue;
+    assert.equal(layout.partition(key), isKnown ? bucket : -1);
+    assert.equal(
+      layout.root(key),
+      isKnown ? Math.floor((bucket * roots) / count) : -1,
     );
   }
 });

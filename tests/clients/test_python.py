@@ -29,7 +29,7 @@ from typing import Any, Callable
 
 import kvs
 import kvs.asyncio
-from kvs import _batch, _hashing, _lock, _pool, _share, _values
+from kvs import _batch, _hashing, _lock, _map, _pool, _share, _values
 
 HERE = pathlib.Path(__file__).parent
 URL = os.environ["KVS_URL"]
@@ -57,6 +57,18 @@ class Client(unittest.TestCase):
                 )
                 checked += 1
         self.assertGreater(checked, 50)
+
+    def test_a_table_that_was_split(self):
+        vectors = json.loads((HERE / "../data/hashing.json").read_text())["buckets2"]
+        for v in vectors["vectors"]:
+            key = bytes.fromhex(v["key_hex"])
+            how = {"algorithm": "jump-xxh3-64", "version": 2, "seed": v["seed"]}
+            layout = _map.TableLayout(
+                {"partitions": v["count"], "roots": v["roots"], "hash": how}
+            )
+            if 0 < len(key) <= _hashing.KEY_MAX:
+                self.assertEqual(layout.partition(key), v["bucket"])
+                self.assertEqual(layout.root(key), v["bucket"] // layout.each)
 
     def test_values_keep_their_type(self):
         for value in (

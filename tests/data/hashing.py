@@ -27,6 +27,11 @@ def jump(number, count):
     return bucket
 
 
+def bucket2(key, seed, roots, count):
+    each = count // roots
+    return jump(hash64(key, seed), roots) * each + ((hash64(key, (seed + 1) & WORD) >> 32) * each >> 32)
+
+
 def point(name, i, seed, version):
     if version == 1:
         return hash64(name, (seed + 1 + i) & WORD) >> 32
@@ -63,6 +68,9 @@ def main():
         "buckets": {"algorithm": "jump-xxh3-64", "version": 1, "vectors": [
             {"key_hex": k.hex(), "seed": str(s), "count": n, "bucket": jump(hash64(k, s), n)}
             for k in keys for s in seeds for n in (8, 24, 4096)]},
+        "buckets2": {"algorithm": "jump-xxh3-64", "version": 2, "vectors": [
+            {"key_hex": k.hex(), "seed": str(s), "roots": r, "count": n, "bucket": bucket2(k, s, r, n)}
+            for k in keys for s, r, n in ((7, 1, 3), (seeds[-1], 8, 48), (WORD, 2, 256))]},
         "rings": [{"algorithm": "ring-xxh3-64", "version": version, "points": points, "seed": str(seed),
                    "servers": servers, "vectors": [
                        {"key_hex": k.hex(), "owners": ring.owners(k, 3)} for k in keys]}

@@ -3,7 +3,7 @@
 if(TARGET consensus-raft AND TARGET service-storage AND TARGET service-backup AND TARGET transport-rest
     AND TARGET transport-grpc AND TARGET transport-resp AND NOT KVS_SANITIZE)
   # The steps are named, so that a new one does not shuffle them. They must not depend on a fast machine.
-  string(JOIN "," steps fill_collection consume_stream grow grow crash change_index stay_down edit_notes mend join remove
+  string(JOIN "," steps fill_collection consume_stream grow grow crash split_table change_index stay_down edit_notes mend join remove
     edit_backlog listen_to_changes compete_for_lock restore_database replace_lost_server crash_all)
   add_test(NAME soak_minute COMMAND ${KVS_PYTHON} -B ${KVS_AREA_DIR}/soak.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR}
     --seed 1 --play ${steps} --patient --without-known)

@@ -63,6 +63,7 @@ struct leaders {
     struct ask ask;
     uint64_t seed;
     uint32_t partitions; /* atomic; 0: unknown */
+    uint32_t roots;      /* before its first split */
     uint32_t names, asking;
     char method[128], name[LEADER_NAMES][SERVER_ID_SIZE];
     uint8_t of[KVS_PARTITION_COUNT_MAX]; /* atomic; 0: unknown, otherwise index in `name` + 1 */
@@ -149,7 +150,8 @@ static void on_leaders(struct ask *a, int rc)
             __atomic_store_n(&s->of[id], leader == NULL ? 0 : name_of(s, leader), __ATOMIC_RELEASE);
         }
     }
-    if (count > 0 && count <= KVS_PARTITION_COUNT_MAX && s->seed != 0) {
+    if (count > 0 && count <= KVS_PARTITION_COUNT_MAX && s->seed != 0 && s->roots != 0 &&
+        count % s->roots == 0) {
         __atomic_store_n(&s->partitions, (uint32_t)count, __ATOMIC_RELEASE);
     }
     json_decref(root);
@@ -169,6 +171,10 @@ static void on_table(struct ask *a, int rc)
     const char *algorithm = json_string_value(json_object_get(hash, "algorithm"));
 
     if (seed != NULL && algorithm != NULL && strcmp(algorithm, KVS_HASH_ALGORITHM) == 0) {
+        const json_t *roots = json_object_get(root, "roots");
+
+        s->roots = (uint32_t)json_integer_value(
+            roots != NULL ? roots : json_object_get(root, "partitions"));
         (void)kvs_u64_parse(kvs_slice_str(seed), &s->seed);
     }
     json_decref(root);
@@ -197,7 +203,8 @@ static void choose_server(struct client *c, struct kvs_slice key)
     uint32_t count = __atomic_load_n(&s->partitions, __ATOMIC_ACQUIRE), leader = 0;
 
     if (count > 0) {
-        leader = __atomic_load_n(&s->of[kvs_hash_bucket(key, s->seed, count)], __ATOMIC_ACQUIRE);
+        leader = __atomic_load_n(&s->of[kvs_hash_bucket2(key, s->seed, s->roots, count)],
+                                 __ATOMIC_ACQUIRE);
     }
     c->ask.of = leader == 0 ? ASK_ITEMS : ASK_SERVER;
     c->ask.server = leader == 0 ? NULL : s->name[leader - 1];

@@ -372,7 +372,8 @@ static void suggest_room(json_t *list, const struct metadata *self, const char *
     const struct meta_state *s = &self->view->state;
 
     for (uint32_t k = 0; k < s->table_count; k++) {
-        if (traffic_is_crowded(self, s->tables[k]->id) && table_is_in(s->tables[k], globs)) {
+        if (traffic_names(self, s->tables[k]->id, TABLE_CROWDED) &&
+            table_is_in(s->tables[k], globs)) {
             suggest(list, "table_full",
                     json_sprintf("table %s is full or nearly full", s->tables[k]->name), "advice",
                     json_string("delete items, or raise its max_items or max_bytes"));
@@ -400,6 +401,7 @@ json_t *grow_suggestions(const struct metadata *self, const char *globs)
         suggest_balance(list, s);
     }
     suggest_room(list, self, globs);
+    split_suggest(list, self, globs);
     if (globs == NULL) {
         suggest_separation(list, self);
         advice_repair(list, s);

@@ -423,8 +423,14 @@ uint64_t traffic_sync_us(const struct metadata *self, uint32_t slot); /* 0: unkn
 const struct links *traffic_links(const struct metadata *self, uint32_t slot);
 /* R22: the i-th stream in which the node refuses to follow its leader; 0: there are no more. */
 uint64_t traffic_diverged(const struct metadata *self, uint32_t slot, uint32_t i);
-/* Whether a partition of the table has nine tenths of its share of max_items or max_bytes. */
-int traffic_is_crowded(const struct metadata *self, uint64_t table_id);
+/* What a storage server can report about one partition of a table. */
+enum table_need {
+    TABLE_CROWDED, /* it has nine tenths of its share of max_items or max_bytes */
+    TABLE_LARGE,   /* it has a third of the server's memory */
+    TABLE_BUSY,    /* it keeps a loop busy */
+    TABLE_NEEDS,
+};
+int traffic_names(const struct metadata *self, uint64_t table_id, enum table_need need);
 void traffic_measure(struct metadata *self); /* sets the metrics that are sums over all nodes */
 void traffic_fini(struct metadata *self);
 

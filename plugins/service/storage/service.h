@@ -38,6 +38,7 @@
 #include "kvs/service.h"
 #include "kvs/support.h"
 #include "map.h"
+#include "node/outgrown.h"
 
 #define STORAGE_LOOP_MAX   64u
 #define CLUSTER_SECRET_LEN 32u
@@ -131,6 +132,7 @@ struct loop {
     /* Selects the partition with which the next fetch starts, so that every partition gets its
      * turn. */
     uint32_t fetch_turn;
+    struct strain strain;
     uint32_t upkeep_count, part_count; /* part_count: at the last upkeep */
     struct kvs_timer *hw_timer;        /* runs while followers wait for a newer high watermark */
     /* Whether a partition in a waiting FETCH_IDLE has made progress; or got a high watermark. */
@@ -159,6 +161,7 @@ struct sums {
     _Atomic uint64_t wait_us; /* the longest of the last waits for followers in sync */
     _Atomic uint64_t diverged[DIVERGED_MAX]; /* R22: streams, followed by zeros */
     _Atomic uint64_t crowded[CROWDED_MAX];   /* ids of tables near their limits, then zeros */
+    _Atomic uint64_t large, busy; /* ids of tables that need more partitions (outgrown.h), or 0 */
 };
 
 #define DISK_SAMPLES 20u
@@ -216,6 +219,7 @@ struct storage {
     uint64_t snapshot_interval_ms;
     _Atomic uint32_t save_wishes;   /* number of requests for a snapshot of every partition */
     _Atomic uint64_t paid_until_ns; /* new replicas may fetch again at this time (pace.c) */
+    _Atomic uint64_t paid_rate;     /* the bytes per second that this was computed with */
     /* Strong reads of replicated partitions are allowed until this time (R14). */
     _Atomic uint64_t lease_until_ns;
     _Atomic uint64_t metadata_at;  /* the metadata server that heartbeats go to; set on loop 0 */

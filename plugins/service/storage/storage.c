@@ -134,6 +134,7 @@ struct totals {
     int shrink; /* see account_shrink */
     uint32_t part_count, has_waiters, diverged_count, crowded_count;
     uint64_t diverged[DIVERGED_MAX], crowded[CROWDED_MAX];
+    struct outgrown_look outgrown;
     uint64_t items, bytes, behind, full, alone;
     uint64_t remembered_since_ms;
     struct waits waits;
@@ -180,6 +181,28 @@ static void note_crowded(struct totals *sum, const struct table *t,
     }
 }
 
+/* `former_work`: its reads and records at the last upkeep. A replaced partition counts from 0. */
+static void outgrown_note(struct totals *sum, const struct table *t, const struct part *part,
+                          uint64_t former_work)
+{
+    uint64_t work = part->stats.leo + part->stats.reads;
+
+    outgrown_add(&sum->outgrown, part->stream, t->limits.evicts ? 0 : part->stats.memory_bytes,
+                 work > former_work ? work - former_work : 0);
+}
+
+static void outgrown_show(struct loop *l, const struct outgrown_look *look)
+{
+    struct storage *s = l->svc;
+    int is_saturated = KVS_HAS(s->host, loop_load) && s->host->loop_load != NULL &&
+                       s->host->loop_load(s->host->ctx, l->index) == KVS_LOOP_NEEDS_HELP;
+
+    atomic_store_explicit(&s->sums[l->index].large,
+                          outgrown_large(look, account_limit(&s->account)), memory_order_relaxed);
+    atomic_store_explicit(&s->sums[l->index].busy, outgrown_busy(look, is_saturated, &l->strain),
+                          memory_order_relaxed);
+}
+
 static void totals_add(struct loop *l, const struct table *t, struct part *part, uint64_t now_ms,
                        struct totals *sum)
 {
@@ -191,10 +214,11 @@ static void totals_add(struct loop *l, const struct table *t, struct part *part,
     note_crowded(sum, t, st);
     sum->has_waiters |= st->has_waiters;
     if (t->parent_id == 0) { /* a successor would count the items twice */
-sum->items += st->item_count;
-    sum->bytes += st->key_bytes + st->value_bytes;
-    sum->behind += part->lead == NULL && part->leader_hw > st->leo ? part->leader_hw - st->leo : 0;
-}
+        sum->items += st->item_count;
+        sum->bytes += st->key_bytes + st->value_bytes;
+        sum->behind +=
+            part->lead == NULL && part->leader_hw > st->leo ? part->leader_hw - st->leo : 0;
+    }
     snapshots_look(l, part, st, now_ms);
 }
 
@@ -205,7 +229,8 @@ static int may_rest(const struct part *part, uint64_t former_leo)
 
     return st->leo == former_leo && st->hw == st->leo && st->expiring == 0 && !st->has_waiters &&
            st->failed == 0 && st->full_until_ns == 0 && !part->busy && !part->snapshot_busy &&
-           part->health == HEALTH_SOUND && part->role != ROLE_NONE && part->role != ROLE_ELECTED && part->role != ROLE_CHILD &&
+           part->health == HEALTH_SOUND && part->role != ROLE_NONE && part->role != ROLE_ELECTED &&
+           part->role != ROLE_CHILD &&
            (part->lead == NULL ||
             (!part->lead->altering && !part->lead->is_alone && part->lead->probation_epoch == 0));
 }
@@ -214,17 +239,19 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
                         struct totals *sum)
 {
     struct storage *s = l->svc;
-    uint64_t now_ns, former_leo;
+    uint64_t now_ns, former_leo, former_reads;
 
     if (part == NULL || part->closed) {
         return;
     }
     sum->part_count++;
     former_leo = part->stats.leo;
+    former_reads = part->stats.reads;
     /* Only replicated partitions report their progress. */
     if (part->rests > 0 && sum->may_rest &&
         (part->role != ROLE_ALONE || partition_leo(part->partition) == former_leo)) {
         part->rests--;
+        outgrown_note(sum, t, part, former_leo + former_reads);
         totals_add(l, t, part, now_ms, sum);
         return;
     }
@@ -257,6 +284,7 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
     partition_stats(part->partition, &part->stats);
     figures_evicted(s, usage_of_part(t, part, &part->stats));
     sum->full += was_full(&part->stats, now_ns) || journal_is_full(s);
+    outgrown_note(sum, t, part, former_leo + former_reads);
     totals_add(l, t, part, now_ms, sum);
     if (sum->may_rest && may_rest(part, former_leo) && !indexes_are_due(part)) {
         /* The tables take turns, so that no upkeep has all of them. */
@@ -289,6 +317,7 @@ static void upkeep(void *arg)
     sum.full += leave_upkeep(l, kvs_mono_ns(s->host));
     follow_upkeep(l);
     waits_show(&sum.waits, &s->sums[l->index]);
+    outgrown_show(l, &sum.outgrown);
     if (l->map != NULL && !sum.has_waiters) {
         atomic_store_explicit(&l->settled_version, l->map->version, memory_order_relaxed);
     }

@@ -4,6 +4,8 @@
 #include "cluster/cluster.h"
 #include "items/items.h"
 
+#define PEEK_MS 1000u
+
 void table_split_show(struct ctl *ctl, const json_t *table)
 {
     const json_t *split = json_object_get(table, "split");
@@ -94,6 +96,17 @@ static enum outcome plan_show(struct ctl *ctl, const char *name, const json_t *p
     return DONE;
 }
 
+/* S10 */
+static void archive_warn(struct ctl *ctl)
+{
+    const json_t *o = ctl_peek(ctl, NULL, "/v1/cluster/archives", PEEK_MS);
+
+    if (json_array_size(json_object_get(o, "archives")) > 0) {
+        tell(ctl, "an archive begins a new backup of it now, and cannot restore the moments until "
+                  "that ends");
+    }
+}
+
 static enum outcome job_show(struct ctl *ctl, const json_t *before, const json_t *table,
                              uint64_t count)
 {
@@ -102,8 +115,14 @@ static enum outcome job_show(struct ctl *ctl, const json_t *before, const json_t
         textf(ctl, "%s has %s", name, plural(ctl, count, "partition", "partitions"));
 
     if (count != u_of(before, "partitions")) {
+        enum outcome how;
+
         ctl->act = textf(ctl, "%s was split", name);
-        return job_follow(ctl, json_object_get(table, "job"), name, has_count);
+        how = job_follow(ctl, json_object_get(table, "job"), name, has_count);
+        if (how == DONE && for_people(ctl) && !option_set(ctl, "no-wait")) {
+            archive_warn(ctl);
+        }
+        return how;
     }
     if (!put_response(ctl, table, "name")) {
         tell(ctl, "%s%s", has(before, "split") ? "canceled the split: " : "", has_count);

@@ -240,7 +240,7 @@ function splitByPartition(
 ): Map<number, Operation[]> {
   const parts = new Map<number, Operation[]>();
   for (const operation of operations) {
-    const partition = layout?.partition(operation.routingKey) ?? -1;
+    const partition = layout?.root(operation.routingKey) ?? -1;
     if (!parts.has(partition)) parts.set(partition, []);
     parts.get(partition)!.push(operation);
   }

@@ -107,11 +107,17 @@ export function jump(hash: bigint, count: number): number {
   return bucket;
 }
 
-/** Returns the partition of a key, or -1 if only servers can tell. */
+/** Returns the partition of a key, or -1 if only servers can tell. Each of
+ * `count` partitions was split into `each`. */
 export function partition(
   key: Uint8Array,
   seed: bigint,
   count: number,
+  each = 1,
 ): number {
-  return key.length <= KEY_MAX ? jump(hash64(key, seed), count) : -1;
+  if (key.length > KEY_MAX) return -1;
+  const root = jump(hash64(key, seed), count);
+  if (each === 1) return root;
+  const high = hash64(key, word(seed + 1n)) >> 32n;
+  return root * each + Number((high * BigInt(each)) >> 32n);
 }

@@ -14,7 +14,9 @@ export class TableLayout {
   onlyLeader?: Server;
   readonly ttl: number;
   readonly evicts: boolean;
-  private readonly count: number;
+  /** Its partitions before the first split, and how many each has become. */
+  private readonly roots: number;
+  private readonly each: number;
   private readonly seed: bigint;
   readonly canHash: boolean;
   // The last result is kept, because each call needs it at least twice.
@@ -25,11 +27,12 @@ export class TableLayout {
     const { algorithm, version, seed } = table.hash ?? {};
     if (!(table.partitions > 0))
       throw new TypeError('a table has no partitions');
-    this.count = table.partitions;
+    this.roots = table.roots ?? table.partitions;
+    this.each = table.partitions / this.roots;
     this.ttl = table.ttl_ms ?? 0;
     this.evicts = table.when_full === 'evict';
     this.seed = BigInt(seed ?? 0);
-    this.canHash = algorithm === 'jump-xxh3-64' && version === 1;
+    this.canHash = algorithm === 'jump-xxh3-64' && [1, 2].includes(version);
   }
 
   /** Returns the partition of a key, or -1 if only servers can tell. */
@@ -37,9 +40,15 @@ export class TableLayout {
     if (!routingKey || !this.canHash) return -1;
     if (routingKey !== this.lastKey) {
       this.lastKey = routingKey;
-      this.lastPartition = hashing.partition(routingKey, this.seed, this.count);
+      const { seed, roots, each } = this;
+      this.lastPartition = hashing.partition(routingKey, seed, roots, each);
     }
     return this.lastPartition;
+  }
+
+  /** The same for the partition that it had before the first split. */
+  root(routingKey: Uint8Array | undefined): number {
+    return Math.floor(this.partition(routingKey) / this.each);
   }
 }
 

@@ -203,7 +203,7 @@ class _BatchRun:
         began = time.monotonic()
         parts: Dict[Optional[int], List[Operation]] = {}
         for operation in operations:
-            partition = layout.partition(operation.routing_key) if layout else None
+            partition = layout.root(operation.routing_key) if layout else None
             parts.setdefault(partition, []).append(operation)
         chains = [self._make_requests(*part) for part in parts.items()]
         self._deadline += time.monotonic() - began

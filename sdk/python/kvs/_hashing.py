@@ -87,16 +87,24 @@ def hash64(key: bytes, seed: int) -> int:
 
 def jump(number: int, count: int) -> int:
     """Returns the bucket of a hash, out of `count` (Lamping and Veach, 2014)."""
-    bucket = -1
+    found = -1
     following = 0
     while following < count:
-        bucket = following
+        found = following
         number = number * 2862933555777941757 + 1 & _WORD
-        following = int((bucket + 1) * ((1 << 31) / ((number >> 33) + 1)))
-    return bucket
+        following = int((found + 1) * ((1 << 31) / ((number >> 33) + 1)))
+    return found
+
+
+def bucket(key: bytes, seed: int, count: int, each: int) -> int:
+    """Returns the partition of a key, if each of `count` was split into `each`."""
+    root = jump(hash64(key, seed), count)
+    if each == 1:
+        return root
+    return root * each + ((hash64(key, seed + 1 & _WORD) >> 32) * each >> 32)
 
 
 @lru_cache(4096)  # each call needs it at least twice
-def partition(key: bytes, seed: int, count: int) -> Optional[int]:
-    """Returns the partition of a key, or None if only servers can tell."""
-    return jump(hash64(key, seed), count) if len(key) <= KEY_MAX else None
+def partition(key: bytes, seed: int, count: int, each: int = 1) -> Optional[int]:
+    """Like `bucket`, but returns None if only servers can tell."""
+    return bucket(key, seed, count, each) if len(key) <= KEY_MAX else None

@@ -39,8 +39,9 @@ class KeyGenerator:
             return self._spare[layout.seed, wanted].pop()
         for _ in range(TRIES_MAX):
             key = self._next()
-            number = _hashing.hash64(key.encode(), layout.seed)
-            partition = _hashing.jump(number, layout.count)
+            partition = _hashing.bucket(
+                key.encode(), layout.seed, layout.roots, layout.each
+            )
             if partition == wanted:
                 return key
             spare = self._spare[layout.seed, partition]

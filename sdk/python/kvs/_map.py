@@ -20,18 +20,26 @@ class TableLayout:
     def __init__(self, table: Dict[str, Any]) -> None:
         how = table.get("hash") or {}
         self.count = int(table["partitions"])
+        self.roots = int(table.get("roots", self.count))  # before its first split
+        self.each = self.count // max(self.roots, 1)
         self.seed = int(how.get("seed", 0))
         self.ttl_ms = int(table.get("ttl_ms", 0))
         self.evicts = table.get("when_full") == "evict"
         self.leaders: List[Optional[Server]] = [None] * self.count
-        algorithm = (how.get("algorithm"), how.get("version"))
-        self.can_hash = algorithm == ("jump-xxh3-64", 1)
+        is_jump = how.get("algorithm") == "jump-xxh3-64"
+        self.can_hash = is_jump and how.get("version") in (1, 2)
 
     def partition(self, routing_key: Optional[bytes]) -> Optional[int]:
         """Returns the partition of a key, or None if only servers can tell."""
         if routing_key is None or not self.can_hash:
             return None
-        return _hashing.partition(routing_key, self.seed, self.count)
+        return _hashing.partition(routing_key, self.seed, self.roots, self.each)
+
+    def root(self, routing_key: Optional[bytes]) -> Optional[int]:
+        """The same for the partition that it had before the first split."""
+        if routing_key is None or not self.can_hash:
+            return None
+        return _hashing.partition(routing_key, self.seed, self.roots, 1)
 
 
 class ClusterMap:

@@ -76,6 +76,15 @@ static void test_hashing__vectors__agree(void **state)
                          small(v, "bucket"));
     }
     assert_true(i > 10);
+    buckets = json_object_get(all, "buckets2");
+    assert_int_equal(small(buckets, "version"), KVS_HASH_VERSION2);
+    json_array_foreach(json_object_get(buckets, "vectors"), i, v)
+    {
+        assert_int_equal(kvs_hash_bucket2(key_of(v, buf), number(v, "seed"), small(v, "roots"),
+                                          small(v, "count")),
+                         small(v, "bucket"));
+    }
+    assert_true(i > 10);
     json_decref(all);
 }
 

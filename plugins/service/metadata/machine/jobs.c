@@ -340,6 +340,11 @@ static int reassign_step(struct meta_work *w, struct meta_job *job)
         state_moves_running(w->s) >= setting_get(w->s, SETTING_REPLICA_MOVES_MAX)) {
         return 0;
     }
+    if (w->level >= KVS_LEVEL_GUIDED && p->leader < 0 && p->replica_count == 1 &&
+        target.count == 1 && p->replicas[0] == job->target[0]) {
+        job_end(w, job, JOB_DONE); /* an election would not end this move, which changes nothing */
+        return 1;
+    }
     memcpy(target.at, job->target, sizeof target.at);
     if (job->is_guided && state_may_move(w->s, t, p, &target)) {
         return 0; /* the leader begins it when there is room */

@@ -56,6 +56,8 @@ void split_tick(struct metadata *self, uint64_t now);
 
 /* view.c: like table_view, with the split that is running. */
 json_t *split_table_view(const struct meta_state *s, const struct meta_table *t);
+/* Adds the tables that need more partitions to the suggestions of the status. */
+void split_suggest(json_t *list, const struct metadata *self, const char *globs);
 /* The member "split" of a map for storage servers; NULL: there is no split, or no memory. */
 json_t *split_map(const struct meta_state *s);
 /* Adds the members of a JOB_SPLIT to its view. */

@@ -66,3 +66,25 @@ void split_job_show(const struct meta_job *job, json_t *o)
         (void)json_object_set_new(o, "failure", json_string(FAULTS[job->fault]));
     }
 }
+
+void split_suggest(json_t *list, const struct metadata *self, const char *globs)
+{
+    const struct meta_state *s = &self->view->state;
+
+    for (uint32_t k = 0; s->level >= KVS_LEVEL_SPLITS && k < s->table_count; k++) {
+        const struct meta_table *t = s->tables[k];
+        uint32_t count = 2 * t->spec.partitions;
+        int is_large = traffic_names(self, t->id, TABLE_LARGE);
+
+        if ((is_large || traffic_names(self, t->id, TABLE_BUSY)) && s->split.table != t->id &&
+            state_may_split(t->spec.partitions, count) && table_is_in(t, globs)) {
+            suggest(
+                list, is_large ? "partition_large" : "partition_busy",
+                json_sprintf("one partition of table %s %s", t->name,
+                             is_large ? "has a third of a server's memory"
+                                      : "keeps a processor busy"),
+                "command",
+                json_sprintf("kvsctl tables change %s --partitions %u --dry-run", t->name, count));
+        }
+    }
+}

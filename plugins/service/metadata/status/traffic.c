@@ -10,6 +10,7 @@
  *             "cut_from":[ids of the servers that do not answer its fetches],
  *             "slow":[ids of the followers that it waits long for],"wait_us","ping_us",
  *             "crowded":[ids of the tables that are near their max_items or max_bytes],
+ *             "large","busy":[ids of the tables that need more partitions for that reason],
  *             "diverged":[streams in which it keeps committed records that the leader lacks]} */
 #include <stdio.h>
 
@@ -18,7 +19,7 @@
 #define POINT_MS     5000u
 #define POINT_COUNT  60u
 #define DIVERGED_MAX 16u /* further streams are named when these are resolved */
-#define CROWDED_MAX  16u
+#define NAMED_MAX    16u /* tables, for each reason */
 
 static const struct kvs_mem_tag TAG = {"metadata.traffic"};
 
@@ -63,6 +64,9 @@ static const struct kvs_metric SUMS[] = {
                "If this is much lower than what clients send, their requests fail or wait."),
 };
 
+static const char *const NEEDS[TABLE_NEEDS] = {
+    [TABLE_CROWDED] = "crowded", [TABLE_LARGE] = "large", [TABLE_BUSY] = "busy"};
+
 struct point {
     uint64_t at_ms;
     uint64_t value[FIGURE_COUNT - FIGURE_POINT];
@@ -74,7 +78,7 @@ struct traffic {
     uint64_t value[FIGURE_COUNT];
     struct point points[POINT_COUNT]; /* a ring */
     uint32_t next, count;
-    uint64_t diverged[DIVERGED_MAX], crowded[CROWDED_MAX];
+    uint64_t diverged[DIVERGED_MAX], named[TABLE_NEEDS][NAMED_MAX];
     struct links links;
 };
 
@@ -132,7 +136,9 @@ void traffic_take(struct metadata *self, uint32_t slot, const json_t *stats)
     t->links.wait_us = (uint64_t)json_integer_value(json_object_get(stats, "wait_us"));
     t->links.ping_us = (uint64_t)json_integer_value(json_object_get(stats, "ping_us"));
     take_ids(json_object_get(stats, "diverged"), t->diverged, DIVERGED_MAX);
-    take_ids(json_object_get(stats, "crowded"), t->crowded, CROWDED_MAX);
+    for (size_t i = 0; i < TABLE_NEEDS; i++) {
+        take_ids(json_object_get(stats, NEEDS[i]), t->named[i], NAMED_MAX);
+    }
     last = &t->points[(t->next + POINT_COUNT - 1) % POINT_COUNT];
     if (t->count > 0 && now - last->at_ms < POINT_MS) {
         return;
@@ -239,15 +245,15 @@ uint64_t traffic_diverged(const struct metadata *self, uint32_t slot, uint32_t i
                : t->diverged[i];
 }
 
-int traffic_is_crowded(const struct metadata *self, uint64_t table_id)
+int traffic_names(const struct metadata *self, uint64_t table_id, enum table_need need)
 {
     const struct meta_state *s = &self->view->state;
 
     for (uint32_t slot = 0; self->leading && slot < s->node_count; slot++) {
         const struct traffic *t = state_is_live(&s->nodes[slot]) ? self->traffic[slot] : NULL;
 
-        for (uint32_t i = 0; t != NULL && i < CROWDED_MAX && t->crowded[i] != 0; i++) {
-            if (t->crowded[i] == table_id) {
+        for (uint32_t i = 0; t != NULL && i < NAMED_MAX && t->named[need][i] != 0; i++) {
+            if (t->named[need][i] == table_id) {
                 return 1;
             }
         }

@@ -29,11 +29,12 @@
 #include "replica/pages.h"
 #include "replica/replica.h"
 
-#define CALL_MS    30000u
-#define AGAIN_MS   1000u
-#define PAGE_CLAIM (UINT64_C(3) * PAGE_BYTES) /* as a response, as a block, and as items */
-#define CROWDED_MS 5u   /* until the next look whether another page has been stored */
-#define LATERS_MAX 100u /* an upkeep each; then the cache is copied as it is */
+#define CALL_MS      30000u
+#define AGAIN_MS     1000u
+#define PAGE_CLAIM   (UINT64_C(3) * PAGE_BYTES) /* as a response, as a block, and as items */
+#define CROWDED_MS   5u    /* until the next look whether another page has been stored */
+#define LATERS_MAX   100u  /* an upkeep each; then the cache is copied as it is */
+#define PACE_LOOK_MS 1000u /* a longer pause is checked so often, since the rate may be raised */
 
 static const struct kvs_mem_tag rebuild_memory = {"storage.rebuild"};
 
@@ -48,6 +49,7 @@ struct rebuild {
     uint32_t leader_epoch, done, first;
     uint32_t flags, laters;        /* of the last page; how many had PAGE_LATER */
     uint32_t has_claim;            /* it counts in loop.pages */
+    uint32_t is_paced;             /* its timer ends before its pause does */
     uint32_t is_child, millionths; /* of its parent's items that the pages have passed */
     char endpoint[128];
 };
@@ -176,12 +178,18 @@ static uint64_t memory_wait_ms(struct rebuild *r)
                : ms;
 }
 
+static void ask_page(struct rebuild *r);
+
 static void on_pace(void *arg)
 {
     struct part *part = arg;
 
     part->rebuild_timer = NULL; /* a timer that has fired is freed by the host */
-    ask_after(part->rebuild, memory_wait_ms(part->rebuild));
+    if (part->rebuild->is_paced) {
+        ask_page(part->rebuild);
+    } else {
+        ask_after(part->rebuild, memory_wait_ms(part->rebuild));
+    }
 }
 
 static void ask_after(struct rebuild *r, uint64_t ms)
@@ -201,7 +209,8 @@ static void ask_page(struct rebuild *r)
 {
     uint64_t ms = pace_wait_ms(r->part);
 
-    ms = ms > 0 ? ms : memory_wait_ms(r);
+    r->is_paced = ms > PACE_LOOK_MS;
+    ms = ms > 0 ? timing_at_most(ms, PACE_LOOK_MS) : memory_wait_ms(r);
     claim_set(r, 0);
     kvs_buf_fini(&r->block);
     ask_after(r, ms);

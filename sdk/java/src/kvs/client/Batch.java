@@ -187,7 +187,7 @@ public final class Batch {
         ClusterMap.Layout layout = table.session.map.layout(table.name);
         Map<Integer, List<Operation>> parts = new HashMap<>();
         for (Operation operation : operations) {
-            int partition = layout.partition(operation.routingKey());
+            int partition = layout.root(operation.routingKey());
             parts.computeIfAbsent(partition, number -> new ArrayList<>()).add(operation);
         }
         boolean canDivide = layout.seed() != null;

@@ -16,17 +16,27 @@ import java.util.function.Predicate;
 final class ClusterMap {
     /**
      * The partitions of a table, and its default time to live. Without a seed, only servers can
-     * hash.
+     * hash. {@code roots} is the number of its partitions before the first split.
      */
-    record Layout(Server[] leaders, Long seed, long ttlMs, boolean evicts) {
-        static final Layout UNKNOWN = new Layout(null, null, 0, false);
+    record Layout(Server[] leaders, int roots, Long seed, long ttlMs, boolean evicts) {
+        static final Layout UNKNOWN = new Layout(null, 0, null, 0, false);
 
         /** Returns the partition of a key, or -1 if only servers can tell. */
         int partition(byte[] routingKey) {
+            int root = root(routingKey);
+            if (root < 0 || roots == leaders.length) {
+                return root;
+            }
+            int each = leaders.length / roots;
+            return root * each + (int) ((Hashing.hash64(routingKey, seed + 1) >>> 32) * each >> 32);
+        }
+
+        /** The same for the partition that it had before the first split. */
+        int root(byte[] routingKey) {
             if (seed == null || routingKey == null || routingKey.length > Hashing.KEY_MAX) {
                 return -1;
             }
-            return Hashing.jump(Hashing.hash64(routingKey, seed), leaders.length);
+            return Hashing.jump(Hashing.hash64(routingKey, seed), roots);
         }
 
         /** Returns null if the leader is unknown. */
@@ -167,12 +177,13 @@ final class ClusterMap {
         for (Map<String, Object> table : Json.list(document.get("tables"))) {
             Map<String, Object> hash = Json.object(table.get("hash"));
             boolean canHash = "jump-xxh3-64".equals(hash.get("algorithm"))
-                    && Long.valueOf(1).equals(hash.get("version"));
+                    && hash.get("version") instanceof Long version && version <= 2;
             Long seed = canHash ? Long.parseUnsignedLong((String) hash.get("seed")) : null;
             Server[] leaders = new Server[Math.toIntExact((Long) table.get("partitions"))];
             long ttlMs = (Long) table.getOrDefault("ttl_ms", 0L);
             boolean evicts = "evict".equals(table.get("when_full"));
-            Layout layout = new Layout(leaders, seed, ttlMs, evicts);
+            int roots = Math.toIntExact((Long) table.getOrDefault("roots", (long) leaders.length));
+            Layout layout = new Layout(leaders, roots, seed, ttlMs, evicts);
             byId.put(table.get("id"), layout);
             byName.put((String) table.get("name"), layout);
         }

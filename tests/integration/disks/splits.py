@@ -1,0 +1,86 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: MIT
+"""What an operator does to give a table more partitions. The simulator checks what clients see meanwhile.
+
+    splits.py SOURCE_DIR BUILD_DIR [NAME..]"""
+import json
+
+from servers import Cluster, filled, kill, kvsctl, run_tests, until
+
+TABLE, RATE = "/v1/tables/t", "--replica-move-bytes-per-second"
+
+
+def says(server, status, text, *words):
+    got, said = server.ctl("tables", "change", "t", *words)
+    assert (got == 0) == (status == 0) and text in " ".join(said.split()), f"{words}: {got} {said}"
+    return said
+
+
+def refused(server, body, status, text):
+    got, problem = server.ask("PATCH", TABLE, body)
+    assert got == status and text in problem["detail"], f"{body}: {got} {problem}"
+
+
+def grow(c, count, size):
+    for _ in range(count):
+        c.writes += 1
+        c.any().must("PUT", f"{TABLE}/items/large{c.writes}", "x" * size)
+
+
+def shrink(c):
+    for item in c.any().must("GET", TABLE + "/items?prefix=large&values=false&limit=1000")["items"]:
+        c.any().must("DELETE", f"{TABLE}/items/{item['key']}", also=[404])
+
+
+def refusals():
+    with Cluster(1, "plugins.service.storage.memory_limit=32MiB") as c:
+        (a,) = filled(c, "t")
+        says(a, 1, "--confirm t", "--partitions", "2")
+        says(a, 1, "need --partitions", "--dry-run")
+        says(a, 1, "cannot be combined", "--partitions", "2", "--ttl", "1h")
+        refused(a, {"partitions": 9}, 400, "2 to 8 times")
+        refused(a, {"partitions": 2, "servers": ["z"]}, 400, "'z' is not an active storage server")
+        grow(c, 24, 500_000)
+        until("the advice", lambda: [s["command"] for s in a.must("GET", "/v1/cluster")["suggestions"] if s["code"] == "partition_large"]
+              == ["kvsctl tables change t --partitions 2 --dry-run"])
+        grow(c, 12, 500_000)
+        until("the lack of room", lambda: a.ask("PATCH", TABLE + "?dry_run=true", {"partitions": 2})[0] == 409)
+        refused(a, {"partitions": 2}, 409, "room for a second copy")
+        shrink(c)
+        until("room", lambda: a.ask("PATCH", TABLE + "?dry_run=true", {"partitions": 2})[0] == 200)
+        says(a, 0, "", "--partitions", "4", "--confirm", "t")
+        refused(a, {"partitions": 2}, 400, "cannot be lowered")
+        c.wait_whole()
+
+
+def cancel_and_repeat():
+    with Cluster(3) as c:
+        a, b, _ = filled(c, "t", partitions=2, replication_factor=2)
+        plan = a.must("PATCH", TABLE + "?dry_run=true", {"partitions": 6})["servers"]
+        assert sum(s["replicas"] for s in plan) == 12 and "split" not in a.must("GET", TABLE), plan
+        plan = says(a, 0, "", "--partitions", "6", "--on", "a,b", "--dry-run")
+        assert sorted(json.loads(line)["name"] for line in plan.splitlines()) == ["a", "b"], plan
+
+        grow(c, 40, 200_000)
+        kvsctl(a, "settings", "change", RATE, "10000")
+        for ends in (lambda: kvsctl(a, "tables", "change", "t", "--partitions", "2")), None:
+            kvsctl(a, "tables", "change", "t", "--partitions", "6", "--on", "a,b", "--no-wait")
+            split = a.must("GET", "/v1/tables")["tables"][0]["split"]
+            assert (split["partitions"], split["state"]) == (6, "copying") and 0 <= split["progress"] < 1, split
+            refused(a, {"ttl": "1h"}, 409, "is being split")
+            c.write("t", 10)
+            if ends:
+                ends()
+                assert [job["state"] for job in a.must("GET", "/v1/jobs")["jobs"]] == ["canceled"]
+
+        kill(b)
+        b.start()
+        shrink(c)
+        kvsctl(a, "settings", "change", RATE, "default")
+        until("the swap", lambda: a.must("GET", TABLE)["partitions"] == 6)
+        assert {name for p in a.must("GET", TABLE + "/partitions")["partitions"] for name in p["replicas"]} == {"a", "b"}
+        c.write("t", 10)
+        c.wait_whole()
+
+
+run_tests(refusals, cancel_and_repeat)
