@@ -211,6 +211,7 @@ static void ask_page(struct rebuild *r)
 
     r->is_paced = ms > PACE_LOOK_MS;
     ms = ms > 0 ? timing_at_most(ms, PACE_LOOK_MS) : memory_wait_ms(r);
+    ms = r->is_child && !r->is_paced ? timing_at_least(ms, turn_wait_ms(r->part)) : ms;
     claim_set(r, 0);
     kvs_buf_fini(&r->block);
     ask_after(r, ms);
@@ -383,12 +384,16 @@ static void on_page(struct kvs_call *call, int rc)
 {
     struct rebuild *r = (struct rebuild *)call;
     struct storage *s = r->svc;
+    uint64_t begin_ns = kvs_mono_ns(s->host);
 
     if (rc == 0 && r->part->adding) {
         pace_pay(&s->loops[r->part->loop], call->reply.len);
     }
     if (rc == 0) {
         rc = call->status == 200 ? take_page(r, call->reply) : KVS_EPEER;
+    }
+    if (rc == 0 && r->is_child) {
+        turn_worked(r->part, begin_ns);
     }
     if (rc == 0 && r->part->closed) {
         rc = KVS_ECANCELED;

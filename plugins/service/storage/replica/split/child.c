@@ -2,7 +2,7 @@
  *
  * A replica of a child follows the leader of its parent; see split.h.
  *
- * It asks again as soon as the last batches are durable, while it is behind. Once it has caught up,
+ * While it is behind, it asks again in its turn, when the last batches are durable. Once it has caught up,
  * it asks at each upkeep, so that a busy parent pays for few, large responses. While the table is
  * frozen it asks often, until it has the cut. */
 #include <inttypes.h>
@@ -162,6 +162,22 @@ static void pull_free(struct pull *pull)
     kvs_free(pull->svc->host, &child_memory, pull, sizeof *pull);
 }
 
+/* A replica that is behind takes turns with the others, as long as it still gets twice as many
+ * records as its parent writes. */
+static void answer_follow(struct part *part, const struct pull *pull)
+{
+    uint64_t begin_ns = kvs_mono_ns(part->svc->host);
+    uint64_t former_leo = partition_leo(part->partition), former_end = part->leader_hw;
+
+    if (!answer_take(part, pull)) {
+        pause_begin(part);
+    } else if (part->adding && part->child.freeze == 0 &&
+               part->child.given_end + 2 * former_end > former_leo + 2 * part->leader_hw) {
+        turn_worked(part, begin_ns);
+        part->child.due_ns = kvs_mono_ns(part->svc->host) + turn_wait_ms(part) * NS_PER_MS;
+    }
+}
+
 static void on_answer(struct kvs_call *call, int rc)
 {
     struct pull *pull = (struct pull *)call;
@@ -172,7 +188,9 @@ static void on_answer(struct kvs_call *call, int rc)
     if (part != NULL && part->role == ROLE_CHILD && !part->closed) {
         part->child.is_asking = 0;
         part->rebuild_unreachable += rc == KVS_EUNREACHABLE;
-        if (rc != 0 || call->status != 200 || !answer_take(part, pull)) {
+        if (rc == 0 && call->status == 200) {
+            answer_follow(part, pull);
+        } else {
             pause_begin(part);
         }
         child_look(part);

@@ -69,6 +69,13 @@ const char *child_peer(const struct part *part, const char *endpoint);
  * part of its parent's items that the pages have passed. */
 void child_paged(struct part *part, uint64_t offset, uint32_t millionths);
 
+/* ---- turns.c --------------------------------------------------------------------------------- */
+
+/* Reserves the loop's next turn for a request of this child, and returns the time until then. */
+uint64_t turn_wait_ms(struct part *part);
+/* Called when it has stored a response. */
+void turn_worked(struct part *part, uint64_t since_ns);
+
 /* ---- parent.c -------------------------------------------------------------------------------- */
 
 /* A replica of a child, as the leader of its parent sees it while it answers. */
