@@ -194,6 +194,7 @@ def problem(answer, code):
 
 class Server:
     running = []
+    wrapper = ()  # a command that runs kvsd from the next start on
 
     def __init__(self, argv, *sets, config=None, context=None, env=None):
         self.source, self.build = argv[1], argv[2]
@@ -211,7 +212,7 @@ class Server:
             os.unlink(endpoints)
         sets = (f"node.data_dir={data}", "plugins.transport.rest.listen=127.0.0.1:0",
                 *self.sets, *more)
-        command = [os.path.join(self.build, "bin", "kvsd"), "-c", self.config]
+        command = [*self.wrapper, os.path.join(self.build, "bin", "kvsd"), "-c", self.config]
         for one in sets:
             command += ["--set", one]
         with open(os.path.join(self.work, "log"), "ab") as log:

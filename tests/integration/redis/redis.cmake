@@ -5,6 +5,7 @@ if(TARGET transport-resp AND TARGET consensus-raft AND TARGET transport-rest)
   kvs_scripts(bursts.py crowds.py loops.py notices.py sessions.py sizes.py LABELS short threads)
   if(NOT KVS_SANITIZE) # it measures the allocator
     kvs_scripts(restarts.py)
+    kvs_scripts(costs.py LABELS long TIMEOUT 1800)
   endif()
   kvs_scripts(cluster.sh faults/failover.sh faults/loading.sh ALONE)
   add_test(NAME redis_failover_long
