@@ -111,7 +111,8 @@ enum addition_kind {
 
 enum tracking_flag { TRACKS_READS = 1, TRACKS_NO_LOOP = 2 };
 
-/* Which partitions get a question, besides the one that asks. Of all databases, unless it says otherwise. */
+/* Which partitions get a question, besides the one that asks. Of all databases, unless it says
+ * otherwise. */
 enum audience {
     ASK_ANY = 1, /* until one has a reply that is not an error */
     ASK_EACH,    /* that replies soon */

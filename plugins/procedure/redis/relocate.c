@@ -3,9 +3,9 @@
  * Prepares a table with slots for more partitions; see FRAME_RELOCATE in redis_frame.h.
  *
  * The members of a collection are in another slot than its key if an earlier release has written
- * them, or if it was renamed across slots. Such a collection is copied onto its own key, and so gets
- * a new id. Clients see no change. Its former marker stays misplaced until the cleaner has deleted
- * it, so the caller repeats its passes until none is left.
+ * them, or if it was renamed across slots. Such a collection is copied onto its own key, and so
+ * gets a new id. Clients see no change. Its former marker stays misplaced until the cleaner has
+ * deleted it, so the caller repeats its passes until none is left.
  *
  * A frame is one unit, and copies at most one large collection. */
 #include "commands/changes.h"

@@ -207,20 +207,22 @@ static int is_for_redis(struct ctl *ctl, const char *name)
            (*name != '\0' && name[strspn(name, "0123456789")] == '\0');
 }
 
-/* A database of Redis is found only in a table with one partition. */
+/* A database of Redis is found only in a table with one partition, or with slots. */
 static enum outcome check_partitions(struct restore *r, const struct target *t)
 {
+    const json_t *definition = json_object_get(t->saved, "definition");
     struct ctl *ctl = r->ctl;
     uint64_t count =
         t->there != NULL ? u_of(t->there, "partitions") : option_number(ctl, "partitions", 1);
 
-    if (count == 1 || u_of(json_object_get(t->saved, "definition"), "partitions") != 1 ||
+    if (count == 1 || u_of(definition, "partitions") != 1 ||
+        strcmp(s_of(t->there != NULL ? t->there : definition, "slots"), "on") == 0 ||
         !is_for_redis(ctl, t->name)) {
         return DONE;
     }
     return fail(ctl, REFUSED,
                 "%s would have %" PRIu64
-                " partitions, but a database of Redis needs exactly one. %s",
+                " partitions, but a database of Redis needs exactly one, unless it has slots. %s",
                 t->name, count,
                 t->there != NULL ? "Delete the empty table, and restore it again"
                                  : "Restore it without --partitions");

@@ -217,8 +217,8 @@ static void check_settings(struct checker *c, struct kvs_slice info)
                       key_text(m->ctl, info_value(info, "master_port"))));
     }
     if (m->source->is_cluster_node) {
-        note(c, "this is one node of a Redis Cluster: check the other primaries too. All their "
-                "keys must fit on one server");
+        note(c, "this is one node of a Redis Cluster: check the other primaries too. For all their "
+                "keys, create the table first, with --slots on and several partitions");
     }
     if (limit > 0 && has_prefix(policy, "volatile-")) {
         note(c, textf(m->ctl,

@@ -64,13 +64,29 @@ static int pattern_matches(const struct move *m, struct kvs_slice name)
     return 1;
 }
 
+void aside_name(struct kvs_buf *to, struct kvs_slice name, int keeps_slot)
+{
+    uint32_t slot = keeps_slot ? redis_key_slot(name) : 0;
+
+    kvs_buf_append(to, name.ptr, name.len);
+    kvs_buf_append_str(to, ASIDE_SUFFIX);
+    for (uint32_t n = 0; keeps_slot && redis_key_slot(kvs_buf_slice(to)) != slot; n++) {
+        to->len = name.len + strlen(ASIDE_SUFFIX);
+        kvs_buf_printf(to, "-%" PRIu32, n);
+    }
+}
+
 struct kvs_slice without_aside(struct kvs_slice name)
 {
-    size_t len = strlen(ASIDE_SUFFIX);
+    size_t len = strlen(ASIDE_SUFFIX), end = name.len;
 
-    name.len -=
-        name.len >= len && memcmp(name.ptr + name.len - len, ASIDE_SUFFIX, len) == 0 ? len : 0;
-    return name;
+    while (end > 0 && name.ptr[end - 1] >= '0' && name.ptr[end - 1] <= '9') {
+        end--;
+    }
+    end = end > 0 && end < name.len && name.ptr[end - 1] == '-' ? end - 1 : name.len;
+    return end >= len && memcmp(name.ptr + end - len, ASIDE_SUFFIX, len) == 0
+               ? kvs_slice(name.ptr, end - len)
+               : name;
 }
 
 int move_matches(const struct move *m, struct kvs_slice name)

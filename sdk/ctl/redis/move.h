@@ -95,6 +95,8 @@ void move_add_routes(struct move *m, const struct side *s);
 struct route *move_route(struct move *m, uint32_t db);
 /* Asks the target what it can keep, and both sides for their time. */
 void move_probe(struct move *m);
+/* The name under which a key is built. With `keeps_slot`, a number may follow the suffix. */
+void aside_name(struct kvs_buf *to, struct kvs_slice name, int keeps_slot);
 struct kvs_slice without_aside(struct kvs_slice name);
 int move_matches(const struct move *m, struct kvs_slice name);
 /* Counts and prints a loss. Ends the work unless it is allowed. */
@@ -139,11 +141,12 @@ void read_into_gate(void *move, uint32_t db, const struct kvs_slice *names, size
 
 /* ---- repeats.c ------------------------------------------------------------------------------- */
 
-/* What one scan has listed. It is zero at first. */
+/* What one scan has listed. It is zero at first, but for slot_ranges. */
 struct repeats {
     char last[KVS_KEY_SIZE_MAX]; /* kvs: the key of the last item */
     size_t last_len;
-    json_t *newer, *older; /* a server: digests of the last names */
+    uint32_t partition, slot_ranges; /* of that; and see struct database */
+    json_t *newer, *older;           /* a server: digests of the last names */
 };
 
 /* Notes the next name of the scan. Returns 0 if it was listed before. */

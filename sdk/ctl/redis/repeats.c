@@ -3,13 +3,12 @@
  * Recognizes the keys that SCAN lists a second time, without remembering all; see move.h.
  *
  * kvs starts again at the beginning after a failover, but it lists keys in the order of their
- * items, so the last one is enough. Redis repeats keys when its hash table shrinks: those of the
- * buckets that were merged with the next one, which it has listed only just before. */
+ * partitions and items, so the last one is enough. Redis repeats keys when its hash table shrinks:
+ * those of the buckets that were merged with the next one, which it has listed only just before. */
 #include <xxhash.h>
 
 #include "kvs/binary.h"
 #include "redis/move.h"
-#include "redis_items.h"
 
 #define RECENT_COUNT 10000u /* at least so many names of a server are remembered */
 
@@ -17,11 +16,15 @@ static int admit_in_order(struct repeats *r, struct kvs_slice name)
 {
     char room[KVS_KEY_SIZE_MAX];
     struct kvs_slice key = {room, redis_key_store(name, room)};
+    uint32_t partition;
 
     need_memory(key.len > 0);
-    if (kvs_slice_cmp(key, kvs_slice(r->last, r->last_len)) <= 0) {
+    partition = r->slot_ranges > 1 ? redis_item_partition(key, r->slot_ranges) : 0;
+    if (partition != r->partition ? partition < r->partition
+                                  : kvs_slice_cmp(key, kvs_slice(r->last, r->last_len)) <= 0) {
         return 0;
     }
+    r->partition = partition;
     memcpy(r->last, key.ptr, key.len);
     r->last_len = key.len;
     return 1;

@@ -14,6 +14,7 @@ void read_names(struct move *m, struct side *s, uint32_t db, names_fn take, void
     if (!side_may_have(s, db)) {
         return;
     }
+    repeats.slot_ranges = s->kind->slot_ranges(s, db);
     buf_begin(&page);
     do {
         struct reply r =
@@ -36,6 +37,11 @@ void read_names(struct move *m, struct side *s, uint32_t db, names_fn take, void
             move_keep_alive(m);
         }
     } while (strcmp(cursor, "0") != 0 && is_fine(&m->trouble) && !m->has_enough);
+    if (s->kind->slot_ranges(s, db) > repeats.slot_ranges && is_fine(&m->trouble)) {
+        m->trouble.is_passing = 1; /* the order has changed, so new keys may look like repeats */
+        trouble_set(&m->trouble, LATER, "a database of %s has got more partitions meanwhile",
+                    s->label);
+    }
     repeats_fini(&repeats);
     kvs_buf_fini(&page);
 }

@@ -194,7 +194,9 @@ void side_close(struct side *s)
         kvs_buf_fini(&s->output);
         kvs_buf_fini(&s->stamp);
         for (uint32_t db = 0; s->fences != NULL && db < s->database_limit; db++) {
-            kvs_buf_fini(&s->fences[db].stamp);
+            for (uint32_t i = 0; s->fences[db] != NULL && i < REDIS_PARTITIONS_MAX; i++) {
+                kvs_buf_fini(&s->fences[db][i].stamp);
+            }
         }
     }
 }

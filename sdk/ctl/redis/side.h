@@ -7,12 +7,13 @@
  *   link.c         a connection, with or without TLS
  *   side.c         what both kinds of sides share
  *   side_server.c  a server
- *   side_kvs.c     kvs
+ *   side_kvs.c     kvs;  divide.c  the partitions of its databases
  *   watch.c        changes of a key in kvs, and the fence against writes that arrive late */
 #ifndef CTL_REDIS_SIDE_H
 #define CTL_REDIS_SIDE_H
 
 #include "redis/keys.h"
+#include "redis_slots.h"
 
 #define DATABASES_MAX 1024u   /* in use at a time */
 #define IDLE_US       500000u /* below the shortest `timeout` of a server */
@@ -110,11 +111,18 @@ struct database {
     uint64_t key_count;
     uint64_t expiring_count; /* a server: at most so many of them have a deadline */
     int acks_early;          /* kvs: it acknowledges writes before they are committed */
+    uint32_t slot_ranges;    /* kvs: its number of partitions, if it has slots; otherwise 0 */
+};
+
+/* A partition of a database of kvs. */
+struct place {
+    uint32_t db, partition;
 };
 
 struct fence {
-    struct kvs_buf stamp; /* empty if it is not watched */
-    int is_in_doubt;      /* a write that was sent with this stamp may still arrive */
+    uint32_t partition_count; /* of its database when it was last used */
+    struct kvs_buf stamp;     /* empty if it is not watched */
+    int is_in_doubt;          /* a write that was sent with this stamp may still arrive */
 };
 
 struct side {
@@ -133,14 +141,14 @@ struct side {
     /* kvs. */
     const char *prefix; /* of its tables */
     struct kvs_buf replies, output, stamp;
-    struct fence *fences; /* [database_limit] */
+    struct fence **fences; /* [database_limit][REDIS_PARTITIONS_MAX]; a row may be NULL */
     int has_responded;
     int is_retried; /* an outage is a passing trouble, and is not printed */
     /* Both. */
     uint64_t replies_bytes_max;  /* of those that are asked for together */
     uint64_t whole_bytes_max;    /* of a key that is read in one step */
     uint64_t inspect_bytes_left; /* for large keys in a comparison; others come as outlines */
-    int lists_in_order;          /* SCAN, by the keys of items */
+    int lists_in_order;          /* SCAN, by partition and then by the keys of items */
     uint32_t database_limit;     /* numbers from here on are known not to exist */
     int is_version_7;            /* it has PEXPIRETIME, PXAT and the newer options of streams */
     int64_t clock_ms;            /* how far its clock is ahead of this machine's */
@@ -153,8 +161,8 @@ struct side {
 enum run {
     RUN_READ,
     RUN_PAGES,      /* reads whose replies may be large */
-    RUN_AT_ONCE,    /* the same, all of one moment */
-    RUN_WRITE,      /* in one step; see is_undone */
+    RUN_AT_ONCE,    /* the same, all of one moment for each partition */
+    RUN_WRITE,      /* in one step for each partition; see is_undone */
     RUN_REPEATABLE, /* only for side_call: a write that may arrive twice, or late */
 };
 
@@ -172,6 +180,7 @@ struct side_kind {
     /* Of these databases; a server counts only for all of them together. */
     struct counts (*counts)(struct side *s, const uint32_t *dbs, size_t count);
     void (*list_databases)(struct side *s);
+    uint32_t (*slot_ranges)(struct side *s, uint32_t db); /* see struct database */
     int (*may_have)(const struct side *s, uint32_t db);
     /* Lowers database_limit if there is no such database, or ends the work if it is forbidden. */
     void (*try_database)(struct side *s, uint32_t db);
@@ -246,17 +255,32 @@ void side_unconfirmed(struct side *s);
 void side_await_commit(struct side *s, const struct database *d);
 /* Calls its procedure, and appends the output. A write waits for its commit, whatever the
  * `acks` of the table. Returns 0 if its outcome is unknown. */
-int side_call(struct side *s, uint32_t db, enum run run, struct kvs_slice input,
+int side_call(struct side *s, struct place at, enum run run, struct kvs_slice input,
               struct kvs_buf *to);
+
+/* ---- divide.c -------------------------------------------------------------------------------- */
+
+uint32_t side_slot_ranges(struct side *s, uint32_t db); /* of kvs; see struct database */
+uint32_t side_partition_count(struct side *s, uint32_t db);
+struct place side_place(struct side *s, uint32_t db, struct kvs_slice name);
+/* Executes commands as one unit, and appends the output. Returns like side_call. */
+typedef int unit_fn(struct side *s, struct place at, enum run run, struct kvs_slice commands,
+                    struct kvs_buf *to);
+/* Gives each partition its commands, and appends the replies in the order of all. If a unit is
+ * undone, its error is the only reply, although others may have taken effect. */
+int side_divide(struct side *s, uint32_t db, enum run run, struct kvs_slice commands, unit_fn *unit,
+                struct kvs_buf *to);
 
 /* ---- watch.c --------------------------------------------------------------------------------- */
 
 /* kvs: replaces `stamp` with bytes that are different after any change of the key. */
 void side_watch(struct side *s, uint32_t db, struct kvs_slice name, struct kvs_buf *stamp);
-/* Makes kvs refuse the writes that any copy has sent to this database so far. Returns
+/* Makes kvs refuse the writes that any copy has sent to this partition so far. Returns
  * like side_call. */
-int side_raise_fence(struct side *s, uint32_t db);
+int side_raise_fence(struct side *s, struct place at);
+struct fence *side_fence(struct side *s, struct place at);
 /* Like side_call, but the commands never take effect after those of a later call. */
-int side_write_fenced(struct side *s, uint32_t db, struct kvs_slice commands, struct kvs_buf *to);
+int side_write_fenced(struct side *s, struct place at, struct kvs_slice commands,
+                      struct kvs_buf *to);
 
 #endif

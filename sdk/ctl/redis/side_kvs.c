@@ -55,6 +55,9 @@ void side_fail(struct side *s, const struct kvs_result *r)
     } else if (is_fine(t) && s->is_retried && strcmp(r->problem, "table_not_found") == 0) {
         t->is_passing = 1; /* the next try lists the tables again */
         trouble_set(t, LATER, "a database of kvs was deleted");
+    } else if (is_fine(t) && strcmp(r->problem, "layout_changed") == 0) {
+        t->is_passing = 1;
+        trouble_set(t, LATER, "a database of kvs has got more partitions meanwhile");
     } else if (is_fine(t)) {
         live(t->ctl, "");
         t->how = fail_result(t->ctl, r);
@@ -64,7 +67,7 @@ void side_fail(struct side *s, const struct kvs_result *r)
 static int call(struct side *s, uint32_t db, const char *verb, const char *route, enum run run,
                 struct kvs_slice body, struct kvs_buf *to)
 {
-    char table[KVS_TABLE_NAME_SIZE_MAX + 1], path[200];
+    char table[KVS_TABLE_NAME_SIZE_MAX + 1], path[240];
     struct kvs_result *r;
     int is_known;
 
@@ -91,17 +94,27 @@ void side_unconfirmed(struct side *s)
     trouble_set(s->trouble, UNKNOWN, "kvs does not confirm writes: see kvsctl cluster status");
 }
 
-int side_call(struct side *s, uint32_t db, enum run run, struct kvs_slice input, struct kvs_buf *to)
+int side_call(struct side *s, struct place at, enum run run, struct kvs_slice input,
+              struct kvs_buf *to)
 {
-    return call(s, db, "POST", run == RUN_READ ? "/read" : "/run?acks=all", run, input, to);
+    const char *method = run == RUN_READ ? "/read" : "/run?acks=all";
+    uint32_t count = side_partition_count(s, at.db);
+    char route[64];
+
+    (void)snprintf(route, sizeof route, "%s%cpartition=%" PRIu32 "&of=%" PRIu32, method,
+                   run == RUN_READ ? '?' : '&', at.partition, count);
+    return call(s, at.db, "POST", count == 1 ? method : route, run, input, to);
 }
 
 /* The count depends on all writes so far, so its response waits for them. */
 void side_await_commit(struct side *s, const struct database *d)
 {
-    if (d->acks_early && is_fine(s->trouble) &&
-        !side_call(s, d->number, RUN_REPEATABLE, kvs_slice_str("DBSIZE\r\n"), &s->output)) {
-        side_unconfirmed(s);
+    for (struct place at = {d->number, 0};
+         d->acks_early && at.partition < side_partition_count(s, at.db) && is_fine(s->trouble);
+         at.partition++) {
+        if (!side_call(s, at, RUN_REPEATABLE, kvs_slice_str("DBSIZE\r\n"), &s->output)) {
+            side_unconfirmed(s);
+        }
     }
     kvs_buf_clear(&s->output);
 }
@@ -134,14 +147,15 @@ static void create_table(struct side *s, uint32_t db)
     }
 }
 
-static int run_unit(struct side *s, uint32_t db, enum run run, struct kvs_slice commands)
+static int run_unit(struct side *s, struct place at, enum run run, struct kvs_slice commands,
+                    struct kvs_buf *to)
 {
-    return run == RUN_WRITE ? side_write_fenced(s, db, commands, &s->replies)
-                            : side_call(s, db, RUN_READ, commands, &s->replies);
+    return run == RUN_WRITE ? side_write_fenced(s, at, commands, to)
+                            : side_call(s, at, RUN_READ, commands, to);
 }
 
-/* The commands are one unit. If that is undone, a single error is its whole output; then each
- * read is sent alone, to find the one that causes it. */
+/* The commands of a partition are one unit. If that is undone, a single error is the whole output;
+ * then each read is sent alone, to find the one that causes it. */
 static struct kvs_slice run_in_kvs(struct side *s, uint32_t db, enum run run,
                                    const struct commands *c)
 {
@@ -150,14 +164,15 @@ static struct kvs_slice run_in_kvs(struct side *s, uint32_t db, enum run run,
     int is_known;
 
     kvs_buf_clear(&s->replies);
-    is_known = run_unit(s, db, run, rest);
+    is_known = side_divide(s, db, run, rest, run_unit, &s->replies);
     if (run != RUN_WRITE && framing_advance(&f, kvs_buf_slice(&s->replies)) != 1) {
         kvs_buf_clear(&s->replies);
         while (rest.len > 0 && is_known && is_fine(s->trouble)) {
             const char *begin = rest.ptr;
 
             (void)reply_next(&rest);
-            is_known = run_unit(s, db, run, kvs_slice(begin, (size_t)(rest.ptr - begin)));
+            is_known = side_divide(s, db, run, kvs_slice(begin, (size_t)(rest.ptr - begin)),
+                                   run_unit, &s->replies);
         }
     }
     return !is_known                                   ? kvs_slice(NULL, 0)
@@ -184,7 +199,11 @@ static void list_tables(struct side *s)
             kvs_u64_parse(kvs_slice_str(name + len), &db) == 0 && db < s->database_limit &&
             (name[len] != '0' || name[len + 1] == '\0')) {
             s->databases[s->database_count++] = (struct database){
-                .number = (uint32_t)db, .acks_early = strcmp(s_of(table, "acks"), "all") != 0};
+                .number = (uint32_t)db,
+                .acks_early = strcmp(s_of(table, "acks"), "all") != 0,
+                .slot_ranges = has(table, "slots") ? (uint32_t)least(u_of(table, "partitions"),
+                                                                     REDIS_PARTITIONS_MAX)
+                                                   : 0};
         }
     }
     json_decref(answer);
@@ -206,20 +225,19 @@ static void open_kvs(struct side *s, const char *url)
     s->prefix =
         options == NULL ? "redis-" : s_of(find_in(options, "name", "table_prefix"), "value");
     s->database_limit = limit == 0 || limit > DATABASES_MAX ? DATABASES_DEFAULT : (uint32_t)limit;
-    s->fences = kvs_arena_calloc(&s->trouble->ctl->arena, s->database_limit * sizeof *s->fences);
-    for (uint32_t db = 0; db < s->database_limit; db++) {
-        buf_begin(&s->fences[db].stamp);
-    }
+    s->fences =
+        kvs_arena_calloc(&s->trouble->ctl->arena, s->database_limit * sizeof(struct fence *));
 }
 
 static void reconnect(struct side *s)
 {
     side_list_databases(s);
     for (size_t i = 0; i < s->database_count; i++) {
-        uint32_t db = s->databases[i].number;
-
-        if (s->fences[db].is_in_doubt && !side_raise_fence(s, db)) {
-            side_unconfirmed(s);
+        for (struct place at = {s->databases[i].number, 0};
+             at.partition < side_partition_count(s, at.db); at.partition++) {
+            if (side_fence(s, at)->is_in_doubt && !side_raise_fence(s, at)) {
+                side_unconfirmed(s);
+            }
         }
     }
 }
@@ -236,16 +254,22 @@ static struct reply no_info(struct side *s, const char *section)
     return (struct reply){.text = {"", 0}};
 }
 
-static struct counts counts_of_leader(struct side *s, uint32_t db)
+static void counts_add(struct side *s, uint32_t db, struct counts *sum)
 {
     struct ctl *ctl = s->trouble->ctl;
     char table[KVS_TABLE_NAME_SIZE_MAX + 1];
     const char *path = path_of(ctl, "/v1/tables/%s/partitions", side_table(s, db, table));
-    const json_t *p =
-        json_array_get(json_object_get(ctl_peek(ctl, NULL, path, PEEK_MS), "partitions"), 0);
-    const json_t *leader = find_in(json_object_get(p, "replica_status"), "node", s_of(p, "leader"));
+    const json_t *all = json_object_get(ctl_peek(ctl, NULL, path, PEEK_MS), "partitions"), *p;
+    size_t i;
 
-    return (struct counts){u_of(leader, "leo"), u_of(leader, "evictions")};
+    json_array_foreach(all, i, p)
+    {
+        const json_t *leader =
+            find_in(json_object_get(p, "replica_status"), "node", s_of(p, "leader"));
+
+        sum->records += u_of(leader, "leo");
+        sum->evictions += u_of(leader, "evictions");
+    }
 }
 
 static struct counts counts_of(struct side *s, const uint32_t *dbs, size_t count)
@@ -253,10 +277,7 @@ static struct counts counts_of(struct side *s, const uint32_t *dbs, size_t count
     struct counts sum = {0};
 
     for (size_t i = 0; i < count && is_fine(s->trouble); i++) {
-        struct counts one = counts_of_leader(s, dbs[i]);
-
-        sum.records += one.records;
-        sum.evictions += one.evictions;
+        counts_add(s, dbs[i], &sum);
     }
     return sum;
 }
@@ -264,7 +285,9 @@ static struct counts counts_of(struct side *s, const uint32_t *dbs, size_t count
 static void begin_writing(struct side *s, uint32_t db)
 {
     create_table(s, db);
-    (void)side_raise_fence(s, db); /* or the first write does */
+    for (uint32_t i = 0; i < side_partition_count(s, db); i++) {
+        (void)side_raise_fence(s, (struct place){db, i}); /* or the first write does */
+    }
 }
 
 static int watch_begin(struct side *s, const struct key *key)
@@ -286,6 +309,7 @@ const struct side_kind KVS_SIDE = {
     .info = no_info,
     .counts = counts_of,
     .list_databases = list_tables,
+    .slot_ranges = side_slot_ranges,
     .may_have = has_table,
     .try_database = check_access,
     .create = create_table,

@@ -254,6 +254,14 @@ static void open_server(struct side *s, const char *url)
     reconnect(s);
 }
 
+static uint32_t slot_ranges(struct side *s, uint32_t db)
+{
+    struct kvs_slice info =
+        s->is_other_kvs ? side_ask(s, db, "INFO memory", NULL).text : kvs_slice("", 0);
+
+    return (uint32_t)least(number_of(info_value(info, "kvs_partitions")), REDIS_PARTITIONS_MAX);
+}
+
 static int is_in_range(const struct side *s, uint32_t db)
 {
     return db < s->database_limit;
@@ -298,6 +306,7 @@ const struct side_kind SERVER_SIDE = {
     .info = info_of,
     .counts = counts_of,
     .list_databases = list_keyspace,
+    .slot_ranges = slot_ranges,
     .may_have = is_in_range,
     .try_database = try_database,
     .create = needs_nothing,

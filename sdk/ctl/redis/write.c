@@ -2,9 +2,9 @@
  *
  * Writes keys to a side, in batches of commands; see move.h.
  *
- * A batch takes effect in one step, and has only whole keys. A key that is too large for that is
- * built aside, under a name with ASIDE_SUFFIX, and then renamed. It has a deadline until then, so
- * that a copy which is killed leaves nothing behind.
+ * A batch takes effect in one step in each partition, and has only whole keys. A key that is too
+ * large for that is built aside, under a name with ASIDE_SUFFIX, and then renamed. It has a
+ * deadline until then, so that a copy which is killed leaves nothing behind.
  *
  * Commands whose outcome is unknown are sent again, behind a fence (watch.c). Each key begins with
  * SET or DEL, so only its later pieces need care: a list is first cut back to its earlier length,
@@ -13,6 +13,7 @@
 
 #define BATCH_BYTES   (1u << 20)
 #define BATCH_MEMBERS 2000u
+#define BATCH_SHARES  8u /* with several partitions, a batch has up to so many times the members */
 #define TRIES_MAX     5
 #define ASIDE_SECONDS "600"
 
@@ -187,8 +188,10 @@ static void clear_draft(struct writer *w)
 
 static void add_to_batch(struct writer *w)
 {
+    uint64_t shares = least(side_partition_count(w->side, w->db), BATCH_SHARES);
+
     if (w->batch.bytes.len + w->draft.bytes.len > BATCH_BYTES ||
-        w->batch_members + w->draft_members > BATCH_MEMBERS) {
+        w->batch_members + w->draft_members > BATCH_MEMBERS * shares) {
         send_batch(w);
     }
     kvs_buf_append(&w->batch.bytes, w->draft.bytes.ptr, w->draft.bytes.len);
@@ -203,8 +206,7 @@ static void send_aside(struct writer *w)
 {
     close_command(w);
     if (w->aside.len == 0) {
-        kvs_buf_append(&w->aside, w->key.name.ptr, w->key.name.len);
-        kvs_buf_append_str(&w->aside, ASIDE_SUFFIX);
+        aside_name(&w->aside, w->key.name, w->side->kind->slot_ranges(w->side, w->db) > 0);
     }
     commands_add(&w->draft, "EXPIRE ? " ASIDE_SECONDS, &w->key.name);
     for (struct kvs_slice rest = kvs_buf_slice(&w->draft.bytes); rest.len > 0;) {
@@ -473,6 +475,7 @@ static int on_end(struct sink *s)
     close_command(w);
     if (w->aside.len > 0) {
         send_aside(w);
+        send_batch(w); /* if a batch is undone in one partition, all of its keys are sent again */
         commands_add(&w->draft, "RENAME ? ?", WORDS(kvs_buf_slice(&w->aside), w->key.name));
         commands_add(&w->draft, "PERSIST ?", &w->key.name);
     }

@@ -12,7 +12,7 @@ import subprocess
 import sys
 import tempfile
 
-from world import WORK, Kvs, Redis, check, connect, reserve, until
+from world import WORK, Kvs, Redis, check, connect, everything, reserve, same, until
 
 
 class Following:
@@ -242,6 +242,31 @@ def cluster_node():
     check(kvs.ctl("verify", replica.url)["compared"] == 3, kvs.said)
 
 
+def whole_cluster():
+    """The steps of the manual, as it has them."""
+    buses = [reserve() for _ in range(3)]
+    nodes = [Redis("--cluster-enabled", "yes", "--cluster-port", bus) for bus in buses]
+    for n, node in enumerate(nodes):
+        node.c("CLUSTER", "ADDSLOTSRANGE", n * 5500, min(n * 5500 + 5499, 16383))
+        node.c("CLUSTER", "MEET", "127.0.0.1", nodes[0].port, buses[0])
+    until(lambda: all(b"state:ok" in node.c("CLUSTER", "INFO") for node in nodes), "the cluster is up")
+    commands = [*[("SET", f"key:{n}", n) for n in range(300)], *[("RPUSH", f"list:{n}", *range(2500)) for n in range(4)],
+                ("XADD", "{a}s", 1, "f", "v"), ("XGROUP", "CREATE", "{a}s", "g", 0), ("SADD", "{a}b", *range(2500))]
+    for node in nodes:
+        node.c.pipeline(commands)  # each takes its own keys
+    with open(sys.argv[1] + "/sdk/manual/migrating.md", encoding="utf-8") as manual:
+        steps = re.search(r"### From Redis Cluster.*?```text\n(.*?)```", manual.read(), re.S)[1]
+    target = Kvs()
+    steps = steps.replace("old-1:6379 old-2:6379 old-3:6379", " ".join(f"127.0.0.1:{node.port}" for node in nodes))
+    done = subprocess.run(["bash", "-ec", f'kvsctl() {{ "$0" "$@" --endpoint http://127.0.0.1:{target.rest_port}; }}\n' + steps,
+                           target.build + "/bin/kvsctl"], capture_output=True, text=True, check=False)
+    check(done.returncode == 0, done.stdout + done.stderr)
+    same(everything(target, [0]), {key: value for node in nodes for key, value in everything(node, [0]).items()}, "the copy")
+    kvs.ctl("copy", f"redis://127.0.0.1:{target.port}")
+    same(everything(kvs, [0]), everything(target, [0]), "a copy of it over the Redis protocol")
+    target.stop()
+
+
 def streams():
     redis = Redis()
     redis.c.pipeline([*(("XADD", "s", i, "a", i) for i in (1, 2, 3)), ("XGROUP", "CREATE", "s", "g", 0),
@@ -268,7 +293,7 @@ def wrong_servers():
 
 kvs = Kvs()
 for case in (full_source, source_evicts_at_the_switch, full_target, idle_timeouts, outages, kvs_is_down, readers_and_losses, early_enter, replicas, failover, other_databases,
-             database_appears, deleted_table, table_deleted_while_it_is_read, cluster_node, streams, wrong_servers):
+             database_appears, deleted_table, table_deleted_while_it_is_read, cluster_node, whole_cluster, streams, wrong_servers):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         kvs.c("FLUSHALL")
         case()

@@ -21,7 +21,7 @@ from relays import relay
 from world import WORK, Kvs, Redis, check, until
 
 SEEDS = ["2-3", "6", "8-10"]  # each mode and direction
-DATABASES = [0, 2, 5]
+DATABASES = [0, 2, 5]  # in kvs, the second one has slots
 FAR_DB = 20  # kvs has no such database
 ASIDE = b":kvsctl-incomplete"
 LOG, FILE = Path(WORK, "log"), Path(WORK, "out.rdb")
@@ -70,7 +70,8 @@ class Copy:
         if self.mode == "follow" and rng.random() < 0.3:
             db, count = keys[0][0], 50 if self.is_back else 25
             self.tokens = [(db, self.prefix + b"token%d" % n) for n in range(count)]
-            self.source.write(db, [("SET", name, 1) for _, name in self.tokens])
+            for _, name in self.tokens:
+                self.source.write(db, [("SET", name, 1)])
         self.history = {key: [self.source.value(key)] for key in keys + self.tokens}
         if not self.is_back and not self.has_db and rng.random() < 0.5:
             self.lost = [self.prefix + name for name in NAMES[-3:]]
@@ -196,7 +197,7 @@ class Copy:
             allowed = copied.get(key, [MISSING if key in doomed else old])
             if status == 0:
                 allowed = allowed[-1:]
-            elif key[1].endswith(ASIDE):
+            elif ASIDE in key[1]:
                 allowed = [MISSING] + [value] * (value[1] > 0)  # it expires
             elif self.is_chosen(key) and not is_following():
                 allowed = allowed + [old] + [MISSING] * (not self.is_merge)
@@ -247,6 +248,7 @@ def run_seed(seed: int) -> None:
 
 
 kvs, redis = Kvs(), Redis("--databases", 32)
+kvs.create("redis-2", partitions=3, slots="on")
 stores = [Store(server.port, DATABASES) for server in (redis, kvs)]
 stores[1].everything()  # kvs has a table for each database, also for empty ones
 # Until then, clients go to its advertised address, past the relay.

@@ -118,5 +118,5 @@ class Store:
         return {
             (db, name): self.value((db, name))
             for db in self.databases
-            for name in self.run(db, [("KEYS", "*")])[0]
+            for name in self.c.pipeline([("SELECT", db), ("KEYS", "*")])[1]
         }

@@ -74,6 +74,9 @@ class Kvs(wire.Server):
         check("read" not in result or result["read"] == result["copied"] + result["expired"] + result["refused"], "the sum")
         return result
 
+    def create(self, name, **settings):
+        wire.expect(self.ask("POST", "/v1/tables", json.dumps({"name": name, "max_value_bytes": "16MiB", **settings}), wire.JSON), 201)
+
     def tables(self):
         return [t["name"] for t in self.ask("GET", "/v1/tables").json()["tables"]]
 

@@ -3,13 +3,14 @@
 if(TARGET transport-resp AND TARGET consensus-raft AND TARGET transport-rest)
   kvs_scripts(blocks.py caches.py compare.py data.py figures.py groups.py limits.py memory.py removals.py scripts.py shapes.py teams.py tools.py LABELS short)
   kvs_scripts(bursts.py crowds.py loops.py notices.py sessions.py sizes.py LABELS short threads)
-  kvs_scripts(slots/placement.py LABELS short)
+  kvs_scripts(slots/placement.py slots/compare_slots.py LABELS short)
+  kvs_scripts(slots/partitions.py LABELS short threads)
   if(NOT KVS_SANITIZE) # it measures the allocator
     kvs_scripts(restarts.py)
   endif()
   kvs_scripts(cluster.sh faults/failover.sh faults/loading.sh ALONE)
   add_test(NAME redis_failover_long
-    COMMAND bash ${KVS_AREA_DIR}/faults/failover.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR} 100 30)
+    COMMAND bash ${KVS_AREA_DIR}/faults/failover.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR} 100 30 30)
   set_tests_properties(redis_failover_long PROPERTIES LABELS "integration;long" TIMEOUT 3600
     SKIP_RETURN_CODE 77 RESOURCE_LOCK cluster)
 endif()

@@ -60,15 +60,16 @@ class Client(resp.Client):
             return True
 
 
-def reference():
-    """A client of a new redis-server. Without one, the test is skipped."""
-    if shutil.which("redis-server") is None:
+def reference(*options):
+    """A client of a new redis-server, or of the program in REDIS. Without one, the test is skipped."""
+    program = os.environ.get("REDIS", "redis-server")
+    if shutil.which(program) is None:
         print("skipped: there is no redis-server")
         sys.exit(77)
     work = tempfile.mkdtemp(prefix="kvs-redis-")
     atexit.register(shutil.rmtree, work, ignore_errors=True)
     address = "127.0.0.1", ports.reserve()
-    process = subprocess.Popen(["redis-server", "--bind", address[0], "--port", str(address[1]), "--save", "", "--dir", work],
+    process = subprocess.Popen([program, "--bind", address[0], "--port", str(address[1]), "--save", "", "--dir", work, *options],
                                stdout=subprocess.DEVNULL)
     atexit.register(process.kill)
 
@@ -92,6 +93,9 @@ class Server(wire.Server):
     def send(self, verb, path, body=None, status=200):
         answer = wire.expect(self.ask(verb, path, body and json.dumps(body), wire.JSON if body else ()), status)
         return answer.json() if answer.body else None
+
+    def create(self, name, **settings):
+        self.send("POST", "/v1/tables", {"name": name, "partitions": 1, "max_value_bytes": "16MiB", **settings}, 201)
 
     def metric(self, name):
         lines = self.ask("GET", "/metrics").body.decode().splitlines()

@@ -197,8 +197,8 @@ static int watches_pass(struct request *r, int (*test)(struct request *r, struct
     return holds;
 }
 
-/* The slots come first: a key of another partition would look changed, and be tried for ever. A unit
- * that is run again at once has passed, and its own undone writes must not count. */
+/* The slots come first: a key of another partition would look changed, and be tried for ever. A
+ * unit that is run again at once has passed, and its own undone writes must not count. */
 int watches_hold(struct request *r)
 {
     r->command = NULL;

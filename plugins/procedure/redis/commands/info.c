@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * INFO. It has three sources: the facts of the transport about its server, this partition, and the
- * INFO of the others, in all databases. Fields about what kvs does not do, such as forks, have the values of
- * a Redis that has never done it. Fields whose true values are not known are left out. */
+ * INFO of the others, in all databases. Fields about what kvs does not do, such as forks, have the
+ * values of a Redis that has never done it. Fields whose true values are not known are left out. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -10,7 +10,7 @@
 #include "lua/lua_private.h"
 
 #define DATABASES_MAX 1024u
-#define PARTITIONS    "kvs_partitions" /* a field that only a database with several has */
+#define PARTITIONS    "kvs_partitions" /* a field that only a database with slots has */
 
 /* The figures that are added up over the databases. */
 enum figure { USED, PEAK, LUA, EXPIRED, EVICTED, HITS, MISSES, FIGURE_COUNT };
@@ -240,7 +240,7 @@ static void memory_write(struct info *i)
     number_write(i, "number_of_cached_scripts", stored_count(c, SCRIPT_PREFIX));
     bytes_write(i, "maxmemory", limit);
     kvs_buf_printf(&i->text, "maxmemory_policy:%s\r\n", eviction_policy(c));
-    if (partition_count(c->txn) > 1) {
+    if ((c->txn->flags & KVS_TXN_SLOTS) != 0) {
         number_write(i, PARTITIONS, partition_count(c->txn));
     }
     number_write(i, "kvs_memory_bytes", server.used_bytes);

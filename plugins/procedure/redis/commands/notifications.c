@@ -3,9 +3,9 @@
  * The setting notify-keyspace-events; see changes.h.
  *
  * Each database stores it, so that it survives a failover: a part with the key NOTIFY_KEY, whose
- * value is the u32 of enum notification and the body of an ADDED_NAMES. A table with slots has a copy
- * for every SLOT_STEP-th slot instead, with that slot after the key. So each partition has one, however
- * many there are after a split or a restore. */
+ * value is the u32 of enum notification and the body of an ADDED_NAMES. A table with slots has a
+ * copy for every SLOT_STEP-th slot instead, with that slot after the key. So each partition has
+ * one, however many there are after a split or a restore. */
 #include "changes.h"
 #include "kvs/levels.h"
 

@@ -7,9 +7,9 @@
  * until it ends, or until it has rested longest when no slot is free. An unknown cursor starts
  * again at the beginning, which is allowed, because a scan may return a key twice.
  *
- * The lowest bits of such a cursor are its partition, by which the transport routes it. A scan takes
- * one partition after the other. If they are split meanwhile, its number stands for the same keys
- * or earlier ones, so it misses none. */
+ * The lowest bits of such a cursor are its partition, by which the transport routes it. A scan
+ * takes one partition after the other. If they are split meanwhile, its number stands for the same
+ * keys or earlier ones, so it misses none. */
 #include "commands.h"
 
 #define SLOTS         4096u

@@ -147,8 +147,8 @@ static int library_delete(struct call *c, struct kvs_slice name)
 
 enum search { FUNCTION_FOUND, FUNCTION_MISSING, FUNCTION_ENDED /* with a reply, or a question */ };
 
-/* Finds the value of the item of the function's library: among those of this database if the variant
- * is OWN_LIBRARIES, otherwise in database 0. */
+/* Finds the value of the item of the function's library: among those of this database if the
+ * variant is OWN_LIBRARIES, otherwise in database 0. */
 static enum search library_search(struct call *c, struct kvs_slice *ret)
 {
     uint32_t is_own = call_has(c, OWN_LIBRARIES);

@@ -7,8 +7,8 @@
  * newest EVALS_MAX of those are kept. Where SCRIPT LOAD finds no room, it stores the script as EVAL
  * does: clients need it to release locks and to finish jobs.
  *
- * A script belongs to the cluster. A partition that lacks it asks the others, and keeps a copy as if
- * it had come with EVAL.
+ * A script belongs to the cluster. A partition that lacks it asks the others, and keeps a copy as
+ * if it had come with EVAL.
  *
  *   item   key: SCRIPT_PREFIX; the first slot of the partition, unless that is 0; SHA-1
  *          value: u64 time of its first EVAL, or 0 after SCRIPT LOAD; text */

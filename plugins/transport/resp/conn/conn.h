@@ -117,7 +117,8 @@ TAILQ_HEAD(open_calls, call);
  * request has assumed another. */
 struct layout {
     uint32_t count;
-    /* For numbers.c: the calls that have a number, and the last one that may assume another count. */
+    /* For numbers.c: the calls that have a number, and the last one that may assume another
+     * count. */
     struct open_calls open;
     uint64_t outdated_number;
 };

@@ -3,13 +3,13 @@
  * Lets the commands of a pipeline run ahead of their turn, so that each partition gets all of its
  * own in one frame; see shares.h. Otherwise nearly every command would need a commit.
  *
- * A window is a piece of the input whose commands are divided into shares. Sending these consumes no
- * input. When it is the turn of a command, its share has one of these for it:
+ * A window is a piece of the input whose commands are divided into shares. Sending these consumes
+ * no input. When it is the turn of a command, its share has one of these for it:
  *
  *   a reply or an error   that is taken, together with the command
  *   nothing               its frame was cut short, and the shares that have nothing are sent again
- *   it is returned        the command needs something, or has another partition now. It goes into an
- *                         ordinary frame, like the later ones of its share
+ *   it is returned        the command needs something, or has another partition now. It goes into
+ *                         an ordinary frame, like the later ones of its share
  *
  * A partition executes its share from the beginning, so the order holds within each slot. A window
  * ends before any command whose order with those of other slots can be seen, such as PUBLISH. */
@@ -164,7 +164,8 @@ static void window_find(struct conn *c)
 
 /* ---- running it ------------------------------------------------------------------------------ */
 
-/* A share that still has replies waits, so that a window never holds more than one output of each. */
+/* A share that still has replies waits, so that a window never holds more than one output of
+ * each. */
 static void window_send(struct conn *c)
 {
     struct ahead *a = c->ahead;

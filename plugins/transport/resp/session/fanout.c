@@ -2,9 +2,9 @@
  *
  * Executes one command in several partitions, and joins their replies; see shares.h.
  *
- * A command with keys sends each partition its own, and any other goes to all. It stays in the input
- * until it has its reply. If a part fails, the command does. If the table turns out to have other
- * partitions, the command is divided again, without the keys that it has written. */
+ * A command with keys sends each partition its own, and any other goes to all. It stays in the
+ * input until it has its reply. If a part fails, the command does. If the table turns out to have
+ * other partitions, the command is divided again, without the keys that it has written. */
 #include "shares.h"
 
 #define KEY_DONE        UINT16_MAX

@@ -434,7 +434,8 @@ static void replies_take(struct conn *c, const struct output *o)
 }
 
 /* Returns whether the commands should be sent again in other frames: the table has other
- * partitions; the leader runs 0.3; or the token or the table is wrong, which does not concern all commands of a FRAME_MIXED. */
+ * partitions; the leader runs 0.3; or the token or the table is wrong, which does not concern all
+ * commands of a FRAME_MIXED. */
 static int falls_back(struct conn *c, const struct call *call)
 {
     if (call->is_outdated) {

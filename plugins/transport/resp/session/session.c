@@ -2,8 +2,8 @@
  *
  * Takes commands from the input of a connection; see session.h.
  *
- * Commands that follow each other and go to the same partition form one frame. That of a database also
- * takes whole transactions, PUBLISH and PING, so that they share its commit. The others are
+ * Commands that follow each other and go to the same partition form one frame. That of a database
+ * also takes whole transactions, PUBLISH and PING, so that they share its commit. The others are
  * answered here, one at a time: those about the connection, those that MULTI queues, and wrong
  * ones. */
 #include "shares.h"
@@ -227,8 +227,8 @@ static void stretch_add(struct stretch *s, const struct command *next,
     s->last = next;
 }
 
-/* Finds the commands that share a frame with the first, which goes to this partition. There are none
- * if that is a MULTI whose transaction does not fit. */
+/* Finds the commands that share a frame with the first, which goes to this partition. There are
+ * none if that is a MULTI whose transaction does not fit. */
 static struct stretch stretch_find(struct conn *c, const struct command *first, int is_routed,
                                    uint32_t partition)
 {

@@ -64,8 +64,8 @@ void shares_send(struct shares *all, struct conn *c);
 /* These three need c->ahead. */
 void ahead_weigh(const struct ahead *a, struct weight *w);
 void ahead_end(struct conn *c);
-/* Takes the replies of the next commands if they have run ahead, or starts a job for them. Returns 0
- * if they need an ordinary frame. */
+/* Takes the replies of the next commands if they have run ahead, or starts a job for them. Returns
+ * 0 if they need an ordinary frame. */
 int ahead_step(struct conn *c);
 /* Returns 0, and does nothing, unless the next commands may run ahead in several partitions. */
 int ahead_begin(struct conn *c);

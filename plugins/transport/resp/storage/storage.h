@@ -16,8 +16,8 @@
 
 /* A frame on its way to the leader of a partition and back. After a failure that may pass, it is
  * sent again for retry_timeout. A missing table is created. Once an attempt may have had an effect,
- * the call is in doubt: it keeps its bytes, its place and its number. Only its output ends the doubt, or
- * layout_changed, which storage says only after it has looked for earlier attempts.
+ * the call is in doubt: it keeps its bytes, its place and its number. Only its output ends the
+ * doubt, or layout_changed, which storage says only after it has looked for earlier attempts.
  *
  *   IDLE -> SENT -> IDLE, and `done` is called
  *            ^ |
@@ -76,7 +76,8 @@ struct call *call_for_line(struct hub *hub, struct line *line, struct kvs_slice 
 void call_abandon(struct call *call);
 /* To be called when the client may have left: its write then no longer waits for a leader. */
 void call_doubt(struct call *call);
-/* Starts call->frame for the first partition of the connection's database, without the right to write. */
+/* Starts call->frame for the first partition of the connection's database, without the right to
+ * write. */
 void frame_begin(struct call *call, enum frame_kind kind, struct kvs_slice context);
 void frame_begin_with_facts(struct call *call, enum frame_kind kind, struct kvs_slice facts,
                             struct kvs_slice context);
@@ -254,7 +255,8 @@ struct member {
     void (*told)(struct member *m, enum event_kind kind, struct kvs_slice body);
 };
 
-/* Adds the member to a frame, and first to the line for its partition and token unless it is in one. */
+/* Adds the member to a frame, and first to the line for its partition and token unless it is in
+ * one. */
 void member_add(struct member *m, struct call *call);
 /* Takes the body of the NOTE_LINE that answers such a frame. */
 void member_confirm(struct member *m, struct kvs_slice note);

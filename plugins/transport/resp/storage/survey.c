@@ -3,8 +3,8 @@
  * Puts the questions of a unit to other partitions; see "Questions" in redis_frame.h.
  *
  * One question follows the other, and each goes to several partitions at once, those of its own
- * database first. Most databases usually have no table, which takes a look at the newest map to tell.
- * If one turns out to have other partitions than were asked, the question is put again. */
+ * database first. Most databases usually have no table, which takes a look at the newest map to
+ * tell. If one turns out to have other partitions than were asked, the question is put again. */
 #include "storage.h"
 
 /* A database that has no leader must not hold up the others for long. But a script is worth waiting

@@ -2,9 +2,10 @@
 # SPDX-License-Identifier: MIT
 #
 # A client whose server stays up does not notice a failover. Leaders are killed, paused and cut off, while a job queue
-# runs, and then while replies are compared with those of redis-server. If the clients' server leads, it is deposed, too.
+# runs, and then while replies are compared with those of redis-server, and then under pipelines and fan-outs in a database
+# with slots. If the clients' server leads, it is deposed, too.
 #
-#   failover.sh SOURCE_DIR BUILD_DIR [QUEUE_FAILOVERS COMPARED_FAILOVERS]
+#   failover.sh SOURCE_DIR BUILD_DIR [QUEUE_FAILOVERS COMPARED_FAILOVERS SLOTS_FAILOVERS]
 set -euo pipefail
 # shellcheck disable=SC2034 # for cluster.sh
 source_dir=$1 build_dir=$2 KVS_NET=${3:+proxy}
@@ -40,6 +41,7 @@ has_preferred() { # TABLE
 settle() {
     wait_isr redis-0 3 120
     wait_isr redis-channels 3 120
+    wait_isr redis-1 3 120
 }
 
 fail_over() { # TABLE
@@ -71,14 +73,14 @@ fail_over() { # TABLE
     more_rounds
 }
 
-run() { # LOAD FAILOVERS
+run() { # LOAD TABLE FAILOVERS
     rm -f "$work/rounds" "$work/stop"
     PYTHONPATH=$tests "${mortal[@]}" python3 -B "$tests/faults/failover_load.py" "$source_dir" "$build_dir" \
         "$1" "$work" "$port" "$(node_url $own)" &
     load_pid=$!
     more_rounds
-    for i in $(seq "$2"); do
-        fail_over redis-0
+    for i in $(seq "$3"); do
+        fail_over "$2"
         [ $((i % 7)) != 0 ] || fail_over redis-channels
     done
     touch "$work/stop"
@@ -92,8 +94,11 @@ for name in redis-0 redis-channels; do # both begin with the same leader
     ask metadata "/v1/tables/$name/partitions/0/reassign" --json '{"replicas":["storage-2","storage-3","storage-1"]}' >/dev/null
     wait_for 60 "the leader of $name" has_preferred $name
 done
-run queue "${3:-2}"
-run compare "${4:-1}"
+table_create '{"name":"redis-1","partitions":4,"slots":"on"}'
+run queue redis-0 "${3:-2}"
+run compare redis-0 "${4:-1}"
+[ -n "${5:-}" ] || faults=(strand)
+run slots redis-1 "${5:-1}"
 repeats=$(node_get $own /metrics | awk '$1 == "kvs_redis_repeated_total" { print $2 }')
 [ "$repeats" -gt 0 ] || fail "no command was in doubt"
 echo "$fault_count failovers, $repeats requests in doubt"

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The clients of failover.sh. They never retry, and any error or wrong reply ends the program.
 
-    failover_load.py SOURCE_DIR BUILD_DIR queue|compare FOLDER PORT URL
+    failover_load.py SOURCE_DIR BUILD_DIR queue|compare|slots FOLDER PORT URL
 
 They work until FOLDER/stop exists. FOLDER/rounds counts how often each has been answered."""
 import itertools
@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import compare
-from world import Client, check, reference
+from world import Client, check, reference, tags
 
 FOLDER, PORT, URL = sys.argv[4:]
 WORKERS = 3
@@ -150,6 +150,25 @@ def compare_all(name: str) -> None:
     print(f"{(seed + 1) * compare.COMMANDS_PER_SEED} commands had equal replies")
 
 
+def count_in_shares(name: str) -> None:
+    """A pipeline that runs ahead in four partitions."""
+    r, keys = connect(), [tag + name.encode() for tag in tags(4)]
+    r.gives("OK", "SELECT", 1)
+    for n in steps(name):
+        replies = r.pipeline([["INCR", key] for key in keys * 2])
+        check(replies == [2 * n - 1] * 4 + [2 * n] * 4, f"pipeline {n}: {replies}")
+
+
+def fan_out(name: str) -> None:
+    """A part of DEL that ran twice would not count its key."""
+    r, keys = connect(), [tag + name.encode() for tag in tags(4)]
+    r.gives("OK", "SELECT", 1)
+    for n in steps(name):
+        r.gives("OK", "MSET", *[word for key in keys for word in (key, n)])
+        r.gives([b"%d" % n] * 4, "MGET", *keys)
+        r.gives(4, "DEL", *keys)
+
+
 def start(work: Callable[[str], None], name: str) -> threading.Thread:
     def guarded() -> None:
         try:
@@ -202,5 +221,8 @@ def queue() -> None:
 failures: list[str] = []
 if sys.argv[3] == "queue":
     queue()
+elif sys.argv[3] == "slots":
+    loads = (count_in_shares, fan_out)
+    watch([start(f, f"{f.__name__}{i}") for f in loads for i in range(WORKERS)])
 else:
     watch([start(compare_all, "compare")])
