@@ -5,24 +5,39 @@
 
 #include "kvs/procedure.h"
 
-/* CRC-16/XMODEM of the key, or of its first part in braces unless that is empty. */
+/* CRC-16/XMODEM takes two bytes at a time. The tables have the CRC of each byte alone, and followed
+ * by a zero. */
+#define FOLDED(b)      ((b) ^ (b) >> 4)
+#define OF_BYTE(b)     ((FOLDED(b) << 12 ^ FOLDED(b) << 5 ^ FOLDED(b)) & 0xffff)
+#define OF_PAIR(b)     ((OF_BYTE(b) << 8 ^ OF_BYTE(OF_BYTE(b) >> 8)) & 0xffff)
+#define FOUR(of, b)    of(b), of((b) + 1), of((b) + 2), of((b) + 3)
+#define SIXTEEN(of, b) FOUR(of, b), FOUR(of, (b) + 4), FOUR(of, (b) + 8), FOUR(of, (b) + 12)
+#define QUARTER(of, b)                                                                             \
+    SIXTEEN(of, b), SIXTEEN(of, (b) + 16), SIXTEEN(of, (b) + 32), SIXTEEN(of, (b) + 48)
+#define ALL_BYTES(of) QUARTER(of, 0), QUARTER(of, 64), QUARTER(of, 128), QUARTER(of, 192)
+
+static uint32_t crc16(const unsigned char *at, size_t len)
+{
+    static const uint16_t LAST[256] = {ALL_BYTES(OF_BYTE)}, FIRST[256] = {ALL_BYTES(OF_PAIR)};
+    uint32_t crc = len % 2 == 0 ? 0 : LAST[*at];
+
+    for (size_t i = len % 2; i < len; i += 2) {
+        crc = (uint32_t)FIRST[crc >> 8 ^ at[i]] ^ LAST[(crc & 0xff) ^ at[i + 1]];
+    }
+    return crc;
+}
+
+/* The CRC of the key, or of its first part in braces unless that is empty. */
 uint32_t redis_cluster_slot(struct kvs_slice name)
 {
     const char *left = name.len == 0 ? NULL : memchr(name.ptr, '{', name.len);
     const char *right =
         left == NULL ? NULL : memchr(left, '}', name.len - (size_t)(left - name.ptr));
-    uint32_t crc = 0;
 
     if (right != NULL && right > left + 1) {
         name = kvs_slice(left + 1, (size_t)(right - left - 1));
     }
-    for (size_t i = 0; i < name.len; i++) {
-        uint32_t x = (crc >> 8 ^ (unsigned char)name.ptr[i]) & 0xff;
-
-        x ^= x >> 4;
-        crc = (crc << 8 ^ x << 12 ^ x << 5 ^ x) & 0xffff;
-    }
-    return crc % REDIS_SLOT_COUNT;
+    return crc16((const unsigned char *)name.ptr, name.len) % REDIS_SLOT_COUNT;
 }
 
 static int is_letter(unsigned char byte)

@@ -80,11 +80,21 @@ static int key_admit(struct call *c, struct kvs_slice key)
     return slot_admit(r, redis_key_slot(key), key);
 }
 
+/* Such a unit cannot cross slots, and its transport has routed it by that key. */
+static int has_only_key(const struct call *c)
+{
+    return c->place == CALL_ALONE && c->command->first_key > 0 &&
+           c->command->first_key == c->command->last_key && !keys_move(c->command);
+}
+
 int slots_admit(struct call *c)
 {
     struct request *r = c->request;
     struct keys keys;
 
+    if (has_only_key(c)) {
+        return 1;
+    }
     if (c->place != CALL_ALONE && r->bound == BOUND_SLOT && command_is(c->command, ALL_KEYS)) {
         return slot_leave(r,
                           "CROSSSLOT '%s' concerns all slots, so it cannot be part of a "

@@ -190,28 +190,34 @@ static struct kvs_slice header_of(struct kvs_request *req, const char *name, uin
                : kvs_slice(NULL, 0);
 }
 
+/* Returns the value of the parameter that begins like this name, or NULL if the call has none. */
+static const char *param_find(const struct call *call, const char *name, const char **ret_name)
+{
+    switch (name[0]) {
+    case 't':
+        *ret_name = "table";
+        return call->table;
+    case 'p':
+        *ret_name = name[1] == 'r' ? "procedure" : "partition";
+        return name[1] == 'r' ? "redis" : call->place.count > 1 ? call->partition_text : NULL;
+    case 'o':
+        *ret_name = "of";
+        return call->place.count > 1 ? call->count_text : NULL;
+    case 'a':
+        *ret_name = "acks";
+        return call->needs_all ? "all" : NULL;
+    default:
+        *ret_name = "wait";
+        return call->wait_ms > 0 ? call->wait_text : NULL;
+    }
+}
+
 static struct kvs_slice param_of(struct kvs_request *req, const char *name, uint32_t nth)
 {
-    const struct call *call = (struct call *)req;
+    const char *known, *value = param_find((struct call *)req, name, &known);
 
-    if (nth == 0 && name[0] == 't' && strcmp(name, "table") == 0) {
-        return kvs_slice_str(call->table);
-    }
-    if (nth == 0 && name[0] == 'p' && strcmp(name, "procedure") == 0) {
-        return kvs_slice_str("redis");
-    }
-    if (call->place.count > 1 && nth == 0 && strcmp(name, "partition") == 0) {
-        return kvs_slice_str(call->partition_text);
-    }
-    if (call->place.count > 1 && nth == 0 && strcmp(name, "of") == 0) {
-        return kvs_slice_str(call->count_text);
-    }
-    if (nth == 0 && call->needs_all && strcmp(name, "acks") == 0) {
-        return kvs_slice_str("all");
-    }
-    return nth == 0 && call->wait_ms > 0 && strcmp(name, "wait") == 0
-               ? kvs_slice_str(call->wait_text)
-               : kvs_slice(NULL, 0);
+    return value != NULL && nth == 0 && strcmp(name, known) == 0 ? kvs_slice_str(value)
+                                                                 : kvs_slice(NULL, 0);
 }
 
 static void table_name(struct call *call)
