@@ -43,7 +43,7 @@ int part_may_read(const struct part *part, uint32_t read)
     if (read != READ_ANY) {
         return partition_may_read(part->partition, read);
     }
-    return part_whole(part) && !part->stale;
+    return part_whole(part) && !part->stale && !partition_is_frozen(part->partition);
 }
 
 int part_in_touch(const struct part *part)
@@ -233,6 +233,11 @@ void roles_take(struct loop *l, const struct table *t, struct part *part)
     }
     part->adding = pl->adding;
     part->rests = 0;
+    if (t->parent_id != 0) {
+        role_enter(part, ROLE_CHILD);
+        child_place(part);
+        return;
+    }
     if (pl->replica_count == 1 && is_trusted_alone(l, pl)) {
         partition_replicated_set(part->partition, 0);
         lead_alone(l, part, pl);
@@ -284,6 +289,7 @@ static void on_round(struct kvs_task *task)
         if (!part->closed) {
             role_continue(l, part);
         }
+        child_look(part);
         l->has_idle_news |= part->is_awaited;
         part->is_awaited = 0; /* fetch_progress sets it again */
     }
