@@ -88,13 +88,12 @@ int relocate_run(struct request *r)
                            memcmp(after.ptr, MARKER_PREFIX, PREFIX_SIZE) != 0))) {
         return KVS_EINVAL;
     }
-    c->command = &COMMANDS[CMD_copy];
     kvs_arena_init(&c->arena, r->db->host, NULL, 0);
     unit_begin(r);
     r->db->is_rearranging = 1;
-    if (after.len == 0) {
-        p.met_count += (uint64_t)notifications_relocate(c);
-    }
+    c->command = &COMMANDS[CMD_config]; /* which a full table does not refuse */
+    p.met_count = after.len == 0 && notifications_relocate(c);
+    c->command = &COMMANDS[CMD_copy];
     cursor = markers_walk(&p, after.len == 0 ? kvs_slice(NULL, 0) : after);
     r->db->is_rearranging = 0;
     reply_array(&r->out, 2);
