@@ -3,9 +3,9 @@
  * Prepares a table with slots for more partitions; see FRAME_RELOCATE in redis_frame.h.
  *
  * The members of a collection are in another slot than its key if an earlier release has written
- * them, or if it was renamed across slots. Such a collection is copied onto its own key, and so gets
- * a new id. Clients see no change. Its former marker stays misplaced until the cleaner has deleted
- * it, so the caller repeats its passes until none is left.
+ * them, or if it was renamed across slots. Such a collection is copied onto its own key, and so
+ * gets a new id. Clients see no change. Its former marker stays misplaced until the cleaner has
+ * deleted it, so the caller repeats its passes until none is left.
  *
  * A frame is one unit, and copies at most one large collection. */
 #include "commands/changes.h"
@@ -88,13 +88,12 @@ int relocate_run(struct request *r)
                            memcmp(after.ptr, MARKER_PREFIX, PREFIX_SIZE) != 0))) {
         return KVS_EINVAL;
     }
-    c->command = &COMMANDS[CMD_copy];
     kvs_arena_init(&c->arena, r->db->host, NULL, 0);
     unit_begin(r);
     r->db->is_rearranging = 1;
-    if (after.len == 0) {
-        p.met_count += (uint64_t)notifications_relocate(c);
-    }
+    c->command = &COMMANDS[CMD_config]; /* which a full table does not refuse */
+    p.met_count = after.len == 0 && notifications_relocate(c);
+    c->command = &COMMANDS[CMD_copy];
     cursor = markers_walk(&p, after.len == 0 ? kvs_slice(NULL, 0) : after);
     r->db->is_rearranging = 0;
     reply_array(&r->out, 2);
