@@ -334,7 +334,9 @@ static void node_open(struct replica_world *w, uint32_t i)
         n->s->loops[k].purger.work_max = 3; /* a small number, so that it takes several rounds */
     }
     n->table = (struct table){.id = 1,
-                              .partition_count = 1,
+                              .first_id = 1,
+.partition_count = 1,
+.root_count = 1,
                               .secondary_count = w->secondary_count,
                               .acks = 2,
                               .ordered = (w->flags & REPLICA_HASH) == 0,

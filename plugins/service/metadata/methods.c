@@ -137,7 +137,7 @@ static const struct kvs_answer TABLE_CREATED[] = {
 };
 static const struct kvs_answer TABLE_ANSWER[] = {ONE_ANSWER(200, "Table", "the table")};
 static const struct kvs_answer ALTER_ANSWER[] = {
-    ONE_ANSWER(200, "TableOrPlan", "the table; with dry_run, the plan of the split")};
+    ONE_ANSWER(200, "Table", "the table; with dry_run, `servers` is the plan of the split")};
 static const struct kvs_answer TABLES_ANSWER[] = {
     ONE_ANSWER(200, "Tables", "the tables that the token covers, by name")};
 static const struct kvs_answer DROPPED[] = {

@@ -38,15 +38,12 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "removes replicas.), partitions?: integer 1..256 (A job splits the table to 2 to 8 times as "
      "many; the present number cancels it. Only `servers` may come with it.), servers?: [string] "
      "(Where the new partitions go; default: anywhere.), " FIRST_EPOCH "}"},
-    {"SplitPlan", "{servers: [{name: string, replicas: integer, bytes: integer (Of these replicas, "
-                  "in addition to the table until the split ends.)}]}"},
-    {"TableOrPlan", "Table|SplitPlan"},
     {"Table", "{id: integer, state?: string, created_at?: integer, ttl_ms?: integer, hash: "
               "{algorithm?: string, version?: integer, seed?: string}, first_id?: integer (Its id "
               "before the first split.), roots?: integer (Its partitions before the first split.), "
               "split_at?: integer (When it was last split.), split?: {partitions: integer, state: "
               "'copying'|'switching', progress: number (From 0 to 1.)} (While it is being split.), "
-              "job?: Job (After a change "
+              "servers?: [{name: string, replicas: integer, bytes: integer}] (With dry_run: what a split would add to each.), job?: Job (After a change "
               "of replication_factor or partitions.), alter_count?: integer (Only in the map: how "
               "often it was "
               "changed.), altered_at?: integer (Only in the map: when it was last changed.), "

@@ -18,6 +18,7 @@ TABLES = 'kvs.v1.Tables/'
 # Values that the schema cannot suggest. With one server, the numbers of replicas have only one.
 VALUES = dict(ttl='5h', index='hash', compression='zlib', replication_factor=1, min_in_sync_replicas=1)
 NO_SETTINGS = {'name', 'first_epoch', 'indexes', 'add_indexes', 'drop_indexes'}
+A_SPLIT = {'partitions', 'servers'}  # as a change, they start a job
 OPTIONS = dict(index='keys')  # of kvsctl, if they are not named after their setting
 
 
@@ -67,7 +68,7 @@ def options(settings):
 schemas = json.loads(rest('/openapi.json'))['components']['schemas']
 usual = json.loads(rest('/v1/tables', b'{"name": "usual", "partitions": 1}'))  # more would fix `slots`
 ALL = {name: unusual(name, s) for name, s in schemas['TableSpec']['properties'].items() if name not in NO_SETTINGS}
-LATER = {name: ALL[name] for name in schemas['TablePatch']['properties'] if name not in NO_SETTINGS}
+LATER = {name: ALL[name] for name in schemas['TablePatch']['properties'] if name not in NO_SETTINGS | A_SPLIT}
 del LATER['replication_factor']  # it cannot change together with other settings
 
 reply = c.unary(TABLES + 'Create', spec=dict(for_grpc('TableSpec', ALL), name='first'))

@@ -62,6 +62,9 @@ value_is cache fox red
 value_is settings fox red
 value_is people ann '{"id":"ann","age":41}'
 
+run_page growing
+value_is visits ann apples
+
 run_page errors
 grep -q table_not_found "$work/out" || fail "errors.md: $(cat "$work/out")"
 

@@ -48,8 +48,8 @@ static void assert_whole_after_a_restart(struct world *w)
 static void test_table__other_hash_or_partitions__is_refused(void **state)
 {
     static const char *const CHANGES[][2] = {
-        {"\"seed\"", "\"algorithm\":\"slots-crc16\",\"seed\""},
-        {"\"seed\"", "\"algorithm\":\"jump-xxh3-64\",\"version\":2,\"seed\""},
+        {"\"seed\"", "\"algorithm\":\"ring-crc64\",\"seed\""},
+        {"\"seed\"", "\"algorithm\":\"jump-xxh3-64\",\"version\":3,\"seed\""},
         {"\"partitions\":2", "\"partitions\":4"},
         {"\"partitions\":2", "\"partitions\":1"},
     };
@@ -71,7 +71,7 @@ static void test_table__other_hash_or_partitions__is_refused(void **state)
 static void test_start__unknown_hash_or_higher_level__keeps_its_data(void **state)
 {
     static const char *const CHANGES[][3] = {
-        {"\"seed\"", "\"algorithm\":\"slots-crc16\",\"seed\"", "its hash is unknown"},
+        {"\"seed\"", "\"algorithm\":\"ring-crc64\",\"seed\"", "its hash is unknown"},
         {"\"tables\":[", "\"feature_level\":99,\"tables\":[],\"others\":[", "feature level 99"},
     };
 

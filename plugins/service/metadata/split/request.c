@@ -97,6 +97,21 @@ struct portion {
     uint64_t replicas, bytes;
 };
 
+/* Responds with the table and the plan. */
+static void plan_reply(struct metadata *self, struct kvs_request *req, json_t *take_servers)
+{
+    const struct meta_table *t = tables_wanted(self, req);
+    json_t *o = t == NULL ? NULL : split_table_view(&self->view->state, t);
+
+    if (json_object_set_new(o, "servers", take_servers) != 0) {
+        json_decref(o);
+        o = NULL;
+    }
+    if (t != NULL) {
+        metadata_reply(self, req, 200, o);
+    }
+}
+
 static json_t *portions_json(const struct meta_state *s, const struct portion *portions)
 {
     json_t *list = json_array();
@@ -109,7 +124,7 @@ static json_t *portions_json(const struct meta_state *s, const struct portion *p
                                                   "bytes", (json_int_t)portions[slot].bytes));
         }
     }
-    return json_pack("{s:o}", "servers", list);
+    return list;
 }
 
 /* Returns whether the nodes have room for a second copy of the table; otherwise it responds. A
@@ -149,7 +164,7 @@ static void plan_follow(const struct survey_plan *v)
         return;
     }
     if (req->args[ARG_DRY_RUN].u != 0) {
-        metadata_reply(v->self, req, 200, portions_json(&v->census.state, portions));
+        plan_reply(v->self, req, portions_json(&v->census.state, portions));
         return;
     }
     metadata_propose(v->self, req,
@@ -244,7 +259,7 @@ void split_request(struct metadata *self, struct kvs_request *req)
         metadata_problem(self, req, 400, "invalid_body", 0,
                          "'partitions' must be a number above 0");
     } else if (partitions == t->spec.partitions && is_dry) {
-        metadata_reply(self, req, 200, json_pack("{s:[]}", "servers"));
+        plan_reply(self, req, json_array());
     } else if (partitions == t->spec.partitions && is_split) {
         metadata_propose(self, req,
                          json_pack("{s:s, s:I}", "op", "job.cancel", "id",
