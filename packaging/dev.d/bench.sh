@@ -56,6 +56,13 @@ bench_loops() {
     bench_publish loops build/bench-loops.md
 }
 
+bench_slots() {
+    build_release --target core/all plugins/all load
+    printf '| what | kvs | compared with | ratio |\n|---|---|---|---|\n' >build/bench-slots.md
+    BUILD=$PWD/build DURATION=${DURATION:-1} bash tests/bench/slots/run.sh | tee -a build/bench-slots.md
+    bench_publish slots build/bench-slots.md
+}
+
 # bench_rows NAME SCRIPT..: runs scripts, and writes their rows to the table build/bench-NAME.md
 bench_rows() {
     local table=build/bench-$1.md script
@@ -77,12 +84,13 @@ verb_bench() {
     install_missing python3-redis nghttp2-client valgrind # what the benchmarks compare and measure with
     bench_valkey
     bench_etcd
-    [ $# -gt 0 ] || set -- speed loops redis server servers
+    [ $# -gt 0 ] || set -- speed loops redis slots server servers
     for name in "$@"; do
         case $name in
             speed) bench_versus speed speed replicas; continue ;;
             loops) bench_loops; continue ;;
             redis) bench_versus redis redis; continue ;;
+            slots) bench_slots; continue ;;
             cluster) scripts=(cluster failover catchup) ;;
             *) read -ra scripts <<<"${tables[$name]:-$name}" ;;
         esac

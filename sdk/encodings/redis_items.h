@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * The keys and content types of the items that hold the data of Redis. This is a released format:
- * store/store.h of procedure-redis explains it, and the manual has it under "The data as items".
+ * store/store.h of procedure-redis explains it, and format.md beside that has the bytes.
  * kvsctl meets these items in backups and in the changes of a table. */
 #ifndef REDIS_ITEMS_H
 #define REDIS_ITEMS_H

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * See redis_level.h. The format is that of "The data as items" in the manual on the Redis
- * protocol. */
+ * See redis_level.h. The format is in format.md of procedure-redis. */
 #include "redis_level.h"
 
 #include "kvs/binary.h"

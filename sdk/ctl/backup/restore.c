@@ -201,7 +201,7 @@ static enum outcome check_partitions(struct restore *r, const struct target *t)
     uint64_t count =
         t->there != NULL ? u_of(t->there, "partitions") : option_number(ctl, "partitions", 1);
 
-    if (count == 1 || u_of(definition, "partitions") != 1 ||
+    if (count == 1 || (u_of(definition, "partitions") != 1 && !has(definition, "slots")) ||
         strcmp(s_of(t->there != NULL ? t->there : definition, "slots"), "on") == 0 ||
         !is_for_redis(ctl, t->name)) {
         return DONE;

@@ -3,6 +3,8 @@
 import hashlib
 import os
 import signal
+import socket
+import struct
 import subprocess
 import sys
 import tempfile
@@ -136,14 +138,25 @@ def the_transport_follows_the_number_of_partitions() -> None:
         expect(client, *steps)
 
 
+def clients_may_leave_at_any_time() -> None:
+    commands = [[("INCR", tag) for tag in TAGS * 50], [("MSET", *[word for tag in TAGS for word in (tag, 1)])] * 50, [("INFO",)] * 5]
+    before = int(r.info("connected_clients"))
+    for n in range(30):
+        client = connect()
+        client.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", n % 2, 0))
+        client.sock.sendall(b"".join(map(encode, commands[n % 3])))
+        client.close()
+    until(lambda: int(r.info("connected_clients")) <= before, "their connections are closed")
+
+
 def a_server_that_stops_answers_what_has_run() -> None:
     """Whatever it has executed, the client gets its reply."""
     r.sock.sendall(b"".join(encode(("INCR", TAGS[n % 8])) for n in range(20_000)))
     count = r.read()
     server.signal(signal.SIGTERM)
     try:
-        while r.read():
-            count += 1
+        while True:
+            count += isinstance(r.read(), int)
     except ConnectionResetError:  # input was left unread, so the last replies may be lost
         count = None
     except ConnectionError:
@@ -183,7 +196,7 @@ server = Server(PATIENT, "plugins.procedure.redis.pops.turn_timeout=1m")
 server.create("redis-1", partitions=8, slots="on")
 for case in (a_pipeline_takes_one_request_for_each_partition, replies_keep_their_order, commands_fan_out, a_part_that_fails_is_not_hidden,
              units_stay_within_a_slot, warn_only_reports, clients_wait_in_each_partition, all_partitions_tell_of_changes,
-             the_transport_follows_the_number_of_partitions, a_server_that_stops_answers_what_has_run):
+             the_transport_follows_the_number_of_partitions, clients_may_leave_at_any_time, a_server_that_stops_answers_what_has_run):
     r = connect()
     r.gives("OK", "FLUSHDB")
     case()
