@@ -63,6 +63,11 @@ bench_slots() {
     bench_publish slots build/bench-slots.md
 }
 
+bench_split() {
+    build_release --target sdk/all core/all plugins/all load
+    BUILD=$PWD/build bash tests/bench/split/run.sh
+}
+
 # bench_rows NAME SCRIPT..: runs scripts, and writes their rows to the table build/bench-NAME.md
 bench_rows() {
     local table=build/bench-$1.md script
@@ -91,6 +96,7 @@ verb_bench() {
             loops) bench_loops; continue ;;
             redis) bench_versus redis redis; continue ;;
             slots) bench_slots; continue ;;
+            split) bench_split; continue ;;
             cluster) scripts=(cluster failover catchup) ;;
             *) read -ra scripts <<<"${tables[$name]:-$name}" ;;
         esac

@@ -41,7 +41,7 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # As up to level 4, a server that knows its last session is trusted, whatever its files have.
   broken_rule(r20 1 metadata machine/trust.c "if (!state_slot_in(p->elr," "if (!may_lack || !state_slot_in(p->elr," --disks)
   # A leader that has restarted commits without comparing logs.
-  broken_rule(r21 294 metadata machine/election.c "if (p->elr_restarted) {" "if (p->elr_restarted > 1) {"
+  broken_rule(r21 756 metadata machine/election.c "if (p->elr_restarted) {" "if (p->elr_restarted > 1) {"
     --disks --seconds 8 --metadata 1 --storage 3)
   # A log that has diverged from the leader's is not truncated.
   broken_rule(r10 1 storage replica/fetch.c "diverges(part->partition, at, &e) ?" "diverges(part->partition, at, &e) > 1 ?")
@@ -81,7 +81,7 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   broken_rule(c13 1 storage api/changes_read.c "int may_read = part_may_read(part, READ_COMMITTED);"
     "int may_read = 1; d->at = partition_passed(p); d->at.offset -= d->at.offset > 0; d->from_now = 0; if (p != NULL) { return 0; }" --changes)
   # A server goes by its own clock, although it knows the time of the majority.
-  broken_rule(r24 1 metadata clocks.c "json_integer(zero_ms + mono_ms(self))" "NULL" --clocks)
+  broken_rule(r24 31 metadata clocks.c "json_integer(zero_ms + mono_ms(self))" "NULL" --clocks)
   # A procedure that has only read answers with versions that are not committed.
   broken_rule(p1 7 storage engine/calls/reads.c "newest != NULL && item_pending(t->p, newest) ?" "newest == NULL && t->p == NULL ?" --procedures)
   # A new leader keeps the beginning of a unit whose end it lacks.
@@ -102,14 +102,14 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   broken_rule(s5_cut 1 storage replica/split/parent.c "freeze, &cut)) {"
     "freeze, &cut)) { return q->freeze == freeze && q->at.offset == d->end ? freeze : 0;" --splits)
   # The cut of an earlier freeze counts.
-  broken_rule(s5_report 20 storage node/split.c "cut >> 32 == parent->freeze" "cut != 0" --splits)
+  broken_rule(s5_report 45 storage node/split.c "cut >> 32 == parent->freeze" "cut != 0" --splits)
   # Children begin with an epoch of their own.
-  broken_rule(s5_epoch 6 metadata machine/split.c ".leader_epoch = epoch," ".leader_epoch = epoch > 0," --splits)
+  broken_rule(s5_epoch 11 metadata machine/split.c ".leader_epoch = epoch," ".leader_epoch = epoch > 0," --splits)
   # Children do not inherit the remembered responses.
   broken_rule(s7_answers 1 storage engine/split/divide.c "return !is_of_item ||" "return !is_of_item ? r->kind != RECORD_ANSWER :" --splits)
   # The operations of a batch are numbered within their partition.
   broken_rule(s7_places 1 storage api/batch_groups.c "b->loops = kvs_arena_alloc("
     "struct table flat = *t; flat.root_count = t->partition_count; t = &flat; b->loops = kvs_arena_alloc(" --splits)
   # A cursor continues at the end of the children's logs.
-  broken_rule(s8 3 storage api/changes_query.c "f->parts[i].from_now = 0;" "f->parts[i].from_now = children > 1;" --splits --changes)
+  broken_rule(s8 4 storage api/changes_query.c "f->parts[i].from_now = 0;" "f->parts[i].from_now = children > 1;" --splits --changes)
 endif()

@@ -38,7 +38,7 @@
 #include "kvs/service.h"
 #include "kvs/support.h"
 #include "map.h"
-#include "node/outgrown.h"
+#include "outgrown.h"
 
 #define STORAGE_LOOP_MAX   64u
 #define CLUSTER_SECRET_LEN 32u

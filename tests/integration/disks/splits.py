@@ -40,6 +40,8 @@ def refusals():
         says(a, 1, "cannot be combined", "--partitions", "2", "--ttl", "1h")
         refused(a, {"partitions": 9}, 400, "2 to 8 times")
         refused(a, {"partitions": 2, "servers": ["z"]}, 400, "'z' is not an active storage server")
+        c.create("redis-0")
+        assert "needs slots" in a.ask("PATCH", "/v1/tables/redis-0", {"partitions": 2})[1]["detail"]
         grow(c, 24, 500_000)
         until("the advice", lambda: [s["command"] for s in a.must("GET", "/v1/cluster")["suggestions"] if s["code"] == "partition_large"]
               == ["kvsctl tables change t --partitions 2 --dry-run"])

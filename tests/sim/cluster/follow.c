@@ -427,7 +427,7 @@ static void on_answer(struct exchange *x, int rc)
     if (page == NULL && rc == 0 && x->status == 410) {
         check_gone(f, x);
         begin_anew(f);
-    } else if (page == NULL && x->status >= 400 && x->status < 500 && x->status != 429) {
+    } else if (page == NULL && rc == 0 && x->status >= 400 && x->status < 500 && x->status != 429) {
         world_fail(f->all->world, "a follower of %s was refused: %.*s", f->table, (int)x->reply.len,
                    x->reply.ptr);
     } else if (page != NULL && json_object_get(page, "items") != NULL) {

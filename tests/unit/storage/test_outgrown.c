@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "node/outgrown.h"
+#include "outgrown.h"
 
 #define STREAM(table) ((uint64_t)(table) << 32)
 

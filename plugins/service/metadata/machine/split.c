@@ -6,7 +6,7 @@
  *   copying ------------------> frozen ------------> the successor has the table's name
  *      |    <------------------   |
  *      |         split.thaw       |
- *      '--------------------------'--> job.cancel, split.fail, split_step: the table serves as before
+ *      '--------------------------'--> job.cancel, split.fail, split_step: it serves as before
  *
  * One table is split at a time. The leader's commands name the successor, and the freeze if they
  * depend on it, so one that comes late has no effect on a later attempt. */

@@ -48,6 +48,18 @@ static void reply(struct metadata *self, struct kvs_request *req)
     }
 }
 
+/* Whether a split would break a database of Redis. Only the transports know the prefix of their
+ * tables, so kvsctl checks for others than the default. */
+static int lacks_slots(const struct meta_table *t)
+{
+    static const char PREFIX[] = "redis-";
+    const char *rest = t->name + strlen(PREFIX);
+
+    return t->spec.partitions == 1 && t->spec.slots != SLOTS_ON &&
+           strncmp(t->name, PREFIX, strlen(PREFIX)) == 0 &&
+           (strcmp(rest, "channels") == 0 || rest[strspn(rest, "0123456789")] == '\0');
+}
+
 /* Returns whether a split can begin now; otherwise it responds. */
 static int may_begin(struct metadata *self, struct kvs_request *req, const struct meta_table *t,
                      uint64_t partitions)
@@ -71,9 +83,10 @@ static int may_begin(struct metadata *self, struct kvs_request *req, const struc
             self, req, 400, "invalid_body", 0,
             "'partitions' must be 2 to %u times the present %u, and at most %u: try %u",
             SPLIT_FACTOR_MAX, now, SPLIT_PARTITIONS_MAX, 2 * now);
-    } else if (t->spec.slots == SLOTS_WARN) {
-        metadata_problem(self, req, 409, "conflict", 0,
-                         "'slots' can be 'warn' only with one partition: set it to 'on' first");
+    } else if (t->spec.slots == SLOTS_WARN || lacks_slots(t)) {
+        metadata_problem(
+            self, req, 409, "conflict", 0,
+            "a database of Redis needs slots for several partitions: set 'slots' to 'on' first");
     } else if (s->split.table != 0) {
         metadata_problem(self, req, 409, "conflict", 0,
                          "job %" PRIu64 " is splitting a table to %u partitions, and only one "

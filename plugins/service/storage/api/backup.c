@@ -454,8 +454,6 @@ static void page(struct route *r, const struct table *t, struct partition *p)
 
 /* ---- handlers -------------------------------------------------------------------------------- */
 
-/* Sends the request to its partition, where `run` is called. any_replica: prefer a replica on this
- * server, even if it is not the leader. */
 /* S9: a caller that has counted the partitions before a split would copy only some of them. */
 static int answer_miscounted(struct storage *s, struct kvs_request *req, const struct table *t)
 {
@@ -463,10 +461,17 @@ static int answer_miscounted(struct storage *s, struct kvs_request *req, const s
         kvs_now_ms(s->host) > t->split_at_ms + RECOUNT_MS) {
         return answer_other_layout(s, req, t, BACKUP_OF);
     }
-    answer_layout_changed(s, req, t);
+    kvs_problem(
+        req,
+        &(struct kvs_problem){.status = 409, .code = "layout_changed", .limit = t->partition_count},
+        "table '%s' was just split: use kvsctl 0.6 or later, add of=%u, or wait ten minutes",
+        t->name, t->partition_count);
+    kvs_complete(s->host, req);
     return 1;
 }
 
+/* Sends the request to its partition, where `run` is called. any_replica: prefer a replica on this
+ * server, even if it is not the leader. */
 static void start(struct storage *s, struct kvs_request *req, uint32_t any_replica,
                   void (*run)(struct route *r, const struct table *t, struct partition *p))
 {

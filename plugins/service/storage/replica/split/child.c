@@ -2,9 +2,9 @@
  *
  * A replica of a child follows the leader of its parent; see split.h.
  *
- * While it is behind, it asks again in its turn, when the last batches are durable. Once it has caught up,
- * it asks at each upkeep, so that a busy parent pays for few, large responses. While the table is
- * frozen it asks often, until it has the cut. */
+ * While it is behind, it asks again in its turn, when the last batches are durable. Once it has
+ * caught up, it asks at each upkeep, so that a busy parent pays for few, large responses. While the
+ * table is frozen it asks often, until it has the cut. */
 #include <inttypes.h>
 #include <stdio.h>
 

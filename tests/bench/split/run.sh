@@ -5,7 +5,7 @@
 # their rate compared with before, and their longest request. MANY names a second, larger number of items.
 set -euo pipefail
 # shellcheck source=tests/bench/cluster_lib.sh
-. "$(dirname "$0")/cluster_lib.sh"
+. "$(dirname "$0")/../cluster_lib.sh"
 
 cluster_begin "${TRANSPORT:-rest}"
 for items in "${ITEMS:-1000000}" ${MANY:-}; do
