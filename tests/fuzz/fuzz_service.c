@@ -32,8 +32,8 @@ void fuzz_service_open(struct fuzz_service *f)
     memcpy(f->secondaries, FUZZ_SECONDARIES, sizeof f->secondaries);
     f->table = (struct table){.id = 1,
                               .first_id = 1,
-.partition_count = 3,
-.root_count = 3,
+                              .partition_count = 3,
+                              .root_count = 3,
                               .secondary_count = FUZZ_SECONDARY_COUNT,
                               .acks = 2,
                               .ordered = 1,

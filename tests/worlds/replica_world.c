@@ -335,8 +335,8 @@ static void node_open(struct replica_world *w, uint32_t i)
     }
     n->table = (struct table){.id = 1,
                               .first_id = 1,
-.partition_count = 1,
-.root_count = 1,
+                              .partition_count = 1,
+                              .root_count = 1,
                               .secondary_count = w->secondary_count,
                               .acks = 2,
                               .ordered = (w->flags & REPLICA_HASH) == 0,

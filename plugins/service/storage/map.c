@@ -127,6 +127,11 @@ void map_release(struct storage *s, struct map *m)
     }
 }
 
+uint32_t table_root(const struct table *t, uint32_t partition)
+{
+    return partition / table_fanout(t);
+}
+
 uint32_t table_partition(const struct table *t, struct kvs_slice key)
 {
     return t->limits.slot_ranges > 1

@@ -114,6 +114,9 @@ static inline uint32_t table_fanout(const struct table *t)
     return t->partition_count / t->root_count;
 }
 
+/* The one of its first partitions from which this one comes. */
+uint32_t table_root(const struct table *t, uint32_t partition);
+
 int map_node_index(const struct map *m, const char *id); /* -1: unknown */
 /* A number for the id of a server, to share it between threads; never 0. */
 uint64_t node_mark(const char *id);

@@ -215,6 +215,7 @@ static void send_groups(struct batch_request *b)
     uint32_t n = b->svc->host->loop_count, count = 0;
     uint64_t size = 0;
 
+    KVS_ASSERT(b->svc->host, n > 0);
     for (uint32_t i = 0; i < n; i++) {
         b->loops[i] = (struct batch_loop){.b = b, .task.run = loop_arrives};
     }

@@ -78,7 +78,7 @@ static int places_count(struct batch_request *b, const struct table *t)
     }
     for (struct operation *o = b->ops; o < b->ops + b->count; o++) {
         if (o->wrong == NULL) {
-            o->op.place = (uint32_t)b->roots[o->partition / table_fanout(t)].len++;
+            o->op.place = (uint32_t)b->roots[table_root(t, o->partition)].len++;
         }
     }
     for (uint32_t i = 0; i < t->root_count; i++) {
@@ -87,7 +87,7 @@ static int places_count(struct batch_request *b, const struct table *t)
     }
     for (const struct operation *o = b->ops; o < b->ops + b->count; o++) {
         if (o->wrong == NULL) {
-            kinds[b->roots[o->partition / table_fanout(t)].ptr - kinds + o->op.place] =
+            kinds[b->roots[table_root(t, o->partition)].ptr - kinds + o->op.place] =
                 o->op.kind == WRITE_ADD ? SHAPE_ADD : 0;
         }
     }
@@ -114,7 +114,7 @@ static void group_init(struct group *g, struct batch_request *b, const struct ta
         g->wb.idempotency_key = kvs_arg(b->req, BATCH_IDEMPOTENCY_KEY);
         g->wb.idempotency_hash = b->hash;
         g->wb.former_hash = b->former_hash;
-        g->wb.root = b->roots[g->partition / table_fanout(t)];
+        g->wb.root = b->roots[table_root(t, g->partition)];
         g->wb.begin = g->place = first->begin;
     }
     kvs_arena_init(&g->arena, b->svc->host, NULL, 0);

@@ -153,11 +153,11 @@ struct part {
     /* Since it was recovered, created or rebuilt, it has not reached a high watermark of a leader.
      * Its own may be far behind what this server has already returned. */
     uint32_t stale;
-    struct rebuild *rebuild; /* of HEALTH_COPYING */
-    struct backup *backup;   /* in progress, or NULL */
-    uint32_t renewed;        /* number of times that `partition` was replaced */
+    struct rebuild *rebuild;      /* of HEALTH_COPYING */
+    struct backup *backup;        /* in progress, or NULL */
+    uint32_t renewed;             /* number of times that `partition` was replaced */
+    uint32_t rebuild_unreachable; /* failed calls to the leader */
     struct kvs_timer *rebuild_timer;
-    uint32_t rebuild_unreachable;     /* failed calls to the leader */
     uint64_t held;                    /* the journal is kept from this offset on, for followers */
     uint64_t hits, misses, evictions; /* of `partition`, as far as the metrics have them */
     uint64_t backup_wanted_ms;        /* when a backup that does not yield was last refused; or 0 */
