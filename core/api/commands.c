@@ -41,6 +41,18 @@ void kvs__operations_count(const struct kvs_request *req, uint32_t count, uint32
     }
 }
 
+void kvs__operations_time(const struct kvs_request *req, size_t kind, uint64_t duration_ns,
+                          uint32_t count)
+{
+    struct kvs_timed_operations *timed = (struct kvs_timed_operations *)req->usage;
+
+    if (timed != NULL && (req->flags & KVS_REQUEST_TIMED) != 0) {
+        /* Pairs with the service's store, which follows the creation of the series. */
+        kvs__metric_observe_many(__atomic_load_n(&timed->seconds[kind], __ATOMIC_ACQUIRE),
+                                 duration_ns, count);
+    }
+}
+
 void kvs__commands_count(void *unused, const struct kvs_commands *all)
 {
     struct kvs_usage *usage = all->req->usage;
@@ -54,6 +66,7 @@ void kvs__commands_count(void *unused, const struct kvs_commands *all)
         if (all->counts[i] > all->failures[i]) {
             kvs__metric_observe_many(kinds[i].seconds, all->duration_ns,
                                      all->counts[i] - all->failures[i]);
+            kvs__operations_time(all->req, i, all->duration_ns, all->counts[i] - all->failures[i]);
         }
         if (all->failures[i] > 0) {
             kvs__metric_add(kinds[i].failures, all->failures[i]);

@@ -230,6 +230,9 @@ static void count(struct kvs_request *req)
         kvs__metric_observe(r->failed_seconds, duration_ns);
     } else if ((req->flags & KVS_REQUEST_WAITS) == 0) {
         kvs__metric_observe(r->seconds, duration_ns);
+        if ((req->flags & KVS_REQUEST_COMMANDS) == 0) {
+            kvs__operations_time(req, r->method->access != KVS_ACCESS_VIEWER, duration_ns, 1);
+        }
     }
     if ((req->flags & KVS_REQUEST_COMMANDS) == 0) {
         kvs__sample_take(req, duration_ns);

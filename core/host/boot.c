@@ -241,7 +241,7 @@ static int start(const struct kvs__node_conf *node, uint32_t threads, struct kvs
         kvs__table_fill(kvs__instance(i), node, data_dir);
     }
     kvs__mem_adopt_jansson();
-    kvs__history_start();
+    kvs__history_start(data_dir);
     return start_services(err);
 }
 

@@ -2,11 +2,13 @@
  *
  * Runs the recorder of metrics on a queue of its own, since it reads and writes files. */
 #include <stdatomic.h>
+#include <sys/statvfs.h>
 
 #include "base/mem.h"
 #include "host/history.h"
 #include "host/host_private.h"
 #include "obs/log.h"
+#include "obs/metrics.h"
 #include "obs/recorder.h"
 #include "sched/sched.h"
 
@@ -19,14 +21,34 @@ static struct kvs__recorder *recorder; /* used only on the queue */
 static struct kvs_work taking;
 static _Atomic int busy;  /* `taking` has been submitted and is not complete */
 static uint64_t taken_in; /* number of the time step in which metrics were last read */
+static const char *directory;
+static struct kvs_metric_ref *disk_size, *disk_free;
+
+static const struct kvs_metric DISK_SIZE = KVS_METRIC(
+    "kvs_disk_size_bytes", GAUGE, "bytes", "Size of the file system of the data directory.", NULL);
+static const struct kvs_metric DISK_FREE = KVS_METRIC(
+    "kvs_disk_free_bytes", GAUGE, "bytes", "Free space on the file system of the data directory.",
+    "When none is left, writes are refused: free up space, or enlarge the disk.");
+
+static void disk_measure(void)
+{
+    struct statvfs fs;
+
+    if (statvfs(directory, &fs) == 0) {
+        kvs__metric_set(disk_size, (int64_t)((uint64_t)fs.f_blocks * fs.f_frsize));
+        kvs__metric_set(disk_free, (int64_t)((uint64_t)fs.f_bavail * fs.f_frsize));
+    }
+}
 
 static void take(struct kvs_work *work)
 {
     static int failing; /* writing fails; logged once until it works again */
     struct kvs_error err = {0};
-    int rc = recorder == NULL ? 0 : kvs__recorder_take(recorder, kvs__now_ms(), &err);
+    int rc;
 
     (void)work;
+    disk_measure();
+    rc = recorder == NULL ? 0 : kvs__recorder_take(recorder, kvs__now_ms(), &err);
     if (rc != 0 && !failing) {
         KVS__LOG(KVS_LOG_WARN, "host", "history_not_written", "error='%s' retrying=true", err.msg);
     }
@@ -44,13 +66,14 @@ static void open_file(struct kvs_work *work)
     struct kvs_error err = {0};
 
     (void)work;
+    disk_measure();
     if (kvs__recorder_open(&kvs__fs, FILE_NAME, &recorder, &err) != 0) {
         unavailable(&err);
     }
     atomic_store(&busy, 0);
 }
 
-void kvs__history_start(void)
+void kvs__history_start(const char *data_dir)
 {
     struct kvs_error err = {0};
 
@@ -58,6 +81,9 @@ void kvs__history_start(void)
         unavailable(&err);
         return;
     }
+    directory = data_dir;
+    disk_size = kvs__metric(&DISK_SIZE, "");
+    disk_free = kvs__metric(&DISK_FREE, "");
     atomic_store(&busy, 1);
     taking = (struct kvs_work){.run = open_file};
     kvs__queue_submit(queue, &taking);
@@ -98,7 +124,8 @@ static void show(struct kvs_work *work)
     struct kvs__recorder_query q = {.from_ms = req->args[ARG_FROM].u,
                                     .to_ms = req->args[ARG_TO].u,
                                     .step_ms = req->args[ARG_STEP].u,
-                                    .names = req->args[ARG_FIGURES].text};
+                                    .names = req->args[ARG_FIGURES].text,
+                                    .tables = req->tables};
     struct kvs_error err = {0};
     struct kvs_buf text;
     int rc;
@@ -139,7 +166,8 @@ static const struct kvs_param PARAMS[] = {
                       "minutes for 30 days"),
     KVS_QUERY("figures", STR, .max = 1024,
               .help =
-                  "only metrics with these prefixes, separated by commas: kvs_storage_,process_"),
+                  "only metrics with these prefixes, separated by commas: kvs_storage_,process_. "
+                  "Those of tables are returned only if a prefix selects them: kvs_table_"),
 };
 
 static const struct kvs_answer ANSWERS[] = {KVS_ANSWER(

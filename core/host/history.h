@@ -8,9 +8,10 @@
 
 extern const struct kvs_service_ops kvs__history_ops;
 
-/* Starts recording. The main thread calls this once the data directory is open. If the file with
- * the history cannot be opened, a warning is logged, and the server runs without history. */
-void kvs__history_start(void);
+/* Starts recording, and measuring the disk of `data_dir`, which stays borrowed. The main thread
+ * calls this once that directory is open. If the file with the history cannot be opened, a warning
+ * is logged, and the server runs without history. */
+void kvs__history_start(const char *data_dir);
 /* Reads the metrics if the next reading is due. The main thread calls it at least once a second. */
 void kvs__history_pulse(void);
 void kvs__history_stop(void); /* after the last request */

@@ -14,32 +14,41 @@
 #include "obs/log.h"
 #include "obs/metrics.h"
 
-#define BUCKETS      20u
-#define CELL_WORDS   24u /* count, sum, BUCKETS: rounded up to whole cache lines */
-#define SHARED_CELLS 4u  /* for threads that are no loops; they come first */
+#define BUCKETS         20u /* in /metrics */
+#define FINE            KVS__METRIC_FINE_COUNT
+#define VALUE_WORDS     8u  /* in a cell of a counter or gauge: its value, in one cache line */
+#define HISTOGRAM_WORDS 64u /* the sum, then the buckets and what is above them */
+#define SHARED_CELLS    4u  /* for threads that are no loops; they come first */
+#define TABLE_LABEL     "table=\""
 
 KVS_STATIC_ASSERT(BUCKETS <= KVS_BUCKET_MAX, "method_stats returns all buckets");
+KVS_STATIC_ASSERT(1 + FINE + 1 <= HISTOGRAM_WORDS, "a cell holds all buckets");
 
 /* clang-format off */
+/* Each of these is also a fine limit. */
 static const uint64_t LIMITS_NS[BUCKETS] = {
     1000, 2500, 5000, 10000, 25000, 50000, 100000, 250000, 500000, 1000000, 2500000, 5000000,
     10000000, 25000000, 50000000, 100000000, 500000000, 1000000000, 10000000000, 60000000000};
-/* clang-format on */
 
-struct cell {
-    _Alignas(64) _Atomic int64_t word[CELL_WORDS]; /* [0] value or count, [1] sum, then buckets */
-};
+#define DECADE(n) 10 * (n), 14 * (n), 18 * (n), 25 * (n), 35 * (n), 50 * (n), 70 * (n)
+const uint64_t kvs__durations_limits_ns[FINE] = {
+    DECADE(100ULL), DECADE(1000ULL), DECADE(10000ULL), DECADE(100000ULL), DECADE(1000000ULL),
+    DECADE(10000000ULL), DECADE(100000000ULL),
+    10000000000, 14000000000, 18000000000, 25000000000, 35000000000, 50000000000, 60000000000};
+/* clang-format on */
 
 struct kvs_metric_ref {
     struct kvs_metric_ref *next;
     const struct kvs_metric *def;
     char *labels; /* after the cells */
-    uint32_t cell_count;
-    struct cell cells[];
+    size_t labels_size;
+    uint32_t cell_count, cell_words, is_duration;
+    _Alignas(64) _Atomic int64_t words[]; /* [cell_count][cell_words] */
 };
 
 /* Series with the same name are neighbours. */
 static struct kvs_metric_ref *series; /* guarded by: series_lock */
+static struct kvs_metric_ref *spares; /* freed histograms; guarded by: series_lock */
 static pthread_mutex_t series_lock = PTHREAD_MUTEX_INITIALIZER;
 static uint32_t loop_count; /* guarded by: series_lock */
 static atomic_uint next_slot;
@@ -57,21 +66,42 @@ void kvs__metrics_loop_enter(uint32_t loop)
     slot_plus_one = SHARED_CELLS + loop + 1;
 }
 
-static struct cell *cell_of(struct kvs_metric_ref *ref)
+static _Atomic int64_t *cell_of(struct kvs_metric_ref *ref)
 {
     if (KVS_UNLIKELY(slot_plus_one == 0)) {
         slot_plus_one =
             atomic_fetch_add_explicit(&next_slot, 1, memory_order_relaxed) % SHARED_CELLS + 1;
     }
-    return &ref->cells[slot_plus_one <= ref->cell_count ? slot_plus_one - 1 : 0];
+    return &ref->words[(size_t)(slot_plus_one <= ref->cell_count ? slot_plus_one - 1 : 0) *
+                       ref->cell_words];
 }
 
-static inline uint64_t bucket_limit(const struct kvs_metric *def, uint32_t i)
+static uint64_t size_limit(uint32_t i)
 {
-    if (strcmp(def->unit, "seconds") == 0) {
-        return LIMITS_NS[i];
-    }
     return 64ULL << i;
+}
+
+/* The first bucket whose limit is not below the value, or the one after the last. */
+static uint32_t bucket_of(const struct kvs_metric_ref *ref, uint64_t value)
+{
+    uint32_t low = 0, high = FINE;
+
+    if (!ref->is_duration) {
+        while (low < BUCKETS && value > size_limit(low)) {
+            low++;
+        }
+        return low;
+    }
+    while (low < high) {
+        uint32_t middle = (low + high) / 2;
+
+        if (value > kvs__durations_limits_ns[middle]) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
 }
 
 /* The link to the first series with this name, or to the first of all if there is none. */
@@ -85,24 +115,53 @@ static struct kvs_metric_ref **place_of(const char *name)
     return *at == NULL ? &series : at;
 }
 
+static struct kvs_metric_ref *spare_take_locked(const struct kvs_metric *def, size_t labels_size)
+{
+    for (struct kvs_metric_ref **at = &spares; *at != NULL; at = &(*at)->next) {
+        struct kvs_metric_ref *ref = *at;
+
+        if (ref->def == def && ref->labels_size == labels_size) {
+            *at = ref->next;
+            for (uint32_t i = 0; i < ref->cell_count * ref->cell_words; i++) {
+                atomic_store_explicit(&ref->words[i], 0, memory_order_relaxed);
+            }
+            return ref;
+        }
+    }
+    return NULL;
+}
+
+static struct kvs_metric_ref *series_new_locked(const struct kvs_metric *def, size_t labels_size)
+{
+    uint32_t cell_words = def->type == KVS_METRIC_HISTOGRAM ? HISTOGRAM_WORDS : VALUE_WORDS;
+    size_t words = (size_t)(SHARED_CELLS + loop_count) * cell_words;
+    struct kvs_metric_ref *ref = spare_take_locked(def, labels_size);
+    size_t size = sizeof *ref + words * sizeof ref->words[0] + labels_size;
+
+    if (ref == NULL && (ref = aligned_alloc(64, size)) != NULL) {
+        memset(ref, 0, size);
+        ref->def = def;
+        ref->cell_count = SHARED_CELLS + loop_count;
+        ref->cell_words = cell_words;
+        ref->is_duration = def->type == KVS_METRIC_HISTOGRAM && strcmp(def->unit, "seconds") == 0;
+        ref->labels = (char *)ref + size - labels_size;
+        ref->labels_size = labels_size;
+    }
+    return ref;
+}
+
 struct kvs_metric_ref *kvs__metric(const struct kvs_metric *def, const char *labels)
 {
     struct kvs_metric_ref *ref;
-    size_t size = sizeof *ref + strlen(labels) / 64 * 64 + 64; /* with the NUL */
 
     (void)pthread_mutex_lock(&series_lock);
-    size += (SHARED_CELLS + loop_count) * sizeof(struct cell);
     ref = series;
     while (ref != NULL && (ref->def != def || strcmp(ref->labels, labels) != 0)) {
         ref = ref->next;
     }
-    if (ref == NULL && (ref = aligned_alloc(64, size)) != NULL) {
+    if (ref == NULL && (ref = series_new_locked(def, strlen(labels) / 64 * 64 + 64)) != NULL) {
         struct kvs_metric_ref **at = place_of(def->name);
 
-        memset(ref, 0, size);
-        ref->def = def;
-        ref->cell_count = SHARED_CELLS + loop_count;
-        ref->labels = (char *)&ref->cells[ref->cell_count];
         memcpy(ref->labels, labels, strlen(labels) + 1);
         ref->next = *at;
         *at = ref;
@@ -111,22 +170,17 @@ struct kvs_metric_ref *kvs__metric(const struct kvs_metric *def, const char *lab
     return ref;
 }
 
-static void word_add(struct kvs_metric_ref *ref, uint32_t word, int64_t delta)
-{
-    (void)atomic_fetch_add_explicit(&cell_of(ref)->word[word], delta, memory_order_relaxed);
-}
-
 void kvs__metric_add(struct kvs_metric_ref *ref, int64_t delta)
 {
     if (ref != NULL) {
-        word_add(ref, 0, delta);
+        (void)atomic_fetch_add_explicit(cell_of(ref), delta, memory_order_relaxed);
     }
 }
 
 void kvs__metric_set(struct kvs_metric_ref *ref, int64_t value)
 {
     if (ref != NULL) {
-        atomic_store_explicit(&ref->cells[0].word[0], value, memory_order_relaxed);
+        atomic_store_explicit(&ref->words[0], value, memory_order_relaxed);
     }
 }
 
@@ -137,43 +191,43 @@ void kvs__metric_observe(struct kvs_metric_ref *ref, uint64_t value)
 
 void kvs__metric_observe_many(struct kvs_metric_ref *ref, uint64_t value, uint32_t count)
 {
-    uint32_t i = 0;
+    _Atomic int64_t *cell;
 
-    if (ref == NULL) {
+    if (ref == NULL || ref->cell_words != HISTOGRAM_WORDS) {
         return;
     }
-    while (i < BUCKETS && value > bucket_limit(ref->def, i)) {
-        i++;
-    }
-    word_add(ref, 0, count);
-    word_add(ref, 1, (int64_t)(value * count));
-    if (i < BUCKETS) {
-        word_add(ref, 2 + i, count);
-    }
+    cell = cell_of(ref);
+    (void)atomic_fetch_add_explicit(&cell[0], (int64_t)(value * count), memory_order_relaxed);
+    (void)atomic_fetch_add_explicit(&cell[1 + bucket_of(ref, value)], count, memory_order_relaxed);
 }
 
 static int64_t sum_word(const struct kvs_metric_ref *ref, uint32_t word)
 {
     int64_t sum = 0;
 
-    for (uint32_t i = 0; i < ref->cell_count; i++) {
-        sum += atomic_load_explicit(&ref->cells[i].word[word], memory_order_relaxed);
+    for (size_t i = 0; i < ref->cell_count; i++) {
+        sum += atomic_load_explicit(&ref->words[i * ref->cell_words + word], memory_order_relaxed);
     }
     return sum;
 }
 
 void kvs__metric_read(const struct kvs_metric_ref *ref, struct kvs_method_stats *ret)
 {
+    uint32_t own = 0; /* the next bucket of the cells */
+
     memset(ret, 0, sizeof *ret);
     ret->bucket_count = BUCKETS;
     if (ref == NULL) {
         return;
     }
-    ret->count = (uint64_t)sum_word(ref, 0);
     for (uint32_t i = 0; i < BUCKETS; i++) {
-        ret->limit_ns[i] = bucket_limit(ref->def, i);
-        ret->within[i] = (uint64_t)sum_word(ref, 2 + i);
+        ret->limit_ns[i] = ref->is_duration ? LIMITS_NS[i] : size_limit(i);
+        for (uint32_t last = bucket_of(ref, ret->limit_ns[i]); own <= last; own++) {
+            ret->within[i] += (uint64_t)sum_word(ref, 1 + own);
+        }
+        ret->count += ret->within[i];
     }
+    ret->count += (uint64_t)sum_word(ref, 1 + own);
 }
 
 void kvs__metric_free(struct kvs_metric_ref *ref)
@@ -188,15 +242,43 @@ void kvs__metric_free(struct kvs_metric_ref *ref)
             break;
         }
     }
+    if (ref->cell_words == HISTOGRAM_WORDS) {
+        ref->next = spares;
+        spares = ref;
+    } else {
+        free(ref);
+    }
     (void)pthread_mutex_unlock(&series_lock);
-    free(ref);
+}
+
+static void list_free(struct kvs_metric_ref **list)
+{
+    while (*list != NULL) {
+        struct kvs_metric_ref *ref = *list;
+
+        *list = ref->next;
+        free(ref);
+    }
 }
 
 void kvs__metrics_fini(void)
 {
-    while (series != NULL) {
-        kvs__metric_free(series);
+    list_free(&series);
+    list_free(&spares);
+}
+
+int kvs__labels_have_table(const char *labels)
+{
+    return strncmp(labels, TABLE_LABEL, sizeof TABLE_LABEL - 1) == 0;
+}
+
+int kvs__labels_are_hidden(const char *labels, const char *tables)
+{
+    if (tables == NULL || !kvs__labels_have_table(labels)) {
+        return 0;
     }
+    labels += sizeof TABLE_LABEL - 1;
+    return !kvs_table_in(tables, kvs_slice(labels, strcspn(labels, "\"")));
 }
 
 /* ---- text ------------------------------------------------------------------------------------ */
@@ -230,30 +312,27 @@ static void render_histogram(struct kvs_buf *b, const struct kvs_metric_ref *ref
 {
     const char *name = ref->def->name, *labels = ref->labels;
     const char *comma = labels[0] == '\0' ? "" : ",";
-    int in_seconds = strcmp(ref->def->unit, "seconds") == 0;
-    int64_t running = 0, count;
+    struct kvs_method_stats stats;
+    uint64_t running = 0;
 
+    kvs__metric_read(ref, &stats);
     for (uint32_t i = 0; i < BUCKETS; i++) {
-        running += sum_word(ref, 2 + i);
-        if (in_seconds) {
-            kvs_buf_printf(b, "%s_bucket{%s%sle=\"%g\"} %" PRId64 "\n", name, labels, comma,
-                           (double)LIMITS_NS[i] / 1e9, running);
+        running += stats.within[i];
+        if (ref->is_duration) {
+            kvs_buf_printf(b, "%s_bucket{%s%sle=\"%g\"} %" PRIu64 "\n", name, labels, comma,
+                           (double)stats.limit_ns[i] / 1e9, running);
         } else {
-            kvs_buf_printf(b, "%s_bucket{%s%sle=\"%" PRIu64 "\"} %" PRId64 "\n", name, labels,
-                           comma, bucket_limit(ref->def, i), running);
+            kvs_buf_printf(b, "%s_bucket{%s%sle=\"%" PRIu64 "\"} %" PRIu64 "\n", name, labels,
+                           comma, stats.limit_ns[i], running);
         }
     }
-    /* The count is read once, because other threads keep counting. It must not be smaller than the
-     * sum of the buckets. */
-    count = sum_word(ref, 0);
-    count = count < running ? running : count;
-    kvs_buf_printf(b, "%s_bucket{%s%sle=\"+Inf\"} %" PRId64 "\n", name, labels, comma, count);
-    if (in_seconds) {
-        kvs_buf_printf(b, "%s_sum{%s} %.9f\n", name, labels, (double)sum_word(ref, 1) / 1e9);
+    kvs_buf_printf(b, "%s_bucket{%s%sle=\"+Inf\"} %" PRIu64 "\n", name, labels, comma, stats.count);
+    if (ref->is_duration) {
+        kvs_buf_printf(b, "%s_sum{%s} %.9f\n", name, labels, (double)sum_word(ref, 0) / 1e9);
     } else {
-        kvs_buf_printf(b, "%s_sum{%s} %" PRId64 "\n", name, labels, sum_word(ref, 1));
+        kvs_buf_printf(b, "%s_sum{%s} %" PRId64 "\n", name, labels, sum_word(ref, 0));
     }
-    kvs_buf_printf(b, "%s_count{%s} %" PRId64 "\n", name, labels, count);
+    kvs_buf_printf(b, "%s_count{%s} %" PRIu64 "\n", name, labels, stats.count);
 }
 
 static void render_series(struct kvs_buf *b, const struct kvs_metric_ref *ref)
@@ -267,15 +346,6 @@ static void render_series(struct kvs_buf *b, const struct kvs_metric_ref *ref)
     }
 }
 
-static int is_hidden(const struct kvs_metric_ref *ref, const char *tables)
-{
-    static const char LABEL[] = "table=\"";
-    const size_t n = sizeof LABEL - 1;
-
-    return strncmp(ref->labels, LABEL, n) == 0 &&
-           !kvs_table_in(tables, kvs_slice(ref->labels + n, strcspn(ref->labels + n, "\"")));
-}
-
 /* Writes all series. The format requires that those with the same name follow a common header. */
 static void render_all(struct kvs_buf *b, const char *tables)
 {
@@ -283,7 +353,7 @@ static void render_all(struct kvs_buf *b, const char *tables)
     const char *name = "";
 
     for (const struct kvs_metric_ref *ref = series; ref != NULL; ref = ref->next) {
-        if (tables != NULL && is_hidden(ref, tables)) {
+        if (kvs__labels_are_hidden(ref->labels, tables)) {
             continue;
         }
         if (strcmp(ref->def->name, name) != 0) {
@@ -340,8 +410,10 @@ void kvs__metrics_each(void (*fn)(void *arg, const struct kvs__reading *r), void
 
         if (r.type != KVS_METRIC_HISTOGRAM) {
             r.value = (double)sum_word(ref, 0);
-        } else if (strcmp(ref->def->unit, "seconds") == 0) {
-            kvs__metric_read(ref, &r.stats);
+        } else if (ref->is_duration) {
+            for (uint32_t i = 0; i <= FINE; i++) {
+                r.durations.within[i] = (uint64_t)sum_word(ref, 1 + i);
+            }
         } else {
             continue;
         }

@@ -9,13 +9,15 @@
 #include "obs/metrics.h"
 #include "obs/recorder.h"
 
-#define MAGIC     "kvshist1"
-#define COLUMNS   160u
-#define NAME_SIZE 96u
-#define NAMES_AT  16u
-#define ROWS_AT   16384u
-#define ROW_SIZE  (8u + COLUMNS * 4u)
-#define PAUSE_MS  10000u /* after a longer pause no rates are computed */
+#define MAGIC           "kvshist1"
+#define COLUMNS         160u
+#define NAME_SIZE       96u
+#define NAMES_AT        16u
+#define ROWS_AT         16384u
+#define ROW_SIZE        (8u + COLUMNS * 4u)
+#define TABLE_NAME_SIZE 120u /* of a column whose name contains that of a table */
+#define SHEET_MAX       15u
+#define PAUSE_MS        10000u /* after a longer pause no rates are computed */
 
 KVS_STATIC_ASSERT(NAMES_AT + COLUMNS * NAME_SIZE <= ROWS_AT, "the names fit before the rows");
 
@@ -30,24 +32,46 @@ struct row {
     float value[COLUMNS];
 };
 
-struct kvs__recorder {
+struct sheet {
     const struct kvs_fs *fs;
     struct kvs_file *file;
-    uint64_t taken_ms;              /* time of the last reading; 0: none yet */
-    double seconds;                 /* time since the previous reading; 0: rates are unknown */
-    int renamed;                    /* the column names have changed and must be written */
-    char names[COLUMNS][NAME_SIZE]; /* names of columns; "": the column is free */
-    double counted[COLUMNS];        /* last values of counters, to compute rates */
-    /* Last values of histograms, each at the index of its first column. */
-    struct kvs_method_stats seen[COLUMNS];
+    uint64_t at; /* its offset in the file */
+    uint32_t column_count, name_size;
+    int renamed;                     /* the column names have changed and must be written */
+    char names[COLUMNS * NAME_SIZE]; /* see name_of; "": the column is free */
+    uint8_t is_present[COLUMNS];     /* the last reading had the series of this column */
+    /* Last values, to compute rates. Those of a histogram are at its first column. */
+    double counted[COLUMNS];
+    struct kvs__durations seen[COLUMNS];
     struct row now;
 };
 
+struct kvs__recorder {
+    const struct kvs_fs *fs;
+    struct kvs_file *file;
+    uint64_t taken_ms; /* time of the last reading; 0: none yet */
+    double seconds;    /* time since the previous reading; 0: rates are unknown */
+    int is_full;       /* a series of a table has found no column */
+    uint32_t sheet_count;
+    struct sheet *sheets[SHEET_MAX];
+};
+
+struct column {
+    struct sheet *sheet; /* NULL: there is no such column */
+    uint32_t i;
+};
+
+static char *name_of(struct sheet *s, uint32_t column)
+{
+    return s->names + (size_t)column * s->name_size;
+}
+
 /* ---- rows ------------------------------------------------------------------------------------ */
 
-static uint64_t row_offset(uint32_t ring, uint64_t at_ms)
+/* The offset of a ring within a sheet; for RING_COUNT, the size of a sheet. */
+static uint64_t ring_offset(uint32_t ring)
 {
-    uint64_t rows = at_ms / RINGS[ring].step_ms % RINGS[ring].count;
+    uint64_t rows = 0;
 
     for (uint32_t i = 0; i < ring; i++) {
         rows += RINGS[i].count;
@@ -55,8 +79,12 @@ static uint64_t row_offset(uint32_t ring, uint64_t at_ms)
     return ROWS_AT + rows * ROW_SIZE;
 }
 
-static int row_write(struct kvs__recorder *r, uint32_t ring, const struct row *row,
-                     struct kvs_error *err)
+static uint64_t row_offset(const struct sheet *s, uint32_t ring, uint64_t at_ms)
+{
+    return s->at + ring_offset(ring) + at_ms / RINGS[ring].step_ms % RINGS[ring].count * ROW_SIZE;
+}
+
+static int row_write(struct sheet *s, uint32_t ring, const struct row *row, struct kvs_error *err)
 {
     uint8_t bytes[ROW_SIZE];
     struct kvs_slice slice = kvs_slice(bytes, sizeof bytes);
@@ -68,17 +96,17 @@ static int row_write(struct kvs__recorder *r, uint32_t ring, const struct row *r
         memcpy(&word, &row->value[i], sizeof word);
         kvs_put_u32(bytes + 8 + 4 * i, word);
     }
-    return r->fs->write(r->fs->ctx, r->file, row_offset(ring, row->at_ms), &slice, 1, err);
+    return s->fs->write(s->fs->ctx, s->file, row_offset(s, ring, row->at_ms), &slice, 1, err);
 }
 
 /* Reads the row of a given time. Its slot may still contain an older row. */
-static int row_read(struct kvs__recorder *r, uint32_t ring, uint64_t at_ms, struct row *ret,
+static int row_read(struct sheet *s, uint32_t ring, uint64_t at_ms, struct row *ret,
                     struct kvs_error *err)
 {
     uint8_t bytes[ROW_SIZE];
     size_t n = 0;
     int rc =
-        r->fs->read(r->fs->ctx, r->file, row_offset(ring, at_ms), bytes, sizeof bytes, &n, err);
+        s->fs->read(s->fs->ctx, s->file, row_offset(s, ring, at_ms), bytes, sizeof bytes, &n, err);
 
     ret->at_ms = rc == 0 && n == sizeof bytes ? kvs_get_u64(bytes) : 0;
     for (size_t i = 0; ret->at_ms != 0 && i < COLUMNS; i++) {
@@ -97,7 +125,7 @@ static int is_rate(const char *name)
 }
 
 /* Combines `count` rows of a ring: the average of rates, the maximum of everything else. */
-static int rows_merge(struct kvs__recorder *r, uint32_t ring, uint64_t at_ms, uint64_t count,
+static int rows_merge(struct sheet *s, uint32_t ring, uint64_t at_ms, uint64_t count,
                       struct row *ret, struct kvs_error *err)
 {
     uint32_t told[COLUMNS] = {0};
@@ -106,12 +134,12 @@ static int rows_merge(struct kvs__recorder *r, uint32_t ring, uint64_t at_ms, ui
     ret->at_ms = at_ms;
     for (uint64_t k = 0; k < count; k++) {
         uint64_t wanted = at_ms + k * RINGS[ring].step_ms;
-        int rc = row_read(r, ring, wanted, &row, err);
+        int rc = row_read(s, ring, wanted, &row, err);
 
         if (rc != 0) {
             return rc;
         }
-        for (uint32_t i = 0; row.at_ms != 0 && row.at_ms == wanted && i < COLUMNS; i++) {
+        for (uint32_t i = 0; row.at_ms != 0 && row.at_ms == wanted && i < s->column_count; i++) {
             float was = ret->value[i], is = row.value[i];
 
             if (!isfinite(is)) {
@@ -119,7 +147,7 @@ static int rows_merge(struct kvs__recorder *r, uint32_t ring, uint64_t at_ms, ui
             }
             if (told[i]++ == 0) {
                 ret->value[i] = is;
-            } else if (is_rate(r->names[i])) {
+            } else if (is_rate(name_of(s, i))) {
                 ret->value[i] = was + (is - was) / (float)told[i];
             } else {
                 ret->value[i] = is > was ? is : was;
@@ -135,14 +163,14 @@ static int rows_merge(struct kvs__recorder *r, uint32_t ring, uint64_t at_ms, ui
 /* ---- columns --------------------------------------------------------------------------------- */
 
 /* Frees the columns that no row of the last month uses. */
-static int columns_free(struct kvs__recorder *r, struct kvs_error *err)
+static int columns_free(struct sheet *s, struct kvs_error *err)
 {
     const struct ring *last = &RINGS[RING_COUNT - 1];
     uint8_t used[COLUMNS] = {0};
     struct row row;
 
     for (uint64_t k = 0; k < last->count; k++) {
-        int rc = row_read(r, RING_COUNT - 1, k * last->step_ms, &row, err);
+        int rc = row_read(s, RING_COUNT - 1, k * last->step_ms, &row, err);
 
         if (rc != 0) {
             return rc;
@@ -151,88 +179,223 @@ static int columns_free(struct kvs__recorder *r, struct kvs_error *err)
             used[i] |= isfinite(row.value[i]) != 0;
         }
     }
-    for (uint32_t i = 0; i < COLUMNS; i++) {
-        r->names[i][0] = used[i] ? r->names[i][0] : '\0';
-        r->names[i][NAME_SIZE - 1] = '\0';
+    for (uint32_t i = 0; i < s->column_count; i++) {
+        char *name = name_of(s, i);
+
+        name[0] = used[i] ? name[0] : '\0';
+        name[s->name_size - 1] = '\0';
     }
     return 0;
 }
 
-static int names_write(struct kvs__recorder *r, struct kvs_error *err)
+/* Frees the columns whose series are gone, and erases their values. */
+static int columns_reclaim(struct sheet *s, struct kvs_error *err)
+{
+    uint32_t gone[COLUMNS], count = 0;
+    int rc = 0;
+
+    for (uint32_t i = 0; i < s->column_count; i++) {
+        if (!s->is_present[i] && name_of(s, i)[0] != '\0') {
+            gone[count++] = i;
+        }
+    }
+    for (uint32_t ring = 0; count > 0 && ring < RING_COUNT; ring++) {
+        for (uint64_t k = 0; rc == 0 && k < RINGS[ring].count; k++) {
+            struct row row;
+
+            rc = row_read(s, ring, k * RINGS[ring].step_ms, &row, err);
+            for (uint32_t i = 0; i < count; i++) {
+                row.value[gone[i]] = NAN;
+            }
+            rc = row.at_ms == 0 ? rc : row_write(s, ring, &row, err);
+        }
+    }
+    for (uint32_t i = 0; rc == 0 && i < count; i++) {
+        name_of(s, gone[i])[0] = '\0';
+        s->renamed = 1;
+    }
+    return rc;
+}
+
+static int names_write(struct sheet *s, struct kvs_error *err)
 {
     uint8_t head[NAMES_AT] = MAGIC;
     struct kvs_slice parts[2] = {kvs_slice(head, sizeof head),
-                                 kvs_slice(r->names, sizeof r->names)};
+                                 kvs_slice(s->names, sizeof s->names)};
 
-    kvs_put_u32(head + 8, COLUMNS);
-    return r->fs->write(r->fs->ctx, r->file, 0, parts, 2, err);
+    kvs_put_u32(head + 8, s->column_count);
+    return s->fs->write(s->fs->ctx, s->file, s->at, parts, 2, err);
 }
 
-static int names_read(struct kvs__recorder *r, struct kvs_error *err)
+/* *ret_found is 0 if the file has no such sheet, or one of an unknown format. */
+static int names_read(struct sheet *s, int *ret_found, struct kvs_error *err)
 {
     uint8_t head[NAMES_AT] = {0};
     size_t n = 0, names = 0;
-    int rc = r->fs->read(r->fs->ctx, r->file, 0, head, sizeof head, &n, err);
+    int rc = s->fs->read(s->fs->ctx, s->file, s->at, head, sizeof head, &n, err);
 
-    rc = rc != 0
-             ? rc
-             : r->fs->read(r->fs->ctx, r->file, NAMES_AT, r->names, sizeof r->names, &names, err);
-    if (rc != 0) {
-        return rc;
-    }
-    if (names == sizeof r->names && memcmp(head, MAGIC, 8) == 0 &&
-        kvs_get_u32(head + 8) == COLUMNS) {
-        return columns_free(r, err);
-    }
-    memset(r->names, 0, sizeof r->names); /* new file or unknown format: start over */
-    r->renamed = 1;
-    return r->fs->truncate(r->fs->ctx, r->file, 0, err);
+    rc = rc != 0 ? rc
+                 : s->fs->read(s->fs->ctx, s->file, s->at + NAMES_AT, s->names, sizeof s->names,
+                               &names, err);
+    *ret_found = names == sizeof s->names && memcmp(head, MAGIC, 8) == 0 &&
+                 kvs_get_u32(head + 8) == s->column_count;
+    return rc == 0 && *ret_found ? columns_free(s, err) : rc;
 }
 
-/* Returns the index of the column with that name, creating it if necessary, or COLUMNS if none is
- * free. */
-static uint32_t column(struct kvs__recorder *r, const char *name, const char *labels,
-                       const char *figure)
-{
-    char whole[NAME_SIZE];
-    uint32_t free_one = COLUMNS;
-    int len = snprintf(whole, sizeof whole, labels[0] == '\0' ? "%s%s%s" : "%s{%s}%s", name, labels,
-                       figure);
+/* ---- sheets ---------------------------------------------------------------------------------- */
 
-    if (len < 0 || (size_t)len >= sizeof whole) {
-        return COLUMNS;
-    }
+static void row_clear(struct row *row)
+{
     for (uint32_t i = 0; i < COLUMNS; i++) {
-        if (strcmp(r->names[i], whole) == 0) {
-            return i;
-        }
-        free_one = free_one == COLUMNS && r->names[i][0] == '\0' ? i : free_one;
+        row->value[i] = NAN;
     }
-    if (free_one < COLUMNS) {
-        memcpy(r->names[free_one], whole, (size_t)len + 1);
-        r->renamed = 1;
+}
+
+/* Appends an empty sheet. Returns NULL if there are too many, or memory is short. */
+static struct sheet *sheet_add(struct kvs__recorder *r)
+{
+    struct sheet *s =
+        r->sheet_count == SHEET_MAX ? NULL : kvs__mem_alloc(&kvs__mem_core, sizeof *s);
+
+    if (s == NULL) {
+        return NULL;
     }
-    return free_one;
+    memset(s, 0, sizeof *s);
+    s->fs = r->fs;
+    s->file = r->file;
+    s->at = r->sheet_count * ring_offset(RING_COUNT);
+    s->name_size = r->sheet_count == 0 ? NAME_SIZE : TABLE_NAME_SIZE;
+    s->column_count = (uint32_t)(sizeof s->names / s->name_size);
+    row_clear(&s->now);
+    r->sheets[r->sheet_count++] = s;
+    return s;
+}
+
+static void sheet_drop_last(struct kvs__recorder *r)
+{
+    kvs__mem_free(&kvs__mem_core, r->sheets[--r->sheet_count], sizeof(struct sheet));
+}
+
+/* Reads the sheets of the file, and cuts off whatever follows them. */
+static int sheets_read(struct kvs__recorder *r, struct kvs_error *err)
+{
+    uint64_t size = 0, end;
+    int rc = r->fs->file_size(r->fs->ctx, r->file, &size, err), found = 1;
+
+    while (rc == 0 && found && r->sheet_count < SHEET_MAX) {
+        struct sheet *s = sheet_add(r);
+
+        rc = s == NULL ? kvs_err(err, KVS_ENOMEM, "out of memory") : names_read(s, &found, err);
+    }
+    if (rc != 0 || found) {
+        return rc;
+    }
+    sheet_drop_last(r);
+    end = r->sheet_count * ring_offset(RING_COUNT);
+    rc = size > end ? r->fs->truncate(r->fs->ctx, r->file, end, err) : 0;
+    if (rc == 0 && r->sheet_count == 0 && sheet_add(r) == NULL) {
+        rc = kvs_err(err, KVS_ENOMEM, "out of memory");
+    }
+    return rc;
+}
+
+static int sheet_write(struct sheet *s, uint64_t now_ms, struct kvs_error *err)
+{
+    struct row coarse;
+    int rc = s->renamed ? names_write(s, err) : 0;
+
+    s->renamed = rc != 0; /* tried again with the next reading */
+    s->now.at_ms = now_ms - now_ms % RINGS[0].step_ms;
+    rc = rc != 0 ? rc : row_write(s, 0, &s->now, err);
+    for (uint32_t ring = 1; rc == 0 && ring < RING_COUNT; ring++) {
+        uint64_t step = RINGS[ring].step_ms, below = RINGS[ring - 1].step_ms;
+
+        rc = rows_merge(s, ring - 1, now_ms - now_ms % step, step / below, &coarse, err);
+        rc = rc != 0 ? rc : row_write(s, ring, &coarse, err);
+    }
+    return rc;
 }
 
 /* ---- recording ------------------------------------------------------------------------------- */
 
-static void put(struct kvs__recorder *r, uint32_t i, double value)
+/* Looks among the columns of the server, or those of tables. "" finds a free one. */
+static struct column column_find(const struct kvs__recorder *r, int of_table, const char *name)
 {
-    if (i < COLUMNS) {
-        r->now.value[i] = (float)value;
+    for (uint32_t k = of_table ? 1 : 0; k < (of_table ? r->sheet_count : 1); k++) {
+        for (uint32_t i = 0; i < r->sheets[k]->column_count; i++) {
+            if (strcmp(name_of(r->sheets[k], i), name) == 0) {
+                return (struct column){r->sheets[k], i};
+            }
+        }
+    }
+    return (struct column){NULL, 0};
+}
+
+static struct column column_new(struct kvs__recorder *r, int of_table, const char *name)
+{
+    struct column c = column_find(r, of_table, "");
+
+    if (c.sheet == NULL && of_table) {
+        c.sheet = sheet_add(r);
+        r->is_full |= c.sheet == NULL;
+    }
+    if (c.sheet != NULL) {
+        memcpy(name_of(c.sheet, c.i), name, strlen(name) + 1);
+        c.sheet->renamed = 1;
+        c.sheet->counted[c.i] = 0;
+        c.sheet->seen[c.i] = (struct kvs__durations){{0}};
+    }
+    return c;
+}
+
+/* The column of a figure of a series. It is created if it is needed and there is room. */
+static struct column column_of(struct kvs__recorder *r, const struct kvs__reading *m,
+                               const char *figure, int is_needed)
+{
+    int of_table = kvs__labels_have_table(m->labels);
+    struct column c = {NULL, 0};
+    char name[TABLE_NAME_SIZE];
+    int len = snprintf(name, sizeof name, m->labels[0] == '\0' ? "%s%s%s" : "%s{%s}%s", m->name,
+                       m->labels, figure);
+
+    if (len < 0 || (size_t)len >= (of_table ? TABLE_NAME_SIZE : NAME_SIZE)) {
+        return c;
+    }
+    c = column_find(r, of_table, name);
+    if (c.sheet == NULL && is_needed) {
+        c = column_new(r, of_table, name);
+    }
+    if (c.sheet != NULL) {
+        c.sheet->is_present[c.i] = 1;
+    }
+    return c;
+}
+
+static void put(struct column c, double value)
+{
+    if (c.sheet != NULL) {
+        c.sheet->now.value[c.i] = (float)value;
     }
 }
 
-/* The duration in seconds within which this share of the new requests was answered, interpolated
- * linearly within a bucket. */
-static double percentile(const struct kvs_method_stats *was, const struct kvs_method_stats *is,
-                         double share)
+static uint64_t count_of(const struct kvs__durations *d)
 {
-    double wanted = share * (double)(is->count - was->count), seen = 0, low = 0;
+    uint64_t count = 0;
 
-    for (uint32_t i = 0; i < is->bucket_count; i++) {
-        double within = (double)(is->within[i] - was->within[i]), high = (double)is->limit_ns[i];
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(d->within); i++) {
+        count += d->within[i];
+    }
+    return count;
+}
+
+/* The duration in seconds that this share of all does not exceed, interpolated linearly within a
+ * bucket. NaN if there are none. */
+static double percentile(const struct kvs__durations *d, double share)
+{
+    double wanted = share * (double)count_of(d), seen = 0, low = 0;
+
+    for (uint32_t i = 0; i < KVS__METRIC_FINE_COUNT; i++) {
+        double within = (double)d->within[i], high = (double)kvs__durations_limits_ns[i];
 
         if (within > 0 && seen + within >= wanted) {
             return (low + (high - low) * (wanted - seen) / within) / 1e9;
@@ -240,87 +403,111 @@ static double percentile(const struct kvs_method_stats *was, const struct kvs_me
         seen += within;
         low = high;
     }
-    return low / 1e9;
+    return wanted > 0 ? low / 1e9 : (double)NAN;
+}
+
+/* What was observed since `was`. A series starts again when its table is created again. */
+static struct kvs__durations news_of(const struct kvs__durations *was,
+                                     const struct kvs__durations *is)
+{
+    struct kvs__durations news;
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(news.within); i++) {
+        if (is->within[i] < was->within[i]) {
+            return *is;
+        }
+        news.within[i] = is->within[i] - was->within[i];
+    }
+    return news;
 }
 
 static void take_histogram(struct kvs__recorder *r, const struct kvs__reading *m)
 {
-    uint32_t i = column(r, m->name, m->labels, ":rate");
+    struct column c = column_of(r, m, ":rate", count_of(&m->durations) > 0);
+    struct kvs__durations news;
+    uint64_t count;
 
-    if (i == COLUMNS) {
+    if (c.sheet == NULL) {
         return;
     }
-    if (r->seconds > 0) {
-        uint64_t news = m->stats.count - r->seen[i].count;
+    news =
+        r->seconds > 0 ? news_of(&c.sheet->seen[c.i], &m->durations) : (struct kvs__durations){{0}};
+    count = count_of(&news);
+    c.sheet->seen[c.i] = m->durations;
+    put(c, r->seconds > 0 ? (double)count / r->seconds : (double)NAN);
+    put(column_of(r, m, ":p50", count > 0), percentile(&news, 0.5));
+    put(column_of(r, m, ":p99", count > 0), percentile(&news, 0.99));
+}
 
-        put(r, i, (double)news / r->seconds);
-        if (news > 0) {
-            put(r, column(r, m->name, m->labels, ":p50"), percentile(&r->seen[i], &m->stats, 0.5));
-            put(r, column(r, m->name, m->labels, ":p99"), percentile(&r->seen[i], &m->stats, 0.99));
-        }
+static void take_counter(struct kvs__recorder *r, const struct kvs__reading *m)
+{
+    struct column c = column_of(r, m, ":rate", m->labels[0] == '\0' || m->value > 0);
+    double was;
+
+    if (c.sheet == NULL) {
+        return;
     }
-    r->seen[i] = m->stats;
+    was = c.sheet->counted[c.i] <= m->value ? c.sheet->counted[c.i] : 0;
+    c.sheet->counted[c.i] = m->value;
+    put(c, r->seconds > 0 ? (m->value - was) / r->seconds : (double)NAN);
 }
 
 static void take_one(void *arg, const struct kvs__reading *m)
 {
     struct kvs__recorder *r = arg;
-    uint32_t i;
 
     if (m->type == KVS_METRIC_HISTOGRAM) {
-        if (m->stats.count > 0) {
-            take_histogram(r, m);
-        }
-    } else if (m->labels[0] == '\0' && m->type == KVS_METRIC_GAUGE) {
-        put(r, column(r, m->name, "", ""), m->value);
-    } else if (m->labels[0] == '\0') {
-        i = column(r, m->name, "", ":rate");
-        if (i < COLUMNS && r->seconds > 0) {
-            put(r, i, (m->value - r->counted[i]) / r->seconds);
-        }
-        if (i < COLUMNS) {
-            r->counted[i] = m->value;
-        }
+        take_histogram(r, m);
+    } else if (m->labels[0] != '\0' && !kvs__labels_have_table(m->labels)) {
+        return;
+    } else if (m->type == KVS_METRIC_GAUGE) {
+        put(column_of(r, m, "", 1), m->value);
+    } else {
+        take_counter(r, m);
     }
 }
 
 int kvs__recorder_take(struct kvs__recorder *r, uint64_t now_ms, struct kvs_error *err)
 {
     uint64_t passed = now_ms - r->taken_ms;
-    struct row coarse;
     int rc = 0;
 
     r->seconds = now_ms > r->taken_ms && passed <= PAUSE_MS ? (double)passed / 1e3 : 0;
     r->taken_ms = now_ms;
-    r->now.at_ms = now_ms - now_ms % RINGS[0].step_ms;
-    for (uint32_t i = 0; i < COLUMNS; i++) {
-        r->now.value[i] = NAN;
+    r->is_full = 0;
+    for (uint32_t k = 0; k < r->sheet_count; k++) {
+        row_clear(&r->sheets[k]->now);
+        memset(r->sheets[k]->is_present, 0, sizeof r->sheets[k]->is_present);
     }
     kvs__metrics_each(take_one, r);
-    rc = r->renamed ? names_write(r, err) : 0;
-    r->renamed = rc != 0; /* tried again with the next reading */
-    rc = rc != 0 ? rc : row_write(r, 0, &r->now, err);
-    for (uint32_t ring = 1; rc == 0 && ring < RING_COUNT; ring++) {
-        uint64_t step = RINGS[ring].step_ms, below = RINGS[ring - 1].step_ms;
-
-        rc = rows_merge(r, ring - 1, now_ms - now_ms % step, step / below, &coarse, err);
-        rc = rc != 0 ? rc : row_write(r, ring, &coarse, err);
+    for (uint32_t k = 0; rc == 0 && k < r->sheet_count; k++) {
+        rc = k > 0 && r->is_full ? columns_reclaim(r->sheets[k], err) : 0;
+        rc = rc != 0 ? rc : sheet_write(r->sheets[k], now_ms, err);
     }
     return rc;
 }
 
 /* ---- the response ---------------------------------------------------------------------------- */
 
-static int is_wanted(const char *name, struct kvs_slice names)
+/* The points of a response. */
+struct points {
+    uint32_t ring;
+    uint64_t from_ms, step_ms, count;
+    struct row *rows; /* [count] */
+};
+
+static int is_wanted(const char *name, const struct kvs__recorder_query *q)
 {
-    int found = names.len == 0;
+    const char *brace = strchr(name, '{'), *labels = brace == NULL ? "" : brace + 1;
+    struct kvs_slice names = q->names;
+    int found = names.len == 0 && !kvs__labels_have_table(labels);
 
     while (names.len > 0 && !found) {
         struct kvs_slice prefix = kvs_list_next(&names, ',');
 
         found = prefix.len > 0 && strncmp(name, prefix.ptr, prefix.len) == 0;
     }
-    return found && name[0] != '\0';
+    return found && name[0] != '\0' && !kvs__labels_are_hidden(labels, q->tables);
 }
 
 static void put_figure(struct kvs_buf *b, const char *name, const struct row *rows, uint32_t column,
@@ -339,18 +526,28 @@ static void put_figure(struct kvs_buf *b, const char *name, const struct row *ro
     kvs_buf_append_str(b, "]");
 }
 
-static void put_rows(const struct kvs__recorder *r, const struct row *rows, uint64_t count,
-                     uint64_t step_ms, struct kvs_slice names, struct kvs_buf *b)
+/* Reads the rows of a sheet only if one of its columns is wanted. */
+static int put_sheet(struct sheet *s, const struct kvs__recorder_query *q, const struct points *p,
+                     struct kvs_buf *b, struct kvs_error *err)
 {
-    kvs_buf_printf(b, "{\"from\":%" PRIu64 ",\"step\":%" PRIu64 ",\"figures\":{", rows[0].at_ms,
-                   step_ms);
-    for (uint32_t i = 0; i < COLUMNS; i++) {
-        if (is_wanted(r->names[i], names)) {
-            kvs_json_comma(b);
-            put_figure(b, r->names[i], rows, i, count);
+    uint64_t read = 0;
+
+    for (uint32_t i = 0; i < s->column_count; i++) {
+        if (!is_wanted(name_of(s, i), q)) {
+            continue;
         }
+        for (; read < p->count; read++) {
+            int rc = rows_merge(s, p->ring, p->from_ms + read * p->step_ms,
+                                p->step_ms / RINGS[p->ring].step_ms, &p->rows[read], err);
+
+            if (rc != 0) {
+                return rc;
+            }
+        }
+        kvs_json_comma(b);
+        put_figure(b, name_of(s, i), p->rows, i, p->count);
     }
-    kvs_buf_append_str(b, "}}\n");
+    return 0;
 }
 
 int kvs__recorder_show(struct kvs__recorder *r, const struct kvs__recorder_query *q,
@@ -377,12 +574,11 @@ int kvs__recorder_show(struct kvs__recorder *r, const struct kvs__recorder_query
     if (rows == NULL) {
         return kvs_err(err, KVS_ENOMEM, "out of memory");
     }
-    for (uint64_t k = 0; rc == 0 && k < count; k++) {
-        rc = rows_merge(r, ring, from + k * step, below, &rows[k], err);
+    kvs_buf_printf(b, "{\"from\":%" PRIu64 ",\"step\":%" PRIu64 ",\"figures\":{", from, step);
+    for (uint32_t k = 0; rc == 0 && k < r->sheet_count; k++) {
+        rc = put_sheet(r->sheets[k], q, &(struct points){ring, from, step, count, rows}, b, err);
     }
-    if (rc == 0) {
-        put_rows(r, rows, count, step, q->names, b);
-    }
+    kvs_buf_append_str(b, "}}\n");
     kvs__mem_free(&kvs__mem_core, rows, count * sizeof *rows);
     return rc;
 }
@@ -401,7 +597,7 @@ int kvs__recorder_open(const struct kvs_fs *fs, const char *path, struct kvs__re
     memset(r, 0, sizeof *r);
     r->fs = fs;
     rc = fs->open(fs->ctx, path, KVS_FS_READ | KVS_FS_WRITE | KVS_FS_CREATE, &r->file, err);
-    rc = rc != 0 ? rc : names_read(r, err);
+    rc = rc != 0 ? rc : sheets_read(r, err);
     if (rc != 0) {
         kvs__recorder_close(r);
         return rc;
@@ -412,6 +608,9 @@ int kvs__recorder_open(const struct kvs_fs *fs, const char *path, struct kvs__re
 
 void kvs__recorder_close(struct kvs__recorder *r)
 {
+    while (r != NULL && r->sheet_count > 0) {
+        sheet_drop_last(r);
+    }
     if (r != NULL && r->file != NULL) {
         r->fs->close(r->fs->ctx, r->file);
     }

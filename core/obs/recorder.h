@@ -3,18 +3,20 @@
  * Past metrics, stored on this server's disk: every 2 s for an hour, every minute for a day, every
  * 15 minutes for 30 days. It needs no configuration and no other program, and survives restarts.
  *
- * All gauges and counters without labels are recorded, and all histograms of durations that are not
- * empty. This includes the metrics that plugins declare. A gauge takes one column, a counter one
- * (its rate per second), a histogram three: rate, p50 and p99. Columns are named as in /metrics,
+ * Gauges and counters are recorded if they have no labels, or if their first label is `table`; so
+ * are all histograms of durations that are not empty. This includes the metrics that plugins
+ * declare. A gauge takes one column, a counter one (its rate per second), a histogram three: rate,
+ * p50 and p99. A counter of a table takes none while it is 0. Columns are named as in /metrics,
  * followed by a colon and the figure: kvs_storage_items, kvs_wal_write_bytes_total:rate,
  * kvs_request_seconds{method="items.get"}:p99.
  *
- * The file `metrics.history` in the data directory contains the column names and three rings of
- * rows. The time of a row determines its position, so no other state is needed:
+ * The file `metrics.history` in the data directory is a series of sheets. The first has the columns
+ * of the server, and the others those of tables. A sheet contains the names of its columns and
+ * three rings of rows. The time of a row determines its position, so no other state is needed:
  *
  *   0       "kvshist1", u32 columns, u32 0
- *   16      names, 96 bytes each, NUL-terminated
- *   16384   rows of each ring: u64 start in Unix ms, float per column (NaN: no value)
+ *   16      names, NUL-terminated: 160 of 96 bytes, or for tables 128 of 120 bytes
+ *   16384   rows of each ring: u64 start in Unix ms, 160 floats (NaN: no value)
  *
  * If the row at a position has another time than expected, it is an old one: the server was down
  * when it should have been replaced. Such a row counts as empty. A coarse row is recomputed from
@@ -22,10 +24,11 @@
  * everything else, so that a peak of two seconds is still visible a month later. Responses combine
  * rows in the same way.
  *
- * Limits: 4 MB of disk and 80 kB of memory. Rows are written without fsync, so after a power
- * failure a chart may have one wrong point. A file in another format is replaced. While writes
- * fail, rows are missing; this is logged once. If no column is free, a metric is not recorded.
- * Columns that were not written for 30 days are freed at the next restart.
+ * Limits: a sheet takes 4 MB of disk and 90 kB of memory, and holds about ten busy tables; there
+ * are at most 15. Rows are written without fsync, so after a power failure a chart may have one
+ * wrong point. A file in another format is replaced. While writes fail, rows are missing; this is
+ * logged once. If no column is free, a metric is not recorded. Columns that were not written for 30
+ * days are freed at the next restart, and those of dropped tables as soon as all sheets are full.
  *
  * One thread at a time; host/history.c calls everything on its own queue. */
 #ifndef KVS_CORE_RECORDER_H
@@ -51,7 +54,9 @@ int kvs__recorder_take(struct kvs__recorder *r, uint64_t now_ms, struct kvs_erro
 struct kvs__recorder_query {
     uint64_t from_ms, to_ms; /* Unix; to is exclusive */
     uint64_t step_ms;        /* between points */
-    struct kvs_slice names;  /* prefixes of column names, separated by commas; empty: all */
+    /* Prefixes of column names, separated by commas; empty: all except those of tables. */
+    struct kvs_slice names;
+    const char *tables; /* those that the caller may see; NULL: all */
 };
 
 /* Writes {"from":..,"step":..,"figures":{"kvs_storage_items":[12,null,..]}}. Points are at

@@ -64,6 +64,16 @@ struct kvs_operations {
     uint64_t count, errors;
 };
 
+/* Since 1.5. With this flag as well, that struct is the first member of the following one. */
+#define KVS_REQUEST_TIMED 0x4000000u
+
+/* The host observes how long the operations took that read [0] and write [1] and did not fail.
+ * The pointers are read atomically. They may be NULL, and their series may be freed at any time. */
+struct kvs_timed_operations {
+    struct kvs_operations operations;
+    struct kvs_metric_ref *seconds[2];
+};
+
 /* With this in kvs_request.sequence, a transport may repeat a procedures.run whose outcome is
  * unknown: the call takes effect once, and each attempt gets its response. The transport keeps the
  * struct, the arguments and the body until an attempt has succeeded or it gives up. If one fails,

@@ -120,6 +120,20 @@ static void test_metrics__histogram__is_cumulative(void **state)
     kvs__metrics_fini();
 }
 
+/* A request may complete just after its table was dropped. */
+static void test_metrics__freed_histogram__can_still_be_observed(void **state)
+{
+    struct kvs_metric_ref *h = kvs__metric(&SECONDS, "table=\"old\"");
+
+    (void)state;
+    kvs__metric_free(h);
+    kvs__metric_observe(h, 1000);
+    assert_null(strstr(rendered(), "old"));
+    assert_ptr_equal(kvs__metric(&SECONDS, "table=\"new\""), h);
+    assert_true(has("t_wait_seconds_count{table=\"new\"} 0\n"));
+    kvs__metrics_fini();
+}
+
 static void *add_many(void *arg)
 {
     struct kvs_metric_ref *const *refs = arg;
@@ -216,6 +230,7 @@ int main(void)
         cmocka_unit_test(test_metrics__same_definition_and_labels__are_one_series),
         cmocka_unit_test(test_metrics__gauge__goes_up_and_down),
         cmocka_unit_test(test_metrics__histogram__is_cumulative),
+        cmocka_unit_test(test_metrics__freed_histogram__can_still_be_observed),
         cmocka_unit_test(test_metrics__many_threads__lose_nothing),
         cmocka_unit_test(test_metrics__memory_out__counts_nothing_and_goes_on),
         cmocka_unit_test(test_metrics__accounts_and_process__are_shown),

@@ -86,21 +86,34 @@ static void take(uint64_t at_ms, int64_t value)
     assert_int_equal(kvs__recorder_take(recorder, at_ms, &err), 0);
 }
 
-/* The response without the metrics of the process itself. */
-static void expect(uint64_t from, uint64_t to, uint64_t step, const char *figures)
+/* The member "figures" of a response. */
+static const char *figures_of(struct kvs__recorder_query q)
 {
-    struct kvs__recorder_query q = {from, to, step, kvs_slice_str("t_level,t_things,t_wait")};
+    static char text[1 << 14];
     struct kvs_error err = {0};
     struct kvs_buf b;
-    const char *at;
 
     kvs_buf_init(&b, kvs__mem_host(), &kvs__mem_core);
     assert_int_equal(kvs__recorder_show(recorder, &q, &b, &err), 0);
-    kvs_buf_append(&b, "", 1);
-    at = strstr(b.ptr, "\"figures\":");
-    assert_non_null(at);
-    assert_string_equal(at + 10, figures);
+    (void)snprintf(text, sizeof text, "%.*s", (int)b.len, b.ptr);
     kvs_buf_fini(&b);
+    assert_non_null(strstr(text, "\"figures\":"));
+    return strstr(text, "\"figures\":") + 10;
+}
+
+/* The response without the metrics of the process itself. */
+static void expect(uint64_t from, uint64_t to, uint64_t step, const char *figures)
+{
+    struct kvs__recorder_query q = {from, to, step, kvs_slice_str("t_level,t_things,t_wait"), NULL};
+
+    assert_string_equal(figures_of(q), figures);
+}
+
+/* The first three steps, for a caller who may see these tables. */
+static const char *first_steps(const char *names, const char *tables)
+{
+    return figures_of(
+        (struct kvs__recorder_query){T0, T0 + 3 * STEP, STEP, kvs_slice_str(names), tables});
 }
 
 static void test_recorder__a_pause__is_a_gap(void **state)
@@ -151,7 +164,7 @@ static void test_recorder__requests__have_a_rate_and_percentiles(void **state)
     (void)state;
     take(T0, 0);
     for (int i = 0; i < 100; i++) {
-        /* ns: in the buckets up to 1 and 100 ms. */
+        /* ns: in the buckets from 0.7 to 1 ms, and from 70 to 100 ms. */
         kvs__metric_observe(waits, i < 98 ? 900000 : 90000000);
     }
     take(T0 + STEP, 0);
@@ -159,8 +172,8 @@ static void test_recorder__requests__have_a_rate_and_percentiles(void **state)
     expect(T0 + STEP, T0 + 3 * STEP, STEP,
            "{\"t_level\":[0,0],\"t_things_total:rate\":[0,0],"
            "\"t_wait_seconds{method=\\\"a\\\"}:rate\":[50,0],"
-           "\"t_wait_seconds{method=\\\"a\\\"}:p50\":[0.000755102,null],"
-           "\"t_wait_seconds{method=\\\"a\\\"}:p99\":[0.075,null]}}\n");
+           "\"t_wait_seconds{method=\\\"a\\\"}:p50\":[0.000853061,null],"
+           "\"t_wait_seconds{method=\\\"a\\\"}:p99\":[0.085,null]}}\n");
 }
 
 static void test_recorder__a_damaged_file__is_begun_again(void **state)
@@ -241,7 +254,7 @@ static void test_recorder__more_metrics_than_columns__are_left_out(void **state)
 /* Empty rows have the time 0, which is also the beginning of 1970. */
 static void test_recorder__the_year_1970__has_no_values(void **state)
 {
-    struct kvs__recorder_query q = {0, STEP, STEP, kvs_slice(NULL, 0)};
+    struct kvs__recorder_query q = {0, STEP, STEP, kvs_slice(NULL, 0), NULL};
     struct kvs_error err = {0};
     struct kvs_buf b;
 
@@ -258,7 +271,7 @@ static void test_recorder__the_year_1970__has_no_values(void **state)
 
 static void test_recorder__too_many_points__are_refused(void **state)
 {
-    struct kvs__recorder_query q = {0, T0, STEP, kvs_slice(NULL, 0)};
+    struct kvs__recorder_query q = {0, T0, STEP, kvs_slice(NULL, 0), NULL};
     struct kvs_error err = {0};
     struct kvs_buf b;
 
@@ -268,6 +281,88 @@ static void test_recorder__too_many_points__are_refused(void **state)
     q.to_ms = 0;
     assert_int_equal(kvs__recorder_show(recorder, &q, &b, &err), KVS_EINVAL);
     kvs_buf_fini(&b);
+}
+
+static void test_recorder__a_percentile__is_within_a_factor_of_1_5(void **state)
+{
+    uint64_t at = T0;
+
+    (void)state;
+    take(at, 0);
+    for (uint64_t ns = 1000; ns <= UINT64_C(60000000000); ns += ns / 5) {
+        struct kvs__recorder_query q = {at + STEP, at + 2 * STEP, STEP,
+                                        kvs_slice_str("t_wait_seconds{method=\"a\"}:p"), NULL};
+        uint32_t found = 0;
+
+        kvs__metric_observe(waits, ns);
+        take(at += STEP, 0);
+        for (const char *c = strchr(figures_of(q), '['); c != NULL; c = strchr(c + 1, '[')) {
+            double shown_ns = strtod(c + 1, NULL) * 1e9;
+
+            assert_true(ns == 1000 || (shown_ns > (double)ns / 1.5 && shown_ns < (double)ns * 1.5));
+            found++;
+        }
+        assert_int_equal(found, 2);
+    }
+}
+
+static const struct kvs_metric USED = {.name = "u_total", .type = KVS_METRIC_COUNTER, .unit = ""};
+
+static struct kvs_metric_ref *table_use(const char *name, uint32_t number, int64_t count)
+{
+    struct kvs_metric_ref *ref;
+    char labels[100];
+
+    (void)snprintf(labels, sizeof labels, "table=\"%s%" PRIu32 "\"", name, number);
+    ref = kvs__metric(&USED, labels);
+    kvs__metric_add(ref, count);
+    return ref;
+}
+
+static void test_recorder__a_table__is_shown_to_those_who_ask_and_may(void **state)
+{
+    static const char ONE[] = "{\"u_total{table=\\\"a1\\\"}:rate\":[null,5,1]}}\n";
+    struct kvs_metric_ref *used, *idle = table_use("b", 1, 0);
+
+    (void)state;
+    take(T0, 0);
+    used = table_use("a", 1, 10);
+    take(T0 + STEP, 0);
+    kvs__metric_free(used); /* dropped, and created again */
+    used = table_use("a", 1, 2);
+    take(T0 + 2 * STEP, 0);
+    reopen();
+    assert_string_equal(first_steps("u_", NULL), ONE);
+    assert_string_equal(first_steps("u_", "a*"), ONE);
+    assert_string_equal(first_steps("u_", "b*"), "{}}\n");
+    assert_null(strstr(first_steps("", NULL), "u_total"));
+    kvs__metric_free(used);
+    kvs__metric_free(idle);
+}
+
+/* Dropped tables have filled all sheets. A new one gets a column of theirs, but not its values. */
+static void test_recorder__dropped_tables__make_room(void **state)
+{
+    static struct kvs_metric_ref *dropped[14 * 128];
+    struct kvs_metric_ref *used;
+
+    (void)state;
+    take(T0 - STEP, 0);
+    for (uint32_t i = 0; i < KVS_ARRAY_COUNT(dropped); i++) {
+        dropped[i] = table_use("old", i, 100);
+    }
+    take(T0, 0);
+    for (uint32_t i = 1; i < KVS_ARRAY_COUNT(dropped); i++) {
+        kvs__metric_free(dropped[i]);
+    }
+    used = table_use("new", 1, 4);
+    take(T0 + STEP, 0);
+    take(T0 + 2 * STEP, 0);
+    assert_string_equal(first_steps("u_", NULL),
+                        "{\"u_total{table=\\\"new1\\\"}:rate\":[null,null,2],"
+                        "\"u_total{table=\\\"old0\\\"}:rate\":[50,0,0]}}\n");
+    kvs__metric_free(used);
+    kvs__metric_free(dropped[0]);
 }
 
 int main(void)
@@ -283,6 +378,9 @@ int main(void)
         cmocka_unit_test_setup(test_recorder__the_year_1970__has_no_values, begin),
         cmocka_unit_test_setup(test_recorder__too_many_points__are_refused, begin),
         cmocka_unit_test_setup(test_recorder__requests__have_a_rate_and_percentiles, begin),
+        cmocka_unit_test_setup(test_recorder__a_percentile__is_within_a_factor_of_1_5, begin),
+        cmocka_unit_test_setup(test_recorder__a_table__is_shown_to_those_who_ask_and_may, begin),
+        cmocka_unit_test_setup(test_recorder__dropped_tables__make_room, begin),
     };
 
     return cmocka_run_group_tests(tests, setup, teardown);

@@ -48,9 +48,14 @@ static const struct kvs_metric MEMORY = KVS_METRIC(
     "Memory of the replicas on this server, by table: items, indexes and remembered responses.",
     "These and what procedures keep add up to kvs_storage_memory_bytes.");
 
+static const struct kvs_metric SECONDS = KVS_METRIC(
+    "kvs_table_seconds", HISTOGRAM, "seconds",
+    "How long clients have waited for requests and Redis commands, by table; without failures.",
+    "Writes wait for the disk: compare with kvs_wal_fsync_seconds.");
+
 struct usages {
-    struct usage *current, *spare;                   /* lists; the first is sorted by table id */
-    struct kvs_metric_ref *others[USAGE_MEMORY + 1]; /* for tables without series of their own */
+    struct usage *current, *spare;               /* lists; the first is sorted by table id */
+    struct kvs_metric_ref *others[USAGE_SERIES]; /* for tables without series of their own */
 };
 
 void usage_init(struct storage *s)
@@ -67,10 +72,11 @@ static void usage_sum(const struct storage *s, const struct usage *u, uint64_t r
 {
     memset(ret, 0, USAGE_COUNT * sizeof *ret);
     for (const struct usage_cell *c = u->cells; c < u->cells + s->host->loop_count; c++) {
-        const struct kvs_usage *all = &c->calls.usage;
+        const struct kvs_operations *calls = &c->calls.operations;
+        const struct kvs_usage *all = &calls->usage;
         const uint64_t *const from[USAGE_COUNT] = {
             &all->requests, &all->errors,  &all->received_bytes, &all->sent_bytes, &c->hits,
-            &c->misses,     &c->evictions, &c->calls.count,      &c->calls.errors};
+            &c->misses,     &c->evictions, &calls->count,        &calls->errors};
 
         for (uint32_t i = 0; i < USAGE_COUNT; i++) {
             ret[i] += __atomic_load_n(from[i], __ATOMIC_RELAXED);
@@ -82,18 +88,34 @@ static void usage_sum(const struct storage *s, const struct usage *u, uint64_t r
 
 static void series_begin(struct storage *s, struct kvs_metric_ref **series, const char *table)
 {
-    char labels[KVS_TABLE_NAME_SIZE_MAX + 16];
+    char labels[KVS_TABLE_NAME_SIZE_MAX + 32];
 
     (void)snprintf(labels, sizeof labels, "table=\"%s\"", table);
     for (uint32_t i = 0; i < USAGE_COUNT; i++) {
         series[i] = s->host->metric(s->host->ctx, &METRICS[i], labels);
     }
     series[USAGE_MEMORY] = s->host->metric(s->host->ctx, &MEMORY, labels);
+    for (uint32_t i = 0; i < 2; i++) {
+        (void)snprintf(labels, sizeof labels, "table=\"%s\",kind=\"%s\"", table,
+                       i == 0 ? "read" : "write");
+        series[USAGE_SECONDS + i] = s->host->metric(s->host->ctx, &SECONDS, labels);
+    }
+}
+
+/* Tells the host where to observe the durations of a table's requests. */
+static void seconds_point(const struct storage *s, struct usage *u, struct kvs_metric_ref **series)
+{
+    for (struct usage_cell *c = u->cells; c < u->cells + s->host->loop_count; c++) {
+        for (uint32_t i = 0; i < 2; i++) {
+            /* Pairs with the load in the host. */
+            __atomic_store_n(&c->calls.seconds[i], series[USAGE_SECONDS + i], __ATOMIC_RELEASE);
+        }
+    }
 }
 
 static void series_end(struct storage *s, struct kvs_metric_ref **series)
 {
-    for (uint32_t i = 0; i <= USAGE_MEMORY; i++) {
+    for (uint32_t i = 0; i < USAGE_SERIES; i++) {
         if (series[i] != NULL) {
             s->host->metric_free(s->host->ctx, series[i]);
             series[i] = NULL;
@@ -113,6 +135,7 @@ void usage_show(struct storage *s)
         if (series[0] == NULL) {
             series_begin(s, series, place < NAMED_MAX ? u->name : OTHERS);
         }
+        seconds_point(s, u, series);
         left_out_show(s, u);
         if (place < NAMED_MAX) {
             s->host->metric_set(s->host->ctx, series[USAGE_MEMORY], (int64_t)u->memory_bytes);
@@ -156,6 +179,7 @@ static void usage_retire(struct storage *s, struct usage **at)
     struct usage *u = *at;
 
     series_end(s, u->series);
+    seconds_point(s, u, u->series);
     left_out_end(s, u);
     *at = u->next;
     u->next = s->usages->spare;

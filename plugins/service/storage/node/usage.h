@@ -13,12 +13,15 @@
 #include "kvs/transport.h"
 #include "service.h"
 
-#define USAGE_COUNT  9u
-#define USAGE_MEMORY USAGE_COUNT /* the series of a table: its counters, then this gauge */
+#define USAGE_COUNT 9u
+/* The series of a table: its counters, this gauge, and the histograms of reads and writes. */
+#define USAGE_MEMORY  USAGE_COUNT
+#define USAGE_SECONDS (USAGE_MEMORY + 1)
+#define USAGE_SERIES  (USAGE_SECONDS + 2)
 
 /* The counters of one loop, which are read and written atomically. */
 struct usage_cell {
-    struct kvs_operations calls;
+    struct kvs_timed_operations calls;
     uint64_t hits, misses, evictions;
     uint64_t left_out[KVS_INDEX_COUNT_MAX]; /* items, for each index of the table */
     uint64_t apart[7];                      /* keeps loops from sharing a cache line */
@@ -34,8 +37,8 @@ struct usage {
     struct usage *next;
     uint32_t table_id;
     char name[KVS_TABLE_NAME_SIZE_MAX + 1];
-    struct kvs_metric_ref *series[USAGE_MEMORY + 1]; /* NULL: the table has none of its own */
-    uint64_t shown[USAGE_COUNT];                     /* the sums as far as the metrics have them */
+    struct kvs_metric_ref *series[USAGE_SERIES]; /* NULL: the table has none of its own */
+    uint64_t shown[USAGE_COUNT];                 /* the sums as far as the metrics have them */
     struct left_out_series left_out[KVS_INDEX_COUNT_MAX];
 
     _Atomic uint64_t memory_bytes;   /* see partition_conf.table_bytes */
@@ -64,8 +67,8 @@ void left_out_end(struct storage *s, struct usage *u);
 static inline void usage_charge(struct kvs_request *req, const struct table *t)
 {
     if (req->access != KVS_ACCESS_PEER && KVS_HAS(req, usage) && t->usage != NULL) {
-        req->usage = &t->usage->cells[req->loop].calls.usage;
-        req->flags |= KVS_REQUEST_OPERATIONS;
+        req->usage = &t->usage->cells[req->loop].calls.operations.usage;
+        req->flags |= KVS_REQUEST_OPERATIONS | KVS_REQUEST_TIMED;
     }
 }
 
