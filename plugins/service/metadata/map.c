@@ -166,9 +166,9 @@ static json_t *members_json(const struct meta_state *s)
     for (uint32_t i = 0; i < s->member_count; i++) {
         const struct meta_member *m = &s->members[i];
 
-        (void)json_array_append_new(list,
-                                    json_pack("{s:s, s:o}", "id", m->id, "endpoints",
-                                              endpoints_json(m->endpoints, m->endpoint_count)));
+        (void)json_array_append_new(list, json_pack("{s:s, s:o, s:s*}", "id", m->id, "endpoints",
+                                                    endpoints_json(m->endpoints, m->endpoint_count),
+                                                    "rack", m->rack[0] == '\0' ? NULL : m->rack));
     }
     return list;
 }
