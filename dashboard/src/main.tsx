@@ -7,9 +7,11 @@ import './style/base.css';
 import './style/frame.css';
 import './style/overview.css';
 import './style/tables.css';
+import './style/map.css';
 import './style/partitions.css';
 import './style/items.css';
 import './style/load.css';
+import './style/redis.css';
 import './style/narrow.css';
 
 startClock();

@@ -5,7 +5,7 @@ import { CSV_HEAD, csvOf } from '../lib/items/csv.ts';
 import { isSorted } from '../lib/items/indexes.ts';
 import { stringifyExact } from '../lib/items/json.ts';
 import { percent, unpercent } from '../lib/items/keys.ts';
-import { isPart } from './collections.ts';
+import { isPart } from './redis/collections.ts';
 import { callJson } from './http.ts';
 import {
   itemBytes,
@@ -17,7 +17,7 @@ import {
   type NameMembers,
   type Page,
 } from './items.ts';
-import { ENTRY_PREFIX, LONG_PREFIX, longKeyOf, MARKER_PREFIX } from './redis.ts';
+import { ENTRY_PREFIX, LONG_PREFIX, longKeyOf, MARKER_PREFIX } from './redis/procedure.ts';
 import type { Item, Table } from './types.ts';
 
 export const ITEMS_MAX = 100_000; // for more, use kvsctl

@@ -4,6 +4,8 @@
 import { useRef } from 'preact/hooks';
 import { METRICS, trimmed, UP, type Past } from '../lib/charts/history.ts';
 import { rangeNow, SPANS, windowOf } from '../lib/charts/range.ts';
+import { latestMemory, TABLE_MEMORY, tableMetrics } from '../lib/charts/tables.ts';
+import type { TableBytes } from '../lib/cluster/layout.ts';
 import { callJson, Problem } from './http.ts';
 import { usePoll, type Answer } from './poll.ts';
 import type { ClusterMap } from './types.ts';
@@ -59,24 +61,48 @@ function serversOf(map: ClusterMap | undefined): Server[] {
   return ids.map((id) => ({ id, down: nodes.some((n) => n.id === id && n.state === 'fenced') }));
 }
 
-/* The history of one server, or of all servers in the map. After a change of the range, the previous
- * values are returned until the new ones have arrived. */
-export function useHistory(map: ClusterMap | undefined, only?: string): Answer<Past> {
+const storageOf = (map: ClusterMap | undefined) => serversOf(map && { ...map, members: [] });
+
+/* After a change of the range, the previous values are returned until the new ones have arrived. */
+function useRange(servers: Server[], metrics: string): Answer<Past> {
   const last = useRef<Answer<Past>>({ at: 0 });
   const range = rangeNow();
-  const servers = only ? [{ id: only, down: false }] : serversOf(map);
   const answer = usePoll<Past>(
-    servers.length > 0 ? `history ${range.span} ${range.until} ${JSON.stringify(servers)}` : null,
+    servers.length > 0 ? `history ${JSON.stringify([range, servers, metrics])}` : null,
     range.until ? 0 : Math.max(5000, SPANS[range.span]!.step),
-    () => load(servers, windowOf(range, Date.now()), METRICS),
+    () => load(servers, windowOf(range, Date.now()), metrics),
   );
 
   last.current = answer.data || answer.error ? answer : last.current;
   return last.current;
 }
 
+/* The history of one server, or of all servers in the map. */
+export const useHistory = (map: ClusterMap | undefined, only?: string): Answer<Past> =>
+  useRange(only ? [{ id: only, down: false }] : serversOf(map), METRICS);
+
+export const useTableHistory = (map: ClusterMap | undefined, table: string): Answer<Past> =>
+  useRange(storageOf(map), `${UP},${tableMetrics(table)}`);
+
 const DAY = 86_400_000;
 const MINUTE = 60_000;
+
+/* The memory of the tables on each server. This takes one request for each server, however many
+ * tables there are. The window allows for a clock that differs from that of the servers. */
+export function useTableMemory(map: ClusterMap): Map<string, TableBytes> | undefined {
+  const last = useRef<Map<string, TableBytes>>(undefined);
+  const servers = storageOf(map);
+  const key = servers.length > 0 ? `memory ${JSON.stringify(servers)}` : null;
+  const { data } = usePoll(key, 10_000, async () => {
+    const now = { from: Date.now() - MINUTE, to: Date.now() + MINUTE, step: 6000 };
+    const past = await load(servers, now, `${UP},${TABLE_MEMORY}`);
+
+    return new Map([...past.servers].map(([id, told]) => [id, latestMemory(told ?? {})]));
+  });
+
+  last.current = data ?? last.current;
+  return last.current;
+}
 
 /* The history that shows when the metadata servers were up since yesterday. It does not depend on the
  * time range of the charts. */

@@ -60,6 +60,7 @@ export interface Cluster {
     moving: number;
   };
   jobs_running?: number;
+  tolerates?: { server: boolean; zone: boolean }; // all writes would survive the loss of any one
   suggestions?: { code: string; text: string; advice?: string; command?: string }[];
 }
 
@@ -117,6 +118,7 @@ export interface Table {
   when_full?: 'evict'; // absent: it refuses writes
   durability?: 'interval'; // absent: always
   split_above_bytes?: number;
+  slots?: 'off' | 'warn' | 'on';
   unclean_recovery: 'manual' | 'balanced' | 'proactive';
   indexes: Index[];
   created_at: number;
@@ -136,7 +138,7 @@ export interface PartitionState {
 /* The map: what the cluster agreed on. */
 export interface ClusterMap {
   version: number;
-  members: { id: string; endpoints: string[] }[];
+  members: { id: string; endpoints: string[]; rack?: string }[];
   nodes: Node[];
   tables: Table[];
   partitions: (PartitionState & { table: number; partition: number })[];

@@ -33,6 +33,7 @@ const GROUPS: [string, string][][] = [
   ],
   [
     ['items', 'Items'],
+    ['console', 'Redis console'],
     ['requests', 'Slow requests'],
     ['mockdata', 'Mock data'],
     ['load', 'Load test'],

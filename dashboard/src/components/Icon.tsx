@@ -3,7 +3,15 @@ import type { JSX } from 'preact';
 import type { Severity } from '../api/types.ts';
 
 const SHAPES: Record<string, JSX.Element> = {
-  info: <circle cx="8" cy="8" r="3.5" fill="none" stroke="currentColor" stroke-width="1.5" />,
+  good: (
+    <>
+      <circle cx="8" cy="8" r="7" fill="currentColor" />
+      <path d="m4.8 8.2 2.2 2.2 4.2-4.6" fill="none" stroke="var(--ground)" stroke-width="1.7" />
+    </>
+  ),
+  info: <circle cx="8" cy="8" r="3" fill="currentColor" />,
+  vote: <path d="m8 2 6 6-6 6-6-6z" fill="currentColor" />,
+  chevron: <path d="m6 3.5 4.5 4.5L6 12.5" fill="none" stroke="currentColor" stroke-width="1.5" />,
   warn: (
     <>
       <path d="M8 1.5 15 14H1z" fill="currentColor" />
@@ -59,6 +67,11 @@ export function Icon({ name, label }: { name: Severity | keyof typeof SHAPES; la
       {SHAPES[name]}
     </svg>
   );
+}
+
+/* The state of something that can be healthy. */
+export function Health({ severity, label }: { severity: Severity; label?: string }) {
+  return <Icon name={severity === 'info' ? 'good' : severity} label={label} />;
 }
 
 export function Mark({ size }: { size: number }) {

@@ -172,7 +172,7 @@ export function LoadResult({ run, other }: Props) {
         <i style={{ width: `${Math.min(1, done) * 100}%` }} />
       </div>
       <div class="charts single">
-        <Chart title="Operations per second" kind="count" times={times} series={series} elapsed />
+        <Chart title="Operations per second" kind="rate" times={times} series={series} elapsed />
       </div>
       {missedRate(run) ? <Missed run={run} /> : <Latency run={run} other={other} />}
     </>

@@ -51,6 +51,10 @@ export function short(n: number): string {
   return n >= 1000 ? `${+(n / 1000).toFixed(1)} k` : `${+n.toFixed(1)}`;
 }
 
+/* A rare event must not look like none. */
+export const perSecond = (n: number): string =>
+  `${n > 0 && n < 0.1 ? '< 0.1' : n < 10 ? +n.toFixed(1) : count(n)}/s`;
+
 export function bytes(n: number): string {
   let unit = 0;
 

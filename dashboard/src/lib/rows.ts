@@ -8,9 +8,10 @@ const STEPS: Record<string, (at: number, last: number) => number> = {
   End: (_, last) => last,
 };
 
-/* For onKeyDown of the element around the rows, which all have `[data-row]`. */
+/* For onKeyDown of the element around the rows, which all have `data-row`, or on the map
+ * `data-tile`. */
 export function moveBetweenRows(e: KeyboardEvent & { currentTarget: HTMLElement }): void {
-  const rows = [...e.currentTarget.querySelectorAll<HTMLElement>('[data-row]')];
+  const rows = [...e.currentTarget.querySelectorAll<HTMLElement>('[data-row], [data-tile]')];
   const at = rows.indexOf(e.target as HTMLElement);
   const step = STEPS[e.key];
 

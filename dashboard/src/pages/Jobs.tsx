@@ -5,46 +5,12 @@ import { usePoll } from '../api/poll.ts';
 import type { Job } from '../api/types.ts';
 import { Head } from '../components/Head.tsx';
 import { Icon } from '../components/Icon.tsx';
-import { CancelJob, JobProgress } from '../components/cluster/Jobs.tsx';
+import { CancelJob, JobName, JobProgress } from '../components/cluster/Jobs.tsx';
 import { Empty, Loaded } from '../components/State.tsx';
-import { listed, moment } from '../lib/format.ts';
-import { href } from '../lib/route.ts';
+import { moment } from '../lib/format.ts';
 
 const STATES = { running: 'Running', done: 'Done', failed: 'Failed', canceled: 'Cancelled' };
-
-function What({ job }: { job: Job }) {
-  if (job.kind === 'reassign') {
-    const name = `${job.table}/${job.partition}`;
-
-    return (
-      <>
-        Move{' '}
-        {job.table ? (
-          <a href={href('partitions', { find: name })}>{name}</a>
-        ) : (
-          `partition ${job.partition} of a deleted table`
-        )}
-        <small>to {listed(job.replicas ?? [])}</small>
-      </>
-    );
-  }
-  if (job.kind === 'replicate') {
-    return <>Change the replicas of {job.table ?? 'a deleted table'}</>;
-  }
-  if (job.kind === 'balance') {
-    return <>Balance the servers</>;
-  }
-  return (
-    <>
-      {job.kind === 'remove'
-        ? 'Remove'
-        : job.kind === 'repair'
-          ? 'Replace the replicas of'
-          : 'Drain'}{' '}
-      <a href={href('storage', { server: job.node })}>{job.node}</a>
-    </>
-  );
-}
+const ICONS = { running: 'info', done: 'good', failed: 'warn', canceled: 'info' };
 
 export function Jobs() {
   const answer = usePoll<{ jobs: Job[] }>('/v1/jobs');
@@ -78,10 +44,10 @@ export function Jobs() {
                 {[...jobs].reverse().map((j) => (
                   <tr key={j.id}>
                     <td>
-                      <What job={j} />
+                      <JobName job={j} />
                     </td>
                     <td data-l="State">
-                      <Icon name={j.state === 'failed' ? 'warn' : 'info'} /> {STATES[j.state]}
+                      <Icon name={ICONS[j.state]} /> {STATES[j.state]}
                     </td>
                     <td data-l="Progress">
                       <JobProgress job={j} />

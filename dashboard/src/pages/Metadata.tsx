@@ -37,7 +37,7 @@ function Row({ member: m, quorum: q }: { member: Member; quorum: Quorum }) {
         <small>{m.address}</small>
       </td>
       <td>
-        <Icon name={down ? 'warn' : 'info'} /> {leads ? <b>Leader</b> : roleOf(m, q)}
+        <Icon name={down ? 'warn' : 'good'} /> {leads ? <b>Leader</b> : roleOf(m, q)}
       </td>
       <td class="num" data-l="Term">
         {down || (q.leader === null && m.id !== q.id) ? '' : q.term}

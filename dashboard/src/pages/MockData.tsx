@@ -137,7 +137,7 @@ function State({ run }: { run: MockData }) {
   }
   return (
     <>
-      <Icon name={run.state === 'failed' ? 'bad' : 'info'} />{' '}
+      <Icon name={run.state === 'failed' ? 'bad' : run.state === 'done' ? 'good' : 'info'} />{' '}
       {run.state === 'done'
         ? 'Done'
         : run.state === 'stopped'

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Whether the cluster is healthy. If not: what is wrong, since when, and where to act. */
+ * Whether the cluster is healthy. If not: what is wrong, since when, and where to act. Below
+ * that, the map of the servers and the charts. */
 import { useMemo } from 'preact/hooks';
 import { usePoll } from '../api/poll.ts';
 import { useHistory } from '../api/history.ts';
@@ -9,8 +10,10 @@ import { useQuorum } from '../api/quorum.ts';
 import type { Cluster, ClusterMap, Event } from '../api/types.ts';
 import { Charts, type Figures } from '../components/charts/Charts.tsx';
 import { marksOf } from '../components/charts/marks.ts';
+import { resourcesOf } from '../components/charts/resources.ts';
 import { useTitle } from '../components/Head.tsx';
-import { Icon } from '../components/Icon.tsx';
+import { Health, Icon } from '../components/Icon.tsx';
+import { ServerMap } from '../components/map/ServerMap.tsx';
 import { Outages } from '../components/cluster/Outages.tsx';
 import { Loaded } from '../components/State.tsx';
 import { storiesOf, toldOf, type Story } from '../lib/cluster/events.ts';
@@ -27,7 +30,6 @@ import {
   mean,
   requestsOf,
   sum,
-  type Figure,
   type Past,
 } from '../lib/charts/history.ts';
 import { incidentsOf, lasting, settledAt } from '../lib/cluster/outages.ts';
@@ -63,7 +65,7 @@ function Verdict({ cluster, map }: { cluster: Cluster; map: ClusterMap | undefin
   return (
     <>
       <div class="verdict">
-        <Icon name={v.severity} label={WORDS[v.severity]} />
+        <Health severity={v.severity} label={WORDS[v.severity]} />
         <div>
           <h1>{v.title}</h1>
           <p>{v.text}</p>
@@ -78,7 +80,7 @@ function Verdict({ cluster, map }: { cluster: Cluster; map: ClusterMap | undefin
       )}
       {reasons.length === 0 &&
         cluster.suggestions?.map((s) => (
-          <p key={s.text} class="quiet">
+          <p key={s.text} class="quiet next">
             Next: {s.text}: {s.command ? <code>{s.command}</code> : s.advice}
           </p>
         ))}
@@ -115,12 +117,12 @@ function errors(past: Past): Figures[] {
   ];
 
   return lines.some(([, line]) => line.some(Boolean))
-    ? [{ title: 'Errors per second', kind: 'count', lines }]
+    ? [{ title: 'Errors', kind: 'rate', lines }]
     : [];
 }
 
 const lag = (past: Past): Figures => ({
-  title: 'Replication lag of running servers, in records',
+  title: 'Replication lag of running servers',
   kind: 'lag',
   lines: [
     ['furthest behind', joined(linesOf(past, 'lag'), highest)],
@@ -128,22 +130,12 @@ const lag = (past: Past): Figures => ({
   ],
 });
 
-function resources(past: Past): Figures[] {
-  const line = (figure: Figure) => joined(linesOf(past, figure), highest);
-
-  return [
-    { title: 'CPU, 100 % is one core', kind: 'cpu', lines: [['the server', line('cpu')]] },
-    { title: 'Disk writes per second', kind: 'bytes', lines: [['journal', line('disk')]] },
-    { title: 'Connections', kind: 'count', lines: [['open', line('connections')]] },
-  ];
-}
-
 /* Metadata servers count requests. Only storage servers know the other figures, which are left out
  * while none of these servers responds. */
-function figuresOf(past: Past, isAlone: boolean): Figures[] {
+function figuresOf(past: Past, only: string | undefined): Figures[] {
   const counts: Figures = {
-    title: 'Requests per second',
-    kind: 'count',
+    title: 'Requests',
+    kind: 'rate',
     lines: [
       ['reads', requestsOf(past, 'reads')],
       ['writes', requestsOf(past, 'writes')],
@@ -165,7 +157,7 @@ function figuresOf(past: Past, isAlone: boolean): Figures[] {
       ],
     },
     memory(past),
-    ...(isAlone ? resources(past) : [lag(past)]),
+    ...(only ? resourcesOf(past, only) : [lag(past)]),
   ];
 }
 
@@ -202,8 +194,8 @@ export function Overview() {
   const cluster = usePoll<Cluster>('/v1/cluster');
   const map = usePoll<ClusterMap>('/v1/metadata').data;
   const past = useHistory(map).data;
-  const isAlone = map?.nodes.length === 1;
-  const figures = useMemo(() => (past ? figuresOf(past, isAlone) : []), [past, isAlone]);
+  const only = map?.nodes.length === 1 ? map.nodes[0]!.id : undefined;
+  const figures = useMemo(() => (past ? figuresOf(past, only) : []), [past, only]);
   const outages = useOutages(map, past);
   const incidents = useMemo(() => incidentsOf(outages), [outages]);
   const marks = useMemo(
@@ -223,14 +215,17 @@ export function Overview() {
   return (
     <Loaded answer={cluster}>
       {(c) => (
-        <div class={stories.length > 0 ? 'over' : ''}>
-          <div>
-            <Verdict cluster={c} map={map} />
-            {(until > 0 || !refuses(c)) && <Outages incidents={incidents} />}
-            {past && <Charts past={past} figures={figures} marks={marks} since={since} />}
+        <>
+          <Verdict cluster={c} map={map} />
+          {map && <ServerMap cluster={c} map={map} />}
+          <div class={stories.length > 0 ? 'over' : ''}>
+            <div>
+              {(until > 0 || !refuses(c)) && <Outages incidents={incidents} />}
+              {past && <Charts past={past} figures={figures} marks={marks} since={since} />}
+            </div>
+            {stories.length > 0 && <Events stories={stories} />}
           </div>
-          {stories.length > 0 && <Events stories={stories} />}
-        </div>
+        </>
       )}
     </Loaded>
   );

@@ -5,19 +5,17 @@
 import { Fragment } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { useHistory } from '../api/history.ts';
-import { callJson } from '../api/http.ts';
 import { usePoll } from '../api/poll.ts';
 import type { ClusterMap, Node } from '../api/types.ts';
-import { Act } from '../components/Act.tsx';
 import { Share, held } from '../components/cluster/Balance.tsx';
 import { Head } from '../components/Head.tsx';
-import { Icon } from '../components/Icon.tsx';
+import { Health } from '../components/Icon.tsx';
 import { ServerDetail } from '../components/cluster/ServerDetail.tsx';
 import { Spark } from '../components/charts/Spark.tsx';
 import { Empty, Loaded } from '../components/State.tsx';
 import { may } from '../lib/access.ts';
 import { loadsOf, partitionsOf, standing, type Load } from '../lib/cluster/map.ts';
-import { bytes, count, many, span } from '../lib/format.ts';
+import { bytes, count, many, perSecond, span } from '../lib/format.ts';
 import { joined, lineOf, sum, type Past } from '../lib/charts/history.ts';
 import { go, here, href, route, text } from '../lib/route.ts';
 
@@ -133,14 +131,14 @@ function Row({
         {n.rack && <small>rack {n.rack}</small>}
       </td>
       <td>
-        <Icon name={state.severity} /> {state.text}
+        <Health severity={state.severity} /> {state.text}
       </td>
       <td data-l="Leaders and followers" class="share">
         <div class="bar">
           <Share load={load} most={columns.most} />
         </div>
         <small>
-          {count(load?.leads ?? 0)} and {count(load ? load.follows + load.out : 0)}
+          {many(load?.leads ?? 0, 'leader')}, {many(load ? load.follows + load.out : 0, 'follower')}
         </small>
       </td>
       {columns.memory && (
@@ -153,8 +151,8 @@ function Row({
           <td class="sp">
             <Spark values={requests(past, n.id)} max={columns.busiest} />
           </td>
-          <td class="num fit" data-l="Requests per second">
-            {up && count((n.reads_per_second ?? 0) + (n.writes_per_second ?? 0))}
+          <td class="num fit" data-l="Requests">
+            {up && perSecond((n.reads_per_second ?? 0) + (n.writes_per_second ?? 0))}
           </td>
         </>
       )}
@@ -205,7 +203,7 @@ function Servers({
           <th>State</th>
           <th>Leaders and followers</th>
           {columns.memory && <th>{memoryTitle(columns.limits)}</th>}
-          {columns.requests && <th colSpan={2}>Requests per second</th>}
+          {columns.requests && <th colSpan={2}>Requests</th>}
           {columns.lag && <th class="num">Records behind</th>}
           {columns.sync && <th class="num">Disk sync</th>}
           {columns.version && <th class="num">Version</th>}
@@ -236,11 +234,6 @@ function Servers({
   );
 }
 
-async function balance(): Promise<void> {
-  await callJson('POST', '/v1/cluster/balance');
-  go(href('jobs'));
-}
-
 export function Storage() {
   const answer = usePoll<{ nodes: Node[] }>('/v1/nodes');
   const map = usePoll<ClusterMap>('/v1/metadata');
@@ -260,12 +253,9 @@ export function Storage() {
     <>
       <Head title="Storage servers" text={nodes.length > 0 && summary(nodes, loads)}>
         {nodes.length > 1 && may('operator') && (
-          <Act
-            title="Moves replicas and leaders until all servers have equally many"
-            onAct={balance}
-          >
-            Balance
-          </Act>
+          <a class="btn" href={href('overview', { plan: 'balance' })}>
+            Plan a balance
+          </a>
         )}
       </Head>
       <Loaded answer={answer}>

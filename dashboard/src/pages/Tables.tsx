@@ -3,7 +3,7 @@
  * The list of tables with their size and requests, and the selected table next to it. */
 import type { ComponentChildren } from 'preact';
 import { useMemo, useRef } from 'preact/hooks';
-import { useKeyCount } from '../api/redis.ts';
+import { useKeyCount } from '../api/redis/procedure.ts';
 import { usePoll } from '../api/poll.ts';
 import { figureText, useAllFigures, useFigures } from '../api/tables.ts';
 import type { Archive, ClusterMap, Severity, Table } from '../api/types.ts';
@@ -48,7 +48,7 @@ function Row({ table, severity, unarchived, chosen, stop }: RowProps) {
   const row = useRef<HTMLAnchorElement>(null);
   const seen = useSeen(row) ? table.name : null;
   const f = useFigures(seen);
-  const keys = useKeyCount(seen);
+  const keys = useKeyCount(seen ? table : undefined);
   const notes = [table.when_full === 'evict' && 'cache', unarchived && 'not archived'].filter(
     Boolean,
   );
@@ -196,6 +196,7 @@ export function Tables() {
             </Empty>
           ) : (
             <Beside
+              wide
               list={tables.length > 0 && <List tables={tables} chosen={chosen} />}
               detail={detailOf(
                 tables.find((t) => t.name === chosen),

@@ -5,6 +5,7 @@
 import type { ComponentType } from 'preact';
 import { Archive } from './Archive.tsx';
 import { Configuration } from './Configuration.tsx';
+import { Console } from './Console.tsx';
 import { Items } from './Items.tsx';
 import { Jobs } from './Jobs.tsx';
 import { LoadTests } from './LoadTests.tsx';
@@ -26,6 +27,7 @@ export const PAGES: Record<string, ComponentType> = {
   archive: Archive,
   requests: Requests,
   items: Items,
+  console: Console,
   mockdata: MockDataPage,
   load: LoadTests,
   configuration: Configuration,

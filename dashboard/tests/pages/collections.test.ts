@@ -44,7 +44,7 @@ test('a viewer sees the members of every type, also with curl', async () => {
     ['jobs', /^50 of 3.000 elements$/, '49', 'job-49'],
   ] as const) {
     await page.locator('[data-row]', { hasText: key }).click();
-    await page.getByText(says, { exact: true }).waitFor();
+    await page.locator('.members').getByText(says, { exact: true }).waitFor();
     for (const name of cells) {
       await page.getByRole('cell', { name, exact: true }).waitFor();
     }
@@ -109,11 +109,11 @@ test('an operator finds the long queue, and keys by a pattern', async () => {
   const keys = () => page.locator('[data-row] > :first-child').allInnerTexts();
 
   await run(`SET zebra ${'x'.repeat(200_000)}`, 'MSET session:1 a session:2 b');
-  await page.getByRole('link', { name: /^jobs list 3.001 [\d.]+.KiB/ }).waitFor();
+  await page.getByRole('link', { name: /^jobs list 3.001 elements [\d.]+.KiB/ }).waitFor();
   await page.getByRole('link', { name: 'Show the largest keys' }).click();
   await page.getByText('The largest of 9 keys.').waitFor();
   expect((await keys()).slice(0, 2)).toEqual(['zebra', 'jobs']);
-  await page.getByLabel('Key or prefix').fill('session:*');
+  await page.getByLabel('Key, prefix or pattern').fill('session:*');
   await button(page, 'Find').click();
   await until('session:1,session:2', async () => String(await keys()));
 });

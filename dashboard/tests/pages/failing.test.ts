@@ -64,14 +64,17 @@ test('a table shows its requests, errors and hits', async () => {
   const fact = (name: string, value: RegExp) =>
     page.locator(`dt:text-is("${name}") + dd`).filter({ hasText: value }).waitFor();
 
-  await fact('Errors per second', /[1-9]/);
+  await fact('Errors', /[1-9]/);
   await fact('Gets that hit', /^[45]\d %$/);
-  await fact('Writes per second', /^0$/);
+  await page.locator('.chart', { hasText: /^Errors.*failed [1-9].*\/s/ }).waitFor();
+  await page.locator('.chart', { hasText: /^Requests.*reads [1-9].*writes 0\/s/ }).waitFor();
+  await page.locator('.chart', { hasText: /^p99 latency.*reads [^a-z]+ m?s/ }).waitFor();
+  await page.locator('.chart', { hasText: /^Memory.*all replicas [1-9]/ }).waitFor();
   expect(errors).toEqual([]);
 });
 
 testLooks('while writes fail', stage, [
-  ['overview', 'text=Errors per second'],
+  ['overview', '.chart b:text-is("Errors")'],
   ['archive', '.harm'],
   ['tables', 'text=cache, not archived'],
   ['tables?table=full', 'dd:text-matches("%$")'],

@@ -75,7 +75,15 @@ test('servers that are balanced have equally many replicas', async () => {
   await until(true, isIdle);
   const { page, errors } = await stage.open('operator', 'storage');
 
-  await button(page, 'Balance').click();
+  await page.getByRole('link', { name: 'Plan a balance' }).click();
+  await page.getByText(/Balancing changes 8 partitions and copies 8 replicas/).waitFor();
+  await page.locator('[data-tile=storage-1]', { hasText: /12 replicas.*−8 replicas/ }).waitFor();
+  await page.getByRole('group', { name: 'r2' }).getByText('+4 replicas').waitFor();
+  await picture(page, 'plan');
+  expect(await isIdle()).toBe(true);
+  await button(page, 'Start balancing').click();
+  await page.locator('[data-tile=storage-1]', { hasText: '4 leaders, 4 replicas' }).waitFor();
+  await page.goto(stage.address('jobs'));
   await page.getByRole('row', { name: /Balance the servers.*8 of 8 partitions moved/ }).waitFor();
   await picture(page, 'balanced');
   await until(true, isIdle);

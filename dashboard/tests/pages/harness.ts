@@ -112,7 +112,7 @@ export async function startKvsd(
 
 export interface Cluster extends Servers {
   metadata: Kvsd[];
-  storage: Kvsd[]; // in two racks
+  storage: Kvsd[];
 }
 
 const random = () => 1 + Math.floor(Math.random() * 250);
@@ -135,6 +135,7 @@ export async function startCluster(
   metadataCount: number,
   storageCount: number,
   storageSettings: string[] = [],
+  zones = ['r1', 'r2'],
 ): Promise<Cluster> {
   const net = `127.${random()}.${random()}`; // its own: the ports stay free until members listen
   const ids = (kind: string, n: number) => Array.from({ length: n }, (_, i) => `${kind}-${i + 1}`);
@@ -145,8 +146,9 @@ export async function startCluster(
   );
   const members = raft.map(([id, address]) => `${id}@${address}`).join(', ');
   const metadata = await Promise.all(
-    raft.map(([id, address]) =>
+    raft.map(([id, address], i) =>
       startKvsd(id, 'metadata.yaml', [
+        `node.rack=${zones[i % zones.length]}`,
         `plugins.consensus.raft.listen=${address}`,
         `plugins.consensus.raft.members=[${members}]`,
         'plugins.service.metadata.cluster_name=north-1',
@@ -157,7 +159,7 @@ export async function startCluster(
   const storage = await Promise.all(
     ids('storage', storageCount).map((id, i) =>
       startKvsd(id, 'storage.yaml', [
-        `node.rack=r${1 + (i % 2)}`,
+        `node.rack=${zones[i % zones.length]}`,
         'node.threads=1',
         `plugins.service.storage.metadata=[${hosts}]`,
         'plugins.service.storage.memory_limit=16MiB',

@@ -14,14 +14,16 @@ const told = (page: Page, chart: string) =>
 
 test('requests show in the charts, of the server as of the cluster', async () => {
   const { page, errors } = await stage.open('operator', 'overview?span=15m');
-  const chart = 'Requests per second';
+  const chart = 'Requests';
 
   await stage.ask('/v1/tables', 'POST', { name: 'orders' });
   const load = setInterval(() => void fetch(`${stage.servers.url}/v1/tables/orders/items/a`), 50);
 
-  await until(true, async () => Number(await told(page, chart)) > 0);
+  await until(true, async () => parseFloat((await told(page, chart))!) > 0);
   await page.goto(stage.address('storage?server=standalone-1&span=15m'));
-  await until(true, async () => Number(await told(page, chart)) > 0);
+  await until(true, async () => parseFloat((await told(page, chart))!) > 0);
+  expect(await told(page, 'Disk space')).toMatch(/^[\d.]+ [KMGT]iB$/);
+  expect(await told(page, 'Connections')).toMatch(/^[1-9]/);
   await page.goto(stage.address('requests'));
   await page.getByRole('row', { name: /^orders\/a \d+ %/ }).waitFor();
   clearInterval(load);
@@ -41,7 +43,9 @@ async function withOutage(page: Page): Promise<URL[]> {
       Math.abs(from! + i * step - gap) < 300_000 ? null : 1e6,
     );
 
-    asked.push(url);
+    if (!url.search.includes('kvs_table_')) {
+      asked.push(url); // not that of the map, which is always for now
+    }
     return route.fulfill({
       json: { from, step, figures: { process_resident_memory_bytes: up } },
     });

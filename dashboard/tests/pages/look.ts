@@ -73,6 +73,7 @@ export function testLooks(
   name: string,
   stage: Stage<Servers>,
   pages: readonly (readonly [string, string])[],
+  prepare?: (page: Page) => Promise<void>,
 ): void {
   test.each(LOOKS)(`${name} in %s at %i pixels`, async (colorScheme, width) => {
     const { page, errors } = await stage.open('admin', 'plugins', {
@@ -81,6 +82,7 @@ export function testLooks(
     });
     const found: string[] = [];
 
+    await prepare?.(page);
     for (const [address, there] of pages) {
       await page.goto(stage.address(address));
       found.push(...(await lookAt(page, there)));

@@ -14,7 +14,7 @@ const PAGES: [string, string][] = [
   ['metadata', 'td:has-text("Leader")'],
   ['storage?server=storage-2', '.plot canvas >> nth=0'],
   ['tables', '.table-row .num:text-matches("^[0-9,]+$") >> nth=5'],
-  ['tables?table=orders', 'dd:text-matches("^[0-9,]+$") >> nth=2'],
+  ['tables?table=orders', '.plot canvas >> nth=3'],
   ['tables?new=table', 'form'],
   ['partitions', '.part .fill >> nth=0'],
   ['jobs', 'h2'],

@@ -236,7 +236,7 @@ test('an hour later the outages are the first thing below the verdict', async ()
   await page.getByText('storage-2 and storage-3 were down for 4 min').waitFor();
   await page.getByText('Writes to 12 partitions of table orders failed for 4 min.').waitFor();
   await page.getByText('storage-1 had a full disk for 7 min').waitFor();
-  await page.getByText('Errors per second').waitFor();
+  await page.locator('.chart b:text-is("Errors")').waitFor();
   await picture(page, 'later');
   expect(errors).toEqual([]);
 });

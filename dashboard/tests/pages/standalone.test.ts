@@ -31,6 +31,8 @@ test('make a table, put an item, find it by key and by index, change it, delete 
   await page.getByRole('link', { name: 'New table' }).first().click();
   await page.waitForFunction(() => document.activeElement?.getAttribute('name') === 'name');
   await page.getByLabel('Name', { exact: true }).fill('carts');
+  expect(await page.getByLabel('Replicas', { exact: true }).isVisible()).toBe(false);
+  await page.getByText('More settings').click();
   await page.getByLabel('Replicas', { exact: true }).fill('2');
   await page.getByRole('button', { name: 'Add an index' }).click();
   expect(await page.getByLabel('Replicas', { exact: true }).inputValue()).toBe('2');
@@ -82,6 +84,10 @@ test('a full table takes items again when its limit is raised, and gets an index
   };
 
   await page.getByLabel('Name', { exact: true }).fill('small');
+  await page.getByText('More settings').click();
+  await page.getByLabel('Partitions').fill('0');
+  await page.getByText('More settings').click();
+  await page.getByRole('button', { name: 'Create table' }).click(); // unfolds the invalid field
   await page.getByLabel('Partitions').fill('1');
   await page.getByLabel('Maximum number of items').fill('many');
   await page.getByRole('button', { name: 'Create table' }).click();

@@ -7,14 +7,22 @@
 import { signal } from '@preact/signals';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { stale } from '../../lib/connection.ts';
-import { bytes, count, latency, moment, short } from '../../lib/format.ts';
+import { bytes, count, latency, many, moment, perSecond, short } from '../../lib/format.ts';
 import type { Line } from '../../lib/charts/history.ts';
 import { lasting } from '../../lib/loadtest.ts';
-import { behind, nearest, sizeTicks, slowness, ticks, timeTicks } from '../../lib/charts/scale.ts';
+import {
+  latencyAxis,
+  linear,
+  nearest,
+  sizeTicks,
+  ticks,
+  timeTicks,
+  type Axis,
+} from '../../lib/charts/scale.ts';
 import { theme } from '../../lib/theme.ts';
 import { drawMarks, type Mark, type Plane } from './marks.ts';
 
-export type Kind = 'count' | 'ms' | 'percent' | 'cpu' | 'lag' | 'bytes';
+export type Kind = 'count' | 'rate' | 'ms' | 'percent' | 'lag' | 'bytes' | 'flow';
 
 export interface Series {
   name: string;
@@ -32,7 +40,7 @@ interface Props {
 }
 
 /* Margins around the lines, in pixels. */
-const LEFT = 52;
+const LEFT = 62;
 const TOP = 14;
 const RIGHT = 2;
 const BOTTOM = 22;
@@ -49,31 +57,28 @@ const cursor = signal<{ elapsed: boolean; at: number } | null>(null);
 interface Format {
   value: (v: number) => string;
   tick: (v: number) => string;
-  ticks?: number[];
-  at?: (v: number) => number; // place on the axis, from 0 to 1
-  least?: number; // the axis goes at least this far
-  round?: (max: number) => number[]; // chooses the ticks; default: round decimal numbers
+  axis: (values: number[]) => Axis;
   none?: string; // what a gap means
 }
 
+const fitted = (round: (max: number) => number[]) => (values: number[]) =>
+  linear(round(Math.max(3, ...values)));
+const percent = (v: number) => `${+v.toFixed(v < 10 ? 1 : 0)} %`;
+const size = (v: number) => bytes(Math.round(v));
+const flow = (v: number) => `${size(v)}/s`;
+
 const FORMATS: Record<Kind, Format> = {
-  count: { value: count, tick: short, least: 3 },
-  ms: {
-    value: latency,
-    tick: latency,
-    ticks: [1, 100, 1e4],
-    at: slowness,
-    none: 'none',
-  },
+  count: { value: count, tick: short, axis: fitted(ticks) },
+  rate: { value: perSecond, tick: (v) => `${short(v)}/s`, axis: fitted(ticks) },
+  ms: { value: latency, tick: latency, axis: latencyAxis, none: 'none' },
   percent: {
-    value: (v) => `${v.toFixed(0)} %`,
-    tick: (v) => `${v} %`,
-    ticks: [50, 100],
-    at: (v) => Math.min(1, v / 100),
+    value: percent,
+    tick: percent,
+    axis: fitted((max) => (max > 90 && max <= 100 ? [50, 100] : ticks(max))),
   },
-  cpu: { value: (v) => `${v.toFixed(0)} %`, tick: (v) => `${v} %`, least: 30 },
-  lag: { value: count, tick: short, ticks: [1e3, 1e5, 1e7], at: behind },
-  bytes: { value: bytes, tick: bytes, least: 3, round: sizeTicks },
+  lag: { value: (v) => many(Math.round(v), 'record'), tick: short, axis: fitted(ticks) },
+  bytes: { value: size, tick: size, axis: fitted(sizeTicks) },
+  flow: { value: flow, tick: flow, axis: fitted(sizeTicks) },
 };
 
 const token = (name: string) =>
@@ -86,14 +91,8 @@ const text = (s: number, all: number, elapsed?: boolean) =>
       ? new Date(s * 1000).toLocaleDateString('en-US', { month: 'short', day: 'numeric' })
       : new Date(s * 1000).toTimeString().slice(0, 5);
 
-/* Returns the ticks, and a function for the place of a value on the axis. */
-function axisOf(kind: Kind, series: Series[]): { marks: number[]; at: (v: number) => number } {
-  const f = FORMATS[kind];
-  const most = Math.max(f.least ?? 0, ...series.flatMap((s) => s.values.map((v) => v ?? 0)));
-  const marks = f.ticks ?? (f.round ?? ticks)(most);
-
-  return { marks, at: f.at ?? ((v) => v / marks.at(-1)!) };
-}
+const axisOf = (kind: Kind, series: Series[]): Axis =>
+  FORMATS[kind].axis(series.flatMap((s) => s.values.filter((v) => v !== null)));
 
 /* Clears the canvas, adapts it to its current size, and returns its coordinates. */
 function planeOf(canvas: HTMLCanvasElement, times: number[]): Plane {
@@ -178,6 +177,24 @@ function drawLine(
   });
 }
 
+/* Tints the area below a line. */
+function drawArea({ c, x, y }: Plane, times: number[], places: Line): void {
+  c.beginPath();
+  places.forEach((v, i) => {
+    const next = places[i + 1] ?? null;
+
+    if (v !== null && next !== null) {
+      c.moveTo(x(times[i]!), y(0));
+      c.lineTo(x(times[i]!), y(v));
+      c.lineTo(x(times[i + 1]!), y(next));
+      c.lineTo(x(times[i + 1]!), y(0));
+    }
+  });
+  c.globalAlpha = 0.09;
+  c.fill();
+  c.globalAlpha = 1;
+}
+
 function draw(canvas: HTMLCanvasElement, props: Props, index: number | null): void {
   const plane = planeOf(canvas, props.times);
   const { c, x, top, height } = plane;
@@ -191,15 +208,15 @@ function draw(canvas: HTMLCanvasElement, props: Props, index: number | null): vo
     rule(c, '--ink-3', [here, top], [here, top + height]);
   }
   props.series.forEach(({ values }, i) => {
+    const places = values.map((v) => (v === null ? v : at(v)));
+
     c.strokeStyle = c.fillStyle = token(i ? '--ink-3' : '--accent');
     c.lineWidth = i ? 1.25 : 1.75;
+    if (i === 0 && !props.elapsed) {
+      drawArea(plane, props.times, places);
+    }
     c.setLineDash(i ? [4, 3] : []);
-    drawLine(
-      plane,
-      props,
-      values.map((v) => (v === null ? v : at(v))),
-      index,
-    );
+    drawLine(plane, props, places, index);
   });
 }
 
@@ -217,7 +234,7 @@ function lastOf(line: Line, { times, elapsed, since = 0 }: Props): number | null
 export function Chart(props: Props) {
   const { title, kind, times, series, marks, elapsed = false } = props;
   const canvas = useRef<HTMLCanvasElement>(null);
-  const [size, resize] = useState('');
+  const [room, resize] = useState('');
   const index = cursor.value?.elapsed === elapsed ? nearest(times, cursor.value.at) : null;
 
   useEffect(() => {
@@ -229,7 +246,7 @@ export function Chart(props: Props) {
   }, []);
   useEffect(
     () => draw(canvas.current!, props, index),
-    [size, times, series, marks, index, theme.value, stale.value, pointed.value],
+    [room, times, series, marks, index, theme.value, stale.value, pointed.value],
   );
 
   const point = (e: PointerEvent) => {

@@ -6,7 +6,8 @@ import type { ClusterMap, Job } from '../../api/types.ts';
 import { may } from '../../lib/access.ts';
 import { copyOf, isMovedBy, progressOf, type Copy } from '../../lib/cluster/jobs.ts';
 import { now } from '../../lib/connection.ts';
-import { bytes, count, many, span } from '../../lib/format.ts';
+import { bytes, count, listed, many, span } from '../../lib/format.ts';
+import { href } from '../../lib/route.ts';
 import { Act } from '../Act.tsx';
 
 const UNITS: Record<string, string> = {
@@ -40,6 +41,40 @@ function Running({ job }: { job: Job }) {
       <div class="progress">
         <i style={{ width: `${share * 100}%` }} />
       </div>
+    </>
+  );
+}
+
+export function JobName({ job }: { job: Job }) {
+  if (job.kind === 'reassign') {
+    const name = `${job.table}/${job.partition}`;
+
+    return (
+      <>
+        Move{' '}
+        {job.table ? (
+          <a href={href('partitions', { find: name })}>{name}</a>
+        ) : (
+          `partition ${job.partition} of a deleted table`
+        )}
+        <small>to {listed(job.replicas ?? [])}</small>
+      </>
+    );
+  }
+  if (job.kind === 'replicate') {
+    return <>Change the replicas of {job.table ?? 'a deleted table'}</>;
+  }
+  if (job.kind === 'balance') {
+    return <>Balance the servers</>;
+  }
+  return (
+    <>
+      {job.kind === 'remove'
+        ? 'Remove'
+        : job.kind === 'repair'
+          ? 'Replace the replicas of'
+          : 'Drain'}{' '}
+      <a href={href('storage', { server: job.node })}>{job.node}</a>
     </>
   );
 }

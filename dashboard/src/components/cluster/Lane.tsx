@@ -9,7 +9,7 @@ import type { Partition } from '../../lib/cluster/map.ts';
 import { count } from '../../lib/format.ts';
 import { useSame } from '../../lib/same.ts';
 import { behind } from '../../lib/charts/scale.ts';
-import { Icon } from '../Icon.tsx';
+import { Health } from '../Icon.tsx';
 import { Recover } from './Recover.tsx';
 
 const at = (lag: number) => `${(100 * (1 - behind(lag))).toFixed(1)}%`;
@@ -160,7 +160,7 @@ function Row({ partition: p, status, open, onToggle }: Props & { status?: Partit
     <div class={`part ${open ? 'open' : ''}`}>
       <div>
         <button class="name" aria-expanded={open} onClick={() => onToggle(p.name, !open)}>
-          <Icon name={p.severity} />
+          <Health severity={p.severity} />
           <b title={p.name}>
             <span>{p.table}</span>/{p.index}
           </b>

@@ -18,6 +18,7 @@ import { Confirm } from '../Confirm.tsx';
 import { CancelJob, JobProgress } from './Jobs.tsx';
 import { incidentsOf } from '../../lib/cluster/outages.ts';
 import { marksOf } from '../charts/marks.ts';
+import { resourcesOf } from '../charts/resources.ts';
 
 interface Api {
   paths: Record<string, unknown>;
@@ -28,8 +29,8 @@ function figuresOf(past: Past, id: string): Figures[] {
 
   return [
     {
-      title: 'Requests per second',
-      kind: 'count',
+      title: 'Requests',
+      kind: 'rate',
       lines: [line('reads', 'reads'), line('writes', 'writes')],
     },
     {
@@ -37,13 +38,14 @@ function figuresOf(past: Past, id: string): Figures[] {
       kind: 'ms',
       lines: [line('p99', 'write_p99'), line('p50', 'write_p50')],
     },
-    { title: 'Replication lag, in records', kind: 'lag', lines: [line('all replicas', 'lag')] },
     {
       title: 'Read latency',
       kind: 'ms',
       lines: [line('p99', 'read_p99'), line('p50', 'read_p50')],
     },
-    { title: 'CPU, 100 % is one core', kind: 'cpu', lines: [line('the server', 'cpu')] },
+    { title: 'Replication lag', kind: 'lag', lines: [line('all replicas', 'lag')] },
+    { title: 'Memory', kind: 'bytes', lines: [line('used', 'memory')] },
+    ...resourcesOf(past, id),
     { title: 'Disk sync latency', kind: 'ms', lines: [line('p99', 'sync_p99')] },
   ];
 }

@@ -32,7 +32,7 @@ function Outcome({ result: { status, version, item, problem } }: { result: Resul
 
   return (
     <>
-      <Icon name={status >= 400 ? 'bad' : 'info'} /> {status}{' '}
+      <Icon name={status >= 400 ? 'bad' : 'good'} /> {status}{' '}
       {problem?.detail ?? (version && `version ${version}`)}
       {value !== undefined && <pre>{value.slice(0, VALUE_SHOWN)}</pre>}
     </>

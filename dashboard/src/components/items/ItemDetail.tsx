@@ -3,7 +3,7 @@
  * One item: its version and expiry, its partition, its value, and how to get it from a terminal. */
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
-import { curlOfCollection, isPart, kindOf } from '../../api/collections.ts';
+import { curlOfCollection, isPart, kindOf } from '../../api/redis/collections.ts';
 import {
   curlOf,
   deleteItem,
@@ -28,7 +28,7 @@ import { Confirm } from '../Confirm.tsx';
 import { Copy } from '../Copy.tsx';
 import { Icon } from '../Icon.tsx';
 import { ItemForm } from './ItemForm.tsx';
-import { Members } from './Members.tsx';
+import { Members } from '../redis/Members.tsx';
 import { Failed, Loading } from '../State.tsx';
 import { Tree } from './Tree.tsx';
 
@@ -168,7 +168,7 @@ export function ItemDetail({ table, name, onChange }: Props) {
       ?.endpoints.find((e) => e.startsWith('http')) ?? location.origin;
   const kind = kindOf(found.item);
   const curl = kind
-    ? curlOfCollection(endpoint, table.name, name, kind)
+    ? curlOfCollection(endpoint, table, name, kind)
     : curlOf(endpoint, table.name, name);
 
   return (
@@ -219,7 +219,7 @@ export function ItemDetail({ table, name, onChange }: Props) {
             )}
           </div>
           {kind ? (
-            <Members table={table.name} name={name} kind={kind} />
+            <Members table={table} name={name} kind={kind} onChange={onChange} />
           ) : (
             <Value table={table} found={found} />
           )}

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
  * Chooses items by key or by an index. In an ordered table, a key also finds the keys that
- * begin with it. */
+ * begin with it. A Redis database also takes a pattern. */
 import { useEffect, useState } from 'preact/hooks';
-import { isDatabase } from '../../api/redis.ts';
+import { isDatabase } from '../../api/redis/procedure.ts';
 import type { Table } from '../../api/types.ts';
 import { isSorted } from '../../lib/items/indexes.ts';
 import { percent, readable, typed, unpercent } from '../../lib/items/keys.ts';
@@ -15,7 +15,9 @@ type Fields = Record<'prefix' | 'key' | 'pkey' | 'eq' | 'from' | 'to', string>;
 const NAMES = ['prefix', 'key', 'pkey', 'eq', 'from', 'to'] as const;
 
 function fieldsOf(raw: Readonly<Record<string, string>>): Fields {
-  return Object.fromEntries(NAMES.map((n) => [n, readable(unpercent(raw[n] ?? ''))])) as Fields;
+  const all: Record<string, string | undefined> = { ...raw, prefix: raw['match'] ?? raw['prefix'] };
+
+  return Object.fromEntries(NAMES.map((n) => [n, readable(unpercent(all[n] ?? ''))])) as Fields;
 }
 
 export function Query({ tables, table }: { tables: Table[]; table: Table }) {
@@ -56,11 +58,15 @@ export function Query({ tables, table }: { tables: Table[]; table: Table }) {
         ? (['prefix'] as const)
         : (['key', 'pkey'] as const);
     const prefix = isDatabase(table.name) ? fields.prefix.replace(/\*$/, '') : fields.prefix;
-    const values = used.map((n) => [n, percent(typed({ ...fields, prefix }[n]))]);
+    const values =
+      !by && isDatabase(table.name) && /[*?[]/.test(prefix)
+        ? [['match', percent(typed(fields.prefix))]]
+        : used.map((n) => [n, percent(typed({ ...fields, prefix }[n]))]);
 
     go(
       hrefRaw('items', {
         table: table.name,
+        view: raw['view'],
         by,
         order: by && order,
         ...Object.fromEntries(values),
@@ -107,6 +113,8 @@ export function Query({ tables, table }: { tables: Table[]; table: Table }) {
             </select>
           </label>
         </>
+      ) : isDatabase(table.name) ? (
+        input('prefix', 'Key, prefix or pattern', 'grow', 'user:*:cart')
       ) : isSorted(table) ? (
         input('prefix', 'Key or prefix', 'grow')
       ) : (

@@ -1,22 +1,23 @@
 /* SPDX-License-Identifier: MIT
  *
- * One table: its size, its settings, and actions for operators. */
+ * One table: its size, charts and settings, and actions for operators. */
 import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { useKeyCount } from '../../api/redis.ts';
+import { isDatabase, useKeyCount } from '../../api/redis/procedure.ts';
 import { callJson } from '../../api/http.ts';
 import { refresh, usePoll } from '../../api/poll.ts';
 import { figureText, useFigures, type Figures } from '../../api/tables.ts';
 import type { ClusterMap, Table } from '../../api/types.ts';
 import { may } from '../../lib/access.ts';
 import { partitionsOf, partitionsText } from '../../lib/cluster/map.ts';
-import { bytes, count, many } from '../../lib/format.ts';
+import { bytes, count, many, perSecond } from '../../lib/format.ts';
 import { go, href } from '../../lib/route.ts';
 import { BackupButton } from './Backup.tsx';
 import { Confirm } from '../Confirm.tsx';
 import { Icon } from '../Icon.tsx';
-import { DURABILITIES, RECOVERIES, TableForm, WAITS, WHEN_FULL } from './TableForm.tsx';
+import { TableCharts } from './TableCharts.tsx';
+import { DURABILITIES, RECOVERIES, SLOTS, TableForm, WAITS, WHEN_FULL } from './TableForm.tsx';
 
 const Fact = ({ name, children }: { name: string; children: ComponentChildren }) => (
   <div>
@@ -56,82 +57,83 @@ function Harm({ table }: { table: Table }) {
   );
 }
 
-/* A rare event must not look like none. */
-const often = (n: number) => (n > 0 && n < 1 ? '< 1' : count(n));
-
 function Traffic({ table, figures: { rates } }: { table: Table; figures: Figures }) {
   const gets = rates ? rates.hits + rates.misses : 0;
 
   return (
-    <dl class="facts">
-      <Fact name="Requests per second">{rates ? often(rates.requests) : '…'}</Fact>
-      <Fact name="Errors per second">
+    <>
+      <Fact name="Requests">{rates ? perSecond(rates.requests) : '…'}</Fact>
+      <Fact name="Errors">
         {rates && rates.errors > 0 && <Icon name="bad" label="Failing:" />}{' '}
-        {rates ? often(rates.errors) : '…'}
+        {rates ? perSecond(rates.errors) : '…'}
       </Fact>
       <Fact name="Received">{rates ? `${bytes(Math.ceil(rates.received_bytes))}/s` : '…'}</Fact>
       <Fact name="Sent">{rates ? `${bytes(Math.ceil(rates.sent_bytes))}/s` : '…'}</Fact>
-      <Fact name="Gets that hit">
-        {!rates ? '…' : gets > 0 ? `${Math.floor((rates.hits / gets) * 100)} %` : 'no gets'}
-      </Fact>
-      {table.when_full === 'evict' && (
-        <Fact name="Evictions per second">{rates ? often(rates.evictions) : '…'}</Fact>
+      {rates && gets > 0 && (
+        <Fact name="Gets that hit">{Math.floor((rates.hits / gets) * 100)} %</Fact>
       )}
-    </dl>
+      {rates && table.when_full === 'evict' && (
+        <Fact name="Evictions">{perSecond(rates.evictions)}</Fact>
+      )}
+    </>
   );
 }
 
 function Facts({ table }: { table: Table }) {
   const f = useFigures(table.name);
-  const keys = useKeyCount(table.name);
+  const keys = useKeyCount(table);
 
   return (
-    <>
-      <dl class="facts">
-        {keys === undefined ? (
-          <Fact name="Items">{figureText(f, 'items')}</Fact>
-        ) : (
-          <Fact name="Keys">{count(keys)}</Fact>
-        )}
-        <Fact name="Memory">{figureText(f, 'memory')}</Fact>
-        <Fact name="Reads per second">{figureText(f, 'reads')}</Fact>
-        <Fact name="Writes per second">{figureText(f, 'writes')}</Fact>
-      </dl>
+    <dl class="facts">
+      {keys === undefined ? (
+        <Fact name="Items">{figureText(f, 'items')}</Fact>
+      ) : (
+        <Fact name="Keys">{count(keys)}</Fact>
+      )}
+      <Fact name="Memory of one copy">{figureText(f, 'memory')}</Fact>
       {f && f.usage.length > 0 && <Traffic table={table} figures={f} />}
-      <dl class="settings-list">
-        <Fact name="Partitions">
-          <a href={href('partitions', { find: `${table.name}/` })}>{count(table.partitions)}</a>
+    </dl>
+  );
+}
+
+function Settings({ table }: { table: Table }) {
+  const f = useFigures(table.name);
+
+  return (
+    <dl class="settings-list">
+      <Fact name="Partitions">
+        <a href={href('partitions', { find: `${table.name}/` })}>{count(table.partitions)}</a>
+      </Fact>
+      {isDatabase(table.name) && <Fact name="Redis slots">{SLOTS[table.slots ?? 'off']}</Fact>}
+      <Fact name="Replicas">
+        {table.replication_factor}, at least {table.min_in_sync_replicas} in sync to write
+      </Fact>
+      <Fact name="Items expire after">{table.ttl_ms ? table.ttl : 'never'}</Fact>
+      <Fact name="When full">{WHEN_FULL[table.when_full ?? 'refuse']}</Fact>
+      <Fact name="Writes wait for">{WAITS[table.acks]}</Fact>
+      <Fact name="Durability">{DURABILITIES[table.durability ?? 'always']}</Fact>
+      <Fact name="If no replica is in sync">{RECOVERIES[table.unclean_recovery]}</Fact>
+      <Fact name="At most">{limits(table)}</Fact>
+      {table.split_above_bytes ? (
+        <Fact name="Redis strings in pieces">above {bytes(table.split_above_bytes)}</Fact>
+      ) : null}
+      <Fact name="Primary key index">{table.index}</Fact>
+      {table.indexes.length > 0 && (
+        <Fact name="Secondary indexes">
+          {table.indexes.map((i) => (
+            <div key={i.name}>
+              <a href={href('items', { table: table.name, by: i.name })}>{i.name}</a>{' '}
+              <span class="quiet">
+                {i.path ? <code>{i.path}</code> : 'values set by clients'}, {i.type}
+                {built(f?.sums.building.get(i.name))}
+                {leftOut(f?.sums.leftOut.get(i.name))}
+              </span>
+            </div>
+          ))}
         </Fact>
-        <Fact name="Replicas">
-          {table.replication_factor}, at least {table.min_in_sync_replicas} in sync to write
-        </Fact>
-        <Fact name="Items expire after">{table.ttl_ms ? table.ttl : 'never'}</Fact>
-        <Fact name="When full">{WHEN_FULL[table.when_full ?? 'refuse']}</Fact>
-        <Fact name="Writes wait for">{WAITS[table.acks]}</Fact>
-        <Fact name="Durability">{DURABILITIES[table.durability ?? 'always']}</Fact>
-        <Fact name="If no replica is in sync">{RECOVERIES[table.unclean_recovery]}</Fact>
-        <Fact name="At most">{limits(table)}</Fact>
-        {table.split_above_bytes ? (
-          <Fact name="Redis strings in pieces">above {bytes(table.split_above_bytes)}</Fact>
-        ) : null}
-        <Fact name="Primary key index">{table.index}</Fact>
-        {table.indexes.length > 0 && (
-          <Fact name="Secondary indexes">
-            {table.indexes.map((i) => (
-              <div key={i.name}>
-                <a href={href('items', { table: table.name, by: i.name })}>{i.name}</a>{' '}
-                <span class="quiet">
-                  {i.path ? <code>{i.path}</code> : 'values set by clients'}, {i.type}
-                  {built(f?.sums.building.get(i.name))}
-                  {leftOut(f?.sums.leftOut.get(i.name))}
-                </span>
-              </div>
-            ))}
-          </Fact>
-        )}
-        <Fact name="Compression">{table.compression}</Fact>
-      </dl>
-    </>
+      )}
+      <Fact name="Compression">{table.compression}</Fact>
+    </dl>
   );
 }
 
@@ -180,6 +182,12 @@ export function TableDetail({ table }: { table: Table }) {
           <b>Delete {table.name}?</b> All its items are deleted on every server. This cannot be
           undone.
         </Confirm>
+      )}
+      {mode.value === '' && (
+        <>
+          <TableCharts table={table.name} />
+          <Settings table={table} />
+        </>
       )}
     </>
   );

@@ -2,9 +2,11 @@
  *
  * The settings of a table: all of them when it is created, later those that can be changed. */
 import { useSignal } from '@preact/signals';
+import type { ComponentChildren } from 'preact';
 import { useRef } from 'preact/hooks';
 import { callJson } from '../../api/http.ts';
 import { refresh, usePoll } from '../../api/poll.ts';
+import { isDatabase } from '../../api/redis/procedure.ts';
 import type { Cluster, Index, Table } from '../../api/types.ts';
 import { indexChanges, plain } from '../../lib/items/indexes.ts';
 import { useDraft, type Draft } from '../../lib/draft.ts';
@@ -23,6 +25,11 @@ export const WHEN_FULL = { refuse: 'refuse writes', evict: 'evict items that are
 export const DURABILITIES = {
   always: 'on disk before the reply',
   interval: 'on disk shortly after the reply',
+};
+export const SLOTS = {
+  off: 'off: any keys in one transaction',
+  warn: 'warn: count what slots would refuse',
+  on: 'on: one {tag} in a transaction',
 };
 export const RECOVERIES = {
   manual: 'wait for one to return',
@@ -98,6 +105,20 @@ function Limits({ table, draft }: { table: Table | undefined; draft: Draft }) {
   );
 }
 
+/* A new table needs only a name. The rest opens by itself if one of its fields is invalid. */
+function More({ folded, children }: { folded: boolean; children: ComponentChildren }) {
+  const fields = <div class="form table-form">{children}</div>;
+
+  return folded ? (
+    <details onInvalidCapture={(e) => (e.currentTarget.open = true)}>
+      <summary>More settings</summary>
+      {fields}
+    </details>
+  ) : (
+    fields
+  );
+}
+
 /* With another number of replicas, the server chooses how many must be in sync, unless that was
  * changed, too. */
 function replication(table: Table, replicas: number, needed: number): object {
@@ -123,6 +144,7 @@ export function TableForm({ table, onDone }: Props) {
     const value = (name: string) => String(fields.get(name) ?? '').trim();
     const whenFull = value('when_full');
     const durability = value('durability');
+    const slots = value('slots') || (table?.slots ?? 'off'); // the field may be absent
     const common = {
       min_in_sync_replicas: Number(value('needed')),
       acks: value('acks'),
@@ -133,6 +155,7 @@ export function TableForm({ table, onDone }: Props) {
       // Only if it changes: a cluster that is being upgraded does not know these members yet.
       when_full: whenFull === (table?.when_full ?? 'refuse') ? undefined : whenFull,
       durability: durability === (table?.durability ?? 'always') ? undefined : durability,
+      slots: slots === (table?.slots ?? 'off') ? undefined : slots,
       unclean_recovery: value('unclean_recovery'),
     };
 
@@ -164,7 +187,7 @@ export function TableForm({ table, onDone }: Props) {
 
   return (
     <Form
-      kind="table-form"
+      kind="table-settings"
       act={table ? 'Save' : 'Create table'}
       form={form}
       onAct={save}
@@ -174,18 +197,20 @@ export function TableForm({ table, onDone }: Props) {
       <Kept draft={draft} onDone={() => onDone(table?.name)} />
       <input type="hidden" name="indexes" value={JSON.stringify(indexes.value)} />
       {!table && (
-        <>
-          <label>
-            <span>Name</span>
-            <input
-              name="name"
-              class="mono"
-              required
-              pattern="[a-z][a-z0-9_\-]{0,63}"
-              title="Lower-case letters, digits, - and _"
-              defaultValue={draft.of('name')}
-            />
-          </label>
+        <label>
+          <span>Name</span>
+          <input
+            name="name"
+            class="mono"
+            required
+            pattern="[a-z][a-z0-9_\-]{0,63}"
+            title="Lower-case letters, digits, - and _"
+            defaultValue={draft.of('name')}
+          />
+        </label>
+      )}
+      <More folded={!table && !draft.kept}>
+        {!table && (
           <label>
             <span>Partitions</span>
             <input
@@ -197,83 +222,91 @@ export function TableForm({ table, onDone }: Props) {
               defaultValue={draft.of('partitions')}
             />
           </label>
-        </>
-      )}
-      <label>
-        <span>Replicas</span>
-        <input
-          name="replicas"
-          type="number"
-          min="1"
-          max="9"
-          defaultValue={draft.of('replicas', String(table?.replication_factor ?? copies))}
-          required
-        />
-      </label>
-      <label>
-        <span>Replicas that must be in sync for writes</span>
-        <input
-          name="needed"
-          type="number"
-          min="1"
-          max="9"
-          defaultValue={draft.of(
-            'needed',
-            String(table?.min_in_sync_replicas ?? Math.min(2, copies)),
-          )}
-          required
-        />
-      </label>
-      <Choice
-        name="acks"
-        label="Writes wait for"
-        options={WAITS}
-        value={draft.of('acks', table?.acks ?? 'all')}
-      />
-      <Choice
-        name="durability"
-        label="Durability"
-        options={DURABILITIES}
-        value={draft.of('durability', table?.durability ?? 'always')}
-      />
-      <Choice
-        name="unclean_recovery"
-        label="If no replica is in sync"
-        options={RECOVERIES}
-        value={draft.of('unclean_recovery', table?.unclean_recovery ?? 'manual')}
-      />
-      <label>
-        <span>Items expire after</span>
-        <input
-          name="ttl"
-          placeholder="never"
-          defaultValue={draft.of('ttl', table?.ttl_ms ? (table.ttl ?? '') : '')}
-        />
-      </label>
-      <Limits table={table} draft={draft} />
-      {!table && (
-        <>
-          <Choice
-            name="index"
-            label="Primary key index"
-            options={{ btree: 'btree: sorted, find by prefix', hash: 'hash: single keys only' }}
-            value={draft.of('index', 'btree')}
+        )}
+        <label>
+          <span>Replicas</span>
+          <input
+            name="replicas"
+            type="number"
+            min="1"
+            max="9"
+            defaultValue={draft.of('replicas', String(table?.replication_factor ?? copies))}
+            required
           />
-          <Choice
-            name="compression"
-            label="Compression"
-            options={{ lz4: 'lz4: fast', zlib: 'zlib: smaller, slower', none: 'none' }}
-            value={draft.of('compression', 'lz4')}
+        </label>
+        <label>
+          <span>Replicas that must be in sync for writes</span>
+          <input
+            name="needed"
+            type="number"
+            min="1"
+            max="9"
+            defaultValue={draft.of(
+              'needed',
+              String(table?.min_in_sync_replicas ?? Math.min(2, copies)),
+            )}
+            required
           />
-        </>
-      )}
-      <Indexes
-        indexes={indexes.value}
-        onChange={(list) => {
-          indexes.value = list;
-          setTimeout(draft.keep);
-        }}
-      />
+        </label>
+        <Choice
+          name="acks"
+          label="Writes wait for"
+          options={WAITS}
+          value={draft.of('acks', table?.acks ?? 'all')}
+        />
+        <Choice
+          name="durability"
+          label="Durability"
+          options={DURABILITIES}
+          value={draft.of('durability', table?.durability ?? 'always')}
+        />
+        <Choice
+          name="unclean_recovery"
+          label="If no replica is in sync"
+          options={RECOVERIES}
+          value={draft.of('unclean_recovery', table?.unclean_recovery ?? 'manual')}
+        />
+        <label>
+          <span>Items expire after</span>
+          <input
+            name="ttl"
+            placeholder="never"
+            defaultValue={draft.of('ttl', table?.ttl_ms ? (table.ttl ?? '') : '')}
+          />
+        </label>
+        {(!table || (isDatabase(table.name) && table.partitions === 1)) && (
+          <Choice
+            name="slots"
+            label="Redis slots"
+            options={SLOTS}
+            value={draft.of('slots', table?.slots ?? 'off')}
+          />
+        )}
+        <Limits table={table} draft={draft} />
+        {!table && (
+          <>
+            <Choice
+              name="index"
+              label="Primary key index"
+              options={{ btree: 'btree: sorted, find by prefix', hash: 'hash: single keys only' }}
+              value={draft.of('index', 'btree')}
+            />
+            <Choice
+              name="compression"
+              label="Compression"
+              options={{ lz4: 'lz4: fast', zlib: 'zlib: smaller, slower', none: 'none' }}
+              value={draft.of('compression', 'lz4')}
+            />
+          </>
+        )}
+        <Indexes
+          indexes={indexes.value}
+          onChange={(list) => {
+            indexes.value = list;
+            setTimeout(draft.keep);
+          }}
+        />
+      </More>
     </Form>
   );
 }

@@ -12,7 +12,7 @@ export interface Past {
   servers: Map<string, Record<string, Line> | null>; // metrics by name; null: the server is down
 }
 
-type Join = (values: number[]) => number;
+export type Join = (values: number[]) => number;
 
 export const sum: Join = (v) => v.reduce((a, b) => a + b, 0);
 export const highest: Join = (v) => Math.max(...v);
@@ -55,13 +55,15 @@ const FIGURES = {
   sync_p99: { metrics: ['kvs_wal_fsync_seconds:p99'], join: highest, scale: 1000 },
   cpu: { metrics: ['process_cpu_seconds_total:rate'], join: sum, scale: 100 },
   disk: { metrics: ['kvs_wal_write_bytes_total:rate'], join: sum, quiet: 0 },
+  disk_free: { metrics: ['kvs_disk_free_bytes'], join: sum },
   connections: { metrics: CONNECTIONS, join: sum },
+  redis_connections: { metrics: ['kvs_redis_connections'], join: sum },
 } satisfies Record<string, { metrics: string[]; join: Join; scale?: number; quiet?: number }>;
 
 export type Figure = keyof typeof FIGURES;
 
 /* The beginnings of the names of the metrics to request. */
-export const METRICS = `kvs_request_seconds{method="items.,kvs_request_failed_seconds{method="items.,kvs_command,kvs_storage_,kvs_wal_fsync_seconds:p99,process_,kvs_metadata_,kvs_wal_write_bytes,${CONNECTIONS}`;
+export const METRICS = `kvs_request_seconds{method="items.,kvs_request_failed_seconds{method="items.,kvs_command,kvs_storage_,kvs_wal_fsync_seconds:p99,process_,kvs_metadata_,kvs_wal_write_bytes,kvs_disk_free,${CONNECTIONS}`;
 
 export const timesOf = ({ from, step, count }: Past) =>
   Array.from({ length: count }, (_, i) => (from + i * step) / 1000);

@@ -8,14 +8,39 @@ export function behind(records: number): number {
   return records < 1000 ? records / 5000 : Math.min(1, 0.2 + 0.2 * Math.log10(records / 1000));
 }
 
-/* Places a latency, from 0.01 to 10,000 ms, on a logarithmic axis from 0 to 1, so that small values
- * are readable next to a pause of seconds. */
-export const slowness = (ms: number) =>
-  Math.max(0, Math.min(1, (Math.log10(Math.max(ms, 1e-6)) + 2) / 6));
+export interface Axis {
+  marks: number[];
+  at: (value: number) => number; // from 0 to 1
+}
+
+export const linear = (marks: number[]): Axis => ({ marks, at: (v) => v / marks.at(-1)! });
+
+const LINEAR_RATIO_MAX = 100;
+
+/* Latencies that are far apart get a logarithmic axis, so that small values stay readable next to a
+ * pause of seconds. */
+export function latencyAxis(values: number[]): Axis {
+  const measured = values.filter((ms) => ms > 0);
+  const [least, most] = [Math.min(...measured), Math.max(...measured)];
+
+  if (measured.length === 0 || most <= least * LINEAR_RATIO_MAX) {
+    return linear(ticks(measured.length === 0 ? 3 : Math.max(most, 0.03)));
+  }
+  const [low, high] = [Math.floor(Math.log10(least)), Math.ceil(Math.log10(most))];
+  const step = Math.ceil((high - low) / 4);
+
+  return {
+    marks: Array.from(
+      { length: Math.ceil((high - low) / step) },
+      (_, i) => 10 ** (high - i * step),
+    ),
+    at: (ms) => Math.max(0, (Math.log10(ms) - low) / (high - low)),
+  };
+}
 
 /* Like `ticks`, for sizes: round numbers of KiB, MiB and so on. */
 export function sizeTicks(max: number): number[] {
-  const unit = 1024 ** Math.max(0, Math.floor(Math.log(Math.max(max, 1)) / Math.log(1024)));
+  const unit = 1024 ** Math.max(0, Math.floor(Math.log(Math.max(max / 3, 1)) / Math.log(1024)));
 
   return ticks(max / unit).map((t) => t * unit);
 }
@@ -24,7 +49,10 @@ export function sizeTicks(max: number): number[] {
 export function ticks(max: number): number[] {
   const third = Math.max(max, 1e-9) / 3;
   const power = 10 ** Math.floor(Math.log10(third));
-  const step = [1, 2, 2.5, 4, 5, 8, 10].map((s) => s * power).find((s) => s >= third * 0.9999)!;
+  const step = [1, 1.5, 2, 2.5, 3, 4, 5, 6, 8, 10]
+    .filter((s) => power >= 10 || Number.isInteger(s)) // there is no half connection
+    .map((s) => s * power)
+    .find((s) => s >= third * 0.9999)!;
 
   return [step, 2 * step, 3 * step].map((t) => +t.toPrecision(6));
 }

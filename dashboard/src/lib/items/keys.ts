@@ -58,6 +58,15 @@ export function unpercent(text: string): Uint8Array {
   return Uint8Array.from(out);
 }
 
+/* Orders percent-encoded keys by their bytes, as the servers do. */
+export function compareNames(a: string, b: string): number {
+  const bytesOf = (name: string) =>
+    name.replace(/%(..)/g, (_, digits: string) => String.fromCharCode(parseInt(digits, 16)));
+  const [x, y] = [bytesOf(a), bytesOf(b)];
+
+  return x < y ? -1 : x > y ? 1 : 0;
+}
+
 /* Escapes a backslash that would look like an escape, and the byte order mark, which is invisible
  * and may be in keys of imported files. */
 export function readable(bytes: Uint8Array): string {

@@ -1,17 +1,24 @@
 /* SPDX-License-Identifier: MIT
  *
  * Collections of the Redis protocol. The item under the key is only a head, and large ones have
- * further items as parts (sdk/manual/redis.md), so they are read through the procedure. */
-import { itemName, type ItemName, type Page } from './items.ts';
-import { moment } from '../lib/format.ts';
-import { readable } from '../lib/items/keys.ts';
-import { isDigest, lineOf, quoted, read, readPath, type Reply } from './redis.ts';
-import type { Item } from './types.ts';
+ * further items as parts, so they are read through the procedure. */
+import { itemName, type ItemName, type Page } from '../items.ts';
+import { moment } from '../../lib/format.ts';
+import { readable } from '../../lib/items/keys.ts';
+import { bytesOf, type Reply } from '../../lib/redis/resp.ts';
+import { isDigest, lineOf, quoted, readEach, readPath } from './procedure.ts';
+import type { Item, Table } from '../types.ts';
 
 const SHOWN = 50;
 const SEARCHED = 5000; // members in one request
 const EMPTY_PAGES_MAX = 200;
 const BYTES_SHOWN = 1000; // of one cell
+
+export interface Row {
+  name: string; // what tells it from the others
+  cells: string[];
+  raw: Uint8Array[]; // the bytes of the cells; of an entry of a stream only the ID
+}
 
 export interface Kind {
   name: string;
@@ -20,13 +27,13 @@ export interface Kind {
   length: string; // the command for it
   searches?: boolean; // `page` takes a pattern
   page: (at: string, match: string) => string; // a command; `at` is '' for the first page
-  rows: (reply: Reply[], at: string) => string[][];
+  rows: (reply: Reply[], at: string) => Row[];
   next: (reply: Reply[], at: string, count: number) => string; // '' after the last page
 }
 
 export interface Collection {
   count: number;
-  rows: string[][];
+  rows: Row[];
   next: string;
   groups: string[][]; // of a stream, with GROUP_COLUMNS
 }
@@ -45,11 +52,17 @@ function cell(reply: Reply): string {
   return readable(reply.subarray(0, end)) + (reply.length > end ? '…' : '');
 }
 
-function pairs(flat: Reply | undefined): string[][] {
-  const cells = (flat as Reply[]).map(cell);
+function pairs(flat: Reply | undefined): Reply[][] {
+  const all = flat as Reply[];
 
-  return cells.flatMap((first, i) => (i % 2 === 0 ? [[first, cells[i + 1]!]] : []));
+  return all.flatMap((first, i) => (i % 2 === 0 ? [[first, all[i + 1]!]] : []));
 }
+
+const rowOf = (raw: Reply[], nameAt = 0): Row => ({
+  name: cell(raw[nameAt]!),
+  cells: raw.map(cell),
+  raw: raw as Uint8Array[],
+});
 
 const scanned = (command: string) => ({
   searches: true,
@@ -73,7 +86,7 @@ const KINDS: Record<string, Kind> = {
     columns: ['Field', 'Value'],
     length: 'HLEN',
     ...scanned('HSCAN'),
-    rows: (reply) => pairs(reply[1]),
+    rows: (reply) => pairs(reply[1]).map((pair) => rowOf(pair)),
   },
   'application/x.redis-set': {
     name: 'set',
@@ -81,7 +94,7 @@ const KINDS: Record<string, Kind> = {
     columns: ['Member'],
     length: 'SCARD',
     ...scanned('SSCAN'),
-    rows: (reply) => (reply[1] as Reply[]).map((member) => [cell(member)]),
+    rows: (reply) => (reply[1] as Reply[]).map((member) => rowOf([member])),
   },
   'application/x.redis-list': {
     name: 'list',
@@ -89,7 +102,7 @@ const KINDS: Record<string, Kind> = {
     columns: ['Index', 'Element'],
     length: 'LLEN',
     ...ranked('LRANGE'),
-    rows: (reply, at) => reply.map((element, i) => [String(+at + i), cell(element)]),
+    rows: (reply, at) => reply.map((element, i) => rowOf([bytesOf(String(+at + i)), element])),
   },
   'application/x.redis-zset': {
     name: 'sorted set',
@@ -97,7 +110,7 @@ const KINDS: Record<string, Kind> = {
     columns: ['Score', 'Member'],
     length: 'ZCARD',
     ...ranked('ZRANGE', ' WITHSCORES'),
-    rows: (reply) => pairs(reply).map((pair) => pair.reverse()),
+    rows: (reply) => pairs(reply).map((pair) => rowOf(pair.reverse(), 1)),
   },
   'application/x.redis-stream': {
     name: 'stream',
@@ -107,12 +120,11 @@ const KINDS: Record<string, Kind> = {
     page: (at) => `XREVRANGE KEY ${at || '+'} - COUNT ${SHOWN + 1}`,
     next: (reply) => cell((reply as Reply[][])[SHOWN]?.[0] ?? ''),
     rows: (reply) =>
-      (reply as Reply[][]).slice(0, SHOWN).map(([id, fields]) => [
-        withTime(cell(id!)),
-        pairs(fields)
-          .map((pair) => pair.join(': '))
-          .join('\n'),
-      ]),
+      (reply as Reply[][]).slice(0, SHOWN).map(([id, fields]) => {
+        const lines = pairs(fields).map((pair) => pair.map(cell).join(': '));
+
+        return { ...rowOf([id!]), cells: [withTime(cell(id!)), lines.join('\n')] };
+      }),
   },
 };
 
@@ -133,14 +145,14 @@ export function withoutParts(page: Page): Page {
 }
 
 function groupRow(reply: Reply): string[] {
-  const group = Object.fromEntries(pairs(reply));
+  const group = Object.fromEntries(pairs(reply).map((pair) => pair.map(cell)));
 
-  return [group.name, group.consumers, group.lag === '-1' ? 'unknown' : group.lag, group.pending];
+  return [group.name, group.consumers, group.lag === 'null' ? 'unknown' : group.lag, group.pending];
 }
 
 /* `part`: only the members whose names contain it. */
 export async function loadCollection(
-  table: string,
+  table: Table,
   name: ItemName,
   kind: Kind,
   at: string,
@@ -150,8 +162,10 @@ export async function loadCollection(
   const more = kind.name === 'stream' ? ['XINFO GROUPS KEY'] : [];
 
   for (let i = 0; ; i++) {
-    const lines = [`${kind.length} KEY`, kind.page(at, match), ...more].map((c) => lineOf(c, name));
-    const [length, page, groups = []] = (await read(table, lines, name)) as Reply[][];
+    const lines = [`${kind.length} KEY`, kind.page(at, match), ...more];
+    const [length, page, groups = []] = (
+      await readEach(table, [name], () => lines)
+    )[0] as Reply[][];
     const [count, rows] = [Number(length), kind.rows(page!, at)];
 
     at = kind.next(page!, at, count);
@@ -161,7 +175,7 @@ export async function loadCollection(
   }
 }
 
-export function curlOfCollection(endpoint: string, table: string, name: ItemName, kind: Kind) {
+export function curlOfCollection(endpoint: string, table: Table, name: ItemName, kind: Kind) {
   return [
     'curl -H "Authorization: Bearer $KVS_TOKEN"',
     `'${endpoint}${readPath(table, name)}'`,

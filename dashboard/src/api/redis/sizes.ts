@@ -2,9 +2,9 @@
  *
  * The length and memory of the keys in a database of Redis. */
 import { isPart, kindOf, withoutParts } from './collections.ts';
-import { itemName, listPath, loadPage, type Page } from './items.ts';
-import { isDigest, lineOf, read } from './redis.ts';
-import type { Item } from './types.ts';
+import { itemName, listPath, loadPage, type Page } from '../items.ts';
+import { isDigest, readEach } from './procedure.ts';
+import type { Item, Table } from '../types.ts';
 
 const COMPARED_MAX = 100_000;
 const LARGEST_SHOWN = 50;
@@ -16,35 +16,32 @@ export interface SizedPage extends Page {
   among?: { count: number; isAll: boolean }; // the items are the largest of these keys
 }
 
-async function measure(table: string, items: SizedItem[]): Promise<void> {
+export async function measure(table: Table, items: SizedItem[]): Promise<void> {
   const keys = items.filter((item) => !isPart(item) && !isDigest(itemName(item)));
-  const lines = keys.flatMap((item) =>
-    [kindOf(item)?.length ?? 'STRLEN', 'MEMORY USAGE'].map((c) =>
-      lineOf(`${c} KEY`, itemName(item)),
-    ),
-  );
-  const sizes = keys.length === 0 ? [] : await read(table, lines);
+  const sizes = await readEach(table, keys.map(itemName), (i) => [
+    `${kindOf(keys[i]!)?.length ?? 'STRLEN'} KEY`,
+    'MEMORY USAGE KEY',
+  ]);
 
   keys.forEach((item, i) => {
-    item.length = Number(sizes[2 * i]);
-    item.memory = Math.max(0, Number(sizes[2 * i + 1]));
+    [item.length, item.memory] = sizes[i]!.map(Number);
   });
 }
 
-export async function loadSized(table: string, path: string): Promise<SizedPage> {
+export async function loadSized(table: Table, path: string): Promise<SizedPage> {
   const page = await loadPage(path);
 
   await measure(table, page.items).catch(() => {}); // the servers may lack the procedure
   return page;
 }
 
-export async function loadLargest(table: string, prefix: string): Promise<SizedPage> {
+export async function loadLargest(table: Table, prefix: string): Promise<SizedPage> {
   let items: SizedItem[] = [];
   let [count, cursor] = [0, ''];
 
   do {
     const page = withoutParts(
-      await loadPage(`${listPath(table, { prefix, cursor }, 1000)}&values=false`),
+      await loadPage(`${listPath(table.name, { prefix, cursor }, 1000)}&values=false`),
     );
 
     await measure(table, page.items);

@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Adds, changes and removes the members of collections. A change takes effect only if the member is
+ * still as the user saw it; in a queue, an index may soon belong to another element. */
+import type { Word } from '../../lib/redis/resp.ts';
+import { Problem } from '../http.ts';
+import type { ItemName } from '../items.ts';
+import type { Table } from '../types.ts';
+import { execute, orThrow, redisKey } from './procedure.ts';
+
+/* ARGV: a command that reads, its argument and the expected reply; then a command that writes, and
+ * its two arguments. */
+const CHECKED = `if redis.call(ARGV[1], KEYS[1], ARGV[2]) ~= ARGV[3] then return 0 end
+redis.call(ARGV[4], KEYS[1], ARGV[5], ARGV[6])`;
+const REPLACE = `${CHECKED} return 1`;
+const REMOVE = `${CHECKED} return redis.call('LREM', KEYS[1], 1, ARGV[6])`;
+
+/* `member` is Row.raw, or for `add` what was typed into `fields`. A reply of 0 is a conflict. */
+type Command = (key: Word, member: Word[]) => Word[];
+
+export interface Editor {
+  fields: string[]; // the labels of a new member
+  add: Command;
+  remove: Command;
+  change?: { label: string; at: number; to: (value: Word) => Command }; // at: in Row.raw
+}
+
+const plain =
+  (name: string, ...options: string[]) =>
+  (from: number, to?: number): Command =>
+  (key, member) => [name, key, ...options, ...member.slice(from, to)];
+
+const replace =
+  (read: string, write: string, script = REPLACE) =>
+  (value: Word): Command =>
+  (key, [name, old]) => ['EVAL', script, '1', key, read, name!, old!, write, name!, value];
+
+/* By the name of the kind. */
+export const EDITORS: Record<string, Editor> = {
+  hash: {
+    fields: ['Field', 'Value'],
+    add: plain('HSETNX')(0),
+    remove: plain('HDEL')(0, 1),
+    change: { label: 'Value', at: 1, to: replace('HGET', 'HSET') },
+  },
+  list: {
+    fields: ['Element'],
+    add: plain('RPUSH')(0),
+    remove: (key, member) =>
+      replace('LINDEX', 'LSET', REMOVE)(`removed ${Math.random()}`)(key, member),
+    change: { label: 'Element', at: 1, to: replace('LINDEX', 'LSET') },
+  },
+  set: { fields: ['Member'], add: plain('SADD')(0), remove: plain('SREM')(0) },
+  'sorted set': {
+    fields: ['Score', 'Member'],
+    add: plain('ZADD', 'NX')(0),
+    remove: plain('ZREM')(1),
+    change: {
+      label: 'Score',
+      at: 0,
+      to:
+        (score) =>
+        (key, [old, name]) => [
+          'EVAL',
+          REPLACE,
+          '1',
+          key,
+          'ZSCORE',
+          name!,
+          old!,
+          'ZADD',
+          score,
+          name!,
+        ],
+    },
+  },
+  stream: { fields: ['Field', 'Value'], add: plain('XADD', '*')(0), remove: plain('XDEL')(0, 1) },
+};
+
+export async function edit(
+  table: Table,
+  name: ItemName,
+  command: Command,
+  member: Word[],
+  conflict: string,
+): Promise<void> {
+  const words = command(redisKey(name), member);
+
+  if (orThrow(await execute(table, words, 'run', name.partitionKey)) === 0n) {
+    throw new Problem({ status: 409, code: 'conflict', detail: conflict });
+  }
+}

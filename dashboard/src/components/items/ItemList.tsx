@@ -1,0 +1,154 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * A page of items, or why there is none. */
+import { useRef } from 'preact/hooks';
+import { itemName, turned, type ItemName } from '../../api/items.ts';
+import type { Answer } from '../../api/poll.ts';
+import { isPart, withoutParts } from '../../api/redis/collections.ts';
+import type { SizedPage } from '../../api/redis/sizes.ts';
+import type { Table } from '../../api/types.ts';
+import { may } from '../../lib/access.ts';
+import { many } from '../../lib/format.ts';
+import { readable, unpercent } from '../../lib/items/keys.ts';
+import { go, href, hrefRaw, route } from '../../lib/route.ts';
+import { moveBetweenRows } from '../../lib/rows.ts';
+import { Empty, Loaded } from '../State.tsx';
+import { ItemRow, ItemsHead } from './ItemRow.tsx';
+
+const sameName = (a: ItemName, b: ItemName) => a.key === b.key && a.partitionKey === b.partitionKey;
+
+interface ListProps {
+  page: SizedPage;
+  chosen: ItemName;
+  before: string[]; // cursors of the previous pages
+}
+
+function List({ page: whole, chosen, before }: ListProps) {
+  const raw = route.value.raw;
+  const page = raw['parts'] ? whole : withoutParts(whole);
+  const by = raw['by'] ?? '';
+  const sized = whole.items.some((item) => item.memory !== undefined);
+  const turn = (cursor: string | undefined) =>
+    go(hrefRaw('items', { ...raw, cursor, key: '', pkey: '' }));
+  const at = page.items.findIndex((item) => sameName(itemName(item), chosen));
+
+  return (
+    <div>
+      <div class={`item-list ${by ? 'by' : sized ? 'sized' : ''}`} onKeyDown={moveBetweenRows}>
+        <ItemsHead sized={sized} by={by} />
+        {page.items.map((item, i) => {
+          const name = itemName(item);
+
+          return (
+            <ItemRow
+              key={`${name.key} ${name.partitionKey}`}
+              item={item}
+              sized={sized}
+              by={by}
+              chosen={i === at}
+              stop={i === Math.max(0, at)}
+            />
+          );
+        })}
+      </div>
+      <div class="pager">
+        <button class="btn" disabled={!raw['cursor']} onClick={() => turn(before.at(-1))}>
+          {raw['cursor'] && before.length === 0 ? 'First page' : 'Previous'}
+        </button>
+        <span class="quiet">
+          {raw['cursor'] && before.length > 0 ? `Page ${before.length + 1}, ` : ''}
+          {many(page.items.length, 'item')}
+        </span>
+        <button
+          class="btn"
+          disabled={!page.next}
+          onClick={() => {
+            before.push(raw['cursor'] ?? '');
+            turn(page.next);
+          }}
+        >
+          Next
+        </button>
+      </div>
+      {whole.items.some(isPart) && (
+        <p class="quiet">
+          Items that are parts of collections or scripts are {raw['parts'] ? 'shown' : 'hidden'}.{' '}
+          <a href={hrefRaw('items', { ...raw, parts: raw['parts'] ? '' : '1' })}>
+            {raw['parts'] ? 'Hide them' : 'Show them'}
+          </a>
+        </p>
+      )}
+    </div>
+  );
+}
+
+function None({ table }: { table: Table }) {
+  const raw = route.value.raw;
+  const all = (
+    <a class="btn" href={href('items', { table: table.name })}>
+      Show all of {table.name}
+    </a>
+  );
+
+  if (raw['cursor']) {
+    return <Empty title="No more items" act={all} />;
+  }
+  if (raw['by']) {
+    return (
+      <Empty title={`No matching items in index ${raw['by']}`} act={all}>
+        Text is compared byte by byte, numbers by value.
+      </Empty>
+    );
+  }
+  if (raw['match']) {
+    return (
+      <Empty title={`No key matches ${readable(unpercent(raw['match']))}`} act={all}>
+        A pattern must match the whole key. * stands for any text, ? for one byte, and [a-c] for one
+        of these.
+      </Empty>
+    );
+  }
+  if (raw['prefix']) {
+    return (
+      <Empty
+        title={`No key in ${table.name} begins with ${readable(unpercent(raw['prefix']))}`}
+        act={all}
+      >
+        Keys are compared byte by byte: case matters.
+      </Empty>
+    );
+  }
+  return (
+    <Empty
+      title={`${table.name} is empty`}
+      act={
+        may('writer') && (
+          <a class="btn" href={href('mockdata', { table: table.name })}>
+            Generate mock data
+          </a>
+        )
+      }
+    >
+      Items appear here when clients write them.
+    </Empty>
+  );
+}
+
+export function ItemList({ table, answer }: { table: Table; answer: Answer<SizedPage> }) {
+  const { raw } = route.value;
+  const chosen = { key: raw['key'] ?? '', partitionKey: raw['pkey'] ?? '' };
+  const before = useRef<string[]>([]);
+
+  before.current = turned(before.current, raw['cursor'] ?? '');
+  return (
+    <Loaded answer={answer}>
+      {(page) =>
+        page.items.length > 0 ? (
+          <List page={page} chosen={chosen} before={before.current} />
+        ) : (
+          <None table={table} />
+        )
+      }
+    </Loaded>
+  );
+}

@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: MIT */
+import type { Plan } from '../../api/plans.ts';
+import { refresh, type Answer } from '../../api/poll.ts';
+import { useAction } from '../../lib/action.ts';
+import { go, href } from '../../lib/route.ts';
+import { Trouble } from '../State.tsx';
+
+/* Sums up the plan that the map shows, and starts it. */
+export function PlanBox({ answer: { data, error } }: { answer: Answer<Plan> }) {
+  const action = useAction();
+  const start = error ? undefined : data?.start;
+
+  return (
+    <div class="plan">
+      {!error && (
+        <p role="status">
+          <b>Plan.</b> {data?.text ?? 'Calculating …'}
+        </p>
+      )}
+      <Trouble error={error ?? action.error} />
+      <div class="acts">
+        {start && (
+          <button
+            class="btn main"
+            disabled={action.busy}
+            onClick={() =>
+              void action.run(async () => {
+                await start.run();
+                go(href('overview'), true);
+                refresh('/v1/');
+              })
+            }
+          >
+            {start.label}
+          </button>
+        )}
+        <a class="btn" href={href('overview')}>
+          Close
+        </a>
+      </div>
+    </div>
+  );
+}

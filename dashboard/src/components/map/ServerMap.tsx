@@ -1,0 +1,148 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The map of the cluster: its servers by zone, what they hold, and what is moving or would move. */
+import { useMemo, useState } from 'preact/hooks';
+import { useTableMemory } from '../../api/history.ts';
+import { usePlan, type Plan } from '../../api/plans.ts';
+import { usePoll } from '../../api/poll.ts';
+import { useQuorum } from '../../api/quorum.ts';
+import type { Cluster, ClusterMap, Node } from '../../api/types.ts';
+import { may } from '../../lib/access.ts';
+import {
+  layoutOf,
+  scaleOf,
+  toleranceText,
+  type Layout,
+  type Zone,
+} from '../../lib/cluster/layout.ts';
+import { bytes, many } from '../../lib/format.ts';
+import { href } from '../../lib/route.ts';
+import { moveBetweenRows } from '../../lib/rows.ts';
+import { Activity } from './Activity.tsx';
+import { PlanBox } from './PlanBox.tsx';
+import { Tile, type Look } from './Tile.tsx';
+
+const ROOMY_MAX = 18; // storage servers; beyond that, tiles are small
+
+interface ZoneProps {
+  zone: Zone;
+  titled: boolean;
+  look: Look;
+  plan: Plan | undefined;
+}
+
+function ZoneBox({ zone, titled, look, plan }: ZoneProps) {
+  const storage = zone.servers.filter((s) => s.storage);
+  const members = zone.servers.filter((s) => !s.storage);
+  const used = storage.reduce((n, s) => n + s.storage!.bytes, 0);
+  const title = zone.name || (storage.length > 0 ? 'No zone' : 'Metadata servers');
+
+  return (
+    <div class={`zone ${storage.length > 0 ? '' : 'whole'}`} role="group" aria-label={title}>
+      {titled && (
+        <h3>
+          {title}
+          {storage.length > 0 && (
+            <small>
+              {many(storage.length, 'storage server')}, {bytes(used)}
+            </small>
+          )}
+        </h3>
+      )}
+      {(look.dense ? [zone.servers] : [storage, members]).map(
+        (servers, i) =>
+          servers.length > 0 && (
+            <div key={i} class={`tiles ${i ? 'quorum' : ''}`}>
+              {servers.map((s) => (
+                <Tile key={s.id} server={s} look={look} change={plan?.changes.get(s.id)} />
+              ))}
+            </div>
+          ),
+      )}
+    </div>
+  );
+}
+
+interface LegendProps {
+  layout: Layout;
+  scale: number;
+  onPoint: (colour: number | undefined) => void;
+}
+
+/* Pointing at a table shows where it is. */
+function Legend({ layout, scale, onPoint }: LegendProps) {
+  return (
+    <p class="legend" onPointerLeave={() => onPoint(undefined)}>
+      {layout.tables.map((t, i) => (
+        <a
+          key={t.name}
+          href={href('tables', { table: t.name })}
+          onPointerEnter={() => onPoint(i)}
+          onFocus={() => onPoint(i)}
+          onBlur={() => onPoint(undefined)}
+        >
+          <i data-colour={i} />
+          {t.name} <small>{bytes(t.bytes)}</small>
+        </a>
+      ))}
+      {layout.otherBytes > 0 && (
+        <span>
+          <i data-colour="other" />
+          {layout.tables.length > 0 ? 'other' : 'memory'} <small>{bytes(layout.otherBytes)}</small>
+        </span>
+      )}
+      <span class="scale">A full bar is {bytes(scale)} of memory.</span>
+    </p>
+  );
+}
+
+export function ServerMap({ cluster, map }: { cluster: Cluster; map: ClusterMap }) {
+  const nodes = usePoll<{ nodes: Node[] }>('/v1/nodes').data?.nodes ?? map.nodes;
+  const quorum = useQuorum().data;
+  const memory = useTableMemory(map);
+  const answer = usePlan();
+  const [pointed, setPointed] = useState<number | undefined>();
+  const layout = useMemo(
+    () => layoutOf({ map, nodes, quorum, memory }),
+    [map, nodes, quorum, memory],
+  );
+  const plan = answer?.error ? undefined : answer?.data;
+  const sizes = layout.zones.flatMap((zone) =>
+    zone.servers.flatMap(({ id, storage: s }) =>
+      s ? [{ ...s, bytes: s.bytes + Math.max(0, plan?.changes.get(id)?.bytes ?? 0) }] : [],
+    ),
+  );
+  const look: Look = {
+    tables: layout.tables,
+    scale: scaleOf(sizes),
+    pointed,
+    first: layout.zones[0]?.servers[0]?.id ?? '',
+    dense: layout.storageCount > ROOMY_MAX,
+  };
+  const titled = layout.zones.some((zone) => zone.name);
+
+  if (layout.storageCount === 0) {
+    return null;
+  }
+  return (
+    <section class={`map ${look.dense ? 'dense' : ''}`}>
+      <div class="head">
+        <h2>Servers</h2>
+        <p>{cluster.status === 'healthy' && toleranceText(cluster)}</p>
+        {!answer && layout.storageCount > 1 && may('operator') && (
+          <a class="btn" href={href('overview', { plan: 'balance' })}>
+            Plan a balance
+          </a>
+        )}
+      </div>
+      {answer && <PlanBox answer={answer} />}
+      {(cluster.jobs_running ?? 0) > 0 && <Activity />}
+      <div class="zones" onKeyDown={moveBetweenRows}>
+        {layout.zones.map((zone) => (
+          <ZoneBox key={zone.name} zone={zone} titled={titled} look={look} plan={plan} />
+        ))}
+      </div>
+      <Legend layout={layout} scale={look.scale} onPoint={setPointed} />
+    </section>
+  );
+}

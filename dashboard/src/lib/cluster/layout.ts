@@ -1,0 +1,159 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * What the map on the overview shows: the servers of each zone, and what each one holds. */
+import type { Cluster, ClusterMap, Node, Quorum } from '../../api/types.ts';
+import { sizeTicks } from '../charts/scale.ts';
+import { loadsOf, partitionsOf, standing, type Standing } from './map.ts';
+
+export const COLOURS = 6; // tables with a colour of their own; the smaller ones share one
+const VISIBLE = 0.2; // if no server uses this share of its limit, bars are scaled to the fullest
+
+export type TableBytes = Map<string, number>;
+
+export interface Storage {
+  bytes: number;
+  limit: number; // 0: none
+  tables: number[]; // bytes, in the order of Layout.tables
+  leaders: number;
+  replicas: number;
+  arriving: number; // replicas
+  leaving: number;
+}
+
+export interface Server {
+  id: string;
+  zone: string;
+  standing: Standing;
+  down: boolean;
+  storage?: Storage;
+  vote?: string; // of a metadata server: "voter", "standby", "metadata leader"
+}
+
+export interface Zone {
+  name: string; // '': the servers that have none
+  servers: Server[];
+}
+
+export interface Layout {
+  zones: Zone[];
+  tables: { name: string; bytes: number }[]; // the largest, with all their replicas
+  otherBytes: number;
+  storageCount: number;
+}
+
+export interface Sources {
+  map: ClusterMap;
+  nodes: Node[];
+  quorum: Quorum | undefined;
+  memory: Map<string, TableBytes> | undefined; // by server
+}
+
+const collator = new Intl.Collator('en', { numeric: true });
+
+function tally(names: string[]): Map<string, number> {
+  const counts = new Map<string, number>();
+
+  for (const name of names) {
+    counts.set(name, (counts.get(name) ?? 0) + 1);
+  }
+  return counts;
+}
+
+/* Sorted by name, so that tables of similar size do not keep swapping colours. */
+function largest({ map, memory }: Sources): Layout['tables'] {
+  const reports = [...(memory?.values() ?? [])];
+
+  return map.tables
+    .map(({ name }) => ({ name, bytes: reports.reduce((n, r) => n + (r.get(name) ?? 0), 0) }))
+    .filter((table) => table.bytes > 0)
+    .sort((a, b) => b.bytes - a.bytes)
+    .slice(0, COLOURS)
+    .sort((a, b) => collator.compare(a.name, b.name));
+}
+
+function storageServers({ map, nodes, memory }: Sources, tables: Layout['tables']): Server[] {
+  const loads = loadsOf(partitionsOf(map));
+  const arriving = tally(map.partitions.flatMap((p) => p.adding));
+  const leaving = tally(map.partitions.flatMap((p) => p.removing));
+  const copying = tally(map.partitions.flatMap((p) => p.adding.filter((n) => !p.isr.includes(n))));
+
+  return nodes.map((n) => {
+    const load = loads.get(n.id) ?? { leads: 0, follows: 0, out: 0 };
+    const down = n.state === 'fenced'; // then its figures are old
+
+    return {
+      id: n.id,
+      zone: n.rack,
+      standing: standing(n, { ...load, out: load.out - (copying.get(n.id) ?? 0) }),
+      down,
+      storage: {
+        bytes: down ? 0 : (n.memory_bytes ?? 0),
+        limit: n.memory_limit_bytes ?? 0,
+        tables: tables.map((t) => (down ? 0 : (memory?.get(n.id)?.get(t.name) ?? 0))),
+        leaders: load.leads,
+        replicas: load.leads + load.follows + load.out,
+        arriving: arriving.get(n.id) ?? 0,
+        leaving: leaving.get(n.id) ?? 0,
+      },
+    };
+  });
+}
+
+/* A server that has both services appears once. */
+function withMembers(storage: Server[], { map, quorum }: Sources): Server[] {
+  const servers = new Map(storage.map((s) => [s.id, s]));
+
+  for (const { id, role, online } of quorum?.members ?? []) {
+    const leads = id === quorum?.leader;
+    const down = online === false && !leads;
+    const server: Server = servers.get(id) ?? {
+      id,
+      zone: map.members.find((m) => m.id === id)?.rack ?? '',
+      standing: down ? { severity: 'warn', text: 'Down' } : { severity: 'info', text: 'Active' },
+      down,
+    };
+
+    servers.set(id, { ...server, vote: leads ? 'metadata leader' : role });
+  }
+  return [...servers.values()];
+}
+
+export function layoutOf(sources: Sources): Layout {
+  const tables = largest(sources);
+  const nodes = sources.nodes.filter((n) => n.state !== 'removed');
+  const storage = storageServers({ ...sources, nodes }, tables);
+  const servers = withMembers(storage, sources).sort(
+    (a, b) => Number(!a.storage) - Number(!b.storage) || collator.compare(a.id, b.id),
+  );
+  const names = [...new Set(servers.map((s) => s.zone))].sort(
+    (a, b) => Number(!a) - Number(!b) || collator.compare(a, b),
+  );
+
+  return {
+    zones: names.map((name) => ({ name, servers: servers.filter((s) => s.zone === name) })),
+    tables,
+    otherBytes: storage.reduce((n, s) => n + otherBytes(s.storage!), 0),
+    storageCount: storage.length,
+  };
+}
+
+export const otherBytes = (s: Storage): number =>
+  Math.max(0, s.bytes - s.tables.reduce((a, b) => a + b, 0));
+
+/* The bytes of a full bar. All servers share the scale, so that their bars can be compared. */
+export function scaleOf(servers: Pick<Storage, 'bytes' | 'limit'>[]): number {
+  const fullest = Math.max(1, ...servers.map((s) => s.bytes));
+  const limit = Math.max(0, ...servers.map((s) => s.limit));
+
+  return fullest >= limit * VISIBLE && fullest <= limit ? limit : sizeTicks(fullest).at(-1)!;
+}
+
+export function toleranceText({ tolerates, nodes }: Cluster): string {
+  if (!tolerates || nodes.total < 2) {
+    return '';
+  }
+  if (!tolerates.server) {
+    return 'Losing one server could stop some writes.';
+  }
+  return `Writes survive the loss of any one ${tolerates.zone ? 'server or zone' : 'server'}.`;
+}

@@ -1,0 +1,193 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Browsing, editing and the console of a Redis database. */
+import { execFileSync } from 'node:child_process';
+import type { Page } from 'playwright-core';
+import { beforeAll, describe, expect, test } from 'vitest';
+import { startKvsd, until } from './harness.ts';
+import { testLooks } from './look.ts';
+import { button, Stage } from './stage.ts';
+
+const DATABASES = [{ name: 'redis-0', partitions: 1 }];
+
+const stage = new Stage(() =>
+  startKvsd('standalone-1', 'standalone.yaml', [
+    'plugins.procedure.redis={}',
+    'plugins.transport.resp.listen=127.0.0.1:0',
+  ]),
+);
+
+const redis = (table: string, ...lines: string[]) =>
+  execFileSync('redis-cli', ['-u', stage.servers.redis, '-n', table.slice(6)], {
+    input: lines.join('\n'),
+    encoding: 'utf8',
+  }).trim();
+
+const rows = async (page: Page) =>
+  (await page.locator('[data-row] > :first-child').allInnerTexts()).join(' ');
+
+beforeAll(async () => {
+  for (const table of DATABASES) {
+    const sessions = Array.from({ length: 1200 }, (_, i) => `session:${1000 + i} x`);
+
+    await stage.ask('/v1/tables', 'POST', table);
+    redis(
+      table.name,
+      `MSET ${sessions.join(' ')} visits 7`,
+      'HSET user:1:profile name Ann note "a\\nb\\xff"',
+      'SADD user:1:tags red',
+      'HSET user:2:profile name Bob',
+      'RPUSH queue:images a b a c',
+      'ZADD board 1.5 fox',
+      'XADD log 5-1 level warn',
+      'EXPIRE user:2:profile 7000',
+    );
+  }
+});
+
+describe.each(DATABASES)('with $partitions partitions', ({ name }) => {
+  const ITEMS = `items?table=${name}`;
+
+  async function type(page: Page, line: string): Promise<string> {
+    const before = await page.locator('.transcript pre').count();
+    const output = page.locator('.transcript pre').nth(before);
+
+    await page.getByLabel('Command', { exact: true }).fill(line);
+    await page.keyboard.press('Enter');
+    await until(true, async () => (await output.innerText()) !== '…');
+    return output.innerText();
+  }
+
+  test('keys are found in a tree, and by a pattern', async () => {
+    const { page, errors } = await stage.open('viewer', ITEMS);
+
+    await page.getByText(`1,207 keys in ${name}.`).waitFor();
+    await page.getByText('Tree', { exact: true }).click();
+    await until('board log queue: session: user: visits', () => rows(page));
+    await page.getByRole('button', { name: /^session: [\d,]+\+ keys/ }).waitFor();
+    await page.getByRole('button', { name: 'user: 3 keys' }).click();
+    await page.getByRole('button', { name: '1: 2 keys' }).click();
+    await page.getByRole('link', { name: /^profile hash 2 fields/ }).click();
+    await page.getByRole('cell', { name: 'Ann' }).waitFor();
+    expect(await page.getByRole('button', { name: /^(Add|Change|Remove|New)/ }).count()).toBe(0);
+
+    await page.getByLabel('Key, prefix or pattern').fill('*:[12]:pro*');
+    await button(page, 'Find').click();
+    await page.getByRole('button', { name: 'user: 2 keys' }).waitFor();
+    await page.getByText('List', { exact: true }).click();
+    await until('user:1:profile user:2:profile', () => rows(page));
+    await page.getByRole('link', { name: /^user:2:profile hash 1 field .* in 1 h/ }).waitFor();
+    expect(await button(page, 'Export').count()).toBe(0);
+
+    await page.getByLabel('Key, prefix or pattern').fill('session:*7');
+    await button(page, 'Find').click();
+    await page.getByText('120 matches.').waitFor();
+    await button(page, 'Next').click();
+    await until(true, async () => (await rows(page)).startsWith('session:1507 '));
+    expect(errors).toEqual([]);
+  });
+
+  test('a writer edits every type, but not over the change of another', async () => {
+    const { page, errors } = await stage.open('writer', `${ITEMS}&key=user%3A1%3Aprofile`);
+    const open = (key: string) => page.goto(stage.address(`${ITEMS}&key=${key}`));
+    const submit = async (act: string, fields: Record<string, string> = {}) => {
+      for (const [label, text] of Object.entries(fields)) {
+        await page.locator('.detail form').getByRole('textbox', { name: label }).fill(text);
+      }
+      await button(page, act).click();
+    };
+    const shows = (line: string, reply: string) => until(reply, async () => redis(name, line));
+
+    await button(page, 'Change field note').click();
+    await page.getByRole('textbox', { name: 'Value' }).press('Control+End');
+    await page.keyboard.type('!');
+    await submit('Save');
+    await shows(
+      `EVAL "return redis.call('HGET', KEYS[1], 'note') == ARGV[1]" 1 user:1:profile "a\\nb\\xff!"`,
+      '1',
+    );
+    await button(page, 'Add field').click();
+    await submit('Add', { Field: 'name', Value: 'Eve' });
+    await page.getByText('The hash already has it.').waitFor();
+
+    await open('queue%3Aimages');
+    await button(page, 'Remove element 2').click();
+    await submit('Remove');
+    await shows('LRANGE queue:images 0 -1', 'a\nb\nc');
+    await button(page, 'Change element 0').click();
+    redis(name, 'LPOP queue:images');
+    await submit('Save', { Element: 'z' });
+    await page.getByText('It was changed or removed in the meantime.').waitFor();
+    await shows('LRANGE queue:images 0 -1', 'b\nc');
+
+    await open('board');
+    await button(page, 'Change member fox').click();
+    await submit('Save', { Score: 'high' });
+    await page.getByText(/not a valid float/).waitFor();
+    await submit('Save', { Score: '3' });
+    await shows('ZSCORE board fox', '3');
+
+    await open('log');
+    await button(page, 'Add entry').click();
+    await submit('Add', { Field: 'level', Value: 'info' });
+    await page.getByText('2 entries', { exact: true }).last().waitFor();
+    await button(page, 'Remove entry 5-1').click();
+    await submit('Remove');
+    await shows('XLEN log', '1');
+
+    await button(page, 'New collection').click();
+    await page.getByLabel('Type').selectOption('set');
+    await submit('Create', { Key: 'colours', Member: 'red' });
+    await page.getByRole('cell', { name: 'red', exact: true }).waitFor();
+    expect(errors).toEqual([]);
+  });
+
+  test('the console completes, remembers, and has the role of the user', async () => {
+    const { page, errors } = await stage.open('viewer', `console?table=${name}`);
+    const input = page.getByLabel('Command', { exact: true });
+
+    await input.pressSequentially('hgeta');
+    await input.press('Tab');
+    await input.pressSequentially('user:2');
+    await page.getByRole('option', { name: 'user:2:profile' }).waitFor();
+    await input.press('Tab');
+    expect(await type(page, await input.inputValue())).toBe('1) "name"\n2) "Bob"');
+    expect(await type(page, 'MGET visits none session:1000')).toBe('1) "7"\n2) (nil)\n3) "x"');
+    expect(await type(page, 'KEYS user:?:tags')).toBe('1) "user:1:tags"');
+    expect(await type(page, 'MULTI')).toContain('needs a connection');
+    expect(await type(page, 'GET "a')).toContain('A quote is not closed');
+    expect(await type(page, 'DEL visits')).toContain('NOPERM');
+    expect(await type(page, 'FLUSHDB')).toContain('NOPERM');
+    await type(page, 'AUTH secret');
+
+    await page.reload();
+    await input.press('ArrowUp');
+    await input.press('ArrowUp');
+    expect(await input.inputValue()).toBe('DEL visits');
+    expect(errors).toEqual([]);
+  });
+
+  testLooks('keys and the console', stage, [
+    [`items?view=tree&table=${name}&key=user%3A1%3Aprofile`, 'td:has-text("Ann")'],
+    [`items?table=${name}&view=tree`, '.folder >> nth=0'],
+    [`items?match=%2A%3A%2A%3A%2A&table=${name}`, '[data-row] >> nth=0'],
+    [`console?table=${name}`, '.prompt'],
+  ]);
+
+  test('the console asks before it empties a database', async () => {
+    const { page } = await stage.open('writer', `console?table=${name}`);
+    const input = page.getByLabel('Command', { exact: true });
+
+    expect(await type(page, 'BLPOP nothing 0')).toBe('(nil)');
+    expect(await type(page, 'FLUSHALL')).toContain('use FLUSHDB');
+    await input.fill('flushdb');
+    await input.press('Enter');
+    await button(page, 'Cancel').click();
+    expect(await type(page, 'INCR visits')).toBe('(integer) 8');
+    await input.fill('flushdb');
+    await input.press('Enter');
+    await page.getByLabel(`Type ${name} to confirm`).fill(name);
+    await button(page, 'Run the command').click();
+    expect(await type(page, 'DBSIZE')).toBe('(integer) 0');
+  });
+});
