@@ -47,7 +47,8 @@ def main() -> None:
             count += 1
             problems += [f"{release}: {name}{d}" for d in differences(then, observed[sets].get(name))
                          if not is_intended(intended, release, name, d)]
-    page = " ".join(Path(source, "etc/upgrading.md").read_text(encoding="utf-8").replace("`", "").split())
+    notes = "".join(Path(source, "etc", name).read_text(encoding="utf-8") for name in ("upgrading.md", "earlier-releases.md"))
+    page = " ".join(notes.replace("`", "").split())
     problems += ["missing in etc/upgrading.md: " + e["why"] for e in intended if e["why"] not in page]
     problems += ["differences.json: no longer needed: " + e["why"] for e in intended if not e.get("used")]
     if problems or count == 0:
