@@ -25,7 +25,8 @@ struct kvs__token {
 struct kvs__tokens {
     struct kvs__token *list; /* [count], sorted by expiry */
     uint32_t count;
-    uint32_t serial; /* see kvs__tokens_state */
+    uint32_t serial;        /* see kvs__tokens_state */
+    const char *misspelled; /* the name of the first token with an unknown option, or NULL */
 };
 
 /* The access configuration; immutable once in effect. */
@@ -118,7 +119,8 @@ struct kvs__token *kvs__access_token(const struct kvs__access *a, struct kvs_sli
 /* tokens.c. Parses the NUL-terminated text of a tokens file into to->list. The tokens point
  * into the text, which is modified. */
 int kvs__tokens_read(char *text, size_t len, struct kvs__tokens *to, struct kvs_error *err);
-size_t kvs__tokens_room(struct kvs_slice text); /* size of the list for this text in bytes */
+void kvs__tokens_warn(const struct kvs__tokens *t); /* logs an unknown option, if there is one */
+size_t kvs__tokens_room(struct kvs_slice text);     /* size of the list for this text in bytes */
 struct kvs__token *kvs__tokens_find(const struct kvs__tokens *t,
                                     const unsigned char hash[KVS__TOKEN_HASH_SIZE]);
 int kvs__token_hash_parse(struct kvs_slice hex, unsigned char ret[KVS__TOKEN_HASH_SIZE]);

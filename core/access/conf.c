@@ -398,6 +398,7 @@ void kvs__access_need_secret(struct kvs__conf *c, const struct kvs__access *a)
 
 void kvs__access_warn(const struct kvs__access *a)
 {
+    kvs__tokens_warn(&a->tokens);
     if (a->lacks_secret) {
         KVS__LOG(KVS_LOG_WARN, "host", "no_cluster_secret", "reason='" NO_SECRET "'");
     }

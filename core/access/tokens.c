@@ -53,6 +53,30 @@ int kvs__token_hash_parse(struct kvs_slice hex, unsigned char ret[KVS__TOKEN_HAS
            n == KVS__TOKEN_HASH_SIZE;
 }
 
+/* `rest` follows the tables of a token. Such options are ignored, since a later release may have
+ * written them. */
+static int has_unknown_option(const char *rest)
+{
+    for (rest += strspn(rest, " \t\r"); strchr("#\n", *rest) == NULL;
+         rest += strspn(rest, " \t\r")) {
+        if (strncmp(rest, "expires=", 8) != 0 && strncmp(rest, "rate=", 5) != 0) {
+            return 1;
+        }
+        rest += strcspn(rest, BLANKS);
+    }
+    return 0;
+}
+
+void kvs__tokens_warn(const struct kvs__tokens *t)
+{
+    if (t->misspelled != NULL) {
+        KVS__LOG(KVS_LOG_WARN, "host", "token_option_unknown",
+                 "token=%s reason='ignoring an option on its line in node.access.tokens_file; "
+                 "the options are expires= and rate='",
+                 t->misspelled);
+    }
+}
+
 int kvs__tokens_read(char *text, size_t len, struct kvs__tokens *to, struct kvs_error *err)
 {
     struct kvs_slice left = kvs_slice(text, len);
@@ -61,6 +85,7 @@ int kvs__tokens_read(char *text, size_t len, struct kvs__tokens *to, struct kvs_
     int rc;
 
     to->count = 0;
+    to->misspelled = NULL;
     while ((rc = kvs_credential_next(&left, &line, &one, err)) > 0) {
         struct kvs__token *t = &to->list[to->count++];
 
@@ -70,6 +95,9 @@ int kvs__tokens_read(char *text, size_t len, struct kvs__tokens *to, struct kvs_
         }
         t->expires_s = one.expires_s == 0 ? UINT32_MAX : one.expires_s;
         t->name = string_of(text, one.name);
+        if (to->misspelled == NULL && has_unknown_option(one.tables.ptr + one.tables.len)) {
+            to->misspelled = t->name;
+        }
         t->tables = kvs_slice_eq_str(one.tables, "*") ? NULL : string_of(text, one.tables);
     }
     qsort(to->list, to->count, sizeof *to->list, by_expiry);

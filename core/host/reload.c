@@ -225,6 +225,7 @@ void kvs__reload(const struct kvs__run_args *args, struct kvs__conf *c, struct k
     *node = fresh_node;
     kvs__settings_show(fresh, node);
     kvs__log_levels_apply(node);
+    kvs__tokens_warn(&access->tokens);
     kvs__access_apply(access);
     for (uint32_t n = 0; n < kvs__instance_count(); n++) {
         reload_one(kvs__instance(n));
