@@ -475,10 +475,9 @@ enum outcome fail_result(struct ctl *ctl, const struct kvs_result *r)
     }
     if (r->code == KVS_EACCES && how == LATER) {
         (void)fail(ctl, how, "%s", r->detail);
-        if (option_set(ctl, "endpoint")) {
-            explain(
-                ctl,
-                "With --endpoint, kvsctl uses the CA certificates of the system. To use your own:");
+        if (option_set(ctl, "endpoint") && ctl->ca_file == NULL) {
+            explain(ctl,
+                    "For this endpoint, kvsctl has used the CAs of the system. To use your own:");
             return advise(ctl, "export KVS_ENDPOINTS=%s KVS_CA_FILE=FILE",
                           quoted(ctl, ctl->endpoints));
         }

@@ -37,6 +37,22 @@ static const char *env(const char *name)
     return value == NULL || *value == '\0' ? NULL : value;
 }
 
+/* KVS_CA_FILE replaces the CAs of the system, so it does not apply to an endpoint that may belong
+ * to another cluster than KVS_ENDPOINTS. */
+static const char *ca_file_for(const char *endpoint)
+{
+    struct kvs_slice known =
+        kvs_slice_str(env("KVS_ENDPOINTS") == NULL ? "" : env("KVS_ENDPOINTS"));
+    int applies = known.len == 0;
+
+    while (known.len > 0 && !applies) {
+        struct kvs_slice one = kvs_list_next(&known, ',');
+
+        applies = one.len == strcspn(endpoint, ",") && strncmp(one.ptr, endpoint, one.len) == 0;
+    }
+    return applies ? env("KVS_CA_FILE") : NULL;
+}
+
 /* Determines the cluster from the first of these that is set: an option, the environment, the
  * default context. */
 static enum outcome choose(struct ctl *ctl)
@@ -52,6 +68,7 @@ static enum outcome choose(struct ctl *ctl)
     }
     if (endpoint != NULL) {
         ctl->endpoints = endpoint;
+        ctl->ca_file = strstr(endpoint, "https:") == NULL ? NULL : ca_file_for(endpoint);
     } else if (context == NULL && !config && env("KVS_ENDPOINTS") != NULL) {
         ctl->endpoints = env("KVS_ENDPOINTS");
         ctl->token = env("KVS_TOKEN");

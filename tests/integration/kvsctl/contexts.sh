@@ -26,9 +26,12 @@ cacert = "$work/.config/ours.pem"
 cert = "$work/.config/ada.pem"
 key = "$work/.config/ada.key"
 RC
+"$build_dir/bin/kvsd" token new --name bob --role viewer --file "$work/tokens" >/dev/null 2>&1
+sed -i '/^bob /s/$/ rate=5 expire=2020-01-01T00:00:00Z/' "$work/tokens"
 server_start --set "plugins.transport.rest.tls={certificate: $work/.config/server.pem, key: $work/.config/server.key, client_ca: $work/.config/ours.pem}" \
     --set "node.access.tokens_file=$work/tokens"
 [[ $url == https://* ]] || fail "the server is at $url"
+grep -q 'event=token_option_unknown .*token=bob ' "$work/log" || fail "no warning about a misspelled option"
 # Names, files next to the contexts, and what each context lacks.
 cat >.config/kvs.yaml <<YAML
 default: whole
@@ -61,8 +64,14 @@ export KVS_ENDPOINTS=$url KVS_CA_FILE=$work/.config/ours.pem
 refused '' 5 'a client certificate signed by the configured CA is required'
 KVS_CA_FILE=$work/.config/others.pem
 refused '' 6 'Is KVS_CA_FILE the CA certificate'
-! kvsctl nodes --endpoint "$url" --timeout 10s 2>said || fail "--endpoint trusts a CA that is not the system's"
-grep -q "export KVS_ENDPOINTS=$url KVS_CA_FILE=" said || fail "it does not say how to name a CA: $(cat said)"
+at_endpoint() { # KVS_ENDPOINTS TEXT
+    ! KVS_ENDPOINTS=$1 KVS_CA_FILE=$work/.config/ours.pem kvsctl nodes --endpoint "$url" --timeout 10s 2>said ||
+        fail "--endpoint needs no client certificate"
+    grep -qF "$2" said || fail "--endpoint with KVS_ENDPOINTS=$1: $(cat said)"
+}
+at_endpoint '' 'a client certificate signed by'
+at_endpoint "$url/other,$url" 'a client certificate signed by'
+at_endpoint "$url/other" "export KVS_ENDPOINTS=$url KVS_CA_FILE="
 KVS_ENDPOINTS=http${url#https}
 refused '' 6 'Does it need https?'
 server_stop
