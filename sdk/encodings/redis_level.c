@@ -5,7 +5,6 @@
 #include "redis_level.h"
 
 #include "kvs/binary.h"
-#include "kvs/levels.h"
 #include "kvs/procedure.h"
 
 static int read_literal(struct kvs_reader *r, const char *text)

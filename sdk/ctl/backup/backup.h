@@ -105,9 +105,9 @@ const json_t *single_read(struct ctl *ctl, const char *path, struct file *ret_fi
 
 /* ---- level.c --------------------------------------------------------------------------------- */
 
-/* Whether these items have a type or an encoding of Redis that needs KVS_LEVEL_REDIS_ENCODINGS. */
-int lines_need_level(struct kvs_slice lines);
-int file_needs_level(const struct file *file);
+/* The highest feature level that the data of Redis among these items needs; 0: any. */
+uint32_t lines_level(struct kvs_slice lines);
+uint32_t file_level(const struct file *file);
 /* Whether it has long lists or streams as 0.3 wrote them, and nothing newer. Only the data can show
  * this: backups do not name their release. */
 int file_predates_blocks(const struct file *file);

@@ -5,11 +5,13 @@
 
 #include "backup/backup.h"
 #include "files/files.h"
+#include "redis_level.h"
 
 #define LONG_COUNT 128u /* members from which a list or stream would have got blocks */
 
 struct findings {
-    int is_new;      /* an item needs KVS_LEVEL_REDIS_ENCODINGS; this ends the search */
+    uint32_t level;  /* the highest that an item needs */
+    uint32_t enough; /* the level that ends the search */
     int is_unpacked; /* a long list or stream has no blocks */
 };
 
@@ -35,7 +37,7 @@ static int examine(void *arg, struct kvs_slice lines)
     const char *at = lines.ptr, *end = lines.len == 0 ? at : at + lines.len, *eol;
     struct findings *f = arg;
 
-    for (; !f->is_new && at < end && (eol = memchr(at, '\n', (size_t)(end - at))) != NULL;
+    for (; f->level < f->enough && at < end && (eol = memchr(at, '\n', (size_t)(end - at))) != NULL;
          at = eol + 1) {
         struct kvs_arena arena;
         struct kvs_op op;
@@ -43,39 +45,41 @@ static int examine(void *arg, struct kvs_slice lines)
         if (line_find(at, eol, TYPE, strlen(TYPE)) != NULL) {
             kvs_arena_init(&arena, &ctl_heap, NULL, 0);
             if (item_of_line(&arena, kvs_slice(at, (size_t)(eol - at)), &op) == NULL) {
-                f->is_new = item_needs_level(&op);
+                uint32_t level = item_level(&op);
+
+                f->level = level > f->level ? level : f->level;
                 f->is_unpacked |= is_unpacked(&op);
             }
             kvs_arena_fini(&arena);
         }
     }
-    return f->is_new || interrupted ? ECANCELED : 0;
+    return f->level >= f->enough || interrupted ? ECANCELED : 0;
 }
 
-int lines_need_level(struct kvs_slice lines)
+uint32_t lines_level(struct kvs_slice lines)
 {
-    struct findings f = {0};
+    struct findings f = {.enough = REDIS_LEVEL_MAX};
 
     (void)examine(&f, lines);
-    return f.is_new;
+    return f.level;
 }
 
-static struct findings file_examine(const struct file *file)
+static struct findings file_examine(const struct file *file, uint32_t enough)
 {
-    struct findings f = {0};
+    struct findings f = {.enough = enough};
 
     (void)file_read(file, examine, &f); /* the restore reports a file that is unreadable */
     return f;
 }
 
-int file_needs_level(const struct file *file)
+uint32_t file_level(const struct file *file)
 {
-    return file_examine(file).is_new;
+    return file_examine(file, REDIS_LEVEL_MAX).level;
 }
 
 int file_predates_blocks(const struct file *file)
 {
-    struct findings f = file_examine(file);
+    struct findings f = file_examine(file, KVS_LEVEL_REDIS_ENCODINGS);
 
-    return f.is_unpacked && !f.is_new;
+    return f.is_unpacked && f.level == 0;
 }

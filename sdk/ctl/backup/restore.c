@@ -11,6 +11,7 @@
 #include "cluster/cluster.h"
 #include "files/files.h"
 #include "kvs/levels.h"
+#include "redis_level.h"
 
 /* After writing, the table is compared with the backup, without the items that expire soon: within
  * this time, plus the time that writing took. */
@@ -275,10 +276,10 @@ static enum outcome check_targets(struct restore *r)
     return how;
 }
 
-static enum outcome check_level(struct restore *r, const struct target *t)
+static enum outcome check_level(struct restore *r, const struct target *t, uint32_t level)
 {
     struct ctl *ctl = r->ctl;
-    enum outcome how = level_require(ctl, t->from);
+    enum outcome how = level_require(ctl, level, t->from);
 
     if (how == REFUSED) {
         explain(ctl, textf(ctl, "Nothing was written. Without upgrading, you can restore %s.",
@@ -291,8 +292,11 @@ static enum outcome check_level(struct restore *r, const struct target *t)
 static enum outcome check_encodings(struct restore *r)
 {
     for (const struct target *t = r->targets; t < r->targets + r->count; t++) {
-        if (r->level < KVS_LEVEL_REDIS_ENCODINGS && file_needs_level(&t->file)) {
-            return check_level(r, t);
+        uint32_t level = r->level < REDIS_LEVEL_MAX ? file_level(&t->file) : 0;
+        enum outcome how = level > r->level ? check_level(r, t, level) : DONE;
+
+        if (how != DONE) {
+            return how;
         }
     }
     return interrupted ? INTERRUPTED : DONE;

@@ -8,27 +8,28 @@
 
 #define RISE_US 10000000u /* for the feature level of a cluster that has just started */
 
-int item_needs_level(const struct kvs_op *op)
+uint32_t item_level(const struct kvs_op *op)
 {
-    return op->content_type != NULL &&
-           redis_level_of(op->key, kvs_slice_str(op->content_type), op->value) != 0;
+    return op->content_type == NULL
+               ? 0
+               : redis_level_of(op->key, kvs_slice_str(op->content_type), op->value);
 }
 
 /* Waits only at a server that could have the level. */
-enum outcome level_require(struct ctl *ctl, const char *subject)
+enum outcome level_require(struct ctl *ctl, uint32_t level, const char *subject)
 {
     uint64_t until = mono_us() + RISE_US;
     const json_t *cluster = ctl_get(ctl, "/v1/cluster");
 
-    while (u_of(cluster, "feature_level") < KVS_LEVEL_REDIS_ENCODINGS &&
-           has(cluster, "feature_level_held_by") && mono_us() < until && !interrupted) {
+    while (u_of(cluster, "feature_level") < level && has(cluster, "feature_level_held_by") &&
+           mono_us() < until && !interrupted) {
         (void)nanosleep(&(struct timespec){.tv_nsec = 200000000}, NULL);
         cluster = ctl_get(ctl, "/v1/cluster");
     }
-    if (cluster == NULL || u_of(cluster, "feature_level") >= KVS_LEVEL_REDIS_ENCODINGS) {
+    if (cluster == NULL || u_of(cluster, "feature_level") >= level) {
         return cluster == NULL ? ctl->outcome : DONE;
     }
     return fail(ctl, REFUSED,
-                "%s has data of Redis that only kvs 0.4.0 or later can read: upgrade all servers",
-                subject);
+                "%s has data of Redis that only kvs 0.%u.0 or later can read: upgrade all servers",
+                subject, (unsigned)level);
 }

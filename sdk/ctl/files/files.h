@@ -64,9 +64,9 @@ const char *item_of_line(struct kvs_arena *arena, struct kvs_slice line, struct 
 
 /* ---- encodings.c ----------------------------------------------------------------------------- */
 
-/* Whether the item has a type or an encoding of Redis that needs KVS_LEVEL_REDIS_ENCODINGS. */
-int item_needs_level(const struct kvs_op *op);
+/* The feature level that the item needs, if it is data of Redis; 0: any. */
+uint32_t item_level(const struct kvs_op *op);
 /* Fails unless the cluster has that level, or soon reaches it. `subject` has the items. */
-enum outcome level_require(struct ctl *ctl, const char *subject);
+enum outcome level_require(struct ctl *ctl, uint32_t level, const char *subject);
 
 #endif

@@ -36,7 +36,7 @@ struct import {
     const char *table;
     uint64_t value_bytes_max;
     uint32_t flags;
-    int has_level; /* the cluster is known to read all encodings of Redis */
+    uint32_t level; /* the cluster is known to have this feature level */
     struct source source;
     struct reading reading;
     struct tally tally;
@@ -252,13 +252,14 @@ static void on_done(void *arg, struct kvs_result *result)
 
 static enum outcome check_encodings(struct import *im, const struct piece *p)
 {
-    for (size_t i = 0; !im->has_level && i < p->count + (size_t)p->has_single; i++) {
-        if (item_needs_level(&p->ops[i])) {
-            im->has_level = 1; /* or the import ends */
-            return level_require(im->ctl, "the input");
-        }
+    uint32_t known = im->level;
+
+    for (size_t i = 0; i < p->count + (size_t)p->has_single; i++) {
+        uint32_t level = item_level(&p->ops[i]);
+
+        im->level = level > im->level ? level : im->level; /* or the import ends */
     }
-    return DONE;
+    return im->level > known ? level_require(im->ctl, im->level, "the input") : DONE;
 }
 
 /* Keeps imported collections from mixing with those in the table; see parts.h. */

@@ -242,25 +242,27 @@ static void test_archive__addresses(void **state)
     assert_string_equal(url, "https://s3.r.amazonaws.com/b");
 }
 
-/* A restore recognizes blocks, strings in pieces and consumer groups, which 0.3.0 would misread. */
-static void test_restore__encodings_of_level_4(void **state)
+/* A restore recognizes the encodings that older servers would misread. */
+static void test_restore__levels_of_encodings(void **state)
 {
     static const struct {
         const char *key, *value, *type; /* the first two in base64 */
-        int is_new;
+        uint32_t level;
     } ROWS[] = {
         {"aw==", "AQI=", "text/plain", 0},
         {"aw==", "AQABAmcBZw==", "application/x.redis-hash", 0},
         {"aw==", "AQF/", "application/x.redis-list", 0},
-        {"aw==", "AQJ/", "application/x.redis-list", 1},
+        {"aw==", "AQJ/", "application/x.redis-list", 4},
+        {"aw==", "AQN/", "application/x.redis-list", 5},
+        {"aw==", "AQR/", "application/x.redis-list", 6},
         {"/wEBYWJj", "AgICAQE=", "application/x.redis-list", 0},
-        {"/wEBYWJj", "AmtrAQI=", "application/x.redis-list", 1},
-        {"aw==", "AQAB", "application/x.redis-pieces", 1},
+        {"/wEBYWJj", "AmtrAQI=", "application/x.redis-list", 4},
+        {"aw==", "AQAB", "application/x.redis-pieces", 4},
         {"aw==", "AQABAQEAAAEJAoECgQQBZwFn", "application/x.redis-stream", 0},
-        {"aw==", "AQAAAAAAAAAFZ2cA", "application/x.redis-stream", 1},
+        {"aw==", "AQAAAAAAAAAFZ2cA", "application/x.redis-stream", 4},
         {"/20xMjM0NTY3OG8CgQ==", "Zw==", "application/x.kvs-part", 0},
-        {"/20xMjM0NTY3OG9nZw==", "Zw==", "application/x.kvs-part", 1},
-        {"/20xMjM0NTY3OE8CgQ==", "Zw==", "application/x.kvs-part", 1},
+        {"/20xMjM0NTY3OG9nZw==", "Zw==", "application/x.kvs-part", 4},
+        {"/20xMjM0NTY3OE8CgQ==", "Zw==", "application/x.kvs-part", 4},
     };
 
     (void)state;
@@ -271,7 +273,7 @@ static void test_restore__encodings_of_level_4(void **state)
                                   "\"content_type\":\"%s\"}\n",
                                   ROWS[i].key, ROWS[i].value, ROWS[i].type);
 
-        assert_int_equal(lines_need_level(kvs_slice_str(lines)), ROWS[i].is_new);
+        assert_int_equal(lines_level(kvs_slice_str(lines)), ROWS[i].level);
     }
 }
 
@@ -287,7 +289,7 @@ int main(void)
         cmocka_unit_test(test_help__complete_and_narrow),
         cmocka_unit_test(test_commands__synonyms),
         cmocka_unit_test(test_archive__addresses),
-        cmocka_unit_test(test_restore__encodings_of_level_4),
+        cmocka_unit_test(test_restore__levels_of_encodings),
     };
 
     return cmocka_run_group_tests(tests, begin, end);
