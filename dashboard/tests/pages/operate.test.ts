@@ -50,7 +50,7 @@ test('a server is drained and taken back, then leads again what it prefers', asy
   expect(before.leads).toBeGreaterThan(0);
   await button(page, 'Drain').click();
   await row.getByText('Draining').waitFor();
-  await row.getByText(`0 and ${before.replicas}`).waitFor();
+  await row.getByText(`0 leaders, ${before.replicas} followers`).waitFor();
   expect(await stateOf('storage-1')).toBe('draining');
   expect(await carried('storage-1')).toEqual({ leads: 0, replicas: before.replicas });
 

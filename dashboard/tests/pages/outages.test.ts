@@ -107,8 +107,8 @@ const OUTAGES: [string, () => void | Promise<void>, RegExp, RegExp, string][] = 
     'metadata',
     () => pause(...stage.servers.metadata.slice(1)),
     /^metadata-2 and metadata-3 are down$/,
-    /^Reads fail, because .*\. Writes still work, /,
-    'PUT',
+    /^Writes still work, and so do reads of partitions with two replicas in sync\./,
+    'GET PUT',
   ],
   /* It is told for another minute. */
   [

@@ -88,11 +88,11 @@ test('metadata servers that nobody could record are known by the gaps in their h
     [
       'bad',
       'The metadata servers had no leader 3.8',
-      'Reads failed for 3 min, because storage servers need a metadata leader to answer them. Writes kept working.',
+      'For 3 min, there could be no failover, and reads needed two replicas in sync. Writes kept working.',
     ],
   ]);
   expect(told(withGaps([quorum], [gap('m1'), gap('m2'), gap('s1')], map))).toEqual([
-    ['bad', 'm1 and m2 were down 4', expect.stringMatching(/^Reads failed for 3 min, /)],
+    ['bad', 'm1 and m2 were down 4', expect.stringMatching(/^For 3 min, /)],
   ]);
 
   const known = [outage('disk_full', 'm1', 1, 2)]; // it could not write its history

@@ -98,7 +98,7 @@ test('metadata servers need a majority', () => {
       lost,
       [],
     );
-  const text = 'If one more metadata server fails, reads stop.';
+  const text = 'If one more metadata server fails, there can be no failover.';
 
   expect([members(3, 0), members(3, 1), members(5, 1), members(5, 2)]).toEqual([
     '',

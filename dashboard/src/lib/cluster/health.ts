@@ -179,7 +179,7 @@ function judge(c: Cluster, map: ClusterMap | undefined, members: string[]): Verd
   if (subjectsOf(c, 'no_quorum').length > 0) {
     return bad(
       members.length > 0 ? membersText(members) : 'The metadata servers have no leader',
-      'Reads fail, because only a metadata leader can confirm that the data is current. Writes still work, because the replicas confirm them. If a storage server fails now, no other takes over.',
+      'Writes still work, and so do reads of partitions with two replicas in sync. If a storage server fails now, no other takes over.',
     );
   }
   if (c.nodes.total === 0) {

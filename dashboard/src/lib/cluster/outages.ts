@@ -107,7 +107,7 @@ function effectsOf(list: Outage[]): string[] {
   return [
     ...(lost.length > 0
       ? [
-          `Reads failed for ${span(covered(lost))}, because storage servers need a metadata leader to answer them.`,
+          `For ${span(covered(lost))}, there could be no failover, and reads needed two replicas in sync.`,
         ]
       : []),
     ...[...groups].map(([what, group]) => {

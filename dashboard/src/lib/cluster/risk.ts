@@ -59,12 +59,15 @@ function storageRisk(map: ClusterMap, full: string[]): string {
     .join(' ');
 }
 
-/* Reads need a metadata leader, which needs a majority. lost: metadata servers that are down. */
+/* Failovers need a metadata leader, which needs a majority. lost: metadata servers that are down. */
 export function riskText(map: ClusterMap, lost: number, full: string[]): string {
   const members = map.members?.length ?? 0;
   const last = lost > 0 && 2 * (members - lost - 1) <= members;
 
-  return [storageRisk(map, full), last ? 'If one more metadata server fails, reads stop.' : '']
+  return [
+    storageRisk(map, full),
+    last ? 'If one more metadata server fails, there can be no failover.' : '',
+  ]
     .filter(Boolean)
     .join(' ');
 }
