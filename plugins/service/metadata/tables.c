@@ -5,12 +5,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "kvs/hashing.h"
 #include "metadata.h"
+#include "redis_slots.h"
 
 #define NODES_COME_MS 5000u /* how long after an election more storage servers are expected */
 #define NODES_LOOK_MS 500u
 #define AWAIT_MS      2000u /* for storage servers to learn of a change; clients wait longer */
 #define AWAIT_LOOK_MS 4u    /* at first; the pauses grow while a server does not respond */
+
+KVS_STATIC_ASSERT(SLOTS_PARTITIONS_MAX == REDIS_PARTITIONS_MAX, "the transport can route them");
 
 enum { ARG_TABLE, ARG_ID };
 
@@ -21,6 +25,7 @@ int table_is_in(const struct meta_table *t, const char *globs)
 
 json_t *table_view(const struct meta_table *t)
 {
+    int has_slots = t->spec.slots == SLOTS_ON && t->spec.partitions > 1;
     json_t *o = spec_json(&t->spec);
     char seed[24];
 
@@ -35,7 +40,16 @@ json_t *table_view(const struct meta_table *t)
     (void)json_object_set_new(o, "created_at", json_integer((json_int_t)t->created_at));
     (void)json_object_set_new(
         o, "hash",
-        json_pack("{s:s, s:i, s:s}", "algorithm", "jump-xxh3-64", "version", 1, "seed", seed));
+        json_pack("{s:s, s:i, s:s}", "algorithm", has_slots ? REDIS_SLOTS_HASH : KVS_HASH_ALGORITHM,
+                  "version", t->roots != 0 && !has_slots ? KVS_HASH_VERSION2 : KVS_HASH_VERSION,
+                  "seed", seed));
+    if (t->roots != 0 &&
+        json_object_update_new(o, json_pack("{s:I, s:I, s:I}", "first_id", (json_int_t)t->first_id,
+                                            "roots", (json_int_t)t->roots, "split_at",
+                                            (json_int_t)t->split_at)) != 0) {
+        json_decref(o);
+        return NULL;
+    }
     return o;
 }
 
@@ -302,7 +316,7 @@ static void reply_table(struct metadata *self, struct kvs_request *req)
     struct meta_table *t = tables_wanted(self, req);
 
     if (t != NULL) {
-        metadata_reply(self, req, 200, table_view(t));
+        metadata_reply(self, req, 200, split_table_view(&self->view->state, t));
     }
 }
 
@@ -406,7 +420,15 @@ static void alter(struct metadata *self, struct kvs_request *req, int has_room)
 
 static void alter_on_view(struct metadata *self, struct kvs_request *req)
 {
-    alter(self, req, 0);
+    const struct meta_table *t = tables_wanted(self, req);
+    json_t *body = t == NULL ? NULL : metadata_body(self, req);
+
+    if (json_object_get(body, "partitions") != NULL) {
+        split_request(self, req);
+    } else if (body != NULL && split_allows_change(self, req, t)) {
+        alter(self, req, 0);
+    }
+    json_decref(body);
 }
 
 static void alter_with_room(struct metadata *self, struct kvs_request *req)
@@ -429,7 +451,8 @@ static void drop_on_view(struct metadata *self, struct kvs_request *req)
 {
     struct meta_table *t = tables_wanted(self, req);
 
-    if (t != NULL && kvs_arg_given(req, ARG_ID) && req->args[ARG_ID].u != t->id) {
+    if (t != NULL && kvs_arg_given(req, ARG_ID) &&
+        (req->args[ARG_ID].u < state_first_id(t) || req->args[ARG_ID].u > t->id)) {
         metadata_problem(self, req, 404, "table_not_found", 0, "table '%s' has the id %" PRIu32,
                          t->name, t->id);
     } else if (t != NULL) {
@@ -448,7 +471,7 @@ static void list_on_view(struct metadata *self, struct kvs_request *req)
         const struct meta_table *t = self->view->state.tables[i];
 
         if (table_is_in(t, req->tables)) {
-            (void)json_array_append_new(list, table_view(t));
+            (void)json_array_append_new(list, split_table_view(&self->view->state, t));
         }
     }
     metadata_reply_list(self, req, 0, "tables", "name", list);

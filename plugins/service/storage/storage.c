@@ -190,9 +190,11 @@ static void totals_add(struct loop *l, const struct table *t, struct part *part,
     }
     note_crowded(sum, t, st);
     sum->has_waiters |= st->has_waiters;
-    sum->items += st->item_count;
+    if (t->parent_id == 0) { /* a successor would count the items twice */
+sum->items += st->item_count;
     sum->bytes += st->key_bytes + st->value_bytes;
     sum->behind += part->lead == NULL && part->leader_hw > st->leo ? part->leader_hw - st->leo : 0;
+}
     snapshots_look(l, part, st, now_ms);
 }
 
@@ -203,7 +205,7 @@ static int may_rest(const struct part *part, uint64_t former_leo)
 
     return st->leo == former_leo && st->hw == st->leo && st->expiring == 0 && !st->has_waiters &&
            st->failed == 0 && st->full_until_ns == 0 && !part->busy && !part->snapshot_busy &&
-           part->health == HEALTH_SOUND && part->role != ROLE_NONE && part->role != ROLE_ELECTED &&
+           part->health == HEALTH_SOUND && part->role != ROLE_NONE && part->role != ROLE_ELECTED && part->role != ROLE_CHILD &&
            (part->lead == NULL ||
             (!part->lead->altering && !part->lead->is_alone && part->lead->probation_epoch == 0));
 }
@@ -239,6 +241,7 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
     }
     probation_upkeep(part, now_ns);
     repair_look(part);
+    child_look(part);
     rebuild_look(part);
     sum->has_builds |= indexes_are_due(part);
     if (!part_is_kept_up(part)) {
@@ -358,6 +361,7 @@ static int storage_init(const struct kvs_host *host, const void *conf, void **re
     atomic_init(&s->gets_room, GETS_SIZE_MAX);
     s->part_ends = backup_end;
     s->alter = alter_take;
+    s->split_news.run = split_tell;
     states_init(s);
     s->drain = kvs_arena_xcalloc(&s->states, sizeof *s->drain);
     memory_begin(s);

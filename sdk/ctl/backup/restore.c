@@ -20,7 +20,8 @@
 
 static const char *const SPEC[] = {
     "partitions",  "replication_factor", "min_in_sync_replicas", "acks",       "ttl",     "index",
-    "compression", "unclean_recovery",   "split_above_bytes",    "durability", "packing", NULL};
+    "compression", "unclean_recovery",   "split_above_bytes",    "durability", "packing", "slots",
+    NULL};
 /* These are set last. The backup may have more than they allow: they can be lowered, and a table
  * that evicts may spread its items differently. */
 static const char *const LIMITS[] = {"max_value_bytes", "max_items", "max_bytes", "when_full",
@@ -193,34 +194,22 @@ static enum outcome check_empty(struct restore *r, const struct target *t)
                        t->name);
 }
 
-/* Whether the Redis protocol is on, and uses a table of this name. */
-static int is_for_redis(struct ctl *ctl, const char *name)
-{
-    const json_t *options = redis_options(ctl);
-    const char *prefix = s_of(find_in(options, "name", "table_prefix"), "value");
-
-    if (options == NULL || strncmp(name, prefix, strlen(prefix)) != 0) {
-        return 0;
-    }
-    name += strlen(prefix);
-    return strcmp(name, "channels") == 0 ||
-           (*name != '\0' && name[strspn(name, "0123456789")] == '\0');
-}
-
-/* A database of Redis is found only in a table with one partition. */
+/* A database of Redis is found only in a table with one partition, or with slots. */
 static enum outcome check_partitions(struct restore *r, const struct target *t)
 {
+    const json_t *definition = json_object_get(t->saved, "definition");
     struct ctl *ctl = r->ctl;
     uint64_t count =
         t->there != NULL ? u_of(t->there, "partitions") : option_number(ctl, "partitions", 1);
 
-    if (count == 1 || u_of(json_object_get(t->saved, "definition"), "partitions") != 1 ||
+    if (count == 1 || u_of(definition, "partitions") != 1 ||
+        strcmp(s_of(t->there != NULL ? t->there : definition, "slots"), "on") == 0 ||
         !is_for_redis(ctl, t->name)) {
         return DONE;
     }
     return fail(ctl, REFUSED,
                 "%s would have %" PRIu64
-                " partitions, but a database of Redis needs exactly one. %s",
+                " partitions, but a database of Redis needs exactly one, unless it has slots. %s",
                 t->name, count,
                 t->there != NULL ? "Delete the empty table, and restore it again"
                                  : "Restore it without --partitions");

@@ -54,7 +54,7 @@ struct fact {
     const char *name, *value;
 };
 
-#define FACTS_MAX (KVS_INDEX_COUNT_MAX + 5u)
+#define FACTS_MAX (KVS_INDEX_COUNT_MAX + 6u)
 
 /* Prints two columns of facts. Unused cells have the name "". */
 static void put_facts(struct ctl *ctl, const struct fact *left, const struct fact *right,
@@ -89,7 +89,7 @@ static void show_facts(struct ctl *ctl, const json_t *table)
     static const struct fact USUAL[] = {
         {"index", "btree"}, {"compression", "lz4"}, {"unclean_recovery", "manual"}};
     static const char *const LIMITS[] = {"max_items", "max_bytes", "split_above_bytes"};
-    static const char *const RARE[] = {"durability", "when_full", "packing"};
+    static const char *const RARE[] = {"durability", "when_full", "packing", "slots"};
     struct fact left[FACTS_MAX], right[FACTS_MAX];
     size_t l = 0, r = 0, i;
     const json_t *o;
@@ -191,6 +191,7 @@ static enum outcome show_run(struct ctl *ctl)
                                      plural(ctl, copies, "server", "servers"))
                              : textf(ctl, "%s with a replica behind", number_text(ctl, behind)));
     show_facts(ctl, table);
+    table_split_show(ctl, table);
     show_left_out(ctl, table, partitions);
     return DONE;
 }
@@ -215,6 +216,9 @@ static const struct option_row CREATE_OPTIONS[] = {
     {"packing", "blocks|none",
      "none: an item for each entry of a large\nRedis collection, which takes more memory",
      OPTION_CHOICE},
+    {"slots", "off|warn|on",
+     "on: lets a Redis database have partitions;\nwarn: only count what that would refuse",
+     OPTION_CHOICE},
     {"when-full", "refuse|evict",
      "at a limit: refuse writes,\nor remove items that are rarely read", OPTION_CHOICE},
     {"keys", "btree|hash", "hash: less memory, but items cannot be listed", OPTION_CHOICE},
@@ -227,7 +231,13 @@ static const struct option_row CREATE_OPTIONS[] = {
 
 static const struct option_row CHANGE_OPTIONS[] = {
     {"replication-factor", "N", "add or remove replicas while the table is in use", OPTION_NUMBER},
-    {"no-wait", NULL, "do not wait for the replicas", OPTION_FLAG},
+    {"partitions", "N",
+     "split it while it is in use, to 2 to 8 times\nas many; the present number cancels that",
+     OPTION_NUMBER},
+    {"on", "SERVER,..", "put the new partitions on these servers", OPTION_TEXT},
+    {"dry-run", NULL, "only show where the new partitions would go", OPTION_FLAG},
+    {OPTION_CONFIRM},
+    {"no-wait", NULL, "do not wait for the replicas or partitions", OPTION_FLAG},
     {"min-in-sync-replicas", "N", "replicas that must be in sync for a write", OPTION_NUMBER},
     {"acks", "all|leader|none",
      "replicas that store a write before it succeeds;\nall: those that are in sync", OPTION_CHOICE},
@@ -244,6 +254,9 @@ static const struct option_row CHANGE_OPTIONS[] = {
      "keep longer Redis strings in pieces,\nonce a part of them is changed", OPTION_BYTES},
     {"packing", "blocks|none",
      "none: an item for each entry of a large\nRedis collection, which takes more memory",
+     OPTION_CHOICE},
+    {"slots", "off|warn|on",
+     "on: lets a Redis database have partitions;\nwarn: only count what that would refuse",
      OPTION_CHOICE},
     {"when-full", "refuse|evict",
      "at a limit: refuse writes,\nor remove items that are rarely read", OPTION_CHOICE},
@@ -301,7 +314,8 @@ static json_t *spec_of(struct ctl *ctl)
         const struct option_row *row = option_find(ctl->line.command, g->name);
         const char *name = g->name, *member;
 
-        if (option_find(NULL, name) != NULL || strcmp(name, "no-wait") == 0) {
+        if (option_find(NULL, name) != NULL || strcmp(name, "no-wait") == 0 ||
+            strcmp(name, "confirm") == 0) {
             continue;
         }
         if (strstr(name, "index") != NULL) {
@@ -368,6 +382,9 @@ static enum outcome change_run(struct ctl *ctl)
     const char *name = ctl->line.words[0];
     json_t *patch = spec_of(ctl), *table;
 
+    if (has(patch, "partitions") || has(patch, "on") || has(patch, "dry_run")) {
+        return table_split(ctl, patch);
+    }
     if (json_object_size(patch) == 0) {
         json_decref(patch);
         (void)fail(ctl, MISUSED, "name a setting to change:");
@@ -429,6 +446,7 @@ const struct command TABLES_COMMANDS[] = {
     {"tables", "change", "TABLE", "change settings or indexes of a table", CHANGE_OPTIONS,
      "kvsctl tables change carts --ttl 48h\n"
      "kvsctl tables change carts --replication-factor 3\n"
+     "kvsctl tables change carts --partitions 16\n"
      "kvsctl tables change notes --add-index legs:number:/legs --drop-index color",
      change_run, 0, NULL},
     {"tables", "delete", "TABLE", "delete a table and all its items", DELETE_OPTIONS,

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 """What the tests of the Redis protocol share: a client that checks replies, and a server that speaks it."""
 import atexit
+import binascii
+import itertools
 import json
 import os
 import shutil
@@ -19,6 +21,20 @@ from wire import check, until
 # A busy machine must not stop a command or end a turn; with PATIENT, nor stop a script.
 SETTINGS = ("plugins.transport.resp.listen=127.0.0.1:0", "plugins.procedure.redis={commands: {timeout: 1m}, pops: {turn_timeout: 1m}}")
 PATIENT = "plugins.procedure.redis={commands: {timeout: 1m}, scripts: {timeout: 1m}}"
+
+
+def slot_of(key):
+    tag, brace, _ = key.partition(b"{")[2].partition(b"}")
+    return binascii.crc_hqx(tag if tag and brace else key, 0) % 16384
+
+
+def partition_of(key, count):
+    return slot_of(key) * count // 16384
+
+
+def tags(count):
+    """A {tag} for each partition of a database with slots."""
+    return [next(tag for n in itertools.count() if partition_of(tag := b"{t%d}" % n, count) == p) for p in range(count)]
 
 
 class Client(resp.Client):
@@ -44,15 +60,16 @@ class Client(resp.Client):
             return True
 
 
-def reference():
-    """A client of a new redis-server. Without one, the test is skipped."""
-    if shutil.which("redis-server") is None:
+def reference(*options):
+    """A client of a new redis-server, or of the program in REDIS. Without one, the test is skipped."""
+    program = os.environ.get("REDIS", "redis-server")
+    if shutil.which(program) is None:
         print("skipped: there is no redis-server")
         sys.exit(77)
     work = tempfile.mkdtemp(prefix="kvs-redis-")
     atexit.register(shutil.rmtree, work, ignore_errors=True)
     address = "127.0.0.1", ports.reserve()
-    process = subprocess.Popen(["redis-server", "--bind", address[0], "--port", str(address[1]), "--save", "", "--dir", work],
+    process = subprocess.Popen([program, "--bind", address[0], "--port", str(address[1]), "--save", "", "--dir", work, *options],
                                stdout=subprocess.DEVNULL)
     atexit.register(process.kill)
 
@@ -76,6 +93,9 @@ class Server(wire.Server):
     def send(self, verb, path, body=None, status=200):
         answer = wire.expect(self.ask(verb, path, body and json.dumps(body), wire.JSON if body else ()), status)
         return answer.json() if answer.body else None
+
+    def create(self, name, **settings):
+        self.send("POST", "/v1/tables", {"name": name, "partitions": 1, "max_value_bytes": "16MiB", **settings}, 201)
 
     def metric(self, name):
         lines = self.ask("GET", "/metrics").body.decode().splitlines()

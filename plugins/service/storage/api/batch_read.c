@@ -377,8 +377,8 @@ static void complete(struct reading *rd)
                t->ttl_ms != 0) {
         w->expires_at_ms = rd->now_ms + t->ttl_ms;
     }
-    rd->op->partition = kvs_hash_bucket(w->partition_key.ptr != NULL ? w->partition_key : w->key,
-                                        t->seed, t->partition_count);
+    rd->op->partition =
+        table_partition(t, w->partition_key.ptr != NULL ? w->partition_key : w->key);
 }
 
 static int operation_new(struct reading *rd)
@@ -502,7 +502,7 @@ static int reading_begin(struct batch_request *b)
         return KVS_ENOMEM;
     }
     *rd = (struct reading){.b = b, .now_ms = kvs_now_ms(b->svc->host)};
-    kvs_json_begin(&rd->r, b->req->body, &b->req->arena);
+    kvs_json_begin(&rd->r, b->body, &b->req->arena);
     rd->end = rd->r.end;
     b->reading = rd;
     return b->ndjson ? 0 : read_array_begin(rd);

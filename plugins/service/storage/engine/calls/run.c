@@ -45,6 +45,13 @@ void transaction_begin(struct transaction *t, struct partition *p, struct proced
     t->txn.flags |= call->is_read_only ? KVS_TXN_READ_ONLY : 0;
     t->txn.flags |= p->conf.limits.evicts ? KVS_TXN_EVICTS : 0;
     t->txn.flags |= p->conf.limits.syncs_later ? KVS_TXN_SYNCS_LATER : 0;
+    t->txn.partition_count = 1;
+    if (call->partition_key.ptr != NULL) {
+        t->txn.flags &= ~(KVS_TXN_SLOTS | KVS_TXN_SLOTS_WARN);
+    } else if (p->conf.limits.slot_ranges > 1) {
+        t->txn.partition = (uint32_t)p->conf.stream;
+        t->txn.partition_count = p->conf.limits.slot_ranges;
+    }
     t->txn.table = call->table;
     t->txn.caller_tables = call->caller_tables;
     t->txn.pace = txn_pace;
@@ -106,8 +113,11 @@ int partition_run(struct partition *p, struct procedure_call *call)
     struct transaction t;
     int rc;
 
-    if (p->closing || p->role != PARTITION_LEADER) {
+    if (p->closing || !takes_writes(p)) {
         return p->closing ? KVS_ECANCELED : KVS_ENOTLEADER;
+    }
+    if (call->is_outdated) {
+        return CALL_IS_OUTDATED;
     }
     KVS_ASSERT(p->host, p->long_call == NULL); /* see partition_defer */
     rc = call->is_read_only ? 0 : batch_prepare(p);
@@ -179,7 +189,7 @@ int partition_upkeep(struct partition *p)
         return 0;
     }
     procedures_wake(p);
-    if (p->closing || p->leo - p->hw > BACKLOG_MAX) {
+    if (p->closing || !takes_writes(p) || p->leo - p->hw > BACKLOG_MAX) {
         return 0;
     }
     for (struct procedure_state *s = p->procedures; s != NULL; s = s->next) {
