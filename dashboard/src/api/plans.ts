@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: MIT
  *
  * What an operation would change on each server, from a dry run. The address names the operation:
- * #overview?plan=balance. */
+ * #overview?plan=balance, or #overview?plan=split&table=orders&partitions=16. */
 import { may } from '../lib/access.ts';
 import { bytes, many } from '../lib/format.ts';
 import { route, text } from '../lib/route.ts';
-import { callJson } from './http.ts';
+import { callJson, Problem } from './http.ts';
 import { usePoll, type Answer } from './poll.ts';
+import { isDatabase } from './redis/procedure.ts';
+import type { Table } from './types.ts';
 
 /* Differences from now. */
 export interface Change {
@@ -61,10 +63,54 @@ async function planBalance(): Promise<Plan> {
   };
 }
 
+interface Split {
+  servers: { name: string; replicas: number; bytes: number }[];
+}
+
+/* The servers would split such a table, and its Redis clients could no longer use it. */
+export const obstacleToSplit = ({ name, slots }: Table): string =>
+  isDatabase(name) && slots !== 'on'
+    ? `A Redis database needs slots for several partitions. Set “Redis slots” of ${name} to warn, check that kvs_redis_cross_slot_total stays 0, then set it to on.`
+    : '';
+
+async function planSplit(name: string, partitions: number): Promise<Plan> {
+  const path = `/v1/tables/${encodeURIComponent(name)}`;
+  const table = await callJson<Table>('GET', path);
+  const json = { partitions };
+
+  if (obstacleToSplit(table)) {
+    throw new Problem({ code: 'page', detail: obstacleToSplit(table) });
+  }
+  const { servers } = await callJson<Split>('PATCH', `${path}?dry_run=true`, { json });
+  const size = bytes(servers.reduce((n, s) => n + s.bytes, 0));
+  const loses = table.partitions === 1 && table.slots !== 'on';
+
+  if (servers.length === 0) {
+    return { text: `${name} already has ${many(partitions, 'partition')}.`, changes: new Map() };
+  }
+  return {
+    text: [
+      `Splitting ${name} into ${partitions} partitions builds a second copy of it (${size}), and then deletes the first.`,
+      'It ends with a pause like a failover, and only a restore can undo it.',
+      ...(loses ? ['Atomic batches and procedures will need a partition key.'] : []),
+    ].join(' '),
+    changes: new Map(servers.map((s) => [s.name, { ...s, leaders: 0 }])),
+    start: { label: 'Start the split', run: () => callJson('PATCH', path, { json }) },
+  };
+}
+
+const PLANS: Record<string, (arg: (name: string) => string) => Promise<Plan>> = {
+  balance: planBalance,
+  split: (arg) => planSplit(arg('table'), Number(arg('partitions'))),
+};
+
 /* Returns null if the address asks for no plan. */
 export function usePlan(): Answer<Plan> | null {
-  const wanted = may('operator') && text(route.value, 'plan') === 'balance';
-  const answer = usePoll(wanted ? 'plan balance' : null, 0, planBalance);
+  const address = route.value;
+  const arg = (name: string) => text(address, name);
+  const load = may('operator') && Object.hasOwn(PLANS, arg('plan')) && PLANS[arg('plan')];
+  const key = `plan ${['plan', 'table', 'partitions'].map(arg).join(' ')}`;
+  const answer = usePoll(load ? key : null, 0, load ? () => load(arg) : undefined);
 
-  return wanted ? answer : null;
+  return load ? answer : null;
 }

@@ -119,6 +119,7 @@ export interface Table {
   durability?: 'interval'; // absent: always
   split_above_bytes?: number;
   slots?: 'off' | 'warn' | 'on';
+  split?: { partitions: number; state: 'copying' | 'switching'; progress: number };
   unclean_recovery: 'manual' | 'balanced' | 'proactive';
   indexes: Index[];
   created_at: number;
@@ -269,6 +270,10 @@ export interface Job {
   node?: string;
   table?: string | null;
   partition?: number;
+  partitions?: number; // after a split
+  failure?: string;
+  finished_at?: number | null;
+  waits_for?: { node: string; cause: 'lost' | 'disk_full' | 'memory' };
 }
 
 export interface Item {

@@ -105,3 +105,37 @@ test('on a phone, partitions of a table with a long name can be told apart', asy
   await picture(page, 'phone');
   expect(await name.evaluate((e) => e.scrollWidth - e.clientWidth)).toBeLessThanOrEqual(0);
 });
+
+test('a split shows its plan, then its progress; it can be cancelled, and started again', async () => {
+  const { page, errors } = await stage.open('operator', `tables?table=${TABLE}`);
+  const job = page.locator('.activity li', { hasText: `Split ${TABLE} into 24 partitions` });
+  const table = () => ask<Table>(`/v1/tables/${TABLE}`);
+  const slow = stage.servers.storage[2]!;
+
+  await button(page, 'Split').click();
+  await button(page, 'Show the plan').click();
+  await page.locator('[data-tile=storage-3]', { hasText: /\+\d+ replicas/ }).waitFor();
+  await picture(page, 'split-plan');
+  expect((await table()).split).toBeUndefined();
+  const plan = page.url();
+
+  slow.pause(); // so that the split lasts
+  await button(page, 'Start the split').click();
+  await job.getByText(/% copied/).waitFor();
+  await picture(page, 'splitting');
+  await button(page, 'Cancel').click();
+  await job.waitFor({ state: 'detached' });
+  slow.resume();
+  await page.getByText('The cluster is healthy').waitFor();
+  expect((await table()).partitions).toBe(PARTITIONS);
+
+  await page.goto(plan);
+  await button(page, 'Start the split').click();
+  await until(24, async () => (await table()).partitions);
+  await page.goto(plan.replace('partitions=24', 'partitions=25'));
+  await page
+    .getByRole('alert')
+    .getByText(/try 48/)
+    .waitFor();
+  expect(errors).toEqual([]);
+});

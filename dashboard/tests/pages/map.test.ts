@@ -20,6 +20,7 @@ test('a hundred servers can be told apart, and what is wrong or moving stands ou
     .getByRole('link', { name: /^sessions/ })
     .waitFor();
   await page.getByText('9 of 24 replicas moved').waitFor();
+  await tile('metadata-2').waitFor();
   expect(await page.getByRole('group', { name: 'eu-west-1a' }).getByRole('link').count()).toBe(35);
   expect(await page.locator('.tile:not([data-health=info])').allInnerTexts()).toEqual([
     `${LOST}\nDown for 12 min`,

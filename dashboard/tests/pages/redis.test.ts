@@ -5,10 +5,13 @@ import { execFileSync } from 'node:child_process';
 import type { Page } from 'playwright-core';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { startKvsd, until } from './harness.ts';
-import { testLooks } from './look.ts';
+import { PICTURES, testLooks } from './look.ts';
 import { button, Stage } from './stage.ts';
 
-const DATABASES = [{ name: 'redis-0', partitions: 1 }];
+const DATABASES = [
+  { name: 'redis-0', partitions: 1 },
+  { name: 'redis-1', partitions: 4, slots: 'on' },
+];
 
 const stage = new Stage(() =>
   startKvsd('standalone-1', 'standalone.yaml', [
@@ -44,6 +47,13 @@ beforeAll(async () => {
     );
   }
 });
+
+testLooks('keys and the console', stage, [
+  ['items?view=tree&table=redis-0&key=user%3A1%3Aprofile', 'td:has-text("Ann")'],
+  ['items?table=redis-0&view=tree', '.folder >> nth=0'],
+  ['items?match=%2A%3A%2A%3A%2A&table=redis-0', '[data-row] >> nth=0'],
+  ['console?table=redis-0', '.prompt'],
+]);
 
 describe.each(DATABASES)('with $partitions partitions', ({ name }) => {
   const ITEMS = `items?table=${name}`;
@@ -159,6 +169,10 @@ describe.each(DATABASES)('with $partitions partitions', ({ name }) => {
     expect(await type(page, 'DEL visits')).toContain('NOPERM');
     expect(await type(page, 'FLUSHDB')).toContain('NOPERM');
     await type(page, 'AUTH secret');
+    if (PICTURES) {
+      await input.pressSequentially('zrange');
+      await page.screenshot({ path: `${PICTURES}/console.png` });
+    }
 
     await page.reload();
     await input.press('ArrowUp');
@@ -166,13 +180,6 @@ describe.each(DATABASES)('with $partitions partitions', ({ name }) => {
     expect(await input.inputValue()).toBe('DEL visits');
     expect(errors).toEqual([]);
   });
-
-  testLooks('keys and the console', stage, [
-    [`items?view=tree&table=${name}&key=user%3A1%3Aprofile`, 'td:has-text("Ann")'],
-    [`items?table=${name}&view=tree`, '.folder >> nth=0'],
-    [`items?match=%2A%3A%2A%3A%2A&table=${name}`, '[data-row] >> nth=0'],
-    [`console?table=${name}`, '.prompt'],
-  ]);
 
   test('the console asks before it empties a database', async () => {
     const { page } = await stage.open('writer', `console?table=${name}`);
@@ -190,4 +197,26 @@ describe.each(DATABASES)('with $partitions partitions', ({ name }) => {
     await button(page, 'Run the command').click();
     expect(await type(page, 'DBSIZE')).toBe('(integer) 0');
   });
+});
+
+test('a database is split once it has slots, and its keys can still be read', async () => {
+  await stage.ask('/v1/tables', 'POST', { name: 'redis-2', partitions: 1 });
+  redis('redis-2', 'HSET foo name Ann', 'RPUSH b x');
+  const { page, errors } = await stage.open('operator', 'tables?table=redis-2');
+
+  await button(page, 'Split').click();
+  await page.getByText('A Redis database needs slots').waitFor();
+  await button(page, 'Close').click();
+  await button(page, 'Change').click();
+  await page.getByLabel('Redis slots').selectOption('on');
+  await button(page, 'Save').click();
+  await page.locator('.settings-list').getByText('on: one {tag}').waitFor();
+  await button(page, 'Split').click();
+  await button(page, 'Show the plan').click();
+  await button(page, 'Start the split').click();
+  await page.goto(stage.address('items?table=redis-2&key=foo'));
+  await page.getByRole('link', { name: 'redis-2/1' }).waitFor();
+  await page.getByRole('cell', { name: 'Ann' }).waitFor();
+  await page.getByRole('link', { name: /^b list 1 element/ }).waitFor();
+  expect(errors).toEqual([]);
 });

@@ -6,7 +6,7 @@ import type { ClusterMap, Job } from '../../api/types.ts';
 import { may } from '../../lib/access.ts';
 import { copyOf, isMovedBy, progressOf, type Copy } from '../../lib/cluster/jobs.ts';
 import { now } from '../../lib/connection.ts';
-import { bytes, count, listed, many, span } from '../../lib/format.ts';
+import { bytes, count, listed, many, span, stopped } from '../../lib/format.ts';
 import { href } from '../../lib/route.ts';
 import { Act } from '../Act.tsx';
 
@@ -15,6 +15,8 @@ const UNITS: Record<string, string> = {
   replicate: 'partition',
   balance: 'partition',
 };
+
+const HOLDUPS = { lost: 'is down', disk_full: 'has a full disk', memory: 'lacks memory' };
 
 async function loadCopies(job: Job): Promise<Copy[]> {
   const map = await callJson<ClusterMap>('GET', '/v1/metadata');
@@ -30,14 +32,17 @@ async function loadCopies(job: Job): Promise<Copy[]> {
 }
 
 function Running({ job }: { job: Job }) {
-  const copies = usePoll(`copies of ${job.id}`, 2000, () => loadCopies(job)).data ?? [];
+  const key = job.kind === 'split' ? null : `copies of ${job.id}`; // a split counts bytes itself
+  const copies = usePoll(key, 2000, () => loadCopies(job)).data ?? [];
   const { share, leftMs } = progressOf(job, copies, now.value);
   const sum = (what: keyof Copy) => copies.reduce((n, c) => n + c[what], 0);
 
   return (
     <>
       {sum('total') > 0 && `; now copying ${bytes(sum('done'))} of ${bytes(sum('total'))}`}
-      {leftMs && `; about ${span(leftMs)} left`}
+      {job.waits_for
+        ? `; waiting for ${job.waits_for.node}, which ${HOLDUPS[job.waits_for.cause]}`
+        : leftMs && `; about ${span(leftMs)} left`}
       <div class="progress">
         <i style={{ width: `${share * 100}%` }} />
       </div>
@@ -64,6 +69,13 @@ export function JobName({ job }: { job: Job }) {
   if (job.kind === 'replicate') {
     return <>Change the replicas of {job.table ?? 'a deleted table'}</>;
   }
+  if (job.kind === 'split') {
+    return (
+      <>
+        Split {job.table ?? 'a deleted table'} into {job.partitions} partitions
+      </>
+    );
+  }
   if (job.kind === 'balance') {
     return <>Balance the servers</>;
   }
@@ -83,11 +95,16 @@ export function JobProgress({ job }: { job: Job }) {
   const { total, left } = job.progress;
   const unit = UNITS[job.kind] ?? 'replica';
 
+  if (job.failure) {
+    return <span class="bad">Failed: {stopped(job.failure)}</span>;
+  }
   return (
     <>
-      {total === 0
-        ? `There was no ${unit} to move`
-        : `${count(total - left)} of ${many(total, unit)} moved`}
+      {job.kind === 'split'
+        ? `${total - left} % copied`
+        : total === 0
+          ? `There was no ${unit} to move`
+          : `${count(total - left)} of ${many(total, unit)} moved`}
       {job.state === 'running' && <Running job={job} />}
     </>
   );

@@ -5,15 +5,18 @@ import { many } from '../../lib/format.ts';
 import { CancelJob, JobName, JobProgress } from '../cluster/Jobs.tsx';
 
 const SHOWN = 3;
+const FAILED_MS = 10 * 60_000;
 
-/* The jobs that are running. */
+/* The jobs that are running, or have just failed. */
 export function Activity() {
   const jobs = usePoll<{ jobs: Job[] }>('/v1/jobs').data?.jobs ?? [];
-  const running = jobs.filter((j) => j.state === 'running');
+  const current = jobs.filter(
+    (j) => j.state === 'running' || (j.failure && (j.finished_at ?? 0) > Date.now() - FAILED_MS),
+  );
 
   return (
-    <ul class="activity" aria-label="Running jobs">
-      {running.slice(0, SHOWN).map((job) => (
+    <ul class="activity" aria-label="Jobs">
+      {current.slice(0, SHOWN).map((job) => (
         <li key={job.id}>
           <b>
             <JobName job={job} />
@@ -24,9 +27,9 @@ export function Activity() {
           <CancelJob job={job} />
         </li>
       ))}
-      {running.length > SHOWN && (
+      {current.length > SHOWN && (
         <li>
-          <a href="#jobs">{many(running.length - SHOWN, 'more job')}</a>
+          <a href="#jobs">{many(current.length - SHOWN, 'more job')}</a>
         </li>
       )}
     </ul>

@@ -2,12 +2,14 @@
 import type { Plan } from '../../api/plans.ts';
 import { refresh, type Answer } from '../../api/poll.ts';
 import { useAction } from '../../lib/action.ts';
+import { sentence } from '../../lib/format.ts';
 import { go, href } from '../../lib/route.ts';
 import { Trouble } from '../State.tsx';
 
 /* Sums up the plan that the map shows, and starts it. */
 export function PlanBox({ answer: { data, error } }: { answer: Answer<Plan> }) {
   const action = useAction();
+  const trouble = error ?? action.error;
   const start = error ? undefined : data?.start;
 
   return (
@@ -17,7 +19,10 @@ export function PlanBox({ answer: { data, error } }: { answer: Answer<Plan> }) {
           <b>Plan.</b> {data?.text ?? 'Calculating …'}
         </p>
       )}
-      <Trouble error={error ?? action.error} />
+      <Trouble
+        error={trouble}
+        text={trouble?.code === 'memory_limit' ? sentence(trouble.message) : undefined}
+      />
       <div class="acts">
         {start && (
           <button

@@ -136,7 +136,7 @@ export function ServerMap({ cluster, map }: { cluster: Cluster; map: ClusterMap 
         )}
       </div>
       {answer && <PlanBox answer={answer} />}
-      {(cluster.jobs_running ?? 0) > 0 && <Activity />}
+      <Activity />
       <div class="zones" onKeyDown={moveBetweenRows}>
         {layout.zones.map((zone) => (
           <ZoneBox key={zone.name} zone={zone} titled={titled} look={look} plan={plan} />

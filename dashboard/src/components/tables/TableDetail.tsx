@@ -16,6 +16,7 @@ import { go, href } from '../../lib/route.ts';
 import { BackupButton } from './Backup.tsx';
 import { Confirm } from '../Confirm.tsx';
 import { Icon } from '../Icon.tsx';
+import { splitCounts, SplitForm } from './SplitForm.tsx';
 import { TableCharts } from './TableCharts.tsx';
 import { DURABILITIES, RECOVERIES, SLOTS, TableForm, WAITS, WHEN_FULL } from './TableForm.tsx';
 
@@ -138,13 +139,22 @@ function Settings({ table }: { table: Table }) {
 }
 
 export function TableDetail({ table }: { table: Table }) {
-  const mode = useSignal<'' | 'change' | 'delete'>('');
+  const mode = useSignal<'' | 'change' | 'split' | 'delete'>('');
   const done = () => (mode.value = '');
 
   return (
     <>
       <h2 class="mono">{table.name}</h2>
       <Harm table={table} />
+      {table.split && (
+        <p class="harm">
+          <a href="#jobs">Being split into {table.split.partitions} partitions</a>:{' '}
+          {table.split.state === 'switching'
+            ? 'switching over'
+            : `${Math.round(table.split.progress * 100)} % copied`}
+          .
+        </p>
+      )}
       {mode.value !== 'change' && <Facts table={table} />}
       {mode.value === '' && (
         <div class="acts">
@@ -158,6 +168,11 @@ export function TableDetail({ table }: { table: Table }) {
                 <Icon name="edit" />
                 Change
               </button>
+              {!table.split && splitCounts(table).length > 0 && (
+                <button class="btn" onClick={() => (mode.value = 'split')}>
+                  Split
+                </button>
+              )}
               <button class="btn danger" onClick={() => (mode.value = 'delete')}>
                 <Icon name="bin" />
                 Delete
@@ -167,6 +182,7 @@ export function TableDetail({ table }: { table: Table }) {
         </div>
       )}
       {mode.value === 'change' && <TableForm table={table} onDone={done} />}
+      {mode.value === 'split' && <SplitForm table={table} onDone={done} />}
       {mode.value === 'delete' && (
         <Confirm
           name={table.name}
