@@ -125,7 +125,7 @@ const lag = (past: Past): Figures => ({
   title: 'Replication lag of running servers',
   kind: 'lag',
   lines: [
-    ['furthest behind', joined(linesOf(past, 'lag'), highest)],
+    ['highest', joined(linesOf(past, 'lag'), highest)],
     ['average', joined(linesOf(past, 'lag'), mean)],
   ],
 });

@@ -126,7 +126,11 @@ test('a split shows its plan, then its progress; it can be cancelled, and starte
   await button(page, 'Cancel').click();
   await job.waitFor({ state: 'detached' });
   slow.resume();
-  await page.getByText('The cluster is healthy').waitFor();
+  await until(true, async () => {
+    const { state, heard_ms_ago } = await ask<Node>('/v1/nodes/storage-3');
+
+    return state === 'active' && (heard_ms_ago ?? Infinity) < 500;
+  });
   expect((await table()).partitions).toBe(PARTITIONS);
 
   await page.goto(plan);

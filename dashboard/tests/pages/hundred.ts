@@ -102,4 +102,5 @@ export async function mockHundred(page: Page): Promise<void> {
 
     return json ? route.fulfill({ json }) : route.fallback();
   });
+  await page.reload(); // forgets the real answers
 }

@@ -3,7 +3,8 @@
  * Takes the picture for the README: a healthy cluster in three zones under a steady load. It shows
  * latencies, so take it on a quiet machine: README_PICTURE=1 packaging/dev pages picture */
 import { describe, test } from 'vitest';
-import { startCluster } from './harness.ts';
+import type { Cluster } from '../../src/api/types.ts';
+import { startCluster, until } from './harness.ts';
 import { Stage } from './stage.ts';
 
 const LOAD_SECONDS = 100;
@@ -20,10 +21,11 @@ describe.runIf(process.env['README_PICTURE'])('the README', () => {
 
   test('gets its picture', async () => {
     const { page } = await stage.open('admin', 'plugins', {
-      viewport: { width: 1440, height: 980 },
+      viewport: { width: 1440, height: 770 },
     });
     const load = { table: 'orders', read_percent: 80, keys: 2000, clients: 8, rate: 1000 };
 
+    await until(6, async () => (await stage.ask<Cluster>('/v1/cluster')).nodes.active);
     for (const [kind, count] of Object.entries({ users: 16_000, orders: 24_000, products: 8000 })) {
       await stage.run(page, 'mockdata', { kind, table: kind, count, seed: 1 });
     }

@@ -13,6 +13,12 @@ for series, count in (('kvs_command_seconds_count{kind="read"}', 4001), ('kvs_co
                       ("kvs_commands_failed_total", 7), ("kvs_table_operation_errors_total", 7), ("kvs_table_operations_total", 10_010)):
     until(lambda: server.metric(series) == count, f"{series} is {count}")
 
+timed = {f'kvs_table_seconds_count{{table="redis-0",kind="{kind}"}}': more for kind, more in (("read", 3), ("write", 2))}
+timed = {series: server.metric(series) + more for series, more in timed.items()}
+r.pipeline([["GET", "b"]] * 3 + [["SET", "a", 1]] * 2)
+for series, count in timed.items():
+    until(lambda: server.metric(series) == count, f"{series} is {count}")
+
 r("EVAL", "local start = os.clock() while os.clock() < start + 0.01 do end", 1, "slow")
 seen = server.send("GET", "/v1/requests")
 check({hot.get("key") for hot in seen["hot"]} - {"large", "slow"} == {"a", "b", "c", None}, f"hot keys: {seen['hot']}")

@@ -23,6 +23,7 @@ import { PlanBox } from './PlanBox.tsx';
 import { Tile, type Look } from './Tile.tsx';
 
 const ROOMY_MAX = 18; // storage servers; beyond that, tiles are small
+const NOISE = 0.01; // the memory of servers and of tables is not read at the same moment
 
 interface ZoneProps {
   zone: Zone;
@@ -71,6 +72,8 @@ interface LegendProps {
 
 /* Pointing at a table shows where it is. */
 function Legend({ layout, scale, onPoint }: LegendProps) {
+  const named = layout.tables.reduce((n, t) => n + t.bytes, 0);
+
   return (
     <p class="legend" onPointerLeave={() => onPoint(undefined)}>
       {layout.tables.map((t, i) => (
@@ -85,7 +88,7 @@ function Legend({ layout, scale, onPoint }: LegendProps) {
           {t.name} <small>{bytes(t.bytes)}</small>
         </a>
       ))}
-      {layout.otherBytes > 0 && (
+      {layout.otherBytes > named * NOISE && (
         <span>
           <i data-colour="other" />
           {layout.tables.length > 0 ? 'other' : 'memory'} <small>{bytes(layout.otherBytes)}</small>
@@ -120,6 +123,7 @@ export function ServerMap({ cluster, map }: { cluster: Cluster; map: ClusterMap 
     dense: layout.storageCount > ROOMY_MAX,
   };
   const titled = layout.zones.some((zone) => zone.name);
+  const legend = <Legend layout={layout} scale={look.scale} onPoint={setPointed} />;
 
   if (layout.storageCount === 0) {
     return null;
@@ -137,12 +141,13 @@ export function ServerMap({ cluster, map }: { cluster: Cluster; map: ClusterMap 
       </div>
       {answer && <PlanBox answer={answer} />}
       <Activity />
+      {look.dense && legend}
       <div class="zones" onKeyDown={moveBetweenRows}>
         {layout.zones.map((zone) => (
           <ZoneBox key={zone.name} zone={zone} titled={titled} look={look} plan={plan} />
         ))}
       </div>
-      <Legend layout={layout} scale={look.scale} onPoint={setPointed} />
+      {!look.dense && legend}
     </section>
   );
 }
