@@ -107,7 +107,7 @@ static int setup(void **state)
 
     assert_non_null(mkdtemp(data_dir));
     assert_int_equal(kvs__datadir_open(data_dir, "a", &path, NULL), 0);
-    kvs__history_start();
+    kvs__history_start(path);
     *state = kvs__conf_load(NULL, SETS, KVS_ARRAY_COUNT(SETS));
     kvs__settings_read(*state, &node, &threads);
     kvs__settings_show(*state, &node);
