@@ -129,7 +129,7 @@ int move_finish(struct meta_work *w, const json_t *cmd);
 void place_table(struct meta_work *w, struct meta_table *t, const json_t *placement);
 /* Gives the partitions of each leader of a new table consecutive numbers. Partitions go round the
  * loops of a server, so it then leads on all of them, however many there are. */
-void place_over_loops(struct meta_table *t);
+void place_over_loops(struct meta_partition *parts, uint32_t count);
 /* Counts the replicas on each node. */
 void placement_load(const struct meta_state *s, uint32_t load[META_NODE_MAX]);
 /* How many of `slots`, except `without`, are in the rack of the node `slot`. */

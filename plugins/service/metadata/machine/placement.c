@@ -170,12 +170,10 @@ void place_table(struct meta_work *w, struct meta_table *t, const json_t *placem
     }
 }
 
-void place_over_loops(struct meta_table *t)
+void place_over_loops(struct meta_partition *parts, uint32_t count)
 {
-    struct meta_partition *parts = t->partitions;
-
-    for (uint32_t next = 1; next < t->spec.partitions; next++) {
-        for (uint32_t i = next; i < t->spec.partitions; i++) {
+    for (uint32_t next = 1; next < count; next++) {
+        for (uint32_t i = next; i < count; i++) {
             if (parts[i].leader == parts[next - 1].leader) {
                 const struct meta_partition other = parts[next];
 

@@ -124,11 +124,19 @@ static void children_place(struct meta_work *w, const struct meta_table *t, cons
     struct meta_partition children[SPLIT_PARTITIONS_MAX] = {0};
     struct meta_split *split = &w->s->split;
     struct meta_table draft;
+    uint32_t group;
 
     successor_of(t, split->successor, split->partitions, &draft);
     draft.partitions = children;
     place_table(w, &draft, json_object_get(cmd, "placement"));
-    place_over_loops(&draft);
+    /* The plan is by sizes, so only children of one parent may change places, unless each node has
+     * them all. */
+    group = state_table_room(w->s, w->level) == t->spec.replication_factor
+                ? split->partitions
+                : split->partitions / t->spec.partitions;
+    for (uint32_t i = 0; i < split->partitions; i += group) {
+        place_over_loops(children + i, group);
+    }
     for (uint32_t i = 0; i < split->partitions; i++) {
         memcpy(split->replicas[i].at, children[i].replicas, sizeof children[i].replicas);
         split->replicas[i].count = children[i].replica_count;

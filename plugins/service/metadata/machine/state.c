@@ -389,7 +389,7 @@ static int table_create(struct meta_work *w, const json_t *cmd, uint64_t *ret_id
     t->partitions = state_must_alloc(s, spec.partitions * sizeof *t->partitions);
     place_table(w, t, json_object_get(cmd, "placement"));
     if (w->level >= KVS_LEVEL_GUIDED) {
-        place_over_loops(t);
+        place_over_loops(t->partitions, spec.partitions);
     }
     if (json_integer_value(json_object_get(cmd, "provisional")) != 0) {
         provisional_begin(w, t);
