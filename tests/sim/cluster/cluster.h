@@ -422,5 +422,6 @@ void watch_gone(struct world *w, const char *table, const uint64_t *next, uint32
 int watch_has_node(const struct world *w, const char *id);
 /* NULL: all replicas are in sync and equal; otherwise what is not. */
 const char *watch_unhealed(struct world *w);
+extern const char SPLIT_UNENDED[]; /* its result if nothing else is wrong */
 
 #endif

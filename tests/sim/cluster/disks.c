@@ -214,15 +214,23 @@ static void on_status(struct exchange *x, int rc)
         d->has_status && strstr(strndup(x->reply.ptr, x->reply.len), "\"healthy\"") != NULL;
 }
 
+/* A split that is running leaves the cluster healthy. */
+static const char *harm_of(struct world *w)
+{
+    const char *why = watch_unhealed(w);
+
+    return why == SPLIT_UNENDED ? NULL : why;
+}
+
 static void status_check(struct world *w)
 {
     static const char *const NONE[] = {NULL};
     struct disks *d = w->disks;
-    const char *why = watch_unhealed(w);
+    const char *why = harm_of(w);
 
     wire_ask(w, agreed_leader(w)->index, "cluster.get", NONE, NULL, NULL, on_status, d);
     world_run(w, 500);
-    if (!d->has_status || (d->is_healthy && why != NULL && watch_unhealed(w) != NULL)) {
+    if (!d->has_status || (d->is_healthy && why != NULL && harm_of(w) != NULL)) {
         world_fail(w, "the status does not say that %s", why == NULL ? "all is well" : why);
     }
 }

@@ -517,6 +517,8 @@ static const char *node_unhealed(const struct world *w, const struct node *n)
                : NULL;
 }
 
+const char SPLIT_UNENDED[] = "a split has not ended";
+
 const char *watch_unhealed(struct world *w)
 {
     const struct meta_state *truth = &w->watch->truth;
@@ -543,5 +545,5 @@ const char *watch_unhealed(struct world *w)
             }
         }
     }
-    return why == NULL && truth->split.table != 0 ? "a split has not ended" : why;
+    return why == NULL && truth->split.table != 0 ? SPLIT_UNENDED : why;
 }

@@ -137,7 +137,9 @@ static void ask_now(struct rebuild *r)
     kvs_buf_u8(&r->body, PAGE_VERSION);
     kvs_buf_u8(&r->body, (uint8_t)cluster_len);
     kvs_buf_u8(&r->body, (uint8_t)id_len);
-    kvs_buf_u8(&r->body, (uint8_t)((part->filling == FILLING_ITEMS_ONLY ? ASK_NO_HISTORY : 0) |
+    kvs_buf_u8(&r->body, (uint8_t)((part->filling == FILLING_ITEMS_ONLY || child_skips_history(part)
+                                        ? ASK_NO_HISTORY
+                                        : 0) |
                                    (must_fit(r) ? ASK_FIT : 0) | (r->is_child ? ASK_CHILD : 0)));
     kvs_buf_u32(&r->body, r->leader_epoch);
     kvs_buf_u64(&r->body, r->is_child ? child_source(part) : part->stream);

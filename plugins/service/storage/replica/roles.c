@@ -228,6 +228,9 @@ void roles_take(struct loop *l, const struct table *t, struct part *part)
 {
     const struct placement *pl = placement_of(l, part);
 
+    if (part->role == ROLE_CHILD && t->parent_id == 0) {
+        role_enter(part, ROLE_NONE); /* its parent is gone, also if this map gives it no role */
+    }
     if (pl == NULL || part->closed || part->waits || part_is_damaged(part)) {
         return;
     }

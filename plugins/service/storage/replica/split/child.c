@@ -73,6 +73,11 @@ static void begin_anew(struct part *part)
     rebuild_look(part);
 }
 
+int child_skips_history(const struct part *part)
+{
+    return part->role == ROLE_CHILD && part->child.interruptions > 1;
+}
+
 void child_paged(struct part *part, uint64_t offset, uint32_t millionths)
 {
     struct child *c = &part->child;
@@ -140,6 +145,7 @@ static int answer_take(struct part *part, const struct pull *pull)
     }
     part->logged_rc = rc;
     if (rc == KVS_ESTATE || part_is_lost(part)) {
+        part->child.interruptions += rc == KVS_ESTATE;
         begin_anew(part);
         return 0;
     }

@@ -47,6 +47,7 @@ struct child {
 
     uint32_t freeze; /* in its map */
     uint32_t has_begun, is_asking;
+    uint32_t interruptions; /* how often it could not continue its log */
 };
 
 static inline uint32_t child_parent(const struct table *successor, const struct table *t,
@@ -65,6 +66,9 @@ void child_look(struct part *part);
 uint64_t child_source(const struct part *part);
 /* The peer for a call to the leader of its parent: `endpoint`, or NULL if that is this server. */
 const char *child_peer(const struct part *part, const char *endpoint);
+/* Whether its pages should begin at the end of its parent's log, because the older batches may be
+ * damaged. */
+int child_skips_history(const struct part *part);
 /* Called for each page that it gets. `offset` is where its log will begin, and `millionths` the
  * part of its parent's items that the pages have passed. */
 void child_paged(struct part *part, uint64_t offset, uint32_t millionths);
