@@ -235,7 +235,9 @@ static void change_done(struct kvs_proposal *p, int rc)
                       remove_again, remove_again);
         return;
     }
-    self->planning.wants_voter |= op->change == CHANGE_REMOVE && op->role == KVS_ROLE_VOTER;
+    if (op->change == CHANGE_REMOVE && op->role == KVS_ROLE_VOTER) {
+        voters_removed(self);
+    }
     if (op->change == CHANGE_REMOVE && self->view != NULL && !self->forgetting &&
         state_member(&self->view->state, op->id) != NULL) {
         metadata_propose_own(

@@ -40,7 +40,7 @@ struct planning {
     uint32_t is_planning, is_proposing, is_probing, is_starting;
     struct kvs_proposal role_change; /* of a metadata server */
     uint32_t is_changing_roles;
-    uint32_t wants_voter; /* this leader has removed one */
+    uint64_t refills_until_ns; /* this leader has removed a voter */
 };
 
 /* Plans for the current view. Returns 0 if `done` will be called, later. */
@@ -63,6 +63,7 @@ int upkeep_newcomer(const struct meta_state *s);
 /* The leader calls both regularly. */
 void voters_refill(struct metadata *self);
 void voters_spread(struct metadata *self);
+void voters_removed(struct metadata *self); /* called when this leader has removed one */
 json_t *voters_mark(const char *id, enum meta_mark_kind kind); /* the command */
 const char *voters_zone_of(const struct meta_state *s, const struct kvs_member *m); /* "": none */
 /* The number of voters in a zone; for NULL, in all. */

@@ -11,6 +11,7 @@
 #include "metadata.h"
 
 #define CHANGE_TIMEOUT_MS 10000u
+#define REFILL_MS 10000u
 
 const char *voters_zone_of(const struct meta_state *s, const struct kvs_member *m)
 {
@@ -73,10 +74,8 @@ static void changed(struct kvs_proposal *p, int rc)
 
     self->pending--;
     self->planning.is_changing_roles = 0;
-    self->planning.wants_voter &= rc == KVS_EBUSY;
     if (rc == 0) {
-        KVS_LOG(self->host, KVS_LOG_INFO, "quorum_changed", "change=role voters=%u",
-                metadata_voters(self));
+        KVS_LOG(self->host, KVS_LOG_INFO, "quorum_changed", "change=role");
     }
 }
 
@@ -100,19 +99,24 @@ json_t *voters_mark(const char *id, enum meta_mark_kind kind)
     return json_pack("{s:s, s:s, s:i}", "op", "member.mark", "id", id, "mark", (int)kind);
 }
 
+/* It goes on looking for a while: the list of members may lag, and a standby may be slow. */
+void voters_removed(struct metadata *self)
+{
+    self->planning.refills_until_ns = kvs_mono_ns(self->host) + REFILL_MS * (uint64_t)NS_PER_MS;
+}
+
 void voters_refill(struct metadata *self)
 {
     struct kvs_consensus_status st;
     const struct kvs_member *m;
 
-    if (!self->planning.wants_voter || self->planning.is_changing_roles) {
+    if (kvs_mono_ns(self->host) >= self->planning.refills_until_ns ||
+        self->planning.is_changing_roles) {
         return;
     }
     st = metadata_quorum(self);
-    m = metadata_voters(self) == QUORUM_VOTERS_WANTED - 1 ? voters_standby(self, &st, STANDBY_ANY)
-                                                          : NULL;
-    self->planning.wants_voter = m != NULL;
-    if (m != NULL) {
+    m = voters_standby(self, &st, STANDBY_ANY);
+    if (m != NULL && voters_in(&self->view->state, &st, NULL) == QUORUM_VOTERS_WANTED - 1) {
         role_change(self, m);
     }
 }
@@ -177,7 +181,7 @@ void voters_spread(struct metadata *self)
     const struct meta_state *s = &self->view->state;
     struct kvs_consensus_status st;
 
-    if (self->planning.is_changing_roles || self->planning.wants_voter ||
+    if (self->planning.is_changing_roles ||
         state_origin(s) < KVS_LEVEL_GUIDED || !KVS_HAS(self->consensus, member_demote) ||
         self->consensus->member_demote == NULL) {
         return;
