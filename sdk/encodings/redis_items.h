@@ -26,7 +26,10 @@
 #define ENTRY_SPACE_AT      10u /* after the prefix and the id of the collection */
 #define LONG_KEY_SIZE       35u
 
-#define HEAD_PREFIX "application/x.redis-" /* then the name of a type */
+#define HEAD_PREFIX          "application/x.redis-" /* then the name of a type */
+#define HEAD_FORMAT          1u                     /* the first byte of a head */
+#define PIECE_SIZE           1024u                  /* of a string in pieces */
+#define PIECES_ADVISED_ABOVE (256u << 10)           /* bytes of a string whose parts are changed */
 
 /* The second byte of a head: where its entries are. */
 enum head_form {

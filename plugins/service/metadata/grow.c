@@ -381,6 +381,23 @@ static void suggest_room(json_t *list, const struct metadata *self, const char *
     }
 }
 
+static void suggest_pieces(json_t *list, const struct metadata *self, const char *globs)
+{
+    const struct meta_state *s = &self->view->state;
+
+    for (uint32_t k = 0; k < s->table_count; k++) {
+        const struct meta_table *t = s->tables[k];
+
+        if (traffic_names(self, t->id, TABLE_REWRITTEN) && table_is_in(t, globs)) {
+            suggest(
+                list, "strings_rewritten",
+                json_sprintf("table %s writes long strings anew for each small change", t->name),
+                "command",
+                json_sprintf("kvsctl tables change %s --split-above-bytes 16KiB", t->name));
+        }
+    }
+}
+
 json_t *grow_suggestions(const struct metadata *self, const char *globs)
 {
     const struct meta_state *s = &self->view->state;
@@ -401,6 +418,7 @@ json_t *grow_suggestions(const struct metadata *self, const char *globs)
         suggest_balance(list, s);
     }
     suggest_room(list, self, globs);
+    suggest_pieces(list, self, globs);
     split_suggest(list, self, globs);
     if (globs == NULL) {
         suggest_separation(list, self);

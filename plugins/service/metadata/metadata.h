@@ -425,9 +425,10 @@ const struct links *traffic_links(const struct metadata *self, uint32_t slot);
 uint64_t traffic_diverged(const struct metadata *self, uint32_t slot, uint32_t i);
 /* What a storage server can report about one partition of a table. */
 enum table_need {
-    TABLE_CROWDED, /* it has nine tenths of its share of max_items or max_bytes */
-    TABLE_LARGE,   /* it has a third of the server's memory */
-    TABLE_BUSY,    /* it keeps a loop busy */
+    TABLE_CROWDED,   /* it has nine tenths of its share of max_items or max_bytes */
+    TABLE_LARGE,     /* it has a third of the server's memory */
+    TABLE_BUSY,      /* it keeps a loop busy */
+    TABLE_REWRITTEN, /* it writes long strings again for small changes */
     TABLE_NEEDS,
 };
 int traffic_names(const struct metadata *self, uint64_t table_id, enum table_need need);

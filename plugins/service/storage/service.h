@@ -163,6 +163,7 @@ struct sums {
     _Atomic uint64_t diverged[DIVERGED_MAX]; /* R22: streams, followed by zeros */
     _Atomic uint64_t crowded[CROWDED_MAX];   /* ids of tables near their limits, then zeros */
     _Atomic uint64_t large, busy; /* ids of tables that need more partitions (outgrown.h), or 0 */
+    _Atomic uint64_t rewritten;   /* id of a table that needs split_above_bytes, or 0 */
 };
 
 #define DISK_SAMPLES 20u

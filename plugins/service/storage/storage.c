@@ -133,7 +133,7 @@ struct totals {
     int has_builds, may_rest;
     int shrink; /* see account_shrink */
     uint32_t part_count, has_waiters, diverged_count, crowded_count;
-    uint64_t diverged[DIVERGED_MAX], crowded[CROWDED_MAX];
+    uint64_t diverged[DIVERGED_MAX], crowded[CROWDED_MAX], rewritten;
     struct outgrown_look outgrown;
     uint64_t items, bytes, behind, full, alone;
     uint64_t remembered_since_ms;
@@ -212,6 +212,9 @@ static void totals_add(struct loop *l, const struct table *t, struct part *part,
         sum->remembered_since_ms = st->remembered_since_ms;
     }
     note_crowded(sum, t, st);
+    if (st->has_rewritten && t->limits.split_above == 0) {
+        sum->rewritten = t->id;
+    }
     sum->has_waiters |= st->has_waiters;
     if (t->parent_id == 0) { /* a successor would count the items twice */
         sum->items += st->item_count;
@@ -326,6 +329,7 @@ static void upkeep(void *arg)
     atomic_store_explicit(&s->sums[l->index].behind, sum.behind, memory_order_relaxed);
     atomic_store_explicit(&s->sums[l->index].full, sum.full, memory_order_relaxed);
     atomic_store_explicit(&s->sums[l->index].alone, sum.alone, memory_order_relaxed);
+    atomic_store_explicit(&s->sums[l->index].rewritten, sum.rewritten, memory_order_relaxed);
     for (uint32_t i = 0; i < DIVERGED_MAX; i++) {
         atomic_store_explicit(&s->sums[l->index].diverged[i], sum.diverged[i],
                               memory_order_relaxed);

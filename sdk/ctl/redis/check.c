@@ -5,6 +5,7 @@
 #include <ctype.h>
 
 #include "redis/move.h"
+#include "redis_items.h"
 
 #define ITEM_BYTES    46u /* what kvs needs for an item, besides its key and value */
 #define PART_BYTES    20u /* the key of a part, besides its name */
@@ -42,6 +43,9 @@ static const char *const OF_OPERATORS[] = {"acl",
                                            "memory|doctor",
                                            "memory|stats",
                                            NULL};
+
+/* They write a whole string again, unless it is in pieces. */
+static const char *const REWRITERS[] = {"append", "bitfield", "setbit", "setrange", NULL};
 
 /* The transport answers these commands, so the procedure cannot be asked for their subcommands. */
 static const char *const PARENTS[] = {"client", "cluster", "command", "config", "function",
@@ -81,9 +85,16 @@ struct checker {
     uint64_t pattern[PATTERN_WORDS]; /* digests of the words of a stream's first entry */
     uint64_t repeated_bytes;         /* of the later entries, which a block has only once */
     uint64_t memory_bytes;
+    int has_rewriters;
+    uint64_t advised_db; /* the last one that needs pieces, plus 1 */
 };
 
-/* ---- memory ---------------------------------------------------------------------------------- */
+static void note(struct checker *c, const char *text)
+{
+    (void)json_array_append_new(c->notes, json_string(shown(c->move->ctl, text)));
+}
+
+/* ---- keys ------------------------------------------------------------------------------------ */
 
 static void on_begin(struct sink *s, const struct key *key)
 {
@@ -138,21 +149,32 @@ static uint64_t collection_bytes(const struct checker *c)
     return count * loose;
 }
 
+static void advise_pieces(struct checker *c)
+{
+    char table[KVS_TABLE_NAME_SIZE_MAX + 1];
+
+    if (c->has_rewriters && c->key.kind == KIND_STRING && c->key.size > PIECES_ADVISED_ABOVE &&
+        c->key.size <= KVS_VALUE_SIZE_MAX && c->advised_db != c->key.db + UINT64_C(1)) {
+        c->advised_db = c->key.db + UINT64_C(1);
+        note(c, textf(c->move->ctl,
+                      "it has long strings, which kvs writes anew for each APPEND, SETRANGE, "
+                      "SETBIT or BITFIELD. To avoid that, run after the copy: kvsctl tables change "
+                      "%s --split-above-bytes 16KiB",
+                      side_table(c->move->target, c->key.db, table)));
+    }
+}
+
 static int on_end(struct sink *s)
 {
     struct checker *c = (struct checker *)s;
 
     c->memory_bytes +=
         ITEM_BYTES + c->key.name.len + (c->sampled == 0 ? c->key.size : collection_bytes(c));
+    advise_pieces(c);
     return 1;
 }
 
 /* ---- commands and settings ------------------------------------------------------------------- */
-
-static void note(struct checker *c, const char *text)
-{
-    (void)json_array_append_new(c->notes, json_string(shown(c->move->ctl, text)));
-}
 
 static int kvs_has(struct move *m, struct kvs_slice name)
 {
@@ -183,6 +205,7 @@ static void check_commands(struct checker *c)
             continue;
         }
         name = kvs_slice(name.ptr + strlen("cmdstat_"), name.len - strlen("cmdstat_"));
+        c->has_rewriters |= kvs_word_index(name, REWRITERS) >= 0;
         if (!kvs_has(m, name)) {
             struct kvs_slice sub = name, parent = kvs_list_next(&sub, '|');
             int is_operators = kvs_word_index(name, OF_OPERATORS) >= 0 ||

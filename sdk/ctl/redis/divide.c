@@ -79,11 +79,11 @@ static int sizes_add(struct side *s, uint32_t db, struct kvs_slice command, unit
 }
 
 /* Returns like side_call. *ret_failed is the share whose output stands for all, or NULL. */
-static int shares_run(struct side *s, uint32_t db, enum run run, struct share *all, unit_fn *unit,
-                      struct share **ret_failed)
+static int shares_run(struct side *s, uint32_t db, enum run run, struct share *all, uint32_t count,
+                      unit_fn *unit, struct share **ret_failed)
 {
     *ret_failed = NULL;
-    for (uint32_t i = 0; i < side_partition_count(s, db); i++) {
+    for (uint32_t i = 0; i < count; i++) {
         struct framing f = {.missing = all[i].count};
 
         if (all[i].count == 0) {
@@ -106,7 +106,7 @@ int side_divide(struct side *s, uint32_t db, enum run run, struct kvs_slice comm
                 struct kvs_buf *to)
 {
     uint32_t count = side_partition_count(s, db);
-    struct share all[REDIS_PARTITIONS_MAX], *failed;
+    struct share all[REDIS_PARTITIONS_MAX] = {0}, *failed;
     struct kvs_slice rest = commands;
     struct kvs_buf order; /* the partition of each command */
     int is_known;
@@ -119,7 +119,6 @@ int side_divide(struct side *s, uint32_t db, enum run run, struct kvs_slice comm
     }
     buf_begin(&order);
     for (uint32_t i = 0; i < count; i++) {
-        all[i].count = 0;
         buf_begin(&all[i].commands);
         buf_begin(&all[i].replies);
     }
@@ -130,7 +129,7 @@ int side_divide(struct side *s, uint32_t db, enum run run, struct kvs_slice comm
         all[i].count++;
         kvs_buf_u8(&order, (uint8_t)i);
     }
-    is_known = shares_run(s, db, run, all, unit, &failed);
+    is_known = shares_run(s, db, run, all, count, unit, &failed);
     if (failed != NULL) {
         kvs_buf_append(to, failed->rest.ptr, failed->rest.len);
     }

@@ -159,11 +159,12 @@ def checks():
     check(found["keys"] == redis.c("DBSIZE") and found["memory_bytes"] > 1000, kvs.said)
     redis.c.pipeline([("GEOADD", "places", 1, 1, "a"), ("MOVE", "none", 1), ("SWAPDB", 7, 8), ("OBJECT", "FREQ", "places"), ("SAVE",), ("MULTI",), ("EXEC",),
                       ("CONFIG", "SET", "notify-keyspace-events", "Ex"), ("CONFIG", "SET", "maxmemory", "1gb"), ("FLUSHDB",),
-                      ("CONFIG", "SET", "maxmemory-policy", "allkeys-lru"), ("SADD", "huge", b"x" * (17 << 20))])
+                      ("CONFIG", "SET", "maxmemory-policy", "allkeys-lru"), ("SADD", "huge", b"x" * (17 << 20)), ("SETBIT", "visitors", 8 << 20, 1)])
     connect(kvs.port)("SET", "stays", 1)
     found = kvs.ctl("check", redis.url, status=8, says=["notify-keyspace-events", "--when-full evict", "'huge'", "--lose large"])
     check(sorted(c["command"] for c in found["lacking"]) == ["MOVE", "OBJECT FREQ", "SWAPDB"], kvs.said)
     check("tables change redis-0" in found["notes"][0], kvs.said)
+    kvs.ctl("check", redis.url, "--db", "0=3", status=8, says="redis-3 --split-above-bytes")
     kvs.ctl("check", redis.url, "--db", "0=99", status=8, says="tables create redis-99")
     check(connect(kvs.port)("GET", "stays") == b"1", "the check has changed kvs")
     kvs.ctl("check", redis.url, "-o", "table", status=8, says=["kvs lacks 3 commands", "SWAPDB"])

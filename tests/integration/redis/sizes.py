@@ -139,14 +139,39 @@ def a_unit_writes_a_hyperloglog_once():
 
 
 def strings_stay_items_unless_the_table_splits_them():
+    def stored(key):
+        return server.send("GET", f"{TABLE}/items?prefix={key}&limit=1")["items"][0].get("content_type")
+
+    def advice():
+        return [s["command"] for s in server.send("GET", "/v1/cluster")["suggestions"] if s["code"] == "strings_rewritten"]
+
     r.gives(0, "SETBIT", "map", 8 << 20, 1)
     check(server.ask("GET", TABLE + "/items/map").body == bytes(1 << 20) + b"\x80", "the string as an item")
+    r.gives(0, "SETBIT", "map", 0, 0)
+    until(lambda: advice() == ["kvsctl tables change redis-0 --split-above-bytes 16KiB"], "the status advises the setting")
     server.send("PATCH", TABLE, {"split_above_bytes": "16KiB"})
-    until(lambda: r("SETBIT", "map", 0, 0) == 0 and len(server.ask("GET", TABLE + "/items/map").body) < 100, "it is split")
+    until(lambda: r("SETBIT", "map", 0, 0) == 0 and stored("map") == "application/x.redis-pieces", "it is split")
+    until(lambda: not advice(), "the advice ends")
     before = server.metric("kvs_wal_write_bytes_total")
     r.pipeline([["SETBIT", "map", i * 80000, 1] for i in range(100)])
     check(server.metric("kvs_wal_write_bytes_total") - before < 1 << 20, "each change writes the whole string")
     r.gives(101, "BITCOUNT", "map")
+
+
+def http_reads_a_string_in_pieces_as_one_item():
+    r.pipeline([["COPY", "map", "spread"], ["SETRANGE", "thin", 20_000, "end"], ["SETRANGE", "blank", 30_000, "\0"], ["SETRANGE", "vast", 17 << 20, "x"]])
+    for key in "spread", "thin", "blank":
+        whole = server.ask("GET", f"{TABLE}/items/{key}")
+        check(whole.body == r("GET", key) and whole.header("Content-Type") == "application/octet-stream", key)
+        r("APPEND", key, "more")
+        again = server.ask("GET", f"{TABLE}/items/{key}", headers=[("If-None-Match", whole.header("ETag"))])
+        check(again.body == whole.body + b"more", f"a change of {key} is a new version")
+    check(server.ask("GET", TABLE + "/items/vast").header("Content-Type") == "application/x.redis-pieces", "too long for an item")
+    r("DEL", "spread", "thin", "blank", "vast")
+    for head in b"\1\1\1\5unstored", b"\1\0\1\5\5\2\x81\1x", b"\1\0\1\5\3\1\6excess", b"\1\1":
+        server.ask("PUT", TABLE + "/items/odd", head, [("Content-Type", "application/x.redis-pieces")])
+        check(server.ask("GET", TABLE + "/items/odd").body == head, f"{head} has no pieces that fit, and stays as it is")
+    r("DEL", "odd")
 
 
 def a_long_script_holds_up_only_its_database():
@@ -218,6 +243,7 @@ the_time_of_a_script_counts_once()
 a_unit_writes_many_strings_once()
 a_unit_writes_a_hyperloglog_once()
 strings_stay_items_unless_the_table_splits_them()
+http_reads_a_string_in_pieces_as_one_item()
 large_commands_succeed()
 pops_in_a_script_pass_what_they_have_deleted()
 r = restart()

@@ -12,7 +12,6 @@
 #include "store.h"
 
 #define STRING_SIZE_MAX (512u << 20)
-#define ADVISE_ABOVE    (256u << 10)
 #define DRAFT_ABOVE     2048u
 
 enum { LENGTH }; /* the field of the head */
@@ -186,7 +185,7 @@ void string_write(struct string *s, uint64_t offset, struct kvs_slice bytes)
     }
 }
 
-/* Programs may read a string as an item. So it stays one unless the table says otherwise, or it
+/* Lists and the change feed show items as they are stored. So a string stays one unless the table says otherwise, or it
  * could not be one. A content type shows that it was written as an item. */
 static int needs_pieces(const struct string *s)
 {
@@ -202,7 +201,14 @@ static void advise_pieces(const struct string *s)
     const struct call *c = s->k.call;
     struct database *db = c->request->db;
 
-    if (s->v.item.value.len > ADVISE_ABOVE && c->txn->split_above == 0 && !db->has_advised) {
+    if (s->v.item.value.len <= PIECES_ADVISED_ABOVE || s->v.item.content_type.len > 0 ||
+        c->txn->split_above != 0) {
+        return;
+    }
+    if (KVS_HAS(c->txn, advise_split) && c->txn->advise_split != NULL) {
+        c->txn->advise_split(c->txn);
+    }
+    if (!db->has_advised) {
         db->has_advised = 1;
         KVS_LOG(db->host, KVS_LOG_WARN, "string_rewritten",
                 "command=%s bytes=%" PRIu64 " effect='each change writes the whole string' "

@@ -11,6 +11,7 @@
  *             "slow":[ids of the followers that it waits long for],"wait_us","ping_us",
  *             "crowded":[ids of the tables that are near their max_items or max_bytes],
  *             "large","busy":[ids of the tables that need more partitions for that reason],
+ *             "rewritten":[ids of the tables that need split_above_bytes],
  *             "diverged":[streams in which it keeps committed records that the leader lacks]} */
 #include <stdio.h>
 
@@ -64,8 +65,10 @@ static const struct kvs_metric SUMS[] = {
                "If this is much lower than what clients send, their requests fail or wait."),
 };
 
-static const char *const NEEDS[TABLE_NEEDS] = {
-    [TABLE_CROWDED] = "crowded", [TABLE_LARGE] = "large", [TABLE_BUSY] = "busy"};
+static const char *const NEEDS[TABLE_NEEDS] = {[TABLE_CROWDED] = "crowded",
+                                               [TABLE_LARGE] = "large",
+                                               [TABLE_BUSY] = "busy",
+                                               [TABLE_REWRITTEN] = "rewritten"};
 
 struct point {
     uint64_t at_ms;

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "api/api.h"
+#include "redis_pieces.h"
 
 /* The state of a write, allocated in the request's arena. */
 struct write {
@@ -397,6 +398,36 @@ static void answer_value(struct kvs_request *req, const struct item_view *item)
     kvs_respond(req, 200, type, kvs_slice(value, item->value.len));
 }
 
+/* Redis may keep a string in pieces. If it could be one item, it is read as one, with the version
+ * of its head, which every change writes. A head whose pieces are not here stays as it is. */
+static int pieces_join(struct route *r, struct partition *p, uint32_t read, struct item_view *item)
+{
+    struct redis_pieces pieces;
+    struct partition_cursor c;
+    char *string;
+
+    if (!redis_pieces_open(item->key, item->content_type, item->value, &pieces) ||
+        pieces.len > KVS_VALUE_SIZE_MAX) {
+        return 0;
+    }
+    string = kvs_arena_alloc(&r->req->arena, pieces.len + 1);
+    if (string == NULL) {
+        return KVS_ENOMEM;
+    }
+    redis_pieces_begin(&pieces, string);
+    partition_seek(p, kvs_slice(pieces.prefix, sizeof pieces.prefix), read,
+                   kvs_now_ms(r->svc->host), &c);
+    while (c.valid && pieces.missing > 0 &&
+           (c.rests || redis_pieces_add(&pieces, c.item.key, c.item.value, string))) {
+        partition_next(&c);
+    }
+    if (pieces.missing == 0) {
+        item->value = kvs_slice(string, pieces.len);
+        item->content_type.len = 0;
+    }
+    return 0;
+}
+
 /* Whether this replica may answer the read, and is not further behind than max_lag allows. */
 static int may_answer(const struct kvs_request *req, const struct part *part)
 {
@@ -489,6 +520,8 @@ static void get_run(struct route *r, const struct table *t, struct partition *p)
         answer_expiry(req, item.expires_at_ms);
         if (match.ptr != NULL && !kvs_tags_name(match, tag, 0)) {
             kvs_refuse(req, 412, "precondition_failed", "the item has a different version");
+        } else if (t->ordered && pieces_join(r, p, read, &item) != 0) {
+            kvs_no_memory(req);
         } else if (req->args[GET_FORMAT].u == FORMAT_ENVELOPE) {
             answer_envelope(r, p, &item);
         } else {

@@ -261,7 +261,7 @@ static int partition_find(struct call *c, const struct table *t, uint32_t *ret)
     uint64_t partition = kvs_arg_given(req, CALL_PARTITION) ? req->args[CALL_PARTITION].u : 0;
     uint64_t of = kvs_arg_given(req, CALL_OF) ? req->args[CALL_OF].u : 1;
 
-    if (partition >= of || (of > 1 && c->engine.partition_key.ptr != NULL)) {
+    if (of == 0 || partition >= of || (of > 1 && c->engine.partition_key.ptr != NULL)) {
         answer_malformed(s, req,
                          "give either a partition_key, or a partition that is below `of`, the "
                          "number of partitions");

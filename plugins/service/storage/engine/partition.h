@@ -628,7 +628,8 @@ struct partition_stats {
     uint64_t full_until_ns;
     int32_t failed;
     uint32_t leader_epoch;
-    uint32_t has_waiters; /* requests wait to learn whether their records are committed */
+    uint32_t has_waiters;   /* requests wait to learn whether their records are committed */
+    uint32_t has_rewritten; /* a procedure has called kvs_txn.advise_split */
 };
 void partition_stats(const struct partition *p, struct partition_stats *ret);
 struct holding partition_holding(const struct partition *p);

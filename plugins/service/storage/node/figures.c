@@ -251,7 +251,7 @@ json_t *figures(struct storage *s)
     const struct kvs_host *host = s->host;
     uint64_t now = kvs_mono_ns(host), items = 0, bytes = 0, behind = 0, full = 0;
     struct balance memory = account_balance(&s->account);
-    json_t *diverged = NULL, *crowded = NULL, *large = NULL, *busy = NULL;
+    json_t *diverged = NULL, *crowded = NULL, *large = NULL, *busy = NULL, *rewritten = NULL;
 
     for (uint32_t i = 0; i < host->loop_count; i++) {
         items += atomic_load_explicit(&s->sums[i].items, memory_order_relaxed);
@@ -262,6 +262,7 @@ json_t *figures(struct storage *s)
         ids_gather(&crowded, s->sums[i].crowded, CROWDED_MAX);
         ids_gather(&large, &s->sums[i].large, 1);
         ids_gather(&busy, &s->sums[i].busy, 1);
+        ids_gather(&rewritten, &s->sums[i].rewritten, 1);
     }
     if (now - s->figures->flows_ns >= FLOW_NS) {
         look(host, READS, &s->figures->reads, now - s->figures->flows_ns);
@@ -271,7 +272,7 @@ json_t *figures(struct storage *s)
     }
     return json_pack(
         "{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
-        "s:I, s:o*, s:o*, s:I, s:I, s:o*, s:o*, s:o*, s:o*, s:o*}",
+        "s:I, s:o*, s:o*, s:I, s:I, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*}",
         "version", host->version, "configuration", s->figures->configuration, "items",
         (json_int_t)items, "bytes", (json_int_t)bytes, "memory_bytes", (json_int_t)memory.used,
         "memory_limit_bytes", (json_int_t)account_limit(&s->account), "evictable_bytes",
@@ -283,5 +284,5 @@ json_t *figures(struct storage *s)
         (json_int_t)s->figures->writes.p99_us, "sync_us", (json_int_t)s->disk_time.sync_us,
         "cut_from", contact_marked(s, MARK_CUT), "slow", contact_marked(s, MARK_SLOW), "wait_us",
         (json_int_t)wait_us(s), "ping_us", (json_int_t)ping_us(s), "diverged", diverged, "crowded",
-        crowded, "large", large, "busy", busy, "split", split_report(s));
+        crowded, "large", large, "busy", busy, "rewritten", rewritten, "split", split_report(s));
 }

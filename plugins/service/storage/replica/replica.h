@@ -117,8 +117,8 @@ struct part {
     /* The most memory since the start of the last complete snapshot, and of the last attempt. */
     uint64_t peak_bytes, next_peak_bytes;
     uint32_t snapshot_busy, closed;
-    uint32_t rests;               /* upkeeps that it skips; set to 0 if something happens */
     struct partition_stats stats; /* as of its last upkeep */
+    uint32_t rests;               /* upkeeps that it skips; set to 0 if something happens */
     /* Numbers of the snapshot requests that the current and the last snapshot fulfil. */
     uint32_t saving, saved;
     uint32_t busy; /* there are more items to delete or index */

@@ -29,6 +29,11 @@ static void txn_expect_long(struct kvs_txn *txn)
     }
 }
 
+static void txn_advise_split(struct kvs_txn *txn)
+{
+    transaction_of(txn)->p->has_rewritten = 1;
+}
+
 void transaction_begin(struct transaction *t, struct partition *p, struct procedure_call *call)
 {
     memset(t, 0, offsetof(struct transaction, last_key));
@@ -57,6 +62,7 @@ void transaction_begin(struct transaction *t, struct partition *p, struct proced
     t->txn.pace = txn_pace;
     t->txn.confirm = txn_confirm;
     t->txn.expect_long = txn_expect_long;
+    t->txn.advise_split = txn_advise_split;
     if (call->number.is_repeated && call->number.first_epoch != p->conf.leader_epoch) {
         t->txn.repeated_after_ns = (t->begun_ns - call->number.first_ns) | 1;
     }
