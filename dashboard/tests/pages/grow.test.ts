@@ -75,7 +75,15 @@ test('servers that are balanced have equally many replicas', async () => {
   await until(true, isIdle);
   const { page, errors } = await stage.open('operator', 'storage');
 
-  await button(page, 'Balance').click();
+  await page.getByRole('link', { name: 'Plan a balance' }).click();
+  await page.getByText(/Balancing changes 8 partitions and copies 8 replicas/).waitFor();
+  await page.locator('[data-tile=storage-1]', { hasText: /12 replicas.*−8 replicas/ }).waitFor();
+  await page.getByRole('group', { name: 'r2' }).getByText('+4 replicas').waitFor();
+  await picture(page, 'plan');
+  expect(await isIdle()).toBe(true);
+  await button(page, 'Start balancing').click();
+  await page.locator('[data-tile=storage-1]', { hasText: '4 leaders, 4 replicas' }).waitFor();
+  await page.goto(stage.address('jobs'));
   await page.getByRole('row', { name: /Balance the servers.*8 of 8 partitions moved/ }).waitFor();
   await picture(page, 'balanced');
   await until(true, isIdle);
@@ -96,4 +104,42 @@ test('on a phone, partitions of a table with a long name can be told apart', asy
   await name.waitFor();
   await picture(page, 'phone');
   expect(await name.evaluate((e) => e.scrollWidth - e.clientWidth)).toBeLessThanOrEqual(0);
+});
+
+test('a split shows its plan, then its progress; it can be cancelled, and started again', async () => {
+  const { page, errors } = await stage.open('operator', `tables?table=${TABLE}`);
+  const job = page.locator('.activity li', { hasText: `Split ${TABLE} into 24 partitions` });
+  const table = () => ask<Table>(`/v1/tables/${TABLE}`);
+  const slow = stage.servers.storage[2]!;
+
+  await button(page, 'Split').click();
+  await button(page, 'Show the plan').click();
+  await page.locator('[data-tile=storage-3]', { hasText: /\+\d+ replicas/ }).waitFor();
+  await picture(page, 'split-plan');
+  expect((await table()).split).toBeUndefined();
+  const plan = page.url();
+
+  slow.pause(); // so that the split lasts
+  await button(page, 'Start the split').click();
+  await job.getByText(/% copied/).waitFor();
+  await picture(page, 'splitting');
+  await button(page, 'Cancel').click();
+  await job.waitFor({ state: 'detached' });
+  slow.resume();
+  await until(true, async () => {
+    const { state, heard_ms_ago } = await ask<Node>('/v1/nodes/storage-3');
+
+    return state === 'active' && (heard_ms_ago ?? Infinity) < 500;
+  });
+  expect((await table()).partitions).toBe(PARTITIONS);
+
+  await page.goto(plan);
+  await button(page, 'Start the split').click();
+  await until(24, async () => (await table()).partitions);
+  await page.goto(plan.replace('partitions=24', 'partitions=25'));
+  await page
+    .getByRole('alert')
+    .getByText(/try 48/)
+    .waitFor();
+  expect(errors).toEqual([]);
 });

@@ -185,8 +185,8 @@ void string_write(struct string *s, uint64_t offset, struct kvs_slice bytes)
     }
 }
 
-/* Lists and the change feed show items as they are stored. So a string stays one unless the table says otherwise, or it
- * could not be one. A content type shows that it was written as an item. */
+/* Lists and the change feed show items as they are stored. So a string stays one unless the table
+ * says otherwise, or it could not be one. A content type shows that it was written as an item. */
 static int needs_pieces(const struct string *s)
 {
     const struct call *c = s->k.call;
