@@ -111,6 +111,12 @@ struct loop {
     struct kvs_task drain;
     struct kvs_task work; /* long work, such as removing expired items, in slices */
     uint32_t work_posted;
+    struct
+        leisure { /* work that nobody waits for pauses between its slices, if there are clients */
+        struct kvs_timer *pause;
+        uint32_t request_count; /* since the last upkeep */
+        uint32_t has_clients;
+    } leisure;
     struct purger purger;
     struct sealer sealer;
     _Atomic uint64_t map_version;     /* version of `map`, for heartbeats */

@@ -18,6 +18,8 @@
 /* A full disk is reported for this long, unless a write succeeds. */
 #define FULL_TOLD_NS UINT64_C(60000000000)
 #define WORK_MAX     200u /* maximum number of items to delete or index at a time */
+#define LEISURE_MS   4u   /* several times as long as a slice, so most requests meet none */
+#define CLIENTS_MIN  50u  /* requests between two upkeeps */
 /* In a loop with so many partitions, one in which nothing happens skips so many upkeeps. */
 #define REST_PARTS_MIN 256u
 #define REST_UPKEEPS   9u
@@ -89,22 +91,32 @@ static void on_drained(void *arg)
 
 /* ---- upkeep ---------------------------------------------------------------------------------- */
 
+static void on_leisure(void *arg);
+
 /* Runs one slice of the long work of a partition: removes and evicts items, lets procedures clean
  * up, packs items, builds indexes, ends abandoned backups. */
 static void part_work(struct part *part, uint64_t now_ms)
 {
     struct loop *l = &part->svc->loops[part->loop];
+    const struct kvs_host *host = l->svc->host;
+    enum kvs_upkeep chores;
 
-    part->busy = kvs_clock_is_judged(l->svc->host) &&
+    part->busy = kvs_clock_is_judged(host) &&
                  partition_expire(part->partition, now_ms, WORK_MAX) == WORK_MAX;
     part->busy |= partition_evict(part->partition, WORK_MAX) >= WORK_MAX;
-    part->busy |= partition_upkeep(part->partition) != 0;
+    chores = partition_upkeep(part->partition);
+    part->busy |= l->leisure.has_clients ? chores == KVS_UPKEEP_AT_ONCE : chores != KVS_UPKEEP_DONE;
     part->busy |= partition_forget(part->partition, l->forget_ms, WORK_MAX) == WORK_MAX;
     part->busy |= partition_pack(part->partition, WORK_MAX) != 0;
     part->busy |= indexes_work(part, WORK_MAX) != 0;
     part->busy |= backup_work(part, now_ms) != 0;
     if (part->busy) {
         part_work_soon(part);
+    } else if (chores != KVS_UPKEEP_DONE) {
+        part->busy = 1;
+        if (l->leisure.pause == NULL) {
+            l->leisure.pause = host->timer_start(host->ctx, LEISURE_MS, 0, on_leisure, l);
+        }
     }
 }
 
@@ -126,6 +138,14 @@ static void on_work(struct kvs_task *task)
     if (l->upkeep != NULL) {
         parts_each(l, work_on, NULL);
     }
+}
+
+static void on_leisure(void *arg)
+{
+    struct loop *l = arg;
+
+    l->leisure.pause = NULL;
+    parts_each(l, work_on, NULL);
 }
 
 /* Totals over the partitions of a loop. */
@@ -303,6 +323,9 @@ static void upkeep(void *arg)
     struct totals sum = {.shrink = account_shrink(&s->account), .remembered_since_ms = UINT64_MAX};
     struct balance memory;
 
+    /* If memory is short, clients do wait for garbage to go. */
+    l->leisure.has_clients = l->leisure.request_count >= CLIENTS_MIN && sum.shrink == SHRINK_NONE;
+    l->leisure.request_count = 0;
     sum.may_rest =
         l->part_count >= REST_PARTS_MIN && sum.shrink == SHRINK_NONE && !journal_is_full(s);
     for (uint32_t i = 0; l->map != NULL && i < l->map->table_count; i++) {
@@ -480,6 +503,7 @@ static void drain_loop(struct kvs_task *task)
         map_wake(s);
     }
     kvs_timer_end(s->host, &l->upkeep);
+    kvs_timer_end(s->host, &l->leisure.pause);
     for (uint32_t i = 0; l->map != NULL && i < l->map->table_count; i++) {
         struct table *t = l->map->tables[i];
 
@@ -531,6 +555,7 @@ static void stop_on_loop(void *arg)
         session_end(s);
     }
     kvs_timer_end(s->host, &l->upkeep);
+    kvs_timer_end(s->host, &l->leisure.pause);
 }
 
 static void storage_stop(void *self)

@@ -174,6 +174,20 @@ def http_reads_a_string_in_pieces_as_one_item():
     r("DEL", "odd")
 
 
+def garbage_goes_also_while_clients_keep_the_server_busy():
+    client = server.client()
+
+    def parts_after_reads():
+        for _ in range(200):
+            client("GET", "any")
+        return server.send("GET", "/v1/tables/redis-2/items?prefix=%FFm&limit=1")["items"]
+
+    client.pipeline([["SELECT", 2], ["SADD", "litter", *range(20_000)]])
+    check(all([parts_after_reads() for _ in range(10)]), "the members are items")
+    client.gives(1, "UNLINK", "litter")
+    until(lambda: not parts_after_reads(), "they are deleted")
+
+
 def a_long_script_holds_up_only_its_database():
     busy, waiting, other = (server.client() for _ in range(3))
     other.pipeline([["SELECT", 1], ["SET", "n", 0]])
@@ -244,6 +258,7 @@ a_unit_writes_many_strings_once()
 a_unit_writes_a_hyperloglog_once()
 strings_stay_items_unless_the_table_splits_them()
 http_reads_a_string_in_pieces_as_one_item()
+garbage_goes_also_while_clients_keep_the_server_busy()
 large_commands_succeed()
 pops_in_a_script_pass_what_they_have_deleted()
 r = restart()

@@ -8,9 +8,10 @@
  * through all markers, for those of which nobody has told it: after a failover, or a delete over
  * REST. In the same way it learns of removals; see removals.c.
  *
- * Clients must not notice that this takes time. So writers delete two entries for each they add,
- * and the memory of a collection that a command gives up is a credit: so much may be written into
- * the overdraft of a full server, until shortly after the garbage is gone. */
+ * Clients must not notice that this takes time. So the cleaner lets them go first, writers delete
+ * two entries for each they add, and the memory of a collection that a command gives up is a
+ * credit: so much may be written into the overdraft of a full server, until shortly after the
+ * garbage is gone. */
 #include "store.h"
 
 #define DELETES_MAX   512u   /* in one step */
@@ -241,10 +242,10 @@ static int delete_noted(struct cleaner *c, struct kvs_txn *txn, uint32_t budget)
     return 1;
 }
 
-int cleaner_step(struct database *db, struct kvs_txn *txn)
+enum kvs_upkeep cleaner_step(struct database *db, struct kvs_txn *txn)
 {
     struct cleaner *c = db->cleaner;
-    int has_removed = remove_noted(db, txn);
+    int has_removed = remove_noted(db, txn), has_deleted;
 
     if (c->noted.len == 0) {
         sweep(db, txn);
@@ -252,8 +253,9 @@ int cleaner_step(struct database *db, struct kvs_txn *txn)
     if (c->noted.len == 0 && txn->now_ms - c->busy_ms > CREDIT_MS) {
         db->credit_bytes = 0;
     }
-    /* Where there was garbage, the sweep may find more. */
-    return (c->noted.len > 0 && delete_noted(c, txn, DELETES_MAX)) || has_removed;
+    has_deleted = c->noted.len > 0 && delete_noted(c, txn, DELETES_MAX);
+    /* Commands may wait for a removal. Where there was garbage, the sweep may find more. */
+    return has_removed ? KVS_UPKEEP_AT_ONCE : has_deleted ? KVS_UPKEEP_AT_LEISURE : KVS_UPKEEP_DONE;
 }
 
 int cleaner_charge(struct database *db, uint64_t bytes)

@@ -83,7 +83,7 @@ int partition_run(struct partition *p, struct procedure_call *call);
  * calling it. */
 int partition_answer(struct partition *p, struct procedure_call *call);
 /* Gives each procedure that has state here a turn, or frees the state if this replica no longer
- * leads. Returns 1 if there is more to do. */
-int partition_upkeep(struct partition *p);
+ * leads. Returns the most urgent of their wishes. */
+enum kvs_upkeep partition_upkeep(struct partition *p);
 
 #endif

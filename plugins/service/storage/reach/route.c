@@ -301,6 +301,7 @@ static void arrive(struct kvs_task *task)
         }
         return;
     }
+    r->svc->loops[t->parts[r->partition]->loop].leisure.request_count++;
     task->run = arrive;
     if (!partition_defer(p, task)) {
         r->run(r, t, p);

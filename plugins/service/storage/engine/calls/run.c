@@ -167,14 +167,14 @@ static int upkeep_one(struct partition *p, const struct procedure_state *s)
     struct procedure_call call = {.wb = {.acks = 2, .arena = &arena}, .is_upkeep = 1};
     uint64_t work = p->work;
     struct transaction t;
-    int has_more;
+    int wish;
 
     if (s->ops->upkeep == NULL || batch_prepare(p) != 0) {
         return 0;
     }
     transaction_begin(&t, p, &call);
     kvs_arena_init(&arena, p->host, NULL, 0);
-    has_more = s->ops->upkeep(s->state, &t.txn);
+    wish = s->ops->upkeep(s->state, &t.txn);
     kvs_arena_fini(&arena);
     if (t.canceled != 0) {
         undo_to(&t, t.start);
@@ -184,29 +184,31 @@ static int upkeep_one(struct partition *p, const struct procedure_state *s)
         procedures_rely(p, t.start.leo);
     }
     p->written += p->work - work;
-    return has_more;
+    return wish;
 }
 
-int partition_upkeep(struct partition *p)
+enum kvs_upkeep partition_upkeep(struct partition *p)
 {
-    int has_more = 0;
+    enum kvs_upkeep next = KVS_UPKEEP_DONE;
 
     if (p->long_call != NULL) {
-        return 0;
+        return next;
     }
     procedures_wake(p);
     if (p->closing || !takes_writes(p) || p->leo - p->hw > BACKLOG_MAX) {
-        return 0;
+        return next;
     }
     for (struct procedure_state *s = p->procedures; s != NULL; s = s->next) {
-        if (upkeep_one(p, s)) {
-            has_more = 1;
-        } else {
+        int wish = upkeep_one(p, s);
+
+        if (wish == KVS_UPKEEP_DONE) {
             s->parts_leaving = 0;
+        } else if (next != KVS_UPKEEP_AT_ONCE) {
+            next = wish == KVS_UPKEEP_AT_LEISURE ? KVS_UPKEEP_AT_LEISURE : KVS_UPKEEP_AT_ONCE;
         }
     }
     count_leaving(p);
-    return has_more;
+    return next;
 }
 
 void procedures_tell_removed(struct partition *p, const struct item *it)
