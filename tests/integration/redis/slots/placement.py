@@ -2,6 +2,7 @@
 """A table with slots places items as Redis Cluster places keys, and refuses what would be cut off from its key."""
 import json
 import os
+import subprocess
 import sys
 import urllib.parse
 
@@ -64,10 +65,30 @@ def scattered_data_is_refused() -> None:
     check(put("eight", marker, tags(8)[0], PART).status < 300, "a marker beside its head is accepted")
 
 
+def kvsctl(*words: str, given: bytes = b"") -> bytes:
+    done = subprocess.run([server.build + "/bin/kvsctl", "--endpoint", "http://%s:%d" % server.address, *words],
+                          input=given, capture_output=True, check=False)
+    check(done.returncode == 0, f"{words}: {done.stderr!r}")
+    return done.stdout
+
+
+def exports_fit_any_number_of_partitions() -> None:
+    client, keys = server.client(), [f"{kind}:{i}" for kind in ("kept", "other") for i in range(6)] + ["kept" * 300]
+    server.create("redis-1", partitions=8, slots="on")
+    client.pipeline([["SELECT", 1], ["CONFIG", "SET", "notify-keyspace-events", "Eg"]] + [["SADD", key, key, *range(200)] for key in keys])
+    for database, partitions, prefix in (2, 3, ""), (3, 1, ""), (4, 5, "kept"):
+        server.create(f"redis-{database}", partitions=partitions, slots="on")
+        kvsctl("import", f"redis-{database}", given=kvsctl("export", "redis-1", *(["--prefix", prefix] if prefix else [])))
+        client.gives("OK", "SELECT", database)
+        for key in keys:
+            check(len(client("SMEMBERS", key)) == (201 if key.startswith(prefix) else 0), f"{key} in {partitions} partitions")
+
+
 server = Server()
 server.send("POST", "/v1/tables", {"name": "eight", "partitions": 8, "slots": "on"}, 201)
 settings_are_checked()
 items_follow_their_slots()
 procedures_name_their_partition()
 scattered_data_is_refused()
+exports_fit_any_number_of_partitions()
 server.stop()
