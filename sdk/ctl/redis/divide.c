@@ -111,7 +111,7 @@ int side_divide(struct side *s, uint32_t db, enum run run, struct kvs_slice comm
     struct kvs_buf order; /* the partition of each command */
     int is_known;
 
-    if (count == 1) {
+    if (count <= 1) {
         return unit(s, (struct place){db, 0}, run, commands, to);
     }
     if (kvs_slice_eq_str(reply_at(reply_next(&rest), 0).text, "DBSIZE")) {
