@@ -338,7 +338,6 @@ void kvs_problem_read(struct kvs_slice text, struct kvs_problem_seen *ret)
 
     ret->outcome = KVS_OUTCOME_NONE;
     ret->retryable = 0;
-    ret->limit = 0;
     ret->code[0] = ret->leader[0] = ret->detail[0] = '\0';
     if (text.len == 0) {
         return;
@@ -354,8 +353,6 @@ void kvs_problem_read(struct kvs_slice text, struct kvs_problem_seen *ret)
             text_read(&v, ret->leader, sizeof ret->leader);
         } else if (kvs_slice_eq_str(name, "detail")) {
             text_read(&v, ret->detail, sizeof ret->detail);
-        } else if (kvs_slice_eq_str(name, "limit")) {
-            (void)kvs_u64_parse(v.text, &ret->limit); /* it stays 0 unless it is a number */
         } else if (kvs_slice_eq_str(name, "retryable")) {
             ret->retryable = v.type == KVS_JSON_TRUE;
         } else if (kvs_slice_eq_str(name, "outcome") && v.type == KVS_JSON_STRING) {

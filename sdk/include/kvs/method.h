@@ -572,7 +572,6 @@ struct kvs_problem_seen {
     uint32_t outcome; /* enum kvs_outcome */
     uint32_t retryable;
     char code[64], leader[256], detail[2048];
-    uint64_t limit;
 };
 
 /* Reads a problem document without allocating memory. The text is not trusted; if it is not a JSON

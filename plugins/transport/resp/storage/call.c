@@ -442,10 +442,33 @@ static void on_doubt(struct call *call, const struct kvs_problem_seen *p)
     call->done(call, kvs_slice(NULL, 0), text);
 }
 
-static int is_layout_change(const struct call *call, const struct kvs_problem_seen *p)
+static uint64_t limit_of(struct kvs_slice problem)
 {
-    return strcmp(p->code, "layout_changed") == 0 && p->outcome != KVS_OUTCOME_UNKNOWN &&
-           call->database != CHANNELS_DB && p->limit > 0 && p->limit <= REDIS_PARTITIONS_MAX;
+    struct kvs_json_reader r;
+    struct kvs_json_value v;
+    struct kvs_slice name;
+    uint32_t count = 0;
+    uint64_t limit;
+
+    kvs_json_begin(&r, problem, NULL);
+    for (int rc = kvs_json_read(&r, &v);
+         rc == 0 && kvs_json_member(&r, &count, &name) > 0 && kvs_json_read(&r, &v) == 0;
+         rc = kvs_json_skip(&r, &v)) {
+        if (kvs_slice_eq_str(name, "limit") && kvs_u64_parse(v.text, &limit) == 0) {
+            return limit;
+        }
+    }
+    return 0;
+}
+
+/* The number of partitions, if the frame has been refused for assuming another one; or 0. */
+static uint32_t layout_told(const struct call *call, const struct kvs_problem_seen *p,
+                            struct kvs_slice body)
+{
+    int is_refused = strcmp(p->code, "layout_changed") == 0 && p->outcome != KVS_OUTCOME_UNKNOWN;
+    uint64_t count = is_refused && call->database != CHANNELS_DB ? limit_of(body) : 0;
+
+    return count <= REDIS_PARTITIONS_MAX ? (uint32_t)count : 0;
 }
 
 /* Goes on after a response that is not the output of the frame. */
@@ -453,13 +476,15 @@ static void on_problem(struct call *call, int was_creating, struct kvs_slice bod
 {
     struct kvs_problem_seen p;
     char text[ERROR_SIZE];
+    uint32_t partition_count;
 
     kvs_problem_read(body, &p);
+    partition_count = layout_told(call, &p, body);
     call->is_in_doubt |= call->open_in != NULL && p.outcome != KVS_OUTCOME_NOT_APPLIED;
-    call->is_outdated = (uint32_t)is_layout_change(call, &p);
+    call->is_outdated = partition_count > 0;
     if (call->is_outdated) {
         call->is_in_doubt = 0;
-        layout_learn(call->hub, call->database, (uint32_t)p.limit);
+        layout_learn(call->hub, call->database, partition_count);
     }
     call->is_foreign = !call->is_in_doubt && strcmp(p.code, "malformed") == 0;
     if (call->is_in_doubt) {
