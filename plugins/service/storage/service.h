@@ -111,6 +111,12 @@ struct loop {
     struct kvs_task drain;
     struct kvs_task work; /* long work, such as removing expired items, in slices */
     uint32_t work_posted;
+    struct
+        leisure { /* work that nobody waits for pauses between its slices, if there are clients */
+        struct kvs_timer *pause;
+        uint32_t request_count; /* since the last upkeep */
+        uint32_t has_clients;
+    } leisure;
     struct purger purger;
     struct sealer sealer;
     _Atomic uint64_t map_version;     /* version of `map`, for heartbeats */
@@ -163,6 +169,7 @@ struct sums {
     _Atomic uint64_t diverged[DIVERGED_MAX]; /* R22: streams, followed by zeros */
     _Atomic uint64_t crowded[CROWDED_MAX];   /* ids of tables near their limits, then zeros */
     _Atomic uint64_t large, busy; /* ids of tables that need more partitions (outgrown.h), or 0 */
+    _Atomic uint64_t rewritten;   /* id of a table that needs split_above_bytes, or 0 */
 };
 
 #define DISK_SAMPLES 20u
