@@ -52,7 +52,7 @@ export async function eachPage(
 }
 
 /* Passes on what belongs to the selected keys of Redis, but is stored under other keys: those that
- * are too long for an item, and the parts of large collections (sdk/manual/redis.md). `keys` has
+ * are too long for an item, and the parts of large collections (redis/format.md). `keys` has
  * the names of the selected items. */
 async function eachPart(
   table: string,

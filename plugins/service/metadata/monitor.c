@@ -341,7 +341,7 @@ static void monitor_tick(void *arg)
     if (!self->leading || self->view == NULL || self->draining) {
         self->monitor_ns = 0;
         self->moves_ns = 0;
-        self->planning.jobs = self->planning.refills_until_ns = 0; /* a later term makes its own plan */
+        self->planning.jobs = self->planning.refills_until_ns = 0; /* each term plans anew */
         metric_set(self, ZONE_RISKS, 0);
         traffic_measure(self);
         if (look_if_due(self, now) && !self->draining) {

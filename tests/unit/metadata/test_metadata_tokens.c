@@ -208,6 +208,7 @@ static void test_service__older_member__refuses_tokens(void **state)
     struct world *w = world_with_tokens(2);
 
     (void)state;
+    run(w, 5000); /* until then, the other one may be about to tell its level */
     assert_int_equal(ask(w, 0, "tokens.create", "{\"name\":\"a\",\"role\":\"viewer\"}", NULL), 409);
     assert_string_equal(code(w), "upgrade_unfinished");
     world_free(w);
