@@ -335,7 +335,8 @@ static void look(const struct node *n, const struct part *part)
     if (is_trusted && (!seen->is_trusted || seen->leader_epoch != part->leader_epoch)) {
         check_leader(n, log, part);
     }
-    if ((leads || part->role == ROLE_ALONE) && hw > seen->hw) {
+    /* What an only replica recovers is committed, also if it lost its power while it wrote that. */
+    if (part->role == ROLE_ALONE ? hw > log->committed || hw > seen->hw : leads && hw > seen->hw) {
         check_committed(n, log, part);
         log->committed = hw > log->committed ? hw : log->committed;
         shares_committed(n, part);
