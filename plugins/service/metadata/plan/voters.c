@@ -11,7 +11,7 @@
 #include "metadata.h"
 
 #define CHANGE_TIMEOUT_MS 10000u
-#define REFILL_MS 10000u
+#define REFILL_MS         10000u
 
 const char *voters_zone_of(const struct meta_state *s, const struct kvs_member *m)
 {
@@ -181,9 +181,8 @@ void voters_spread(struct metadata *self)
     const struct meta_state *s = &self->view->state;
     struct kvs_consensus_status st;
 
-    if (self->planning.is_changing_roles ||
-        state_origin(s) < KVS_LEVEL_GUIDED || !KVS_HAS(self->consensus, member_demote) ||
-        self->consensus->member_demote == NULL) {
+    if (self->planning.is_changing_roles || state_origin(s) < KVS_LEVEL_GUIDED ||
+        !KVS_HAS(self->consensus, member_demote) || self->consensus->member_demote == NULL) {
         return;
     }
     st = metadata_quorum(self);
