@@ -144,7 +144,7 @@ static int report_may_come(const struct metadata *self, const char *id)
 {
     return state_member(&self->view->state, id) == NULL &&
            state_node(&self->view->state, id, NULL) == NULL &&
-           kvs_mono_ns(self->host) - self->leader_since_ns < REPORTS_COME_MS * NS_PER_MS;
+           kvs_mono_ns(self->host) - self->leader_since_ns < REPORTS_COME_MS * (uint64_t)NS_PER_MS;
 }
 
 int levels_require(struct metadata *self, struct kvs_request *req, uint32_t level)

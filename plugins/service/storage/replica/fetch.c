@@ -283,9 +283,11 @@ static uint32_t news(const struct fetch_share *sh, uint32_t max)
         const struct fetch_position *at = &sh->fetch->at[sh->first + i];
         struct part *part = part_of(sh, at);
 
-        if (part != NULL) {
-            part->is_awaited |= sh->fetch->is_idle;
+        if (part == NULL) {
+            n++;
+            continue;
         }
+        part->is_awaited |= sh->fetch->is_idle;
         n += !is_ahead(part, at) &&
              (!leads_at(part, at) || partition_sealed(part->partition) > at->offset);
     }
