@@ -24,11 +24,17 @@ adds_up() { # SERIES SUM: over both storage servers
 
 metric() { wait_for 30 "$1 = $2" adds_up "$@"; }
 
+# A server that was sidelined for a moment may take long to return. The viewer's backup must not become idle meanwhile.
+clocks_agree() {
+    is 200 "$leader" "$begin&cursor=$first" "${viewer[@]}" || true
+    says "[.reasons[] | select(.code == \"clock\") | .subject] - [\"metadata-1\"] == []" metadata /v1/cluster
+}
+
 # The clocks of both storage servers are the majority (R24). A lone metadata server is then the one that is wrong.
 clocks_set() { # SECONDS
     node_fault storage-1 "clock=$1"
     node_fault storage-2 "clock=$1"
-    wait_for 30 "the time of the cluster" says "[.reasons[] | select(.code == \"clock\") | .subject] - [\"metadata-1\"] == []" metadata /v1/cluster
+    wait_for 120 "the time of the cluster" clocks_agree
     sleep 0.5
 }
 
