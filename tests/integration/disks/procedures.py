@@ -39,7 +39,8 @@ def rebuild(server, *more):
 
 
 def accept(server, *words):
-    """An attempt before the interruption may have taken effect."""
+    """An attempt before the interruption may have taken effect. Only once the server has registered does the map show damage."""
+    until("the server", lambda: server.ask("GET", "/readyz")[0] == 200)
     until("kvsctl " + " ".join(words), lambda: server.ctl(*words, "--accept-data-loss")[0] == 0 or server.cluster.is_whole())
 
 
