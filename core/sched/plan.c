@@ -8,6 +8,8 @@
 #define EASY       70u  /* what one thread does with time to spare */
 #define WORTH_TWO  140u /* what two threads must use to do more than one */
 #define WORTH_HALF 10u  /* the least for which a thread competes for a processor */
+#define OTHER_LOAD 25u /* if a split could take so much more than the last, that one says nothing */
+#define NO_GAIN    UINT32_MAX
 
 #define CALM_STEPS 4u
 #define PAUSE_MIN  8u /* a step with an idle processor counts so many times */
@@ -51,25 +53,22 @@ static uint32_t heaviest(uint64_t set, const uint32_t *used)
     return best;
 }
 
-/* Divides the loops of a thread evenly, unless one half would use less than `least`. */
-static uint32_t split(struct kvs__plan *p, uint32_t thread, const uint32_t *used, uint32_t least)
+/* Divides the loops of a thread evenly. Returns what the lighter half uses. */
+static uint32_t halve(const struct kvs__plan *p, uint32_t thread, const uint32_t *used,
+                      uint64_t ret_halves[2])
 {
-    uint64_t rest = loops_of(p, thread), halves[2] = {0};
+    uint64_t rest = loops_of(p, thread);
     uint32_t sums[2] = {0};
 
+    ret_halves[0] = ret_halves[1] = 0;
     while (rest != 0) {
         uint32_t loop = heaviest(rest, used), half = sums[1] < sums[0];
 
         sums[half] += used[loop];
-        halves[half] |= UINT64_C(1) << loop;
-        rest &= ~halves[half];
+        ret_halves[half] |= UINT64_C(1) << loop;
+        rest &= ~ret_halves[half];
     }
-    if (sums[0] < least || sums[1] < least) {
-        return 0;
-    }
-    share(p, halves[0]);
-    share(p, halves[1]);
-    return 1;
+    return sums[0] < sums[1] ? sums[0] : sums[1];
 }
 
 static uint32_t lightest(const struct kvs__plan *p, const uint32_t *sums, uint32_t except)
@@ -103,24 +102,46 @@ static int join(struct kvs__plan *p, uint32_t *sums, uint32_t idle)
     }
 }
 
+/* The most that a split could take from a saturated thread; NO_GAIN if none is saturated. */
+static uint32_t gain_of(const struct kvs__plan *p, const uint32_t *sums, const uint32_t *used)
+{
+    uint32_t most = NO_GAIN;
+    uint64_t halves[2];
+
+    for (uint32_t i = 0; i < p->count; i++) {
+        if (sums[i] >= SATURATED) {
+            uint32_t gain = halve(p, i, used, halves);
+
+            most = most == NO_GAIN || gain > most ? gain : most;
+        }
+    }
+    return most;
+}
+
 /* Splits the saturated threads, if some have been so for the whole pause. */
 static void relieve(struct kvs__plan *p, const uint32_t *sums, const uint32_t *used, int is_crowded)
 {
-    uint32_t is_saturated = 0;
+    uint32_t gain = gain_of(p, sums, used), least = is_crowded ? WORTH_HALF : 1;
+    uint64_t halves[2];
 
-    for (uint32_t i = 0; i < p->count; i++) {
-        is_saturated |= sums[i] >= SATURATED;
-    }
-    if (!is_saturated) {
+    if (gain == NO_GAIN) {
         p->pressed /= 2;
         p->pause -= p->pause > PAUSE_MIN;
         return;
+    }
+    if (gain > p->tried_gain + OTHER_LOAD) {
+        p->pause = PAUSE_MIN;
     }
     if (p->pressed < p->pause) {
         p->pressed += is_crowded ? 1 : PAUSE_MIN;
     }
     for (uint32_t i = 0; i < p->count && p->pressed >= p->pause; i++) {
-        p->is_trial |= sums[i] >= SATURATED && split(p, i, used, is_crowded ? WORTH_HALF : 1);
+        if (sums[i] >= SATURATED && halve(p, i, used, halves) >= least) {
+            share(p, halves[0]);
+            share(p, halves[1]);
+            p->is_trial = 1;
+            p->tried_gain = gain;
+        }
     }
 }
 

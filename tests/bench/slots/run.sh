@@ -44,12 +44,12 @@ server() {
             run_redis "set$n" set "$count" --dbnum $n -c 16 -P 64
             printf '%s\n' "$(ratio $((64 * ($(runs) - before))) "$count")" >>"$work/requests$n.runs"
         done
-        for n in 1 2; do run_redis "script$n" '' $((DURATION * 2000)) --dbnum $n -c 16 eval "$script" 1 key:__rand_int__; done
+        for n in 1 2; do run_redis "script$n" '' $((DURATION * n * 8000)) --dbnum $n -c 50 eval "$script" 1 key:__rand_int__; done
     done
     rates "GET, pipelines of 64 on 16 connections, 8 partitions compared with one" get8 get1
     rates "SET, the same" set8 set1
     row "requests for a pipeline of 64 SETs, 8 partitions compared with one" "$(of requests8 1)" "$(of requests1 1)" ''
-    rates "scripts that compute, 2 partitions compared with one" script2 script1
+    rates "scripts that compute, 50 connections, 2 partitions compared with one" script2 script1
 }
 
 # Values of 1,000 bytes are added until the first is refused, which ends redis-benchmark.

@@ -115,6 +115,24 @@ static void test_plan__second_thread_gains_little__is_rarely_tried(void **state)
     assert_in_range(trials, 1, 9);
 }
 
+static void test_plan__even_load_after_vain_trials__does_not_wait_for_them(void **state)
+{
+    struct machine m = {.wanted = {100, 15}, .capacity = 130};
+
+    (void)state;
+    kvs__plan_init(&m.plan, 2);
+    settle(&m);
+    do {
+        step(&m);
+    } while (m.threads == 1);
+    step(&m);
+    assert_int_equal(m.threads, 1);
+    m = (struct machine){.plan = m.plan, .wanted = {100, 100}, .capacity = 200};
+    step(&m);
+    step(&m);
+    assert_int_equal(m.threads, 2);
+}
+
 static void test_plan__many_threads_on_a_full_machine__leave_no_processor_idle(void **state)
 {
     struct machine m = {.wanted = {60, 60, 60, 60, 60, 60, 60, 60}, .capacity = 480};
@@ -254,6 +272,7 @@ int main(void)
         cmocka_unit_test(test_plan__any_load__is_served_by_few_threads_that_stay),
         cmocka_unit_test(test_plan__work_for_every_processor__gets_them_all),
         cmocka_unit_test(test_plan__second_thread_gains_little__is_rarely_tried),
+        cmocka_unit_test(test_plan__even_load_after_vain_trials__does_not_wait_for_them),
         cmocka_unit_test(test_plan__many_threads_on_a_full_machine__leave_no_processor_idle),
         cmocka_unit_test(test_move__at_random__keeps_order_timers_and_watches),
     };
