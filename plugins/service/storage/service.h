@@ -139,8 +139,8 @@ struct loop {
      * turn. */
     uint32_t fetch_turn;
     struct strain strain;
-    uint64_t child_turn_ns, child_work_ns; /* see replica/split/turns.c */
-    uint32_t upkeep_count, part_count;     /* part_count: at the last upkeep */
+    uint64_t child_turn_ns, child_turn_length_ns; /* see replica/split/turns.c */
+    uint32_t upkeep_count, part_count;            /* part_count: at the last upkeep */
     struct kvs_timer *hw_timer; /* runs while followers wait for a newer high watermark */
     /* Whether a partition in a waiting FETCH_IDLE has made progress; or got a high watermark. */
     uint32_t has_idle_news, has_idle_hw;

@@ -29,9 +29,10 @@ enum {
 };
 
 enum {
-    PAGE_SHRINKS = 1,   /* the leader can shrink its cache */
-    PAGE_LATER = 2,     /* there is no page yet */
-    PAGE_MISPLACED = 4, /* S3: with PAGE_LATER; an item cannot be divided */
+    PAGE_SHRINKS = 1,     /* the leader can shrink its cache */
+    PAGE_LATER = 2,       /* there is no page yet */
+    PAGE_MISPLACED = 4,   /* S3: with PAGE_LATER; an item cannot be divided */
+    PAGE_HAS_CLIENTS = 8, /* for a child; see split/turns.c */
 };
 
 #endif

@@ -45,7 +45,7 @@ struct rebuild {
     struct storage *svc;
     struct kvs_snapshot *snapshot; /* being written, or NULL */
     struct kvs_buf body, after, meta, block;
-    uint64_t offset, bytes, begin_ns;
+    uint64_t offset, bytes, begin_ns, asked_ns;
     uint32_t leader_epoch, done, first;
     uint32_t flags, laters;        /* of the last page; how many had PAGE_LATER */
     uint32_t has_claim;            /* it counts in loop.pages */
@@ -154,6 +154,7 @@ static void ask_now(struct rebuild *r)
     }
     kvs_buf_append(&r->body, r->after.ptr, r->after.len);
     claim_set(r, 1);
+    r->asked_ns = kvs_mono_ns(s->host);
     (void)snprintf(r->endpoint, sizeof r->endpoint, "%s", endpoint);
     r->call = (struct kvs_call){.peer = peer,
                                 .method = "replica.snapshot",
@@ -386,7 +387,6 @@ static void on_page(struct kvs_call *call, int rc)
 {
     struct rebuild *r = (struct rebuild *)call;
     struct storage *s = r->svc;
-    uint64_t begin_ns = kvs_mono_ns(s->host);
 
     if (rc == 0 && r->part->adding) {
         pace_pay(&s->loops[r->part->loop], call->reply.len);
@@ -395,7 +395,7 @@ static void on_page(struct kvs_call *call, int rc)
         rc = call->status == 200 ? take_page(r, call->reply) : KVS_EPEER;
     }
     if (rc == 0 && r->is_child) {
-        turn_worked(r->part, begin_ns);
+        turn_worked(r->part, r->asked_ns, (r->flags & PAGE_HAS_CLIENTS) != 0);
     }
     if (rc == 0 && r->part->closed) {
         rc = KVS_ECANCELED;

@@ -122,7 +122,7 @@ static int answer_take(struct part *part, const struct pull *pull)
     uint64_t end;
     int rc;
 
-    (void)kvs_read_u16(&in);
+    part->child.parent_has_clients = kvs_read_u16(&in) & DIVIDE_HAS_CLIENTS;
     leader_epoch = kvs_read_u32(&in);
     cut_epoch = kvs_read_u32(&in);
     end = kvs_read_u64(&in);
@@ -172,14 +172,13 @@ static void pull_free(struct pull *pull)
  * records as its parent writes. */
 static void answer_follow(struct part *part, const struct pull *pull)
 {
-    uint64_t begin_ns = kvs_mono_ns(part->svc->host);
     uint64_t former_leo = partition_leo(part->partition), former_end = part->leader_hw;
 
     if (!answer_take(part, pull)) {
         pause_begin(part);
     } else if (part->adding && part->child.freeze == 0 &&
                part->child.given_end + 2 * former_end > former_leo + 2 * part->leader_hw) {
-        turn_worked(part, begin_ns);
+        turn_worked(part, pull->sent_ns, part->child.parent_has_clients != 0);
         part->child.due_ns = kvs_mono_ns(part->svc->host) + turn_wait_ms(part) * NS_PER_MS;
     }
 }

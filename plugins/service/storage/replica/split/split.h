@@ -8,7 +8,7 @@
  *   request                                 answer
  *   u8   version, 1                         u8   version, 1
  *   u8   length of the cluster id           u8   enum divide_status
- *   u8   length of the node id              u16  0
+ *   u8   length of the node id              u16  DIVIDE_HAS_CLIENTS, or 0
  *   u8   0                                  u32  leader epoch of the parent
  *   u32  the freeze in its map, or 0        u32  the epoch of the cut, if the child has it; or 0
  *   u64  stream of the child                u64  the end of what the parent gives now
@@ -21,7 +21,8 @@
 #include "service.h"
 #include "split/divide.h"
 
-#define DIVIDE_VERSION 1u
+#define DIVIDE_VERSION     1u
+#define DIVIDE_HAS_CLIENTS 1u /* the loop of the parent; see turns.c */
 
 enum divide_status {
     DIVIDE_OK,
@@ -46,7 +47,7 @@ struct child {
     uint64_t first_offset; /* where its log began in this process */
 
     uint32_t freeze; /* in its map */
-    uint32_t has_begun, is_asking;
+    uint32_t has_begun, is_asking, parent_has_clients;
     uint32_t interruptions; /* how often it could not continue its log */
 };
 
@@ -77,8 +78,8 @@ void child_paged(struct part *part, uint64_t offset, uint32_t millionths);
 
 /* Reserves the loop's next turn for a request of this child, and returns the time until then. */
 uint64_t turn_wait_ms(struct part *part);
-/* Called when it has stored a response. */
-void turn_worked(struct part *part, uint64_t since_ns);
+/* Called when it has stored the response to a request that it sent at `since_ns`. */
+void turn_worked(struct part *part, uint64_t since_ns, int parent_has_clients);
 
 /* ---- parent.c -------------------------------------------------------------------------------- */
 

@@ -3,11 +3,13 @@
  * Leaves most of a loop's time to the clients while a table is copied; see split.h.
  *
  * The children on a loop take turns, so a request waits for at most one page. A turn lasts several
- * times as long as storing a response takes. That also covers the work of the parent, which has to
- * read the records of all its children for each of them. */
+ * times as long as it takes to get and store a response. That covers the work of the parent and of
+ * its disk, and it grows with their load. Turns are short if neither loop has clients. */
 #include "replica/replica.h"
 
 #define NS_PER_MS   UINT64_C(1000000)
+#define FACTOR_BUSY 10u
+#define FACTOR_IDLE 2u
 #define TURN_NS_MIN (2 * NS_PER_MS)
 #define TURN_NS_MAX (250 * NS_PER_MS) /* so that the parent hears from each child within HOLD_NS */
 
@@ -17,23 +19,21 @@ uint64_t turn_wait_ms(struct part *part)
     const struct table *successor = part_table(part);
     uint64_t now_ns = kvs_mono_ns(part->svc->host),
              begin_ns = timing_at_least(l->child_turn_ns, now_ns);
-    uint32_t children;
 
     if (part->closed || successor->parent_id == 0 || l->map->settings.move_bytes_per_second == 0) {
         return 0;
     }
-    children =
-        successor->partition_count / map_table_by_id(l->map, successor->parent_id)->partition_count;
     l->child_turn_ns =
         begin_ns +
-        timing_at_most(timing_at_least(l->child_work_ns * (4 + 2 * children), TURN_NS_MIN),
-                       TURN_NS_MAX);
+        timing_at_most(timing_at_least(l->child_turn_length_ns, TURN_NS_MIN), TURN_NS_MAX);
     return (begin_ns - now_ns) / NS_PER_MS;
 }
 
-void turn_worked(struct part *part, uint64_t since_ns)
+void turn_worked(struct part *part, uint64_t since_ns, int parent_has_clients)
 {
     struct loop *l = &part->svc->loops[part->loop];
+    uint32_t factor = parent_has_clients || l->leisure.has_clients ? FACTOR_BUSY : FACTOR_IDLE;
 
-    l->child_work_ns = (l->child_work_ns + kvs_mono_ns(part->svc->host) - since_ns) / 2;
+    l->child_turn_length_ns =
+        (l->child_turn_length_ns + (kvs_mono_ns(part->svc->host) - since_ns) * factor) / 2;
 }
