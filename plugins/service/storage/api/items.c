@@ -186,7 +186,7 @@ static void answer_write(struct write *w)
 
 /* Responds to a write that failed. from_callback is set if the write had begun, so that it may have
  * taken effect. */
-static void answer_failed(struct write *w, const struct write_batch *wb, int rc, int from_callback)
+static void answer_failed(struct write *w, int rc, int from_callback)
 {
     const char *detail;
 
@@ -195,7 +195,7 @@ static void answer_failed(struct write *w, const struct write_batch *wb, int rc,
     }
     /* The partition knows the idempotency key of this request, so it cannot take effect twice, and
      * may be sent to the new leader. */
-    if (rc == KVS_ENOTLEADER && wb->replayed && route_again(w->route.svc, w->route.req)) {
+    if (rc == KVS_ENOTLEADER && w->wb.replayed && route_again(w->route.svc, w->route.req)) {
         return;
     }
     answer_headers(w->route.svc, w->route.req, w->target);
@@ -207,7 +207,7 @@ static void on_written(struct write_batch *wb, int rc)
     struct write *w = KVS_CONTAINER_OF(wb, struct write, wb);
 
     if (rc != 0) {
-        answer_failed(w, wb, rc, 1);
+        answer_failed(w, rc, 1);
         return;
     }
     answer_write(w);
@@ -232,7 +232,7 @@ static void write_run(struct route *r, const struct table *t, struct partition *
     rc = partition_write(p, &w->wb);
     admit_end(s, &ticket);
     if (rc != 0) {
-        answer_failed(w, &w->wb, rc, 0);
+        answer_failed(w, rc, 0);
     }
 }
 
@@ -246,8 +246,9 @@ static void on_claimed(struct write_batch *wb, int rc)
     if (rc == 0 && part_here(w->route.svc, w->route.table_id, w->route.partition, &t) == NULL) {
         rc = part_missing(w->route.svc, w->route.first_id);
     }
-    if (rc != 0) {
-        answer_failed(w, wb, rc, (int)wb->replayed);
+    if (rc != 0) { /* a claim changes no item, so this attempt has had no effect */
+        answer_headers(w->route.svc, w->route.req, w->target);
+        answer_write_failed(w->route.svc, w->route.req, rc, 0);
         return;
     }
     w->route.run = write_run;
@@ -269,7 +270,7 @@ static void claim_run(struct route *r, const struct table *t, struct partition *
                                     .cb = on_claimed};
     rc = partition_write(p, &w->claim);
     if (rc != 0) {
-        answer_failed(w, &w->claim, rc, 0);
+        on_claimed(&w->claim, rc);
     }
 }
 
