@@ -16,6 +16,7 @@
 #include <stdlib.h>
 
 #include "client_private.h"
+#include "kvs/hashing.h"
 
 #define REQUEST_BYTES_MAX (KVS_BATCH_BODY_SIZE_MAX - 4096u)
 #define REST_BYTES_MAX    "33554432" /* of a response; the largest item fits, even in base64 */
@@ -62,6 +63,8 @@ struct batch {
     struct line *lines; /* [count] */
     uint32_t count, flags, acks, left, single;
     enum form form;
+    uint32_t root_count; /* with `seed`, of the table when the batch was divided */
+    uint64_t seed;
     struct kvs_slice kept_indexes; /* see single_start; valid until the lines are written */
     struct part *parts;
     const struct kvs_result **results; /* [count], in the arena of the record */
@@ -314,12 +317,13 @@ static void part_done(void *arg, struct kvs_result *take_result)
 static void key_of_request(const struct part *p, char key[128])
 {
     const struct batch *b = p->batch;
-    const struct table *t = map_table(&b->call->client->map, b->call->table);
     uint32_t i = 0;
 
     do {
         (void)snprintf(key, 128, "%s.%d.%x.%x", b->key, p->partition, p->number, i);
-    } while (p->partition >= 0 && map_root(t, kvs_slice_str(key)) != p->partition &&
+    } while (p->partition >= 0 &&
+             kvs_hash_bucket(kvs_slice_str(key), b->seed, b->root_count) !=
+                 (uint32_t)p->partition &&
              ++i < CLIENT_KEY_TRIES);
 }
 
@@ -470,7 +474,8 @@ static void split(struct call *call)
         fail_all(b, r);
         return;
     }
-    part_count = whole ? 1 : t->root_count;
+    b->root_count = part_count = whole ? 1 : t->root_count;
+    b->seed = whole ? 0 : t->seed;
     b->parts = calloc(part_count, sizeof *b->parts);
     if (b->parts == NULL) {
         record_fail(call->record, KVS_ENOMEM, "this program is out of memory");
@@ -484,7 +489,9 @@ static void split(struct call *call)
     }
     for (uint32_t i = 0; i < b->count; i++) {
         struct kvs_slice place = {b->text.ptr + b->lines[i].place, b->lines[i].place_len};
-        struct part *p = &b->parts[whole || b->lines[i].is_wrong ? 0 : map_root(t, place)];
+        struct part *p =
+            &b->parts[whole || b->lines[i].is_wrong ? 0
+                                                    : kvs_hash_bucket(place, b->seed, part_count)];
 
         if (b->lines[i].is_wrong) {
             continue;

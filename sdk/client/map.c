@@ -431,9 +431,3 @@ int map_partition(const struct table *t, struct kvs_slice partition_key)
                ? -1
                : (int)kvs_hash_bucket2(partition_key, t->seed, t->root_count, t->partition_count);
 }
-
-int map_root(const struct table *t, struct kvs_slice partition_key)
-{
-    return t == NULL || !t->known ? -1
-                                  : (int)kvs_hash_bucket(partition_key, t->seed, t->root_count);
-}

@@ -81,7 +81,5 @@ int map_read(struct map *m, struct kvs_slice json, struct server *from);
 const struct table *map_table(const struct map *m, const char *name);
 /* Returns the partition of a key, or -1 if only servers can determine it. */
 int map_partition(const struct table *t, struct kvs_slice partition_key);
-/* The same for the partition that it had before the first split. */
-int map_root(const struct table *t, struct kvs_slice partition_key);
 
 #endif

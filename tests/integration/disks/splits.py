@@ -3,6 +3,7 @@
 """What an operator does to give a table more partitions. The simulator checks what clients see meanwhile.
 
     splits.py SOURCE_DIR BUILD_DIR [NAME..]"""
+import http.client
 import json
 
 from servers import Cluster, filled, kill, kvsctl, run_tests, until
@@ -85,4 +86,50 @@ def cancel_and_repeat():
         c.wait_whole()
 
 
-run_tests(refusals, cancel_and_repeat)
+def full_meanwhile():
+    """The job gives up before the table's own writes are refused for good."""
+    with Cluster(1, "plugins.service.storage.memory_limit=32MiB") as c:
+        (a,) = filled(c, "t")
+        grow(c, 8, 500_000)
+        kvsctl(a, "settings", "change", RATE, "10000")
+        kvsctl(a, "tables", "change", "t", "--partitions", "2", "--confirm", "t", "--no-wait")
+
+        def has_failed():
+            c.writes += 1
+            a.ask("PUT", f"{TABLE}/items/large{c.writes}", "x" * 900_000)
+            return [job for job in a.must("GET", "/v1/jobs")["jobs"] if job["state"] == "failed"]
+        (job,) = until("the failure", has_failed)
+        assert "memory" in json.dumps(job) and a.must("GET", TABLE)["partitions"] == 1, job
+        shrink(c)
+        c.write("t", 10)
+        c.wait_whole()
+
+
+def exchange(server, method, path, body=None, headers=None):
+    connection = http.client.HTTPConnection("127.0.0.1", server.port, timeout=20)
+    connection.request(method, TABLE + path, body, headers or {})
+    response = connection.getresponse()
+    response.read()
+    connection.close()
+    return response
+
+
+def batch_of_an_earlier_client():
+    """The C client of 0.5 sends the rest of a batch with other keys once it has seen the swap."""
+    with Cluster(2) as c:
+        a, b = filled(c, "t", partitions=3, replication_factor=1)
+        kvsctl(a, "tables", "change", "t", "--partitions", "12", "--confirm", "t")
+
+        def first(names):
+            return (n for n in names if int(exchange(a, "GET", "/items/" + n).headers["KVS-Partition"]) // 4 == 2)
+        until("the new map", lambda: all(s.must("GET", TABLE)["partitions"] == 12 for s in c.servers))
+        counters = list(first(f"n{i}" for i in range(60)))
+        meant = next(first(f"job.2.1.{i:x}" for i in range(256)))
+        body = "".join(json.dumps({"op": "add", "key": name, "by": 1}) + "\n" for name in counters)
+        for server, key in (a, "job.2.1.ff"), (b, meant), (b, "job.2.1.ff"):
+            headers = {"Content-Type": "application/x-ndjson", "Idempotency-Key": key, "KVS-Map-Version": "0"}
+            assert exchange(server, "POST", "/batch", body, headers).status == 200
+            assert [a.must("GET", f"{TABLE}/items/{name}") for name in counters] == [1] * len(counters), key
+
+
+run_tests(refusals, cancel_and_repeat, full_meanwhile, batch_of_an_earlier_client)

@@ -89,12 +89,11 @@ static struct kvs_slice body_make(struct group *g, struct kvs_slice shape)
 
 void group_send_away(struct group *g)
 {
-    static const uint32_t PASSED[] = {BATCH_TABLE, BATCH_ACKS, BATCH_MAX_BYTES,
-                                      BATCH_IDEMPOTENCY_KEY};
+    static const uint32_t PASSED[] = {BATCH_TABLE, BATCH_ACKS, BATCH_MAX_BYTES};
     struct kvs_call *call = &g->away.call;
     const struct kvs_request *req = g->b->req;
     struct kvs_call_arg *args =
-        kvs_arena_alloc(&g->arena, (KVS_ARRAY_COUNT(PASSED) + 2) * sizeof *args);
+        kvs_arena_alloc(&g->arena, (KVS_ARRAY_COUNT(PASSED) + 3) * sizeof *args);
     const char *hash = kvs_arena_printf(&g->arena, "%" PRIu64, g->b->hash);
     struct kvs_slice shape = shape_of(g);
     const char *shape_size = kvs_arena_printf(&g->arena, "%zu", shape.len);
@@ -110,6 +109,10 @@ void group_send_away(struct group *g)
             args[call->arg_count++] =
                 (struct kvs_call_arg){req->method->params[PASSED[i]].name, kvs_arg(req, PASSED[i])};
         }
+    }
+    if (g->wb.idempotency_key.ptr != NULL) {
+        args[call->arg_count++] = (struct kvs_call_arg){
+            req->method->params[BATCH_IDEMPOTENCY_KEY].name, g->wb.idempotency_key};
     }
     args[call->arg_count++] = (struct kvs_call_arg){BATCH_HASH_ARG, kvs_slice_str(hash)};
     if (shape.len > 0) {
