@@ -6,7 +6,8 @@
  * to spare. Without an idle processor, they also do so if together they use little more than one
  * processor, since their wake-ups eat that up. So a split is a trial, and after each one that was
  * undone, the next waits longer. Without an idle processor it waits much longer, because threads
- * that compete for one delay some requests by a whole time slice. A load that can be divided much more evenly than that of the last trial does not wait for it. */
+ * that compete for one delay some requests by a whole time slice. A load that can be divided much
+ * more evenly than that of the last trial does not wait. */
 #ifndef KVS_CORE_PLAN_H
 #define KVS_CORE_PLAN_H
 
