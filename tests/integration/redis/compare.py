@@ -4,7 +4,7 @@
     compare.py SOURCE_DIR BUILD_DIR [FIRST_SEED [SEEDS]]
 
 Of errors, only the code is compared, because the texts differ between versions of Redis. Replies whose order is not
-defined are sorted, and scores are compared as numbers."""
+defined are sorted, and scores are compared as numbers. REDIS=PATH chooses another program, such as valkey-server."""
 import functools
 import os
 import random
@@ -102,6 +102,7 @@ ANY = """DEL|UNLINK|EXISTS|TOUCH key [key]; TYPE key; RENAME|RENAMENX key key; C
 OF_LARGE = """ZREVRANK z some; ZCOUNT z some +inf; ZRANGE z 500 510 REV; ZRANGEBYSCORE z 9 +inf LIMIT some 3; ZUNIONSTORE u 2 z s
     ZREMRANGEBYSCORE u 70 70000; ZRANK u 99999; ZREMRANGEBYRANK z 5 -6; ZRANGE z 0 -1 WITHSCORES; ZRANGE u 60 80 WITHSCORES
     SINTERCARD 2 s t; SDIFFSTORE d s t; SINTERCARD 2 d t; ZINTERCARD 2 u t; LREM l 1 some; LINDEX l some; LINDEX l last
+    SORT t LIMIT some 5 DESC; SORT l LIMIT some 300 STORE sorted; LRANGE sorted 0 -1
     SORT l BY NOSORT LIMIT some 5 DESC; SORT u BY NOSORT LIMIT 70 3; SORT u BY NOSORT LIMIT 70 3 DESC
     LINSERT l BEFORE 50000 x; LTRIM l 20000 -30000; LRANGE l 29990 30010; LINDEX l 25000; LPOP l 40000; COPY h copy; HGET copy some; HLEN copy
     SETBIT map 4294967295 1; SETBIT map some 1; BITCOUNT map; BITPOS map 1 20000; STRLEN map; GETRANGE map -3 -1"""
@@ -112,6 +113,7 @@ PLACES = """GEOADD map NX|XX|CH point any point any; GEOPOS|GEOHASH map any any;
 UNORDERED = {"HKEYS", "HVALS", "HRANDFIELD", "SMEMBERS", "SUNION", "SINTER", "SDIFF", "SRANDMEMBER", "SPOP", "KEYS"}
 JOINED = {"HSET", "HMSET", "HSETNX", "SADD", "LPUSH", "RPUSH", "ZADD", "ZINCRBY"}  # repeated for one key, these form a series
 LCS_LIMIT = "too long for LCS"  # Redis refuses these in other words
+NO_WEIGHT = "scores can't be converted"
 SCRIPT = "return {redis.pcall(unpack(ARGV))}"
 
 # Each is evaluated with a random text s, pattern p and number n.
@@ -296,6 +298,31 @@ def exchange_dumps(ours: Client, theirs: Client) -> None:
             client.gives("OK", "RESTORE", key, deadline, payload, "REPLACE", "ABSTTL")
 
 
+def for_valkey(command: list) -> list:
+    """Avoids where Valkey 9 differs from Redis 7.0, which kvs follows. Valkey counts a negative offset from the end of a large
+    sorted set. And its SORT refuses an empty weight, so it would store nothing."""
+    if "BYSCORE" in command and "LIMIT" in command:
+        at = command.index("LIMIT") + 1
+        return [*command[:at], abs(command[at]), *command[at + 1:]]
+    if "SORT" in command and "STORE" in command and "ALPHA" not in command and "NOSORT" not in command:
+        return command[:command.index("STORE")]
+    return command
+
+
+def compare_replies(seed: int, commands: list, ours: Client, theirs: Client, exchanges_at: int = -1) -> None:
+    is_valkey = b"valkey_version" in theirs("INFO", "server")
+    commands = list(map(for_valkey, commands)) if is_valkey else commands
+    for first in range(0, len(commands), 200):
+        batch = commands[first:first + 200]
+        if first == exchanges_at and ["MULTI"] not in commands[first - 2:first]:
+            exchange_dumps(ours, theirs)
+        for i, (got, expected) in enumerate(zip(ours.pipeline(batch), theirs.pipeline(batch))):
+            if comparable(batch[i], got) != comparable(batch[i], expected):
+                check(LCS_LIMIT in str(got) or (is_valkey and NO_WEIGHT in str(expected)),
+                      f"seed {seed}, command {first + i}: {str(batch[i - (batch[i] == ['EXEC'])])[-700:]}\n"
+                      f"  kvs:   {str(got)[:500]}\n  Redis: {str(expected)[:500]}")
+
+
 def compare(seed, ours, theirs):
     generator = Generator(seed)
     commands = [["FLUSHALL"], ["SET", "bits", b"\xff\xf0\x00\x01\x80abcdefghijk\xff"]]
@@ -303,14 +330,7 @@ def compare(seed, ours, theirs):
         commands += generator.step()
     for client in (ours, theirs):
         client("HELLO", 2 + seed // len(FAMILIES) % 2)
-    for first in range(0, len(commands), 200):
-        batch = commands[first:first + 200]
-        if first == COMMANDS_PER_SEED * 3 // 4 and ["MULTI"] not in commands[first - 2:first]:
-            exchange_dumps(ours, theirs)
-        for i, (got, expected) in enumerate(zip(ours.pipeline(batch), theirs.pipeline(batch))):
-            check(comparable(batch[i], got) == comparable(batch[i], expected) or LCS_LIMIT in str(got),
-                  f"seed {seed}, command {first + i}: {str(batch[i - (batch[i] == ['EXEC'])])[-700:]}\n"
-                  f"  kvs:   {str(got)[:500]}\n  Redis: {str(expected)[:500]}")
+    compare_replies(seed, commands, ours, theirs, COMMANDS_PER_SEED * 3 // 4)
 
 
 def compare_large(ours, theirs):

@@ -10,7 +10,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(__file__)))
 import compare
-from world import PATIENT, Client, Server, check, ports, reference, slot_of, tags, until
+from world import PATIENT, Client, Server, ports, reference, slot_of, tags, until
 
 COMMANDS_PER_SEED = 1000
 TAGS = tags(16)[::5]
@@ -67,12 +67,7 @@ def run(seed: int, has_tags: bool, theirs: Client) -> None:
     commands = [command for step in steps for command in step]
     for client in ours, theirs:
         client("HELLO", 2 + seed // len(compare.FAMILIES) % 2 if has_tags else 3 - seed % 2)
-    for first in range(0, len(commands), 200):
-        batch = commands[first:first + 200]
-        for i, (got, expected) in enumerate(zip(ours.pipeline(batch), theirs.pipeline(batch))):
-            check(compare.comparable(batch[i], got) == compare.comparable(batch[i], expected) or compare.LCS_LIMIT in str(got),
-                  f"seed {seed}, command {first + i}: {str(batch[i - (batch[i] == ['EXEC'])])[-700:]}\n"
-                  f"  kvs:   {str(got)[:500]}\n  Redis: {str(expected)[:500]}")
+    compare.compare_replies(seed, commands, ours, theirs)
 
 
 first_seed, count = [int(n) for n in sys.argv[3:]] + [0, len(compare.FAMILIES)][len(sys.argv) - 3:]
