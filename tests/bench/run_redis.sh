@@ -31,6 +31,12 @@ declare -A large=(
     [sintercard]="kvs durable 3200 -c 1 -P 64 sintercard 2 left right"
     [zunionstore]="kvs durable 640 -c 1 -P 64 zunionstore both 2 low high"
     [get_large]="kvs durable 3200 -c 1 -P 64 get page")
+# Changes of a string of 10 MB, which kvs keeps in pieces: the number below which {} is chosen, and the command.
+declare -A changes=(
+    [setbit]="80000000 setbit long {} 1"
+    [setrange]="9999990 setrange long {} 0123456789"
+    [bitfield]="79999990 bitfield long incrby u8 {} 1"
+    [append]="1 append long 0123456789")
 
 kvs_start() { # NAME [--set ..]
     port[$1]=$(free_port)
@@ -111,6 +117,23 @@ large_times() {
         for what in "${!large[@]}"; do
             load_read "$what"
             for name in kvs durable; do cost "${name}_$what" "${pid[$name]}" "$requests" run $name "$what"; done
+        done
+    done
+    servers_stop
+}
+
+long_strings() {
+    local limit command
+    kvs_start kvs --set plugins.transport.resp.tables.split_above_bytes=16KiB
+    redis_start durable --appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0
+    for _ in $(seq "$RUNS"); do
+        for what in "${!changes[@]}"; do
+            read -r limit command <<<"${changes[$what]}"
+            for name in kvs durable; do
+                head -c 10000000 /dev/urandom | redis-cli -h 127.0.0.1 -p "${port[$name]}" -x set long >/dev/null
+                send $name 1 "append long x"
+                run_load "${name}_long_$what" -p "${port[$name]}" -o command -u "$command" -k "$limit" -b 1 -c 50
+            done
         done
     done
     servers_stop
@@ -225,6 +248,7 @@ queue_row() { # WHAT MEMBER
 rates
 processor_times
 large_times
+long_strings
 instructions
 compare "GET, pipelines of 64, compared with $redis" get_piped
 compare "SET, pipelines of 64 on 16 connections, compared with appendfsync always" set_piped
@@ -237,6 +261,9 @@ compare "EVAL of a script with one SET, pipelines of 64 on 16 connections" eval
 compare "SET with durability: interval, compared with appendfsync everysec, pipelines of 64 on 16 connections" later_piped
 compare "the same, 50 connections" later
 compare "the same, one client" later_alone
+for what in setbit setrange bitfield append; do
+    versus "${what^^} on a string of 10 MB with split_above_bytes, 50 connections" {kvs,durable}_long_$what
+done
 replicated
 for what in get set; do
     costs "${what^^}, 50 connections, two event loops and one" loops2_$what loops1_$what

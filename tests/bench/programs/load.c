@@ -10,6 +10,8 @@
  *   load -p PORT -o set                                            SET of the Redis protocol
  *   load -p PORT -o waitaof                                        the same, then WAITAOF 1 2 0
  *   load -p PORT -o piped                                          both in one pipeline
+ *   load -p PORT -o command -u 'setbit bits {} 1' -b 64            pipelines of it; here {} has no
+ *                                                        leading zeros. A reply has one integer
  *   load -o resp -k 1000000 -v 100                       the same items for redis-cli --pipe
  *
  *   -c clients (64)  -s seconds (3)  -w seconds before counting begins (0.3)
@@ -249,6 +251,21 @@ static size_t answer_size(const struct client *c)
     return head + (at == NULL ? 0 : strtoul(at + sizeof LENGTH - 1, NULL, 10));
 }
 
+/* Whether each command of the pipeline has its reply. */
+static int has_integers(const struct client *c)
+{
+    uint32_t count = 0;
+
+    for (const char *at = c->in, *end; (end = strchr(at, '\n')) != NULL; at = end + 1) {
+        if (*at == '-') {
+            (void)fprintf(stderr, "load: %.*s\n", (int)(end - at), at);
+            exit(1);
+        }
+        count += *at == ':';
+    }
+    return count == opt.batch;
+}
+
 /* Returns 1 if an answer is complete. */
 static int receive(struct client *c)
 {
@@ -263,6 +280,9 @@ static int receive(struct client *c)
     }
     c->in_len += (size_t)n;
     c->in[c->in_len] = '\0';
+    if (opt.op == OP_COMMAND) {
+        return has_integers(c);
+    }
     if (opt.op == OP_WAITAOF && strcmp(c->in, "+OK\r\n") == 0) {
         request_add_wait(c);
         send_more(c);
@@ -337,7 +357,8 @@ static int has_succeeded(const struct client *c)
     if (reply_expected() != NULL) {
         return strcmp(c->in, reply_expected()) == 0;
     }
-    return c->in[9] == '2' || (opt.header != NULL && strncmp(c->in + 9, "304", 3) == 0);
+    return opt.op == OP_COMMAND || c->in[9] == '2' ||
+           (opt.header != NULL && strncmp(c->in + 9, "304", 3) == 0);
 }
 
 static void count(struct client *c, int counting)
@@ -442,15 +463,15 @@ static void run(void)
 
 static enum op op_named(const char *name)
 {
-    static const char *const NAMES[] = {"get",  "put", "batch",   "fill", "etcd",
-                                        "resp", "set", "waitaof", "piped"};
+    static const char *const NAMES[] = {"get",  "put", "batch",   "fill",  "etcd",
+                                        "resp", "set", "waitaof", "piped", "command"};
 
     for (size_t i = 0; i < sizeof NAMES / sizeof NAMES[0]; i++) {
         if (strcmp(name, NAMES[i]) == 0) {
             return (enum op)i;
         }
     }
-    (void)fprintf(stderr, "load: -o get|put|batch|fill|etcd|resp|set|waitaof|piped\n");
+    (void)fprintf(stderr, "load: -o get|put|batch|fill|etcd|resp|set|waitaof|piped|command\n");
     exit(2);
 }
 

@@ -9,7 +9,18 @@
 
 #define SERVER_MAX 8u
 
-enum op { OP_GET, OP_PUT, OP_BATCH, OP_FILL, OP_ETCD, OP_RESP, OP_SET, OP_WAITAOF, OP_PIPED };
+enum op {
+    OP_GET,
+    OP_PUT,
+    OP_BATCH,
+    OP_FILL,
+    OP_ETCD,
+    OP_RESP,
+    OP_SET,
+    OP_WAITAOF,
+    OP_PIPED,
+    OP_COMMAND
+};
 
 /* The bytes of a request. */
 struct out {

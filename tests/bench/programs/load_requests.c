@@ -206,6 +206,28 @@ static void put_set(struct out *o, uint64_t key)
     put_str(o, "\r\n");
 }
 
+static void put_command(struct out *o)
+{
+    char number[24], head[24];
+    uint32_t count = 1;
+
+    for (const char *at = opt.target; (at = strchr(at, ' ')) != NULL; at++) {
+        count++;
+    }
+    put_text(o, head, (size_t)snprintf(head, sizeof head, "*%u\r\n", count));
+    for (const char *at = opt.target; count-- > 0; at += strcspn(at, " ") + 1) {
+        struct kvs_slice word = kvs_slice(at, strcspn(at, " "));
+
+        if (word.len == 2 && memcmp(at, "{}", 2) == 0) {
+            (void)snprintf(number, sizeof number, "%" PRIu64, dice(opt.keys));
+            word = kvs_slice(number, strlen(number));
+        }
+        put_text(o, head, (size_t)snprintf(head, sizeof head, "$%zu\r\n", word.len));
+        put_text(o, word.ptr, word.len);
+        put_str(o, "\r\n");
+    }
+}
+
 static uint32_t partition_of(uint64_t key)
 {
     char text[24];
@@ -242,6 +264,11 @@ void request_make(struct client *c)
     case OP_SET:
     case OP_WAITAOF:
         put_set(&c->out, key);
+        break;
+    case OP_COMMAND:
+        for (uint32_t i = 0; i < opt.batch; i++) {
+            put_command(&c->out);
+        }
         break;
     default:
         put_target(&c->out, "GET ", key);
