@@ -156,6 +156,12 @@ def strings_stay_items_unless_the_table_splits_them():
     r.pipeline([["SETBIT", "map", i * 80000, 1] for i in range(100)])
     check(server.metric("kvs_wal_write_bytes_total") - before < 1 << 20, "each change writes the whole string")
     r.gives(101, "BITCOUNT", "map")
+    noise = os.urandom(100_000)
+    r.gives(len(noise), "SETRANGE", "noise", 0, noise)
+    before = server.metric("kvs_wal_write_bytes_total")
+    r.pipeline([["SETBIT", "noise", 8 * at, noise[at] >> 7] for at in range(0, len(noise), 1000)])
+    check(server.metric("kvs_wal_write_bytes_total") - before < 30_000, "a piece that stays the same is written")
+    r.gives(noise, "GETDEL", "noise")
 
 
 def http_reads_a_string_in_pieces_as_one_item():

@@ -160,8 +160,9 @@ static void piece_write(struct string *s, uint64_t offset, struct kvs_slice byte
     size_t at = offset % PIECE_SIZE, len = at + bytes.len > old.len ? at + bytes.len : old.len;
     char name[ORDINAL_SIZE_MAX], piece[PIECE_SIZE];
 
-    if (old.ptr == NULL && memcmp(bytes.ptr, ZEROS, bytes.len) == 0) {
-        return;
+    if ((old.ptr == NULL || len == old.len) &&
+        memcmp(bytes.ptr, old.ptr == NULL ? ZEROS : old.ptr + at, bytes.len) == 0) {
+        return; /* the piece stays as it is */
     }
     memcpy(piece, old.ptr == NULL ? ZEROS : old.ptr, old.len);
     memset(piece + old.len, 0, len - old.len);
