@@ -150,6 +150,44 @@ def makes_blocks(cluster: Cluster) -> bool:
     return True in are_small
 
 
+def old_server_takes_over(cluster: Cluster, old_name: str) -> None:
+    """Until the level rises, the last old server may come to lead what this version has written. It reads and changes that."""
+    metadata, new_names = cluster.servers["metadata-1"], [name for name in STORAGE if name != old_name]
+
+    def leader(number: int) -> str | None:
+        return cluster.get(f"/v1/tables/redis-{number}/partitions")["partitions"][0].get("leader")
+
+    def client(name: str) -> redis_wire.Client:
+        cluster.servers[name].until_led(f"redis-{database}")
+        connected = redis_wire.Client(cluster.servers[name])
+        connected("SELECT", database)
+        return connected
+
+    for database in range(6, 16):
+        metadata.want(201, "POST", "/v1/tables", {"name": f"redis-{database}", "partitions": 1, "replication_factor": 3, "min_in_sync_replicas": 1})
+        Server.until(lambda: leader(database), "the database has a leader")
+        if leader(database) != old_name:
+            break
+    later.fill_redis(client(new_names[0]), "1")
+    written = later.shown_redis(client(new_names[0]))
+    same([leader(database) in new_names, written["count"]], [True, ":25"], "this version has written the keys")
+    cluster.until_healthy()
+    for name in new_names:
+        cluster.servers[name].stop()
+        Server.until(lambda: leader(database) not in (None, name), f"another server than {name} leads")
+    old = client(old_name)
+    same(later.shown_redis(old), written, "what the old server reads")
+    same([old("HSET", "many1hash", "new", 1), old("ZREM", "many1zset", "m5"), old("LPOP", "many1list"), old("RENAME", "many1set", "moved")],
+         [":1", ":1", "$m0", "+OK"], "its changes")
+    changed = later.shown_redis(old)
+    for name in new_names:
+        cluster.start(NEW, name)
+    cluster.until_healthy()
+    cluster.servers[old_name].stop()
+    Server.until(lambda: leader(database) in new_names, "this version leads again")
+    same(later.shown_redis(client(new_names[0])), changed, "what this version reads")
+
+
 def upgrade(cluster: Cluster, old: Tree) -> int:
     """One server at a time. Keeps a copy of each old directory, and returns the feature level."""
     order = ["storage-1", "metadata-2", "metadata-1", "storage-3", "metadata-3", "storage-2"]
@@ -168,6 +206,8 @@ def upgrade(cluster: Cluster, old: Tree) -> int:
             if has_redis(old) and level < 4:
                 same(new_encodings(cluster), ["-ERR", ":0", "-ERR"], "below level 4")
                 same(makes_blocks(cluster), False, "blocks below level 4")
+            if level >= 5:
+                old_server_takes_over(cluster, name)
         cluster.servers[name].stop()
         shutil.copytree(f"{cluster.folder}/{name}", f"{cluster.folder}/{name}.old")
         cluster.start(NEW, name)
