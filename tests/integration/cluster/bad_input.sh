@@ -153,9 +153,9 @@ newer_format() {
         file=$work/metadata-1/data/consensus/$file
         [ -f "$file" ] || continue
         cp "$file" "$work/kept"
-        sed -i '1s/[0-9]*$/99/' "$file"
+        sed -i -e '1s/[0-9]*$/99/' -e '/^#/d' "$file" "$file.copy" # with their checksums, they would be damaged
         refuses metadata-1 'was written by a newer version'
-        cp "$work/kept" "$file"
+        tee "$file" "$file.copy" <"$work/kept" >/dev/null
     done
     node_stop storage-2
     file=$work/storage-2/data/format

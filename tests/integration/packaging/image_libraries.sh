@@ -36,7 +36,7 @@ download() {
     for deb in "$work"/debs/*.deb; do dpkg-deb -x "$deb" "$work/root"; done
 }
 
-# Like the build, but kvsd and kvsctl start through the loader of that release. It is in bin, because kvsd looks for
+# Like the build, but its programs start through the loader of that release. It is in bin, because kvsd looks for
 # its plugins beside the running program.
 imitate_build() {
     local libraries name
@@ -44,7 +44,7 @@ imitate_build() {
     mkdir -p "$work/build/bin"
     ln -s "$build_dir"/{lib,tests} "$work/build"
     cp "$libraries"/ld-linux*.so.* "$work/build/bin/loader"
-    for name in kvsd kvsctl; do
+    for name in kvsd kvsctl kvs-plugin-check; do
         printf '#!/bin/sh\nexec "%s" --library-path "%s" "%s" "$@"\n' "$work/build/bin/loader" "$libraries" \
             "$build_dir/bin/$name" >"$work/build/bin/$name"
         chmod +x "$work/build/bin/$name"
