@@ -63,6 +63,12 @@ bench_slots() {
     bench_publish slots build/bench-slots.md
 }
 
+bench_paced() {
+    build_release --target core/all plugins/all load load_paced
+    BUILD=$PWD/build bash tests/bench/paced/run.sh | tee build/bench-paced.md
+    bench_publish paced build/bench-paced.md
+}
+
 bench_split() {
     build_release --target sdk/all core/all plugins/all load
     BUILD=$PWD/build bash tests/bench/split/run.sh
@@ -89,12 +95,13 @@ verb_bench() {
     install_missing python3-redis nghttp2-client valgrind # what the benchmarks compare and measure with
     bench_valkey
     bench_etcd
-    [ $# -gt 0 ] || set -- speed loops redis slots server servers
+    [ $# -gt 0 ] || set -- speed loops redis paced slots server servers
     for name in "$@"; do
         case $name in
             speed) bench_versus speed speed replicas; continue ;;
             loops) bench_loops; continue ;;
             redis) bench_versus redis redis; continue ;;
+            paced) bench_paced; continue ;;
             slots) bench_slots; continue ;;
             split) bench_split; continue ;;
             cluster) scripts=(cluster failover catchup) ;;
