@@ -11,7 +11,8 @@ add_executable(kvsd main.c)
 target_link_libraries(kvsd PRIVATE kvs-core kvs-flags)
 # Sanitizers bring their own allocator.
 if(NOT KVS_SANITIZE)
-  target_link_libraries(kvsd PRIVATE PkgConfig::JEMALLOC)
+  # With -flto, as some distributions build, the linker sees no use of malloc and would drop jemalloc.
+  target_link_libraries(kvsd PRIVATE -Wl,--push-state,--no-as-needed ${JEMALLOC_LINK_LIBRARIES} -Wl,--pop-state)
 endif()
 set_target_properties(kvsd PROPERTIES ENABLE_EXPORTS OFF)
 install(TARGETS kvsd RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
