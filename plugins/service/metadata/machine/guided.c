@@ -6,7 +6,7 @@
  *   repair   moves the replicas of a node that is down to others; the node stays in the cluster */
 #include "machine.h"
 
-static int is_guided(const struct meta_job *job)
+int state_runs_guided(const struct meta_job *job)
 {
     return job->state == JOB_RUNNING && job->is_guided;
 }
@@ -22,7 +22,7 @@ uint64_t state_guided_jobs(const struct meta_state *s)
     uint64_t sum = 0;
 
     for (uint32_t i = 0; s->jobs_running > 0 && i < s->job_count; i++) {
-        sum += is_guided(&s->jobs[i]) ? s->jobs[i].id : 0;
+        sum += state_runs_guided(&s->jobs[i]) ? s->jobs[i].id : 0;
     }
     return sum;
 }
@@ -46,7 +46,7 @@ int state_would_note(const struct meta_state *s, uint32_t lack_slot, uint64_t la
         const struct meta_job *job = &s->jobs[i];
 
         /* Sizes change all the time, and each command makes a new map. */
-        if (is_guided(job) &&
+        if (state_runs_guided(job) &&
             (is_ended_by_leader(job)
                  ? job->left > 0 || state_moves_running(s) == 0
                  : lack_bytes > 2 * job->lack_bytes || 2 * lack_bytes < job->lack_bytes ||
@@ -108,10 +108,10 @@ int moves_begin(struct meta_work *w, const json_t *cmd)
         move_take(w, move);
     }
     for (struct meta_job *job = s->jobs; job < s->jobs + s->job_count; job++) {
-        if (is_guided(job) && !is_ended_by_leader(job)) {
+        if (state_runs_guided(job) && !is_ended_by_leader(job)) {
             job->lack_slot = lack_bytes == 0 ? 0 : (uint32_t)lack_slot;
             job->lack_bytes = (uint64_t)lack_bytes;
-        } else if (is_guided(job)) {
+        } else if (state_runs_guided(job)) {
             job->left = (uint32_t)left;
             job->total = state_job_left(s, job) > job->total ? state_job_left(s, job) : job->total;
             if (ends && state_moves_running(s) == 0) {

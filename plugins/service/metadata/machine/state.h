@@ -438,6 +438,8 @@ static inline int slots_have(const struct slots *slots, uint32_t slot)
 /* ---- guided jobs (guided.c, moves.c) --------------------------------------------------------- */
 
 uint32_t state_moves_running(const struct meta_state *s);
+/* Whether the job is running, and the leader plans its moves. */
+int state_runs_guided(const struct meta_job *job);
 /* A number for the set of guided jobs that are running; 0: there is none. */
 uint64_t state_guided_jobs(const struct meta_state *s);
 /* Whether a move to this target can begin. */

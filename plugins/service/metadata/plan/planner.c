@@ -561,11 +561,6 @@ static void seats_take(struct planner *pl)
     qsort(pl->seats, pl->seat_count, sizeof *pl->seats, by_size);
 }
 
-static int is_planned(const struct meta_job *job)
-{
-    return job->state == JOB_RUNNING && job->is_guided;
-}
-
 static void job_plan(struct planner *pl, const struct meta_job *job, int may_repair)
 {
     const struct meta_table *t = state_table_by_id(pl->s, job->table);
@@ -588,12 +583,12 @@ static void wishes_plan(struct planner *pl, const struct wish *wish)
         vacate(pl, (uint32_t)wish->repairs, 0);
     }
     for (uint32_t i = 0; i < s->job_count; i++) {
-        if (is_planned(&s->jobs[i]) && s->jobs[i].kind == JOB_REASSIGN) {
+        if (state_runs_guided(&s->jobs[i]) && s->jobs[i].kind == JOB_REASSIGN) {
             reassign(pl, &s->jobs[i]);
         }
     }
     for (uint32_t i = 0; i < s->job_count; i++) {
-        if (is_planned(&s->jobs[i])) {
+        if (state_runs_guided(&s->jobs[i])) {
             balances |= s->jobs[i].kind == JOB_BALANCE;
             job_plan(pl, &s->jobs[i], may_repair);
         }
