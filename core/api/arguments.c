@@ -290,8 +290,14 @@ static int missing_args(struct kvs_request *req)
     return 0;
 }
 
+static void args_clear(struct kvs_request *req)
+{
+    memset(req->args, 0, req->method->param_count * sizeof req->args[0]);
+}
+
 int kvs__args_named(struct kvs_request *req)
 {
+    args_clear(req);
     for (uint32_t k = 0; k < req->method->param_count; k++) {
         if (take_arg(req, k, req->param) != 0) {
             return 1;
@@ -303,6 +309,7 @@ int kvs__args_named(struct kvs_request *req)
 int kvs__args_sent(struct kvs_request *req, const struct kvs_slice *path, uint32_t count,
                    struct kvs_slice query)
 {
+    args_clear(req);
     for (uint32_t i = 0; i < count; i++) {
         if (decode(req, path[i], 0, &req->args[i].text) != 0 ||
             check_arg(req, &req->method->params[i], &req->args[i]) != 0) {

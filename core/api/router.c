@@ -11,6 +11,7 @@
 
 #include "api/requests.h"
 #include "base/mem.h"
+#include "kvs/transport.h"
 #include "obs/metrics.h"
 #include "obs/panic.h"
 #include "sched/sched.h"
@@ -323,7 +324,6 @@ static void found(struct kvs_request *req, struct kvs__route *r)
     req->service = r->self;
     req->host_data = r;
     req->body_size_max = r->method->body_size_max;
-    memset(req->args, 0, r->method->param_count * sizeof req->args[0]);
 }
 
 int kvs__router_stats(void *unused, const char *method, struct kvs_method_stats *ret)
@@ -351,7 +351,7 @@ static int route_by_name(struct kvs_request *req)
         return KVS__REFUSE(req, 404, "not_found", "no method '%s' here", req->method_name);
     }
     found(req, r);
-    return kvs__args_named(req);
+    return (req->flags & KVS_REQUEST_SAME_ARGS) != 0 ? 0 : kvs__args_named(req);
 }
 
 /* Finds the node of the tree for the path after `at`, trying literals first. Stores the undecoded

@@ -84,24 +84,20 @@ static uint64_t size_limit(uint32_t i)
 /* The first bucket whose limit is not below the value, or the one after the last. */
 static uint32_t bucket_of(const struct kvs_metric_ref *ref, uint64_t value)
 {
-    uint32_t low = 0, high = FINE;
+    uint32_t i = 0;
 
     if (!ref->is_duration) {
-        while (low < BUCKETS && value > size_limit(low)) {
-            low++;
+        while (i < BUCKETS && value > size_limit(i)) {
+            i++;
         }
-        return low;
+        return i;
     }
-    while (low < high) {
-        uint32_t middle = (low + high) / 2;
-
-        if (value > kvs__durations_limits_ns[middle]) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
+    /* Above 1,024 ns, each doubling passes at least two limits. */
+    i = 2 * (63 - (uint32_t)__builtin_clzll(value >> 10 | 1));
+    while (i < FINE && value > kvs__durations_limits_ns[i]) {
+        i++;
     }
-    return low;
+    return i < FINE ? i : FINE;
 }
 
 /* The link to the first series with this name, or to the first of all if there is none. */

@@ -215,11 +215,12 @@ const char *kvs_param_parse(const struct kvs_param *p, struct kvs_arg *arg,
  * charset=utf-8" is JSON. */
 static int type_accepted(const char *accepted, struct kvs_slice given)
 {
-    struct kvs_slice type = given.len == 0 ? given : kvs_list_next(&given, ';');
+    struct kvs_slice type;
 
     if (strchr(accepted, '*') != NULL) {
         return 1;
     }
+    type = given.len == 0 ? given : kvs_list_next(&given, ';');
     for (const char *p = accepted; *p != '\0'; p += strspn(p, " ")) {
         size_t len = strcspn(p, " ");
 

@@ -41,6 +41,12 @@
 extern "C" {
 #endif
 
+/* A transport may set this flag before route if it uses a request again, with the same method_name
+ * and the same parameters. `args` must be as the last successful route has left them: the host need
+ * not read and check them again. It does check the caller's rights. This is not for parameters that
+ * let a request wait, or that occur several times. */
+#define KVS_REQUEST_SAME_ARGS 0x8000000u
+
 /* The commands that one request has carried, such as a pipeline of the Redis protocol. With
  * KVS_REQUEST_COMMANDS, they count instead of the request as operations and in /v1/requests. If
  * any has failed, the request is one error of its usage. */

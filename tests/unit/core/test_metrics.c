@@ -120,6 +120,27 @@ static void test_metrics__histogram__is_cumulative(void **state)
     kvs__metrics_fini();
 }
 
+/* The search for a bucket begins at an estimate, which must never be too high. */
+static void test_metrics__durations__are_counted_at_their_limit(void **state)
+{
+    struct kvs_metric_ref *h = kvs__metric(&SECONDS, "");
+    struct kvs_method_stats stats;
+
+    (void)state;
+    kvs__metric_read(h, &stats);
+    for (uint32_t i = 0; i < stats.bucket_count; i++) {
+        kvs__metric_observe(h, stats.limit_ns[i]);
+        kvs__metric_observe(h, stats.limit_ns[i] + 1);
+    }
+    kvs__metric_observe(h, UINT64_MAX);
+    kvs__metric_read(h, &stats);
+    for (uint32_t i = 0; i < stats.bucket_count; i++) {
+        assert_int_equal(stats.within[i], i == 0 ? 1 : 2);
+    }
+    assert_int_equal(stats.count, 2 * stats.bucket_count + 1);
+    kvs__metrics_fini();
+}
+
 /* A request may complete just after its table was dropped. */
 static void test_metrics__freed_histogram__can_still_be_observed(void **state)
 {
@@ -230,6 +251,7 @@ int main(void)
         cmocka_unit_test(test_metrics__same_definition_and_labels__are_one_series),
         cmocka_unit_test(test_metrics__gauge__goes_up_and_down),
         cmocka_unit_test(test_metrics__histogram__is_cumulative),
+        cmocka_unit_test(test_metrics__durations__are_counted_at_their_limit),
         cmocka_unit_test(test_metrics__freed_histogram__can_still_be_observed),
         cmocka_unit_test(test_metrics__many_threads__lose_nothing),
         cmocka_unit_test(test_metrics__memory_out__counts_nothing_and_goes_on),

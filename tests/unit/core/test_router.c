@@ -11,6 +11,7 @@
 #include "api/requests.h"
 #include "base/mem.h"
 #include "kvs/support.h"
+#include "kvs/transport.h"
 
 /* ---- the methods ----------------------------------------------------------------------------- */
 
@@ -560,6 +561,27 @@ static void test_request__methods_of_peers__are_for_peers(void **state)
     assert_int_equal(t.req.response.status, 404);
 }
 
+/* A transport that uses a request again can keep its arguments, but not its rights. */
+static void test_router__same_args__are_kept_and_rights_are_checked(void **state)
+{
+    struct kvs_arg id;
+
+    (void)state;
+    with_header("id", "3");
+    request_clear();
+    t.req.method_name = "peers";
+    assert_int_equal(kvs__router_route(&t.req), 0);
+    id = t.req.args[0];
+    t.header_count = 0;
+    request_clear();
+    t.req.method_name = "peers";
+    t.req.args[0] = id;
+    t.req.flags = KVS_REQUEST_SAME_ARGS;
+    assert_int_equal(kvs__request_route(&t.req), 1);
+    assert_int_equal(t.req.response.status, 403);
+    assert_int_equal(t.req.args[0].u, 3);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -576,6 +598,7 @@ int main(void)
         cmocka_unit_test_setup(test_request__bodies__fit_their_method, no_headers),
         cmocka_unit_test_setup(test_problem__outcome__is_told_of_writes_alone, no_headers),
         cmocka_unit_test_setup(test_request__methods_of_peers__are_for_peers, no_headers),
+        cmocka_unit_test_setup(test_router__same_args__are_kept_and_rights_are_checked, no_headers),
         cmocka_unit_test_setup(test_router__methods_in_conflict__are_refused, no_headers),
     };
 

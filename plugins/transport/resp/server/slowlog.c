@@ -14,14 +14,16 @@
 #define DEFAULT_COUNT 10
 #define NOTE_SIZE     48u
 
+struct word {
+    size_t len; /* of the whole word */
+    char bytes[WORD_SIZE_MAX];
+};
+
 struct slow {
     uint64_t at_ms, us;
     uint32_t argc, command_count;
-    char table[KVS_TABLE_NAME_SIZE_MAX + 1], peer[ADDRESS_SIZE], client[WORD_SIZE_MAX];
-    struct {
-        size_t len; /* of the whole word */
-        char bytes[WORD_SIZE_MAX];
-    } words[WORDS_MAX];
+    char table[KVS_TABLE_NAME_SIZE_MAX + 1], peer[ADDRESS_SIZE];
+    struct word client, words[WORDS_MAX];
 };
 
 struct slowlog {
@@ -49,6 +51,14 @@ static size_t kept_len(size_t len)
     return len < WORD_SIZE_MAX ? len : WORD_SIZE_MAX;
 }
 
+static void word_keep(struct word *w, struct kvs_slice text)
+{
+    w->len = text.len;
+    if (text.len > 0) {
+        memcpy(w->bytes, text.ptr, kept_len(text.len));
+    }
+}
+
 /* A setting may be a password. And a transaction may begin with what the readers of its table must
  * not see, such as AUTH or PUBLISH. */
 static uint32_t words_shown(const struct call *call, struct kvs_slice name, uint32_t argc)
@@ -62,33 +72,35 @@ static uint32_t words_shown(const struct call *call, struct kvs_slice name, uint
     return command->id == CMD_config && argc > 3 ? 3 : argc;
 }
 
+/* Under overload every request is slow, so this must be cheap. */
 void slowlog_add(const struct call *call, struct kvs_slice commands, uint32_t count, uint64_t ns)
 {
     const struct conn *c = call->conn;
     struct slowlog *log = c->hub->resp->slowlog;
     struct kvs_slice argv[WORDS_MAX];
     struct scanner scanner = {0};
-    struct slow s;
+    struct slow *s;
+    uint64_t at_ms;
+    uint32_t argc;
 
     if (commands.len == 0 || command_scan(&scanner, commands) != SCAN_DONE || scanner.count == 0) {
         return;
     }
-    s = (struct slow){.at_ms = kvs_now_ms(c->hub->host),
-                      .us = ns / 1000,
-                      .argc = scanner.count,
-                      .command_count = count};
-    command_split(commands.ptr, s.argc < WORDS_MAX ? s.argc : WORDS_MAX, argv);
-    s.argc = words_shown(call, argv[0], s.argc);
-    for (uint32_t i = 0; i < s.argc && i < WORDS_MAX; i++) {
-        s.words[i].len = argv[i].len;
-        memcpy(s.words[i].bytes, argv[i].ptr, kept_len(argv[i].len));
-    }
-    memcpy(s.table, call->table, sizeof s.table);
-    memcpy(s.peer, c->peer, sizeof s.peer);
-    (void)snprintf(s.client, sizeof s.client, "%.*s", (int)c->name.len,
-                   c->name.len == 0 ? "" : c->name.ptr);
+    command_split(commands.ptr, scanner.count < WORDS_MAX ? scanner.count : WORDS_MAX, argv);
+    argc = words_shown(call, argv[0], scanner.count);
+    at_ms = kvs_now_ms(c->hub->host);
     (void)pthread_mutex_lock(&log->lock);
-    log->entries[log->next++ % SLOWLOG_COUNT] = s;
+    s = &log->entries[log->next++ % SLOWLOG_COUNT];
+    s->at_ms = at_ms;
+    s->us = ns / 1000;
+    s->argc = argc;
+    s->command_count = count;
+    for (uint32_t i = 0; i < argc && i < WORDS_MAX; i++) {
+        word_keep(&s->words[i], argv[i]);
+    }
+    word_keep(&s->client, kvs_buf_slice(&c->name));
+    memcpy(s->table, call->table, sizeof s->table);
+    memcpy(s->peer, c->peer, sizeof s->peer);
     log->first += log->next - log->first > SLOWLOG_COUNT;
     (void)pthread_mutex_unlock(&log->lock);
 }
@@ -125,7 +137,7 @@ static void reply_slow(struct out *o, uint64_t id, const struct slow *s)
         reply_cut(o, "", 0, s->command_count - 1, "commands");
     }
     reply_text(o, s->peer);
-    reply_text(o, s->client);
+    reply_bulk(o, kvs_slice(s->client.bytes, kept_len(s->client.len)));
 }
 
 /* Returns 0 if there is no entry below *id. The copy keeps allocations out of the lock. */

@@ -19,6 +19,9 @@
      1u << FRAME_DOUBT | 1u << FRAME_RENEWAL)
 #define NOT_AUTHORIZED "NOAUTH Authentication required."
 
+static const char READ[] = "procedures.read", RUN[] = "procedures.run",
+                  PREPARE[] = "procedures.prepare";
+
 static void request_send(struct call *call, const char *method);
 
 static const struct kvs_host *host_of(const struct call *call)
@@ -181,6 +184,14 @@ int call_is_too_new(const struct call *call)
 
 /* ---- requests -------------------------------------------------------------------------------- */
 
+static struct kvs_slice no_header(struct kvs_request *req, const char *name, uint32_t nth)
+{
+    (void)req;
+    (void)name;
+    (void)nth;
+    return kvs_slice(NULL, 0);
+}
+
 static struct kvs_slice header_of(struct kvs_request *req, const char *name, uint32_t nth)
 {
     struct kvs_slice authorization = authorization_of((struct call *)req);
@@ -235,6 +246,15 @@ static void table_name(struct call *call)
 
 static void on_response(struct kvs_request *req);
 
+/* Keeps `args`, which the next command of a connection can usually use again. */
+static void request_clear(struct kvs_request *req)
+{
+    size_t begin = offsetof(struct kvs_request, args), end = begin + sizeof req->args;
+
+    memset(req, 0, begin);
+    memset((char *)req + end, 0, sizeof *req - end);
+}
+
 /* Returns 0 if the request may be dispatched. Otherwise it has its response. */
 static int request_route(struct call *call, const char *method)
 {
@@ -242,17 +262,20 @@ static int request_route(struct call *call, const char *method)
     struct kvs_request *req = &call->req;
     int rc;
 
-    *req = (struct kvs_request){.magic = KVS_REQUEST_MAGIC,
-                                .size = sizeof *req,
-                                .loop = call->hub->loop,
-                                .method_name = method,
-                                .header = header_of,
-                                .param = param_of,
-                                .done = on_response,
-                                .transport = "resp",
-                                .peer = call->conn != NULL ? call->conn->peer : ""};
+    request_clear(req);
+    req->magic = KVS_REQUEST_MAGIC;
+    req->size = sizeof *req;
+    req->loop = call->hub->loop;
+    req->method_name = method;
+    req->header = authorization_of(call).len > 0 ? header_of : no_header;
+    req->param = param_of;
+    req->done = on_response;
+    req->transport = "resp";
+    req->peer = call->conn != NULL ? call->conn->peer : "";
+    req->flags = method == call->routed_method ? KVS_REQUEST_SAME_ARGS : 0;
     kvs_arena_init(&req->arena, host, NULL, 0);
     rc = host->route(host->ctx, req);
+    call->routed_method = rc == 0 && call->wait_ms == 0 ? method : NULL;
     if (rc != 0 && req->response.status == 429 && req->access == KVS_ACCESS_NONE) {
         req->response.status = 401; /* one wrong token of many: waiting does not make it right */
     }
@@ -286,7 +309,7 @@ const char *token_refusal(struct conn *c, struct identity *ret)
 
     table_name(&call);
     /* A valid token may be for other databases than the selected one. */
-    is_known = request_route(&call, "procedures.read") == 0 ||
+    is_known = request_route(&call, READ) == 0 ||
                (call.req.response.status == 403 && call.req.caller != NULL);
     if (ret != NULL) {
         ret->has_token = call.req.caller != NULL;
@@ -314,7 +337,7 @@ void token_tables(struct conn *c, struct kvs_buf *b)
     int is_admitted;
 
     table_name(&call);
-    is_admitted = request_route(&call, "procedures.read") == 0;
+    is_admitted = request_route(&call, READ) == 0;
     kvs_buf_append_str(b, call.req.tables != NULL ? call.req.tables : is_admitted ? "*" : "");
     remains = remains_of(&call.req);
     remains_free(&remains);
@@ -327,7 +350,7 @@ int token_may_read(struct conn *c, uint32_t database)
     int rc;
 
     table_name(&call);
-    rc = request_route(&call, "procedures.read");
+    rc = request_route(&call, READ);
     remains = remains_of(&call.req);
     remains_free(&remains);
     return rc == 0;
@@ -337,7 +360,7 @@ int token_may_read(struct conn *c, uint32_t database)
 
 static void frame_send(struct call *call)
 {
-    request_send(call, call->may_write ? "procedures.run" : "procedures.read");
+    request_send(call, call->may_write ? RUN : READ);
 }
 
 static void on_pause_over(void *arg)
@@ -505,7 +528,7 @@ static void on_problem(struct call *call, int was_creating, struct kvs_slice bod
         pause_for(call, 0);
     } else if (strcmp(p.code, "table_not_found") == 0 && call->may_create && has_time(call, &p)) {
         call->has_created = 1;
-        request_send(call, "procedures.prepare");
+        request_send(call, PREPARE);
     } else if (is_passing(call, &p) && strcmp(p.code, "storage_failed") != 0 &&
                has_time(call, &p) && !is_unwanted(call)) {
         send_later(call);
@@ -601,7 +624,7 @@ static void request_send(struct call *call, const char *method)
     const struct kvs_host *host = host_of(call);
     struct kvs_request *req = &call->req;
 
-    call->state = strcmp(method, "procedures.prepare") == 0 ? CALL_CREATING : CALL_SENT;
+    call->state = method == PREPARE ? CALL_CREATING : CALL_SENT;
     if (request_route(call, method) != 0) {
         on_response(req);
         return;
@@ -630,9 +653,16 @@ static void number_text(uint32_t number, char to[NUMBER_TEXT_SIZE])
     to[text.len] = '\0';
 }
 
-void call_send(struct call *call)
+/* Writes the texts of the parameters, unless they are those of the last request. */
+static void params_prepare(struct call *call)
 {
-    KVS_ASSERT(host_of(call), call->state == CALL_IDLE);
+    const struct call_params now = {call->wait_ms, call->place, call->database, call->needs_all};
+
+    if (call->routed_method != NULL && memcmp(&now, &call->params, sizeof now) == 0) {
+        return;
+    }
+    call->params = now;
+    call->routed_method = NULL;
     table_name(call);
     if (call->wait_ms > 0) {
         (void)snprintf(call->wait_text, sizeof call->wait_text, "%" PRIu64 "ms", call->wait_ms);
@@ -641,6 +671,12 @@ void call_send(struct call *call)
         number_text(call->place.partition, call->partition_text);
         number_text(call->place.count, call->count_text);
     }
+}
+
+void call_send(struct call *call)
+{
+    KVS_ASSERT(host_of(call), call->state == CALL_IDLE);
+    params_prepare(call);
     call->first_ns = call->has_created = call->is_in_doubt = call->is_outdated = 0;
     if (call->is_delayed) {
         pause_for(call, 1);

@@ -14,6 +14,13 @@
 
 /* ---- call.c, inherit.c ----------------------------------------------------------------------- */
 
+/* What decides the parameters of a request. It has no padding. */
+struct call_params {
+    uint64_t wait_ms;
+    struct place place;
+    uint32_t database, needs_all;
+};
+
 /* A frame on its way to the leader of a partition and back. After a failure that may pass, it is
  * sent again for retry_timeout. A missing table is created. Once an attempt may have had an effect,
  * the call is in doubt: it keeps its bytes, its place and its number. Only its output ends the
@@ -68,6 +75,8 @@ struct call {
     struct kvs_timer *timer;
     char table[KVS_TABLE_NAME_SIZE_MAX + 1], wait_text[24];
     char partition_text[NUMBER_TEXT_SIZE], count_text[NUMBER_TEXT_SIZE];
+    struct call_params params; /* from which these texts were made */
+    const char *routed_method; /* for which req.args has them; or NULL */
 };
 
 struct call *call_new(struct conn *c);
