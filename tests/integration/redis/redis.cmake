@@ -7,7 +7,7 @@ if(TARGET transport-resp AND TARGET consensus-raft AND TARGET transport-rest)
   kvs_scripts(slots/partitions.py slots/splits.py LABELS short threads)
   if(NOT KVS_SANITIZE) # it measures the allocator
     kvs_scripts(restarts.py)
-    kvs_scripts(costs.py LABELS long TIMEOUT 1800)
+    kvs_scripts(costs/costs.py costs/request_costs.py LABELS long TIMEOUT 1800)
   endif()
   kvs_scripts(cluster.sh faults/failover.sh faults/loading.sh ALONE)
   add_test(NAME redis_failover_long

@@ -4,12 +4,12 @@
 bytes in its string. Where Redis documents a constant or logarithmic time, instructions and journal bytes must not follow the size.
 
     costs.py SOURCE_DIR BUILD_DIR [COMMAND..]      callgrind counts the instructions of the procedure"""
-import glob
 import os
 import re
-import shutil
 import sys
 
+sys.path.insert(0, os.path.dirname(os.path.dirname(__file__)))
+from counting import SLOW, instructions, journal_bytes, restart_counted
 from world import PATIENT, Error, Server, check
 
 SIZES, TIMES, FACTOR = (300, 30000), 8, 4
@@ -74,13 +74,9 @@ def fill(c, size):
 
 
 def counts(c):
-    """All so far. TIME makes callgrind write the instructions since the last one to a file."""
-    c("TIME")
-    for name in glob.glob(server.work + "/callgrind.*"):
-        with open(name, encoding="utf-8") as f:
-            totals["instructions"] += int(re.search(r"^totals: (\d+)", f.read(), re.M)[1])
-        os.unlink(name)
-    totals["journal bytes"] = int(server.metric("kvs_wal_write_bytes_total"))
+    """All so far."""
+    totals["instructions"] += instructions(server, c)
+    totals["journal bytes"] = journal_bytes(server)
     return dict(totals)
 
 
@@ -94,10 +90,7 @@ def cost(c, size, case):
     return {what: (count - before[what]) // TIMES for what, count in counts(c).items()}
 
 
-if shutil.which("valgrind") is None:
-    print("skipped: there is no valgrind")
-    sys.exit(77)
-server = Server(PATIENT, "plugins.service.metadata.session_timeout=10m", "plugins.service.storage.procedures.turn=1m")
+server = Server(PATIENT, *SLOW)
 for database, size in enumerate(SIZES):
     client = server.client()
     client("SELECT", database)
@@ -108,10 +101,7 @@ known = {row[0].decode().upper() for row in client("COMMAND") if any(f"@{group}"
 cases = [case.strip() for case in re.split("[;\n]", CASES) if case.strip()]
 missing = known - {case.split()[0] for case in cases} - set(OTHERS)
 check(len(known) > 100 and not missing, f"these commands have no case: {sorted(missing)}")
-server.stop()
-server.wrapper = ["valgrind", "-q", "--tool=callgrind", "--collect-atstart=no", "--toggle-collect=redis_run", "--dump-before=cmd_time",
-                  f"--callgrind-out-file={server.work}/callgrind"]
-server.start()
+restart_counted(server, "--collect-atstart=no", "--toggle-collect=redis_run")
 clients = [server.client() for _ in SIZES]
 clients[1]("SELECT", 1)
 totals, wrong = dict.fromkeys(SLACK, 0), []
