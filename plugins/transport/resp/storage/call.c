@@ -4,7 +4,6 @@
  *
  * Redis clients do not repeat a command after an error reply. So a frame is sent again from here,
  * until its table has a leader. If it may have had an effect, the leader knows it by its number. */
-#include <inttypes.h>
 #include <stdio.h>
 
 #include "../../../service/cut_off.h"
@@ -201,49 +200,6 @@ static struct kvs_slice header_of(struct kvs_request *req, const char *name, uin
                : kvs_slice(NULL, 0);
 }
 
-/* Returns the value of the parameter that begins like this name, or NULL if the call has none. */
-static const char *param_find(const struct call *call, const char *name, const char **ret_name)
-{
-    switch (name[0]) {
-    case 't':
-        *ret_name = "table";
-        return call->table;
-    case 'p':
-        *ret_name = name[1] == 'r' ? "procedure" : "partition";
-        return name[1] == 'r' ? "redis" : call->place.count > 1 ? call->partition_text : NULL;
-    case 'o':
-        *ret_name = "of";
-        return call->place.count > 1 ? call->count_text : NULL;
-    case 'a':
-        *ret_name = "acks";
-        return call->needs_all ? "all" : NULL;
-    default:
-        *ret_name = "wait";
-        return call->wait_ms > 0 ? call->wait_text : NULL;
-    }
-}
-
-static struct kvs_slice param_of(struct kvs_request *req, const char *name, uint32_t nth)
-{
-    const char *known, *value = param_find((struct call *)req, name, &known);
-
-    return value != NULL && nth == 0 && strcmp(name, known) == 0 ? kvs_slice_str(value)
-                                                                 : kvs_slice(NULL, 0);
-}
-
-static void table_name(struct call *call)
-{
-    const char *prefix = call->hub->resp->conf->table_prefix;
-    char text[NUMBER_TEXT_SIZE];
-    struct kvs_slice rest = call->database == CHANNELS_DB ? kvs_slice_str("channels")
-                                                          : integer_text(call->database, text);
-    struct kvs_writer w = kvs_write_begin(call->table, sizeof call->table);
-
-    kvs_write_bytes(&w, prefix, strlen(prefix));
-    kvs_write_bytes(&w, rest.ptr, rest.len);
-    kvs_write_u8(&w, 0);
-}
-
 static void on_response(struct kvs_request *req);
 
 /* Keeps `args`, which the next command of a connection can usually use again. */
@@ -268,7 +224,7 @@ static int request_route(struct call *call, const char *method)
     req->loop = call->hub->loop;
     req->method_name = method;
     req->header = authorization_of(call).len > 0 ? header_of : no_header;
-    req->param = param_of;
+    req->param = params_read;
     req->done = on_response;
     req->transport = "resp";
     req->peer = call->conn != NULL ? call->conn->peer : "";
@@ -293,7 +249,7 @@ static int covers_all_databases(struct call *call)
     for (call->database = 0;
          call->req.tables != NULL && call->database < call->hub->resp->conf->database_count;
          call->database++) {
-        table_name(call);
+        params_name_table(call);
         if (!kvs_table_in(call->req.tables, kvs_slice_str(call->table))) {
             return 0;
         }
@@ -307,7 +263,7 @@ const char *token_refusal(struct conn *c, struct identity *ret)
     struct remains remains;
     int is_known;
 
-    table_name(&call);
+    params_name_table(&call);
     /* A valid token may be for other databases than the selected one. */
     is_known = request_route(&call, READ) == 0 ||
                (call.req.response.status == 403 && call.req.caller != NULL);
@@ -336,7 +292,7 @@ void token_tables(struct conn *c, struct kvs_buf *b)
     struct remains remains;
     int is_admitted;
 
-    table_name(&call);
+    params_name_table(&call);
     is_admitted = request_route(&call, READ) == 0;
     kvs_buf_append_str(b, call.req.tables != NULL ? call.req.tables : is_admitted ? "*" : "");
     remains = remains_of(&call.req);
@@ -349,7 +305,7 @@ int token_may_read(struct conn *c, uint32_t database)
     struct remains remains;
     int rc;
 
-    table_name(&call);
+    params_name_table(&call);
     rc = request_route(&call, READ);
     remains = remains_of(&call.req);
     remains_free(&remains);
@@ -642,35 +598,6 @@ static void request_send(struct call *call, const char *method)
         kvs_arena_fail(&req->arena); /* so the host refuses it */
     }
     host->dispatch(host->ctx, req);
-}
-
-static void number_text(uint32_t number, char to[NUMBER_TEXT_SIZE])
-{
-    char room[NUMBER_TEXT_SIZE];
-    struct kvs_slice text = integer_text(number, room);
-
-    memcpy(to, text.ptr, text.len);
-    to[text.len] = '\0';
-}
-
-/* Writes the texts of the parameters, unless they are those of the last request. */
-static void params_prepare(struct call *call)
-{
-    const struct call_params now = {call->wait_ms, call->place, call->database, call->needs_all};
-
-    if (call->routed_method != NULL && memcmp(&now, &call->params, sizeof now) == 0) {
-        return;
-    }
-    call->params = now;
-    call->routed_method = NULL;
-    table_name(call);
-    if (call->wait_ms > 0) {
-        (void)snprintf(call->wait_text, sizeof call->wait_text, "%" PRIu64 "ms", call->wait_ms);
-    }
-    if (call->place.count > 1) {
-        number_text(call->place.partition, call->partition_text);
-        number_text(call->place.count, call->count_text);
-    }
 }
 
 void call_send(struct call *call)

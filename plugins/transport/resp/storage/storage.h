@@ -131,6 +131,14 @@ void token_tables(struct conn *c, struct kvs_buf *b);
 /* Whether the connection's token may read this table. */
 int token_may_read(struct conn *c, uint32_t database);
 
+/* ---- params.c -------------------------------------------------------------------------------- */
+
+/* Writes the texts of all parameters, unless they are those of the last request. */
+void params_prepare(struct call *call);
+void params_name_table(struct call *call); /* writes only that of the table */
+/* For kvs_request.param. */
+struct kvs_slice params_read(struct kvs_request *req, const char *name, uint32_t nth);
+
 /* ---- numbers.c ------------------------------------------------------------------------------- */
 
 void numbers_init(struct hub *hub); /* and the layouts */
