@@ -455,6 +455,51 @@ static void test_planner__new_table__in_proportion_to_free_memory(void **state)
     metadata_world_fini(&l.w);
 }
 
+static uint32_t sets_count(const struct meta_table *t)
+{
+    uint8_t is_seen[1u << 9] = {0};
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < t->spec.partitions; i++) {
+        uint32_t set = 0;
+
+        for (uint8_t r = 0; r < t->partitions[i].replica_count; r++) {
+            set |= 1u << t->partitions[i].replicas[r];
+        }
+        count += !is_seen[set];
+        is_seen[set] = 1;
+    }
+    return count;
+}
+
+/* With fewer peers, a server's fetches and syncs carry more writes. */
+static void test_planner__new_table_on_equal_servers__forms_groups_of_replicas(void **state)
+{
+    static struct life l;
+    struct plan plan;
+
+    (void)state;
+    for (uint32_t zone_count = 1; zone_count <= 3; zone_count += 2) {
+        life_begin(&l, 1);
+        for (uint32_t i = 0; i < 9; i++) {
+            l.limits[i] = 1024 * MIB;
+            command(&l, json_pack("{s:s, s:i, s:o, s:o, s:s}", "op", "node.register", "takeover", 0,
+                                  "id", json_sprintf("n%u", i), "rack",
+                                  json_sprintf("z%u", i * zone_count / 9), "incarnation", "1"));
+        }
+        table_add(&l, 18, 3);
+        assert_int_equal(sets_count(state_table(&l.w.s, "t1")), 3);
+        plan_for(&l, &(struct wish){.repairs = -1, .draft = {.partitions = 18, .factor = 3}},
+                 &plan);
+        command(&l, json_pack("{s:s, s:s, s:o, s:{s:s, s:i, s:i}}", "op", "table.create", "seed",
+                              "1", "placement", plan_placement(&plan), "body", "name", "t2",
+                              "partitions", 18, "replication_factor", 3));
+        assert_int_equal(sets_count(state_table(&l.w.s, "t2")), 3);
+        kvs_buf_fini(&plan.steps);
+        metadata_world_fini(&l.w);
+    }
+}
+
 /* The other empty node is too small, which the state machine does not know. */
 static void test_planner__receiver_is_lost__planned_anew_where_there_is_room(void **state)
 {
@@ -518,6 +563,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_planner__random_operations__goals_hold_after_each_move),
         cmocka_unit_test(test_planner__small_clusters__near_the_best_placement),
         cmocka_unit_test(test_planner__new_table__in_proportion_to_free_memory),
+        cmocka_unit_test(test_planner__new_table_on_equal_servers__forms_groups_of_replicas),
         cmocka_unit_test(test_planner__receiver_is_lost__planned_anew_where_there_is_room),
         cmocka_unit_test(test_planner__large_cluster__copies_only_to_the_new_server),
     };

@@ -2,7 +2,9 @@
  *
  * Chooses the nodes for a partition; see machine.h. Deterministic: the rack with the fewest
  * replicas of the partition, then the node with the fewest replicas, then the lowest slot. Only
- * active nodes are chosen, unless there are too few of them for a new table. */
+ * active nodes are chosen, unless there are too few of them for a new table.
+ *
+ * So equal nodes form groups that share all their partitions, which makes replication cheaper. */
 #include "machine.h"
 
 void placement_load(const struct meta_state *s, uint32_t load[META_NODE_MAX])
