@@ -4,7 +4,6 @@
  *
  * Redis clients do not repeat a command after an error reply. So a frame is sent again from here,
  * until its table has a leader. If it may have had an effect, the leader knows it by its number. */
-#include <inttypes.h>
 #include <stdio.h>
 
 #include "../../../service/cut_off.h"
@@ -18,6 +17,9 @@
     (1u << FRAME_PUBLISH | 1u << FRAME_SUBSCRIBER | 1u << FRAME_LEAVE | 1u << FRAME_INTENT |       \
      1u << FRAME_DOUBT | 1u << FRAME_RENEWAL)
 #define NOT_AUTHORIZED "NOAUTH Authentication required."
+
+static const char READ[] = "procedures.read", RUN[] = "procedures.run",
+                  PREPARE[] = "procedures.prepare";
 
 static void request_send(struct call *call, const char *method);
 
@@ -181,6 +183,14 @@ int call_is_too_new(const struct call *call)
 
 /* ---- requests -------------------------------------------------------------------------------- */
 
+static struct kvs_slice no_header(struct kvs_request *req, const char *name, uint32_t nth)
+{
+    (void)req;
+    (void)name;
+    (void)nth;
+    return kvs_slice(NULL, 0);
+}
+
 static struct kvs_slice header_of(struct kvs_request *req, const char *name, uint32_t nth)
 {
     struct kvs_slice authorization = authorization_of((struct call *)req);
@@ -190,50 +200,16 @@ static struct kvs_slice header_of(struct kvs_request *req, const char *name, uin
                : kvs_slice(NULL, 0);
 }
 
-/* Returns the value of the parameter that begins like this name, or NULL if the call has none. */
-static const char *param_find(const struct call *call, const char *name, const char **ret_name)
-{
-    switch (name[0]) {
-    case 't':
-        *ret_name = "table";
-        return call->table;
-    case 'p':
-        *ret_name = name[1] == 'r' ? "procedure" : "partition";
-        return name[1] == 'r' ? "redis" : call->place.count > 1 ? call->partition_text : NULL;
-    case 'o':
-        *ret_name = "of";
-        return call->place.count > 1 ? call->count_text : NULL;
-    case 'a':
-        *ret_name = "acks";
-        return call->needs_all ? "all" : NULL;
-    default:
-        *ret_name = "wait";
-        return call->wait_ms > 0 ? call->wait_text : NULL;
-    }
-}
-
-static struct kvs_slice param_of(struct kvs_request *req, const char *name, uint32_t nth)
-{
-    const char *known, *value = param_find((struct call *)req, name, &known);
-
-    return value != NULL && nth == 0 && strcmp(name, known) == 0 ? kvs_slice_str(value)
-                                                                 : kvs_slice(NULL, 0);
-}
-
-static void table_name(struct call *call)
-{
-    const char *prefix = call->hub->resp->conf->table_prefix;
-    char text[NUMBER_TEXT_SIZE];
-    struct kvs_slice rest = call->database == CHANNELS_DB ? kvs_slice_str("channels")
-                                                          : integer_text(call->database, text);
-    struct kvs_writer w = kvs_write_begin(call->table, sizeof call->table);
-
-    kvs_write_bytes(&w, prefix, strlen(prefix));
-    kvs_write_bytes(&w, rest.ptr, rest.len);
-    kvs_write_u8(&w, 0);
-}
-
 static void on_response(struct kvs_request *req);
+
+/* Keeps `args`, which the next command of a connection can usually use again. */
+static void request_clear(struct kvs_request *req)
+{
+    size_t begin = offsetof(struct kvs_request, args), end = begin + sizeof req->args;
+
+    memset(req, 0, begin);
+    memset((char *)req + end, 0, sizeof *req - end);
+}
 
 /* Returns 0 if the request may be dispatched. Otherwise it has its response. */
 static int request_route(struct call *call, const char *method)
@@ -242,17 +218,20 @@ static int request_route(struct call *call, const char *method)
     struct kvs_request *req = &call->req;
     int rc;
 
-    *req = (struct kvs_request){.magic = KVS_REQUEST_MAGIC,
-                                .size = sizeof *req,
-                                .loop = call->hub->loop,
-                                .method_name = method,
-                                .header = header_of,
-                                .param = param_of,
-                                .done = on_response,
-                                .transport = "resp",
-                                .peer = call->conn != NULL ? call->conn->peer : ""};
+    request_clear(req);
+    req->magic = KVS_REQUEST_MAGIC;
+    req->size = sizeof *req;
+    req->loop = call->hub->loop;
+    req->method_name = method;
+    req->header = authorization_of(call).len > 0 ? header_of : no_header;
+    req->param = params_read;
+    req->done = on_response;
+    req->transport = "resp";
+    req->peer = call->conn != NULL ? call->conn->peer : "";
+    req->flags = method == call->routed_method ? KVS_REQUEST_SAME_ARGS : 0;
     kvs_arena_init(&req->arena, host, NULL, 0);
     rc = host->route(host->ctx, req);
+    call->routed_method = rc == 0 && call->wait_ms == 0 ? method : NULL;
     if (rc != 0 && req->response.status == 429 && req->access == KVS_ACCESS_NONE) {
         req->response.status = 401; /* one wrong token of many: waiting does not make it right */
     }
@@ -270,7 +249,7 @@ static int covers_all_databases(struct call *call)
     for (call->database = 0;
          call->req.tables != NULL && call->database < call->hub->resp->conf->database_count;
          call->database++) {
-        table_name(call);
+        params_name_table(call);
         if (!kvs_table_in(call->req.tables, kvs_slice_str(call->table))) {
             return 0;
         }
@@ -284,9 +263,9 @@ const char *token_refusal(struct conn *c, struct identity *ret)
     struct remains remains;
     int is_known;
 
-    table_name(&call);
+    params_name_table(&call);
     /* A valid token may be for other databases than the selected one. */
-    is_known = request_route(&call, "procedures.read") == 0 ||
+    is_known = request_route(&call, READ) == 0 ||
                (call.req.response.status == 403 && call.req.caller != NULL);
     if (ret != NULL) {
         ret->has_token = call.req.caller != NULL;
@@ -313,8 +292,8 @@ void token_tables(struct conn *c, struct kvs_buf *b)
     struct remains remains;
     int is_admitted;
 
-    table_name(&call);
-    is_admitted = request_route(&call, "procedures.read") == 0;
+    params_name_table(&call);
+    is_admitted = request_route(&call, READ) == 0;
     kvs_buf_append_str(b, call.req.tables != NULL ? call.req.tables : is_admitted ? "*" : "");
     remains = remains_of(&call.req);
     remains_free(&remains);
@@ -326,8 +305,8 @@ int token_may_read(struct conn *c, uint32_t database)
     struct remains remains;
     int rc;
 
-    table_name(&call);
-    rc = request_route(&call, "procedures.read");
+    params_name_table(&call);
+    rc = request_route(&call, READ);
     remains = remains_of(&call.req);
     remains_free(&remains);
     return rc == 0;
@@ -337,7 +316,7 @@ int token_may_read(struct conn *c, uint32_t database)
 
 static void frame_send(struct call *call)
 {
-    request_send(call, call->may_write ? "procedures.run" : "procedures.read");
+    request_send(call, call->may_write ? RUN : READ);
 }
 
 static void on_pause_over(void *arg)
@@ -505,7 +484,7 @@ static void on_problem(struct call *call, int was_creating, struct kvs_slice bod
         pause_for(call, 0);
     } else if (strcmp(p.code, "table_not_found") == 0 && call->may_create && has_time(call, &p)) {
         call->has_created = 1;
-        request_send(call, "procedures.prepare");
+        request_send(call, PREPARE);
     } else if (is_passing(call, &p) && strcmp(p.code, "storage_failed") != 0 &&
                has_time(call, &p) && !is_unwanted(call)) {
         send_later(call);
@@ -601,7 +580,7 @@ static void request_send(struct call *call, const char *method)
     const struct kvs_host *host = host_of(call);
     struct kvs_request *req = &call->req;
 
-    call->state = strcmp(method, "procedures.prepare") == 0 ? CALL_CREATING : CALL_SENT;
+    call->state = method == PREPARE ? CALL_CREATING : CALL_SENT;
     if (request_route(call, method) != 0) {
         on_response(req);
         return;
@@ -621,26 +600,10 @@ static void request_send(struct call *call, const char *method)
     host->dispatch(host->ctx, req);
 }
 
-static void number_text(uint32_t number, char to[NUMBER_TEXT_SIZE])
-{
-    char room[NUMBER_TEXT_SIZE];
-    struct kvs_slice text = integer_text(number, room);
-
-    memcpy(to, text.ptr, text.len);
-    to[text.len] = '\0';
-}
-
 void call_send(struct call *call)
 {
     KVS_ASSERT(host_of(call), call->state == CALL_IDLE);
-    table_name(call);
-    if (call->wait_ms > 0) {
-        (void)snprintf(call->wait_text, sizeof call->wait_text, "%" PRIu64 "ms", call->wait_ms);
-    }
-    if (call->place.count > 1) {
-        number_text(call->place.partition, call->partition_text);
-        number_text(call->place.count, call->count_text);
-    }
+    params_prepare(call);
     call->first_ns = call->has_created = call->is_in_doubt = call->is_outdated = 0;
     if (call->is_delayed) {
         pause_for(call, 1);

@@ -14,6 +14,13 @@
 
 /* ---- call.c, inherit.c ----------------------------------------------------------------------- */
 
+/* What decides the parameters of a request. It has no padding. */
+struct call_params {
+    uint64_t wait_ms;
+    struct place place;
+    uint32_t database, needs_all;
+};
+
 /* A frame on its way to the leader of a partition and back. After a failure that may pass, it is
  * sent again for retry_timeout. A missing table is created. Once an attempt may have had an effect,
  * the call is in doubt: it keeps its bytes, its place and its number. Only its output ends the
@@ -68,6 +75,8 @@ struct call {
     struct kvs_timer *timer;
     char table[KVS_TABLE_NAME_SIZE_MAX + 1], wait_text[24];
     char partition_text[NUMBER_TEXT_SIZE], count_text[NUMBER_TEXT_SIZE];
+    struct call_params params; /* from which these texts were made */
+    const char *routed_method; /* for which req.args has them; or NULL */
 };
 
 struct call *call_new(struct conn *c);
@@ -121,6 +130,14 @@ void token_tables(struct conn *c, struct kvs_buf *b);
 
 /* Whether the connection's token may read this table. */
 int token_may_read(struct conn *c, uint32_t database);
+
+/* ---- params.c -------------------------------------------------------------------------------- */
+
+/* Writes the texts of all parameters, unless they are those of the last request. */
+void params_prepare(struct call *call);
+void params_name_table(struct call *call); /* writes only that of the table */
+/* For kvs_request.param. */
+struct kvs_slice params_read(struct kvs_request *req, const char *name, uint32_t nth);
 
 /* ---- numbers.c ------------------------------------------------------------------------------- */
 
