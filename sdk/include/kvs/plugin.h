@@ -48,7 +48,7 @@
  *        host->reload_on_change. KVS_CAP_ANY_THREAD.
  *   1.5  kvs/levels.h. host->clock_zero_ms. `salvage_remains` of persistence plugins, `mend` of
  *        procedures. kvs_credential_remove. `flags` of codecs. `streams` of services.
- *        host->memory_max. KVS_REQUEST_TIMED. KVS_UPKEEP_AT_LEISURE.
+ *        host->memory_max. KVS_REQUEST_TIMED and _SAME_ARGS. KVS_UPKEEP_AT_LEISURE.
  *        kvs_request.sequence and .forward_arg, kvs_txn.repeated_after_ns and .advise_split. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
