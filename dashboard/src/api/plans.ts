@@ -8,6 +8,7 @@ import { route, text } from '../lib/route.ts';
 import { callJson, Problem } from './http.ts';
 import { usePoll, type Answer } from './poll.ts';
 import { isDatabase } from './redis/procedure.ts';
+import { relocateCollections } from './redis/relocate.ts';
 import type { Table } from './types.ts';
 
 /* Differences from now. */
@@ -63,7 +64,7 @@ async function planBalance(): Promise<Plan> {
   };
 }
 
-interface Split {
+interface SplitPlan {
   servers: { name: string; replicas: number; bytes: number }[];
 }
 
@@ -81,9 +82,17 @@ async function planSplit(name: string, partitions: number): Promise<Plan> {
   if (obstacleToSplit(table)) {
     throw new Problem({ code: 'page', detail: obstacleToSplit(table) });
   }
-  const { servers } = await callJson<Split>('PATCH', `${path}?dry_run=true`, { json });
+  const { servers } = await callJson<SplitPlan>('PATCH', `${path}?dry_run=true`, { json });
   const size = bytes(servers.reduce((n, s) => n + s.bytes, 0));
   const loses = table.partitions === 1 && table.slots !== 'on';
+  const relocates = isDatabase(name);
+
+  async function run(): Promise<void> {
+    if (relocates) {
+      await relocateCollections(table);
+    }
+    await callJson('PATCH', path, { json });
+  }
 
   if (servers.length === 0) {
     return { text: `${name} already has ${many(partitions, 'partition')}.`, changes: new Map() };
@@ -93,9 +102,14 @@ async function planSplit(name: string, partitions: number): Promise<Plan> {
       `Splitting ${name} into ${partitions} partitions builds a second copy of it (${size}), and then deletes the first.`,
       'It ends with a pause like a failover, and only a restore can undo it.',
       ...(loses ? ['Atomic batches and procedures will need a partition key.'] : []),
+      ...(relocates
+        ? [
+            'Keep this page open until the split is listed: some large collections may have to be rewritten first.',
+          ]
+        : []),
     ].join(' '),
     changes: new Map(servers.map((s) => [s.name, { ...s, leaders: 0 }])),
-    start: { label: 'Start the split', run: () => callJson('PATCH', path, { json }) },
+    start: { label: 'Start the split', run },
   };
 }
 

@@ -201,7 +201,12 @@ describe.each(DATABASES)('with $partitions partitions', ({ name }) => {
 
 test('a database is split once it has slots, and its keys can still be read', async () => {
   await stage.ask('/v1/tables', 'POST', { name: 'redis-2', partitions: 1 });
+  const members = Array.from({ length: 300 }, (_, i) => `member-${i}`);
+  const lists = Array.from({ length: 20 }, (_, i) => `renamed:${i}`); // too many for one frame
+
   redis('redis-2', 'HSET foo name Ann', 'RPUSH b x');
+  // Renamed across slots, their members are misplaced like those that 0.5 has written.
+  redis('redis-2', ...lists.flatMap((l) => [`RPUSH old ${members.join(' ')}`, `RENAME old ${l}`]));
   const { page, errors } = await stage.open('operator', 'tables?table=redis-2');
 
   await button(page, 'Split').click();
@@ -213,10 +218,21 @@ test('a database is split once it has slots, and its keys can still be read', as
   await page.locator('.settings-list').getByText('on: one {tag}').waitFor();
   await button(page, 'Split').click();
   await button(page, 'Show the plan').click();
+  await stage.ask('/v1/tables/redis-2', 'PATCH', { max_items: 1 });
   await button(page, 'Start the split').click();
+  await page
+    .getByRole('alert')
+    .getByText(/cannot be split: .*while moving key 'renamed:/)
+    .waitFor();
+  await stage.ask('/v1/tables/redis-2', 'PATCH', { max_items: 0 });
+  await button(page, 'Start the split').click();
+  await page.waitForURL(/#overview$/);
   await page.goto(stage.address('items?table=redis-2&key=foo'));
   await page.getByRole('link', { name: 'redis-2/1' }).waitFor();
   await page.getByRole('cell', { name: 'Ann' }).waitFor();
   await page.getByRole('link', { name: /^b list 1 element/ }).waitFor();
+  for (const list of lists) {
+    expect(redis('redis-2', `LRANGE ${list} 0 -1`)).toBe(members.join('\n'));
+  }
   expect(errors).toEqual([]);
 });

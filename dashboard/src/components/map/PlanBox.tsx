@@ -36,7 +36,7 @@ export function PlanBox({ answer: { data, error } }: { answer: Answer<Plan> }) {
               })
             }
           >
-            {start.label}
+            {action.busy ? 'Starting …' : start.label}
           </button>
         )}
         <a class="btn" href={href('overview')}>
