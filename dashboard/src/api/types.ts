@@ -101,6 +101,13 @@ export interface Index {
   path?: string;
 }
 
+export interface Split {
+  partitions: number;
+  state: 'copying' | 'switching';
+  progress: number; // of the slowest server, from 0 to 1
+  servers: { name: string; replicas: number }[]; // that get the new partitions
+}
+
 export interface Table {
   id: number;
   name: string;
@@ -119,7 +126,7 @@ export interface Table {
   durability?: 'interval'; // absent: always
   split_above_bytes?: number;
   slots?: 'off' | 'warn' | 'on';
-  split?: { partitions: number; state: 'copying' | 'switching'; progress: number };
+  split?: Split;
   unclean_recovery: 'manual' | 'balanced' | 'proactive';
   indexes: Index[];
   created_at: number;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * A cluster of a hundred servers in three zones, as the API would describe it. One server is down,
- * and its replicas are being replaced. */
+ * and its replicas are being replaced. A table is being split. */
 import type { Page } from 'playwright-core';
 import type { Cluster, ClusterMap, Job, Node, Quorum, Table } from '../../src/api/types.ts';
 
@@ -47,6 +47,14 @@ const tables = TABLES.map(
     ({ id, name, partitions: 96, replication_factor: 3, min_in_sync_replicas: 2 }) as Table,
 );
 
+const splitTable: Table = {
+  ...tables[2]!,
+  split: {
+    ...{ partitions: 192, state: 'copying', progress: 0.4 },
+    servers: nodes.slice(52).map(({ id }) => ({ name: id, replicas: 12 })),
+  },
+};
+
 const ANSWERS: Record<string, object> = {
   '/v1/metadata': { version: 1, members, nodes, tables, partitions } satisfies ClusterMap,
   '/v1/nodes': { nodes },
@@ -57,7 +65,7 @@ const ANSWERS: Record<string, object> = {
     nodes: { total: 100, active: 99 },
     tables: { total: tables.length },
     partitions: { total: 768, offline: 0, under_replicated: 24, under_min_isr: 0, moving: 3 },
-    jobs_running: 1,
+    jobs_running: 2,
   } satisfies Cluster,
   '/v1/quorum': {
     ...{ leader: 'metadata-2', term: 1, id: 'metadata-2', state: 'leader' },
@@ -80,8 +88,18 @@ const ANSWERS: Record<string, object> = {
         progress: { total: 24, left: 15 },
         created_at: Date.now() - 120_000,
       },
+      {
+        id: 2,
+        kind: 'split',
+        table: splitTable.name,
+        partitions: 192,
+        state: 'running',
+        progress: { total: 100, left: 60 },
+        created_at: Date.now() - 60_000,
+      },
     ] satisfies Job[],
   },
+  [`/v1/tables/${splitTable.name}`]: splitTable,
   '/v1/tables/sessions/partitions': { partitions: [] },
 };
 

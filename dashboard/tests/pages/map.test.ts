@@ -21,6 +21,8 @@ test('a hundred servers can be told apart, and what is wrong or moving stands ou
     .waitFor();
   await page.getByText('9 of 24 replicas moved').waitFor();
   await tile('metadata-2').waitFor();
+  await tile('storage-53').getByText('split: +12').waitFor();
+  expect(await page.locator('.tile [role=progressbar][aria-valuenow="40"]').count()).toBe(48);
   expect(await page.getByRole('group', { name: 'eu-west-1a' }).getByRole('link').count()).toBe(35);
   expect(await page.locator('.tile:not([data-health=info])').allInnerTexts()).toEqual([
     `${LOST}\nDown for 12 min`,
@@ -42,4 +44,9 @@ test('a hundred servers can be told apart, and what is wrong or moving stands ou
   expect(errors).toEqual([]);
 });
 
-testLooks('a hundred servers', stage, [['overview?hundred=1', '.legend a >> nth=0']], mockHundred);
+testLooks(
+  'a hundred servers',
+  stage,
+  [['overview?hundred=1', '.map:has(.legend a) .tile .progress >> nth=0']],
+  mockHundred,
+);

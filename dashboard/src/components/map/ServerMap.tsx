@@ -6,7 +6,7 @@ import { useTableMemory } from '../../api/history.ts';
 import { usePlan, type Plan } from '../../api/plans.ts';
 import { usePoll } from '../../api/poll.ts';
 import { useQuorum } from '../../api/quorum.ts';
-import type { Cluster, ClusterMap, Node } from '../../api/types.ts';
+import type { Cluster, ClusterMap, Job, Node, Table } from '../../api/types.ts';
 import { may } from '../../lib/access.ts';
 import {
   layoutOf,
@@ -99,15 +99,24 @@ function Legend({ layout, scale, onPoint }: LegendProps) {
   );
 }
 
+/* The table that is being split; there is at most one. */
+function useSplitTable(): Table | undefined {
+  const jobs = usePoll<{ jobs: Job[] }>('/v1/jobs').data?.jobs;
+  const name = jobs?.find((j) => j.kind === 'split' && j.state === 'running')?.table;
+
+  return usePoll<Table>(name ? `/v1/tables/${name}` : null).data;
+}
+
 export function ServerMap({ cluster, map }: { cluster: Cluster; map: ClusterMap }) {
   const nodes = usePoll<{ nodes: Node[] }>('/v1/nodes').data?.nodes ?? map.nodes;
   const quorum = useQuorum().data;
   const memory = useTableMemory(map);
+  const splitTable = useSplitTable();
   const answer = usePlan();
   const [pointed, setPointed] = useState<number | undefined>();
   const layout = useMemo(
-    () => layoutOf({ map, nodes, quorum, memory }),
-    [map, nodes, quorum, memory],
+    () => layoutOf({ map, nodes, quorum, memory, splitTable }),
+    [map, nodes, quorum, memory, splitTable],
   );
   const plan = answer?.error ? undefined : answer?.data;
   const sizes = layout.zones.flatMap((zone) =>

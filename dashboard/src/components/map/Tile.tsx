@@ -2,7 +2,13 @@
  *
  * One server on the map. */
 import type { Change } from '../../api/plans.ts';
-import { otherBytes, type Layout, type Server, type Storage } from '../../lib/cluster/layout.ts';
+import {
+  otherBytes,
+  type Layout,
+  type Portion,
+  type Server,
+  type Storage,
+} from '../../lib/cluster/layout.ts';
 import { bytes, count, many } from '../../lib/format.ts';
 import { href } from '../../lib/route.ts';
 import { Health, Icon } from '../Icon.tsx';
@@ -24,6 +30,8 @@ const movesText = ({ arriving, leaving }: Storage) =>
   [arriving && `${count(arriving)} arriving`, leaving && `${count(leaving)} leaving`]
     .filter(Boolean)
     .join(', ');
+
+const splitText = (p: Portion) => `Split of ${p.table}: ${many(p.replicas, 'replica')} arriving`;
 
 /* The most important part first. */
 const changeTexts = (c: Change): string[] => [
@@ -53,6 +61,16 @@ function Memory({ s, look, change }: { s: Storage; look: Look; change: number })
   );
 }
 
+function SplitProgress({ split }: { split: Portion }) {
+  const percent = Math.round(split.progress * 100);
+
+  return (
+    <div class="progress" role="progressbar" aria-label="Split" aria-valuenow={percent}>
+      <i style={{ width: `${percent}%` }} />
+    </div>
+  );
+}
+
 function tooltip({ id, standing, vote, down }: Server, s: Storage, look: Look, more: string[]) {
   const tables = look.tables.flatMap((t, i) =>
     s.tables[i] ? [`${t.name}: ${bytes(s.tables[i])}`] : [],
@@ -68,7 +86,7 @@ function Brief({ server, s, planned }: { server: Server; s: Storage; planned?: s
   if (server.standing.severity !== 'info') {
     return <strong>{server.standing.text}</strong>;
   }
-  const news = planned ?? movesText(s);
+  const news = planned || movesText(s) || (s.split && `split: +${count(s.split.replicas)}`);
 
   return <small class={news ? 'news' : ''}>{news || many(s.leaders, 'leader')}</small>;
 }
@@ -112,7 +130,11 @@ export function Tile({ server, look, change }: Props) {
       class="tile"
       href={href('storage', { server: id })}
       {...common}
-      title={tooltip(server, s, look, [movesText(s), planned.join(', ')])}
+      title={tooltip(server, s, look, [
+        movesText(s),
+        s.split ? splitText(s.split) : '',
+        planned.join(', '),
+      ])}
     >
       <span class="tile-name">
         {name}
@@ -130,8 +152,10 @@ export function Tile({ server, look, change }: Props) {
           </small>
           {movesText(s) && <small class="news">Replicas: {movesText(s)}</small>}
           {planned.length > 0 && <small class="news">{planned.join(', ')}</small>}
+          {s.split && <small class="news">{splitText(s.split)}</small>}
         </>
       )}
+      {s.split && !server.down && <SplitProgress split={s.split} />}
     </a>
   );
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * What the map on the overview shows: the servers of each zone, and what each one holds. */
-import type { Cluster, ClusterMap, Node, Quorum } from '../../api/types.ts';
+import type { Cluster, ClusterMap, Node, Quorum, Table } from '../../api/types.ts';
 import { sizeTicks } from '../charts/scale.ts';
 import { loadsOf, partitionsOf, standing, type Standing } from './map.ts';
 
@@ -9,6 +9,13 @@ export const COLOURS = 6; // tables with a colour of their own; the smaller ones
 const VISIBLE = 0.2; // if no server uses this share of its limit, bars are scaled to the fullest
 
 export type TableBytes = Map<string, number>;
+
+/* What a server gets from the split that is running. */
+export interface Portion {
+  table: string;
+  replicas: number;
+  progress: number; // of the whole split
+}
 
 export interface Storage {
   bytes: number;
@@ -18,6 +25,7 @@ export interface Storage {
   replicas: number;
   arriving: number; // replicas
   leaving: number;
+  split: Portion | undefined;
 }
 
 export interface Server {
@@ -46,6 +54,7 @@ export interface Sources {
   nodes: Node[];
   quorum: Quorum | undefined;
   memory: Map<string, TableBytes> | undefined; // by server
+  splitTable: Table | undefined;
 }
 
 const collator = new Intl.Collator('en', { numeric: true });
@@ -71,7 +80,24 @@ function largest({ map, memory }: Sources): Layout['tables'] {
     .sort((a, b) => collator.compare(a.name, b.name));
 }
 
-function storageServers({ map, nodes, memory }: Sources, tables: Layout['tables']): Server[] {
+function portionOf(table: Table | undefined, id: string): Portion | undefined {
+  const split = table?.split;
+  const server = split?.servers.find((s) => s.name === id);
+
+  if (!table || !split || !server) {
+    return undefined;
+  }
+  return {
+    table: table.name,
+    replicas: server.replicas,
+    progress: split.state === 'switching' ? 1 : split.progress,
+  };
+}
+
+function storageServers(
+  { map, nodes, memory, splitTable }: Sources,
+  tables: Layout['tables'],
+): Server[] {
   const loads = loadsOf(partitionsOf(map));
   const arriving = tally(map.partitions.flatMap((p) => p.adding));
   const leaving = tally(map.partitions.flatMap((p) => p.removing));
@@ -94,6 +120,7 @@ function storageServers({ map, nodes, memory }: Sources, tables: Layout['tables'
         replicas: load.leads + load.follows + load.out,
         arriving: arriving.get(n.id) ?? 0,
         leaving: leaving.get(n.id) ?? 0,
+        split: portionOf(splitTable, n.id),
       },
     };
   });

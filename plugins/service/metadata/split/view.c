@@ -3,16 +3,36 @@
  * What clients and storage servers see of a split; see split.h. */
 #include "metadata.h"
 
+/* The servers that get new partitions, with their numbers of replicas. */
+static json_t *receivers_view(const struct meta_state *s)
+{
+    uint32_t counts[META_NODE_MAX] = {0};
+    json_t *list = json_array();
+
+    for (uint32_t i = 0; i < s->split.partitions; i++) {
+        for (uint8_t r = 0; r < s->split.replicas[i].count; r++) {
+            counts[s->split.replicas[i].at[r]]++;
+        }
+    }
+    for (uint32_t slot = 0; slot < s->node_count; slot++) {
+        if (counts[slot] > 0) {
+            (void)json_array_append_new(list, json_pack("{s:s, s:I}", "name", s->nodes[slot].id,
+                                                        "replicas", (json_int_t)counts[slot]));
+        }
+    }
+    return list;
+}
+
 json_t *split_table_view(const struct meta_state *s, const struct meta_table *t)
 {
     json_t *o = table_view(t);
 
     if (s->split.table == t->id) {
-        (void)json_object_set_new(o, "split",
-                                  json_pack("{s:I, s:s, s:f}", "partitions",
-                                            (json_int_t)s->split.partitions, "state",
-                                            s->split.freeze != 0 ? "switching" : "copying",
-                                            "progress", s->split.percent / 100.0));
+        (void)json_object_set_new(
+            o, "split",
+            json_pack("{s:I, s:s, s:f, s:o}", "partitions", (json_int_t)s->split.partitions,
+                      "state", s->split.freeze != 0 ? "switching" : "copying", "progress",
+                      s->split.percent / 100.0, "servers", receivers_view(s)));
     }
     return o;
 }
