@@ -45,10 +45,13 @@ async function lookAt(page: Page, there: string): Promise<string[]> {
 
   await page.locator(there).waitFor();
   await page.locator('[aria-busy=true]').waitFor({ state: 'detached' });
-  const { theme, width, over } = await page.evaluate(() => ({
+  const { theme, width, over, detailOver } = await page.evaluate(() => ({
     theme: document.documentElement.dataset['theme'],
     width: innerWidth,
     over: document.documentElement.scrollWidth - document.documentElement.clientWidth,
+    detailOver: [...document.querySelectorAll('.detail')].some(
+      (e) => e.scrollWidth > e.clientWidth,
+    ),
   }));
 
   if (PICTURES) {
@@ -65,6 +68,7 @@ async function lookAt(page: Page, there: string): Promise<string[]> {
       .map((v) => `${address}: ${v.id}: ${v.nodes.map((n) => n.html).join(' ')}`),
     ...(await cutTexts(page)).map((text) => `${address}: no room for ${text}`),
     ...(over > 0 ? [`${address}: ${over} pixels wider than the window`] : []),
+    ...(detailOver ? [`${address}: the details scroll sideways`] : []),
   ];
 }
 

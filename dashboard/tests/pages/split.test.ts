@@ -6,7 +6,7 @@ import { beforeAll, expect, test } from 'vitest';
 import type { Node, Table } from '../../src/api/types.ts';
 import { closePages, startCluster, until } from './harness.ts';
 import { testLooks } from './look.ts';
-import { Stage } from './stage.ts';
+import { button, Stage } from './stage.ts';
 
 const PATH = '/v1/tables/orders';
 const RECEIVERS = ['storage-2', 'storage-3'];
@@ -33,6 +33,13 @@ testLooks('a running split', stage, [
   ['tables?table=orders&split=1', '.plot canvas >> nth=2'],
 ]);
 
+test('the page of the table offers nothing that a split forbids', async () => {
+  const { page } = await stage.open('operator', 'tables?table=orders');
+
+  await page.getByText('Its settings cannot change meanwhile').waitFor();
+  expect(await button(page, 'Change').or(button(page, 'Split')).count()).toBe(0);
+});
+
 test('the map shows which servers get the new partitions, until the split ends', async () => {
   const { page, errors } = await stage.open('viewer', 'overview');
   const tile = (id: string) => page.locator(`[data-tile=${id}]`);
@@ -44,6 +51,7 @@ test('the map shows which servers get the new partitions, until the split ends',
     expect(Number(await line.getAttribute('aria-valuenow'))).toBeGreaterThan(0);
   }
   expect(await tile('storage-1').innerText()).not.toContain('Split');
+  await page.locator('.legend').getByText('other, with the copy of orders').waitFor();
 
   await setRate(0);
   await tile('storage-1').getByText('0 leaders, 0 replicas').waitFor();

@@ -67,12 +67,14 @@ function ZoneBox({ zone, titled, look, plan }: ZoneProps) {
 interface LegendProps {
   layout: Layout;
   scale: number;
+  splitTable: Table | undefined;
   onPoint: (colour: number | undefined) => void;
 }
 
 /* Pointing at a table shows where it is. */
-function Legend({ layout, scale, onPoint }: LegendProps) {
+function Legend({ layout, scale, splitTable, onPoint }: LegendProps) {
   const named = layout.tables.reduce((n, t) => n + t.bytes, 0);
+  const other = splitTable ? `other, with the copy of ${splitTable.name}` : 'other';
 
   return (
     <p class="legend" onPointerLeave={() => onPoint(undefined)}>
@@ -91,7 +93,7 @@ function Legend({ layout, scale, onPoint }: LegendProps) {
       {layout.otherBytes > named * NOISE && (
         <span>
           <i data-colour="other" />
-          {layout.tables.length > 0 ? 'other' : 'memory'} <small>{bytes(layout.otherBytes)}</small>
+          {layout.tables.length > 0 ? other : 'memory'} <small>{bytes(layout.otherBytes)}</small>
         </span>
       )}
       <span class="scale">A full bar is {bytes(scale)} of memory.</span>
@@ -132,7 +134,9 @@ export function ServerMap({ cluster, map }: { cluster: Cluster; map: ClusterMap 
     dense: layout.storageCount > ROOMY_MAX,
   };
   const titled = layout.zones.some((zone) => zone.name);
-  const legend = <Legend layout={layout} scale={look.scale} onPoint={setPointed} />;
+  const legend = (
+    <Legend layout={layout} scale={look.scale} splitTable={splitTable} onPoint={setPointed} />
+  );
 
   if (layout.storageCount === 0) {
     return null;

@@ -152,7 +152,7 @@ export function TableDetail({ table }: { table: Table }) {
           {table.split.state === 'switching'
             ? 'switching over'
             : `${Math.round(table.split.progress * 100)} % copied`}
-          .
+          . Its settings cannot change meanwhile.
         </p>
       )}
       {mode.value !== 'change' && <Facts table={table} />}
@@ -164,10 +164,12 @@ export function TableDetail({ table }: { table: Table }) {
           {may('operator') && (
             <>
               <BackupButton table={table} />
-              <button class="btn" onClick={() => (mode.value = 'change')}>
-                <Icon name="edit" />
-                Change
-              </button>
+              {!table.split && (
+                <button class="btn" onClick={() => (mode.value = 'change')}>
+                  <Icon name="edit" />
+                  Change
+                </button>
+              )}
               {!table.split && splitCounts(table).length > 0 && (
                 <button class="btn" onClick={() => (mode.value = 'split')}>
                   Split
