@@ -6,7 +6,7 @@ import { useTableMemory } from '../../api/history.ts';
 import { usePlan, type Plan } from '../../api/plans.ts';
 import { usePoll } from '../../api/poll.ts';
 import { useQuorum } from '../../api/quorum.ts';
-import type { Cluster, ClusterMap, Node } from '../../api/types.ts';
+import type { Cluster, ClusterMap, Job, Node, Table } from '../../api/types.ts';
 import { may } from '../../lib/access.ts';
 import {
   layoutOf,
@@ -67,12 +67,14 @@ function ZoneBox({ zone, titled, look, plan }: ZoneProps) {
 interface LegendProps {
   layout: Layout;
   scale: number;
+  splitTable: Table | undefined;
   onPoint: (colour: number | undefined) => void;
 }
 
 /* Pointing at a table shows where it is. */
-function Legend({ layout, scale, onPoint }: LegendProps) {
+function Legend({ layout, scale, splitTable, onPoint }: LegendProps) {
   const named = layout.tables.reduce((n, t) => n + t.bytes, 0);
+  const other = splitTable ? `other, with the copy of ${splitTable.name}` : 'other';
 
   return (
     <p class="legend" onPointerLeave={() => onPoint(undefined)}>
@@ -91,7 +93,7 @@ function Legend({ layout, scale, onPoint }: LegendProps) {
       {layout.otherBytes > named * NOISE && (
         <span>
           <i data-colour="other" />
-          {layout.tables.length > 0 ? 'other' : 'memory'} <small>{bytes(layout.otherBytes)}</small>
+          {layout.tables.length > 0 ? other : 'memory'} <small>{bytes(layout.otherBytes)}</small>
         </span>
       )}
       <span class="scale">A full bar is {bytes(scale)} of memory.</span>
@@ -99,15 +101,24 @@ function Legend({ layout, scale, onPoint }: LegendProps) {
   );
 }
 
+/* The table that is being split; there is at most one. */
+function useSplitTable(): Table | undefined {
+  const jobs = usePoll<{ jobs: Job[] }>('/v1/jobs').data?.jobs;
+  const name = jobs?.find((j) => j.kind === 'split' && j.state === 'running')?.table;
+
+  return usePoll<Table>(name ? `/v1/tables/${name}` : null).data;
+}
+
 export function ServerMap({ cluster, map }: { cluster: Cluster; map: ClusterMap }) {
   const nodes = usePoll<{ nodes: Node[] }>('/v1/nodes').data?.nodes ?? map.nodes;
   const quorum = useQuorum().data;
   const memory = useTableMemory(map);
+  const splitTable = useSplitTable();
   const answer = usePlan();
   const [pointed, setPointed] = useState<number | undefined>();
   const layout = useMemo(
-    () => layoutOf({ map, nodes, quorum, memory }),
-    [map, nodes, quorum, memory],
+    () => layoutOf({ map, nodes, quorum, memory, splitTable }),
+    [map, nodes, quorum, memory, splitTable],
   );
   const plan = answer?.error ? undefined : answer?.data;
   const sizes = layout.zones.flatMap((zone) =>
@@ -123,7 +134,9 @@ export function ServerMap({ cluster, map }: { cluster: Cluster; map: ClusterMap 
     dense: layout.storageCount > ROOMY_MAX,
   };
   const titled = layout.zones.some((zone) => zone.name);
-  const legend = <Legend layout={layout} scale={look.scale} onPoint={setPointed} />;
+  const legend = (
+    <Legend layout={layout} scale={look.scale} splitTable={splitTable} onPoint={setPointed} />
+  );
 
   if (layout.storageCount === 0) {
     return null;
