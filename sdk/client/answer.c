@@ -361,3 +361,18 @@ int answer_lines(struct record *rec, struct kvs_slice lines, uint32_t count,
     *ret_results = results;
     return at == end ? 0 : KVS_EPEER;
 }
+
+void answer_complete(struct kvs_result *r, const struct kvs_result *whole, int is_read,
+                     uint32_t doubt)
+{
+    const struct facts f = {.end = TRY_ANSWERED, .status = r->status, .outcome = r->fate};
+    struct retry retry = {.write = !is_read, .doubt = doubt};
+
+    retry.doubt |= (uint32_t)retry_is_unknown(&retry, &f);
+    r->code = retry_code(&retry, &f);
+    r->fate = retry_fate(&retry, &f);
+    r->request_id = whole->request_id;
+    r->endpoint = whole->endpoint;
+    r->idempotency_key = whole->idempotency_key;
+    r->tries = whole->tries;
+}

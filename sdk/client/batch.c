@@ -196,22 +196,6 @@ static int read_lines(struct call *call)
     return 0;
 }
 
-/* Adds to the result of a line what is known about the request that contained it. */
-static void complete(struct kvs_result *r, const struct kvs_result *whole, int is_read,
-                     uint32_t doubt)
-{
-    const struct facts f = {.end = TRY_ANSWERED, .status = r->status, .outcome = r->fate};
-    struct retry retry = {.write = !is_read, .doubt = doubt};
-
-    retry.doubt |= (uint32_t)retry_is_unknown(&retry, &f);
-    r->code = retry_code(&retry, &f);
-    r->fate = retry_fate(&retry, &f);
-    r->request_id = whole->request_id;
-    r->endpoint = whole->endpoint;
-    r->idempotency_key = whole->idempotency_key;
-    r->tries = whole->tries;
-}
-
 #define NOT_SENT(its_fate)                                                                         \
     {                                                                                              \
         .code = KVS_ECANCELED, .fate = (its_fate), .problem = "not_sent",                          \
@@ -293,8 +277,8 @@ static void part_done(void *arg, struct kvs_result *take_result)
     kvs_buf_fini(&p->answer);
     for (uint32_t i = 0; i < p->count; i++) {
         if (p->results != NULL) {
-            complete(&p->results[i], take_result, (int)b->lines[line].is_read,
-                     doubt | b->lines[line].doubt);
+            answer_complete(&p->results[i], take_result, (int)b->lines[line].is_read,
+                            doubt | b->lines[line].doubt);
         }
         b->results[line] = p->results != NULL ? &p->results[i] : take_result;
         b->lines[line].has_own_result = p->results != NULL || p->count == 1;

@@ -95,6 +95,9 @@ int answer_item(struct record *rec, struct kvs_slice json);
  */
 int answer_lines(struct record *rec, struct kvs_slice lines, uint32_t count,
                  struct kvs_result **ret_results, struct facts *ret_passing);
+/* Adds to the result of a line what is known about the request that contained it. */
+void answer_complete(struct kvs_result *r, const struct kvs_result *whole, int is_read,
+                     uint32_t doubt);
 
 /* ---- calls.c --------------------------------------------------------------------------------- */
 
