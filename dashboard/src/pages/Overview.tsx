@@ -134,7 +134,7 @@ const lag = (past: Past): Figures => ({
  * while none of these servers responds. */
 function figuresOf(past: Past, only: string | undefined): Figures[] {
   const counts: Figures = {
-    title: 'Requests',
+    title: 'Requests per second',
     kind: 'rate',
     lines: [
       ['reads', requestsOf(past, 'reads')],

@@ -14,7 +14,7 @@ const told = (page: Page, chart: string) =>
 
 test('requests show in the charts, of the server as of the cluster', async () => {
   const { page, errors } = await stage.open('operator', 'overview?span=15m');
-  const chart = 'Requests';
+  const chart = 'Requests per second';
 
   await stage.ask('/v1/tables', 'POST', { name: 'orders' });
   const load = setInterval(() => void fetch(`${stage.servers.url}/v1/tables/orders/items/a`), 50);

@@ -29,7 +29,7 @@ function figuresOf(past: Past, id: string): Figures[] {
 
   return [
     {
-      title: 'Requests',
+      title: 'Requests per second',
       kind: 'rate',
       lines: [line('reads', 'reads'), line('writes', 'writes')],
     },

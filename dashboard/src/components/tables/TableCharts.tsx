@@ -19,7 +19,7 @@ function figuresOf(past: Past, table: string): Figures[] {
   const evictions = line('evictions', sum);
   const always: Figures[] = [
     {
-      title: 'Requests',
+      title: 'Requests per second',
       kind: 'rate',
       lines: [
         ['reads', line('reads', sum)],
