@@ -20,9 +20,9 @@
 /* ---- keys ------------------------------------------------------------------------------------ */
 
 /* The C client ends the key of a request with ".ROOT.NUMBER.TRY", with the first try that hashes to
- * the root. If releases up to 0.5 learn of a split in the middle of a batch, they can no longer hash,
- * and take the last try. A later release that repeats the batch must find those responses, so they
- * are remembered under the key that was meant. */
+ * the root. If releases up to 0.5 learn of a split in the middle of a batch, they can no longer
+ * hash, and take the last try. A later release that repeats the batch must find those responses, so
+ * they are remembered under the key that was meant. */
 static struct kvs_slice key_meant(struct kvs_request *req, const struct table *t, uint32_t root)
 {
     struct kvs_slice key = kvs_arg(req, BATCH_IDEMPOTENCY_KEY), meant = key;

@@ -79,6 +79,18 @@ static void fail(struct feed_share *sh, uint32_t fault)
     sh->fault = fault > sh->fault ? fault : sh->fault;
 }
 
+/* A server whose journal has failed is about to be fenced, so its clients can go on elsewhere. */
+static int is_being_replaced(const struct feed_share *sh)
+{
+    const struct storage *s = sh->feed->svc;
+    const struct map *m = s->loops[sh->loop].map;
+    const struct table *t = m == NULL ? NULL : map_table_by_id(m, sh->feed->table_id);
+    struct kvs_persistence_status st = {0};
+
+    s->persistence->status(s->persistence_self, &st);
+    return st.failed != 0 && t != NULL && t->placements[0].replica_count > 1;
+}
+
 /* Notes why changes could not be read. */
 static void fail_reading(struct feed_share *sh, int rc)
 {
@@ -86,7 +98,7 @@ static void fail_reading(struct feed_share *sh, int rc)
         fail(sh, FEED_NO_MEMORY);
     } else if (rc == KVS_ENOTFOUND) {
         fail(sh, FEED_TOO_OLD);
-    } else if (rc == KVS_ECORRUPT || rc == KVS_EIO) {
+    } else if ((rc == KVS_ECORRUPT || rc == KVS_EIO) && !is_being_replaced(sh)) {
         KVS_LOG(sh->feed->svc->host, KVS_LOG_ERROR, "journal_unreadable",
                 "table_id=%u error='%s' effect='clients that need these changes start again' "
                 "hint='check the disk; take a snapshot before the next restart'",
@@ -94,7 +106,7 @@ static void fail_reading(struct feed_share *sh, int rc)
         sh->is_damaged = 1;
         fail(sh, FEED_TOO_OLD);
     } else {
-        fail(sh, FEED_MOVED); /* the journal is being closed */
+        fail(sh, FEED_MOVED); /* the journal is being closed, or has failed */
     }
 }
 
