@@ -71,7 +71,9 @@ bench_paced() {
 
 bench_split() {
     build_release --target sdk/all core/all plugins/all load
-    BUILD=$PWD/build bash tests/bench/split/run.sh
+    printf '| what | kvs | compared with | ratio |\n|---|---|---|---|\n' >build/bench-split.md
+    BUILD=$PWD/build bash tests/bench/split/run.sh | tee -a build/bench-split.md
+    bench_publish split build/bench-split.md
 }
 
 # bench_rows NAME SCRIPT..: runs scripts, and writes their rows to the table build/bench-NAME.md
@@ -95,7 +97,7 @@ verb_bench() {
     install_missing python3-redis nghttp2-client valgrind # what the benchmarks compare and measure with
     bench_valkey
     bench_etcd
-    [ $# -gt 0 ] || set -- speed loops redis paced slots server servers
+    [ $# -gt 0 ] || set -- speed loops redis paced slots server servers split
     for name in "$@"; do
         case $name in
             speed) bench_versus speed speed replicas; continue ;;
