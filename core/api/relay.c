@@ -22,12 +22,15 @@ struct relay {
     struct kvs_call call;
 };
 
+/* A call by name is relayed even if it is direct, since its refusal would name no other server. The
+ * C client asks so for the cluster's id before it shares a connection. */
 int kvs__relay_is_wanted(struct kvs_request *req)
 {
     struct kvs_slice how = req->header(req, "KVS-Route", 0);
 
     return req->access != KVS_ACCESS_PEER && !kvs_slice_eq_str(how, "relayed") &&
-           (how.len != strlen("direct") || strncasecmp(how.ptr, "direct", how.len) != 0);
+           (req->method_name != NULL || how.len != strlen("direct") ||
+            strncasecmp(how.ptr, "direct", how.len) != 0);
 }
 
 /* The target that a request by name would have over HTTP. */

@@ -209,7 +209,7 @@ static void take_map(struct kvs_client *c, const struct call *call)
         begin(c);
         return;
     }
-    s->kinds |= SERVER_METADATA;
+    s->kinds |= (s->kinds & SERVER_STORAGE) == 0 ? SERVER_METADATA : 0u; /* storage servers relay */
     c->follow.source = s;
     c->follow.failures = 0;
     if (c->map.version != before) {

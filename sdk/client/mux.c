@@ -206,8 +206,8 @@ static int on_header(nghttp2_session *h2, const nghttp2_frame *frame, const uint
     (void)flags;
     if (frame->hd.stream_id == l->question &&
         kvs_slice_eq_str(kvs_slice(name, name_len), "kvs-problem-bin")) {
-        /* Storage servers refuse this request and refer to a metadata server. The link is used
-         * anyway, because the addresses of storage servers come from the map of this cluster. */
+        /* Storage servers refuse this request up to 0.5, or if they cannot relay it. The link is
+         * used anyway, because their addresses come from the map of this cluster. */
         l->is_known = (l->server->kinds & SERVER_METADATA) == 0;
     }
     return 0;

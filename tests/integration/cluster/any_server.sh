@@ -32,6 +32,10 @@ for path in /v1/tables /v1/tables/t /v1/nodes /v1/cluster /v1/configuration; do
     expect 421 GET "$storage$path" -H 'KVS-Route: direct'
     contains "$metadata"
 done
+# The C client asks so before it shares a connection.
+printf '\0\0\0\0\0' | expect 200 POST "http://$(node_address storage-1):9301/kvs.v1.Cluster/Get" --http2-prior-knowledge \
+    -H 'Content-Type: application/grpc' -H 'KVS-Route: direct' --data-binary @-
+contains 'grpc-status: 0'
 expect 403 DELETE "$storage/v1/tables/t" -H 'KVS-Role: viewer'
 wait_leaders t
 items=/v1/tables/t/items
