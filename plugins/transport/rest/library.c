@@ -113,9 +113,6 @@ int library_run(struct server *s)
             timeout > 0) {
             return 1;
         }
-        if (s->in_place > 0) { /* more runs would take new requests ahead of these */
-            break;
-        }
     }
     return 0;
 }
