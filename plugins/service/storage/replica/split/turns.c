@@ -8,7 +8,7 @@
 #include "replica/replica.h"
 
 #define NS_PER_MS   UINT64_C(1000000)
-#define FACTOR_BUSY 10u
+#define FACTOR_BUSY 16u
 #define FACTOR_IDLE 2u
 #define TURN_NS_MIN (2 * NS_PER_MS)
 #define TURN_NS_MAX (250 * NS_PER_MS) /* so that the parent hears from each child within HOLD_NS */
