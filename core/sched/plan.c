@@ -8,7 +8,7 @@
 #define EASY       70u  /* what one thread does with time to spare */
 #define WORTH_TWO  140u /* what two threads must use to do more than one */
 #define WORTH_HALF 10u  /* the least for which a thread competes for a processor */
-#define OTHER_LOAD 25u /* if a split could take so much more than the last, that one says nothing */
+#define OTHER_LOAD 25u  /* with so much more to gain, or idle, the last trial says nothing */
 #define NO_GAIN    UINT32_MAX
 
 #define CALM_STEPS 4u
@@ -119,8 +119,9 @@ static uint32_t gain_of(const struct kvs__plan *p, const uint32_t *sums, const u
 }
 
 /* Splits the saturated threads, if some have been so for the whole pause. */
-static void relieve(struct kvs__plan *p, const uint32_t *sums, const uint32_t *used, int is_crowded)
+static void relieve(struct kvs__plan *p, const uint32_t *sums, const uint32_t *used, uint32_t idle)
 {
+    int is_crowded = idle < EASY;
     uint32_t gain = gain_of(p, sums, used), least = is_crowded ? WORTH_HALF : 1;
     uint64_t halves[2];
 
@@ -129,7 +130,7 @@ static void relieve(struct kvs__plan *p, const uint32_t *sums, const uint32_t *u
         p->pause -= p->pause > PAUSE_MIN;
         return;
     }
-    if (gain > p->tried_gain + OTHER_LOAD) {
+    if (gain > p->tried_gain + OTHER_LOAD || (!is_crowded && idle > p->tried_idle + OTHER_LOAD)) {
         p->pause = PAUSE_MIN;
     }
     if (p->pressed < p->pause) {
@@ -141,6 +142,7 @@ static void relieve(struct kvs__plan *p, const uint32_t *sums, const uint32_t *u
             share(p, halves[1]);
             p->is_trial = 1;
             p->tried_gain = gain;
+            p->tried_idle = idle;
         }
     }
 }
@@ -168,6 +170,6 @@ void kvs__plan_step(struct kvs__plan *p, const uint32_t *used, uint32_t idle)
         memcpy(p->thread, joined.thread, sizeof p->thread);
         p->calm = p->pressed = 0;
     } else {
-        relieve(p, sums, used, idle < EASY);
+        relieve(p, sums, used, idle);
     }
 }

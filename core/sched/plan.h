@@ -7,17 +7,17 @@
  * processor, since their wake-ups eat that up. So a split is a trial, and after each one that was
  * undone, the next waits longer. Without an idle processor it waits much longer, because threads
  * that compete for one delay some requests by a whole time slice. A load that can be divided much
- * more evenly than that of the last trial does not wait. */
+ * more evenly than that of the last trial, or that leaves much more idle, does not wait. */
 #ifndef KVS_CORE_PLAN_H
 #define KVS_CORE_PLAN_H
 
 #include "sched/sched.h"
 
 struct kvs__plan {
-    uint32_t count;                 /* of loops */
-    uint32_t thread[KVS__LOOP_MAX]; /* of each loop: the lowest index among those that share it */
-    uint32_t is_trial;              /* the last step has split a thread */
-    uint32_t tried_gain;            /* what the last split has taken from a thread */
+    uint32_t count;                  /* of loops */
+    uint32_t thread[KVS__LOOP_MAX];  /* of each loop: the lowest index among those that share it */
+    uint32_t is_trial;               /* the last step has split a thread */
+    uint32_t tried_gain, tried_idle; /* what the last split has moved; what was idle before it */
     /* In steps: how long two threads could have been one; how long one has been saturated; how long
      * it must be so for a split. */
     uint32_t calm, pressed, pause;

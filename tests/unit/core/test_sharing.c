@@ -117,20 +117,25 @@ static void test_plan__second_thread_gains_little__is_rarely_tried(void **state)
 
 static void test_plan__even_load_after_vain_trials__does_not_wait_for_them(void **state)
 {
-    struct machine m = {.wanted = {100, 15}, .capacity = 130};
+    const struct machine before[] = {{.wanted = {100, 15}, .capacity = 130},
+                                     {.wanted = {55, 55}, .capacity = 130}};
 
     (void)state;
-    kvs__plan_init(&m.plan, 2);
-    settle(&m);
-    do {
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(before); i++) {
+        struct machine m = before[i];
+
+        kvs__plan_init(&m.plan, 2);
+        settle(&m);
+        do {
+            step(&m);
+        } while (m.threads == 1);
         step(&m);
-    } while (m.threads == 1);
-    step(&m);
-    assert_int_equal(m.threads, 1);
-    m = (struct machine){.plan = m.plan, .wanted = {100, 100}, .capacity = 200};
-    step(&m);
-    step(&m);
-    assert_int_equal(m.threads, 2);
+        assert_int_equal(m.threads, 1);
+        m = (struct machine){.plan = m.plan, .wanted = {100, 100}, .capacity = 200};
+        step(&m);
+        step(&m);
+        assert_int_equal(m.threads, 2);
+    }
 }
 
 static void test_plan__many_threads_on_a_full_machine__leave_no_processor_idle(void **state)
