@@ -253,7 +253,7 @@ static int may_rest(const struct part *part, uint64_t former_leo)
     return st->leo == former_leo && st->hw == st->leo && st->expiring == 0 && !st->has_waiters &&
            st->failed == 0 && st->full_until_ns == 0 && !part->busy && !part->snapshot_busy &&
            part->health == HEALTH_SOUND && part->role != ROLE_NONE && part->role != ROLE_ELECTED &&
-           part->role != ROLE_CHILD &&
+           part->role != ROLE_CHILD && partition_readable(part->partition) &&
            (part->lead == NULL ||
             (!part->lead->altering && !part->lead->is_alone && part->lead->probation_epoch == 0));
 }

@@ -158,7 +158,8 @@ void snapshots_look(struct loop *l, struct part *part, const struct partition_st
     l->snapshots->pinned_ms =
         part->pinned_ms < l->snapshots->pinned_ms ? part->pinned_ms : l->snapshots->pinned_ms;
     l->snapshots->unsaved += (uint32_t)is_wanted(l, part);
-    if (!part->snapshot_busy && partition_readable(part->partition)) {
+    /* One that rests is readable, and asking it would miss the processor's cache. */
+    if (!part->snapshot_busy && (part->rests > 0 || partition_readable(part->partition))) {
         shrunk_add(&l->snapshots->shrunk, part, part->peak_bytes - st->memory_bytes);
         l->snapshots->pins = older(l->snapshots->pins, part);
         l->snapshots->due = is_due(part, st, now_ms) || is_wanted(l, part)
