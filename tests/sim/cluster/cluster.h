@@ -291,9 +291,9 @@ void disks_boot(struct node *n);
 /* At the very end: harms all copies. What is lost must not be served, and the status must say
  * so. */
 void disks_judge(struct world *w);
-/* R21: if a leader gave way to a fuller replica that was then harmed, no server can know whether
- * the records between them were committed. The status must say so, and the operator then decides.
- * Since a whole copy exists, that may still lose nothing. */
+/* R21: if a leader gave way to a fuller replica whose disk was then harmed or wiped, no server can
+ * know whether the records between them were committed. The status must say so, and the operator
+ * then decides. Since a whole copy exists, that may still lose nothing. */
 void disks_decide(struct world *w);
 
 /* ---- clocks.c -------------------------------------------------------------------------------- */

@@ -249,7 +249,9 @@ void disks_decide(struct world *w)
 {
     const struct meta_state *truth = watch_truth(w);
 
-    status_check(w);
+    if (w->disks != NULL) {
+        status_check(w);
+    }
     for (uint32_t i = 0; i < truth->table_count; i++) {
         const struct meta_table *t = truth->tables[i];
 

@@ -51,7 +51,7 @@ static void wait_healed(struct world *w, uint64_t ms)
 
     for (uint64_t t = 0; t < ms && why != NULL; t += 50) {
         world_run(w, 50);
-        if (w->disks != NULL && t == ms / 2) {
+        if (t == ms / 2) {
             disks_decide(w);
         }
         why = watch_unhealed(w);
