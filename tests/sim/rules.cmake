@@ -44,7 +44,7 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   broken_rule(r21 756 metadata machine/election.c "if (p->elr_restarted) {" "if (p->elr_restarted > 1) {"
     --disks --seconds 8 --metadata 1 --storage 3)
   # A log that has diverged from the leader's is not truncated.
-  broken_rule(r10 1 storage replica/fetch.c "diverges(part->partition, at, &e) ?" "diverges(part->partition, at, &e) > 1 ?")
+  broken_rule(r10 1 storage replica/fetch.c "= diverges(part->partition, at, &e)" "= diverges(part->partition, at, &e) > 1")
   # A move ends before its new replicas have any data.
   broken_rule(r12 6 metadata machine/election.c "!move_ready(p, min_isr)" "p->target_count == 0")
   # A leader answers strong reads without checking that it still leads.

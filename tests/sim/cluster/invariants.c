@@ -311,6 +311,18 @@ static void check_digest(const struct node *n, struct log *log, const struct par
     log->digests[hw] = digest;
 }
 
+/* Until it has caught up, a rebuilt replica may lack items deleted during the copy. The remains of
+ * a damaged snapshot are no state that the partition ever had; they get the epoch of the unclean
+ * election (R20). */
+static int is_comparable(const struct node *n, const struct part *part, uint32_t leads)
+{
+    const struct meta_partition *p = truth_of(n->world->watch, part->stream);
+
+    return (leads || part->renewed == 0) &&
+           (p == NULL || p->unclean_epoch == 0 ||
+            partition_now(part->partition).epoch != p->unclean_epoch);
+}
+
 static void look(const struct node *n, const struct part *part)
 {
     struct log *log = log_of(n->world->watch, part->stream);
@@ -348,8 +360,7 @@ static void look(const struct node *n, const struct part *part)
     if (serves) {
         check_served(n, log, part);
     }
-    /* Until it has caught up, a rebuilt replica may lack items deleted during the copy. */
-    if ((serves || leads || part->renewed == 0) &&
+    if ((serves || is_comparable(n, part, leads)) &&
         partition_posted(part->partition).all < DIGESTED_MAX) {
         check_digest(n, log, part);
     }

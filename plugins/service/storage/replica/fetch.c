@@ -223,6 +223,7 @@ static void visit_one(struct fetch_share *sh, const struct fetch_position *at)
     struct part *part = part_of(sh, at);
     struct fetch_entry e = {.stream = at->stream};
     size_t where;
+    int is_diverging;
 
     if (is_ahead(part, at) && !sh->final) {
         sh->ahead = 1;
@@ -233,15 +234,15 @@ static void visit_one(struct fetch_share *sh, const struct fetch_position *at)
         return;
     }
     e.leader_epoch = part->leader_epoch;
-    e.status = diverges(part->partition, at, &e) ? FETCH_DIVERGING : FETCH_OK;
-    if (e.status == FETCH_DIVERGING &&
-        probation_compare(part, sh->fetch->id, sh->fetch->node_epoch, at, &e)) {
-        put_not_leader(sh, at);
-        return;
-    }
-    if ((e.status == FETCH_DIVERGING || at->offset == 0) &&
+    is_diverging = diverges(part->partition, at, &e);
+    e.status = is_diverging ? FETCH_DIVERGING : FETCH_OK;
+    if ((is_diverging || at->offset == 0) &&
         partition_forgot_epoch(part->partition, at->last_epoch)) {
         e.status = FETCH_TOO_OLD;
+    }
+    if (is_diverging && probation_compare(part, sh->fetch->id, sh->fetch->node_epoch, at, &e)) {
+        put_not_leader(sh, at);
+        return;
     }
     if (e.status == FETCH_OK && !sh->final) {
         waits_fetched(part, sh->fetch->id, sh->fetch->is_idle);

@@ -71,7 +71,10 @@ int probation_compare(struct part *part, const char *id, uint64_t node_epoch,
     if (since == 0 || e->epoch >= since) {
         return 0;
     }
-    if (at->last_epoch >= since) { /* it removes only those records, and asks again */
+    if (at->last_epoch >= since) {
+        /* It removes only those records, and asks again. A copy would replace the others, too,
+         * before they were compared. */
+        e->status = FETCH_DIVERGING;
         e->epoch = since - 1;
         e->end = at->offset;
         return 0;

@@ -301,7 +301,7 @@ struct fetch_position;
 struct fetch_entry;
 
 /* Called when the log of a follower diverges from the leader's. Returns 1 if the leader gives way
- * to it. Otherwise it may change in `e` where the follower has to truncate. */
+ * to it. Otherwise it may change `e` to tell the follower where to truncate. */
 int probation_compare(struct part *part, const char *id, uint64_t node_epoch,
                       const struct fetch_position *at, struct fetch_entry *e);
 /* Whether a leader on probation has waited long enough for the other replicas. */
