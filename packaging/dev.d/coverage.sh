@@ -12,8 +12,8 @@ verb_coverage() { # [LABELS-REGEX]
         -DCMAKE_C_FLAGS_DEBUG="-O1 -g"
     build_in build-coverage
     find build-coverage -name '*.gcda' -delete
-    # The template is built outside of the source tree, where nothing is counted.
-    ctest_in build-coverage -L "^($labels)$" -E sdk_template
+    # The template is built outside of the source tree, where nothing is counted. The long tests would take an hour.
+    ctest_in build-coverage -L "^($labels)$" -LE '^long$' -E sdk_template
     build-coverage/tests/raft_sim --nodes 3 --seeds 1-50
     gcovr -r . -j "$jobs_n" -f core/ -f plugins/ -f sdk/ --exclude-unreachable-branches \
         --json-summary build-coverage/coverage.json --html-details build-coverage/coverage.html \
