@@ -11,6 +11,8 @@ verb_coverage() { # [LABELS-REGEX]
     configure build-coverage -DCMAKE_BUILD_TYPE=Debug -DKVS_COVERAGE=ON \
         -DCMAKE_C_FLAGS_DEBUG="-O1 -g"
     build_in build-coverage
+    build_pages
+    build_javascript
     find build-coverage -name '*.gcda' -delete
     # The template is built outside of the source tree, where nothing is counted. The long tests would take an hour.
     ctest_in build-coverage -L "^($labels)$" -LE '^long$' -E sdk_template
