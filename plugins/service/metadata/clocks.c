@@ -54,15 +54,11 @@ const char *clocks_server(const struct meta_state *s, uint32_t i)
     return state_node(s, id, NULL) == NULL ? id : NULL;
 }
 
-static int zero_of(const struct metadata *self, const char *id, int64_t *ret_zero_ms)
+/* Returns 0 if the clock at this place has not been heard lately. */
+static int zero_at(const struct metadata *self, int place, int64_t *ret_zero_ms)
 {
-    int place = place_of(&self->view->state, id);
     const struct clock_sample *c = place < 0 ? NULL : &self->clocks.samples[place];
 
-    if (strcmp(id, self->host->node_id) == 0) {
-        *ret_zero_ms = kvs_clock_own(self->host);
-        return 1;
-    }
     if (c == NULL || c->heard_ns == 0 || !self->leading ||
         kvs_mono_ns(self->host) - c->heard_ns >
             timing_at_least(FRESH_MS, metadata_session_timeout(self)) * NS_PER_MS) {
@@ -76,7 +72,9 @@ int clocks_offset(const struct metadata *self, const char *id, int64_t *ret_ms)
 {
     int64_t agreed_ms = kvs_clock_get(self->host), zero_ms;
 
-    if (!zero_of(self, id, &zero_ms)) {
+    if (strcmp(id, self->host->node_id) == 0) {
+        zero_ms = kvs_clock_own(self->host);
+    } else if (!zero_at(self, place_of(&self->view->state, id), &zero_ms)) {
         return 0;
     }
     *ret_ms = zero_ms - (kvs_clock_is_agreed(agreed_ms) ? agreed_ms : kvs_clock_own(self->host));
@@ -125,9 +123,10 @@ static uint32_t zeros_list(const struct metadata *self, int64_t ret_zeros[CLOCK_
 
     ret_zeros[0] = kvs_clock_own(self->host);
     for (uint32_t i = 0; i < s->node_count + s->member_count; i++) {
-        const char *id = clocks_server(s, i);
+        int place = (int)(i < s->node_count ? i : META_NODE_MAX + i - s->node_count);
+        const char *id = zero_at(self, place, &ret_zeros[n]) ? clocks_server(s, i) : NULL;
 
-        n += id != NULL && strcmp(id, self->host->node_id) != 0 && zero_of(self, id, &ret_zeros[n]);
+        n += id != NULL && strcmp(id, self->host->node_id) != 0;
     }
     qsort(ret_zeros, n, sizeof *ret_zeros, by_size);
     return n;
