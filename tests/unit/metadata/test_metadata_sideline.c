@@ -66,6 +66,7 @@ static int has_reason(const char *subject, const char *code_)
 #define FAST   "\"sync_us\":2000"
 #define EDGE   "\"sync_us\":150000"
 #define SLOW   "\"sync_us\":700000"
+#define STUCK  "\"sync_us\":9000000"
 #define FULL   "\"full_partitions\":1"
 #define ROOMY  "\"full_partitions\":0"
 #define MISS_A "\"cut_from\":[\"a\"]"
@@ -98,6 +99,17 @@ static void test_sideline__all_disks_slow__are_named_but_stay(void **state)
         assert_false(is_sidelined(IDS[i]));
         assert_true(has_reason(IDS[i], "slow_disk"));
     }
+}
+
+static void test_sideline__slowest_of_stalling_disks__hands_over_only_if_that_lasts(void **state)
+{
+    (void)state;
+    report(9000, STUCK, SLOW, SLOW);
+    report(9000, SLOW, STUCK, SLOW);
+    assert_false(is_sidelined("a"));
+    assert_false(is_sidelined("b"));
+    report(7000, SLOW, STUCK, SLOW);
+    assert_true(is_sidelined("b"));
 }
 
 static void test_sideline__one_disk_full__hands_over_until_it_has_space(void **state)
@@ -299,6 +311,7 @@ int main(void)
         TEST(test_sideline__long_round_trips__count_only_beside_short_ones),
         TEST(test_sideline__relapses__wait_longer_each_time),
         TEST(test_sideline__all_disks_slow__are_named_but_stay),
+        TEST(test_sideline__slowest_of_stalling_disks__hands_over_only_if_that_lasts),
         TEST(test_sideline__one_disk_full__hands_over_until_it_has_space),
         TEST(test_sideline__move_to_a_full_or_lost_server__says_why_it_waits),
         TEST(test_sideline__too_few_others_have_space__it_stays),

@@ -4,7 +4,8 @@
  *
  *   slow replica  a leader waits ten times as long for it as for another follower, or its round
  *                 trips take ten times as long as a round trip and a sync elsewhere
- *   slow disk     its syncs are slow, and take five times as long as those of most others
+ *   slow disk     its syncs are slow, and take five times as long as those of most others; less
+ *                 clearly if theirs stall, too: then a single sync decides which disk is slowest
  *   full disk     it refuses writes that the other replicas of some partition could take
  *   cut off       two followers of one of its partitions get no answer from it; less clearly, one
  *                 follower misses only this server, and a third server reaches it
@@ -66,7 +67,10 @@ static int is_slow(const struct metadata *self, uint32_t slot, int is_sidelined)
 
 enum weight evidence_slow_disk(const struct metadata *self, uint32_t slot, int is_sidelined)
 {
-    return is_slow(self, slot, is_sidelined) ? WEIGHT_CLEAR : WEIGHT_NONE;
+    if (!is_slow(self, slot, is_sidelined)) {
+        return WEIGHT_NONE;
+    }
+    return evidence_others_stall(self, slot) ? WEIGHT_SOME : WEIGHT_CLEAR;
 }
 
 int evidence_others_stall(const struct metadata *self, uint32_t slot)

@@ -28,7 +28,7 @@ static const struct verdict {
 } VERDICTS[VERDICT_COUNT] = {
     /* clang-format off */
     {DRAIN_SLOW, 0, "slow", "slow_disk", evidence_slow_disk,
-     {timing_calm_ms, a_session, a_session}, "is sidelined: its disk is slow"},
+     {timing_calm_ms, timing_calm_ms, a_session}, "is sidelined: its disk is slow"},
     {DRAIN_FULL, 0, "full", "disk_full", evidence_full_disk,
      {a_session, timing_horizon_ms, timing_horizon_ms}, "is sidelined: its disk is full"},
     {DRAIN_CUT, 0, "cut", "cut_off", evidence_cut_off,
