@@ -74,7 +74,8 @@ function(choose_for_release tests targets)
 endfunction()
 
 # Tests that cannot all run at once begin first, or they would run alone at the end: whole clusters, of which there is
-# one at a time, and tests that only compute, which take a processor each. ctest orders the others by their last times.
+# one at a time, and tests that only compute, which take a processor each. Long tests follow, by their timeouts. ctest
+# orders the others by their last times.
 # A TIMEOUT is written for a test that has a processor of its own. It is tripled, because three tests share one.
 function(schedule tests)
   foreach(test ${tests})
@@ -89,6 +90,9 @@ function(schedule tests)
       set_tests_properties(${test} PROPERTIES COST 20000)
     elseif(labels MATCHES "unit|contract|fault|fuzz|sim")
       set_tests_properties(${test} PROPERTIES COST 10000 RESOURCE_GROUPS processors:1)
+    elseif(labels MATCHES long AND timeout)
+      math(EXPR cost "${timeout} / 3")
+      set_tests_properties(${test} PROPERTIES COST ${cost})
     endif()
   endforeach()
 endfunction()
