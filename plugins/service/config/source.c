@@ -254,10 +254,13 @@ static int commit_directory(struct config *self, const char *mirror, struct kvs_
     const char *from = self->conf->repository;
     const char *const add[] = {"git", "-C",        from,  "--git-dir", mirror, "--work-tree", from,
                                QUIET, PLAIN_INDEX, "add", "--all",     ".",    NULL};
-    char head[2 * CONFIG_NAME_MAX];
+    char head[2 * CONFIG_NAME_MAX], index[sizeof self->mirror + sizeof ".new/index"];
     git_repository *repo = NULL;
     int rc = mirror_open(self, mirror, &repo, err);
 
+    /* With an index, git skips files whose size and times, in whole seconds, seem unchanged. */
+    (void)snprintf(index, sizeof index, "%s/index", mirror);
+    mirror_remove(index);
     (void)snprintf(head, sizeof head, "refs/heads/%s", self->label);
     if (rc == 0 && git_repository_set_head(repo, head) != 0) {
         rc = kvs_err(err, KVS_EINVAL, "'%s' cannot be the name of a branch", self->label);

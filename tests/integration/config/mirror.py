@@ -144,6 +144,7 @@ def damage(form: str, name: str, how: str, when: str) -> None:
         path.unlink()
         if (data := DAMAGES[how](now[path], old.get(path))) is not None:
             path.write_bytes(data)
+            os.utime(path, (path.stat().st_mtime + 2,) * 2)  # so git trusts an index
     if when == "stopped":
         site.server.start()
     site.served_size()
