@@ -48,11 +48,11 @@ def check(condition, text, answer=None):
         fail(text, answer)
 
 
-def until(condition, text):
+def until(condition, text, seconds=WAIT_S):
     """Waits for a condition that must become true at some time."""
-    end = time.monotonic() + WAIT_S
+    end = time.monotonic() + seconds
     while not condition():
-        check(time.monotonic() < end, f"timeout after {WAIT_S} s: {text}")
+        check(time.monotonic() < end, f"timeout after {seconds} s: {text}")
         time.sleep(0.02)
 
 
@@ -219,14 +219,15 @@ class Server:
             self.process = subprocess.Popen(command, stdout=log, stderr=log, env=self.env)
         Server.running.append(self)
         atexit.register(self.kill)
-        until(lambda: self.ended() or os.path.exists(endpoints), "kvsd writes endpoints.json")
+        seconds = 10 * WAIT_S if self.wrapper else WAIT_S  # valgrind slows the recovery down
+        until(lambda: self.ended() or os.path.exists(endpoints), "kvsd writes endpoints.json", seconds)
         check(not self.ended(), "kvsd stopped during its start")
         with open(endpoints, encoding="ascii") as f:
             url = json.load(f)["endpoints"]["rest"][0]
         host, port = url.split("://")[1].rsplit(":", 1)
         self.address = (host, int(port))
         if self.context is None:
-            until(self.ready, "kvsd is ready")
+            until(self.ready, "kvsd is ready", seconds)
 
     def ready(self):
         try:
