@@ -38,10 +38,18 @@ has_preferred() { # TABLE
     ask metadata "/v1/tables/$1/elect-preferred" -X POST >/dev/null
     says '.partitions[0] | .leader == "storage-2" and (.isr | length) == 3' metadata "/v1/tables/$1/partitions"
 }
+# A server that fails again and again is sidelined for minutes. Electing the preferred leaders of any table ends that.
+has_settled() { # TABLE
+    says 'all(.partitions[]; .leader != null and (.isr | length) == 3)' metadata "/v1/tables/$1/partitions" || {
+        ask metadata /v1/tables/unused/elect-preferred -X POST >/dev/null
+        false
+    }
+}
 settle() {
-    wait_isr redis-0 3 120
-    wait_isr redis-channels 3 120
-    wait_isr redis-1 3 120
+    local table
+    for table in redis-0 redis-channels redis-1; do
+        wait_for 120 "3 replicas in sync of table $table" has_settled $table
+    done
 }
 
 fail_over() { # TABLE
@@ -95,6 +103,7 @@ for name in redis-0 redis-channels; do # both begin with the same leader
     wait_for 60 "the leader of $name" has_preferred $name
 done
 table_create '{"name":"redis-1","partitions":4,"slots":"on"}'
+table_create '{"name":"unused","partitions":1}'
 run queue redis-0 "${3:-2}"
 run compare redis-0 "${4:-1}"
 [ -n "${5:-}" ] || faults=(strand)
