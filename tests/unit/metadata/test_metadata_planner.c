@@ -194,11 +194,23 @@ static void moves_propose(struct life *l, json_t *take_moves, const struct plan 
                          json_array_size(take_moves) == 0, "moves", take_moves));
 }
 
+/* One that changes nothing would never count as past, and the job would repeat it for ever. */
+static int has_effect(const struct step *step)
+{
+    int has = step->after.count != step->before.count || step->after.at[0] != step->before.at[0];
+
+    for (uint8_t r = 0; r < step->after.count; r++) {
+        has |= !slots_have(&step->before, step->after.at[r]);
+    }
+    return has;
+}
+
 static void step_take(struct life *l, const struct plan *plan, const struct step *step,
                       int balances)
 {
     uint64_t used[NODES_MAX];
 
+    CHECK(l, has_effect(step) || state_reassignment(&l->w.s, step->table_id, step->partition));
     moves_propose(l,
                   json_pack("[[i, i, o, o]]", (int)step->table_id, (int)step->partition,
                             slots_json(step->before.at, step->before.count),

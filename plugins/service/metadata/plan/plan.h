@@ -9,7 +9,9 @@
  *   4. They are the preferred leaders of as many partitions.
  *
  * Each step assumes that the earlier ones are complete. A step for the goals 2 to 4 improves one
- * and worsens no earlier one, so planning ends, and a second balance moves nothing.
+ * and worsens no earlier one, so planning ends, and a second balance moves nothing. Unless an
+ * operator has chosen it, a step changes the set of replicas or the first of them: a step counts as
+ * past only when its partition is no longer as it was before.
  *
  * Threads  any; a census has its own copy of the state. */
 #ifndef KVS_METADATA_PLAN_H

@@ -30,6 +30,7 @@ struct seat {
     struct slots at;
     size_t step;       /* 1 + the index of its last step; 0: it has none */
     uint32_t is_fixed; /* it is being moved, or has no leader to copy from */
+    uint8_t lead;      /* the index in `at` of the replica that is to come first */
 };
 
 struct planner {
@@ -443,16 +444,15 @@ static void balance(struct planner *pl)
 /* ---- leaders --------------------------------------------------------------------------------- */
 
 /* Makes the replica whose node leads least the preferred leader, if that evens out its table, or
- * all tables without harm to its own. It costs no further step if the partition moves anyway. */
+ * all tables without harm to its own. */
 static int pass_lead(struct planner *pl, struct seat *seat, uint32_t *all)
 {
     uint32_t *own = holds_of(pl, seat);
-    struct slots after = seat->at;
-    uint16_t first = after.at[0], best = first;
+    uint16_t first = seat->at.at[seat->lead], best = first;
     uint8_t at = 0;
 
-    for (uint8_t i = 1; i < after.count; i++) {
-        uint16_t slot = after.at[i];
+    for (uint8_t i = 0; i < seat->at.count; i++) {
+        uint16_t slot = seat->at.at[i];
 
         if (is_active(pl, slot) &&
             (own[slot] != own[best] ? own[slot] < own[best] : all[slot] < all[best])) {
@@ -467,17 +467,26 @@ static int pass_lead(struct planner *pl, struct seat *seat, uint32_t *all)
     all[first]--;
     own[best]++;
     all[best]++;
-    after.at[0] = best;
-    after.at[at] = first;
-    if (seat->step == 0) {
-        step_add(pl, seat, &after);
-    } else {
-        plan_step(pl->plan, seat->step - 1)->after = seat->at = after;
-    }
+    seat->lead = at;
     return 1;
 }
 
-/* Without a balance, only partitions that move anyway get other leaders. */
+/* A new preferred leader costs no further step if the partition moves anyway. */
+static void lead_enter(struct planner *pl, struct seat *seat)
+{
+    struct slots after = seat->at;
+
+    after.at[0] = seat->at.at[seat->lead];
+    after.at[seat->lead] = seat->at.at[0];
+    if (seat->step == 0) {
+        step_add(pl, seat, &after);
+    } else {
+        plan_step(pl->plan, seat->step - 1)->after = after;
+    }
+}
+
+/* Without a balance, only partitions that move anyway get other leaders. A lead may be passed back
+ * to where it was, so the steps are made at the end. */
 static void spread_leads(struct planner *pl, int balances)
 {
     uint32_t all[META_NODE_MAX] = {0};
@@ -487,10 +496,15 @@ static void spread_leads(struct planner *pl, int balances)
         holds_of(pl, seat)[seat->at.at[0]]++;
         all[seat->at.at[0]]++;
     }
-    for (int moved = 1; moved && !pl->plan->steps.failed;) {
+    for (int moved = 1; moved;) {
         moved = 0;
         for (struct seat *seat = pl->seats; seat < pl->seats + pl->seat_count; seat++) {
             moved |= !seat->is_fixed && (balances || seat->step != 0) && pass_lead(pl, seat, all);
+        }
+    }
+    for (struct seat *seat = pl->seats; seat < pl->seats + pl->seat_count; seat++) {
+        if (seat->lead != 0 && !pl->plan->steps.failed) {
+            lead_enter(pl, seat);
         }
     }
 }
