@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "engine/partition_private.h"
 #include "replica/wire.h"
 #include "replica_world.h"
 
@@ -608,6 +609,39 @@ static void test_replication__compressed_batches__count_as_more(void **state)
     }
 }
 
+/* R21: a leader without history has others copy its items, but not before it has compared their
+ * logs; not even if one of those ends with the record of an earlier probation. */
+static void test_replication__r21_leader_without_history__gives_way_to_a_fuller_one(void **state)
+{
+    (void)state;
+    replica_crash(&w, 2);
+    replica_fence(&w, 2);
+    replica_maps(&w);
+    replica_put_text(&w, "k", "acknowledged");
+    pass(1000);
+    replica_crash(&w, 0);
+    replica_fence(&w, 0);
+    replica_elect(&w, 1);
+    w.node[1].placement.probation_epoch = w.leader_epoch;
+    replica_maps(&w);
+    replica_settle(&w);
+    assert_int_equal(partition_last_epoch(replica_partition(&w, 1)), w.leader_epoch);
+
+    assert_true(replica_restart(&w, 2));
+    replica_partition(&w, 2)->epoch_count = 0; /* as after a damaged snapshot */
+    w.node[2].placement.probation_epoch = w.leader_epoch;
+    w.isr = 1u << 2;
+    replica_elect(&w, 2);
+    replica_maps(&w);
+    for (uint32_t i = 0; i < 50 && !replica_asks_to_alter(&w); i++) {
+        settle_but("partitions.alter", REPLICAS);
+        replica_time(&w, 20);
+    }
+    assert_false(part_is_lost(replica_part(&w, 1)));
+    assert_string_equal(replica_part(&w, 2)->yield.id, w.node[1].id);
+    assert_true(replica_has(&w, 1, "k", "acknowledged"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -635,6 +669,7 @@ int main(void)
         CASE(test_replication__r7_single_member_isr__leads_again),
         CASE(test_replication__r3_leader_without_disk__shrinks_nothing),
         CASE(test_replication__r4_fast_restart__leads_not_by_an_old_map),
+        CASE(test_replication__r21_leader_without_history__gives_way_to_a_fuller_one),
     };
 
     return cmocka_run_group_tests_name("replication", tests, NULL, NULL);
