@@ -335,6 +335,21 @@ static struct meta_partition *children_make(struct meta_state *s, const struct m
     return children;
 }
 
+/* The jobs of a table stay its own. Moves of its former partitions cannot go on. */
+static void jobs_hand_over(struct meta_work *w)
+{
+    struct meta_state *s = w->s;
+
+    for (struct meta_job *job = s->jobs; job < s->jobs + s->job_count; job++) {
+        if (job->table == s->split.table) {
+            job->table = s->split.successor;
+            if (job->kind == JOB_REASSIGN && job->state == JOB_RUNNING) {
+                job_end(w, job, JOB_FAILED);
+            }
+        }
+    }
+}
+
 /* S5: {"op":"split.swap","successor","freeze","complete":[[slot, node epoch]..]}. The nodes have
  * synced the cut in all their replicas of the successor. */
 int split_swap(struct meta_work *w, const json_t *cmd)
@@ -356,7 +371,7 @@ int split_swap(struct meta_work *w, const json_t *cmd)
     state_free(s, t->partitions, t->spec.partitions * sizeof *t->partitions);
     memcpy(t, &successor, offsetof(struct meta_table, refs));
     table_settle(w, t);
-    job_of(s)->table = t->id;
+    jobs_hand_over(w);
     split_end(w, job_of(s), JOB_DONE);
     return 0;
 }
