@@ -7,7 +7,8 @@ kvs_plugin(KIND service NAME metadata LIBS kvs-encodings jansson PkgConfig::SODI
     plan/advice.c plan/census.c plan/planner.c plan/steer.c plan/survey.c plan/upkeep.c
     plan/voters.c plan/zones.c
     split/pilot.c split/request.c split/view.c
-    status/archives.c status/events.c status/evidence.c status/sideline.c status/health.c status/outages.c status/traffic.c
+    status/archives.c status/events.c status/evidence.c status/sideline.c status/health.c
+    status/health_quorum.c status/outages.c status/traffic.c
     machine/state.c machine/lines.c machine/spec.c machine/settings.c machine/nodes.c machine/alter.c
     machine/election.c machine/fitness.c machine/placement.c machine/spread.c machine/moves.c machine/jobs.c
     machine/growth.c machine/trust.c machine/eras.c machine/origin.c machine/rebuild.c machine/guided.c

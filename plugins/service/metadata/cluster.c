@@ -59,10 +59,14 @@ void node_shares(const struct meta_state *s, struct node_share ret_shares[META_N
                 ret_shares[p->leader].leads++;
             }
             for (uint8_t r = 0; r < p->replica_count; r++) {
-                ret_shares[p->replicas[r]].holds++;
-                ret_shares[p->replicas[r]].behind +=
-                    p->leader >= 0 && p->isr_count < p->replica_count &&
-                    !state_slot_in(p->isr, p->isr_count, p->replicas[r]);
+                struct node_share *share = &ret_shares[p->replicas[r]];
+
+                share->holds++;
+                if (p->leader >= 0 && p->isr_count < p->replica_count &&
+                    !state_slot_in(p->isr, p->isr_count, p->replicas[r])) {
+                    share->behind++;
+                    share->adding += r >= p->replica_count - p->adding_count;
+                }
             }
         }
     }

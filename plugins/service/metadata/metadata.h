@@ -75,7 +75,8 @@ struct reach;   /* reach.c */
 
 /* The number of partitions that a node leads and holds. */
 struct node_share {
-    uint32_t leads, holds, behind; /* behind: replicas that are not in sync */
+    uint32_t leads, holds;
+    uint32_t behind, adding; /* replicas that are not in sync; those of them that moves add */
 };
 
 /* Totals for the whole cluster. */

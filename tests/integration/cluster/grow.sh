@@ -102,6 +102,7 @@ back_to_three() {
     crash standalone-2
     wait_for 90 "the removal" no_job_runs
     node_kill standalone-4
+    wait_for 60 "the advice about the quorum" prints ' quorum remove standalone-4' cluster status
     ctl quorum remove standalone-4
     wait_healthy
     node_start standalone-4 # it has missed its removal

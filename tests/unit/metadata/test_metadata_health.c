@@ -123,6 +123,26 @@ static void test_health__returned_node__says_how_far_it_is_behind(void **state)
     world_free(w);
 }
 
+static void test_health__replica_is_moved__names_the_job(void **state)
+{
+    struct world *w = world_new(1);
+    json_int_t epochs[3];
+
+    (void)state;
+    cluster_of(w, epochs, 3, TABLE(""));
+    assert_int_equal(ask(w, 0, "tables.create",
+                         "{\"name\":\"moved\",\"partitions\":1,\"replication_factor\":1}", NULL),
+                     201);
+    assert_int_equal(heartbeat(w, "d", register_node(w, "d", 9), ""), 200);
+    assert_int_equal(ask(w, 0, "partitions.reassign", "{\"replicas\":[\"d\"]}",
+                         PARAMS("table", "moved", "partition", "0")),
+                     202);
+    run(w, 450);
+    assert_int_equal(ask(w, 0, "cluster.get", NULL, NULL), 200);
+    assert_true(tells(w, "reasons", "d", "text", "is copying 1 new replica for a job"));
+    world_free(w);
+}
+
 static const char *reason(struct world *w, size_t i, const char *member)
 {
     const json_t *o = json_array_get(json_object_get(w->body, "reasons"), i);
@@ -431,6 +451,7 @@ int main(void)
         cmocka_unit_test(test_health__hands_over_for_its_disk__was_not_stopped),
         cmocka_unit_test(test_health__journal_has_failed__names_the_disk),
         cmocka_unit_test(test_health__returned_node__says_how_far_it_is_behind),
+        cmocka_unit_test(test_health__replica_is_moved__names_the_job),
         cmocka_unit_test(test_health__most_nodes_lost__names_them_before_tables),
         cmocka_unit_test(test_health__two_servers_with_one_id__are_named),
         cmocka_unit_test(test_health__clock_is_off__names_the_server),

@@ -12,32 +12,22 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "metadata.h"
+#include "health.h"
 
 #define SHOWN_MAX   20u /* tables listed as unavailable; further ones are only counted */
 #define NAMED_MAX   8u  /* tables named by an outage */
 #define MEMORY_HIGH 85u /* percent */
 
-struct look {
-    struct metadata *self;
-    json_t *reasons;
-    const char *globs; /* only these tables may be named; NULL: all */
-    uint64_t now_ms, silent_ms;
-    uint32_t shown, hidden, parts;
-    int refused; /* requests to some partition fail */
-};
-
-/* Records the problem; see outages.c. partitions: how many refuse requests because of it. */
-static void remember(struct look *l, uint64_t began_ms, const char *subject, const char *code,
-                     uint32_t partitions)
+void look_remember(struct look *l, uint64_t began_ms, const char *subject, const char *code,
+                   uint32_t partitions)
 {
     outages_remember(l->self, began_ms,
                      json_pack("{s:s, s:s, s:I}", "code", code, "subject", subject, "partitions",
                                (json_int_t)partitions));
 }
 
-static void add(struct look *l, const char *severity, const char *subject, const char *code,
-                const char *text, const char *advice)
+void look_add(struct look *l, const char *severity, const char *subject, const char *code,
+              const char *text, const char *advice)
 {
     uint64_t since = outages_see(l->self, l->now_ms, subject, code);
     json_t *o = json_pack("{s:s, s:s, s:s, s:s, s:I}", "severity", severity, "subject", subject,
@@ -194,11 +184,11 @@ static void add_refusal(struct look *l, const struct meta_table *t, enum refusal
                            "partitions recover %s",
                            subject);
         }
-        add(l, "bad", subject, code, text, advice);
+        look_add(l, "bad", subject, code, text, advice);
     } else {
         (void)snprintf(text, sizeof text, "refuses writes%s: it needs %u replicas in sync", whose,
                        t->spec.min_isr);
-        add(l, "bad", subject, code, text, NULL);
+        look_add(l, "bad", subject, code, text, NULL);
     }
     if (count > 1) {
         add_parts(l, t, why);
@@ -222,13 +212,13 @@ static void look_factor(struct look *l, const struct meta_table *t)
         (void)snprintf(text, sizeof text,
                        "accepts writes with %u of its replicas, not %u: its change was canceled",
                        t->spec.min_isr, t->min_isr_wanted);
-        add(l, "warn", t->name, "too_few_required", text, advice);
+        look_add(l, "warn", t->name, "too_few_required", text, advice);
     }
     if (count > 0 && table_is_in(t, l->globs)) {
         (void)snprintf(text, sizeof text, "has fewer than %u replicas of %u of %u partitions",
                        t->spec.replication_factor, count, t->spec.partitions);
-        add(l, "warn", t->name, "too_few_replicas", text,
-            is_growing ? "wait for the job that is adding them" : advice);
+        look_add(l, "warn", t->name, "too_few_replicas", text,
+                 is_growing ? "wait for the job that is adding them" : advice);
     }
 }
 
@@ -269,7 +259,7 @@ static void look_clock(struct look *l, const char *id)
     } else if (!is_sidelined) {
         return;
     }
-    add(l, "warn", id, "clock", text, "synchronize it with NTP, for example with chrony");
+    look_add(l, "warn", id, "clock", text, "synchronize it with NTP, for example with chrony");
 }
 
 /* Counts the partitions that refuse writes because of this server's full disk: it leads them, or
@@ -315,21 +305,22 @@ static void look_space(struct look *l, uint32_t slot, uint32_t leads)
 
     if (memory >= MEMORY_HIGH) {
         if (memory >= 100) {
-            remember(l, l->now_ms, id, "memory", leads);
+            look_remember(l, l->now_ms, id, "memory", leads);
         }
         (void)snprintf(text, sizeof text,
                        "uses %u %% of its memory limit; at 100 %% it refuses writes", memory);
-        add(l, memory >= 100 ? "bad" : "warn", id, "memory", text,
-            "delete items, add a server, or raise memory_limit");
+        look_add(l, memory >= 100 ? "bad" : "warn", id, "memory", text,
+                 "delete items, add a server, or raise memory_limit");
     }
     if (has_full_disk(l, slot)) {
         refused = stuck(l, slot);
-        remember(l, l->now_ms, id, "disk_full", refused);
+        look_remember(l, l->now_ms, id, "disk_full", refused);
         (void)snprintf(text, sizeof text, "has a full disk: %u partition%s refuse%s writes",
                        refused, refused == 1 ? "" : "s", refused == 1 ? "s" : "");
-        add(l, refused > 0 ? "bad" : "warn", id, "disk_full",
-            refused > 0 ? text : "has a full disk: other servers have taken over its partitions",
-            "free space there without touching the files in data_dir, or delete items");
+        look_add(l, refused > 0 ? "bad" : "warn", id, "disk_full",
+                 refused > 0 ? text
+                             : "has a full disk: other servers have taken over its partitions",
+                 "free space there without touching the files in data_dir, or delete items");
     }
 }
 
@@ -363,9 +354,9 @@ static int look_disk(struct look *l, uint32_t slot)
                    is_in_sync_anywhere(&l->self->view->state, slot) ? "for which writes wait"
                                                                     : "so the others do without it",
                    kvs_duration_text(ms < 10000 ? ms : ms / 1000 * 1000, duration));
-    remember(l, l->now_ms, n->id, "slow_disk", 0);
-    add(l, "warn", n->id, "slow_disk", text,
-        "look for a failing disk, a throttled volume, or another program that uses it");
+    look_remember(l, l->now_ms, n->id, "slow_disk", 0);
+    look_add(l, "warn", n->id, "slow_disk", text,
+             "look for a failing disk, a throttled volume, or another program that uses it");
     return 1;
 }
 
@@ -401,9 +392,9 @@ static int look_links(struct look *l, uint32_t slot)
     } else if (!is_sidelined) {
         return 0;
     }
-    remember(l, l->now_ms, s->nodes[slot].id, "cut_off", 0);
-    add(l, "warn", s->nodes[slot].id, "cut_off", text,
-        "check the firewalls and proxies between the storage servers");
+    look_remember(l, l->now_ms, s->nodes[slot].id, "cut_off", 0);
+    look_add(l, "warn", s->nodes[slot].id, "cut_off", text,
+             "check the firewalls and proxies between the storage servers");
     return 1;
 }
 
@@ -411,15 +402,15 @@ static int look_links(struct look *l, uint32_t slot)
 static int look_conduct(struct look *l, const struct meta_node *n)
 {
     if ((n->drain & DRAIN_LATE) != 0) {
-        remember(l, l->now_ms, n->id, "slow_replica", 0);
-        add(l, "warn", n->id, "slow_replica",
-            "is much slower than the other replicas, so writes do without it where they can",
-            "check its network, its processors and its disk");
+        look_remember(l, l->now_ms, n->id, "slow_replica", 0);
+        look_add(l, "warn", n->id, "slow_replica",
+                 "is much slower than the other replicas, so writes do without it where they can",
+                 "check its network, its processors and its disk");
     }
     if ((n->drain & DRAIN_FLAPS) != 0) {
-        add(l, "warn", n->id, "flapping",
-            "keeps losing contact, so writes do without it where they can",
-            "check whether its machine swaps or is paused, and its network");
+        look_add(l, "warn", n->id, "flapping",
+                 "keeps losing contact, so writes do without it where they can",
+                 "check whether its machine swaps or is paused, and its network");
     }
     return (n->drain & (DRAIN_LATE | DRAIN_FLAPS)) != 0;
 }
@@ -444,7 +435,7 @@ static void look_diverged(struct look *l, uint32_t slot)
                        "back the table up, then choose the copy that continues: kvsctl partitions "
                        "recover %s --from SERVER",
                        subject);
-        add(l, "bad", subject, "diverged", text, advice);
+        look_add(l, "bad", subject, "diverged", text, advice);
     }
 }
 
@@ -456,17 +447,34 @@ static void look_drain(struct look *l, uint32_t slot)
     char advice[64 + META_NODE_ID_SIZE];
 
     if (state_job_running(s, JOB_REMOVE, n->id) != NULL) {
-        add(l, "warn", n->id, "draining", "is being removed", "kvsctl jobs list");
+        look_add(l, "warn", n->id, "draining", "is being removed", "kvsctl jobs list");
     } else if ((n->drain & DRAIN_OPERATOR) != 0 && state_job_running(s, JOB_DRAIN, n->id) == NULL) {
         (void)snprintf(advice, sizeof advice, "to let it lead again: kvsctl nodes undrain %s",
                        n->id);
-        add(l, "warn", n->id, "draining", "is drained", advice);
+        look_add(l, "warn", n->id, "draining", "is drained", advice);
     } else {
-        add(l, "warn", n->id, "draining", "is being drained", NULL);
+        look_add(l, "warn", n->id, "draining", "is being drained", NULL);
     }
 }
 
-static void look_node(struct look *l, uint32_t slot, uint32_t leads, uint32_t behind)
+static void look_behind(struct look *l, uint32_t slot, const struct node_share *share)
+{
+    const char *id = l->self->view->state.nodes[slot].id;
+    uint64_t lag = traffic_lag(l->self, slot);
+    char text[64];
+
+    if (share->behind == share->adding) {
+        (void)snprintf(text, sizeof text, "is copying %u new replica%s for a job", share->adding,
+                       share->adding == 1 ? "" : "s");
+        look_add(l, "warn", id, "behind", text, "kvsctl jobs list");
+    } else {
+        (void)snprintf(text, sizeof text, "is catching up: %" PRIu64 " record%s behind", lag,
+                       lag == 1 ? "" : "s");
+        look_add(l, "warn", id, "behind", lag > 0 ? text : "is catching up", NULL);
+    }
+}
+
+static void look_node(struct look *l, uint32_t slot, const struct node_share *share)
 {
     const struct meta_state *s = &l->self->view->state;
     const struct meta_node *n = &s->nodes[slot];
@@ -479,41 +487,38 @@ static void look_node(struct look *l, uint32_t slot, uint32_t leads, uint32_t be
     if (n->state == NODE_FENCED) {
         int has_failed = l->self->nodes[slot].failed_epoch == n->node_epoch;
 
-        remember(l, lease_silent_since_ms(l->self, slot), n->id, "lost", 0);
-        add(l, l->refused ? "bad" : "warn", n->id, "lost",
-            has_failed ? "is out of service: a write to its disk has failed"
-                       : "is down, or cannot reach the metadata servers",
-            has_failed ? "check its log and its disk, then restart it"
-                       : "check its log and start it");
+        look_remember(l, lease_silent_since_ms(l->self, slot), n->id, "lost", 0);
+        look_add(l, l->refused ? "bad" : "warn", n->id, "lost",
+                 has_failed ? "is out of service: a write to its disk has failed"
+                            : "is down, or cannot reach the metadata servers",
+                 has_failed ? "check its log and its disk, then restart it"
+                            : "check its log and start it");
         (void)look_conduct(l, n);
-    } else if (look_disk(l, slot) + look_links(l, slot) + look_conduct(l, n) == 0 && behind > 0 &&
-               !has_full_disk(l, slot)) {
-        uint64_t lag = traffic_lag(l->self, slot);
-
-        (void)snprintf(text, sizeof text, "is catching up: %" PRIu64 " record%s behind", lag,
-                       lag == 1 ? "" : "s");
-        add(l, "warn", n->id, "behind", lag > 0 ? text : "is catching up", NULL);
+    } else if (look_disk(l, slot) + look_links(l, slot) + look_conduct(l, n) == 0 &&
+               share->behind > 0 && !has_full_disk(l, slot)) {
+        look_behind(l, slot, share);
     }
     if (n->state != NODE_FENCED && missing != NULL) {
         (void)snprintf(text, sizeof text,
                        "cannot be reached at %s: other servers cannot copy from it", missing);
-        add(l, "bad", n->id, "unreachable", text,
-            "set `advertise` of its transport to an address that other servers can reach");
+        look_add(l, "bad", n->id, "unreachable", text,
+                 "set `advertise` of its transport to an address that other servers can reach");
     }
     if (reach_refuses(l->self, slot)) {
-        add(l, "bad", n->id, "wrong_secret",
-            "does not have the cluster secret of the metadata leader",
-            "give all servers the same node.access.cluster_secret_file, and reload them");
+        look_add(l, "bad", n->id, "wrong_secret",
+                 "does not have the cluster secret of the metadata leader",
+                 "give all servers the same node.access.cluster_secret_file, and reload them");
     }
     if (monitor_claimed(l->self, slot)) {
-        add(l, "bad", n->id, "same_id", "is the node.id of two servers, so one of them cannot join",
-            "change the node.id of one of them");
+        look_add(l, "bad", n->id, "same_id",
+                 "is the node.id of two servers, so one of them cannot join",
+                 "change the node.id of one of them");
     }
     if (n->state == NODE_DRAINING && (n->drain & ~DRAIN_SIDELINED) != 0) {
         look_drain(l, slot);
     }
     look_diverged(l, slot);
-    look_space(l, slot, leads);
+    look_space(l, slot, share->leads);
 }
 
 static void look_clocks(struct look *l)
@@ -525,84 +530,6 @@ static void look_clocks(struct look *l)
             look_clock(l, clocks_server(s, i));
         }
     }
-}
-
-/* Since when this member is down; 0: it is up, or this is unknown. Only the leader is in contact
- * with the other members. Without a leader, the result comes from the outages that the last leader
- * recorded. */
-static uint64_t lost_since(const struct look *l, const struct kvs_consensus_status *st,
-                           const struct kvs_member *m)
-{
-    if (strcmp(m->id, st->id) == 0) {
-        return 0;
-    }
-    if (st->state == KVS_CONSENSUS_LEADER) {
-        return m->online ? 0 : l->now_ms;
-    }
-    return st->leader_id[0] == '\0' ? outages_recorded(l->self, m->id, "member_lost") : 0;
-}
-
-/* Reports voters that respond, but do not store the log. */
-static void look_stalled(struct look *l, const struct kvs_consensus_status *st)
-{
-    uint32_t voters = 0, storing = 0;
-
-    for (uint32_t i = 0; i < st->member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
-        const struct kvs_member *m = &st->members[i];
-
-        voters += m->role == KVS_ROLE_VOTER;
-        storing += m->role == KVS_ROLE_VOTER && m->online && !members_is_stalled(l->self, m);
-    }
-    for (uint32_t i = 0; i < st->member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
-        if (members_is_stalled(l->self, &st->members[i])) {
-            add(l, storing > voters / 2 ? "warn" : "bad", st->members[i].id, "member_stalled",
-                storing > voters / 2
-                    ? "does not store the metadata in time, so it cannot replace another voter"
-                    : "does not store the metadata in time: changes and failovers wait for it",
-                "look for a failing, full or throttled disk");
-        }
-    }
-}
-
-static void look_members(struct look *l)
-{
-    struct kvs_consensus_status st = metadata_quorum(l->self);
-    int leaderless;
-
-    leaderless = st.leader_id[0] == '\0';
-    if (l->self->is_claimed) {
-        add(l, "bad", st.id, "member_without_data",
-            "is a second cluster: another one counts it as a member that has lost its data",
-            "stop it, remove it from that quorum, and let it join with an empty data directory");
-    }
-    if (state_is_set_back(&l->self->view->state)) {
-        add(l, "bad", "cluster", "metadata_set_back",
-            "has older metadata than its storage servers have seen, so they do not follow it",
-            SETBACK_ADVICE);
-    }
-    if (rebuild_offers(l->self) > 0) {
-        add(l, "bad", "cluster", "metadata_lost",
-            "has new metadata, but storage servers wait with the data of a former cluster",
-            "put the data directories of the metadata servers back, or start all storage servers "
-            "and run: kvsctl cluster rebuild");
-    }
-    if (leaderless) {
-        add(l, "bad", "cluster", "no_quorum",
-            "has no metadata leader: most metadata servers are down, or cannot reach each other",
-            "check their logs and start them");
-    }
-    for (uint32_t i = 0; i < st.member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
-        const char *id = st.members[i].id;
-        uint64_t since = lost_since(l, &st, &st.members[i]);
-
-        if (since > 0) {
-            remember(l, since, id, "member_lost", 0);
-            add(l, leaderless ? "bad" : "warn", id, "member_lost",
-                "is down, or cannot reach the other metadata servers",
-                "check its log and start it");
-        }
-    }
-    look_stalled(l, &st);
 }
 
 /* Reports each server that holds up jobs, with the oldest of them. Another reason has the cause. */
@@ -630,7 +557,7 @@ static void look_jobs(struct look *l)
                        : (n->drain & DRAIN_FULL) != 0 ? "free space there"
                                                       : room,
                        job->id);
-        add(l, "warn", n->id, "job_waits", text, advice);
+        look_add(l, "warn", n->id, "job_waits", text, advice);
     }
 }
 
@@ -644,13 +571,14 @@ static void look_archives(struct look *l)
         const char *server = json_string_value(json_object_get(report, "server"));
 
         if (json_is_true(json_object_get(report, "forked"))) {
-            add(l, "warn", server, "archive_forked",
+            look_add(
+                l, "warn", server, "archive_forked",
                 "has a second history in its archive: a copy of this cluster may be writing to it",
                 "kvsctl archive status");
         } else if (json_is_true(json_object_get(report, "late"))) {
-            add(l, "warn", server, "archive_late",
-                "is late with the archive: recent changes or backups are missing from it",
-                "kvsctl archive status");
+            look_add(l, "warn", server, "archive_late",
+                     "is late with the archive: recent changes or backups are missing from it",
+                     "kvsctl archive status");
         }
     }
     json_decref(archives);
@@ -669,7 +597,7 @@ json_t *health_reasons(struct metadata *self, const char *globs)
     look_members(&l);
     node_shares(s, shares);
     for (uint32_t i = 0; i < s->node_count; i++) {
-        look_node(&l, i, shares[i].leads, shares[i].behind);
+        look_node(&l, i, &shares[i]);
     }
     look_jobs(&l);
     look_clocks(&l);
@@ -681,10 +609,11 @@ json_t *health_reasons(struct metadata *self, const char *globs)
     if (l.hidden > 0) {
         (void)snprintf(text, sizeof text,
                        "has %u more partitions that refuse writes or all requests", l.hidden);
-        add(&l, "bad", "cluster", "more", text, NULL);
+        look_add(&l, "bad", "cluster", "more", text, NULL);
     }
     if (s->node_count == 0) {
-        add(&l, "bad", "cluster", "no_nodes", "has no storage server",
+        look_add(
+            &l, "bad", "cluster", "no_nodes", "has no storage server",
             "start one and give it the addresses of the metadata servers. If one runs, its /readyz "
             "says why it is missing");
     }

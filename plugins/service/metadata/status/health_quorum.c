@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * What is wrong with the metadata servers and their state; see health.h. */
+#include <stdio.h>
+#include <string.h>
+
+#include "health.h"
+
+/* Since when this member is down; 0: it is up, or this is unknown. Only the leader is in contact
+ * with the other members. Without a leader, the result comes from the outages that the last leader
+ * recorded. */
+static uint64_t lost_since(const struct look *l, const struct kvs_consensus_status *st,
+                           const struct kvs_member *m)
+{
+    if (strcmp(m->id, st->id) == 0) {
+        return 0;
+    }
+    if (st->state == KVS_CONSENSUS_LEADER) {
+        return m->online ? 0 : l->now_ms;
+    }
+    return st->leader_id[0] == '\0' ? outages_recorded(l->self, m->id, "member_lost") : 0;
+}
+
+/* Reports voters that respond, but do not store the log. */
+static void look_stalled(struct look *l, const struct kvs_consensus_status *st)
+{
+    uint32_t voters = 0, storing = 0;
+
+    for (uint32_t i = 0; i < st->member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
+        const struct kvs_member *m = &st->members[i];
+
+        voters += m->role == KVS_ROLE_VOTER;
+        storing += m->role == KVS_ROLE_VOTER && m->online && !members_is_stalled(l->self, m);
+    }
+    for (uint32_t i = 0; i < st->member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
+        if (members_is_stalled(l->self, &st->members[i])) {
+            look_add(l, storing > voters / 2 ? "warn" : "bad", st->members[i].id, "member_stalled",
+                     storing > voters / 2
+                         ? "does not store the metadata in time, so it cannot replace another voter"
+                         : "does not store the metadata in time: changes and failovers wait for it",
+                     "look for a failing, full or throttled disk");
+        }
+    }
+}
+
+static int was_removed(const struct meta_state *s, const char *id)
+{
+    for (uint32_t i = 0; i < s->node_count; i++) {
+        if (s->nodes[i].state == NODE_REMOVED && strcmp(s->nodes[i].id, id) == 0) {
+            return state_node(s, id, NULL) == NULL;
+        }
+    }
+    return 0;
+}
+
+static void add_lost(struct look *l, const char *id, int leaderless)
+{
+    char advice[160 + META_NODE_ID_SIZE] = "check its log and start it";
+
+    if (!leaderless && was_removed(&l->self->view->state, id)) {
+        (void)snprintf(advice, sizeof advice,
+                       "it was removed as a storage server. If it will not return, remove it from "
+                       "the quorum, too: kvsctl quorum remove %s",
+                       id);
+    }
+    look_add(l, leaderless ? "bad" : "warn", id, "member_lost",
+             "is down, or cannot reach the other metadata servers", advice);
+}
+
+void look_members(struct look *l)
+{
+    struct kvs_consensus_status st = metadata_quorum(l->self);
+    int leaderless;
+
+    leaderless = st.leader_id[0] == '\0';
+    if (l->self->is_claimed) {
+        look_add(
+            l, "bad", st.id, "member_without_data",
+            "is a second cluster: another one counts it as a member that has lost its data",
+            "stop it, remove it from that quorum, and let it join with an empty data directory");
+    }
+    if (state_is_set_back(&l->self->view->state)) {
+        look_add(l, "bad", "cluster", "metadata_set_back",
+                 "has older metadata than its storage servers have seen, so they do not follow it",
+                 SETBACK_ADVICE);
+    }
+    if (rebuild_offers(l->self) > 0) {
+        look_add(
+            l, "bad", "cluster", "metadata_lost",
+            "has new metadata, but storage servers wait with the data of a former cluster",
+            "put the data directories of the metadata servers back, or start all storage servers "
+            "and run: kvsctl cluster rebuild");
+    }
+    if (leaderless) {
+        look_add(
+            l, "bad", "cluster", "no_quorum",
+            "has no metadata leader: most metadata servers are down, or cannot reach each other",
+            "check their logs and start them");
+    }
+    for (uint32_t i = 0; i < st.member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
+        const char *id = st.members[i].id;
+        uint64_t since = lost_since(l, &st, &st.members[i]);
+
+        if (since > 0) {
+            look_remember(l, since, id, "member_lost", 0);
+            add_lost(l, id, leaderless);
+        }
+    }
+    look_stalled(l, &st);
+}
