@@ -183,6 +183,15 @@ static void add_quorum(struct ctl *ctl, const json_t *quorum, struct troubles *t
     }
 }
 
+static void say_jobs(struct ctl *ctl, const json_t *cluster)
+{
+    if (u_of(cluster, "jobs_running") > 0) {
+        (void)printf("%s:\n", plural(ctl, u_of(cluster, "jobs_running"), "job is running",
+                                     "jobs are running"));
+        suggest(ctl, "kvsctl jobs list");
+    }
+}
+
 static void say_suggestions(struct ctl *ctl, const json_t *cluster)
 {
     const json_t *s;
@@ -223,6 +232,7 @@ static enum outcome status_run(struct ctl *ctl)
         put_one(ctl, cluster, "status");
     } else if (well) {
         say_well(ctl, cluster, map, quorum);
+        say_jobs(ctl, cluster);
         say_suggestions(ctl, cluster);
     } else if (t.count == 0) {
         (void)printf("%s %s: %s.\n", painted(ctl, '!'), cluster_name(ctl),

@@ -25,6 +25,15 @@ static const char *kind_of(const json_t *job)
     return strcmp(s_of(job, "kind"), "reassign") == 0 ? "move" : s_of(job, "kind");
 }
 
+static const char *noun_of(const json_t *job)
+{
+    const char *kind = kind_of(job);
+
+    return strcmp(kind, "remove") == 0      ? "removal"
+           : strcmp(kind, "replicate") == 0 ? "replication"
+                                            : kind;
+}
+
 static void progress_of(const json_t *job, uint64_t *ret_done, uint64_t *ret_total)
 {
     const json_t *p = json_object_get(job, "progress");
@@ -206,7 +215,7 @@ static enum outcome cancel_run(struct ctl *ctl)
     const json_t *job = path == NULL ? NULL : ctl_send(ctl, "POST", path, NULL);
 
     if (!put_response(ctl, job, "id")) {
-        tell(ctl, "canceled the %s of %s", kind_of(job), subject_of(ctl, job));
+        tell(ctl, "canceled the %s of %s", noun_of(job), subject_of(ctl, job));
     }
     return ctl->outcome;
 }

@@ -158,6 +158,8 @@ static enum outcome show_run(struct ctl *ctl)
 
 /* ---- drain, undrain, remove ------------------------------------------------------------------ */
 
+#define QUORUM_MS 2000u
+
 static enum outcome act(struct ctl *ctl, const char *verb, const char *fmt, const char *done)
 {
     const char *id = ctl->line.words[0];
@@ -187,8 +189,18 @@ static enum outcome drain_run(struct ctl *ctl)
 
 static enum outcome remove_run(struct ctl *ctl)
 {
-    return act(ctl, "DELETE", option_set(ctl, "force") ? "/v1/nodes/%s?force=true" : "/v1/nodes/%s",
-               "removed");
+    const char *id = ctl->line.words[0];
+    enum outcome how =
+        act(ctl, "DELETE", option_set(ctl, "force") ? "/v1/nodes/%s?force=true" : "/v1/nodes/%s",
+            "removed");
+
+    if (how == DONE && for_people(ctl) && !ctl->quiet && !option_set(ctl, "no-wait") &&
+        find_in(json_object_get(ctl_peek(ctl, NULL, "/v1/quorum", QUORUM_MS), "members"), "id",
+                id) != NULL) {
+        tell(ctl, "It is still a metadata server. To end that, too:");
+        suggest(ctl, "kvsctl quorum remove %s", quoted(ctl, id));
+    }
+    return how;
 }
 
 static enum outcome undrain_run(struct ctl *ctl)

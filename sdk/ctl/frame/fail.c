@@ -85,13 +85,12 @@ enum outcome fail(struct ctl *ctl, enum outcome how, const char *fmt, ...)
     return how;
 }
 
-/* Formats a command to copy. A command of kvsctl gets the options that chose the cluster, because
- * otherwise it would act on another one. */
-KVS_PRINTF(2, 0)
-static const char *command_text(struct ctl *ctl, const char *fmt, va_list args)
+/* A command of kvsctl gets the options that chose the cluster, because otherwise it would act on
+ * another one. */
+static const char *with_choices(struct ctl *ctl, const char *command)
 {
     static const char *const CHOICES[] = {"endpoint", "context", "token-file"};
-    const char *command = shown(ctl, textv(ctl, fmt, args)), *options = "";
+    const char *options = "";
 
     if (ctl->endpoints == NULL || strncmp(command, "kvsctl ", 7) != 0) {
         return command;
@@ -104,6 +103,23 @@ static const char *command_text(struct ctl *ctl, const char *fmt, va_list args)
         }
     }
     return textf(ctl, "kvsctl%s%s", options, command + 6);
+}
+
+/* Formats a command to copy. */
+KVS_PRINTF(2, 0)
+static const char *command_text(struct ctl *ctl, const char *fmt, va_list args)
+{
+    return with_choices(ctl, shown(ctl, textv(ctl, fmt, args)));
+}
+
+/* A server's text may have a command to copy, after a colon or in backquotes. */
+static const char *server_text(struct ctl *ctl, const char *text)
+{
+    const char *at = strstr(text, "`kvsctl ");
+
+    at = at != NULL ? at : strstr(text, ": kvsctl ");
+    at = at != NULL ? strchr(at, 'k') : NULL;
+    return at == NULL ? text : textf(ctl, "%.*s%s", (int)(at - text), text, with_choices(ctl, at));
 }
 
 static void put_command(const struct ctl *ctl, FILE *to, const char *command)
@@ -513,7 +529,8 @@ enum outcome fail_result(struct ctl *ctl, const struct kvs_result *r)
     if (how == REFUSED && r->status == 409 && json_is_true(json_object_get(problem, "retryable"))) {
         how = LATER;
     }
-    (void)fail(ctl, how, "%s%s%s", how == LATER ? "try again later: " : "", r->detail,
+    (void)fail(ctl, how, "%s%s%s", how == LATER ? "try again later: " : "",
+               server_text(ctl, r->detail),
                strcmp(r->problem, "not_here") == 0 ? ", but it does not respond" : "");
     if (r->status == 0) {
         ask_for_tls(ctl, r->detail, r->detail);

@@ -71,6 +71,7 @@ def cancel_and_repeat():
             split = a.must("GET", "/v1/tables")["tables"][0]["split"]
             assert (split["partitions"], split["state"]) == (6, "copying") and 0 <= split["progress"] < 1, split
             refused(a, {"ttl": "1h"}, 409, "is being split")
+            says(a, 1, f"kvsctl --endpoint {a.url} tables change t --partitions 2", "--ttl", "1h", "-o", "table")
             c.write("t", 10)
             if ends:
                 ends()
@@ -82,6 +83,7 @@ def cancel_and_repeat():
         kvsctl(a, "settings", "change", RATE, "default")
         until("the swap", lambda: a.must("GET", TABLE)["partitions"] == 6)
         assert {name for p in a.must("GET", TABLE + "/partitions")["partitions"] for name in p["replicas"]} == {"a", "b"}
+        assert [job["table"] for job in a.must("GET", "/v1/jobs")["jobs"]] == ["t", "t"]
         c.write("t", 10)
         c.wait_whole()
 
