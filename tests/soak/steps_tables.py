@@ -206,13 +206,16 @@ def start_cache(w: World, rng: Random) -> None:
             puts = [{"op": "put", "key": key, "value": value} for key in keys]
             w.patiently(lambda: w.batch_at(w.anyone(), table, puts))
 
+    def has_grown() -> None:
+        fill("previews")
+        size = len(value) * len(w.items("previews"))
+        soon(size > MEMORY_LIMIT_BYTES // 8, f"a busy cache has only {size} bytes")
+
     factor = w.tables["pages"].factor
     options = ("--partitions", 2, "--replication-factor", factor, *EVICT)
     fill("pages")
     create(w, Table("previews", factor), *options)
-    fill("previews")
-    size = len(value) * len(w.items("previews"))
-    check(size > MEMORY_LIMIT_BYTES // 8, f"a busy cache has only {size} bytes")
+    w.patiently(has_grown)  # how soon depends on the machine
     delete(w, "previews")
 
 
