@@ -68,7 +68,7 @@ def cancel_and_repeat():
         kvsctl(a, "settings", "change", RATE, "10000")
         for ends in (lambda: kvsctl(a, "tables", "change", "t", "--partitions", "2")), None:
             kvsctl(a, "tables", "change", "t", "--partitions", "6", "--on", "a,b", "--no-wait")
-            split = a.must("GET", "/v1/tables")["tables"][0]["split"]
+            split = until("the split", lambda: a.must("GET", "/v1/tables")["tables"][0].get("split"))
             assert (split["partitions"], split["state"]) == (6, "copying") and 0 <= split["progress"] < 1, split
             refused(a, {"ttl": "1h"}, 409, "is being split")
             says(a, 1, f"kvsctl --endpoint {a.url} tables change t --partitions 2", "--ttl", "1h", "-o", "table")
@@ -76,6 +76,7 @@ def cancel_and_repeat():
             if ends:
                 ends()
                 assert [job["state"] for job in a.must("GET", "/v1/jobs")["jobs"]] == ["canceled"]
+                until("its end", lambda: "split" not in a.must("GET", TABLE))
 
         kill(b)
         b.start()
