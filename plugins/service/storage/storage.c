@@ -157,6 +157,7 @@ struct totals {
     struct outgrown_look outgrown;
     uint64_t items, bytes, behind, full, alone;
     uint64_t remembered_since_ms;
+    uint64_t recent_bytes; /* what each partition may keep; see marks.recent */
     struct waits waits;
 };
 
@@ -303,6 +304,7 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
     partition_give_up(part->partition);
     partition_shrink(part->partition, lead_shrink(part, sum->shrink, now_ns));
     part_work(part, now_ms);
+    partition_trim_recent(part->partition, sum->recent_bytes);
     partition_slim(part->partition);
     partition_stats(part->partition, &part->stats);
     figures_evicted(s, usage_of_part(t, part, &part->stats));
@@ -326,6 +328,8 @@ static void upkeep(void *arg)
     /* If memory is short, clients do wait for garbage to go. */
     l->leisure.has_clients = l->leisure.request_count >= CLIENTS_MIN && sum.shrink == SHRINK_NONE;
     l->leisure.request_count = 0;
+    sum.recent_bytes =
+        marks_of(account_limit(&s->account), 0).recent / s->host->loop_count / (l->part_count + 1);
     sum.may_rest =
         l->part_count >= REST_PARTS_MIN && sum.shrink == SHRINK_NONE && !journal_is_full(s);
     for (uint32_t i = 0; l->map != NULL && i < l->map->table_count; i++) {

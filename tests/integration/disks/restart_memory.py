@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
 """A restart, or a new replica, needs a third more memory than the limit, whatever the journal and the snapshots hold.
+So does a server with many partitions.
 
     restart_memory.py SOURCE_DIR BUILD_DIR"""
 import glob
+import os
 import re
 import signal
 
@@ -17,6 +19,11 @@ FITTING = LIMIT * 4 // 5 // len(VALUE)
 def peak(server):
     with open(f"/proc/{server.process.pid}/status", encoding="ascii") as status:
         return int(re.search(r"VmHWM:\s*(\d+)", status.read())[1]) << 10
+
+
+def resident(server):
+    with open(f"/proc/{server.process.pid}/status", encoding="ascii") as status:
+        return int(re.search(r"RssAnon:\s*(\d+)", status.read())[1]) << 10
 
 
 def snapshots(server):
@@ -85,6 +92,19 @@ def check_new_replicas():
         assert used <= 4 / 3
 
 
+def check_many_partitions():
+    """Few items are written again and again. Each partition would like to keep its last MiB for its follower."""
+    with Cluster(2, f"plugins.service.storage.memory_limit={LIMIT}") as c:
+        c.create("t", partitions=64)
+        c.wait_whole()
+        a = c.any()
+        idle, value = resident(a), os.urandom(16 << 10).hex()
+        for n in range(2400):
+            a.must("PUT", f"/v1/tables/t/items/{n % 300}", value)
+        until("the memory of its items", lambda: resident(a) - idle < LIMIT * 3 // 4)
+
+
+check_many_partitions()
 check_new_replicas()
 check(overwritten)
 check(replaced)

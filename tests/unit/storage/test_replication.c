@@ -588,6 +588,29 @@ static void test_replication__r4_fast_restart__leads_not_by_an_old_map(void **st
     assert_true(replica_has(&w, 1, "k", "v"));
 }
 
+static void test_replication__recent_batches__give_way_once_committed(void **state)
+{
+    struct partition *p = replica_partition(&w, 0);
+
+    (void)state;
+    w.node[2].stuck = 1;
+    for (int i = 0; i < 20; i++) {
+        replica_put_text(&w, "k", "v");
+        replica_settle(&w);
+    }
+    for (int is_committed = 0; is_committed < 2; is_committed++) {
+        kvs_mock_enter(w.node[0].mock, REPLICA_LOOP);
+        partition_slim(p);
+        partition_trim_recent(p, 0);
+        assert_int_equal(cache_find(p, replica_leo(&w, 0) - 20) == NULL, is_committed);
+        replica_fence(&w, 2);
+        replica_maps(&w);
+        replica_settle(&w);
+    }
+    w.node[2].stuck = w.fenced = 0;
+    assert_true(p->cache_memory == 0 && replica_heal(&w)); /* from the journal */
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 static void test_replication__compressed_batches__count_as_more(void **state)
@@ -669,6 +692,7 @@ int main(void)
         CASE(test_replication__r7_single_member_isr__leads_again),
         CASE(test_replication__r3_leader_without_disk__shrinks_nothing),
         CASE(test_replication__r4_fast_restart__leads_not_by_an_old_map),
+        CASE(test_replication__recent_batches__give_way_once_committed),
         CASE(test_replication__r21_leader_without_history__gives_way_to_a_fuller_one),
     };
 

@@ -380,6 +380,9 @@ void partition_give_up(struct partition *p);
 /* Called periodically. Frees the buffer for the next write if it has not been used since the last
  * call. */
 void partition_slim(struct partition *p);
+/* Called before partition_slim. Frees the oldest recent batches until they fit into keep_bytes, but
+ * only committed ones that were there at its last call. Readers then get them from the journal. */
+void partition_trim_recent(struct partition *p, uint64_t keep_bytes);
 /* R2: refuses writes with acks=all from now on, or accepts them again. */
 void partition_refuse_all(struct partition *p, uint32_t refuse);
 /* R21: while this is set, a leader does not assume that it has everything that is committed. */

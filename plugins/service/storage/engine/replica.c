@@ -150,6 +150,7 @@ void cache_remove(struct partition *p, struct batch *b)
     b->newer = b->older = NULL;
     b->cached = 0;
     p->cache_bytes -= b->buf.len;
+    p->cache_memory -= sizeof *b + b->buf.cap;
 }
 
 void cache_cut(struct partition *p, uint64_t offset)
@@ -163,6 +164,14 @@ void cache_cut(struct partition *p, uint64_t offset)
     }
 }
 
+static void cache_drop_oldest(struct partition *p)
+{
+    struct batch *b = p->cache_oldest;
+
+    cache_remove(p, b);
+    batch_release(b);
+}
+
 void cache_add(struct partition *p, struct batch *b)
 {
     b->newer = NULL;
@@ -171,12 +180,20 @@ void cache_add(struct partition *p, struct batch *b)
     p->cache_newest = b;
     b->cached = 1;
     p->cache_bytes += b->buf.len;
+    p->cache_memory += sizeof *b + b->buf.cap;
     while (p->cache_oldest != NULL && p->cache_bytes > p->conf.cache_bytes &&
            !p->cache_oldest->in_flight) {
-        struct batch *oldest = p->cache_oldest;
+        cache_drop_oldest(p);
+    }
+}
 
-        cache_remove(p, oldest);
-        batch_release(oldest);
+void partition_trim_recent(struct partition *p, uint64_t keep_bytes)
+{
+    uint64_t end = p->slim_leo < p->hw ? p->slim_leo : p->hw;
+
+    while (p->cache_memory > keep_bytes && !p->cache_oldest->in_flight &&
+           p->cache_oldest->append.base_offset + p->cache_oldest->append.count <= end) {
+        cache_drop_oldest(p);
     }
 }
 

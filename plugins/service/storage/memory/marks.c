@@ -3,8 +3,9 @@
  * Computes the thresholds; see marks.h. */
 #include "marks.h"
 
-#define RESERVE_MIN (4u << 20)
-#define LIMIT_MAX   (MARK_NEVER / 2) /* so that no level passes MARK_NEVER */
+#define RESERVE_MIN          (4u << 20)
+#define RECENT_WITHOUT_LIMIT (256u << 20)
+#define LIMIT_MAX            (MARK_NEVER / 2) /* so that no level passes MARK_NEVER */
 
 static uint64_t at_least_reserve(uint64_t bytes)
 {
@@ -24,6 +25,7 @@ struct marks marks_of(uint64_t limit, uint64_t container)
                               .remembered = MARK_NEVER,
                               .reserve = RESERVE_MIN,
                               .response = MARK_NEVER,
+                              .recent = RECENT_WITHOUT_LIMIT,
                               .step = MARK_NEVER};
     }
     return (struct marks){.shrink = limit - limit / 10,
@@ -37,6 +39,7 @@ struct marks marks_of(uint64_t limit, uint64_t container)
                           .reserve = at_least_reserve(limit / 32),
                           .restart = limit / 6,
                           .response = at_least_reserve(limit / 6) / 4,
+                          .recent = at_least_reserve(limit / 32),
                           .step = limit / 32};
 }
 

@@ -27,6 +27,7 @@ struct marks {
     uint64_t reserve;     /* work in progress gets this much, however full the server is */
     uint64_t restart;     /* beyond `refuse`, during a recovery */
     uint64_t response;    /* what one response of a leader may bring, decompressed */
+    uint64_t recent;      /* for committed batches that are kept for followers and clients */
     uint64_t step;        /* after so much growth, caches are asked to give way again */
 };
 
