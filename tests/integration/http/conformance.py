@@ -307,8 +307,11 @@ CHANGES = [
 ]
 
 BACKUPS = [
+    # Each table hashes with its own random seed. So many keys leave no partition empty.
+    batch([{"op": "put", "key": f"spread{i}", "value": "1"} for i in range(100)]),
     Row("POST", T + "/backup?partition=3", 201, members={
-        "partition": 3, "cursor": lambda c: saved.update(page=f"{T}/backup?partition=3&cursor={c}") is None}),
+        "partition": 3, "items": lambda n: n > 0,
+        "cursor": lambda c: saved.update(page=f"{T}/backup?partition=3&cursor={c}") is None}),
     Row("POST", T + "/backup?partition=3", 429, "backup_running", members={"limit": 1}),
     Row("POST", T + "/backup?partition=4", 404, "partition_not_found"),
     Row("POST", T + "/backup?digest=true", 400, "malformed"),
