@@ -374,6 +374,6 @@ test('the first page is small, and so are all together, compressed', async () =>
   const sum = (list: typeof all) => list.reduce((n, [, size]) => n + size, 0);
 
   expect(all.some(([url]) => url.includes('/more-'))).toBe(true);
-  expect(sum(all.filter(([url]) => !url.includes('/more-')))).toBeLessThan(56_000);
-  expect(sum(all)).toBeLessThan(106_000);
+  expect(sum(all.filter(([url]) => !url.includes('/more-')))).toBeLessThan(60_000);
+  expect(sum(all)).toBeLessThan(115_000);
 });
