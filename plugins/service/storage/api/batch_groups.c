@@ -242,8 +242,6 @@ int groups_make(struct batch_request *b, const struct table *t)
     struct sorting s;
     int rc = 0;
 
-    /* The loops over an empty batch compute its end, too. */
-    b->ops = b->ops != NULL ? b->ops : kvs_arena_xcalloc(arena, sizeof *b->ops);
     b->loops = kvs_arena_alloc(arena, b->svc->host->loop_count * sizeof *b->loops);
     if (kvs_arg_given(b->req, BATCH_IDEMPOTENCY_KEY)) {
         b->roots = kvs_arena_calloc(arena, t->root_count * sizeof *b->roots);

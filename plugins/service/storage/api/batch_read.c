@@ -389,15 +389,13 @@ static int operation_new(struct reading *rd)
         return KVS_ETOOMANY;
     }
     if (b->count == rd->capacity) {
-        uint32_t capacity = rd->capacity == 0 ? OPS_FIRST : 2 * rd->capacity;
+        uint32_t capacity = 2 * rd->capacity;
         struct operation *ops = kvs_arena_alloc(&b->req->arena, capacity * sizeof *ops);
 
         if (ops == NULL) {
             return KVS_ENOMEM;
         }
-        if (b->count > 0) {
-            memcpy(ops, b->ops, b->count * sizeof *ops);
-        }
+        memcpy(ops, b->ops, b->count * sizeof *ops);
         b->ops = ops;
         rd->capacity = capacity;
     }
@@ -498,10 +496,11 @@ static int reading_begin(struct batch_request *b)
 {
     struct reading *rd = kvs_arena_alloc(&b->req->arena, sizeof *rd);
 
-    if (rd == NULL) {
+    b->ops = kvs_arena_alloc(&b->req->arena, OPS_FIRST * sizeof *b->ops);
+    if (rd == NULL || b->ops == NULL) {
         return KVS_ENOMEM;
     }
-    *rd = (struct reading){.b = b, .now_ms = kvs_now_ms(b->svc->host)};
+    *rd = (struct reading){.b = b, .capacity = OPS_FIRST, .now_ms = kvs_now_ms(b->svc->host)};
     kvs_json_begin(&rd->r, b->body, &b->req->arena);
     rd->end = rd->r.end;
     b->reading = rd;
