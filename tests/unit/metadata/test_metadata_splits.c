@@ -48,7 +48,6 @@ static uint32_t freeze(struct metadata_world *w)
 /* Continues with the state from a snapshot. */
 static void reload(struct metadata_world *w)
 {
-
     struct meta_split before = w->s.split;
     char *text = state_save(&w->s);
 
@@ -91,6 +90,31 @@ static void test_split__swap__needs_its_own_freeze_and_enough_live_nodes(void **
     assert_int_equal(metadata_fence(w, "d"), 0);
     assert_int_equal(step(w, "swap", second, "abcd"), KVS_ESTATE);
     assert_int_equal(state_table(&w->s, "t")->id, 1);
+}
+
+static void test_split__swap__ends_a_move_of_a_former_partition(void **state)
+{
+    struct metadata_world *w = *state;
+    const struct meta_partition *p = state_table(&w->s, "t")->partitions;
+    const struct meta_table *t;
+    char other = 'a';
+
+    while (state_slot_in(p->replicas, p->replica_count, (uint32_t)(other - 'a'))) {
+        other++;
+    }
+    assert_int_equal(metadata_run(w,
+                                  "{\"op\":\"partition.reassign\",\"table\":\"t\",\"partition\":0,"
+                                  "\"replicas\":[\"%c\",\"%c\",\"%c\"]}",
+                                  other, 'a' + p->replicas[1], 'a' + p->replicas[2]),
+                     0);
+    assert_int_equal(w->s.jobs[1].state, JOB_RUNNING);
+    assert_int_equal(step(w, "swap", freeze(w), "abcd"), 0);
+    reload(w);
+    t = state_table(&w->s, "t");
+    assert_true(w->s.jobs[1].state == JOB_FAILED && w->s.jobs[1].table == t->id);
+    for (p = t->partitions; p < t->partitions + 4; p++) {
+        assert_true(p->replica_count == 3 && p->isr_count == 3);
+    }
 }
 
 static void test_split__cancel__thaws_and_ignores_late_commands(void **state)
@@ -141,6 +165,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_split__swap__keeps_the_lineage_and_raises_the_epochs),
         TEST(test_split__swap__needs_its_own_freeze_and_enough_live_nodes),
+        TEST(test_split__swap__ends_a_move_of_a_former_partition),
         TEST(test_split__cancel__thaws_and_ignores_late_commands),
         TEST(test_split__table_dropped__fails),
         TEST(test_split__node_removed__fails),
