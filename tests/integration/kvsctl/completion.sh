@@ -28,8 +28,24 @@ lines=('clu' cluster 'items ge' get 'items tou' touch 'items get no' notes 'item
 parted=("--endpoint $url items get no" notes "--endpoint=$url items get no" notes '--output=js' json
     '--context=nor' north '--context=' north)
 
+# Completion gives up on a server that does not respond at once. Then it offers nothing, and is repeated.
+offered() { # COMMAND..
+    local got
+    for _ in $(seq 20); do
+        got=$("$@")
+        [ -z "$got" ] || break
+        sleep 0.2
+    done
+    echo "$got"
+}
+
+bash_offers() {
+    _kvsctl
+    echo "${COMPREPLY[*]}"
+}
+
 in_bash() {
-    local i lines=("${lines[@]}" "${parted[@]}")
+    local i got lines=("${lines[@]}" "${parted[@]}")
     # shellcheck source=/dev/null
     . <(kvsctl completion bash)
     [ "$(complete -p kvsctl)" = 'complete -o default -F _kvsctl kvsctl' ] || fail "bash has no completion"
@@ -37,16 +53,15 @@ in_bash() {
         COMP_LINE="kvsctl ${lines[i]}" COMP_POINT=$((${#lines[i]} + 7)) COMPREPLY=()
         mapfile -t COMP_WORDS < <(grep -oE '[=:]+|[^=: ]+' <<<"$COMP_LINE")
         COMP_CWORD=$((${#COMP_WORDS[@]} - 1))
-        _kvsctl
-        [ "${COMPREPLY[*]}" = "${lines[i + 1]%folder/}" ] ||
-            fail "bash, kvsctl ${lines[i]}: '${COMPREPLY[*]}', not '${lines[i + 1]}'"
+        if [ "${lines[i + 1]}" = folder/ ]; then got=$(bash_offers); else got=$(offered bash_offers); fi
+        [ "$got" = "${lines[i + 1]%folder/}" ] || fail "bash, kvsctl ${lines[i]}: '$got', not '${lines[i + 1]}'"
     done
 }
 
 in_fish() {
     local i got
     for ((i = 0; i < ${#lines[@]}; i += 2)); do
-        got=$(fish --no-config -c "kvsctl completion fish | source; complete -C 'kvsctl ${lines[i]}'")
+        got=$(offered fish --no-config -c "kvsctl completion fish | source; complete -C 'kvsctl ${lines[i]}'")
         [ "$got" = "${lines[i + 1]}" ] || fail "fish, kvsctl ${lines[i]}: '$got', not '${lines[i + 1]}'"
     done
 }
@@ -62,12 +77,8 @@ in_zsh() {
     zsh -f "$source_dir/tests/integration/kvsctl/complete.zsh" "${all[@]}" || fail "zsh does not complete"
 }
 
-# Names are those of the cluster given on the same line. Completion gives up early on a busy server, so it is
-# repeated.
-for _ in $(seq 20); do
-    got=$(KVS_ENDPOINTS=$gone kvsctl complete-words -- items get --endpoint "$url" no)
-    [ -z "$got" ] || break
-done
+# Names are those of the cluster given on the same line.
+got=$(KVS_ENDPOINTS=$gone offered kvsctl complete-words -- items get --endpoint "$url" no)
 [ "$got" = notes ] || fail "with --endpoint it completes '$got', not 'notes'"
 
 for shell in bash fish zsh; do
