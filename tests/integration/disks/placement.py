@@ -80,7 +80,7 @@ def uneven():
         named(a, "c", "job_waits")
         assert a.must("GET", f"/v1/jobs/{job}")["waits_for"]["cause"] == "memory" and nodes(a)["c"]["holds"] == 0
         kvsctl(a, "partitions", "move", "t/0", holder, "c", "--force")
-        assert c.leader("t").name == "c"
+        until("the new leader", lambda: c.leader("t").name == "c")
         kvsctl(a, "partitions", "move", "t/0", "c", holder)
 
 
