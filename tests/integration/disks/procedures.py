@@ -101,6 +101,7 @@ def no_copy():
         a.must("PATCH", "/v1/configuration", {"default_partitions": 3})
         last_id = a.must("GET", "/v1/tables/wide")["id"]
         a.must("DELETE", "/v1/tables/dropped")
+        until("its end", lambda: a.ask("GET", "/v1/tables/dropped")[0] == 404)
         del c.items["dropped"]
         cursor = a.must("GET", "/v1/tables/t/changes")["next"]
         c.write("t", 1)
