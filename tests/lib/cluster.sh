@@ -528,12 +528,13 @@ wait_ready() { # NAME [SECONDS]
     wait_for "${2:-60}" "$1 to be ready" node_ready "$1"
 }
 
-quorum_leader() { # prints its name, or nothing
-    ask metadata /v1/quorum | jq -r '.leader // empty'
-}
-
 wait_quorum() { # [SECONDS]
     wait_for "${1:-30}" "a leader of the metadata servers" says '.leader != null' metadata /v1/quorum
+}
+
+quorum_leader() { # prints its name, after an election if one is under way
+    wait_quorum 60
+    jq -r .leader "$work/asked"
 }
 
 wait_healthy() { # [SECONDS]

@@ -48,8 +48,9 @@ def check(condition, text, answer=None):
         fail(text, answer)
 
 
-def until(condition, text, seconds=WAIT_S):
+def until(condition, text, seconds=None):
     """Waits for a condition that must become true at some time."""
+    seconds = WAIT_S if seconds is None else seconds
     end = time.monotonic() + seconds
     while not condition():
         check(time.monotonic() < end, f"timeout after {seconds} s: {text}")

@@ -42,7 +42,7 @@ wait_for 60 "short leases" says '.configuration[] | select(.name == "lease") | .
     metadata /v1/configuration
 
 leader=$(partition_leader t 0)
-works "a put" 201 /items/a -X PUT -d 1
+works "a put" 201 /items/a -X PUT -d 1 -H 'Idempotency-Key: first'
 node_pause "$leader"
 sleep 2
 node_continue "$leader"

@@ -146,7 +146,7 @@ def run(target):
 
 
 def go_on(condition, text):
-    until(lambda: failures or condition(), text, wire.WAIT_S)
+    until(lambda: failures or condition(), text)
     if failures:
         sys.exit(1)
 
