@@ -126,7 +126,7 @@ expect_json .reason '"new_table"'
 [ "$(metric kvs_changes_gone_total)" = 1 ] || fail "a 410 is not counted"
 request GET "$changes?partitions=1-2"
 cursor=$(jq -r .next "$work/body")
-for i in $(seq 40); do
+for i in $(seq 80); do # so many keys leave no partition empty, whatever seed the table has
     put notes "k$i" x
 done
 follow partitions=1-2
