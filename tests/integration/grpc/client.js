@@ -90,8 +90,11 @@ async function testStreams(table) {
     got = await stream(items.List({table, prefix: Buffer.from('k')}), (call, n) => { if (n === 5) call.cancel(); });
     assert.strictEqual(got.code, 1);
   }
-  got = await stream(cluster.Watch({}, {deadline: Date.now() + 300}));
-  assert.strictEqual(got.code, 4);
+  for (let ms = 300; ms < PATIENCE; ms *= 2) { // on a busy machine, the deadline may come before the first map
+    got = await stream(cluster.Watch({}, {deadline: Date.now() + ms}));
+    assert.strictEqual(got.code, 4);
+    if (got.messages.length > 0) break;
+  }
   assert.strictEqual(got.messages.length, 1);
   const call = reflection.ServerReflectionInfo(inTime());
   const answers = stream(call, (c, n) => { if (n < 3) c.write({list_services: ''}); else c.end(); });
