@@ -336,6 +336,7 @@ static const char *shared_hangs(struct mock *m, const struct mock_request *r, in
 /* When a call times out on a connection without any response, the connection is no longer used. */
 static void test_shared__hangs__others_do_not_follow(void **state)
 {
+    struct kvs_op patient = PUT;
     struct world *w = *state;
 
     kvs_client_free(w->c);
@@ -349,7 +350,8 @@ static void test_shared__hangs__others_do_not_follow(void **state)
     assert_int_equal(w->results[0]->code, 0);
     assert_true(w->results[0]->tries > 1);
     w->m->request_count = 0;
-    run(w, &PUT, 2);
+    patient.timeout_ms = 60000; /* an attempt gets a third, so a busy machine causes no retry */
+    run(w, &patient, 2);
     assert_int_equal(w->m->request_count, 2);
     assert_false(is_shared(w));
 }
