@@ -108,9 +108,8 @@ static int replace(struct place *at, struct kvs_slice inside, uint32_t steps)
         rc = expand(at, name, steps + 1);
         at->r->grown += at->out->len - before;
         rc = rc == 0 && at->r->grown > GROWN_MAX ? complain(at, TOO_LONG) : rc;
-        name = kvs_slice(
-            kvs_arena_strdup(at->r->arena, kvs_slice(at->out->ptr + before, at->out->len - before)),
-            at->out->len - before);
+        name = kvs_slice(at->out->len > before ? at->out->ptr + before : "", at->out->len - before);
+        name.ptr = kvs_arena_strdup(at->r->arena, name);
         at->out->len = before;
         rc = rc == 0 && name.ptr == NULL ? KVS_ENOMEM : rc;
     }
