@@ -327,6 +327,7 @@ static void upkeep(void *arg)
 
     /* If memory is short, clients do wait for garbage to go. */
     l->leisure.has_clients = l->leisure.request_count >= CLIENTS_MIN && sum.shrink == SHRINK_NONE;
+    turn_upkeep(l);
     l->leisure.request_count = 0;
     sum.recent_bytes =
         marks_of(account_limit(&s->account), 0).recent / s->host->loop_count / (l->part_count + 1);

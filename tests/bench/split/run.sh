@@ -2,7 +2,8 @@
 # SPDX-License-Identifier: MIT
 #
 # A table with ITEMS items and three replicas is split from 8 to 16 partitions while clients write: how long that takes,
-# their rate compared with before, and their longest request. MANY names a second, larger number of items.
+# their rate compared with before, and their longest request. MANY names a second, larger number of items, and
+# CLIENTS another number of clients than 64.
 set -euo pipefail
 # shellcheck source=tests/bench/cluster_lib.sh
 . "$(dirname "$0")/../cluster_lib.sh"
@@ -13,7 +14,7 @@ for items in "${ITEMS:-1000000}" ${MANY:-}; do
         table_begin t 8
         cluster_fill t "$items"
         asking t
-        writes=(-e "${ask[1]}" -u "/v1/tables/t/items/k{}" -o put -k "$items") # to any server, before and after
+        writes=(-e "${ask[1]}" -u "/v1/tables/t/items/k{}" -o put -k "$items" -c "${CLIENTS:-64}") # to any server, before and after
         run_load "before$items" "${writes[@]}"
         "$load" "${writes[@]}" -s 3600 -w 0 >>"$work/during$items.runs" &
         loading=$! begin=$(date +%s%N)

@@ -21,6 +21,9 @@ if(TARGET service-storage-objects)
   kvs_test(NAME test_lists LABEL unit SOURCES ${KVS_AREA_DIR}/test_lists.c
     LINK fuzz-service service-storage-objects TIMEOUT 120)
   target_compile_definitions(test_lists PRIVATE _GNU_SOURCE)
+  kvs_test(NAME test_turns LABEL unit SOURCES ${KVS_AREA_DIR}/test_turns.c
+    LINK fuzz-service service-storage-objects)
+  target_compile_definitions(test_turns PRIVATE _GNU_SOURCE)
 endif()
 if(TARGET storage-engine)
   kvs_test(NAME test_account LABEL unit SOURCES ${KVS_AREA_DIR}/test_account.c LINK storage-engine)

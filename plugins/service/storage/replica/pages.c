@@ -96,7 +96,7 @@ static int content_for_child(const struct page *pg, struct part *part, struct co
         return 0;
     }
     if (rc == 0) {
-        c->flags = loop_here(pg->svc)->leisure.has_clients ? PAGE_HAS_CLIENTS : 0;
+        c->flags = loop_here(pg->svc)->leisure.in_use > 0 ? PAGE_HAS_CLIENTS : 0;
         partition_stats(part->partition, &st);
         c->millionths =
             (uint32_t)(items * 1000000u / (st.item_count > items ? st.item_count : items + 1));

@@ -142,7 +142,7 @@ static void respond(struct question *q, uint8_t status, uint32_t leader_epoch, u
     kvs_buf_init(&b, q->svc->host, &parent_memory);
     kvs_buf_u8(&b, DIVIDE_VERSION);
     kvs_buf_u8(&b, status);
-    kvs_buf_u16(&b, loop_here(q->svc)->leisure.has_clients ? DIVIDE_HAS_CLIENTS : 0);
+    kvs_buf_u16(&b, loop_here(q->svc)->leisure.in_use > 0 ? DIVIDE_HAS_CLIENTS : 0);
     kvs_buf_u32(&b, leader_epoch);
     kvs_buf_u32(&b, cut_epoch);
     kvs_buf_u64(&b, d == NULL ? 0 : d->end);

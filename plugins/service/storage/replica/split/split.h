@@ -76,6 +76,8 @@ void child_paged(struct part *part, uint64_t offset, uint32_t millionths);
 
 /* ---- turns.c --------------------------------------------------------------------------------- */
 
+/* Notes whether the loop had clients since its last upkeep. */
+void turn_upkeep(struct loop *l);
 /* Reserves the loop's next turn for a request of this child, and returns the time until then. */
 uint64_t turn_wait_ms(struct part *part);
 /* Called when it has stored the response to a request that it sent at `since_ns`. */

@@ -4,7 +4,10 @@
  *
  * The children on a loop take turns, so a request waits for at most one page. A turn lasts several
  * times as long as it takes to get and store a response. That covers the work of the parent and of
- * its disk, and it grows with their load. Turns are short if neither loop has clients. */
+ * its disk, and it grows with their load. Turns are short if neither loop has clients.
+ *
+ * A few requests are enough for that, and they count for a second: clients that wait for each reply
+ * send fewer while the copy delays them, which must not be taken for leave to go faster. */
 #include "replica/replica.h"
 
 #define NS_PER_MS   UINT64_C(1000000)
@@ -12,6 +15,18 @@
 #define FACTOR_IDLE 2u
 #define TURN_NS_MIN (2 * NS_PER_MS)
 #define TURN_NS_MAX (250 * NS_PER_MS) /* so that the parent hears from each child within HOLD_NS */
+
+#define IN_USE_REQUESTS 3u /* between two upkeeps */
+#define IN_USE_UPKEEPS  (1000u / UPKEEP_MS)
+
+void turn_upkeep(struct loop *l)
+{
+    if (l->leisure.request_count >= IN_USE_REQUESTS) {
+        l->leisure.in_use = IN_USE_UPKEEPS;
+    } else if (l->leisure.in_use > 0) {
+        l->leisure.in_use--;
+    }
+}
 
 uint64_t turn_wait_ms(struct part *part)
 {
@@ -32,7 +47,7 @@ uint64_t turn_wait_ms(struct part *part)
 void turn_worked(struct part *part, uint64_t since_ns, int parent_has_clients)
 {
     struct loop *l = &part->svc->loops[part->loop];
-    uint32_t factor = parent_has_clients || l->leisure.has_clients ? FACTOR_BUSY : FACTOR_IDLE;
+    uint32_t factor = parent_has_clients || l->leisure.in_use > 0 ? FACTOR_BUSY : FACTOR_IDLE;
 
     l->child_turn_length_ns =
         (l->child_turn_length_ns + (kvs_mono_ns(part->svc->host) - since_ns) * factor) / 2;
