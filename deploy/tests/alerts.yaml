@@ -36,6 +36,17 @@ tests:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 14m, exp_samples: []}
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 59m, exp_samples: []}
 
+  - name: a long move causes no alert, but a replica that falls behind during it does
+    interval: 1m
+    input_series:
+      - {series: 'kvs_metadata_partitions_under_replicated{job="kvs-metadata", instance="m"}', values: 4x60}
+      - {series: 'kvs_metadata_partitions_filling{job="kvs-metadata", instance="m"}', values: 4x30 3x30}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="KvsPartitionsUnderReplicated"}', eval_time: 29m, exp_samples: []}
+      - expr: 'count(ALERTS{alertstate="firing", alertname="KvsPartitionsUnderReplicated"})'
+        eval_time: 45m
+        exp_samples: [{labels: '{}', value: 1}]
+
   - name: no server writes the archive
     interval: 1m
     input_series:

@@ -146,6 +146,19 @@ static void get_on_view(struct metadata *self, struct kvs_request *req)
 
 /* ---- health ---------------------------------------------------------------------------------- */
 
+/* Whether it has all the replicas in sync that its table asks for, and a move is filling others. */
+static int is_filling(const struct meta_table *t, const struct meta_partition *p)
+{
+    uint32_t former = (uint32_t)(p->replica_count - p->adding_count);
+
+    for (uint32_t i = 0; i < former; i++) {
+        if (!state_slot_in(p->isr, p->isr_count, p->replicas[i])) {
+            return 0;
+        }
+    }
+    return former >= t->spec.replication_factor && p->isr_count < p->replica_count;
+}
+
 struct counters cluster_count(const struct meta_state *s)
 {
     struct counters c = {0};
@@ -164,6 +177,7 @@ struct counters cluster_count(const struct meta_state *s)
             c.offline += p->leader < 0;
             c.under_replicated += p->isr_count < p->replica_count ||
                                   p->replica_count < table->spec.replication_factor;
+            c.filling += is_filling(table, p);
             c.under_min_isr += p->isr_count < table->spec.min_isr;
             c.refusing += p->leader < 0 || p->isr_count < table->spec.min_isr;
             c.moving += p->target_count > 0;

@@ -84,6 +84,7 @@ struct counters {
     json_int_t nodes, active, partitions;
     /* Of the partitions: */
     json_int_t offline, under_replicated, under_min_isr, moving;
+    json_int_t filling;  /* those of under_replicated that lack only the new replicas of a move */
     json_int_t refusing; /* partitions that refuse writes or all requests */
 };
 
@@ -260,7 +261,7 @@ struct metadata {
     /* The last standby that has asked to vote while there was only one voter, and when. */
     char candidate[META_NODE_ID_SIZE];
     uint64_t candidate_ns;
-    struct kvs_metric_ref *metrics[6];
+    struct kvs_metric_ref *metrics[7];
     uint32_t tokens_told; /* the host has the cluster's tokens */
     pthread_mutex_t guide_lock;
     char guide_url[128]; /* guarded by: guide_lock; address of a storage server, or "" */

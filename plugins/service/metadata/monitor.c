@@ -27,6 +27,9 @@ static const struct kvs_metric METRICS[] = {
         "kvs_metadata_partitions_under_replicated", GAUGE, "",
         "Partitions with replicas that are not in sync.",
         "A server is down, slow or catching up. Below min_in_sync_replicas, writes are refused."),
+    KVS_METRIC("kvs_metadata_partitions_filling", GAUGE, "",
+               "Under-replicated partitions that lack only the new replicas of a move.",
+               "They are as safe as before the move. `kvsctl jobs list` shows how far it is."),
     KVS_METRIC(
         "kvs_metadata_nodes_active", GAUGE, "", "Storage servers with an active session.",
         "If there are fewer than expected, a server is down or cannot reach the metadata servers."),
@@ -44,7 +47,7 @@ static const struct kvs_metric METRICS[] = {
 };
 
 #define ZONE_RISKS                                                                                 \
-    5u /* its index; only the leader sets it, since the quorum is no part of a view */
+    6u /* its index; only the leader sets it, since the quorum is no part of a view */
 
 static void metric_set(struct metadata *self, size_t i, int64_t value)
 {
@@ -426,8 +429,12 @@ void monitor_view(struct metadata *self, const struct view *v)
     const struct meta_state *was = self->view == NULL ? NULL : &self->view->state;
     struct counters is = cluster_count(&v->state);
     json_int_t offline_before;
-    const int64_t values[] = {is.offline, is.under_replicated, is.active,
-                              (int64_t)v->state.unclean_elections, archives_late(&v->state)};
+    const int64_t values[] = {is.offline,
+                              is.under_replicated,
+                              is.filling,
+                              is.active,
+                              (int64_t)v->state.unclean_elections,
+                              archives_late(&v->state)};
 
     guide_view(self, &v->state);
     self->refusing = is.refusing;
