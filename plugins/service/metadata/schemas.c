@@ -88,7 +88,7 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "'running'|'done'|'failed'|'canceled', created_at?: integer, finished_at?: "
      "integer|null, progress: {total?: integer, left?: integer}, node?: string, table?: "
      "string|null, partition?: integer, partitions?: integer (After a split.), failure?: string "
-     "(Why a split has failed.), replicas?: [string], min_in_sync_replicas?: integer "
+     "(Why the job has failed.), replicas?: [string], min_in_sync_replicas?: integer "
      "(Of the table when the job is done.), waits_for?: {node: string, cause: "
      "'lost'|'disk_full'|'memory', bytes?: integer (Memory that is missing.)} (A server that "
      "cannot take its new replicas.)}"},

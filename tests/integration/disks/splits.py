@@ -108,6 +108,25 @@ def full_meanwhile():
         c.wait_whole()
 
 
+def move_meanwhile():
+    """A move that is not done at the swap fails, and says why."""
+    with Cluster(3) as c:
+        a, _, receiver = filled(c, "t", partitions=1, replication_factor=2)
+        a.must("POST", TABLE + "/partitions/0/reassign", {"replicas": ["a", "b"]})
+        until("the first move", lambda: a.must("GET", "/v1/cluster")["jobs_running"] == 0)
+        grow(c, 40, 200_000)
+        kvsctl(a, "settings", "change", RATE, "10000")
+        a.must("POST", TABLE + "/partitions/0/reassign", {"replicas": ["a", "c"]})
+        kill(receiver)
+        kvsctl(a, "settings", "change", RATE, "default")
+        kvsctl(a, "tables", "change", "t", "--partitions", "2", "--on", "a,b", "--confirm", "t")
+        (job,) = [job for job in a.must("GET", "/v1/jobs")["jobs"] if job["state"] == "failed"]
+        assert job["kind"] == "reassign" and "was split meanwhile" in job["failure"], job
+        receiver.start()
+        shrink(c)
+        c.wait_whole()
+
+
 def exchange(server, method, path, body=None, headers=None):
     connection = http.client.HTTPConnection("127.0.0.1", server.port, timeout=20)
     connection.request(method, TABLE + path, body, headers or {})
@@ -135,4 +154,4 @@ def batch_of_an_earlier_client():
             assert [a.must("GET", f"{TABLE}/items/{name}") for name in counters] == [1] * len(counters), key
 
 
-run_tests(refusals, cancel_and_repeat, full_meanwhile, batch_of_an_earlier_client)
+run_tests(refusals, cancel_and_repeat, full_meanwhile, move_meanwhile, batch_of_an_earlier_client)

@@ -140,6 +140,36 @@ static void test_health__replica_is_moved__names_the_job(void **state)
     run(w, 450);
     assert_int_equal(ask(w, 0, "cluster.get", NULL, NULL), 200);
     assert_true(tells(w, "reasons", "d", "text", "is copying 1 new replica for a job"));
+    assert_int_equal(kvs_mock_metric(w->mocks[0], "kvs_metadata_partitions_under_replicated"), 1);
+    assert_int_equal(kvs_mock_metric(w->mocks[0], "kvs_metadata_partitions_filling"), 1);
+    world_free(w);
+}
+
+static void test_health__replica_is_lost_during_a_move__is_not_only_filling(void **state)
+{
+    struct world *w = world_new(1);
+    json_int_t epochs[4];
+
+    (void)state;
+    cluster_of(w, epochs, 3, TABLE(""));
+    epochs[3] = register_node(w, "d", 9);
+    assert_int_equal(ask(w, 0, "partitions.reassign", "{\"replicas\":[\"a\",\"b\",\"d\"]}",
+                         PARAMS("table", "t", "partition", "0")),
+                     202);
+    assert_int_equal(kvs_mock_metric(w->mocks[0], "kvs_metadata_partitions_filling"), 1);
+    for (int i = 0; i < 10; i++) {
+        run(w, 450);
+        for (int n = 1; n < 4; n++) {
+            assert_int_equal(heartbeat(w, IDS[n], epochs[n], ""), 200);
+        }
+    }
+    assert_int_equal(kvs_mock_metric(w->mocks[0], "kvs_metadata_partitions_under_replicated"), 1);
+    assert_int_equal(kvs_mock_metric(w->mocks[0], "kvs_metadata_partitions_filling"), 0);
+    assert_int_equal(ask(w, 0, "tables.drop", NULL, PARAMS("table", "t")), 204);
+    assert_int_equal(ask(w, 0, "jobs.list", NULL, NULL), 200);
+    assert_string_equal(json_string_value(json_object_get(
+                            json_array_get(json_object_get(w->body, "jobs"), 0), "failure")),
+                        "its table no longer exists");
     world_free(w);
 }
 
@@ -452,6 +482,7 @@ int main(void)
         cmocka_unit_test(test_health__journal_has_failed__names_the_disk),
         cmocka_unit_test(test_health__returned_node__says_how_far_it_is_behind),
         cmocka_unit_test(test_health__replica_is_moved__names_the_job),
+        cmocka_unit_test(test_health__replica_is_lost_during_a_move__is_not_only_filling),
         cmocka_unit_test(test_health__most_nodes_lost__names_them_before_tables),
         cmocka_unit_test(test_health__two_servers_with_one_id__are_named),
         cmocka_unit_test(test_health__clock_is_off__names_the_server),
