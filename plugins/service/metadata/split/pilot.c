@@ -112,8 +112,17 @@ static void propose(struct metadata *self, const char *op, json_t *take_members)
     }
 }
 
+/* A node that becomes active while the table is frozen may still have everything to copy. */
+static int is_awaited(const struct metadata *self, uint32_t slot)
+{
+    const struct meta_state *s = &self->view->state;
+
+    return s->nodes[slot].state == NODE_ACTIVE && state_split_uses(s, slot) &&
+           (s->split.freeze == 0 || !self->splitting.copy.is_left_out[slot]);
+}
+
 /* Marks the nodes that are ready or, while the table is frozen, complete. Returns whether these are
- * all active nodes of the successor, and enough for each child. */
+ * all that are awaited, and enough for each child. */
 static int nodes_mark(const struct metadata *self, uint64_t now, uint8_t *is_marked)
 {
     const struct meta_state *s = &self->view->state;
@@ -123,7 +132,7 @@ static int nodes_mark(const struct metadata *self, uint64_t now, uint8_t *is_mar
 
         is_marked[slot] =
             r != NULL && (s->split.freeze == 0 ? r->is_ready != 0 : r->freeze == s->split.freeze);
-        if (!is_marked[slot] && s->nodes[slot].state == NODE_ACTIVE && state_split_uses(s, slot)) {
+        if (!is_marked[slot] && is_awaited(self, slot)) {
             return 0;
         }
     }
@@ -173,6 +182,14 @@ static int may_freeze(const struct metadata *self, uint64_t now)
     }
     return now - self->splitting.copy.thawed_ns >= pause_ms * NS_PER_MS &&
            nodes_mark(self, now, is_ready);
+}
+
+static void freeze_propose(struct metadata *self)
+{
+    for (uint32_t slot = 0; slot < self->view->state.node_count; slot++) {
+        self->splitting.copy.is_left_out[slot] = self->view->state.nodes[slot].state != NODE_ACTIVE;
+    }
+    propose(self, "split.freeze", json_object());
 }
 
 /* S3: returns whether the split has to fail. */
@@ -226,7 +243,7 @@ void split_tick(struct metadata *self, uint64_t now)
     } else if (fault_propose(self, now)) {
         return;
     } else if (may_freeze(self, now)) {
-        propose(self, "split.freeze", json_object());
+        freeze_propose(self);
     } else {
         progress_propose(self, now);
     }

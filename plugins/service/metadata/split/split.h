@@ -35,6 +35,7 @@ struct splitting {
         uint32_t thaws;
         uint64_t thawed_ns, progress_ns;
         struct split_report reports[META_NODE_MAX]; /* by slot */
+        uint8_t is_left_out[META_NODE_MAX];         /* the last freeze began without it */
     } copy;
     struct {
         uint32_t epoch; /* as in struct meta_split */
