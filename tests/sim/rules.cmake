@@ -33,7 +33,7 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # A record is considered committed as soon as the leader has it.
   broken_rule(r1 1 storage replica/lead.c "&& r->match < hw" "&& r->match > hw")
   # A follower enters the ISR before it has all committed records.
-  broken_rule(r4 1 storage replica/lead.c "r->match >= partition_hw(p) && r->match >= partition_epoch_start(p)" "p")
+  broken_rule(r4 1 storage replica/lead.c "r->match >= partition_hw(p) && r->match >= entry_offset(p)" "(entry_offset(p) | 1)")
   # A node that lost its disk may still become leader, and is not compared with the others.
   broken_rule(r8 1 metadata machine/trust.c "if (e->loss == LOSS_ALL) {" "if (e->loss == LOSS_ALL) { return;" --storage 2)
   # So may one that has lost what it had not synced.

@@ -352,15 +352,22 @@ void hold_update(struct part *part, uint64_t now_ns)
 
 /* ---- followers ------------------------------------------------------------------------------- */
 
+/* Only with the first record of this epoch does a replica learn whether its copy has items that
+ * the leader's log lacks, and must be rebuilt. A full disk may have refused that record. */
+static uint64_t entry_offset(const struct partition *p)
+{
+    return timing_at_most(partition_epoch_start(p) + 1, partition_leo(p));
+}
+
 /* Whether this replica may enter the ISR (R4). It must have all records up to the leader's high
- * watermark and up to the start of the leader's epoch, and must have fetched in this epoch, with
+ * watermark and the first one of the leader's epoch, and must have fetched in this epoch, with
  * the node epoch that the metadata service knows. A replica that was refused is proposed again
  * after it has registered again, or after a while. */
 static int may_enter(const struct part *part, const struct replica *r, uint64_t now_ns)
 {
     const struct partition *p = part->partition;
 
-    return r->match >= partition_hw(p) && r->match >= partition_epoch_start(p) &&
+    return r->match >= partition_hw(p) && r->match >= entry_offset(p) &&
            (!r->is_left_out || in_sync_count(part->lead) < part->lead->min_isr) &&
            (r->node_epoch != r->refused_epoch || now_ns - r->refused_ns > REFUSED_NS) &&
            r->node_epoch == map_node_epoch(&part->svc->loops[part->loop], r->id);
