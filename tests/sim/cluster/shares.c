@@ -7,6 +7,7 @@
 #include "api/api.h"
 #include "cluster.h"
 #include "machine/state.h"
+#include "split/divide.h"
 
 #define TABLE_IDS_MAX 256u
 
@@ -84,6 +85,19 @@ void shares_committed(const struct node *n, const struct part *part)
     for (uint32_t i = part->number * children; i < (part->number + 1) * children; i++) {
         all->digests[i] = digests[i];
         all->freezes[i] = truth->split.freeze;
+    }
+}
+
+void shares_copied(const struct node *n, const struct part *part)
+{
+    const struct meta_split *split = &watch_truth(n->world)->split;
+    struct version cut;
+
+    if (split->freeze != 0 && split->successor == part->stream >> 32 &&
+        partition_find_cut(part->partition, split->freeze, &cut) &&
+        partition_leo(part->partition) > cut.offset + 1) {
+        world_fail(n->world, "partition %" PRIx64 " on %s has records after the cut", part->stream,
+                   n->id);
     }
 }
 

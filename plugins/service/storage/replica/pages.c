@@ -83,7 +83,7 @@ static int content_for_child(const struct page *pg, struct part *part, struct co
     uint64_t items;
     int rc;
 
-    if (!parent_admit(part, pg->child_stream, pg->id, &asker)) {
+    if (!parent_admit(part, pg->child_stream, pg->id, &asker) || parent_is_past_cut(part)) {
         c->flags = PAGE_LATER;
         return 0;
     }

@@ -85,6 +85,15 @@ int parent_admit(struct part *part, uint64_t stream, const char *id, struct aske
            partition_hw(part->partition) >= part->parent->unchecked_end;
 }
 
+int parent_is_past_cut(const struct part *part)
+{
+    uint32_t freeze = part_table(part)->freeze;
+    struct version cut;
+
+    return freeze != 0 && partition_find_cut(part->partition, freeze, &cut) &&
+           partition_hw(part->partition) > cut.offset + 1;
+}
+
 void parent_hold(struct part *part, const struct asker *a, uint64_t offset)
 {
     struct hold *h = &part->parent->holds[a->partition % SPLIT_FACTOR_MAX][a->replica];

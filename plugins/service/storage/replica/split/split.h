@@ -95,6 +95,9 @@ struct asker {
 /* Finds the replica of a child that the server `id` has. Returns 0 if the part is not the leader of
  * its parent, or cannot give it anything yet. */
 int parent_admit(struct part *part, uint64_t stream, const char *id, struct asker *ret_asker);
+/* S5: whether it is frozen, and a later leader has committed its own first record after the cut.
+ * A page would count that as committed in the child, whose other replicas never get it. */
+int parent_is_past_cut(const struct part *part);
 /* Keeps the journal from this offset on for it; UINT64_MAX: from the same one as before. */
 void parent_hold(struct part *part, const struct asker *a, uint64_t offset);
 /* The lowest offset that a child needs, or UINT64_MAX. */
