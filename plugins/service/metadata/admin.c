@@ -17,20 +17,12 @@ static const char *subject(struct kvs_request *req, const char *kind, const char
 
 /* ---- jobs ------------------------------------------------------------------------------------ */
 
-/* Why a job other than a split has failed. The state does not record that, but shows it. */
-static const char *job_failure(const struct meta_state *s, const struct meta_job *job)
-{
-    for (const struct meta_job *j = s->jobs; j < s->jobs + s->job_count; j++) {
-        if (j->kind == JOB_SPLIT && j->state == JOB_DONE && j->table == job->table &&
-            j->finished_at == job->finished_at) {
-            return "the table was split meanwhile, so it has other partitions: move those";
-        }
-    }
-    return job->kind != JOB_REASSIGN || state_table_by_id(s, job->table) == NULL
-               ? "its table no longer exists"
-               : "one of the chosen servers was lost or removed, or they are fewer than "
-                 "min_in_sync_replicas: choose again";
-}
+static const char *const FAULTS[JOB_FAULTS] = {
+    [JOB_DROPPED] = "its table no longer exists",
+    [JOB_OUTDATED] = "the table was split meanwhile, so it has other partitions: move those",
+    [JOB_TARGET_LOST] = "one of the chosen servers was lost or removed: choose again",
+    [JOB_TOO_FEW] = "the chosen servers are now fewer than min_in_sync_replicas: choose more",
+};
 
 json_t *job_view(const struct meta_state *s, const struct meta_job *job)
 {
@@ -65,8 +57,8 @@ json_t *job_view(const struct meta_state *s, const struct meta_job *job)
     }
     if (job->kind == JOB_SPLIT) {
         split_job_show(job, o);
-    } else if (job->state == JOB_FAILED) {
-        (void)json_object_set_new(o, "failure", json_string(job_failure(s, job)));
+    } else if (job->state == JOB_FAILED && job->fault >= JOB_DROPPED && job->fault < JOB_FAULTS) {
+        (void)json_object_set_new(o, "failure", json_string(FAULTS[job->fault]));
     }
     if (job->kind == JOB_REPLICATE) {
         (void)json_object_set_new(o, "min_in_sync_replicas", json_integer(job->min_isr));

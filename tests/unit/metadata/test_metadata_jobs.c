@@ -265,6 +265,7 @@ static void test_metadata__r12_min_isr_raised__waiting_move_fails(void **state)
 {
     struct metadata_world *w = *state;
 
+    w->rules = KVS_LEVEL_GUIDED;
     metadata_nodes(w, 4);
     metadata_table(w, 3, 2, "\"partitions\":2");
     assert_int_equal(
@@ -279,6 +280,7 @@ static void test_metadata__r12_min_isr_raised__waiting_move_fails(void **state)
                      0);
     assert_int_equal(metadata_run(w, "{\"op\":\"job.cancel\",\"id\":%d}", (int)w->s.jobs[0].id), 0);
     assert_int_equal(w->s.jobs[1].state, JOB_FAILED);
+    assert_int_equal(w->s.jobs[1].fault, JOB_TOO_FEW);
     assert_int_equal(metadata_partition(w, 1)->target_count, 0);
 }
 
@@ -376,6 +378,22 @@ static void test_metadata__jobs__table_dropped__job_fails(void **state)
     assert_int_equal(metadata_run(w, "{\"op\":\"table.drop\",\"name\":\"t\",\"now\":44}"), 0);
     assert_int_equal(w->s.jobs[0].state, JOB_FAILED);
     assert_int_equal(w->s.jobs[0].finished_at, 44);
+    assert_int_equal(w->s.jobs[0].begun, 1); /* members of earlier levels record no reason */
+}
+
+static void test_metadata__jobs__chosen_node_is_removed__reason_outlasts_the_table(void **state)
+{
+    struct metadata_world *w = *state;
+
+    w->rules = KVS_LEVEL_GUIDED;
+    metadata_nodes(w, 5);
+    metadata_table(w, 3, 2, NULL);
+    assert_int_equal(reassign(w, "\"b\",\"c\",\"d\""), 0);
+    assert_int_equal(metadata_fence(w, "d"), 0);
+    assert_int_equal(metadata_run(w, "{\"op\":\"node.remove\",\"id\":\"d\"}"), 0);
+    assert_int_equal(metadata_run(w, "{\"op\":\"table.drop\",\"name\":\"t\"}"), 0);
+    assert_int_equal(w->s.jobs[0].state, JOB_FAILED);
+    assert_int_equal(w->s.jobs[0].fault, JOB_TARGET_LOST);
 }
 
 /* ---- metadata servers, formats --------------------------------------------------------------- */
@@ -462,6 +480,7 @@ int main(void)
         CASE(test_metadata__remove_cancelled__node_is_active_again),
         CASE(test_metadata__jobs__oldest_finished_makes_room),
         CASE(test_metadata__jobs__table_dropped__job_fails),
+        CASE(test_metadata__jobs__chosen_node_is_removed__reason_outlasts_the_table),
         CASE(test_metadata__member_endpoints__are_kept),
         CASE(test_metadata__format_1__loads),
     };

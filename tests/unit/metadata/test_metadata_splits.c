@@ -112,6 +112,7 @@ static void test_split__swap__ends_a_move_of_a_former_partition(void **state)
     reload(w);
     t = state_table(&w->s, "t");
     assert_true(w->s.jobs[1].state == JOB_FAILED && w->s.jobs[1].table == t->id);
+    assert_int_equal(w->s.jobs[1].fault, JOB_OUTDATED);
     for (p = t->partitions; p < t->partitions + 4; p++) {
         assert_true(p->replica_count == 3 && p->isr_count == 3);
     }

@@ -71,7 +71,7 @@ int replicate_step(struct meta_work *w, struct meta_job *job)
     struct meta_table *t = state_table_by_id(w->s, job->table);
 
     if (t == NULL) {
-        job_end(w, job, JOB_FAILED); /* the table was dropped */
+        job_fail(w, job, JOB_DROPPED);
         return 1;
     }
     if (growth_left(w->s, job) > 0) {

@@ -81,6 +81,14 @@ void job_end(struct meta_work *w, struct meta_job *job, uint32_t state)
     w->s->jobs_running--;
 }
 
+void job_fail(struct meta_work *w, struct meta_job *job, enum job_fault fault)
+{
+    if (w->level >= KVS_LEVEL_GUIDED) {
+        job->fault = fault;
+    }
+    job_end(w, job, JOB_FAILED);
+}
+
 static uint32_t replicas_on(const struct meta_state *s, uint32_t slot)
 {
     uint32_t n = 0;
@@ -224,7 +232,7 @@ static int divert_one(struct meta_work *w, struct meta_table *t, uint32_t partit
             continue;
         }
         if (is_chosen) {
-            job_end(w, chooser, JOB_FAILED); /* the partition gets other replicas */
+            job_fail(w, chooser, JOB_TARGET_LOST); /* the partition gets other replicas */
         }
         t = state_own(w->s, t);
         if (!is_replanned(w->s, t, &t->partitions[partition], lost) ||
@@ -312,10 +320,10 @@ static int reassign_step(struct meta_work *w, struct meta_job *job)
     struct meta_partition *p =
         t == NULL || job->partition >= t->spec.partitions ? NULL : &t->partitions[job->partition];
     struct slots target = {.count = job->target_count};
-    int possible;
+    int has_lost_one = 0;
 
     if (p == NULL) {
-        job_end(w, job, JOB_FAILED); /* the table was dropped */
+        job_fail(w, job, JOB_DROPPED);
         return 1;
     }
     if (job->begun) {
@@ -328,12 +336,11 @@ static int reassign_step(struct meta_work *w, struct meta_job *job)
         job_end(w, job, JOB_DONE);
         return 1;
     }
-    possible = job->target_count >= t->spec.min_isr; /* min_isr may have been raised */
     for (uint8_t i = 0; i < job->target_count; i++) {
-        possible &= w->s->nodes[job->target[i]].state != NODE_REMOVED;
+        has_lost_one |= w->s->nodes[job->target[i]].state == NODE_REMOVED;
     }
-    if (!possible) {
-        job_end(w, job, JOB_FAILED);
+    if (has_lost_one || job->target_count < t->spec.min_isr) {
+        job_fail(w, job, has_lost_one ? JOB_TARGET_LOST : JOB_TOO_FEW);
         return 1;
     }
     if (p->target_count > 0 || move_width(p, job->target, job->target_count) > META_SLOT_MAX ||

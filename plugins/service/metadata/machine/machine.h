@@ -209,6 +209,7 @@ void jobs_step(struct meta_work *w);
 /* Adds a job. If the list is full, the oldest finished one is removed; NULL: all are running. */
 struct meta_job *job_new(struct meta_work *w, uint32_t kind);
 void job_end(struct meta_work *w, struct meta_job *job, uint32_t state);
+void job_fail(struct meta_work *w, struct meta_job *job, enum job_fault fault);
 /* guided.c */
 int moves_begin(struct meta_work *w, const json_t *cmd);
 int job_repair(struct meta_work *w, const json_t *cmd, uint64_t *ret_id);

@@ -344,7 +344,7 @@ static void jobs_hand_over(struct meta_work *w)
         if (job->table == s->split.table) {
             job->table = s->split.successor;
             if (job->kind == JOB_REASSIGN && job->state == JOB_RUNNING) {
-                job_end(w, job, JOB_FAILED);
+                job_fail(w, job, JOB_OUTDATED);
             }
         }
     }

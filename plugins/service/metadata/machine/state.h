@@ -199,6 +199,16 @@ enum meta_job_kind {
 };
 enum meta_job_state { JOB_RUNNING = 0, JOB_DONE = 1, JOB_FAILED = 2, JOB_CANCELED = 3 };
 
+/* Why a job other than a split has failed. Snapshots have these numbers. Before level 6 it was not
+ * recorded: then `fault` is 0 or 1, the value of `begun`. */
+enum job_fault {
+    JOB_DROPPED = 2, /* its table was */
+    JOB_OUTDATED,    /* its table was split */
+    JOB_TARGET_LOST, /* a chosen node was lost or removed */
+    JOB_TOO_FEW,     /* min ISR was raised above the number of chosen nodes */
+    JOB_FAULTS,
+};
+
 /* Work that takes many commands. The state machine advances it after each command (jobs.c), so all
  * members, and any new leader, are always at the same step. */
 struct meta_job {
@@ -215,7 +225,7 @@ struct meta_job {
     };
     union {
         uint32_t begun; /* JOB_REASSIGN: the move has started */
-        uint32_t fault; /* JOB_SPLIT: enum split_fault */
+        uint32_t fault; /* JOB_SPLIT: enum split_fault; other failed jobs: enum job_fault */
     };
     char
         node[META_NODE_ID_SIZE]; /* JOB_DRAIN, JOB_REMOVE, JOB_REPAIR; what a JOB_SPLIT failed on */
