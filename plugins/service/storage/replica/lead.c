@@ -360,9 +360,9 @@ static uint64_t entry_offset(const struct partition *p)
 }
 
 /* Whether this replica may enter the ISR (R4). It must have all records up to the leader's high
- * watermark and the first one of the leader's epoch, and must have fetched in this epoch, with
- * the node epoch that the metadata service knows. A replica that was refused is proposed again
- * after it has registered again, or after a while. */
+ * watermark and up to entry_offset, and must have fetched in this epoch, with the node epoch that
+ * the metadata service knows. A replica that was refused is proposed again after it has registered
+ * again, or after a while. */
 static int may_enter(const struct part *part, const struct replica *r, uint64_t now_ns)
 {
     const struct partition *p = part->partition;

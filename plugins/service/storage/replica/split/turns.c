@@ -6,8 +6,8 @@
  * times as long as it takes to get and store a response. That covers the work of the parent and of
  * its disk, and it grows with their load. Turns are short if neither loop has clients.
  *
- * A few requests are enough for that, and they count for a second: clients that wait for each reply
- * send fewer while the copy delays them, which must not be taken for leave to go faster. */
+ * A loop has clients for a second after a few requests. Clients that wait for each reply send fewer
+ * while the copy delays them, and the copy must not go faster because of that. */
 #include "replica/replica.h"
 
 #define NS_PER_MS   UINT64_C(1000000)
