@@ -12,9 +12,20 @@ const struct kvs_mem_tag list_memory = {"storage.lists"};
 
 /* ---- merging --------------------------------------------------------------------------------- */
 
+/* A buffer has no memory if all its pieces are empty. */
+static struct kvs_slice piece_of(const struct kvs_buf *b, uint32_t at, uint32_t len)
+{
+    return kvs_slice(len == 0 ? "" : b->ptr + at, len);
+}
+
 static struct kvs_slice position_of_row(const struct share *sh, const struct row *row)
 {
-    return kvs_slice(sh->positions.ptr + row->position_at, row->position_len);
+    return piece_of(&sh->positions, row->position_at, row->position_len);
+}
+
+static struct kvs_slice json_of_row(const struct share *sh, const struct row *row)
+{
+    return piece_of(&sh->json, row->json_at, row->json_len);
 }
 
 static int row_compare(const struct share *a, const struct share *b)
@@ -87,7 +98,7 @@ static void merge(struct list *l, struct kvs_buf *b)
         const struct row *row = sh->next++;
 
         kvs_buf_append_str(b, n > 0 && !l->q.ndjson ? "," : "");
-        kvs_buf_append(b, sh->json.ptr + row->json_at, row->json_len);
+        kvs_buf_append(b, json_of_row(sh, row).ptr, row->json_len);
         kvs_buf_append_str(b, l->q.ndjson ? "\n" : "");
         last = position_of_row(sh, row);
         n++;
@@ -119,8 +130,8 @@ static void merge_away(struct list *l, struct kvs_buf *b)
 
         moved.position_at = (uint32_t)all.positions.len;
         moved.json_at = (uint32_t)all.json.len;
-        kvs_buf_append(&all.positions, sh->positions.ptr + row->position_at, row->position_len);
-        kvs_buf_append(&all.json, sh->json.ptr + row->json_at, row->json_len);
+        kvs_buf_append(&all.positions, position_of_row(sh, row).ptr, row->position_len);
+        kvs_buf_append(&all.json, json_of_row(sh, row).ptr, row->json_len);
         kvs_buf_append(&all.rows, &moved, sizeof moved);
         n++;
     }
