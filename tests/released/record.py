@@ -6,7 +6,7 @@
 
 The data directories contain deletes and touches after the last snapshot, several restarts, explicit numbers,
 responses under idempotency keys, unusual table definitions, and metadata in a snapshot and a log. If the release
-supports them, there is also a cluster, a backup, an export, and what later.py and joined.py store."""
+supports them, there is also a cluster, a backup, an export, and what later.py, joined.py and grown.py store."""
 import importlib
 import json
 import os
@@ -17,6 +17,7 @@ import tarfile
 import tempfile
 import time
 
+import grown
 import joined
 import later
 from released import ITEMS, Server, free_port, owner, path_of, shown
@@ -135,6 +136,9 @@ def data(source, folder, out):
         view["joined"] = json.loads(subprocess.check_output(
             [*joined.ALONE, sys.executable, "-B", joined.__file__, source, source + "/build", "record", folder]))
         pack(folder, joined.FILES, out + "/joined.tar.xz")
+    if os.path.exists(source + "/plugins/service/storage/splitting.md"):
+        view["grown"] = grown.record(source, source + "/build", folder)
+        pack(folder, grown.FILES, out + "/grown.tar.xz")
     with open(out + "/shows.json", "w", encoding="utf-8") as file:
         json.dump(view, file, separators=(",", ":"), sort_keys=True)
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""Splits the tables and the Redis database that the last release has stored, and checks that nothing is lost.
+"""Splits the tables and the Redis database that 0.5.0, the last release without splits, has stored, and checks that nothing is lost.
 
     split.py SOURCE_DIR BUILD_DIR"""
 import json
