@@ -56,4 +56,8 @@
 #define KVS_LEVEL_SLOTS   6u /* tables accept `slots` */
 #define KVS_LEVEL_SPLITS  6u /* a table can get more partitions (S1 to S10) */
 
+/* 0.7.0 */
+
+#define KVS_LEVEL_AWAITS_REBUILD 7u /* no table is created while a rebuild is offered (R25) */
+
 #endif

@@ -63,12 +63,12 @@ extern "C" {
 #endif
 
 #define KVS_ABI_MAJOR 1
-#define KVS_ABI_MINOR 5
+#define KVS_ABI_MINOR 6
 
 /* The feature level of this release. It rises with each release that stores or replicates something
  * that an earlier one would misread; kvs/levels.h lists what each level adds. A cluster has
  * the level that all its servers support. That never falls, and servers below it are refused. */
-#define KVS_FEATURE_LEVEL 6u
+#define KVS_FEATURE_LEVEL 7u
 
 /* Values are part of the ABI. */
 enum kvs_kind {
