@@ -13,6 +13,9 @@
 
 #define TAG_MAX 256u /* maximum number of accounts in the process; a power of two */
 
+#define LARGE_MIN (14u << 10)
+#define LARGE_MAX (256u << 10) /* beyond, a page does not matter */
+
 struct counts {
     struct counts *next;
     int64_t allowance;              /* see kvs__pages_make_room */
@@ -93,9 +96,24 @@ static void count(const struct kvs_mem_tag *tag, int64_t delta)
     }
 }
 
+/* jemalloc lets a large block begin anywhere in its first page, so that it touches one page more: a
+ * fifth more memory for an item of 20 KB. Buffers have round sizes, and keep the faster way. */
+static void *allocate_by_size(size_t size)
+{
+    void *p = NULL;
+
+    if (size == KVS_PAGE_SIZE) {
+        return aligned_alloc(size, size);
+    }
+    if (KVS_LIKELY(size < LARGE_MIN) || size > LARGE_MAX || size % KVS_PAGE_SIZE == 0) {
+        return malloc(size);
+    }
+    return posix_memalign(&p, KVS_PAGE_SIZE, size) == 0 ? p : NULL;
+}
+
 static void *allocate(const struct kvs_mem_tag *tag, size_t size)
 {
-    void *p = size == KVS_PAGE_SIZE ? aligned_alloc(size, size) : malloc(size);
+    void *p = allocate_by_size(size);
 
     if (p != NULL) {
         count(tag, (int64_t)size);

@@ -20,7 +20,7 @@
 #define HEAD_START  (16u << 20)  /* may be allocated before the purger runs */
 #define ALL_ARENAS  "arena.4096" /* MALLCTL_ARENAS_ALL */
 
-static _Atomic uint64_t container_bytes; /* 0 without a limit */
+static _Atomic uint64_t container_bytes, expected_bytes; /* 0 without a limit */
 static _Atomic uint32_t is_keeping;
 
 /* Returning pages takes a system call for each run of them: up to 0.3 s for a GiB. */
@@ -39,6 +39,19 @@ int kvs__pages_limit_changed(void)
     uint64_t limit = kvs__groups_memory(OWN_GROUPS, GROUPS_ROOT);
 
     return atomic_exchange_explicit(&container_bytes, limit, memory_order_relaxed) != limit;
+}
+
+void kvs__pages_expect(uint64_t bytes)
+{
+    atomic_store_explicit(&expected_bytes, bytes, memory_order_relaxed);
+}
+
+static uint64_t limit_now(void)
+{
+    uint64_t container = atomic_load_explicit(&container_bytes, memory_order_relaxed);
+    uint64_t expected = atomic_load_explicit(&expected_bytes, memory_order_relaxed);
+
+    return expected != 0 && (container == 0 || expected < container) ? expected : container;
 }
 
 void kvs__pages_keep(void)
@@ -99,7 +112,7 @@ static void purger_wake(void)
 
 int64_t kvs__pages_make_room(uint64_t coming)
 {
-    uint64_t limit = atomic_load_explicit(&container_bytes, memory_order_relaxed);
+    uint64_t limit = limit_now();
 
     if (limit != 0 && atomic_load_explicit(&is_keeping, memory_order_relaxed)) {
         uint64_t needed = kvs__pages_resident() + coming,

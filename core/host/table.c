@@ -7,6 +7,7 @@
 
 #include "base/groups.h"
 #include "base/mem.h"
+#include "base/pages.h"
 #include "host/host_private.h"
 #include "obs/log.h"
 #include "obs/metrics.h"
@@ -332,10 +333,16 @@ static uint64_t memory_max(void *ctx)
     return kvs__groups_memory(OWN_GROUPS, GROUPS_ROOT);
 }
 
+static void memory_expect(void *ctx, uint64_t bytes)
+{
+    (void)ctx;
+    kvs__pages_expect(bytes);
+}
+
 void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
                      const char *data_dir)
 {
-    static int64_t clock_zero_ms;
+    static int64_t clock_zero_ms, clock_latest_ms;
 
     (void)table_fault(i, ""); /* reads the environment while there is only one thread */
     i->host = (struct kvs_host){
@@ -356,6 +363,7 @@ void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
         .free = kvs__mem_host()->free,
         .now_ms = table_now_ms,
         .clock_zero_ms = &clock_zero_ms,
+        .clock_latest_ms = &clock_latest_ms,
         .mono_ns = table_mono_ns,
         .random = table_random,
         .loop_current = table_loop_current,
@@ -402,5 +410,6 @@ void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
         .memory_used = memory_used,
         .memory_max_bytes = memory_max(i),
         .memory_max = memory_max,
+        .memory_expect = memory_expect,
     };
 }

@@ -551,6 +551,7 @@ static void table_fill(struct kvs_mock *m)
         .log = mock_log,
         .now_ms = mock_now_ms,
         .clock_zero_ms = &m->clock_zero_ms,
+        .clock_latest_ms = &m->clock_latest_ms,
         .mono_ns = mock_mono_ns,
         .random = mock_random_bytes,
         .loop_current = mock_loop_current,
@@ -658,6 +659,7 @@ void kvs_mock_crash(struct kvs_mock *m, uint64_t seed)
     m->fail_point = NULL;
     m->cut_io = 0;
     m->clock_zero_ms = KVS_CLOCK_OWN;
+    m->clock_latest_ms = 0;
     m->fail_io.countdown = m->fail_alloc.countdown = m->fail_sync.countdown = 0;
     mock_disk_crash(m);
     mock_memory_forget(m);

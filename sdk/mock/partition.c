@@ -344,6 +344,7 @@ struct kvs_txn *kvs_mock_txn_begin(struct kvs_mock_partition *p, uint32_t flags,
 {
     p->txn.flags = flags | KVS_TXN_ORDERED;
     p->txn.now_ms = kvs_now_ms(p->host);
+    p->txn.latest_ms = kvs_latest_ms(p->host);
     p->refusal = refusal;
     p->unit = p->call = p->newest;
     p->paces_left = UINT64_MAX;

@@ -372,6 +372,13 @@ struct kvs_host {
     /* Like memory_max_bytes, but as it is now. It reads files, so call it only in init or reload.
      * The host reloads when it has changed. May be NULL. */
     uint64_t (*memory_max)(void *ctx);
+    /* --- end of 1.5 --- */
+
+    /* Like clock_zero_ms; see kvs_latest_ms. May be NULL. */
+    int64_t *clock_latest_ms;
+    /* Says how much memory the process should need (0: unknown). Near that, as near the limit of its
+     * container, it keeps no freed pages. Thread-safe. May be NULL. */
+    void (*memory_expect)(void *ctx, uint64_t bytes);
 };
 
 /* ---- wrappers -------------------------------------------------------------------------------- */
@@ -459,6 +466,14 @@ static inline void kvs_clock_set(const struct kvs_host *host, int64_t zero_ms)
     }
 }
 
+/* Since 1.6. Until most servers of a cluster have agreed, its time is that of the earliest clock.
+ * This is then the zero of the latest one, and otherwise 0. */
+static inline int64_t kvs_clock_latest(const struct kvs_host *host)
+{
+    return host->clock_latest_ms == NULL ? 0
+                                         : __atomic_load_n(host->clock_latest_ms, __ATOMIC_ACQUIRE);
+}
+
 static inline int kvs_clock_is_agreed(int64_t zero_ms)
 {
     return zero_ms != KVS_CLOCK_OWN && zero_ms != KVS_CLOCK_UNJUDGED;
@@ -490,6 +505,17 @@ static inline uint64_t kvs_now_ms(const struct kvs_host *host)
                    agreed_ms + KVS_CLOCK_TOLERANCE_MS < own_ms
                ? agreed_ms
                : own_ms;
+}
+
+/* Since 1.6. The time from which deadlines are counted: kvs_now_ms or, while it is unknown which
+ * clock is right, the latest one. So nothing expires early when the time is corrected. */
+static inline uint64_t kvs_latest_ms(const struct kvs_host *host)
+{
+    int64_t zero_ms = kvs_clock_latest(host);
+    uint64_t now_ms = kvs_now_ms(host);
+    uint64_t latest_ms = zero_ms == 0 ? 0 : (uint64_t)zero_ms + kvs_mono_ns(host) / 1000000u;
+
+    return latest_ms > now_ms ? latest_ms : now_ms;
 }
 
 /* Without processor_ns, as in a simulation, all time counts. */

@@ -164,7 +164,7 @@ struct kvs_persistence_ops {
     uint32_t size;
     uint32_t reserved;
     /* Reads the journal. Called once, on a pool thread, before any other function except hold,
-     * blob_put and blob_get. Blocks. Returns KVS_ECORRUPT, KVS_EIO, KVS_EFORMAT (a newer format,
+     * erase, blob_put and blob_get. Blocks. Returns KVS_ECORRUPT, KVS_EIO, KVS_EFORMAT (a newer format,
      * which err names), KVS_ENOMEM, or what a callback has returned. */
     int (*recover)(void *self, const struct kvs_recover_ops *ops, void *arg,
                    struct kvs_recover_report *ret_report, struct kvs_error *err);
@@ -275,6 +275,10 @@ struct kvs_persistence_ops {
     int (*salvage_remains)(void *self, const struct kvs_recover_ops *ops,
                            const struct kvs_salvage *salvage, kvs_gap_fn *gap, void *arg,
                            struct kvs_recover_report *ret_report, struct kvs_error *err);
+    /* --- end of 1.5 --- */
+    /* Durably removes all streams, and the memory of those that were dropped; blobs stay. Called
+     * before the recovery, and again at the next start if it was interrupted. Blocks. May be NULL. */
+    int (*erase)(void *self, struct kvs_error *err);
 };
 
 #endif
