@@ -211,8 +211,9 @@ struct storage {
     struct loop loops[STORAGE_LOOP_MAX];
     struct sealers sealers;
     _Atomic uint32_t recovered;
-    _Atomic uint32_t data_state; /* enum data_state */
-    _Atomic uint32_t backups;    /* backups in progress, counted per partition */
+    _Atomic uint32_t data_state;   /* enum data_state */
+    _Atomic uint32_t backups;      /* backups in progress, counted per partition */
+    _Atomic uint64_t backup_bytes; /* of the lines that they hold */
     struct account account;
     _Atomic uint64_t evictions_stall_until_ns; /* see evictions_stall */
     _Atomic uint64_t full_at_ns;               /* see partition_conf */

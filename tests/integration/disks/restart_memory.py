@@ -1,15 +1,16 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
 """A restart, or a new replica, needs a third more memory than the limit, whatever the journal and the snapshots hold.
-So does a server with many partitions.
+So does a server with many partitions, or with backups that are not read.
 
     restart_memory.py SOURCE_DIR BUILD_DIR"""
+import base64
 import glob
 import os
 import re
 import signal
 
-from servers import WAL, Cluster, until
+from servers import WAL, Cluster, filled, until
 
 LIMIT = 48 << 20
 VALUE = "v" * (256 << 10)
@@ -104,6 +105,53 @@ def check_many_partitions():
         until("the memory of its items", lambda: resident(a) - idle < LIMIT * 3 // 4)
 
 
+def fill_randomly(c, table):
+    """Quickly, and with values that cannot be compressed. Returns the keys."""
+    keys = [str(n) for n in range(LIMIT * 7 // 10 // 20_000)]
+    for at in range(0, len(keys), 20):
+        ops = [{"op": "put", "key": key, "value_base64": base64.b64encode(os.urandom(20_000)).decode()} for key in keys[at:at + 20]]
+        assert "memory" not in str(c.any().must("POST", f"/v1/tables/{table}/batch", ops))
+    return keys
+
+
+def check_returning_replica():
+    """Four tables have filled the server in turn. A replica that has missed that reads their logs together, as fast as it can."""
+    with Cluster(3, f"plugins.service.storage.memory_limit={LIMIT}") as c:
+        late = filled(c, *"wxyz")[-1]
+        idle = peak(late)
+        late.stop()
+        for table in "wxyz":
+            keys = set(fill_randomly(c, table)) | set(c.items[table])
+            c.any().must("POST", f"/v1/tables/{table}/batch", [{"op": "delete", "key": key} for key in keys])
+            c.items[table] = {}
+        late.start()
+        c.wait_whole()
+        used = (peak(late) - idle) / LIMIT
+        print(f"a returning replica has needed {used:.2f} times the limit", flush=True)
+        assert used <= 4 / 3
+
+
+def check_backups():
+    """All items are replaced under backups that stall. The backups give way, and the next one is complete."""
+    with Cluster(1, f"plugins.service.storage.memory_limit={LIMIT}") as c:
+        s, = c.servers
+        c.create("t", partitions=64)
+        c.wait_whole()
+        idle = peak(s)
+        count = len(fill_randomly(c, "t"))
+        cursors = [s.must("POST", f"/v1/tables/t/backup?partition={n}")["cursor"] for n in range(64)]
+        fill_randomly(c, "t")
+        for n, cursor in enumerate(cursors):
+            s.must("DELETE", f"/v1/tables/t/backup?partition={n}&cursor={cursor}", also=(404,))
+        status, said = s.ctl("backup", c.folder + "/backup")
+        assert status == 0 and f'"items":{count},' in said, said
+        used = (peak(s) - idle) / LIMIT
+        print(f"backups have needed {used:.2f} times the limit", flush=True)
+        assert used <= 4 / 3
+
+
+check_returning_replica()
+check_backups()
 check_many_partitions()
 check_new_replicas()
 check(overwritten)

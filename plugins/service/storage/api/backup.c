@@ -10,6 +10,9 @@
  * changes, if no page is requested for a while, or if the partition gets another leader or is
  * rebuilt. The next page is then a 404, and the backup must start again.
  *
+ * The lines use only the memory that items leave (account_spare). When that is short, a page is not
+ * kept either, and the backup is aborted if its response is lost.
+ *
  * A partition has one backup at a time. So that a viewer cannot keep the archive or an operator
  * waiting, its backups yield: they do not begin while another kind waits, and give way to one after
  * YIELD_MS.
@@ -43,8 +46,10 @@ struct backup {
     uint64_t id, number; /* number: of the current page, from 1; 0: no page was requested yet */
     struct kvs_buf lines, next;  /* pages are cut from `lines`; new ones are added to `next` */
     size_t page_begin, page_end; /* of the current page in `lines` */
+    uint64_t posted_bytes;       /* its part of storage.backup_bytes */
     uint64_t begun_ms;
     uint32_t yields;
+    uint32_t is_collecting, is_page_gone;
     uint32_t lost, ended; /* lost: an item was left out; ended: this page is the last one */
     /* Used only with `digest`, which summarizes this replica. */
     uint32_t digest, told;
@@ -61,6 +66,62 @@ static size_t waiting_max(const struct storage *s)
     return each > WAITING_MIN ? each : WAITING_MIN;
 }
 
+static void bytes_post(const struct part *part)
+{
+    struct backup *b = part->backup;
+    uint64_t bytes = b->lines.len + b->next.len;
+
+    (void)atomic_fetch_add_explicit(&part->svc->backup_bytes, bytes - b->posted_bytes,
+                                    memory_order_relaxed);
+    b->posted_bytes = bytes;
+}
+
+/* Whether all backups have more than this part of the spare memory, and this one more than its
+ * share of that. */
+static int takes_too_much(const struct part *part, uint32_t divisor)
+{
+    const struct storage *s = part->svc;
+    uint64_t room = account_spare(&s->account) / divisor;
+
+    return atomic_load_explicit(&s->backup_bytes, memory_order_relaxed) > room &&
+           part->backup->posted_bytes >
+               room / atomic_load_explicit(&s->backups, memory_order_relaxed);
+}
+
+/* Frees the current page, if no lines follow it. */
+static void page_release(const struct part *part)
+{
+    struct backup *b = part->backup;
+
+    if (b->lines.len > 0 && b->page_end == b->lines.len) {
+        kvs_buf_fini(&b->lines);
+        b->page_begin = b->page_end = 0;
+        b->is_page_gone = 1;
+        bytes_post(part);
+    }
+}
+
+static void give_up(const struct part *part)
+{
+    struct backup *b = part->backup;
+
+    b->lost = 1;
+    kvs_buf_fini(&b->lines);
+    kvs_buf_fini(&b->next);
+    b->page_begin = b->page_end = 0;
+    bytes_post(part);
+}
+
+static void give_way(const struct part *part)
+{
+    if (takes_too_much(part, 2)) {
+        page_release(part);
+    }
+    if (takes_too_much(part, 1)) {
+        give_up(part);
+    }
+}
+
 static void on_item(void *arg, const struct item_view *item)
 {
     struct part *part = arg;
@@ -75,17 +136,22 @@ static void on_item(void *arg, const struct item_view *item)
     if (item->expires_at_ms != 0 && item->expires_at_ms <= b->begun_ms) {
         return;
     }
-    if (!b->lost && b->next.len < waiting_max(part->svc)) {
-        render_item(&b->next, part->partition, item, 1);
-        kvs_buf_append_str(&b->next, "\n");
-        b->lost = b->next.failed;
-        /* Stop here, because another slice of large items could exceed the limit. */
-        if (b->next.len >= PAGE_BYTES) {
-            partition_copy_rest(part->partition);
-        }
-    } else if (!b->lost) {
-        b->lost = 1;
-        kvs_buf_fini(&b->next);
+    if (!b->is_collecting) {
+        give_way(part);
+    }
+    if (b->next.len >= waiting_max(part->svc)) {
+        give_up(part);
+    }
+    if (b->lost) {
+        return;
+    }
+    render_item(&b->next, part->partition, item, 1);
+    kvs_buf_append_str(&b->next, "\n");
+    b->lost = b->next.failed;
+    bytes_post(part);
+    /* Stop here, because another slice of large items could exceed the limit. */
+    if (b->next.len >= PAGE_BYTES) {
+        partition_copy_rest(part->partition);
     }
 }
 
@@ -95,10 +161,9 @@ void backup_end(struct part *part)
 
     if (b != NULL) {
         partition_copy_release(part->partition);
+        give_up(part);
         part->backup = NULL;
         (void)atomic_fetch_sub_explicit(&part->svc->backups, 1, memory_order_relaxed);
-        kvs_buf_fini(&b->lines);
-        kvs_buf_fini(&b->next);
         kvs_buf_fini(&b->indexes.after);
         kvs_free(part->svc->host, &backup_memory, b, sizeof *b);
     }
@@ -123,6 +188,8 @@ int backup_work(struct part *part, uint64_t now_ms)
 {
     if (part->backup != NULL && is_idle(part, now_ms)) {
         backup_end(part);
+    } else if (part->backup != NULL) {
+        give_way(part); /* items may have grown */
     }
     return part->backup == NULL && partition_copy_step(part->partition, SLICE);
 }
@@ -350,23 +417,20 @@ static int step(struct backup *b, const struct part *part)
 /* Collects at least enough lines for a page, and makes them b->lines. */
 static void collect_lines(struct backup *b, const struct part *part)
 {
-    struct kvs_buf old = b->lines;
-
-    b->ended = 1;
+    kvs_buf_fini(&b->lines);
+    b->ended = b->is_collecting = 1;
     for (uint32_t i = 0; i < SLICES_MAX && b->next.len < PAGE_BYTES && !b->lost; i++) {
         b->ended = !step(b, part);
         if (b->ended) {
             break;
         }
     }
+    b->is_collecting = b->is_page_gone = 0;
     b->ended = b->ended && b->next.len == 0;
-    if (old.len > PAGE_BYTES_MAX) {
-        kvs_buf_fini(&old);
-    }
-    kvs_buf_clear(&old);
     b->lines = b->next;
-    b->next = old;
+    kvs_buf_init(&b->next, part->svc->host, &backup_memory);
     b->page_end = 0;
+    bytes_post(part);
 }
 
 static void turn_page(struct backup *b, const struct part *part)
@@ -402,9 +466,10 @@ static void answer_page(const struct route *r, const struct backup *b)
 
 static void answer_ended(const struct route *r)
 {
-    kvs_refuse(r->req, 404, "backup_not_found",
-               "this backup has ended: the partition moved, changed faster than it was read, or "
-               "nothing was requested for 30 seconds. Start again");
+    kvs_refuse(
+        r->req, 404, "backup_not_found",
+        "this backup has ended: the partition moved, changed faster than it was read, "
+        "or its server is short of memory; or nothing was requested for 30 seconds. Start again");
 }
 
 static void end(struct route *r, const struct table *t, struct partition *p)
@@ -440,7 +505,7 @@ static void page(struct route *r, const struct table *t, struct partition *p)
     } else {
         b = NULL;
     }
-    if (b != NULL && b->lost) {
+    if (b != NULL && (b->lost || b->is_page_gone)) {
         backup_end(part);
         b = NULL;
     }
@@ -448,6 +513,9 @@ static void page(struct route *r, const struct table *t, struct partition *p)
         answer_ended(r);
     } else {
         answer_page(r, b);
+        if (takes_too_much(part, 2)) {
+            page_release(part);
+        }
     }
     kvs_complete(host, r->req);
 }

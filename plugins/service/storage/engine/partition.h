@@ -381,7 +381,8 @@ void partition_give_up(struct partition *p);
  * call. */
 void partition_slim(struct partition *p);
 /* Called before partition_slim. Frees the oldest recent batches until they fit into keep_bytes, but
- * only committed ones that were there at its last call. Readers then get them from the journal. */
+ * only committed ones that were there at its last call. Readers then get them from the journal.
+ * Until the next call, committed ones may take twice as much. */
 void partition_trim_recent(struct partition *p, uint64_t keep_bytes);
 /* R2: refuses writes with acks=all from now on, or accepts them again. */
 void partition_refuse_all(struct partition *p, uint32_t refuse);

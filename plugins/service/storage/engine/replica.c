@@ -172,8 +172,20 @@ static void cache_drop_oldest(struct partition *p)
     batch_release(b);
 }
 
+/* Frees the oldest batches that end before `end`, until the others fit into keep_bytes. */
+static void cache_trim(struct partition *p, uint64_t keep_bytes, uint64_t end)
+{
+    while (p->cache_memory > keep_bytes && !p->cache_oldest->in_flight &&
+           p->cache_oldest->append.base_offset + p->cache_oldest->append.count <= end) {
+        cache_drop_oldest(p);
+    }
+}
+
 void cache_add(struct partition *p, struct batch *b)
 {
+    if (p->cache_share != 0) {
+        cache_trim(p, 2 * p->cache_share, p->hw);
+    }
     b->newer = NULL;
     b->older = p->cache_newest;
     *(b->older != NULL ? &b->older->newer : &p->cache_oldest) = b;
@@ -189,12 +201,8 @@ void cache_add(struct partition *p, struct batch *b)
 
 void partition_trim_recent(struct partition *p, uint64_t keep_bytes)
 {
-    uint64_t end = p->slim_leo < p->hw ? p->slim_leo : p->hw;
-
-    while (p->cache_memory > keep_bytes && !p->cache_oldest->in_flight &&
-           p->cache_oldest->append.base_offset + p->cache_oldest->append.count <= end) {
-        cache_drop_oldest(p);
-    }
+    p->cache_share = keep_bytes;
+    cache_trim(p, keep_bytes, p->slim_leo < p->hw ? p->slim_leo : p->hw);
 }
 
 /* Finds the batch that contains `from`. There may be thousands of batches, so the search begins at

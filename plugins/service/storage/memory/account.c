@@ -67,6 +67,13 @@ struct balance account_balance(struct account *a)
     return balance_of(a);
 }
 
+uint64_t account_spare(const struct account *a)
+{
+    struct balance b = balance_of(a);
+
+    return larger(b.marks.reserve, left_of(b.marks.build, b.used));
+}
+
 /* This is all that most writes have to ask. */
 static int is_below_limit(const struct account *a)
 {
@@ -229,7 +236,7 @@ static enum verdict judge(struct account *a, enum purpose why, uint64_t size)
     case FOR_HISTORY:
         return judge_level(&b, b.used, b.marks.shrink);
     case FOR_BACKLOG:
-        return judge_level(&b, b.staying, b.marks.refuse + b.marks.overdraft);
+        return judge_level(&b, b.staying, b.marks.refuse);
     case FOR_CACHE_COPY:
         return b.yielding == 0 ? GRANTED : judge_level(&b, b.used, b.marks.build);
     }

@@ -91,6 +91,9 @@ int account_has_room(const struct account *a, uint64_t bytes, uint64_t left_to_o
 int account_reserve(struct account *a, uint64_t bytes, uint64_t left_to_others);
 void account_release(struct account *a, uint64_t bytes);
 
+/* What buffers that can be given up may take now: the room that items do not use, and a little. */
+uint64_t account_spare(const struct account *a);
+
 /* By how many percent caches have to shrink. 0: they must not grow; SHRINK_NONE: they may. */
 int account_shrink(const struct account *a);
 

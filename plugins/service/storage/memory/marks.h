@@ -3,8 +3,8 @@
  * Every threshold that follows from memory_limit. The manual has the same table (memory.md).
  *
  * Partitions and what procedures keep count against the limit itself. Work in progress may take a
- * sixth more. Another sixth is left to the allocator and to buffers, so that the process needs a
- * third more than the limit. */
+ * sixth more. Another sixth is left to the allocator, to recent batches and to the buffers of
+ * backups, so that the process needs a third more than the limit. */
 #ifndef STORAGE_MARKS_H
 #define STORAGE_MARKS_H
 
@@ -21,6 +21,7 @@ struct marks {
     uint64_t ceiling; /* with work in progress */
     uint64_t fatal;   /* with work in progress: the container is about to kill the process */
     /* Amounts. */
+    uint64_t process;     /* what the process needs; 0: unknown */
     uint64_t cache_floor; /* caches keep this much */
     uint64_t remembered;  /* remembered responses get this much at most */
     uint64_t overdraft;   /* beyond `refuse`, while memory is being freed */

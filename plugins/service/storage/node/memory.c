@@ -37,6 +37,9 @@ void memory_limit_set(struct storage *s, uint64_t setting)
     uint64_t limit = setting != 0 ? setting : marks_default_limit(container);
 
     atomic_store(&s->account.container, container);
+    if (host->memory_expect != NULL) {
+        host->memory_expect(host->ctx, marks_of(limit, container).process);
+    }
     if (atomic_exchange(&s->account.limit, limit) != limit) {
         KVS_LOG(host, KVS_LOG_INFO, "memory_limit", "mib=%" PRIu64 " why='%s'", limit >> 20,
                 setting != 0 ? "the setting"
