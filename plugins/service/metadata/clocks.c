@@ -6,10 +6,10 @@
  * leader holds each as its *zero*, the time that it would have shown when the leader's monotonic
  * clock began. The time of the cluster is the first of these that exists:
  *
- *   1. that of most of the clocks that are heard, if they are at least two
- *   2. the one that this server has learnt earlier, which its monotonic clock has kept
- *   3. of clocks that have disagreed for a while, the earliest one that the state does not refute.
- *      If it is wrong, items live too long; a later one would delete them */
+ *   1. that of most of all servers, whether they are up or not
+ *   2. the last such time, which the monotonic clock of this server or of another one has kept
+ *   3. after a wait for the running servers, a range from the earliest clock to the latest. Items
+ *      expire by the one and get their deadlines by the other, so at worst they live too long */
 #include <stdlib.h>
 
 #include "metadata.h"
@@ -42,6 +42,12 @@ static int place_of(const struct meta_state *s, const char *id)
         return (int)slot;
     }
     return m == NULL ? -1 : (int)(META_NODE_MAX + (m - s->members));
+}
+
+/* The same for the i of clocks_server. */
+static int place_at(const struct meta_state *s, uint32_t i)
+{
+    return (int)(i < s->node_count ? i : META_NODE_MAX + i - s->node_count);
 }
 
 const char *clocks_server(const struct meta_state *s, uint32_t i)
@@ -85,7 +91,7 @@ enum weight evidence_wrong_clock(const struct metadata *self, uint32_t slot, int
 {
     int64_t ms;
 
-    if (!kvs_clock_is_agreed(kvs_clock_get(self->host))) {
+    if (!clock_is_certain(self->host)) {
         return WEIGHT_NONE;
     }
     if (!clocks_offset(self, self->view->state.nodes[slot].id, &ms)) {
@@ -97,15 +103,20 @@ enum weight evidence_wrong_clock(const struct metadata *self, uint32_t slot, int
 
 /* ---- the verdict ----------------------------------------------------------------------------- */
 
-static int has_three_servers(const struct metadata *self)
+/* The quorum counts, too, since its members enter the state only when they introduce themselves. */
+static uint32_t server_count(const struct metadata *self)
 {
     const struct meta_state *s = &self->view->state;
+    struct kvs_consensus_status st = metadata_quorum(self);
     uint32_t n = 0;
 
-    for (uint32_t i = 0; i < s->node_count + s->member_count && n < 3; i++) {
+    for (uint32_t i = 0; i < s->node_count + s->member_count; i++) {
         n += clocks_server(s, i) != NULL;
     }
-    return n >= 3 || metadata_quorum(self).member_count >= 3;
+    for (uint32_t i = 0; i < st.member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
+        n += place_of(s, st.members[i].id) < 0;
+    }
+    return n;
 }
 
 static int by_size(const void *a, const void *b)
@@ -123,8 +134,7 @@ static uint32_t zeros_list(const struct metadata *self, int64_t ret_zeros[CLOCK_
 
     ret_zeros[0] = kvs_clock_own(self->host);
     for (uint32_t i = 0; i < s->node_count + s->member_count; i++) {
-        int place = (int)(i < s->node_count ? i : META_NODE_MAX + i - s->node_count);
-        const char *id = zero_at(self, place, &ret_zeros[n]) ? clocks_server(s, i) : NULL;
+        const char *id = zero_at(self, place_at(s, i), &ret_zeros[n]) ? clocks_server(s, i) : NULL;
 
         n += id != NULL && strcmp(id, self->host->node_id) != 0;
     }
@@ -132,96 +142,130 @@ static uint32_t zeros_list(const struct metadata *self, int64_t ret_zeros[CLOCK_
     return n;
 }
 
-/* A time that has passed: each node had been heard by then. A leader with a wrong clock may have
- * dated some of them, but not those that are down. */
-static int64_t passed_ms(const struct meta_state *s)
+/* Returns 0 unless most of the `total` servers show the same time. */
+static int majority_find(const struct metadata *self, uint32_t total, int64_t *ret_zero_ms)
 {
-    uint64_t least = INT64_MAX;
+    int64_t zeros[CLOCK_MAX];
+    uint32_t n = zeros_list(self, zeros), agreeing = 0;
 
-    for (uint32_t i = 0; i < s->node_count; i++) {
-        const struct meta_node *n = &s->nodes[i];
-
-        if (n->state != NODE_REMOVED) {
-            least = timing_at_most(least, timing_at_least(n->registered_at, n->progress_at));
-        }
+    *ret_zero_ms = zeros[(n - 1) / 2];
+    for (uint32_t i = 0; i < n; i++) {
+        agreeing += (uint32_t)is_near(zeros[i], *ret_zero_ms, KVS_CLOCK_TOLERANCE_MS);
     }
-    return least == INT64_MAX ? 0 : (int64_t)least;
+    return 2 * agreeing > total;
 }
 
-static int64_t earliest_possible(const struct metadata *self, const int64_t *zeros, uint32_t n)
+/* A server that has fallen silent still counts: it may have had the only right clock. */
+static void range_take(const struct metadata *self)
 {
-    int64_t least_ms = passed_ms(&self->view->state) - mono_ms(self) - CLOCK_WRONG_MS;
-    uint32_t i = 0;
+    const struct meta_state *s = &self->view->state;
+    int64_t earliest_ms = INT64_MAX, latest_ms = INT64_MIN;
 
-    while (i + 1 < n && zeros[i] < least_ms) {
-        i++;
+    for (uint32_t i = 0; i < s->node_count + s->member_count; i++) {
+        int64_t ms = self->clocks.samples[place_at(s, i)].shown_ms;
+
+        if (ms != 0 && clocks_server(s, i) != NULL) {
+            earliest_ms = ms < earliest_ms ? ms : earliest_ms;
+            latest_ms = ms > latest_ms ? ms : latest_ms;
+        }
     }
-    return zeros[i];
+    clock_doubt(self->host, earliest_ms, latest_ms);
 }
 
 static void clocks_judge(struct metadata *self)
 {
-    int64_t zeros[CLOCK_MAX], before = kvs_clock_get(self->host), median;
-    uint64_t now = kvs_mono_ns(self->host), session_ms = metadata_session_timeout(self);
-    uint32_t n, agreeing = 0;
+    const struct kvs_host *host = self->host;
+    uint32_t total = server_count(self);
+    uint64_t now = kvs_mono_ns(host);
     struct clocks *c = &self->clocks;
+    int64_t zero_ms;
 
-    if (!has_three_servers(self)) {
-        kvs_clock_set(self->host, KVS_CLOCK_OWN);
-        return;
-    }
-    n = zeros_list(self, zeros);
-    median = zeros[(n - 1) / 2];
-    for (uint32_t i = 0; i < n; i++) {
-        agreeing += (uint32_t)is_near(zeros[i], median, KVS_CLOCK_TOLERANCE_MS);
-    }
-    if (agreeing >= 2 && 2 * agreeing > n) {
-        if (!kvs_clock_is_agreed(before) || !is_near(before, median, JITTER_MS)) {
-            kvs_clock_set(self->host, median);
+    if (total < 3) {
+        clock_set(host, KVS_CLOCK_OWN, 0);
+    } else if (majority_find(self, total, &zero_ms)) {
+        if (!clock_is_certain(host) || !is_near(kvs_clock_get(host), zero_ms, JITTER_MS)) {
+            clock_set(host, zero_ms, 0);
         }
-    } else if (!kvs_clock_is_agreed(before) && n >= 2) {
-        c->disputed_ns = c->disputed_ns == 0 ? now : c->disputed_ns;
-        if (now - c->disputed_ns > session_ms / 2 * NS_PER_MS) {
-            kvs_clock_set(self->host, earliest_possible(self, zeros, n));
+    } else if (!clock_is_certain(host)) {
+        c->asking_ns = c->asking_ns == 0 ? now : c->asking_ns;
+        if (now - c->asking_ns > metadata_session_timeout(self) / 2 * NS_PER_MS) {
+            range_take(self);
+        } else if (kvs_clock_get(host) ==
+                   KVS_CLOCK_OWN) { /* from an old view, with fewer servers */
+            clock_set(host, KVS_CLOCK_UNJUDGED, 0);
         }
-    } else {
-        clock_wait(&c->link, self->host, session_ms);
     }
+}
+
+uint64_t clocks_doubt_ms(const struct metadata *self)
+{
+    int64_t latest_ms = kvs_clock_latest(self->host);
+
+    return latest_ms == 0 ? 0 : (uint64_t)(latest_ms - kvs_clock_get(self->host)) + 1;
 }
 
 /* ---- reports --------------------------------------------------------------------------------- */
 
+/* How long the round trip took that has ended with this report; INT64_MAX: unknown. */
+static int64_t trip_of(const struct metadata *self, const json_t *report)
+{
+    json_int_t term, stamp_ms, held_ms;
+
+    if (json_unpack(json_object_get(report, "echo"), "[III]", &term, &stamp_ms, &held_ms) != 0) {
+        return 0; /* older releases have no echo */
+    }
+    return (uint64_t)term != self->leader_term || stamp_ms < 0 || held_ms < 0 ||
+                   stamp_ms > INT64_MAX / 2 || held_ms > INT64_MAX / 2
+               ? INT64_MAX
+               : mono_ms(self) - stamp_ms - held_ms;
+}
+
+/* 0: the report has no such time. */
+static int64_t time_of(const json_t *report, const char *name)
+{
+    json_int_t ms = json_integer_value(json_object_get(report, name));
+
+    return ms > 0 && ms < INT64_MAX / 2 ? ms : 0;
+}
+
 void clocks_heard(struct metadata *self, const char *id, const json_t *report)
 {
-    json_int_t told_ms = json_integer_value(json_object_get(report, "clock_ms"));
-    json_int_t term, stamp_ms, held_ms, trip_ms = 0; /* older releases have no echo */
+    int64_t told_ms = time_of(report, "clock_ms"), agreed_ms = time_of(report, "agreed_ms");
+    int64_t trip_ms = trip_of(self, report);
     int place = place_of(&self->view->state, id);
+    struct clock_sample *c;
 
-    if (json_unpack(json_object_get(report, "echo"), "[III]", &term, &stamp_ms, &held_ms) == 0) {
-        trip_ms = (uint64_t)term != self->leader_term || stamp_ms < 0 || held_ms < 0 ||
-                          stamp_ms > INT64_MAX / 2 || held_ms > INT64_MAX / 2
-                      ? INT64_MAX
-                      : mono_ms(self) - stamp_ms - held_ms;
+    if (place < 0 || told_ms == 0) {
+        return;
     }
-    if (place >= 0 && told_ms > 0 && told_ms < INT64_MAX / 2 && trip_ms <= TRIP_MS_MAX &&
-        trip_ms >= -TRIP_MS_MAX) {
-        self->clocks.samples[place] =
-            (struct clock_sample){told_ms + trip_ms / 2 - mono_ms(self), kvs_mono_ns(self->host)};
+    c = &self->clocks.samples[place];
+    c->shown_ms = told_ms - mono_ms(self);
+    if (!is_near(trip_ms / 2, 0, TRIP_MS_MAX / 2)) {
+        return;
     }
+    c->zero_ms = c->shown_ms += trip_ms / 2;
+    c->heard_ns = kvs_mono_ns(self->host);
+    if (agreed_ms != 0 && !clock_is_certain(self->host) && server_count(self) >= 3) {
+        clock_set(self->host, agreed_ms + trip_ms / 2 - mono_ms(self), 0);
+    }
+}
+
+static json_t *time_json(const struct metadata *self, int64_t zero_ms)
+{
+    return kvs_clock_is_agreed(zero_ms) ? json_integer(zero_ms + mono_ms(self)) : NULL;
 }
 
 json_t *clocks_response(struct metadata *self)
 {
-    int64_t zero_ms;
+    const struct kvs_host *host = self->host;
 
-    if (!kvs_clock_is_agreed(kvs_clock_get(self->host))) {
+    if (!clock_is_certain(host)) {
         clocks_judge(self); /* the server waits for it */
     }
-    zero_ms = kvs_clock_get(self->host);
-    return json_pack(
-        "{s:[I, I], s:o*, s:o*}", "stamp", (json_int_t)self->leader_term, (json_int_t)mono_ms(self),
-        "now", kvs_clock_is_agreed(zero_ms) ? json_integer(zero_ms + mono_ms(self)) : NULL,
-        "pending", !kvs_clock_is_agreed(zero_ms) && has_three_servers(self) ? json_true() : NULL);
+    return json_pack("{s:[I, I], s:o*, s:o*, s:o*}", "stamp", (json_int_t)self->leader_term,
+                     (json_int_t)mono_ms(self), "now", time_json(self, kvs_clock_get(host)),
+                     "latest", time_json(self, kvs_clock_latest(host)), "pending",
+                     kvs_clock_is_judged(host) ? NULL : json_true());
 }
 
 static void clock_on_leader(struct metadata *self, struct kvs_request *req)
@@ -292,5 +336,5 @@ void clocks_tick(struct metadata *self, uint64_t now)
 void clocks_forget(struct metadata *self)
 {
     memset(self->clocks.samples, 0, sizeof self->clocks.samples);
-    self->clocks.disputed_ns = 0;
+    self->clocks.asking_ns = 0;
 }

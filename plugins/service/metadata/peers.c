@@ -137,6 +137,7 @@ static void register_on_leader(struct metadata *self, struct kvs_request *req)
         return;
     }
     note_claim(self, body);
+    clocks_heard(self, id_of(body), json_object_get(body, "clock"));
     req->state = kvs_arena_xstrdup(&req->arena, kvs_slice_str(id_of(body)));
     command =
         json_pack("{s:s, s:O?, s:O?, s:O?, s:O?, s:O?, s:i}", "op", "node.register", "id",

@@ -11,7 +11,7 @@
  *   operator.c    actions of operators: tables, indexes, moves; entries of the same list
  *   lasting.c     faults that stay, in place of that list; the cluster must make progress
  *   disks.c       disks that lose files, return older ones, or are set back
- *   clocks.c      a clock that is wrong, and jumps
+ *   clocks.c      clocks that are wrong, and jump
  *   split.c       an operator who splits tables, and troubles at the worst moment
  *   client.c      clients, and the history of the responses they received
  *   batch.c       clients that send many operations at once
@@ -61,7 +61,7 @@ struct conf {
     uint32_t lasting;    /* faults stay (lasting.c) */
     uint32_t links;      /* with lasting: many links break */
     uint32_t disks;      /* a disk loses what was synced (disks.c) */
-    uint32_t clocks;     /* the clock of one server jumps (clocks.c) */
+    uint32_t clocks;     /* a minority of the clocks jumps (clocks.c) */
     uint32_t splits;     /* tables are split (split.c) */
     uint32_t single;     /* tables have one replica, and no disk is lost */
     uint32_t verbose;    /* 1: print events; 2: also every call */
@@ -309,10 +309,13 @@ void disks_decide(struct world *w);
  * drift while a server is cut off. The steps of clocks.c are far larger. */
 #define CLOCKS_SLACK_MS 400u
 
-/* Schedules the steps of one server's clock, beside the other troubles. */
+/* Schedules the steps of the wrong clocks, beside the other troubles. */
 void clocks_begin(struct world *w);
-/* Without other troubles: that server must lead nothing, and be named. Then its clock is set. */
+/* Without other troubles: a server with a wrong clock must lead nothing, and be named. Then all
+ * clocks are set. */
 void clocks_judge(struct world *w);
+/* At the very end: all servers lose power, and return one by one, some with wrong clocks. */
+void clocks_blackout(struct world *w);
 
 /* ---- split.c --------------------------------------------------------------------------------- */
 

@@ -27,7 +27,7 @@ static const char USAGE[] =
     "  --lasting      faults stay, and the cluster must serve and report them meanwhile\n"
     "  --links        the same with many broken links between storage servers\n"
     "  --disks        a disk loses files, returns older ones, or is set back\n"
-    "  --clocks       the clock of one server is wrong, and jumps\n"
+    "  --clocks       a minority of the clocks is wrong, and jumps\n"
     "  --splits       tables are split, and splits are canceled\n"
     "  --single       tables have one replica, and no disk is lost\n"
     "  --twice        run each seed two times: the digests must be equal\n"
@@ -132,6 +132,8 @@ static uint64_t run(uint64_t seed)
     load_judge(w);
     if (conf.disks) {
         disks_judge(w);
+    } else if (conf.clocks && !conf.interval) {
+        clocks_blackout(w);
     }
     for (uint32_t i = 0; i < w->node_count; i++) { /* random numbers drawn by each host */
         uint64_t r;

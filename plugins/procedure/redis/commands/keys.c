@@ -208,10 +208,13 @@ void cmd_copy(struct call *c)
 
 int arg_deadline(struct call *c, uint32_t i, uint32_t how, int may_be_past, int64_t *ret_ms)
 {
-    int64_t given, from = (how & TIME_RELATIVE) != 0 ? (int64_t)c->txn->now_ms : 0;
+    int64_t given, from = 0;
 
     if (!arg_integer(c, i, &given)) {
         return 0;
+    }
+    if ((how & TIME_RELATIVE) != 0) {
+        from = (int64_t)(given > 0 ? c->txn->latest_ms : c->txn->now_ms);
     }
     if ((given < 1 && !may_be_past) ||
         __builtin_mul_overflow(given, (how & TIME_SECONDS) != 0 ? 1000 : 1, ret_ms) ||

@@ -524,7 +524,21 @@ static void look_node(struct look *l, uint32_t slot, const struct node_share *sh
 static void look_clocks(struct look *l)
 {
     const struct meta_state *s = &l->self->view->state;
+    uint64_t doubt_ms = clocks_doubt_ms(l->self);
+    char text[160] = "has no time that most of its servers have confirmed", duration[32];
 
+    if (doubt_ms > CLOCK_WRONG_MS) {
+        (void)snprintf(
+            text, sizeof text,
+            "has clocks that are %s apart, and no majority for any of them: items expire "
+            "by the earliest, and get their deadlines by the latest",
+            kvs_duration_text((doubt_ms + 500) / 1000 * 1000, duration));
+    }
+    if (doubt_ms > 0) {
+        look_add(l, "warn", "cluster", "clock", text,
+                 "start the servers that are down, and synchronize all clocks with NTP");
+        return;
+    }
     for (uint32_t i = 0; i < s->node_count + s->member_count; i++) {
         if (clocks_server(s, i) != NULL) {
             look_clock(l, clocks_server(s, i));

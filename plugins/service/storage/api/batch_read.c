@@ -46,8 +46,8 @@ struct reading {
     struct kvs_json_reader r;
     struct kvs_json_reader indexes; /* positioned in the member `indexes`, after its brace */
     struct operation *op;
-    const char *end; /* end of the body */
-    uint64_t now_ms;
+    const char *end;    /* end of the body */
+    uint64_t latest_ms; /* from which deadlines are counted */
     /* seen: a bit for each enum member that was found; capacity: size of b->ops. */
     uint32_t seen, capacity;
     uint32_t no_memory;   /* an operation could not be read because memory ran out */
@@ -129,7 +129,7 @@ static void take_ttl(struct reading *rd, const struct kvs_json_value *v)
                ms > KVS_TTL_MAX_MS) {
         complain(rd, "ttl must be a duration such as 30s, or `none`");
     } else {
-        rd->op->op.expires_at_ms = rd->now_ms + ms;
+        rd->op->op.expires_at_ms = rd->latest_ms + ms;
     }
 }
 
@@ -375,7 +375,7 @@ static void complete(struct reading *rd)
         complain(rd, "give either ttl or expires_at, not both");
     } else if (w->kind != WRITE_DELETE && w->kind != WRITE_GET && (rd->seen & EXPIRY) == 0 &&
                t->ttl_ms != 0) {
-        w->expires_at_ms = rd->now_ms + t->ttl_ms;
+        w->expires_at_ms = rd->latest_ms + t->ttl_ms;
     }
     rd->op->partition =
         table_partition(t, w->partition_key.ptr != NULL ? w->partition_key : w->key);
@@ -500,7 +500,7 @@ static int reading_begin(struct batch_request *b)
     if (rd == NULL || b->ops == NULL) {
         return KVS_ENOMEM;
     }
-    *rd = (struct reading){.b = b, .capacity = OPS_FIRST, .now_ms = kvs_now_ms(b->svc->host)};
+    *rd = (struct reading){.b = b, .capacity = OPS_FIRST, .latest_ms = kvs_latest_ms(b->svc->host)};
     kvs_json_begin(&rd->r, b->body, &b->req->arena);
     rd->end = rd->r.end;
     b->reading = rd;

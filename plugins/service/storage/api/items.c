@@ -302,7 +302,7 @@ static uint64_t expiry_of(const struct storage *s, const struct kvs_request *req
 {
     uint64_t ttl = kvs_arg_given(req, arg) ? req->args[arg].u : t->ttl_ms;
 
-    return ttl == 0 ? 0 : kvs_now_ms(s->host) + ttl;
+    return ttl == 0 ? 0 : kvs_latest_ms(s->host) + ttl;
 }
 
 static uint32_t acks_of(const struct kvs_request *req, uint32_t arg, const struct table *t)

@@ -157,13 +157,12 @@ static void undo(struct partition *p, struct batch *b, struct write_batch *wb, u
 }
 
 /* Remembers the response under the idempotency key, by adding a record to the batch. */
-static int remember(struct partition *p, struct batch *b, struct write_batch *wb, uint64_t now_ms,
-                    uint32_t alone)
+static int remember(struct partition *p, struct batch *b, struct write_batch *wb, uint32_t alone)
 {
     struct record r = {.kind = RECORD_ANSWER,
                        .key = wb->idempotency_key,
                        .hash = wb->idempotency_hash,
-                       .time_ms = now_ms};
+                       .time_ms = kvs_latest_ms(p->host)};
     struct kvs_buf results;
     int rc = KVS_ENOMEM;
 
@@ -256,7 +255,7 @@ static int run_ops(struct partition *p, struct batch *b, struct write_batch *wb)
         undo(p, b, wb, leo, len, count);
     }
     if (wb->idempotency_key.ptr != NULL && (decided(wb) || wb->more) &&
-        remember(p, b, wb, now_ms, p->leo == leo) != 0) {
+        remember(p, b, wb, p->leo == leo) != 0) {
         undo(p, b, wb, leo, len, count);
         return KVS_ENOMEM;
     }

@@ -36,12 +36,15 @@ static void txn_advise_split(struct kvs_txn *txn)
 
 void transaction_begin(struct transaction *t, struct partition *p, struct procedure_call *call)
 {
+    int is_time_in_doubt = kvs_clock_latest(p->host) != 0;
+
     memset(t, 0, offsetof(struct transaction, last_key));
     t->p = p;
     t->call = call;
     t->begun_ns = kvs_mono_ns(p->host);
     t->txn.size = sizeof t->txn;
     t->txn.now_ms = kvs_now_ms(p->host);
+    t->txn.latest_ms = is_time_in_doubt ? kvs_latest_ms(p->host) : t->txn.now_ms;
     t->txn.feature_level = p->conf.limits.feature_level;
     t->txn.max_bytes = p->conf.limits.max_bytes;
     t->txn.used_bytes = p->key_bytes + p->value_bytes;
