@@ -10,8 +10,8 @@
 #
 # `systemctl enable --now kvs@metadata` returns when a majority is up, or immediately with --no-block.
 #
-# To replace a member that has lost its data, remove it with `kvsctl quorum remove`, start it with an empty
-# directory and `join: true`, and add it with `kvsctl quorum add`.
+# To replace a member that has lost its data, remove it with `kvsctl quorum remove`, move away what is left
+# of its folder `consensus`, start it with `join: true`, and add it with `kvsctl quorum add`.
 
 node:
   id: metadata-1

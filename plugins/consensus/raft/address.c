@@ -38,8 +38,8 @@ int raft_address_init(struct raft_plugin *self, struct kvs_error *err)
 
     if (strpbrk(id, "@#") != NULL) {
         return kvs_err(err, KVS_EINVAL,
-                       "node.id '%s' must not contain @ or #: choose another one, and an empty "
-                       "data directory",
+                       "node.id '%s' must not contain @ or #: choose another one, and a new "
+                       "node.data_dir",
                        id);
     }
     rc = address_find(id, self->conf, host_port, err);

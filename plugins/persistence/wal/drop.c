@@ -14,6 +14,8 @@
  *
  * An entry stays until the removal of the snapshot and the segments is durable. Otherwise a power
  * failure could bring back these files, and with them the stream. */
+#include <stdio.h>
+
 #include "wal_private.h"
 
 #define DROPPED_MAX  65536u /* maximum number of streams in the file */
@@ -282,4 +284,36 @@ int wal_stream_drop(void *self, uint64_t stream, struct kvs_snapshot_step *step)
         host->queue_submit(host->ctx, w->journal, &w->mark_work);
     }
     return 0;
+}
+
+/* ---- erasing --------------------------------------------------------------------------------- */
+
+struct erasure {
+    const struct kvs_fs *fs;
+    const char *folder;
+    struct kvs_error *err;
+};
+
+static int erase_visit(void *arg, const char *name)
+{
+    const struct erasure *e = arg;
+    char path[512];
+
+    (void)snprintf(path, sizeof path, "%s/%s", e->folder, name);
+    return strcmp(name, "lost+found") == 0 ? 0 : e->fs->remove(e->fs->ctx, path, e->err);
+}
+
+int wal_erase(void *self, struct kvs_error *err)
+{
+    static const char *const FOLDERS[] = {"journal", "snapshots"};
+    const struct kvs_fs *fs = ((struct wal *)self)->host->fs;
+    int rc = fs->remove(fs->ctx, MANIFEST_NAME, err);
+
+    rc = rc != 0 && rc != KVS_ENOTFOUND ? rc : fs->sync_dir(fs->ctx, "", err);
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(FOLDERS) && rc == 0; i++) {
+        rc =
+            fs->list(fs->ctx, FOLDERS[i], erase_visit, &(struct erasure){fs, FOLDERS[i], err}, err);
+        rc = rc != 0 ? rc : fs->sync_dir(fs->ctx, FOLDERS[i], err);
+    }
+    return rc;
 }

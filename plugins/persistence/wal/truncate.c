@@ -245,8 +245,8 @@ int voids_check(struct wal *w, struct kvs_error *err)
             return kvs_err(err, KVS_ECORRUPT,
                            "the journal is damaged: it ends before frame %" PRIu64
                            ", but according to 'journal/" VOIDS_NAME "' (offset %zu) frame %" PRIu64
-                           " was on disk. Restore the journal. If that is not possible, start with "
-                           "an empty data directory and restore a backup",
+                           " was on disk. Restore the journal. If that is not possible, move the "
+                           "data directory away, and restore a backup",
                            w->next_number, VOIDS_BYTES + i * VOID_SIZE, w->voids[i].number - 1);
         }
     }

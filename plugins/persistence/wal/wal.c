@@ -560,6 +560,7 @@ static const struct kvs_persistence_ops ops = {
     .progress = wal_progress,
     .needs_snapshot = wal_needs_snapshot,
     .salvage_remains = wal_salvage_remains,
+    .erase = wal_erase,
 };
 
 KVS_PLUGIN(.kind = KVS_KIND_PERSISTENCE, .caps = KVS_CAP_ANY_THREAD | KVS_PERSISTENCE_CAP_DURABLE,

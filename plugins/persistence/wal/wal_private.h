@@ -9,7 +9,7 @@
  *   history.c         segments that recovery no longer needs: kept for a while, reused, removed
  *   recover.c         reads the journal at startup; frames.c reads one file, sectors.c its bytes
  *   snapshot.c        writes snapshots on a separate thread; snapshot_read.c reads them
- *   drop.c            drops streams
+ *   drop.c            drops streams, or erases all of them
  *   runs.c            an index of where batches are; read.c reads them, detail.c has a more exact
  *                     index
  *   truncate.c        truncates and resets streams
@@ -594,6 +594,7 @@ int snapshots_tidy(struct wal *w, int temporary, struct kvs_error *err);
 int snapshots_remove(struct wal *w, uint64_t stream, struct kvs_error *err);
 
 /* drop.c */
+int wal_erase(void *self, struct kvs_error *err);
 int wal_stream_drop(void *self, uint64_t stream, struct kvs_snapshot_step *step);
 /* Reads the list of dropped streams that the journal may still contain. */
 int dropped_read(struct wal *w, struct kvs_error *err);

@@ -226,7 +226,7 @@ static void remove_on_leader(struct metadata *self, struct kvs_request *req)
             "known to be complete: start it first. If it is lost, %srun `kvsctl partitions recover "
             "%s`",
             n->id, table, partition,
-            p->replica_count == 1 ? "start it with an empty disk, then " : "", table);
+            p->replica_count == 1 ? "start a server with its id on a new disk, then " : "", table);
     } else if (rc != 0 && p->adding_count > 0) {
         metadata_problem(self, req, 409, "not_enough_nodes", 0,
                          "table '%s', partition %u is being moved, and no other server is up to "
@@ -434,8 +434,8 @@ static const char *unrecoverable(const struct meta_state *s, const struct meta_p
             live += (uint32_t)state_is_live(&s->nodes[p->replicas[i]]);
         }
         return live > 0 ? NULL
-                        : "no server with a replica is running: start one of them, even with "
-                          "an empty disk, or delete the table";
+                        : "no server with a replica is running: start one of them, on a new disk "
+                          "if its own is lost";
     }
     return n == NULL                                             ? "there is no such server"
            : !state_slot_in(p->replicas, p->replica_count, slot) ? "this server has no replica"

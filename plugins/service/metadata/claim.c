@@ -86,8 +86,7 @@ static void tell_claimed(struct metadata *self, const char *by)
     (void)snprintf(
         why, sizeof why,
         "this server has lost the data of the cluster in which '%.64s' still counts it as "
-        "a member. Run `kvsctl quorum remove %s` there, then let this server join with "
-        "an empty data directory",
+        "a member. Run `kvsctl quorum remove %s` there, then see `kvsctl cluster status` here",
         by, self->host->node_id);
     self->host->ready_set(self->host->ctx, "cluster", 0, why);
     KVS_LOG(self->host, KVS_LOG_ERROR, "member_without_data", "why='%s'", why);
@@ -112,3 +111,12 @@ static void claim_arrives(struct metadata *self, struct kvs_request *req)
 }
 
 METADATA_HANDLER(quorum_claim, NEED_NOTHING, claim_arrives);
+
+const char *claim_advice(struct metadata *self)
+{
+    return rebuild_need(self) != REBUILD_NOT_NEEDED
+               ? "stop it, remove it from that quorum, move only the folder 'consensus' out of its "
+                 "data directory, and let it join"
+               : "stop it, remove it from that quorum, move its data directory away, and let it "
+                 "join";
+}

@@ -236,7 +236,7 @@ static void cluster_on_view(struct metadata *self, struct kvs_request *req)
     const char *verdict = "healthy";
 
     if (c.offline > 0 || c.active == 0 || c.under_min_isr * 2 > c.partitions ||
-        state_is_set_back(s)) {
+        state_is_set_back(s) || rebuild_need(self) == REBUILD_AWAITED) {
         verdict = "unavailable";
     } else if (json_array_size(reasons) > 0) {
         verdict = "degraded";

@@ -193,6 +193,24 @@ static int all_support(const struct metadata *self, uint32_t level)
     return all;
 }
 
+int levels_will_rise(const struct metadata *self)
+{
+    const struct meta_state *s = &self->view->state;
+    struct kvs_consensus_status st = metadata_quorum(self);
+    int will =
+        self->leading && s->level < KVS_LEVEL_PROOF && s->origin >= KVS_LEVEL_PROOF &&
+        kvs_mono_ns(self->host) - self->leader_since_ns < REPORTS_COME_MS * (uint64_t)NS_PER_MS;
+
+    for (uint32_t i = 0; will && i < st.member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
+        will = state_member(s, st.members[i].id) == NULL ||
+               member_level(self, st.members[i].id) >= KVS_LEVEL_PROOF;
+    }
+    for (uint32_t i = 0; will && i < s->node_count; i++) {
+        will = self->node_levels[i].level == 0 || node_level(self, i) >= KVS_LEVEL_PROOF;
+    }
+    return will;
+}
+
 void levels_raise(struct metadata *self)
 {
     const struct meta_state *s = &self->view->state;

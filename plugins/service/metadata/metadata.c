@@ -452,7 +452,8 @@ static const struct kvs_opt OPTIONS[] = {
      .flags = KVS_OPT_COMMAS,
      .offset = offsetof(struct metadata_conf, join),
      .help = "Addresses of servers whose cluster this one joins, such as https://one:9200. Needs "
-             "`join: true` for the consensus plugin, and an empty data directory."},
+             "`join: true` for the consensus plugin, and a data directory that no other cluster "
+             "has used."},
     {.name = "auto_balance",
      .type = KVS_OPT_BOOL,
      .fallback = "false",

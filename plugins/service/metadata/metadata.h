@@ -172,10 +172,11 @@ struct joining {
 /* R24; clocks.c. */
 struct clocks {
     struct clock_sample {
-        int64_t zero_ms;
-        uint64_t heard_ns;                      /* 0: never */
+        int64_t shown_ms;  /* the zero of the last report, however long that took; 0: none */
+        int64_t zero_ms;   /* of the last report that was quick */
+        uint64_t heard_ns; /* when that came; 0: never */
     } samples[META_NODE_MAX + META_MEMBER_MAX]; /* of the leader: by slot, then by member */
-    uint64_t disputed_ns;                       /* since when it has heard clocks that differ */
+    uint64_t asking_ns;                         /* since when it has waited for a majority */
     struct clock_link link;
     struct kvs_call call; /* in which a follower reports its clock */
     char *body;           /* NULL: no call in progress */
@@ -242,7 +243,7 @@ struct metadata {
     uint32_t leading, draining;
     /* Proposals of this server in progress: */
     uint32_t initializing, ticking, naming, electing, forgetting, finishing, recording, shortening;
-    uint32_t confirming, sidelining, abdicating, doubting, fencing_tied;
+    uint32_t confirming, sidelining, abdicating, doubting, fencing_tied, awaiting;
     /* The transfer of the leadership at shutdown. Its callback is set once it was tried. */
     /* R18: servers should measure their round trips; one has named another as slow or cut off. */
     uint32_t needs_pings, has_complaints;
@@ -381,12 +382,18 @@ void setback_stamp(struct metadata *self, json_t *command); /* adds "era" and "h
 void setback_tick(struct metadata *self, uint64_t now);
 kvs_handler_fn cluster_recover;
 #define SETBACK_ADVICE                                                                             \
-    "put the newer data directories of the metadata servers back, or continue without the later "  \
-    "changes: kvsctl cluster recover"
+    "put the newer folders 'consensus' of the metadata servers back, or continue without the "     \
+    "later changes: kvsctl cluster recover"
 /* rebuild.c, on loop 0. rebuild_admit responds to a registration and returns 0 if the server knows
- * another cluster. rebuild_offers is the number of servers that wait for a rebuild. */
+ * another cluster; rebuild_allows_tables does the same for the creation of a table. */
 int rebuild_admit(struct metadata *self, struct kvs_request *req, const json_t *body);
-size_t rebuild_offers(struct metadata *self);
+int rebuild_allows_tables(struct metadata *self, struct kvs_request *req);
+enum rebuild_need {
+    REBUILD_NOT_NEEDED,
+    REBUILD_AWAITED, /* servers have the data of a former cluster, and this one has had no table */
+    REBUILD_OVERDUE, /* the same, but tables have slipped in */
+};
+enum rebuild_need rebuild_need(struct metadata *self);
 kvs_handler_fn nodes_offer, cluster_rebuild;
 /* clocks.c, on loop 0. Every member with a view calls clocks_tick, and a new leader clocks_forget.
  * The leader passes each report to clocks_heard, and responds with clocks_response. */
@@ -400,9 +407,12 @@ const char *clocks_server(const struct meta_state *s, uint32_t i);
 /* *ret_ms: how far its clock is ahead of the cluster's time or, without one, of this server's
  * clock. Returns 0 if that is unknown. */
 int clocks_offset(const struct metadata *self, const char *id, int64_t *ret_ms);
+/* While no majority has agreed, how far the clocks are apart, at least 1; otherwise 0. */
+uint64_t clocks_doubt_ms(const struct metadata *self);
 kvs_handler_fn quorum_clock;
 /* claim.c: every member calls claim_lost once a second. */
 void claim_lost(struct metadata *self);
+const char *claim_advice(struct metadata *self); /* for a server that another cluster has claimed */
 int claim_allows_founding(const struct metadata *self);
 kvs_handler_fn quorum_claim;
 /* traffic.c: traffic_take stores the figures from a node's heartbeat, and traffic_show adds them to
@@ -470,6 +480,8 @@ int levels_admit(struct metadata *self, struct kvs_request *req, const char *id,
 void levels_heard(struct metadata *self, uint32_t slot, const json_t *body);
 /* Responds that this server is too old. */
 void levels_refuse(struct metadata *self, struct kvs_request *req, const char *id);
+/* Whether the cluster is new, and about to reach the level from which setbacks are noticed. */
+int levels_will_rise(const struct metadata *self);
 /* On the leader, proposes the highest level that all servers support. */
 void levels_raise(struct metadata *self);
 /* Called before the first view, and with each new one. */

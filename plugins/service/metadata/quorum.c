@@ -139,11 +139,12 @@ static void refused(struct quorum_op *op, int rc)
         }
         break;
     case KVS_ECONFLICT:
-        metadata_problem(self, op->req, 409, "quorum_at_risk", 0, "%s",
-                         op->change == CHANGE_ADD
-                             ? "the new member refuses: it has the data directory of another "
-                               "cluster, or another id. Start it with an empty directory"
-                             : "after this change, too few of the members would be up");
+        metadata_problem(
+            self, op->req, 409, "quorum_at_risk", 0, "%s",
+            op->change == CHANGE_ADD
+                ? "the new member refuses: it has the data directory of another "
+                  "cluster, or another id. Give it a new one, and keep the old one for its items"
+                : "after this change, too few of the members would be up");
         break;
     case KVS_EFORMAT:
         levels_refuse(self, op->req, op->id);
@@ -366,10 +367,11 @@ static void join_judge(struct quorum_op *op, const char *cluster_id)
     int is_new = cluster_id[0] == '\0';
 
     if (!is_new && strcmp(cluster_id, s->cluster_id) != 0) {
-        metadata_problem(self, op->req, 409, "foreign_cluster", 0,
-                         "the data directory of '%s' belongs to another cluster: give it an empty "
-                         "one, and move its tables with backup and restore",
-                         op->id);
+        metadata_problem(
+            self, op->req, 409, "foreign_cluster", 0,
+            "the data directory of '%s' belongs to another cluster: back up its tables, "
+            "give it a new directory, and restore them here",
+            op->id);
     } else if (!is_new && m == NULL) {
         metadata_problem(self, op->req, 404, "member_not_found", 0,
                          "'%s' was removed from the quorum", op->id);

@@ -4,7 +4,11 @@
  *
  * Metadata servers without files found a new cluster. Storage servers with data refuse it, and keep
  * offering the map that they have kept (nodes.offer). An operator then lets the newest one become
- * the state (machine/rebuild.c). Offers are not replicated: a new leader gets them again. */
+ * the state (machine/rebuild.c), or declines. Until then, no first table is created. The state only
+ * notes who has made an offer: a new leader gets the offers again.
+ *
+ * A program may have created tables before the first offer, on servers that have lost their disks.
+ * The rebuild then drops those, and these servers set their items aside. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -19,7 +23,7 @@
 struct rebuilding {
     struct kvs_slice plan;
     size_t sent;
-    const char *absent; /* a JSON array */
+    const char *absent, *set_aside; /* JSON arrays */
 };
 
 static const char *text_of(const json_t *o, const char *name)
@@ -36,7 +40,8 @@ static json_int_t number_of(const json_t *o, const char *name)
 
 /* ---- offers ---------------------------------------------------------------------------------- */
 
-size_t rebuild_offers(struct metadata *self)
+/* Forgets the offers that have ceased, and returns the number of the others. */
+static size_t offers_count(struct metadata *self)
 {
     json_int_t oldest_ms = (json_int_t)(kvs_mono_ns(self->host) / NS_PER_MS) - OFFER_LIFE_MS;
     const char *id;
@@ -45,7 +50,7 @@ size_t rebuild_offers(struct metadata *self)
 
     json_object_foreach_safe(self->offers, next, id, offer)
     {
-        if (number_of(offer, "heard_ms") < oldest_ms || !state_is_blank(&self->view->state)) {
+        if (number_of(offer, "heard_ms") < oldest_ms || self->view->state.rebuilt != 0) {
             (void)json_object_del(self->offers, id);
         }
     }
@@ -94,6 +99,17 @@ static void offer_keep(struct metadata *self, json_t *offer)
     (void)json_object_set(self->offers, text_of(offer, "id"), offer);
 }
 
+static void offer_note(struct metadata *self, const char *id)
+{
+    const struct meta_state *s = &self->view->state;
+
+    if (state_is_blank(s) && !s->has_declined && !state_has_offered(s, id) && !self->awaiting &&
+        s->level >= KVS_LEVEL_AWAITS_REBUILD && !self->draining) {
+        metadata_propose_own(self, json_pack("{s:s, s:s}", "op", "rebuild.await", "id", id),
+                             &self->awaiting);
+    }
+}
+
 static void offer_on_leader(struct metadata *self, struct kvs_request *req)
 {
     json_t *offer = metadata_body(self, req);
@@ -104,8 +120,9 @@ static void offer_on_leader(struct metadata *self, struct kvs_request *req)
     if (!offer_is_valid(offer)) {
         metadata_problem(self, req, 400, "invalid_body", 0, "an offer needs 'id' and 'version'");
     } else {
-        if (state_is_blank(&self->view->state) && rebuild_offers(self) <= META_NODE_MAX) {
+        if (self->view->state.rebuilt == 0 && offers_count(self) <= META_NODE_MAX) {
             offer_keep(self, offer);
+            offer_note(self, text_of(offer, "id"));
         }
         metadata_reply(
             self, req, 200,
@@ -116,6 +133,58 @@ static void offer_on_leader(struct metadata *self, struct kvs_request *req)
 }
 
 METADATA_HANDLER(nodes_offer, NEED_LEADER, offer_on_leader);
+
+/* Whether the tables of this cluster may have slipped in after the loss of the offered one: they are
+ * on a server that the offered map knows, and the waiting servers have no part in them. Otherwise a
+ * server has come to the wrong cluster, or has the wrong disk. */
+static int tables_have_slipped_in(const struct metadata *self)
+{
+    const struct meta_state *s = &self->view->state;
+    struct node_share shares[META_NODE_MAX];
+    int is_known = 0;
+    json_t *node;
+    size_t i;
+
+    node_shares(s, shares);
+    for (i = 0; i < s->node_count; i++) {
+        if (shares[i].holds > 0 && json_object_get(self->offers, s->nodes[i].id) != NULL) {
+            return 0;
+        }
+    }
+    json_array_foreach(json_object_get(json_object_get(offer_newest(self), "map"), "nodes"), i,
+                       node)
+    {
+        is_known |= state_node(s, text_of(node, "id"), NULL) != NULL;
+    }
+    return is_known;
+}
+
+enum rebuild_need rebuild_need(struct metadata *self)
+{
+    const struct meta_state *s = &self->view->state;
+    int has_offers = offers_count(self) > 0;
+
+    if (s->has_declined) {
+        return REBUILD_NOT_NEEDED;
+    }
+    if (state_is_blank(s)) {
+        return has_offers || state_misses_offerer(s) ? REBUILD_AWAITED : REBUILD_NOT_NEEDED;
+    }
+    return has_offers && (s->table_count == 0 || tables_have_slipped_in(self)) ? REBUILD_OVERDUE
+                                                                               : REBUILD_NOT_NEEDED;
+}
+
+int rebuild_allows_tables(struct metadata *self, struct kvs_request *req)
+{
+    if (rebuild_need(self) != REBUILD_AWAITED) {
+        return 1;
+    }
+    metadata_problem(self, req, 409, "metadata_lost", 0,
+                     "the metadata is new, but storage servers have the data of a former cluster: "
+                     "run kvsctl cluster rebuild or, to begin without that data, kvsctl cluster "
+                     "rebuild --decline");
+    return 0;
+}
 
 int rebuild_admit(struct metadata *self, struct kvs_request *req, const json_t *body)
 {
@@ -159,12 +228,14 @@ static void rebuilt(struct metadata *self, struct kvs_request *req)
     const struct meta_state *s = &self->view->state;
     const struct rebuilding *r = req->state;
 
-    KVS_LOG(self->host, KVS_LOG_WARN, "metadata_rebuilt", "tables=%" PRIu32 " absent='%s'",
-            s->table_count, r->absent);
+    KVS_LOG(self->host, KVS_LOG_WARN, "metadata_rebuilt",
+            "tables=%" PRIu32 " absent='%s' set_aside='%s'", s->table_count, r->absent,
+            r->set_aside);
     metadata_reply(self, req, 200,
-                   json_pack("{s:I, s:i, s:o, s:o, s:[s, s, s]}", "map_version",
+                   json_pack("{s:I, s:i, s:o, s:o, s:o, s:[s, s, s]}", "map_version",
                              (json_int_t)s->version, "tables", (int)s->table_count, "absent",
-                             json_loads(r->absent, 0, NULL), "restart", nodes_to_restart(s),
+                             json_loads(r->absent, 0, NULL), "set_aside",
+                             json_loads(r->set_aside, 0, NULL), "restart", nodes_to_restart(s),
                              "set_again", "tokens", "drains", "moves"));
 }
 
@@ -201,7 +272,7 @@ static const char *text_in_arena(struct kvs_request *req, const json_t *v)
 }
 
 static void plan_begin(struct metadata *self, struct kvs_request *req, json_t *map,
-                       const json_t *absent)
+                       const json_t *absent, const json_t *set_aside)
 {
     struct rebuilding *r = kvs_arena_xcalloc(&req->arena, sizeof *r);
     json_t *disks = json_object(), *plan = json_pack("{s:O, s:o}", "map", map, "disks", disks),
@@ -216,6 +287,7 @@ static void plan_begin(struct metadata *self, struct kvs_request *req, json_t *m
     }
     r->plan = kvs_slice_str(text_in_arena(req, plan));
     r->absent = text_in_arena(req, absent);
+    r->set_aside = text_in_arena(req, set_aside);
     json_decref(plan);
     req->state = r;
     plan_send(self, req);
@@ -265,33 +337,65 @@ static const char *offer_foreign(const struct metadata *self, const json_t *newe
     return NULL;
 }
 
-static void refuse_absent(struct metadata *self, struct kvs_request *req, const json_t *absent)
+static json_t *table_names(const struct meta_state *s)
+{
+    json_t *names = json_array();
+
+    for (uint32_t i = 0; i < s->table_count; i++) {
+        if (json_array_append_new(names, json_string(s->tables[i]->name)) != 0) {
+            json_decref(names);
+            return NULL;
+        }
+    }
+    return names;
+}
+
+static const char *names_text(struct kvs_request *req, const json_t *list)
 {
     const char *names = "";
-    json_t *id;
+    json_t *name;
     size_t i;
 
-    json_array_foreach(absent, i, id)
+    json_array_foreach(list, i, name)
     {
         if (strlen(names) > NAMES_SIZE) {
-            names = kvs_arena_xprintf(&req->arena, "%s and %zu more", names,
-                                      json_array_size(absent) - i);
-            break;
+            return kvs_arena_xprintf(&req->arena, "%s and %zu more", names,
+                                     json_array_size(list) - i);
         }
         names = kvs_arena_xprintf(&req->arena, "%s%s%s", names, i > 0 ? ", " : "",
-                                  json_string_value(id));
+                                  json_string_value(name));
+    }
+    return names;
+}
+
+static void refuse_loss(struct metadata *self, struct kvs_request *req, const json_t *absent,
+                        const json_t *set_aside)
+{
+    const char *tables = "", *servers = "";
+
+    if (json_array_size(set_aside) > 0) {
+        tables = kvs_arena_xprintf(&req->arena,
+                                   "the tables of this cluster (%s) would be set aside, with all "
+                                   "that was written to them%s",
+                                   names_text(req, set_aside),
+                                   json_array_size(absent) > 0 ? "; and " : ": to confirm, ");
+    }
+    if (json_array_size(absent) > 0) {
+        servers =
+            kvs_arena_xprintf(&req->arena,
+                              "the data of %s is missing, and may have tables and writes that "
+                              "the other servers lack: start or restart these servers, or ",
+                              names_text(req, absent));
     }
     metadata_problem(self, req, 409, "conflict", 0,
-                     "the data of %s is missing, and may have tables and writes that the other "
-                     "servers lack: start or restart these servers, or set accept_data_loss "
-                     "(with kvsctl, --accept-data-loss)",
-                     names);
+                     "%s%sset accept_data_loss (with kvsctl, --accept-data-loss)", tables, servers);
 }
 
 static void rebuild_from(struct metadata *self, struct kvs_request *req, const json_t *newest,
                          int accepts_loss)
 {
     json_t *map = json_object_get(newest, "map"), *absent = nodes_absent(self, map);
+    json_t *set_aside = table_names(&self->view->state);
 
     if (offer_foreign(self, newest) != NULL) {
         metadata_problem(self, req, 409, "conflict", 0,
@@ -301,49 +405,68 @@ static void rebuild_from(struct metadata *self, struct kvs_request *req, const j
     } else if (map == NULL) {
         metadata_problem(self, req, 503, "not_ready", 1, "%s has not sent its map yet",
                          text_of(newest, "id"));
-    } else if (json_array_size(absent) > 0 && !accepts_loss) {
-        refuse_absent(self, req, absent);
+    } else if (self->view->state.table_count > 0 && !tables_have_slipped_in(self)) {
+        metadata_problem(self, req, 409, "conflict", 0,
+                         "this cluster has tables of its own, and %s seems to have come to it by "
+                         "mistake. If not, see 'The metadata is lost' in the manual",
+                         text_of(newest, "id"));
+    } else if (json_array_size(absent) + json_array_size(set_aside) > 0 && !accepts_loss) {
+        refuse_loss(self, req, absent, set_aside);
     } else {
-        plan_begin(self, req, map, absent);
+        plan_begin(self, req, map, absent, set_aside);
     }
     json_decref(absent);
+    json_decref(set_aside);
 }
 
 static void rebuild_gathered(struct metadata *self, struct kvs_request *req)
 {
     const struct meta_state *s = &self->view->state;
-    size_t count = rebuild_offers(self);
 
-    if (!state_is_blank(s)) {
-        metadata_problem(
-            self, req, 409, "conflict", 0,
-            s->rebuilt != 0 ? "the metadata was rebuilt already"
-                            : "this cluster has had tables, so its metadata is not lost. If it "
-                              "was founded after a loss, see 'The metadata is lost' in the manual");
-    } else if (count == 0) {
+    if (s->rebuilt != 0) {
+        metadata_problem(self, req, 409, "conflict", 0, "the metadata was rebuilt already");
+    } else if (offers_count(self) == 0) {
         metadata_problem(self, req, 409, "conflict", 0,
-                         "no storage server with the data of a former cluster is waiting: start "
-                         "or restart them");
+                         "no storage server with the data of a former cluster is waiting: %s",
+                         state_is_blank(s) ? "start or restart them"
+                                           : "the metadata does not seem to be lost");
     } else if (offer_newest(self) == NULL) {
         metadata_problem(self, req, 409, "conflict", 0,
                          "none of the waiting storage servers has kept a map, which they do from "
                          "0.6.0 on: restore a backup into a new cluster");
-    } else {
+    } else if (state_is_blank(s) || levels_require(self, req, KVS_LEVEL_AWAITS_REBUILD)) {
         rebuild_from(self, req, offer_newest(self), req->state != NULL);
     }
 }
 
+static void declined(struct metadata *self, struct kvs_request *req)
+{
+    KVS_LOG(self->host, KVS_LOG_WARN, "rebuild_declined", "waiting=%zu", offers_count(self));
+    metadata_reply(self, req, 200,
+                   json_pack("{s:I}", "map_version", (json_int_t)self->view->state.version));
+}
+
 static void rebuild_on_leader(struct metadata *self, struct kvs_request *req)
 {
-    static const char *const MEMBERS[] = {"accept_data_loss", NULL};
+    static const char *const MEMBERS[] = {"accept_data_loss", "decline", NULL};
     json_t *body = metadata_body_of(self, req, MEMBERS);
+    const struct meta_state *s = &self->view->state;
 
-    if (body != NULL) {
-        req->state = json_is_true(json_object_get(body, "accept_data_loss")) ? req : NULL;
-        json_decref(body);
-        metadata_wait(self, req, state_is_blank(&self->view->state) ? UINT64_MAX : 0, GATHER_MS,
-                      rebuild_gathered, rebuild_gathered);
+    if (body == NULL) {
+        return;
     }
+    if (!json_is_true(json_object_get(body, "decline"))) {
+        req->state = json_is_true(json_object_get(body, "accept_data_loss")) ? req : NULL;
+        metadata_wait(self, req, s->rebuilt == 0 ? UINT64_MAX : 0, GATHER_MS, rebuild_gathered,
+                      rebuild_gathered);
+    } else if (!s->has_declined && rebuild_need(self) == REBUILD_NOT_NEEDED) {
+        metadata_problem(self, req, 409, "conflict", 0,
+                         "the cluster waits for no rebuild: there is nothing to decline");
+    } else {
+        metadata_propose(self, req, json_pack("{s:s}", "op", "rebuild.decline"), "the cluster",
+                         declined);
+    }
+    json_decref(body);
 }
 
 METADATA_HANDLER(cluster_rebuild, NEED_LEADER, rebuild_on_leader);

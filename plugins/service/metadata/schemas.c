@@ -79,7 +79,9 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "that cannot hold a value of some items.)}"},
     {"Preferred", "{partitions: integer, led_by_preferred: integer}"},
     {"Reassignment", "{replicas: [string]}"},
-    {"Rebuild", "{accept_data_loss?: boolean (go on without the storage servers that are absent)}"},
+    {"Rebuild", "{accept_data_loss?: boolean (continue without absent servers, and set aside "
+                "tables created since the loss), "
+                "decline?: boolean (begin as a new cluster instead)}"},
     {"Recovery", "{accept_data_loss: true}"},
     {"UncleanElection", "{node?: string|null, accept_data_loss: true}"},
     {"Job",

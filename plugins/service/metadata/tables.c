@@ -234,11 +234,11 @@ static void create(struct metadata *self, struct kvs_request *req, const struct 
         json_decref(body);
         return;
     }
-    if (!plugins_known(self, req, &spec)) {
+    if (!plugins_known(self, req, &spec) || !rebuild_allows_tables(self, req)) {
         json_decref(body);
         return;
     }
-    if (nodes_may_come(self, body, &spec)) {
+    if (nodes_may_come(self, body, &spec) || levels_will_rise(self)) {
         json_decref(body);
         metadata_wait(self, req, s->version + 1, NODES_LOOK_MS, create_on_view, create_on_view);
         return;

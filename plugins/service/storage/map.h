@@ -93,11 +93,12 @@ struct map {
     struct map_node *nodes;
     struct cluster_settings settings;
     struct history history;
-    char *head;            /* R25: see map_file_head */
-    uint64_t rebuilt;      /* R25: the version with which the metadata was last rebuilt; or 0 */
-    char interim_id[64];   /* the id that the cluster had between that loss and the rebuild */
-    uint32_t is_set_back;  /* R23: the metadata service knows that it lacks changes */
-    _Atomic uint32_t refs; /* number of loops that use this map */
+    char *head;              /* R25: see map_file_head */
+    uint64_t rebuilt;        /* R25: the version with which the metadata was last rebuilt; or 0 */
+    uint32_t interim_tables; /* the number of tables that were created under interim_id */
+    char interim_id[64];     /* the id that the cluster had between that loss and the rebuild */
+    uint32_t is_set_back;    /* R23: the metadata service knows that it lacks changes */
+    _Atomic uint32_t refs;   /* number of loops that use this map */
 };
 
 void map_release(struct storage *s, struct map *m);

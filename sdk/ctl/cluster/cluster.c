@@ -272,10 +272,27 @@ static void tell_each(struct ctl *ctl, const json_t *ids, const char *text)
     }
 }
 
+static enum outcome rebuild_decline(struct ctl *ctl)
+{
+    if (option_set(ctl, "accept-data-loss")) {
+        return fail(ctl, MISUSED, "--decline deletes nothing: leave out --accept-data-loss");
+    }
+    ctl->act = "the rebuild was declined";
+    if (ctl_send(ctl, "POST", "/v1/cluster/rebuild", json_pack("{s:b}", "decline", 1)) == NULL) {
+        return ctl->outcome;
+    }
+    tell(ctl, "this cluster continues as a new one. The waiting servers keep their data, and can "
+              "join once you have moved it away");
+    return DONE;
+}
+
 static enum outcome rebuild_run(struct ctl *ctl)
 {
     json_t *result;
 
+    if (option_set(ctl, "decline")) {
+        return rebuild_decline(ctl);
+    }
     ctl->act = "the metadata was rebuilt";
     result = ctl_send(ctl, "POST", "/v1/cluster/rebuild",
                       json_pack("{s:b}", "accept_data_loss", option_set(ctl, "accept-data-loss")));
@@ -287,6 +304,8 @@ static enum outcome rebuild_run(struct ctl *ctl)
                 "tables"));
     tell_each(ctl, json_object_get(result, "absent"),
               "was absent: see kvsctl cluster status for partitions that only it can lead");
+    tell_each(ctl, json_object_get(result, "set_aside"),
+              "was created after the loss: its servers move it to their folders set-aside-*");
     tell_each(ctl, json_object_get(result, "restart"),
               "has started with an empty disk: restart it");
     tell(ctl, "set again: API tokens (kvsctl tokens create), drains, and moves that were running");
@@ -294,7 +313,10 @@ static enum outcome rebuild_run(struct ctl *ctl)
 }
 
 static const struct option_row REBUILD_OPTIONS[] = {
-    {"accept-data-loss", NULL, "go on without the storage servers that are absent", OPTION_FLAG},
+    {"accept-data-loss", NULL,
+     "continue without absent servers, and set aside tables created since the loss", OPTION_FLAG},
+    {"decline", NULL, "begin as a new cluster, without the data of the waiting servers",
+     OPTION_FLAG},
     {NULL, NULL, NULL, 0},
 };
 
@@ -312,6 +334,8 @@ const struct command CLUSTER_COMMANDS[] = {
     {"cluster", "recover", NULL, "continue with metadata that was set back", RECOVER_OPTIONS,
      "kvsctl cluster recover --accept-data-loss", recover_run, 0, NULL},
     {"cluster", "rebuild", NULL, "rebuild lost metadata from the storage servers", REBUILD_OPTIONS,
-     "kvsctl cluster rebuild", rebuild_run, 0, NULL},
+     "kvsctl cluster rebuild\n"
+     "kvsctl cluster rebuild --decline",
+     rebuild_run, 0, NULL},
     {.noun = NULL},
 };

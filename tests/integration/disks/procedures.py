@@ -8,6 +8,7 @@ import itertools
 import os
 import re
 import shutil
+from pathlib import Path
 
 from servers import RAFT, Cluster, copy, filled, kill, kvsctl, named, run_tests, until
 
@@ -158,6 +159,86 @@ def no_copy_and_absent():
             until("the table", lambda: alone.serves(s, "later"))
 
 
+def no_table_slips_in():
+    """Programs create no table while a rebuild is on offer, also after the offer has ceased, until the operator declines."""
+    with Cluster(3) as c:
+        a, b, empty = filled(c, "t")
+        kill(*c.servers)
+        shutil.rmtree(empty.data)
+        forget(a, b)
+        start(*c.servers)
+        until("the feature level", lambda: a.must("GET", "/v1/cluster")["feature_level"] >= 7)
+
+        def refuses():
+            named(empty, "cluster", "metadata_lost")
+            assert "--decline" in empty.must("POST", "/v1/tables", {"name": "new"}, also=(409,))["detail"]
+            return empty.must("GET", "/v1/tables")["tables"] == []
+
+        assert refuses()
+        until("an offer in the log", lambda: any(b"rebuild.await" in Path(f).read_bytes() for f in glob.glob(empty.data + "/consensus/log/*")))
+        empty.must("PATCH", "/v1/configuration", {"default_partitions": 3})  # commits it
+        kill(*c.servers)
+        for s in a, b:
+            os.rename(s.data + "/blobs", s.data + ".blobs")
+            os.mkdir(s.data + "/blobs")
+            os.mkdir(s.data + "/blobs/disk")  # its storage service fails, and offers nothing
+        start(*c.servers)
+        assert refuses()
+        kvsctl(empty, "cluster", "rebuild", "--decline")
+        empty.must("POST", "/v1/tables", {"name": "new", "replication_factor": 1}, also=(409,))
+        assert ("cluster", "metadata_lost") not in empty.reasons()
+
+
+def tables_slip_in():
+    """A server with an empty disk is ready first. Its new tables, even a deleted one, have the ids of those that the rebuild brings back."""
+    with Cluster(3) as c:
+        a, b, empty = filled(c, "t", "u", "v", partitions=2)
+        kill(*c.servers)
+        shutil.rmtree(empty.data)
+        forget(a, b)
+        empty.start(RAFT + f"members=[c@{empty.raft}]")
+        for name in "t", "gone", "other":
+            empty.must("POST", "/v1/tables", {"name": name, "partitions": 1, "replication_factor": 1}, also=(409,))
+            empty.must("PUT", f"/v1/tables/{name}/items/slipped", 1)
+        empty.must("DELETE", "/v1/tables/gone", also=(404,))
+        until("its stream is dropped", lambda: "replica_forgotten" in empty.log())
+        c.settings = [RAFT + "members=[]", RAFT + "join=true", "plugins.service.metadata.join=" + empty.url]
+        start(a, b)
+        named(empty, "cluster", "metadata_lost")
+        until("a refusal", lambda: "(other, t) would be set aside, with all that was written to them; and the data of c is missing"
+              in " ".join(empty.ctl("cluster", "rebuild")[1].split()))
+        assert "other was created after the loss" in (said := rebuild(empty, "--accept-data-loss")) or "already" in said, said
+        until("it is told", lambda: "restart this server" in str(empty.ask("GET", "/readyz")))
+        until("it takes no more writes", lambda: empty.ask("PUT", "/v1/tables/other/items/slipped", 1)[0] >= 400)
+        for _ in range(2):  # the second start reads what it has copied
+            kill(empty)
+            empty.start()
+            c.wait_whole()
+        assert "replica_lost" not in empty.log() and "event=recovery_failed" not in empty.log()
+        aside, = glob.glob(c.folder + "/*/set-aside-*")
+        with Cluster(1, "node.id=c", "node.data_dir=" + aside) as alone:
+            s, = alone.servers
+            rebuild(s)
+            alone.items = {"other": {"slipped": 1}}
+            until("the table", lambda: alone.serves(s, "other"))
+
+
+def wrong_disk():
+    """A server that returns with the disk of another cluster is no reason for a rebuild."""
+    with Cluster(1, "node.id=c") as other, Cluster(3) as c:
+        stranger, = filled(other, "foreign")
+        a, _, s = filled(c, "t")
+        stranger.stop()
+        s.stop()
+        os.rename(s.data + "/consensus", c.folder + "/consensus")
+        copy(stranger.data, s.data)
+        copy(c.folder + "/consensus", s.data + "/consensus")
+        s.start()
+        until("a refusal", lambda: "by mistake" in " ".join(a.ctl("cluster", "rebuild", "--accept-data-loss")[1].split()))
+        assert ("cluster", "metadata_lost") not in a.reasons()
+        c.create("new", replication_factor=2)
+
+
 def no_copy_of_many():
     """The map takes several entries of the log."""
     with Cluster(1) as c:
@@ -173,4 +254,4 @@ def no_copy_of_many():
         until("the table", lambda: c.serves(s, "t7"))
 
 
-run_tests(no_whole_copy, survivor, older_copy, no_copy, no_copy_and_absent, no_copy_of_many)
+run_tests(no_whole_copy, survivor, older_copy, no_copy, no_copy_and_absent, no_table_slips_in, tables_slip_in, wrong_disk, no_copy_of_many)

@@ -170,7 +170,8 @@ static int quorum_force(struct raft_plugin *self, uint64_t cluster, struct kvs_e
         return raft_error(rv, self->io.errmsg, err);
     }
     KVS_LOG(self->host, KVS_LOG_WARN, "new_quorum",
-            "effect='this is the only voter' hint='let the others join with empty directories'");
+            "effect='this is the only voter' hint='move only the folder consensus of the others "
+            "away, and let them join'");
     self->identity.cluster = cluster;
     return raft_data_save(self, err);
 }

@@ -519,11 +519,16 @@ static int former_leases_load(struct meta_state *s, const json_t *root)
 
 static int load_rebuild(struct meta_state *s, const json_t *root)
 {
+    uint64_t interim_tables = 0;
     int rc = load_optional(root, "rebuilt", INT64_MAX, &s->rebuilt);
 
     if (rc == 0 && s->rebuilt != 0) {
         rc = load_text(root, "interim_id", s->interim_id, sizeof s->interim_id);
     }
+    rc = rc != 0 ? rc : load_optional(root, "interim_tables", UINT32_MAX, &interim_tables);
+    s->interim_tables = (uint32_t)interim_tables;
+    s->has_declined = json_is_true(json_object_get(root, "declined"));
+    rc = rc != 0 ? rc : load_buf(&s->offerers, json_object_get(root, "offerers"));
     return rc != 0 ? rc : load_buf(&s->plan, json_object_get(root, "plan"));
 }
 

@@ -184,7 +184,10 @@ int split_step(struct meta_work *w);
 int split_load(struct meta_state *s, const json_t *root);
 /* Reads first_id, roots and split_at into a table that has its id and settings. */
 int lineage_load(const json_t *o, struct meta_table *t);
+void table_remove(struct meta_state *s, uint32_t at); /* state.c; `at` is its index in s->tables */
 /* rebuild.c */
+int rebuild_await(struct meta_work *w, const json_t *cmd);
+int rebuild_decline(struct meta_work *w, const json_t *cmd);
 int rebuild_piece(struct meta_work *w, const json_t *cmd);
 int rebuild_apply(struct meta_work *w, const json_t *cmd);
 /* lines.c */

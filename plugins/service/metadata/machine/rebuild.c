@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
- * R25: replaces the state of a cluster that has never had a table with what a storage server has
+ * R25: replaces the state of a cluster that was founded after a loss with what a storage server has
  * kept; see machine.h, and storage/node/map_file.c for the form of the map.
  *
  * The plan is {"map":{..},"disks":{node id: hex}}, with the disks of the nodes that have offered
  * their data. It may be larger than an entry of the log, so it arrives in pieces. */
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "kvs/batch.h"
@@ -20,6 +21,71 @@ struct cast {
     uint32_t count;
 };
 
+/* ---- until an operator decides ---------------------------------------------------------------- */
+
+int state_has_offered(const struct meta_state *s, const char *id)
+{
+    struct kvs_slice left = kvs_buf_slice(&s->offerers), line;
+
+    while (state_line_next(&left, &line)) {
+        if (kvs_slice_eq_str(line, id)) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+int state_misses_offerer(const struct meta_state *s)
+{
+    struct kvs_slice left = kvs_buf_slice(&s->offerers), line;
+    char id[META_NODE_ID_SIZE];
+
+    while (state_line_next(&left, &line)) {
+        (void)snprintf(id, sizeof id, "%.*s", (int)line.len, line.ptr);
+        if (state_node(s, id, NULL) == NULL) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* {"op":"rebuild.await","id"}: this server has offered its data. */
+int rebuild_await(struct meta_work *w, const json_t *cmd)
+{
+    struct kvs_buf *ids = &w->s->offerers;
+    const char *id = command_text(cmd, "id", META_NODE_ID_SIZE - 1);
+
+    if (id == NULL || id[0] == '\0' || strchr(id, '\n') != NULL) {
+        return KVS_EINVAL;
+    }
+    if (!state_is_blank(w->s) || w->s->has_declined || state_has_offered(w->s, id) ||
+        ids->len > (size_t)META_NODE_MAX * META_NODE_ID_SIZE) {
+        return COMMAND_NO_EFFECT;
+    }
+    kvs_buf_printf(ids, "%s\n", id);
+    KVS_ASSERT(w->s->host, !ids->failed);
+    return 0;
+}
+
+/* {"op":"rebuild.decline"} */
+int rebuild_decline(struct meta_work *w, const json_t *cmd)
+{
+    (void)cmd;
+    if (w->s->has_declined) {
+        return COMMAND_NO_EFFECT;
+    }
+    w->s->has_declined = 1;
+    w->s->offerers.len = 0;
+    return 0;
+}
+
+/* ---- the rebuild ----------------------------------------------------------------------------- */
+
+static int may_rebuild(const struct meta_work *w)
+{
+    return w->level >= KVS_LEVEL_AWAITS_REBUILD ? w->s->rebuilt == 0 : state_is_blank(w->s);
+}
+
 /* {"op":"rebuild.piece","offset":n,"text":".."}: the offset 0 begins a new plan. */
 int rebuild_piece(struct meta_work *w, const json_t *cmd)
 {
@@ -30,7 +96,7 @@ int rebuild_piece(struct meta_work *w, const json_t *cmd)
     if (text == NULL || command_u64(cmd, "offset", META_PLAN_MAX, &offset) != 0) {
         return KVS_EINVAL;
     }
-    if (!state_is_blank(w->s) || (offset != 0 && offset != plan->len)) {
+    if (!may_rebuild(w) || (offset != 0 && offset != plan->len)) {
         return KVS_ECONFLICT;
     }
     plan->len = offset;
@@ -174,6 +240,19 @@ static void settings_take(struct meta_state *s, const json_t *values)
     }
 }
 
+/* Their ids are those of other tables from now on. The storage servers set their items aside. */
+static void interim_tables_remove(struct meta_state *s)
+{
+    s->interim_tables = s->next_table_id - 1;
+    while (s->table_count > 0) {
+        table_remove(s, s->table_count - 1);
+    }
+    if (s->interim_tables > 0) {
+        memset(&s->split, 0, sizeof s->split);
+        s->job_count = s->jobs_running = 0;
+    }
+}
+
 static int plan_take(struct meta_work *w, const json_t *plan)
 {
     struct meta_state *s = w->s;
@@ -193,6 +272,7 @@ static int plan_take(struct meta_work *w, const json_t *plan)
     memset(s->cluster_id, 0, sizeof s->cluster_id);
     memcpy(s->cluster_id, id, strlen(id));
     settings_take(s, json_object_get(map, "settings"));
+    interim_tables_remove(s);
     json_array_foreach(json_object_get(map, "nodes"), i, v)
     {
         if (node_take(s, v, json_object_get(plan, "disks"), &cast) != 0) {
@@ -219,7 +299,7 @@ int rebuild_apply(struct meta_work *w, const json_t *cmd)
     json_t *plan;
     int rc = command_u64(cmd, "sum", UINT32_MAX, &sum);
 
-    if (rc != 0 || !state_is_blank(s) || s->plan.len == 0 ||
+    if (rc != 0 || !may_rebuild(w) || s->plan.len == 0 ||
         sum != kvs_crc32c(0, s->plan.ptr, s->plan.len)) {
         return KVS_ECONFLICT;
     }
@@ -229,7 +309,7 @@ int rebuild_apply(struct meta_work *w, const json_t *cmd)
     rc = plan_take(w, plan);
     json_decref(plan);
     if (rc == 0) {
-        s->plan.len = 0;
+        s->plan.len = s->offerers.len = 0;
         state_fini(&former);
     } else {
         state_fini(s);

@@ -23,6 +23,7 @@
  *    "outages":"<lines>","lasting":"<object>",        each only if there are any
  *    "eras":[..],"lost":[..],                         likewise; see ../../history.h
  *    "rebuilt":N,"interim_id":"..","plan":"<text>",   likewise; see rebuild.c
+ *    "interim_tables":N,"offerers":"<lines>","declined":true,       likewise
  *    "split":{..},                                    likewise; see split.c
  *    "archives":"<object>"}                           likewise
  *
@@ -248,6 +249,9 @@ void history_save(const struct meta_state *s, json_t *root)
         (void)json_object_set_new(root, "rebuilt", json_integer((json_int_t)s->rebuilt));
         (void)json_object_set_new(root, "interim_id", json_string(s->interim_id));
     }
+    if (s->interim_tables != 0) {
+        (void)json_object_set_new(root, "interim_tables", json_integer(s->interim_tables));
+    }
 }
 
 static void text_save(json_t *root, const char *name, const struct kvs_buf *text)
@@ -292,6 +296,10 @@ char *state_save(const struct meta_state *s)
     text_save(root, "outages", &s->outages);
     text_save(root, "lasting", &s->lasting);
     text_save(root, "archives", &s->archives);
+    if (s->has_declined) {
+        (void)json_object_set_new(root, "declined", json_true());
+    }
+    text_save(root, "offerers", &s->offerers);
     text_save(root, "plan", &s->plan);
     text = json_dumps(root, JSON_COMPACT | JSON_SORT_KEYS);
     json_decref(root);

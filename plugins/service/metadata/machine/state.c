@@ -16,7 +16,7 @@
  *   node.state                                         node.fence, as release f57b77b called it
  *   token.create token.limit token.delete outages.note archives.expect           lines.c
  *   history.doubt history.accept                                                 eras.c
- *   rebuild.piece rebuild.apply                                                  rebuild.c
+ *   rebuild.await rebuild.decline rebuild.piece rebuild.apply                    rebuild.c
  *   split.begin split.progress split.freeze split.thaw split.swap split.fail     split.c
  *   isr.alter                                                                    alter.c
  *   leaders.prefer partition.recover                                             election.c
@@ -43,6 +43,7 @@ void state_init(struct meta_state *s, const struct kvs_host *host)
     kvs_buf_init(&s->outages, host, &TAG);
     kvs_buf_init(&s->lasting, host, &TAG);
     kvs_buf_init(&s->archives, host, &TAG);
+    kvs_buf_init(&s->offerers, host, &TAG);
     kvs_buf_init(&s->plan, host, &TAG);
 }
 
@@ -75,6 +76,7 @@ void state_fini(struct meta_state *s)
     kvs_buf_fini(&s->outages);
     kvs_buf_fini(&s->lasting);
     kvs_buf_fini(&s->archives);
+    kvs_buf_fini(&s->offerers);
     kvs_buf_fini(&s->plan);
     state_init(s, s->host);
 }
@@ -94,6 +96,7 @@ int state_copy(const struct meta_state *s, struct meta_state *dst)
     buf_copy(s, &s->outages, &dst->outages);
     buf_copy(s, &s->lasting, &dst->lasting);
     buf_copy(s, &s->archives, &dst->archives);
+    buf_copy(s, &s->offerers, &dst->offerers);
     buf_copy(s, &s->plan, &dst->plan);
     dst->node_cap = 0;
     dst->table_cap = 0;
@@ -107,7 +110,7 @@ int state_copy(const struct meta_state *s, struct meta_state *dst)
     dst->table_cap = dst->tables == NULL ? 0 : s->table_cap;
     if (dst->node_cap != s->node_cap || dst->table_cap != s->table_cap ||
         (dst->jobs == NULL) != (s->jobs == NULL) || dst->tokens.failed || dst->outages.failed ||
-        dst->lasting.failed || dst->archives.failed || dst->plan.failed) {
+        dst->lasting.failed || dst->archives.failed || dst->offerers.failed || dst->plan.failed) {
         state_fini(dst);
         return KVS_ENOMEM;
     }
@@ -253,7 +256,8 @@ const struct meta_table *state_table_then(const struct meta_state *s, const stru
 {
     const struct meta_table *then = state_table(s, t->name);
 
-    return then != NULL && then->id == t->id ? then : NULL;
+    /* R25: a rebuild may bring another table with the same name and id. */
+    return then != NULL && then->id == t->id && then->seed == t->seed ? then : NULL;
 }
 
 const struct meta_member *state_member(const struct meta_state *s, const char *id)
@@ -483,16 +487,8 @@ static int table_alter(struct meta_work *w, const json_t *cmd)
     return rc;
 }
 
-static int table_drop(struct meta_work *w, const json_t *cmd)
+void table_remove(struct meta_state *s, uint32_t at)
 {
-    struct meta_state *s = w->s;
-    const char *name = command_text(cmd, "name", KVS_TABLE_NAME_SIZE_MAX);
-    int found = 0;
-    uint32_t at = name == NULL ? 0 : table_position(s, name, &found);
-
-    if (!found) {
-        return KVS_ENOTFOUND;
-    }
     for (uint32_t i = 0; i < s->tables[at]->spec.partitions; i++) {
         uint32_t epoch = s->tables[at]->partitions[i].leader_epoch;
 
@@ -502,6 +498,18 @@ static int table_drop(struct meta_work *w, const json_t *cmd)
     s->table_count--;
     memmove(&s->tables[at], &s->tables[at + 1],
             (s->table_count - at) * sizeof(struct meta_table *));
+}
+
+static int table_drop(struct meta_work *w, const json_t *cmd)
+{
+    const char *name = command_text(cmd, "name", KVS_TABLE_NAME_SIZE_MAX);
+    int found = 0;
+    uint32_t at = name == NULL ? 0 : table_position(w->s, name, &found);
+
+    if (!found) {
+        return KVS_ENOTFOUND;
+    }
+    table_remove(w->s, at);
     return 0;
 }
 
@@ -595,6 +603,8 @@ static const struct meta_op {
     {"split.thaw", KVS_LEVEL_SPLITS, split_thaw, NULL},
     {"split.swap", KVS_LEVEL_SPLITS, split_swap, NULL},
     {"split.fail", KVS_LEVEL_SPLITS, split_fail, NULL},
+    {"rebuild.await", KVS_LEVEL_AWAITS_REBUILD, rebuild_await, NULL},
+    {"rebuild.decline", KVS_LEVEL_AWAITS_REBUILD, rebuild_decline, NULL},
 };
 
 static const struct meta_op *op_find(const char *name)

@@ -348,10 +348,13 @@ struct meta_state {
     /* R23: a storage server has seen this map, which the state lacks. Until an operator accepts
      * that, most commands are rejected with KVS_EFAILED. All 0: there is none. */
     struct seen_map lost;
-    uint64_t rebuilt;    /* R25: the version with which the state was rebuilt; or 0 */
-    char interim_id[40]; /* the cluster_id that it had until then */
-    struct kvs_buf plan; /* the pieces of a rebuild that have arrived */
-    uint64_t clock_ms;   /* Unix time of the last command; not part of the state */
+    uint64_t rebuilt;        /* R25: the version with which the state was rebuilt; or 0 */
+    char interim_id[40];     /* the cluster_id that it had until then */
+    uint32_t interim_tables; /* how many tables it had created until then */
+    uint32_t has_declined;   /* an operator has said that this cluster is meant to be new */
+    struct kvs_buf offerers; /* the ids of servers that have offered their data, one per line */
+    struct kvs_buf plan;     /* the pieces of a rebuild that have arrived */
+    uint64_t clock_ms;       /* Unix time of the last command; not part of the state */
 };
 
 void state_init(struct meta_state *s, const struct kvs_host *host);
@@ -503,11 +506,15 @@ static inline int state_is_set_back(const struct meta_state *s)
     return s->lost.era != 0;
 }
 
-/* R25: whether the cluster has never had a table, so that a rebuild can replace its state. */
+/* R25: whether the cluster has never had a table. */
 static inline int state_is_blank(const struct meta_state *s)
 {
     return s->next_table_id == 1;
 }
+
+int state_has_offered(const struct meta_state *s, const char *id);
+/* Whether a server has offered its data for a rebuild, and has not joined this cluster since. */
+int state_misses_offerer(const struct meta_state *s);
 
 /* S5: whether the storage servers have a table only under an id that this state lacks. */
 static inline int state_lacks_swap(const struct meta_state *s)

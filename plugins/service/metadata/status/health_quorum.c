@@ -67,6 +67,23 @@ static void add_lost(struct look *l, const char *id, int leaderless)
              "is down, or cannot reach the other metadata servers", advice);
 }
 
+/* R25 */
+static void look_rebuild(struct look *l)
+{
+    enum rebuild_need need = rebuild_need(l->self);
+
+    if (need != REBUILD_NOT_NEEDED) {
+        look_add(
+            l, "bad", "cluster", "metadata_lost",
+            need == REBUILD_AWAITED
+                ? "has new metadata, but storage servers wait with the data of a former cluster"
+                : "has new metadata and new tables, but storage servers wait with the data of "
+                  "a former cluster",
+            "put the folders 'consensus' of the metadata servers back, or start all storage "
+            "servers and rebuild (--decline begins without their data): kvsctl cluster rebuild");
+    }
+}
+
 void look_members(struct look *l)
 {
     struct kvs_consensus_status st = metadata_quorum(l->self);
@@ -74,23 +91,16 @@ void look_members(struct look *l)
 
     leaderless = st.leader_id[0] == '\0';
     if (l->self->is_claimed) {
-        look_add(
-            l, "bad", st.id, "member_without_data",
-            "is a second cluster: another one counts it as a member that has lost its data",
-            "stop it, remove it from that quorum, and let it join with an empty data directory");
+        look_add(l, "bad", st.id, "member_without_data",
+                 "is a second cluster: another one counts it as a member that has lost its data",
+                 claim_advice(l->self));
     }
     if (state_is_set_back(&l->self->view->state)) {
         look_add(l, "bad", "cluster", "metadata_set_back",
                  "has older metadata than its storage servers have seen, so they do not follow it",
                  SETBACK_ADVICE);
     }
-    if (rebuild_offers(l->self) > 0) {
-        look_add(
-            l, "bad", "cluster", "metadata_lost",
-            "has new metadata, but storage servers wait with the data of a former cluster",
-            "put the data directories of the metadata servers back, or start all storage servers "
-            "and run: kvsctl cluster rebuild");
-    }
+    look_rebuild(l);
     if (leaderless) {
         look_add(
             l, "bad", "cluster", "no_quorum",

@@ -260,8 +260,8 @@ int partition_recover_finish(struct partition *p, struct kvs_error *err)
         return kvs_err(
             err, KVS_ECORRUPT,
             "a snapshot contains record %llu of partition %016llx, but the journal ends at "
-            "record %llu. Restore the journal. If that is not possible, start with an empty "
-            "data directory and restore a backup",
+            "record %llu. Restore the journal. If that is not possible, move the data "
+            "directory away, and restore a backup",
             (unsigned long long)p->recover_end - 1, (unsigned long long)p->conf.stream,
             (unsigned long long)p->leo);
     }

@@ -492,6 +492,7 @@ struct map *map_read(struct storage *s, struct kvs_slice text)
     history_parse(json_object_get(root, "eras"), &m->history);
     m->is_set_back = json_object_get(root, "lost") != NULL;
     m->rebuilt = number_at(root, "rebuilt");
+    m->interim_tables = (uint32_t)number_at(root, "interim_tables");
     (void)snprintf(m->interim_id, sizeof m->interim_id, "%s", text_at(root, "interim_id"));
     m->head = map_file_head(s, root);
     is_read = m->head != NULL && !seen_rules_out(s, m) &&

@@ -117,6 +117,9 @@ int map_first(struct storage *s);
 /* Called after registration, when this server has a new epoch. Assigns the roles of its partitions
  * again and starts to watch the map. On loop 0. */
 void map_registered(struct storage *s);
+/* R25: ends all roles, because the cluster of the map no longer exists. Otherwise an only replica
+ * would go on to acknowledge writes. On loop 0. */
+void map_abandon(struct storage *s);
 /* Fetches the current map, then continues the requests that wait for it. On loop 0. */
 void map_refresh(struct storage *s);
 /* Cancels this loop's calls to servers that have been fenced since `former`. Such a server may

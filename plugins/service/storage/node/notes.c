@@ -130,6 +130,27 @@ void notes_recall(struct storage *s, uint32_t clean_shutdown)
     note_put(s, s->clean_epoch, tried, s->tried_count - first + 1);
 }
 
+/* R25: the tables that were created before the rebuild have the ids of others now, so nothing of
+ * them may remain. With a new id of its disk, the metadata expects nothing of this server. */
+static int interim_set_aside(struct storage *s, const struct map *first, struct kvs_error *err)
+{
+    static const char *const NOTES[] = {"disk", "session", "map", "indexes"};
+    const struct kvs_persistence_ops *journal = s->persistence;
+    int rc;
+
+    if (!KVS_HAS(journal, erase) || journal->erase == NULL) {
+        return kvs_err(err, KVS_ENOTSUP,
+                       "this server has tables from before the rebuild of the metadata: move "
+                       "everything but the folder 'consensus' out of its data directory");
+    }
+    rc = aside_copy(s, first->rebuilt, err);
+    rc = rc != 0 ? rc : journal->erase(s->persistence_self, err);
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(NOTES) && rc == 0; i++) {
+        rc = journal->blob_put(s->persistence_self, NOTES[i], kvs_slice("", 0), err);
+    }
+    return rc != 0 ? rc : disk_name(s, err);
+}
+
 /* Checks that the data on this server belongs to the cluster of the first map. The data of another
  * cluster would be deleted, since its tables are missing from that map. */
 static int cluster_check(struct storage *s, const struct map *first, struct kvs_error *err)
@@ -138,6 +159,9 @@ static int cluster_check(struct storage *s, const struct map *first, struct kvs_
     size_t len = 0;
     int rc = notes_get(s, "cluster", id, sizeof id - 1, &len, err);
 
+    if (rc == 0 && first->interim_tables > 0 && strcmp(id, first->interim_id) == 0) {
+        rc = interim_set_aside(s, first, err);
+    }
     if (rc == 0 && (len == 0 || strcmp(id, first->interim_id) == 0)) {
         return s->persistence->blob_put(s->persistence_self, "cluster",
                                         kvs_slice_str(s->cluster_id), err);

@@ -493,11 +493,14 @@ static void refused(struct storage *s, const struct ask *a)
     kvs_problem_read(a->call.reply, &problem);
     is_removed = strcmp(problem.code, "stale_epoch") == 0;
     session_move(s, is_removed ? SESSION_REMOVED : SESSION_APART);
+    if (strcmp(problem.code, "foreign_cluster") == 0 && s->newest != NULL) {
+        map_abandon(s);
+    }
     if (is_removed) {
         (void)snprintf(
             why, sizeof why,
             "this server was removed from the cluster. To join again as a new server, restart it "
-            "with an empty data directory, or with plugins.service.storage.rejoin: true");
+            "with plugins.service.storage.rejoin: true, or move its data directory away");
     } else if (strcmp(problem.code, "node_active") == 0) {
         (void)snprintf(
             why, sizeof why,
@@ -611,13 +614,14 @@ static void enrol(struct storage *s)
     }
     if (session_ask(
             s, "nodes.register",
-            with_standing(s, json_pack("{s:s, s:s, s:o, s:o, s:I, s:o, s:s, s:O*, s:i, s:b, s:b}",
-                                       "id", s->host->node_id, "rack", s->host->rack, "incarnation",
-                                       hex(s->incarnation), "endpoints", list, "clean_epoch",
-                                       (json_int_t)s->clean_epoch, "tried", tried, "disk", s->disk,
-                                       "damaged", s->damaged, "level", (int)KVS_FEATURE_LEVEL,
-                                       "rejoin", (int)s->conf->rejoin, "crashed",
-                                       (int)s->has_crashed)),
+            with_standing(s,
+                          json_pack("{s:s, s:s, s:o, s:o, s:I, s:o, s:s, s:O*, s:i, s:b, s:b, s:o}",
+                                    "id", s->host->node_id, "rack", s->host->rack, "incarnation",
+                                    hex(s->incarnation), "endpoints", list, "clean_epoch",
+                                    (json_int_t)s->clean_epoch, "tried", tried, "disk", s->disk,
+                                    "damaged", s->damaged, "level", (int)KVS_FEATURE_LEVEL,
+                                    "rejoin", (int)s->conf->rejoin, "crashed", (int)s->has_crashed,
+                                    "clock", clock_report(&s->session->clock, s->host))),
             on_registered) != 0) {
         session_move(s, SESSION_APART);
         session_begin_soon(s, STORAGE_RETRY_MS);

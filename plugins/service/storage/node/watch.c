@@ -424,6 +424,38 @@ void map_registered(struct storage *s)
     watch(s);
 }
 
+static void abandon_part(const struct table *t, struct part *part, void *arg)
+{
+    (void)t;
+    (void)arg;
+    if (!part->closed) {
+        partition_replicated_set(part->partition, 1); /* then it serves nothing without a role */
+        part->stale = 1;
+        roles_leave(part);
+    }
+}
+
+static void abandon(struct kvs_task *task)
+{
+    struct adoption *a = KVS_CONTAINER_OF(task, struct adoption, task);
+    struct loop *l = &a->svc->loops[a->loop];
+
+    kvs_free(l->svc->host, &storage_service, a, sizeof *a);
+    l->node_epoch = l->has_joined = 0;
+    parts_each(l, abandon_part, NULL);
+    follow_all(l);
+}
+
+void map_abandon(struct storage *s)
+{
+    for (uint32_t i = 0; i < s->host->loop_count; i++) {
+        struct adoption *a = kvs_xcalloc(s->host, &storage_service, sizeof *a);
+
+        *a = (struct adoption){.task.run = abandon, .svc = s, .loop = i};
+        kvs_post(s->host, i, &a->task);
+    }
+}
+
 /* Reports in /readyz and the log why another server has not sent the first map. The log waits a
  * little, since servers are often started together. */
 static void tell_no_first_map(struct storage *s, const struct kvs_call *call, int rc)
