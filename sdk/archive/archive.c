@@ -58,6 +58,14 @@ int archive_backup_parse(const char *name, struct archive_backup *ret)
            ret->first > 0;
 }
 
+int series_precedes(const struct series *former, const struct series *s, const json_t *definition)
+{
+    uint64_t first_id = archive_number(definition, "first_id");
+
+    return first_id != 0 && first_id <= former->table_id && former->table_id < s->table_id &&
+           strcmp(former->cluster, s->cluster) == 0 && strcmp(former->table, s->table) == 0;
+}
+
 char *series_name(const struct series *s, char name[ARCHIVE_SERIES_SIZE])
 {
     (void)snprintf(name, ARCHIVE_SERIES_SIZE, "%s.%s.%" PRIu32 ".%" PRIu32, s->table, s->cluster,
@@ -283,48 +291,16 @@ int archive_get(struct store *store, const char *path, json_t **ret_head, struct
     return rc;
 }
 
-/* ---- what a series has ----------------------------------------------------------------------- */
-
-int series_backups(struct store *store, const struct series *s, json_t **ret_names,
-                   struct kvs_error *err)
+int series_end(struct store *store, const struct series *s, uint64_t *next, struct kvs_error *err)
 {
-    char path[STORE_NAME_SIZE];
-    struct archive_backup b;
-    json_t *names;
-    int rc = store_list(store, series_folder(s, SERIES_BACKUPS, path), "", SIZE_MAX, &names, err);
-
-    if (rc != 0) {
-        return rc;
-    }
-    for (size_t i = json_array_size(names); i > 0; i--) {
-        if (!archive_backup_parse(json_string_value(json_array_get(names, i - 1)), &b)) {
-            (void)json_array_remove(names, i - 1);
-        }
-    }
-    *ret_names = names;
-    return 0;
-}
-
-struct archive_backup series_backup_at(const json_t *names, size_t i)
-{
-    const char *name = json_string_value(json_array_get(names, i));
-    struct archive_backup b;
-
-    return name != NULL && archive_backup_parse(name, &b) ? b : (struct archive_backup){0};
-}
-
-int series_end(struct store *store, const struct series *s, const json_t *backups,
-               uint64_t *ret_next, struct kvs_error *err)
-{
-    /* The file before the first one of the newest backup did exist, so older ones do not matter. */
-    uint64_t next = series_backup_at(backups, json_array_size(backups) - 1).first, number;
     char path[STORE_NAME_SIZE], after[32] = "";
     json_t *names, *name;
+    uint64_t number;
     size_t i;
     int rc;
 
-    if (next > 0) {
-        (void)snprintf(after, sizeof after, NUMBER SUFFIX, next - 1);
+    if (*next > 0) {
+        (void)snprintf(after, sizeof after, NUMBER SUFFIX, *next - 1);
     }
     rc = store_list(store, series_folder(s, SERIES_CHANGES, path), after, SIZE_MAX, &names, err);
     if (rc != 0) {
@@ -335,10 +311,9 @@ int series_end(struct store *store, const struct series *s, const json_t *backup
         struct kvs_slice rest = kvs_slice_str(json_string_value(name));
 
         if (take_number(&rest, '.', &number) && kvs_slice_eq_str(rest, &SUFFIX[1])) {
-            next = number + 1;
+            *next = number + 1;
         }
     }
     json_decref(names);
-    *ret_next = next;
     return 0;
 }

@@ -55,6 +55,15 @@ enum series_folder { SERIES_BACKUPS, SERIES_ITEMS, SERIES_CHANGES, SERIES_FOLDER
 int series_parse(const char *name, struct series *ret);
 int archive_backup_parse(const char *name, struct archive_backup *ret);
 
+/* Whether a series was begun after another one of a table with the same name. */
+static inline int series_is_later(const struct series *s, const struct series *than)
+{
+    return s->table_id != than->table_id ? s->table_id > than->table_id : s->number > than->number;
+}
+
+/* Whether `former` is of the same table as `s`, from before a split. `definition` is one of `s`. */
+int series_precedes(const struct series *former, const struct series *s, const json_t *definition);
+
 /* These write a name or path into their last argument, and return it. */
 char *series_name(const struct series *s, char name[ARCHIVE_SERIES_SIZE]);
 char *series_folder(const struct series *s, enum series_folder which, char path[STORE_NAME_SIZE]);
@@ -86,14 +95,49 @@ int archive_get(struct store *store, const char *path, json_t **ret_head, struct
 int archive_decode(const char *path, int fetched, struct kvs_slice frame, json_t **ret_head,
                    struct kvs_buf *lines, struct kvs_error *err) KVS_MUST_CHECK;
 
-/* Returns the names of the complete backups of a series, oldest first. */
-int series_backups(struct store *store, const struct series *s, json_t **ret_names,
-                   struct kvs_error *err) KVS_MUST_CHECK;
-/* The i-th of those backups; all zero if there is none. */
-struct archive_backup series_backup_at(const json_t *names, size_t i);
-/* Returns the number after that of the last file of changes; 0 if there is none. `backups` are from
- * series_backups. */
-int series_end(struct store *store, const struct series *s, const json_t *backups,
-               uint64_t *ret_next, struct kvs_error *err) KVS_MUST_CHECK;
+/* Raises *next to the number after that of the last file of changes. */
+int series_end(struct store *store, const struct series *s, uint64_t *next,
+               struct kvs_error *err) KVS_MUST_CHECK;
+
+/* ---- chain.c --------------------------------------------------------------------------------- */
+
+#define CHAIN_COUNT_MAX 9u /* a table can be split eight times */
+
+/* The part that one series has in a chain. */
+struct stretch {
+    struct series series;
+    uint64_t end; /* the number after that of its last file of changes in the chain */
+    size_t backup_count;
+};
+
+/* A series, after those from before splits that it continues without a gap. The changes lead from
+ * any of the backups to the end. */
+struct chain {
+    struct stretch stretches[CHAIN_COUNT_MAX]; /* [count], oldest first */
+    size_t count;
+    json_t *backups;    /* the names of the complete ones, oldest first */
+    uint64_t joined_ms; /* the `until` at which the last series has taken over; or 0 */
+};
+
+/* Reads the chain that ends with a series, except for the `end` of that one. The chain must be
+ * given to chain_fini even if this fails. */
+int chain_read(struct store *store, const struct series *s, struct chain *c,
+               struct kvs_error *err) KVS_MUST_CHECK;
+int chain_find_end(struct store *store, struct chain *c, struct kvs_error *err) KVS_MUST_CHECK;
+void chain_fini(struct chain *c);
+/* The i-th backup; all zero if there is none. */
+struct archive_backup chain_backup(const struct chain *c, size_t i);
+/* The stretch that has the i-th backup; the last one if there is none. */
+const struct stretch *chain_stretch(const struct chain *c, size_t i);
+
+static inline const struct stretch *chain_last(const struct chain *c)
+{
+    return &c->stretches[c->count - 1];
+}
+
+static inline size_t chain_backup_count(const struct chain *c)
+{
+    return json_array_size(c->backups);
+}
 
 #endif

@@ -61,11 +61,11 @@ plugins/transport/resp session server waiting storage conn
 sdk/ctl redis backup items files cluster config bench frame
 ROOMS
 
-# Folders that only include their own files and public headers.
+# Folders that only include their own files, public headers, and the list of a table's members.
 for room in plugins/service/config/model plugins/service/metadata/machine; do
     while IFS=: read -r file line name; do
         [ -e "$room/$name" ] || complain "$file:$line: this folder must not include files outside of it"
-    done < <(grep -noE '#include "[^"]*"' "$room"/*.[ch] | grep -v '"kvs/' | sed 's/#include "\(.*\)"/\1/')
+    done < <(grep -noE '#include "[^"]*"' "$room"/*.[ch] | grep -v -e '"kvs/' -e '"table_settings.h"' | sed 's/#include "\(.*\)"/\1/')
 done
 
 # A service gets time, random numbers, sockets and files from the host.

@@ -2,9 +2,9 @@
  *
  * Checks that the archive has the files for the moments that the status promises.
  *
- * A backup and the changes up to the next one form a span. An audit checks the newest span, which
- * the latest moment needs, and one of the older ones in turn, so its cost does not grow with
- * `keep`. It reads manifests, and only lists the other files.
+ * A backup and the changes up to the next one form a span, which may cross a split. An audit checks
+ * the newest span, which the latest moment needs, and one of the older ones in turn, so its cost
+ * does not grow with `keep`. It reads manifests, and only lists the other files.
  *
  *   the newest span lacks a file  a new series begins, with a backup
  *   an older span does            the status promises only the moments after it */
@@ -80,37 +80,47 @@ static int check_backup(struct archiver *a, const struct series *s, const struct
     return rc;
 }
 
-/* `end`: the number of the first file of changes after the span. */
-static int check_span(struct archiver *a, const struct series *s, const struct archive_backup *b,
-                      uint64_t end, struct kvs_error *err)
+static int check_changes(struct archiver *a, const struct series *s, uint64_t first, uint64_t end,
+                         struct kvs_error *err)
 {
-    const struct files f = {.folder = SERIES_CHANGES, .first = b->first, .end = end};
+    const struct files f = {.folder = SERIES_CHANGES, .first = first, .end = end};
     json_t *names = NULL;
     size_t at = 0;
-    int rc = check_backup(a, s, b, err);
+    int rc = first < end ? list_files(a, s, &f, &names, err) : 0;
 
-    if (rc == 0 && f.first < f.end) {
-        rc = list_files(a, s, &f, &names, err);
-        rc = rc != 0 ? rc : find_files(s, &f, names, &at, err);
-    }
+    rc = rc != 0 ? rc : find_files(s, &f, names, &at, err);
     json_decref(names);
     return rc;
 }
 
-/* Like check_span for the i-th backup, but no file is missed if it was pruned meanwhile by another
- * server, which removes the manifest first. */
-static int check_listed(struct archiver *a, const struct table *t, const json_t *backups, size_t i,
+/* Checks the span of the i-th backup. */
+static int check_span(struct archiver *a, const struct table *t, const struct chain *c, size_t i,
+                      struct kvs_error *err)
+{
+    struct archive_backup b = chain_backup(c, i), next = chain_backup(c, i + 1);
+    const struct stretch *s = chain_stretch(c, i), *last = chain_stretch(c, i + 1);
+    uint64_t first = b.first, end = next.first != 0 ? next.first : t->file_count;
+    int rc = check_backup(a, &s->series, &b, err);
+
+    for (; s <= last && rc == 0; s++, first = 0) {
+        rc = check_changes(a, &s->series, first, s == last ? end : s->end, err);
+    }
+    return rc;
+}
+
+/* Like check_span, but no file is missed if it was pruned meanwhile by another server, which
+ * removes the manifest first. */
+static int check_listed(struct archiver *a, const struct table *t, const struct chain *c, size_t i,
                         struct kvs_error *err)
 {
-    struct archive_backup b = series_backup_at(backups, i), next = series_backup_at(backups, i + 1);
-    int rc = check_span(a, &t->series, &b, next.first != 0 ? next.first : t->file_count, err);
-    json_t *left = NULL;
+    int rc = check_span(a, t, c, i, err);
+    struct chain left = {0};
 
-    if (rc == KVS_ENOTFOUND && series_backups(a->store, &t->series, &left, NULL) == 0 &&
-        series_backup_at(left, 0).finished_ms > b.finished_ms) {
+    if (rc == KVS_ENOTFOUND && chain_read(a->store, &t->series, &left, NULL) == 0 &&
+        chain_backup(&left, 0).finished_ms > chain_backup(c, i).finished_ms) {
         rc = 0;
     }
-    json_decref(left);
+    chain_fini(&left);
     return rc;
 }
 
@@ -119,15 +129,15 @@ static int is_loss(int rc)
     return rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT;
 }
 
-static int check_newest(struct archiver *a, struct table *t, const json_t *backups,
+static int check_newest(struct archiver *a, struct table *t, const struct chain *c,
                         struct kvs_error *err)
 {
     char path[STORE_NAME_SIZE];
-    size_t last = json_array_size(backups) - 1;
-    int rc = series_backup_at(backups, last).finished_ms < t->newest.finished_ms
+    size_t last = chain_backup_count(c) - 1;
+    int rc = chain_backup(c, last).finished_ms < t->newest.finished_ms
                  ? kvs_err(err, KVS_ENOTFOUND, "'%s' is missing",
                            series_manifest(&t->series, &t->newest, path))
-                 : check_listed(a, t, backups, last, err);
+                 : check_listed(a, t, c, last, err);
 
     if (is_loss(rc)) {
         series_begin(a, t, err->msg);
@@ -136,24 +146,24 @@ static int check_newest(struct archiver *a, struct table *t, const json_t *backu
 }
 
 /* Goes from newer spans to older ones, and then starts again. */
-static int check_older(struct archiver *a, struct table *t, const json_t *backups,
+static int check_older(struct archiver *a, struct table *t, const struct chain *c,
                        struct kvs_error *err)
 {
-    size_t i = json_array_size(backups) - 1;
+    size_t i = chain_backup_count(c) - 1;
     int rc = 0;
 
     do {
-        i--; /* before the first one, series_backup_at returns zeros */
-    } while (t->audited_ms != 0 && series_backup_at(backups, i).finished_ms >= t->audited_ms);
-    t->audited_ms = series_backup_at(backups, i).finished_ms;
+        i--; /* before the first one, chain_backup returns zeros */
+    } while (t->audited_ms != 0 && chain_backup(c, i).finished_ms >= t->audited_ms);
+    t->audited_ms = chain_backup(c, i).finished_ms;
     if (t->audited_ms > t->lost_ms) {
-        rc = check_listed(a, t, backups, i, err);
+        rc = check_listed(a, t, c, i, err);
         t->lost_ms = is_loss(rc) ? t->audited_ms : t->lost_ms;
     }
-    if (series_backup_at(backups, i - 1).finished_ms <= t->lost_ms) {
+    if (chain_backup(c, i - 1).finished_ms <= t->lost_ms) {
         t->audited_ms = 0;
     }
-    table_set_backups(t, backups);
+    table_set_backups(t, c);
     return rc;
 }
 
@@ -166,16 +176,16 @@ int audit_mark(struct archiver *a, struct kvs_error *err)
 
 int audit_table(struct archiver *a, struct table *t, struct kvs_error *err)
 {
-    json_t *backups = NULL;
+    struct chain chain = {0};
     int rc;
 
     if (!t->is_loaded || t->newest.finished_ms == 0) {
         return 0; /* nothing is promised, or the changes report why they fail */
     }
     rc = audit_mark(a, err);
-    rc = rc != 0 ? rc : series_backups(a->store, &t->series, &backups, err);
-    rc = rc != 0 ? rc : check_newest(a, t, backups, err);
-    rc = rc != 0 ? rc : check_older(a, t, backups, err);
-    json_decref(backups);
+    rc = rc != 0 ? rc : chain_read(a->store, &t->series, &chain, err);
+    rc = rc != 0 ? rc : check_newest(a, t, &chain, err);
+    rc = rc != 0 ? rc : check_older(a, t, &chain, err);
+    chain_fini(&chain);
     return rc;
 }

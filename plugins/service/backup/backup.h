@@ -47,8 +47,9 @@ struct table {
     uint64_t until_ms, saved_ms; /* saved_ms: until_ms as the cluster's file has it */
     uint64_t history;            /* the number of the series with which it began */
     json_t *stored_definition;
-    json_t *cursors;                      /* [partition_count] */
-    struct archive_backup oldest, newest; /* all zero without a backup */
+    json_t *cursors; /* [partition_count] */
+    /* Of its chain; all zero without a backup. own: the first one since its last split or gap. */
+    struct archive_backup oldest, newest, own;
     uint64_t lost_ms; /* backups that ended by then are pruned, or lack a file up to the next one */
     /* Audits. */
     uint64_t audited_ms; /* the end of the older backup that was checked last; or 0 */
@@ -193,8 +194,7 @@ void turn_forget(struct archiver *a);
 int changes_collect(struct archiver *a, struct table *t, struct kvs_error *err) KVS_MUST_CHECK;
 /* Leaves a series that cannot be continued. The next one may exist already, from another server. */
 void series_begin(const struct archiver *a, struct table *t, const char *why);
-/* Sets the oldest and the newest backup of a table from a list of series_backups. */
-void table_set_backups(struct table *t, const json_t *backups);
+void table_set_backups(struct table *t, const struct chain *c);
 
 /* copy.c. Returns the table whose backup should continue or begin now, or NULL. */
 struct table *copy_choose(const struct archiver *a);

@@ -4,7 +4,10 @@
  *
  * Each partition is read by itself, and from its leader. Only then does a page that is not full
  * prove that there are no more changes: a follower may be behind, and a page of several partitions
- * may end early for one of them. Pages are stored as they arrive, without being parsed. */
+ * may end early for one of them. Pages are stored as they arrive, without being parsed.
+ *
+ * After a split, each partition continues from the last cursor of its parent (S8). So the new
+ * series begins with the changes that the former one lacks, even after an outage of the archive. */
 #include "backup.h"
 
 #define PAGE_BYTES      1048576u
@@ -14,14 +17,15 @@ static const char EMPTY[] = "{\"changes\":[]";
 
 /* ---- where the series ends ------------------------------------------------------------------- */
 
-void table_set_backups(struct table *t, const json_t *backups)
+void table_set_backups(struct table *t, const struct chain *c)
 {
-    size_t i = 0;
+    size_t i = 0, count = chain_backup_count(c);
 
     do {
-        t->oldest = series_backup_at(backups, i++);
+        t->oldest = chain_backup(c, i++);
     } while (t->oldest.finished_ms != 0 && t->oldest.finished_ms <= t->lost_ms);
-    t->newest = series_backup_at(backups, json_array_size(backups) - 1);
+    t->newest = chain_backup(c, count - 1);
+    t->own = chain_backup(c, count - chain_last(c)->backup_count);
 }
 
 /* Takes the state of the table from the head of its last file; NULL: the series is empty. */
@@ -44,17 +48,22 @@ static int continue_from(struct table *t, const json_t *head, struct kvs_error *
     return 0;
 }
 
-void series_begin(const struct archiver *a, struct table *t, const char *why)
+static void log_gap(const struct archiver *a, const struct table *t, const char *why)
 {
     KVS_LOG(a->host, KVS_LOG_WARN, "archive_gap",
             "table=%s reason='%s' effect='a new backup is taken; the moments until it is "
             "complete cannot be restored'",
             t->series.table, why);
+}
+
+void series_begin(const struct archiver *a, struct table *t, const char *why)
+{
+    log_gap(a, t, why);
     t->series.number++;
     t->is_loaded = 0;
     t->is_behind = 1;
     t->until_ms = t->saved_ms = 0;
-    table_set_backups(t, NULL);
+    t->oldest = t->newest = t->own = (struct archive_backup){0};
     copy_clear(&t->copy);
 }
 
@@ -79,42 +88,132 @@ static int find_series(struct archiver *a, struct table *t, struct kvs_error *er
     return rc;
 }
 
+/* Finds the latest series that the table had before a split. Returns 0 if there is none. */
+static int find_former(const struct archiver *a, const struct table *t, struct series *ret_former)
+{
+    struct series s, former = {0};
+    json_t *name;
+    size_t i;
+
+    json_array_foreach(a->series, i, name)
+    {
+        if (series_parse(json_string_value(name), &s) &&
+            series_precedes(&s, &t->series, t->definition) && series_is_later(&s, &former)) {
+            former = s;
+        }
+    }
+    *ret_former = former;
+    return former.table_id != 0;
+}
+
+/* Where a series ends. */
+struct tail {
+    struct chain chain;
+    uint64_t file_count, until_ms;
+    const json_t *progress; /* its entry in the cluster's file, or NULL */
+    json_t *head;           /* of its last file, or NULL */
+};
+
+/* Returns KVS_ECONFLICT if the last file is missing or damaged. Needs tail_fini in any case. */
+static int tail_read(struct archiver *a, const struct series *s, struct tail *tail,
+                     struct kvs_error *err)
+{
+    char path[STORE_NAME_SIZE], name[ARCHIVE_SERIES_SIZE];
+    int rc;
+
+    *tail = (struct tail){.progress = json_object_get(a->progress, series_name(s, name))};
+    rc = chain_read(a->store, s, &tail->chain, err);
+    rc = rc != 0 ? rc : chain_find_end(a->store, &tail->chain, err);
+    if (rc != 0) {
+        return rc;
+    }
+    tail->file_count = chain_last(&tail->chain)->end;
+    if (archive_number(tail->progress, "next") >= tail->file_count) {
+        tail->file_count = archive_number(tail->progress, "next");
+        tail->until_ms = archive_number(tail->progress, "until");
+    }
+    if (tail->file_count > 0) {
+        rc = archive_get(a->store, series_changes(s, tail->file_count - 1, path), &tail->head, NULL,
+                         err);
+    }
+    if (archive_number(tail->head, "until") > tail->until_ms) {
+        tail->until_ms = archive_number(tail->head, "until");
+    }
+    return rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT ? KVS_ECONFLICT : rc;
+}
+
+static void tail_fini(struct tail *tail)
+{
+    chain_fini(&tail->chain);
+    json_decref(tail->head);
+}
+
+/* The head of a first file that gives each partition the cursor of its parent. */
+static json_t *joining_head(const struct table *t, const struct tail *former)
+{
+    const json_t *parents = json_object_get(former->head, "cursors");
+    char name[ARCHIVE_SERIES_SIZE];
+    json_t *cursors = json_array();
+
+    for (uint32_t i = 0; i < t->partition_count; i++) {
+        size_t parent = i * json_array_size(parents) / t->partition_count;
+
+        if (json_array_append(cursors, json_array_get(parents, parent)) != 0) {
+            json_decref(cursors);
+            return NULL;
+        }
+    }
+    return json_pack("{s:I, s:I, s:O, s:o, s:{s:s, s:I}}", "until", (json_int_t)former->until_ms,
+                     "history", (json_int_t)t->history, "table", t->definition, "cursors", cursors,
+                     "former", "series", series_name(&chain_last(&former->chain)->series, name),
+                     "next", (json_int_t)former->file_count);
+}
+
+/* Begins the empty series of a table where the one from before its split ends. If that one cannot
+ * be continued, the series stays empty, and begins like any other. */
+static int join(struct archiver *a, const struct table *t, const struct series *former,
+                struct kvs_error *err)
+{
+    char path[STORE_NAME_SIZE];
+    struct tail tail;
+    int rc = tail_read(a, former, &tail, err);
+
+    if (rc == 0 && json_array_size(json_object_get(tail.head, "cursors")) > 0) {
+        rc = archive_put(a->store, series_changes(&t->series, 0, path), joining_head(t, &tail),
+                         kvs_slice(NULL, 0), STORE_CREATE, err);
+    } else if (rc == KVS_ECONFLICT) {
+        log_gap(a, t, err->msg);
+    }
+    tail_fini(&tail);
+    return rc == KVS_ECONFLICT || rc == KVS_EEXIST ? 0 : rc;
+}
+
 /* Returns KVS_ECONFLICT if the series cannot be continued. */
 static int load(struct archiver *a, struct table *t, struct kvs_error *err)
 {
-    char path[STORE_NAME_SIZE], name[ARCHIVE_SERIES_SIZE];
-    json_t *backups = NULL, *head = NULL;
-    const json_t *progress;
+    struct tail tail = {0};
+    struct series former;
     int rc = find_series(a, t, err);
 
-    rc = rc != 0 ? rc : series_backups(a->store, &t->series, &backups, err);
-    rc = rc != 0 ? rc : series_end(a->store, &t->series, backups, &t->file_count, err);
-    if (rc != 0) {
-        json_decref(backups);
-        return rc;
+    rc = rc != 0 ? rc : tail_read(a, &t->series, &tail, err);
+    if (rc == 0 && tail.file_count == 0 && t->series.number == 1 && find_former(a, t, &former)) {
+        tail_fini(&tail);
+        tail = (struct tail){0};
+        rc = join(a, t, &former, err);
+        rc = rc != 0 ? rc : tail_read(a, &t->series, &tail, err);
     }
-    progress = json_object_get(a->progress, series_name(&t->series, name));
-    if (archive_number(progress, "next") >= t->file_count) {
-        t->file_count = archive_number(progress, "next");
-        t->until_ms = archive_number(progress, "until");
-    }
-    if (t->file_count > 0) {
-        rc = archive_get(a->store, series_changes(&t->series, t->file_count - 1, path), &head, NULL,
-                         err);
-        rc = rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT ? KVS_ECONFLICT : rc;
-        if (head != NULL || progress != NULL) {
-            t->history = archive_history(head != NULL ? head : progress);
+    if (rc == 0 || rc == KVS_ECONFLICT) {
+        t->file_count = tail.file_count;
+        t->until_ms = tail.until_ms > t->until_ms ? tail.until_ms : t->until_ms;
+        if (tail.file_count > 0 && (tail.head != NULL || tail.progress != NULL)) {
+            t->history = archive_history(tail.head != NULL ? tail.head : tail.progress);
         }
     }
     if (rc == 0) {
-        uint64_t until_ms = archive_number(head, "until");
-
-        t->until_ms = until_ms > t->until_ms ? until_ms : t->until_ms;
-        table_set_backups(t, backups);
-        rc = continue_from(t, head, err);
+        table_set_backups(t, &tail.chain);
+        rc = continue_from(t, tail.head, err);
     }
-    json_decref(head);
-    json_decref(backups);
+    tail_fini(&tail);
     return rc;
 }
 

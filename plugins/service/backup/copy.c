@@ -18,7 +18,7 @@ struct table *copy_choose(const struct archiver *a)
     struct table *chosen = NULL;
 
     for (struct table *t = a->tables; t != NULL; t = t->next) {
-        int is_due = t->copy.name.begun_ms != 0 || t->newest.begun_ms == 0 ||
+        int is_due = t->copy.name.begun_ms != 0 || t->own.begun_ms == 0 ||
                      now_ms >= t->newest.begun_ms + a->conf->every_ms;
 
         if (t->copy.cursor[0] != '\0') {
@@ -152,16 +152,18 @@ static int write_manifest(struct archiver *a, struct table *t, struct kvs_error 
 static int finish(struct archiver *a, struct table *t, struct kvs_error *err)
 {
     struct copy *c = &t->copy;
-    json_t *backups = NULL;
+    struct chain chain = {0};
     int rc = audit_mark(a, err);
 
-    rc = rc != 0 ? rc : series_backups(a->store, &t->series, &backups, err);
+    rc = rc != 0 ? rc : chain_read(a->store, &t->series, &chain, err);
+    if (rc == 0) {
+        table_set_backups(t, &chain);
+    }
+    chain_fini(&chain);
     if (rc != 0) {
         return rc;
     }
-    table_set_backups(t, backups);
-    json_decref(backups);
-    if (t->newest.finished_ms <= c->name.begun_ms) {
+    if (t->own.finished_ms == 0 || t->newest.finished_ms <= c->name.begun_ms) {
         c->name.finished_ms = kvs_now_ms(a->host);
         rc = write_manifest(a, t, err);
         if (rc != 0) {
@@ -171,6 +173,7 @@ static int finish(struct archiver *a, struct table *t, struct kvs_error *err)
                 t->series.table, c->piece, c->name.finished_ms - c->name.begun_ms);
         t->newest = c->name;
         t->oldest = t->oldest.finished_ms == 0 ? c->name : t->oldest;
+        t->own = t->own.finished_ms == 0 ? c->name : t->own;
     }
     t->is_behind = 1; /* the backup can be restored once the changes have reached its end */
     copy_clear(c);

@@ -4,7 +4,7 @@
  *
  *   a series that continues  keeps the newest backup that is older than `keep`, and all after it
  *   a series that has ended  is deleted `keep` after its table was deleted, or after a later series
- *                            of the table could be restored
+ *                            of the table, such as that of a split, had a backup of its own
  *
  * Manifests go first, so a backup that has one is complete, wherever this is interrupted. */
 #include "backup.h"
@@ -63,17 +63,17 @@ static int prune_current(struct archiver *a, struct table *t, uint64_t deadline_
                          struct kvs_error *err)
 {
     uint64_t now_ms = kvs_now_ms(a->host);
-    struct archive_backup kept = {.begun_ms = UINT64_MAX, .first = UINT64_MAX};
-    json_t *backups;
-    int rc = series_backups(a->store, &t->series, &backups, err), is_old = 0;
+    struct archive_backup kept = {0};
+    const struct stretch *of = NULL;
+    struct chain chain;
+    int rc = chain_read(a->store, &t->series, &chain, err), is_old = 0;
 
-    if (rc != 0) {
-        return rc;
-    }
     /* The backups of two servers may overlap, so the oldest files may belong to any of them. */
-    for (size_t i = json_array_size(backups); i > 0 && !is_old; i--) {
-        struct archive_backup b = series_backup_at(backups, i - 1);
+    for (size_t i = chain_backup_count(&chain); i > 0 && rc == 0 && !is_old; i--) {
+        struct archive_backup b = chain_backup(&chain, i - 1);
 
+        kept = chain_stretch(&chain, i - 1) == of ? kept : b;
+        of = chain_stretch(&chain, i - 1);
         kept.finished_ms = b.finished_ms;
         kept.begun_ms = b.begun_ms < kept.begun_ms ? b.begun_ms : kept.begun_ms;
         kept.first = b.first < kept.first ? b.first : kept.first;
@@ -82,9 +82,11 @@ static int prune_current(struct archiver *a, struct table *t, uint64_t deadline_
     if (is_old && kept.finished_ms - 1 > t->lost_ms) {
         t->lost_ms = kept.finished_ms - 1;
     }
-    table_set_backups(t, backups);
-    json_decref(backups);
-    return is_old ? remove_older(a, &t->series, &kept, deadline_ns, err) : 0;
+    if (rc == 0) {
+        table_set_backups(t, &chain);
+    }
+    chain_fini(&chain);
+    return is_old ? remove_older(a, &of->series, &kept, deadline_ns, err) : rc;
 }
 
 static int prune_ended(struct archiver *a, const struct series *s, uint64_t deadline_ns,
@@ -115,13 +117,16 @@ static int prune_ended(struct archiver *a, const struct series *s, uint64_t dead
     return rc;
 }
 
-/* Whether another series of the table is no longer continued. One of another history may belong to
- * a copy of this cluster that still runs, so it must have been idle for `keep`. */
+/* Whether a series of the table is no longer needed for its latest moment. One of another history
+ * may belong to a copy of this cluster that still runs, so it must have been idle for `keep`. */
 static int is_replaced(const struct archiver *a, const struct table *t, const struct series *s,
                        const json_t *progress)
 {
-    if (s->number == t->series.number || !is_restorable(t)) {
+    if (t->own.finished_ms == 0 || t->own.finished_ms > t->until_ms) {
         return 0;
+    }
+    if (s->table_id != t->series.table_id || s->number == t->series.number) {
+        return s->table_id != t->series.table_id;
     }
     return progress == NULL || archive_history(progress) == t->history
                ? s->number < t->series.number
@@ -133,19 +138,26 @@ static int prune_series(struct archiver *a, const char *name, uint64_t deadline_
 {
     struct table *t = a->tables;
     struct series s;
+    int rc = 0;
 
     /* A table that is newer than the map has not been deleted: another server has seen it first. */
     if (!series_parse(name, &s) || strcmp(s.cluster, archive_text(a->map, "cluster_id")) != 0 ||
         s.table_id >= archive_number(a->map, "next_table_id")) {
         return 0;
     }
-    while (t != NULL && !is_same_table(&t->series, &s)) {
+    while (t != NULL && !is_same_table(&t->series, &s) &&
+           !series_precedes(&s, &t->series, t->definition)) {
         t = t->next;
     }
-    if (t == NULL || is_replaced(a, t, &s, json_object_get(a->progress, name))) {
-        return prune_ended(a, &s, deadline_ns, err);
+    if (t != NULL && !is_replaced(a, t, &s, json_object_get(a->progress, name))) {
+        return is_same_table(&t->series, &s) && s.number == t->series.number
+                   ? prune_current(a, t, deadline_ns, err)
+                   : 0;
     }
-    return s.number == t->series.number ? prune_current(a, t, deadline_ns, err) : 0;
+    if (t != NULL && s.table_id != t->series.table_id) {
+        rc = prune_current(a, t, deadline_ns, err); /* the status must give up its moments first */
+    }
+    return rc != 0 ? rc : prune_ended(a, &s, deadline_ns, err);
 }
 
 /* Lists the series: those in the archive, and those that only the cluster's file still names. */
@@ -153,7 +165,8 @@ static int begin(struct archiver *a, uint64_t deadline_ns, struct kvs_error *err
 {
     int rc = archive_claim(a->store, err); /* in case the archive was emptied */
     const char *name;
-    json_t *progress;
+    json_t *unlisted, *v;
+    size_t i;
 
     if (rc == 0 && !a->has_pruned) {
         rc = remove_before(a, STORE_INCOMING, NULL, deadline_ns, err);
@@ -163,12 +176,16 @@ static int begin(struct archiver *a, uint64_t deadline_ns, struct kvs_error *err
         return rc;
     }
     a->has_pruned = 1;
-    json_object_foreach(a->progress, name, progress)
+    unlisted = json_copy(a->progress);
+    json_array_foreach(a->to_prune, i, v)
     {
-        if (archive_number(progress, "ended") != 0) {
-            (void)json_array_append_new(a->to_prune, json_string(name));
-        }
+        (void)json_object_del(unlisted, json_string_value(v));
     }
+    json_object_foreach(unlisted, name, v)
+    {
+        (void)json_array_append_new(a->to_prune, json_string(name));
+    }
+    json_decref(unlisted);
     return 0;
 }
 

@@ -212,6 +212,8 @@ static int all_know(struct metadata *self, struct kvs_request *req, const json_t
     uint32_t of_settings = spec_level(json_object_get(command, "body"));
 
     return levels_require(self, req, of_settings > level ? of_settings : level) &&
+           (json_object_get(command, "roots") == NULL ||
+            levels_require(self, req, KVS_LEVEL_ROOTS)) &&
            levels_require(self, req, settings_level(json_object_get(command, "values")));
 }
 

@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: MIT
  *
  * The schemas of the request and response bodies of the metadata service. */
-#include "machine/table_settings.h"
 #include "metadata.h"
+#include "table_settings.h"
 
 #define INDEXES                                                                                    \
     "[{name: string, type?: 'string'|'number', id?: integer, path?: string (JSON Pointer; "        \
     "without it the index is filled by KVS-Index)}]"
 #define MEMBER(name, schema, ...) #name "?: " schema ", "
 #define NO_MEMBER(...)
-#define ALTERABLE TABLE_SETTINGS(NO_MEMBER, MEMBER) "indexes?: " INDEXES
+#define ALTERABLE TABLE_SETTINGS(NO_MEMBER, MEMBER, MEMBER) "indexes?: " INDEXES
 /* The name of the first member is missing in SPEC and TOKEN. It is added where they are used,
  * because that member is optional in requests ("partitions?: "), but not in responses. */
 #define SPEC                                                                                       \
-    "integer 1..4096, name: string /^[a-z][a-z0-9_-]{0,63}$/, " TABLE_SETTINGS(MEMBER, NO_MEMBER)  \
-        ALTERABLE
+    "integer 1..4096, name: string /^[a-z][a-z0-9_-]{0,63}$/, " TABLE_SETTINGS(                    \
+        MEMBER, NO_MEMBER, NO_MEMBER) ALTERABLE
 #define FIRST_EPOCH                                                                                \
     "first_epoch?: integer 1..4000000000 (for restores: new versions have at least this epoch, "   \
     "and follow all that any cluster has issued so far)"
@@ -31,7 +31,9 @@
 
 const struct kvs_schema METADATA_SCHEMAS[] = {
     {"Object", "object"},
-    {"TableSpec", "{partitions?: " SPEC ", " FIRST_EPOCH "}"},
+    {"TableSpec",
+     "{partitions?: " SPEC ", " FIRST_EPOCH ", roots?: integer 1.. (for restores: the table counts "
+                                            "as split from this number of partitions)}"},
     {"TablePatch",
      "{" ALTERABLE ", add_indexes?: " INDEXES
      ", drop_indexes?: [string], replication_factor?: integer 1..9 (A job adds or "

@@ -44,9 +44,10 @@ json_t *table_view(const struct meta_table *t)
                   "version", t->roots != 0 && !has_slots ? KVS_HASH_VERSION2 : KVS_HASH_VERSION,
                   "seed", seed));
     if (t->roots != 0 &&
-        json_object_update_new(o, json_pack("{s:I, s:I, s:I}", "first_id", (json_int_t)t->first_id,
-                                            "roots", (json_int_t)t->roots, "split_at",
-                                            (json_int_t)t->split_at)) != 0) {
+        json_object_update_new(
+            o, json_pack("{s:I, s:I, s:o*}", "first_id", (json_int_t)t->first_id, "roots",
+                         (json_int_t)t->roots, "split_at",
+                         t->split_at == 0 ? NULL : json_integer((json_int_t)t->split_at))) != 0) {
         json_decref(o);
         return NULL;
     }
@@ -204,6 +205,34 @@ static json_t *with_first_epoch(json_t *command, json_int_t epoch)
     return command;
 }
 
+/* S1: removes `roots` from a body, since it is no setting either. Returns 0 if there is none, and
+ * -1 if it is no positive number. */
+static json_int_t take_roots(json_t *body)
+{
+    const json_t *v = json_object_get(body, "roots");
+    json_int_t roots = v == NULL ? 0 : json_integer_value(v) > 0 ? json_integer_value(v) : -1;
+
+    (void)json_object_del(body, "roots");
+    return roots;
+}
+
+static int roots_check(json_int_t roots, const struct meta_spec *spec, struct kvs_error *err)
+{
+    return roots == 0 || table_roots_fit((uint64_t)roots, spec->partitions)
+               ? 0
+               : kvs_err(err, KVS_EINVAL,
+                         "'partitions' must be a multiple of 'roots', and then at most %u",
+                         SPLIT_PARTITIONS_MAX);
+}
+
+static json_t *with_roots(json_t *command, json_int_t roots, const struct meta_spec *spec)
+{
+    if (roots > 0 && roots < spec->partitions) {
+        (void)json_object_set_new(command, "roots", json_integer(roots));
+    }
+    return command;
+}
+
 static metadata_fn create_on_view;
 static void create_planned(struct survey_plan *take_plan);
 
@@ -211,13 +240,13 @@ static void create_planned(struct survey_plan *take_plan);
 static void create(struct metadata *self, struct kvs_request *req, const struct plan *plan)
 {
     const struct meta_state *s = &self->view->state;
-    json_t *body = without_nulls(metadata_body(self, req));
+    json_t *body = without_nulls(metadata_body(self, req)), *command;
     char name[KVS_TABLE_NAME_SIZE_MAX + 1] = "";
     uint32_t next_index_id = 1;
     const char *member;
     struct kvs_error err;
     struct meta_spec spec;
-    json_int_t epoch;
+    json_int_t epoch, roots = take_roots(body);
     uint64_t seed;
     int rc;
 
@@ -229,6 +258,7 @@ static void create(struct metadata *self, struct kvs_request *req, const struct 
     spec.partitions = (uint32_t)setting_get(s, SETTING_DEFAULT_PARTITIONS);
     rc = spec_parse(body, SPEC_CREATE, &spec, name, &next_index_id, &member, &err);
     rc = rc != 0 ? rc : spec_check(&spec, NULL, &err);
+    rc = rc != 0 ? rc : roots_check(roots, &spec, &err);
     if (rc != 0) {
         spec_problem(self, req, rc, member, &err);
         json_decref(body);
@@ -255,14 +285,12 @@ static void create(struct metadata *self, struct kvs_request *req, const struct 
     spec_plain(body, &spec);
     self->host->random(self->host->ctx, &seed, sizeof seed);
     req->state = kvs_arena_xstrdup(&req->arena, kvs_slice_str(name));
-    metadata_propose(
-        self, req,
-        with_first_epoch(json_pack("{s:s, s:i, s:o, s:o, s:o*}", "op", "table.create",
-                                   "provisional", is_provisional(self, body), "body", body, "seed",
-                                   json_sprintf("%016" PRIx64, seed), "placement",
-                                   plan == NULL ? NULL : plan_placement(plan)),
-                         epoch),
-        subject(req, kvs_slice_str(name)), created);
+    command = json_pack("{s:s, s:i, s:o, s:o, s:o*}", "op", "table.create", "provisional",
+                        is_provisional(self, body), "body", body, "seed",
+                        json_sprintf("%016" PRIx64, seed), "placement",
+                        plan == NULL ? NULL : plan_placement(plan));
+    metadata_propose(self, req, with_roots(with_first_epoch(command, epoch), roots, &spec),
+                     subject(req, kvs_slice_str(name)), created);
 }
 
 static void create_planned(struct survey_plan *take_plan)

@@ -15,6 +15,6 @@ kvs_plugin(KIND service NAME storage
     replica/channel.c replica/fetch.c replica/filling.c replica/follow.c replica/lead.c replica/leave.c replica/pace.c replica/part.c
     replica/probation.c replica/rebuild.c replica/repair.c replica/roles.c replica/snapshots.c replica/waits.c
     replica/pages.c replica/split/child.c replica/split/parent.c replica/split/turns.c
-  LIBS storage-engine kvshash PkgConfig::SODIUM PkgConfig::JANSSON)
+  LIBS storage-engine kvs-definition kvshash PkgConfig::SODIUM PkgConfig::JANSSON)
 # For tests, which link the objects.
 target_include_directories(service-storage-objects INTERFACE ${CMAKE_CURRENT_SOURCE_DIR})

@@ -24,7 +24,7 @@ struct lane {
 
 struct ahead {
     struct archive *a;
-    const struct range *range;
+    const struct stretch *stretch;
     uint64_t next; /* the number of the file that is needed next */
     struct lane lanes[AHEAD_COUNT];
 };
@@ -52,18 +52,18 @@ static void ask(struct ahead *h, uint64_t number)
     struct lane *l = &h->lanes[number % AHEAD_COUNT];
 
     l->path[0] = '\0';
-    if (number < h->range->file_count) {
-        (void)series_changes(&h->range->series, number, l->path);
+    if (number < h->stretch->end) {
+        (void)series_changes(&h->stretch->series, number, l->path);
     }
     (void)sem_post(&l->asked);
 }
 
-struct ahead *ahead_start(struct archive *a, const struct range *r, uint64_t first)
+struct ahead *ahead_start(struct archive *a, const struct stretch *s, uint64_t first)
 {
     struct ahead *h = kvs_arena_alloc(&a->ctl->arena, sizeof *h);
     sigset_t all, before;
 
-    *h = (struct ahead){.a = a, .range = r, .next = first};
+    *h = (struct ahead){.a = a, .stretch = s, .next = first};
     (void)sigfillset(&all);
     (void)pthread_sigmask(SIG_SETMASK, &all, &before); /* signals are for the main thread */
     for (uint64_t number = first; number < first + AHEAD_COUNT; number++) {
@@ -73,8 +73,7 @@ struct ahead *ahead_start(struct archive *a, const struct range *r, uint64_t fir
         kvs_buf_init(&l->frame, &ctl_heap, &ctl_memory);
         (void)sem_init(&l->asked, 0, 0);
         (void)sem_init(&l->fetched, 0, 0);
-        if (number < r->file_count &&
-            (*twin != NULL || store_open_twin(a->store, twin, &l->err) == 0)) {
+        if (number < s->end && (*twin != NULL || store_open_twin(a->store, twin, &l->err) == 0)) {
             l->store = *twin;
             if (pthread_create(&l->thread, NULL, lane_run, l) != 0) {
                 l->store = NULL;

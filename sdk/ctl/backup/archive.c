@@ -86,7 +86,7 @@ static json_t *range_json(const struct range *r)
     json_t *o =
         json_pack("{s:s, s:s, s:b, s:I}", "name", r->series.table, "cluster", r->series.cluster,
                   "ended", r->has_ended, "history", (json_int_t)r->history);
-    struct archive_backup newest = series_backup_at(r->backups, json_array_size(r->backups) - 1);
+    struct archive_backup newest = chain_backup(&r->chain, chain_backup_count(&r->chain) - 1);
 
     if (r->from_ms != 0) {
         (void)json_object_update_new(o, json_pack("{s:I, s:I, s:I}", "from", (json_int_t)r->from_ms,
@@ -104,7 +104,7 @@ static enum outcome status_of_files(struct ctl *ctl, const char *where)
 
     for (size_t i = 0; i < a.count && how == DONE; i++) {
         how = range_survey(&a, &a.ranges[i]);
-        if (!range_is_void(&a.ranges[i])) {
+        if (how == DONE && !range_is_void(&a.ranges[i])) {
             (void)json_array_append_new(tables, range_json(&a.ranges[i]));
         }
     }

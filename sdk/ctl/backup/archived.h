@@ -5,6 +5,7 @@
  * checked, and read only once, before anything is written.
  *
  *   ranges.c   which moments an archive has, and which series to restore
+ *   whole.c    which tables a restore of all tables takes
  *   unpack.c   reads a backup and the changes up to a moment
  *   ahead.c    fetches the files of changes before they are needed
  *   fold.c     reduces them to the last state of each item
@@ -31,18 +32,23 @@
 /* A series, and the moments to which it can be restored. */
 struct range {
     struct series series;
-    const json_t *backups;                  /* names; NULL until range_survey */
-    uint64_t file_count;                    /* the number after that of its last file of changes */
+    struct chain chain;                     /* its count is 0 until range_survey */
     uint64_t from_ms, until_ms;             /* from_ms is 0 if it cannot be restored yet */
     uint64_t history;                       /* see README.md */
     uint64_t twice_from_ms, twice_until_ms; /* a clock was set back over these moments; or 0 */
     int has_ended;
 };
 
+/* The number after that of the last file of changes in a surveyed series. */
+static inline uint64_t range_end(const struct range *r)
+{
+    return chain_last(&r->chain)->end;
+}
+
 /* Whether a surveyed series is only a name. A bucket with versions may list a pruned one. */
 static inline int range_is_void(const struct range *r)
 {
-    return r->file_count == 0 && json_array_size(r->backups) == 0;
+    return range_end(r) == 0 && chain_backup_count(&r->chain) == 0;
 }
 
 #define AHEAD_COUNT 16u /* files that are fetched at the same time */
@@ -55,6 +61,7 @@ struct archive {
     struct range *ranges;             /* [count], sorted by table */
     size_t count;
     json_t *progress;   /* by cluster: `series` of its file */
+    json_t *missing;    /* as names of members: the tables that whole_tables had to leave out */
     struct file folded; /* the temporary file; fd is -1 until it is needed */
 };
 
@@ -64,20 +71,32 @@ enum outcome archive_open(struct ctl *ctl, const char *where, struct archive *re
 void archive_close(struct archive *a);
 /* Reports an error of the store. */
 enum outcome archive_fail(const struct archive *a, int rc, const struct kvs_error *err);
-/* Prints a line about something that does not stop the command. */
-void archive_warn(const struct archive *a, const char *line);
 /* Fills in everything but the series of a range. */
 enum outcome range_survey(struct archive *a, struct range *r);
-/* Returns a list with the `name` of each table. With is_whole, it has only those that can be
- * restored to the moment and existed then; the others are named. Returns NULL after printing the
- * reason. */
-const json_t *archive_tables(struct archive *a, uint64_t at_ms, int is_whole);
+/* Finds the latest series of a table that has the moment; *ret_range is NULL if there is none. */
+enum outcome range_find(struct archive *a, const char *table, uint64_t at_ms,
+                        const struct range **ret_range);
+int range_is_wanted(const struct archive *a, const struct range *r); /* --history names it */
+/* Asks the user to choose between the clusters of these two. */
+enum outcome two_clusters(struct archive *a, const struct range *one, const struct range *other);
+/* Says which moments the archive has of a surveyed table. */
+const char *ranges_text(const struct archive *a, const char *table);
 /* Returns the series that has this moment of a table, or NULL after printing the reason. */
 const struct range *range_choose(struct archive *a, const char *table, uint64_t at_ms);
 /* 2026-03-02T14:02:00Z, with milliseconds if there are any. */
 const char *moment_text(struct ctl *ctl, uint64_t ms);
 /* The same for the ends of a range, in whole seconds within it unless it is too short. */
 void range_texts(struct ctl *ctl, uint64_t from_ms, uint64_t until_ms, const char *ret_texts[2]);
+
+/* ---- whole.c --------------------------------------------------------------------------------- */
+
+/* Returns a list with the `name` of each table. */
+const json_t *archive_names(struct archive *a);
+/* The same for the tables that existed at the moment and can be restored; the others are named.
+ * Returns NULL after printing the reason. */
+const json_t *whole_tables(struct archive *a, uint64_t at_ms);
+/* Fails if whole_tables has left out a table that existed. */
+enum outcome whole_conclude(struct archive *a);
 
 /* ---- unpack.c -------------------------------------------------------------------------------- */
 
@@ -91,8 +110,8 @@ const json_t *range_unpack(struct archive *a, const struct range *r, uint64_t at
 
 struct ahead;
 
-/* Starts to fetch the files of changes of a series, from the number `first` on. */
-struct ahead *ahead_start(struct archive *a, const struct range *r, uint64_t first);
+/* Starts to fetch the files of changes of a stretch, from the number `first` on. */
+struct ahead *ahead_start(struct archive *a, const struct stretch *s, uint64_t first);
 /* Like archive_get, for the next file. There must be one. */
 int ahead_next(struct ahead *h, json_t **ret_head, struct kvs_buf *lines, struct kvs_error *err);
 void ahead_stop(struct ahead *take_h);

@@ -54,12 +54,6 @@ enum outcome archive_fail(const struct archive *a, int rc, const struct kvs_erro
                 "%s: %s", a->where, err->msg);
 }
 
-void archive_warn(const struct archive *a, const char *line)
-{
-    live(a->ctl, "");
-    (void)fprintf(stderr, "warning: %s\n", shown(a->ctl, line));
-}
-
 static const char *option_or_empty(const struct ctl *ctl, const char *name)
 {
     const char *text = option_text(ctl, name);
@@ -87,6 +81,7 @@ enum outcome archive_open(struct ctl *ctl, const char *where, struct archive *re
     *ret = (struct archive){.ctl = ctl,
                             .where = where,
                             .progress = json_object(),
+                            .missing = json_object(),
                             .folded = {.path = "a temporary file", .fd = -1, .is_folded = 1}};
     rc = store_open(&ctl_heap, &conf, &interrupted, &ret->store, &err);
     if (rc == 0 && (rc = archive_check(ret->store, &err)) == KVS_ENOTFOUND) {
@@ -118,7 +113,11 @@ void archive_close(struct archive *a)
     for (size_t i = 0; i < AHEAD_COUNT; i++) {
         store_close(a->twins[i]);
     }
+    for (size_t i = 0; i < a->count; i++) {
+        chain_fini(&a->ranges[i].chain);
+    }
     json_decref(a->progress);
+    json_decref(a->missing);
     if (a->folded.fd >= 0) {
         (void)close(a->folded.fd);
     }
@@ -133,7 +132,7 @@ static int get_head(struct archive *a, const char *path, json_t **ret_head, stru
     int rc = archive_get(a->store, path, ret_head, NULL, err);
 
     if (rc == KVS_ECORRUPT) {
-        archive_warn(a, textf(a->ctl, "%s, so the last moments are missing", err->msg));
+        ctl_warn(a->ctl, textf(a->ctl, "%s, so the last moments are missing", err->msg));
     }
     if (rc != 0) {
         *ret_head = NULL;
@@ -160,34 +159,37 @@ static int find_progress(struct archive *a, const struct series *s, const json_t
 enum outcome range_survey(struct archive *a, struct range *r)
 {
     char path[STORE_NAME_SIZE];
-    json_t *backups = NULL, *head = NULL;
+    json_t *head = NULL;
     const json_t *progress;
     struct kvs_error err;
     int rc;
 
-    if (r->backups != NULL) {
+    if (r->chain.count > 0) {
         return DONE;
     }
     rc = find_progress(a, &r->series, &progress, &err);
-    rc = rc != 0 ? rc : series_backups(a->store, &r->series, &backups, &err);
-    (void)json_array_append_new(a->ctl->documents, backups);
-    rc = rc != 0 ? rc : series_end(a->store, &r->series, backups, &r->file_count, &err);
-    if (rc == 0 && r->file_count > u_of(progress, "next")) {
-        rc = get_head(a, series_changes(&r->series, r->file_count - 1, path), &head, &err);
-    } else {
-        r->file_count = u_of(progress, "next");
+    rc = rc != 0 ? rc : chain_read(a->store, &r->series, &r->chain, &err);
+    rc = rc != 0 ? rc : chain_find_end(a->store, &r->chain, &err);
+    if (rc == 0 && range_end(r) > u_of(progress, "next")) {
+        rc = get_head(a, series_changes(&r->series, range_end(r) - 1, path), &head, &err);
+    } else if (rc == 0) {
+        r->chain.stretches[r->chain.count - 1].end = u_of(progress, "next");
     }
     if (rc != 0) {
         return archive_fail(a, rc, &err);
     }
-    r->backups = backups;
     r->history = archive_history(head != NULL ? head : progress);
     r->has_ended = has(progress, "ended");
     r->twice_from_ms = u_of(progress, "twice_from");
     r->twice_until_ms = u_of(progress, "twice_until");
     r->until_ms = u_of(head, "until") > u_of(progress, "until") ? u_of(head, "until")
                                                                 : u_of(progress, "until");
-    r->from_ms = series_backup_at(backups, 0).finished_ms;
+    r->from_ms = chain_backup(&r->chain, 0).finished_ms;
+    /* The former series has the earlier moments. Once `until` has moved on from there, all
+     * partitions have been read past the split, so no atomic batch is cut off in some of them. */
+    if (r->from_ms != 0 && r->from_ms <= r->chain.joined_ms) {
+        r->from_ms = r->chain.joined_ms + 1;
+    }
     r->from_ms = r->from_ms <= r->until_ms ? r->from_ms : 0;
     json_decref(head);
     return DONE;
@@ -200,8 +202,7 @@ static int has_moment(const struct range *r, uint64_t at_ms)
     return r->from_ms != 0 && (at_ms == LATEST || (r->from_ms <= at_ms && at_ms <= r->until_ms));
 }
 
-static enum outcome two_clusters(struct archive *a, const struct range *one,
-                                 const struct range *other)
+enum outcome two_clusters(struct archive *a, const struct range *one, const struct range *other)
 {
     struct ctl *ctl = a->ctl;
 
@@ -249,24 +250,23 @@ static enum outcome check_history(struct archive *a, const struct range *best, u
             (void)advise(ctl, "%s  # %s", again(ctl, textf(ctl, " --history %" PRIu64, r->history)),
                          range_text(ctl, r));
         } else if (is_rival(best, r, at_ms)) {
-            archive_warn(a, textf(ctl,
-                                  "%s has an earlier history, %s, with changes that the latest one "
-                                  "lacks. To restore that, add --history %" PRIu64,
-                                  r->series.table, range_text(ctl, r), r->history));
+            ctl_warn(a->ctl,
+                     textf(ctl,
+                           "%s has an earlier history, %s, with changes that the latest one "
+                           "lacks. To restore that, add --history %" PRIu64,
+                           r->series.table, range_text(ctl, r), r->history));
         }
     }
     return is_contested ? MISUSED : DONE;
 }
 
-/* Whether --history names this one. */
-static int is_wanted(const struct archive *a, const struct range *r)
+int range_is_wanted(const struct archive *a, const struct range *r)
 {
     return r->history == option_number(a->ctl, "history", 0);
 }
 
-/* Finds the latest series of a table that has the moment; *ret_range is NULL if there is none. */
-static enum outcome find(struct archive *a, const char *table, uint64_t at_ms,
-                         const struct range **ret_range)
+enum outcome range_find(struct archive *a, const char *table, uint64_t at_ms,
+                        const struct range **ret_range)
 {
     const struct range *best = NULL;
 
@@ -283,8 +283,9 @@ static enum outcome find(struct archive *a, const char *table, uint64_t at_ms,
         if (best != NULL && strcmp(best->series.cluster, r->series.cluster) != 0) {
             return two_clusters(a, best, r);
         }
-        if (best == NULL || (is_wanted(a, r) == is_wanted(a, best) ? r->until_ms > best->until_ms
-                                                                   : is_wanted(a, r))) {
+        if (best == NULL ||
+            (range_is_wanted(a, r) == range_is_wanted(a, best) ? r->until_ms > best->until_ms
+                                                               : range_is_wanted(a, r))) {
             best = r;
         }
     }
@@ -292,19 +293,7 @@ static enum outcome find(struct archive *a, const char *table, uint64_t at_ms,
     return DONE;
 }
 
-/* Whether all series of a surveyed table are only names. */
-static int is_pruned(const struct archive *a, const char *table)
-{
-    for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
-        if (strcmp(r->series.table, table) == 0 && !range_is_void(r)) {
-            return 0;
-        }
-    }
-    return 1;
-}
-
-/* Says which moments the archive has of a table. */
-static const char *ranges_text(const struct archive *a, const char *table)
+const char *ranges_text(const struct archive *a, const char *table)
 {
     const char *text = NULL;
 
@@ -322,12 +311,12 @@ const struct range *range_choose(struct archive *a, const char *table, uint64_t 
 {
     const struct range *r = NULL;
 
-    if (find(a, table, at_ms, &r) == DONE && r == NULL) {
+    if (range_find(a, table, at_ms, &r) == DONE && r == NULL) {
         (void)fail(a->ctl, REFUSED, "%s cannot be restored%s%s: %s", table,
                    at_ms == LATEST ? "" : " to ", at_ms == LATEST ? "" : moment_text(a->ctl, at_ms),
                    ranges_text(a, table));
     }
-    if (r == NULL || is_wanted(a, r)) {
+    if (r == NULL || range_is_wanted(a, r)) {
         return r;
     }
     if (option_set(a->ctl, "history")) {
@@ -338,74 +327,8 @@ const struct range *range_choose(struct archive *a, const char *table, uint64_t 
             (void)advise(a->ctl, "kvsctl archive status %s", quoted(a->ctl, a->where));
             return NULL;
         }
-        archive_warn(a, textf(a->ctl, "%s has no history %s with this moment, only %" PRIu64, table,
-                              option_text(a->ctl, "history"), r->history));
+        ctl_warn(a->ctl, textf(a->ctl, "%s has no history %s with this moment, only %" PRIu64,
+                               table, option_text(a->ctl, "history"), r->history));
     }
     return check_history(a, r, at_ms) == DONE ? r : NULL;
-}
-
-/* Names the tables that the file of a cluster still promises, but of which no file is left. */
-static void warn_of_lost(const struct archive *a, const char *cluster)
-{
-    json_t *all = json_object_get(json_object_get(a->progress, cluster), "series"), *progress;
-    const char *name;
-    struct series s;
-
-    json_object_foreach(all, name, progress)
-    {
-        const struct range *r = a->ranges;
-
-        if (has(progress, "ended") || !series_parse(name, &s)) {
-            continue;
-        }
-        while (r < a->ranges + a->count && strcmp(r->series.table, s.table) != 0) {
-            r++;
-        }
-        if (r == a->ranges + a->count) {
-            archive_warn(a, textf(a->ctl, "%s is left out: '" ARCHIVE_TABLES "/%s' is missing",
-                                  s.table, name));
-        }
-    }
-}
-
-const json_t *archive_tables(struct archive *a, uint64_t at_ms, int is_whole)
-{
-    struct ctl *ctl = a->ctl;
-    json_t *tables = json_array();
-    const struct range *first = NULL;
-
-    (void)json_array_append_new(ctl->documents, tables);
-    for (size_t i = 0; i < a->count; i++) {
-        const char *table = a->ranges[i].series.table;
-        const struct range *r = NULL;
-
-        if (i > 0 && strcmp(table, a->ranges[i - 1].series.table) == 0) {
-            continue;
-        }
-        if (is_whole && find(a, table, at_ms, &r) != DONE) {
-            return NULL;
-        }
-        if (is_whole && is_pruned(a, table)) {
-            continue;
-        }
-        if (is_whole && (r == NULL || (at_ms == LATEST && r->has_ended))) {
-            archive_warn(a, textf(ctl, "%s is left out: %s", table, ranges_text(a, table)));
-            continue;
-        }
-        first = first != NULL ? first : r;
-        if (r != NULL && strcmp(first->series.cluster, r->series.cluster) != 0) {
-            (void)two_clusters(a, first, r);
-            return NULL;
-        }
-        (void)json_array_append_new(tables, json_pack("{s:s}", "name", table));
-    }
-    if (is_whole && first == NULL) {
-        (void)fail(ctl, REFUSED, "%s has no table that can be restored%s%s", a->where,
-                   at_ms == LATEST ? "" : " to ", at_ms == LATEST ? "" : moment_text(ctl, at_ms));
-        return NULL;
-    }
-    if (is_whole) {
-        warn_of_lost(a, first->series.cluster);
-    }
-    return tables;
 }

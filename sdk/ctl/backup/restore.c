@@ -9,6 +9,7 @@
 
 #include "backup/archived.h"
 #include "cluster/cluster.h"
+#include "definition.h"
 #include "files/files.h"
 #include "kvs/levels.h"
 #include "redis_level.h"
@@ -17,15 +18,6 @@
  * this time, plus the time that writing took. */
 #define READ_BACK_MS 60000u
 #define OUTAGE_MS    60000u /* an archive that has responded once may fail for this long */
-
-static const char *const SPEC[] = {
-    "partitions",  "replication_factor", "min_in_sync_replicas", "acks",       "ttl",     "index",
-    "compression", "unclean_recovery",   "split_above_bytes",    "durability", "packing", "slots",
-    NULL};
-/* These are set last. The backup may have more than they allow: they can be lowered, and a table
- * that evicts may spread its items differently. */
-static const char *const LIMITS[] = {"max_value_bytes", "max_items", "max_bytes", "when_full",
-                                     NULL};
 
 struct target {
     const json_t *saved; /* the table in the manifest; from an archive, only its name at first */
@@ -142,32 +134,13 @@ static enum outcome check_files(struct restore *r)
     return bad > 0 ? REFUSED : DONE;
 }
 
-/* Returns the name, type and path of each index. They determine the index entries of an item. */
-static json_t *indexes_of(const json_t *table)
-{
-    json_t *out = json_array();
-    const json_t *o;
-    size_t i;
-
-    json_array_foreach(json_object_get(table, "indexes"), i, o)
-    {
-        json_t *one = json_pack("{s:s, s:s}", "name", s_of(o, "name"), "type", s_of(o, "type"));
-
-        if (has(o, "path")) {
-            (void)json_object_set(one, "path", json_object_get(o, "path"));
-        }
-        (void)json_array_append_new(out, one);
-    }
-    return out;
-}
-
 static enum outcome check_empty(struct restore *r, const struct target *t)
 {
     struct ctl *ctl = r->ctl;
     const struct target other = {.from = t->from, .name = textf(ctl, "%s-restored", t->from)};
     const json_t *partitions = partitions_await(ctl, t->name);
-    json_t *here = indexes_of(t->there),
-           *saved = indexes_of(json_object_get(t->saved, "definition"));
+    json_t *here = definition_indexes(t->there),
+           *saved = definition_indexes(json_object_get(t->saved, "definition"));
     int same = json_equal(here, saved) || !has(t->saved, "definition"); /* not read yet */
     uint64_t items, bytes;
 
@@ -235,6 +208,9 @@ static enum outcome check_new(struct restore *r, const struct target *t)
     if (partitions == 0 || partitions > KVS_PARTITION_COUNT_MAX) {
         return fail(ctl, REFUSED, "--partitions must be from 1 to %u", KVS_PARTITION_COUNT_MAX);
     }
+    if (replicas == 0 && option_set(ctl, "replication-factor")) {
+        return fail(ctl, REFUSED, "--replication-factor must be at least 1");
+    }
     if (replicas > active) {
         (void)fail(ctl, REFUSED, "%s needs %s, but %s active. To restore it with fewer:", t->name,
                    plural(ctl, replicas, "replica", "replicas"),
@@ -293,22 +269,34 @@ static enum outcome check_encodings(struct restore *r)
 
 /* ---- the table ------------------------------------------------------------------------------- */
 
-/* Uses the number of replicas that the user gives, or else that of the saved table. */
-static void choose_replicas(struct restore *r, const struct target *t, json_t *spec)
+static void advise_replicas(struct restore *r, const struct target *t, const json_t *spec)
 {
     struct ctl *ctl = r->ctl;
-    uint64_t replicas = option_number(ctl, "replication-factor", u_of(spec, "replication_factor"));
 
-    if (replicas == 1 && r->active > 1 && !option_set(ctl, "replication-factor")) {
+    if (u_of(spec, "replication_factor") == 1 && r->active > 1 &&
+        !option_set(ctl, "replication-factor")) {
         tell(ctl, "%s gets one replica, as in the backup. For more:", t->name);
         suggest(ctl, "kvsctl tables change %s --replication-factor %d", t->name,
                 r->active < 3 ? 2 : 3);
     }
-    /* The saved min_in_sync_replicas only fits the saved number of replicas. For other numbers, the
-     * table gets the default. */
-    if (replicas != u_of(spec, "replication_factor")) {
-        (void)json_object_set_new(spec, "replication_factor", json_integer((json_int_t)replicas));
-        (void)json_object_del(spec, "min_in_sync_replicas");
+}
+
+/* S9: consumers of a table that was split still share it by its roots. */
+static void keep_roots(struct restore *r, const struct target *t, json_t *spec)
+{
+    uint64_t roots = u_of(json_object_get(t->saved, "definition"), "roots");
+    uint64_t partitions = u_of(spec, "partitions");
+    int is_too_old = r->level < KVS_LEVEL_ROOTS && json_object_del(spec, "roots") == 0;
+
+    if (roots != 0 && roots != partitions && !has(spec, "roots")) {
+        ctl_warn(
+            r->ctl,
+            textf(r->ctl,
+                  "%s cannot keep its %" PRIu64 " first partitions, because %s. Consumers of its "
+                  "changes that share partitions=0-%" PRIu64 " must share 0-%" PRIu64 " instead",
+                  t->name, roots,
+                  is_too_old ? "this cluster runs kvs older than 0.7.0" : "of --partitions",
+                  roots - 1, partitions - 1));
     }
 }
 
@@ -358,6 +346,28 @@ static int epochs_arrived(const json_t *partitions)
     return 1;
 }
 
+static void warn_of_differences(struct ctl *ctl, const struct target *t)
+{
+    json_t *names = definition_differences(t->there, json_object_get(t->saved, "definition")),
+           *name;
+    const char *text = NULL;
+    size_t i;
+
+    json_array_foreach(names, i, name)
+    {
+        text =
+            textf(ctl, "%s%s%s", i == 0 ? "" : text, i == 0 ? "" : ", ", json_string_value(name));
+    }
+    if (text != NULL) {
+        ctl_warn(ctl,
+                 textf(ctl,
+                       "%s already exists, and differs from the backup in %s. It keeps its own "
+                       "settings; a table that does not exist gets those of the backup",
+                       t->name, text));
+    }
+    json_decref(names);
+}
+
 /* Prepares a table that exists already and is empty. */
 static enum outcome adopt_table(struct restore *r, const struct target *t)
 {
@@ -385,33 +395,14 @@ static enum outcome adopt_table(struct restore *r, const struct target *t)
                        : fail(ctl, LATER, "not all servers of %s have the current map", t->name);
 }
 
-/* Returns the members of the saved table that have these names. */
-static json_t *settings_of(const struct target *t, const char *const *names)
-{
-    const json_t *definition = json_object_get(t->saved, "definition");
-    json_t *o = json_object();
-
-    for (; *names != NULL; names++) {
-        if (has(definition, *names)) {
-            (void)json_object_set(o, *names, json_object_get(definition, *names));
-        }
-    }
-    return o;
-}
-
 static enum outcome make_table(struct restore *r, struct target *t)
 {
     enum outcome how;
     const json_t *definition = json_object_get(t->saved, "definition");
-    json_t *o = settings_of(t, SPEC);
+    json_t *o = definition_spec(definition, t->name, option_number(r->ctl, "partitions", 0),
+                                option_number(r->ctl, "replication-factor", 0));
 
-    (void)json_object_set_new(o, "name", json_string(t->name));
-    (void)json_object_set_new(o, "max_value_bytes", json_integer(KVS_VALUE_SIZE_MAX));
-    (void)json_object_set_new(o, "indexes", indexes_of(definition));
-    if (option_set(r->ctl, "partitions")) {
-        (void)json_object_set_new(o, "partitions",
-                                  json_integer((json_int_t)option_number(r->ctl, "partitions", 0)));
-    }
+    keep_roots(r, t, o);
     if (r->level >= KVS_LEVEL_PACKING && u_of(o, "partitions") == 1 && !has(o, "packing") &&
         file_predates_blocks(&t->file)) {
         (void)json_object_set_new(o, "packing", json_string("none"));
@@ -419,7 +410,7 @@ static enum outcome make_table(struct restore *r, struct target *t)
              "%s keeps an item for each member of a list, as in 0.3.0. To save memory:", t->name);
         suggest(r->ctl, "kvsctl tables change %s --packing blocks", t->name);
     }
-    choose_replicas(r, t, o);
+    advise_replicas(r, t, o);
     how = continue_versions(r, t, o);
     if (how != DONE) {
         json_decref(o);
@@ -511,8 +502,8 @@ static enum outcome restore_table(struct restore *r, struct target *t)
     how = how == DONE ? markers_write(ctl, t->name, kvs_buf_slice(&markers)) : how;
     kvs_buf_fini(&markers);
     if (how == DONE && is_new &&
-        ctl_send(ctl, "PATCH", path_of(ctl, "/v1/tables/%s", t->name), settings_of(t, LIMITS)) ==
-            NULL) {
+        ctl_send(ctl, "PATCH", path_of(ctl, "/v1/tables/%s", t->name),
+                 definition_limits(json_object_get(t->saved, "definition"))) == NULL) {
         how = ctl->outcome;
     }
     if (how != DONE) {
@@ -552,6 +543,11 @@ static enum outcome restore_all(struct restore *r)
 
     how = how == DONE ? check_files(r) : how;
     how = how == DONE ? check_encodings(r) : how;
+    for (size_t i = 0; i < r->count && how == DONE; i++) {
+        if (r->targets[i].there != NULL) {
+            warn_of_differences(r->ctl, &r->targets[i]);
+        }
+    }
     if (how == DONE && option_set(r->ctl, "dry-run")) {
         tell(r->ctl, "%s can be restored. Nothing was written.",
              plural(r->ctl, r->count, "table", "tables"));
@@ -607,7 +603,7 @@ static uint64_t moment_given(struct ctl *ctl)
 static enum outcome from_archive(struct restore *r, struct archive *a, uint64_t at_ms)
 {
     struct ctl *ctl = r->ctl;
-    const json_t *tables = archive_tables(a, at_ms, ctl->line.word_count == 1);
+    const json_t *tables = ctl->line.word_count == 1 ? whole_tables(a, at_ms) : archive_names(a);
     enum outcome how = tables == NULL ? ctl->outcome : choose(r, tables);
 
     for (struct target *t = r->targets; how == DONE && t < r->targets + r->count; t++) {
@@ -623,7 +619,8 @@ static enum outcome from_archive(struct restore *r, struct archive *a, uint64_t 
             how = interrupted ? INTERRUPTED : ctl->outcome;
         }
     }
-    return how == DONE ? restore_all(r) : how;
+    how = how == DONE ? restore_all(r) : how;
+    return how == DONE ? whole_conclude(a) : how;
 }
 
 static enum outcome restore_run(struct ctl *ctl)

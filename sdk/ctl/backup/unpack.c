@@ -3,6 +3,7 @@
  * Reads a backup of an archive, and its changes up to a moment; see archived.h, and "Restoring a
  * moment" in sdk/archive/README.md. */
 #include "backup/archived.h"
+#include "definition.h"
 #include "files/files.h"
 
 /* A change may be archived later than its time says: while it waits for replicas, or if the clocks
@@ -22,6 +23,7 @@ struct unpack {
     const struct range *range;
     uint64_t at_ms;
     struct archive_backup backup;
+    const struct stretch *stretch; /* that has it */
     struct fold *fold;
     json_t *definition;
     int has_next_definition; /* one from after the moment was seen */
@@ -190,11 +192,22 @@ static int is_continued(struct kvs_slice page)
     return end >= strlen(MARK) && memcmp(page.ptr + end - strlen(MARK), MARK, strlen(MARK)) == 0;
 }
 
+static int apply_held(struct unpack *u, struct part *p)
+{
+    int rc = 0;
+
+    for (struct kvs_slice held = kvs_buf_slice(&p->held); rc == 0 && held.len > 0;) {
+        rc = page_apply(u, kvs_list_next(&held, '\n'));
+    }
+    kvs_buf_fini(&p->held);
+    return rc;
+}
+
 /* If the archive ends within a unit, none of it is restored. */
 static int take_page(struct unpack *u, struct kvs_slice page)
 {
     struct part *p = part_of_page(u, page);
-    int rc = 0;
+    int rc;
 
     if (p == NULL) {
         return page_apply(u, page);
@@ -204,11 +217,33 @@ static int take_page(struct unpack *u, struct kvs_slice page)
         kvs_buf_append_str(&p->held, "\n");
         return p->held.failed ? kvs_err(&u->err, KVS_ENOMEM, "out of memory") : 0;
     }
-    for (struct kvs_slice held = kvs_buf_slice(&p->held); rc == 0 && held.len > 0;) {
-        rc = page_apply(u, kvs_list_next(&held, '\n'));
-    }
-    kvs_buf_fini(&p->held);
+    rc = apply_held(u, p);
     return rc != 0 ? rc : page_apply(u, page);
+}
+
+/* At a split, each partition continues where its parent was (S8). The rest of a unit that has begun
+ * there is in the archive, or the range would not have the moment. */
+static int divide_parts(struct unpack *u, uint64_t count)
+{
+    struct part *children;
+    int rc = count < u->part_count || count > KVS_PARTITION_COUNT_MAX || count % u->part_count != 0
+                 ? damaged(u)
+                 : 0;
+
+    for (uint64_t i = 0; i < u->part_count && rc == 0; i++) {
+        rc = apply_held(u, &u->parts[i]);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    children = kvs_arena_alloc(&u->a->ctl->arena, (size_t)count * sizeof *children);
+    for (uint64_t i = 0; i < count; i++) {
+        children[i] = u->parts[i * u->part_count / count];
+    }
+    u->passed_count *= count / u->part_count;
+    u->parts = children;
+    u->part_count = count;
+    return 0;
 }
 
 /* ---- files ----------------------------------------------------------------------------------- */
@@ -242,7 +277,7 @@ static int take_items(struct unpack *u)
 
 static int take_backup(struct unpack *u)
 {
-    const struct series *s = &u->range->series;
+    const struct series *s = &u->stretch->series;
     json_t *manifest, *partitions, *p;
     size_t i;
     int rc;
@@ -296,8 +331,8 @@ static int is_before(const struct unpack *u, const json_t *head)
                                   u_of(head, "until") <= u->at_ms && u->passed_count == 0);
 }
 
-/* Gives the table its last definition before the moment. */
-static void take_definition(struct unpack *u, const json_t *head)
+/* Gives the table its last settings before the moment. */
+static void take_settings(struct unpack *u, const json_t *head)
 {
     json_t *table = json_object_get(head, "table");
     uint64_t count = u_of(table, "alter_count"), known = u_of(u->definition, "alter_count");
@@ -309,16 +344,29 @@ static void take_definition(struct unpack *u, const json_t *head)
     } else if (count > known && !u->has_next_definition) {
         u->has_next_definition = 1;
         if (count > known + 1 && u->until_ms <= u->at_ms) {
-            archive_warn(u->a, textf(u->a->ctl,
-                                     "%s was changed several times before %s, and the archive has "
-                                     "only the result. It gets its earlier settings: check them",
-                                     u->range->series.table,
-                                     moment_text(u->a->ctl, u_of(table, "altered_at") + 1)));
+            ctl_warn(u->a->ctl, textf(u->a->ctl,
+                                      "%s was changed several times before %s, and the archive has "
+                                      "only the result. It gets its earlier settings: check them",
+                                      u->range->series.table,
+                                      moment_text(u->a->ctl, u_of(table, "altered_at") + 1)));
             add_indexes(u, table);
         }
     } else if (count == 0 && known == 0 && u->until_ms <= u->at_ms) { /* it has no time */
         add_indexes(u, table);
     }
+}
+
+/* A split is no change of the settings, and has a time of its own. */
+static void take_definition(struct unpack *u, const json_t *head)
+{
+    json_t *table = json_object_get(head, "table");
+    json_t *layout = json_incref(u_of(table, "split_at") <= u->at_ms ? table : u->definition);
+
+    take_settings(u, head);
+    if (u_of(layout, "partitions") != u_of(u->definition, "partitions")) {
+        definition_set_layout(u->definition, layout);
+    }
+    json_decref(layout);
 }
 
 /* Whether later files can have neither changes nor a definition from before the moment. */
@@ -328,19 +376,19 @@ static int is_past(const struct unpack *u)
            (u->passed_count == u->part_count || u->until_ms - u->at_ms >= MARGIN_MS);
 }
 
-static int take_changes(struct unpack *u)
+static int take_stretch(struct unpack *u, const struct stretch *s, uint64_t first)
 {
-    struct ahead *ahead = ahead_start(u->a, u->range, u->backup.first);
+    struct ahead *ahead = ahead_start(u->a, s, first);
     int rc = 0;
 
-    for (uint64_t i = 0; i < u->part_count; i++) {
-        kvs_buf_init(&u->parts[i].held, &ctl_heap, &ctl_memory);
-    }
-    for (uint64_t n = u->backup.first; n < u->range->file_count && !is_past(u) && rc == 0; n++) {
+    for (uint64_t n = first; n < s->end && !is_past(u) && rc == 0; n++) {
         json_t *head = NULL;
 
-        (void)series_changes(&u->range->series, n, u->path);
+        (void)series_changes(&s->series, n, u->path);
         rc = interrupted ? KVS_ECANCELED : ahead_next(ahead, &head, &u->lines, &u->err);
+        if (rc == 0 && n == 0) {
+            rc = divide_parts(u, u_of(json_object_get(head, "table"), "partitions"));
+        }
         rc = rc != 0 ? rc : take_lines(u, head, take_page);
         if (rc == 0) {
             take_definition(u, head);
@@ -349,6 +397,19 @@ static int take_changes(struct unpack *u)
         json_decref(head);
     }
     ahead_stop(ahead);
+    return rc;
+}
+
+static int take_changes(struct unpack *u)
+{
+    int rc = 0;
+
+    for (uint64_t i = 0; i < u->part_count; i++) {
+        kvs_buf_init(&u->parts[i].held, &ctl_heap, &ctl_memory);
+    }
+    for (const struct stretch *s = u->stretch; s <= chain_last(&u->range->chain) && rc == 0; s++) {
+        rc = take_stretch(u, s, s == u->stretch ? u->backup.first : 0);
+    }
     for (uint64_t i = 0; i < u->part_count; i++) {
         kvs_buf_fini(&u->parts[i].held);
     }
@@ -367,14 +428,15 @@ static int choose_backup(struct unpack *u)
     uint64_t at_ms = u->at_ms == LATEST ? u->range->until_ms : u->at_ms;
     int rc = KVS_ENOTFOUND;
 
-    for (size_t i = json_array_size(u->range->backups);
+    for (size_t i = chain_backup_count(&u->range->chain);
          i > 0 && (rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT); i--) {
-        u->backup = series_backup_at(u->range->backups, i - 1);
+        u->backup = chain_backup(&u->range->chain, i - 1);
+        u->stretch = chain_stretch(&u->range->chain, i - 1);
         if (u->backup.finished_ms > at_ms) {
             continue;
         }
         if (u->fold != NULL) {
-            archive_warn(u->a, textf(ctl, "%s, so an earlier backup is used", u->err.msg));
+            ctl_warn(u->a->ctl, textf(ctl, "%s, so an earlier backup is used", u->err.msg));
             fold_free(u->fold);
         }
         u->fold = fold_new(ctl);
@@ -414,11 +476,11 @@ static void warn_of_clock(const struct unpack *u)
     const struct range *r = u->range;
 
     if (u->is_ambiguous || (r->twice_from_ms <= u->at_ms && u->at_ms <= r->twice_until_ms)) {
-        archive_warn(
-            u->a, textf(u->a->ctl,
-                        "the clock of a server was set back, so %s occurred twice. %s may be as it "
-                        "was the first time: check it, or leave out --at for the latest state",
-                        moment_text(u->a->ctl, u->at_ms), r->series.table));
+        ctl_warn(u->a->ctl,
+                 textf(u->a->ctl,
+                       "the clock of a server was set back, so %s occurred twice. %s may be as it "
+                       "was the first time: check it, or leave out --at for the latest state",
+                       moment_text(u->a->ctl, u->at_ms), r->series.table));
     }
 }
 

@@ -325,6 +325,8 @@ int put_response(struct ctl *ctl, const json_t *o, const char *name);
 int for_people(const struct ctl *ctl);
 /* Prints a sentence such as "created notes" for people, unless -q was given. */
 void tell(struct ctl *ctl, const char *fmt, ...) KVS_PRINTF(2, 3);
+/* Prints a line about something that does not stop the command, even with --quiet. */
+void ctl_warn(struct ctl *ctl, const char *line);
 
 char *number_text(struct ctl *ctl, uint64_t n);        /* 1,204,311 */
 char *rounded_text(struct ctl *ctl, double n);         /* 98,400: rounded to three digits */

@@ -134,3 +134,9 @@ void tell(struct ctl *ctl, const char *fmt, ...)
         va_end(args);
     }
 }
+
+void ctl_warn(struct ctl *ctl, const char *line)
+{
+    live(ctl, "");
+    (void)fprintf(stderr, "warning: %s\n", shown(ctl, line));
+}

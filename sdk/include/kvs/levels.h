@@ -58,6 +58,7 @@
 
 /* 0.7.0 */
 
+#define KVS_LEVEL_ROOTS          7u /* tables accept `roots` */
 #define KVS_LEVEL_AWAITS_REBUILD 7u /* no table is created while a rebuild is offered (R25) */
 
 #endif

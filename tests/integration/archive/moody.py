@@ -378,7 +378,7 @@ def bad_day():
     new.restores(bucket, "orders", None, model.items)
 
     bucket.objects = {key: content for key, content in bucket.objects.items() if "/users." not in key}
-    new.ctl(*restore, says="users is left out")
+    new.ctl(*restore, status=1, says="users is left out")
     new.stop()
 
 

@@ -45,12 +45,12 @@ struct table_setting {
  * whose default it sets. */
 static const struct table_setting ROWS[] = {
     ROW(0, partitions, COUNT, partitions, .min = 1, .max = KVS_PARTITION_COUNT_MAX, .fallback = 8)
-        TABLE_SETTINGS(FIXED_ROW, ALTERABLE_ROW)};
+        TABLE_SETTINGS(FIXED_ROW, ALTERABLE_ROW, ALTERABLE_ROW)};
 #define ROWS_END (ROWS + KVS_ARRAY_COUNT(ROWS))
 
 #define INDEX_LISTS "indexes", "add_indexes", "drop_indexes"
 static const char *const MEMBERS[] = {"name", "partitions",
-                                      TABLE_SETTINGS(NAME_OF, NAME_OF) INDEX_LISTS, NULL};
+                                      TABLE_SETTINGS(NAME_OF, NAME_OF, NAME_OF) INDEX_LISTS, NULL};
 static const char *const INDEX_MEMBERS[] = {"name", "type", "path", "id", NULL};
 static const char *const INDEX_TYPES[] = {"string", "number", NULL};
 

@@ -5,7 +5,7 @@
  * Commands are JSON objects. Each contains "now", the Unix ms of the proposer, and may contain
  * "rules" (see META_LEVEL), "era" (eras.c) and "heard" (trust.c).
  *   {"op":"cluster.init","cluster_id":"..","secret":"<64 hex>"}                  once
- *   {"op":"table.create","body":{..},"seed":"<hex>","first_epoch":n?,"provisional":0|1?}
+ *   {"op":"table.create","body":{..},"seed":"<hex>","first_epoch":n?,"provisional":0|1?,"roots":n?}
  *       returns its id
  *   {"op":"table.alter","name","body":{..},"first_epoch":n?}
  *   {"op":"table.drop","name"}
@@ -356,7 +356,7 @@ static int table_create(struct meta_work *w, const json_t *cmd, uint64_t *ret_id
     uint32_t room = state_table_room(s, w->level), next_index_id = 1, at;
     const char *member;
     struct meta_table *t;
-    uint64_t seed, first_epoch;
+    uint64_t seed, first_epoch, roots = 0;
     int found, rc;
 
     spec_defaults(&spec, room);
@@ -364,7 +364,9 @@ static int table_create(struct meta_work *w, const json_t *cmd, uint64_t *ret_id
     rc = spec_parse(json_object_get(cmd, "body"), SPEC_CREATE, &spec, name, &next_index_id, &member,
                     NULL);
     if (rc != 0 || command_hex(cmd, "seed", &seed) != 0 ||
-        first_epoch_read(cmd, &first_epoch) != 0) {
+        first_epoch_read(cmd, &first_epoch) != 0 ||
+        command_u64(cmd, "roots", spec.partitions, &roots) != 0 ||
+        (roots != 0 && !table_roots_fit(roots, spec.partitions))) {
         return rc != 0 ? rc : KVS_EINVAL;
     }
     at = table_position(s, name, &found);
@@ -380,6 +382,8 @@ static int table_create(struct meta_work *w, const json_t *cmd, uint64_t *ret_id
     t = state_must_alloc(s, sizeof *t);
     atomic_init(&t->refs, 1);
     t->id = s->next_table_id++;
+    t->first_id = roots != 0 ? t->id : 0;
+    t->roots = (uint32_t)roots;
     t->next_index_id = next_index_id;
     memcpy(t->name, name, sizeof t->name);
     t->seed = seed;

@@ -31,6 +31,7 @@
 #include "kvs/levels.h"
 #include "kvs/plugin.h"
 #include "kvs/support.h"
+#include "table_settings.h"
 
 #define META_NODE_MAX     1024u
 #define META_TABLE_MAX    4096u
@@ -271,7 +272,7 @@ struct meta_table {
     uint64_t unsynced_until; /* R8: writes may be unsynced until this Unix time; or 0 */
     uint32_t min_isr_wanted; /* by a change of the factor that has not been completed; or 0 */
     /* S1: the id and the number of partitions before its first split, and the Unix ms of the last
-     * one. All 0: it was never split. */
+     * one. All 0: it was never split. A restore may give it roots without a split. */
     uint32_t first_id, roots;
     uint64_t split_at;
     struct meta_spec spec;
@@ -286,8 +287,7 @@ struct meta_table {
     size_t text_table_len, text_partitions_len;
 };
 
-#define SPLIT_PARTITIONS_MAX 256u
-#define SPLIT_FACTOR_MAX     8u
+#define SPLIT_FACTOR_MAX 8u
 
 /* Why a split has failed. Logs and snapshots have these numbers. */
 enum split_fault {

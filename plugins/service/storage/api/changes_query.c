@@ -12,7 +12,8 @@
  *   u32 hash of the cluster's id, u32 CRC-32C of everything before; cursors of 0.2.0 lack these two
  *
  * and a signature (cursor.c). Positions mean the same on every replica, so a client can continue at
- * any server. A position in a partition is also one in each of its children (S8). */
+ * any server. A position in a partition is also one in each of its children (S8), so the cursor of
+ * one partition also serves a request for one of its children. */
 #include "api/changes.h"
 
 #define FORMAT       4u
@@ -46,10 +47,10 @@ const char *feed_cursor(const struct feed *f, struct kvs_arena *arena)
         return NULL;
     }
     w = kvs_write_begin(bytes, size - CURSOR_MAC);
-    kvs_write_u8(&w, f->first_id != f->table_id ? FORMAT_SPLIT : FORMAT);
+    kvs_write_u8(&w, f->partition_count != f->root_count ? FORMAT_SPLIT : FORMAT);
     kvs_write_u64(&w, f->query);
     kvs_write_u32(&w, f->first_id);
-    if (f->first_id != f->table_id) {
+    if (f->partition_count != f->root_count) {
         kvs_write_varint(&w, f->partition_count);
     }
     kvs_write_varint(&w, copies ? f->copying + 1u : 0);
@@ -95,6 +96,31 @@ static void take_copy(struct feed *f, struct kvs_reader *in)
     }
 }
 
+/* S9: names a range of partitions in the coarsest layout that has it, so that a cursor stays valid
+ * for the same keys. `fanout` is that of the layout in which the range is given. */
+static uint64_t range_name(uint64_t first, uint64_t end, uint64_t fanout)
+{
+    for (uint64_t d = fanout; d > 1; d--) {
+        if (first % d == 0 && end % d == 0 && fanout % d == 0) {
+            return (fanout / d - 1) << 48 | first / d << 32 | (end / d - 1);
+        }
+    }
+    return (fanout - 1) << 48 | first << 32 | (end - 1);
+}
+
+/* Whether the request is for a single partition, and `query` is the same for its parent among
+ * `count` partitions. */
+static int is_query_of_parent(const struct feed *f, uint64_t query, uint64_t count)
+{
+    uint64_t parent;
+
+    if (f->part_count != 1 || count < f->root_count || count >= f->partition_count) {
+        return 0;
+    }
+    parent = f->parts[0].partition * count / f->partition_count;
+    return query == kvs_hash64(f->prefix, range_name(parent, parent + 1, count / f->root_count));
+}
+
 /* Reads the positions of a cursor from the time when the table had `count` partitions. */
 static int take_positions(struct feed *f, struct kvs_reader *in, uint64_t count)
 {
@@ -103,7 +129,7 @@ static int take_positions(struct feed *f, struct kvs_reader *in, uint64_t count)
     if (count > f->partition_count) {
         return KVS_ENOTLEADER;
     }
-    if (children == 0 || f->part_count % children != 0) {
+    if (children == 0 || (f->part_count > 1 && f->part_count % children != 0)) {
         return KVS_EINVAL;
     }
     for (uint32_t i = 0; i < f->part_count; i++) {
@@ -127,12 +153,11 @@ static int take_positions(struct feed *f, struct kvs_reader *in, uint64_t count)
 /* Reads a cursor. Returns KVS_EINVAL with the reason in *ret_why; KVS_ENOTFOUND if the cursor
  * belongs to another table, in this cluster or in another one; KVS_ESTATE if the table was split
  * while it was copied; KVS_ENOTLEADER if this server does not know of a split yet. */
-static int cursor_take(struct feed *f, const struct table *t, struct kvs_slice text,
-                       const char **ret_why)
+static int cursor_take(struct feed *f, struct kvs_slice text, const char **ret_why)
 {
     struct kvs_reader in = {0};
     int rc = cursor_open(f->svc, &f->req->arena, text, FORMAT, &in.rest);
-    uint64_t query;
+    uint64_t query, count;
     uint8_t format;
 
     rc = rc == KVS_EINVAL ? cursor_open(f->svc, &f->req->arena, text, FORMAT_SPLIT, &in.rest) : rc;
@@ -149,12 +174,13 @@ static int cursor_take(struct feed *f, const struct table *t, struct kvs_slice t
     if (kvs_read_u32(&in) != f->first_id) {
         return KVS_ENOTFOUND;
     }
-    if (query != f->query) {
+    count = format == FORMAT ? f->root_count : kvs_read_varint(&in);
+    if (query != f->query && !is_query_of_parent(f, query, count)) {
         *ret_why =
             "the cursor belongs to another query: send the same `prefix` and `partitions` with it";
         return KVS_EINVAL;
     }
-    return take_positions(f, &in, format == FORMAT ? t->root_count : kvs_read_varint(&in));
+    return take_positions(f, &in, count);
 }
 
 /* ---- parameters ------------------------------------------------------------------------------ */
@@ -176,18 +202,6 @@ static int range_of(struct kvs_slice text, uint32_t count, uint64_t *ret_first, 
     }
     *ret_last = dash == NULL ? *ret_first : *ret_last;
     return *ret_first <= *ret_last ? 0 : KVS_EINVAL;
-}
-
-/* S9: names a range of partitions in the coarsest layout that has it, so that a cursor stays valid
- * for the same keys. `fanout` is that of the layout in which the range is given. */
-static uint64_t range_name(uint64_t first, uint64_t end, uint64_t fanout)
-{
-    for (uint64_t d = fanout; d > 1; d--) {
-        if (first % d == 0 && end % d == 0 && fanout % d == 0) {
-            return (fanout / d - 1) << 48 | first / d << 32 | (end / d - 1);
-        }
-    }
-    return (fanout - 1) << 48 | first << 32 | (end - 1);
 }
 
 /* Reads the parameters `partitions` and `of`. Returns nonzero if the request was refused. */
@@ -263,7 +277,7 @@ static int take_after(struct feed *f, const struct table *t)
         feed_copies(f, 0);
         return 0;
     }
-    rc = cursor_take(f, t, after, &why);
+    rc = cursor_take(f, after, &why);
     if (rc == KVS_ENOTFOUND) {
         feed_gone(f, KVS_REASON_NEW_TABLE,
                   "the cursor belongs to another table, such as one of this name that was "
@@ -328,6 +342,7 @@ void items_changes(void *self, struct kvs_request *req)
     f->req = req;
     f->table_id = t->id;
     f->first_id = t->first_id;
+    f->root_count = t->root_count;
     f->partition_count = t->partition_count;
     f->values = req->args[CHANGES_VALUES].u != 0;
     f->max_bytes = req->args[CHANGES_MAX_BYTES].u;

@@ -10,6 +10,7 @@
 #include <inttypes.h>
 
 #include "api/api.h"
+#include "definition.h"
 
 #define BATCH_LINES 5000u
 #define BATCH_BYTES (1u << 20)
@@ -133,54 +134,6 @@ static void set_limits(struct load *l)
 
 /* ---- the table ------------------------------------------------------------------------------- */
 
-/* Selects the members of a table that POST /v1/tables accepts, without the limits. */
-static json_t *spec_of(const json_t *table, const char *name, uint64_t replicas)
-{
-    static const char *const MEMBERS[] = {"partitions",
-                                          "replication_factor",
-                                          "min_in_sync_replicas",
-                                          "acks",
-                                          "ttl",
-                                          "index",
-                                          "compression",
-                                          "unclean_recovery",
-                                          "indexes",
-                                          "split_above_bytes",
-                                          "durability",
-                                          "packing",
-                                          "slots"};
-    json_t *spec = json_object(), *v;
-    size_t i;
-
-    for (i = 0; i < KVS_ARRAY_COUNT(MEMBERS); i++) {
-        (void)json_object_set(spec, MEMBERS[i], json_object_get(table, MEMBERS[i]));
-    }
-    json_array_foreach(json_object_get(spec, "indexes"), i, v)
-    {
-        (void)json_object_del(v, "id");
-    }
-    if (replicas > 0) {
-        (void)json_object_set_new(spec, "replication_factor", json_integer((json_int_t)replicas));
-        (void)json_object_del(spec, "min_in_sync_replicas");
-    }
-    (void)json_object_set_new(spec, "name", json_string(name));
-    (void)json_object_set_new(spec, "max_value_bytes", json_integer(KVS_VALUE_SIZE_MAX));
-    return spec;
-}
-
-/* The body of PATCH /v1/tables/{table} that sets the limits; null means the default. */
-static char *limits_of(const json_t *table)
-{
-    json_t *limits = json_pack(
-        "{s:O?, s:O?, s:O?, s:O*}", "max_value_bytes", json_object_get(table, "max_value_bytes"),
-        "max_items", json_object_get(table, "max_items"), "max_bytes",
-        json_object_get(table, "max_bytes"), "when_full", json_object_get(table, "when_full"));
-    char *text = json_dumps(limits, JSON_COMPACT);
-
-    json_decref(limits);
-    return text;
-}
-
 static void take_id(struct load *l, struct kvs_slice made)
 {
     json_t *o = json_loadb(made.ptr, made.len, 0, NULL);
@@ -201,22 +154,36 @@ static void ask_for_table(struct load *l)
     send(l, "tables.create", kvs_slice_str(l->spec_text), "application/json", on_made);
 }
 
-/* Whether the table was refused because a metadata server is too old for `first_epoch`. */
-static int is_too_old(const struct retried_call *e)
+/* If the table was refused because a server is too old, leaves out the newest member without which
+ * the items can still be restored. Returns 0 if there is none. */
+static int ask_for_less(struct load *l)
 {
-    return retried_refused_as(e, "unknown_member") || retried_refused_as(e, "upgrade_unfinished");
+    static const struct {
+        const char *member, *event, *effect;
+    } DISPENSABLE[] = {
+        {"roots", "restore_roots", "consumers of changes must share all of its partitions"},
+        {"first_epoch", "restore_versions", "versions may repeat those before the backup"},
+    };
+    int is_too_old = retried_refused_as(&l->e, "unknown_member") ||
+                     retried_refused_as(&l->e, "upgrade_unfinished");
+
+    for (size_t i = 0; is_too_old && i < KVS_ARRAY_COUNT(DISPENSABLE); i++) {
+        if (json_object_del(l->spec, DISPENSABLE[i].member) == 0) {
+            KVS_LOG(l->e.svc->host, KVS_LOG_WARN, DISPENSABLE[i].event,
+                    "table=%s reason='a server runs an older version of kvs' effect='%s'", l->name,
+                    DISPENSABLE[i].effect);
+            ask_for_table(l);
+            return 1;
+        }
+    }
+    return 0;
 }
 
 static void on_made(struct retried_call *e)
 {
     struct load *l = (struct load *)e;
 
-    if (is_too_old(e) && json_object_del(l->spec, "first_epoch") == 0) {
-        KVS_LOG(e->svc->host, KVS_LOG_WARN, "restore_versions",
-                "table=%s reason='a metadata server runs an older version of kvs' "
-                "effect='versions may repeat those before the backup'",
-                l->name);
-        ask_for_table(l);
+    if (ask_for_less(l)) {
         return;
     }
     if (e->call.status != 201) {
@@ -235,7 +202,7 @@ static void on_made(struct retried_call *e)
 
 static void make_table(struct load *l, struct kvs_slice line)
 {
-    json_t *o = json_loadb(line.ptr, line.len, 0, NULL);
+    json_t *o = json_loadb(line.ptr, line.len, 0, NULL), *limits;
     const json_t *table = json_object_get(o, "table");
     const char *format = json_string_value(json_object_get(o, "format"));
     struct kvs_slice wanted = kvs_arg(l->req, RESTORE_TABLE);
@@ -257,17 +224,16 @@ static void make_table(struct load *l, struct kvs_slice line)
         complete(l);
         return;
     }
-    l->spec = spec_of(table, l->name, l->req->args[RESTORE_REPLICAS].u);
-    if (kvs_arg_given(l->req, RESTORE_PARTITIONS)) {
-        (void)json_object_set_new(l->spec, "partitions",
-                                  json_integer((json_int_t)l->req->args[RESTORE_PARTITIONS].u));
-    }
+    l->spec = definition_spec(table, l->name, l->req->args[RESTORE_PARTITIONS].u,
+                              l->req->args[RESTORE_REPLICAS].u);
     /* R17. Backups of 0.2.0 have no epoch; the clock of the metadata service covers theirs. */
     (void)json_object_set_new(
         l->spec, "first_epoch",
         json_integer((uint32_t)json_integer_value(json_object_get(o, "leader_epoch")) +
                      INT64_C(1)));
-    l->limits = limits_of(table);
+    limits = definition_limits(table);
+    l->limits = json_dumps(limits, JSON_COMPACT);
+    json_decref(limits);
     json_decref(o);
     ask_for_table(l);
 }

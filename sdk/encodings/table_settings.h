@@ -1,20 +1,35 @@
 /* SPDX-License-Identifier: MIT
  *
- * The settings of a table, one row each. Parsing, defaults, JSON, the feature level (spec.c) and
- * the schemas of the API (schemas.c) are made from these rows.
+ * The members of a table's definition. Parsing, defaults, JSON and the feature level (spec.c of
+ * service-metadata), the schemas of the API (schemas.c) and every restore (definition.c) are made
+ * from these rows. Backups have all members, and a split changes only the layout.
  *
- *   FIXED or ALTERABLE(name, schema, kind, member of struct meta_spec, more of struct setting)
+ *   FIXED, ALTERABLE or LIMIT(name, schema, kind, member of struct meta_spec, more of its row)
+ *
+ * A LIMIT is alterable, and a restore sets it only after it has written the items.
  *
  * Logs and snapshots have the JSON of the rows, so a new setting goes to the end, with the `level`
- * that introduces it. Other programs have to pass it on: tables.proto, the options of kvsctl, and
- * the lists of both restores. The test grpc_table_settings fails until they do.
+ * that introduces it. tables.proto and the options of kvsctl have to pass it on; the test
+ * grpc_table_settings fails until they do.
  *
- * `partitions` and the indexes have no rows here, because their schemas vary. */
-#ifndef KVS_METADATA_TABLE_SETTINGS_H
-#define KVS_METADATA_TABLE_SETTINGS_H
+ * The layout and the indexes have no rows, because their schemas vary. */
+#ifndef KVS_TABLE_SETTINGS_H
+#define KVS_TABLE_SETTINGS_H
+
+#include <stdint.h>
+
+#define TABLE_LAYOUT         "partitions", "roots"
+#define SPLIT_PARTITIONS_MAX 256u
+
+/* S1: whether a table can have these partitions if it counts as created with `roots`. */
+static inline int table_roots_fit(uint64_t roots, uint64_t partitions)
+{
+    return roots > 0 && partitions % roots == 0 &&
+           (roots == partitions || partitions <= SPLIT_PARTITIONS_MAX);
+}
 
 /* clang-format off */
-#define TABLE_SETTINGS(FIXED, ALTERABLE)                                                           \
+#define TABLE_SETTINGS(FIXED, ALTERABLE, LIMIT)                                                    \
     FIXED(replication_factor, "integer 1..9",                                                      \
           COUNT, replication_factor, .min = 1, .max = META_REPLICA_MAX)                            \
     ALTERABLE(min_in_sync_replicas, "integer 1..",                                                 \
@@ -27,16 +42,16 @@
           PLUGIN, index, .plugin = "btree")                                                        \
     FIXED(compression, "string",                                                                   \
           PLUGIN, compression, .plugin = "lz4")                                                    \
-    ALTERABLE(max_value_bytes, "integer|string",                                                   \
-              COUNT, max_value_bytes, .min = 1, .max = KVS_VALUE_SIZE_MAX,                         \
-              .fallback = KVS_VALUE_SIZE_DEFAULT)                                                  \
-    ALTERABLE(max_items, "integer|string",                                                         \
-              COUNT, max_items, .max = INT64_MAX)                                                  \
-    ALTERABLE(max_bytes, "integer|string",                                                         \
-              COUNT, max_bytes, .max = INT64_MAX)                                                  \
-    ALTERABLE(when_full, "'refuse'|'evict' (evict: remove items that are rarely read to make "     \
-                         "room. Default: refuse)",                                                 \
-              WORD, evicts, WORDS("refuse", "evict"), .level = KVS_LEVEL_RULES)                   \
+    LIMIT(max_value_bytes, "integer|string",                                                       \
+          COUNT, max_value_bytes, .min = 1, .max = KVS_VALUE_SIZE_MAX,                             \
+          .fallback = KVS_VALUE_SIZE_DEFAULT)                                                      \
+    LIMIT(max_items, "integer|string",                                                             \
+          COUNT, max_items, .max = INT64_MAX)                                                      \
+    LIMIT(max_bytes, "integer|string",                                                             \
+          COUNT, max_bytes, .max = INT64_MAX)                                                      \
+    LIMIT(when_full, "'refuse'|'evict' (evict: remove items that are rarely read to make "         \
+                     "room. Default: refuse)",                                                     \
+          WORD, evicts, WORDS("refuse", "evict"), .level = KVS_LEVEL_RULES)                       \
     ALTERABLE(unclean_recovery, "'manual'|'balanced'|'proactive'",                                 \
               WORD, unclean_recovery, WORDS("manual", "balanced", "proactive"))                    \
     ALTERABLE(split_above_bytes, "integer|string (a longer Redis string is kept in pieces once "   \

@@ -1,0 +1,242 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Decides which tables a restore of all tables takes from an archive; see archived.h. It may leave
+ * out a table that did not exist at the moment. If it has to leave out any other, it fails. */
+#include "backup/archived.h"
+
+/* The series of one table in one cluster, among others of that name. */
+struct candidate {
+    const char *table, *cluster;
+    const struct range *best; /* the one that has the moment, or NULL */
+};
+
+static int is_of(const struct range *r, const struct candidate *c)
+{
+    return strcmp(r->series.table, c->table) == 0 && strcmp(r->series.cluster, c->cluster) == 0 &&
+           !range_is_void(r);
+}
+
+/* The last definition of the table in a series. NULL if its file cannot be read, which makes the
+ * callers assume the worst. */
+static const json_t *definition_of(struct archive *a, const struct range *r)
+{
+    char path[STORE_NAME_SIZE];
+    json_t *head = NULL;
+
+    if (archive_get(a->store, series_changes(&r->series, range_end(r) - 1, path), &head, NULL,
+                    NULL) == 0) {
+        (void)json_array_append_new(a->ctl->documents, head);
+    }
+    return json_object_get(head, "table");
+}
+
+/* ---- one table ------------------------------------------------------------------------------- */
+
+enum fate { FATE_RESTORED, FATE_ABSENT, FATE_MISSING };
+
+/* The latest series that has not ended. NULL: the table was deleted. */
+static const struct range *find_live(const struct archive *a, const struct candidate *c)
+{
+    const struct range *live = NULL;
+
+    for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
+        if (is_of(r, c) && !r->has_ended &&
+            (live == NULL || r->until_ms > live->until_ms ||
+             (r->until_ms == live->until_ms && series_is_later(&r->series, &live->series)))) {
+            live = r;
+        }
+    }
+    return live;
+}
+
+/* A split or a gap begins another series, which may have no backup yet. */
+static enum fate fate_at_last(struct archive *a, const struct candidate *c)
+{
+    const struct range *live = find_live(a, c), *best = c->best;
+
+    if (live == NULL || best == NULL) {
+        return live == NULL ? FATE_ABSENT : FATE_MISSING;
+    }
+    if (live == best || range_is_wanted(a, best)) {
+        return FATE_RESTORED;
+    }
+    if (live->series.table_id != best->series.table_id &&
+        !series_precedes(&best->series, &live->series, definition_of(a, live))) {
+        return FATE_MISSING; /* `best` is of a deleted table with the same name */
+    }
+    if (live->until_ms > best->until_ms) {
+        ctl_warn(a->ctl, textf(a->ctl,
+                              "%s has no backup since a split or a gap in the archive, so it lacks "
+                              "its changes after %s",
+                              c->table, moment_text(a->ctl, best->until_ms)));
+    }
+    return FATE_RESTORED;
+}
+
+static enum fate fate_at(struct archive *a, const struct candidate *c, uint64_t at_ms)
+{
+    if (c->best != NULL) {
+        return FATE_RESTORED;
+    }
+    for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
+        if (is_of(r, c) && (at_ms <= r->until_ms || !r->has_ended) &&
+            u_of(definition_of(a, r), "created_at") <= at_ms) {
+            return FATE_MISSING;
+        }
+    }
+    return FATE_ABSENT;
+}
+
+static void note_missing(struct archive *a, const char *table, const char *why)
+{
+    ctl_warn(a->ctl, textf(a->ctl, "%s is left out: %s", table, why));
+    (void)json_object_set_new(a->missing, table, json_null());
+}
+
+static void judge(struct archive *a, const struct candidate *c, uint64_t at_ms, json_t *tables)
+{
+    enum fate fate = at_ms == LATEST ? fate_at_last(a, c) : fate_at(a, c, at_ms);
+    const struct range *r = a->ranges;
+
+    while (r < a->ranges + a->count &&
+           (strcmp(r->series.table, c->table) != 0 || range_is_void(r))) {
+        r++;
+    }
+    if (fate == FATE_RESTORED) {
+        (void)json_array_append_new(tables, json_pack("{s:s}", "name", c->table));
+    } else if (fate == FATE_MISSING) {
+        note_missing(a, c->table,
+                     c->best != NULL ? "it was created again, and has no complete backup yet"
+                                     : ranges_text(a, c->table));
+    } else if (r < a->ranges + a->count) { /* otherwise only its name is left */
+        ctl_warn(a->ctl, textf(a->ctl, "%s is left out: %s", c->table, ranges_text(a, c->table)));
+    }
+}
+
+/* ---- all tables ------------------------------------------------------------------------------ */
+
+/* Whether the archive has this series, or a later one of a table with its name. */
+static int is_accounted_for(const struct archive *a, const struct series *s)
+{
+    for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
+        if (is_of(r, &(struct candidate){s->table, s->cluster, NULL}) && !series_is_later(s, &r->series)) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* Finds the tables that the file of a cluster still promises, but of which no file is left. */
+static void find_lost(struct archive *a, const char *cluster, const json_t *tables)
+{
+    json_t *all = json_object_get(json_object_get(a->progress, cluster), "series"), *progress;
+    const char *name;
+    struct series s;
+
+    json_object_foreach(all, name, progress)
+    {
+        if (has(progress, "ended") || !series_parse(name, &s) || is_accounted_for(a, &s)) {
+            continue;
+        }
+        if (find_in(tables, "name", s.table) == NULL) {
+            note_missing(a, s.table, textf(a->ctl, "'" ARCHIVE_TABLES "/%s' is missing", name));
+        } else {
+            ctl_warn(a->ctl, textf(a->ctl,
+                                  "%s lacks its latest changes: '" ARCHIVE_TABLES "/%s' is missing",
+                                  s.table, name));
+        }
+    }
+}
+
+const json_t *archive_names(struct archive *a)
+{
+    json_t *tables = json_array();
+
+    (void)json_array_append_new(a->ctl->documents, tables);
+    for (size_t i = 0; i < a->count; i++) {
+        if (i == 0 || strcmp(a->ranges[i].series.table, a->ranges[i - 1].series.table) != 0) {
+            (void)json_array_append_new(tables,
+                                        json_pack("{s:s}", "name", a->ranges[i].series.table));
+        }
+    }
+    return tables;
+}
+
+/* Finds the series with the moment for each candidate, and the one cluster that they are of.
+ * *ret_cluster is NULL if no table has the moment. */
+static enum outcome find_all(struct archive *a, struct candidate *all, size_t count, uint64_t at_ms,
+                             const char **ret_cluster)
+{
+    const struct range *first = NULL, *any = NULL;
+
+    for (struct candidate *c = all; c < all + count; c++) {
+        if (range_find(a, c->table, at_ms, &c->best) != DONE) {
+            return a->ctl->outcome;
+        }
+        any = c->best != NULL ? c->best : any;
+        if (c->best == NULL) {
+            continue;
+        }
+        c->cluster = c->best->series.cluster;
+        if (at_ms == LATEST && find_live(a, c) == NULL) {
+            continue;
+        }
+        first = first != NULL ? first : c->best;
+        if (strcmp(first->series.cluster, c->cluster) != 0) {
+            return two_clusters(a, first, c->best);
+        }
+    }
+    first = first != NULL ? first : any;
+    *ret_cluster = first == NULL ? NULL : first->series.cluster;
+    return DONE;
+}
+
+const json_t *whole_tables(struct archive *a, uint64_t at_ms)
+{
+    struct ctl *ctl = a->ctl;
+    const json_t *names = archive_names(a);
+    size_t count = json_array_size(names);
+    struct candidate *all = kvs_arena_alloc(&ctl->arena, (count + 1) * sizeof *all);
+    json_t *tables = json_array();
+    const char *cluster = NULL;
+
+    (void)json_array_append_new(ctl->documents, tables);
+    for (size_t i = 0; i < count; i++) {
+        all[i] = (struct candidate){.table = s_of(json_array_get(names, i), "name")};
+    }
+    if (find_all(a, all, count, at_ms, &cluster) != DONE) {
+        return NULL;
+    }
+    for (struct candidate *c = all; c < all + count; c++) {
+        c->best = c->best != NULL && strcmp(c->cluster, cluster) == 0 ? c->best : NULL;
+        c->cluster = cluster == NULL ? "" : cluster;
+        judge(a, c, at_ms, tables);
+    }
+    if (json_array_size(tables) == 0) {
+        (void)fail(ctl, REFUSED, "%s has no table that can be restored%s%s", a->where,
+                   at_ms == LATEST ? "" : " to ", at_ms == LATEST ? "" : moment_text(ctl, at_ms));
+        return NULL;
+    }
+    find_lost(a, cluster, tables);
+    return tables;
+}
+
+enum outcome whole_conclude(struct archive *a)
+{
+    struct ctl *ctl = a->ctl;
+    const char *names = NULL, *name;
+    json_t *unused;
+
+    json_object_foreach(a->missing, name, unused)
+    {
+        names = names == NULL ? name : textf(ctl, "%s, %s", names, name);
+    }
+    if (names == NULL) {
+        return DONE;
+    }
+    (void)fail(ctl, REFUSED,
+               "the restore is incomplete: %s cannot be restored, unlike the other tables. Look for "
+               "another moment, and restore %s by name:",
+               names, json_object_size(a->missing) == 1 ? "it" : "them");
+    return advise(ctl, "kvsctl archive status %s", quoted(ctl, a->where));
+}
