@@ -118,7 +118,7 @@ struct route *move_route(struct move *m, uint32_t db)
 void move_add_routes(struct move *m, const struct side *s)
 {
     for (size_t i = 0; i < s->database_count; i++) {
-        if (s->databases[i].key_count > 0) {
+        if (database_has_keys(&s->databases[i])) {
             (void)move_route(m, s->databases[i].number);
         }
     }

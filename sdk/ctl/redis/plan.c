@@ -148,17 +148,19 @@ static uint64_t key_count(struct move *m, uint32_t db)
     if (!side_may_have(m->target, db)) {
         return 0;
     }
-    if (m->pattern != NULL) {
-        m->lists_asides = 1;
-        read_names(m, m->target, db, count_names, &count);
-        m->lists_asides = 0;
-        return count;
+    if (m->pattern == NULL) {
+        r = side_ask(m->target, db, "DBSIZE", NULL);
+        if (r.type == '-') {
+            side_refused(m->target, r, "count its keys", NULL);
+        }
+        if (r.number > 0 || !side_has_keys(m->target, db)) {
+            return (uint64_t)r.number;
+        }
     }
-    r = side_ask(m->target, db, "DBSIZE", NULL);
-    if (r.type == '-') {
-        side_refused(m->target, r, "count its keys", NULL);
-    }
-    return (uint64_t)r.number;
+    m->lists_asides = 1;
+    read_names(m, m->target, db, count_names, &count);
+    m->lists_asides = 0;
+    return count;
 }
 
 void plan_add(struct move *m, const struct route *route)
@@ -182,18 +184,19 @@ static void name_kept_databases(struct move *m)
 {
     for (size_t i = 0; !m->has_fixed_routes && i < m->target->database_count; i++) {
         const struct database *d = &m->target->databases[i];
-        int is_kept = d->key_count > 0;
+        int is_kept = database_has_keys(d);
 
         for (size_t r = 0; r < m->route_count; r++) {
             is_kept &= m->routes[r].to != d->number;
         }
         if (is_kept) {
-            move_note(m, NULL,
-                      textf(m->ctl,
-                            "database %" PRIu32 " of %s keeps its %s, because the source has none "
-                            "there. To empty it too, list it with the others in --db",
-                            d->number, m->target->label,
-                            plural(m->ctl, d->key_count, "key", "keys")));
+            move_note(
+                m, NULL,
+                textf(m->ctl,
+                      "database %" PRIu32 " of %s keeps its %s, because the source has none "
+                      "there. To empty it too, list it with the others in --db",
+                      d->number, m->target->label,
+                      d->is_uncounted ? "keys" : plural(m->ctl, d->key_count, "key", "keys")));
         }
     }
 }

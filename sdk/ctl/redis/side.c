@@ -121,6 +121,21 @@ int side_may_have(const struct side *s, uint32_t db)
     return s->kind->may_have(s, db);
 }
 
+int side_has_keys(struct side *s, uint32_t db)
+{
+    char cursor[ID_SIZE] = "0";
+    struct reply r;
+
+    do {
+        struct kvs_slice next;
+
+        r = side_ask(s, db, "SCAN ? COUNT 10", WORDS(kvs_slice_str(cursor)));
+        next = reply_at(r, 0).text;
+        (void)snprintf(cursor, sizeof cursor, "%.*s", (int)next.len, next.ptr);
+    } while (r.type == '*' && reply_at(r, 1).number <= 0 && strcmp(cursor, "0") != 0);
+    return r.type == '*' && reply_at(r, 1).number > 0;
+}
+
 void side_list_databases(struct side *s)
 {
     if (is_fine(s->trouble)) {

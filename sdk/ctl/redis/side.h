@@ -110,9 +110,15 @@ struct database {
     uint32_t number;
     uint64_t key_count;
     uint64_t expiring_count; /* a server: at most so many of them have a deadline */
+    int is_uncounted;        /* a server: it has keys, but does not say how many */
     int acks_early;          /* kvs: it acknowledges writes before they are committed */
     uint32_t slot_ranges;    /* kvs: its number of partitions, if it has slots; otherwise 0 */
 };
+
+static inline int database_has_keys(const struct database *d)
+{
+    return d->key_count > 0 || d->is_uncounted;
+}
 
 /* A partition of a database of kvs. */
 struct place {
@@ -136,6 +142,7 @@ struct side {
     uint32_t selected;
     uint64_t used_us;
     int is_cluster_node, is_other_kvs, may_have_field_deadlines, has_transactions;
+    int counts_keys;    /* its INFO has counted keys, and a scan has found no other databases */
     const char *client; /* CLIENT INFO of the connection that writes; "": unknown; or NULL */
     int is_in_doubt;    /* that was lost during a write, which may still arrive */
     /* kvs. */
@@ -223,6 +230,8 @@ uint64_t side_evictions(struct side *s);
 int64_t side_clock_ms(struct side *s);
 void side_list_databases(struct side *s);
 const struct database *side_database(const struct side *s, uint32_t db); /* or NULL */
+/* Whether a scan finds a key, whatever the side says about their number. */
+int side_has_keys(struct side *s, uint32_t db);
 /* Returns 0 for a database that cannot be read, because it does not exist. */
 int side_may_have(const struct side *s, uint32_t db);
 /* Returns a reply for each command, valid until the next call. Without a failure, ptr is NULL only

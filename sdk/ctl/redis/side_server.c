@@ -5,6 +5,7 @@
 
 #define WHOLE_BYTES_MAX   (64u << 20)
 #define REPLIES_BYTES_MIN (16u << 10)
+#define DATABASES_USUAL   16u
 
 static struct kvs_slice exchange(struct side *s, const struct commands *c)
 {
@@ -133,11 +134,23 @@ static struct kvs_slice run_in_server(struct side *s, uint32_t db, enum run run,
     return run == RUN_READ ? exchange(s, c) : read_values(s, run, c);
 }
 
+/* A server that accepts any SELECT may ignore it, and show the same keys under each number. */
+static uint32_t databases_to_try(struct side *s)
+{
+    if (s->is_other_kvs || select_database(s, INT32_MAX).type != '+') {
+        return DATABASES_MAX;
+    }
+    if (side_has_keys(s, INT32_MAX)) {
+        s->database_limit = 1;
+    }
+    return (uint32_t)least(s->database_limit, DATABASES_USUAL);
+}
+
 /* For users who may not call INFO. */
 static void list_by_trying(struct side *s)
 {
     s->may_have_field_deadlines = side_knows(s, "HPTTL");
-    for (uint32_t db = 0; db < DATABASES_MAX && is_fine(s->trouble); db++) {
+    for (uint32_t db = 0, end = databases_to_try(s); db < end && is_fine(s->trouble); db++) {
         struct reply r = select_database(s, db);
 
         if (reply_says(r, "NOPERM")) {
@@ -150,13 +163,14 @@ static void list_by_trying(struct side *s)
         if (r.type == '-' || r.number > 0) {
             s->databases[s->database_count++] =
                 (struct database){.number = db,
-                                  .key_count = r.type == '-' ? 1 : (uint64_t)r.number,
-                                  .expiring_count = UINT32_MAX};
+                                  .key_count = r.type == '-' ? 0 : (uint64_t)r.number,
+                                  .expiring_count = UINT32_MAX,
+                                  .is_uncounted = r.type == '-'};
         }
     }
 }
 
-static void list_keyspace(struct side *s)
+static void list_counted(struct side *s)
 {
     struct reply r = side_ask(s, DB_PROBE, "INFO keyspace", NULL);
     struct kvs_slice value;
@@ -171,7 +185,7 @@ static void list_keyspace(struct side *s)
         if (has_prefix(name, "db") && s->database_count == DATABASES_MAX) {
             trouble_set(s->trouble, REFUSED, "%s has keys in more than %u databases", s->label,
                         DATABASES_MAX);
-        } else if (has_prefix(name, "db")) {
+        } else if (has_prefix(name, "db") && info_number(value, "keys") > 0) {
             s->databases[s->database_count++] = (struct database){
                 .number = (uint32_t)number_of(kvs_slice(name.ptr + 2, name.len - 2)),
                 .key_count = info_number(value, "keys"),
@@ -180,6 +194,38 @@ static void list_keyspace(struct side *s)
                 info_number(value, "subexpiry") + info_number(value, "keys_with_volatile_items") >
                 0;
         }
+    }
+}
+
+/* Some servers count their keys only on demand, and some proxies not at all. */
+static void list_uncounted(struct side *s)
+{
+    size_t counted = s->database_count;
+
+    for (uint32_t db = 0, end = databases_to_try(s);
+         db < end && s->database_count < DATABASES_MAX && is_fine(s->trouble); db++) {
+        if (side_database(s, db) != NULL) {
+            continue;
+        }
+        if (db != s->selected && select_database(s, db).type != '+') {
+            break;
+        }
+        if (side_has_keys(s, db)) {
+            s->databases[s->database_count++] =
+                (struct database){.number = db, .expiring_count = UINT32_MAX, .is_uncounted = 1};
+        }
+    }
+    s->counts_keys = counted > 0 && counted == s->database_count;
+    if (counted < s->database_count) {
+        s->may_have_field_deadlines = side_knows(s, "HPTTL");
+    }
+}
+
+static void list_keyspace(struct side *s)
+{
+    list_counted(s);
+    if (!s->counts_keys && !s->is_other_kvs) {
+        list_uncounted(s);
     }
 }
 

@@ -32,6 +32,10 @@ struct writer {
     struct kvs_buf ends; /* of struct key_end */
     size_t batch_members;
     struct commands part; /* one key of the batch, or a piece under the name `aside` */
+    /* As names of members, with their database in front: the streams that lack a pending entry.
+     * That is a loss only if it is their last copy: they may have changed while they were read. */
+    json_t *unclaimed;
+    struct kvs_buf unclaimed_name;
     /* The current key. */
     struct key key;
     struct commands draft; /* what was not sent yet, under its own name */
@@ -42,6 +46,47 @@ struct writer {
     uint64_t length; /* members so far, or bytes of a string in pieces */
     struct kvs_buf group;
 };
+
+/* ---- pending entries that are lost ----------------------------------------------------------- */
+
+static void set_unclaimed(struct writer *w, const struct key *key, int is_unclaimed)
+{
+    struct kvs_buf *b = &w->unclaimed_name;
+
+    if (!is_unclaimed && json_object_size(w->unclaimed) == 0) {
+        return;
+    }
+    kvs_buf_clear(b);
+    kvs_buf_append(b, &key->db, sizeof key->db);
+    kvs_buf_append(b, key->name.ptr, key->name.len);
+    (void)(is_unclaimed ? json_object_setn_new_nocheck(w->unclaimed, b->ptr, b->len, json_null())
+                        : json_object_deln(w->unclaimed, b->ptr, b->len));
+}
+
+static void tell_unclaimed(struct writer *w)
+{
+    struct move *m = w->move;
+
+    for (void *at = json_object_iter(w->unclaimed); at != NULL && is_fine(&m->trouble);
+         at = json_object_iter_next(w->unclaimed, at)) {
+        struct key key = {.name = kvs_slice(json_object_iter_key(at) + sizeof key.db,
+                                            json_object_iter_key_len(at) - sizeof key.db)};
+
+        memcpy(&key.db, json_object_iter_key(at), sizeof key.db);
+        if (m->follower != NULL) {
+            move_note(m, &key,
+                      "has a pending entry that was deleted from the stream. Unless it is "
+                      "acknowledged before the switch, the copy will not have it");
+        } else {
+            move_warn(m, &key,
+                      "has a pending entry that was deleted from the stream, and is no longer "
+                      "pending in the copy");
+        }
+    }
+    if (m->follower == NULL) {
+        (void)json_object_clear(w->unclaimed);
+    }
+}
 
 /* ---- batches --------------------------------------------------------------------------------- */
 
@@ -68,9 +113,7 @@ static void judge(struct writer *w, struct reply command, struct reply reply, in
 
     if (reply.type != '-') {
         if (kvs_slice_eq_str(name, "XCLAIM")) {
-            move_warn(w->move, &key,
-                      "has a pending entry that was deleted from the stream, and is no longer "
-                      "pending in the copy");
+            set_unclaimed(w, &key, 1);
         } else if (kvs_slice_eq_str(name, "EXISTS")) {
             reply.text = kvs_slice_str("its first part was evicted or deleted");
             side_refused(w->side, reply, "keep", &key);
@@ -157,6 +200,7 @@ static void send_batch(struct writer *w)
 void writer_flush(struct sink *s)
 {
     send_batch((struct writer *)s);
+    tell_unclaimed((struct writer *)s);
 }
 
 /* ---- drafts ---------------------------------------------------------------------------------- */
@@ -348,6 +392,7 @@ static void on_begin(struct sink *s, const struct key *key)
 
     writer_prepare(s);
     use_database(w, key->db);
+    set_unclaimed(w, key, 0);
     w->key = *key;
     w->length = 0;
     if (key->kind != KIND_STRING && key->kind != KIND_LIBRARY) {
@@ -456,6 +501,7 @@ static void on_lose(struct sink *s, enum loss loss)
     struct writer *w = (struct writer *)s;
 
     drop_key(w);
+    set_unclaimed(w, &w->key, 0);
     if (loss != LOSS_COUNT) {
         commands_add(&w->draft, w->side->kind->delete_form, &w->key.name);
     }
@@ -493,8 +539,9 @@ static int on_end(struct sink *s)
 
 static void each_buffer(struct writer *w, void (*apply)(struct kvs_buf *b))
 {
-    struct kvs_buf *const all[] = {&w->batch.bytes, &w->ends,    &w->part.bytes, &w->draft.bytes,
-                                   &w->aside,       &w->members, &w->group};
+    struct kvs_buf *const all[] = {&w->batch.bytes, &w->ends,          &w->part.bytes,
+                                   &w->draft.bytes, &w->aside,         &w->members,
+                                   &w->group,       &w->unclaimed_name};
 
     for (size_t i = 0; i < KVS_ARRAY_COUNT(all); i++) {
         apply(all[i]);
@@ -505,8 +552,10 @@ struct sink *writer_new(struct move *m)
 {
     struct writer *w = kvs_arena_calloc(&m->ctl->arena, sizeof *w);
 
-    *w =
-        (struct writer){.sink = {on_begin, on_part, on_lose, on_end}, .move = m, .side = m->target};
+    *w = (struct writer){.sink = {on_begin, on_part, on_lose, on_end},
+                         .move = m,
+                         .side = m->target,
+                         .unclaimed = json_object()};
     each_buffer(w, buf_begin);
     return &w->sink;
 }
@@ -514,4 +563,5 @@ struct sink *writer_new(struct move *m)
 void writer_free(struct sink *s)
 {
     each_buffer((struct writer *)s, kvs_buf_fini);
+    json_decref(((struct writer *)s)->unclaimed);
 }

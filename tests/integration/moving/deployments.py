@@ -12,6 +12,7 @@ import subprocess
 import sys
 import tempfile
 
+from relays import relay
 from world import WORK, Kvs, Redis, check, connect, everything, reserve, same, until
 
 
@@ -278,6 +279,53 @@ def streams():
         kvs.ctl("copy", redis.url, "--replace", status=1, says="--lose groups")
 
 
+def pending_entries_that_are_not_lost() -> None:
+    """They were delivered after the entries of the stream were read, or are acknowledged before the switch."""
+    redis = Redis()
+
+    def deliver(count: int) -> None:
+        redis.c.pipeline([*[("XADD", "s", "*", "a", 1)] * count, ("XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">")])
+
+    redis.c("XGROUP", "CREATE", "s", "g", 0, "MKSTREAM")
+    deliver(1001)
+    with relay(redis.port, rb"XINFO\r\n\$6\r\nSTREAM", 1, lambda _: deliver(2000)) as port:
+        copy = Following(f"redis://127.0.0.1:{port}").wait_for("following")
+        check("pending" not in copy.said(), copy.said())
+        first = redis.c("XRANGE", "s", "-", "+", "COUNT", 1)[0][0]
+        redis.c("XDEL", "s", first)
+        copy.wait_for("before the switch")
+        redis.c("XACK", "s", "g", first)
+        copy.switch()
+    check("warning" not in copy.said(), copy.said())
+    redis.c("XTRIM", "s", "MAXLEN", 2)
+    copy = Following(redis.url, "--replace").wait_for("following")
+    copy.switch()
+    check("no longer pending" in copy.said(), copy.said())
+
+
+def keys_are_not_counted() -> None:
+    """INFO and DBSIZE say 0, as Kvrocks and Pika do. Kvrocks also accepts any SELECT, and ignores it."""
+
+    def uncounted(data: bytes) -> bytes:
+        return data.replace(b":keys=5", b":keys=0").replace(b"*1\r\n$6\r\nDBSIZE", b"*2\r\n$6\r\nEXISTS\r\n$1\r\n-")
+
+    def one_database(data: bytes) -> bytes:
+        return re.sub(rb"SELECT\r\n\$\d+\r\n\d+", b"SELECT\r\n$1\r\n0", uncounted(data))
+
+    redis = Redis()
+    for db in 3, 0:
+        redis.c("SELECT", db)
+        fill(redis.c, 5)
+    for rewrite, count in (one_database, 5), (uncounted, 10):
+        with relay(redis.port, b"SCAN", 0, lambda _: None, rewrite=rewrite) as port:
+            url = f"redis://127.0.0.1:{port}"
+            kvs.ctl("verify", url, status=8)
+            kvs.ctl("copy", url, "--replace")
+            kvs.ctl("verify", url)
+            check(len(everything(kvs, [0, 1, 3])) == count, f"the copy has {everything(kvs, [0, 1, 3])}")
+            kvs.ctl("copy", "--to", url, status=1, says="has 5 keys")
+
+
 def wrong_servers():
     redis = Redis()
     redis.c("CONFIG", "SET", "maxclients", 1)
@@ -293,7 +341,8 @@ def wrong_servers():
 
 kvs = Kvs()
 for case in (full_source, source_evicts_at_the_switch, full_target, idle_timeouts, outages, kvs_is_down, readers_and_losses, early_enter, replicas, failover, other_databases,
-             database_appears, deleted_table, table_deleted_while_it_is_read, cluster_node, whole_cluster, streams, wrong_servers):
+             database_appears, deleted_table, table_deleted_while_it_is_read, cluster_node, whole_cluster, streams,
+             pending_entries_that_are_not_lost, keys_are_not_counted, wrong_servers):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         kvs.c("FLUSHALL")
         case()

@@ -25,8 +25,9 @@ class Delay:
 
 
 @contextlib.contextmanager
-def relay(port, pattern, number, act, is_needed=True):
+def relay(port, pattern, number, act, is_needed=True, rewrite=lambda data: data):
     """Yields a port that leads to `port`. `act` gets the matching request with that number (0: each) before the server does.
+    `rewrite` may change the bytes of requests and responses.
     At the end, it waits until the server has executed all requests that were not held back."""
     listener, seen, busy = socket.create_server(("127.0.0.1", 0)), [], []
 
@@ -40,7 +41,7 @@ def relay(port, pattern, number, act, is_needed=True):
                         act.hold(source, sink, data, responses)
                         return
                 with contextlib.suppress(OSError):
-                    sink.sendall(data)
+                    sink.sendall(rewrite(data))
         with contextlib.suppress(OSError):
             sink.shutdown(socket.SHUT_WR)
 
