@@ -18,6 +18,7 @@
 #define FIRST_EPOCH                                                                                \
     "first_epoch?: integer 1..4000000000 (for restores: new versions have at least this epoch, "   \
     "and follow all that any cluster has issued so far)"
+#define ROOTS "roots?: integer 1.. (for restores: it counts as split from so many partitions)"
 #define FLOWS                                                                                      \
     "memory_bytes?: integer, lag?: integer, reads_per_second?: integer, writes_per_second?: "      \
     "integer, read_p50_ms?: number, read_p99_ms?: number, write_p50_ms?: number, write_p99_ms?: "  \
@@ -31,9 +32,7 @@
 
 const struct kvs_schema METADATA_SCHEMAS[] = {
     {"Object", "object"},
-    {"TableSpec",
-     "{partitions?: " SPEC ", " FIRST_EPOCH ", roots?: integer 1.. (for restores: the table counts "
-                                            "as split from this number of partitions)}"},
+    {"TableSpec", "{partitions?: " SPEC ", " FIRST_EPOCH ", " ROOTS "}"},
     {"TablePatch",
      "{" ALTERABLE ", add_indexes?: " INDEXES
      ", drop_indexes?: [string], replication_factor?: integer 1..9 (A job adds or "
