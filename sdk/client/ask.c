@@ -70,6 +70,7 @@ static void make_request(struct call *call, const struct kvs_ask *ask, const cha
 
     call->verb = record_text(rec, kvs_slice_str(verb));
     call->path = record_text(rec, kvs_slice_str(ask->path));
+    dots_avoid(call);
     call->server = ask->server == NULL ? NULL : record_text(rec, kvs_slice_str(ask->server));
     call->flags |=
         kvs_path_has_items(kvs_slice(ask->path, strcspn(ask->path, "?"))) ? CALL_ITEMS : 0;

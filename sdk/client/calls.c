@@ -517,7 +517,9 @@ void call_ended(struct call *call)
         follow_want(c);
     }
     tell(call, again);
-    if (again == RETRY_END) {
+    if (dots_fall_back(call)) {
+        rest(call, CALL_PAUSED, now);
+    } else if (again == RETRY_END) {
         conclude(call, rc);
     } else {
         rest(call, CALL_PAUSED, now + (uint64_t)again);
@@ -538,6 +540,15 @@ void call_choose_again(struct call *call)
     }
     call->asked = NULL;
     rest(call, CALL_PAUSED, 0);
+}
+
+void call_extend(struct call *call, uint64_t pause_ms)
+{
+    call->retry.deadline_ms += pause_ms;
+    if ((call->state == CALL_FLYING || call->state == CALL_QUEUED) &&
+        call->try_due_ns <= wire_now_ns()) {
+        call_choose_again(call);
+    }
 }
 
 /* ---- all calls ------------------------------------------------------------------------------- */

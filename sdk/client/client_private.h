@@ -141,6 +141,7 @@ struct call {
 
     /* The request. Its strings are in the arena of the record. */
     const char *verb, *path;
+    const char *older_path; /* for servers that refuse `path`, see dots.c; or NULL */
     struct kvs_slice body;
     /* sent_headers: those of this attempt over HTTP/1.1, followed by `headers`. */
     struct curl_slist *headers, *sent_headers;
@@ -215,6 +216,9 @@ void call_start(struct call *call, int rc);
 /* Makes the call a long poll. Servers may wait for this time, in addition to the timeout of the
  * call. */
 void call_wait(struct call *call, uint64_t wait_ms, int32_t still);
+/* Gives a call the time back for which the program has not waited for it. An attempt that has run
+ * out of time meanwhile is repeated, without blaming its server. */
+void call_extend(struct call *call, uint64_t pause_ms);
 void call_cancel(struct call *call); /* ends it with KVS_ECANCELED */
 /* Gives up the attempt, or its place in the queue for a connection, and begins another at once. */
 void call_choose_again(struct call *call);
@@ -238,6 +242,13 @@ struct waiter {
 };
 void waiter_done(void *arg, struct kvs_result *take_result);
 int waiter_wait(struct kvs_client *c, int rc, struct waiter *w, struct kvs_result **ret_result);
+
+/* ---- dots.c ---------------------------------------------------------------------------------- */
+
+/* Moves a key that a proxy could resolve from call->path to its query. */
+void dots_avoid(struct call *call);
+/* Called after an attempt. Returns 1 if the server is too old for that, and the key is back. */
+int dots_fall_back(struct call *call);
 
 /* ---- state.c --------------------------------------------------------------------------------- */
 

@@ -129,6 +129,7 @@ void item_over_http(struct call *call)
         return;
     }
     item_path(call, op);
+    dots_avoid(call);
     if (op->kind != KVS_OP_GET || op->wait_ms > 0) {
         condition(call, op);
     }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * Lists, queries and changes, page by page; see kvs/client.h. As soon as an iterator has received a
- * page, it requests the next one, so that the servers work while the caller processes the items. */
+ * page, it requests the next one, so that the servers work while the caller processes the items.
+ * That may take any time, so it does not count towards the timeout of the request. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -133,7 +134,7 @@ int kvs_page_start(struct kvs_client *c, const char *table, const struct kvs_que
 struct page {
     struct kvs_result *result;
     struct call *call; /* valid until the result has arrived */
-    int is_unwanted;
+    int is_unwanted, is_repeated;
 };
 
 struct kvs_iter {
@@ -147,6 +148,7 @@ struct kvs_iter {
     struct kvs_result *now, *failed;
     size_t at;           /* index in now->items */
     struct page *coming; /* the next page, or NULL */
+    uint64_t left_ms;    /* when the caller last stopped waiting for that */
 };
 
 static void page_done(void *arg, struct kvs_result *take_result)
@@ -247,17 +249,48 @@ static int set_from(struct kvs_iter *it, const char *cursor)
     return it->from.failed ? KVS_ENOMEM : 0;
 }
 
+/* Called when the caller begins to wait for the next page. Its request may have run out of time
+ * already, if the program has made other calls. A watch may be polled all the time, and must still
+ * notice an outage, so only its long pauses are excused. */
+static int resume(struct kvs_iter *it)
+{
+    uint64_t pause_ms = wire_now_ms() - it->left_ms;
+    struct page *p = it->coming;
+    int rc;
+
+    if (p->result == NULL) {
+        if (!it->of_changes || pause_ms >= p->call->try_timeout_ms) {
+            call_extend(p->call, pause_ms);
+        }
+        return 0;
+    }
+    rc = p->result->code;
+    if (p->is_repeated || (rc != KVS_ETIMEDOUT && rc != KVS_EUNREACHABLE && rc != KVS_EBUSY)) {
+        return 0;
+    }
+    kvs_result_free(p->result);
+    free(p);
+    rc = ask(it);
+    if (rc == 0) {
+        it->coming->is_repeated = 1;
+    }
+    return rc;
+}
+
 /* Waits for the next page, and makes it the current one. If the request has failed, `failed` gets
  * the result. If the page does not arrive in time, nothing changes. */
 static int turn_page(struct kvs_iter *it, uint64_t until_ms)
 {
-    int rc = it->coming != NULL ? 0 : ask(it);
     struct kvs_result *r;
+    int rc;
 
+    process_check_fork(it->client);
+    rc = it->coming != NULL ? resume(it) : ask(it);
     while (rc == 0 && it->coming->result == NULL) {
         uint64_t now = wire_now_ms(), left = until_ms > now ? until_ms - now : 0;
 
         if (left == 0) {
+            it->left_ms = now;
             return 0;
         }
         client_turn(it->client, left > INT32_MAX ? -1 : (int)left);
@@ -281,6 +314,7 @@ static int turn_page(struct kvs_iter *it, uint64_t until_ms)
     kvs_result_free(it->now);
     it->now = r;
     it->at = 0;
+    it->left_ms = wire_now_ms();
     /* If this request fails, the page is requested again when it is needed. */
     if (r->next != NULL && r->item_count > 0 && ask(it) == 0) {
         client_turn(it->client, 0);

@@ -10,7 +10,8 @@
 #define NAME_OF(name, ...) #name,
 #define NOTHING(...)
 
-static const char *const SETTINGS[] = {TABLE_LAYOUT, TABLE_SETTINGS(NAME_OF, NAME_OF, NOTHING) NULL};
+static const char *const SETTINGS[] = {TABLE_LAYOUT,
+                                       TABLE_SETTINGS(NAME_OF, NAME_OF, NOTHING) NULL};
 static const char *const LIMITS[] = {TABLE_SETTINGS(NOTHING, NOTHING, NAME_OF) NULL};
 static const char *const ALL[] = {TABLE_LAYOUT, TABLE_SETTINGS(NAME_OF, NAME_OF, NAME_OF) NULL};
 

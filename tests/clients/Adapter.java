@@ -208,6 +208,8 @@ final class Adapter {
                         old -> old.map(item -> item.text() + call.text(1)), call.more());
             case "list":
                 return table.list(call.text(0), call.more()).stream().map(Item::key).toList();
+            case "slow_list":
+                return slowList(table, call.number(0));
             case "query":
                 return table.query(call.text(0), call.more()).stream().map(Item::key).toList();
             case "batch":
@@ -234,6 +236,17 @@ final class Adapter {
             default:
                 throw new IllegalArgumentException(call.name);
         }
+    }
+
+    private static List<String> slowList(Table table, long pauseMs) {
+        List<String> keys = new ArrayList<>();
+        for (Item item : table.list("")) {
+            keys.add(item.key());
+            if (keys.size() == 1) {
+                new CompletableFuture<>().completeOnTimeout(0, pauseMs, TimeUnit.MILLISECONDS).join();
+            }
+        }
+        return keys;
     }
 
     private static Object runBatch(Batch batch, Call call) {

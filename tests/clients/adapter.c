@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * Makes the suite's calls with libkvs-client: see README.md. */
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -255,6 +256,7 @@ static json_t *list(struct kvs_client *c, const json_t *words, int by_index)
     }
     while ((rc = kvs_iter_next(it, &item)) == 0 && item != NULL) {
         (void)json_array_append_new(keys, json_stringn(item->key.ptr, item->key.len));
+        (void)poll(NULL, 0, json_array_size(keys) == 1 ? (int)json_integer_value(more) : 0);
     }
     if (rc != 0) {
         json_decref(keys);
@@ -538,7 +540,7 @@ static json_t *run(struct kvs_client *c, const json_t *words)
             return CALLS[i].run(c, words);
         }
     }
-    if (strcmp(name, "list") == 0 || strcmp(name, "query") == 0) {
+    if (strcmp(name, "list") == 0 || strcmp(name, "slow_list") == 0 || strcmp(name, "query") == 0) {
         return list(c, words, *name == 'q');
     }
     if (strcmp(name, "batch") == 0 || strcmp(name, "atomic") == 0) {

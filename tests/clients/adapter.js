@@ -97,6 +97,14 @@ class Calls {
     return this.client.request(...operands);
   }
 
+  async slow_list([pauseMs]) {
+    const keys = [];
+    for await (const item of this.table.list()) {
+      if (keys.push(item.key) === 1) await sleep(pauseMs);
+    }
+    return keys;
+  }
+
   async create_table([name]) {
     const table = await this.client.createTable(name, { ifAbsent: true });
     return table.name === name;

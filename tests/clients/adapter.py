@@ -111,6 +111,13 @@ class Calls:
     async def request(self, *args: Any) -> Any:
         return await finished(self.client.request(*args))
 
+    async def slow_list(self, pause_ms: int) -> list[Any]:
+        items = self.table.list()
+        first = await anext(items) if IS_ASYNC else next(items)
+        await asyncio.sleep(pause_ms / 1000)
+        rest = [i async for i in items] if IS_ASYNC else list(items)
+        return [item.key for item in (first, *rest)]
+
     async def create_table(self, name: str) -> bool:
         table = await finished(self.client.create_table(name, if_absent=True))
         return table["name"] == name

@@ -65,10 +65,11 @@ static enum fate fate_at_last(struct archive *a, const struct candidate *c)
         return FATE_MISSING; /* `best` is of a deleted table with the same name */
     }
     if (live->until_ms > best->until_ms) {
-        ctl_warn(a->ctl, textf(a->ctl,
-                              "%s has no backup since a split or a gap in the archive, so it lacks "
-                              "its changes after %s",
-                              c->table, moment_text(a->ctl, best->until_ms)));
+        ctl_warn(a->ctl,
+                 textf(a->ctl,
+                       "%s has no backup since a split or a gap in the archive, so it lacks "
+                       "its changes after %s",
+                       c->table, moment_text(a->ctl, best->until_ms)));
     }
     return FATE_RESTORED;
 }
@@ -119,7 +120,8 @@ static void judge(struct archive *a, const struct candidate *c, uint64_t at_ms, 
 static int is_accounted_for(const struct archive *a, const struct series *s)
 {
     for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
-        if (is_of(r, &(struct candidate){s->table, s->cluster, NULL}) && !series_is_later(s, &r->series)) {
+        if (is_of(r, &(struct candidate){s->table, s->cluster, NULL}) &&
+            !series_is_later(s, &r->series)) {
             return 1;
         }
     }
@@ -141,9 +143,10 @@ static void find_lost(struct archive *a, const char *cluster, const json_t *tabl
         if (find_in(tables, "name", s.table) == NULL) {
             note_missing(a, s.table, textf(a->ctl, "'" ARCHIVE_TABLES "/%s' is missing", name));
         } else {
-            ctl_warn(a->ctl, textf(a->ctl,
-                                  "%s lacks its latest changes: '" ARCHIVE_TABLES "/%s' is missing",
-                                  s.table, name));
+            ctl_warn(a->ctl,
+                     textf(a->ctl,
+                           "%s lacks its latest changes: '" ARCHIVE_TABLES "/%s' is missing",
+                           s.table, name));
         }
     }
 }
@@ -234,9 +237,10 @@ enum outcome whole_conclude(struct archive *a)
     if (names == NULL) {
         return DONE;
     }
-    (void)fail(ctl, REFUSED,
-               "the restore is incomplete: %s cannot be restored, unlike the other tables. Look for "
-               "another moment, and restore %s by name:",
-               names, json_object_size(a->missing) == 1 ? "it" : "them");
+    (void)fail(
+        ctl, REFUSED,
+        "the restore is incomplete: %s cannot be restored, unlike the other tables. Look for "
+        "another moment, and restore %s by name:",
+        names, json_object_size(a->missing) == 1 ? "it" : "them");
     return advise(ctl, "kvsctl archive status %s", quoted(ctl, a->where));
 }

@@ -18,7 +18,7 @@ export class FetchTransport implements Transport {
     const target = new URL(url + path);
     if (target.pathname !== path.split('?', 1)[0]) {
       throw new InvalidRequest(
-        "browsers cannot request the keys '.' and '..': use batch()",
+        "browsers cannot request the keys '.' and '..' from servers before 0.7: use batch()",
       );
     }
     const controller = new AbortController();

@@ -12,6 +12,24 @@ export const LONG_POLL_MAX = 30_000;
 const ITEM_PATH =
   /^\/v1\/(?:tables\/([^/]+)\/(?:items|indexes|batch|backup|changes)\b|restore\b)/;
 
+/** An item whose key has the segment "." or "..": what precedes the key, the
+ * key, and a query. */
+const DOT_KEY =
+  /^(\/v1\/tables\/[^/?]+\/items\/)((?:[^/?]*%(?:2f|5c))?(?:\.|%2e){1,2}(?:%(?:2f|5c)[^/?]*)?)(?:\?(.*))?$/i;
+
+/** Returns a path without a key that proxies could resolve, and if that is
+ * another one, the path for older servers. See "Keys in paths" in
+ * protocol.md. */
+function avoidDots(path: string): [string, string?] {
+  const [, items, key, given = ''] = DOT_KEY.exec(path) ?? [];
+  if (key === undefined) return [path];
+  const value = key.replace(/[+&]/g, encodeURIComponent);
+  const query = `&${given}`.includes('&partition_key=')
+    ? given
+    : `${given}${given && '&'}partition_key=${value}`;
+  return [`${items}-?${query}&real_key=${value}`, `${items}${key}?${query}`];
+}
+
 /** Reads a successful response, and throws if it is invalid. For a batch, it
  * may return the failure of an operation, which then decides whether to
  * retry. */
@@ -44,12 +62,15 @@ export class Request {
   /** An attempt, or an earlier call with the same key, may have been
    * applied. */
   doubt: boolean;
+  path: string;
+  private olderPath?: string;
 
   constructor(
     readonly verb: string,
-    readonly path: string,
+    path: string,
     readonly options: RequestOptions = {},
   ) {
+    [this.path, this.olderPath] = avoidDots(path);
     const match = ITEM_PATH.exec(path);
     this.table = match ? (match[1] ?? '') : undefined;
     this.isWrite = verb !== 'GET' && verb !== 'HEAD';
@@ -65,6 +86,15 @@ export class Request {
   get mayBeAbandoned(): boolean {
     const { routingKey, wait } = this.options;
     return this.repeatable && routingKey !== undefined && !wait;
+  }
+
+  /** Returns true if the server is too old for the path, which is then
+   * changed. */
+  fallBack(reply: Reply): boolean {
+    if (!this.olderPath || reply.code !== 'unknown_parameter') return false;
+    this.path = this.olderPath;
+    this.olderPath = undefined;
+    return true;
   }
 
   /** Returns the path of an attempt for which the server may wait `ms`. */

@@ -127,6 +127,7 @@ export class Session {
       const reply = await this.attempt(call);
       const verdict = this.examine(call, reply);
       if (verdict.ok) return reply;
+      if (request.fallBack(verdict)) continue;
       if (verdict.status >= 500) refusal = verdict.problem.detail;
       if (reply.status === 0 && refusal) {
         reply.problem.detail += `. Before that: ${refusal}`;

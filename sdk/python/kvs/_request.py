@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import json
 import re
-from typing import Any, Callable, Optional
+from typing import Any, Callable, Optional, Tuple
 from urllib.parse import quote
 
 from ._errors import InvalidRequest
@@ -16,6 +16,12 @@ LONG_POLL_MAX = 30.0
 
 _ITEM_PATH = re.compile(
     r"/v1/(tables/([^/]+)/(items|indexes|batch|backup|changes)\b|restore\b)"
+)
+# An item whose key has the segment "." or "..": what precedes the key, the key, a query.
+_DOT_KEY = re.compile(
+    r"(/v1/tables/[^/?]+/items/)"
+    r"((?:[^/?]*%(?:2f|5c))?(?:\.|%2e){1,2}(?:%(?:2f|5c)[^/?]*)?)(?:\?(.*))?",
+    re.IGNORECASE,
 )
 
 Parser = Callable[[Reply], Optional[Reply]]
@@ -57,7 +63,7 @@ class Request:
         match = _ITEM_PATH.match(path)
         self.table = (match[2] or "") if match else None
         self.verb = verb
-        self.path = path
+        self.path, self._older_path = _avoid_dots(path)
         self.routing_key = routing_key
         self.body = body
         self.is_write = verb not in ("GET", "HEAD")
@@ -81,6 +87,13 @@ class Request:
         """Whether an attempt may be given up for one at a new leader."""
         return self.repeatable and self.routing_key is not None and not self.wait
 
+    def fall_back(self, reply: Reply) -> bool:
+        """Returns True if the server is too old for the path, which is then changed."""
+        if self._older_path is None or reply.code != "unknown_parameter":
+            return False
+        self.path, self._older_path = self._older_path, None
+        return True
+
     def add_header(self, name: str, value: Optional[str]) -> None:
         if value is not None:
             self._headers += format_header(name, value)
@@ -99,6 +112,19 @@ class Request:
             f"{self._headers}{headers}\r\n"
         )
         return head.encode("ascii") + (self.body or b"")
+
+
+def _avoid_dots(path: str) -> Tuple[str, Optional[str]]:
+    """Returns a path without a key that proxies could resolve, and if that is another
+    one, the path for older servers. See "Keys in paths" in protocol.md."""
+    match = _DOT_KEY.fullmatch(path)
+    if not match:
+        return path, None
+    items, key, query = match.groups("")
+    value = key.replace("+", "%2B").replace("&", "%26")
+    if "&partition_key=" not in f"&{query}":
+        query += f"{'&' if query else ''}partition_key={value}"
+    return f"{items}-?{query}&real_key={value}", f"{items}{key}?{query}"
 
 
 def format_header(name: str, value: str) -> str:

@@ -127,6 +127,8 @@ class Session:
             verdict = self._examine(request, server, reply)
             if verdict.ok:
                 return reply
+            if request.fall_back(verdict):
+                continue
             if verdict.status >= 500:
                 refusal = verdict.problem.get("detail")
             elif reply.status == 0 and refusal:

@@ -161,7 +161,8 @@ enum {
     PUT_INDEX,
     PUT_IDEMPOTENCY_KEY,
     PUT_CONTENT_TYPE,
-    PUT_MAP_VERSION
+    PUT_MAP_VERSION,
+    PUT_REAL_KEY
 };
 /* The choices of `format` and `order`; those of `read` are READ_COMMITTED and so on. */
 enum item_format { FORMAT_RAW, FORMAT_ENVELOPE };
@@ -183,7 +184,8 @@ enum {
     GET_IF_NONE_MATCH,
     GET_MAP_VERSION,
     GET_IF_MATCH,
-    GET_WAIT
+    GET_WAIT,
+    GET_REAL_KEY
 };
 enum {
     DEL_TABLE,
@@ -192,7 +194,8 @@ enum {
     DEL_ACKS,
     DEL_IF_MATCH,
     DEL_IDEMPOTENCY_KEY,
-    DEL_MAP_VERSION
+    DEL_MAP_VERSION,
+    DEL_REAL_KEY
 };
 enum {
     LIST_TABLE,

@@ -34,6 +34,23 @@ static struct write *write_new(struct storage *s, struct kvs_request *req, uint3
     return w;
 }
 
+/* Moves `real_key` to the place of the key, so that idempotency keys and other servers see the same
+ * request as with the key in the path. Returns 0 if the request was refused. */
+static int take_real_key(struct storage *s, struct kvs_request *req, uint32_t key,
+                         uint32_t real_key)
+{
+    if (!kvs_arg_given(req, real_key)) {
+        return 1;
+    }
+    if (!kvs_slice_eq_str(kvs_arg(req, key), "-")) {
+        answer_malformed(s, req, "with `real_key`, the path must have - in place of the key");
+        return 0;
+    }
+    req->args[key] = req->args[real_key];
+    req->args[real_key] = (struct kvs_arg){0};
+    return 1;
+}
+
 /* ---- conditions ------------------------------------------------------------------------------ */
 
 /* Evaluates If-Match. The engine compares the item with a single version, so a list of versions is
@@ -318,7 +335,7 @@ void items_put(void *self, struct kvs_request *req)
     struct write *w;
     int rc;
 
-    if (t == NULL) {
+    if (t == NULL || !take_real_key(s, req, PUT_KEY, PUT_REAL_KEY)) {
         return;
     }
     none_match = kvs_arg(req, PUT_IF_NONE_MATCH);
@@ -358,7 +375,7 @@ void items_delete(void *self, struct kvs_request *req)
     const struct table *t = route_table_early(s, req, DEL_MAP_VERSION);
     struct write *w;
 
-    if (t == NULL) {
+    if (t == NULL || !take_real_key(s, req, DEL_KEY, DEL_REAL_KEY)) {
         return;
     }
     w = write_new(s, req, WRITE_DELETE);
@@ -542,7 +559,7 @@ void items_get(void *self, struct kvs_request *req)
     const struct table *t = route_table_early(s, req, GET_MAP_VERSION);
     struct wait *w;
 
-    if (t == NULL) {
+    if (t == NULL || !take_real_key(s, req, GET_KEY, GET_REAL_KEY)) {
         return;
     }
     if (req->args[GET_WAIT].u > 0) {

@@ -14,6 +14,10 @@
 #define KEY                                                                                        \
     KVS_PATH("key", BYTES, .min = 1, .max = KVS_KEY_SIZE_MAX,                                      \
              .help = "key of the item, percent-encoded; any bytes")
+#define REAL_KEY_PARAM                                                                             \
+    KVS_QUERY("real_key", BYTES, .min = 1, .max = KVS_KEY_SIZE_MAX,                                \
+              .help = "the key, if the path has - in its place; for keys such as .., which "       \
+                      "proxies and browsers would resolve")
 #define PARTITION_KEY(help_)                                                                       \
     KVS_QUERY("partition_key", BYTES, .min = 1, .max = KVS_KEY_SIZE_MAX, .help = (help_))
 #define ITEM_PARTITION_KEY       PARTITION_KEY("selects the partition; default: the key itself")
@@ -81,6 +85,7 @@ static const struct kvs_param PUT_PARAMS[] = {
     KVS_HEADER("Content-Type", STR, .min = 0, .max = KVS_CONTENT_TYPE_SIZE_MAX,
                .help = "stored with the value and returned with it"),
     MAP_VERSION,
+    REAL_KEY_PARAM,
 };
 
 static const struct kvs_param GET_PARAMS[] = {
@@ -101,10 +106,18 @@ static const struct kvs_param GET_PARAMS[] = {
     KVS_QUERY("wait", DURATION, .flags = KVS_PARAM_WAIT, .max = 300000,
               .help = "how long to wait until the item exists; with If-None-Match, until it "
                       "changes or is deleted"),
+    REAL_KEY_PARAM,
 };
 
 static const struct kvs_param DELETE_PARAMS[] = {
-    TABLE, KEY, ITEM_PARTITION_KEY, ACKS_PARAM, IF_MATCH_PARAM, IDEMPOTENCY_PARAM, MAP_VERSION,
+    TABLE,
+    KEY,
+    ITEM_PARTITION_KEY,
+    ACKS_PARAM,
+    IF_MATCH_PARAM,
+    IDEMPOTENCY_PARAM,
+    MAP_VERSION,
+    REAL_KEY_PARAM,
 };
 
 static const struct kvs_param LIST_PARAMS[] = {

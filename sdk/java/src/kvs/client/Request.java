@@ -16,6 +16,10 @@ final class Request {
 
     private static final Pattern ITEM_PATH = Pattern.compile(
             "/v1/(?:tables/([^/]+)/(?:items|indexes|batch|backup|changes)\\b|restore\\b)");
+    // An item whose key has the segment "." or "..": what precedes the key, the key, and a query.
+    private static final Pattern DOT_KEY = Pattern.compile("(/v1/tables/[^/?]+/items/)"
+                    + "((?:[^/?]*%(?:2f|5c))?(?:\\.|%2e){1,2}(?:%(?:2f|5c)[^/?]*)?)(?:\\?(.*))?",
+            Pattern.CASE_INSENSITIVE);
 
     final String verb;
     final boolean isWrite;
@@ -33,7 +37,8 @@ final class Request {
      */
     UnaryOperator<Reply> parser = UnaryOperator.identity();
 
-    private final String path;
+    private String path;
+    private String olderPath; // for servers that refuse the path; or null
     private final StringBuilder headers = new StringBuilder();
     private byte[] body = {};
 
@@ -43,6 +48,32 @@ final class Request {
         isWrite = !verb.equals("GET") && !verb.equals("HEAD");
         Matcher items = ITEM_PATH.matcher(path);
         table = items.lookingAt() ? Objects.requireNonNullElse(items.group(1), "") : null;
+        avoidDots();
+    }
+
+    /** Moves a key that proxies could resolve to the query. See "Keys in paths" in protocol.md. */
+    private void avoidDots() {
+        Matcher item = DOT_KEY.matcher(path);
+        if (!item.matches()) {
+            return;
+        }
+        String value = item.group(2).replace("+", "%2B").replace("&", "%26");
+        String query = Objects.requireNonNullElse(item.group(3), "");
+        if (!("&" + query).contains("&partition_key=")) {
+            query += (query.isEmpty() ? "" : "&") + "partition_key=" + value;
+        }
+        olderPath = item.group(1) + item.group(2) + "?" + query;
+        path = item.group(1) + "-?" + query + "&real_key=" + value;
+    }
+
+    /** Returns true if the server is too old for the path, which is then changed. */
+    boolean fallBack(Reply reply) {
+        if (olderPath == null || !reply.code().equals("unknown_parameter")) {
+            return false;
+        }
+        path = olderPath;
+        olderPath = null;
+        return true;
     }
 
     /** Returns a header line, or "" if the value is null. */

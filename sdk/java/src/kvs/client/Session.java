@@ -90,6 +90,9 @@ final class Session {
             if (verdict.isSuccess() || request.doubt && !request.isRepeatable()) {
                 return reply;
             }
+            if (request.fallBack(verdict)) {
+                continue;
+            }
             if (verdict.status >= 500) {
                 refusal = verdict.problem.get("detail");
             } else if (reply.status == 0 && refusal != null) {
