@@ -118,6 +118,9 @@ tls:
 spread: ScheduleAnyway
 # With DoNotSchedule: the number of zones that machines can be added in. Pods wait for these instead of sharing a zone.
 zones: 1
+# The same for machines. 0: what the servers already have, or 3. Argo CD always renders that as 3, so set it there if the
+# cluster has fewer machines.
+machines: 0
 
 networkPolicy:
   enabled: true

@@ -24,7 +24,7 @@ CHANGES: dict[str, object] = {
     **dict.fromkeys(["commonLabels", "podLabels", "podAnnotations", "annotations", "nodeSelector"], {"$": "set"}),
     "tolerations": [{"key": "$", "operator": "Exists"}],
     "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "$"}]}},
-    "type": "LoadBalancer", "pullPolicy": "Always", "pullSecrets": ["$"], "spread": "DoNotSchedule", "zones": 3,
+    "type": "LoadBalancer", "pullPolicy": "Always", "pullSecrets": ["$"], "spread": "DoNotSchedule", "zones": 3, "machines": 2,
     "replicas": 5, "cpu": "1500m", "memory": "3Gi", "disk": "64Gi", "resources": {"limits": {"cpu": 2}},
     "settings": {"node": {"log": {"level": "warn"}}}, "awsRole": "arn:$", "join": True, "enabled": True,
     "tokens": [f"shop writer {'0' * 64} - *"], "clients": [],
@@ -102,6 +102,14 @@ def names_without_cluster() -> None:
     check(storage("eu", "--set=nameOverride=kvs") != storage("us", "--set=nameOverride=kvs"), "two new releases share their servers")
 
 
+def machines_without_cluster() -> None:
+    """Argo CD cannot see on how few machines a release runs."""
+    for machines, wanted in (0, "3"), (1, "1"), (2, "2"):
+        text = kube.run("helm", "template", "kvs", CHART, f"--set=spread=DoNotSchedule,machines={machines}")
+        found = re.findall(r"kubernetes.io/hostname\n.*\n.*\n *minDomains: (\d+)", text)
+        check(found == [wanted] * 2, f"with machines={machines}, servers wait for {found}")
+
+
 def released_chart() -> None:
     """Its releases keep their names, volumes and resources."""
     def kept() -> object:
@@ -126,5 +134,6 @@ advice_works()
 shrinking()
 any_name()
 names_without_cluster()
+machines_without_cluster()
 each_value()
 print("upgrades: as expected")

@@ -14,6 +14,7 @@ terminationGracePeriodSeconds: 120 # enough for preStop and node.shutdown_timeou
 {{- range ((((lookup "apps/v1" "StatefulSet" .root.Release.Namespace .full).spec).template).spec).topologySpreadConstraints }}
 {{- if and (eq .topologyKey "kubernetes.io/hostname") (eq .whenUnsatisfiable "DoNotSchedule") }}{{ $machines = .minDomains | default 1 }}{{ end }}
 {{- end }}
+{{- $machines = int (default $machines .root.Values.machines) }}
 topologySpreadConstraints:
   {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
   - topologyKey: {{ . }}
