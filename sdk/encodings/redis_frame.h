@@ -37,6 +37,13 @@
  *   question  u8 of enum audience; sized command
  *   answer    sized command; sized replies, each after the u32 number of its database and sized
  *
+ * Abridged outputs. Storage remembers the output of a frame that has written, in case the transport
+ * repeats it. With an ADDED_ABRIDGING, a repetition gets less than the first attempt: the reads at
+ * the end count as not executed, and a NOTE_HOLES names the replies of other reads that are left
+ * out. The transport runs those again.
+ *
+ *   hole  the members of struct hole, as varints
+ *
  * Input that does not begin with a zero byte is plain: commands as arrays or lines, which are
  * executed as one unit. Its output is only their replies, in RESP2. */
 #ifndef REDIS_FRAME_H
@@ -106,7 +113,8 @@ enum addition_kind {
     ADDED_NAMES = 4, /* u32 number of the database; the prefix of all tables */
     ADDED_ANY_SLOT =
         5, /* no body: its units may use all keys of the partition, as plain input may */
-    ADDED_ANSWERS = 16, /* u32 number of the database; answers. Without it, a unit must not ask */
+    ADDED_ABRIDGING = 6, /* no body: the transport can fill holes */
+    ADDED_ANSWERS = 16,  /* u32 number of the database; answers. Without it, a unit must not ask */
 };
 
 enum tracking_flag { TRACKS_READS = 1, TRACKS_NO_LOOP = 2 };
@@ -163,6 +171,7 @@ enum note_kind {
     NOTE_ERROR = 17, /* for statistics: the sized name of a command; the beginning of its error */
     NOTE_RESET = 18, /* the statistics start anew */
     NOTE_CROSS_SLOT = 19, /* the name of a command with which a unit has left its slot */
+    NOTE_HOLES = 20,      /* in their order. If there is such a note, it is the first */
 };
 
 /* Appends the beginning of a frame without additions. Its commands follow. */
@@ -206,6 +215,36 @@ static inline int note_next(struct kvs_reader *notes, enum note_kind *ret_kind,
     *ret_kind = (enum note_kind)kvs_read_u8(notes);
     *ret_body = kvs_read_sized(notes);
     return !notes->failed;
+}
+
+struct hole {
+    uint64_t at, len;    /* in the replies of the first attempt */
+    uint64_t slot;       /* of its keys */
+    uint64_t is_element; /* of the reply to an MGET */
+    /* Its command, or the key of the element. It begins so far before the end of the frame. */
+    uint64_t source_back, source_len;
+};
+
+static inline void hole_put(struct kvs_buf *b, struct hole h)
+{
+    kvs_buf_varint(b, h.at);
+    kvs_buf_varint(b, h.len);
+    kvs_buf_varint(b, h.slot);
+    kvs_buf_varint(b, h.is_element);
+    kvs_buf_varint(b, h.source_back);
+    kvs_buf_varint(b, h.source_len);
+}
+
+/* Returns 0 at the end. */
+static inline int hole_next(struct kvs_reader *holes, struct hole *ret)
+{
+    ret->at = kvs_read_varint(holes);
+    ret->len = kvs_read_varint(holes);
+    ret->slot = kvs_read_varint(holes);
+    ret->is_element = kvs_read_varint(holes);
+    ret->source_back = kvs_read_varint(holes);
+    ret->source_len = kvs_read_varint(holes);
+    return !holes->failed;
 }
 
 struct event {

@@ -253,6 +253,8 @@ def main() -> None:
             plugins(old, folder)
             for former in halfway.SERVERS if has_redis(old) else []:
                 halfway.replay(NEW, commit, {former: old})
+            if os.path.exists(old[0] + "/plugins/transport/resp/storage/numbers.c"):  # it repeats commands
+                subprocess.run([sys.executable, "-B", NEW[0] + "/tests/integration/redis/faults/replies.py", *NEW, *old], check=True)
             if os.path.exists(old[1] + "/bin/kvsctl"):  # the first release has no clusters
                 cluster = Cluster(folder)
                 try:

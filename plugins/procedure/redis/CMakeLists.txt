@@ -8,7 +8,7 @@ target_include_directories(redis-protocol PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(redis-protocol PUBLIC kvs::sdk kvs-encodings PRIVATE kvs-flags)
 
 kvs_plugin(KIND procedure NAME redis
-  SOURCES redis.c frames.c pipeline.c unit.c failure.c memory.c call.c store/cleaner.c store/mend.c store/collection.c store/string.c store/types.c store/values.c
+  SOURCES redis.c abridge.c frames.c pipeline.c unit.c failure.c memory.c call.c store/cleaner.c store/mend.c store/collection.c store/string.c store/types.c store/values.c
     store/waiters.c store/walk.c store/topics.c store/lines.c store/block.c store/packer.c store/sort.c store/spread.c store/popcount.c store/removals.c
     commands/algebra.c commands/bits.c commands/blocking.c commands/channels.c commands/glob.c commands/messages.c
     commands/hashes.c commands/keys.c commands/lists.c commands/ranges.c commands/scan.c commands/server.c

@@ -105,6 +105,9 @@ static void additions_read(struct request *r, struct kvs_slice additions)
             r->names = body.rest;
         } else if (kind == ADDED_ANY_SLOT) {
             r->bound = bound_of_tools(r->txn);
+        } else if (kind == ADDED_ABRIDGING && KVS_HAS(r->txn, abridged)) {
+            r->abridgement.into = r->txn->abridged;
+            buf_init(&r->abridgement.reads, r->db);
         } else if (kind == ADDED_ANSWERS) {
             r->database = kvs_read_u32(&body);
             r->answers = body.rest;
@@ -142,6 +145,12 @@ static int run_frame(struct request *r, struct kvs_slice input)
     }
     rc = in.failed || format < FRAME_FORMAT ? KVS_EINVAL : run_commands(r, &commands);
     request_end(r, rc);
+    if (r->abridgement.into != NULL) {
+        if (rc == 0 && !r->out.buf->failed) {
+            abridge_output(r, in.rest, commands);
+        }
+        kvs_buf_fini(&r->abridgement.reads);
+    }
     kvs_buf_append(r->out.buf, r->notes.ptr, r->notes.len);
     kvs_buf_u32(r->out.buf, (uint32_t)r->notes.len);
     kvs_buf_u32(r->out.buf, (uint32_t)(in.rest.len - commands.len));

@@ -124,6 +124,9 @@ static void execute(struct request *r, const struct taken *t, const struct kvs_s
         r->command = c.command;
         call_execute(&c);
         error_note(r, at);
+        if (r->abridgement.into != NULL && is_alone) {
+            abridge_command(&c, t->bytes, at);
+        }
     }
 }
 
@@ -348,7 +351,11 @@ static int units_run(struct request *r, struct kvs_slice *commands, size_t outpu
             is_sound(r)) {
             preview(r, rest);
         }
-        switch (unit_end(r)) {
+        (void)unit_end(r);
+        if (r->abridgement.into != NULL) {
+            abridge_unit(r, commands->ptr, commands->len == len);
+        }
+        switch (r->unit.outcome) {
         case UNIT_CANCELED:
             return form == FORM_MALFORMED ? KVS_EINVAL : KVS_ECANCELED;
         case UNIT_NEEDS:

@@ -6,8 +6,9 @@
 
 struct savepoint savepoint_of(const struct request *r)
 {
-    return (struct savepoint){r->out.buf->len,     r->notes.len,        r->effects.len,
-                              r->db->library_uses, r->db->stream_block, r->db->credit_bytes};
+    return (struct savepoint){r->out.buf->len,          r->notes.len,        r->effects.len,
+                              r->abridgement.reads.len, r->db->library_uses, r->db->stream_block,
+                              r->db->credit_bytes};
 }
 
 static void savepoint_restore(struct request *r, const struct savepoint *to)
@@ -16,6 +17,7 @@ static void savepoint_restore(struct request *r, const struct savepoint *to)
     r->out.is_over = 0;
     r->notes.len = to->notes_len;
     r->effects.len = to->effects_len;
+    r->abridgement.reads.len = to->reads_len;
     r->db->stream_block = to->stream_block;
     r->db->credit_bytes = to->credit_bytes;
     libraries_unload(r->db, to->library_uses);

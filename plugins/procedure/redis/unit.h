@@ -66,7 +66,7 @@ struct budget {
 
 /* To where a drop goes back. */
 struct savepoint {
-    size_t output_len, notes_len, effects_len;
+    size_t output_len, notes_len, effects_len, reads_len;
     uint64_t library_uses, stream_block, credit_bytes; /* of struct database */
 };
 
@@ -83,6 +83,7 @@ struct unit {
     uint32_t slot_plus_one;         /* 0: it has used no key yet */
     uint32_t removes_at_once;
     uint32_t has_written;
+    uint32_t is_read;   /* it is one command that could as well run again; see abridge.c */
     uint32_t only_adds; /* all its writes so far were those of commands that add data */
     uint32_t is_series; /* it has several commands only so that they share a draft or a head */
 };

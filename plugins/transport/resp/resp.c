@@ -176,6 +176,7 @@ static void stop_on_loop(void *arg)
     drain_on_loop(hub);
     rounds_stop(hub);
     lines_sweep(hub);
+    receipts_stop(hub);
 }
 
 /* ---- the plugin ------------------------------------------------------------------------------ */
@@ -332,7 +333,8 @@ static uint32_t open_count(void *self)
 {
     struct resp *r = self;
 
-    return (uint32_t)atomic_load_explicit(&r->conn_count, memory_order_relaxed);
+    return (uint32_t)atomic_load_explicit(&r->conn_count, memory_order_relaxed) +
+           atomic_load_explicit(&r->receipt_count, memory_order_relaxed);
 }
 
 static uint32_t listing_count(void *self)

@@ -49,7 +49,8 @@
  *   1.5  kvs/levels.h. host->clock_zero_ms. `salvage_remains` of persistence plugins, `mend` of
  *        procedures. kvs_credential_remove. `flags` of codecs. `streams` of services.
  *        host->memory_max. KVS_REQUEST_TIMED and _SAME_ARGS. KVS_UPKEEP_AT_LEISURE.
- *        kvs_request.sequence and .forward_arg, kvs_txn.repeated_after_ns and .advise_split. */
+ *        kvs_request.sequence and .forward_arg, kvs_txn.repeated_after_ns and .advise_split.
+ *   1.6  kvs_txn.abridged. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 

@@ -83,7 +83,10 @@ struct kvs_timed_operations {
 /* With this in kvs_request.sequence, a transport may repeat a procedures.run whose outcome is
  * unknown: the call takes effect once, and each attempt gets its response. The transport keeps the
  * struct, the arguments and the body until an attempt has succeeded or it gives up. If one fails,
- * the outcome stays unknown, whatever its problem says. */
+ * the outcome stays unknown, whatever its problem says.
+ *
+ * Responses take memory until a later call brings a floor above their numbers, so a transport that
+ * becomes idle should send one more. While they fill their share of it, calls get a 429. */
 struct kvs_sequence {
     /* Set by the transport. `sender` is random, and its numbers rise from 1. The floor is the
      * lowest one that it has open for this partition: no call below that will run any more. */

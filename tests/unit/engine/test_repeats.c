@@ -6,11 +6,12 @@
 #include "replica_logs.h"
 #include "transaction.h"
 
-#define SENDERS      3u
-#define JOBS         300u
-#define ATTEMPTS     3000u
-#define OPEN_MAX     4u /* jobs of a sender */
-#define LONG_TIME_MS 700000u
+#define SENDERS       3u
+#define JOBS          300u
+#define ATTEMPTS      3000u
+#define OPEN_MAX      4u /* jobs of a sender */
+#define LONG_TIME_MS  700000u
+#define SMALL_PADDING 1100u /* floors get records of their own */
 
 /* A call of a client. The last sender uses idempotency keys instead of numbers. */
 struct job {
@@ -44,7 +45,7 @@ static int take(void *state, struct kvs_txn *txn, struct kvs_slice input, struct
     (void)err;
     run_count++;
     assert_false(txn->peek(txn, input, &item));
-    if (padding == 0 && dice(3) == 0) {
+    if (padding <= SMALL_PADDING && dice(3) == 0) {
         kvs_buf_append_str(output, "nothing");
         return 0;
     }
@@ -54,7 +55,7 @@ static int take(void *state, struct kvs_txn *txn, struct kvs_slice input, struct
         return KVS_ENOSPC;
     }
     if (padding > 0) {
-        memset(kvs_buf_reserve(output, padding), ' ', padding);
+        memset(kvs_buf_reserve(output, padding), 0, padding);
         output->len += padding;
     }
     return 0;
@@ -130,7 +131,7 @@ static int deliver(struct attempt *a)
         assert_true(may_forget || a->job->state != JOB_OPEN);
         refused_late_count++;
         a->job->state = a->job->state == JOB_OPEN ? JOB_GIVEN_UP : a->job->state;
-    } else if (known == CALL_IS_RECALLED || partition_run(p, &a->call) == 0) {
+    } else if (known == CALL_IS_RECALLED || (known == 0 && partition_run(p, &a->call) == 0)) {
         (void)partition_answer(p, &a->call);
     }
     return known;
@@ -290,10 +291,16 @@ static void test_repeats__any_schedule__each_call_runs_once(void **state)
     for (uint32_t seed = 1; seed <= 60; seed++) {
         clients_begin(seed);
         may_forget = seed % 3 == 0;
+        padding = seed % 2 == 0 ? SMALL_PADDING : 0;
         for (uint32_t i = 0; i < 2500; i++) {
             step();
         }
         heal();
+        for (uint32_t i = 0; i < NODES; i++) {
+            if (!in_sync[i]) { /* the journal of a leader that was rebuilt may begin too late */
+                build_anew(i, run_round);
+            }
+        }
         for (uint32_t i = 0; i < attempt_count; i++) {
             if (!attempts[i].is_sent) {
                 (void)deliver(&attempts[i]);
@@ -304,6 +311,7 @@ static void test_repeats__any_schedule__each_call_runs_once(void **state)
         check_told();
         clients_end();
     }
+    padding = 0;
     /* Otherwise the schedules have covered too little. */
     assert_true(recalled_count > 1000);
     assert_true(refused_late_count > 300);
@@ -345,6 +353,57 @@ static void test_repeats__responses_that_have_arrived__take_no_memory(void **sta
     }
     jobs[9].state = JOB_OPEN;
     assert_int_equal(deliver(attempt_new(&jobs[9])), CALL_IS_FORGOTTEN);
+    padding = 0;
+    clients_end();
+}
+
+/* A call that writes nothing brings the floor, as the receipt of an idle sender does. */
+static void test_repeats__floor_of_a_call_without_writes__frees_all_replicas(void **state)
+{
+    struct procedure_call receipt = {.number = {.sender = 1, .number = 2, .floor = 2}};
+
+    (void)state;
+    clients_begin(1);
+    padding = 100000;
+    assert_int_equal(deliver(attempt_new(job_new(0))), 0);
+    commit_all();
+    assert_int_equal(partition_recall(nodes[leader].p, &receipt), 0);
+    commit_all();
+    heal();
+    for (uint32_t i = 0; i < NODES; i++) {
+        assert_true(memory_of(i) < padding);
+    }
+    padding = 0;
+    clients_end();
+}
+
+/* Nothing is forgotten for lack of room. But no call waits for a sender that has gone silent. */
+static void test_repeats__responses_beyond_their_share__make_calls_wait(void **state)
+{
+    struct account *account;
+    struct attempt *a;
+
+    (void)state;
+    clients_begin(1);
+    account = w.conf.account;
+    atomic_store(&account->limit, 32u << 20);
+    padding = 1000000;
+    do {
+        a = attempt_new(job_new(0));
+        a->is_heard = 0;
+        assert_true(job_count < 10);
+        commit_all();
+    } while (deliver(a) == 0);
+    assert_true(account_is_full_of_replies(account));
+    assert_int_equal(deliver(attempt_new(job_new(1))), CALL_IS_CROWDED);
+    assert_int_equal(deliver(attempt_new(&jobs[0])), CALL_IS_RECALLED);
+    assert_int_equal(deliver(attempt_new(job_new(SENDERS - 1))), 0); /* it has a key */
+    commit_all();
+    (void)partition_expire(nodes[leader].p, world_now(&w), UINT32_MAX);
+    (void)kvs_mock_run(w.mock, 3000);
+    assert_int_equal(deliver(attempt_new(&jobs[job_count - 2])), 0);
+    commit_all();
+    atomic_store(&account->limit, 0);
     padding = 0;
     clients_end();
 }
@@ -391,6 +450,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_repeats__any_schedule__each_call_runs_once),
         cmocka_unit_test(test_repeats__responses_that_have_arrived__take_no_memory),
+        cmocka_unit_test(test_repeats__floor_of_a_call_without_writes__frees_all_replicas),
+        cmocka_unit_test(test_repeats__responses_beyond_their_share__make_calls_wait),
         cmocka_unit_test(test_repeats__response_too_large__is_not_kept),
         cmocka_unit_test(test_repeats__senders_that_are_gone__take_limited_memory),
     };

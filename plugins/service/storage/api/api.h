@@ -99,6 +99,7 @@ struct procedure_call;
 int repeats_prepare(struct storage *s, struct kvs_request *req, const struct table *t,
                     uint32_t partition, struct procedure_call *call);
 void answer_forgotten(struct storage *s, struct kvs_request *req); /* for CALL_IS_FORGOTTEN */
+void answer_crowded(struct storage *s, struct kvs_request *req);   /* for CALL_IS_CROWDED */
 
 /* ---- cursor.c -------------------------------------------------------------------------------- */
 

@@ -195,7 +195,7 @@ static void on_ran(struct procedure_call *engine, struct partition *p, int rc)
     }
 }
 
-/* Returns 1 if the call must not run, because an earlier attempt has. */
+/* Returns 1 if the call must not run: an earlier attempt has, or it could not be remembered. */
 static int call_recall(struct call *c, struct partition *p)
 {
     struct route *r = &c->wait.route;
@@ -205,8 +205,8 @@ static int call_recall(struct call *c, struct partition *p)
         return 0;
     }
     admit_end(r->svc, &c->ticket);
-    if (rc == CALL_IS_FORGOTTEN) {
-        answer_forgotten(r->svc, r->req);
+    if (rc == CALL_IS_FORGOTTEN || rc == CALL_IS_CROWDED) {
+        (rc == CALL_IS_CROWDED ? answer_crowded : answer_forgotten)(r->svc, r->req);
         return 1;
     }
     rc = rc == CALL_IS_RECALLED ? partition_answer(p, &c->engine) : rc;

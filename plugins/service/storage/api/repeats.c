@@ -137,3 +137,12 @@ void answer_forgotten(struct storage *s, struct kvs_request *req)
                KVS_PROCEDURE_KEPT_MAX >> 20);
     kvs_complete(s->host, req);
 }
+
+void answer_crowded(struct storage *s, struct kvs_request *req)
+{
+    kvs_postpone(req, 429, "too_many", 20,
+                 "the replies of writes that are on their way to clients fill their share of the "
+                 "memory on server '%s': nothing was written. Try again, or raise memory_limit",
+                 s->host->node_id);
+    kvs_complete(s->host, req);
+}

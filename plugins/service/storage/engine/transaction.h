@@ -59,6 +59,7 @@ struct procedure_call {
 #define CALL_IS_RECALLED    3
 #define CALL_IS_FORGOTTEN   4
 #define CALL_IS_OUTDATED    5
+#define CALL_IS_CROWDED     6
 
 static inline int call_may_recur(const struct procedure_call *call)
 {
@@ -71,7 +72,8 @@ int partition_defer(struct partition *p, struct kvs_task *task);
 /* Looks for an earlier attempt of a call that may recur. It must precede partition_run in the same
  * round, and any refusal. Returns 0 if there was none, or it has had no effect. CALL_IS_RECALLED:
  * the call has the results of that attempt, for partition_answer. CALL_IS_FORGOTTEN: it must not
- * run, but they were not kept. Or KVS_EREUSED, or KVS_ENOMEM for the results. */
+ * run, but they were not kept. CALL_IS_CROWDED: there was none, but there is no room to remember
+ * its response now. Or KVS_EREUSED, or KVS_ENOMEM for the results. */
 int partition_recall(struct partition *p, struct procedure_call *call);
 /* Runs the procedure. If this returns 0, call partition_answer in the same round of the loop,
  * unless nothing was written and the response is not needed. Otherwise nothing was written; the

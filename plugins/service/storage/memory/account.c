@@ -101,6 +101,7 @@ void account_post(struct account *a, struct holding *posted, struct holding now)
 
     sum_change(&a->all, posted->all, now.all);
     sum_change(&a->remembered, posted->remembered, now.remembered);
+    sum_change(&a->replies, posted->replies, now.replies);
     sum_change(&a->leaving, posted->leaving, now.leaving);
     sum_change(&a->cached, posted->cached, now.cached);
     sum_change(&a->incoming, posted->incoming, now.incoming);
@@ -185,6 +186,11 @@ void account_release(struct account *a, uint64_t bytes)
 }
 
 /* ---- questions ------------------------------------------------------------------------------- */
+
+int account_is_full_of_replies(const struct account *a)
+{
+    return sum_read(&a->replies) > marks_of(account_limit(a), 0).replies;
+}
 
 static enum verdict judge_write(const struct balance *b, uint64_t size)
 {

@@ -30,6 +30,7 @@ struct holding {
     uint64_t all;
     /* Parts of `all`: */
     uint64_t remembered;
+    uint64_t replies;  /* to numbered calls; they are not forgotten at will */
     uint64_t leaving;  /* it is freed once the log is committed */
     uint64_t cached;   /* evictions can free it */
     uint64_t incoming; /* the same, but only when its replica has caught up */
@@ -39,6 +40,7 @@ struct holding {
 struct account {
     _Atomic uint64_t limit, container;                           /* see marks_of */
     _Atomic uint64_t all, remembered, leaving, cached, incoming; /* the sums of struct holding */
+    _Atomic uint64_t replies;                                    /* the same */
     _Atomic uint64_t procedures; /* the last result of count_procedures */
     _Atomic uint64_t grown;      /* towards the next marks.step */
     /* Work in progress: running calls, and batches on their way to the disk. */
@@ -82,6 +84,9 @@ enum verdict {
 };
 
 enum verdict account_ask(struct account *a, enum purpose why, uint64_t size);
+
+/* Whether the responses to numbered calls exceed their share. */
+int account_is_full_of_replies(const struct account *a);
 
 /* Whether there are caches, and so much can be reserved at the latest when they have given way. */
 int account_can_free(const struct account *a, uint64_t bytes);

@@ -144,6 +144,8 @@ struct hub {
     struct layout layouts[DATABASES_MAX + 1]; /* the last one is that of the channels */
     uint64_t sender, last_frame;              /* for numbers.c, like the next */
     struct open_calls open_by_partition[OPEN_BUCKETS];
+    LIST_HEAD(, receipt) receipts, receipts_by_partition[OPEN_BUCKETS];
+    struct kvs_timer *receipt_timer; /* runs while there are some */
     struct stats stats;
     char scratch[READ_SIZE];
     uint32_t logged[NAMES_LOGGED]; /* checksums of the names of commands that were logged */
@@ -170,6 +172,7 @@ struct resp {
     struct stats uncounted; /* the sums at CONFIG RESETSTAT; any loop writes them */
     struct kvs_metric_ref *connections, *executed, *unknown, *repeated, *cross_slot;
     _Atomic uint32_t endpoint_count, is_draining, monitor_count;
+    _Atomic uint32_t receipt_count; /* that loops still owe; a server that stops waits for them */
     _Atomic uint32_t listing_count; /* tasks on their way between loops */
     _Atomic uint32_t search_count;  /* those that look for connections, which must not move then */
     _Atomic uint64_t conn_count, blocked_count, last_id, buffer_bytes;

@@ -129,6 +129,7 @@ void job_pipeline(struct conn *c, size_t len, uint32_t flags, uint32_t partition
         (void)commands_begin(c, &JOB_PIPELINE, kind, flags, partition,
                              kind == FRAME_MIXED ? kvs_buf_slice(&c->multi->watches)
                                                  : kvs_slice(NULL, 0));
+        abridging_add(c->job->call, flags);
     }
     c->job->call->frame.failed |= c->multi->watches.failed | c->job->rows.failed;
     job_send(c, kvs_slice(c->in.ptr + c->in_at, len), flags);

@@ -18,6 +18,7 @@
 #define NEEDS_FACTS (1u << 31) /* in addition to the flags of commands: one is INFO or CONFIG */
 #define IS_MIXED    (1u << 30) /* and: they need a FRAME_MIXED */
 #define NEEDS_NAMES (1u << 28) /* and: one of them is CONFIG */
+#define HAS_READ    (1u << 27) /* and: one of them reads, or may do nothing else */
 #define MAY_PUBLISH (1u << 29) /* and: one of them is PUBLISH, or may run a script */
 
 /* ---- pump.c, moves.c ------------------------------------------------------------------------- */
@@ -61,10 +62,20 @@ static inline const struct command *command_at(const struct conn *c, size_t at,
 static inline uint32_t flags_of(const struct command *command)
 {
     int may_publish = command_is(command, FREES) && (command->flags & (NO_SCRIPT | CHANNELS)) != 0;
+    int reads =
+        !command_is(command, FREES) || command_is(command, KEY_OPTIONS) || command->id == CMD_getex;
 
-    return command->flags |
+    return command->flags | (reads ? HAS_READ : 0) |
            (command->id == CMD_info || command->id == CMD_config ? NEEDS_FACTS : 0) |
            (command->id == CMD_config ? NEEDS_NAMES : 0) | (may_publish ? MAY_PUBLISH : 0);
+}
+
+/* Lets the leader leave the replies of reads out of what it remembers of a pipeline. */
+static inline void abridging_add(struct call *call, uint32_t flags)
+{
+    if ((flags & HAS_READ) != 0 && (flags & FREES) != 0 && !is_plain(call->conn)) {
+        frame_add(call, ADDED_ABRIDGING, kvs_slice("", 0), kvs_slice("", 0));
+    }
 }
 
 /* ---- jobs.c ---------------------------------------------------------------------------------- */

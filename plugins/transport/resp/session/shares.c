@@ -186,6 +186,7 @@ void share_begin(struct share *s)
     call->may_write = (s->flags & FREES) | call->needs_all;
     tracking_add(call->conn, call, 0);
     need_add(call->conn, call, (s->flags & ASKS) != 0, (s->flags & MAY_PUBLISH) != 0);
+    abridging_add(call, s->flags);
     s->commands_at = call->frame.len;
     s->is_due = 1;
 }

@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "../../../service/cut_off.h"
+#include "kvs/procedure.h"
 #include "storage.h"
 
 #define PAUSE_MS       20u
@@ -56,7 +57,7 @@ struct call *call_for_line(struct hub *hub, struct line *line, struct kvs_slice 
     return call;
 }
 
-static struct kvs_slice authorization_of(const struct call *call)
+struct kvs_slice call_authorization(const struct call *call)
 {
     return kvs_buf_slice(call->conn != NULL ? &call->conn->authorization : &call->authorization);
 }
@@ -68,6 +69,7 @@ static void call_free(struct call *call)
 
     call->hub->paused_count -= call->timer != NULL;
     kvs_timer_end(host, &call->timer);
+    receipt_owe(call, KVS_PROCEDURE_KEPT_MAX); /* if it is given up on its way */
     number_end(call);
     kvs_buf_fini(&call->frame);
     kvs_buf_fini(&call->authorization);
@@ -103,8 +105,8 @@ static int is_unwanted(const struct call *call)
 {
     const struct conn *c = call->conn;
 
-    return call->may_write && (c->has_ended || c->state == CONN_DEAD) && !call->has_created &&
-           call->database != CHANNELS_DB;
+    return call->may_write && c != NULL && (c->has_ended || c->state == CONN_DEAD) &&
+           !call->has_created && call->database != CHANNELS_DB;
 }
 
 void call_doubt(struct call *call)
@@ -193,7 +195,7 @@ static struct kvs_slice no_header(struct kvs_request *req, const char *name, uin
 
 static struct kvs_slice header_of(struct kvs_request *req, const char *name, uint32_t nth)
 {
-    struct kvs_slice authorization = authorization_of((struct call *)req);
+    struct kvs_slice authorization = call_authorization((struct call *)req);
 
     return nth == 0 && authorization.len > 0 && strcmp(name, "Authorization") == 0
                ? authorization
@@ -223,7 +225,7 @@ static int request_route(struct call *call, const char *method)
     req->size = sizeof *req;
     req->loop = call->hub->loop;
     req->method_name = method;
-    req->header = authorization_of(call).len > 0 ? header_of : no_header;
+    req->header = call_authorization(call).len > 0 ? header_of : no_header;
     req->param = params_read;
     req->done = on_response;
     req->transport = "resp";
@@ -380,8 +382,8 @@ static void error_text(const struct call *call, int was_creating, const struct k
     }
     if (call->status == 401) {
         (void)snprintf(text, ERROR_SIZE, NOT_AUTHORIZED "%s%.400s",
-                       authorization_of(call).len > 0 ? " " : "",
-                       authorization_of(call).len > 0 ? p->detail : "");
+                       call_authorization(call).len > 0 ? " " : "",
+                       call_authorization(call).len > 0 ? p->detail : "");
     } else if (was_creating && call->status == 403) {
         (void)snprintf(
             text, ERROR_SIZE,
@@ -415,6 +417,7 @@ static void on_doubt(struct call *call, const struct kvs_problem_seen *p)
         send_later(call);
         return;
     }
+    receipt_owe(call, KVS_PROCEDURE_KEPT_MAX);
     number_end(call);
     call->status = 504;
     (void)snprintf(text, sizeof text, "ERR outcome unknown: %.400s", p->detail);
@@ -494,6 +497,28 @@ static void on_problem(struct call *call, int was_creating, struct kvs_slice bod
     }
 }
 
+void call_finish(struct call *call, struct kvs_slice output, const char *error)
+{
+    call->is_answered = 0;
+    call->state = CALL_IDLE;
+    if (call->is_abandoned) {
+        call_free(call);
+    } else {
+        call->done(call, output, error);
+    }
+}
+
+/* While its holes are filled, the call stays SENT for its owner. */
+static void on_output(struct call *call, struct kvs_slice output)
+{
+    call->is_in_doubt = 0;
+    receipt_owe(call, output.len);
+    number_end(call);
+    if (!holes_fill(call, output)) {
+        call_finish(call, output, NULL);
+    }
+}
+
 static void collect(struct call *call)
 {
     const struct kvs_response *response = &call->req.response;
@@ -503,16 +528,14 @@ static void collect(struct call *call)
     int was_creating = call->state == CALL_CREATING;
 
     call->loan = loan;
-    call->is_answered = 0;
-    call->state = CALL_IDLE;
     call->status = response->status;
     if (call->is_abandoned) {
         call_free(call);
     } else if (call->status == 200 && !was_creating) {
-        call->is_in_doubt = 0;
-        number_end(call);
-        call->done(call, response->body, NULL);
+        on_output(call, response->body);
     } else {
+        call->is_answered = 0;
+        call->state = CALL_IDLE;
         on_problem(call, was_creating, response->body);
     }
     if (loan != NULL) {

@@ -30,7 +30,6 @@ void layout_learn(struct hub *hub, uint32_t database, uint32_t count)
     }
 }
 
-/* Partitions that share a bucket only have a lower floor. */
 static void number_begin(struct call *call, struct layout *layout)
 {
     struct hub *hub = call->hub;
@@ -43,11 +42,24 @@ static void number_begin(struct call *call, struct layout *layout)
     if (call->place.count != layout->count) {
         layout->outdated_number = hub->last_frame;
     } else if (layout->count > 1) {
-        uint32_t number = call->database * (REDIS_PARTITIONS_MAX + 1) + call->place.partition;
-
-        call->bucket = &hub->open_by_partition[number % OPEN_BUCKETS];
+        call->bucket = &hub->open_by_partition[bucket_of(call->database, call->place)];
         TAILQ_INSERT_TAIL(call->bucket, call, in_bucket);
     }
+}
+
+static uint64_t lowest_of(const struct hub *hub, const struct open_calls *open)
+{
+    return TAILQ_EMPTY(open) ? hub->last_frame + 1 : TAILQ_FIRST(open)->sequence.number;
+}
+
+uint64_t number_floor(struct hub *hub, uint32_t database, struct place place)
+{
+    const struct layout *layout = layout_of(hub, database);
+    uint64_t floor = lowest_of(hub, &layout->open);
+
+    return place.count > 1 && place.count == layout->count && floor > layout->outdated_number
+               ? lowest_of(hub, &hub->open_by_partition[bucket_of(database, place)])
+               : floor;
 }
 
 struct kvs_sequence *number_give(struct call *call)
@@ -59,10 +71,7 @@ struct kvs_sequence *number_give(struct call *call)
         number_begin(call, layout);
     }
     q->is_repeated = call->is_in_doubt;
-    q->floor = TAILQ_FIRST(&layout->open)->sequence.number;
-    if (call->bucket != NULL && q->floor > layout->outdated_number) {
-        q->floor = TAILQ_FIRST(call->bucket)->sequence.number;
-    }
+    q->floor = number_floor(call->hub, call->database, call->place);
     return q;
 }
 

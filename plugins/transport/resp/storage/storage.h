@@ -4,6 +4,8 @@
  *
  *   call.c     one request, with its retries;  inherit.c  the settings of a table that it creates
  *   numbers.c  lets a leader recognize a frame that is sent again
+ *   holes.c    runs the reads again whose replies it has not remembered
+ *   receipts.c lets it forget the replies that have arrived
  *   job.c      what a busy connection waits for
  *   need.c     what a unit lacks: the right to publish (clearance.c), or answers (survey.c)
  *   lines.c    one poll for all connections of a loop that wait for a partition */
@@ -37,14 +39,16 @@ struct call_params {
 struct call {
     struct kvs_request req; /* must be first */
     struct hub *hub;
-    struct conn *conn; /* NULL if it belongs to a line; then it has the next three */
+    struct conn *conn; /* NULL if it belongs to a line or a receipt; then the next four count */
     struct line *line;
+    struct receipt *receipt;
     struct kvs_buf authorization;
     struct kvs_task collection;
     enum { CALL_IDLE, CALL_SENT, CALL_CREATING, CALL_INHERITING, CALL_PAUSED } state;
     uint32_t is_answered;
-    struct call *heir;   /* that waits for this one; see inherit.c */
-    struct share *share; /* that it belongs to; see session/shares.h */
+    struct call *heir;       /* that waits for this one; see inherit.c */
+    struct filling *filling; /* that this one fetches replies for; see holes.c */
+    struct share *share;     /* that it belongs to; see session/shares.h */
     STAILQ_ENTRY(call) answered;
     /* Set by the caller, with frame_begin: */
     struct kvs_buf frame;
@@ -80,7 +84,9 @@ struct call {
 };
 
 struct call *call_new(struct conn *c);
+/* For a line, or with NULL for a receipt. */
 struct call *call_for_line(struct hub *hub, struct line *line, struct kvs_slice authorization);
+struct kvs_slice call_authorization(const struct call *call);
 /* Frees a call, now or when its request has ended. Accepts NULL. */
 void call_abandon(struct call *call);
 /* To be called when the client may have left: its write then no longer waits for a leader. */
@@ -108,6 +114,8 @@ void call_send(struct call *call);
  * Then calls call_resume. */
 void inherit_begin(struct call *call);
 void call_resume(struct call *call);
+/* Ends a call that is SENT and has been answered, with the arguments of its `done`. */
+void call_finish(struct call *call, struct kvs_slice output, const char *error);
 /* Lets the calls of this connection go on that have their responses. Only the pump calls it. */
 void calls_collect(struct conn *c);
 /* Sends a frame whose result nobody needs. The call frees itself. */
@@ -146,6 +154,22 @@ void layout_learn(struct hub *hub, uint32_t database, uint32_t count);
 /* For each attempt. A call keeps its number until number_end, which accepts one without any. */
 struct kvs_sequence *number_give(struct call *call);
 void number_end(struct call *call);
+/* The floor that a call for this place brings now. */
+uint64_t number_floor(struct hub *hub, uint32_t database, struct place place);
+
+/* Partitions that share a bucket only have a lower floor. */
+static inline uint32_t bucket_of(uint32_t database, struct place place)
+{
+    return (database * (REDIS_PARTITIONS_MAX + 1) + place.partition) % OPEN_BUCKETS;
+}
+
+/* ---- holes.c, receipts.c --------------------------------------------------------------------- */
+
+/* Returns 0 if the output has no holes. Otherwise it calls call_finish, now or later. */
+int holes_fill(struct call *owner, struct kvs_slice output);
+/* Before number_end: the leader may remember an output of this size for the call. */
+void receipt_owe(const struct call *call, size_t size);
+void receipts_stop(struct hub *hub);
 
 /* ---- job.c ----------------------------------------------------------------------------------- */
 

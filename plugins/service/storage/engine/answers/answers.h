@@ -33,10 +33,17 @@ struct sender {
     struct sender *next;
     struct answer *oldest, *newest;
     uint64_t id, floor;
-    uint64_t offset;   /* of its last record */
-    uint64_t heard_ms; /* monotonic; it is set later than `is_heard`, by the upkeep */
+    uint64_t offset;       /* of its last record */
+    uint64_t bytes;        /* of its responses */
+    uint64_t logged_bytes; /* those that its last record has left to the other replicas */
+    uint64_t heard_ms;     /* monotonic; it is set later than `is_heard`, by the upkeep */
     uint32_t is_heard;
 };
+
+static inline size_t answer_size(const struct answer *a)
+{
+    return sizeof *a + a->key_len + a->results_len;
+}
 
 /* ---- idempotency.c --------------------------------------------------------------------------- */
 
@@ -72,6 +79,10 @@ struct sender *sender_hear(struct partition *p, uint64_t id, uint64_t floor);
 /* The first sender whose id is not lower, and the one that follows; or NULL. */
 struct sender *sender_from(const struct partition *p, uint64_t id);
 struct sender *sender_after(const struct partition *p, const struct sender *s);
+/* The size of its responses; 0 if all are below its floor. */
+uint64_t sender_needs(const struct sender *s);
+/* The sum of that for the senders that were heard a moment ago, and so are about to free it. */
+uint64_t senders_need(const struct partition *p);
 struct answer *reply_find(const struct sender *s, uint64_t number);
 void reply_add(struct partition *p, struct sender *s, uint64_t number, struct answer *take_a);
 void reply_remove(struct partition *p, struct answer *a);

@@ -25,11 +25,6 @@ struct answer *answer_find(struct partition *p, struct kvs_slice key)
     return p->conf.index->get(p->answers, key);
 }
 
-static size_t answer_size(const struct answer *a)
-{
-    return sizeof *a + a->key_len + a->results_len;
-}
-
 static uint64_t *account_of(struct partition *p, const struct answer *a)
 {
     return a->key_len > 0 ? &p->answer_bytes : &p->reply_bytes;
@@ -208,6 +203,7 @@ static int answer_add(struct partition *p, const struct record *r, uint64_t offs
         } else {
             reply_add(p, s, r->number, a);
         }
+        s->logged_bytes = sender_needs(s);
     }
     *pending_at(p, p->leo++) = (struct pending){NULL, NULL, a};
     return 0;

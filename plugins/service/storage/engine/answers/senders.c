@@ -17,6 +17,7 @@
 /* A sender that is silent for so long has given up. The second time is for a full server. */
 #define SILENCE_MS       660000u
 #define SHORT_SILENCE_MS 60000u
+#define MOMENT_MS        2000u /* after it, calls no longer wait for a sender's floor to rise */
 
 /* Each list is sorted by id, and so are the buckets. */
 struct senders {
@@ -86,6 +87,7 @@ void reply_add(struct partition *p, struct sender *s, uint64_t number, struct an
     *(a->older != NULL ? &a->older->newer : &s->oldest) = a;
     *(a->newer != NULL ? &a->newer->older : &s->newest) = a;
     s->offset = a->offset > s->offset ? a->offset : s->offset;
+    s->bytes += answer_size(a);
     p->reply_count++;
 }
 
@@ -93,6 +95,7 @@ void reply_remove(struct partition *p, struct answer *a)
 {
     *(a->older != NULL ? &a->older->newer : &a->sender->oldest) = a->newer;
     *(a->newer != NULL ? &a->newer->older : &a->sender->newest) = a->older;
+    a->sender->bytes -= answer_size(a);
     p->reply_count--;
     answer_free(p, a);
 }
@@ -168,10 +171,28 @@ struct sender *sender_hear(struct partition *p, uint64_t id, uint64_t floor)
     return s;
 }
 
+uint64_t sender_needs(const struct sender *s)
+{
+    return s->newest != NULL && s->newest->number >= s->floor ? s->bytes : 0;
+}
+
+uint64_t senders_need(const struct partition *p)
+{
+    uint64_t now_ms = kvs_mono_ns(p->host) / 1000000u, bytes = 0;
+
+    for (const struct sender *s = sender_from(p, 0); s != NULL; s = sender_after(p, s)) {
+        bytes += s->is_heard || now_ms - s->heard_ms < MOMENT_MS ? sender_needs(s) : 0;
+    }
+    return bytes;
+}
+
 static int has_given_up(const struct partition *p, uint64_t silence_ms)
 {
+    struct account *account = p->conf.account;
+
     return silence_ms > SILENCE_MS ||
-           (silence_ms > SHORT_SILENCE_MS && account_ask(p->conf.account, FOR_WRITE, 0) != GRANTED);
+           (silence_ms > SHORT_SILENCE_MS &&
+            (account_is_full_of_replies(account) || account_ask(account, FOR_WRITE, 0) != GRANTED));
 }
 
 uint32_t senders_trim(struct partition *p, uint32_t max)
@@ -186,8 +207,7 @@ uint32_t senders_trim(struct partition *p, uint32_t max)
     for (struct sender *s = sender_from(p, 0); s != NULL; s = sender_after(p, s)) {
         s->heard_ms = s->is_heard ? now_ms : s->heard_ms;
         s->is_heard = 0;
-        if (s->newest != NULL && s->floor <= s->newest->number &&
-            has_given_up(p, now_ms - s->heard_ms)) {
+        if (sender_needs(s) > 0 && has_given_up(p, now_ms - s->heard_ms)) {
             s->floor = s->newest->number + 1;
         }
         n += replies_drop(p, s, max - n);

@@ -11,12 +11,18 @@
  *   has used `confirm`   in this replica's memory: its effects are not in the log either
  *   is a repetition      in the log: the first attempt may still arrive, and must not run then
  *
- * Any other call has had no effect, and simply runs again. */
+ * Any other call has had no effect, and simply runs again.
+ *
+ * The response to a numbered call is needed until its sender has it. To forget it earlier would
+ * lose what a pop has taken. So while such responses exceed their share of the memory, further
+ * calls are refused, and their senders try again with higher floors. */
 #include "calls.h"
 
 enum form { FORM_OUTPUT = 1, FORM_REFUSAL, FORM_NOT_KEPT };
 
 #define HEAD_SIZE_MAX 2u
+#define UNTOLD_SIZE   1024u /* of responses that have arrived: worth a record that frees them */
+#define GRANTED_SIZE  (64u << 10) /* of responses that a partition may always have on their way */
 
 /* ---- recalling ------------------------------------------------------------------------------- */
 
@@ -42,25 +48,35 @@ static int response_give(const struct partition *p, const struct answer *a,
     return call->output.failed ? KVS_ENOMEM : CALL_IS_RECALLED;
 }
 
-int partition_recall(struct partition *p, struct procedure_call *call)
+/* The other replicas learn a floor only from the log, and this call may write nothing. If the
+ * record fails, the sender's next one does its work. */
+static void floor_tell(struct partition *p, const struct sender *s)
+{
+    struct record r = {.kind = RECORD_REPLY, .sender = s->id, .floor = s->floor};
+    struct batch *b;
+
+    if (s->logged_bytes < sender_needs(s) + UNTOLD_SIZE || !takes_writes(p) || p->failed != 0 ||
+        batch_prepare(p) != 0 || (b = batch_open(p, 0)) == NULL) {
+        return;
+    }
+    (void)answer_write(p, b, &r, answer_new(p, r.key, r.answers, r.answers), 0);
+}
+
+/* A repetition keeps its number, so the oldest one has to run before the floor can rise. */
+static int must_wait(const struct partition *p, const struct call_number *n)
+{
+    return p->reply_bytes > GRANTED_SIZE && account_is_full_of_replies(p->conf.account) &&
+           !(n->is_repeated && n->number == n->floor) && senders_need(p) > GRANTED_SIZE;
+}
+
+static int number_recall(struct partition *p, struct procedure_call *call)
 {
     const struct call_number *n = &call->number;
-    const struct answer *a;
     uint64_t bytes = p->reply_bytes;
-    const struct sender *s;
+    const struct sender *s = sender_hear(p, n->sender, n->floor);
+    const struct answer *a;
 
-    call->wb.replayed = 0;
-    if (p->closing || p->role != PARTITION_LEADER) {
-        return 0; /* partition_run refuses it */
-    }
-    if (call->wb.idempotency_key.ptr != NULL) {
-        a = answer_find(p, call->wb.idempotency_key);
-        if (a != NULL && a->hash != call->wb.idempotency_hash) {
-            return KVS_EREUSED;
-        }
-        return a == NULL ? 0 : response_give(p, a, call);
-    }
-    s = sender_hear(p, n->sender, n->floor);
+    floor_tell(p, s);
     if (p->reply_bytes != bytes) {
         partition_post(p); /* what the floor has freed counts for this call */
     }
@@ -68,19 +84,39 @@ int partition_recall(struct partition *p, struct procedure_call *call)
     if (a != NULL) {
         return response_give(p, a, call);
     }
-    return n->number < s->floor ? CALL_IS_FORGOTTEN : 0;
+    return n->number < s->floor ? CALL_IS_FORGOTTEN : must_wait(p, n) ? CALL_IS_CROWDED : 0;
+}
+
+int partition_recall(struct partition *p, struct procedure_call *call)
+{
+    const struct answer *a;
+
+    call->wb.replayed = 0;
+    if (p->closing || p->role != PARTITION_LEADER) {
+        return 0; /* partition_run refuses it */
+    }
+    if (call->wb.idempotency_key.ptr == NULL) {
+        return number_recall(p, call);
+    }
+    a = answer_find(p, call->wb.idempotency_key);
+    if (a != NULL && a->hash != call->wb.idempotency_hash) {
+        return KVS_EREUSED;
+    }
+    return a == NULL ? 0 : response_give(p, a, call);
 }
 
 /* ---- remembering ----------------------------------------------------------------------------- */
 
 /* Returns NULL if out of memory. A response beyond `size_max` is replaced by a mark. */
-static struct answer *response_new(struct partition *p, const struct procedure_call *call,
-                                   size_t size_max)
+static struct answer *response_new(const struct transaction *t, size_t size_max)
 {
+    const struct procedure_call *call = t->call;
     const struct kvs_error *refusal = &call->refusal;
+    const struct kvs_buf *output =
+        t->abridged.len > 0 && !t->abridged.failed ? &t->abridged : &call->output;
     struct kvs_slice key = call->wb.idempotency_key;
     struct kvs_slice body =
-        refusal->code != 0 ? kvs_slice_str(refusal->msg) : kvs_buf_slice(&call->output);
+        refusal->code != 0 ? kvs_slice_str(refusal->msg) : kvs_buf_slice(output);
     char head[HEAD_SIZE_MAX] = {refusal->code != 0 ? FORM_REFUSAL : FORM_OUTPUT,
                                 (char)-refusal->code};
     size_t head_len = refusal->code != 0 ? 2 : 1;
@@ -90,18 +126,19 @@ static struct answer *response_new(struct partition *p, const struct procedure_c
         head[0] = FORM_NOT_KEPT;
         body.len = 0;
     }
-    a = answer_new(p, key, kvs_slice(head, head_len), body);
+    a = answer_new(t->p, key, kvs_slice(head, head_len), body);
     if (a != NULL) {
         a->hash = call->wb.idempotency_hash;
     }
     return a;
 }
 
-static void keep_here(struct partition *p, const struct procedure_call *call)
+static void keep_here(const struct transaction *t)
 {
-    const struct call_number *n = &call->number;
+    const struct call_number *n = &t->call->number;
+    struct partition *p = t->p;
     struct sender *s = sender_hear(p, n->sender, n->floor);
-    struct answer *a = response_new(p, call, KVS_PROCEDURE_KEPT_MAX);
+    struct answer *a = response_new(t, KVS_PROCEDURE_KEPT_MAX);
 
     if (a != NULL) {
         reply_add(p, s, n->number, a);
@@ -118,7 +155,7 @@ static int keep_in_log(struct transaction *t, struct batch *b)
     size_t len = b->buf.len, used = len + (size_t)2 * RECORD_SIZE_EXTRA + KVS_KEY_SIZE_MAX;
     size_t room = used < KVS_BATCH_SIZE_MAX ? KVS_BATCH_SIZE_MAX - used : 0;
     struct answer *a =
-        response_new(p, call, room < KVS_PROCEDURE_KEPT_MAX ? room : KVS_PROCEDURE_KEPT_MAX);
+        response_new(t, room < KVS_PROCEDURE_KEPT_MAX ? room : KVS_PROCEDURE_KEPT_MAX);
     struct record r = {.kind = call->wb.idempotency_key.ptr != NULL ? RECORD_ANSWER : RECORD_REPLY,
                        .key = call->wb.idempotency_key,
                        .hash = call->wb.idempotency_hash,
@@ -135,6 +172,9 @@ static int keep_in_log(struct transaction *t, struct batch *b)
         return KVS_ENOMEM;
     }
     t->size += b->buf.len - len;
+    if (b->buf.len - len >= SMALL_WRITE) {
+        partition_post(p); /* for the next call of this round */
+    }
     return 0;
 }
 
@@ -153,7 +193,7 @@ void response_keep(struct transaction *t)
         return;
     }
     if (call->wb.idempotency_key.ptr == NULL && !has_written && call->is_confirmed) {
-        keep_here(t->p, call);
+        keep_here(t);
     } else if (call->wb.idempotency_key.ptr != NULL || has_written || call->number.is_repeated) {
         if ((t->batch == NULL && write_begin(t) != 0) || keep_in_log(t, t->batch) != 0) {
             (void)cancel(t, KVS_ENOMEM);

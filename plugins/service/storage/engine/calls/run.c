@@ -92,6 +92,10 @@ void transaction_run(struct transaction *t)
     int rc;
 
     refusal->msg[0] = '\0';
+    if (call->number.number != 0) {
+        kvs_buf_init(&t->abridged, p->host, &storage_other);
+        t->txn.abridged = &t->abridged;
+    }
     rc = call->procedure.ops->run(procedure_state(p, call->procedure), &t->txn, call->input,
                                   &call->output, refusal);
     if (rc == 0 && call->output.len > KVS_PROCEDURE_OUTPUT_MAX) {
@@ -108,6 +112,9 @@ void transaction_run(struct transaction *t)
     refusal->code = rc;
     if (call_may_recur(call) && t->canceled == 0) {
         response_keep(t);
+    }
+    if (t->abridged.ptr != NULL) {
+        kvs_buf_fini(&t->abridged);
     }
     rely_on(t, t->batch != NULL && p->leo > t->start.leo ? BASIS_WRITTEN : BASIS_NOTHING);
     /* What a long call has superseded is purged in many rounds. */
