@@ -111,7 +111,8 @@ void abridge_unit(struct request *r, const char *begin, int is_first)
 /* ---- the output ------------------------------------------------------------------------------ */
 
 /* Appends the replies before `end` that are not holes, and describes the others in `holes`. */
-static void replies_keep(struct request *r, size_t end, const char *frame_end, struct kvs_buf *holes)
+static void replies_keep(struct request *r, size_t end, const char *frame_end,
+                         struct kvs_buf *holes)
 {
     const struct abridgement *a = &r->abridgement;
     const struct read *all = (const struct read *)(const void *)a->reads.ptr;
@@ -127,10 +128,10 @@ static void replies_keep(struct request *r, size_t end, const char *frame_end, s
         if (is_same) {
             kvs_buf_append(a->into, r->out.buf->ptr + at, first->at - at);
             at = first->at + first->len;
-            hole_put(holes, (struct hole){first->at, first->len, redis_key_slot(first->key),
-                                          first->source.ptr == first->key.ptr,
-                                          (uint64_t)(frame_end - first->source.ptr),
-                                          first->source.len});
+            hole_put(holes,
+                     (struct hole){first->at, first->len, redis_key_slot(first->key),
+                                   first->source.ptr == first->key.ptr,
+                                   (uint64_t)(frame_end - first->source.ptr), first->source.len});
         }
     }
     kvs_buf_append(a->into, r->out.buf->ptr + at, end - at);
@@ -157,6 +158,6 @@ void abridge_output(struct request *r, struct kvs_slice commands, struct kvs_sli
     kvs_buf_fini(&holes);
     kvs_buf_append(a->into, r->notes.ptr, r->notes.len);
     kvs_buf_u32(a->into, (uint32_t)(a->into->len - notes_at));
-    kvs_buf_u32(a->into, (uint32_t)(has_tail ? (size_t)(a->tail - commands.ptr)
-                                             : commands.len - rest.len));
+    kvs_buf_u32(a->into,
+                (uint32_t)(has_tail ? (size_t)(a->tail - commands.ptr) : commands.len - rest.len));
 }

@@ -50,7 +50,7 @@
  *        procedures. kvs_credential_remove. `flags` of codecs. `streams` of services.
  *        host->memory_max. KVS_REQUEST_TIMED and _SAME_ARGS. KVS_UPKEEP_AT_LEISURE.
  *        kvs_request.sequence and .forward_arg, kvs_txn.repeated_after_ns and .advise_split.
- *   1.6  kvs_txn.abridged. */
+ *   1.6  kvs_txn.abridged and .shared_key. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 

@@ -6,7 +6,7 @@ import pathlib
 import subprocess
 import sys
 
-from world import PATIENT, Server, check, wire
+from world import PATIENT, Server, check, encode, wire
 
 TABLE = "/v1/tables/redis-0"
 server = Server()
@@ -301,7 +301,29 @@ def exports_keep_collections_whole():
     check(len(kvsctl("export", "redis-8").splitlines()) == len(lines), "parts of other keys were exported")
 
 
-for test in (strings_are_items, the_format_is_that_of_the_manual, a_damaged_head_is_an_error, streams_are_trimmed_in_blocks,
+def a_partition_key_shares_its_collection():
+    """Calls that name a key as their partition key see the members that Redis clients see, whoever has created it."""
+    def keyed(*words):
+        answer = wire.expect(server.ask("POST", f"/v1/tables/redis-{database}/procedures/redis/run?partition_key=k", encode(words)), 200)
+        return answer.body.split(b"\r\n")[0]
+
+    for database, settings in (11, {}), (12, {"slots": "on", "partitions": 8}):
+        server.create(f"redis-{database}", **settings)
+        client = server.client()
+        client("SELECT", database)
+        for create in client, keyed:
+            create("SADD", "k", *range(1000))
+            check([keyed("SADD", "k", 7, "new"), keyed("SREM", "k", 8), keyed("SMEMBERS", "k")] == [b":1", b":1", b"*1000"], "its changes")
+            check([keyed("SUNIONSTORE", "other", "k"), keyed("RENAME", "k", "moved"), keyed("SINTER", "other", "moved")] == [b":1000", b"+OK", b"*1000"],
+                  "keys that have the partition key")
+            client.gives([], "KEYS", "*")
+            keyed("RENAME", "moved", "k")
+            check(set(client("SMEMBERS", "k")) == {b"new", *(b"%d" % n for n in range(1000) if n != 8)}, "Redis clients miss members")
+            keyed("DEL", "k")
+        server.send("DELETE", f"/v1/tables/redis-{database}", status=204)
+
+
+for test in (strings_are_items, a_partition_key_shares_its_collection, the_format_is_that_of_the_manual, a_damaged_head_is_an_error, streams_are_trimmed_in_blocks,
              long_keys_are_like_others, an_unknown_type_keeps_its_parts, a_later_format_of_frames_is_read,
              parts_follow_their_heads, newer_commands_work, abandoned_scans_displace_no_running_one,
              lists_make_room, all_survives_a_kill_and_a_restore, a_cache_evicts_collections_as_a_whole,

@@ -124,11 +124,35 @@ void cmd_memory(struct call *c)
 
 /* ---- RENAME and COPY ------------------------------------------------------------------------- */
 
+static void copy_to(struct call *c, const struct value *from, struct kvs_slice key)
+{
+    struct kvs_txn_item item = from->item;
+    struct collection k;
+
+    if (from->type == TYPE_STRING || !collection_of(c, from, &k) || !k.is_spread) {
+        item.key = key;
+        value_write(c, &item);
+    } else {
+        collection_copy(&k, key);
+    }
+}
+
+/* Whether this key's parts have no partition key, although those of the call's other keys do. */
+static int is_shared(const struct call *c, struct kvs_slice key)
+{
+    return KVS_HAS(c->txn, shared_key) && kvs_slice_eq(c->txn->shared_key, key);
+}
+
 static void rename_to(struct call *c, const struct value *from, struct kvs_slice key)
 {
     struct kvs_txn_item moved = from->item;
     struct collection k;
 
+    if (is_shared(c, key) || is_shared(c, from->item.key)) {
+        copy_to(c, from, key);
+        value_delete(c, from->item.key);
+        return;
+    }
     moved.key = key;
     if (from->type != TYPE_STRING && collection_of(c, from, &k)) {
         collection_moved(&k, key);
@@ -155,19 +179,6 @@ void cmd_rename(struct call *c)
         reply_ok(c->out);
     } else {
         reply_int(c->out, is_renamed);
-    }
-}
-
-static void copy_to(struct call *c, const struct value *from, struct kvs_slice key)
-{
-    struct kvs_txn_item item = from->item;
-    struct collection k;
-
-    if (from->type == TYPE_STRING || !collection_of(c, from, &k) || !k.is_spread) {
-        item.key = key;
-        value_write(c, &item);
-    } else {
-        collection_copy(&k, key);
     }
 }
 

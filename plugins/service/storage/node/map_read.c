@@ -122,6 +122,7 @@ static struct table *read_table(struct storage *s, const json_t *o)
         t->limits.txn_flags |= KVS_TXN_SLOTS;
         t->limits.slot_ranges = t->partition_count;
     }
+    t->limits.has_plain_calls = t->partition_count == 1 || t->limits.slot_ranges > 0;
     t->limits.evicts = strcmp(text_at(o, "when_full"), "evict") == 0;
     (void)snprintf(t->name, sizeof t->name, "%s", text_at(o, "name"));
     (void)snprintf(t->index, sizeof t->index, "%s", text_at(o, "index"));

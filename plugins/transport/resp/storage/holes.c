@@ -11,8 +11,8 @@
 
 struct filling {
     struct call *owner;
-    struct kvs_buf abridged; /* a copy, to which the next three refer */
-    struct output rest;      /* the replies that are not copied yet, and the other notes */
+    struct kvs_buf abridged;      /* a copy, to which the next three refer */
+    struct output rest;           /* the replies that are not copied yet, and the other notes */
     struct kvs_reader all, holes; /* the second has those that are not filled yet */
     uint64_t at;                  /* the offset of `rest` in the replies of the first attempt */
     uint32_t asked_count;         /* of the holes, in the frame that is on its way */
@@ -60,7 +60,8 @@ static void output_end(struct filling *f)
         kvs_buf_u8(&f->whole, (uint8_t)kind);
         kvs_buf_sized(&f->whole, body);
         if (kind == NOTE_GAP && body.len >= sizeof(uint32_t) && !f->whole.failed) {
-            kvs_put_u32(f->whole.ptr + f->whole.len - body.len, offset_now(f, kvs_get_u32(body.ptr)));
+            kvs_put_u32(f->whole.ptr + f->whole.len - body.len,
+                        offset_now(f, kvs_get_u32(body.ptr)));
         }
     }
     kvs_buf_u32(&f->whole, (uint32_t)(f->whole.len - notes_at));

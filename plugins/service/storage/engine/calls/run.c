@@ -53,6 +53,8 @@ void transaction_begin(struct transaction *t, struct partition *p, struct proced
     t->txn.partition_count = 1;
     if (call->partition_key.ptr != NULL) {
         t->txn.flags &= ~(KVS_TXN_SLOTS | KVS_TXN_SLOTS_WARN);
+        t->txn.shared_key =
+            p->conf.limits.has_plain_calls ? call->partition_key : kvs_slice(NULL, 0);
     } else if (p->conf.limits.slot_ranges > 1) {
         t->txn.partition = (uint32_t)p->conf.stream;
         t->txn.partition_count = p->conf.limits.slot_ranges;
