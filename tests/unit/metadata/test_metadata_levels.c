@@ -108,6 +108,25 @@ static void test_level__too_low_for_a_feature__names_the_servers(void **state)
     world_free(w);
 }
 
+/* R23: below level 5, nobody would notice if the metadata lost the table. So a new cluster waits for
+ * a member that has yet to introduce itself, but only for some seconds. */
+static void test_level__first_table_of_a_new_cluster__waits_for_it(void **state)
+{
+    static const char TABLE[] = "{\"name\":\"t\",\"replication_factor\":1}";
+
+    (void)state;
+    for (uint32_t members = 1; members <= 2; members++) {
+        struct world *w = world_new(members);
+        uint64_t began_ms = kvs_mono_ns(kvs_mock_host(w->mocks[0])) / 1000000u, ended_ms;
+
+        assert_true(register_node(w, "a", 1) > 0);
+        assert_int_equal(ask(w, 0, "tables.create", TABLE, NULL), 201);
+        ended_ms = kvs_mono_ns(kvs_mock_host(w->mocks[0])) / 1000000u;
+        assert_int_equal(ended_ms - began_ms > 3000, members == 2);
+        world_free(w);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -115,6 +134,7 @@ int main(void)
         cmocka_unit_test(test_level__another_leader__waits_for_heartbeats),
         cmocka_unit_test(test_level__lower_report__does_not_fall),
         cmocka_unit_test(test_level__too_low_for_a_feature__names_the_servers),
+        cmocka_unit_test(test_level__first_table_of_a_new_cluster__waits_for_it),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

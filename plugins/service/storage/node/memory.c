@@ -76,7 +76,7 @@ uint64_t memory_forget_before(struct loop *l, uint64_t share, uint64_t now_ms)
 {
     struct storage *s = l->svc;
     uint64_t bytes = atomic_load_explicit(&s->account.remembered, memory_order_relaxed);
-    uint64_t since_ms = now_ms;
+    uint64_t since_ms = UINT64_MAX;
 
     if (bytes <= share) {
         return 0;
@@ -87,7 +87,10 @@ uint64_t memory_forget_before(struct loop *l, uint64_t share, uint64_t now_ms)
 
         since_ms = since != 0 && since < since_ms ? since : since_ms;
     }
-    if (since_ms < now_ms && l->index == 0) {
+    if (since_ms >= now_ms) { /* R24: they may have been dated by a clock that is ahead */
+        return since_ms == UINT64_MAX || since_ms == now_ms ? now_ms + 1 : UINT64_MAX;
+    }
+    if (l->index == 0) {
         tell_forgetting(s, now_ms - since_ms);
     }
     /* The others fit if they were made at a steady rate. Otherwise the next upkeep goes on. */

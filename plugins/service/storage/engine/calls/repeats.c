@@ -159,7 +159,7 @@ static int keep_in_log(struct transaction *t, struct batch *b)
     struct record r = {.kind = call->wb.idempotency_key.ptr != NULL ? RECORD_ANSWER : RECORD_REPLY,
                        .key = call->wb.idempotency_key,
                        .hash = call->wb.idempotency_hash,
-                       .time_ms = t->txn.now_ms,
+                       .time_ms = t->txn.latest_ms,
                        .sender = call->number.sender,
                        .number = call->number.number,
                        .floor = call->number.floor};
