@@ -27,6 +27,8 @@ def replay(new: Tree, release: str, behind: dict[str, Tree | None]) -> None:
         with tarfile.open(recorded / "cluster.tar.xz") as cluster, tarfile.open(recorded / "later.tar.xz") as later:
             cluster.extractall(folder)
             later.extractall(folder, map(later.getmember, ("tokens", "secret")))
+        level = int(Path(folder, "metadata/format").read_text(encoding="ascii").split()[1])
+        level = max(level, 3)  # 0.3.0 still has the format of 0.2.0
         servers: dict[str, Server] = {}
         for name in SERVERS:
             sets = [f"node.access.tokens_file={folder}/tokens", f"node.access.cluster_secret_file={folder}/secret"]
@@ -44,7 +46,9 @@ def replay(new: Tree, release: str, behind: dict[str, Tree | None]) -> None:
         metadata.want(200, "PATCH", "/v1/configuration", {"session_timeout": "1m", "lease": "9s"})  # for a busy machine
         programs.create_tables(asked, metadata, 0, 1, 2, "channels")
         now = programs.changes(asked) | programs.with_tokens(asked, metadata)
-        same(metadata.ask("PATCH", "/v1/configuration", {"auto_balance": 1})[0] in (400, 409), True, "a new setting is refused")
+        same(metadata.want(200, "GET", "/v1/cluster")[1].get("feature_level", 0) <= level, True, "the level is held back")
+        if level < 6:
+            same(metadata.ask("PATCH", "/v1/configuration", {"auto_balance": 1})[0] in (400, 409), True, "a new setting is refused")
     problems = [name + difference for name, then in json.loads((recorded / "programs.json").read_bytes()).items()
                 for difference in differences(then, now.get(name)) if not is_intended(cases("differences")["programs"], release, name, difference)]
     if problems:

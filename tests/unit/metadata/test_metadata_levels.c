@@ -120,6 +120,7 @@ static void test_level__first_table_of_a_new_cluster__waits_for_it(void **state)
         uint64_t began_ms = kvs_mono_ns(kvs_mock_host(w->mocks[0])) / 1000000u, ended_ms;
 
         assert_true(register_node(w, "a", 1) > 0);
+        assert_int_equal(ask(w, 0, "configuration.set", "{\"session_timeout\":\"1m\"}", NULL), 200);
         assert_int_equal(ask(w, 0, "tables.create", TABLE, NULL), 201);
         ended_ms = kvs_mono_ns(kvs_mock_host(w->mocks[0])) / 1000000u;
         assert_int_equal(ended_ms - began_ms > 3000, members == 2);
