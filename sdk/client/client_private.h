@@ -141,7 +141,7 @@ struct call {
 
     /* The request. Its strings are in the arena of the record. */
     const char *verb, *path;
-    const char *older_path; /* for servers that refuse `path`, see dots.c; or NULL */
+    const char *older_path; /* for servers that refuse `path`, see dots_avoid; or NULL */
     struct kvs_slice body;
     /* sent_headers: those of this attempt over HTTP/1.1, followed by `headers`. */
     struct curl_slist *headers, *sent_headers;
@@ -242,13 +242,6 @@ struct waiter {
 };
 void waiter_done(void *arg, struct kvs_result *take_result);
 int waiter_wait(struct kvs_client *c, int rc, struct waiter *w, struct kvs_result **ret_result);
-
-/* ---- dots.c ---------------------------------------------------------------------------------- */
-
-/* Moves a key that a proxy could resolve from call->path to its query. */
-void dots_avoid(struct call *call);
-/* Called after an attempt. Returns 1 if the server is too old for that, and the key is back. */
-int dots_fall_back(struct call *call);
 
 /* ---- state.c --------------------------------------------------------------------------------- */
 
@@ -518,6 +511,10 @@ int op_check(struct record *rec, const char *table, const struct kvs_op *op);
 void item_start(struct call *call, const char *table, const struct kvs_op *op);
 /* Sets path and headers of a request for an item, which only HTTP/1.1 needs. */
 void item_over_http(struct call *call);
+/* Moves a key that a proxy could resolve, such as "..", from call->path to its query. */
+void dots_avoid(struct call *call);
+/* Called after an attempt. Returns 1 if the server is too old for that, and the key is back. */
+int dots_fall_back(struct call *call);
 /* Appends an operation as a line of a batch. kept_indexes: see single_start. */
 void line_write(struct kvs_buf *b, const struct kvs_op *op, struct kvs_slice kept_indexes);
 /* Sets the idempotency key of a call, or creates one. */

@@ -21,7 +21,7 @@ function(broken_rule rule first service file old new)
     LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
   cmake_path(GET from PARENT_PATH beside)
   target_include_directories(${name} PRIVATE ${CMAKE_SOURCE_DIR}/plugins/service/${service} ${beside})
-  target_link_libraries(${name} PRIVATE storage-engine kvshash PkgConfig::SODIUM jansson kvs::sdk)
+  target_link_libraries(${name} PRIVATE storage-engine kvs-definition kvshash PkgConfig::SODIUM jansson kvs::sdk)
   add_dependencies(cluster_sim ${name})
   add_test(NAME cluster_sim_without_${rule}
     COMMAND cluster_sim --seeds ${first}-2000 --must-fail ${ARGN} --service-${service} $<TARGET_FILE:${name}>)

@@ -319,6 +319,9 @@ static void prune(struct archiver *a, uint64_t slice_ms)
         } else if (rc != 0) {
             (void)kvs_err_wrap(&err, "cleanup");
             note_failure(a, JOB_PRUNE, rc, &err);
+            if (a->to_prune == NULL) { /* it has not begun; the error must end with the outage */
+                a->prune_due_ns = a->changes_due_ns;
+            }
         }
     } while (a->to_prune != NULL && can_work(a) && kvs_mono_ns(a->host) < deadline_ns);
 }

@@ -17,7 +17,7 @@ LONG_POLL_MAX = 30.0
 _ITEM_PATH = re.compile(
     r"/v1/(tables/([^/]+)/(items|indexes|batch|backup|changes)\b|restore\b)"
 )
-# An item whose key has the segment "." or "..": what precedes the key, the key, a query.
+# A path whose key has the segment "." or "..". Groups: start, key, query.
 _DOT_KEY = re.compile(
     r"(/v1/tables/[^/?]+/items/)"
     r"((?:[^/?]*%(?:2f|5c))?(?:\.|%2e){1,2}(?:%(?:2f|5c)[^/?]*)?)(?:\?(.*))?",

@@ -53,7 +53,7 @@ def table_shrinks():
     def shrink(_):
         redis.c("DEL", *set(redis.c("KEYS", "*")) - set(first[1][-10:]))
         until(lambda: set(first[1]) & set(redis.c("SCAN", first[0], "COUNT", 480)[1]), "it repeats keys")
-    with relay(redis.port, rb"\nSCAN\r\n", 2, shrink) as port:
+    with relay(redis.port, rb"\nSCAN\r\n.*\n[1-9]", 1, shrink) as port:
         check(kvs.ctl("copy", f"redis://127.0.0.1:{port}")["read"] == len(first[1]) == kvs.c("DBSIZE"), kvs.said)
 
 
