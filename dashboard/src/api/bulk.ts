@@ -5,7 +5,7 @@ import { CSV_HEAD, csvOf } from '../lib/items/csv.ts';
 import { isSorted } from '../lib/items/indexes.ts';
 import { stringifyExact } from '../lib/items/json.ts';
 import { percent, unpercent } from '../lib/items/keys.ts';
-import { isPart } from './redis/collections.ts';
+import { isPart, withoutParts } from './redis/collections.ts';
 import { callJson } from './http.ts';
 import {
   itemBytes,
@@ -33,13 +33,14 @@ export async function eachPage(
   values: boolean,
   take: (items: Item[]) => void,
   left = ITEMS_MAX,
+  sift = (page: Page): Page => page,
 ): Promise<boolean> {
   const seen = new Set<string>();
   let cursor: string | undefined = '';
 
   while (cursor !== undefined) {
     const path = listPath(table, { ...raw, cursor }, PAGE_SIZE);
-    const page: Page = await readPage(`${path}&values=${values}`, seen);
+    const page: Page = sift(await readPage(`${path}&values=${values}`, seen));
 
     take(page.items.slice(0, left));
     if (page.items.length > left) {
@@ -113,16 +114,19 @@ interface Deletion extends NameMembers {
   if_version: string; // an item that has changed in the meantime is kept
 }
 
+/* Parts are left out. The server deletes those of a Redis key once that is gone, so each key stays
+ * whole or disappears as a whole. Scripts and functions are parts, too. */
 export async function deletionsOf(
   table: string,
   raw: Question,
 ): Promise<{ deletions: Deletion[]; whole: boolean }> {
   const deletions: Deletion[] = [];
-  const whole = await eachPage(table, raw, false, (items) => {
+  const take = (items: Item[]): void => {
     for (const item of items) {
       deletions.push({ op: 'delete', ...nameMembers(itemName(item)), if_version: item.version });
     }
-  });
+  };
+  const whole = await eachPage(table, raw, false, take, ITEMS_MAX, withoutParts);
 
   return { deletions, whole };
 }

@@ -15,8 +15,9 @@ import { Empty, Loaded } from '../components/State.tsx';
 import { TableChoice } from '../components/tables/TableChoice.tsx';
 import { may } from '../lib/access.ts';
 import { nameOf, wipes } from '../lib/redis/commands.ts';
-import { printed, wordsOf } from '../lib/redis/line.ts';
+import { printed } from '../lib/redis/line.ts';
 import { textOf, type Reply } from '../lib/redis/resp.ts';
+import { NOT_RUN, stepsOf, type Step } from '../lib/redis/steps.ts';
 import { go, href, route, text } from '../lib/route.ts';
 
 const KEPT_MAX = 100;
@@ -34,25 +35,19 @@ const exchanges = signal<Exchange[]>([]); // survive a visit to another page
 let count = 0;
 let last: Promise<unknown> = Promise.resolve(); // commands run in the order in which they were typed
 
-async function replyTo(line: string, table: Table, databases: Table[]): Promise<Reply> {
-  const words = wordsOf(line);
-
-  if (!words) {
-    return new Error('A quote is not closed, or not followed by a space.');
+async function replyTo(
+  { words, table, selects, refusal }: Step,
+  databases: Table[],
+): Promise<Reply> {
+  if (refusal) {
+    return new Error(refusal);
   }
-  if (nameOf(words) === 'FLUSHALL') {
-    return new Error('The console empties one database at a time: use FLUSHDB.');
-  }
-  if (nameOf(words) === 'SELECT') {
-    const name = `redis-${textOf(words[1])}`;
-
-    if (!databases.some((t) => t.name === name)) {
-      return new Error(`There is no table ${name}. A Redis client creates it on first use.`);
-    }
-    go(href('console', { table: name }));
+  if (selects) {
+    go(href('console', { table: selects }));
     return 'OK';
   }
-  const reply = await execute(table, words, may('writer') ? 'run' : 'read');
+  const database = databases.find((t) => t.name === table)!;
+  const reply = await execute(database, words, may('writer') ? 'run' : 'read');
 
   return nameOf(words) === 'INFO' && reply instanceof Uint8Array ? textOf(reply) : reply;
 }
@@ -60,19 +55,34 @@ async function replyTo(line: string, table: Table, databases: Table[]): Promise<
 const failure = ({ message, outcome }: Problem) =>
   new Error(outcome === 'unknown' ? `${message} The command may have taken effect.` : message);
 
-function run(line: string, table: Table, databases: Table[]): void {
+/* Lines that were entered together. As in redis-cli, an error reply does not stop the later ones. */
+interface Entry {
+  steps: Step[]; // that are not queued yet
+  databases: Table[];
+  hasFailed: boolean; // a request has; then no further one is sent
+}
+
+function run(step: Step, entry: Entry): void {
+  const { table, line } = step;
   const id = ++count;
   const user = session.value?.name;
 
-  exchanges.value = [...exchanges.value.slice(-KEPT_MAX), { id, user, table: table.name, line }];
+  exchanges.value = [...exchanges.value.slice(-KEPT_MAX), { id, user, table, line }];
   last = last.then(async () => {
-    const reply = await replyTo(line, table, databases).catch(failure);
+    const reply = entry.hasFailed
+      ? new Error(NOT_RUN)
+      : await replyTo(step, entry.databases).catch((problem: Problem) => {
+          entry.hasFailed = true;
+          return failure(problem);
+        });
 
     exchanges.value = exchanges.value.map((e) =>
       e.id === id ? { ...e, output: printed(reply), failed: reply instanceof Error } : e,
     );
   });
 }
+
+const wiped = (step: Step) => may('writer') && !step.refusal && wipes(step.words);
 
 function Transcript() {
   const box = useRef<HTMLDivElement>(null);
@@ -100,33 +110,51 @@ function Transcript() {
 }
 
 function Terminal({ table, databases }: { table: Table; databases: Table[] }) {
-  const [asked, setAsked] = useState(''); // a command that waits for confirmation
-  const wiped = (line: string) => may('writer') && wipes(wordsOf(line) ?? []);
+  const [waiting, setWaiting] = useState<{ entry: Entry; asked: Step } | null>(null);
+
+  /* Queues the steps up to one that has to be confirmed. */
+  function proceed(entry: Entry): void {
+    let step: Step | undefined;
+
+    while ((step = entry.steps.shift()) && !wiped(step)) {
+      run(step, entry);
+    }
+    setWaiting(step ? { entry, asked: step } : null);
+  }
+
+  function cancel(entry: Entry): void {
+    entry.steps = entry.steps.map((step) => ({ ...step, refusal: NOT_RUN }));
+    proceed(entry);
+  }
+
+  function enter(lines: string[]): void {
+    const names = databases.map((t) => t.name);
+
+    proceed({ steps: stepsOf(lines, table.name, names), databases, hasFailed: false });
+  }
 
   return (
     <div class="terminal">
       <Transcript />
-      {asked ? (
+      {waiting ? (
         <Confirm
-          name={table.name}
+          key={waiting.asked}
+          name={waiting.asked.table}
           act="Run the command"
           keep="Cancel"
-          onKeep={() => setAsked('')}
+          onKeep={() => cancel(waiting.entry)}
           onAct={async () => {
-            run(asked, table, databases);
-            setAsked('');
+            run(waiting.asked, waiting.entry);
+            proceed(waiting.entry);
           }}
         >
           <b>
-            Delete all {wiped(asked)} in {table.name}?
+            Delete all {wiped(waiting.asked)} in {waiting.asked.table}?
           </b>{' '}
-          <code>{asked}</code> cannot be undone.
+          <code>{waiting.asked.line}</code> cannot be undone.
         </Confirm>
       ) : (
-        <Prompt
-          table={table.name}
-          onEnter={(line) => (wiped(line) ? setAsked(line) : run(line, table, databases))}
-        />
+        <Prompt key={table.name} table={table.name} onEnter={enter} />
       )}
     </div>
   );
@@ -164,7 +192,7 @@ export function Console() {
                   onChange={(name) => go(href('console', { table: name }))}
                 />
               </div>
-              <Terminal key={table.name} table={table} databases={databases} />
+              <Terminal table={table} databases={databases} />
             </>
           ) : (
             <Empty title={wanted ? `There is no database ${wanted}` : 'No Redis database yet'}>

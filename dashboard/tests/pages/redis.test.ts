@@ -2,6 +2,7 @@
  *
  * Browsing, editing and the console of a Redis database. */
 import { execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import type { Page } from 'playwright-core';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { startKvsd, until } from './harness.ts';
@@ -181,6 +182,31 @@ describe.each(DATABASES)('with $partitions partitions', ({ name }) => {
     expect(errors).toEqual([]);
   });
 
+  test('pasted lines run one by one, each in its database', async () => {
+    const { page, errors } = await stage.open('writer', `console?table=${name}`);
+    const other = DATABASES.find((d) => d.name !== name)!.name;
+    const replies = () => page.locator('.transcript pre').allInnerTexts();
+    const paste = async (text: string) => {
+      await page.getByLabel('Command', { exact: true }).focus();
+      await page.keyboard.insertText(text);
+      await page.keyboard.press('Enter');
+    };
+
+    await paste('DEL none\r\nGET visits\r\n\r\nMULTI\nDEL visits\n');
+    await paste(`SELECT ${other.slice(6)}\nSET pasted 1\nFLUSHDB\nDEL pasted`);
+    await page.getByLabel(`Type ${other} to confirm`).waitFor();
+    await button(page, 'Cancel').click();
+    await until(
+      true,
+      async () => (await replies()).length === 7 && !(await replies()).includes('…'),
+    );
+    expect((await replies()).join()).toMatch(
+      /^\(integer\) 0,"7",.*transaction.*,.*Not run.*,OK,OK,.*Not run/,
+    );
+    expect([redis(name, 'GET visits'), redis(other, 'GETDEL pasted')]).toEqual(['7', '1']);
+    expect(errors).toEqual([]);
+  });
+
   test('the console asks before it empties a database', async () => {
     const { page } = await stage.open('writer', `console?table=${name}`);
     const input = page.getByLabel('Command', { exact: true });
@@ -197,6 +223,59 @@ describe.each(DATABASES)('with $partitions partitions', ({ name }) => {
     await button(page, 'Run the command').click();
     expect(await type(page, 'DBSIZE')).toBe('(integer) 0');
   });
+});
+
+test('Delete all leaves each key whole or gone, and keeps scripts', async () => {
+  await stage.ask('/v1/tables', 'POST', { name: 'redis-3', partitions: 1 });
+  const members = Array.from({ length: 300 }, (_, i) => `member-${i}`);
+
+  redis(
+    'redis-3',
+    ...['busy', 'idle'].map((key) => `RPUSH ${key} ${members.join(' ')}`),
+    `EVAL "return 7" 0`,
+  );
+  const { page, errors } = await stage.open('writer', 'items?table=redis-3');
+
+  await button(page, 'Delete all').click();
+  await page.getByLabel('Type 2 to confirm').fill('2');
+  redis('redis-3', 'RPUSH busy late');
+  await button(page, 'Delete 2 items').click();
+  await page.getByText('1 item deleted. One item was changed').waitFor();
+  expect(redis('redis-3', 'KEYS *', 'LRANGE busy 0 -1').split('\n')).toEqual([
+    'busy',
+    ...members,
+    'late',
+  ]);
+  expect(
+    redis('redis-3', `SCRIPT EXISTS ${createHash('sha1').update('return 7').digest('hex')}`),
+  ).toBe('1');
+  expect(errors).toEqual([]);
+});
+
+test('Edit keeps the bytes that were not touched', async () => {
+  const { page, errors } = await stage.open('writer', 'items?table=redis-0');
+  const value = page.getByRole('textbox', { name: 'Value', exact: true });
+
+  for (const [before, typed, after] of [
+    ['\\xef\\xbb\\xbfa\\r\\nb\\x00\\r\\n', 'c\n', '\\xef\\xbb\\xbfa\\r\\nb\\x00\\r\\nc\\r\\n'],
+    ['a\\r\\nb\\nc\\rd', 'e', 'a\\r\\nb\\nc\\rde'],
+    ['\\xff\\r\\n', ' 41', '\\xff\\r\\nA'],
+    ['[no JSON\\r', '', '[no JSON\\r'],
+  ] as const) {
+    const key = `edited${before.length}`;
+
+    redis('redis-0', `SET ${key} "${before}"`);
+    await page.goto(stage.address(`items?table=redis-0&key=${key}`));
+    await page.getByRole('heading', { name: key }).waitFor();
+    await button(page, 'Edit').click();
+    await value.press('Control+End');
+    await value.pressSequentially(typed);
+    await page.getByLabel('Expires after').fill('1h');
+    await button(page, 'Save').click();
+    await button(page, 'Edit').waitFor();
+    expect(redis('redis-0', `DELIFEQ ${key} "${after}"`), before).toBe('1');
+  }
+  expect(errors).toEqual([]);
 });
 
 test('a database is split once it has slots, and its keys can still be read', async () => {

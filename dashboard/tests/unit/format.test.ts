@@ -107,7 +107,8 @@ test('editing does not change what JavaScript cannot hold', () => {
 
   expect(pretty(large)).toBe(large);
   expect(compact(pretty('{"a":[1,2]}'))).toBe('{"a":[1,2]}');
-  expect(compact('{ "a": 1 }')).toBe('{ "a": 1 }');
+  expect(compact('{\n  "a \\" b": 1.0, "2": 3\n}')).toBe('{"a \\" b":1.0,"2":3}');
+  expect(compact('{ no JSON }')).toBe('{ no JSON }');
   expect(parseJson('nonsense')).toBeUndefined();
   expect(preview('{"a":"b","c":1}')).toBe('a: b, c: 1');
   expect(preview('{"a":{"b":[1]}}')).toBe('a: {b: [1]}');

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 import { expect, test } from 'vitest';
 import { hexRows, nameOf, percent, readable, typed, unpercent } from '../../src/lib/items/keys.ts';
+import { breaksOf, fromField, toField } from '../../src/lib/items/lines.ts';
 
 const bytes = (...list: number[]) => Uint8Array.from(list);
 
@@ -39,4 +40,19 @@ test('a key comes as text or as base64', () => {
 test('bytes are shown in rows of sixteen, at most as many as asked', () => {
   expect(hexRows(bytes(0x41, 0), 9)[0]).toMatch(/^000000 {2}41 00 +A\.$/);
   expect(hexRows(new Uint8Array(100), 2)).toHaveLength(2);
+});
+
+test('line breaks survive a text field, and a new one is like the others', () => {
+  for (const [text, added] of [
+    ['a\nb␍', '\n'],
+    ['\ufeffa\r\n\r\nb␍', '\r\n'],
+    ['a\rb', '\r'],
+    ['a\r\nb\nc\r\r\n', '\n'],
+  ] as const) {
+    const breaks = breaksOf(text)!;
+
+    expect(toField(text, breaks)).not.toContain('\r');
+    expect(fromField(`${toField(text, breaks)}\n`, breaks)).toBe(text + added);
+  }
+  expect(breaksOf('a\r\nb\n␍')).toBeNull();
 });

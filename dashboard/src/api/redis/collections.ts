@@ -128,10 +128,11 @@ const KINDS: Record<string, Kind> = {
   },
 };
 
+export const isHead = (item: Item): boolean =>
+  Boolean(item.content_type?.startsWith('application/x.redis-'));
+
 export const kindOf = (item: Item) =>
-  item.content_type?.startsWith('application/x.redis-') && !isDigest(itemName(item))
-    ? KINDS[item.content_type]
-    : undefined;
+  isHead(item) && !isDigest(itemName(item)) ? KINDS[item.content_type!] : undefined;
 
 export const isPart = (item: Item) => item.content_type === 'application/x.kvs-part';
 

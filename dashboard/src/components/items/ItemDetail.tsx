@@ -3,7 +3,7 @@
  * One item: its version and expiry, its partition, its value, and how to get it from a terminal. */
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
-import { curlOfCollection, isPart, kindOf } from '../../api/redis/collections.ts';
+import { curlOfCollection, isHead, isPart, kindOf } from '../../api/redis/collections.ts';
 import {
   curlOf,
   deleteItem,
@@ -167,6 +167,7 @@ export function ItemDetail({ table, name, onChange }: Props) {
       .find((n) => n.state === 'active')
       ?.endpoints.find((e) => e.startsWith('http')) ?? location.origin;
   const kind = kindOf(found.item);
+  const mayChange = may('writer') && !isPart(found.item); // a key changes as a whole
   const curl = kind
     ? curlOfCollection(endpoint, table, name, kind)
     : curlOf(endpoint, table.name, name);
@@ -194,7 +195,7 @@ export function ItemDetail({ table, name, onChange }: Props) {
       {mode.value === '' && (
         <>
           <div class="acts">
-            {may('writer') && !kind && !isPart(found.item) && (
+            {mayChange && !isHead(found.item) && (
               <button class="btn" onClick={() => (mode.value = 'edit')}>
                 <Icon name="edit" />
                 Edit
@@ -211,7 +212,7 @@ export function ItemDetail({ table, name, onChange }: Props) {
                 Download
               </button>
             )}
-            {may('writer') && (
+            {mayChange && (
               <button class="btn danger" onClick={() => (mode.value = 'delete')}>
                 <Icon name="bin" />
                 Delete

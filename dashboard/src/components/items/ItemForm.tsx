@@ -11,6 +11,7 @@ import { useAction } from '../../lib/action.ts';
 import { useDraft } from '../../lib/draft.ts';
 import { compact, faultOf, placeOf, pretty } from '../../lib/items/json.ts';
 import { decode, percent, typed } from '../../lib/items/keys.ts';
+import { breaksOf, CR_MARK, fromField, toField, type Breaks } from '../../lib/items/lines.ts';
 import { Form } from '../Form.tsx';
 import { Icon } from '../Icon.tsx';
 import { Kept } from '../Kept.tsx';
@@ -58,15 +59,25 @@ const typeGiven = (item: Item | undefined) =>
 
 const looksLikeJson = (text: string) => /^\s*[[{]/.test(text);
 
+/* Returns null if the value has to be edited in hexadecimal. */
+function editableText(item: Item | undefined): string | null {
+  const text = item ? itemText(item) : '';
+
+  return text !== null && breaksOf(text) ? text : null;
+}
+
 export function ItemForm({ table, item: present, onDone }: Props) {
   const [item] = useState(present); // as it was when the form opened; others may change it
   const known = item && itemName(item);
   const form = useRef<HTMLFormElement>(null);
   const area = useRef<HTMLTextAreaElement>(null);
   const draft = useDraft(`${table.name} ${known?.key ?? ''} ${known?.partitionKey ?? ''}`, form);
-  const [text] = useState(() => (item ? itemText(item) : ''));
+  const [text] = useState(() => editableText(item));
   const [type] = useState(() => typeGiven(item));
-  const [shown] = useState(() => (text === null ? hexOf(itemBytes(item!)) : pretty(text)));
+  const [shown] = useState(() =>
+    text === null ? hexOf(itemBytes(item!)) : toField(pretty(text), breaksOf(text)!),
+  );
+  const breaks = useSignal(draft.of('breaks', breaksOf(text ?? '')!) as Breaks);
   const as = useSignal<'text' | 'hex'>(
     draft.of('as', text === null ? 'hex' : 'text') as 'text' | 'hex',
   );
@@ -102,12 +113,24 @@ export function ItemForm({ table, item: present, onDone }: Props) {
     return at === null;
   }
 
+  /* A value that has a line break stays one value, unless it is edited. */
+  function indexValues(index: string): string[] {
+    const linesOf = (all: string) => all.split(/\r\n?|\n/).filter(Boolean);
+    const [before, now] = [item?.indexes?.[index] ?? [], linesOf(field(`index-${index}`))];
+
+    return linesOf(before.join('\n')).join('\n') === now.join('\n') ? before.map(String) : now;
+  }
+
   async function save(asText: boolean): Promise<void> {
     const typedValue = area.current!.value;
-    const written = shown === text ? typedValue : compact(typedValue); // undoes `pretty`
-    const lines = (index: string) => field(`index-${index}`).split('\n').filter(Boolean);
+    const isIndented = text !== null && pretty(text) !== text;
+    const written = isIndented ? compact(typedValue) : fromField(typedValue, breaks.value);
+    const isChecked = !file.value && as.value === 'text' && !asText && (!item || written !== text);
 
-    if (!file.value && as.value === 'text' && !asText && !checkJson(typedValue)) {
+    if (
+      isChecked &&
+      !checkJson(fromField(typedValue, breaks.value === 'marked' ? 'marked' : 'lf'))
+    ) {
       return;
     }
     await putItem(table.name, nameNow(), {
@@ -120,7 +143,7 @@ export function ItemForm({ table, item: present, onDone }: Props) {
       ttl: field('ttl'),
       version: field('same') ? version : '',
       create: !item,
-      indexes: Object.fromEntries(byHand.map((i) => [i.name, lines(i.name)])),
+      indexes: Object.fromEntries(byHand.map((i) => [i.name, indexValues(i.name)])),
     });
     draft.end();
     onDone(nameNow());
@@ -128,12 +151,17 @@ export function ItemForm({ table, item: present, onDone }: Props) {
 
   function change(to: 'text' | 'hex'): void {
     const { value } = area.current!;
-    const changed = to === 'hex' ? hexOf(new TextEncoder().encode(value)) : decode(fromHex(value));
+    const changed =
+      to === 'hex'
+        ? hexOf(new TextEncoder().encode(fromField(value, breaks.value)))
+        : decode(fromHex(value));
+    const found = changed === null ? null : breaksOf(changed);
 
-    if (changed === null) {
-      throw new Problem({ code: 'value', detail: 'these bytes are not text' });
+    if (found === null) {
+      throw new Problem({ code: 'value', detail: 'these bytes cannot be edited as text' });
     }
-    area.current!.value = changed;
+    area.current!.value = toField(changed!, found);
+    breaks.value = found;
     as.value = to;
   }
 
@@ -205,6 +233,7 @@ export function ItemForm({ table, item: present, onDone }: Props) {
           spellcheck={false}
         />
       </label>
+      {breaks.value === 'marked' && <p class="quiet">{CR_MARK} stands for a carriage return.</p>}
       <label>
         <span>{file.value ? 'The file replaces the value above' : 'Or upload a file'}</span>
         <input type="file" onChange={(e) => (file.value = e.currentTarget.files?.[0] ?? null)} />
@@ -226,6 +255,7 @@ export function ItemForm({ table, item: present, onDone }: Props) {
         </div>
       )}
       <input type="hidden" name="as" value={as.value} />
+      <input type="hidden" name="breaks" value={breaks.value} />
       {(text === null || !item) && (
         <Segments
           label="Format of the value"

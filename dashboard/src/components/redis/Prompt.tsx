@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * The input of the console. Tab completes commands and keys; the arrow keys go through the history,
- * which lasts as long as the browser's tab. */
+ * which lasts as long as the browser's tab. It is a text area, because a plain input would join
+ * pasted lines into one command. */
 import { useRef, useState } from 'preact/hooks';
 import { session } from '../../api/http.ts';
 import { itemName, type Page } from '../../api/items.ts';
@@ -14,6 +15,7 @@ import { textOf } from '../../lib/redis/resp.ts';
 
 const HISTORY_MAX = 200;
 const OFFERS_MAX = 8;
+const ROWS_MAX = 10;
 const HAS_SECRET = /^\s*(auth|hello)\b/i;
 
 const historyName = () => `console ${session.value?.name}`;
@@ -44,7 +46,7 @@ function useOffers(table: string, line: string): string[] {
 
 interface Props {
   table: string;
-  onEnter: (line: string) => void;
+  onEnter: (lines: string[]) => void;
 }
 
 export function Prompt({ table, onEnter }: Props) {
@@ -54,7 +56,8 @@ export function Prompt({ table, onEnter }: Props) {
   const [quiet, setQuiet] = useState(false); // nothing is offered until the user types again
   const [at, setAt] = useState(0);
   const line = back < 0 ? draft : (history()[back] ?? '');
-  const offers = useOffers(table, quiet || back >= 0 ? '' : line);
+  const rows = line.split('\n');
+  const offers = useOffers(table, quiet || back >= 0 || rows.length > 1 ? '' : line);
   const name = nameOf([line.trim().split(/\s/)[0]!]);
   const type = (text: string) => {
     setDraft(text);
@@ -67,9 +70,11 @@ export function Prompt({ table, onEnter }: Props) {
   function press(e: KeyboardEvent): void {
     const step = { ArrowDown: 1, ArrowUp: -1 }[e.key];
 
-    if (step && offers.length > 0) {
+    if (e.key === 'Enter' && !e.shiftKey && !e.isComposing) {
+      form.current!.requestSubmit();
+    } else if (step && offers.length > 0) {
       setAt((at + step + offers.length) % offers.length);
-    } else if (step) {
+    } else if (step && rows.length === 1) {
       setBack(Math.max(-1, Math.min(history().length - 1, back - step)));
     } else if (e.key === 'Tab' && !e.shiftKey && offers[at]) {
       take(offers[at]);
@@ -87,19 +92,20 @@ export function Prompt({ table, onEnter }: Props) {
       ref={form}
       class="prompt"
       onSubmit={(e) => {
+        const lines = rows.map((row) => row.trim()).filter(Boolean);
+
         e.preventDefault();
-        if (line.trim()) {
-          remember(line);
-          type('');
-          onEnter(line.trim());
-        }
+        lines.slice(-HISTORY_MAX).forEach(remember);
+        type('');
+        onEnter(lines);
       }}
     >
       <span aria-hidden="true">{table}&gt;</span>
-      <input
-        role="combobox"
+      <textarea
+        rows={Math.min(rows.length, ROWS_MAX)}
+        wrap="off"
+        aria-autocomplete="list"
         aria-label="Command"
-        aria-expanded={offers.length > 0}
         aria-controls="offers"
         aria-activedescendant={offers[at] && `offer-${at}`}
         autocomplete="off"

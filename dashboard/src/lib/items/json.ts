@@ -99,16 +99,9 @@ export function pretty(text: string): string {
   }
 }
 
-/* Removes the indentation that `pretty` added. Any other text stays as it is. */
+/* Removes the white space of JSON, and changes nothing else. Any other text stays as it is. */
 export function compact(text: string): string {
-  try {
-    const value: unknown = JSON.parse(text);
-    const flat = JSON.stringify(value);
-
-    return indented(value) === text ? flat : text;
-  } catch {
-    return text;
-  }
+  return faultOf(text) === null ? text.replace(/("[^"\\]*(?:\\.[^"\\]*)*")|\s+/g, '$1') : text;
 }
 
 const SHOWN = 240;
