@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "items/items.h"
+#include "kvs/procedure.h"
 
 #define BATCH_COUNT 1000u
 
@@ -52,11 +53,14 @@ static struct kvs_slice partition_key_of(const struct kvs_item *item)
     return item->partition_key.len > 0 ? item->partition_key : item->key;
 }
 
-/* A list with a partition key has all items of that partition, also those with other keys. */
+/* A list with a partition key has all items of that partition, also those with other keys. The
+ * parts of a Redis key follow it: without them, it would be damaged. */
 static int is_meant(const struct deletion *d, const struct kvs_item *item)
 {
-    return d->query.partition_key.len == 0 ||
-           kvs_slice_eq(partition_key_of(item), d->query.partition_key);
+    int is_part = item->content_type != NULL && strcmp(item->content_type, KVS_PART_TYPE) == 0;
+
+    return !is_part && (d->query.partition_key.len == 0 ||
+                        kvs_slice_eq(partition_key_of(item), d->query.partition_key));
 }
 
 static enum outcome each_item(struct deletion *d,

@@ -47,5 +47,7 @@ deletes 0 '{"deleted":2502}' t --prefix a/ --confirm t
 [[ $(typed no t --prefix b/) == *"2 items of t"*"not deleted"* ]] || fail "a wrong answer must delete nothing"
 [[ $(typed t t --prefix b/) == *"deleted 2 items"* ]] || fail "the name of the table must confirm"
 [ "$(kvsctl items list t -o name --timeout 100s | xargs)" = 'a a0' ] || fail "other items were deleted"
+kvsctl items put t '\xffm' -e x --type application/x.kvs-part --timeout 100s >/dev/null
+deletes 0 '{"deleted":0}' t -e --prefix '\xff' --confirm t # a Redis key would lose members
 server_stop
 echo "ok: items delete --prefix"

@@ -28,8 +28,9 @@ static const struct item *marker_find(const struct transaction *t, struct kvs_sl
 
 int part_is_shared(const struct transaction *t, struct kvs_slice key)
 {
-    const struct item *it =
-        has_prefix(key, MARKER_PREFIX) || has_prefix(key, ENTRY_PREFIX) ? marker_find(t, key) : NULL;
+    const struct item *it = has_prefix(key, MARKER_PREFIX) || has_prefix(key, ENTRY_PREFIX)
+                                ? marker_find(t, key)
+                                : NULL;
     struct kvs_txn_item marker;
     char room[KVS_KEY_SIZE_MAX];
 
