@@ -313,10 +313,8 @@ static enum outcome rebuild_run(struct ctl *ctl)
 }
 
 static const struct option_row REBUILD_OPTIONS[] = {
-    {"accept-data-loss", NULL,
-     "do without absent servers; set newer tables aside", OPTION_FLAG},
-    {"decline", NULL, "begin as a new cluster, without the former data",
-     OPTION_FLAG},
+    {"accept-data-loss", NULL, "do without absent servers; set newer tables aside", OPTION_FLAG},
+    {"decline", NULL, "begin as a new cluster, without the former data", OPTION_FLAG},
     {NULL, NULL, NULL, 0},
 };
 

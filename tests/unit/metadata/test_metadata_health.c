@@ -192,7 +192,8 @@ static void test_health__most_nodes_lost__names_them_before_tables(void **state)
     cluster_of(w, epochs, 3,
                "{\"name\":\"t\",\"partitions\":5,\"replication_factor\":3,"
                "\"min_in_sync_replicas\":2}");
-    (void)snprintf(clock, sizeof clock, ",\"stats\":{\"clock_ms\":%llu}", (unsigned long long)kvs_now_ms(kvs_mock_host(w->mocks[0])));
+    (void)snprintf(clock, sizeof clock, ",\"stats\":{\"clock_ms\":%llu}",
+                   (unsigned long long)kvs_now_ms(kvs_mock_host(w->mocks[0])));
     assert_int_equal(heartbeat(w, "a", epochs[0], clock), 200);
     assert_int_equal(heartbeat(w, "b", epochs[1], clock), 200);
     for (int i = 0; i < 10; i++) {

@@ -389,7 +389,9 @@ static void test_service__create__waits_for_servers_that_start(void **state)
     const struct kvs_host *host = kvs_mock_host(w->mocks[0]);
 
     (void)state;
-    assert_int_equal(ask(w, 0, "quorum.endpoints", "{\"id\":\"m2\",\"endpoints\":[\"http://m2:1\"],\"level\":3}", NULL), 200);
+    assert_int_equal(ask(w, 0, "quorum.endpoints",
+                         "{\"id\":\"m2\",\"endpoints\":[\"http://m2:1\"],\"level\":3}", NULL),
+                     200);
     assert_true(register_node(w, "a", 1) > 0);
     host->run_on(host->ctx, 0, others_will_join, w);
     assert_int_equal(ask(w, 0, "tables.create", "{\"name\":\"t\"}", NULL), 201);

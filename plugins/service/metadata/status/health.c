@@ -534,7 +534,8 @@ static void look_clocks(struct look *l)
             "by the earliest, and get their deadlines by the latest",
             kvs_duration_text((doubt_ms + 500) / 1000 * 1000, duration));
     }
-    if (doubt_ms > 0) {
+    /* Below that level, metadata servers do not show their clocks, so there may be no majority. */
+    if (doubt_ms > (s->level < KVS_LEVEL_CLOCKS ? CLOCK_WRONG_MS : 0)) {
         look_add(l, "warn", "cluster", "clock", text,
                  "start the servers that are down, and synchronize all clocks with NTP");
         return;
