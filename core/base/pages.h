@@ -5,8 +5,8 @@
  * jemalloc is faster if it keeps them for a second. But they stay resident, and a fast processor
  * can free more in a second than a container has to spare. So they are returned at once until the
  * server is ready, and whenever the process comes near the limit of its container, or what it is
- * expected to need. A thread of its own does that, so that no loop has to wait, unless the memory is
- * about to be exhausted. */
+ * expected to need. A thread of its own does that, so that no loop has to wait, unless the memory
+ * is about to be exhausted. */
 #ifndef KVS_CORE_PAGES_H
 #define KVS_CORE_PAGES_H
 

@@ -134,9 +134,9 @@ static void offer_on_leader(struct metadata *self, struct kvs_request *req)
 
 METADATA_HANDLER(nodes_offer, NEED_LEADER, offer_on_leader);
 
-/* Whether the tables of this cluster may have slipped in after the loss of the offered one: they are
- * on a server that the offered map knows, and the waiting servers have no part in them. Otherwise a
- * server has come to the wrong cluster, or has the wrong disk. */
+/* Whether the tables of this cluster may have slipped in after the loss of the offered one: they
+ * are on a server that the offered map knows, and the waiting servers have no part in them.
+ * Otherwise a server has come to the wrong cluster, or has the wrong disk. */
 static int tables_have_slipped_in(const struct metadata *self)
 {
     const struct meta_state *s = &self->view->state;

@@ -376,8 +376,8 @@ struct kvs_host {
 
     /* Like clock_zero_ms; see kvs_latest_ms. May be NULL. */
     int64_t *clock_latest_ms;
-    /* Says how much memory the process should need (0: unknown). Near that, as near the limit of its
-     * container, it keeps no freed pages. Thread-safe. May be NULL. */
+    /* Says how much memory the process should need (0: unknown). Near that, as near the limit of
+     * its container, it keeps no freed pages. Thread-safe. May be NULL. */
     void (*memory_expect)(void *ctx, uint64_t bytes);
 };
 

@@ -164,8 +164,8 @@ struct kvs_persistence_ops {
     uint32_t size;
     uint32_t reserved;
     /* Reads the journal. Called once, on a pool thread, before any other function except hold,
-     * erase, blob_put and blob_get. Blocks. Returns KVS_ECORRUPT, KVS_EIO, KVS_EFORMAT (a newer format,
-     * which err names), KVS_ENOMEM, or what a callback has returned. */
+     * erase, blob_put and blob_get. Blocks. Returns KVS_ECORRUPT, KVS_EIO, KVS_EFORMAT (a newer
+     * format, which err names), KVS_ENOMEM, or what a callback has returned. */
     int (*recover)(void *self, const struct kvs_recover_ops *ops, void *arg,
                    struct kvs_recover_report *ret_report, struct kvs_error *err);
     /* Appends a batch. Called on a loop. Returns 0 if cb will be called. Otherwise the batch was
@@ -277,7 +277,8 @@ struct kvs_persistence_ops {
                            struct kvs_recover_report *ret_report, struct kvs_error *err);
     /* --- end of 1.5 --- */
     /* Durably removes all streams, and the memory of those that were dropped; blobs stay. Called
-     * before the recovery, and again at the next start if it was interrupted. Blocks. May be NULL. */
+     * before the recovery, and again at the next start if it was interrupted. Blocks. May be
+     * NULL. */
     int (*erase)(void *self, struct kvs_error *err);
 };
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * R24: the clocks of a minority of the servers jump, ahead or back, by seconds to decades; see
- * cluster.h. They stay wrong when the servers restart. The clients notice an item that ends early or
- * late, and a write that is applied twice because its response was forgotten. */
+ * cluster.h. They stay wrong when the servers restart. The clients notice an item that ends early
+ * or late, and a write that is applied twice because its response was forgotten. */
 #include "cluster.h"
 #include "machine/state.h"
 

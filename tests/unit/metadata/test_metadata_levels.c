@@ -108,8 +108,8 @@ static void test_level__too_low_for_a_feature__names_the_servers(void **state)
     world_free(w);
 }
 
-/* R23: below level 5, nobody would notice if the metadata lost the table. So a new cluster waits for
- * a member that has yet to introduce itself, but only for some seconds. */
+/* R23: below level 5, nobody would notice if the metadata lost the table. So a new cluster waits
+ * for a member that has yet to introduce itself, but only for some seconds. */
 static void test_level__first_table_of_a_new_cluster__waits_for_it(void **state)
 {
     static const char TABLE[] = "{\"name\":\"t\",\"replication_factor\":1}";

@@ -21,7 +21,7 @@ struct cast {
     uint32_t count;
 };
 
-/* ---- until an operator decides ---------------------------------------------------------------- */
+/* ---- until an operator decides --------------------------------------------------------------- */
 
 int state_has_offered(const struct meta_state *s, const char *id)
 {
