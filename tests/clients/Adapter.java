@@ -28,71 +28,62 @@ import kvs.client.Table;
 import kvs.client.Watch;
 
 /** Makes the suite's calls with the Java client: see README.md. */
-final class Adapter
-{
+final class Adapter {
     private static final long SOON_MS = 200; // until a call is interrupted, or its client closed
 
     /** A call of the suite: ["put", "k", "v", {"ttl": "1h"}]. */
-    private static final class Call
-    {
+    private static final class Call {
         final String name;
         final List<Object> operands;
         final Map<String, Object> options;
 
-        Call(Object json)
-        {
+        Call(Object json) {
             List<Object> words = list(json);
             Object last = words.get(words.size() - 1);
-            name = (String)words.get(0);
+            name = (String) words.get(0);
             options = last instanceof Map ? map(last) : Map.of();
             operands = words.subList(1, words.size() - (last instanceof Map ? 1 : 0));
         }
 
-        String text(int index)
-        {
-            return index < operands.size() ? (String)operands.get(index) : "";
+        String text(int index) {
+            return index < operands.size() ? (String) operands.get(index) : "";
         }
 
-        long number(int index)
-        {
-            return index < operands.size() ? (Long)operands.get(index) : 1;
+        long number(int index) {
+            return index < operands.size() ? (Long) operands.get(index) : 1;
         }
 
-        Option[] moreWithTtl()
-        {
+        Option[] moreWithTtl() {
             Map<String, Object> all = new HashMap<>(options);
             all.put("ttl", text(1));
             return toOptions(all);
         }
 
-        Option[] more()
-        {
+        Option[] more() {
             return toOptions(options);
         }
     }
 
     private final Client client;
 
-    private Adapter(Map<String, Object> question)
-    {
+    private Adapter(Map<String, Object> question) {
         List<String> endpoints =
-            list(question.get("endpoints")).stream().map(String::valueOf).toList();
+                list(question.get("endpoints")).stream().map(String::valueOf).toList();
         client = Client.connect(String.join(",", endpoints), toOptions(question));
     }
 
-    @SuppressWarnings("unchecked") private static Map<String, Object> map(Object json)
-    {
-        return (Map<String, Object>)json;
+    @SuppressWarnings("unchecked")
+    private static Map<String, Object> map(Object json) {
+        return (Map<String, Object>) json;
     }
 
-    @SuppressWarnings("unchecked") private static List<Object> list(Object json)
-    {
-        return json == null ? List.of() : (List<Object>)json;
+    @SuppressWarnings("unchecked")
+    private static List<Object> list(Object json) {
+        return json == null ? List.of() : (List<Object>) json;
     }
 
     /** Converts a result to the form that the suite compares. */
-    private static Object shown(Object result)
-    {
+    private static Object shown(Object result) {
         if (result instanceof KvsException error) {
             return shownError(error);
         }
@@ -112,8 +103,7 @@ final class Adapter
         return isJson ? Map.of("json", Json.write(item.value())) : item.value();
     }
 
-    private static Map<String, Object> shownError(KvsException e)
-    {
+    private static Map<String, Object> shownError(KvsException e) {
         StringBuilder name = new StringBuilder();
         for (String word : e.reason.name().split("_")) {
             name.append(word.charAt(0)).append(word.substring(1).toLowerCase(Locale.ROOT));
@@ -130,8 +120,7 @@ final class Adapter
     }
 
     /** Parses 100, "100ms", "1s" and "2h"; "none" becomes null. */
-    private static Duration duration(Object given)
-    {
+    private static Duration duration(Object given) {
         String text = given.toString();
         if (given instanceof Long || text.endsWith("ms")) {
             return Duration.ofMillis(Long.parseLong(text.replace("ms", "")));
@@ -139,8 +128,7 @@ final class Adapter
         return text.equals("none") ? null : Duration.parse("PT" + text);
     }
 
-    private static Option[] toOptions(Map<String, Object> given)
-    {
+    private static Option[] toOptions(Map<String, Object> given) {
         List<Option> options = new ArrayList<>();
         given.forEach((name, value) -> options.add(toOption(name, value)));
         options.removeIf(Objects::isNull);
@@ -148,126 +136,122 @@ final class Adapter
     }
 
     /** Returns null for what is meant for this adapter. */
-    private static Option toOption(String name, Object value)
-    {
+    private static Option toOption(String name, Object value) {
         switch (name) {
-        case "after":
-            return Option.after((String)value);
-        case "content_type":
-            return Option.contentType((String)value);
-        case "descending":
-            return Option.descending();
-        case "end":
-            return Option.end(value);
-        case "eq":
-            return Option.eq(value);
-        case "exact":
-            return Option.exact();
-        case "idempotency_key":
-            return Option.idempotencyKey((String)value);
-        case "as_put":
-            return Option.asPut();
-        case "if_absent":
-            return Option.ifAbsent();
-        case "if_version":
-            return Option.ifVersion((String)value);
-        case "indexes":
-            return Option.indexes(map(value));
-        case "max_answer":
-            return Option.maxAnswer(((Long)value).intValue());
-        case "page_size":
-            return Option.pageSize(((Long)value).intValue());
-        case "partition_key":
-            return Option.partitionKey((String)value);
-        case "start":
-            return Option.start(value);
-        case "timeout":
-        case "wait":
-            return Option.timeout(duration(value));
-        case "token":
-            return Option.token((String)value);
-        case "try_timeout":
-            return Option.tryTimeout(duration(value));
-        case "ttl":
-            return Option.ttl(duration(value));
-        case "version":
-            return Option.version((String)value);
-        default:
-            return null;
+            case "after":
+                return Option.after((String) value);
+            case "content_type":
+                return Option.contentType((String) value);
+            case "descending":
+                return Option.descending();
+            case "end":
+                return Option.end(value);
+            case "eq":
+                return Option.eq(value);
+            case "exact":
+                return Option.exact();
+            case "idempotency_key":
+                return Option.idempotencyKey((String) value);
+            case "as_put":
+                return Option.asPut();
+            case "if_absent":
+                return Option.ifAbsent();
+            case "if_version":
+                return Option.ifVersion((String) value);
+            case "indexes":
+                return Option.indexes(map(value));
+            case "max_answer":
+                return Option.maxAnswer(((Long) value).intValue());
+            case "page_size":
+                return Option.pageSize(((Long) value).intValue());
+            case "partition_key":
+                return Option.partitionKey((String) value);
+            case "start":
+                return Option.start(value);
+            case "timeout":
+            case "wait":
+                return Option.timeout(duration(value));
+            case "token":
+                return Option.token((String) value);
+            case "try_timeout":
+                return Option.tryTimeout(duration(value));
+            case "ttl":
+                return Option.ttl(duration(value));
+            case "version":
+                return Option.version((String) value);
+            default:
+                return null;
         }
     }
 
-    private Object run(Call call)
-    {
-        Table table = client.table((String)call.options.getOrDefault("table", "t"));
+    private Object run(Call call) {
+        Table table = client.table((String) call.options.getOrDefault("table", "t"));
         switch (call.name) {
-        case "get":
-            return table.get(call.text(0), call.more());
-        case "wait":
-            return table.await(call.text(0), call.more());
-        case "put":
-            return table.put(call.text(0), call.text(1), call.more());
-        case "put_json":
-            return table.put(call.text(0), Json.read(call.text(1)));
-        case "put_bytes":
-            return table.put(call.text(0), HexFormat.of().parseHex(call.text(1)));
-        case "delete":
-            return table.delete(call.text(0), call.more());
-        case "touch":
-            return table.touch(call.text(0), call.moreWithTtl());
-        case "add":
-            return table.add(call.text(0), call.number(1), call.more());
-        case "update":
-            return table.update(call.text(0),
-                                old -> old.map(item -> item.text() + call.text(1)), call.more());
-        case "list":
-            return table.list(call.text(0), call.more()).stream().map(Item::key).toList();
-        case "slow_list":
-            return slowList(table, call.number(0));
-        case "query":
-            return table.query(call.text(0), call.more()).stream().map(Item::key).toList();
-        case "batch":
-            return runBatch(table.batch(), call);
-        case "atomic":
-            return runBatch(table.atomicBatch(), call);
-        case "watch":
-            return watch(table, call);
-        case "lock":
-            return lock(table, call);
-        case "request":
-            return client.request(call.text(0), call.text(1), null);
-        case "create_table":
-            return client.createTable(call.text(0), Map.of()).get("name").equals(call.text(0));
-        case "together":
-            return together(call.operands);
-        case "many":
-            return many((int)call.number(0), call.operands.get(1));
-        case "interrupted":
-            return interrupted(call.operands.get(0));
-        case "closed":
-            soon(client::close);
-            return attempt(call.operands.get(0));
-        default:
-            throw new IllegalArgumentException(call.name);
+            case "get":
+                return table.get(call.text(0), call.more());
+            case "wait":
+                return table.await(call.text(0), call.more());
+            case "put":
+                return table.put(call.text(0), call.text(1), call.more());
+            case "put_json":
+                return table.put(call.text(0), Json.read(call.text(1)));
+            case "put_bytes":
+                return table.put(call.text(0), HexFormat.of().parseHex(call.text(1)));
+            case "delete":
+                return table.delete(call.text(0), call.more());
+            case "touch":
+                return table.touch(call.text(0), call.moreWithTtl());
+            case "add":
+                return table.add(call.text(0), call.number(1), call.more());
+            case "update":
+                return table.update(call.text(0),
+                        old -> old.map(item -> item.text() + call.text(1)), call.more());
+            case "list":
+                return table.list(call.text(0), call.more()).stream().map(Item::key).toList();
+            case "slow_list":
+                return slowList(table, call.number(0));
+            case "query":
+                return table.query(call.text(0), call.more()).stream().map(Item::key).toList();
+            case "batch":
+                return runBatch(table.batch(), call);
+            case "atomic":
+                return runBatch(table.atomicBatch(), call);
+            case "watch":
+                return watch(table, call);
+            case "lock":
+                return lock(table, call);
+            case "request":
+                return client.request(call.text(0), call.text(1), null);
+            case "create_table":
+                return client.createTable(call.text(0), Map.of()).get("name").equals(call.text(0));
+            case "together":
+                return together(call.operands);
+            case "many":
+                return many((int) call.number(0), call.operands.get(1));
+            case "interrupted":
+                return interrupted(call.operands.get(0));
+            case "closed":
+                soon(client::close);
+                return attempt(call.operands.get(0));
+            default:
+                throw new IllegalArgumentException(call.name);
         }
     }
 
-    private static List<String> slowList(Table table, long pauseMs)
-    {
+    private static List<String> slowList(Table table, long pauseMs) {
         List<String> keys = new ArrayList<>();
         for (Item item : table.list("")) {
             keys.add(item.key());
             if (keys.size() == 1) {
                 new CompletableFuture<>()
-                    .completeOnTimeout(0, pauseMs, TimeUnit.MILLISECONDS)
-                    .join();
+                        .completeOnTimeout(0, pauseMs, TimeUnit.MILLISECONDS)
+                        .join();
             }
         }
         return keys;
     }
 
-    private static Object runBatch(Batch batch, Call call)
-    {
+    private static Object runBatch(Batch batch, Call call) {
         call.operands.forEach(operation -> append(batch, new Call(operation)));
         try {
             return batch.run(call.more());
@@ -276,25 +260,23 @@ final class Adapter
         }
     }
 
-    private static Batch append(Batch batch, Call call)
-    {
+    private static Batch append(Batch batch, Call call) {
         switch (call.name) {
-        case "get":
-            return batch.get(call.text(0), call.more());
-        case "put":
-            return batch.put(call.text(0), call.text(1), call.more());
-        case "delete":
-            return batch.delete(call.text(0), call.more());
-        case "touch":
-            return batch.touch(call.text(0), call.moreWithTtl());
-        default:
-            return batch.add(call.text(0), call.number(1));
+            case "get":
+                return batch.get(call.text(0), call.more());
+            case "put":
+                return batch.put(call.text(0), call.text(1), call.more());
+            case "delete":
+                return batch.delete(call.text(0), call.more());
+            case "touch":
+                return batch.touch(call.text(0), call.moreWithTtl());
+            default:
+                return batch.add(call.text(0), call.number(1));
         }
     }
 
-    private List<String> watch(Table table, Call call)
-    {
-        Watch watch = table.watch((String)call.options.getOrDefault("prefix", ""), call.more());
+    private List<String> watch(Table table, Call call) {
+        Watch watch = table.watch((String) call.options.getOrDefault("prefix", ""), call.more());
         all(call.options.get("do"));
         List<String> changes = new ArrayList<>();
         while (changes.size() < call.number(0)) {
@@ -304,8 +286,7 @@ final class Adapter
         return changes;
     }
 
-    private List<Object> lock(Table table, Call call)
-    {
+    private List<Object> lock(Table table, Call call) {
         try (Lock lock = table.lock(call.text(0), call.more())) {
             if (call.options.containsKey("until_lost")) {
                 lock.lost().join();
@@ -315,34 +296,29 @@ final class Adapter
         }
     }
 
-    private List<Object> together(List<Object> calls)
-    {
+    private List<Object> together(List<Object> calls) {
         List<CompletableFuture<Object>> results = new ArrayList<>();
         calls.forEach(words -> results.add(client.async(() -> attempt(words))));
         return results.stream().map(CompletableFuture::join).toList();
     }
 
-    private long many(int count, Object words)
-    {
+    private long many(int count, Object words) {
         List<Object> results = together(Collections.nCopies(count, words));
         return count - results.stream().filter(KvsException.class ::isInstance).count();
     }
 
-    private Object interrupted(Object words)
-    {
+    private Object interrupted(Object words) {
         soon(Thread.currentThread()::interrupt);
         Object result = attempt(words);
         return Thread.interrupted() ? result : "the thread is no longer interrupted";
     }
 
-    private static void soon(Runnable action)
-    {
+    private static void soon(Runnable action) {
         CompletableFuture.delayedExecutor(SOON_MS, TimeUnit.MILLISECONDS).execute(action);
     }
 
     /** Returns the result of a call, or its exception. */
-    private Object attempt(Object words)
-    {
+    private Object attempt(Object words) {
         try {
             return run(new Call(words));
         } catch (KvsException e) {
@@ -350,13 +326,11 @@ final class Adapter
         }
     }
 
-    private List<Object> all(Object calls)
-    {
+    private List<Object> all(Object calls) {
         return list(calls).stream().map(this::attempt).toList();
     }
 
-    public static void main(String[] args) throws IOException
-    {
+    public static void main(String[] args) throws IOException {
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in, UTF_8));
         Adapter adapter = null;
         for (String line = in.readLine(); line != null; line = in.readLine()) {
