@@ -71,6 +71,9 @@ static void put_partition(struct kvs_buf *b, const struct meta_state *s,
     if (p->probation_epoch != 0) {
         kvs_buf_printf(b, ",\"probation_epoch\":%" PRIu32, p->probation_epoch);
     }
+    if (p->unawaited_epoch != 0) {
+        kvs_buf_printf(b, ",\"unawaited_epoch\":%" PRIu32, p->unawaited_epoch);
+    }
     if (p->damaged_count > 0) {
         put_ids(b, ",\"damaged\":[", s, p->damaged, p->damaged_count);
     }

@@ -60,7 +60,8 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
               "with indexes.)}"},
     {"Partition", "{id?: integer, leader: string|null, leader_epoch: integer, partition_epoch?: "
                   "integer, replicas: [string], isr: [string], elr?: [string], damaged?: [string], "
-                  "probation_epoch?: integer, unclean_epoch?: integer, last_known_elr?: "
+                  "probation_epoch?: integer, unawaited_epoch?: integer, unclean_epoch?: integer, "
+                  "last_known_elr?: "
                   "[string], adding?: [string], removing?: [string], unclean_elections?: integer, "
                   "replica_status?: [ReplicaStatus]}"},
     {"ReplicaStatus",

@@ -38,6 +38,7 @@ struct map_node {
 struct placement {
     uint32_t leader_epoch, partition_epoch;
     uint32_t probation_epoch; /* R21: since when its leaders are on probation; 0: they are not */
+    uint32_t unawaited_epoch; /* R21: the last probation that has left an eligible replica out */
     uint32_t unclean_epoch;   /* R22: no unclean election has begun a later epoch */
     int16_t leader;           /* -1: the partition has no leader */
     int16_t replicas[STORAGE_REPLICA_MAX], isr[STORAGE_REPLICA_MAX], elr[STORAGE_REPLICA_MAX];
@@ -49,7 +50,8 @@ struct placement {
 /* Cluster settings for storage servers. Changes apply without a restart. */
 struct cluster_settings {
     struct timing timing;
-    uint64_t lag_ms; /* replica_lag_time_max (R3) */
+    uint64_t lag_ms;  /* replica_lag_time_max (R3) */
+    uint64_t late_ms; /* late_replica_wait (R21); 0: without limit */
     /* R14: leases of recent settings may last so long, unless this Unix time has passed. */
     uint64_t former_leases_ms, former_leases_until_ms;
     uint64_t move_bytes_per_second; /* replica_move_bytes_per_second (R12); 0: unlimited */

@@ -60,5 +60,6 @@
 
 #define KVS_LEVEL_ROOTS          7u /* tables accept `roots` */
 #define KVS_LEVEL_AWAITS_REBUILD 7u /* no table is created while a rebuild is offered (R25) */
+#define KVS_LEVEL_LATE_REPLICAS  7u /* a probation notes that it has not waited for all (R21) */
 
 #endif

@@ -210,6 +210,35 @@ def majority_set_back():
         c.wait_whole()
 
 
+def late_whole_copy():
+    """One server is behind, and the disk of another forgets the last write. The third has it, and is late: it is awaited, or keeps its copy."""
+    with Cluster(3) as c:
+        a, late, behind = filled(c, "t")
+        for wait in "0s", "1s":
+            a.must("PATCH", "/v1/configuration", {"late_replica_wait": wait})
+            behind.stop()
+            c.write("t")
+            a.photograph(a.data + ".older")
+            c.write("t", 1)
+            kill(a, late)
+            copy(a.data + "/consensus", a.data + ".older/consensus")
+            copy(a.data + ".older", a.data)
+            a.start()
+            behind.start()
+            until("a decision", lambda: c.partition("t")["leader"] == a.name or ("t/0", "no_leader") in a.reasons())
+            if wait == "0s" or ("t/0", "no_leader") in a.reasons():  # the metadata may have noticed the setback
+                until("a reason", lambda: a.reasons() & {("t/0", "replica_awaited"), ("t/0", "no_leader")})
+                assert not c.serves(a, "t")
+                late.start()
+            else:
+                until("it continues", lambda: "unawaited_epoch" in c.partition("t"))
+                late.start()
+                named(a, "t/0", "diverged")
+                kvsctl(a, "partitions", "recover", "t/0", "--from", late.name, "--accept-data-loss")
+                until("the other copies are rebuilt", lambda: not a.must("GET", "/v1/cluster")["reasons"])
+            c.wait_whole()
+
+
 def voters_set_back():
     """Two voters hold an election again that the third has seen. It does not take their entries for its own."""
     with Cluster(3) as c:
@@ -265,4 +294,4 @@ def crashes():
 
 
 run_tests(only_copy, scrub, scrub_metadata, deleted_metadata, older_metadata, two_of_three, all_metadata,
-          only_replica_set_back, majority_set_back, voters_set_back, file_put_back_late, crashes)
+          only_replica_set_back, majority_set_back, late_whole_copy, voters_set_back, file_put_back_late, crashes)

@@ -42,7 +42,6 @@
 #define TROUBLE_MAX 64u
 #define CLIENT      NODE_MAX /* index of the clients in the network */
 #define MS          UINT64_C(1000000)
-#define EXIT_BEYOND 3     /* of a seed with more faults than the guarantees cover */
 #define DISK_MS     3u    /* maximum duration of a disk operation */
 #define PATIENCE_MS 3000u /* timeout of clients */
 
@@ -285,16 +284,10 @@ void lasting_judge(struct world *w);
 
 /* ---- disks.c --------------------------------------------------------------------------------- */
 
-struct part;
 /* Schedules times in which all storage servers are down, beside the other troubles. */
 void disks_begin(struct world *w);
 /* Called before a node starts. May harm its disk. */
 void disks_boot(struct node *n);
-/* Called when a leader begins to commit. Ends the run with EXIT_BEYOND if it lacks committed
- * records in the one case that R21 allows: its disk has lost them, it has waited for a session, and
- * no server that is up has them. */
-void disks_trusted(const struct node *n, const struct part *part, uint64_t committed,
-                   uint64_t led_at);
 /* At the very end: harms all copies. What is lost must not be served, and the status must say
  * so. */
 void disks_judge(struct world *w);
@@ -339,6 +332,7 @@ void counts_judge(struct world *w);
 
 /* ---- shares.c -------------------------------------------------------------------------------- */
 
+struct part;
 /* To be called when a leader has committed more. */
 void shares_committed(const struct node *n, const struct part *part);
 /* Called when any replica has changed: a child ends at the cut. */

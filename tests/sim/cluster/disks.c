@@ -208,48 +208,6 @@ void disks_begin(struct world *w)
 
 /* ---- no whole copy --------------------------------------------------------------------------- */
 
-/* Whether this is still the leader, some replica is down, and no other has these records. */
-static int are_out_of_reach(const struct world *w, const struct part *leader, uint64_t committed)
-{
-    uint64_t stream = leader->stream;
-    const struct meta_state *truth = watch_truth(w);
-    const struct meta_table *t = state_table_by_id(truth, stream >> 32);
-    const struct meta_partition *p = t == NULL ? NULL : &t->partitions[(uint32_t)stream];
-    uint32_t down = 0;
-
-    for (uint32_t i = 0; p != NULL && i < p->replica_count; i++) {
-        const struct meta_node *member = &truth->nodes[p->replicas[i]];
-        const struct part *replica = replica_on(world_node(w, member->id), stream);
-        uint64_t end = 0;
-        uint32_t epoch;
-
-        if (member->state == NODE_FENCED) {
-            down++;
-        } else if (replica != NULL) {
-            partition_epoch_end(replica->partition, p->leader_epoch - 1, &epoch, &end);
-        }
-        if (end >= committed) {
-            return 0;
-        }
-    }
-    return down > 0 && p->leader_epoch == leader->leader_epoch;
-}
-
-void disks_trusted(const struct node *n, const struct part *part, uint64_t committed,
-                   uint64_t led_at)
-{
-    const struct world *w = n->world;
-    uint64_t session = setting_get(watch_truth(w), SETTING_SESSION_TIMEOUT) * MS;
-
-    if (n->is_harmed && partition_epoch_start(part->partition) < committed &&
-        w->now - led_at >= session && are_out_of_reach(w, part, committed)) {
-        (void)printf(" ends at %.3f s, beyond the guarantees: the disk of %s has lost records of "
-                     "%" PRIx64 ", and the servers that have them stay down\n",
-                     (double)w->now / 1e9, n->id, part->stream);
-        world_exit(EXIT_BEYOND);
-    }
-}
-
 static void on_status(struct exchange *x, int rc)
 {
     struct disks *d = x->arg;

@@ -18,7 +18,7 @@
 /* State of a replica after the last step. */
 struct seen {
     const struct partition *partition;
-    uint64_t hw, led_at; /* led_at: when it began to lead in this epoch */
+    uint64_t hw;
     uint32_t leads, leader_epoch, serves, is_trusted;
 };
 
@@ -343,10 +343,8 @@ static void look(const struct node *n, const struct part *part)
     }
     if (leads && (!seen->leads || seen->leader_epoch != part->leader_epoch)) {
         check_epoch(n, log, part);
-        seen->led_at = n->world->now;
     }
     if (is_trusted && (!seen->is_trusted || seen->leader_epoch != part->leader_epoch)) {
-        disks_trusted(n, part, log->committed, seen->led_at);
         check_leader(n, log, part);
     }
     /* What an only replica recovers is committed, also if it lost its power while it wrote that. */
@@ -367,8 +365,7 @@ static void look(const struct node *n, const struct part *part)
         partition_posted(part->partition).all < DIGESTED_MAX) {
         check_digest(n, log, part);
     }
-    *seen = (struct seen){part->partition,    hw,     seen->led_at, leads,
-                          part->leader_epoch, serves, is_trusted};
+    *seen = (struct seen){part->partition, hw, leads, part->leader_epoch, serves, is_trusted};
 }
 
 void watch_step(struct node *n)

@@ -148,7 +148,7 @@ static uint64_t run(uint64_t seed)
 
 /* ---- many seeds ------------------------------------------------------------------------------ */
 
-static uint32_t twice, quiet, beyond; /* beyond: the seeds that ended with EXIT_BEYOND */
+static uint32_t twice, quiet;
 
 /* Runs a seed in its own process, which may crash. Nonzero: it failed. */
 static int try_seed(uint64_t seed)
@@ -177,10 +177,6 @@ static int try_seed(uint64_t seed)
     }
     if (WIFEXITED(status) && WEXITSTATUS(status) == 2) {
         exit(2); /* a missing plugin is not a violation */
-    }
-    if (WIFEXITED(status) && WEXITSTATUS(status) == EXIT_BEYOND) {
-        beyond++;
-        return 0;
     }
     if (WIFSIGNALED(status) && !quiet) {
         (void)fprintf(stderr, "seed %" PRIu64 ": ended by signal %d\n", seed, WTERMSIG(status));
@@ -237,9 +233,6 @@ static int many(uint64_t first, uint64_t last, int must_fail)
     }
     (void)printf("%" PRIu64 " seeds in %.0f s, %" PRIu64 " failed\n", last - first + 1,
                  difftime(time(NULL), began), failed);
-    if (beyond > 0) {
-        (void)printf("%u ended early, with more faults than the guarantees cover\n", beyond);
-    }
     return failed > 0 || must_fail;
 }
 

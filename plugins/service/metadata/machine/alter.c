@@ -116,6 +116,18 @@ enum alter_status alter_check(const struct meta_state *s, uint32_t sender,
     return c->yields != 0 ? ALTER_OK : check_members(s, p, c);
 }
 
+/* R21: whether this change ends a probation before any other eligible replica has shown its log,
+ * although there is one, and no loss was accepted. */
+static int leaves_one_out(const struct meta_partition *p, const struct alter_change *c)
+{
+    for (uint32_t i = 0; i < c->isr_count; i++) {
+        if (state_slot_in(p->elr, p->elr_count, c->isr[i])) {
+            return 0;
+        }
+    }
+    return p->elr_count > 0 && p->probation_epoch > p->unclean_epoch;
+}
+
 /* Replaces the ISR with the proposed one. R6: removed members were in sync until now, so they
  * become eligible if too few remain. R5: the partition epoch increases even if the ISR stays the
  * same. A leader can therefore abandon an earlier proposal by proposing the current ISR: the
@@ -125,6 +137,9 @@ static void change_apply(struct meta_work *w, const struct alter_change *c)
     struct meta_table *t = state_own(w->s, state_table_by_id(w->s, c->table));
     struct meta_partition *p = &t->partitions[c->partition], before = *p;
 
+    if (w->level >= KVS_LEVEL_LATE_REPLICAS && leaves_one_out(p, c)) {
+        p->unawaited_epoch = p->probation_epoch;
+    }
     p->probation_epoch = 0;
     memset(p->isr, 0, sizeof p->isr);
     p->isr_count = 0;

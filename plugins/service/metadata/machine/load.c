@@ -170,22 +170,24 @@ static int text_slots(const char **at, uint32_t node_count, uint16_t *slots, uin
     return 0;
 }
 
-/* Reads the numbers that the feature levels 5 and 6 have added to a partition. */
+/* Reads the numbers that the feature levels 5 to 7 have added to a partition. */
 static int load_text_proof(const char *at, uint32_t node_count, struct meta_partition *p)
 {
-    uint64_t unclean_epoch, probation_epoch, elr_restarted, doubted = 0;
+    uint64_t unclean_epoch, probation_epoch, elr_restarted, doubted = 0, unawaited_epoch = 0;
 
     if (text_number(&at, UINT32_MAX, &unclean_epoch) != 0 ||
         text_number(&at, UINT32_MAX, &probation_epoch) != 0 ||
         text_number(&at, 1, &elr_restarted) != 0 ||
         text_slots(&at, node_count, p->damaged, &p->damaged_count) != 0 ||
-        (*at != '\0' && text_number(&at, node_count, &doubted) != 0) || *at != '\0') {
+        (*at != '\0' && text_number(&at, node_count, &doubted) != 0) ||
+        (*at != '\0' && text_number(&at, UINT32_MAX, &unawaited_epoch) != 0) || *at != '\0') {
         return KVS_ECORRUPT;
     }
     p->unclean_epoch = (uint32_t)unclean_epoch;
     p->probation_epoch = (uint32_t)probation_epoch;
     p->elr_restarted = (uint8_t)elr_restarted;
     p->doubted = (uint16_t)doubted;
+    p->unawaited_epoch = (uint32_t)unawaited_epoch;
     return 0;
 }
 

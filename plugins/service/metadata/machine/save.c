@@ -31,8 +31,8 @@
  * epoch, partition epoch, adding_count, handed, number of unclean elections, then the lists
  * replicas, ISR, ELR, last known ELR and target, each preceded by its length. Unless all are 0,
  * unclean_epoch, probation_epoch, elr_restarted and the list of damaged replicas follow, and then
- * `doubted` if it is set. This has to be compact and fast, because there may be 100,000 partitions,
- * and the consensus thread waits until the snapshot is complete.
+ * `doubted` and unawaited_epoch, as far as they are set. This has to be compact and fast, because
+ * there may be 100,000 partitions, and the consensus thread waits until the snapshot is complete.
  *
  * Format 1 had no members, jobs, disks or drains, and wrote a partition as [leader,leader_epoch,
  * partition_epoch,[replicas],[isr],[elr]]. */
@@ -42,7 +42,7 @@
 #include "kvs/support.h"
 #include "machine.h"
 
-#define PARTITION_TEXT_MAX (10u * 11u + 6u * (META_SLOT_MAX + 1u) * 6u)
+#define PARTITION_TEXT_MAX (11u * 11u + 6u * (META_SLOT_MAX + 1u) * 6u)
 
 static json_t *hex64(uint64_t v)
 {
@@ -137,15 +137,18 @@ static json_t *partition_json(const struct meta_partition *p)
     at = put_slots(at, p->elr, p->elr_count);
     at = put_slots(at, p->last_known, p->last_known_count);
     at = put_slots(at, p->target, p->target_count);
-    if ((p->unclean_epoch | p->probation_epoch | p->elr_restarted | p->damaged_count |
-         p->doubted) != 0) {
+    if ((p->unclean_epoch | p->probation_epoch | p->elr_restarted | p->damaged_count | p->doubted |
+         p->unawaited_epoch) != 0) {
         at = put_number(at, p->unclean_epoch);
         at = put_number(at, p->probation_epoch);
         at = put_number(at, p->elr_restarted);
         at = put_slots(at, p->damaged, p->damaged_count);
     }
-    if (p->doubted != 0) {
+    if ((p->doubted | p->unawaited_epoch) != 0) {
         at = put_number(at, p->doubted);
+    }
+    if (p->unawaited_epoch != 0) {
+        at = put_number(at, p->unawaited_epoch);
     }
     return json_stringn_nocheck(text, (size_t)(at - 1 - text));
 }

@@ -56,6 +56,10 @@ const struct setting_def SETTINGS[SETTING_COUNT] = {
          "on others; 0s: never"},
     [SETTING_AUTO_BALANCE] = {"auto_balance", "", 0, 0, 1, 0,
                               "1: the servers are balanced when a new one has joined"},
+    [SETTING_LATE_REPLICA_WAIT] =
+        {"late_replica_wait", "ms", 30000, 0, 86400000, 0,
+         "after an outage, how long a partition waits for a replica that may have later writes; "
+         "0s: without limit"},
 };
 
 uint64_t setting_default(const struct meta_state *s, enum meta_setting which)
@@ -118,7 +122,9 @@ uint32_t settings_level(const json_t *values)
 {
     for (int i = SETTING_COUNT - 1; i >= SETTING_SEPARATE_DATABASES; i--) {
         if (json_object_get(values, SETTINGS[i].name) != NULL) {
-            return i >= SETTING_REPAIR_AFTER ? KVS_LEVEL_GUIDED : KVS_LEVEL_PROOF;
+            return i >= SETTING_LATE_REPLICA_WAIT ? KVS_LEVEL_LATE_REPLICAS
+                   : i >= SETTING_REPAIR_AFTER    ? KVS_LEVEL_GUIDED
+                                                  : KVS_LEVEL_PROOF;
         }
     }
     return 0;

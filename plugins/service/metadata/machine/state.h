@@ -167,6 +167,8 @@ struct meta_partition {
     /* R21: the leader is on probation, and nothing of this epoch or a later one is committed; or
      * 0. */
     uint32_t probation_epoch;
+    /* R21: the same of the last probation that ended without an eligible replica; or 0. */
+    uint32_t unawaited_epoch;
     uint8_t replica_count, isr_count, elr_count, last_known_count, target_count, adding_count;
     uint8_t handed;        /* R14: a replica that is being removed may have led; see move_settle */
     uint8_t elr_restarted; /* R21: a member of the ELR has restarted since it was in sync */
@@ -181,7 +183,7 @@ struct meta_partition {
     uint16_t damaged[META_SLOT_MAX];
 };
 
-KVS_STATIC_ASSERT(sizeof(struct meta_partition) == 180, "compared with memcmp: no padding");
+KVS_STATIC_ASSERT(sizeof(struct meta_partition) == 184, "compared with memcmp: no padding");
 
 /* The number of replicas after a running move. */
 static inline uint8_t state_final_count(const struct meta_partition *p)
@@ -602,6 +604,7 @@ enum meta_setting {
     SETTING_REMOVED_SERVERS_REJOIN,
     SETTING_REPAIR_AFTER, /* and from here on KVS_LEVEL_GUIDED */
     SETTING_AUTO_BALANCE,
+    SETTING_LATE_REPLICA_WAIT, /* and from here on KVS_LEVEL_LATE_REPLICAS */
     SETTING_COUNT,
 };
 

@@ -238,6 +238,32 @@ static void look_table(struct look *l, const struct meta_table *t)
     }
 }
 
+/* R21: names the first partition of the table whose leader waits for a server that is down. */
+static void look_probations(struct look *l, const struct meta_table *t)
+{
+    const struct meta_state *s = &l->self->view->state;
+    char subject[KVS_TABLE_NAME_SIZE_MAX + 12], text[160];
+
+    for (uint32_t i = 0; i < t->spec.partitions && table_is_in(t, l->globs); i++) {
+        const struct meta_partition *p = &t->partitions[i];
+        uint32_t running = 0;
+
+        for (uint8_t r = 0; r < p->elr_count; r++) {
+            running += (uint32_t)state_is_live(&s->nodes[p->elr[r]]);
+        }
+        if (p->leader >= 0 && p->probation_epoch > p->unclean_epoch && p->elr_count > 0 &&
+            running == 0 && s->level >= KVS_LEVEL_LATE_REPLICAS) {
+            (void)snprintf(subject, sizeof subject, "%s/%u", t->name, i);
+            (void)snprintf(text, sizeof text, "waits for %s, which may have later writes",
+                           s->nodes[p->elr[0]].id);
+            look_add(l, "bad", subject, "replica_awaited", text,
+                     "start that server. To continue sooner without it, lower the cluster setting "
+                     "late_replica_wait");
+            return;
+        }
+    }
+}
+
 /* R24 */
 static void look_clock(struct look *l, const char *id)
 {
@@ -429,7 +455,11 @@ static void look_diverged(struct look *l, uint32_t slot)
             continue;
         }
         (void)snprintf(subject, sizeof subject, "%s/%u", t->name, (uint32_t)stream);
-        (void)snprintf(text, sizeof text, "has acknowledged writes on %s that its leader lacks",
+        (void)snprintf(text, sizeof text, "%s acknowledged writes on %s that its leader lacks",
+                       (uint32_t)stream < t->spec.partitions &&
+                               t->partitions[(uint32_t)stream].unawaited_epoch != 0
+                           ? "may have"
+                           : "has",
                        s->nodes[slot].id);
         (void)snprintf(advice, sizeof advice,
                        "back the table up, then choose the copy that continues: kvsctl partitions "
@@ -619,6 +649,7 @@ json_t *health_reasons(struct metadata *self, const char *globs)
     look_archives(&l);
     for (uint32_t k = 0; k < s->table_count; k++) {
         look_table(&l, s->tables[k]);
+        look_probations(&l, s->tables[k]);
         look_factor(&l, s->tables[k]);
     }
     if (l.hidden > 0) {

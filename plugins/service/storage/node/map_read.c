@@ -59,6 +59,7 @@ static void read_settings(struct map *m, const json_t *o)
     m->settings.timing.lease_ms = setting_at(o, "lease", LEASE_MS);
     m->settings.lag_ms = setting_at(o, "replica_lag_time_max", LAG_MS);
     m->settings.timing.session_ms = setting_at(o, "session_timeout", SESSION_MS);
+    m->settings.late_ms = setting_at(o, "late_replica_wait", m->settings.timing.session_ms);
     m->settings.former_leases_ms = number_at(o, "former_leases");
     m->settings.former_leases_until_ms = number_at(o, "former_leases_until");
     m->settings.move_bytes_per_second =
@@ -254,6 +255,7 @@ static void read_placements(struct map *m, const json_t *list)
         p->isr_count = read_ids(m, json_object_get(o, "isr"), p->isr);
         p->elr_count = read_ids(m, json_object_get(o, "elr"), p->elr);
         p->probation_epoch = (uint32_t)number_at(o, "probation_epoch");
+        p->unawaited_epoch = (uint32_t)number_at(o, "unawaited_epoch");
         /* Earlier feature levels have not recorded when an unclean election was. */
         p->unclean_epoch = (uint32_t)setting_at(
             o, "unclean_epoch", number_at(o, "unclean_elections") == 0 ? 0 : p->leader_epoch);

@@ -353,14 +353,18 @@ static int keeps_committed(struct part *part, uint32_t epoch)
     return 1;
 }
 
-/* R22, R23: after a restart, a replica does not know which of its last records were committed. As a
- * rule the leader does, but not if the metadata that has elected it was set back. */
+/* R22: a replica does not know which of its last records were committed. As a rule the leader does,
+ * but not if its probation has not waited for this replica (R21), or if the metadata that has
+ * elected it was set back (R23). */
 static int doubts_leader(const struct part *part)
 {
-    uint32_t since = part_placement(part)->probation_epoch; /* nothing was committed since then */
+    const struct placement *pl = part_placement(part);
+    uint32_t epoch = partition_last_epoch(part->partition);
 
-    return part->svc->is_ahead && part->stale &&
-           (since == 0 || partition_last_epoch(part->partition) < since);
+    /* Nothing was committed during a probation. */
+    return epoch < pl->unawaited_epoch ||
+           (part->svc->is_ahead && part->stale &&
+            (pl->probation_epoch == 0 || epoch < pl->probation_epoch));
 }
 
 static void take_entry(struct fetcher *f, const struct fetch_entry *e, struct kvs_slice batches)

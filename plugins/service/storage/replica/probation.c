@@ -95,14 +95,15 @@ int probation_compare(struct part *part, const char *id, uint64_t node_epoch,
     return 1;
 }
 
-/* Servers that run are always waited for. Those that are down get a moment to start, unless a
- * second eligible replica has no more than the leader, or a loss was accepted. */
+/* Servers that run are always waited for. Those that are down get a moment to start, and eligible
+ * ones late_replica_wait; unless a second eligible replica has no more than the leader, or a loss
+ * was accepted. */
 int probation_may_end(struct part *part, uint64_t now_ns)
 {
     const struct map *m = part->svc->loops[part->loop].map;
     const struct placement *pl = part_placement(part);
     struct leader *lead = part->lead;
-    uint32_t compared = 0, down = 0, running = 0;
+    uint32_t compared = 0, down = 0, running = 0, eligible = 0;
     int is_vouched = pl->unclean_epoch >= lead->probation_epoch;
     uint64_t wait_ms;
 
@@ -115,6 +116,7 @@ int probation_may_end(struct part *part, uint64_t now_ns)
         } else if (node >= 0 && node != m->me) {
             running += m->nodes[node].active;
             down += !m->nodes[node].active;
+            eligible += (uint32_t)placement_is_eligible(pl, node);
         }
     }
     if ((compared == 0 && lead->min_isr > 1) ||
@@ -126,6 +128,12 @@ int probation_may_end(struct part *part, uint64_t now_ns)
         wait_ms = is_vouched ? m->settings.timing.session_ms : m->settings.lag_ms;
     } else {
         wait_ms = is_vouched || down == 0 ? 0 : m->settings.timing.session_ms;
+    }
+    if (eligible > 0 && !is_vouched && m->feature_level >= KVS_LEVEL_LATE_REPLICAS) {
+        if (m->settings.late_ms == 0) {
+            return 0;
+        }
+        wait_ms = timing_at_least(wait_ms, m->settings.late_ms);
     }
     return now_ns >= lead->able_ns + wait_ms * 1000000u;
 }
