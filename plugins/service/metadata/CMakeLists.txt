@@ -3,7 +3,7 @@ include_directories(${CMAKE_CURRENT_SOURCE_DIR})
 kvs_plugin(KIND service NAME metadata LIBS kvs-encodings jansson PkgConfig::SODIUM
   SOURCES metadata.c propose.c lead.c monitor.c lease.c members.c reach.c guide.c map.c
     tables.c replicas.c cluster.c tokens.c peers.c admin.c grow.c quorum.c join.c page.c
-    claim.c clocks.c setback.c rebuild.c levels.c methods.c schemas.c
+    claim.c clocks.c setback.c rebuild.c warnings.c levels.c methods.c schemas.c
     plan/advice.c plan/census.c plan/planner.c plan/steer.c plan/survey.c plan/upkeep.c
     plan/voters.c plan/zones.c
     split/pilot.c split/request.c split/view.c

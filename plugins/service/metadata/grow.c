@@ -375,8 +375,12 @@ static void suggest_room(json_t *list, const struct metadata *self, const char *
         if (traffic_names(self, s->tables[k]->id, TABLE_CROWDED) &&
             table_is_in(s->tables[k], globs)) {
             suggest(list, "table_full",
-                    json_sprintf("table %s is full or nearly full", s->tables[k]->name), "advice",
-                    json_string("delete items, or raise its max_items or max_bytes"));
+                    s->tables[k]->spec.partitions == 1
+                        ? json_sprintf("table %s is full or nearly full", s->tables[k]->name)
+                        : json_sprintf("a partition of table %s is full or nearly full: each of "
+                                       "the %u has an equal part of the table's limits",
+                                       s->tables[k]->name, s->tables[k]->spec.partitions),
+                    "advice", json_string("delete items, or raise its max_items or max_bytes"));
         }
     }
 }

@@ -9,11 +9,13 @@
 
 #define OUTGROWN_LOOKS 300u /* half a minute of upkeeps: shorter bursts do not count */
 
+#define SKEW_SLICE 2048u /* items of a large partition that one upkeep examines */
+
 /* What one upkeep has seen. */
 struct outgrown_look {
     uint64_t work, top_work, top_stream; /* reads and records since the last one; the busiest */
     uint64_t top_bytes;
-    uint32_t largest_id; /* of the table with the largest partition */
+    uint64_t largest_stream;
 };
 
 /* What a loop keeps between upkeeps. */
@@ -33,7 +35,7 @@ static inline void outgrown_add(struct outgrown_look *look, uint64_t stream, uin
     }
     if (bytes > look->top_bytes) {
         look->top_bytes = bytes;
-        look->largest_id = (uint32_t)(stream >> 32);
+        look->largest_stream = stream;
     }
 }
 
@@ -41,7 +43,9 @@ static inline void outgrown_add(struct outgrown_look *look, uint64_t stream, uin
  * still hold the second copy that a split makes. */
 static inline uint32_t outgrown_large(const struct outgrown_look *look, uint64_t limit_bytes)
 {
-    return limit_bytes != 0 && look->top_bytes >= limit_bytes / 3 ? look->largest_id : 0;
+    return limit_bytes != 0 && look->top_bytes >= limit_bytes / 3
+               ? (uint32_t)(look->largest_stream >> 32)
+               : 0;
 }
 
 /* The id of a table of which one partition has long caused three quarters of the work of a

@@ -39,6 +39,7 @@
 #include "kvs/support.h"
 #include "map.h"
 #include "outgrown.h"
+#include "space/skew.h"
 
 #define STORAGE_LOOP_MAX   64u
 #define CLUSTER_SECRET_LEN 32u
@@ -140,6 +141,10 @@ struct loop {
      * turn. */
     uint32_t fetch_turn;
     struct strain strain;
+    /* What its largest partition consists of; examined again after OUTGROWN_LOOKS upkeeps. */
+    struct skew skew;
+    uint64_t skew_stream;
+    uint32_t skew_age;
     uint64_t child_turn_ns, child_turn_length_ns; /* see replica/split/turns.c */
     uint32_t upkeep_count, part_count;            /* part_count: at the last upkeep */
     struct kvs_timer *hw_timer; /* runs while followers wait for a newer high watermark */
@@ -170,7 +175,8 @@ struct sums {
     _Atomic uint64_t diverged[DIVERGED_MAX]; /* R22: streams, followed by zeros */
     _Atomic uint64_t crowded[CROWDED_MAX];   /* ids of tables near their limits, then zeros */
     _Atomic uint64_t large, busy; /* ids of tables that need more partitions (outgrown.h), or 0 */
-    _Atomic uint64_t rewritten;   /* id of a table that needs split_above_bytes, or 0 */
+    _Atomic char large_label[SKEW_LABEL_SIZE]; /* what most of that partition is; see skew.h */
+    _Atomic uint64_t rewritten; /* id of a table that needs split_above_bytes, or 0 */
 };
 
 #define DISK_SAMPLES 20u

@@ -212,14 +212,38 @@ static void outgrown_note(struct totals *sum, const struct table *t, const struc
                  work > former_work ? work - former_work : 0);
 }
 
+/* Names the table of a large partition only once it is known whether a split would divide that. */
+static void large_show(struct loop *l, const struct outgrown_look *look)
+{
+    struct sums *sums = &l->svc->sums[l->index];
+    uint32_t id = outgrown_large(look, account_limit(&l->svc->account));
+    const struct part *part = id == 0 ? NULL : part_find(l, id, (uint32_t)look->largest_stream);
+
+    if (part == NULL || part->stream != l->skew_stream) {
+        atomic_store_explicit(&sums->large, 0, memory_order_relaxed);
+        l->skew_stream = part == NULL ? 0 : part->stream;
+        l->skew_age = OUTGROWN_LOOKS;
+    }
+    if (part != NULL && l->skew_age == OUTGROWN_LOOKS) {
+        memset(&l->skew, 0, sizeof l->skew);
+        l->skew_age = 0;
+    }
+    if (part != NULL && part_is_kept_up(part) &&
+        partition_skew(part->partition, &l->skew, SKEW_SLICE) && l->skew_age++ == 0) {
+        for (size_t i = 0; i < SKEW_LABEL_SIZE; i++) {
+            atomic_store_explicit(&sums->large_label[i], l->skew.label[i], memory_order_relaxed);
+        }
+        atomic_store_explicit(&sums->large, id, memory_order_release);
+    }
+}
+
 static void outgrown_show(struct loop *l, const struct outgrown_look *look)
 {
     struct storage *s = l->svc;
     int is_saturated = KVS_HAS(s->host, loop_load) && s->host->loop_load != NULL &&
                        s->host->loop_load(s->host->ctx, l->index) == KVS_LOOP_NEEDS_HELP;
 
-    atomic_store_explicit(&s->sums[l->index].large,
-                          outgrown_large(look, account_limit(&s->account)), memory_order_relaxed);
+    large_show(l, look);
     atomic_store_explicit(&s->sums[l->index].busy, outgrown_busy(look, is_saturated, &l->strain),
                           memory_order_relaxed);
 }

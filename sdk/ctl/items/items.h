@@ -14,6 +14,8 @@ enum outcome deletion_confirm(struct ctl *ctl, const char *what, const char *mor
 /* kvsctl items delete TABLE --prefix. The key of `op` is the prefix. */
 enum outcome deletion_by_prefix(struct ctl *ctl, const struct kvs_op *op);
 
+/* Prints the warnings in the response to a request for a table, which may be NULL. */
+void table_warn(struct ctl *ctl, const json_t *table);
 /* kvsctl tables change --partitions. take_options: all that were given, by their API names. */
 enum outcome table_split(struct ctl *ctl, json_t *take_options);
 /* Mends what would make the split of a Redis database fail (redis/relocate.c). */

@@ -4,7 +4,8 @@
 #include "cluster/cluster.h"
 #include "items/items.h"
 
-#define PEEK_MS 1000u
+#define PEEK_MS  1000u
+#define CHANNELS "channels" /* after the table_prefix of a transport, which only that knows */
 
 void table_split_show(struct ctl *ctl, const json_t *table)
 {
@@ -49,7 +50,13 @@ static json_t *body_of(struct ctl *ctl, const json_t *options)
 static enum outcome check_users(struct ctl *ctl, const json_t *table)
 {
     const char *name = s_of(table, "name"), *confirmed = option_text(ctl, "confirm");
+    const char *suffix =
+        name + strlen(name) - (strlen(name) < strlen(CHANNELS) ? 0 : strlen(CHANNELS));
 
+    if (u_of(table, "partitions") == 1 && strcmp(suffix, CHANNELS) == 0 &&
+        is_for_redis(ctl, name)) {
+        return fail(ctl, REFUSED, "%s has the channels of Redis, which need one partition", name);
+    }
     if (u_of(table, "partitions") > 1 || strcmp(s_of(table, "slots"), "on") == 0) {
         return DONE;
     }
@@ -165,8 +172,10 @@ enum outcome table_split(struct ctl *ctl, json_t *take_options)
     }
     if (option_set(ctl, "dry-run")) {
         reply = ctl_send(ctl, "PATCH", dry_path, body);
+        table_warn(ctl, reply);
         return reply == NULL ? ctl->outcome : plan_show(ctl, name, reply);
     }
     reply = ctl_send(ctl, "PATCH", path, body);
+    table_warn(ctl, reply);
     return reply == NULL ? ctl->outcome : job_show(ctl, before, reply, count);
 }

@@ -339,6 +339,17 @@ static json_t *spec_of(struct ctl *ctl)
     return o;
 }
 
+void table_warn(struct ctl *ctl, const json_t *table)
+{
+    const json_t *text;
+    size_t i;
+
+    json_array_foreach(json_object_get(table, "warnings"), i, text)
+    {
+        ctl_warn(ctl, json_is_string(text) ? json_string_value(text) : "");
+    }
+}
+
 static enum outcome create_run(struct ctl *ctl)
 {
     const char *name = ctl->line.words[0];
@@ -347,6 +358,7 @@ static enum outcome create_run(struct ctl *ctl)
     (void)json_object_set_new(spec, "name", json_string(name));
     ctl->act = textf(ctl, "%s was created", name);
     table = ctl_send(ctl, "POST", "/v1/tables", spec);
+    table_warn(ctl, table);
     if (put_response(ctl, table, "name")) {
         return ctl->outcome;
     }

@@ -56,10 +56,8 @@ static int frame_call(struct side *s, struct place at, enum frame_kind kind,
 
     buf_begin(&input);
     frame_head(&input, kind, 2, kvs_slice("", 0), context);
-    if (side_slot_ranges(s, at.db) > 0) {
-        input.ptr[1] = FRAME_FORMAT_ADDED;
-        kvs_buf_sized(&input, kvs_slice((const char[]){ADDED_ANY_SLOT, 0}, 2));
-    }
+    input.ptr[1] = FRAME_FORMAT_ADDED; /* also without slots, which may be turned on at any time */
+    kvs_buf_sized(&input, kvs_slice((const char[]){ADDED_ANY_SLOT, 0}, 2));
     kvs_buf_append(&input, commands.ptr, commands.len);
     kvs_buf_clear(&s->output);
     is_known = side_call(s, at, run, kvs_buf_slice(&input), &s->output);

@@ -56,6 +56,81 @@ def refusals():
         c.wait_whole()
 
 
+def count(server, table):
+    return sum(p["replica_status"][0]["items"] for p in server.must("GET", f"/v1/tables/{table}/partitions")["partitions"])
+
+
+def fill(server, table, keys, size=10_000, **more):
+    keys = list(keys)
+    for at in range(0, len(keys), 100):
+        server.must("POST", f"/v1/tables/{table}/batch", [{"op": "put", "key": str(key), "value": "x" * size} | more for key in keys[at:at + 100]])
+
+
+def advice(server):
+    return {s["code"]: s["text"] for s in server.must("GET", "/v1/cluster")["suggestions"]}
+
+
+def history_and_responses():
+    """The history of a table is larger than the free memory, and eight copies of its responses exceed their share. Neither is lost."""
+    with Cluster(1, "plugins.service.storage.memory_limit=32MiB") as c:
+        (a,) = filled(c, "t", "other")
+        cursor = a.must("GET", TABLE + "/changes")["next"]
+        fill(a, "t", range(2400))
+        a.must("POST", TABLE + "/batch", [{"op": "delete", "key": str(key)} for key in range(1000, 2400)][:1000])
+        a.must("POST", TABLE + "/batch", [{"op": "delete", "key": str(key)} for key in [*range(200, 1000), *range(2000, 2200)]])
+        fill(a, "other", range(1000, 2000))
+
+        def add(table, key, names):
+            connection = http.client.HTTPConnection("127.0.0.1", a.port)
+            connection.request("POST", f"/v1/tables/{table}/batch", json.dumps([{"op": "add", "key": name, "by": 1} for name in names]),
+                               {"Content-Type": "application/json", "Idempotency-Key": key})
+            assert connection.getresponse().status == 200
+            connection.close()
+
+        for table in "t", "other":
+            add(table, "payment", ["paid"])
+        for n in range(150):
+            add("t", f"views-{n}", [f"page{i}" for i in range(1000)])
+        kvsctl(a, "tables", "change", "t", "--partitions", "8", "--confirm", "t")
+        until("the end of the former table", lambda: "replica_forgotten" in a.log())
+        for table in "t", "other":
+            add(table, "payment", ["paid"])
+            assert a.must("GET", f"/v1/tables/{table}/items/paid") == 1
+        assert a.must("GET", f"{TABLE}/changes?values=false&after={cursor}", also=(410,)).get("changes") and "history_skipped" not in a.log()
+
+
+def full_caches():
+    """Two caches fill the server. The one that is split makes the room, and says so first."""
+    with Cluster(1, "plugins.service.storage.memory_limit=32MiB") as c:
+        a, = c.servers
+        for table in "t", "other":
+            c.create(table, partitions=2, when_full="evict")
+            fill(a, table, range(1300))
+        before = count(a, "t"), count(a, "other")
+        until("a warning", lambda: "caches will evict about" in a.ctl("tables", "change", "t", "--partitions", "8", "--dry-run")[1])
+        says(a, 0, "caches will evict about", "--partitions", "8")
+        assert count(a, "t") > before[0] * 0.4 and count(a, "other") > before[1] * 0.85, (before, count(a, "t"), count(a, "other"))
+
+
+def warnings():
+    with Cluster(1, "plugins.service.storage.memory_limit=32MiB", "plugins.procedure.redis={}", "plugins.transport.resp.listen=127.0.0.1:0") as c:
+        a, = c.servers
+        c.create("t", partitions=2, max_bytes="64MiB", max_items=80_000)
+        said = says(a, 0, "max_bytes is divided evenly: each partition may then hold 8MiB", "--partitions", "8", "--dry-run")
+        assert "may then hold 10000, and refuses more" in said, said
+        fill(a, "t", range(1200), partition_key="ann")
+        assert "the partition key 'ann'" in until("the cause", lambda: advice(a).get("group_large")) and "partition_large" not in advice(a)
+        a.must("DELETE", TABLE, also=(404,))
+
+        c.create("redis-0", slots="on")
+        fill(a, "redis-0", [f"{{jobs}}:{n}" for n in range(1200)] + ["other"])
+        until("the tag", lambda: "the tag {jobs}" in advice(a).get("group_large", ""))
+        assert "no Redis command works in redis-1" in a.ctl("tables", "create", "redis-1")[1]
+        assert "warnings" not in a.must("POST", "/v1/tables", {"name": "redis-2", "slots": "on"})
+        c.create("redis-channels", slots="on")
+        assert "PUBLISH and SUBSCRIBE" in a.ask("PATCH", "/v1/tables/redis-channels", {"partitions": 2})[1]["detail"]
+
+
 def cancel_and_repeat():
     with Cluster(3) as c:
         a, b, _ = filled(c, "t", partitions=2, replication_factor=2)
@@ -154,4 +229,4 @@ def batch_of_an_earlier_client():
             assert [a.must("GET", f"{TABLE}/items/{name}") for name in counters] == [1] * len(counters), key
 
 
-run_tests(refusals, cancel_and_repeat, full_meanwhile, move_meanwhile, batch_of_an_earlier_client)
+run_tests(refusals, history_and_responses, full_caches, warnings, cancel_and_repeat, full_meanwhile, move_meanwhile, batch_of_an_earlier_client)

@@ -300,6 +300,7 @@ enum split_fault {
     SPLIT_SET_BACK,   /* R23 */
     SPLIT_NO_MEMORY,  /* on a node of the successor */
     SPLIT_MISPLACED,  /* the table has data of Redis that would be scattered */
+    SPLIT_NO_SPACE,   /* on the disk of a node of the successor */
     SPLIT_FAULTS,
 };
 

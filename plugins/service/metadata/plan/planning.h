@@ -22,9 +22,10 @@ struct survey_plan {
     struct census census;
     struct wish wish;
     struct plan plan;
-    struct asked_node *asked; /* [census.state.node_count] */
-    uint32_t left;            /* calls */
-    int rc;                   /* not 0: there is no plan */
+    uint64_t responses[SPLIT_PARTITIONS_MAX]; /* by partition of the draft's table: their bytes */
+    struct asked_node *asked;                 /* [census.state.node_count] */
+    uint32_t left;                            /* calls */
+    int rc;                                   /* not 0: there is no plan */
     void (*done)(struct survey_plan *take_plan);
     void *arg;
 };

@@ -76,7 +76,20 @@ static void one_less(struct survey_plan *v)
     }
 }
 
-/* The response is [table id, partition, bytes, ..]. */
+static void responses_take(struct survey_plan *v, const json_t *list)
+{
+    for (size_t i = 0; i + 2 < json_array_size(list); i += 3) {
+        uint64_t partition = (uint64_t)json_integer_value(json_array_get(list, i + 1));
+        uint64_t bytes = (uint64_t)json_integer_value(json_array_get(list, i + 2));
+
+        if (json_integer_value(json_array_get(list, i)) == v->wish.draft.table_id &&
+            partition < SPLIT_PARTITIONS_MAX && bytes < UINT64_C(1) << 48) {
+            v->responses[partition] = timing_at_least(v->responses[partition], bytes);
+        }
+    }
+}
+
+/* The lists are [table id, partition, bytes, ..]. */
 static void on_sizes(struct kvs_call *call, int rc)
 {
     struct asked_node *a = (struct asked_node *)call;
@@ -99,6 +112,7 @@ static void on_sizes(struct kvs_call *call, int rc)
             sizes[partition] = bytes;
         }
     }
+    responses_take(a->of, json_object_get(reply, "responses"));
     a->has_answered = list != NULL;
     json_decref(reply);
     one_less(a->of);

@@ -2,9 +2,10 @@
  *
  * Leads a split from its copy to the swap (S4, S5); see split.h.
  *
- * A heartbeat has "split":{"successor":id,"percent":n,"is_ready":bool,"is_misplaced":bool}, and
- * once all replicas of the node are complete also "freeze":n and "cuts":[[parent, epoch]..]. A new
- * leader knows nothing of this, and waits for the next heartbeats. */
+ * A heartbeat has "split":{"successor":id,"percent":n,"is_ready":bool,"is_misplaced":bool,
+ * "lacks_space":bool}, and once all replicas of the node are complete also "freeze":n and
+ * "cuts":[[parent, epoch]..]. A new leader knows nothing of this, and waits for the next
+ * heartbeats. */
 #include "metadata.h"
 
 #define FROZEN_MS   5000u /* then the table serves again */
@@ -75,6 +76,7 @@ void split_heard(struct metadata *self, uint32_t slot, const json_t *report)
                                .percent = number_of(report, "percent"),
                                .is_ready = json_is_true(json_object_get(report, "is_ready")),
                                .freeze = number_of(report, "freeze"),
+                               .lacks_space = json_is_true(json_object_get(report, "lacks_space")),
                                .fault = json_is_true(json_object_get(report, "is_misplaced"))
                                             ? SPLIT_MISPLACED
                                             : SPLIT_OK};
@@ -192,6 +194,17 @@ static void freeze_propose(struct metadata *self)
     propose(self, "split.freeze", json_object());
 }
 
+static uint32_t fault_of(const struct metadata *self, uint32_t slot, const struct split_report *r)
+{
+    if (traffic_memory_percent(self, slot) >= SPLIT_FULL_PERCENT) {
+        return SPLIT_NO_MEMORY;
+    }
+    return (r->lacks_space || traffic_full(self, slot) > 0) &&
+                   self->view->state.level >= KVS_LEVEL_LEAN_COPIES
+               ? SPLIT_NO_SPACE
+               : r->fault;
+}
+
 /* S3: returns whether the split has to fail. */
 static int fault_propose(struct metadata *self, uint64_t now)
 {
@@ -199,10 +212,7 @@ static int fault_propose(struct metadata *self, uint64_t now)
 
     for (uint32_t slot = 0; slot < s->node_count; slot++) {
         const struct split_report *r = report_of(self, slot, now);
-        uint32_t fault = r == NULL ? SPLIT_OK
-                         : traffic_memory_percent(self, slot) >= SPLIT_FULL_PERCENT
-                             ? SPLIT_NO_MEMORY
-                             : r->fault;
+        uint32_t fault = r == NULL ? SPLIT_OK : fault_of(self, slot, r);
 
         if (fault != SPLIT_OK) {
             propose(self, "split.fail",

@@ -5,7 +5,20 @@
 
 #include "metadata.h"
 
+#define CACHES_FULL_PERCENT 90u /* of memory_limit, from where they shrink */
+
 enum { ARG_TABLE, ARG_DRY_RUN };
+
+/* What a split is going to cost. The dry run, the refusal and the warnings all follow from it. */
+struct estimate {
+    uint32_t partitions;
+    uint64_t evicted_bytes; /* the most that the caches of one node give up */
+    struct portion {
+        uint64_t replicas, bytes;
+        uint64_t lasting_bytes; /* those that cannot be evicted */
+        uint64_t response_bytes;
+    } portions[META_NODE_MAX]; /* what each node gets */
+};
 
 static const char *subject_of(struct kvs_request *req)
 {
@@ -31,8 +44,9 @@ int split_allows_change(struct metadata *self, struct kvs_request *req, const st
     return 1;
 }
 
-/* Responds with the table and its last split, which may have ended already. */
-static void reply(struct metadata *self, struct kvs_request *req)
+/* Responds with the table and its last split, which may have ended already. e: NULL unless the
+ * request has begun it. */
+static void reply(struct metadata *self, struct kvs_request *req, const struct estimate *e)
 {
     const struct meta_state *s = &self->view->state;
     const struct meta_table *t = tables_wanted(self, req);
@@ -44,20 +58,26 @@ static void reply(struct metadata *self, struct kvs_request *req)
         }
     }
     if (t != NULL) {
-        metadata_reply(self, req, 200, o);
+        metadata_reply(self, req, 200,
+                       e == NULL ? o : warn_of_split(t, e->partitions, e->evicted_bytes, o));
     }
 }
 
-/* Whether a split would break a database of Redis. Only the transports know the prefix of their
- * tables, so kvsctl checks for others than the default. */
+static void begun(struct metadata *self, struct kvs_request *req)
+{
+    reply(self, req, req->state);
+}
+
+static void canceled(struct metadata *self, struct kvs_request *req)
+{
+    reply(self, req, NULL);
+}
+
+/* Whether a split would break a database of Redis. */
 static int lacks_slots(const struct meta_table *t)
 {
-    static const char PREFIX[] = "redis-";
-    const char *rest = t->name + strlen(PREFIX);
-
     return t->spec.partitions == 1 && t->spec.slots != SLOTS_ON &&
-           strncmp(t->name, PREFIX, strlen(PREFIX)) == 0 &&
-           (strcmp(rest, "channels") == 0 || rest[strspn(rest, "0123456789")] == '\0');
+           redis_name_of(t) != NAME_ORDINARY;
 }
 
 /* Returns whether a split can begin now; otherwise it responds. */
@@ -83,6 +103,12 @@ static int may_begin(struct metadata *self, struct kvs_request *req, const struc
             self, req, 400, "invalid_body", 0,
             "'partitions' must be 2 to %u times the present %u, and at most %u: try %u",
             SPLIT_FACTOR_MAX, now, SPLIT_PARTITIONS_MAX, 2 * now);
+    } else if (table_is_of_channels(s, t)) {
+        metadata_problem(
+            self, req, 409, "conflict", 0,
+            "table '%s' has the channels of Redis, and PUBLISH and SUBSCRIBE need it to "
+            "have one partition",
+            t->name);
     } else if (t->spec.slots == SLOTS_WARN || lacks_slots(t)) {
         metadata_problem(
             self, req, 409, "conflict", 0,
@@ -105,13 +131,9 @@ static int may_begin(struct metadata *self, struct kvs_request *req, const struc
 
 /* ---- the plan -------------------------------------------------------------------------------- */
 
-/* What a node would get. */
-struct portion {
-    uint64_t replicas, bytes;
-};
-
-/* Responds with the table and the plan. */
-static void plan_reply(struct metadata *self, struct kvs_request *req, json_t *take_servers)
+/* Responds with the table and the plan. e: NULL if nothing would change. */
+static void plan_reply(struct metadata *self, struct kvs_request *req, json_t *take_servers,
+                       const struct estimate *e)
 {
     const struct meta_table *t = tables_wanted(self, req);
     json_t *o = t == NULL ? NULL : split_table_view(&self->view->state, t);
@@ -121,7 +143,8 @@ static void plan_reply(struct metadata *self, struct kvs_request *req, json_t *t
         o = NULL;
     }
     if (t != NULL) {
-        metadata_reply(self, req, 200, o);
+        metadata_reply(self, req, 200,
+                       e == NULL ? o : warn_of_split(t, e->partitions, e->evicted_bytes, o));
     }
 }
 
@@ -140,20 +163,62 @@ static json_t *portions_json(const struct meta_state *s, const struct portion *p
     return list;
 }
 
+/* A child gets its part of the parent's items, but all its remembered responses (S7). */
+static void estimate_make(const struct survey_plan *v, struct estimate *e)
+{
+    const struct draft *draft = &v->wish.draft;
+    uint32_t factor =
+        draft->partitions / state_table_by_id(&v->census.state, draft->table_id)->spec.partitions;
+
+    e->partitions = draft->partitions;
+    for (size_t i = 0; i < plan_length(&v->plan); i++) {
+        const struct step *step = plan_step(&v->plan, i);
+        uint64_t responses = v->responses[step->partition / factor];
+        uint64_t items = step->bytes - timing_at_most(responses / factor, step->bytes);
+
+        for (uint8_t r = 0; r < step->after.count; r++) {
+            struct portion *p = &e->portions[step->after.at[r]];
+
+            p->replicas++;
+            p->bytes += items + responses;
+            p->lasting_bytes += (draft->evicts ? 0 : items) + responses;
+            p->response_bytes += responses;
+        }
+    }
+    for (uint32_t slot = 0; slot < v->census.state.node_count; slot++) {
+        struct node_memory m = traffic_memory(v->self, slot);
+        uint64_t sum = m.used + e->portions[slot].bytes, room = m.limit / 100 * CACHES_FULL_PERCENT;
+
+        if (e->portions[slot].replicas > 0 && m.limit > 0 && sum > room && m.used > m.needed) {
+            /* What a cache evicts itself, it need not copy. */
+            uint64_t lack = (sum - room) / (draft->evicts ? 2 : 1);
+
+            e->evicted_bytes =
+                timing_at_least(e->evicted_bytes, timing_at_most(lack, m.used - m.needed));
+        }
+    }
+}
+
 /* Returns whether the nodes have room for a second copy of the table; otherwise it responds. A
  * cache gives way, and so does its copy. */
 static int has_room(const struct survey_plan *v, const struct portion *portions)
 {
-    for (uint32_t slot = 0; slot < v->census.state.node_count && !v->wish.draft.evicts; slot++) {
-        uint64_t limit = v->census.limit[slot], sum = v->census.needed[slot] + portions[slot].bytes;
+    for (uint32_t slot = 0; slot < v->census.state.node_count; slot++) {
+        const struct portion *p = &portions[slot];
+        uint64_t limit = v->census.limit[slot], sum = v->census.needed[slot] + p->lasting_bytes;
 
-        if (portions[slot].replicas > 0 && limit > 0 && sum >= limit / 100 * SPLIT_FULL_PERCENT) {
+        if (p->replicas > 0 && p->lasting_bytes > 0 && limit > 0 &&
+            sum >= limit / 100 * SPLIT_FULL_PERCENT) {
             metadata_problem(
                 v->self, v->arg, 409, "memory_limit", 0,
                 "a split needs room for a second copy of the table: server '%s' would "
                 "use about %" PRIu64 " MiB, but may use only %u %% of its memory_limit "
-                "of %" PRIu64 " MiB. Raise that, or add servers",
-                v->census.state.nodes[slot].id, (sum >> 20) + 1, SPLIT_FULL_PERCENT, limit >> 20);
+                "of %" PRIu64 " MiB. Raise that, or add servers%s",
+                v->census.state.nodes[slot].id, (sum >> 20) + 1, SPLIT_FULL_PERCENT, limit >> 20,
+                2 * p->response_bytes > p->lasting_bytes
+                    ? ". Most of it is responses with an Idempotency-Key, which each new partition "
+                      "remembers: fewer partitions need less"
+                    : "");
             return 0;
         }
     }
@@ -162,30 +227,24 @@ static int has_room(const struct survey_plan *v, const struct portion *portions)
 
 static void plan_follow(const struct survey_plan *v)
 {
-    struct portion portions[META_NODE_MAX] = {0};
     struct kvs_request *req = v->arg;
+    struct estimate *e = kvs_arena_xcalloc(&req->arena, sizeof *e);
 
-    for (size_t i = 0; i < plan_length(&v->plan); i++) {
-        const struct step *step = plan_step(&v->plan, i);
-
-        for (uint8_t r = 0; r < step->after.count; r++) {
-            portions[step->after.at[r]].replicas++;
-            portions[step->after.at[r]].bytes += step->bytes;
-        }
-    }
-    if (!has_room(v, portions)) {
+    estimate_make(v, e);
+    if (!has_room(v, e->portions)) {
         return;
     }
     if (req->args[ARG_DRY_RUN].u != 0) {
-        plan_reply(v->self, req, portions_json(&v->census.state, portions));
+        plan_reply(v->self, req, portions_json(&v->census.state, e->portions), e);
         return;
     }
+    req->state = e;
     metadata_propose(v->self, req,
                      json_pack("{s:s, s:I, s:I, s:o}", "op", "split.begin", "table",
                                (json_int_t)v->wish.draft.table_id, "partitions",
                                (json_int_t)v->wish.draft.partitions, "placement",
                                plan_placement(&v->plan)),
-                     subject_of(req), reply);
+                     subject_of(req), begun);
 }
 
 static void planned(struct survey_plan *take_plan)
@@ -272,15 +331,15 @@ void split_request(struct metadata *self, struct kvs_request *req)
         metadata_problem(self, req, 400, "invalid_body", 0,
                          "'partitions' must be a number above 0");
     } else if (partitions == t->spec.partitions && is_dry) {
-        plan_reply(self, req, json_array());
+        plan_reply(self, req, json_array(), NULL);
     } else if (partitions == t->spec.partitions && is_split) {
         metadata_propose(self, req,
                          json_pack("{s:s, s:I}", "op", "job.cancel", "id",
                                    (json_int_t)state_job_running(s, JOB_SPLIT, "")->id),
-                         subject_of(req), reply);
+                         subject_of(req), canceled);
     } else if (partitions == t->spec.partitions ||
                (is_split && !is_dry && partitions == s->split.partitions)) {
-        reply(self, req); /* the request was repeated */
+        reply(self, req, NULL); /* the request was repeated */
     } else if (may_begin(self, req, t, (uint64_t)partitions)) {
         plan_begin(self, req, t, (uint32_t)partitions, json_object_get(body, "servers"));
     }

@@ -22,9 +22,10 @@ struct metadata;
 struct split_report {
     uint64_t node_epoch, heard_ns;
     uint32_t percent;
-    uint32_t is_ready; /* they have nearly caught up */
-    uint32_t freeze;   /* they have synced the cut of this freeze; or 0 */
-    uint32_t fault;    /* enum split_fault */
+    uint32_t is_ready;    /* they have nearly caught up */
+    uint32_t freeze;      /* they have synced the cut of this freeze; or 0 */
+    uint32_t lacks_space; /* its disk has refused them */
+    uint32_t fault;       /* enum split_fault */
 };
 
 /* The leader's knowledge about the running split; not part of the replicated state. */

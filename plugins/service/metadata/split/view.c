@@ -79,6 +79,8 @@ void split_job_show(const struct meta_job *job, json_t *o)
                             "servers for the new partitions",
         [SPLIT_MISPLACED] = "the table has data of Redis that the split would scatter: turn slots "
                             "on, and split it with kvsctl, which moves that data first",
+        [SPLIT_NO_SPACE] = "the disk of a server is full: make room for a second copy of the table "
+                           "and its changes, or choose other servers for the new partitions",
     };
 
     (void)json_object_set_new(o, "partitions", json_integer(job->partitions));
@@ -95,9 +97,22 @@ void split_suggest(json_t *list, const struct metadata *self, const char *globs)
         const struct meta_table *t = s->tables[k];
         uint32_t count = 2 * t->spec.partitions;
         int is_large = traffic_names(self, t->id, TABLE_LARGE);
+        const char *group = traffic_undividable(self, t->id);
 
-        if ((is_large || traffic_names(self, t->id, TABLE_BUSY)) && s->split.table != t->id &&
-            state_may_split(t->spec.partitions, count) && table_is_in(t, globs)) {
+        if (s->split.table == t->id || !table_is_in(t, globs)) {
+            continue;
+        }
+        if (group != NULL) {
+            suggest(
+                list, "group_large",
+                json_sprintf("the items of table %s with %s fill most of a large partition, and no "
+                             "split can divide them",
+                             t->name, group),
+                "advice",
+                json_string(
+                    "let the program spread them over several, or give its servers more memory"));
+        } else if ((is_large || traffic_names(self, t->id, TABLE_BUSY)) &&
+                   state_may_split(t->spec.partitions, count) && !table_is_of_channels(s, t)) {
             suggest(
                 list, is_large ? "partition_large" : "partition_busy",
                 json_sprintf("one partition of table %s %s", t->name,

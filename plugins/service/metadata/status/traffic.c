@@ -11,6 +11,7 @@
  *             "slow":[ids of the followers that it waits long for],"wait_us","ping_us",
  *             "crowded":[ids of the tables that are near their max_items or max_bytes],
  *             "large","busy":[ids of the tables that need more partitions for that reason],
+ *             "undividable":[id of a large one, what most of its partition has in common],
  *             "rewritten":[ids of the tables that need split_above_bytes],
  *             "diverged":[streams in which it keeps committed records that the leader lacks]} */
 #include <stdio.h>
@@ -83,6 +84,8 @@ struct traffic {
     uint32_t next, count;
     uint64_t diverged[DIVERGED_MAX], named[TABLE_NEEDS][NAMED_MAX];
     struct links links;
+    uint64_t undividable_id;
+    char undividable[64];
 };
 
 static void take_text(const json_t *stats, const char *name, char *to, size_t size)
@@ -117,6 +120,7 @@ void traffic_take(struct metadata *self, uint32_t slot, const json_t *stats)
     struct traffic *t = self->traffic[slot];
     uint64_t now = kvs_now_ms(self->host);
     struct point *last;
+    const char *label;
 
     if (!json_is_object(stats)) {
         return;
@@ -139,6 +143,9 @@ void traffic_take(struct metadata *self, uint32_t slot, const json_t *stats)
     t->links.wait_us = (uint64_t)json_integer_value(json_object_get(stats, "wait_us"));
     t->links.ping_us = (uint64_t)json_integer_value(json_object_get(stats, "ping_us"));
     take_ids(json_object_get(stats, "diverged"), t->diverged, DIVERGED_MAX);
+    take_ids(json_object_get(stats, "undividable"), &t->undividable_id, 1);
+    label = json_string_value(json_array_get(json_object_get(stats, "undividable"), 1));
+    (void)snprintf(t->undividable, sizeof t->undividable, "%s", label == NULL ? "" : label);
     for (size_t i = 0; i < TABLE_NEEDS; i++) {
         take_ids(json_object_get(stats, NEEDS[i]), t->named[i], NAMED_MAX);
     }
@@ -246,6 +253,20 @@ uint64_t traffic_diverged(const struct metadata *self, uint32_t slot, uint32_t i
     return t == NULL || i >= DIVERGED_MAX || !state_is_live(&self->view->state.nodes[slot])
                ? 0
                : t->diverged[i];
+}
+
+const char *traffic_undividable(const struct metadata *self, uint64_t table_id)
+{
+    const struct meta_state *s = &self->view->state;
+
+    for (uint32_t slot = 0; self->leading && slot < s->node_count; slot++) {
+        const struct traffic *t = state_is_live(&s->nodes[slot]) ? self->traffic[slot] : NULL;
+
+        if (t != NULL && t->undividable_id == table_id) {
+            return t->undividable;
+        }
+    }
+    return NULL;
 }
 
 int traffic_names(const struct metadata *self, uint64_t table_id, enum table_need need)

@@ -60,9 +60,11 @@ struct secondary_def {
 
 struct table_limits {
     uint64_t max_value_bytes;
-    uint64_t max_items;       /* limit of one partition; 0: none */
-    uint64_t max_bytes;       /* limit for keys and values of one partition; 0: none */
-    uint64_t split_above;     /* see kvs_txn */
+    uint64_t max_items;   /* limit of one partition; 0: none */
+    uint64_t max_bytes;   /* limit for keys and values of one partition; 0: none */
+    uint64_t split_above; /* see kvs_txn */
+    /* S7: responses from before this Unix time are copies that a split has made. */
+    uint64_t inherited_before_ms;
     uint32_t syncs_later;     /* its batches count as stored before they are synced */
     uint32_t evicts;          /* items are removed to stay within these limits; see evict.c */
     uint32_t feature_level;   /* see kvs_txn */
@@ -385,6 +387,8 @@ void partition_slim(struct partition *p);
  * only committed ones that were there at its last call. Readers then get them from the journal.
  * Until the next call, committed ones may take twice as much. */
 void partition_trim_recent(struct partition *p, uint64_t keep_bytes);
+/* The size of the remembered responses that have an idempotency key. */
+uint64_t partition_response_bytes(const struct partition *p);
 /* R2: refuses writes with acks=all from now on, or accepts them again. */
 void partition_refuse_all(struct partition *p, uint32_t refuse);
 /* R21: while this is set, a leader does not assume that it has everything that is committed. */

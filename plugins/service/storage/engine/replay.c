@@ -50,6 +50,12 @@ int partition_recover_begin(struct partition *p, const struct kvs_snapshot_info 
                               : damaged(err, "the epoch history of a snapshot is damaged");
 }
 
+void partition_supersede(struct partition *p, uint64_t offset)
+{
+    p->superseded_end = offset;
+    p->recover_end = offset > p->recover_end ? offset : p->recover_end;
+}
+
 int replay_committed(struct partition *p, const struct record *r, uint32_t epoch, uint64_t offset,
                      struct kvs_error *err)
 {
@@ -156,7 +162,9 @@ int replay_records(struct partition *p, const struct kvs_batch_header *h, struct
         if (offset < first) {
             continue;
         }
-        if (is_pending && offset >= p->recover_end && !former) {
+        if (offset < p->superseded_end && !former) {
+            position(p, offset + 1);
+        } else if (is_pending && offset >= p->recover_end && !former) {
             rc = record_apply(p, &r, h->leader_epoch, offset, err);
         } else {
             rc = replay_any(p, &r, former, h->leader_epoch, offset, err);

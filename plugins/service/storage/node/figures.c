@@ -246,6 +246,24 @@ static uint64_t wait_us(const struct storage *s)
     return us;
 }
 
+/* [table id, label] for a large partition that no split would divide; or NULL. */
+static json_t *undividable(const struct storage *s)
+{
+    char label[SKEW_LABEL_SIZE] = "";
+
+    for (uint32_t i = 0; i < s->host->loop_count; i++) {
+        uint64_t id = atomic_load_explicit(&s->sums[i].large, memory_order_acquire);
+
+        for (size_t k = 0; id != 0 && k + 1 < sizeof label; k++) {
+            label[k] = atomic_load_explicit(&s->sums[i].large_label[k], memory_order_relaxed);
+        }
+        if (label[0] != '\0') {
+            return json_pack("[I, s]", (json_int_t)id, label);
+        }
+    }
+    return NULL;
+}
+
 json_t *figures(struct storage *s)
 {
     const struct kvs_host *host = s->host;
@@ -272,7 +290,7 @@ json_t *figures(struct storage *s)
     }
     return json_pack(
         "{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
-        "s:I, s:o*, s:o*, s:I, s:I, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*}",
+        "s:I, s:o*, s:o*, s:I, s:I, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*}",
         "version", host->version, "configuration", s->figures->configuration, "items",
         (json_int_t)items, "bytes", (json_int_t)bytes, "memory_bytes", (json_int_t)memory.used,
         "memory_limit_bytes", (json_int_t)account_limit(&s->account), "evictable_bytes",
@@ -284,5 +302,6 @@ json_t *figures(struct storage *s)
         (json_int_t)s->figures->writes.p99_us, "sync_us", (json_int_t)s->disk_time.sync_us,
         "cut_from", contact_marked(s, MARK_CUT), "slow", contact_marked(s, MARK_SLOW), "wait_us",
         (json_int_t)wait_us(s), "ping_us", (json_int_t)ping_us(s), "diverged", diverged, "crowded",
-        crowded, "large", large, "busy", busy, "rewritten", rewritten, "split", split_report(s));
+        crowded, "large", large, "busy", busy, "rewritten", rewritten, "undividable",
+        undividable(s), "split", split_report(s));
 }

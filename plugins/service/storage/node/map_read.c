@@ -107,7 +107,7 @@ static struct table *read_table(struct storage *s, const json_t *o)
     t->seed = strtoull(text_at(json_object_get(o, "hash"), "seed"), NULL, 0);
     t->first_id = (uint32_t)setting_at(o, "first_id", t->id);
     t->root_count = (uint32_t)setting_at(o, "roots", t->partition_count);
-    t->split_at_ms = number_at(o, "split_at");
+    t->split_at_ms = t->limits.inherited_before_ms = number_at(o, "split_at");
     t->ttl_ms = number_at(o, "ttl_ms");
     t->created_at_ms = number_at(o, "created_at");
     t->acks = strcmp(acks, "none") == 0 ? 0 : strcmp(acks, "leader") == 0 ? 1 : 2;
@@ -386,6 +386,7 @@ static struct table *successor_read(struct storage *s, const json_t *o)
         (void)snprintf(t->name, sizeof t->name, "%.*s+", (int)sizeof t->name - 2,
                        text_at(o, "name"));
         t->limits.syncs_later = 0; /* S5: the swap deletes the only other copy */
+        t->limits.inherited_before_ms = UINT64_MAX;
     }
     return t;
 }

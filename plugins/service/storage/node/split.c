@@ -13,7 +13,7 @@ json_t *split_report(const struct storage *s)
 {
     const struct table *t = s->newest->successor;
     const struct table *parent = t == NULL ? NULL : map_table_by_id(s->newest, t->parent_id);
-    uint32_t count = 0, ready = 0, percent = 0, is_misplaced = 0;
+    uint32_t count = 0, ready = 0, percent = 0, is_misplaced = 0, lacks_space = 0;
     uint64_t now_ns = kvs_mono_ns(s->host);
     json_t *cuts = NULL;
 
@@ -29,6 +29,7 @@ json_t *split_report(const struct storage *s)
         cut = r->cut;
         percent += r->percent;
         is_misplaced |= r->is_misplaced;
+        lacks_space |= r->lacks_space;
         ready += level_ns != 0 && now_ns < level_ns + READY_NS;
         if (parent->freeze != 0 && cut >> 32 == parent->freeze) {
             cuts = cuts == NULL ? json_array() : cuts;
@@ -40,9 +41,9 @@ json_t *split_report(const struct storage *s)
     if (count == 0) {
         return NULL;
     }
-    return json_pack("{s:I, s:I, s:b, s:b, s:I, s:o*}", "successor", (json_int_t)t->id, "percent",
-                     (json_int_t)(percent / count), "is_ready", ready == count, "is_misplaced",
-                     (int)is_misplaced, "freeze",
+    return json_pack("{s:I, s:I, s:b, s:b, s:b, s:I, s:o*}", "successor", (json_int_t)t->id,
+                     "percent", (json_int_t)(percent / count), "is_ready", ready == count,
+                     "is_misplaced", (int)is_misplaced, "lacks_space", (int)lacks_space, "freeze",
                      (json_int_t)(json_array_size(cuts) == count ? parent->freeze : 0), "cuts",
                      cuts);
 }

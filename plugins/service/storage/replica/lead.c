@@ -436,8 +436,9 @@ void lead_asked_to_shrink(struct part *part, uint64_t offset, int percent)
 int lead_shrink(struct part *part, int own, uint64_t now_ns)
 {
     struct leader *lead = part->lead;
-    int asked;
+    int asked = parent_shrink(part);
 
+    own = asked > own ? asked : own;
     if (lead == NULL || lead->shrink_ns == 0 || now_ns - lead->shrink_ns > SHRINK_NS) {
         return own;
     }

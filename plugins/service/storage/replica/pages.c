@@ -83,7 +83,8 @@ static int content_for_child(const struct page *pg, struct part *part, struct co
     uint64_t items;
     int rc;
 
-    if (!parent_admit(part, pg->child_stream, pg->id, &asker) || parent_is_past_cut(part)) {
+    if (!parent_admit(part, pg->child_stream, pg->id, &asker) || parent_is_past_cut(part) ||
+        parent_is_shrinking(part)) {
         c->flags = PAGE_LATER;
         return 0;
     }
@@ -121,6 +122,7 @@ static int page_answer(const struct page *pg, struct part *part, struct kvs_buf 
     kvs_buf_init(&c.next, pg->svc->host, &rebuild_memory);
     rc = is_child ? content_for_child(pg, part, &c) : content_for_replica(pg, part, &c);
     if (rc == 0) {
+        c.flags |= (pg->asked & ASK_AS_OF) != 0 ? PAGE_AS_OF : 0;
         kvs_buf_u8(out, PAGE_VERSION);
         kvs_buf_u8(out, (uint8_t)c.done);
         kvs_buf_u16(out, c.flags);
@@ -130,6 +132,9 @@ static int page_answer(const struct page *pg, struct part *part, struct kvs_buf 
         kvs_buf_u32(out, (uint32_t)c.next.len);
         kvs_buf_u32(out, (uint32_t)c.block.len);
         kvs_buf_u32(out, c.millionths);
+        if ((c.flags & PAGE_AS_OF) != 0) {
+            kvs_buf_u64(out, partition_hw(part->partition));
+        }
         kvs_buf_append(out, c.meta.ptr, c.meta.len);
         kvs_buf_append(out, c.next.ptr, c.next.len);
         kvs_buf_append(out, c.block.ptr, c.block.len);

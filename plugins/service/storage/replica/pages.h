@@ -13,8 +13,8 @@
  *   u64  node epoch                      u32  length of the last key
  *        cluster id, node id             u32  length of the block
  *   u64  ASK_FIT: the size               u32  for a child: millionths of the items; or 0
- *   u64  ASK_CHILD: its stream                history, key, block
- *        key after which to continue */
+ *   u64  ASK_CHILD: its stream           u64  PAGE_AS_OF: the leader's high watermark
+ *        key after which to continue          history, key, block */
 #ifndef STORAGE_PAGES_H
 #define STORAGE_PAGES_H
 
@@ -26,6 +26,7 @@ enum {
     ASK_NO_HISTORY = 1,
     ASK_FIT = 2,   /* the leader has to shrink its cache first */
     ASK_CHILD = 4, /* only the items of this child */
+    ASK_AS_OF = 8,
 };
 
 enum {
@@ -33,6 +34,7 @@ enum {
     PAGE_LATER = 2,       /* there is no page yet */
     PAGE_MISPLACED = 4,   /* S3: with PAGE_LATER; an item cannot be divided */
     PAGE_HAS_CLIENTS = 8, /* for a child; see split/turns.c */
+    PAGE_AS_OF = 16,      /* the pages have the effect of all records below that offset */
 };
 
 #endif

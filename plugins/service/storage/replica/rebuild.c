@@ -6,8 +6,8 @@
  * The leader returns its items page by page, while they continue to change. Each page is added to a
  * new partition and written to disk as a block of a snapshot. When the snapshot is complete, the
  * replica follows the log from the offset at which the copy began. It may also follow from the
- * oldest batch in the leader's journal, so that it can serve older changes, too. It serves no reads
- * until its log has reached the newest version in the pages.
+ * oldest batch in the leader's journal, so that it can serve older changes, too; those it only
+ * journals. It serves no reads until its log has reached the newest version in the pages.
  *
  *   lost -> partition closed -> stream reset -> pages, each to memory and disk -> commit
  *        -> following
@@ -97,6 +97,7 @@ static void rebuild_end(struct rebuild *r, int rc, const char *what)
     part->rebuild = NULL;
     part_health_move(part, HEALTH_LOST);
     part->rebuild_unreachable += rc == KVS_EUNREACHABLE;
+    part->child.report.lacks_space |= rc == KVS_ENOSPC;
     if (!s->loops[part->loop].ending && !part->closed) {
         if (rc != 0) {
             KVS_LOG(s->host, KVS_LOG_WARN, "rebuild_failed",
@@ -137,10 +138,12 @@ static void ask_now(struct rebuild *r)
     kvs_buf_u8(&r->body, PAGE_VERSION);
     kvs_buf_u8(&r->body, (uint8_t)cluster_len);
     kvs_buf_u8(&r->body, (uint8_t)id_len);
-    kvs_buf_u8(&r->body, (uint8_t)((part->filling == FILLING_ITEMS_ONLY || child_skips_history(part)
-                                        ? ASK_NO_HISTORY
-                                        : 0) |
-                                   (must_fit(r) ? ASK_FIT : 0) | (r->is_child ? ASK_CHILD : 0)));
+    kvs_buf_u8(
+        &r->body,
+        (uint8_t)((part->filling == FILLING_ITEMS_ONLY || child_skips_history(part) ? ASK_NO_HISTORY
+                                                                                    : 0) |
+                  (must_fit(r) ? ASK_FIT : 0) | (r->is_child ? ASK_CHILD : 0) |
+                  (r->first && l->map->feature_level >= KVS_LEVEL_LEAN_COPIES ? ASK_AS_OF : 0)));
     kvs_buf_u32(&r->body, r->leader_epoch);
     kvs_buf_u64(&r->body, r->is_child ? child_source(part) : part->stream);
     kvs_buf_u64(&r->body, l->node_epoch);
@@ -306,7 +309,7 @@ static int take_page(struct rebuild *r, struct kvs_slice b)
     uint8_t done = kvs_read_u8(&in);
     uint32_t leader_epoch, meta_len, next_len, block_len, millionths;
     struct kvs_slice meta, next;
-    uint64_t offset;
+    uint64_t offset, as_of;
     int rc = 0;
 
     r->flags = kvs_read_u16(&in);
@@ -316,6 +319,7 @@ static int take_page(struct rebuild *r, struct kvs_slice b)
     next_len = kvs_read_u32(&in);
     block_len = kvs_read_u32(&in);
     millionths = kvs_read_u32(&in);
+    as_of = (r->flags & PAGE_AS_OF) != 0 ? kvs_read_u64(&in) : 0;
     if (in.failed || version != PAGE_VERSION) {
         return KVS_EPEER;
     }
@@ -339,6 +343,7 @@ static int take_page(struct rebuild *r, struct kvs_slice b)
         r->offset = offset;
         kvs_buf_append(&r->meta, meta.ptr, meta.len);
         rc = snapshot_begin(r);
+        partition_supersede(r->part->partition, as_of);
     }
     kvs_buf_clear(&r->after);
     kvs_buf_append(&r->after, next.ptr, next.len);

@@ -69,6 +69,7 @@ void answer_committed(struct partition *p, struct answer *a);
 const struct answer *answer_before(const struct answer *a, uint64_t offset);
 /* Removes at most `max` responses that are too old or exceed the limit. Returns their number. */
 uint32_t answers_trim(struct partition *p, uint64_t now_ms, uint32_t max);
+void answers_recount(struct partition *p); /* after a change of inherited_before_ms */
 void answers_free(struct partition *p);
 void answer_results(struct kvs_buf *b, const struct write_batch *wb);
 

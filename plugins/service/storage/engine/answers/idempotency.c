@@ -30,12 +30,26 @@ static uint64_t *account_of(struct partition *p, const struct answer *a)
     return a->key_len > 0 ? &p->answer_bytes : &p->reply_bytes;
 }
 
+static uint64_t inherited_size(const struct partition *p, const struct answer *a)
+{
+    return a->time_ms < p->conf.limits.inherited_before_ms ? answer_size(a) : 0;
+}
+
+void answers_recount(struct partition *p)
+{
+    p->inherited_bytes = 0;
+    for (const struct answer *a = p->answer_oldest; a != NULL; a = a->newer) {
+        p->inherited_bytes += inherited_size(p, a);
+    }
+}
+
 static void unlink_answer(struct partition *p, struct answer *a)
 {
     snapshot_answer_goes(p, a);
     *(a->older != NULL ? &a->older->newer : &p->answer_oldest) = a->newer;
     *(a->newer != NULL ? &a->newer->older : &p->answer_newest) = a->older;
     p->answer_count--;
+    p->inherited_bytes -= inherited_size(p, a);
 }
 
 /* Inserts a response into the list, which is sorted by offset. A response that is restored after a
@@ -50,6 +64,7 @@ static void link_answer(struct partition *p, struct answer *a, struct answer *ol
     *(a->older != NULL ? &a->older->newer : &p->answer_oldest) = a;
     *(a->newer != NULL ? &a->newer->older : &p->answer_newest) = a;
     p->answer_count++;
+    p->inherited_bytes += inherited_size(p, a);
 }
 
 void answer_free(struct partition *p, struct answer *a)

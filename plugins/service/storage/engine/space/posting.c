@@ -29,7 +29,13 @@ struct holding partition_holding(const struct partition *p)
         *(p->is_incoming ? &h.incoming : &h.cached) = staying;
     }
     h.all = staying + h.remembered + h.leaving + h.replies;
+    h.remembered -= p->inherited_bytes; /* they take nobody's share: the split had room for them */
     return h;
+}
+
+uint64_t partition_response_bytes(const struct partition *p)
+{
+    return p->answer_bytes;
 }
 
 static void table_add(const struct partition *p, uint64_t bytes)

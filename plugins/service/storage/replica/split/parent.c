@@ -9,6 +9,8 @@
 
 #define ROUND_BYTES (256u << 10) /* of the log for one response, which takes about a millisecond */
 
+#define SHRINKING_NS UINT64_C(10000000000) /* pages wait no longer for a cache to shrink */
+
 static const struct kvs_mem_tag parent_memory = {"storage.splits"};
 
 struct parent {
@@ -16,6 +18,8 @@ struct parent {
     /* The end of the log when the first child asked. Writes below it were checked by the former
      * number of partitions (S3), so pages wait until they are committed and can be seen. */
     uint64_t unchecked_end;
+    /* A cache first shrinks to this size, so that its copy takes nothing from others; or 0. */
+    uint64_t fit_bytes, begun_ns;
     struct hold {
         uint64_t offset, asked_ns; /* asked_ns 0: it needs nothing */
     } holds[SPLIT_FACTOR_MAX][STORAGE_REPLICA_MAX];
@@ -53,6 +57,40 @@ static const struct table *successor_led(const struct part *part)
                : NULL;
 }
 
+/* The size at which this part of a cache fits twice into its own memory and its share of what is
+ * free. 0: there is room, or no copy comes to this server. */
+static uint64_t fit_of(const struct part *part, const struct table *successor)
+{
+    struct balance b = account_balance(&part->svc->account);
+    uint64_t all = atomic_load_explicit(part_table(part)->memory_bytes, memory_order_relaxed);
+    uint64_t room = b.marks.shrink - timing_at_most(b.staying, b.marks.shrink);
+    uint64_t bytes = partition_posted(part->partition).cached;
+    int has_copy = 0;
+
+    for (uint32_t i = 0; i < successor->partition_count; i++) {
+        has_copy |= successor->parts[i] != NULL;
+    }
+    return bytes == 0 || all <= room || !has_copy
+               ? 0
+               : (uint64_t)((double)bytes * (double)(all + room) / (double)(2 * all)) + 1;
+}
+
+int parent_is_shrinking(const struct part *part)
+{
+    const struct parent *parent = part->parent;
+
+    return parent != NULL && parent->fit_bytes != 0 &&
+           partition_posted(part->partition).cached > parent->fit_bytes &&
+           kvs_mono_ns(part->svc->host) - parent->begun_ns < SHRINKING_NS;
+}
+
+int parent_shrink(const struct part *part)
+{
+    return part->parent == NULL || part->parent->fit_bytes == 0 ? SHRINK_NONE
+           : parent_is_shrinking(part)                          ? SHRINK_MAX
+                                                                : 0;
+}
+
 int parent_admit(struct part *part, uint64_t stream, const char *id, struct asker *ret_asker)
 {
     const struct table *t = part == NULL ? NULL : successor_led(part);
@@ -75,6 +113,8 @@ int parent_admit(struct part *part, uint64_t stream, const char *id, struct aske
         part->parent = kvs_xcalloc(part->svc->host, &parent_memory, sizeof *part->parent);
         part->parent->successor_id = t->id;
         part->parent->unchecked_end = partition_leo(part->partition);
+        part->parent->fit_bytes = fit_of(part, t);
+        part->parent->begun_ns = kvs_mono_ns(part->svc->host);
     }
     /* The log may have become shorter, on a full disk. */
     if (partition_hw(part->partition) == partition_leo(part->partition)) {

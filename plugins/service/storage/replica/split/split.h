@@ -36,6 +36,7 @@ struct child_report {
     _Atomic uint64_t cut;      /* freeze << 32 | epoch of the cut that it has synced; or 0 */
     _Atomic uint32_t percent;
     _Atomic uint32_t is_misplaced; /* a page has met an item that cannot be divided */
+    _Atomic uint32_t lacks_space;  /* the disk has refused its pages */
 };
 
 /* A replica of a child. */
@@ -95,6 +96,10 @@ struct asker {
 /* Finds the replica of a child that the server `id` has. Returns 0 if the part is not the leader of
  * its parent, or cannot give it anything yet. */
 int parent_admit(struct part *part, uint64_t stream, const char *id, struct asker *ret_asker);
+/* S3: whether this is a cache that still makes room for its copy, and by how many percent it has to
+ * shrink for that; see account_shrink. */
+int parent_is_shrinking(const struct part *part);
+int parent_shrink(const struct part *part);
 /* S5: whether it is frozen, and a later leader has committed its own first record after the cut.
  * A page would count that as committed in the child, whose other replicas never get it. */
 int parent_is_past_cut(const struct part *part);

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Finds out whether most of a partition is one group of items, which no split can divide: those
+ * with the same partition key or, in a table with slots, the same slot.
+ *
+ * It walks the items twice, in slices. A majority vote by size leaves the only group that can have
+ * most of them, and the second pass weighs and names it. Items may change meanwhile. */
+#ifndef STORAGE_SKEW_H
+#define STORAGE_SKEW_H
+
+#include "layout/name.h"
+
+#define SKEW_LABEL_SIZE 64u
+
+struct partition;
+
+/* Zeroed, it is at the beginning. */
+struct skew {
+    uint32_t pass, group;
+    uint64_t group_bytes, all_bytes;
+    uint64_t scan;
+    size_t name_len;
+    char name[NAME_SIZE_MAX]; /* of the last item */
+    /* The result, in ASCII: "the tag {bull}", "the partition key 'ann'", "the slot 7"; or "". */
+    char label[SKEW_LABEL_SIZE];
+};
+
+/* Looks at about `max` items. Returns 1 when the result is there. */
+int partition_skew(const struct partition *p, struct skew *k, uint32_t max);
+
+#endif
