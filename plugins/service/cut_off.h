@@ -7,4 +7,7 @@
 
 #define DETAIL_CUT_OFF "this server is cut off"
 
+/* The same for a 429 to a numbered call that only has to wait until others have their responses. */
+#define DETAIL_CROWDED "the replies of writes fill their share of the memory"
+
 #endif

@@ -5,6 +5,7 @@
  * A numbered request is forwarded with the argument NUMBER_ARG, which clients cannot send: u64
  * sender; then as varints number, floor, id of the table, 1 for a repetition, and of the first
  * attempt the leader epoch and the age in nanoseconds. */
+#include "../../cut_off.h"
 #include "api/api.h"
 #include "kvs/transport.h"
 #include "transaction.h"
@@ -141,8 +142,8 @@ void answer_forgotten(struct storage *s, struct kvs_request *req)
 void answer_crowded(struct storage *s, struct kvs_request *req)
 {
     kvs_postpone(req, 429, "too_many", 20,
-                 "the replies of writes that are on their way to clients fill their share of the "
-                 "memory on server '%s': nothing was written. Try again, or raise memory_limit",
+                 DETAIL_CROWDED
+                 " on server '%s': nothing was written. Try again, or raise memory_limit",
                  s->host->node_id);
     kvs_complete(s->host, req);
 }

@@ -349,17 +349,19 @@ void call_resume(struct call *call)
     }
 }
 
-/* A blocked command is tried for as long as it may wait, unless another server would do better. */
+/* A blocked command is tried for as long as it may wait, unless another server would do better. One
+ * that waits for the replies of others has a leader that works, so its time does not run. */
 static int has_time(struct call *call, const struct kvs_problem_seen *p)
 {
     const struct resp *r = call->hub->resp;
     uint64_t now_ns = kvs_mono_ns(r->host);
     int is_cut_off = strncmp(p->detail, DETAIL_CUT_OFF, strlen(DETAIL_CUT_OFF)) == 0;
+    int is_crowded = strncmp(p->detail, DETAIL_CROWDED, strlen(DETAIL_CROWDED)) == 0;
     uint64_t limit_ms = call->wait_ms == 0 ? r->conf->retry_timeout_ms
                         : is_cut_off       ? 0
                                            : call->wait_ms;
 
-    call->first_ns = call->first_ns == 0 ? now_ns : call->first_ns;
+    call->first_ns = call->first_ns == 0 || is_crowded ? now_ns : call->first_ns;
     return now_ns - call->first_ns < limit_ms * 1000000 &&
            (call->conn == NULL || call->conn->state != CONN_DEAD) &&
            !atomic_load_explicit(&r->is_draining, memory_order_relaxed);

@@ -170,7 +170,7 @@ static void on_read(struct call *call, struct kvs_slice bytes, const char *error
 int holes_fill(struct call *owner, struct kvs_slice output)
 {
     const struct kvs_host *host = owner->hub->host;
-    struct kvs_slice body = {0};
+    struct kvs_slice body = kvs_slice("", 0);
     enum note_kind kind;
     struct filling *f;
     struct call *call;
@@ -186,7 +186,8 @@ int holes_fill(struct call *owner, struct kvs_slice output)
     kvs_buf_init(&f->whole, host, &resp_memory);
     kvs_buf_init(&f->ends, host, &resp_memory);
     kvs_buf_append(&f->abridged, output.ptr, output.len);
-    f->whole.failed = !output_read(kvs_buf_slice(&f->abridged), &f->rest) ||
+    f->whole.failed = f->abridged.ptr == NULL ||
+                      !output_read(kvs_buf_slice(&f->abridged), &f->rest) ||
                       !note_next(&f->rest.notes, &kind, &body);
     f->all = f->holes = kvs_read_begin(body);
     call = call_new(owner->conn);
