@@ -119,9 +119,9 @@ struct chain {
     uint64_t joined_ms; /* the `until` at which the last series has taken over; or 0 */
 };
 
-/* Reads the chain that ends with a series, except for the `end` of that one. The chain must be
- * given to chain_fini even if this fails. */
-int chain_read(struct store *store, const struct series *s, struct chain *c,
+/* Reads the chain that ends with a series, except for the `end` of that one. It has no table id
+ * below lowest_id, which spares most tables a request. It needs chain_fini even if this fails. */
+int chain_read(struct store *store, const struct series *s, uint32_t lowest_id, struct chain *c,
                struct kvs_error *err) KVS_MUST_CHECK;
 int chain_find_end(struct store *store, struct chain *c, struct kvs_error *err) KVS_MUST_CHECK;
 void chain_fini(struct chain *c);

@@ -52,9 +52,10 @@ static int add_former(struct store *store, struct chain *c, struct kvs_error *er
     return rc;
 }
 
-int chain_read(struct store *store, const struct series *s, struct chain *c, struct kvs_error *err)
+int chain_read(struct store *store, const struct series *s, uint32_t lowest_id, struct chain *c,
+               struct kvs_error *err)
 {
-    struct kvs_error why; /* `err` may still hold the reason for this call */
+    struct kvs_error why = {0};
     int rc = 0;
 
     *c = (struct chain){.stretches[0].series = *s, .count = 1, .backups = json_array()};
@@ -63,7 +64,8 @@ int chain_read(struct store *store, const struct series *s, struct chain *c, str
         if (rc != 0) {
             return rc;
         }
-        rc = add_former(store, c, &why);
+        rc = c->stretches[0].series.table_id > lowest_id ? add_former(store, c, &why)
+                                                         : KVS_ENOTFOUND;
     }
     return rc == KVS_ENOTFOUND ? 0 : kvs_err(err, rc, "%s", why.msg);
 }

@@ -243,7 +243,8 @@ final class Adapter {
         for (Item item : table.list("")) {
             keys.add(item.key());
             if (keys.size() == 1) {
-                new CompletableFuture<>().completeOnTimeout(0, pauseMs, TimeUnit.MILLISECONDS).join();
+                var pause = new CompletableFuture<>();
+                pause.completeOnTimeout(0, pauseMs, TimeUnit.MILLISECONDS).join();
             }
         }
         return keys;

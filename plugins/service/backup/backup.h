@@ -152,6 +152,14 @@ static inline uint64_t ns_after(const struct archiver *a, uint64_t ms)
     return kvs_mono_ns(a->host) + ms * UINT64_C(1000000);
 }
 
+/* The id of the table before its first split. */
+static inline uint32_t first_id_of(const struct table *t)
+{
+    uint32_t id = (uint32_t)archive_number(t->definition, "first_id");
+
+    return id != 0 ? id : t->series.table_id;
+}
+
 static inline int is_restorable(const struct table *t)
 {
     return t->oldest.finished_ms != 0 && t->oldest.finished_ms <= t->until_ms;

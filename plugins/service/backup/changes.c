@@ -115,14 +115,14 @@ struct tail {
 };
 
 /* Returns KVS_ECONFLICT if the last file is missing or damaged. Needs tail_fini in any case. */
-static int tail_read(struct archiver *a, const struct series *s, struct tail *tail,
-                     struct kvs_error *err)
+static int tail_read(struct archiver *a, const struct table *t, const struct series *s,
+                     struct tail *tail, struct kvs_error *err)
 {
     char path[STORE_NAME_SIZE], name[ARCHIVE_SERIES_SIZE];
     int rc;
 
     *tail = (struct tail){.progress = json_object_get(a->progress, series_name(s, name))};
-    rc = chain_read(a->store, s, &tail->chain, err);
+    rc = chain_read(a->store, s, first_id_of(t), &tail->chain, err);
     rc = rc != 0 ? rc : chain_find_end(a->store, &tail->chain, err);
     if (rc != 0) {
         return rc;
@@ -176,7 +176,7 @@ static int join(struct archiver *a, const struct table *t, const struct series *
 {
     char path[STORE_NAME_SIZE];
     struct tail tail;
-    int rc = tail_read(a, former, &tail, err);
+    int rc = tail_read(a, t, former, &tail, err);
 
     if (rc == 0 && json_array_size(json_object_get(tail.head, "cursors")) > 0) {
         rc = archive_put(a->store, series_changes(&t->series, 0, path), joining_head(t, &tail),
@@ -195,12 +195,12 @@ static int load(struct archiver *a, struct table *t, struct kvs_error *err)
     struct series former;
     int rc = find_series(a, t, err);
 
-    rc = rc != 0 ? rc : tail_read(a, &t->series, &tail, err);
+    rc = rc != 0 ? rc : tail_read(a, t, &t->series, &tail, err);
     if (rc == 0 && tail.file_count == 0 && t->series.number == 1 && find_former(a, t, &former)) {
         tail_fini(&tail);
         tail = (struct tail){0};
         rc = join(a, t, &former, err);
-        rc = rc != 0 ? rc : tail_read(a, &t->series, &tail, err);
+        rc = rc != 0 ? rc : tail_read(a, t, &t->series, &tail, err);
     }
     if (rc == 0 || rc == KVS_ECONFLICT) {
         t->file_count = tail.file_count;

@@ -66,7 +66,7 @@ static int prune_current(struct archiver *a, struct table *t, uint64_t deadline_
     struct archive_backup kept = {0};
     const struct stretch *of = NULL;
     struct chain chain;
-    int rc = chain_read(a->store, &t->series, &chain, err), is_old = 0;
+    int rc = chain_read(a->store, &t->series, first_id_of(t), &chain, err), is_old = 0;
 
     /* The backups of two servers may overlap, so the oldest files may belong to any of them. */
     for (size_t i = chain_backup_count(&chain); i > 0 && rc == 0 && !is_old; i--) {

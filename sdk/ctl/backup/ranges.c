@@ -156,6 +156,19 @@ static int find_progress(struct archive *a, const struct series *s, const json_t
     return rc;
 }
 
+/* Of the tables with this name. */
+static uint32_t lowest_id(const struct archive *a, const struct series *s)
+{
+    uint32_t id = s->table_id;
+
+    for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
+        if (r->series.table_id < id && strcmp(r->series.table, s->table) == 0) {
+            id = r->series.table_id;
+        }
+    }
+    return id;
+}
+
 enum outcome range_survey(struct archive *a, struct range *r)
 {
     char path[STORE_NAME_SIZE];
@@ -168,7 +181,7 @@ enum outcome range_survey(struct archive *a, struct range *r)
         return DONE;
     }
     rc = find_progress(a, &r->series, &progress, &err);
-    rc = rc != 0 ? rc : chain_read(a->store, &r->series, &r->chain, &err);
+    rc = rc != 0 ? rc : chain_read(a->store, &r->series, lowest_id(a, &r->series), &r->chain, &err);
     rc = rc != 0 ? rc : chain_find_end(a->store, &r->chain, &err);
     if (rc == 0 && range_end(r) > u_of(progress, "next")) {
         rc = get_head(a, series_changes(&r->series, range_end(r) - 1, path), &head, &err);

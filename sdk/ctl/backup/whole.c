@@ -166,7 +166,7 @@ const json_t *archive_names(struct archive *a)
 }
 
 /* Finds the series with the moment for each candidate, and the one cluster that they are of.
- * *ret_cluster is NULL if no table has the moment. */
+ * *ret_cluster is "" if no table has the moment. */
 static enum outcome find_all(struct archive *a, struct candidate *all, size_t count, uint64_t at_ms,
                              const char **ret_cluster)
 {
@@ -190,7 +190,7 @@ static enum outcome find_all(struct archive *a, struct candidate *all, size_t co
         }
     }
     first = first != NULL ? first : any;
-    *ret_cluster = first == NULL ? NULL : first->series.cluster;
+    *ret_cluster = first == NULL ? "" : first->series.cluster;
     return DONE;
 }
 
@@ -201,7 +201,7 @@ const json_t *whole_tables(struct archive *a, uint64_t at_ms)
     size_t count = json_array_size(names);
     struct candidate *all = kvs_arena_alloc(&ctl->arena, (count + 1) * sizeof *all);
     json_t *tables = json_array();
-    const char *cluster = NULL;
+    const char *cluster = "";
 
     (void)json_array_append_new(ctl->documents, tables);
     for (size_t i = 0; i < count; i++) {
@@ -211,8 +211,8 @@ const json_t *whole_tables(struct archive *a, uint64_t at_ms)
         return NULL;
     }
     for (struct candidate *c = all; c < all + count; c++) {
-        c->best = c->best != NULL && strcmp(c->cluster, cluster) == 0 ? c->best : NULL;
-        c->cluster = cluster == NULL ? "" : cluster;
+        c->best = c->best != NULL && strcmp(c->best->series.cluster, cluster) == 0 ? c->best : NULL;
+        c->cluster = cluster;
         judge(a, c, at_ms, tables);
     }
     if (json_array_size(tables) == 0) {
