@@ -54,10 +54,12 @@ static struct kvs_slice partition_key_of(const struct kvs_item *item)
 }
 
 /* A list with a partition key has all items of that partition, also those with other keys. The
- * parts of a Redis key follow it: without them, it would be damaged. */
+ * parts of a Redis key follow it: without them, it would be damaged. But the server does not clean
+ * up parts with a partition key. */
 static int is_meant(const struct deletion *d, const struct kvs_item *item)
 {
-    int is_part = item->content_type != NULL && strcmp(item->content_type, KVS_PART_TYPE) == 0;
+    int is_part = item->partition_key.len == 0 && item->content_type != NULL &&
+                  strcmp(item->content_type, KVS_PART_TYPE) == 0;
 
     return !is_part && (d->query.partition_key.len == 0 ||
                         kvs_slice_eq(partition_key_of(item), d->query.partition_key));

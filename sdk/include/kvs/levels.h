@@ -63,5 +63,7 @@
 #define KVS_LEVEL_LATE_REPLICAS  7u /* a probation notes that it has not waited for all (R21) */
 /* A copy does not apply the history that its pages have, and a split fails on a full disk. */
 #define KVS_LEVEL_LEAN_COPIES 7u
+/* A call with a partition key uses the parts of the Redis collection with that name. */
+#define KVS_LEVEL_SHARED_PARTS 7u
 
 #endif

@@ -51,7 +51,7 @@
  *        host->memory_max. KVS_REQUEST_TIMED and _SAME_ARGS. KVS_UPKEEP_AT_LEISURE.
  *        kvs_request.sequence and .forward_arg, kvs_txn.repeated_after_ns and .advise_split.
  *   1.6  host->clock_latest_ms and ->memory_expect, kvs_txn.latest_ms.
- *        `erase` of persistence plugins. kvs_txn.abridged and .shared_key. */
+ *        `erase` of persistence plugins. kvs_txn.abridged and .parts_can_follow. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 

@@ -49,5 +49,7 @@ deletes 0 '{"deleted":2502}' t --prefix a/ --confirm t
 [ "$(kvsctl items list t -o name --timeout 100s | xargs)" = 'a a0' ] || fail "other items were deleted"
 kvsctl items put t '\xffm' -e x --type application/x.kvs-part --timeout 100s >/dev/null
 deletes 0 '{"deleted":0}' t -e --prefix '\xff' --confirm t # a Redis key would lose members
+kvsctl items put t '\xffm' -e x --partition-key p --type application/x.kvs-part --timeout 100s >/dev/null
+deletes 0 '{"deleted":1}' t -e --prefix '\xff' --confirm t # nothing else would delete it
 server_stop
 echo "ok: items delete --prefix"

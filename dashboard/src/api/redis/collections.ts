@@ -134,7 +134,9 @@ export const isHead = (item: Item): boolean =>
 export const kindOf = (item: Item) =>
   isHead(item) && !isDigest(itemName(item)) ? KINDS[item.content_type!] : undefined;
 
-export const isPart = (item: Item) => item.content_type === 'application/x.kvs-part';
+/* One with a partition key counts as an ordinary item, because the server does not clean it up. */
+export const isPart = (item: Item) =>
+  item.content_type === 'application/x.kvs-part' && !itemName(item).partitionKey;
 
 /* Those of Redis begin with the byte FF and follow all of its keys, so no further page is offered:
  * there may be millions. */

@@ -137,24 +137,18 @@ static void copy_to(struct call *c, const struct value *from, struct kvs_slice k
     }
 }
 
-/* Whether this key's parts have no partition key, although those of the call's other keys do. */
-static int is_shared(const struct call *c, struct kvs_slice key)
-{
-    return KVS_HAS(c->txn, shared_key) && kvs_slice_eq(c->txn->shared_key, key);
-}
-
 static void rename_to(struct call *c, const struct value *from, struct kvs_slice key)
 {
     struct kvs_txn_item moved = from->item;
     struct collection k;
 
-    if (is_shared(c, key) || is_shared(c, from->item.key)) {
-        copy_to(c, from, key);
-        value_delete(c, from->item.key);
-        return;
-    }
     moved.key = key;
     if (from->type != TYPE_STRING && collection_of(c, from, &k)) {
+        if (!collection_can_move(&k, key)) {
+            collection_copy(&k, key);
+            collection_erase(&k);
+            return;
+        }
         collection_moved(&k, key);
     }
     value_write(c, &moved);

@@ -54,10 +54,11 @@ void transaction_begin(struct transaction *t, struct partition *p, struct proced
     t->txn.flags |= p->conf.limits.evicts ? KVS_TXN_EVICTS : 0;
     t->txn.flags |= p->conf.limits.syncs_later ? KVS_TXN_SYNCS_LATER : 0;
     t->txn.partition_count = 1;
+    t->txn.parts_can_follow = parts_can_follow;
     if (call->partition_key.ptr != NULL) {
         t->txn.flags &= ~(KVS_TXN_SLOTS | KVS_TXN_SLOTS_WARN);
-        t->txn.shared_key =
-            p->conf.limits.has_plain_calls ? call->partition_key : kvs_slice(NULL, 0);
+        t->shares_parts = p->conf.limits.has_plain_calls &&
+                          p->conf.limits.feature_level >= KVS_LEVEL_SHARED_PARTS;
     } else if (p->conf.limits.slot_ranges > 1) {
         t->txn.partition = (uint32_t)p->conf.stream;
         t->txn.partition_count = p->conf.limits.slot_ranges;
