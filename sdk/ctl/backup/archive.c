@@ -85,7 +85,7 @@ static json_t *range_json(const struct range *r)
 {
     json_t *o =
         json_pack("{s:s, s:s, s:b, s:I}", "name", r->series.table, "cluster", r->series.cluster,
-                  "ended", r->has_ended, "history", (json_int_t)r->history);
+                  "ended", r->ended_ms != 0, "history", (json_int_t)r->history);
     struct archive_backup newest = chain_backup(&r->chain, chain_backup_count(&r->chain) - 1);
 
     if (r->from_ms != 0) {

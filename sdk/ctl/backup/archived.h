@@ -36,7 +36,7 @@ struct range {
     uint64_t from_ms, until_ms;             /* from_ms is 0 if it cannot be restored yet */
     uint64_t history;                       /* see README.md */
     uint64_t twice_from_ms, twice_until_ms; /* a clock was set back over these moments; or 0 */
-    int has_ended;
+    uint64_t ended_ms; /* its table was deleted or split by then, but after until_ms; or 0 */
 };
 
 /* The number after that of the last file of changes in a surveyed series. */

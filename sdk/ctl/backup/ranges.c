@@ -192,7 +192,7 @@ enum outcome range_survey(struct archive *a, struct range *r)
         return archive_fail(a, rc, &err);
     }
     r->history = archive_history(head != NULL ? head : progress);
-    r->has_ended = has(progress, "ended");
+    r->ended_ms = u_of(progress, "ended");
     r->twice_from_ms = u_of(progress, "twice_from");
     r->twice_until_ms = u_of(progress, "twice_until");
     r->until_ms = u_of(head, "until") > u_of(progress, "until") ? u_of(head, "until")
@@ -320,6 +320,23 @@ const char *ranges_text(const struct archive *a, const char *table)
     return text != NULL ? text : "the archive has no complete backup of it yet";
 }
 
+/* A split, a gap or a new table with the name begins another series, which may have no backup
+ * yet. */
+static void warn_of_later(struct archive *a, const struct range *best)
+{
+    for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
+        if (strcmp(r->series.table, best->series.table) == 0 &&
+            strcmp(r->series.cluster, best->series.cluster) == 0 && !range_is_void(r) &&
+            r->until_ms > best->until_ms) {
+            ctl_warn(a->ctl, textf(a->ctl,
+                                   "%s has no backup since a split, a gap in the archive or its "
+                                   "re-creation, so it lacks its changes after %s",
+                                   best->series.table, moment_text(a->ctl, best->until_ms)));
+            return;
+        }
+    }
+}
+
 const struct range *range_choose(struct archive *a, const char *table, uint64_t at_ms)
 {
     const struct range *r = NULL;
@@ -331,6 +348,9 @@ const struct range *range_choose(struct archive *a, const char *table, uint64_t 
     }
     if (r == NULL || range_is_wanted(a, r)) {
         return r;
+    }
+    if (at_ms == LATEST) {
+        warn_of_later(a, r);
     }
     if (option_set(a->ctl, "history")) {
         if (a->ctl->line.word_count > 1) {

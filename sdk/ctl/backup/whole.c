@@ -40,7 +40,7 @@ static const struct range *find_live(const struct archive *a, const struct candi
     const struct range *live = NULL;
 
     for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
-        if (is_of(r, c) && !r->has_ended &&
+        if (is_of(r, c) && r->ended_ms == 0 &&
             (live == NULL || r->until_ms > live->until_ms ||
              (r->until_ms == live->until_ms && series_is_later(&r->series, &live->series)))) {
             live = r;
@@ -64,13 +64,6 @@ static enum fate fate_at_last(struct archive *a, const struct candidate *c)
         !series_precedes(&best->series, &live->series, definition_of(a, live))) {
         return FATE_MISSING; /* `best` is of a deleted table with the same name */
     }
-    if (live->until_ms > best->until_ms) {
-        ctl_warn(a->ctl,
-                 textf(a->ctl,
-                       "%s has no backup since a split or a gap in the archive, so it lacks "
-                       "its changes after %s",
-                       c->table, moment_text(a->ctl, best->until_ms)));
-    }
     return FATE_RESTORED;
 }
 
@@ -80,7 +73,7 @@ static enum fate fate_at(struct archive *a, const struct candidate *c, uint64_t 
         return FATE_RESTORED;
     }
     for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
-        if (is_of(r, c) && (at_ms <= r->until_ms || !r->has_ended) &&
+        if (is_of(r, c) && (at_ms <= r->until_ms || r->ended_ms == 0 || at_ms < r->ended_ms) &&
             u_of(definition_of(a, r), "created_at") <= at_ms) {
             return FATE_MISSING;
         }

@@ -133,6 +133,9 @@ int side_has_keys(struct side *s, uint32_t db)
         next = reply_at(r, 0).text;
         (void)snprintf(cursor, sizeof cursor, "%.*s", (int)next.len, next.ptr);
     } while (r.type == '*' && reply_at(r, 1).number <= 0 && strcmp(cursor, "0") != 0);
+    if (r.type == '-') {
+        side_refused(s, r, "list its keys", NULL);
+    }
     return r.type == '*' && reply_at(r, 1).number > 0;
 }
 
