@@ -15,14 +15,16 @@
 #include "kvs/batch.h"
 #include "metadata.h"
 
-#define OFFER_LIFE_MS 5000u        /* servers repeat their offers twice a second */
-#define GATHER_MS     2000u        /* how long a request waits for further offers */
-#define PIECE_SIZE    (256u << 10) /* fits into an entry of the log, also with every byte escaped */
-#define NAMES_SIZE    200u
+#define OFFER_LIFE_MS  5000u        /* servers repeat their offers twice a second */
+#define GATHER_MS      2000u        /* how long a request waits for further offers */
+#define PIECE_SIZE     (256u << 10) /* fits into an entry of the log, also with every byte escaped */
+#define SLIPPED_AGE_MS (UINT64_C(24) * 3600 * 1000) /* older tables are the cluster's own */
+#define NAMES_SIZE     200u
 
 struct rebuilding {
     struct kvs_slice plan;
     size_t sent;
+    uint64_t leases_ms;
     const char *absent, *set_aside; /* JSON arrays */
 };
 
@@ -135,8 +137,8 @@ static void offer_on_leader(struct metadata *self, struct kvs_request *req)
 METADATA_HANDLER(nodes_offer, NEED_LEADER, offer_on_leader);
 
 /* Whether the tables of this cluster may have slipped in after the loss of the offered one: they
- * are on a server that the offered map knows, and the waiting servers have no part in them.
- * Otherwise a server has come to the wrong cluster, or has the wrong disk. */
+ * are new, they are on a server that the offered map knows, and the waiting servers have no part in
+ * them. Otherwise a server has come to the wrong cluster, or has the wrong disk. */
 static int tables_have_slipped_in(const struct metadata *self)
 {
     const struct meta_state *s = &self->view->state;
@@ -145,6 +147,11 @@ static int tables_have_slipped_in(const struct metadata *self)
     json_t *node;
     size_t i;
 
+    for (i = 0; i < s->table_count; i++) {
+        if (s->tables[i]->created_at + SLIPPED_AGE_MS < kvs_now_ms(self->host)) {
+            return 0;
+        }
+    }
     node_shares(s, shares);
     for (i = 0; i < s->node_count; i++) {
         if (shares[i].holds > 0 && json_object_get(self->offers, s->nodes[i].id) != NULL) {
@@ -239,6 +246,14 @@ static void rebuilt(struct metadata *self, struct kvs_request *req)
                              "set_again", "tokens", "drains", "moves"));
 }
 
+/* Servers may acknowledge writes to the tables that are set aside until their leases end. */
+static void plan_applied(struct metadata *self, struct kvs_request *req)
+{
+    const struct rebuilding *r = req->state;
+
+    metadata_wait(self, req, r->leases_ms > 0 ? UINT64_MAX : 0, r->leases_ms, rebuilt, rebuilt);
+}
+
 static void plan_send(struct metadata *self, struct kvs_request *req)
 {
     struct rebuilding *r = req->state;
@@ -254,7 +269,7 @@ static void plan_send(struct metadata *self, struct kvs_request *req)
         metadata_propose(self, req,
                          json_pack("{s:s, s:I}", "op", "rebuild.apply", "sum",
                                    (json_int_t)kvs_crc32c(0, r->plan.ptr, r->plan.len)),
-                         "the cluster", rebuilt);
+                         "the cluster", plan_applied);
     }
 }
 
@@ -288,6 +303,7 @@ static void plan_begin(struct metadata *self, struct kvs_request *req, json_t *m
     r->plan = kvs_slice_str(text_in_arena(req, plan));
     r->absent = text_in_arena(req, absent);
     r->set_aside = text_in_arena(req, set_aside);
+    r->leases_ms = json_array_size(set_aside) > 0 ? settings_horizon_ms(&self->view->state) : 0;
     json_decref(plan);
     req->state = r;
     plan_send(self, req);
@@ -374,11 +390,13 @@ static void refuse_loss(struct metadata *self, struct kvs_request *req, const js
     const char *tables = "", *servers = "";
 
     if (json_array_size(set_aside) > 0) {
-        tables = kvs_arena_xprintf(&req->arena,
-                                   "the tables of this cluster (%s) would be set aside, with all "
-                                   "that was written to them%s",
-                                   names_text(req, set_aside),
-                                   json_array_size(absent) > 0 ? "; and " : ": to confirm, ");
+        tables =
+            kvs_arena_xprintf(&req->arena,
+                              "the tables of this cluster (%s) would be set aside, with all "
+                              "that was written to them. If they are the tables that you want, "
+                              "stop %s instead, which then has the wrong disk or cluster%s",
+                              names_text(req, set_aside), text_of(offer_newest(self), "id"),
+                              json_array_size(absent) > 0 ? ". Also, " : ". If not, ");
     }
     if (json_array_size(absent) > 0) {
         servers =

@@ -72,15 +72,18 @@ static void look_rebuild(struct look *l)
 {
     enum rebuild_need need = rebuild_need(l->self);
 
-    if (need != REBUILD_NOT_NEEDED) {
+    if (need == REBUILD_AWAITED) {
         look_add(
             l, "bad", "cluster", "metadata_lost",
-            need == REBUILD_AWAITED
-                ? "has new metadata, but storage servers wait with the data of a former cluster"
-                : "has new metadata and new tables, but storage servers wait with the data of "
-                  "a former cluster",
+            "has new metadata, but storage servers wait with the data of a former cluster",
             "put the folders 'consensus' of the metadata servers back, or start all storage "
             "servers and rebuild (--decline begins without their data): kvsctl cluster rebuild");
+    } else if (need == REBUILD_OVERDUE) {
+        look_add(
+            l, "bad", "cluster", "metadata_lost",
+            "has new metadata, and storage servers wait with the data of another cluster",
+            "if this cluster has the tables that you want, stop those servers: they have the wrong "
+            "disk or cluster. Only if it has lost its tables: kvsctl cluster rebuild");
     }
 }
 
