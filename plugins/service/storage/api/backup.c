@@ -29,6 +29,7 @@
 #define PAGE_BYTES_MAX (4u << 20)
 /* Each partition may keep at least this many bytes of lines that wait to be fetched. */
 #define WAITING_MIN (512u << 10)
+#define WAITING_FEW 16u          /* so many items may wait, however short memory is */
 #define WAITING_ALL (256u << 20) /* approximate limit for all backups together */
 #define SLICE       256u
 #define SLICES_MAX  64u    /* a page ends after this many slices, even if it has few items */
@@ -48,6 +49,7 @@ struct backup {
     size_t page_begin, page_end; /* of the current page in `lines` */
     uint64_t posted_bytes;       /* its part of storage.backup_bytes */
     uint64_t begun_ms;
+    uint32_t waiting_count; /* of the items in `next` */
     uint32_t yields;
     uint32_t is_collecting, is_page_gone;
     uint32_t lost, ended; /* lost: an item was left out; ended: this page is the last one */
@@ -117,7 +119,7 @@ static void give_way(const struct part *part)
     if (takes_too_much(part, 2)) {
         page_release(part);
     }
-    if (takes_too_much(part, 1)) {
+    if (takes_too_much(part, 1) && part->backup->waiting_count > WAITING_FEW) {
         give_up(part);
     }
 }
@@ -148,6 +150,7 @@ static void on_item(void *arg, const struct item_view *item)
     render_item(&b->next, part->partition, item, 1);
     kvs_buf_append_str(&b->next, "\n");
     b->lost = b->next.failed;
+    b->waiting_count++;
     bytes_post(part);
     /* Stop here, because another slice of large items could exceed the limit. */
     if (b->next.len >= PAGE_BYTES) {
@@ -428,6 +431,7 @@ static void collect_lines(struct backup *b, const struct part *part)
     b->is_collecting = b->is_page_gone = 0;
     b->ended = b->ended && b->next.len == 0;
     b->lines = b->next;
+    b->waiting_count = 0;
     kvs_buf_init(&b->next, part->svc->host, &backup_memory);
     b->page_end = 0;
     bytes_post(part);
