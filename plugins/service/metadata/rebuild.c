@@ -17,7 +17,7 @@
 
 #define OFFER_LIFE_MS  5000u        /* servers repeat their offers twice a second */
 #define GATHER_MS      2000u        /* how long a request waits for further offers */
-#define PIECE_SIZE     (256u << 10) /* fits into an entry of the log, also with every byte escaped */
+#define PIECE_SIZE     (256u << 10) /* fits into an entry of the log, also if all is escaped */
 #define SLIPPED_AGE_MS (UINT64_C(24) * 3600 * 1000) /* older tables are the cluster's own */
 #define NAMES_SIZE     200u
 

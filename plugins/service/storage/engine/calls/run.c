@@ -2,6 +2,7 @@
  *
  * Runs procedures for requests, and between them; see calls.h. */
 #include "calls.h"
+#include "kvs/levels.h"
 #include "kvs/method.h"
 
 #define BACKLOG_MAX 16384u /* with more uncommitted records, procedures get no upkeep */
