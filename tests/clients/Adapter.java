@@ -243,8 +243,9 @@ final class Adapter {
         for (Item item : table.list("")) {
             keys.add(item.key());
             if (keys.size() == 1) {
-                var pause = new CompletableFuture<>();
-                pause.completeOnTimeout(0, pauseMs, TimeUnit.MILLISECONDS).join();
+                new CompletableFuture<>()
+                        .completeOnTimeout(0, pauseMs, TimeUnit.MILLISECONDS)
+                        .join();
             }
         }
         return keys;
