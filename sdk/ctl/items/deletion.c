@@ -58,7 +58,7 @@ static struct kvs_slice partition_key_of(const struct kvs_item *item)
  * up parts with a partition key. */
 static int is_meant(const struct deletion *d, const struct kvs_item *item)
 {
-    int is_part = item->partition_key.len == 0 && item->content_type != NULL &&
+    int is_part = kvs_slice_eq(partition_key_of(item), item->key) && item->content_type != NULL &&
                   strcmp(item->content_type, KVS_PART_TYPE) == 0;
 
     return !is_part && (d->query.partition_key.len == 0 ||

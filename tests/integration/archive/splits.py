@@ -132,6 +132,7 @@ def all_tables_restore_without_a_new_backup() -> None:
     shutil.copytree(archive.where, unjoined.where)
     os.remove(successor.replace(archive.where, unjoined.where) + "/changes/0000000000.lz4")
     check(restore_all(unjoined, says="t has no backup since") == {"t": before}, "all tables have what was before the split")
+    new.ctl("restore", unjoined.where, "t", "--dry-run", says="t has no backup since")
 
     os.remove(successor + "/items")
     server.start(SHORT_KEEP)
@@ -174,6 +175,24 @@ def only_deleted_tables_are_left_out() -> None:
     check(restore_all(archive, "--at", with_u) == {"t": model.items, "u": {}}, "the first t existed then")
 
 
+def a_table_that_was_deleted_later_is_missed() -> None:
+    archive = Folder("late")
+    server, model = begin(archive)
+    server.send("POST", "/v1/tables", {"name": "u", "partitions": 1}, 201)
+    server.archived("u")
+    os.rename(archive.where, archive.where + ".away")
+    open(archive.where, "x").close()
+    until(lambda: "error" in server.report(), "the archive is away")
+    moment = model.change()
+    server.send("DELETE", "/v1/tables/t", status=204)
+    os.remove(archive.where)
+    os.rename(archive.where + ".away", archive.where)
+    until(lambda: all(r["ended"] for r in new.ranges(archive) if r["name"] == "t"), "the archive knows of the deletion")
+    server.archived("u")
+    server.stop()
+    check(list(restore_all(archive, "--at", moment, status=1, says="incomplete: t ")) == ["u"], "t existed then")
+
+
 def main() -> None:
     archive = Folder("archive")
     server, model = begin(archive)
@@ -183,6 +202,7 @@ def main() -> None:
     server.stop()
     all_tables_restore_without_a_new_backup()
     only_deleted_tables_are_left_out()
+    a_table_that_was_deleted_later_is_missed()
 
 
 new = Server()
