@@ -284,7 +284,7 @@ int history_meet(struct recovery *v, const struct kvs_buf *seqs, uint64_t first_
 
         memcpy(&seq, seqs->ptr + at, sizeof seq);
         rc = seq < first_seq ? segment_meet(v, seq, 1, &why) : KVS_ECONFLICT;
-        if (is_lack(rc, &why)) {
+        if (is_lack(rc, &why) || rc == KVS_EFORMAT) {
             return kvs_err(err, rc, "%s", why.msg);
         }
         if (rc != 0) {

@@ -199,8 +199,12 @@ static int read_block(struct file *f, uint32_t index, const struct kvs_compressi
     rc = buffer_room(f->w, &f->raw, &f->raw_cap, raw_len);
     rc = rc != 0 ? rc : codec->decompress(codec_self, *ret_raw, f->raw, raw_len);
     if (rc != 0) {
-        return rc == KVS_ENOMEM ? no_memory(f, err)
-                                : broken(f, at, "a block cannot be decompressed", err);
+        return rc == KVS_ENOMEM
+                   ? no_memory(f, err)
+                   : kvs_err(err, KVS_EFORMAT,
+                             "'%s' is intact, but its compression plugin cannot decode the block "
+                             "at offset %" PRIu64 ": check that plugin and its key",
+                             f->path, at);
     }
     *ret_raw = kvs_slice(f->raw, raw_len);
     return 0;
@@ -227,6 +231,8 @@ static int read_file(struct file *f, const struct kvs_recover_ops *ops, void *ar
         rc = rc != 0 ? rc : ops->snapshot_block(arg, info->stream, raw, err);
         if (rc == KVS_ECORRUPT && err != NULL && strstr(err->msg, f->path) == NULL) {
             (void)kvs_err_wrap(err, "'%s' is damaged at offset %" PRIu64, f->path, at);
+        } else if (rc == KVS_EFORMAT && err != NULL && strstr(err->msg, f->path) == NULL) {
+            (void)kvs_err_wrap(err, "'%s' is intact", f->path);
         }
     }
     return rc != 0 ? rc : ops->snapshot_end(arg, info->stream, err);
@@ -332,7 +338,7 @@ static int block_guess(struct file *f, uint32_t index, uint32_t codec_id, struct
     const void *codec = codec_by_id(f->w, codec_id, &self);
     int rc = read_block(f, index, codec, self, ret_raw, err);
 
-    for (uint32_t i = 0; f->is_head_lost && (rc == KVS_ECORRUPT || rc == KVS_ENOTFOUND) &&
+    for (uint32_t i = 0; f->is_head_lost && (rc == KVS_EFORMAT || rc == KVS_ENOTFOUND) &&
                          host->each(host->ctx, KVS_KIND_COMPRESSION, i, NULL, &codec, &self) == 0;
          i++) {
         f->at = at;

@@ -10,7 +10,8 @@ source_dir=$1 build_dir=$2
 . "$source_dir/tests/lib/server.sh"
 mkdir "$work/plugins"
 ln -s "$build_dir"/lib/kvs/plugins/*.so "$build_dir/tests/journal/compression-cipher.so" "$work/plugins"
-start() { server_start --set "node.plugin_dir=$work/plugins" --set 'plugins.compression.cipher={}'; }
+settings=(--set "node.plugin_dir=$work/plugins" --set 'plugins.compression.cipher={}')
+start() { server_start "${settings[@]}"; }
 
 start
 for table in even odd; do
@@ -25,6 +26,22 @@ put even hidden-3 hidden
 expect 201
 server_kill
 ! grep -rl hidden "$data" || fail "these files have data in the clear"
+
+# With the wrong key, nothing counts as damaged, and no data is changed.
+sums() { find "$data/snapshots" "$data/journal" -type f -exec sha256sum {} + | sort; }
+before=$(sums)
+for key in detected undetected; do
+    CIPHER_WRONG_KEY=$key "$build_dir/bin/kvsd" -c "$config" --set "node.data_dir=$data" \
+        --set plugins.transport.rest.listen=127.0.0.1:0 "${settings[@]}" 2>"$work/log-$key" &
+    server=$!
+    for _ in $(seq 600); do
+        ! grep -qs 'is intact.* its key' "$work/log-$key" || break
+        sleep 0.05
+    done
+    server_stop
+    grep -q 'is intact.* its key' "$work/log-$key" || fail "the cause is not named: $(tail -n 5 "$work/log-$key")"
+    [ "$(sums)" = "$before" ] || fail "files have changed"
+done
 
 start
 grep -q 'event=recovered snapshots=2 ' "$work/log" || fail "the snapshots are not read"

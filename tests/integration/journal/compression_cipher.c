@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
  * Stands in for a codec that encrypts: it inverts all bits. Input of an even length keeps its
- * length, and other input grows. It fails on input that contains FAILURE. */
+ * length, and other input grows. It fails on input that contains FAILURE. With the
+ * variable CIPHER_WRONG_KEY it decodes wrongly, or not at all if the value is "detected". */
+#include <stdlib.h>
+
 #include "kvs/compression.h"
 
 #define FAILURE "cipher-fails"
@@ -33,13 +36,15 @@ static int cipher_compress(void *self, struct kvs_slice src, void *dst, size_t d
 
 static int cipher_decompress(void *self, struct kvs_slice src, void *dst, size_t dst_len)
 {
+    const char *wrong_key = getenv("CIPHER_WRONG_KEY"); // NOLINT(concurrency-mt-unsafe)
     char *to = dst;
 
-    if (src.len != cipher_bound(self, dst_len)) {
+    if (src.len != cipher_bound(self, dst_len) ||
+        (wrong_key != NULL && strcmp(wrong_key, "detected") == 0)) {
         return KVS_ECORRUPT;
     }
     for (size_t i = 0; i < dst_len; i++) {
-        to[i] = (char)~src.ptr[i];
+        to[i] = (char)(wrong_key != NULL ? src.ptr[i] : ~src.ptr[i]);
     }
     return 0;
 }

@@ -567,17 +567,17 @@ static void test_recovery__a_batch_is_missing_or_damaged__is_refused(void **stat
     assert_int_equal(partition_recover_batch(again, &h, payload, &err), KVS_ENOTFOUND);
     h.codec = KVS_CODEC_LZ4;
     h.raw_size = 100;
-    assert_int_equal(partition_recover_batch(again, &h, payload, &err), KVS_ECORRUPT);
+    assert_int_equal(partition_recover_batch(again, &h, payload, &err), KVS_EFORMAT);
     h.codec = KVS_CODEC_NONE;
     copy = malloc(payload.len);
     assert_non_null(copy);
     for (size_t cut = 0; cut < payload.len; cut++) {
         memcpy(copy, payload.ptr, payload.len);
         assert_int_equal(partition_recover_batch(again, &h, kvs_slice(copy, cut), &err),
-                         KVS_ECORRUPT);
+                         KVS_EFORMAT);
     }
     h.count = 2; /* there is one */
-    assert_int_equal(partition_recover_batch(again, &h, payload, &err), KVS_ECORRUPT);
+    assert_int_equal(partition_recover_batch(again, &h, payload, &err), KVS_EFORMAT);
     free(copy);
     partition_free(again);
     world_close(&w);

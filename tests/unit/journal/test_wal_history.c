@@ -2,6 +2,7 @@
  *
  * The history that persistence-wal keeps for readers of changes: its size and age, restarts, a full
  * disk, and damaged files. */
+#include "format.h"
 #include "wal_world.h"
 
 #define KEPT_SEGMENTS 16u
@@ -263,6 +264,36 @@ static void test_history__damaged__start_goes_on_without(void **state)
     }
 }
 
+/* A file of a newer format is no damage: it stops the start, and is kept. */
+static void test_history__newer_format__kept(void **state)
+{
+    struct world *w = history_new(5, 1);
+    const char *const *files;
+    char path[128];
+    uint8_t *head;
+    size_t len;
+
+    (void)state;
+    write_many(w, 80);
+    cover(w);
+    world_stop(w);
+    files = kvs_mock_files(w->mock);
+    while (strstr(*files, ".old") == NULL) {
+        files++;
+    }
+    (void)snprintf(path, sizeof path, "%s", files[2]);
+    head = (uint8_t *)kvs_mock_file(w->mock, path, &len);
+    kvs_put_u32(head + HEADER_CRC_END, SEGMENT_FORMAT + 1);
+    header_end(head, SEGMENT_HEADER_SIZE, kvs_slice(NULL, 0));
+    world_start(w);
+    assert_int_equal(world_recover_only(w), KVS_EFORMAT);
+    assert_non_null(strstr(w->err.msg, path));
+    world_run(w);
+    world_stop(w);
+    assert_int_equal(file_count(w, path), 1);
+    world_free(w);
+}
+
 /* A dropped stream cannot be read, although its batches are still on disk. */
 static void test_history__dropped__not_read(void **state)
 {
@@ -336,6 +367,7 @@ int main(void)
         cmocka_unit_test(test_history__older_than_keep_time__goes),
         cmocka_unit_test(test_history__disk_full__goes_first),
         cmocka_unit_test(test_history__damaged__start_goes_on_without),
+        cmocka_unit_test(test_history__newer_format__kept),
         cmocka_unit_test(test_history__dropped__not_read),
         cmocka_unit_test(test_history__cut_and_restarted__void_never_comes_back),
     };

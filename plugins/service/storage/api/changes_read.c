@@ -98,7 +98,8 @@ static void fail_reading(struct feed_share *sh, int rc)
         fail(sh, FEED_NO_MEMORY);
     } else if (rc == KVS_ENOTFOUND) {
         fail(sh, FEED_TOO_OLD);
-    } else if ((rc == KVS_ECORRUPT || rc == KVS_EIO) && !is_being_replaced(sh)) {
+    } else if ((rc == KVS_ECORRUPT || rc == KVS_EFORMAT || rc == KVS_EIO) &&
+               !is_being_replaced(sh)) {
         KVS_LOG(sh->feed->svc->host, KVS_LOG_ERROR, "journal_unreadable",
                 "table_id=%u error='%s' effect='clients that need these changes start again' "
                 "hint='check the disk; take a snapshot before the next restart'",

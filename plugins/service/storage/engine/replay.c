@@ -22,6 +22,16 @@ static int damaged(struct kvs_error *err, const char *what)
     return kvs_err(err, KVS_ECORRUPT, "%s", what);
 }
 
+/* The checksum was good, so this is no damage, and nothing may be repaired or given up for it. */
+static int undecodable(struct kvs_error *err, const char *what)
+{
+    return kvs_err(
+        err, KVS_EFORMAT,
+        "%s cannot be decoded: check the table's compression plugin and its key, and the "
+        "version of kvs",
+        what);
+}
+
 /* Sets the end of the log. A record that is replayed as committed is first added at
  * REPLAY_POSITION, where nothing precedes it; then the caller sets the real end. */
 static void position(struct partition *p, uint64_t offset)
@@ -107,11 +117,11 @@ static int replay_block(struct partition *p, struct kvs_slice raw, struct kvs_er
 
         raw = in.rest;
         if (in.failed || epoch > UINT32_MAX) {
-            return damaged(err, "a snapshot block has a damaged version");
+            return undecodable(err, "a version in a snapshot");
         }
         if (offset >= REPLAY_POSITION || record_take(&raw, &r) != 0 || r.kind == RECORD_DELETE ||
             r.kind == RECORD_TOUCH) {
-            return damaged(err, "a snapshot block has a damaged record");
+            return undecodable(err, "a record of a snapshot");
         }
         p->recover_end = offset >= p->recover_end ? offset + 1 : p->recover_end;
         rc = replay_any(p, &r, (int)p->recover_former, (uint32_t)epoch, offset, err);
@@ -156,7 +166,7 @@ int replay_records(struct partition *p, const struct kvs_batch_header *h, struct
         struct record r;
 
         if (record_take(&raw, &r) != 0) {
-            return damaged(err, "a batch has a damaged record");
+            return undecodable(err, "a record of a batch");
         }
         *ret_adds |= r.kind == RECORD_PUT || r.kind == RECORD_TOUCH;
         if (offset < first) {
@@ -171,7 +181,7 @@ int replay_records(struct partition *p, const struct kvs_batch_header *h, struct
         }
     }
     if (rc == 0 && raw.len != 0) {
-        return damaged(err, "a batch has data after its last record");
+        return undecodable(err, "the end of a batch");
     }
     return rc;
 }
@@ -199,7 +209,7 @@ int batch_unpack(struct partition *p, const struct kvs_batch_header *h, struct k
                             : codec->decompress(self, *payload, *ret_owned, h->raw_size);
     if (rc != 0) {
         return rc == KVS_ENOMEM ? kvs_err(err, rc, "recover: out of memory")
-                                : damaged(err, "a batch cannot be decompressed");
+                                : undecodable(err, "a compressed batch");
     }
     *payload = kvs_slice(*ret_owned, h->raw_size);
     return 0;

@@ -204,7 +204,8 @@ static void respond(struct question *q, uint8_t status, uint32_t leader_epoch, u
 
 static void respond_without(struct question *q, int rc)
 {
-    int is_final = rc == KVS_ECONFLICT || rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT;
+    int is_final =
+        rc == KVS_ECONFLICT || rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT || rc == KVS_EFORMAT;
 
     respond(q, is_final ? DIVIDE_ANEW : DIVIDE_LATER, 0, 0, NULL);
 }
