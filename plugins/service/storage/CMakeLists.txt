@@ -2,7 +2,7 @@
 add_subdirectory(engine)
 include_directories(${CMAKE_CURRENT_SOURCE_DIR})
 kvs_plugin(KIND service NAME storage
-  SOURCES storage.c map.c answer.c
+  SOURCES storage.c upkeep.c map.c answer.c
     api/admit.c api/backup.c api/backup_table.c api/batch.c api/batch_answer.c api/batch_away.c api/batch_read.c
     api/batch_groups.c
     api/changes.c api/changes_answer.c api/changes_away.c api/changes_query.c api/changes_read.c

@@ -4,7 +4,7 @@
  * and replicates them to other servers. This file has the declarations that its folders share. A
  * folder may use only the folders listed below it:
  *
- *   storage.c  options, lifecycle, upkeep
+ *   storage.c  options, life cycle;  upkeep.c  upkeep
  *   api/       reads requests and writes responses: items, lists, batches, backups
  *   reach/     finds out which loop or server can answer a request
  *   node/      this server in the cluster: session, map, recovery
@@ -18,7 +18,7 @@
  *   map          the cluster map: tables, servers, and which of them lead or follow each partition
  *   part         the replica of a partition on this server
  *   stream       the log of one partition; the server's journal contains all its streams
- *   upkeep       what each loop does for its partitions ten times per second (storage.c)
+ *   upkeep       what each loop does for its partitions ten times per second (upkeep.c)
  *   incarnation  the random id of a server process, new at each start
  *   R1 to R25    the rules in replication.md, which also explains ISR and node epoch
  *   S1 to S10    the rules in splitting.md, which also explains successor, parent and child
