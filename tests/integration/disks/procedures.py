@@ -7,6 +7,7 @@ import glob
 import itertools
 import os
 import re
+import re
 import shutil
 from pathlib import Path
 
@@ -205,8 +206,8 @@ def tables_slip_in():
         c.settings = [RAFT + "members=[]", RAFT + "join=true", "plugins.service.metadata.join=" + empty.url]
         start(a, b)
         named(empty, "cluster", "metadata_lost")
-        until("a refusal", lambda: "(other, t) would be set aside, with all that was written to them; and the data of c is missing"
-              in " ".join(empty.ctl("cluster", "rebuild")[1].split()))
+        until("a refusal", lambda: re.search(r"\(other, t\) would be set aside, .* stop [ab] instead, .* Also, the data of c is missing",
+                                             " ".join(empty.ctl("cluster", "rebuild")[1].split())))
         assert "other was created after the loss" in (said := rebuild(empty, "--accept-data-loss")) or "already" in said, said
         until("it is told", lambda: "restart this server" in str(empty.ask("GET", "/readyz")))
         until("it takes no more writes", lambda: empty.ask("PUT", "/v1/tables/other/items/slipped", 1)[0] >= 400)
