@@ -4,6 +4,7 @@
  * format and identity of that directory.
  *
  *   <data_dir>/lock     locked with flock while kvsd runs
+ *   <data_dir>/first-format  after an upgrade: the number in "format" before the first one
  *   <data_dir>/format   "kvs 7": the KVS_FEATURE_LEVEL of the newest kvsd that has opened it, which
  *                       is raised before anything else is written. Higher numbers are refused. The
  *                       next line names the oldest release that can read it
@@ -36,6 +37,7 @@ struct kvs_file {
 };
 
 static int root_fd = -1, lock_fd = -1;
+static uint32_t first_format;
 static char root_path[PATH_MAX];
 
 static int fs_open(void *ctx, const char *path, uint32_t flags, struct kvs_file **ret_file,
@@ -392,6 +394,26 @@ static int lock_take(struct kvs_error *err)
     return 0;
 }
 
+/* The file "format" is about to be replaced, so an upgrade keeps its number. */
+static int first_format_find(long format, struct kvs_error *err)
+{
+    char text[32];
+    int rc = small_read("first-format", text, sizeof text, err);
+    long kept = rc == 0 ? strtol(text, NULL, 10) : 0;
+
+    first_format = (uint32_t)(kept > 0 ? kept : format > 0 ? format : FORMAT);
+    if (rc != 0 || kept > 0 || first_format == FORMAT) {
+        return rc;
+    }
+    (void)snprintf(text, sizeof text, "%ld\n", format);
+    return kvs__datadir_put("first-format", kvs_slice_str(text), err);
+}
+
+uint32_t kvs__datadir_first_level(void)
+{
+    return first_format;
+}
+
 static int identify(const char *node_id, struct kvs_error *err)
 {
     char text[256], *needs;
@@ -436,6 +458,7 @@ static int identify(const char *node_id, struct kvs_error *err)
         (void)snprintf(text, sizeof text, "%s\n", node_id);
         rc = kvs__datadir_put("node_id", kvs_slice_str(text), err);
     }
+    rc = rc != 0 ? rc : first_format_find(format, err);
     /* Written last, so that a directory that was refused stays unchanged. */
     if (rc == 0 && format < FORMAT) {
         (void)snprintf(text, sizeof text, "kvs %d\n" FORMAT_READ "\n", FORMAT);

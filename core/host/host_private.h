@@ -167,6 +167,7 @@ const struct kvs_host *kvs__table_of(struct kvs__instance *i);
 int kvs__datadir_open(const char *path, const char *node_id, const char **ret_path,
                       struct kvs_error *err);
 void kvs__datadir_close(void);
+uint32_t kvs__datadir_first_level(void); /* see host->first_level */
 /* Writes a small file atomically (write, fsync, rename). */
 int kvs__datadir_put(const char *name, struct kvs_slice text, struct kvs_error *err);
 void kvs__datadir_remove(const char *name); /* does nothing if there is no such file */

@@ -411,5 +411,6 @@ void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
         .memory_max_bytes = memory_max(i),
         .memory_max = memory_max,
         .memory_expect = memory_expect,
+        .first_level = kvs__datadir_first_level(),
     };
 }

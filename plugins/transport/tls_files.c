@@ -158,9 +158,16 @@ static void show_expiry(const struct tls_store *store, const char *option, const
     }
 }
 
+void tls_store_init(struct tls_store *store, const struct kvs_host *host, const char *transport,
+                    const struct tls_files *files)
+{
+    *store = (struct tls_store){.host = host, .transport = transport, .files = files};
+    (void)pthread_mutex_init(&store->lock, NULL);
+}
+
 int tls_store_load(struct tls_store *store, struct kvs_error *err)
 {
-    struct tls_credentials loaded = {0}, *kept;
+    struct tls_credentials loaded = {0}, *kept, *former;
     int rc;
 
     kvs_reload_on_change(store->host, store->files->certificate);
@@ -173,30 +180,72 @@ int tls_store_load(struct tls_store *store, struct kvs_error *err)
         return rc;
     }
     kept = kvs_xcalloc(store->host, &TAG, sizeof *kept);
-    *kept = loaded;
-    kept->older = atomic_load_explicit(&store->current, memory_order_relaxed);
-    /* Release: pairs with the acquire in tls_store_current. */
-    atomic_store_explicit(&store->current, kept, memory_order_release);
+    kept->server = loaded.server;
+    kept->client = loaded.client;
+    atomic_init(&kept->holders, 1);
+    (void)pthread_mutex_lock(&store->lock);
+    former = store->current;
+    store->current = kept;
+    (void)pthread_mutex_unlock(&store->lock);
+    tls_store_unref(store, former);
     show_expiry(store, "certificate", store->files->certificate);
     show_expiry(store, "client_ca", store->files->client_ca);
     show_expiry(store, "peer_ca", store->files->peer_ca);
     return 0;
 }
 
-const struct tls_credentials *tls_store_current(struct tls_store *store)
+struct tls_credentials *tls_store_ref(struct tls_store *store)
 {
-    return atomic_load_explicit(&store->current, memory_order_acquire);
+    struct tls_credentials *c;
+
+    (void)pthread_mutex_lock(&store->lock);
+    c = store->current;
+    (void)atomic_fetch_add_explicit(&c->holders, 1, memory_order_relaxed);
+    (void)pthread_mutex_unlock(&store->lock);
+    return c;
+}
+
+void tls_store_unref(struct tls_store *store, struct tls_credentials *c)
+{
+    /* The last holder sees everything that the others have done. */
+    if (c != NULL && atomic_fetch_sub_explicit(&c->holders, 1, memory_order_acq_rel) == 1) {
+        unload(c);
+        kvs_free(store->host, &TAG, c, sizeof *c);
+    }
 }
 
 void tls_store_fini(struct tls_store *store)
 {
-    struct tls_credentials *c = atomic_load_explicit(&store->current, memory_order_relaxed);
+    tls_store_unref(store, store->current);
+    (void)pthread_mutex_destroy(&store->lock);
+}
 
-    while (c != NULL) {
-        struct tls_credentials *older = c->older;
+/* ---- certificates of clients ----------------------------------------------------------------- */
 
-        unload(c);
-        kvs_free(store->host, &TAG, c, sizeof *c);
-        c = older;
+static int is_trusted_for(gnutls_session_t session, const char *purpose)
+{
+    gnutls_typed_vdata_st wanted = {GNUTLS_DT_KEY_PURPOSE_OID, (unsigned char *)(uintptr_t)purpose,
+                                    0};
+    unsigned status = 1;
+
+    return gnutls_certificate_verify_peers(session, &wanted, 1, &status) == 0 && status == 0;
+}
+
+int tls_client_is_trusted(gnutls_session_t session)
+{
+    return is_trusted_for(session, GNUTLS_KP_TLS_WWW_CLIENT) ||
+           is_trusted_for(session, GNUTLS_KP_TLS_WWW_SERVER);
+}
+
+static int on_client_certificate(gnutls_session_t session)
+{
+    return tls_client_is_trusted(session) ? 0 : GNUTLS_E_CERTIFICATE_ERROR;
+}
+
+void tls_client_demand(gnutls_session_t session, const struct tls_files *files)
+{
+    if (files->client_ca[0] != '\0') {
+        gnutls_certificate_server_set_request(session, GNUTLS_CERT_REQUIRE);
+        gnutls_session_set_verify_function(session, on_client_certificate);
     }
 }

@@ -6,8 +6,11 @@
 #define TRANSPORT_TLS_FILES_H
 
 #include <gnutls/gnutls.h>
+#include <pthread.h>
 
 #include "kvs/host.h"
+
+#define TLS_PRIORITY "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2"
 
 /* The options tls.*; "" means that one is not set. */
 struct tls_files {
@@ -17,25 +20,35 @@ struct tls_files {
 /* What was loaded together. Both present the certificate. `server` trusts client_ca, and `client`
  * trusts peer_ca or, without one, client_ca. */
 struct tls_credentials {
-    struct tls_credentials *older;
+    _Atomic uint32_t holders; /* sessions, and the store while these are the latest */
     gnutls_certificate_credentials_t server, client;
 };
 
-/* Old credentials are kept until the end, because sessions may use them; renewals are rare. */
 struct tls_store {
     const struct kvs_host *host;
     const char *transport; /* for metrics */
     const struct tls_files *files;
-    _Atomic(struct tls_credentials *) current;
+    pthread_mutex_t lock;
+    struct tls_credentials *current; /* guarded by: lock */
 };
 
 /* Checks that the options are set together, and that the files can be loaded. */
 int tls_files_check(const struct tls_files *files, struct kvs_error *err);
 
+void tls_store_init(struct tls_store *store, const struct kvs_host *host, const char *transport,
+                    const struct tls_files *files);
 /* Loads the files, and shows in a metric when they expire. After an error, the previous credentials
  * stay in use. On the main thread. */
 int tls_store_load(struct tls_store *store, struct kvs_error *err);
-const struct tls_credentials *tls_store_current(struct tls_store *store); /* on any thread */
+/* Returns the latest credentials, which a session must hold until it has ended. On any thread. */
+struct tls_credentials *tls_store_ref(struct tls_store *store);
+void tls_store_unref(struct tls_store *store, struct tls_credentials *c); /* accepts NULL */
 void tls_store_fini(struct tls_store *store);
+
+/* Whether the client has presented a certificate that client_ca has issued for clients, or for
+ * servers, since these present theirs to each other. One that states no purpose has both. */
+int tls_client_is_trusted(gnutls_session_t session);
+/* Makes the handshake of a server's session fail unless that holds, if there is a client_ca. */
+void tls_client_demand(gnutls_session_t session, const struct tls_files *files);
 
 #endif

@@ -6,7 +6,7 @@
 
 const char *const kvs_kind_names[KVS_KIND_COUNT + 1] = {
     "",          "transport", "compression", "persistence", "index",
-    "consensus", "service",   "procedure",   NULL};
+    "consensus", "service",   "procedure",   "access",      NULL};
 
 int kvs_find(const struct kvs_host *host, uint32_t kind, const char *name, const void **ret_ops,
              void **ret_self, struct kvs_error *err)

@@ -3,7 +3,7 @@
  * Login and sessions; see dashboard.h.
  *
  * Checking a password needs 64 MiB and a tenth of a second. So it runs on a queue, one at a time,
- * and not at all for addresses with too many failures. It takes the same time for unknown names.
+ * and not at all for visitors with too many failures. It takes the same time for unknown names.
  *
  * The cookie is "<index>.<secret>", so there is no search, and the secret is compared in constant
  * time. The name of the cookie contains the port, because browsers send a cookie to all ports of a
@@ -249,6 +249,20 @@ static void refuse_late(struct dashboard *d, struct kvs_request *req, uint64_t w
     answer(d, req);
 }
 
+/* Tells apart those who share the address of a proxy: by the address that it has appended to
+ * X-Forwarded-For, or else by the name that they try. */
+static struct kvs_slice visitor_of(struct kvs_request *req, const struct user *user)
+{
+    struct kvs_slice visitor = kvs_slice_str(user->name), list;
+
+    for (uint32_t i = 0; (list = req->header(req, "X-Forwarded-For", i)).ptr != NULL; i++) {
+        while (list.len > 0) {
+            visitor = kvs_list_next(&list, ',');
+        }
+    }
+    return visitor;
+}
+
 static void login_done(struct kvs_work *work)
 {
     struct login *l = KVS_CONTAINER_OF(work, struct login, work);
@@ -268,7 +282,8 @@ static void login_done(struct kvs_work *work)
         uint32_t at = session_new(d, &l->user, l->stamp, secret);
         char *value = kvs_arena_printf(&req->arena, "%" PRIu32 ".%s", at, secret);
 
-        kvs_failures_take_back(&d->failures, req->peer, now_ms(d));
+        kvs_failures_take_back_visitor(&d->failures, req->peer, visitor_of(req, &l->user),
+                                       now_ms(d));
         cookie_set(d, req, value == NULL ? "" : value, "");
         answer_user(d, req, &l->user);
     } else if (l->err.code == KVS_ENOTFOUND) {
@@ -327,14 +342,9 @@ int user_read(struct kvs_request *req, struct user *ret, char password[PASSWORD_
 
 static void login_begin(struct dashboard *d, struct kvs_request *req)
 {
-    uint64_t wait_ms = kvs_failures_add(&d->failures, req->peer, now_ms(d));
-    struct login *l;
+    struct login *l = kvs_calloc(d->host, &dashboard_memory, sizeof *l);
+    uint64_t wait_ms;
 
-    if (wait_ms > 0) {
-        refuse_late(d, req, wait_ms, "too many failed logins from this address");
-        return;
-    }
-    l = kvs_calloc(d->host, &dashboard_memory, sizeof *l);
     if (l == NULL || user_read(req, &l->user, l->password) != 0 || l->user.role != 0) {
         kvs_free(d->host, &dashboard_memory, l, sizeof *l);
         answer_problem(d, req, l == NULL ? 507 : 400, l == NULL ? "no_memory" : "malformed",
@@ -342,11 +352,15 @@ static void login_begin(struct dashboard *d, struct kvs_request *req)
                                  : "expected {\"name\":\"..\",\"password\":\"..\"}");
         return;
     }
-    if (__atomic_fetch_add(&d->login_count, 1, __ATOMIC_RELAXED) >= LOGIN_MAX) {
+    wait_ms =
+        kvs_failures_add_visitor(&d->failures, req->peer, visitor_of(req, &l->user), now_ms(d));
+    if (__atomic_fetch_add(&d->login_count, 1, __ATOMIC_RELAXED) >= LOGIN_MAX || wait_ms > 0) {
         (void)__atomic_fetch_sub(&d->login_count, 1, __ATOMIC_RELAXED);
         sodium_memzero(l, sizeof *l);
         kvs_free(d->host, &dashboard_memory, l, sizeof *l);
-        refuse_late(d, req, 1000, "too many logins at the moment: try again");
+        refuse_late(d, req, wait_ms > 0 ? wait_ms : 1000,
+                    wait_ms > 0 ? "too many failed logins from this address"
+                                : "too many logins at the moment: try again");
         return;
     }
     l->d = d;

@@ -11,8 +11,6 @@
 
 #include "grpc_private.h"
 
-#define PRIORITY "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2"
-
 struct tls {
     struct tls_store store;
     gnutls_priority_t priority;
@@ -20,6 +18,7 @@ struct tls {
 
 struct secure {
     gnutls_session_t session;
+    struct tls_credentials *credentials;
     size_t unsent; /* bytes that GnuTLS has kept, and that must be sent again */
     char host[NAMES_HOST_SIZE];
 };
@@ -37,10 +36,8 @@ int tls_new(const struct kvs_host *host, const struct grpc_conf *conf, struct tl
         return 0;
     }
     tls = kvs_xcalloc(host, &grpc_memory, sizeof *tls);
-    tls->store.host = host;
-    tls->store.transport = "grpc";
-    tls->store.files = &conf->tls;
-    rc = gnutls_priority_init(&tls->priority, PRIORITY, NULL) < 0
+    tls_store_init(&tls->store, host, "grpc", &conf->tls);
+    rc = gnutls_priority_init(&tls->priority, TLS_PRIORITY, NULL) < 0
              ? kvs_err(err, KVS_ENOMEM, "out of memory")
              : tls_store_load(&tls->store, err);
     if (rc != 0) {
@@ -84,9 +81,8 @@ static int session_prepare(struct link *l, struct tls *tls, const struct tls_cre
             rc |= gnutls_server_name_set(s, GNUTLS_NAME_DNS, l->tls->host, strlen(l->tls->host));
         }
         gnutls_session_set_verify_cert(s, l->tls->host, 0);
-    } else if (tls->store.files->client_ca[0] != '\0') {
-        gnutls_certificate_server_set_request(s, GNUTLS_CERT_REQUIRE);
-        gnutls_session_set_verify_cert(s, NULL, 0);
+    } else {
+        tls_client_demand(s, tls->store.files);
     }
     gnutls_transport_set_int(s, l->fd);
     return rc == 0 ? 0 : KVS_ENOMEM;
@@ -106,7 +102,8 @@ int tls_open(struct link *l)
         l->tls->session = NULL;
         return KVS_ENOMEM;
     }
-    return session_prepare(l, tls, tls_store_current(&tls->store));
+    l->tls->credentials = tls_store_ref(&tls->store);
+    return session_prepare(l, tls, l->tls->credentials);
 }
 
 void tls_bye(struct link *l)
@@ -125,6 +122,7 @@ void tls_close(struct link *l)
     if (l->tls->session != NULL) {
         gnutls_deinit(l->tls->session);
     }
+    tls_store_unref(&l->hub->grpc->tls->store, l->tls->credentials);
     kvs_free(l->hub->grpc->host, &grpc_memory, l->tls, sizeof *l->tls);
     l->tls = NULL;
 }

@@ -13,7 +13,6 @@
 #define ID_STARTS         1000u
 #define ID_STRIDE         1000000u
 #define SWEEP_MS          1000u
-#define PRIORITY          "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2"
 #define TOO_MANY          "-ERR max number of clients reached\r\n"
 
 const struct kvs_mem_tag resp_memory = {"transport.resp"};
@@ -285,10 +284,8 @@ static int resp_init(const struct kvs_host *host, const void *conf, void **ret_s
         numbers_init(hub);
     }
     if (r->files.certificate[0] != '\0') {
-        r->tls.host = host;
-        r->tls.transport = "resp";
-        r->tls.files = &r->files;
-        rc = gnutls_priority_init(&r->priority, PRIORITY, NULL) < 0
+        tls_store_init(&r->tls, host, "resp", &r->files);
+        rc = gnutls_priority_init(&r->priority, TLS_PRIORITY, NULL) < 0
                  ? kvs_err(err, KVS_ENOMEM, "out of memory")
                  : tls_store_load(&r->tls, err);
     }

@@ -14,6 +14,8 @@ const struct kvs_mem_tag rest_memory = {"transport.rest"};
 
 #define AT(field) offsetof(struct rest_conf, field)
 
+static const char *const TLS_VERSIONS[] = {"auto", "1.0", "1.2", NULL};
+
 static const struct kvs_opt options[] = {
     {"listen", KVS_OPT_LIST, 0, NULL, 0, 0, AT(listen), NULL,
      "Addresses, host:port. The host * means all IPv4 and IPv6 addresses; port 0 selects a free "
@@ -61,6 +63,9 @@ static const struct kvs_opt options[] = {
     {"tls.peer_ca", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls.peer_ca), NULL,
      "CA certificate file for the other servers. Default: tls.client_ca, or the system's CA "
      "certificates."},
+    {"tls.min_version", KVS_OPT_ENUM, 0, "auto", 0, 0, AT(tls_min_version), TLS_VERSIONS,
+     "The oldest version of TLS that clients may use. auto: 1.2, but 1.0 if a release before 0.7.0 "
+     "has used the data directory."},
     KVS_OPTS_END,
 };
 

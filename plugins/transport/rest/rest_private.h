@@ -48,7 +48,10 @@ struct rest_conf {
     uint64_t header_size_max, body_size_max, gzip_size_min, bodies_size_max, answers_size_max;
     uint64_t request_timeout_ms, answer_timeout_ms, idle_timeout_ms, drain_timeout_ms;
     struct tls_files tls;
+    uint32_t tls_min_version;
 };
+
+enum { TLS_MIN_AUTO, TLS_MIN_1_0, TLS_MIN_1_2 };
 
 struct rest;
 struct exchange;
@@ -62,8 +65,9 @@ struct connection {
     LIST_ENTRY(connection) others; /* in server->connections */
     struct server *server;
     int fd;
-    uint32_t client_ok; /* the client's certificate was verified */
-    uint32_t linger;    /* see struct lingering */
+    struct tls_credentials *credentials; /* with TLS */
+    uint32_t client_ok;                  /* the client's certificate was verified */
+    uint32_t linger;                     /* see struct lingering */
     uint32_t is_parked; /* park.c has taken the socket, which still counts as a connection */
     int look;           /* whether the last check found the end of the client's stream (LOOK_*) */
     uint64_t since_ns;  /* when it entered its present state, or the response last made progress */
@@ -382,10 +386,10 @@ int tls_reload(struct tls *tls, struct kvs_error *err);
 void tls_free(struct tls *tls);
 /* Options for MHD_start_daemon, ending with MHD_OPTION_END. */
 const struct MHD_OptionItem *tls_options(struct tls *tls);
-/* Prepares a new connection, so that its handshake uses the current certificates. */
-void tls_begin(struct tls *tls, struct MHD_Connection *mhd);
-/* Makes every transfer of bytes on this connection set server->progress. */
-void tls_note_progress(struct connection *c, struct MHD_Connection *mhd);
+/* Gives a new connection the latest certificates, and has it report to its server whenever bytes
+ * are read or written. */
+void tls_begin(struct connection *c, struct MHD_Connection *mhd);
+void tls_end(struct connection *c);
 /* Returns 1 if the client may send requests: either no CA for clients is configured, or it has
  * signed the client's certificate. */
 int tls_client_ok(struct tls *tls, struct MHD_Connection *mhd);

@@ -215,14 +215,11 @@ static void on_connection(void *arg, struct MHD_Connection *mhd, void **socket_c
         server_count(s, -1);
     }
     if (what == MHD_CONNECTION_NOTIFY_STARTED) {
-        if (s->secure) {
-            tls_begin(s->rest->tls, mhd);
-        }
         c = kvs_xcalloc(host, &rest_memory, sizeof *c);
         c->fd = library_socket(mhd);
         c->server = s;
         if (s->secure) {
-            tls_note_progress(c, mhd);
+            tls_begin(c, mhd);
         }
         name_peer(c);
         park_begin(c);
@@ -242,6 +239,9 @@ static void on_connection(void *arg, struct MHD_Connection *mhd, void **socket_c
             if (fd >= 0) {
                 linger(s, fd);
             }
+        }
+        if (s->secure) {
+            tls_end(c);
         }
         LIST_REMOVE(c, others);
         *socket_context = NULL;

@@ -9,11 +9,12 @@
 #include <poll.h>
 #include <sys/socket.h>
 
+#include "kvs/levels.h"
 #include "rest_private.h"
 
 struct tls {
     struct tls_store store;
-    struct MHD_OptionItem options[2];
+    struct MHD_OptionItem options[3];
 };
 
 /* libmicrohttpd does not start without a certificate or this callback. It is never called, because
@@ -34,6 +35,21 @@ static int no_certificate(gnutls_session_t session, const gnutls_datum_t *ca_nam
     return -1;
 }
 
+/* Servers of earlier releases have accepted TLS 1.0 and 1.1, so their clients may need these. */
+static int accepts_old_versions(const struct kvs_host *host, const struct rest_conf *conf)
+{
+    if (conf->tls_min_version != TLS_MIN_AUTO) {
+        return conf->tls_min_version == TLS_MIN_1_0;
+    }
+    if (host->first_level == 0 || host->first_level >= KVS_LEVEL_MODERN_TLS) {
+        return 0;
+    }
+    KVS_LOG(host, KVS_LOG_WARN, "old_tls_accepted", "reason='%s'",
+            "this server was upgraded, so it still accepts TLS 1.0 and 1.1. Set "
+            "plugins.transport.rest.tls.min_version to 1.2, or to 1.0 if clients need them");
+    return 1;
+}
+
 int tls_new(const struct kvs_host *host, const struct rest_conf *conf, struct tls **ret_tls,
             struct kvs_error *err)
 {
@@ -46,12 +62,13 @@ int tls_new(const struct kvs_host *host, const struct rest_conf *conf, struct tl
         return 0;
     }
     tls = kvs_xcalloc(host, &rest_memory, sizeof *tls);
-    tls->store.host = host;
-    tls->store.transport = "rest";
-    tls->store.files = &conf->tls;
+    tls_store_init(&tls->store, host, "rest", &conf->tls);
     tls->options[0].option = MHD_OPTION_HTTPS_CERT_CALLBACK;
     memcpy(&tls->options[0].ptr_value, &callback, sizeof callback);
-    tls->options[1].option = MHD_OPTION_END;
+    tls->options[1].option =
+        accepts_old_versions(host, conf) ? MHD_OPTION_END : MHD_OPTION_HTTPS_PRIORITIES;
+    tls->options[1].ptr_value = (void *)(uintptr_t)TLS_PRIORITY;
+    tls->options[2].option = MHD_OPTION_END;
     rc = tls_store_load(&tls->store, err);
     if (rc != 0) {
         tls_free(tls);
@@ -106,36 +123,33 @@ static int pull_timeout(gnutls_transport_ptr_t from, unsigned int ms)
 }
 
 /* If the credentials cannot be set, the handshake fails. */
-void tls_begin(struct tls *tls, struct MHD_Connection *mhd)
+void tls_begin(struct connection *c, struct MHD_Connection *mhd)
 {
+    struct tls *tls = c->server->rest->tls;
     gnutls_session_t session = library_session(mhd);
 
     KVS_ASSERT(tls->store.host, session != NULL);
-    (void)gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE,
-                                 tls_store_current(&tls->store)->server);
+    c->credentials = tls_store_ref(&tls->store);
+    (void)gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE, c->credentials->server);
     if (tls->store.files->client_ca[0] != '\0') {
         gnutls_certificate_server_set_request(session, GNUTLS_CERT_REQUEST);
     }
-}
-
-void tls_note_progress(struct connection *c, struct MHD_Connection *mhd)
-{
-    gnutls_session_t session = library_session(mhd);
-
     gnutls_transport_set_ptr(session, c);
     gnutls_transport_set_push_function(session, push);
     gnutls_transport_set_pull_function(session, pull);
     gnutls_transport_set_pull_timeout_function(session, pull_timeout);
 }
 
+/* libmicrohttpd then only frees the session, which does not read the credentials. */
+void tls_end(struct connection *c)
+{
+    tls_store_unref(&c->server->rest->tls->store, c->credentials);
+}
+
 int tls_client_ok(struct tls *tls, struct MHD_Connection *mhd)
 {
     gnutls_session_t session = library_session(mhd);
-    unsigned status = 1;
 
-    if (tls->store.files->client_ca[0] == '\0') {
-        return 1;
-    }
-    return session != NULL && gnutls_certificate_verify_peers2(session, &status) == 0 &&
-           status == 0;
+    return tls->store.files->client_ca[0] == '\0' ||
+           (session != NULL && tls_client_is_trusted(session));
 }

@@ -34,6 +34,7 @@
 extern "C" {
 #endif
 
+struct kvs_audit_event;
 struct kvs_request;
 struct kvs_call;
 struct kvs_method;
@@ -379,6 +380,16 @@ struct kvs_host {
     /* Says how much memory the process should need (0: unknown). Near that, as near the limit of
      * its container, it keeps no freed pages. Thread-safe. May be NULL. */
     void (*memory_expect)(void *ctx, uint64_t bytes);
+    /* The feature level of the release that has created the data directory; for releases before
+     * 0.7.0, of the last one that has used it. So a stricter default can spare upgraded servers.
+     * 0: unknown. */
+    uint32_t first_level;
+    uint32_t reserved2;
+    /* The audit trail, for what the host does not see as a request; use them through kvs/access.h.
+     * Thread-safe. All three may be NULL. */
+    const uint32_t *audit_level;
+    void (*audit)(void *ctx, const struct kvs_audit_event *event);
+    int (*audit_is_full)(void *ctx);
 };
 
 /* ---- wrappers -------------------------------------------------------------------------------- */

@@ -60,5 +60,6 @@
 
 #define KVS_LEVEL_ROOTS          7u /* tables accept `roots` */
 #define KVS_LEVEL_AWAITS_REBUILD 7u /* no table is created while a rebuild is offered (R25) */
+#define KVS_LEVEL_MODERN_TLS     7u /* servers that began with it refuse TLS 1.0 and 1.1 */
 
 #endif

@@ -310,7 +310,8 @@ struct kvs_request {
         struct kvs_routing routing;
         uint32_t looks; /* the same place, for the sources of older services */
     };
-    /* Name of the caller: its token, "TOKEN/USER", or a user of this process; or NULL. */
+    /* Name of the caller: its token, "TOKEN/USER", "PLUGIN:NAME" (see kvs/access.h), or a user of
+     * this process; or NULL. */
     const char *caller;
     /* The only tables that the caller may access, see kvs_table_in; NULL: all. */
     const char *tables;
@@ -356,6 +357,9 @@ struct kvs_request {
     struct kvs_sequence *sequence;          /* see kvs/transport.h; or NULL */
     const struct kvs_call_arg *forward_arg; /* host->forward adds it for param(); or NULL */
     /* --- end of 1.5 --- */
+    /* Set by the transport before route: the client's certificate (DER), if the transport has
+     * verified it with tls.client_ca; otherwise empty. Valid until done is called. */
+    struct kvs_slice certificate;
 };
 
 /* ---- Support library (statically linked) ----------------------------------------------------- */

@@ -51,7 +51,8 @@
  *        host->memory_max. KVS_REQUEST_TIMED and _SAME_ARGS. KVS_UPKEEP_AT_LEISURE.
  *        kvs_request.sequence and .forward_arg, kvs_txn.repeated_after_ns and .advise_split.
  *   1.6  host->clock_latest_ms and ->memory_expect, kvs_txn.latest_ms.
- *        `erase` of persistence plugins. kvs_txn.abridged and .shared_key. */
+ *        `erase` of persistence plugins. kvs_txn.abridged and .shared_key.
+ *        The kind `access`, host->audit* and ->first_level, kvs_request.certificate. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 
@@ -82,7 +83,8 @@ enum kvs_kind {
     KVS_KIND_CONSENSUS = 5,
     KVS_KIND_SERVICE = 6,
     KVS_KIND_PROCEDURE = 7, /* since 1.2 */
-    KVS_KIND_COUNT = 8,
+    KVS_KIND_ACCESS = 8,    /* since 1.6 */
+    KVS_KIND_COUNT = 9,
 };
 
 /* Since 1.4, for every kind: the plugin keeps nothing in thread-local variables from one callback

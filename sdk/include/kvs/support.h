@@ -313,6 +313,12 @@ uint64_t kvs_failures_add(struct kvs_failures *f, const char *peer, uint64_t now
 /* Takes back a failure. To limit simultaneous attempts, callers count each attempt as a failure
  * before they know its result, and take it back if it succeeds. */
 void kvs_failures_take_back(struct kvs_failures *f, const char *peer, uint64_t now_ms);
+/* The same for one of several visitors who may share an address, as behind a proxy. Each gets ten
+ * failures, and the address four times as many, since visitors can claim to be someone else. */
+uint64_t kvs_failures_add_visitor(struct kvs_failures *f, const char *peer,
+                                  struct kvs_slice visitor, uint64_t now_ms);
+void kvs_failures_take_back_visitor(struct kvs_failures *f, const char *peer,
+                                    struct kvs_slice visitor, uint64_t now_ms);
 
 /* ---- random numbers -------------------------------------------------------------------------- */
 

@@ -235,6 +235,9 @@ guesses() {
     curl -sS --no-progress-meter --parallel --parallel-max 40 --max-time 20 -H 'KVS-Dashboard: 1' -w '%{http_code} %header{retry-after}\n' \
         -d '{"name":"alice","password":"wrong-password"}' "$url/session?[1-40]" >"$work/guesses" 2>/dev/null || true
     grep -qE '429 [0-9]+$' "$work/guesses" || fail "guessing costs no time: $(cat "$work/guesses")"
+    # Behind a proxy, another browser has the same address.
+    [ "$(curl -sS -o /dev/null -w '%{http_code}' -H 'KVS-Dashboard: 1' -H 'X-Forwarded-For: 192.0.2.1' \
+        -d '{"name":"alice","password":"wrong-password"}' "$url/session")" = 401 ] || fail "one visitor locks out another"
 }
 
 all() { # PID

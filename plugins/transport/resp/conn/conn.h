@@ -253,7 +253,8 @@ struct conn {
     enum conn_state state;
     int fd;
     gnutls_session_t tls; /* or NULL */
-    uint32_t has_unsent;  /* GnuTLS has kept bytes of the last send */
+    struct tls_credentials *credentials;
+    uint32_t has_unsent; /* GnuTLS has kept bytes of the last send */
     struct kvs_watch *watch;
     uint32_t events; /* that the watch waits for */
     uint32_t holds;  /* reasons why it must not be freed: calls, tasks, functions that use it */

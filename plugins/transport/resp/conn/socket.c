@@ -33,14 +33,12 @@ int socket_open(struct conn *c)
         c->tls = NULL;
         return KVS_ENOMEM;
     }
-    if (r->files.client_ca[0] != '\0') {
-        gnutls_certificate_server_set_request(c->tls, GNUTLS_CERT_REQUIRE);
-        gnutls_session_set_verify_cert(c->tls, NULL, 0);
-    }
+    c->credentials = tls_store_ref(&r->tls);
+    tls_client_demand(c->tls, &r->files);
     gnutls_transport_set_int(c->tls, c->fd);
     return gnutls_priority_set(c->tls, r->priority) == 0 &&
-                   gnutls_credentials_set(c->tls, GNUTLS_CRD_CERTIFICATE,
-                                          tls_store_current(&r->tls)->server) == 0
+                   gnutls_credentials_set(c->tls, GNUTLS_CRD_CERTIFICATE, c->credentials->server) ==
+                       0
                ? 0
                : KVS_ENOMEM;
 }
@@ -133,6 +131,7 @@ void socket_close(struct conn *c)
             socket_shut(c);
         }
         gnutls_deinit(c->tls);
+        tls_store_unref(&c->hub->resp->tls, c->credentials);
         c->tls = NULL;
     }
     (void)close(c->fd);

@@ -68,6 +68,8 @@ static int authenticate(const struct local *l, struct kvs_slice user, struct kvs
         kvs_buf_fini(&former);
         c->monitor->rights.len = 0;
         c->is_admitted = 1;
+        member_renew(&c->subscriber->member);
+        tracking_renew(c);
         return 1;
     }
     kvs_buf_fini(&c->authorization);

@@ -3,6 +3,10 @@
  * One poll for all connections of a loop that wait for the same partition with the same token; see
  * storage.h, and "Lines" in redis_frame.h. The host checks the token with each poll.
  *
+ * A member stays in its line when its client sends AUTH, so that it misses nothing. The line is then
+ * mixed: the token of each member is checked every second, and if that of the line ends, it goes on
+ * with another.
+ *
  *   NEW -- a member is confirmed --> POLLED -- a poll fails; the incarnation changes --> LOST
  *
  * A lost line takes no members. In its next turn it tells those that it has, and is freed. */
@@ -16,7 +20,7 @@ struct line {
     struct hub *hub;
     LIST_HEAD(, member) members;
     struct place place;
-    uint32_t database, is_lost;
+    uint32_t database, is_lost, is_mixed;
     struct kvs_buf authorization;
     uint64_t id, incarnation, received; /* the incarnation of a NEW line is 0 */
     uint64_t used_ms;                   /* by hub.swept_ms */
@@ -26,6 +30,12 @@ struct line {
 };
 
 static void on_turn(struct turn *turn);
+static int line_review(struct line *line);
+
+static int has_token_of(const struct line *line, const struct conn *c)
+{
+    return kvs_slice_eq(kvs_buf_slice(&line->authorization), kvs_buf_slice(&c->authorization));
+}
 
 static struct line *line_of(struct conn *c, uint32_t database, struct place place)
 {
@@ -33,9 +43,8 @@ static struct line *line_of(struct conn *c, uint32_t database, struct place plac
     struct hub *hub = c->hub;
     struct line *line = LIST_FIRST(&hub->lines);
 
-    while (line != NULL &&
-           (line->is_lost || line->database != database || !places_equal(line->place, place) ||
-            !kvs_slice_eq(kvs_buf_slice(&line->authorization), authorization))) {
+    while (line != NULL && (line->is_lost || line->database != database ||
+                            !places_equal(line->place, place) || !has_token_of(line, c))) {
         line = LIST_NEXT(line, others);
     }
     if (line == NULL) {
@@ -80,6 +89,9 @@ void lines_sweep(struct hub *hub)
 {
     for (struct line *line = LIST_FIRST(&hub->lines), *next; line != NULL; line = next) {
         next = LIST_NEXT(line, others);
+        if (line->is_mixed && !line->is_lost && !hub->is_stopped) {
+            (void)line_review(line);
+        }
         if (!LIST_EMPTY(&line->members) || line->leave != NULL) {
             line->used_ms = hub->swept_ms;
         }
@@ -170,6 +182,54 @@ static void member_tell(struct member *m, enum event_kind kind, struct kvs_slice
     m->told(m, kind, body);
 }
 
+void member_renew(struct member *m)
+{
+    if (m->line != NULL && !has_token_of(m->line, m->conn)) {
+        m->line->is_mixed = 1;
+    }
+}
+
+/* Ends the members whose own token is refused. Unless one that is left has the token of the line,
+ * the line takes another. Returns whether it has. */
+static int line_review(struct line *line)
+{
+    LIST_HEAD(, member) refused = LIST_HEAD_INITIALIZER(refused);
+    const struct kvs_buf *heir = NULL;
+    int is_kept = 0;
+
+    for (struct member *m = LIST_FIRST(&line->members), *next; m != NULL; m = next) {
+        next = LIST_NEXT(m, in_line);
+        if (!token_may_read(m->conn, line->database)) {
+            LIST_REMOVE(m, in_line);
+            LIST_INSERT_HEAD(&refused, m, in_line);
+        } else if (has_token_of(line, m->conn)) {
+            is_kept = 1;
+        } else {
+            heir = &m->conn->authorization;
+        }
+    }
+    line->is_mixed = heir != NULL;
+    if (!is_kept && heir != NULL) {
+        kvs_buf_clear(&line->authorization);
+        kvs_buf_append(&line->authorization, heir->ptr, heir->len);
+    }
+    while (!LIST_EMPTY(&refused)) {
+        number_leave(line, LIST_FIRST(&refused)->number);
+        member_tell(LIST_FIRST(&refused), EVENT_LOST, kvs_slice("", 0));
+    }
+    return !is_kept && heir != NULL;
+}
+
+/* Whether a call was refused for a token that the line no longer needs. It has had no effect. */
+static int is_outlived(struct line *line, const struct call *call)
+{
+    if ((call->status != 401 && call->status != 403) || line->is_lost) {
+        return 0;
+    }
+    return !kvs_slice_eq(call_authorization(call), kvs_buf_slice(&line->authorization)) ||
+           (line->is_mixed && line_review(line));
+}
+
 /* ---- requests -------------------------------------------------------------------------------- */
 
 static void event_deliver(struct line *line, const struct event *e)
@@ -196,7 +256,7 @@ static void on_polled(struct call *call, struct kvs_slice bytes, const char *err
     struct output o = {0};
     struct event e;
 
-    if (error != NULL || !output_read(bytes, &o)) {
+    if (error != NULL ? !is_outlived(line, call) : !output_read(bytes, &o)) {
         line_lose(line, error != NULL ? error : "a malformed response");
     }
     while (note_next(&o.notes, &kind, &body)) {
@@ -219,7 +279,10 @@ static void on_left(struct call *call, struct kvs_slice bytes, const char *error
     struct line *line = call->line;
 
     (void)bytes;
-    if (error != NULL && line->incarnation != 0) {
+    if (error != NULL && is_outlived(line, call)) {
+        kvs_buf_append(&line->left, call->frame.ptr + call->head_len,
+                       call->frame.len - call->head_len);
+    } else if (error != NULL && line->incarnation != 0) {
         line_lose(line, error);
     }
     line->leave = NULL;

@@ -303,6 +303,7 @@ void member_add(struct member *m, struct call *call);
 void member_confirm(struct member *m, struct kvs_slice note);
 /* Does nothing if it is in no line. `is_known`: the leader may still have it, and must be told. */
 void member_leave(struct member *m, int is_known);
+void member_renew(struct member *m); /* its connection has another token now */
 void lines_sweep(struct hub *hub);
 
 #endif

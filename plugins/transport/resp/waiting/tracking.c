@@ -98,6 +98,13 @@ void tracking_end(struct conn *c)
     t->options = t->is_excepted = 0;
 }
 
+void tracking_renew(struct conn *c)
+{
+    for (struct tracker *t = c->tracking->trackers; t != NULL; t = t->next) {
+        member_renew(&t->member);
+    }
+}
+
 void tracking_abort(struct conn *c)
 {
     if (c->tracking->redirect != NULL && !redirect_is_broken(c->tracking)) {

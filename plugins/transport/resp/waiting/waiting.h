@@ -86,6 +86,7 @@ struct tracking {
 
 void tracking_init(struct conn *c);
 void tracking_weigh(const struct tracking *t, struct weight *w);
+void tracking_renew(struct conn *c); /* see member_renew */
 void tracking_end(struct conn *c);
 /* The same when the connection closes. If it has redirected, that cache is told to empty itself. */
 void tracking_abort(struct conn *c);
