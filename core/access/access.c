@@ -540,6 +540,9 @@ int kvs__access_check(struct kvs_request *req, int rc)
     if (who.token != NULL && who.token->rate != 0 && !refused && rc == 0) {
         kvs__rate_check(req, who.token);
     }
+    if (refused && kvs__trail_is_kept()) {
+        kvs__trail_request(req);
+    }
     return refused ? 1 : rc;
 }
 

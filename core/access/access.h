@@ -2,13 +2,12 @@
  *
  * Access control: access.c decides, conf.c reads the configuration, tokens.c has the tokens of the
  * cluster, rate.c their limits, verbs.c writes the files (`kvsd token`, `kvsd user`), audit.c logs
- * who changed what. */
+ * who changed what, plugins.c knows the plugins of the kind `access`, and trail.c reports to them. */
 #ifndef KVS_CORE_ACCESS_H
 #define KVS_CORE_ACCESS_H
 
 #include "conf/conf.h"
-#include "kvs/method.h"
-#include "kvs/plugin.h"
+#include "kvs/access.h"
 
 #define KVS__TOKEN_HASH_SIZE  32u /* SHA-256 */
 #define KVS__SECRET_COUNT_MAX 4u
@@ -150,6 +149,42 @@ void kvs__rate_hold(const struct kvs_host *host, struct kvs_request *req);
  * logged when its request completes. */
 int kvs__audit_wants(const struct kvs_request *req);
 void kvs__audit(struct kvs_request *req);
+/* The name of a new table, which the response has in the header Location; or ptr is NULL. */
+struct kvs_slice kvs__audit_table_made(const struct kvs_response *r);
+
+/* plugins.c. An instance of the kind `access`. */
+struct kvs__guard {
+    const char *name;          /* as in the settings: "oidc/company" */
+    struct kvs_access_ops ops; /* NULL for what it does not have */
+    void *self;
+    uint32_t audit_level; /* atomic */
+};
+
+#define KVS__GUARD_MAX 64u
+
+/* Both only on the main thread, while no requests are served. */
+void kvs__guards_add(const char *name, const struct kvs_access_ops *ops, void *self);
+void kvs__guards_fini(void);
+struct kvs__guard *kvs__guard(uint32_t i); /* NULL after the last */
+
+/* trail.c. The highest level that a plugin records; atomic. See host->audit_level. */
+extern uint32_t kvs__trail_level;
+void kvs__trail_review(void); /* asks the plugins for their levels again */
+void kvs__trail_add(void *unused, const struct kvs_audit_event *event);
+int kvs__trail_is_full(void *unused);
+
+static inline int kvs__trail_is_kept(void)
+{
+    return __atomic_load_n(&kvs__trail_level, __ATOMIC_RELAXED) != KVS_AUDIT_NONE;
+}
+
+/* Reports a request that has its final response. */
+void kvs__trail_request(struct kvs_request *req);
+/* Returns 1 with a response if the request must not run, because it could not be recorded. */
+int kvs__trail_refuses(struct kvs_request *req);
+/* A relay that keeps a trail sends this header, so that the next server does not report, too. */
+#define KVS__TRAIL_HEADER "KVS-Audited"
+struct kvs_slice kvs__trail_mark(struct kvs_request *req);
 
 /* verbs.c. Runs `kvsd token` or `kvsd user`; argv[0] is "token" or "user". Returns the exit
  * status. */

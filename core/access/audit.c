@@ -75,8 +75,7 @@ static void put_body(struct kvs_buf *b, struct kvs_request *req)
     }
 }
 
-/* Logs the name of a new table, which the response has in the header Location. */
-static void put_made(struct kvs_buf *b, const struct kvs_response *r)
+struct kvs_slice kvs__audit_table_made(const struct kvs_response *r)
 {
     static const char TABLES[] = "/v1/tables/";
 
@@ -85,9 +84,10 @@ static void put_made(struct kvs_buf *b, const struct kvs_response *r)
 
         if (strcmp(r->headers[i].name, "Location") == 0 &&
             strncmp(value, TABLES, sizeof TABLES - 1) == 0) {
-            put_pair(b, "", kvs_slice_str("table"), kvs_slice_str(value + sizeof TABLES - 1));
+            return kvs_slice_str(value + sizeof TABLES - 1);
         }
     }
+    return kvs_slice(NULL, 0);
 }
 
 void kvs__audit(struct kvs_request *req)
@@ -111,8 +111,8 @@ void kvs__audit(struct kvs_request *req)
     }
     if (m->body_schema != NULL && req->body.len > 0) {
         put_body(&what, req);
-    } else if (!has_table) {
-        put_made(&what, &req->response);
+    } else if (!has_table && kvs__audit_table_made(&req->response).ptr != NULL) {
+        put_pair(&what, "", kvs_slice_str("table"), kvs__audit_table_made(&req->response));
     }
     kvs_buf_append(&what, "", 1);
     if (who == NULL || who[0] == '\0') {

@@ -15,7 +15,7 @@
 #define PATIENCE_NS    6000000000u /* by then a server that is down is no longer named */
 #define READ_MS        35000u      /* the other server gives up earlier */
 #define OTHERS_MS      360000u     /* longer than any long poll */
-#define OWN_HEADER_MAX 5u
+#define OWN_HEADER_MAX 6u
 
 struct relay {
     const struct kvs_host *host;
@@ -95,6 +95,9 @@ static void headers_take(struct kvs_call *call, struct kvs_request *req)
     header_add(call, all, "Authorization", req->header(req, "Authorization", 0));
     header_add(call, all, "KVS-User", req->header(req, "KVS-User", 0));
     header_add(call, all, "KVS-Route", kvs_slice_str("relayed"));
+    if (kvs__trail_is_kept()) {
+        header_add(call, all, KVS__TRAIL_HEADER, kvs__trail_mark(req));
+    }
 }
 
 static void redirect(struct kvs_request *req, const char *url)

@@ -85,7 +85,8 @@ static void handle(const struct kvs_host *host, struct kvs_request *req)
         kvs__request_complete(req);
     } else if (KVS_UNLIKELY((req->flags & KVS__REQUEST_LIMITED) != 0)) {
         kvs__rate_hold(host, req);
-    } else if (kvs_body_check(req) != 0 || kvs_arena_failed(&req->arena)) {
+    } else if (kvs_body_check(req) != 0 || kvs_arena_failed(&req->arena) ||
+               (kvs__trail_is_kept() && kvs__trail_refuses(req))) {
         kvs__request_complete(req);
     } else if (KVS_UNLIKELY(r->absent != NULL)) {
         kvs__relay(host, req);
@@ -217,6 +218,9 @@ static void count(struct kvs_request *req)
     KVS__ASSERT(k >= 1 && k <= 5);
     req->flags |= KVS__REQUEST_COMPLETED;
     kvs__audit(req);
+    if (kvs__trail_is_kept()) {
+        kvs__trail_request(req);
+    }
     if (req->forwarded && r->method->access != KVS_ACCESS_PEER) {
         return; /* the server that the client has called counts it */
     }

@@ -134,7 +134,7 @@ static void put_plugin(struct kvs_buf *b, const struct kvs__instance *i)
     kvs_json_comma(b);
     kvs_buf_append_str(b, "{");
     kvs_json_text(b, "kind", kvs_kind_names[p->kind]);
-    kvs_json_text(b, "name", p->name);
+    kvs_json_text(b, "name", i->name);
     kvs_json_text(b, "version", p->version);
     kvs_buf_printf(b, ",\"abi\":\"%u.%u\"", p->abi_major, p->abi_minor);
     kvs_json_text(b, "summary", p->summary);

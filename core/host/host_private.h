@@ -100,6 +100,7 @@ enum kvs__layout { KVS__LAYOUT_TODAY, KVS__LAYOUT_FIRST, KVS__LAYOUT_UNKNOWN };
 struct kvs__instance {
     const struct kvs_plugin *plugin;
     const char *path;
+    const char *name;                 /* as in the settings: that of the plugin, or NAME/LABEL */
     char component[64];               /* "persistence.wal" */
     char conf_path[80];               /* "plugins.persistence.wal" */
     _Atomic(struct kvs__node *) node; /* loops read these two while SIGHUP replaces them */

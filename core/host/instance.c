@@ -5,7 +5,7 @@
  *   loaded -> checked -> inited -> started -> stopped -> finished        (any state can fail)
  *
  * Plugins start by kind, so that dependencies run first, and within a kind in configured order:
- * compression, index, persistence, consensus, procedure, service, transport. They stop in reverse
+ * access, compression, index, persistence, consensus, procedure, service, transport. They stop in reverse
  * order. */
 #include <stdlib.h>
 
@@ -17,9 +17,9 @@ static struct kvs__instance *instances[KVS__INSTANCE_MAX];
 static uint32_t instance_n;
 
 static const uint32_t KIND_RANK[KVS_KIND_COUNT] = {
-    [KVS_KIND_COMPRESSION] = 1, [KVS_KIND_INDEX] = 2,     [KVS_KIND_PERSISTENCE] = 3,
-    [KVS_KIND_CONSENSUS] = 4,   [KVS_KIND_PROCEDURE] = 5, [KVS_KIND_SERVICE] = 6,
-    [KVS_KIND_TRANSPORT] = 7,
+    [KVS_KIND_ACCESS] = 1,      [KVS_KIND_COMPRESSION] = 2, [KVS_KIND_INDEX] = 3,
+    [KVS_KIND_PERSISTENCE] = 4, [KVS_KIND_CONSENSUS] = 5,   [KVS_KIND_PROCEDURE] = 6,
+    [KVS_KIND_SERVICE] = 7,     [KVS_KIND_TRANSPORT] = 8,
 };
 
 struct kvs__instance *kvs__instance(uint32_t i)
@@ -131,6 +131,24 @@ void *kvs__instance_fill(struct kvs__conf *c, const struct kvs__instance *i, str
     return conf;
 }
 
+/* Finds the plugin of an instance. One of the kind `access` may have a label: NAME/LABEL. */
+static int plugin_open(struct kvs__instance *i, const char *kind, struct kvs_error *err)
+{
+    const char *label = strcmp(kind, "access") == 0 ? strchr(i->name, '/') : NULL;
+    char name[64];
+
+    if (label == NULL) {
+        return kvs__loader_open(kind, i->name, &i->plugin, &i->path, err);
+    }
+    if (label[1] == '\0' || strlen(i->name) > 40 ||
+        label[1 + strspn(label + 1, "abcdefghijklmnopqrstuvwxyz0123456789-")] != '\0') {
+        return kvs_err(err, KVS_EINVAL,
+                       "a label must consist of a-z, 0-9 and -, and NAME/LABEL of at most 40");
+    }
+    (void)snprintf(name, sizeof name, "%.*s", (int)(label - i->name), i->name);
+    return kvs__loader_open(kind, name, &i->plugin, &i->path, err);
+}
+
 struct kvs__instance *kvs__instance_open(struct kvs__conf *c, const char *kind,
                                          struct kvs__node *node)
 {
@@ -140,7 +158,8 @@ struct kvs__instance *kvs__instance_open(struct kvs__conf *c, const char *kind,
     (void)snprintf(i->conf_path, sizeof i->conf_path, "plugins.%s.%.40s", kind, node->key);
     (void)snprintf(i->component, sizeof i->component, "%s.%.40s", kind, node->key);
     i->node = node;
-    if (kvs__loader_open(kind, node->key, &i->plugin, &i->path, &err) != 0) {
+    i->name = node->key;
+    if (plugin_open(i, kind, &err) != 0) {
         kvs__conf_error(c, node, 1, i->conf_path, "%s", err.msg);
         return NULL;
     }
@@ -267,7 +286,9 @@ int kvs__instances_init(struct kvs_error *err)
         KVS__LOG(KVS_LOG_INFO, "host", "plugin_loaded", "plugin=%s version=%s abi=%u.%u path='%s'",
                  i->component, i->plugin->version, i->plugin->abi_major, i->plugin->abi_minor,
                  i->path);
-        if (i->plugin->kind == KVS_KIND_SERVICE) {
+        if (i->plugin->kind == KVS_KIND_ACCESS) {
+            kvs__guards_add(i->name, i->plugin->ops, i->self);
+        } else if (i->plugin->kind == KVS_KIND_SERVICE) {
             rc = kvs__router_add(i->plugin->ops, i->self, err);
             if (rc != 0) {
                 (void)kvs_err_wrap(err, "%s", i->component);
@@ -329,6 +350,7 @@ void kvs__instances_stop(void)
 
 void kvs__instances_fini(void)
 {
+    kvs__guards_fini();
     for (uint32_t n = instance_n; n > 0; n--) {
         struct kvs__instance *i = instances[n - 1];
 

@@ -92,8 +92,7 @@ static struct kvs__instance *find(const char *kind, const char *name)
     for (uint32_t n = 0; n < kvs__instance_count(); n++) {
         struct kvs__instance *i = kvs__instance(n);
 
-        if (strcmp(kvs_kind_names[i->plugin->kind], kind) == 0 &&
-            strcmp(i->plugin->name, name) == 0) {
+        if (strcmp(kvs_kind_names[i->plugin->kind], kind) == 0 && strcmp(i->name, name) == 0) {
             return i;
         }
     }
@@ -230,6 +229,7 @@ void kvs__reload(const struct kvs__run_args *args, struct kvs__conf *c, struct k
     for (uint32_t n = 0; n < kvs__instance_count(); n++) {
         reload_one(kvs__instance(n));
     }
+    kvs__trail_review();
     kvs__plugins_each(fresh, name_added);
     (void)pthread_mutex_lock(&lock);
     needed = found;

@@ -411,6 +411,9 @@ void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
         .memory_max_bytes = memory_max(i),
         .memory_max = memory_max,
         .memory_expect = memory_expect,
+        .audit_level = &kvs__trail_level,
+        .audit = kvs__trail_add,
+        .audit_is_full = kvs__trail_is_full,
         .first_level = kvs__datadir_first_level(),
     };
 }

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 add_executable(kvs-plugin-check main.c run.c descriptor.c elf.c options.c world.c live.c stand_in.c
-  methods.c compression.c index.c persistence.c persistence_cut.c service.c procedure.c
+  methods.c compression.c index.c persistence.c persistence_cut.c service.c procedure.c access.c
   transport.c transport_http.c echo.c consensus.c)
 target_link_libraries(kvs-plugin-check PRIVATE kvs::mock kvs::sdk kvs-flags PkgConfig::JANSSON
   Threads::Threads ${CMAKE_DL_LIBS})

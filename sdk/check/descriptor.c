@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "check.h"
+#include "kvs/access.h"
 #include "kvs/compression.h"
 #include "kvs/consensus.h"
 #include "kvs/index.h"
@@ -184,6 +185,7 @@ static const struct ops_rule OPS_RULES[KVS_KIND_COUNT] = {
                              AT(kvs_consensus_ops, member_remove), AT(kvs_consensus_ops, transfer),
                              AT(kvs_consensus_ops, status)}},
     [KVS_KIND_SERVICE] = {sizeof(struct kvs_service_ops), {{0}}},
+    [KVS_KIND_ACCESS] = {sizeof(struct kvs_access_ops), {{0}}},
     [KVS_KIND_PROCEDURE] = {sizeof(struct kvs_procedure_ops),
                             {AT(kvs_procedure_ops, content_type), AT(kvs_procedure_ops, example),
                              AT(kvs_procedure_ops, run)}},

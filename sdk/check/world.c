@@ -105,7 +105,8 @@ void world_close(struct world *w)
 
 static int kind_is_live(void)
 {
-    return check.plugin->kind == KVS_KIND_TRANSPORT || check.plugin->kind == KVS_KIND_CONSENSUS;
+    return check.plugin->kind == KVS_KIND_TRANSPORT || check.plugin->kind == KVS_KIND_CONSENSUS ||
+           check.plugin->kind == KVS_KIND_ACCESS;
 }
 
 void check_life(void)

@@ -85,6 +85,7 @@ struct kvs_mock {
         void *self;
     } plugins[MOCK_PLUGIN_MAX];
     uint32_t plugin_count;
+    uint32_t audit_level; /* the highest among them */
     struct {
         char name[MOCK_NAME_MAX], reason[256];
         int ok;

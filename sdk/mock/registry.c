@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "kvs/access.h"
 #include "mock_private.h"
 
 static int mock_each(void *ctx, uint32_t kind, uint32_t i, const char **ret_name,
@@ -37,8 +38,44 @@ static int mock_find(void *ctx, uint32_t kind, const char *name, const void **re
     return kvs_find(&m->host, kind, name, ret_ops, ret_self, err);
 }
 
+/* The ops of the nth plugin, if it keeps an audit trail. */
+static const struct kvs_access_ops *trail_of(const struct kvs_mock *m, uint32_t n)
+{
+    const struct kvs_access_ops *ops = m->plugins[n].ops;
+
+    return m->plugins[n].kind == KVS_KIND_ACCESS && ops->audit != NULL ? ops : NULL;
+}
+
+static void mock_audit(void *ctx, const struct kvs_audit_event *event)
+{
+    const struct kvs_mock *m = ctx;
+
+    for (uint32_t n = 0; n < m->plugin_count; n++) {
+        const struct kvs_access_ops *ops = trail_of(m, n);
+
+        if (ops != NULL && ops->audit_level(m->plugins[n].self) >= event->level) {
+            ops->audit(m->plugins[n].self, event);
+        }
+    }
+}
+
+static int mock_audit_is_full(void *ctx)
+{
+    const struct kvs_mock *m = ctx;
+
+    for (uint32_t n = 0; n < m->plugin_count; n++) {
+        const struct kvs_access_ops *ops = trail_of(m, n);
+
+        if (ops != NULL && ops->audit_is_full != NULL && ops->audit_is_full(m->plugins[n].self)) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 void kvs_mock_add(struct kvs_mock *m, uint32_t kind, const char *name, const void *ops, void *self)
 {
+    const struct kvs_access_ops *trail;
     uint32_t i = 0;
 
     while (i < m->plugin_count &&
@@ -53,6 +90,10 @@ void kvs_mock_add(struct kvs_mock *m, uint32_t kind, const char *name, const voi
     m->plugins[i].name = name;
     m->plugins[i].ops = ops;
     m->plugins[i].self = self;
+    trail = trail_of(m, i);
+    if (trail != NULL && trail->audit_level(self) > m->audit_level) {
+        m->audit_level = trail->audit_level(self);
+    }
 }
 
 static struct kvs_metric_ref *mock_metric(void *ctx, const struct kvs_metric *def,
@@ -187,6 +228,9 @@ void mock_metrics_free(struct kvs_mock *m)
 
 void mock_registry_fill(struct kvs_mock *m)
 {
+    m->host.audit_level = &m->audit_level;
+    m->host.audit = mock_audit;
+    m->host.audit_is_full = mock_audit_is_full;
     m->host.find = mock_find;
     m->host.each = mock_each;
     m->host.metric = mock_metric;

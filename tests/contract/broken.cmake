@@ -13,6 +13,7 @@ broken_plugin(persistence broken "everything acknowledged is recovered")
 broken_plugin(consensus broken "a callback runs inside the call")
 broken_plugin(service broken "'{key}' is not declared as path parameter 0")
 broken_plugin(procedure broken "run returns 1, which is no code")
+broken_plugin(access broken "it has only one of audit and audit_level")
 broken_plugin(transport broken "connecting to its endpoint 'http://127.0.0.1:")
 
 broken_plugin(service deaf "goes on waiting after its client has left")

@@ -23,3 +23,4 @@ foreach(name metadata dashboard)
 endforeach()
 kvs_plugin_check(KIND service NAME storage
   WITH index-btree index-hash compression-lz4 persistence-wal)
+kvs_plugin_check(KIND access NAME audit)

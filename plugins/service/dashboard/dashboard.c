@@ -54,6 +54,34 @@ void respond_json(struct kvs_request *req, uint32_t status, struct kvs_buf *take
     kvs_respond_buf(req, status, "application/json", take_text);
 }
 
+int refuse_unreported(struct dashboard *d, struct kvs_request *req)
+{
+    if (!kvs_audit_refuses(d->host, KVS_AUDIT_CHANGES)) {
+        return 0;
+    }
+    kvs_postpone(req, 503, "busy", 1000, KVS_AUDIT_FULL);
+    answer(d, req);
+    return 1;
+}
+
+void report(struct dashboard *d, const struct kvs_request *req, const char *action, const char *who,
+            const char *name)
+{
+    uint32_t status = req->response.status;
+
+    kvs_audit(d->host, &(struct kvs_audit_event){
+                           .size = sizeof(struct kvs_audit_event),
+                           .level = KVS_AUDIT_CHANGES,
+                           .status = status,
+                           .is_refused = status == 401 || status == 403 || status == 429,
+                           .who = who,
+                           .from = req->peer == NULL ? "local" : req->peer,
+                           .transport = req->transport,
+                           .action = action,
+                           .request = req->id,
+                           .name = name == NULL ? kvs_slice(NULL, 0) : kvs_slice_str(name)});
+}
+
 struct kvs_slice path_of(const struct kvs_request *req)
 {
     const char *mark = req->target.len == 0 ? NULL : memchr(req->target.ptr, '?', req->target.len);

@@ -18,8 +18,7 @@
 
 #include <pthread.h>
 
-#include "kvs/method.h"
-#include "kvs/plugin.h"
+#include "kvs/access.h"
 #include "kvs/support.h"
 
 #define SESSION_MAX    1024u
@@ -88,6 +87,11 @@ void answer_problem(struct dashboard *d, struct kvs_request *req, uint32_t statu
                     const char *detail);
 /* Sets the response, which must not be cached; see kvs_respond_buf. */
 void respond_json(struct kvs_request *req, uint32_t status, struct kvs_buf *take_text);
+/* Returns 1 after responding, if a change must not begin because the audit trail is full. */
+int refuse_unreported(struct dashboard *d, struct kvs_request *req);
+/* Reports to the audit trail what the dashboard does itself. `who` and `name` may be NULL. */
+void report(struct dashboard *d, const struct kvs_request *req, const char *action, const char *who,
+            const char *name);
 /* The path of the target, without the query. */
 struct kvs_slice path_of(const struct kvs_request *req);
 /* Reads a whole file and appends a NUL; free it with kvs_free(size + 1). Blocks. */

@@ -306,6 +306,7 @@ static void login_done(struct kvs_work *work)
     } else {
         answer_problem(d, req, 401, "unauthenticated", "wrong name or password");
     }
+    report(d, req, "dashboard.login", l->user.role != 0 ? l->user.name : NULL, l->user.name);
     kvs_free(d->host, &dashboard_memory, l, sizeof *l);
 }
 
@@ -361,6 +362,7 @@ static void login_begin(struct dashboard *d, struct kvs_request *req)
         refuse_late(d, req, wait_ms > 0 ? wait_ms : 1000,
                     wait_ms > 0 ? "too many failed logins from this address"
                                 : "too many logins at the moment: try again");
+        report(d, req, "dashboard.login", NULL, NULL);
         return;
     }
     l->d = d;
@@ -376,7 +378,9 @@ void session_serve(struct dashboard *d, struct kvs_request *req)
     struct user user;
 
     if (req->verb == KVS_VERB_POST) {
-        login_begin(d, req);
+        if (!refuse_unreported(d, req)) {
+            login_begin(d, req);
+        }
     } else if (req->verb == KVS_VERB_DELETE) {
         (void)session_look(d, req, 1, &user);
         cookie_set(d, req, "", "; Max-Age=0");

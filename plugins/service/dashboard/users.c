@@ -156,6 +156,13 @@ static void users_run(struct kvs_work *work)
 
 /* ---- on the event loop ----------------------------------------------------------------------- */
 
+static const char *action_of(const struct kvs_request *req)
+{
+    return req->verb == KVS_VERB_POST     ? "users.create"
+           : req->verb == KVS_VERB_DELETE ? "users.delete"
+                                          : "users.list";
+}
+
 static void users_done(struct kvs_work *work)
 {
     struct change *c = KVS_CONTAINER_OF(work, struct change, work);
@@ -170,6 +177,9 @@ static void users_done(struct kvs_work *work)
         KVS_LOG(d->host, KVS_LOG_INFO, req->verb == KVS_VERB_POST ? "user_added" : "user_deleted",
                 "who=%s user=%s", c->by.name, c->user.name);
         req->response.status = req->verb == KVS_VERB_POST ? 201 : 204;
+    }
+    if (req->verb != KVS_VERB_GET) {
+        report(d, req, action_of(req), c->by.name, c->user.name);
     }
     kvs_buf_fini(&c->text);
     kvs_free(d->host, &dashboard_memory, c, sizeof *c);
@@ -213,6 +223,7 @@ void users_serve(struct dashboard *d, struct kvs_request *req, const struct user
 
     if (user->role < KVS_ACCESS_ADMIN) {
         answer_problem(d, req, 403, "forbidden", "only administrators can manage users");
+        report(d, req, action_of(req), user->name, NULL);
         return;
     }
     if (name.len > 0 ? req->verb != KVS_VERB_DELETE
@@ -220,6 +231,9 @@ void users_serve(struct dashboard *d, struct kvs_request *req, const struct user
         kvs_response_header(req, "Allow", name.len > 0 ? "DELETE" : "GET, POST");
         answer_problem(d, req, 405, "method_not_allowed",
                        "/users supports GET and POST, /users/NAME supports DELETE");
+        return;
+    }
+    if (req->verb != KVS_VERB_GET && refuse_unreported(d, req)) {
         return;
     }
     c = kvs_calloc(d->host, &dashboard_memory, sizeof *c);

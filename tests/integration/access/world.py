@@ -113,6 +113,13 @@ class Server(wire.Server):
         until(lambda: self.log().count("event=reloaded file=") > before, "the reload ends")
 
 
+def pair(*sets: str, first: tuple[str, ...] = (), second: tuple[str, ...] = ()) -> tuple[Server, Server]:
+    """A server with the tables, and one that only stores: it forwards requests for items, and relays those for tables."""
+    a = Server(*sets, *first)
+    a.create("orders", "payroll", "redis-0", "redis-channels")
+    return a, Server(*sets, *second, f"plugins.service.storage.metadata=[https://127.0.0.1:{a.address[1]}]", config="storage")
+
+
 def word(client: resp.Client, *words: object) -> str:
     """The code of an error reply, "closed", or "ok"."""
     try:

@@ -3,6 +3,7 @@
  * The methods of the service. REST routes, validation and the OpenAPI document are derived from
  * these tables. The enums in api.h must list the parameters in the same order. */
 #include "api/api.h"
+#include "kvs/access.h"
 #include "kvs/procedure.h"
 
 #define TABLE                                                                                      \
@@ -403,7 +404,8 @@ const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT] = {
                        "A JSON body may have other settings of tables.create. Unlike that, every "
                        "storage server has this method."),
     KVS_METHOD("backup.begin", POST, "/v1/tables/{table}/backup", VIEWER, backup_begin,
-               .flags = KVS_METHOD_WRITE, KVS_PARAMS(BACKUP_PARAMS), KVS_ANSWERS(BACKUP_ANSWERS),
+               .flags = KVS_METHOD_WRITE | KVS_METHOD_AUDITED, KVS_PARAMS(BACKUP_PARAMS),
+               KVS_ANSWERS(BACKUP_ANSWERS),
                .summary = "Back up a table, or start a backup of a partition",
                .help = "The backup contains the items as of now, while writes continue. POST "
                        "/v1/restore accepts the response. With `partition`, the items are read "

@@ -41,6 +41,7 @@ int conn_weigh(struct conn *c)
     weigh(&w, &c->output);
     weigh(&w, &c->muted);
     weigh(&w, &c->authorization);
+    weigh(&w, &c->who);
     weigh(&w, &c->name);
     gaps_weigh(&c->gaps, &w);
     c->ops->weigh(c, &w);
@@ -110,6 +111,7 @@ void conn_release(struct conn *c)
     kvs_buf_fini(&c->output);
     kvs_buf_fini(&c->muted);
     kvs_buf_fini(&c->authorization);
+    kvs_buf_fini(&c->who);
     kvs_buf_fini(&c->name);
     (void)conn_weigh(c);
     c->ops->free(c);

@@ -291,6 +291,7 @@ struct conn {
     enum reply_mode reply;
 
     struct kvs_buf authorization, name; /* the header for requests; CLIENT SETNAME */
+    struct kvs_buf who;                 /* for the audit trail; with a NUL, unless it is empty */
     uint32_t is_admitted;
     uint32_t subscriptions[3]; /* how many channels, patterns and shard channels it has */
     uint32_t database;

@@ -4,6 +4,7 @@
  *
  *   about.c     CLUSTER, and the facts for INFO;  stats.c  the counters among them
  *   traffic.c   what the host counts of commands
+ *   audit.c     what the audit trail records of them
  *   describe.c  COMMAND
  *   slowlog.c   SLOWLOG and LATENCY
  *   monitor.c   MONITOR */
@@ -40,7 +41,7 @@ void stats_command(struct conn *c, const struct command *command, uint64_t ns);
 uint32_t stats_commands(struct conn *c, const struct kvs_buf *rows, size_t len, uint64_t ns_each);
 /* Tells the host of the commands of a call of the job, within its `done`.
  * `rows` may go on beyond them. `o` is NULL if they were refused as a whole. */
-void stats_frame(const struct call *call, struct kvs_slice commands, const struct kvs_buf *rows,
+void stats_frame(struct call *call, struct kvs_slice commands, const struct kvs_buf *rows,
                  uint64_t ns, const struct output *o);
 /* `command` may be NULL. `error` begins with its code. */
 void stats_error(struct conn *c, const struct command *command, struct kvs_slice error,
@@ -61,6 +62,16 @@ void slowlog_free(const struct kvs_host *host, struct slowlog *log);
 void slowlog_add(const struct call *call, struct kvs_slice commands, uint32_t count, uint64_t ns);
 void slowlog_command(const struct local *l);
 void latency_command(const struct local *l);
+
+/* ---- audit.c; see also storage.h ------------------------------------------------------------- */
+
+struct kvs_slice row_key(const char *commands, struct row row); /* its first key, or ptr is NULL */
+/* Has the arguments of stats_frame. */
+void audit_frame(const struct call *call, struct kvs_slice commands, const struct kvs_buf *rows,
+                 const struct output *o);
+/* Reports a command that the transport has answered, with its error reply if it has one. */
+void audit_command(const struct conn *c, struct kvs_slice bytes, struct kvs_slice error);
+void audit_sign_in(const struct conn *c, const char *who, uint32_t status);
 
 /* ---- monitor.c ------------------------------------------------------------------------------- */
 

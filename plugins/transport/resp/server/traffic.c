@@ -12,13 +12,8 @@ struct traffic {
     const struct row *rows;
 };
 
-static const char *describe(const struct kvs_commands *all, uint32_t index,
-                            struct kvs_slice *ret_key)
+struct kvs_slice row_key(const char *commands, struct row row)
 {
-#define NAME(name, ...) "redis." #name,
-    static const char *const NAMES[] = {PROCEDURE_COMMANDS(NAME) CONNECTION_COMMANDS(NAME)};
-    const struct traffic *t = (const struct traffic *)all;
-    struct row row = t->rows[index];
     const struct command *command = &COMMANDS[row.id];
     uint32_t count_at = command->first_key > 0 ? 0 : keys_counted(command).count_at;
     uint32_t at = count_at > 0 ? count_at + 1 : (uint32_t)command->first_key;
@@ -27,12 +22,26 @@ static const char *describe(const struct kvs_commands *all, uint32_t index,
 
     if (at > 0 && at < row.argc && at <= KEY_AT_MAX && !command_is(command, CHANNELS) &&
         !command_is(command, SUBSCRIBES)) {
-        command_split(t->commands + row.at, at + 1, argv);
+        command_split(commands + row.at, at + 1, argv);
         if (count_at == 0 || (integer_parse(argv[count_at], &count) && count > 0)) {
-            *ret_key = argv[at];
+            return argv[at];
         }
     }
-    return NAMES[row.id];
+    return kvs_slice(NULL, 0);
+}
+
+static const char *describe(const struct kvs_commands *all, uint32_t index,
+                            struct kvs_slice *ret_key)
+{
+#define NAME(name, ...) "redis." #name,
+    static const char *const NAMES[] = {PROCEDURE_COMMANDS(NAME) CONNECTION_COMMANDS(NAME)};
+    const struct traffic *t = (const struct traffic *)all;
+    struct kvs_slice key = row_key(t->commands, t->rows[index]);
+
+    if (key.ptr != NULL) {
+        *ret_key = key;
+    }
+    return NAMES[t->rows[index].id];
 }
 
 /* Other errors are the client's own, like a status 4xx. */
@@ -54,7 +63,7 @@ static void failures_count(const struct conn *c, struct kvs_reader notes, struct
     }
 }
 
-void stats_frame(const struct call *call, struct kvs_slice commands, const struct kvs_buf *rows,
+void stats_frame(struct call *call, struct kvs_slice commands, const struct kvs_buf *rows,
                  uint64_t ns, const struct output *o)
 {
     const struct conn *c = call->conn;
@@ -66,6 +75,10 @@ void stats_frame(const struct call *call, struct kvs_slice commands, const struc
                         commands.ptr,
                         (const void *)rows->ptr};
 
+    if (kvs_audit_wants(host, KVS_AUDIT_CHANGES)) {
+        call->is_unreported = 0;
+        audit_frame(call, commands, rows, o);
+    }
     if (!call->is_counted || c->hub->is_stopped || host->count_commands == NULL) {
         return;
     }

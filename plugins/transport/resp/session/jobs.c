@@ -372,7 +372,7 @@ static uint64_t job_time(const struct call *call, struct kvs_slice commands, uin
     return ns;
 }
 
-uint32_t job_count(const struct call *call, struct kvs_slice commands, const struct kvs_buf *rows,
+uint32_t job_count(struct call *call, struct kvs_slice commands, const struct kvs_buf *rows,
                    const struct output *o)
 {
     uint32_t count = (uint32_t)(rows->len / sizeof(struct row));

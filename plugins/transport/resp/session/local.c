@@ -47,6 +47,14 @@ static void select_database(const struct local *l)
 
 /* ---- who the client is ----------------------------------------------------------------------- */
 
+static void who_set(struct conn *c, const char *name)
+{
+    kvs_buf_fini(&c->who);
+    if (name[0] != '\0' && kvs_audit_wants(c->hub->host, KVS_AUDIT_CHANGES)) {
+        kvs_buf_append(&c->who, name, strlen(name) + 1);
+    }
+}
+
 /* Keeps the former token if this one is refused. Returns 0 after an error reply. A server without
  * tokens has only the user `default`, as in Redis; with a token, the user does not matter. */
 static int authenticate(const struct local *l, struct kvs_slice user, struct kvs_slice token)
@@ -64,7 +72,9 @@ static int authenticate(const struct local *l, struct kvs_slice user, struct kvs
     if (refusal == NULL && !who.has_token && !kvs_slice_eq_str(user, DEFAULT_USER)) {
         refusal = "WRONGPASS invalid username-password pair or user is disabled.";
     }
+    audit_sign_in(c, who.name, refusal == NULL ? 200 : 401);
     if (refusal == NULL) {
+        who_set(c, who.name);
         kvs_buf_fini(&former);
         c->monitor->rights.len = 0;
         c->is_admitted = 1;
@@ -222,6 +232,7 @@ static void reset(const struct local *l)
     session_reply_set(c, REPLY_ON);
     kvs_buf_fini(&c->name);
     kvs_buf_fini(&c->authorization);
+    who_set(c, "");
     c->is_admitted = c->database = 0;
     c->out.protocol = 2;
     reply_status(l->out, "RESET");

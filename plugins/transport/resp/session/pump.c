@@ -294,6 +294,7 @@ void conn_new(struct hub *hub, int fd, const char *peer)
     conn_buf_init(c, &c->output);
     conn_buf_init(c, &c->muted);
     conn_buf_init(c, &c->authorization);
+    conn_buf_init(c, &c->who);
     conn_buf_init(c, &c->name);
     job_init(c);
     multi_init(c);

@@ -281,6 +281,7 @@ static void fan_out(struct conn *c, const struct command *command)
     const char *refusal = admit(c);
 
     if (refusal != NULL) {
+        audit_command(c, input_at(c, c->in_at), kvs_slice_str(refusal));
         session_refuse(c, c->scanner.len, refusal);
     } else {
         fanout_begin(c, command);
@@ -356,6 +357,8 @@ static int answer(const struct local *l, struct kvs_slice bytes)
             l->command->name);
     } else if (multi_takes(c->multi, l->command)) {
         return multi_queue(l, bytes);
+    } else if (!c->gaps.is_open && audit_refuses(c->hub, bytes)) {
+        reply_error(l->out, "ERR " KVS_AUDIT_FULL);
     } else {
         local_execute(l);
         return 1;
@@ -377,12 +380,26 @@ static void answer_count(struct conn *c, const struct command *command, size_t a
     }
 }
 
+/* A command of a transaction is reported with its frame. */
+static void answer_report(struct conn *c, const struct command *command, struct kvs_slice bytes,
+                          size_t at, int was_queued)
+{
+    const struct kvs_buf *b = c->out.buf;
+    int is_error = b->len > at && b->ptr[at] == '-';
+
+    if (command != NULL && (is_error || !was_queued) &&
+        (!is_error || !audit_refuses(c->hub, bytes))) {
+        audit_command(c, bytes,
+                      is_error ? kvs_slice(b->ptr + at + 1, b->len - at - 1) : kvs_slice("", 0));
+    }
+}
+
 static void answer_first(struct conn *c, const struct command *command)
 {
     const struct kvs_host *host = c->hub->host;
     struct kvs_slice small[ARGV_SMALL], bytes = {c->in.ptr + c->in_at, c->scanner.len};
     size_t at = c->out.buf->len;
-    int was_executed;
+    int was_executed, is_queued = command != NULL && multi_takes(c->multi, command);
     uint32_t count = c->scanner.count, is_repeated = c->multi->is_sent | c->gaps.is_open;
     /* Of other commands, only the first arguments are needed, for a message. */
     uint32_t needed =
@@ -401,6 +418,9 @@ static void answer_first(struct conn *c, const struct command *command)
     was_executed =
         answer(&(struct local){c, &c->out, command, argv, command == NULL ? needed : count}, bytes);
     answer_count(c, command, at, was_executed);
+    if (!is_repeated && kvs_audit_wants(host, KVS_AUDIT_CHANGES)) {
+        answer_report(c, command, bytes, at, is_queued);
+    }
     if (!was_executed) {
         multi_fail(c->multi);
     }

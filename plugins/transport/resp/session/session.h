@@ -95,7 +95,7 @@ void job_next(struct conn *c);
 void job_note(struct conn *c, const struct call *call, enum note_kind kind, struct kvs_slice body);
 /* Counts the commands that such a call has executed, which are the first of `rows`, and lists it if
  * it was slow. Returns their number. */
-uint32_t job_count(const struct call *call, struct kvs_slice commands, const struct kvs_buf *rows,
+uint32_t job_count(struct call *call, struct kvs_slice commands, const struct kvs_buf *rows,
                    const struct output *o);
 
 /* ---- route.c --------------------------------------------------------------------------------- */

@@ -62,11 +62,28 @@ struct kvs_slice call_authorization(const struct call *call)
     return kvs_buf_slice(call->conn != NULL ? &call->conn->authorization : &call->authorization);
 }
 
+struct kvs_slice call_commands(const struct call *call)
+{
+    struct kvs_reader frame = kvs_read_begin(kvs_buf_slice(&call->frame));
+
+    if (call->frame.failed) {
+        return kvs_slice("", 0);
+    }
+    frame.rest = kvs_slice(frame.rest.ptr + call->head_len, frame.rest.len - call->head_len);
+    if (call->frame.ptr[1] == FRAME_FORMAT_ADDED) {
+        (void)kvs_read_sized(&frame);
+    }
+    return frame.rest;
+}
+
 static void call_free(struct call *call)
 {
     const struct kvs_host *host = host_of(call);
     struct conn *c = call->conn;
 
+    if (call->is_unreported) {
+        audit_orphan(call);
+    }
     call->hub->paused_count -= call->timer != NULL;
     kvs_timer_end(host, &call->timer);
     receipt_owe(call, KVS_PROCEDURE_KEPT_MAX); /* if it is given up on its way */
@@ -133,6 +150,7 @@ void frame_begin_with_facts(struct call *call, enum frame_kind kind, struct kvs_
     call->kind = kind;
     call_aim(call, c == NULL || (1u << kind & FOR_CHANNELS) != 0 ? CHANNELS_DB : c->database, 0);
     call->may_write = call->needs_all = call->is_counted = call->is_delayed = 0;
+    call->is_unreported = 0;
     call->may_create = 1;
     call->wait_ms = call->intent = 0;
 }
@@ -231,6 +249,7 @@ static int request_route(struct call *call, const char *method)
     req->transport = "resp";
     req->peer = call->conn != NULL ? call->conn->peer : "";
     req->flags = method == call->routed_method ? KVS_REQUEST_SAME_ARGS : 0;
+    req->flags |= method == PREPARE ? 0 : KVS_REQUEST_SELF_AUDITED;
     kvs_arena_init(&req->arena, host, NULL, 0);
     rc = host->route(host->ctx, req);
     call->routed_method = rc == 0 && call->wait_ms == 0 ? method : NULL;
@@ -271,6 +290,7 @@ const char *token_refusal(struct conn *c, struct identity *ret)
                (call.req.response.status == 403 && call.req.caller != NULL);
     if (ret != NULL) {
         ret->has_token = call.req.caller != NULL;
+        (void)snprintf(ret->name, sizeof ret->name, "%s", ret->has_token ? call.req.caller : "");
         ret->is_limited = call.req.tables != NULL;
         ret->has_all = (uint32_t)covers_all_databases(&call);
         ret->is_admin = call.req.access == KVS_ACCESS_ADMIN && ret->has_all;
@@ -609,6 +629,15 @@ static void request_send(struct call *call, const char *method)
     if (request_route(call, method) != 0) {
         on_response(req);
         return;
+    }
+    if (call->is_counted && call->conn != NULL && kvs_audit_wants(host, KVS_AUDIT_CHANGES)) {
+        if (!call->is_in_doubt && audit_refuses(call->hub, call_commands(call))) {
+            kvs_refuse(req, 503, "busy", KVS_AUDIT_FULL);
+            call->is_unreported = 0;
+            on_response(req);
+            return;
+        }
+        call->is_unreported = call->may_write;
     }
     if (call->state == CALL_SENT) {
         req->flags |= call->is_counted ? KVS_REQUEST_COMMANDS : 0;

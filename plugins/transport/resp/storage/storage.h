@@ -13,6 +13,15 @@
 #define RESP_STORAGE_H
 
 #include "conn/conn.h"
+#include "kvs/access.h"
+
+#define WHO_SIZE 320u
+
+/* ---- server/audit.c -------------------------------------------------------------------------- */
+
+/* Whether these commands must not run, because the audit trail has no room for them. */
+int audit_refuses(const struct hub *hub, struct kvs_slice commands);
+void audit_orphan(const struct call *call); /* reports a write whose client has left */
 
 /* ---- call.c, inherit.c ----------------------------------------------------------------------- */
 
@@ -64,14 +73,15 @@ struct call {
     uint32_t is_delayed; /* it is sent after a short pause, so that a series cannot hold the loop */
     /* `error` is NULL if `output` is valid; otherwise it is the text of an error reply. */
     void (*done)(struct call *call, struct kvs_slice output, const char *error);
-    struct loan *loan;     /* keeps a large `output`, or NULL; valid in `done` */
-    uint32_t status;       /* of the last response; valid in `done` */
-    uint32_t is_in_doubt;  /* in `done`: the error says that the outcome is unknown */
-    uint32_t is_foreign;   /* or that the table has a form that no database can have */
-    uint32_t is_outdated;  /* or that it has had no effect, and must be routed again */
-    uint32_t is_abandoned; /* `done` will not be called, and the call frees itself */
-    uint32_t has_created;  /* it has had to create its table */
-    uint64_t first_ns;     /* when it first failed; 0: it has not */
+    struct loan *loan;      /* keeps a large `output`, or NULL; valid in `done` */
+    uint32_t status;        /* of the last response; valid in `done` */
+    uint32_t is_in_doubt;   /* in `done`: the error says that the outcome is unknown */
+    uint32_t is_foreign;    /* or that the table has a form that no database can have */
+    uint32_t is_outdated;   /* or that it has had no effect, and must be routed again */
+    uint32_t is_abandoned;  /* `done` will not be called, and the call frees itself */
+    uint32_t is_unreported; /* it may have written, and the audit trail does not have it yet */
+    uint32_t has_created;   /* it has had to create its table */
+    uint64_t first_ns;      /* when it first failed; 0: it has not */
     struct kvs_sequence sequence;
     struct open_calls *open_in; /* NULL: it has no number */
     struct open_calls *bucket;  /* NULL: nor several partitions */
@@ -87,6 +97,7 @@ struct call *call_new(struct conn *c);
 /* For a line, or with NULL for a receipt. */
 struct call *call_for_line(struct hub *hub, struct line *line, struct kvs_slice authorization);
 struct kvs_slice call_authorization(const struct call *call);
+struct kvs_slice call_commands(const struct call *call); /* the end of its frame */
 /* Frees a call, now or when its request has ended. Accepts NULL. */
 void call_abandon(struct call *call);
 /* To be called when the client may have left: its write then no longer waits for a leader. */
@@ -124,6 +135,7 @@ void call_send_last(struct call *call);
 void call_last_done(struct call *call, struct kvs_slice output, const char *error);
 
 struct identity {
+    char name[WHO_SIZE]; /* for the audit trail, or "" */
     uint32_t has_token;  /* 0: the server has admitted it without looking at one */
     uint32_t is_limited; /* to some tables */
     uint32_t has_all;    /* databases */

@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Reports requests to the plugins that keep an audit trail; see kvs/access.h. */
+#include <sodium.h>
+
+#include "access/access.h"
+
+#define MARK_SIZE (2 * KVS_CLUSTER_KEY_SIZE + 1)
+
+uint32_t kvs__trail_level;
+
+void kvs__trail_review(void)
+{
+    uint32_t highest = KVS_AUDIT_NONE;
+    struct kvs__guard *g;
+
+    for (uint32_t i = 0; (g = kvs__guard(i)) != NULL; i++) {
+        uint32_t level = g->ops.audit == NULL || g->ops.audit_level == NULL
+                             ? KVS_AUDIT_NONE
+                             : g->ops.audit_level(g->self);
+
+        __atomic_store_n(&g->audit_level, level, __ATOMIC_RELAXED);
+        highest = level > highest ? level : highest;
+    }
+    __atomic_store_n(&kvs__trail_level, highest, __ATOMIC_RELAXED);
+}
+
+void kvs__trail_add(void *unused, const struct kvs_audit_event *event)
+{
+    const struct kvs__guard *g;
+
+    (void)unused;
+    for (uint32_t i = 0; (g = kvs__guard(i)) != NULL; i++) {
+        if (g->ops.audit != NULL &&
+            __atomic_load_n(&g->audit_level, __ATOMIC_RELAXED) >= event->level) {
+            g->ops.audit(g->self, event);
+        }
+    }
+}
+
+int kvs__trail_is_full(void *unused)
+{
+    const struct kvs__guard *g;
+
+    (void)unused;
+    for (uint32_t i = 0; (g = kvs__guard(i)) != NULL; i++) {
+        if (g->ops.audit_is_full != NULL && g->ops.audit_is_full(g->self)) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* ---- relayed requests ------------------------------------------------------------------------ */
+
+/* Only servers know the mark, or a client could keep its requests out of the trail. */
+static int mark_make(uint32_t index, char ret[MARK_SIZE])
+{
+    uint8_t key[KVS_CLUSTER_KEY_SIZE];
+    int rc = kvs__access_cluster_key(NULL, "audit", index, key);
+
+    if (rc == 0) {
+        (void)sodium_bin2hex(ret, MARK_SIZE, key, sizeof key);
+    }
+    return rc;
+}
+
+struct kvs_slice kvs__trail_mark(struct kvs_request *req)
+{
+    char *mark = kvs_arena_xcalloc(&req->arena, MARK_SIZE);
+
+    return kvs_slice_str(mark_make(0, mark) == 0 ? mark : "yes");
+}
+
+static int is_marked(struct kvs_request *req)
+{
+    struct kvs_slice given = req->header(req, KVS__TRAIL_HEADER, 0);
+    char mark[MARK_SIZE];
+
+    for (uint32_t i = 0; given.ptr != NULL && given.len == MARK_SIZE - 1 && mark_make(i, mark) == 0;
+         i++) {
+        if (sodium_memcmp(given.ptr, mark, given.len) == 0) {
+            return 1;
+        }
+    }
+    return given.ptr != NULL && kvs__access_now()->peers_open;
+}
+
+/* ---- requests -------------------------------------------------------------------------------- */
+
+static int is_refusal(const struct kvs_request *req)
+{
+    uint32_t status = req->response.status;
+
+    return status == 401 || status == 403 || (status == 429 && req->access == KVS_ACCESS_NONE);
+}
+
+static uint32_t method_level(const struct kvs_method *m)
+{
+    if ((m->flags & KVS_METHOD_AUDITED) != 0 ||
+        (m->access >= KVS_ACCESS_OPERATOR && m->verb != KVS_VERB_GET)) {
+        return KVS_AUDIT_CHANGES;
+    }
+    return m->access == KVS_ACCESS_WRITER ? KVS_AUDIT_WRITES : KVS_AUDIT_READS;
+}
+
+static int is_reported(struct kvs_request *req, uint32_t level)
+{
+    int is_of_server = (req->flags & KVS__REQUEST_ADMITTED) != 0 &&
+                       (req->forwarded || req->access == KVS_ACCESS_PEER);
+
+    return level <= __atomic_load_n(&kvs__trail_level, __ATOMIC_RELAXED) && !is_of_server &&
+           (req->flags & KVS_REQUEST_SELF_AUDITED) == 0 &&
+           (kvs__access_needs(req->method) != KVS_ACCESS_NONE ||
+            (req->method->flags & KVS_METHOD_AUDITED) != 0) &&
+           !is_marked(req);
+}
+
+static struct kvs_slice body_name(struct kvs_request *req)
+{
+    struct kvs_json_reader r;
+    struct kvs_json_value v;
+    struct kvs_slice member, name = {NULL, 0};
+    uint32_t count = 0;
+
+    kvs_json_begin(&r, req->body, &req->arena);
+    if (req->body.len == 0 || kvs_json_read(&r, &v) != 0 || v.type != KVS_JSON_OBJECT) {
+        return name;
+    }
+    while (kvs_json_member(&r, &count, &member) > 0 && kvs_json_read(&r, &v) == 0 &&
+           kvs_json_skip(&r, &v) == 0) {
+        name = v.type == KVS_JSON_STRING && kvs_slice_eq_str(member, "name") ? v.text : name;
+    }
+    return name;
+}
+
+static void objects_find(struct kvs_request *req, struct kvs_audit_event *e)
+{
+    const struct kvs_method *m = req->method;
+
+    for (uint32_t i = 0; i < m->param_count && m->params[i].place == KVS_IN_PATH; i++) {
+        if (strcmp(m->params[i].name, "table") == 0) {
+            e->table = kvs_arg(req, i);
+        } else if (strcmp(m->params[i].name, "key") == 0) {
+            e->key = kvs_arg(req, i);
+        } else if (e->name.ptr == NULL) {
+            e->name = kvs_arg(req, i);
+        }
+    }
+    if (e->table.ptr == NULL && e->name.ptr == NULL && method_level(m) == KVS_AUDIT_CHANGES) {
+        struct kvs_slice made = kvs__audit_table_made(&req->response);
+
+        if (made.ptr != NULL) {
+            e->table = made;
+        } else if (m->body_schema != NULL) {
+            *((m->flags & KVS_METHOD_BODY_TABLE) != 0 ? &e->table : &e->name) = body_name(req);
+        }
+    }
+}
+
+void kvs__trail_request(struct kvs_request *req)
+{
+    uint32_t level = is_refusal(req) ? KVS_AUDIT_CHANGES : method_level(req->method);
+
+    if (is_reported(req, level)) {
+        struct kvs_audit_event e = {
+            .size = sizeof e,
+            .level = level,
+            .status = req->response.status,
+            .is_refused = (uint32_t)is_refusal(req),
+            .who = req->caller == NULL || req->caller[0] == '\0' ? NULL : req->caller,
+            .from = req->peer == NULL ? "local" : req->peer,
+            .transport = req->transport,
+            .action = req->method->name,
+            .request = req->id};
+
+        objects_find(req, &e);
+        kvs__trail_add(NULL, &e);
+    }
+}
+
+int kvs__trail_refuses(struct kvs_request *req)
+{
+    if (!is_reported(req, method_level(req->method)) || !kvs__trail_is_full(NULL)) {
+        return 0;
+    }
+    kvs_postpone(req, 503, "busy", 1000, KVS_AUDIT_FULL);
+    req->flags |= KVS_REQUEST_SELF_AUDITED; /* there is no room to say so */
+    return 1;
+}

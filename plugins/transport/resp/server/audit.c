@@ -1,0 +1,204 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Reports commands to the audit trail; see server.h and kvs/access.h.
+ *
+ * A command is reported when its result is known. If its client has left by then, a write is
+ * reported when its call is freed, so that nobody escapes the trail by hanging up. */
+#include <ctype.h>
+
+#include "server.h"
+
+#define ACTION_SIZE 48u
+
+/* The subcommands that administer the server. */
+static const char *const *administration_of(uint32_t id)
+{
+    static const char *const CONFIG[] = {"set", "resetstat", NULL}, *const SCRIPT[] = {"flush", NULL},
+                             *const FUNCTION[] = {"load", "delete", "flush", "restore", NULL},
+                             *const CLIENT[] = {"kill", "unblock", NULL},
+                             *const RESET[] = {"reset", NULL};
+    static const char *const *const WORDS[COMMAND_COUNT] = {
+        [CMD_config] = CONFIG, [CMD_script] = SCRIPT, [CMD_function] = FUNCTION,
+        [CMD_client] = CLIENT, [CMD_slowlog] = RESET, [CMD_latency] = RESET};
+
+    return WORDS[id];
+}
+
+/* Returns the enum kvs_audit_level of a command that is allowed, and its subcommand if that
+ * administers. */
+static uint32_t level_of(const char *commands, struct row row, const char **ret_word)
+{
+    const char *const *word = administration_of(row.id);
+    struct kvs_slice argv[2];
+
+    if (KVS_LIKELY(word == NULL) || row.argc < 2) {
+        return row.id == CMD_flushdb || row.id == CMD_flushall || row.id == CMD_monitor
+                   ? KVS_AUDIT_CHANGES
+               : command_is(&COMMANDS[row.id], FREES) ? KVS_AUDIT_WRITES
+                                                      : KVS_AUDIT_READS;
+    }
+    command_split(commands + row.at, 2, argv);
+    while (*word != NULL && !is_word(argv[1], *word)) {
+        word++;
+    }
+    *ret_word = *word;
+    return *word != NULL ? KVS_AUDIT_CHANGES : KVS_AUDIT_READS;
+}
+
+static size_t capitals_put(char *to, const char *word)
+{
+    size_t len = 0;
+
+    for (; word[len] != '\0'; len++) {
+        to[len] = (char)toupper((unsigned char)word[len]);
+    }
+    to[len] = '\0';
+    return len;
+}
+
+static int is_refusal(uint32_t status)
+{
+    return status == 401 || status == 403;
+}
+
+static struct kvs_audit_event event_of(const struct conn *c, uint32_t level, uint32_t status)
+{
+    return (struct kvs_audit_event){.size = sizeof(struct kvs_audit_event),
+                                    .level = level,
+                                    .status = status,
+                                    .is_refused = (uint32_t)is_refusal(status),
+                                    .who = c->who.len > 0 ? c->who.ptr : NULL,
+                                    .from = c->peer,
+                                    .transport = "resp"};
+}
+
+/* `call` has carried the command, or is NULL. */
+static void command_report(const struct conn *c, const struct call *call, const char *commands,
+                           struct row row, uint32_t status)
+{
+    const char *word = NULL;
+    uint32_t level = level_of(commands, row, &word);
+    struct kvs_audit_event e;
+    char action[ACTION_SIZE];
+    size_t len;
+
+    level = is_refusal(status) ? KVS_AUDIT_CHANGES : level;
+    if (!kvs_audit_wants(c->hub->host, level) || row.id == CMD_auth || row.id == CMD_hello) {
+        return;
+    }
+    len = capitals_put(action, COMMANDS[row.id].name);
+    if (word != NULL) {
+        action[len] = ' ';
+        (void)capitals_put(action + len + 1, word);
+    }
+    e = event_of(c, level, status);
+    e.action = action;
+    e.key = row_key(commands, row);
+    if (call != NULL) {
+        e.table = kvs_slice_str(call->table);
+        e.request = call->req.id[0] == '\0' ? NULL : call->req.id;
+    }
+    kvs_audit(c->hub->host, &e);
+}
+
+/* Whether the procedure has refused a command with this id for lack of rights. */
+static int is_forbidden(const struct conn *c, struct kvs_reader notes, uint32_t id)
+{
+    struct kvs_slice body;
+    enum note_kind kind;
+
+    while (notes.rest.len > 0 && note_next(&notes, &kind, &body)) {
+        struct kvs_reader r = kvs_read_begin(body);
+        struct kvs_slice name = kvs_read_sized(&r);
+
+        if (kind == NOTE_ERROR && kvs_slice_eq_str(kvs_list_next(&r.rest, ' '), "NOPERM") &&
+            command_find(&c->hub->resp->commands, name) == &COMMANDS[id]) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+void audit_frame(const struct call *call, struct kvs_slice commands, const struct kvs_buf *rows,
+                 const struct output *o)
+{
+    const struct row *all = (const void *)rows->ptr;
+    int was_held_back = call->status == 503 && audit_refuses(call->hub, commands);
+
+    /* Without an output, the transport executes its own commands, and reports them then. */
+    for (size_t i = 0; i < rows->len / sizeof *all && all[i].at < commands.len; i++) {
+        if (o != NULL) {
+            command_report(call->conn, call, commands.ptr, all[i],
+                           is_forbidden(call->conn, o->notes, all[i].id) ? 403 : 200);
+        } else if (!command_is(&COMMANDS[all[i].id], LOCAL) && !was_held_back) {
+            command_report(call->conn, call, commands.ptr, all[i], call->status);
+        }
+    }
+}
+
+/* Takes the next of these commands. Returns 0 at their end. */
+static int row_next(const struct hub *hub, struct kvs_slice commands, size_t *at, struct row *ret)
+{
+    struct scanner s = {0};
+    const struct command *command;
+    struct kvs_slice name;
+
+    if (*at >= commands.len ||
+        command_scan(&s, kvs_slice(commands.ptr + *at, commands.len - *at)) != SCAN_DONE ||
+        s.count == 0) {
+        return 0;
+    }
+    command_split(commands.ptr + *at, 1, &name);
+    command = command_find(&hub->resp->commands, name);
+    *ret = (struct row){(uint32_t)*at, command == NULL ? CMD_ping : command->id, s.count};
+    *at += s.len;
+    return 1;
+}
+
+void audit_orphan(const struct call *call)
+{
+    struct kvs_slice commands = call_commands(call);
+    struct row row;
+
+    for (size_t at = 0; row_next(call->hub, commands, &at, &row);) {
+        command_report(call->conn, call, commands.ptr, row, 499);
+    }
+}
+
+void audit_command(const struct conn *c, struct kvs_slice bytes, struct kvs_slice error)
+{
+    static const char *const REFUSALS[] = {"NOAUTH", "NOPERM", NULL};
+    static const uint32_t STATUSES[] = {400, 401, 403};
+    int is_error = error.len > 0, refusal = kvs_word_index(kvs_list_next(&error, ' '), REFUSALS);
+    struct row row;
+
+    if (row_next(c->hub, bytes, &(size_t){0}, &row)) {
+        command_report(c, NULL, bytes.ptr, row, is_error ? STATUSES[refusal + 1] : 200);
+    }
+}
+
+void audit_sign_in(const struct conn *c, const char *who, uint32_t status)
+{
+    struct kvs_audit_event e = event_of(c, KVS_AUDIT_CHANGES, status);
+
+    e.who = who[0] == '\0' ? NULL : who;
+    e.action = "AUTH";
+    kvs_audit(c->hub->host, &e);
+}
+
+int audit_refuses(const struct hub *hub, struct kvs_slice commands)
+{
+    const char *word;
+    struct row row;
+
+    if (!kvs_audit_refuses(hub->host, KVS_AUDIT_CHANGES)) {
+        return 0;
+    }
+    for (size_t at = 0; row_next(hub, commands, &at, &row);) {
+        if (row.id == CMD_auth || row.id == CMD_hello ||
+            kvs_audit_wants(hub->host, level_of(commands.ptr, row, &word))) {
+            return 1;
+        }
+    }
+    return 0;
+}

@@ -1,0 +1,112 @@
+# SPDX-License-Identifier: MIT
+"""The audit trail has each request once, on the server that the client has called, and no silent gaps.
+
+    trail.py SOURCE_DIR BUILD_DIR"""
+import json
+import os
+import subprocess
+import sys
+from typing import Any
+
+from world import TOKENS, Server, pair, path, same, tls, with_tokens, word
+from wire import check, expect, until
+
+Line = dict[str, Any]
+ADMIN, WRITER, VIEWER = (TOKENS[name] for name in ("admin", "writer", "viewer"))
+
+
+def audit(name: str, **options: str) -> tuple[str, ...]:
+    return tuple(f"plugins.access.audit.{option}={value}" for option, value in {"file": path(name), "keys": "true", **options}.items())
+
+
+def lines_of(name: str) -> list[Line]:
+    with open(path(name), encoding="utf-8") as f:
+        return [json.loads(line) for line in f if line.endswith("\n")]
+
+
+def news(server: Server, name: str) -> list[tuple[Any, ...]]:
+    """The lines since the last call. A refused request marks their end."""
+    mark = server.http("GET", "/v1/tables/mark", token=WRITER).header("KVS-Request-Id")
+    until(lambda: any(line.get("request") == mark for line in lines_of(name)), "the trail has the mark")
+    lines = lines_of(name)
+    os.truncate(path(name), 0)
+    check(all({"time", "from", "transport", "status"} <= line.keys() for line in lines), f"a member is missing in {lines}")
+    check(not any(secret in json.dumps(lines) for secret in (*TOKENS.values(), "a-value", "kvs_wrong")), f"a secret is in {lines}")
+    return [(line.get("who"), line["action"], line.get("key") or line.get("name") or line.get("table"), line["result"]) for line in lines[:-1]]
+
+
+def levels() -> None:
+    a, b = pair(*tls(), *with_tokens(), first=audit("a"), second=audit("b", record="reads"))
+    news(a, "a")
+    news(b, "b")
+    for server, name in ((b, "b"), (a, "a")):
+        server.http("PUT", "/v1/tables/orders/items/1", "a-value", WRITER)
+        server.grpc("orders", VIEWER)
+        server.grpc("payroll", WRITER)
+        server.http("GET", "/v1/tables/orders/items/2", token="kvs_wrong", headers=(("KVS-Route", "relayed"), ("KVS-Audited", "0" * 64)))
+        server.http("POST", "/v1/tokens", {"name": f"of-{name}", "role": "viewer"}, ADMIN)
+        server.http("POST", "/v1/tables/orders/backup?partition=0", token=VIEWER)
+        stranger, viewer, writer = server.redis(), server.redis(VIEWER), server.redis(WRITER)
+        same([word(stranger, "GET", "3"), word(stranger, "AUTH", "kvs_wrong"), word(viewer, "SET", "4", "a-value")], ["NOAUTH", "WRONGPASS", "NOPERM"], "refusals")
+        writer.pipeline([("SET", "5", "a-value"), ("GET", "6"), ("MULTI",), ("DEL", "7"), ("EXEC",), ("FLUSHDB",), ("SCRIPT", "FLUSH"), ("FLUSHALL",)])
+        everything = [("writer", "items.put", "1", "allowed"), ("viewer", "items.get", "k", "allowed"), ("writer", "items.get", "k", "refused"),
+                      (None, "items.get", "2", "refused"), ("admin", "tokens.create", f"of-{name}", "allowed"), ("viewer", "backup.begin", "orders", "allowed"),
+                      ("viewer", "AUTH", None, "allowed"), ("writer", "AUTH", None, "allowed"), (None, "GET", "3", "refused"), (None, "AUTH", None, "refused"),
+                      ("viewer", "SET", "4", "refused"), ("writer", "SET", "5", "allowed"), ("writer", "GET", "6", "allowed"), ("writer", "DEL", "7", "allowed"),
+                      ("writer", "FLUSHDB", "redis-0", "allowed"), ("writer", "SCRIPT FLUSH", "redis-0", "allowed"), ("writer", "FLUSHALL", None, "allowed")]
+        changes = [line for line in everything if line[3] == "refused" or line[1] not in ("items.put", "items.get", "SET", "GET", "DEL")]
+        same([line for line in news(server, name) if line[1] not in ("MULTI", "EXEC")], everything if server is b else changes, f"the trail of {name}")
+        same(news(a, "a"), [], "what was forwarded or relayed")
+
+    os.rename(path("a"), path("a.1"))
+    path("a", '{"half":')
+    a.reload()
+    until(lambda: os.path.getsize(path("a")) > 8, "half a line is ended")
+    os.truncate(path("a"), 0)
+    a.http("DELETE", "/v1/tokens/of-a", token=ADMIN)
+    b.stop()
+    a.stop()
+    same([line["name"] for line in lines_of("a")], ["of-a"], "the new file after a shutdown")
+
+
+def stuck(when_full: str) -> None:
+    """The trail is a pipe that is not read for a while."""
+    os.mkfifo(path(when_full))
+    reader = os.open(path(when_full), os.O_RDONLY | os.O_NONBLOCK)
+    server = Server(*tls(), *audit(when_full, record="writes", when_full=when_full, buffer_size="64KiB"))
+    server.create("orders", "redis-0")
+    web, redis = server.connect(), server.redis()
+    keys = [f"{i}-{'k' * 900}" for i in range(200)]
+    statuses = [web.ask("PUT", f"/v1/tables/orders/items/{key}", "v").status for key in keys]
+    same(set(statuses), {201, 503} if when_full == "refuse" else {201}, "the statuses of writes")
+    expect(web.ask("GET", "/v1/tables/orders/items/k"), 200)
+    same([word(redis, *words) for words in (("GET", "k"), ("SET", "k", "v"), ("FLUSHALL",))], ["ok", *["ERR" if when_full == "refuse" else "ok"] * 2], "Redis")
+    written = {key for key, status in zip(keys, statuses, strict=True) if status == 201}
+    text = bytearray()
+
+    def is_complete() -> bool:
+        try:
+            text.extend(os.read(reader, 1 << 20))
+        except BlockingIOError:
+            pass
+        lines = [json.loads(line) for line in text.split(b"\n")[:-1]]
+        missing = written - {line.get("key") for line in lines}
+        return not missing if when_full == "refuse" else sum(line.get("lost", 0) for line in lines) == len(missing) + 2 > 2
+
+    until(is_complete, "each write is in the trail, or counted as lost")
+    until(lambda: word(redis, "SET", "k", "v") == "ok", "writes are accepted again")
+    server.stop()
+
+
+def wrong_file() -> None:
+    run = subprocess.run([os.path.join(sys.argv[2], "bin", "kvsd"), "-c", os.path.join(sys.argv[1], "etc", "standalone.yaml"), "--set", f"node.data_dir={path('data')}",
+                          "--set", "plugins.transport.rest.listen=127.0.0.1:0", "--set", f"plugins.access.audit/second.file={path('no/such')}"],
+                         capture_output=True, text=True, check=False)
+    check(run.returncode == 1 and "plugins.access.audit/second.file: cannot open" in run.stderr, f"a file that cannot be opened: {run}")
+
+
+levels()
+stuck("refuse")
+stuck("drop")
+wrong_file()
+print("trail: as expected")
