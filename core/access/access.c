@@ -3,7 +3,9 @@
  * Access control. Each request is checked once, when its method and parameters are known.
  *
  *   Authorization: Bearer TOKEN   a client; the tokens file has its hash, role and tables, or else
- *                                 the cluster has them (tokens.c)
+ *                                 the cluster has them (tokens.c); or it is a pass (pass.c), or a
+ *                                 plugin knows it (identity.c)
+ *   a client certificate          without a token, if a plugin knows it
  *   Authorization: Basic ..       the same token as the password, only for KVS_METHOD_FOREIGN,
  *                                 because a browser that has stored a password also sends it for
  *                                 pages of other sites
@@ -39,6 +41,9 @@
 #define HASHED_MAX   64u   /* slots for connections on each loop */
 #define HASHED_WORDS 10u   /* longer tokens than ours are hashed each time */
 #define BASIC_SIZE   1024u /* maximum length of a decoded NAME:PASSWORD */
+/* In req->rights, for a caller without a token of kvs. It is checked again after RECHECK_NS. */
+#define RIGHTS_OF_GUEST UINT32_MAX
+#define RECHECK_NS      100000000u
 
 static _Atomic(const struct kvs__access *) in_effect;
 static struct kvs_failures failures; /* counts invalid tokens by address */
@@ -85,19 +90,26 @@ const char *kvs__access_authorization(void)
     return now()->authorization;
 }
 
+void kvs__access_key(struct kvs_slice secret, const char *purpose,
+                     uint8_t ret_key[KVS_CLUSTER_KEY_SIZE])
+{
+    unsigned char hash[crypto_generichash_BYTES];
+
+    (void)crypto_generichash(hash, sizeof hash, (const unsigned char *)secret.ptr, secret.len, NULL,
+                             0);
+    (void)crypto_generichash(ret_key, KVS_CLUSTER_KEY_SIZE, (const unsigned char *)purpose,
+                             strlen(purpose), hash, sizeof hash);
+}
+
 int kvs__access_cluster_key(void *unused, const char *purpose, uint32_t index, uint8_t *ret_key)
 {
     const struct kvs__access *a = now();
-    unsigned char secret[crypto_generichash_BYTES];
 
     (void)unused;
     if (index >= a->secret_count || a->secret_is_own) {
         return KVS_ENOTFOUND;
     }
-    (void)crypto_generichash(secret, sizeof secret, (const unsigned char *)a->secrets[index].ptr,
-                             a->secrets[index].len, NULL, 0);
-    (void)crypto_generichash(ret_key, KVS_CLUSTER_KEY_SIZE, (const unsigned char *)purpose,
-                             strlen(purpose), secret, sizeof secret);
+    kvs__access_key(a->secrets[index], purpose, ret_key);
     return 0;
 }
 
@@ -145,6 +157,7 @@ struct who {
     const char *tables;       /* patterns of table names, separated by commas; NULL: all tables */
     int is_known;             /* has a valid token, or is a server of the cluster */
     int is_lowered;           /* it has named a role, as the dashboard does for its users */
+    const char *guest;        /* its name, if a plugin or a pass has given it; or NULL */
 };
 
 /* Returns the credentials after a scheme such as "Bearer"; ptr is NULL if the request has none with
@@ -348,8 +361,83 @@ static int has_expired(const struct kvs__token *t)
     return t->expires_s <= time(NULL);
 }
 
+static struct kvs_proof proof_of(const struct kvs_request *req, struct kvs_slice token)
+{
+    struct kvs_proof proof = {.size = sizeof proof, .kind = KVS_PROOF_TOKEN, .bytes = token};
+
+    if (token.ptr == NULL && KVS_HAS(req, certificate)) {
+        proof.kind = KVS_PROOF_CERTIFICATE;
+        proof.bytes = req->certificate;
+    }
+    return proof;
+}
+
+/* Finds a caller who has no token of kvs. Returns what `verify` of a plugin does. */
+static int guest_find(const struct kvs__access *a, struct kvs_request *req, struct kvs_slice token,
+                      struct kvs_arena *arena, struct kvs__caller *ret, struct kvs_error *err)
+{
+    struct kvs_proof proof = proof_of(req, token);
+    int rc = kvs__pass_read(a, token, arena, ret, err);
+
+    return rc != KVS_ENOTFOUND || proof.bytes.len == 0
+               ? rc
+               : kvs__identity_find(a, &proof, arena, ret, err);
+}
+
+static int guest_admit(struct kvs_request *req, const struct kvs__caller *guest, struct who *ret)
+{
+    *ret = (struct who){.role = guest->role, .tables = guest->tables, .guest = guest->name};
+    if (guest->role != KVS_ACCESS_NONE) {
+        return 0;
+    }
+    return refuse(req, &(struct kvs_problem){.status = 403, .code = "forbidden"},
+                  kvs_arena_xprintf(&req->arena, KVS__NO_GRANT, guest->name));
+}
+
+static int guest_identify(const struct kvs__access *a, struct kvs_request *req,
+                          struct kvs_slice token, struct who *ret)
+{
+    struct kvs_error err = {0};
+    struct kvs__caller guest;
+    int rc = guest_find(a, req, token, &req->arena, &guest, &err);
+
+    if (rc == 0) {
+        return guest_admit(req, &guest, ret);
+    }
+    if (rc == KVS_EACCES) {
+        return refuse_unknown(req, 1, err.msg);
+    }
+    if (rc == KVS_ENOTFOUND && token.ptr == NULL) {
+        return refuse_unknown(req, 0, "a token is required: Authorization: Bearer TOKEN");
+    }
+    if (rc == KVS_ENOTFOUND && !kvs__tokens_awaited()) {
+        return refuse_unknown(req, 1, "this server does not know this token");
+    }
+    return refuse(
+        req,
+        &(struct kvs_problem){.status = 503,
+                              .code = "not_ready",
+                              .retryable = 1,
+                              .outcome = KVS_OUTCOME_NOT_APPLIED,
+                              .retry_after_ms = 500},
+        rc == KVS_EBUSY
+            ? err.msg
+            : "this server has just started and does not know the tokens of the cluster yet");
+}
+
+/* What a plugin has accepted under these settings is no token of kvs, so a long token that is in
+ * the cache need not be hashed a second time. */
+static int guest_recall(const struct kvs__access *a, struct kvs_request *req,
+                        struct kvs_slice token, struct kvs__caller *ret)
+{
+    struct kvs_proof proof = proof_of(req, token);
+
+    return kvs__identity_recall(a, &proof, &req->arena, ret);
+}
+
 static int identify(const struct kvs__access *a, struct kvs_request *req, struct who *ret)
 {
+    struct kvs__caller guest;
     struct kvs__token *t;
     struct kvs_slice token;
     char text[BASIC_SIZE];
@@ -377,29 +465,23 @@ static int identify(const struct kvs__access *a, struct kvs_request *req, struct
         return refuse_elsewhere(req);
     }
     token = token_of(req, text);
-    if (token.ptr == NULL) {
-        return refuse_unknown(req, 0, "a token is required: Authorization: Bearer TOKEN");
+    if (token.len > HASHED_WORDS * sizeof(uint64_t) && guest_recall(a, req, token, &guest)) {
+        return guest_admit(req, &guest, ret);
     }
-    t = kvs__access_token(a, token, req->peer);
-    if (t == NULL && kvs__tokens_awaited()) {
-        return refuse(
-            req,
-            &(struct kvs_problem){.status = 503,
-                                  .code = "not_ready",
-                                  .retryable = 1,
-                                  .outcome = KVS_OUTCOME_NOT_APPLIED,
-                                  .retry_after_ms = 500},
-            "this server has just started and does not know the tokens of the cluster yet");
-    }
+    t = token.ptr == NULL ? NULL : kvs__access_token(a, token, req->peer);
     if (t == NULL) {
-        return refuse_unknown(req, 1, "this server does not know this token");
+        return guest_identify(a, req, token, ret);
     }
     if (has_expired(t)) {
         return refuse_unknown(req, 0, "this token has expired: create a new one");
     }
     *ret = (struct who){
-        t->role, t,
-        tables_kept(req, t->tables == NULL ? kvs_slice(NULL, 0) : kvs_slice_str(t->tables)), 1, 0};
+        t->role,
+        t,
+        tables_kept(req, t->tables == NULL ? kvs_slice(NULL, 0) : kvs_slice_str(t->tables)),
+        1,
+        0,
+        NULL};
     return 0;
 }
 
@@ -529,7 +611,13 @@ int kvs__access_check(struct kvs_request *req, int rc)
     req->rights = req->access == KVS_ACCESS_PEER ? 0 : rights(a);
     req->access = who.role;
     req->tables = who.tables;
-    if ((who.is_lowered || kvs__audit_wants(req)) && who.role != KVS_ACCESS_NONE) {
+    if (KVS_UNLIKELY(who.guest != NULL)) {
+        req->rights = RIGHTS_OF_GUEST;
+        req->caller = who.guest;
+        if (refused && who.role != KVS_ACCESS_NONE) {
+            kvs__audit(req);
+        }
+    } else if ((who.is_lowered || kvs__audit_wants(req)) && who.role != KVS_ACCESS_NONE) {
         name_caller(req, &who);
         if (refused) {
             kvs__audit(req);
@@ -553,6 +641,44 @@ static int same_tables(const char *a, const char *b)
     return a == b || (a != NULL && b != NULL && strcmp(a, b) == 0);
 }
 
+int kvs__access_caller(struct kvs_request *req, struct kvs__caller *ret)
+{
+    char text[BASIC_SIZE];
+
+    return req->rights == RIGHTS_OF_GUEST &&
+           guest_find(now(), req, token_of(req, text), &req->arena, ret, NULL) == 0;
+}
+
+struct kvs_slice kvs__access_relayed(struct kvs_request *req)
+{
+    struct kvs_slice pass;
+
+    if (req->rights != RIGHTS_OF_GUEST) {
+        return req->header(req, "Authorization", 0);
+    }
+    pass = kvs__pass_of_request(now(), req);
+    return kvs_slice_str(kvs_arena_xprintf(&req->arena, "Bearer %s", pass.ptr));
+}
+
+/* A stream is checked for as long as it lasts, so this leaves nothing in its arena. */
+static int is_guest_revoked(const struct kvs__access *a, struct kvs_request *req)
+{
+    struct kvs__caller guest;
+    struct kvs_arena arena;
+    char text[BASIC_SIZE];
+    int is_revoked;
+
+    if (kvs__mono_ns() - req->start_ns < RECHECK_NS) {
+        return 0;
+    }
+    kvs_arena_init(&arena, kvs__mem_host(), NULL, 0);
+    is_revoked = guest_find(a, req, token_of(req, text), &arena, &guest, NULL) != 0 ||
+                 guest.role < kvs__access_needs(req->method) ||
+                 !same_tables(guest.tables, req->tables);
+    kvs_arena_fini(&arena);
+    return is_revoked;
+}
+
 int kvs__access_revoked(struct kvs_request *req)
 {
     const struct kvs__access *a = now();
@@ -562,6 +688,9 @@ int kvs__access_revoked(struct kvs_request *req)
 
     if (KVS_LIKELY(req->rights == 0 || req->rights == rights(a)) || !a->has_tokens) {
         return 0;
+    }
+    if (req->rights == RIGHTS_OF_GUEST) {
+        return is_guest_revoked(a, req);
     }
     token = token_of(req, text);
     t = token.ptr == NULL ? NULL : kvs__access_token(a, token, req->peer);

@@ -94,7 +94,7 @@ void kvs__audit(struct kvs_request *req)
 {
     const struct kvs_method *m = req->method;
     const char *who = req->caller;
-    struct kvs_buf what;
+    struct kvs_buf what, name;
     int has_table = 0;
 
     /* Calls between services of the same process are not made by a user. */
@@ -115,11 +115,17 @@ void kvs__audit(struct kvs_request *req)
         put_pair(&what, "", kvs_slice_str("table"), kvs__audit_table_made(&req->response));
     }
     kvs_buf_append(&what, "", 1);
-    if (who == NULL || who[0] == '\0') {
+    kvs_buf_init(&name, req->arena.host, &kvs__mem_core);
+    if (who != NULL && strchr(who, ':') != NULL) { /* a plugin's names may have spaces */
+        put_word(&name, kvs_slice_str(who));
+        kvs_buf_append(&name, "", 1);
+        who = name.failed ? "?" : name.ptr;
+    } else if (who == NULL || who[0] == '\0') {
         who = req->access == KVS_ACCESS_PEER ? "cluster" : "anybody";
     }
     KVS__LOG(KVS_LOG_INFO, "audit", m->name, "who=%s role=%s from=%s status=%u%s request=%s", who,
              kvs_role_name(req->access), req->peer == NULL ? req->transport : req->peer,
              req->response.status, what.failed ? "" : what.ptr, req->id);
+    kvs_buf_fini(&name);
     kvs_buf_fini(&what);
 }

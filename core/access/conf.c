@@ -169,6 +169,49 @@ static void make_secret(struct kvs__conf *c, struct kvs__access *a)
     show_first(c, a);
 }
 
+/* ---- grants ---------------------------------------------------------------------------------- */
+
+/* Their plugins are looked for in the settings, so that a reload accepts one that awaits a restart.
+ */
+static void read_grants(struct kvs__conf *c, const struct kvs_str_list *lines,
+                        struct kvs__access *a)
+{
+    const struct kvs__node *plugins =
+        kvs__node_get(kvs__node_get(kvs__conf_root(c), "plugins"), "access");
+    const struct kvs__node *at = kvs__conf_opt_node(section(c), "access.grants");
+
+    at = at != NULL && at->kind == KVS__NODE_LIST ? at->child : at;
+    a->grants = kvs__conf_alloc(c, (lines->count + 1) * sizeof *a->grants);
+    for (uint64_t i = 0; i < lines->count; i++, at = at == NULL ? NULL : at->next) {
+        const char *text = lines->items[i];
+        struct kvs__grant *g = &a->grants[a->grant_count];
+        struct kvs_error err = {0};
+
+        if (kvs__grant_read(text, kvs__conf_strdup(c, text, strlen(text)), g, &err) != 0) {
+            kvs__conf_error(c, at, 0, "node.access.grants", "%s", err.msg);
+        } else if (kvs__node_get(plugins, g->plugin) == NULL) {
+            kvs__conf_error(c, at, 0, "node.access.grants",
+                            "there is no '%.60s' under plugins.access", g->plugin);
+        } else {
+            a->grant_count++;
+        }
+    }
+}
+
+/* Without tokens everyone is an administrator, whoever a plugin says they are. */
+static void check_guard(struct kvs__conf *c, const struct kvs__access *a,
+                        const struct kvs__access_plugin *i)
+{
+    const struct kvs_access_ops *ops = i->plugin->ops;
+
+    if (!a->has_tokens && ((KVS_HAS(ops, verify) && ops->verify != NULL) ||
+                           (KVS_HAS(ops, login) && ops->login != NULL))) {
+        kvs__conf_error(c, NULL, 0, i->conf_path,
+                        "needs node.access.tokens_file, which may be empty. Without it, every "
+                        "client is an administrator");
+    }
+}
+
 /* ---- listeners ------------------------------------------------------------------------------- */
 
 int kvs__access_is_loopback(const char *listen)
@@ -252,7 +295,9 @@ static int check_listeners(struct kvs__conf *c, struct kvs__access *a,
 {
     const struct kvs_str_list listen = texts(i, "listen");
     const struct kvs_str_list *advertise = option(i, "advertise", KVS_OPT_LIST);
-    int tls = texts(i, "tls.certificate").count > 0, known = texts(i, "tls.client_ca").count > 0;
+    const uint32_t *is_optional = option(i, "tls.client_certificate", KVS_OPT_ENUM);
+    int tls = texts(i, "tls.certificate").count > 0;
+    int known = texts(i, "tls.client_ca").count > 0 && (is_optional == NULL || !*is_optional);
     const struct kvs__node *at = listen.count == 0 ? NULL : kvs__conf_opt_node(i->node, "listen");
     char path[120];
     int reached = 0, told = advertise == NULL || advertise->count > 0 || !is_for_servers(i->plugin);
@@ -363,6 +408,8 @@ const struct kvs__access *kvs__access_load(struct kvs__conf *c, const struct kvs
     a->insecure = conf->insecure;
     a->hosts = conf->hosts;
     a->metrics_open = conf->open_metrics;
+    a->pass_time_ms = conf->pass_time_ms;
+    read_grants(c, &conf->grants, a);
     if (conf->tokens_file != NULL && conf->tokens_file[0] != '\0') {
         read_tokens(c, conf->tokens_file, a);
     }
@@ -376,6 +423,8 @@ const struct kvs__access *kvs__access_load(struct kvs__conf *c, const struct kvs
             strangers |= check_listeners(c, a, &plugins[i]);
         } else if (plugins[i].plugin->kind == KVS_KIND_CONSENSUS) {
             check_members(c, a, &plugins[i]);
+        } else if (plugins[i].plugin->kind == KVS_KIND_ACCESS) {
+            check_guard(c, a, &plugins[i]);
         }
     }
     tokens_number(&a->tokens);

@@ -18,6 +18,7 @@ void kvs__guards_add(const char *name, const struct kvs_access_ops *ops, void *s
 void kvs__guards_fini(void)
 {
     guard_count = 0;
+    kvs__identities_fini();
     kvs__trail_review();
 }
 

@@ -3,8 +3,8 @@
  * Serves the methods of a service that runs on other servers: those of storage on a metadata
  * server, and the reverse; see `partner` in kvs/service.h.
  *
- * The request is sent on as the client would send it, with the client's token. It is not a peer
- * call, so the other server may still forward it to a leader. A call holds its whole body and
+ * The request is sent on as the client would send it, with the client's token or a pass. It is
+ * not a peer call, so the other server may still forward it to a leader. A call holds its whole body and
  * response in memory, so streams are redirected instead. */
 #include <strings.h>
 
@@ -92,7 +92,7 @@ static void headers_take(struct kvs_call *call, struct kvs_request *req)
     if (kvs__access_is_controlled() || req->access != KVS_ACCESS_ADMIN) {
         header_add(call, all, "KVS-Role", kvs_slice_str(kvs_role_name(req->access)));
     }
-    header_add(call, all, "Authorization", req->header(req, "Authorization", 0));
+    header_add(call, all, "Authorization", kvs__access_relayed(req));
     header_add(call, all, "KVS-User", req->header(req, "KVS-User", 0));
     header_add(call, all, "KVS-Route", kvs_slice_str("relayed"));
     if (kvs__trail_is_kept()) {

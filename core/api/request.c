@@ -330,6 +330,19 @@ static void take_target(struct kvs_request *req, const char *method)
     req->target = kvs_slice_str(kvs_arena_xstrdup(&req->arena, kvs_slice_str(target)));
 }
 
+/* A call that shows a pass has only the rights of that pass. */
+static void take_pass(struct kvs_request *req)
+{
+    static const char START[] = "Bearer " KVS__PASS_PREFIX;
+    struct kvs_slice given = req->header(req, "Authorization", 0);
+
+    if (given.len >= sizeof START &&
+        (given.ptr == NULL || strncmp(given.ptr, START, sizeof START - 1) == 0)) {
+        req->access = KVS_ACCESS_NONE;
+        req->flags = 0;
+    }
+}
+
 static void local_free(struct local_call *l)
 {
     if (l->req.response.body_free != NULL) {
@@ -410,6 +423,7 @@ static int call_local(const struct kvs_host *host, struct kvs_call *call, struct
     }
     if (strchr(call->method, ' ') != NULL) {
         take_target(req, call->method);
+        take_pass(req);
     }
     if (kvs__request_route(req) != 0) {
         if (req->method == NULL && req->method_name != NULL) {

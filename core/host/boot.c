@@ -170,7 +170,7 @@ static void raise_open_files(void)
 }
 
 static const struct kvs_service_ops *const OWN_SERVICES[] = {&kvs__builtin_ops, &kvs__history_ops,
-                                                             &kvs__sample_ops};
+                                                             &kvs__login_ops, &kvs__sample_ops};
 
 /* The partner of a service, if it does not run here but is installed; otherwise NULL. */
 static const struct kvs_service_ops *absent_partner(const struct kvs__instance *in)

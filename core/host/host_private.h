@@ -9,6 +9,7 @@
  *   former.c     plugins of the first release
  *   builtin.c    /healthz /readyz /metrics /version /openapi.json /v1/plugins
  *   history.c    /v1/history; see history.h
+ *   login.c      /v1/login /v1/whoami
  *   ready.c      readiness conditions
  *   settings.c   settings of the server; loads the whole configuration
  *   verbs.c      --check, --print-config, --list-plugins, --help-plugin
@@ -176,7 +177,10 @@ extern const struct kvs_fs kvs__fs;
 
 /* ---- the host's own methods ------------------------------------------------------------------ */
 
-extern const struct kvs_service_ops kvs__builtin_ops;
+extern const struct kvs_service_ops kvs__builtin_ops, kvs__login_ops;
+/* The queues of sign-ins, if a plugin has `login`. They stop after the transports. */
+int kvs__logins_start(struct kvs_error *err);
+void kvs__logins_stop(void);
 
 /* ---- readiness ------------------------------------------------------------------------------- */
 

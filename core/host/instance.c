@@ -296,7 +296,7 @@ int kvs__instances_init(struct kvs_error *err)
             }
         }
     }
-    return 0;
+    return kvs__logins_start(err);
 }
 
 int kvs__instances_start(struct kvs_error *err)
@@ -346,6 +346,7 @@ void kvs__instances_stop(void)
             state_set(i, KVS__STOPPED);
         }
     }
+    kvs__logins_stop();
 }
 
 void kvs__instances_fini(void)

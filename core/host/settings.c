@@ -52,6 +52,11 @@ const struct kvs_opt kvs__node_opts[] = {
      "Shared secret with which the servers of a cluster authenticate each other. Required with "
      "tokens, or if other machines can reach this server. To replace it, add the new one as a "
      "second line first."},
+    {"access.grants", KVS_OPT_LIST, KVS_OPT_RELOAD, NULL, 0, 0, AT(access.grants), NULL,
+     "The rights of callers whom a plugin of the kind access has identified: ROLE TABLES PLUGIN "
+     "user|group PATTERN. The first line that matches decides."},
+    {"access.pass_time", KVS_OPT_DURATION, KVS_OPT_RELOAD, "1h", 1000, 7 * 86400000LL,
+     AT(access.pass_time_ms), NULL, "How long the token lasts that POST /v1/login returns."},
     {"access.open_metrics", KVS_OPT_BOOL, KVS_OPT_RELOAD, "false", 0, 0, AT(access.open_metrics),
      NULL, "Serve /metrics without a token. It shows the names of tables."},
     {"access.insecure", KVS_OPT_BOOL, KVS_OPT_RELOAD, "false", 0, 0, AT(access.insecure), NULL,

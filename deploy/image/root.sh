@@ -21,7 +21,7 @@ trap 'rm -rf "$work"' EXIT
 download() {
     mkdir -p "$work/debs/partial"
     : >"$work/status"
-    cp "$packages"/{kvs-{server,redis,tools,dashboard,example-shop},libkvs0}_*.deb "$work/debs"
+    cp "$packages"/{kvs-{server,access,redis,tools,dashboard,example-shop},libkvs0}_*.deb "$work/debs"
     apt-get install -q -y --no-install-recommends --download-only -o "Dir::State::status=$work/status" \
         -o "Dir::Cache::archives=$work/debs" -o APT::Sandbox::User=root \
         "$work"/debs/*.deb busybox ca-certificates git openssh-client systemd-standalone-sysusers >"$work/log" 2>&1 ||

@@ -16,7 +16,7 @@ Source0:       kvs-%{version}.tar.gz
 BuildRequires: cmake >= 3.25, gcc, ninja-build, pkgconfig, protobuf-c-compiler, systemd-rpm-macros
 BuildRequires: gnutls-devel, jansson-devel, jemalloc-devel, libcurl-devel, libfyaml-devel, libgit2-devel
 BuildRequires: libmicrohttpd-devel, libnghttp2-devel, libsodium-devel, libtool-ltdl-devel, libuv-devel
-BuildRequires: lz4-devel, protobuf-c-devel, raft-devel, xxhash-devel, zlib-devel
+BuildRequires: libjose-devel, lz4-devel, openldap-devel, protobuf-c-devel, raft-devel, xxhash-devel, zlib-devel
 
 %description
 The server kvsd with plugins for transports, compression, persistence, indexes,

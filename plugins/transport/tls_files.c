@@ -9,6 +9,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
+const char *const tls_demands[] = {"required", "optional", NULL};
+
 static const struct kvs_mem_tag TAG = {"transport.tls"};
 
 /* Explains why a file cannot be loaded. If it cannot be read, GnuTLS does not know the reason, but
@@ -244,8 +246,26 @@ static int on_client_certificate(gnutls_session_t session)
 
 void tls_client_demand(gnutls_session_t session, const struct tls_files *files)
 {
-    if (files->client_ca[0] != '\0') {
+    if (files->client_ca[0] != '\0' && files->is_optional) {
+        gnutls_certificate_server_set_request(session, GNUTLS_CERT_REQUEST);
+    } else if (files->client_ca[0] != '\0') {
         gnutls_certificate_server_set_request(session, GNUTLS_CERT_REQUIRE);
         gnutls_session_set_verify_function(session, on_client_certificate);
     }
+}
+
+struct kvs_slice tls_client_certificate(gnutls_session_t session)
+{
+    unsigned count = 0;
+    const gnutls_datum_t *chain = gnutls_certificate_get_peers(session, &count);
+
+    return chain == NULL || count == 0 ? kvs_slice(NULL, 0)
+                                       : kvs_slice((const char *)chain[0].data, chain[0].size);
+}
+
+struct kvs_slice tls_client_demanded(gnutls_session_t session, const struct tls_files *files)
+{
+    return files->client_ca[0] != '\0' && (!files->is_optional || tls_client_is_trusted(session))
+               ? tls_client_certificate(session)
+               : kvs_slice(NULL, 0);
 }

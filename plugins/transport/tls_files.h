@@ -8,14 +8,25 @@
 #include <gnutls/gnutls.h>
 #include <pthread.h>
 
-#include "kvs/host.h"
+#include "kvs/method.h"
 
 #define TLS_PRIORITY "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2"
 
 /* The options tls.*; "" means that one is not set. */
 struct tls_files {
     const char *certificate, *key, *client_ca, *peer_ca;
+    uint32_t is_optional; /* client_certificate */
 };
+
+extern const char *const tls_demands[];
+
+/* The row of tls.client_certificate, for the member is_optional at this offset. */
+#define TLS_CLIENT_CERTIFICATE_OPT(offset)                                                         \
+    {                                                                                              \
+        "tls.client_certificate", KVS_OPT_ENUM, 0, "required", 0, 0, (offset), tls_demands,        \
+            "Whether tls.client_ca refuses clients without its certificate. If it is optional, "   \
+            "those need a token."                                                                  \
+    }
 
 /* What was loaded together. Both present the certificate. `server` trusts client_ca, and `client`
  * trusts peer_ca or, without one, client_ca. */
@@ -48,7 +59,21 @@ void tls_store_fini(struct tls_store *store);
 /* Whether the client has presented a certificate that client_ca has issued for clients, or for
  * servers, since these present theirs to each other. One that states no purpose has both. */
 int tls_client_is_trusted(gnutls_session_t session);
-/* Makes the handshake of a server's session fail unless that holds, if there is a client_ca. */
+/* Makes a server's session ask for a certificate if there is a client_ca. Unless that is optional,
+ * the handshake fails without a trusted one. */
 void tls_client_demand(gnutls_session_t session, const struct tls_files *files);
+/* The client's certificate, valid as long as the session; empty if there is none. */
+struct kvs_slice tls_client_certificate(gnutls_session_t session);
+/* The same if it is trusted, after a handshake with tls_client_demand. */
+struct kvs_slice tls_client_demanded(gnutls_session_t session, const struct tls_files *files);
+/* Gives a request a copy, because it may outlive the session. */
+static inline void tls_certificate_give(struct kvs_request *req, struct kvs_slice certificate)
+{
+    if (certificate.len > 0) {
+        const char *copy = kvs_arena_strdup(&req->arena, certificate);
+
+        req->certificate = kvs_slice(copy, copy == NULL ? 0 : certificate.len);
+    }
+}
 
 #endif

@@ -49,7 +49,73 @@ static void check_trail(void)
     world_close(&world);
 }
 
+static void refusal_expect(int (*fn)(void *, const struct kvs_proof *, struct kvs_identity *,
+                                     struct kvs_error *),
+                           uint32_t kind, size_t len, uint64_t *random)
+{
+    static const struct kvs_mem_tag TAG = {"check.groups"};
+    static const char LETTERS[] = "abcXYZ019-_..eyJ";
+    const struct kvs_sign_in sign_in = {"https://localhost/", "nonce", NULL, NULL, "verifier"};
+    char *bytes = check_alloc(len + 1);
+    struct kvs_proof proof = {sizeof proof, kind, kvs_slice(bytes, len), "nobody", &sign_in};
+    struct kvs_identity id = {.size = sizeof id};
+    struct kvs_error err = {0};
+    int rc;
+
+    for (size_t i = 0; i < len; i++) {
+        uint64_t n = kvs_random_next(random);
+
+        bytes[i] = kind == KVS_PROOF_CERTIFICATE ? (char)n : LETTERS[n % (sizeof LETTERS - 1)];
+    }
+    bytes[len] = '\0';
+    kvs_buf_init(&id.groups, world.host, &TAG);
+    rc = fn(world.self, &proof, &id, &err);
+    CHECK(rc == KVS_ENOTFOUND || rc == KVS_EACCES || rc == KVS_EBUSY,
+          "%zu random bytes of kind %u get %s", len, kind, check_code(rc));
+    CHECK(rc == KVS_ENOTFOUND || err.msg[0] != '\0', "%s leaves err empty", check_code(rc));
+    CHECK(len < 16 || kind == KVS_PROOF_CERTIFICATE || strstr(err.msg, bytes) == NULL,
+          "err repeats the proof");
+    kvs_buf_fini(&id.groups);
+    free(bytes);
+}
+
+static void check_verify(void)
+{
+    uint64_t random = 1;
+
+    open_world();
+    if (ops.verify == NULL) {
+        check_skip("it has no verify");
+    }
+    for (size_t len = 1; len <= KVS_PROOF_SIZE_MAX; len += len < 64 ? 1 : len) {
+        refusal_expect(ops.verify, KVS_PROOF_TOKEN, len, &random);
+        refusal_expect(ops.verify, KVS_PROOF_CERTIFICATE, len, &random);
+    }
+    world_close(&world);
+}
+
+static void check_login(void)
+{
+    uint64_t random = 1;
+
+    open_world();
+    CHECK((ops.login == NULL) == (ops.offers == NULL), "it has only one of login and offers");
+    if (ops.login == NULL) {
+        check_skip("it has no login");
+    }
+    CHECK(!ops.offers(world.self, KVS_PROOF_CODE) || ops.sign_in_url != NULL,
+          "it offers codes, but has no sign_in_url");
+    for (uint32_t kind = KVS_PROOF_PASSWORD; kind <= KVS_PROOF_CODE; kind++) {
+        if (ops.offers(world.self, kind)) {
+            refusal_expect(ops.login, kind, 32, &random);
+        }
+    }
+    world_close(&world);
+}
+
 const struct check_case check_access_cases[] = {
+    {"it accepts no random token or certificate, and says why", check_verify},
+    {"it accepts no random password or code, and says why", check_login},
     {"it records events without a caller, and with any bytes", check_trail},
     {NULL, NULL},
 };

@@ -24,3 +24,9 @@ endforeach()
 kvs_plugin_check(KIND service NAME storage
   WITH index-btree index-hash compression-lz4 persistence-wal)
 kvs_plugin_check(KIND access NAME audit)
+kvs_plugin_check(KIND access NAME certificate)
+# Both stop at the file that is missing, before they connect to anything.
+kvs_plugin_check(KIND access NAME oidc ARGS --set issuer=https://issuer.invalid --set audience=kvs
+  --set jwks_url=https://issuer.invalid/keys --set token_file=/nonexistent)
+kvs_plugin_check(KIND access NAME ldap ARGS --set url=ldaps://ldap.invalid --set base=dc=invalid
+  --set bind_dn=cn=search --set bind_password_file=/nonexistent)

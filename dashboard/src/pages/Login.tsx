@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT */
-import { useRef } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { Mark } from '../components/Icon.tsx';
 import { useTitle } from '../components/Head.tsx';
 import { Trouble } from '../components/State.tsx';
 import { forget } from '../api/poll.ts';
-import { signIn } from '../api/http.ts';
+import { callJson, signIn } from '../api/http.ts';
 import { useAction } from '../lib/action.ts';
 import { useFocus } from '../lib/focus.ts';
 
@@ -42,7 +42,14 @@ export function Login() {
   const password = useRef<HTMLInputElement>(null);
   const form = useRef<HTMLFormElement>(null);
   const action = useAction();
+  const [issuers, setIssuers] = useState<string[]>([]);
 
+  useEffect(() => {
+    callJson<{ browser: string[] }>('GET', '/session/ways').then(
+      (ways) => setIssuers(ways.browser),
+      () => setIssuers([]), // a password may still work
+    );
+  }, []);
   useTitle('Sign in');
   useFocus(form);
   return (
@@ -71,6 +78,11 @@ export function Login() {
         <button class="btn main" disabled={action.busy}>
           Sign in
         </button>
+        {issuers.map((issuer) => (
+          <a key={issuer} class="btn" href={`/session/start?with=${issuer}`}>
+            Sign in with {issuer.split('/').pop()}
+          </a>
+        ))}
         <Trouble error={action.error} />
       </form>
       <Art />

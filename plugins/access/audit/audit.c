@@ -39,9 +39,9 @@ struct audit {
     pthread_mutex_t lock; /* guards the next block */
     const struct audit_conf *conf;
     struct kvs_buf waiting;
-    size_t unwritten;  /* bytes in both buffers */
-    uint64_t lost;     /* lines since the last one that said so */
-    uint64_t second;   /* that `stamp` shows */
+    size_t unwritten; /* bytes in both buffers */
+    uint64_t lost;    /* lines since the last one that said so */
+    uint64_t second;  /* that `stamp` shows */
     char stamp[32];
     uint32_t is_writing, must_reopen;
 
@@ -356,9 +356,10 @@ static int audit_init(const struct kvs_host *host, const void *conf, void **ret_
     static const struct kvs_metric LOST = KVS_METRIC(
         "kvs_audit_lost_total", COUNTER, "", "Lines of the audit trail that were dropped.",
         "Its file is full or too slow: see the log, or raise plugins.access.audit.buffer_size.");
-    static const struct kvs_metric UNWRITTEN = KVS_METRIC(
-        "kvs_audit_unwritten_bytes", GAUGE, "bytes", "Lines of the audit trail that wait in memory.",
-        "At buffer_size, lines are dropped or requests are refused.");
+    static const struct kvs_metric UNWRITTEN =
+        KVS_METRIC("kvs_audit_unwritten_bytes", GAUGE, "bytes",
+                   "Lines of the audit trail that wait in memory.",
+                   "At buffer_size, lines are dropped or requests are refused.");
     struct audit *a = kvs_xcalloc(host, &memory, sizeof *a);
     int rc;
 
@@ -431,7 +432,7 @@ static const struct kvs_access_ops OPS = {.size = sizeof OPS,
                                           .audit = audit_event,
                                           .audit_is_full = audit_is_full};
 
-KVS_PLUGIN(.kind = KVS_KIND_ACCESS, .caps = KVS_CAP_ANY_THREAD, .name = "audit",
-           .version = "1.0.0", .summary = "an audit trail: one line of JSON for each request",
-           .opts = OPTS, .conf_size = sizeof(struct audit_conf), .ops = &OPS, .init = audit_init,
+KVS_PLUGIN(.kind = KVS_KIND_ACCESS, .caps = KVS_CAP_ANY_THREAD, .name = "audit", .version = "1.0.0",
+           .summary = "an audit trail: one line of JSON for each request", .opts = OPTS,
+           .conf_size = sizeof(struct audit_conf), .ops = &OPS, .init = audit_init,
            .start = audit_start, .stop = audit_stop, .fini = audit_fini, .reload = audit_reload);

@@ -155,6 +155,11 @@ void ask_init(struct ask *a, struct dashboard *d, const struct user *user)
     a->d = d;
     a->call.args = a->headers;
     a->call.cb = on_reply;
+    a->turn = d->cluster == NULL ? 0 : __atomic_fetch_add(&d->cluster->turn, 1, __ATOMIC_RELAXED);
+    if (user != NULL && user->authorization[0] != '\0') {
+        ask_header(a, "Authorization", kvs_slice_str(user->authorization));
+        return;
+    }
     if (user != NULL) {
         ask_header(a, "KVS-Role", kvs_slice_str(kvs_role_name(user->role)));
         ask_header(a, "KVS-User", kvs_slice_str(user->name));
@@ -162,7 +167,6 @@ void ask_init(struct ask *a, struct dashboard *d, const struct user *user)
     if (d->authorization != NULL && d->cluster != NULL) {
         ask_header(a, "Authorization", kvs_slice_str(d->authorization));
     }
-    a->turn = d->cluster == NULL ? 0 : __atomic_fetch_add(&d->cluster->turn, 1, __ATOMIC_RELAXED);
 }
 
 void ask_header(struct ask *a, const char *name, struct kvs_slice value)

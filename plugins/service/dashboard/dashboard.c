@@ -33,6 +33,9 @@ static const struct kvs_opt options[] = {
      "of its user."},
     {"name", KVS_OPT_STR, 0, NULL, 0, 63, AT(name), NULL,
      "Name of the cluster as shown on the pages. Default: the cluster's own name."},
+    {"url", KVS_OPT_STR, 0, NULL, 0, 900, AT(url), NULL,
+     "The address at which browsers reach the dashboard, such as https://kvs.example.org. With it, "
+     "they can sign in at an issuer, which must accept the redirect URI URL/session/callback."},
     KVS_OPTS_END,
 };
 
@@ -181,6 +184,8 @@ static void front(void *self, struct kvs_request *req)
         answer_problem(d, req, 403, "forbidden", "the header KVS-Dashboard: 1 is missing");
     } else if (kvs_slice_eq_str(path, "/session")) {
         session_serve(d, req);
+    } else if (guests_serve(d, req)) {
+        return;
     } else if (!pass_is(path) && !runs_is(path) && !users_is(path)) {
         pages_serve(d, req);
     } else if (!session_find(d, req, &user)) {
@@ -200,6 +205,12 @@ static int dashboard_check(const void *conf_, struct kvs_error *err)
 {
     const struct dashboard_conf *conf = conf_;
 
+    if (conf->url[0] != '\0' &&
+        (strncmp(conf->url, "http", 4) != 0 || strstr(conf->url, "://") == NULL ||
+         strchr(strstr(conf->url, "://") + 3, '/') != NULL)) {
+        return kvs_err(err, KVS_EINVAL,
+                       "url: expected one without a path: https://kvs.example.org");
+    }
     for (uint64_t i = 0; i < conf->cluster.count; i++) {
         const char *url = conf->cluster.items[i];
 

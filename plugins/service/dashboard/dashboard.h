@@ -5,6 +5,7 @@
  *   dashboard.c  options, lifecycle, routing
  *   pages.c      the built pages, in memory
  *   session.c    login, sessions
+ *   guests.c     login of users whom a plugin of the cluster knows
  *   users.c      management of users
  *   cluster.c    chooses a server for each call, and sends it with the role of a user
  *   pass.c       forwards requests of browsers to the cluster
@@ -27,17 +28,23 @@
 #define CLUSTER_MAX    16u
 #define CREDENTIAL_MAX (1u << 20) /* maximum size of the users file */
 #define PASSWORD_SIZE  1024u
+#define USER_NAME_SIZE (KVS_IDENTITY_NAME_SIZE + 48u)
+#define PASS_SIZE      2048u
+#define COOKIE_SIZE    32u  /* of a cookie's name */
 #define FILE_NAME_SIZE 256u /* of a path below the data directory */
 
 struct dashboard_conf {
-    const char *pages, *users_file, *token_file, *name;
+    const char *pages, *users_file, *token_file, *name, *url;
     struct kvs_str_list cluster;
     uint64_t session_timeout_ms;
 };
 
 struct user {
-    char name[KVS_CREDENTIAL_NAME_SIZE];
+    char name[USER_NAME_SIZE];
     uint32_t role;
+    /* Only for guests: */
+    uint32_t is_limited;           /* to certain tables */
+    char authorization[PASS_SIZE]; /* "Bearer PASS"; empty for others */
 };
 
 struct session {
@@ -45,6 +52,7 @@ struct session {
     struct user user;
     uint64_t stamp;   /* a hash of role and password */
     uint64_t ends_ms; /* monotonic; 0: free */
+    uint64_t last_ms; /* it is not extended beyond this */
 };
 
 struct page_set;
@@ -115,12 +123,31 @@ void pages_serve(struct dashboard *d, struct kvs_request *req);
 
 /* Returns 1 and the user if the request has a valid session cookie, and extends that session. */
 int session_find(struct dashboard *d, struct kvs_request *req, struct user *ret);
+/* Starts a session of at most life_ms, and sets its cookie. */
+void session_begin(struct dashboard *d, struct kvs_request *req, const struct user *user,
+                   uint64_t stamp, uint64_t life_ms);
+/* Completes a login with a password, whose response is set unless `user` has logged in. */
+void login_end(struct dashboard *d, struct kvs_request *req, const char *typed,
+               const struct user *user);
+/* The cookies "kvs_KIND_PORT". `more` has further attributes. */
+struct kvs_slice cookie_of(struct kvs_request *req, const char *kind);
+void cookie_set(struct dashboard *d, struct kvs_request *req, const char *kind, const char *value,
+                const char *more);
 /* Serves GET, POST and DELETE of /session. */
 void session_serve(struct dashboard *d, struct kvs_request *req);
 /* Reads {"name":"..","password":"..","role":".."} from the body. Without a role, role is 0. */
 int user_read(struct kvs_request *req, struct user *ret, char password[PASSWORD_SIZE]);
 /* Ends the sessions of users that were deleted or have another role or password. Blocks. */
 void session_check_all(struct dashboard *d);
+
+/* ---- guests.c -------------------------------------------------------------------------------- */
+
+/* Asks the cluster about a name that the users file does not have, and calls login_end. The request
+ * has its refusal, which stays unless the cluster has a plugin for passwords. */
+void guest_login(struct dashboard *d, struct kvs_request *req, const char *name,
+                 const char *password);
+/* Serves GET of /session/ways, /session/start and /session/callback. Returns 0 for anything else. */
+int guests_serve(struct dashboard *d, struct kvs_request *req);
 
 /* ---- users.c --------------------------------------------------------------------------------- */
 

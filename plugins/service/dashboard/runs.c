@@ -493,7 +493,7 @@ void runs_serve(struct dashboard *d, struct kvs_request *req, const struct user 
     struct place p = place_of(path_of(req));
     int read = req->verb == KVS_VERB_GET || req->verb == KVS_VERB_HEAD;
 
-    if (!read && user->role < KINDS[p.kind].needs) {
+    if (!read && (user->role < KINDS[p.kind].needs || user->is_limited)) {
         kvs_problem(req,
                     &(struct kvs_problem){.status = 403,
                                           .code = "forbidden",

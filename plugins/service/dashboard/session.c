@@ -16,8 +16,7 @@
 #include "dashboard.h"
 #include "kvs/transport.h"
 
-#define HASH_SIZE   crypto_pwhash_STRBYTES
-#define COOKIE_SIZE 24u
+#define HASH_SIZE crypto_pwhash_STRBYTES
 
 /* A hash for unknown names, with the same cost as those written by `kvsd user`. */
 #define NOBODY                                                                                     \
@@ -31,6 +30,7 @@ struct login {
     char password[PASSWORD_SIZE];
     struct user user; /* role 0: refused */
     uint64_t stamp;
+    int is_known;          /* the file has the name */
     struct kvs_error err;  /* code 0: the file was read */
     struct kvs_error flaw; /* of its first malformed line */
 };
@@ -71,7 +71,7 @@ static void login_run(struct kvs_work *work)
         l->user.role = c.role;
         l->stamp = stamp_of(&c);
     }
-    sodium_memzero(l->password, sizeof l->password);
+    l->is_known = known;
     if (text.ptr != NULL) {
         (void)users_check(text, &l->flaw); /* the other lines work */
         kvs_free(l->d->host, &dashboard_memory, (void *)(uintptr_t)text.ptr, text.len + 1);
@@ -80,9 +80,16 @@ static void login_run(struct kvs_work *work)
 
 /* ---- sessions -------------------------------------------------------------------------------- */
 
+static void session_extend(const struct dashboard *d, struct session *s)
+{
+    uint64_t ends_ms = now_ms(d) + d->conf->session_timeout_ms;
+
+    s->ends_ms = ends_ms < s->last_ms ? ends_ms : s->last_ms;
+}
+
 /* Uses a free entry, or replaces the session that would end first. Returns its index. */
 static uint32_t session_new(struct dashboard *d, const struct user *user, uint64_t stamp,
-                            char secret[SECRET_SIZE])
+                            uint64_t life_ms, char secret[SECRET_SIZE])
 {
     unsigned char bytes[32];
     uint32_t at = 0;
@@ -94,15 +101,16 @@ static uint32_t session_new(struct dashboard *d, const struct user *user, uint64
     for (uint32_t i = 1; i < SESSION_MAX; i++) {
         at = d->sessions[i].ends_ms < d->sessions[at].ends_ms ? i : at;
     }
-    d->sessions[at] = (struct session){
-        .user = *user, .stamp = stamp, .ends_ms = now_ms(d) + d->conf->session_timeout_ms};
+    d->sessions[at] =
+        (struct session){.user = *user, .stamp = stamp, .last_ms = now_ms(d) + life_ms};
+    session_extend(d, &d->sessions[at]);
     memcpy(d->sessions[at].secret, secret, SECRET_SIZE);
     (void)pthread_mutex_unlock(&d->lock);
     return at;
 }
 
-/* Writes the name of the session cookie and "=". Returns the length. */
-static size_t cookie_name(struct kvs_request *req, char ret[COOKIE_SIZE])
+/* Writes the name of a cookie and "=". Returns the length. */
+static size_t cookie_name(struct kvs_request *req, const char *kind, char ret[COOKIE_SIZE])
 {
     struct kvs_slice host = req->header(req, "Host", 0);
     uint64_t port;
@@ -114,15 +122,14 @@ static size_t cookie_name(struct kvs_request *req, char ret[COOKIE_SIZE])
     if (at == 0 || kvs_u64_parse(kvs_slice(host.ptr + at, host.len - at), &port) != 0) {
         port = 0; /* the default port */
     }
-    return (size_t)snprintf(ret, COOKIE_SIZE, "kvs_session_%u=", (uint16_t)port);
+    return (size_t)snprintf(ret, COOKIE_SIZE, "kvs_%s_%u=", kind, (uint16_t)port);
 }
 
-/* The value of the session cookie. */
-static struct kvs_slice cookie_of(struct kvs_request *req)
+struct kvs_slice cookie_of(struct kvs_request *req, const char *kind)
 {
     struct kvs_slice all = req->header(req, "Cookie", 0);
     char name[COOKIE_SIZE];
-    size_t n = cookie_name(req, name);
+    size_t n = cookie_name(req, kind, name);
 
     while (all.len > n) {
         const char *semi = memchr(all.ptr, ';', all.len);
@@ -142,7 +149,7 @@ static struct kvs_slice cookie_of(struct kvs_request *req)
 
 static int session_look(struct dashboard *d, struct kvs_request *req, int end, struct user *ret)
 {
-    struct kvs_slice cookie = cookie_of(req);
+    struct kvs_slice cookie = cookie_of(req, "session");
     const char *dot = cookie.len == 0 ? NULL : memchr(cookie.ptr, '.', cookie.len);
     uint64_t at, now = now_ms(d);
     struct session *s;
@@ -158,7 +165,8 @@ static int session_look(struct dashboard *d, struct kvs_request *req, int end, s
     found = s->ends_ms > now && sodium_memcmp(s->secret, dot + 1, SECRET_SIZE - 1) == 0;
     if (found) {
         *ret = s->user;
-        s->ends_ms = end ? 0 : now + d->conf->session_timeout_ms;
+        s->last_ms = end ? 0 : s->last_ms;
+        session_extend(d, s);
     }
     (void)pthread_mutex_unlock(&d->lock);
     return found;
@@ -181,8 +189,9 @@ void session_check_all(struct dashboard *d)
     for (uint32_t i = 0; i < SESSION_MAX; i++) {
         struct session *s = &d->sessions[i];
 
-        if (s->ends_ms != 0 && (kvs_credential_find(text, s->user.name, &c, NULL).ptr == NULL ||
-                                stamp_of(&c) != s->stamp)) {
+        if (s->ends_ms != 0 && s->user.authorization[0] == '\0' &&
+            (kvs_credential_find(text, s->user.name, &c, NULL).ptr == NULL ||
+             stamp_of(&c) != s->stamp)) {
             s->ends_ms = 0;
         }
     }
@@ -200,8 +209,9 @@ static void answer_user(struct dashboard *d, struct kvs_request *req, const stru
     struct kvs_buf b;
 
     kvs_buf_init(&b, d->host, &dashboard_memory);
-    kvs_buf_printf(&b, "{\"name\":\"%s\",\"role\":\"%s\",\"cluster\":", user->name,
-                   kvs_role_name(user->role));
+    kvs_buf_append_str(&b, "{");
+    kvs_json_text(&b, "name", user->name);
+    kvs_buf_printf(&b, ",\"role\":\"%s\",\"cluster\":", kvs_role_name(user->role));
     kvs_json_str(&b, kvs_slice_str(d->conf->name));
     kvs_buf_append_str(&b, "}\n");
     respond_json(req, 200, &b);
@@ -229,13 +239,14 @@ static int is_secure(const struct dashboard *d, struct kvs_request *req)
     return kvs_slice_eq_str(req->header(req, "X-Forwarded-Proto", 0), "https");
 }
 
-static void cookie_set(struct dashboard *d, struct kvs_request *req, const char *value,
-                       const char *more)
+void cookie_set(struct dashboard *d, struct kvs_request *req, const char *kind, const char *value,
+                const char *more)
 {
     char name[COOKIE_SIZE], *text;
 
-    (void)cookie_name(req, name);
-    text = kvs_arena_printf(&req->arena, "%s%s; Path=/; HttpOnly; SameSite=Strict%s%s", name, value,
+    (void)cookie_name(req, kind, name);
+    text = kvs_arena_printf(&req->arena, "%s%s; Path=/; HttpOnly; SameSite=%s%s%s", name, value,
+                            strcmp(kind, "session") == 0 ? "Strict" : "Lax",
                             is_secure(d, req) ? "; Secure" : "", more);
     if (text != NULL) {
         kvs_response_header(req, "Set-Cookie", text);
@@ -251,9 +262,9 @@ static void refuse_late(struct dashboard *d, struct kvs_request *req, uint64_t w
 
 /* Tells apart those who share the address of a proxy: by the address that it has appended to
  * X-Forwarded-For, or else by the name that they try. */
-static struct kvs_slice visitor_of(struct kvs_request *req, const struct user *user)
+static struct kvs_slice visitor_of(struct kvs_request *req, const char *name)
 {
-    struct kvs_slice visitor = kvs_slice_str(user->name), list;
+    struct kvs_slice visitor = kvs_slice_str(name), list;
 
     for (uint32_t i = 0; (list = req->header(req, "X-Forwarded-For", i)).ptr != NULL; i++) {
         while (list.len > 0) {
@@ -263,50 +274,73 @@ static struct kvs_slice visitor_of(struct kvs_request *req, const struct user *u
     return visitor;
 }
 
+void session_begin(struct dashboard *d, struct kvs_request *req, const struct user *user,
+                   uint64_t stamp, uint64_t life_ms)
+{
+    char secret[SECRET_SIZE];
+    uint32_t at = session_new(d, user, stamp, life_ms, secret);
+
+    cookie_set(d, req, "session", kvs_arena_xprintf(&req->arena, "%" PRIu32 ".%s", at, secret), "");
+}
+
+void login_end(struct dashboard *d, struct kvs_request *req, const char *typed,
+               const struct user *user)
+{
+    KVS_LOG(d->host, user != NULL ? KVS_LOG_INFO : KVS_LOG_WARN,
+            user != NULL ? "login" : "login_refused", "user=%s from=%s", typed,
+            req->peer == NULL ? "?" : req->peer);
+    if (user != NULL) {
+        kvs_failures_take_back_visitor(&d->failures, req->peer, visitor_of(req, typed), now_ms(d));
+        answer_user(d, req, user);
+    } else {
+        answer(d, req);
+    }
+    report(d, req, "dashboard.login", user != NULL ? user->name : NULL, typed);
+}
+
+static void refusal_set(const struct login *l)
+{
+    struct kvs_request *req = l->req;
+
+    if (l->err.code == KVS_ENOTFOUND) {
+        kvs_refuse(req, 401, "unauthenticated",
+                   "there are no users yet. Create one with: kvsd user new NAME --role admin "
+                   "--file %s",
+                   l->d->users_file);
+    } else if (l->err.code == KVS_ENOMEM) {
+        kvs_no_memory(req);
+    } else if (l->err.code != 0) {
+        kvs_refuse(req, 401, "unauthenticated", "the users file cannot be read: %s: %s",
+                   l->d->users_file, l->err.msg);
+    } else if (l->flaw.code != 0) {
+        kvs_refuse(req, 401, "unauthenticated",
+                   "wrong name or password, or this error in the users file: %s", l->flaw.msg);
+    } else {
+        kvs_refuse(req, 401, "unauthenticated", "wrong name or password");
+    }
+}
+
 static void login_done(struct kvs_work *work)
 {
     struct login *l = KVS_CONTAINER_OF(work, struct login, work);
     struct dashboard *d = l->d;
-    struct kvs_request *req = l->req;
-    char secret[SECRET_SIZE];
 
     (void)__atomic_fetch_sub(&d->login_count, 1, __ATOMIC_RELAXED);
-    KVS_LOG(d->host, l->user.role != 0 ? KVS_LOG_INFO : KVS_LOG_WARN,
-            l->user.role != 0 ? "login" : "login_refused", "user=%s from=%s", l->user.name,
-            req->peer == NULL ? "?" : req->peer);
     if (l->flaw.code != 0) {
         KVS_LOG(d->host, KVS_LOG_WARN, "user_ignored", "file='%s' reason='%s'", d->users_file,
                 l->flaw.msg);
     }
     if (l->user.role != 0) {
-        uint32_t at = session_new(d, &l->user, l->stamp, secret);
-        char *value = kvs_arena_printf(&req->arena, "%" PRIu32 ".%s", at, secret);
-
-        kvs_failures_take_back_visitor(&d->failures, req->peer, visitor_of(req, &l->user),
-                                       now_ms(d));
-        cookie_set(d, req, value == NULL ? "" : value, "");
-        answer_user(d, req, &l->user);
-    } else if (l->err.code == KVS_ENOTFOUND) {
-        kvs_refuse(req, 401, "unauthenticated",
-                   "there are no users yet. Create one with: kvsd user new NAME --role admin "
-                   "--file %s",
-                   d->users_file);
-        answer(d, req);
-    } else if (l->err.code == KVS_ENOMEM) {
-        kvs_no_memory(req);
-        answer(d, req);
-    } else if (l->err.code != 0) {
-        kvs_refuse(req, 401, "unauthenticated", "the users file cannot be read: %s: %s",
-                   d->users_file, l->err.msg);
-        answer(d, req);
-    } else if (l->flaw.code != 0) {
-        kvs_refuse(req, 401, "unauthenticated",
-                   "wrong name or password, or this error in the users file: %s", l->flaw.msg);
-        answer(d, req);
+        session_begin(d, l->req, &l->user, l->stamp, UINT64_MAX / 2);
+        login_end(d, l->req, l->user.name, &l->user);
+    } else if (l->is_known) {
+        refusal_set(l);
+        login_end(d, l->req, l->user.name, NULL);
     } else {
-        answer_problem(d, req, 401, "unauthenticated", "wrong name or password");
+        refusal_set(l);
+        guest_login(d, l->req, l->user.name, l->password);
     }
-    report(d, req, "dashboard.login", l->user.role != 0 ? l->user.name : NULL, l->user.name);
+    sodium_memzero(l, sizeof *l);
     kvs_free(d->host, &dashboard_memory, l, sizeof *l);
 }
 
@@ -354,7 +388,7 @@ static void login_begin(struct dashboard *d, struct kvs_request *req)
         return;
     }
     wait_ms =
-        kvs_failures_add_visitor(&d->failures, req->peer, visitor_of(req, &l->user), now_ms(d));
+        kvs_failures_add_visitor(&d->failures, req->peer, visitor_of(req, l->user.name), now_ms(d));
     if (__atomic_fetch_add(&d->login_count, 1, __ATOMIC_RELAXED) >= LOGIN_MAX || wait_ms > 0) {
         (void)__atomic_fetch_sub(&d->login_count, 1, __ATOMIC_RELAXED);
         sodium_memzero(l, sizeof *l);
@@ -383,7 +417,7 @@ void session_serve(struct dashboard *d, struct kvs_request *req)
         }
     } else if (req->verb == KVS_VERB_DELETE) {
         (void)session_look(d, req, 1, &user);
-        cookie_set(d, req, "", "; Max-Age=0");
+        cookie_set(d, req, "session", "", "; Max-Age=0");
         req->response.status = 204;
         answer(d, req);
     } else if (req->verb != KVS_VERB_GET && req->verb != KVS_VERB_HEAD) {

@@ -221,7 +221,7 @@ void users_serve(struct dashboard *d, struct kvs_request *req, const struct user
     const char *wrong;
     struct change *c;
 
-    if (user->role < KVS_ACCESS_ADMIN) {
+    if (user->role < KVS_ACCESS_ADMIN || user->is_limited) {
         answer_problem(d, req, 403, "forbidden", "only administrators can manage users");
         report(d, req, action_of(req), user->name, NULL);
         return;

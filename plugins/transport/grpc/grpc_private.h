@@ -195,8 +195,9 @@ struct link {
     nghttp2_session *h2;
     int fd;
     struct kvs_watch *watch;
-    uint32_t watching;  /* KVS_WATCH_* flags in use */
-    struct secure *tls; /* NULL without TLS */
+    uint32_t watching;            /* KVS_WATCH_* flags in use */
+    struct secure *tls;           /* NULL without TLS */
+    struct kvs_slice certificate; /* of the client, if it is trusted; as long as `tls` */
     uint32_t is_client;
     enum link_state state;
     uint32_t greeted; /* the SETTINGS of the other side have arrived */

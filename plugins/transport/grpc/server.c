@@ -508,6 +508,9 @@ void stream_request_begin(struct stream *st)
     req->peer =
         st->link == NULL ? NULL : kvs_arena_xstrdup(&req->arena, kvs_slice_str(st->link->peer));
     req->transport_data = st;
+    if (st->link != NULL) {
+        tls_certificate_give(req, st->link->certificate);
+    }
 }
 
 static int refuse(struct kvs_request *req, const struct kvs_problem *problem, const char *detail)

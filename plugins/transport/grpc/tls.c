@@ -125,6 +125,7 @@ void tls_close(struct link *l)
     tls_store_unref(&l->hub->grpc->tls->store, l->tls->credentials);
     kvs_free(l->hub->grpc->host, &grpc_memory, l->tls, sizeof *l->tls);
     l->tls = NULL;
+    l->certificate = kvs_slice(NULL, 0);
 }
 
 int tls_handshake(struct link *l, uint32_t *ret_events, const char **ret_why)
@@ -148,6 +149,9 @@ int tls_handshake(struct link *l, uint32_t *ret_events, const char **ret_why)
     if (gnutls_alpn_get_selected_protocol(s, &protocol) < 0 || protocol.size != 2) {
         *ret_why = "the other side does not speak HTTP/2 (ALPN h2)";
         return KVS_ENOTSUP;
+    }
+    if (!l->is_client) {
+        l->certificate = tls_client_demanded(s, l->hub->grpc->tls->store.files);
     }
     return 0;
 }

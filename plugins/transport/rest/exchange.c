@@ -187,7 +187,7 @@ static uint32_t verb_of(const char *method)
 static int client_ok(struct exchange *x)
 {
     if (!x->connection->client_ok) {
-        x->connection->client_ok = (uint32_t)tls_client_ok(x->server->rest->tls, x->mhd);
+        x->connection->client_ok = (uint32_t)tls_client_ok(x->connection, x->mhd);
     }
     return (int)x->connection->client_ok;
 }
@@ -210,7 +210,7 @@ static int refuse_head(struct exchange *x, const char *fault)
         exchange_refuse_as(x, 414);
     } else if (x->head_size > limit) {
         exchange_refuse_as(x, 431);
-    } else if (x->server->secure && !client_ok(x)) {
+    } else if (x->server->secure && !x->connection->client_ok) {
         exchange_refuse(x, &(struct kvs_problem){.status = 403, .code = "forbidden"},
                         "a client certificate signed by the configured CA is required");
     } else {
@@ -249,6 +249,9 @@ static void exchange_route(struct exchange *x, const char *method, const char *f
     x->req.method_name = x->server->front;
     x->peer = x->req.method_name == NULL && peer_is(x);
     x->req.access = x->peer ? KVS_ACCESS_PEER : KVS_ACCESS_NONE;
+    if (x->server->secure && client_ok(x) && !x->peer) {
+        tls_certificate_give(&x->req, x->connection->certificate);
+    }
     rc = x->peer ? host->admit(host->ctx, &x->req) : host->route(host->ctx, &x->req);
     if (refuse_head(x, fault)) {
         return;

@@ -60,6 +60,7 @@ static const struct kvs_opt options[] = {
     {"tls.client_ca", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls.client_ca), NULL,
      "CA certificate file. Clients must present a certificate signed by it. Without "
      "node.access.tokens_file, each of these clients is an administrator."},
+    TLS_CLIENT_CERTIFICATE_OPT(AT(tls.is_optional)),
     {"tls.peer_ca", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls.peer_ca), NULL,
      "CA certificate file for the other servers. Default: tls.client_ca, or the system's CA "
      "certificates."},

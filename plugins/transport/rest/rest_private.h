@@ -66,6 +66,7 @@ struct connection {
     struct server *server;
     int fd;
     struct tls_credentials *credentials; /* with TLS */
+    struct kvs_slice certificate;        /* of the client, if it is trusted */
     uint32_t client_ok;                  /* the client's certificate was verified */
     uint32_t linger;                     /* see struct lingering */
     uint32_t is_parked; /* park.c has taken the socket, which still counts as a connection */
@@ -392,6 +393,6 @@ void tls_begin(struct connection *c, struct MHD_Connection *mhd);
 void tls_end(struct connection *c);
 /* Returns 1 if the client may send requests: either no CA for clients is configured, or it has
  * signed the client's certificate. */
-int tls_client_ok(struct tls *tls, struct MHD_Connection *mhd);
+int tls_client_ok(struct connection *c, struct MHD_Connection *mhd);
 
 #endif

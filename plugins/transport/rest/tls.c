@@ -146,10 +146,13 @@ void tls_end(struct connection *c)
     tls_store_unref(&c->server->rest->tls->store, c->credentials);
 }
 
-int tls_client_ok(struct tls *tls, struct MHD_Connection *mhd)
+int tls_client_ok(struct connection *c, struct MHD_Connection *mhd)
 {
+    const struct tls_files *files = c->server->rest->tls->store.files;
     gnutls_session_t session = library_session(mhd);
 
-    return tls->store.files->client_ca[0] == '\0' ||
-           (session != NULL && tls_client_is_trusted(session));
+    if (files->client_ca[0] != '\0' && session != NULL && tls_client_is_trusted(session)) {
+        c->certificate = tls_client_certificate(session);
+    }
+    return files->client_ca[0] == '\0' || files->is_optional || c->certificate.len > 0;
 }

@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
- * Kind `access` (since ABI 1.6): keeps an audit trail. Every function is optional.
+ * Kind `access` (since ABI 1.6): says who is calling, or keeps an audit trail. Every function is
+ * optional.
  *
  * These plugins start before all others, and stop after them. The settings may load one several
  * times, as NAME/LABEL.
+ *
+ * Callers. A plugin says who someone is; node.access.grants says what they may do. The host tries
+ * its own tokens first, and then the plugins in the order of the settings, until one accepts.
  *
  * The trail. The server that a client has called reports each request once: when it is refused, or
  * when it ends. Calls between servers are not reported. A transport or service reports what the
@@ -13,10 +17,80 @@
 
 #include "kvs/method.h"
 #include "kvs/plugin.h"
+#include "kvs/support.h"
 
 #ifdef __cplusplus
 extern "C" {
 #endif
+
+/* ---- callers --------------------------------------------------------------------------------- */
+
+#define KVS_PROOF_SIZE_MAX     (16u << 10) /* the host refuses larger ones itself */
+#define KVS_IDENTITY_NAME_SIZE 256u
+
+enum kvs_proof_kind {
+    KVS_PROOF_TOKEN = 1,       /* a bearer token; any bytes */
+    KVS_PROOF_CERTIFICATE = 2, /* DER; a transport has verified it, and that its owner is calling */
+    KVS_PROOF_PASSWORD = 3,    /* with `name`; neither is empty, and neither contains NUL */
+    KVS_PROOF_CODE = 4,        /* what a browser has brought back from sign_in_url */
+};
+
+/* The values of one sign-in with a browser (RFC 6749, RFC 7636). Each is text. */
+struct kvs_sign_in {
+    const char *redirect_uri, *nonce;
+    const char *state, *challenge; /* only for sign_in_url; the method is S256 */
+    const char *verifier;          /* only for login */
+};
+
+struct kvs_proof {
+    uint32_t size;
+    uint32_t kind; /* enum kvs_proof_kind */
+    struct kvs_slice bytes;
+    const char *name;
+    const struct kvs_sign_in *sign_in; /* for KVS_PROOF_CODE */
+};
+
+/* The host provides it empty. Its callers have the name "PLUGIN:NAME". */
+struct kvs_identity {
+    uint32_t size;
+    uint32_t reserved;
+    uint64_t expires_ms; /* by host->now_ms; 0: never */
+    char name[KVS_IDENTITY_NAME_SIZE];
+    struct kvs_buf groups; /* each with its NUL */
+};
+
+/* Whether this may be the name of a caller or group: up to 255 bytes of UTF-8, without control
+ * characters. */
+static inline int kvs_identity_name_ok(struct kvs_slice name)
+{
+    for (size_t i = 0; i < name.len; i++) {
+        if ((unsigned char)name.ptr[i] < ' ' || name.ptr[i] == 0x7f) {
+            return 0;
+        }
+    }
+    return name.len > 0 && name.len < KVS_IDENTITY_NAME_SIZE && kvs_utf8_valid(name);
+}
+
+/* Returns 0, or KVS_EACCES if that is no name. */
+static inline int kvs_identity_set_name(struct kvs_identity *id, struct kvs_slice name,
+                                        struct kvs_error *err)
+{
+    if (!kvs_identity_name_ok(name)) {
+        return kvs_err(err, KVS_EACCES, "the caller's name must be 1 to 255 bytes of text");
+    }
+    memcpy(id->name, name.ptr, name.len);
+    id->name[name.len] = '\0';
+    return 0;
+}
+
+/* Ignores a group that has no such name. */
+static inline void kvs_identity_add_group(struct kvs_identity *id, struct kvs_slice group)
+{
+    if (kvs_identity_name_ok(group)) {
+        kvs_buf_append(&id->groups, group.ptr, group.len);
+        kvs_buf_append(&id->groups, "", 1);
+    }
+}
 
 /* ---- the trail ------------------------------------------------------------------------------- */
 
@@ -86,6 +160,27 @@ struct kvs_access_ops {
     /* While this returns nonzero, requests that would be recorded get a 503 before they run. Those
      * that are already running are still reported. */
     int (*audit_is_full)(void *self);
+
+    /* Says whose token or certificate this is. The host remembers that until it expires. Returns
+     *   0              with the identity
+     *   KVS_ENOTFOUND  it is not for this plugin
+     *   KVS_EACCES     it is wrong (401)
+     *   KVS_EBUSY      that is not known yet (503)
+     * The last two explain why in err, which the caller sees. It must not repeat the proof. */
+    int (*verify)(void *self, const struct kvs_proof *proof, struct kvs_identity *ret,
+                  struct kvs_error *err);
+    /* Returns a number that changes whenever verify may refuse what it has accepted. */
+    uint64_t (*generation)(void *self);
+    /* Like verify, for a password or a code. It runs on a queue, and may block; after five seconds
+     * its caller gets a 503. KVS_ENOTFOUND is also for a name that it does not know. */
+    int (*login)(void *self, const struct kvs_proof *proof, struct kvs_identity *ret,
+                 struct kvs_error *err);
+    /* Returns whether `login` accepts this enum kvs_proof_kind. Required with `login`. */
+    int (*offers)(void *self, uint32_t kind);
+    /* Appends the address at which a browser signs in. Returns 0, or KVS_EBUSY with err. Required
+     * if it offers KVS_PROOF_CODE. */
+    int (*sign_in_url)(void *self, const struct kvs_sign_in *sign_in, struct kvs_buf *ret,
+                       struct kvs_error *err);
 };
 
 #ifdef __cplusplus

@@ -2,4 +2,7 @@
 # Who may connect and call, on all three transports of real servers.
 if(TARGET consensus-raft AND TARGET service-storage AND TARGET transport-grpc AND TARGET transport-resp)
   kvs_scripts(doors.py trail.py LABELS short)
+  if(TARGET access-oidc AND TARGET access-ldap)
+    kvs_scripts(callers.sh)
+  endif()
 endif()

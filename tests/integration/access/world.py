@@ -64,10 +64,11 @@ def with_tokens() -> list[str]:
 
 class Server(wire.Server):
     def __init__(self, *sets: str, certificate: str | None = None, config: str = "standalone") -> None:
+        own = path(f"{config}/{config}.yaml")  # for a test that changes its settings
         super().__init__(sys.argv, "node.threads=2", "plugins.transport.grpc.listen=127.0.0.1:0", "plugins.transport.resp.listen=127.0.0.1:0",
                          "plugins.procedure.redis={commands: {timeout: 1m}}", f"plugins.transport.rest.tls.peer_ca={path('ca.pem')}",
                          f"plugins.transport.grpc.tls.peer_ca={path('ca.pem')}", *sets, context=context(certificate),
-                         config=os.path.join(sys.argv[1], "etc", f"{config}.yaml"))
+                         config=own if os.path.exists(own) else os.path.join(sys.argv[1], "etc", f"{config}.yaml"))
         until(self.ready, "kvsd is ready")
 
     def port(self, transport: str) -> int:

@@ -16,11 +16,12 @@ from wire import check
 
 ROLES = ["none", "viewer", "writer", "operator", "admin", "peer"]
 NEEDS = {
-    "none": """GET /healthz, GET /readyz, GET /version, GET /openapi.json, GET /actuator/health""",
+    "none": """GET /v1/login, POST /v1/login, GET /v1/login/url,
+        GET /healthz, GET /readyz, GET /version, GET /openapi.json, GET /actuator/health""",
     "viewer": """
         GET /metrics, GET /v1/plugins, GET /v1/history, GET /v1/metadata, GET /v1/tables, GET /v1/tables/{table},
         GET /v1/tables/{table}/partitions, GET /v1/nodes, GET /v1/nodes/{id}, GET /v1/cluster, GET /v1/events,
-        GET /v1/cluster/archives,
+        GET /v1/cluster/archives, GET /v1/whoami,
         GET /v1/outages, GET /v1/configuration, GET /v1/nodes/{id}/snapshot, GET /v1/jobs, GET /v1/jobs/{id}, GET /v1/quorum,
         GET /v1/tables/{table}/items/{key}, GET /v1/tables/{table}/items,
         GET /v1/tables/{table}/indexes/{index}/items, GET /v1/tables/{table}/backup, GET /v1/tables/{table}/changes,
@@ -53,7 +54,8 @@ OF_A_TABLE = ("POST /v1/tables", "POST /v1/restore")
 SECRET = "the-servers-of-this-test-know-each-other"
 SAMPLES = {"table": "mine-1", "key": "k", "index": "i", "partition": "0", "id": "1", "application": "mine-1",
            "name": "mine-1", "profile": "p", "profiles": "p", "label": "main", "path": "hello.txt", "file": "mine-1-p.yml",
-           "cursor": "c", "procedure": "p", "from": "1", "to": "2"}
+           "cursor": "c", "procedure": "p", "from": "1", "to": "2",
+           "with": "oidc", "redirect_uri": "r", "nonce": "n", "state": "s", "challenge": "c"}
 
 
 class Caller:

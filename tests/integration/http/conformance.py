@@ -376,6 +376,11 @@ CLUSTER = [
     get("/v1/plugins", members={"plugins": lambda p: {x["kind"] for x in p} == {
         "transport", "compression", "persistence", "index", "consensus", "procedure", "service"}}),
     get("/v1/history?from=0&to=1000&figures=kvs_rest_connections", members={}),
+    get("/v1/whoami", members={"role": "admin", "tables": "*"}),
+    get("/v1/login", members={"password": False, "browser": []}),
+    get("/v1/login/url?with=oidc&redirect_uri=r&nonce=n&state=s&challenge=c", 501, "not_supported"),
+    Row("POST", "/v1/login", 501, "not_supported", {"name": "ann", "password": "a secret"}, [JSON]),
+    Row("POST", "/v1/login", 400, "invalid_body", {"name": "ann"}, [JSON]),
     get("/v1/requests", members={"one_in": lambda n: n > 0}),
     get("/healthz", members={"status": "ok"}),
     get("/readyz", members={"ready": True}),

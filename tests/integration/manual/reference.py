@@ -82,10 +82,12 @@ EXAMPLES = {
     "partitions.elect_unclean": ("", """--json '{"accept_data_loss": true}'"""),
     "quorum.add": ("", """--json '{"id": "kvs-2", "address": "kvs-2:9310"}'"""),
     "quorum.transfer": ("", """--json '{"id": "kvs-2"}'"""),
+    "host.login": ("", """--json '{"name": "ann", "password": "a secret"}'"""),
+    "host.login_url": ("?with=oidc&redirect_uri=https://kvs.example.org/back&nonce=N&state=S&challenge=C", ""),
     "host.history": ("?from=$(date -d '1 hour ago' +%s000)&to=$(date +%s000)", ""),
 }
-# These examples need a second server, a job or tokens. Here they only have to be understood.
-NEED_MORE = ("cluster.re", "nodes.", "jobs.", "quorum.", "partitions.", "tokens.", "backup.page", "backup.stop")
+# These examples need a second server, a job, tokens or a plugin. Here they only have to be understood.
+NEED_MORE = ("cluster.re", "nodes.", "jobs.", "quorum.", "partitions.", "tokens.", "backup.page", "backup.stop", "host.login")
 RUN_LAST = ["tables.restore", "tables.drop"]
 
 
@@ -184,7 +186,7 @@ def failing_examples(api: Json, url: str, folder: str) -> Iterator[str]:
     for name, command in commands.items():
         script = f"URL={url} CURSOR=0; {command} -sS --retry 9 -w '%{{http_code}}'"
         output = subprocess.run(["bash", "-c", script], cwd=folder, capture_output=True, text=True, check=False).stdout
-        if not output[-3:].startswith("2") and not (name.startswith(NEED_MORE) and output[-3:] in ("404", "409")):
+        if not output[-3:].startswith("2") and not (name.startswith(NEED_MORE) and output[-3:] in ("404", "409", "501")):
             yield f"api.md: {command}: {output}"
 
 

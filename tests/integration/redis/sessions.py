@@ -184,7 +184,7 @@ def tokens_and_tls(work):
         stranger.refuses("WRONGPASS", "AUTH", "kvs_wrong")
         stranger.refuses("WRONGPASS", "HELLO", 2, "AUTH", "default", "kvs_wrong")
         stranger.refuses("NOAUTH", "PING")
-    stranger.sock.sendall(b"*2\r\n$3\r\nGET\r\n$1000000\r\n" + b"x" * 17000)
+    stranger.sock.sendall(b"*2\r\n$3\r\nGET\r\n$1000000\r\n" + b"x" * 18000)
     check("unauthenticated" in stranger.read() and stranger.is_closed(), "a stranger may send a large command")
 
     writer.gives("OK", "AUTH", tokens["writer"])

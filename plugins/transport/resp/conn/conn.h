@@ -290,8 +290,11 @@ struct conn {
     struct kvs_buf muted;
     enum reply_mode reply;
 
-    struct kvs_buf authorization, name; /* the header for requests; CLIENT SETNAME */
+    struct kvs_buf authorization, name; /* a header or a certificate; CLIENT SETNAME */
     struct kvs_buf who;                 /* for the audit trail; with a NUL, unless it is empty */
+    struct login *login;                /* NULL unless an AUTH waits, or has had a password */
+    uint32_t is_guest;   /* a plugin has identified it, so its credential ends by itself */
+    uint32_t has_lapsed; /* that has happened, and a command was refused */
     uint32_t is_admitted;
     uint32_t subscriptions[3]; /* how many channels, patterns and shard channels it has */
     uint32_t database;

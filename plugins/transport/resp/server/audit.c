@@ -13,7 +13,8 @@
 /* The subcommands that administer the server. */
 static const char *const *administration_of(uint32_t id)
 {
-    static const char *const CONFIG[] = {"set", "resetstat", NULL}, *const SCRIPT[] = {"flush", NULL},
+    static const char *const CONFIG[] = {"set", "resetstat", NULL},
+                             *const SCRIPT[] = {"flush", NULL},
                              *const FUNCTION[] = {"load", "delete", "flush", "restore", NULL},
                              *const CLIENT[] = {"kill", "unblock", NULL},
                              *const RESET[] = {"reset", NULL};
@@ -177,12 +178,13 @@ void audit_command(const struct conn *c, struct kvs_slice bytes, struct kvs_slic
     }
 }
 
-void audit_sign_in(const struct conn *c, const char *who, uint32_t status)
+void audit_sign_in(const struct conn *c, const char *who, struct kvs_slice user, uint32_t status)
 {
     struct kvs_audit_event e = event_of(c, KVS_AUDIT_CHANGES, status);
 
     e.who = who[0] == '\0' ? NULL : who;
     e.action = "AUTH";
+    e.name = user;
     kvs_audit(c->hub->host, &e);
 }
 

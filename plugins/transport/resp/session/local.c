@@ -3,9 +3,8 @@
  * Commands about the connection, which the transport answers itself; see session.h. */
 #include "session.h"
 
-#define TOKEN_SIZE_MAX 1024u
-#define NAME_SIZE_MAX  1024u
-#define DEFAULT_USER   "default"
+#define NAME_SIZE_MAX 1024u
+#define DEFAULT_USER  "default"
 
 int is_local(const struct command *command)
 {
@@ -47,50 +46,6 @@ static void select_database(const struct local *l)
 
 /* ---- who the client is ----------------------------------------------------------------------- */
 
-static void who_set(struct conn *c, const char *name)
-{
-    kvs_buf_fini(&c->who);
-    if (name[0] != '\0' && kvs_audit_wants(c->hub->host, KVS_AUDIT_CHANGES)) {
-        kvs_buf_append(&c->who, name, strlen(name) + 1);
-    }
-}
-
-/* Keeps the former token if this one is refused. Returns 0 after an error reply. A server without
- * tokens has only the user `default`, as in Redis; with a token, the user does not matter. */
-static int authenticate(const struct local *l, struct kvs_slice user, struct kvs_slice token)
-{
-    struct conn *c = l->conn;
-    struct kvs_buf former = c->authorization;
-    struct identity who;
-    const char *refusal;
-
-    kvs_buf_init(&c->authorization, c->hub->host, &resp_memory);
-    kvs_buf_append_str(&c->authorization, "Bearer ");
-    kvs_buf_append(&c->authorization, token.ptr,
-                   token.len < TOKEN_SIZE_MAX ? token.len : TOKEN_SIZE_MAX);
-    refusal = token_refusal(c, &who);
-    if (refusal == NULL && !who.has_token && !kvs_slice_eq_str(user, DEFAULT_USER)) {
-        refusal = "WRONGPASS invalid username-password pair or user is disabled.";
-    }
-    audit_sign_in(c, who.name, refusal == NULL ? 200 : 401);
-    if (refusal == NULL) {
-        who_set(c, who.name);
-        kvs_buf_fini(&former);
-        c->monitor->rights.len = 0;
-        c->is_admitted = 1;
-        member_renew(&c->subscriber->member);
-        tracking_renew(c);
-        return 1;
-    }
-    kvs_buf_fini(&c->authorization);
-    c->authorization = former;
-    reply_error(l->out, "%s",
-                strncmp(refusal, "NOAUTH", 6) != 0
-                    ? refusal
-                    : "WRONGPASS invalid username-password pair: the password is a token of kvs");
-    return 0;
-}
-
 static int name_set(const struct local *l, struct kvs_slice name)
 {
     for (size_t i = 0; i < name.len; i++) {
@@ -123,7 +78,7 @@ static int hello_options(const struct local *l)
             return 0;
         }
     }
-    if (token.ptr != NULL && !authenticate(l, user, token)) {
+    if (token.ptr != NULL && !login_authenticate(l, user, token)) {
         return 0;
     }
     refusal = l->conn->is_admitted ? NULL : token_refusal(l->conn, NULL);
@@ -231,8 +186,8 @@ static void reset(const struct local *l)
     multi_end(c->multi);
     session_reply_set(c, REPLY_ON);
     kvs_buf_fini(&c->name);
-    kvs_buf_fini(&c->authorization);
-    who_set(c, "");
+    login_end(c);
+    login_begin(c);
     c->is_admitted = c->database = 0;
     c->out.protocol = 2;
     reply_status(l->out, "RESET");
@@ -244,8 +199,8 @@ static void auth(const struct local *l)
 {
     if (l->argc > 3) {
         reply_error(l->out, "ERR syntax error");
-    } else if (authenticate(l, l->argc == 3 ? l->argv[1] : kvs_slice_str(DEFAULT_USER),
-                            l->argv[l->argc - 1])) {
+    } else if (login_authenticate(l, l->argc == 3 ? l->argv[1] : kvs_slice_str(DEFAULT_USER),
+                                  l->argv[l->argc - 1])) {
         reply_ok(l->out);
     }
 }

@@ -110,7 +110,7 @@ static int is_finished(const struct conn *c, int has_commands)
     if (c->state == CONN_BUSY) {
         return (job_traits(c) & JOB_MAY_BE_LEFT) != 0 && (c->has_ended || must_stop(c));
     }
-    return must_stop(c) || (c->has_ended && !has_commands);
+    return must_stop(c) || ((c->has_ended || c->has_lapsed) && !has_commands);
 }
 
 static size_t read_ahead_max(const struct conn *c)
@@ -194,6 +194,7 @@ static void handshake(struct conn *c)
 
     if (rc == 0) {
         conn_state_set(c, CONN_READY);
+        login_begin(c);
     }
     if (rc == 0 || rc == KVS_EBUSY) {
         events_set(c, events);
@@ -252,6 +253,7 @@ static void parts_end(struct conn *c)
 {
     blocked_end(c, BLOCKED_GONE);
     job_end(c);
+    login_end(c);
     subscriber_end(c);
     tracking_abort(c);
     monitor_end(c);
@@ -348,6 +350,7 @@ void conns_sweep(struct hub *hub)
         } else {
             slim(c);
             clearance_sweep(c);
+            login_sweep(c);
             (void)conn_weigh(c);
             if (c->output.len > 0) {
                 await_turn(c); /* the other connections may have freed buffers */

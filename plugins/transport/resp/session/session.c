@@ -8,7 +8,7 @@
  * ones. */
 #include "shares.h"
 
-#define STRANGER_SIZE_MAX (16u << 10) /* of a command before the token is known */
+#define STRANGER_SIZE_MAX (17u << 10) /* of a command before the token is known */
 #define ARGV_SMALL        16u
 #define NO_WORDS          "*0\r\n"
 
@@ -20,7 +20,7 @@ static struct kvs_slice input_at(const struct conn *c, size_t at)
 /* Returns NULL, or the error reply. */
 static const char *admit(struct conn *c)
 {
-    const char *refusal = c->is_admitted ? NULL : token_refusal(c, NULL);
+    const char *refusal = c->is_admitted && !c->is_guest ? NULL : token_refusal(c, NULL);
 
     c->is_admitted = refusal == NULL;
     return refusal;
@@ -518,8 +518,17 @@ int session_step(struct conn *c)
         session_reply_set(c, NEXT[c->reply]);
     }
     command = c->last = command_at(c, c->in_at, &c->scanner);
-    if (!frame_send(c, command)) {
+    if (frame_send(c, command)) {
+        return 1;
+    }
+    if (command == NULL || (command->id != CMD_auth && command->id != CMD_hello)) {
         answer_first(c, command);
+    } else if (login_waits(c, command)) {
+        c->scanner = (struct scanner){0};
+        session_repeat(c);
+    } else {
+        answer_first(c, command);
+        login_forget(c);
     }
     return 1;
 }

@@ -181,4 +181,16 @@ void client_unblock(const struct local *l);
 void client_redirect(const struct local *l, int64_t id, uint32_t options,
                      struct kvs_slice prefixes);
 
+/* ---- login.c --------------------------------------------------------------------------------- */
+
+void login_begin(struct conn *c); /* it has no credential but its certificate */
+void login_end(struct conn *c);
+void login_sweep(struct conn *c); /* renews its pass */
+/* For AUTH or HELLO as the first command of the input. Returns whether it has started a job, after
+ * which the command must run again. When it has run, call login_forget. */
+int login_waits(struct conn *c, const struct command *command);
+void login_forget(struct conn *c);
+/* Keeps the former credential if this one is refused. Returns 0 after an error reply. */
+int login_authenticate(const struct local *l, struct kvs_slice user, struct kvs_slice secret);
+
 #endif

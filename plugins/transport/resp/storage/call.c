@@ -213,11 +213,20 @@ static struct kvs_slice no_header(struct kvs_request *req, const char *name, uin
 
 static struct kvs_slice header_of(struct kvs_request *req, const char *name, uint32_t nth)
 {
-    struct kvs_slice authorization = call_authorization((struct call *)req);
+    return nth == 0 && strcmp(name, "Authorization") == 0 ? call_authorization((struct call *)req)
+                                                          : kvs_slice(NULL, 0);
+}
 
-    return nth == 0 && authorization.len > 0 && strcmp(name, "Authorization") == 0
-               ? authorization
-               : kvs_slice(NULL, 0);
+/* A certificate takes the place of the header, so that lines and receipts keep it in the same way.
+ * DER cannot begin like "Bearer". */
+static void credential_give(struct kvs_request *req, struct kvs_slice authorization)
+{
+    int is_header = authorization.len > 0 && authorization.ptr[0] == 'B';
+
+    req->header = is_header ? header_of : no_header;
+    if (!is_header) {
+        tls_certificate_give(req, authorization);
+    }
 }
 
 static void on_response(struct kvs_request *req);
@@ -243,7 +252,6 @@ static int request_route(struct call *call, const char *method)
     req->size = sizeof *req;
     req->loop = call->hub->loop;
     req->method_name = method;
-    req->header = call_authorization(call).len > 0 ? header_of : no_header;
     req->param = params_read;
     req->done = on_response;
     req->transport = "resp";
@@ -251,10 +259,14 @@ static int request_route(struct call *call, const char *method)
     req->flags = method == call->routed_method ? KVS_REQUEST_SAME_ARGS : 0;
     req->flags |= method == PREPARE ? 0 : KVS_REQUEST_SELF_AUDITED;
     kvs_arena_init(&req->arena, host, NULL, 0);
+    credential_give(req, call_authorization(call));
     rc = host->route(host->ctx, req);
     call->routed_method = rc == 0 && call->wait_ms == 0 ? method : NULL;
     if (rc != 0 && req->response.status == 429 && req->access == KVS_ACCESS_NONE) {
         req->response.status = 401; /* one wrong token of many: waiting does not make it right */
+    }
+    if (rc != 0 && req->response.status == 401 && call->conn != NULL) {
+        call->conn->has_lapsed = call->conn->is_guest;
     }
     return rc;
 }
@@ -287,7 +299,8 @@ const char *token_refusal(struct conn *c, struct identity *ret)
     params_name_table(&call);
     /* A valid token may be for other databases than the selected one. */
     is_known = request_route(&call, READ) == 0 ||
-               (call.req.response.status == 403 && call.req.caller != NULL);
+               (call.req.response.status == 403 && call.req.access != KVS_ACCESS_NONE &&
+                call.req.caller != NULL);
     if (ret != NULL) {
         ret->has_token = call.req.caller != NULL;
         (void)snprintf(ret->name, sizeof ret->name, "%s", ret->has_token ? call.req.caller : "");
@@ -301,7 +314,11 @@ const char *token_refusal(struct conn *c, struct identity *ret)
         return NULL;
     }
     if (call.req.response.status == 503) {
-        return "LOADING this server does not know the tokens of its cluster yet";
+        return "LOADING this server does not know the tokens of its cluster, or the keys of an "
+               "issuer, yet";
+    }
+    if (call.req.response.status == 403 && call.req.caller != NULL) {
+        return "NOPERM no grant matches this caller: see node.access.grants";
     }
     return call.req.method == NULL
                ? "ERR this server has no storage service: connect to a storage server"

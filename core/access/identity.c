@@ -1,0 +1,192 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Asks the plugins who is calling, and remembers what they accept; see access.h.
+ *
+ * Each loop has a cache of its own, so there is no lock. An entry is found by the hash of its proof,
+ * and ends with its expiry, with the settings, or with the generation of its plugin. */
+#include <sodium.h>
+#include <stdio.h>
+
+#include "access/access.h"
+#include "base/mem.h"
+#include "kvs/binary.h"
+#include "sched/sched.h"
+
+#define SET_COUNT 512u
+#define WAY_COUNT 4u
+#define NAME_SIZE (KVS_IDENTITY_NAME_SIZE + 48u)
+
+struct entry {
+    unsigned char hash[crypto_generichash_BYTES];
+    const struct kvs__access *access; /* NULL: it is free */
+    const struct kvs__guard *guard;
+    const struct kvs__grant *grant;
+    uint64_t generation, expires_ms, used_ms;
+    uint32_t kind;
+    char name[NAME_SIZE];
+};
+
+struct set {
+    struct entry ways[WAY_COUNT];
+};
+
+struct cache {
+    struct set *sets[SET_COUNT]; /* each is allocated when it is first needed */
+};
+
+static const struct kvs_mem_tag TAG = {"core.identities"};
+static struct cache *caches[KVS__LOOP_MAX];
+
+static uint64_t generation_of(const struct kvs__guard *g)
+{
+    return g->ops.generation == NULL ? 0 : g->ops.generation(g->self);
+}
+
+static void hash_make(const struct kvs_proof *proof, unsigned char ret[crypto_generichash_BYTES])
+{
+    (void)crypto_generichash(ret, crypto_generichash_BYTES, (const unsigned char *)proof->bytes.ptr,
+                             proof->bytes.len, NULL, 0);
+}
+
+static struct cache **cache_of_loop(void)
+{
+    return &caches[kvs__loop_current() % KVS__LOOP_MAX];
+}
+
+static int is_current(const struct entry *e, const struct kvs__access *a, uint64_t now_ms)
+{
+    return e->access == a && e->expires_ms > now_ms && e->generation == generation_of(e->guard);
+}
+
+int kvs__identity_recall(const struct kvs__access *a, const struct kvs_proof *proof,
+                         struct kvs_arena *arena, struct kvs__caller *ret)
+{
+    struct cache *cache = *cache_of_loop();
+    unsigned char hash[crypto_generichash_BYTES];
+    uint64_t now_ms = kvs__now_ms();
+    struct set *set;
+
+    if (cache == NULL || proof->bytes.len > KVS_PROOF_SIZE_MAX) {
+        return 0;
+    }
+    hash_make(proof, hash);
+    set = cache->sets[kvs_get_u32(hash) % SET_COUNT];
+    for (uint32_t i = 0; set != NULL && i < WAY_COUNT; i++) {
+        struct entry *e = &set->ways[i];
+
+        if (memcmp(e->hash, hash, sizeof hash) == 0 && e->kind == proof->kind &&
+            is_current(e, a, now_ms)) {
+            e->used_ms = now_ms;
+            kvs__caller_make(arena, e->name, e->grant, e->expires_ms, ret);
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* Replaces an entry that has ended, or else the one that was used least recently. */
+static void remember(const struct entry *fresh)
+{
+    struct cache **cache = cache_of_loop();
+    struct entry *oldest;
+    struct set **set;
+
+    *cache = *cache != NULL ? *cache : kvs__mem_xcalloc(&TAG, sizeof **cache);
+    set = &(*cache)->sets[kvs_get_u32(fresh->hash) % SET_COUNT];
+    *set = *set != NULL ? *set : kvs__mem_xcalloc(&TAG, sizeof **set);
+    oldest = (*set)->ways;
+    for (struct entry *e = (*set)->ways; e < (*set)->ways + WAY_COUNT; e++) {
+        e->used_ms = is_current(e, fresh->access, fresh->used_ms) ? e->used_ms : 0;
+        oldest = e->used_ms < oldest->used_ms ? e : oldest;
+    }
+    *oldest = *fresh;
+}
+
+void kvs__identity_init(struct kvs_identity *id)
+{
+    *id = (struct kvs_identity){.size = sizeof *id};
+    kvs_buf_init(&id->groups, kvs__mem_host(), &TAG);
+}
+
+int kvs__identity_judge(int rc, struct kvs_identity *id, struct kvs_error *err)
+{
+    const struct kvs_buf *groups = &id->groups;
+
+    if (rc != 0) {
+        return rc == KVS_ENOTFOUND || rc == KVS_EACCES ? rc : KVS_EBUSY;
+    }
+    if (groups->failed) { /* without one of them, a later grant could match and give more */
+        return kvs_err(err, KVS_EBUSY, "out of memory");
+    }
+    if (!kvs_identity_name_ok(kvs_slice(id->name, strnlen(id->name, sizeof id->name))) ||
+        (groups->len > 0 && groups->ptr[groups->len - 1] != '\0')) {
+        return kvs_err(err, KVS_EACCES, "the caller's name or groups are malformed");
+    }
+    id->expires_ms = id->expires_ms == 0 ? UINT64_MAX : id->expires_ms;
+    return id->expires_ms > kvs__now_ms()
+               ? 0
+               : kvs_err(err, KVS_EACCES, "this credential has expired: get a new one");
+}
+
+/* The generation is read first, so that a change during `verify` ends the entry. */
+static int guard_ask(const struct kvs__guard *g, const struct kvs_proof *proof, struct entry *e,
+                     struct kvs_error *err)
+{
+    struct kvs_identity id;
+    int rc;
+
+    e->guard = g;
+    e->generation = generation_of(g);
+    kvs__identity_init(&id);
+    rc = kvs__identity_judge(g->ops.verify(g->self, proof, &id, err), &id, err);
+    if (rc == 0) {
+        e->grant = kvs__grant_find(e->access, g->name, id.name, kvs_buf_slice(&id.groups));
+        e->expires_ms = id.expires_ms;
+        (void)snprintf(e->name, sizeof e->name, "%.40s:%s", g->name, id.name);
+    }
+    kvs_buf_fini(&id.groups);
+    return rc;
+}
+
+int kvs__identity_find(const struct kvs__access *a, const struct kvs_proof *proof,
+                       struct kvs_arena *arena, struct kvs__caller *ret, struct kvs_error *err)
+{
+    struct entry e = {.access = a, .kind = proof->kind, .used_ms = kvs__now_ms()};
+    const struct kvs__guard *g;
+    int result = KVS_ENOTFOUND;
+
+    if (kvs__identity_recall(a, proof, arena, ret)) {
+        return 0;
+    }
+    for (uint32_t i = 0; proof->bytes.len <= KVS_PROOF_SIZE_MAX && (g = kvs__guard(i)) != NULL;
+         i++) {
+        struct kvs_error said = {0};
+        int rc = g->ops.verify == NULL ? KVS_ENOTFOUND : guard_ask(g, proof, &e, &said);
+
+        if (rc == 0) {
+            hash_make(proof, e.hash);
+            remember(&e);
+            kvs__caller_make(arena, e.name, e.grant, e.expires_ms, ret);
+            return 0;
+        }
+        if (rc != KVS_ENOTFOUND && result != KVS_EBUSY) {
+            result = kvs_err(err, rc, "%s: %s", g->name, said.msg);
+        }
+    }
+    return result;
+}
+
+void kvs__identities_fini(void)
+{
+    for (uint32_t loop = 0; loop < KVS__LOOP_MAX; loop++) {
+        for (uint32_t i = 0; caches[loop] != NULL && i < SET_COUNT; i++) {
+            if (caches[loop]->sets[i] != NULL) {
+                kvs__mem_free(&TAG, caches[loop]->sets[i], sizeof(struct set));
+            }
+        }
+        if (caches[loop] != NULL) {
+            kvs__mem_free(&TAG, caches[loop], sizeof(struct cache));
+            caches[loop] = NULL;
+        }
+    }
+}

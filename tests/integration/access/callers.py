@@ -1,0 +1,216 @@
+# SPDX-License-Identifier: MIT
+"""Callers with JWTs, certificates and passwords get the responses of a token with the same rights; see callers.sh."""
+import concurrent.futures
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+
+from world import MINE, TOKENS, Server, certify, pair, path, same, tls, with_tokens, word
+import ports
+import wire
+from parties import BASE, Browser, Directory, Issuer
+from wire import check, expect, until
+
+ITEM = "/v1/tables/orders/items/k"
+KVSD = os.path.join(sys.argv[2], "bin", "kvsd")
+GRANTS = ["admin * oidc/company group admins", f"writer {MINE} oidc/company group writers", f"writer {MINE} oidc/pods user system:serviceaccount:shop:*",
+          f"writer {MINE} certificate user spiffe://example.org/*", "viewer * certificate user cn:Nightly Report", f"writer {MINE} ldap group cn=shop (eu),{BASE}"]
+pages = ports.reserve()
+BOARD = f"https://127.0.0.1:{pages}"
+issuer, directory = Issuer(f"{BOARD}/session/callback"), Directory()
+
+
+def grant(*lines: str) -> None:
+    for kind in ("standalone", "storage"):
+        os.makedirs(path(f"{kind}/conf.d"), exist_ok=True)
+        with open(os.path.join(sys.argv[1], "etc", f"{kind}.yaml"), encoding="utf-8") as f:
+            path(f"{kind}/{kind}.yaml", f.read())
+        path(f"{kind}/conf.d/grants.yaml", json.dumps({"node": {"access": {"grants": lines}}}))
+
+
+def plugins(ldap_url: str) -> str:
+    ca = path("ca.pem")
+    return "plugins.access=" + json.dumps({
+        "oidc/company": {"issuer": issuer.url, "audience": "kvs", "ca_file": ca, "client_id": "dashboard", "client_secret_file": path("client", "a secret+\n")},
+        "oidc/pods": {"issuer": f"{issuer.url}/cluster", "audience": "kvs", "ca_file": ca, "refresh": "1s", "jwks_url": f"{issuer.url}/cluster/keys",
+                      "token_file": path("pod", "of-this-pod\n")},
+        "certificate": {},
+        "ldap": {"url": ldap_url, "ca_file": ca, "base": BASE, "bind_dn": f"cn=kvs,{BASE}", "bind_password_file": path("search", "kvs-secret\n")}})
+
+
+def admitted(token: str) -> str:
+    for server in (a, b):
+        until(lambda s=server: s.http("GET", ITEM, token=token).status != 503, "the keys are fetched")
+        expect(server.http("GET", ITEM, token=token), 200)
+    return token
+
+
+def login(server: Server, name: str, password: str | None = None) -> wire.Answer:
+    return server.http("POST", "/v1/login", {"name": name, "password": f"{name}-secret" if password is None else password})
+
+
+def rights(token: str | None = None, certificate: str | None = None) -> list[object]:
+    found: list[object] = []
+    for server in (a, b):
+        found += [server.http(verb, target, "v" if verb == "PUT" else None, token, certificate).status for verb, target in (
+            ("GET", ITEM), ("PUT", ITEM), ("GET", "/v1/tables/payroll/items/k"), ("GET", "/v1/tables/orders"), ("GET", "/v1/tables/payroll"), ("GET", "/v1/tokens"))]
+        client = server.redis(token, certificate)
+        found += [server.grpc("orders", token, certificate), word(client, "GET", "k"), word(client, "SET", "k", "v"), word(client, "PUBLISH", "news", "v")]
+    return found
+
+
+def twins() -> None:
+    certify("shop", "subjectAltName=URI:spiffe://example.org/shop")
+    certify("report", subject="/CN=Nightly Report")
+    writer, viewer = rights(TOKENS["writer"]), rights(TOKENS["viewer"])
+    same(rights(admitted(issuer.token())), writer, "a JWT")
+    same(rights(admitted(issuer.pod_token("ec-old"))), writer, "the token of a pod")
+    same(rights(certificate="shop"), writer, "a SPIFFE certificate")
+    same(rights(certificate="report"), viewer, "a common name")
+    same(rights(TOKENS["viewer"], "shop"), viewer, "a token beside a certificate")
+    same(rights(expect(login(b, "ANN ", "ann-secret"), 200).json()["token"]), writer, "a pass")
+    admitted(issuer.token("ec-main"))
+    admitted(issuer.token(header={"alg": "PS256"}, groups="writers"))
+    who = b.http("GET", "/v1/whoami", token=login(a, "Ann", "ann-secret").json()["token"]).json()
+    same((who["name"], who["role"], who["tables"], who["grant"]), ("ldap:ann", "writer", MINE, GRANTS[-1]), "whoami")
+    same(b.http("GET", "/v1/whoami", token=TOKENS["viewer"]).json(), {"name": "viewer", "role": "viewer", "tables": "*"}, "whoami with a token")
+
+
+def strangers() -> None:
+    now, good, valid_pass = int(time.time()), issuer.token().split("."), login(a, "ann").json()["token"]
+    for why, token in {
+        "no signature": issuer.token(header={"alg": "none"}), "the public key as a secret": issuer.token(header={"alg": "HS256"}),
+        "another audience": issuer.token(aud=["other"]), "no audience": issuer.token(aud=None), "another issuer": issuer.token(iss=f"{issuer.url}/"),
+        "expired": issuer.token(exp=now - 1), "no expiry": issuer.token(exp=None), "too early": issuer.token(nbf=now + 3600), "no name": issuer.token(sub=None),
+        "a line break in the name": issuer.token(sub="a\nb"), "other claims": ".".join([good[0], issuer.token(groups=["admins"]).split(".")[1], good[2]]),
+        "a foreign key": issuer.token("ec-foreign", {"kid": "ec-main"}), "the key of another issuer": issuer.token("ec-old"),
+        "the wrong type of key": issuer.token("ec-main", {"alg": "RS256"}), "crit": issuer.token(header={"crit": ["exp"]}), "jku": issuer.token(header={"jku": issuer.url}),
+        "a fourth part": ".".join([*good, "e30"]), "a changed pass": valid_pass[:8] + "AB"[valid_pass[8] == "A"] + valid_pass[9:], "half a pass": valid_pass[:40],
+    }.items():
+        check(b.http("GET", ITEM, token=token).status in (401, 429), f"a token with {why} is not refused")
+    check(word(b.redis(), "AUTH", issuer.token(padding="x" * 13000)) != "ok", "a token of more than 16 KiB is accepted")
+    ungranted = issuer.token(groups=["others"])
+    check("oidc/company:shop" in expect(b.http("GET", "/v1/whoami", token=ungranted), 403).json()["detail"], "the refusal does not name its caller")
+    client = b.redis()
+    same([word(client, "AUTH", ungranted), word(client, "CLIENT", "LIST")], ["NOPERM", "NOAUTH"], "Redis without a grant")
+
+    certify("other", ca=None)
+    certify("foreign", "subjectAltName=URI:spiffe://example.org/shop", ca="other")
+    certify("mail", "subjectAltName=URI:spiffe://example.org/shop", "extendedKeyUsage=emailProtection")
+    certify("two", "subjectAltName=URI:spiffe://example.org/a,URI:spiffe://example.org/b")
+    certify("imitation", "subjectAltName=URI:cn:Nightly Report")
+    for name in ("foreign", "mail", "two", "imitation", None):
+        check(b.http("GET", ITEM, certificate=name).status in (401, 403, 429) and b.grpc("orders", certificate=name) != 0 and
+              word(b.redis(certificate=name), "PING") in ("NOAUTH", "NOPERM"), f"the certificate {name} is admitted")
+
+    same([login(b, *pair).status for pair in (("ann", "wrong"), ("ann", ""), ("a*", "ann-secret"), ("nobody",), ("eve",))], [401, 400, 401, 401, 403], "sign-ins")
+    same([word(client, "AUTH", *pair) for pair in (("ann", "wrong"), ("ann", ""), ("eve", "eve-secret"))], ["WRONGPASS", "WRONGPASS", "NOPERM"], "AUTH")
+    until(lambda: login(b, "guessed", "wrong").status == 429, "guessing is slowed down")
+    expect(login(b, "ann"), 200)
+
+
+def expiry(seconds: int = 2) -> None:
+    end = time.time() + seconds
+    token, fresh, ending, renewed = issuer.token(exp=end), issuer.token(), b.redis(), b.redis()
+    replies = [word(ending, "AUTH", token), *(word(renewed, *words) for words in (("HELLO", 3, "AUTH", "default", token), ("SUBSCRIBE", "news"), ("AUTH", fresh)))]
+    if time.time() >= end:  # the machine was too slow
+        expiry(2 * seconds)
+        return
+    same(replies, ["ok"] * 4, "before the expiry")
+    check(b.http("GET", "/v1/tables/orders/items/never?wait=50s", token=token).status in (401, 429), "a wait outlasts its token")
+    same([word(ending, "GET", "k"), word(ending, "GET", "k")], ["NOAUTH", "closed"], "Redis after the expiry")
+    b.redis(TOKENS["admin"])("PUBLISH", "news", "later")
+    same(renewed.read(), [b"message", b"news", b"later"], "a subscriber with a new token")
+
+
+def browsers() -> None:
+    browser, thief = Browser(), Browser()
+    same(json.loads(browser.open(f"{BOARD}/session/ways")[2]), {"browser": ["oidc/company"]}, "the ways")
+    back = browser.sign_in(f"{BOARD}/session/start?with=oidc/company", "alice")
+    thief.open(f"{BOARD}/session/start?with=oidc/company")
+    cookies = dict(browser.cookies)
+    same([thief.open(back)[0], browser.open(back)[:2]], [401, (303, f"{BOARD}/")], "the way back")
+    same(json.loads(browser.open(f"{BOARD}/session")[2])["name"], "oidc/company:alice", "the session")
+    same(browser.open(f"{BOARD}/v1/tokens")[0], 200, "an administrator's request")
+    thief.cookies = cookies
+    same([thief.open(back)[0], thief.open(f"{BOARD}/session")[0]], [401, 401], "a code that was used")
+
+    same([browser.open(f"{BOARD}/session", json.dumps({"name": "ann", "password": password}), {"KVS-Dashboard": "1"})[0] for password in ("wrong", "ann-secret")],
+         [401, 200], "a password of the directory")
+    same([browser.open(f"{BOARD}{target}")[0] for target in (ITEM, "/v1/tables/payroll/items/k", "/users")], [200, 403, 403], "its rights")
+
+
+def rotation() -> None:
+    old = issuer.pod_token("ec-old")
+    waiting = b.redis()
+    issuer.publish("ec-old", "ec-new")
+    new = issuer.pod_token("ec-new", iat=int(time.time()))
+    same(word(waiting, "AUTH", new), "ok", "AUTH with a key that is not known yet")
+    admitted(new)
+    admitted(old)
+    issuer.publish("ec-new")
+    until(lambda: b.http("GET", ITEM, token=old).status in (401, 429), "the tokens of a withdrawn key end")
+
+
+def reloads() -> None:
+    token, valid_pass = issuer.token(), login(b, "ann").json()["token"]
+    client = b.redis(token)
+    grant(*GRANTS[2:-1])
+    b.reload()
+    same([word(client, "GET", "k"), word(client, "PING"), b.http("GET", ITEM, token=valid_pass).status], ["NOPERM", "NOPERM", 403], "after their grants are gone")
+    grant(*GRANTS)
+    b.reload()
+
+
+def renewals() -> str:
+    with open(path("trail"), encoding="utf-8") as f:
+        return "".join(line for line in f if '"who":"ldap:bob"' in line and '"status":200' in line)
+
+
+def outages() -> None:
+    """The server restarts while the issuer is down. Its passes are short now."""
+    token = issuer.token(sub="unseen")
+    issuer.process.kill()
+    b.stop()
+    b.start("node.access.pass_time=4s", f"plugins.access.audit.file={path('trail')}")
+    until(b.ready, "it is ready")
+    expect(b.http("GET", ITEM, token=token), 200)
+
+    bob = b.redis()
+    until(lambda: bob.pipeline([("HELLO", 2, "AUTH", "bob", "bob-secret"), ("SET", "k", "v")])[1] == "OK", "bob signs in")
+    until(lambda: "host.login" in renewals(), "his pass is renewed")
+    directory.change("-c", f"dn: uid=bob,{BASE}\nchangetype: delete\n")
+    until(lambda: word(bob, "GET", "k") == "NOAUTH", "a user who was deleted is refused")
+
+    directory.process.send_signal(signal.SIGSTOP)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        hanging = [pool.submit(login, server, "ann") for server in (a, b)]
+        expect(b.http("GET", ITEM, token=token), 200)
+        same([one.result().status for one in hanging], [503, 503], "sign-ins while the directory hangs")
+    b.stop()
+    a.stop()
+
+
+def wrong_settings() -> None:
+    for sets, text in ((["plugins.access.certificate={}"], "needs node.access.tokens_file"),
+                       ([*with_tokens(), "node.access.grants=[admin * ldap user ann]"], "there is no 'ldap' under plugins.access"),
+                       ([*with_tokens(), "plugins.access.certificate={}", "node.access.grants=[admin * certificate ann]"], "expected ROLE TABLES"),
+                       ([*with_tokens(), "plugins.access.oidc={issuer: 'http://localhost', audience: kvs}"], "begins with https://"),
+                       ([*tls(client_ca=path("ca.pem"), client_certificate="optional")[:4], "plugins.transport.rest.listen=0.0.0.0:0"], "other machines can reach")):
+        run = subprocess.run([KVSD, "--check", os.path.join(sys.argv[1], "etc", "standalone.yaml"), *(w for one in sets for w in ("--set", one))],
+                             capture_output=True, text=True, check=False)
+        check(run.returncode == 2 and text in run.stderr, f"{sets}: {run.stderr}")
+
+
+wrong_settings()
+grant(*GRANTS)
+a, b = pair(*tls(client_ca=path("ca.pem"), client_certificate="optional"), *with_tokens(),
+            first=(plugins(f"ldap://127.0.0.1:{directory.plain_port}"), f"plugins.transport.rest.listen=[127.0.0.1:0, 127.0.0.1:{pages}/dashboard]",
+                   f"plugins.service.dashboard.url={BOARD}"),
+            second=(plugins(f"ldaps://127.0.0.1:{directory.port}"),))
+for step in (twins, browsers, expiry, rotation, reloads, strangers, outages):
+    step()
+print("callers: as expected")

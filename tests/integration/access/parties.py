@@ -1,0 +1,106 @@
+# SPDX-License-Identifier: MIT
+"""An OpenID Connect issuer, an LDAP directory and a browser, for callers.py."""
+import atexit
+import http.client
+import json
+import os
+import re
+import socket
+import subprocess
+import time
+import urllib.parse
+from typing import Any
+
+from world import context, path
+import ports
+from wire import WAIT_S, check, until
+
+BASE = "dc=example,dc=org"
+
+
+def launch(words: list[str], port: int) -> subprocess.Popen[bytes]:
+    with open(path(f"{port}.log"), "wb") as log:
+        process = subprocess.Popen(words, stdout=log, stderr=log)
+    atexit.register(process.kill)
+
+    def listens() -> bool:
+        with open(path(f"{port}.log"), encoding="utf-8") as f, socket.socket() as s:
+            check(process.poll() is None, f"{words[0]} has ended: {f.read()}")
+            return s.connect_ex(("127.0.0.1", port)) == 0
+
+    until(listens, f"{words[0]} listens")
+    return process
+
+
+class Browser:
+    """It has one set of cookies, because all sites are on one host."""
+
+    def __init__(self) -> None:
+        self.cookies: dict[str, str] = {}
+
+    def open(self, url: str, body: str | None = None, headers: dict[str, str] | None = None) -> tuple[int, str, str]:
+        """Returns the status, where it redirects to, and the body."""
+        parts = urllib.parse.urlsplit(url)
+        check(parts.hostname == "127.0.0.1", f"the browser is sent to {url}")
+        c = http.client.HTTPSConnection("127.0.0.1", parts.port, timeout=WAIT_S, context=context())
+        c.request("GET" if body is None else "POST", f"{parts.path}?{parts.query}".rstrip("?"), body,
+                  {"Cookie": "; ".join(map("=".join, self.cookies.items())), "Content-Type": "application/x-www-form-urlencoded", **(headers or {})})
+        response = c.getresponse()
+        for line in response.headers.get_all("Set-Cookie", []):
+            name, _, value = line.split(";")[0].partition("=")
+            self.cookies[name] = value
+        result = response.status, urllib.parse.urljoin(url, response.headers.get("Location", "")), response.read().decode()
+        c.close()
+        return result
+
+    def sign_in(self, url: str, user: str) -> str:
+        """Follows redirects and fills in forms, until the issuer sends it back. Returns that address."""
+        form = None
+        while "/session/callback" not in url.split("?")[0]:
+            status, url, page = self.open(url, form)
+            check(status in (200, 303), f"{url}: {status} {page[:300]}")
+            prompt = re.search(r'name="prompt" value="(\w+)"', page)
+            form = f"prompt={prompt[1]}&login={user}&password=any" if prompt else None
+        return url
+
+
+class Issuer:
+    def __init__(self, redirect: str) -> None:
+        port = ports.reserve()
+        self.url = f"https://127.0.0.1:{port}"
+        self.process = launch(["node", os.path.join(os.path.dirname(__file__), "issuer.mjs"), path(""), str(port), redirect], port)
+
+    def token(self, key: str = "rsa-main", header: dict[str, Any] | None = None, **claims: Any) -> str:
+        """A valid token of the writer `shop`, unless the arguments say otherwise. None removes a claim."""
+        now = int(time.time())
+        claims = {"iss": self.url, "aud": "kvs", "sub": "shop", "groups": ["others", "writers"], "iat": now - 3600, "exp": now + 3600, **claims}
+        body = {"key": key, "header": {"alg": "RS256" if key.startswith("rsa") else "ES256", "kid": key, **(header or {})},
+                "claims": {name: value for name, value in claims.items() if value is not None}}
+        return Browser().open(f"{self.url}/forge", json.dumps(body))[2]
+
+    def pod_token(self, key: str, **claims: Any) -> str:
+        return self.token(key, iss=f"{self.url}/cluster", aud=["kvs"], sub="system:serviceaccount:shop:web", groups=None, padding="x" * 2000, **claims)
+
+    def publish(self, *keys: str) -> None:
+        Browser().open(f"{self.url}/cluster/keys", json.dumps(keys))
+
+
+class Directory:
+    """Ann and Bob are in the group `shop (eu)`, and Eve is in none. Each password is the name with "-secret"."""
+
+    def __init__(self) -> None:
+        self.port, self.plain_port = ports.reserve(), ports.reserve()
+        os.mkdir(path("directory"))
+        settings = [*(f"include /etc/ldap/schema/{name}.schema" for name in ("core", "cosine")), "modulepath /usr/lib/ldap", "moduleload back_mdb",
+                    "allow bind_anon_dn", f"TLSCertificateFile {path('server.pem')}", f"TLSCertificateKeyFile {path('server.key')}", "security tls=1",
+                    "database mdb", f"suffix {BASE}", f"rootdn cn=kvs,{BASE}", "rootpw kvs-secret", f"directory {path('directory')}", "dbnosync"]
+        self.process = launch(["slapd", "-d", "0", "-f", path("slapd.conf", "\n".join(settings) + "\n"),
+                               "-h", f"ldap://127.0.0.1:{self.plain_port} ldaps://127.0.0.1:{self.port}"], self.port)
+        self.change("-a", f"dn: {BASE}\nobjectClass: domain\n",
+                    *(f"dn: uid={name},{BASE}\nobjectClass: account\nobjectClass: simpleSecurityObject\nuserPassword: {name}-secret\n" for name in ("ann", "bob", "eve")),
+                    f"dn: cn=shop (eu),{BASE}\nobjectClass: groupOfNames\nmember: uid=ann,{BASE}\nmember: uid=bob,{BASE}\n")
+
+    def change(self, option: str, *entries: str) -> None:
+        run = subprocess.run(["ldapmodify", option, "-x", "-H", f"ldaps://127.0.0.1:{self.port}", "-D", f"cn=kvs,{BASE}", "-w", "kvs-secret"],
+                             input="\n".join(entries), env={**os.environ, "LDAPTLS_CACERT": path("ca.pem")}, capture_output=True, text=True, check=False)
+        check(run.returncode == 0, f"ldapmodify: {run.stderr}")
