@@ -3,7 +3,8 @@
  * Access control: access.c decides, conf.c reads the configuration, tokens.c has the tokens of the
  * cluster, rate.c their limits, verbs.c writes the files (`kvsd token`, `kvsd user`), audit.c logs
  * who changed what, plugins.c knows the plugins of the kind `access`, trail.c reports to
- * them, identity.c asks them who is calling, grants.c says what those may do, and pass.c signs it. */
+ * them, identity.c asks them who is calling, grants.c says what those may do, and pass.c signs
+ * it. */
 #ifndef KVS_CORE_ACCESS_H
 #define KVS_CORE_ACCESS_H
 
@@ -124,6 +125,10 @@ void kvs__access_key(struct kvs_slice secret, const char *purpose,
 int kvs__access_cluster_key(void *unused, const char *purpose, uint32_t index, uint8_t *ret_key);
 /* The access that a method requires with the current settings (enum kvs_access). */
 uint32_t kvs__access_needs(const struct kvs_method *method);
+
+/* sites.c. Whether a browser has sent this request for a page of another site. Such a page could
+ * otherwise use the browser to reach a server that only accepts connections from this machine. */
+int kvs__is_of_other_site(const struct kvs__access *a, struct kvs_request *req);
 
 /* Declared here only for tests. */
 struct kvs__token *kvs__access_token(const struct kvs__access *a, struct kvs_slice token,

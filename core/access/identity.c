@@ -2,8 +2,8 @@
  *
  * Asks the plugins who is calling, and remembers what they accept; see access.h.
  *
- * Each loop has a cache of its own, so there is no lock. An entry is found by the hash of its proof,
- * and ends with its expiry, with the settings, or with the generation of its plugin. */
+ * Each loop has a cache of its own, so there is no lock. An entry is found by the hash of its
+ * proof, and ends with its expiry, with the settings, or with the generation of its plugin. */
 #include <sodium.h>
 #include <stdio.h>
 

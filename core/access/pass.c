@@ -63,7 +63,8 @@ static struct kvs_slice pass_end(const struct kvs__access *a, struct kvs_arena *
         return kvs_slice("", 0);
     }
     memcpy(text, KVS__PASS_PREFIX, prefix + 1);
-    (void)sodium_bin2base64(text + prefix, size, (const unsigned char *)bytes.ptr, bytes.len, BASE64);
+    (void)sodium_bin2base64(text + prefix, size, (const unsigned char *)bytes.ptr, bytes.len,
+                            BASE64);
     return kvs_slice_str(text);
 }
 
@@ -143,8 +144,8 @@ int kvs__pass_read(const struct kvs__access *a, struct kvs_slice token, struct k
     }
     bytes = kvs_arena_alloc(arena, token.len);
     if (bytes == NULL ||
-        sodium_base642bin(bytes, token.len, token.ptr + prefix, token.len - prefix, NULL, &len, NULL,
-                          BASE64) != 0 ||
+        sodium_base642bin(bytes, token.len, token.ptr + prefix, token.len - prefix, NULL, &len,
+                          NULL, BASE64) != 0 ||
         len <= HEAD_SIZE + MAC_SIZE || !is_signed(a, bytes, len - MAC_SIZE)) {
         return kvs_err(err, KVS_EACCES, "this cluster has not signed this pass: sign in again");
     }

@@ -4,8 +4,8 @@
  * server, and the reverse; see `partner` in kvs/service.h.
  *
  * The request is sent on as the client would send it, with the client's token or a pass. It is
- * not a peer call, so the other server may still forward it to a leader. A call holds its whole body and
- * response in memory, so streams are redirected instead. */
+ * not a peer call, so the other server may still forward it to a leader. A call holds its whole
+ * body and response in memory, so streams are redirected instead. */
 #include <strings.h>
 
 #include "api/requests.h"

@@ -5,8 +5,8 @@
  *   loaded -> checked -> inited -> started -> stopped -> finished        (any state can fail)
  *
  * Plugins start by kind, so that dependencies run first, and within a kind in configured order:
- * access, compression, index, persistence, consensus, procedure, service, transport. They stop in reverse
- * order. */
+ * access, compression, index, persistence, consensus, procedure, service, transport. They stop in
+ * reverse order. */
 #include <stdlib.h>
 
 #include "host/host_private.h"

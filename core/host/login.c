@@ -2,8 +2,9 @@
  *
  * Signing in, and who a caller is: /v1/login and /v1/whoami.
  *
- * Plugins check passwords and codes on a few queues. A sign-in that takes too long gets its response
- * without them, so it has its own copy of everything, and is freed when its work has ended. */
+ * Plugins check passwords and codes on a few queues. A sign-in that takes too long gets its
+ * response without them, so it has its own copy of everything, and is freed when its work has
+ * ended. */
 #include <inttypes.h>
 #include <sodium.h>
 
@@ -123,8 +124,8 @@ static int guards_ask(struct login *l)
         .sign_in = &sign_in};
     int rc = KVS_ENOTFOUND;
 
-    for (uint32_t at = 0;
-         rc == KVS_ENOTFOUND && (l->guard = guard_next(&at, proof.kind, l->members[WITH])) != NULL;) {
+    for (uint32_t at = 0; rc == KVS_ENOTFOUND &&
+                          (l->guard = guard_next(&at, proof.kind, l->members[WITH])) != NULL;) {
         kvs_buf_fini(&l->identity.groups);
         kvs__identity_init(&l->identity);
         rc = l->guard->ops.login(l->guard->self, &proof, &l->identity, &l->err);
@@ -137,7 +138,8 @@ static int guards_ask(struct login *l)
 static void login_run(struct kvs_work *work)
 {
     struct login *l = KVS_CONTAINER_OF(work, struct login, work);
-    struct kvs_slice visitor = kvs_slice_str(l->members[kind_of(l) == KVS_PROOF_CODE ? CODE : NAME]);
+    struct kvs_slice visitor =
+        kvs_slice_str(l->members[kind_of(l) == KVS_PROOF_CODE ? CODE : NAME]);
 
     if (kvs__mono_ns() >= l->until_ns) {
         l->rc = kvs_err(&l->err, KVS_EBUSY, "earlier sign-ins have taken too long");
@@ -258,9 +260,11 @@ static int members_read(struct login *l, struct kvs_request *req)
 /* Returns NULL if all are full. */
 static struct lane *lane_take(void)
 {
-    struct lane *best = lanes;
+    struct lane *best = &lanes[0];
 
-    for (struct lane *one = lanes; one < lanes + QUEUE_COUNT; one++) {
+    for (uint32_t i = 1; i < QUEUE_COUNT; i++) {
+        struct lane *one = &lanes[i];
+
         best = __atomic_load_n(&one->waiting, __ATOMIC_RELAXED) <
                        __atomic_load_n(&best->waiting, __ATOMIC_RELAXED)
                    ? one
@@ -282,6 +286,7 @@ static void refuse_way(struct kvs_request *req)
 static void handle_login(void *self, struct kvs_request *req)
 {
     struct login *l = kvs__mem_xcalloc(&TAG, sizeof *l);
+    struct lane *lane;
 
     (void)self;
     kvs_arena_init(&l->arena, kvs__mem_host(), NULL, 0);
@@ -292,15 +297,16 @@ static void handle_login(void *self, struct kvs_request *req)
                    "`redirect_uri`, `verifier` and `nonce`; none may be empty");
     } else if (guard_next(&(uint32_t){0}, kind_of(l), l->members[WITH]) == NULL) {
         refuse_way(req);
-    } else if ((l->lane = lane_take()) == NULL) {
+    } else if ((lane = lane_take()) == NULL) {
         kvs_postpone(req, 503, "busy", 1000, "too many sign-ins are waiting: try again");
     } else {
         l->req = req;
+        l->lane = lane;
         l->peer = req->peer == NULL ? NULL : kvs_arena_xstrdup(&l->arena, kvs_slice_str(req->peer));
         l->until_ns = kvs__mono_ns() + LOGIN_MS * 1000000ULL;
         l->timer = kvs__timer_start(LOGIN_MS, 0, on_late, l);
         l->work = (struct kvs_work){.reply_loop = req->loop, .run = login_run, .done = login_done};
-        kvs__queue_submit(l->lane->queue, &l->work);
+        kvs__queue_submit(lane->queue, &l->work);
         return;
     }
     login_free(l);

@@ -32,6 +32,7 @@ struct store *store_new(void)
 
     if (s == NULL || kvs_client_new(KVS_CLIENT_CONF(.endpoints = getenv("KVS_ENDPOINTS"),
                                                     .token = getenv("KVS_TOKEN"),
+                                                    .token_file = getenv("KVS_TOKEN_FILE"),
                                                     .ca_file = getenv("KVS_CA_FILE")),
                                     &s->client, &err) != 0) {
         (void)fprintf(stderr, "shop: %s\n", s == NULL ? "out of memory" : err.msg);

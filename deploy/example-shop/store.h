@@ -27,8 +27,8 @@
 
 struct store;
 
-/* Connects to the servers in KVS_ENDPOINTS, with the token in KVS_TOKEN and the CA certificates in
- * the file KVS_CA_FILE. After an error, prints a message and returns NULL. */
+/* Connects to the servers in KVS_ENDPOINTS, with the token in KVS_TOKEN or KVS_TOKEN_FILE and the
+ * CA certificates in the file KVS_CA_FILE. After an error, prints a message and returns NULL. */
 struct store *store_new(void);
 void store_free(struct store *s);
 

@@ -50,6 +50,8 @@ chart_render() { # DIR: creates kvs.yaml and tls.yaml
     chart_certificate >>"$1/tls.yaml"
     helm template other $CHART --set "$CHART_ALL" --set-json 'networkPolicy.clients=[]' >"$1/all.yaml"
     helm template kvs $CHART --set metadata.replicas=0,tls.secret=tls >"$1/combined.yaml"
+    helm template kvs $CHART --set "$CHART_ALL,access.secret=identity,access.serviceAccountIssuer=https://issuer.example.org" \
+        --set-json 'access.plugins={"audit": {}, "certificate": {}},access.grants=["viewer * certificate user cn:*"]' >"$1/access.yaml"
     # After `helm upgrade --reuse-values` from the released chart, newer values are missing.
     helm template kvs $CHART --set-json shop=null,redis=null >"$1/reused.yaml"
 }

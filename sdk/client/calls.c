@@ -84,9 +84,6 @@ struct call *call_new_inner(struct kvs_client *c, uint64_t timeout_ms, kvs_done_
     call->retry.deadline_ms = wire_now_ms() + timeout_ms;
     call->try_timeout_ms =
         timeout_ms == c->conf.timeout_ms ? c->conf.try_timeout_ms : timeout_ms / 3 + 1;
-    if (c->token != NULL) {
-        call_header(call, "Authorization", c->token);
-    }
     return call;
 }
 
@@ -135,6 +132,9 @@ void call_headers_of_try(struct call *call)
 
     item_over_http(call);
     call->sent_headers = call->headers;
+    if (call->client->token != NULL) {
+        call->sent_headers = header(call, call->sent_headers, "Authorization", call->client->token);
+    }
     if ((call->flags & CALL_KEYED) != 0) {
         call->sent_headers =
             header(call, call->sent_headers, "Idempotency-Key", call->record->r.idempotency_key);

@@ -68,22 +68,80 @@ static int read_file_name(char **to, const char *path, struct kvs_error *err)
     return *to == NULL ? kvs_err(err, KVS_ENOMEM, "out of memory") : 0;
 }
 
-static int read_token(struct kvs_client *c, const char *token, struct kvs_error *err)
-{
-    size_t size = token == NULL ? 0 : strlen(token) + sizeof "Bearer ";
+/* ---- the token; see "Tokens" in protocol.md -------------------------------------------------- */
 
-    if (token == NULL) {
-        return 0;
+#define TOKEN_FILE_MAX (64u << 10)
+#define FRESH_NS       1000000000u
+#define BEARER         "Bearer "
+
+static void token_free(char *token)
+{
+    if (token != NULL) {
+        explicit_bzero(token, strlen(token));
     }
+    free(token);
+}
+
+static int token_set(struct kvs_client *c, const char *token, struct kvs_error *err)
+{
+    size_t size = strlen(token) + sizeof BEARER;
+    char *header;
+
     if (*token == '\0' || !header_ok(token)) {
         return kvs_err(err, KVS_EINVAL, "the token must be one line and not empty");
     }
-    c->token = malloc(size);
-    if (c->token == NULL) {
+    if (c->token != NULL && strcmp(c->token + strlen(BEARER), token) == 0) {
+        return 0;
+    }
+    header = malloc(size);
+    if (header == NULL) {
         return kvs_err(err, KVS_ENOMEM, "out of memory");
     }
-    (void)snprintf(c->token, size, "Bearer %s", token);
+    (void)snprintf(header, size, BEARER "%s", token);
+    token_free(c->token);
+    c->token = header;
+    mux_renew(c);
     return 0;
+}
+
+static int token_read(struct kvs_client *c, struct kvs_error *err)
+{
+    struct kvs_buf text;
+    int rc;
+
+    kvs_buf_init(&text, &client_heap, &client_memory);
+    rc = kvs_text_read(&text, c->token_file, TOKEN_FILE_MAX, err);
+    if (rc == 0) {
+        text.ptr[strcspn(text.ptr, " \t\r\n")] = '\0';
+        rc = token_set(c, text.ptr, err) == 0 ? 0 : kvs_err_wrap(err, "'%s'", c->token_file);
+        explicit_bzero(text.ptr, text.len);
+    }
+    kvs_buf_fini(&text);
+    return rc;
+}
+
+static int token_init(struct kvs_client *c, struct kvs_error *err)
+{
+    if (c->conf.token_file == NULL) {
+        return c->conf.token == NULL ? 0 : token_set(c, c->conf.token, err);
+    }
+    c->token_file = strdup(c->conf.token_file);
+    c->token_read_ns = wire_now_ns();
+    return c->token_file == NULL ? kvs_err(err, KVS_ENOMEM, "out of memory") : token_read(c, err);
+}
+
+void token_refresh(struct kvs_client *c, uint64_t now_ns)
+{
+    if (c->token_file != NULL && now_ns - c->token_read_ns >= FRESH_NS) {
+        c->token_read_ns = now_ns;
+        (void)token_read(c, &(struct kvs_error){0}); /* the former token may still work */
+    }
+}
+
+static void token_fini(struct kvs_client *c)
+{
+    token_free(c->token);
+    free(c->token_file);
 }
 
 /* ---- life cycle ------------------------------------------------------------------------------ */
@@ -123,7 +181,7 @@ int kvs_client_new(const struct kvs_client_conf *conf, struct kvs_client **ret_c
     budget_init(&c->budget, c->conf.retries_per_second, wire_now_ms());
     rc = client_seed(c, err);
     rc = rc != 0 ? rc : read_endpoints(c, conf->endpoints, err);
-    rc = rc != 0 ? rc : read_token(c, conf->token, err);
+    rc = rc != 0 ? rc : token_init(c, err);
     rc = rc != 0 ? rc : read_file_name(&c->ca_file, conf->ca_file, err);
     rc = rc != 0 ? rc : read_file_name(&c->cert_file, conf->cert_file, err);
     rc = rc != 0 ? rc : read_file_name(&c->key_file, conf->key_file, err);
@@ -146,10 +204,7 @@ void kvs_client_free(struct kvs_client *c)
     calls_cancel(c);
     wire_close(c);
     map_fini(&c->map);
-    if (c->token != NULL) {
-        explicit_bzero(c->token, strlen(c->token));
-    }
-    free(c->token);
+    token_fini(c);
     free(c->ca_file);
     free(c->cert_file);
     free(c->key_file);

@@ -343,6 +343,7 @@ struct link;
 int mux_takes(const struct call *call);
 int mux_send(struct call *call); /* if it returns nonzero, send the request in another way */
 void mux_leave(struct call *call);
+void mux_renew(struct kvs_client *c); /* a link keeps its token, so further calls need new links */
 void mux_event(struct link *l);
 /* Sends the pending data of all calls. */
 void mux_flush(struct kvs_client *c);
@@ -435,7 +436,8 @@ void wire_wake(struct kvs_client *c, uint64_t at_ns);
 
 struct kvs_client {
     struct kvs_client_conf conf; /* with the defaults filled in */
-    char *token, *ca_file, *cert_file, *key_file;
+    uint64_t token_read_ns;
+    char *token, *token_file, *ca_file, *cert_file, *key_file;
     struct map map;
     struct budget budget;
     struct wire wire;
@@ -469,6 +471,7 @@ struct kvs_client {
 
 /* Gives the client random numbers and idempotency keys of its own. */
 int client_seed(struct kvs_client *c, struct kvs_error *err);
+void token_refresh(struct kvs_client *c, uint64_t now_ns); /* before each attempt */
 /* The timeout of a call that has asked for this one; 0 is the default. */
 uint64_t client_timeout_ms(const struct kvs_client *c, uint64_t timeout_ms);
 uint32_t client_dice(struct kvs_client *c);

@@ -429,7 +429,7 @@ void mux_flush_early(struct kvs_client *c)
 #define NV(name, value, len)                                                                       \
     {                                                                                              \
         (uint8_t *)(uintptr_t)(name), (uint8_t *)(uintptr_t)(value), sizeof(name) - 1, (len),      \
-            NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE                           \
+            NGHTTP2_NV_FLAG_NO_COPY_NAME                                                           \
     }
 
 /* Sends a request. Returns the id of its stream, or a negative number. */
@@ -622,6 +622,16 @@ int mux_send(struct call *call)
     }
     wire_watch(call);
     return 0;
+}
+
+void mux_renew(struct kvs_client *c)
+{
+    for (struct link *l = c->wire.links; l != NULL; l = l->next) {
+        if (!l->ended && !l->leaving) {
+            link_leave(l);
+            l->server->link_after_ms = 0;
+        }
+    }
 }
 
 void mux_leave(struct call *call)

@@ -316,6 +316,7 @@ int wire_send(struct call *call, uint64_t timeout_ms)
     call->headed = call->sent = call->timed_out = 0;
     call->began_ns = wire_now_ns();
     call->try_due_ns = call->began_ns + timeout_ms * CLIENT_NS_PER_MS;
+    token_refresh(call->client, call->began_ns);
     return mux_takes(call) && mux_send(call) == 0 ? 0 : wire_send_alone(call);
 }
 

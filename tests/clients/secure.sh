@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
 #
-# Certificates and tokens: without them, a client must say at once what is missing.
+# Certificates and tokens: without them, a client must say at once what is missing. It follows a token file.
 #
 #   secure.sh SOURCE_DIR BUILD_DIR
 set -euo pipefail
@@ -22,18 +22,20 @@ server_start --set "node.access.tokens_file=$work/tokens" \
     --set "plugins.transport.rest.tls.certificate=$work/pki/server.pem" \
     --set "plugins.transport.rest.tls.key=$work/pki/server.key"
 
-# NAME COMMAND..: runs the command with URL, CA file and token, then without the token, then without the CA file.
+# NAME COMMAND..: runs the command with URL, CA file and token, then without the token, then without the CA file. Then it
+# begins with a file that has a wrong token, writes the right one there, and tries until that works.
 says_what_is_missing() {
     local name=$1
     shift
-    "$@" "$url" "$work/pki/ca.pem" "$token" >"$work/said" 2>&1 || fail "$name: $(cat "$work/said")"
-    diff - "$work/said" <<<$'hello\nunauthenticated\nno_answer' >&2 || fail "$name"
+    echo kvs_wrong >"$work/token"
+    "$@" "$url" "$work/pki/ca.pem" "$token" "$work/token" >"$work/said" 2>&1 || fail "$name: $(cat "$work/said")"
+    diff - "$work/said" <<<$'hello\nunauthenticated\nno_answer\nfollowed' >&2 || fail "$name"
     echo "clients_secure: $name passed"
 }
 
 cat >"$work/secure.py" <<'PYTHON'
-import sys, kvs
-url, ca, token = sys.argv[1:]
+import pathlib, sys, time, kvs
+url, ca, token, file = sys.argv[1:]
 client = kvs.connect(url, ca_file=ca, token=token)
 client.create_table("secure", if_absent=True)
 client.table("secure").put("k", "hello")
@@ -43,14 +45,23 @@ for options in ({"ca_file": ca}, {"token": token}):
         kvs.connect(url, **options).tables()
     except kvs.AccessDenied as e:
         print(e.code)
+client = kvs.connect(url, ca_file=ca, token_file=file)
+pathlib.Path(file).write_text(token + "\n")
+while True:
+    try:
+        client.tables()
+        break
+    except kvs.AccessDenied:
+        time.sleep(0.5)
+print("followed")
 PYTHON
 says_what_is_missing python python3 "$work/secure.py"
 
 if adapter_of javascript; then
     cat >"$work/secure.mjs" <<JS
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { AccessDenied, connect } from '$source_dir/sdk/javascript/dist/index.js';
-const [url, file, token] = process.argv.slice(2);
+const [url, file, token, tokenFile] = process.argv.slice(2);
 const tls = { ca: readFileSync(file) };
 const client = connect(url, { tls, token });
 await client.createTable('secure', { ifAbsent: true });
@@ -59,6 +70,10 @@ console.log((await client.table('secure').get('k')).value);
 for (const options of [{ tls }, { token }]) {
   await connect(url, options).tables().catch((e) => console.log(e instanceof AccessDenied ? e.code : e));
 }
+const follower = connect(url, { tls, tokenFile });
+writeFileSync(tokenFile, token);
+while (!(await follower.tables().catch(() => null))) await new Promise((go) => setTimeout(go, 500));
+console.log('followed');
 JS
     says_what_is_missing javascript node "$work/secure.mjs"
 fi
@@ -72,7 +87,7 @@ import java.util.Map;
 import kvs.client.*;
 
 class Secure {
-    public static void main(String[] args) {
+    public static void main(String[] args) throws Exception {
         Client client = Client.connect(args[0], caFile(args[1]), token(args[2]), timeout(Duration.ofMinutes(1)));
         client.createTable("secure", Map.of());
         client.table("secure").put("k", "hello");
@@ -85,6 +100,17 @@ class Secure {
                 System.out.println(e.code);
             }
         }
+        client = Client.connect(args[0], caFile(args[1]), tokenFile(args[3]), timeout(Duration.ofMinutes(1)));
+        java.nio.file.Files.writeString(java.nio.file.Path.of(args[3]), args[2] + "\n");
+        while (true) {
+            try {
+                client.tables();
+                break;
+            } catch (KvsException e) {
+                Thread.sleep(500);
+            }
+        }
+        System.out.println("followed");
     }
 }
 JAVA

@@ -11,7 +11,7 @@
 
 #define KEYS                                                                                       \
     "[{\"kty\":\"EC\",\"crv\":\"P-256\",\"kid\":\"a\","                                            \
-    "\"x\":\"cRpZYSSX__sc3-POFqNTMN_GbECk0U0hzegvo5XqBOI\","                                     \
+    "\"x\":\"cRpZYSSX__sc3-POFqNTMN_GbECk0U0hzegvo5XqBOI\","                                       \
     "\"y\":\"ig24VtrS71zeKtJlOT0OFHZdC6R99EtVjZ_nNaqcy0Q\"},{\"kty\":\"oct\",\"k\":\"\"},{},7]"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

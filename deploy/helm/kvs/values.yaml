@@ -105,6 +105,19 @@ access:
   # Your own secret with the keys cluster, tokens, admin-token, viewer-token and, with the example shop, shop-token.
   # Needed by tools that render charts without access to the cluster, because these would create new tokens each time.
   existingSecret: ""
+  # Your own identities and an audit trail, as in the manual's page Security: plugins.access and node.access.grants of
+  # all servers. A trail belongs below /var/lib/kvs, or in /dev/stdout.
+  #   plugins: {oidc/company: {issuer: "https://login.example.org", audience: kvs}, audit: {file: /dev/stdout}}
+  #   grants: ["admin * oidc/company group kvs-admins"]
+  plugins: {}
+  grants: []
+  # Name of a secret with the files that these plugins need, mounted at /etc/kvs/identity.
+  secret: ""
+  # Accept the tokens of this cluster's service accounts for the audience kvs, as the plugin oidc/k8s; the example shop
+  # then uses its own. This is their issuer, which `kubectl get --raw /.well-known/openid-configuration` shows.
+  #   serviceAccountIssuer: https://kubernetes.default.svc.cluster.local
+  #   grants: ["writer orders-* oidc/k8s user system:serviceaccount:shop:*"]
+  serviceAccountIssuer: ""
 
 # TLS between servers and for clients. Without it, only the network policy protects the traffic.
 tls:

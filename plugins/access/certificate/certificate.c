@@ -11,7 +11,8 @@
 #define ALT_NAME_MAX 1024u /* so many are looked at */
 
 /* Returns how many URIs it has, and the last in `name`. One that does not fit has the length 0. */
-static uint32_t uris_count(gnutls_x509_crt_t crt, char name[KVS_IDENTITY_NAME_SIZE], size_t *ret_len)
+static uint32_t uris_count(gnutls_x509_crt_t crt, char name[KVS_IDENTITY_NAME_SIZE],
+                           size_t *ret_len)
 {
     uint32_t count = 0;
 

@@ -46,7 +46,8 @@ static const struct kvs_opt OPTS[] = {
     {"group_base", KVS_OPT_STR, 0, NULL, 0, 1000, AT(group_base), NULL,
      "The DN below which groups are searched. Default: base."},
     {"group_filter", KVS_OPT_STR, 0, "(|(member=%s)(uniqueMember=%s))", 1, 1000, AT(group_filter),
-     NULL, "Finds the groups of a user; %s stands for the user's DN. Grants name groups by their DN."},
+     NULL,
+     "Finds the groups of a user; %s stands for the user's DN. Grants name groups by their DN."},
     KVS_OPTS_END,
 };
 
@@ -130,9 +131,10 @@ static int directory_open(const struct directory *d, LDAP **ret_ld, struct kvs_e
         return outage(err, "StartTLS", rc);
     }
     rc = bind_as(*ret_ld, conf->bind_dn, kvs_slice(password, len));
-    return rc == LDAP_SUCCESS       ? 0
-           : rc == LDAP_SERVER_DOWN ? outage(err, "it is down, or its certificate is not trusted", rc)
-                                    : outage(err, "bind_dn", rc);
+    return rc == LDAP_SUCCESS ? 0
+           : rc == LDAP_SERVER_DOWN
+               ? outage(err, "it is down, or its certificate is not trusted", rc)
+               : outage(err, "bind_dn", rc);
 }
 
 /* ---- searches -------------------------------------------------------------------------------- */
@@ -210,8 +212,8 @@ static int groups_find(const struct directory *d, LDAP *ld, const char *dn, stru
     int rc = search(d, ld, conf->group_base[0] != '\0' ? conf->group_base : conf->base,
                     conf->group_filter, dn, LDAP_NO_ATTRS, GROUP_COUNT_MAX, &found);
 
-    for (LDAPMessage *entry = rc == LDAP_SUCCESS ? ldap_first_entry(ld, found) : NULL; entry != NULL;
-         entry = ldap_next_entry(ld, entry)) {
+    for (LDAPMessage *entry = rc == LDAP_SUCCESS ? ldap_first_entry(ld, found) : NULL;
+         entry != NULL; entry = ldap_next_entry(ld, entry)) {
         char *group = ldap_get_dn(ld, entry);
 
         id->groups.failed |= group == NULL;
@@ -222,7 +224,8 @@ static int groups_find(const struct directory *d, LDAP *ld, const char *dn, stru
     return rc == LDAP_SUCCESS ? 0 : outage(err, "the search for groups", rc);
 }
 
-static int password_check(LDAP *ld, const char *dn, struct kvs_slice password, struct kvs_error *err)
+static int password_check(LDAP *ld, const char *dn, struct kvs_slice password,
+                          struct kvs_error *err)
 {
     int rc = bind_as(ld, dn, password);
 
@@ -282,8 +285,9 @@ static int directory_check(const void *conf, struct kvs_error *err)
         return kvs_err(err, KVS_EINVAL, "group_filter: must contain %%s, which stands for the DN");
     }
     if (c->bind_password_file[0] != (c->bind_dn[0] != '\0' ? '/' : '\0')) {
-        return kvs_err(err, KVS_EINVAL,
-                       "bind_password_file: must be an absolute path, and set together with bind_dn");
+        return kvs_err(
+            err, KVS_EINVAL,
+            "bind_password_file: must be an absolute path, and set together with bind_dn");
     }
     return 0;
 }

@@ -219,7 +219,8 @@ void issuer_load(struct oidc *o)
     json_t *facts;
 
     kvs_buf_init(&text, o->host, &oidc_memory);
-    facts = text_read(o, o->file, &text, NULL) != 0 ? NULL : json_loadb(text.ptr, text.len, 0, NULL);
+    facts =
+        text_read(o, o->file, &text, NULL) != 0 ? NULL : json_loadb(text.ptr, text.len, 0, NULL);
     if (strcmp(text_of(facts, "issuer"), o->conf->issuer) == 0) {
         o->facts = json_incref(facts);
     }
@@ -236,6 +237,14 @@ json_t *issuer_facts(struct oidc *o, uint64_t *ret_facts_ms)
     *ret_facts_ms = o->facts_ms;
     (void)pthread_mutex_unlock(&o->lock);
     return facts;
+}
+
+/* jansson's counts do not order the reads of one thread before the free of another. */
+void issuer_release(struct oidc *o, json_t *take_facts)
+{
+    (void)pthread_mutex_lock(&o->lock);
+    json_decref(take_facts);
+    (void)pthread_mutex_unlock(&o->lock);
 }
 
 static void on_fetch(struct kvs_work *work)
@@ -265,8 +274,8 @@ static void on_fetch(struct kvs_work *work)
     } else if (!__atomic_load_n(&o->is_stopping, __ATOMIC_RELAXED)) {
         KVS_LOG(o->host, KVS_LOG_WARN, "fetch_failed", "error='%s' effect='retrying'", err.msg);
     }
-    json_decref(facts);
-    json_decref(former);
+    issuer_release(o, facts);
+    issuer_release(o, former);
 }
 
 static void on_fetched(struct kvs_work *work)
@@ -294,7 +303,8 @@ void issuer_poll(struct oidc *o, int is_wanted)
     }
     (void)pthread_mutex_unlock(&o->lock);
     if (is_due) {
-        o->work = (struct kvs_work){.reply_loop = KVS_LOOP_NONE, .run = on_fetch, .done = on_fetched};
+        o->work =
+            (struct kvs_work){.reply_loop = KVS_LOOP_NONE, .run = on_fetch, .done = on_fetched};
         o->host->queue_submit(o->host->ctx, o->queue, &o->work);
     }
 }

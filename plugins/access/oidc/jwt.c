@@ -130,7 +130,8 @@ static const char *claims_flaw(const struct jwt *jwt, const struct jwt_rules *ru
     if (jwt_time_ms(jwt, "exp") <= rules->now_ms) {
         return "the token has expired, or has no `exp`: get a new one";
     }
-    if (nbf != NULL && (!json_is_number(nbf) || jwt_time_ms(jwt, "nbf") > rules->now_ms + EARLY_MS)) {
+    if (nbf != NULL &&
+        (!json_is_number(nbf) || jwt_time_ms(jwt, "nbf") > rules->now_ms + EARLY_MS)) {
         return "the token is not valid yet";
     }
     if (rules->nonce != NULL && (strcmp(text_of(jwt->claims, "nonce"), rules->nonce) != 0 ||
@@ -160,7 +161,8 @@ int jwt_judge(const struct jwt *jwt, const struct jwt_rules *rules, struct kvs_i
     if (flaw != NULL) {
         return kvs_err(err, KVS_EACCES, "%s", flaw);
     }
-    if (kvs_identity_set_name(ret, kvs_slice_str(text_of(jwt->claims, rules->user_claim)), err) != 0) {
+    if (kvs_identity_set_name(ret, kvs_slice_str(text_of(jwt->claims, rules->user_claim)), err) !=
+        0) {
         return kvs_err_wrap(err, "the claim `%s`", rules->user_claim);
     }
     for (size_t i = 0; (group = nth_text(groups, i)).ptr != NULL; i++) {

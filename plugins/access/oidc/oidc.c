@@ -55,8 +55,8 @@ static int may_be_newer(const struct jwt *jwt, uint64_t facts_ms, uint64_t now_m
 static int token_check(struct oidc *o, struct kvs_slice token, const char *audience,
                        const char *nonce, struct kvs_identity *ret, struct kvs_error *err)
 {
-    const struct jwt_rules rules = {o->conf->issuer, audience, o->conf->user_claim,
-                                    o->conf->groups_claim, nonce, o->host->now_ms(o->host->ctx)};
+    const struct jwt_rules rules = {o->conf->issuer,       audience, o->conf->user_claim,
+                                    o->conf->groups_claim, nonce,    o->host->now_ms(o->host->ctx)};
     uint64_t facts_ms;
     struct jwt jwt;
     int rc = jwt_read(token, &jwt);
@@ -66,7 +66,7 @@ static int token_check(struct oidc *o, struct kvs_slice token, const char *audie
         json_t *facts = issuer_facts(o, &facts_ms);
 
         rc = jwt_check_signature(&jwt, json_object_get(facts, "keys"), err);
-        json_decref(facts);
+        issuer_release(o, facts);
         if (rc == KVS_ENOTFOUND) {
             issuer_poll(o, 1);
             rc = may_be_newer(&jwt, facts_ms, rules.now_ms)
@@ -119,7 +119,7 @@ static int endpoint_put(struct oidc *o, const char *name, struct kvs_buf *b, str
                  : kvs_err(err, KVS_EBUSY, "the issuer has not named an https URL as its %s", name);
 
     kvs_buf_append_str(b, rc == 0 ? text_of(facts, name) : "");
-    json_decref(facts);
+    issuer_release(o, facts);
     return rc;
 }
 
@@ -191,7 +191,8 @@ static int oidc_check(const void *conf, struct kvs_error *err)
     }
     if (c->client_secret_file[0] != '\0' &&
         (c->client_id[0] == '\0' || c->client_secret_file[0] != '/')) {
-        return kvs_err(err, KVS_EINVAL, "client_secret_file: needs an absolute path, and client_id");
+        return kvs_err(err, KVS_EINVAL,
+                       "client_secret_file: needs an absolute path, and client_id");
     }
     return 0;
 }
@@ -217,10 +218,11 @@ static uint32_t text_hash(uint32_t hash, const char *text)
 static int oidc_init(const struct kvs_host *host, const void *conf, void **ret_self,
                      struct kvs_error *err)
 {
-    static const struct kvs_metric FETCHED = KVS_METRIC(
-        "kvs_oidc_keys_fetched_seconds", GAUGE, "seconds",
-        "Unix time at which the keys of an issuer were last fetched.",
-        "While it does not advance, new keys are unknown and withdrawn ones stay valid: see the log.");
+    static const struct kvs_metric FETCHED =
+        KVS_METRIC("kvs_oidc_keys_fetched_seconds", GAUGE, "seconds",
+                   "Unix time at which the keys of an issuer were last fetched.",
+                   "While it does not advance, new keys are unknown and withdrawn ones stay valid: "
+                   "see the log.");
     const struct oidc_conf *c = conf;
     char labels[1100];
     struct oidc *o;

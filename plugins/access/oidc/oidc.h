@@ -84,7 +84,9 @@ int is_https(const char *url);
 void issuer_load(struct oidc *o); /* from the disk, if it is there */
 /* Returns a reference to the facts, or NULL. */
 json_t *issuer_facts(struct oidc *o, uint64_t *ret_facts_ms);
-/* Starts a fetch if one is due. `is_wanted`: it is due after FETCH_PAUSE_MS, not after `refresh`. */
+void issuer_release(struct oidc *o, json_t *take_facts);
+/* Starts a fetch if one is due. `is_wanted`: it is due after FETCH_PAUSE_MS, not after
+ * `refresh`. */
 void issuer_poll(struct oidc *o, int is_wanted);
 /* Sends a form to the issuer as this client, and returns the JSON of a response with status 200.
  * Returns KVS_EACCES for status 400, or else KVS_EBUSY. Blocks. */

@@ -146,7 +146,8 @@ void session_check_all(struct dashboard *d);
  * has its refusal, which stays unless the cluster has a plugin for passwords. */
 void guest_login(struct dashboard *d, struct kvs_request *req, const char *name,
                  const char *password);
-/* Serves GET of /session/ways, /session/start and /session/callback. Returns 0 for anything else. */
+/* Serves GET of /session/ways, /session/start and /session/callback. Returns 0 for anything
+ * else. */
 int guests_serve(struct dashboard *d, struct kvs_request *req);
 
 /* ---- users.c --------------------------------------------------------------------------------- */

@@ -3,8 +3,9 @@
  * Users whom an access plugin of the cluster knows; see dashboard.h. POST /v1/login gives them a
  * pass, with which their session acts until it ends. The browser never sees it.
  *
- * A sign-in at an issuer keeps nothing here. Its cookie is "SECRET.PLUGIN", and the state, the nonce
- * and the verifier of PKCE are derived from that. So only the browser that began it can end it. */
+ * A sign-in at an issuer keeps nothing here. Its cookie is "SECRET.PLUGIN", and the state, the
+ * nonce and the verifier of PKCE are derived from that. So only the browser that began it can end
+ * it. */
 #include <jansson.h>
 #include <sodium.h>
 #include <stdio.h>

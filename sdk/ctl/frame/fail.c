@@ -378,6 +378,9 @@ static enum outcome denied(struct ctl *ctl, const struct kvs_result *r, const js
 {
     const char *role = s_of(problem, "role"), *needs = s_of(problem, "needs");
 
+    if (strcmp(ctl->line.command->noun, "login") == 0) {
+        return fail(ctl, DENIED, "not signed in: %s", r->detail);
+    }
     if (*needs == '\0') {
         (void)fail(ctl, DENIED, "not allowed: %s. Use a token:", r->detail);
     } else {

@@ -36,6 +36,7 @@ static const char TOP[] =
     "      plugins                                             loaded plugins\n"
     "      snapshot                                            write a snapshot now\n"
     "      bench                                               measure throughput\n"
+    "      login whoami                                        who you are\n"
     "      contexts                                            named clusters\n"
     "      completion                                          for bash, zsh, fish\n"
     "\n"

@@ -4,10 +4,11 @@
  * it belongs to. */
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #include "frame/ctl.h"
 
-#define TOKEN_MAX 4096u
+#define TOKEN_MAX (64u << 10)
 /* A page may have the longest value, with every byte escaped. */
 #define ANSWER_BYTES_MAX (UINT64_C(7) * KVS_VALUE_SIZE_MAX)
 
@@ -15,6 +16,7 @@ static enum outcome read_token(struct ctl *ctl, const char *path)
 {
     struct kvs_error err;
     struct kvs_buf text;
+    struct stat status;
     enum outcome how = DONE;
 
     kvs_buf_init(&text, &ctl_heap, &ctl_memory);
@@ -26,6 +28,8 @@ static enum outcome read_token(struct ctl *ctl, const char *path)
     } else {
         ctl->token = textf(ctl, "%.*s", (int)strcspn(text.ptr, " \t\r\n"), text.ptr);
     }
+    /* A pipe can be read only once. */
+    ctl->token_file = stat(path, &status) == 0 && S_ISREG(status.st_mode) ? path : NULL;
     kvs_buf_fini(&text);
     return how;
 }
@@ -133,7 +137,8 @@ static int client_new(struct ctl *ctl, int is_observed, struct kvs_client **ret_
                                      option_set(ctl, "rate") ? BENCH_RATE_CLIENTS : 0);
 
     return kvs_client_new(
-        KVS_CLIENT_CONF(.endpoints = ctl->endpoints, .token = ctl->token, .ca_file = ctl->ca_file,
+        KVS_CLIENT_CONF(.endpoints = ctl->endpoints, .token = ctl->token,
+                        .token_file = ctl->token_file, .ca_file = ctl->ca_file,
                         .cert_file = ctl->cert_file, .key_file = ctl->key_file,
                         .timeout_ms =
                             (uint32_t)(ctl->timeout_ms > 86400000u ? 86400000u : ctl->timeout_ms),

@@ -48,33 +48,27 @@ static const char *const OF_OPERATORS[] = {"acl",
 static const char *const REWRITERS[] = {"append", "bitfield", "setbit", "setrange", NULL};
 
 /* The transport answers these commands, so the procedure cannot be asked for their subcommands. */
-static const char *const PARENTS[] = {"client", "cluster", "command", "config", "function",
-                                      "memory", "module",  "object",  "script", NULL};
-static const char *const SUBCOMMANDS[] = {"client|caching",   "client|getname",
-                                          "client|getredir",  "client|kill",
-                                          "client|tracking",  "client|trackinginfo",
-                                          "client|id",        "client|info",
-                                          "client|list",      "client|no-evict",
-                                          "client|reply",     "client|setinfo",
-                                          "client|setname",   "cluster|info",
-                                          "cluster|myid",     "cluster|nodes",
-                                          "cluster|shards",   "cluster|slots",
-                                          "command|count",    "command|docs",
-                                          "command|info",     "command|list",
-                                          "config|get",       "config|set",
-                                          "function|delete",  "function|flush",
-                                          "function|kill",    "function|list",
-                                          "function|load",    "function|stats",
-                                          "memory|usage",     "module|list",
-                                          "object|encoding",  "object|refcount",
-                                          "script|exists",    "script|flush",
-                                          "script|kill",      "script|load",
-                                          "script|show",      "cluster|keyslot",
-                                          "command|getkeys",  "object|idletime",
-                                          "slowlog|get",      "slowlog|len",
-                                          "slowlog|reset",    "client|unblock",
-                                          "config|resetstat", "function|dump",
-                                          "function|restore", NULL};
+static const char *const PARENTS[] = {"acl",    "client",   "cluster", "command",
+                                      "config", "function", "memory",  "module",
+                                      "object", "script",   NULL};
+static const char *const SUBCOMMANDS[] = {
+    "acl|whoami",          "client|caching",   "client|getname",
+    "client|getredir",     "client|kill",      "client|tracking",
+    "client|trackinginfo", "client|id",        "client|info",
+    "client|list",         "client|no-evict",  "client|reply",
+    "client|setinfo",      "client|setname",   "cluster|info",
+    "cluster|myid",        "cluster|nodes",    "cluster|shards",
+    "cluster|slots",       "command|count",    "command|docs",
+    "command|info",        "command|list",     "config|get",
+    "config|set",          "function|delete",  "function|flush",
+    "function|kill",       "function|list",    "function|load",
+    "function|stats",      "memory|usage",     "module|list",
+    "object|encoding",     "object|refcount",  "script|exists",
+    "script|flush",        "script|kill",      "script|load",
+    "script|show",         "cluster|keyslot",  "command|getkeys",
+    "object|idletime",     "slowlog|get",      "slowlog|len",
+    "slowlog|reset",       "client|unblock",   "config|resetstat",
+    "function|dump",       "function|restore", NULL};
 
 struct checker {
     struct sink sink; /* must be first */

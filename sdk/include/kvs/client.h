@@ -96,6 +96,10 @@ struct kvs_client_conf {
     void (*on_map)(void *arg, uint64_t version);
     void *arg;
     /* --- end of 1.0 --- */
+
+    /* A file whose first word is the token, instead of `token`; or NULL. It is read again every
+     * second while requests are sent, so that it can be replaced before it expires. */
+    const char *token_file;
 };
 
 /* In C++: kvs_client_conf conf{}; conf.size = sizeof conf; conf.token = ..; */

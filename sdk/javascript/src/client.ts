@@ -29,9 +29,16 @@ export class Client {
     transport: Transport,
     endpoints: string | string[],
     options: ConnectOptions,
+    latestToken?: () => string,
   ) {
     const list = [endpoints].flat().join().split(',');
-    this.session = new Session(transport, list, options);
+    const { token } = options;
+    this.session = new Session(
+      transport,
+      list,
+      options,
+      latestToken ?? (() => token),
+    );
   }
 
   /** Returns a Table for reading and writing items. Does not check that it

@@ -25,7 +25,7 @@ export class MapLoader {
   constructor(
     private readonly map: ClusterMap,
     private readonly transport: Transport,
-    private readonly headers: Header[],
+    private readonly credentials: () => Header[],
     private readonly tryTimeout: number,
     private readonly clientScope: Scope,
     private readonly budget: RetryBudget,
@@ -135,7 +135,7 @@ export class MapLoader {
       url: server.url,
       verb: 'GET',
       path,
-      headers: this.headers,
+      headers: this.credentials(),
       repeatable: true,
       deadline: now() + wait + Math.min(limit, this.tryTimeout),
       scope: this.clientScope,

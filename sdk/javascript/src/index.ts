@@ -5,6 +5,7 @@ import { TextDecoder, TextEncoder } from 'node:util';
 import { Client } from './client.js';
 import type { ConnectOptions } from './options.js';
 import { SocketTransport } from './node/sockets.js';
+import { followToken } from './node/token.js';
 import { useTextClasses } from './text.js';
 
 export * from './common.js';
@@ -15,14 +16,18 @@ useTextClasses({ TextEncoder, TextDecoder });
  *
  * endpoints: one or more servers of the cluster, such as "http://host:9200", as
  * an array or separated by commas. tls: options of Node's `tls.connect`, such
- * as `{ ca: readFileSync('ca.pem') }`. */
+ * as `{ ca: readFileSync('ca.pem') }`. tokenFile: a file with the token, which
+ * may be replaced at any time. */
 export function connect(
   endpoints: string | string[] = 'http://127.0.0.1:9200',
-  options: ConnectOptions & { tls?: TlsOptions } = {},
+  options: ConnectOptions & { tls?: TlsOptions; tokenFile?: string } = {},
 ): Client {
   return new Client(
     new SocketTransport(options.tls ?? {}, options.maxAnswer),
     endpoints,
     options,
+    options.tokenFile === undefined
+      ? undefined
+      : followToken(options.tokenFile),
   );
 }

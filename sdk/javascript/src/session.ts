@@ -42,7 +42,6 @@ export class Session {
   private readonly closing = new Cancellation();
   readonly scope = new Scope([this.closing]);
   private readonly tryTimeout?: number;
-  private readonly headers: Header[] = [];
   private readonly keys = new KeyGenerator();
   private readonly budget: RetryBudget;
   private readonly loader: MapLoader;
@@ -52,25 +51,18 @@ export class Session {
     readonly transport: Transport,
     endpoints: string[],
     options: ConnectOptions,
+    private readonly token: () => string | undefined,
   ) {
-    const {
-      token,
-      timeout = '10s',
-      tryTimeout,
-      retriesPerSecond = 10,
-    } = options;
+    const { timeout = '10s', tryTimeout, retriesPerSecond = 10 } = options;
     this.map = new ClusterMap(endpoints);
     this.timeout = milliseconds(timeout);
     this.tryTimeout = tryTimeout && milliseconds(tryTimeout);
     this.budget = new RetryBudget(retriesPerSecond);
-    if (token !== undefined) {
-      this.headers.push(['Authorization', `Bearer ${token}`]);
-    }
-    this.headers.forEach(checkHeader);
+    this.credentials().forEach(checkHeader);
     this.loader = new MapLoader(
       this.map,
       transport,
-      this.headers,
+      () => this.credentials(),
       this.tryTimeout ?? this.timeout / 3,
       this.scope,
       this.budget,
@@ -208,7 +200,7 @@ export class Session {
       url: server.url,
       verb: request.verb,
       path: request.pathWithWait(wait),
-      headers: direct ? [...headers, DIRECT] : headers,
+      headers: [...this.credentials(), ...headers, ...(direct ? [DIRECT] : [])],
       body: request.options.body,
       repeatable: request.repeatable,
       deadline: Math.min(call.deadline, now() + wait + call.tryTimeout),
@@ -219,11 +211,16 @@ export class Session {
     return reply;
   }
 
+  private credentials(): Header[] {
+    const token = this.token();
+    return token === undefined ? [] : [['Authorization', `Bearer ${token}`]];
+  }
+
   /** Returns what all attempts have in common. Older servers take the map
    * version for a part of the request, which must not change under one key. */
   private makeHeaders(request: Request): Header[] {
     const { table, options } = request;
-    const headers = [...this.headers, ...(options.headers ?? [])];
+    const headers = [...(options.headers ?? [])];
     if (table !== undefined) {
       headers.push(['KVS-Map-Version', String(this.map.version)]);
     }

@@ -15,6 +15,7 @@ from ._reply import NO_PROBLEM_DOCUMENT, Reply
 from ._request import Request
 from ._retry import RetryBudget
 from ._server import Server
+from ._token import Token
 
 RESPONSE_SECONDS_MAX = 3.0
 # For a newer map, while there is another server to ask.
@@ -31,11 +32,11 @@ class MapLoader:
     """One call at a time fetches the map. Others wait for it only if there is none."""
 
     def __init__(
-        self, cluster: ClusterMap, pool: Pool, headers: str, budget: RetryBudget
+        self, cluster: ClusterMap, pool: Pool, token: Token, budget: RetryBudget
     ) -> None:
         self._map = cluster
         self._pool = pool
-        self._headers = headers
+        self._token = token
         self._budget = budget
         self._is_stale = False
         self._check_at = 0.0
@@ -144,7 +145,7 @@ class MapLoader:
     async def _get(
         self, server: Server, path: str, wait: float, deadline: float
     ) -> Reply:
-        request = Request("GET", path).encode(server.authority, self._headers, 0)
+        request = Request("GET", path).encode(server.authority, self._token.header(), 0)
         limit = time.monotonic() + wait + RESPONSE_SECONDS_MAX
         reply = await self._pool.exchange(server, request, min(deadline, limit))
         if reply.is_unreachable:

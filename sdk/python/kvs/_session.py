@@ -18,16 +18,17 @@ from ._reply import NO_PROBLEM_DOCUMENT, Reply
 from ._request import Request
 from ._retry import Retry, RetryBudget
 from ._server import Server
+from ._token import Token
 
 logger = logging.getLogger("kvs")
 
 
 @dataclass(frozen=True)
 class Settings:
-    """The arguments of `connect`. `headers` are sent with every request."""
+    """The arguments of `connect`."""
 
     endpoints: Sequence[str]
-    headers: str
+    token: Token
     tls: Optional[ssl.SSLContext]
     timeout: float
     try_timeout: Optional[float]
@@ -67,7 +68,7 @@ class Session:
         self._settings = settings
         self._keys = KeyGenerator()
         self._budget = RetryBudget(settings.retries_per_second)
-        self._loader = MapLoader(self.map, self.pool, settings.headers, self._budget)
+        self._loader = MapLoader(self.map, self.pool, settings.token, self._budget)
         self._warned: Set[Tuple[str, str]] = set()
         self._warned_types: Set[type] = set()
 
@@ -198,7 +199,7 @@ class Session:
             if now >= deadline:
                 return server, Reply.missing("no response in time", sent=False)
             wait = max(0.0, wait_until - now)
-            headers = self._settings.headers
+            headers = self._settings.token.header()
             if is_direct:
                 headers += "KVS-Route: direct\r\n"
             limit = min(deadline, now + wait + try_timeout)

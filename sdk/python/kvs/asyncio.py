@@ -26,10 +26,11 @@ from ._batch import Batch as Batch
 from ._lock import Lock as Lock
 from ._operation import Operation
 from ._reply import Reply
-from ._request import LONG_POLL_MAX, Request, format_header, page_parser, table_path
+from ._request import LONG_POLL_MAX, Request, page_parser, table_path
 from ._selection import Selection
 from ._session import Sessions, Settings
 from ._streams import StreamPool
+from ._token import Token
 from ._update import encode_like, inherit
 from ._values import (
     Duration,
@@ -56,6 +57,7 @@ def connect(
     endpoints: Union[str, List[str]] = "http://127.0.0.1:9200",
     *,
     token: Optional[str] = None,
+    token_file: Optional[str] = None,
     ca_file: Optional[str] = None,
     cert_file: Optional[str] = None,
     key_file: Optional[str] = None,
@@ -69,6 +71,7 @@ def connect(
     endpoints    one or more servers of the cluster, such as "http://host:9200": a list,
                  or text separated by commas
     token        API token, if the servers require one
+    token_file   a file with the token instead; it may be replaced at any time
     ca_file      CA certificate file (PEM); default: the system's certificates
     cert_file    client certificate (PEM), with its key in key_file
     timeout      timeout of a call, including retries
@@ -84,10 +87,9 @@ def connect(
         tls = ssl.create_default_context(cafile=ca_file)
         if cert_file is not None:
             tls.load_cert_chain(cert_file, key_file)
-    headers = "" if token is None else format_header("Authorization", f"Bearer {token}")
     settings = Settings(
         endpoints=tuple(endpoints),
-        headers=headers,
+        token=Token(token, token_file),
         tls=tls,
         timeout=milliseconds(timeout) / 1000,
         try_timeout=seconds(try_timeout),

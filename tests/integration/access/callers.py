@@ -76,7 +76,35 @@ def twins() -> None:
     admitted(issuer.token(header={"alg": "PS256"}, groups="writers"))
     who = b.http("GET", "/v1/whoami", token=login(a, "Ann", "ann-secret").json()["token"]).json()
     same((who["name"], who["role"], who["tables"], who["grant"]), ("ldap:ann", "writer", MINE, GRANTS[-1]), "whoami")
+    same([b.redis(*how)("ACL", "WHOAMI") for how in ((TOKENS["viewer"],), (None, "report"))], [b"viewer", b"certificate:cn:Nightly Report"], "ACL WHOAMI")
     same(b.http("GET", "/v1/whoami", token=TOKENS["viewer"]).json(), {"name": "viewer", "role": "viewer", "tables": "*"}, "whoami with a token")
+
+
+def command_line() -> None:
+    def kvsctl(*words: str) -> list[str]:
+        return [os.path.join(sys.argv[2], "bin", "kvsctl"), *words, "--endpoint", f"https://127.0.0.1:{b.address[1]}"]
+
+    def run(*words: str, text: str = "") -> subprocess.CompletedProcess[str]:
+        return subprocess.run(kvsctl(*words), input=text, env=env, capture_output=True, text=True, check=False)
+
+    env = {"KVS_CA_FILE": path("ca.pem"), "HOME": path("")}
+    same(run("login", "ann", text="wrong\n").stderr.count("wrong name or password"), 1, "kvsctl login with a wrong password")
+    file = path("token", run("login", "ann", text="ann-secret\n").stdout)
+    same(json.loads(run("whoami", "--token-file", file).stdout)["grant"], GRANTS[-1], "kvsctl whoami")
+
+    # The holder of a lock needs the new token to release it.
+    former = expect(b.http("POST", "/v1/tokens", {"name": "former", "role": "writer"}, TOKENS["admin"]), 201).json()["token"]
+    until(lambda: all(server.http("GET", ITEM, token=former).status == 200 for server in (a, b)), "the token is valid")
+    with subprocess.Popen([*kvsctl("lock", "orders", "nightly", "--token-file", path("token", former)), "--", "/bin/sh", "-c", "echo held; read line"],
+                          env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+        assert holder.stdout is not None
+        same(holder.stdout.readline(), b"held\n", "the lock")
+        path("token", issuer.token())
+        time.sleep(1.1)  # after this, it must read the file before its next request
+        expect(b.http("DELETE", "/v1/tokens/former", token=TOKENS["admin"]), 204)
+        until(lambda: all(server.http("GET", ITEM, token=former).status != 200 for server in (a, b)), "the token is refused")
+        holder.communicate(b"\n")
+    same((holder.returncode, b.http("GET", "/v1/tables/orders/items/nightly", token=TOKENS["admin"]).status), (0, 404), "the released lock")
 
 
 def strangers() -> None:
@@ -211,6 +239,6 @@ a, b = pair(*tls(client_ca=path("ca.pem"), client_certificate="optional"), *with
             first=(plugins(f"ldap://127.0.0.1:{directory.plain_port}"), f"plugins.transport.rest.listen=[127.0.0.1:0, 127.0.0.1:{pages}/dashboard]",
                    f"plugins.service.dashboard.url={BOARD}"),
             second=(plugins(f"ldaps://127.0.0.1:{directory.port}"),))
-for step in (twins, browsers, expiry, rotation, reloads, strangers, outages):
+for step in (twins, command_line, browsers, expiry, rotation, reloads, strangers, outages):
     step()
 print("callers: as expected")

@@ -110,6 +110,12 @@ containers:
       - {name: data, mountPath: /var/lib/kvs}
       - {name: settings, mountPath: /etc/kvs/conf.d}
       - {name: access, mountPath: /etc/kvs/access}
+      {{- if .root.Values.access.secret }}
+      - {name: identity, mountPath: /etc/kvs/identity}
+      {{- end }}
+      {{- if .root.Values.access.serviceAccountIssuer }}
+      - {name: kubernetes, mountPath: /etc/kvs/kubernetes}
+      {{- end }}
       {{- if .root.Values.tls.secret }}
       - {name: tls, mountPath: /etc/kvs/tls}
       {{- end }}
@@ -129,6 +135,17 @@ volumes:
         {{- if eq .kind "dashboard" }}
         - {key: admin-token, path: admin-token}
         {{- end }}
+  {{- with .root.Values.access.secret }}
+  - name: identity
+    secret: {secretName: {{ . }}, defaultMode: 0440}
+  {{- end }}
+  {{- if .root.Values.access.serviceAccountIssuer }}
+  - name: kubernetes # the API server gives its keys to every service account
+    projected:
+      sources:
+        - serviceAccountToken: {path: token}
+        - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}
+  {{- end }}
   {{- with .root.Values.tls.secret }}
   - name: tls
     secret: {secretName: {{ . }}, defaultMode: 0440}

@@ -3,6 +3,18 @@
 The settings of each kind of server, which kvsd merges over the file for that kind in the image,
 /etc/kvs/KIND.yaml. */ -}}
 {{- define "kvs.settings.common" -}}
+{{- $access := .root.Values.access }}
+{{- $plugins := deepCopy (default dict $access.plugins) }}
+{{- $grants := default list $access.grants }}
+{{- with $access.serviceAccountIssuer }}
+{{- $_ := set $plugins "oidc/k8s" (merge (default dict (get $plugins "oidc/k8s")) (dict "issuer" . "audience" "kvs"
+      "jwks_url" "https://kubernetes.default.svc/openid/v1/jwks"
+      "token_file" "/etc/kvs/kubernetes/token" "ca_file" "/etc/kvs/kubernetes/ca.crt")) }}
+{{- if ($.root.Values.shop).enabled }}
+{{- $grants = prepend $grants (printf "operator shop-* oidc/k8s user system:serviceaccount:%s:%s-shop"
+      $.root.Release.Namespace (include "kvs.name" $.root)) }}
+{{- end }}
+{{- end }}
 node:
   id: ${POD_NAME}
   threads: {{ div (include "kvs.millicores" (include "kvs.cpu" .) | add 999) 1000 | min 64 }}
@@ -10,7 +22,13 @@ node:
     tokens_file: /etc/kvs/access/tokens
     cluster_secret_file: /etc/kvs/access/cluster
     insecure: {{ empty .root.Values.tls.secret }}
+    {{- with $grants }}
+    grants: {{ toJson . }}
+    {{- end }}
 plugins:
+  {{- with $plugins }}
+  access: {{ toJson . }}
+  {{- end }}
   transport:
     rest:
       listen: ["*:9200", "*:9208/health"]
@@ -73,6 +91,9 @@ plugins:
       cluster: {{- include "kvs.metadata.urls" . | nindent 8 }}
       token_file: /etc/kvs/access/admin-token
       users_file: /var/lib/kvs/users
+      {{- if and .Values.access.plugins .Values.dashboard.ingress.host }}
+      url: https://{{ .Values.dashboard.ingress.host }}
+      {{- end }}
 {{- end }}
 
 {{- define "kvs.settings.config" -}}

@@ -25,7 +25,7 @@ stringData:
   tokens: |
     admin admin {{ $admin | b64dec | sha256sum }} - *
     viewer viewer {{ $viewer | b64dec | sha256sum }} - *
-    {{- if (.Values.shop).enabled }}
+    {{- if and (.Values.shop).enabled (not .Values.access.serviceAccountIssuer) }}
     example-shop operator {{ $shop | b64dec | sha256sum }} - shop-*
     {{- end }}
     {{- range .Values.access.tokens }}

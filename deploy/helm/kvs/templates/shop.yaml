@@ -3,6 +3,15 @@
 The example shop is an ordinary client. Its labels differ from those of the servers. */ -}}
 {{- if (.Values.shop).enabled }}
 {{- $name := include "kvs.name" . }}
+{{- $hasAccount := .Values.access.serviceAccountIssuer }}
+{{- if $hasAccount }}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ $name }}-shop
+  labels: {{- include "kvs.labels" . | nindent 4 }}
+---
+{{- end }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -28,14 +37,21 @@ spec:
     spec:
       {{- include "kvs.placement" $pod | nindent 6 }}
       {{- include "kvs.pod.common" . | nindent 6 }}
+      {{- if $hasAccount }}
+      serviceAccountName: {{ $name }}-shop
+      {{- end }}
       containers:
         - name: shop
           {{- include "kvs.container.common" . | nindent 10 }}
           command: [/usr/libexec/kvs/shop, "*:8080"]
           env:
             - {name: KVS_ENDPOINTS, value: "{{ include "kvs.scheme" . }}://{{ $name }}:9200"}
+            {{- if $hasAccount }}
+            - {name: KVS_TOKEN_FILE, value: /etc/kvs/account/token}
+            {{- else }}
             - name: KVS_TOKEN
               valueFrom: {secretKeyRef: {name: {{ include "kvs.secret" . }}, key: shop-token}}
+            {{- end }}
             {{- if .Values.tls.secret }}
             - {name: KVS_CA_FILE, value: /etc/kvs/tls/ca.crt}
             {{- end }}
@@ -48,13 +64,22 @@ spec:
           resources:
             requests: {cpu: 10m, memory: 32Mi}
             limits: {memory: 64Mi}
-          {{- if .Values.tls.secret }}
+          {{- if or .Values.tls.secret $hasAccount }}
           volumeMounts:
+            {{- if .Values.tls.secret }}
             - {name: tls, mountPath: /etc/kvs/tls}
-          {{- end }}
-      {{- with .Values.tls.secret }}
+            {{- end }}
+            {{- if $hasAccount }}
+            - {name: account, mountPath: /etc/kvs/account}
+            {{- end }}
       volumes:
+        {{- with .Values.tls.secret }}
         - name: tls
           secret: {secretName: {{ . }}, defaultMode: 0440, items: [{key: ca.crt, path: ca.crt}]}
-      {{- end }}
+        {{- end }}
+        {{- if $hasAccount }}
+        - name: account
+          projected: {sources: [{serviceAccountToken: {path: token, audience: kvs}}]}
+        {{- end }}
+          {{- end }}
 {{- end }}

@@ -6,6 +6,8 @@
 /* The lines of each reply. */
 /* NOLINTBEGIN(bugprone-suspicious-missing-comma): each row is one text */
 static const char *const HELP[COMMAND_COUNT] = {
+    [CMD_acl] = "ACL <subcommand> is one of:\n"
+                "WHOAMI\n",
     [CMD_client] = "CLIENT <subcommand> is one of:\n"
                    "CACHING YES|NO\n"
                    "GETNAME\n"

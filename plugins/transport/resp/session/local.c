@@ -205,6 +205,18 @@ static void auth(const struct local *l)
     }
 }
 
+static void acl(const struct local *l)
+{
+    struct identity who;
+
+    if (local_is(l, 1, "whoami") && l->argc == 2) {
+        (void)token_refusal(l->conn, &who); /* it has been admitted */
+        reply_text(l->out, who.has_token ? who.name : DEFAULT_USER);
+    } else {
+        local_unknown(l);
+    }
+}
+
 static void flushall(const struct local *l)
 {
     struct identity who;
@@ -283,6 +295,7 @@ static void quit(const struct local *l)
 void local_execute(const struct local *l)
 {
     static void (*const FUNCTIONS[COMMAND_COUNT])(const struct local *l) = {
+        [CMD_acl] = acl,
         [CMD_auth] = auth,
         [CMD_bgrewriteaof] = bgrewriteaof,
         [CMD_bgsave] = bgsave,

@@ -159,7 +159,8 @@ static uint64_t pass_read(struct conn *c, struct kvs_slice body, struct kvs_buf 
          rc = kvs_json_skip(&r, &v)) {
         if (kvs_slice_eq_str(name, "token")) {
             token = v.text;
-        } else if (kvs_slice_eq_str(name, "expires_in_ms") && kvs_u64_parse(v.text, &life_ms) != 0) {
+        } else if (kvs_slice_eq_str(name, "expires_in_ms") &&
+                   kvs_u64_parse(v.text, &life_ms) != 0) {
             life_ms = 0;
         }
     }
@@ -326,8 +327,10 @@ int login_waits(struct conn *c, const struct command *command)
     refusal = credential_try(c, &credential, NULL);
     secret_free(&credential);
     if (refusal != NULL && strncmp(refusal, "LOADING", 7) == 0) {
-        login_of(c)->timer = c->hub->host->timer_start(c->hub->host->ctx, RETRY_MS, 0, on_pause_over, c);
-    } else if (refusal != NULL && strncmp(refusal, "NOAUTH", 6) == 0 && may_be_password(user, secret)) {
+        login_of(c)->timer =
+            c->hub->host->timer_start(c->hub->host->ctx, RETRY_MS, 0, on_pause_over, c);
+    } else if (refusal != NULL && strncmp(refusal, "NOAUTH", 6) == 0 &&
+               may_be_password(user, secret)) {
         struct kvs_buf *body = &login_of(c)->tried;
 
         kvs_buf_append_str(body, "{\"name\":");
@@ -411,7 +414,10 @@ int login_authenticate(const struct local *l, struct kvs_slice user, struct kvs_
         refusal = refusal_of(status);
     }
     audit_sign_in(c, who.name, status == 0 || status == 501 ? kvs_slice(NULL, 0) : user,
-                  refusal == NULL ? 200 : refusal[0] == 'L' ? 503 : refusal[0] == 'N' ? 403 : 401);
+                  refusal == NULL     ? 200
+                  : refusal[0] == 'L' ? 503
+                  : refusal[0] == 'N' ? 403
+                                      : 401);
     if (refusal != NULL) {
         secret_free(&credential);
         reply_error(l->out, "%s", refusal);

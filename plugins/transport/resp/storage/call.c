@@ -17,7 +17,6 @@
 #define FOR_CHANNELS                                                                               \
     (1u << FRAME_PUBLISH | 1u << FRAME_SUBSCRIBER | 1u << FRAME_LEAVE | 1u << FRAME_INTENT |       \
      1u << FRAME_DOUBT | 1u << FRAME_RENEWAL)
-#define NOT_AUTHORIZED "NOAUTH Authentication required."
 
 static const char READ[] = "procedures.read", RUN[] = "procedures.run",
                   PREPARE[] = "procedures.prepare";
@@ -277,78 +276,14 @@ static struct remains remains_of(const struct kvs_request *req)
     return (struct remains){req->arena, req->response.body_free, req->response.body_arg};
 }
 
-static int covers_all_databases(struct call *call)
+int call_probe(struct call *call, struct remains *ret)
 {
-    for (call->database = 0;
-         call->req.tables != NULL && call->database < call->hub->resp->conf->database_count;
-         call->database++) {
-        params_name_table(call);
-        if (!kvs_table_in(call->req.tables, kvs_slice_str(call->table))) {
-            return 0;
-        }
-    }
-    return 1;
-}
-
-const char *token_refusal(struct conn *c, struct identity *ret)
-{
-    struct call call = {.hub = c->hub, .conn = c, .database = c->database};
-    struct remains remains;
-    int is_known;
-
-    params_name_table(&call);
-    /* A valid token may be for other databases than the selected one. */
-    is_known = request_route(&call, READ) == 0 ||
-               (call.req.response.status == 403 && call.req.access != KVS_ACCESS_NONE &&
-                call.req.caller != NULL);
-    if (ret != NULL) {
-        ret->has_token = call.req.caller != NULL;
-        (void)snprintf(ret->name, sizeof ret->name, "%s", ret->has_token ? call.req.caller : "");
-        ret->is_limited = call.req.tables != NULL;
-        ret->has_all = (uint32_t)covers_all_databases(&call);
-        ret->is_admin = call.req.access == KVS_ACCESS_ADMIN && ret->has_all;
-    }
-    remains = remains_of(&call.req);
-    remains_free(&remains);
-    if (is_known) {
-        return NULL;
-    }
-    if (call.req.response.status == 503) {
-        return "LOADING this server does not know the tokens of its cluster, or the keys of an "
-               "issuer, yet";
-    }
-    if (call.req.response.status == 403 && call.req.caller != NULL) {
-        return "NOPERM no grant matches this caller: see node.access.grants";
-    }
-    return call.req.method == NULL
-               ? "ERR this server has no storage service: connect to a storage server"
-               : NOT_AUTHORIZED;
-}
-
-void token_tables(struct conn *c, struct kvs_buf *b)
-{
-    struct call call = {.hub = c->hub, .conn = c, .database = c->database};
-    struct remains remains;
-    int is_admitted;
-
-    params_name_table(&call);
-    is_admitted = request_route(&call, READ) == 0;
-    kvs_buf_append_str(b, call.req.tables != NULL ? call.req.tables : is_admitted ? "*" : "");
-    remains = remains_of(&call.req);
-    remains_free(&remains);
-}
-
-int token_may_read(struct conn *c, uint32_t database)
-{
-    struct call call = {.hub = c->hub, .conn = c, .database = database};
-    struct remains remains;
     int rc;
 
-    params_name_table(&call);
-    rc = request_route(&call, READ);
-    remains = remains_of(&call.req);
-    remains_free(&remains);
-    return rc == 0;
+    params_name_table(call);
+    rc = request_route(call, READ);
+    *ret = remains_of(&call->req);
+    return rc;
 }
 
 /* ---- responses ------------------------------------------------------------------------------- */

@@ -3,9 +3,9 @@
  * One poll for all connections of a loop that wait for the same partition with the same token; see
  * storage.h, and "Lines" in redis_frame.h. The host checks the token with each poll.
  *
- * A member stays in its line when its client sends AUTH, so that it misses nothing. The line is then
- * mixed: the token of each member is checked every second, and if that of the line ends, it goes on
- * with another.
+ * A member stays in its line when its client sends AUTH, so that it misses nothing. The line is
+ * then mixed: the token of each member is checked every second, and if that of the line ends, it
+ * goes on with another.
  *
  *   NEW -- a member is confirmed --> POLLED -- a poll fails; the incarnation changes --> LOST
  *

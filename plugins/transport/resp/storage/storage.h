@@ -15,7 +15,8 @@
 #include "conn/conn.h"
 #include "kvs/access.h"
 
-#define WHO_SIZE 320u
+#define WHO_SIZE       320u
+#define NOT_AUTHORIZED "NOAUTH Authentication required."
 
 /* ---- server/audit.c -------------------------------------------------------------------------- */
 
@@ -23,7 +24,7 @@
 int audit_refuses(const struct hub *hub, struct kvs_slice commands);
 void audit_orphan(const struct call *call); /* reports a write whose client has left */
 
-/* ---- call.c, inherit.c ----------------------------------------------------------------------- */
+/* ---- call.c, inherit.c, rights.c ------------------------------------------------------------- */
 
 /* What decides the parameters of a request. It has no padding. */
 struct call_params {
@@ -121,6 +122,9 @@ void frame_add_names(struct call *call); /* for its database */
 /* Whether it has failed because its leader runs 0.3, which has not executed it. */
 int call_is_too_new(const struct call *call);
 void call_send(struct call *call);
+/* Only routes a read of its database. Returns 0 if that is allowed; free `ret` after using
+ * `req`. */
+int call_probe(struct call *call, struct remains *ret);
 /* Copies the settings of database 0 to the table that a call has created, as far as its token may.
  * Then calls call_resume. */
 void inherit_begin(struct call *call);

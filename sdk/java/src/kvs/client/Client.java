@@ -42,12 +42,13 @@ public final class Client implements AutoCloseable {
      * Creates a client. It connects on the first call.
      *
      * @param endpoints one or more servers of the cluster, separated by commas
-     * @param options token, caFile, tls, timeout, tryTimeout, retriesPerSecond, maxAnswer
+     * @param options token, tokenFile, caFile, tls, timeout, tryTimeout, retriesPerSecond,
+     *         maxAnswer
      * @return the client
      */
     public static Client connect(String endpoints, Option... options) {
-        Options settings = Options.parse("connect", options, Name.TOKEN, Name.TLS, Name.TIMEOUT,
-                Name.TRY_TIMEOUT, Name.RETRIES_PER_SECOND, Name.MAX_ANSWER);
+        Options settings = Options.parse("connect", options, Name.TOKEN, Name.TOKEN_FILE, Name.TLS,
+                Name.TIMEOUT, Name.TRY_TIMEOUT, Name.RETRIES_PER_SECOND, Name.MAX_ANSWER);
         return new Client(new Session(endpoints, settings));
     }
 

@@ -25,16 +25,16 @@ final class MapLoader {
 
     private final ClusterMap map;
     private final ConnectionPool pool;
-    private final String headers;
+    private final Session.Token token;
     private final Retry.Budget budget;
     private final AtomicBoolean isLoading = new AtomicBoolean();
     private volatile boolean isStale;
     private long checkDue; // only for the timer's thread
 
-    MapLoader(ClusterMap map, ConnectionPool pool, String headers, Retry.Budget budget) {
+    MapLoader(ClusterMap map, ConnectionPool pool, Session.Token token, Retry.Budget budget) {
         this.map = map;
         this.pool = pool;
-        this.headers = headers;
+        this.token = token;
         this.budget = budget;
     }
 
@@ -167,8 +167,8 @@ final class MapLoader {
     private Reply get(Server server, String path, long wait, long deadline) {
         Request request = new Request("GET", path);
         long limit = Math.min(deadline, Clock.now() + wait + RESPONSE_MS_MAX);
-        Reply reply =
-                pool.exchange(server, request, request.encode(server, headers, 0), limit, null);
+        Reply reply = pool.exchange(
+                server, request, request.encode(server, token.header(), 0), limit, null);
         server.record(reply);
         return reply;
     }

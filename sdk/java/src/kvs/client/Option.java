@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 package kvs.client;
 
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Map;
 import javax.net.ssl.SSLContext;
@@ -197,6 +198,16 @@ public record Option(String name, Object value) {
      */
     public static Option token(String token) {
         return Name.TOKEN.of(token == null ? null : "Bearer " + token);
+    }
+
+    /**
+     * Takes the API token from a file, which may be replaced at any time.
+     *
+     * @param file null for none
+     * @return the option
+     */
+    public static Option tokenFile(String file) {
+        return Name.TOKEN_FILE.of(file == null ? null : Path.of(file));
     }
 
     /**

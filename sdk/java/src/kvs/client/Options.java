@@ -2,6 +2,7 @@
 package kvs.client;
 
 import java.lang.System.Logger.Level;
+import java.nio.file.Path;
 import java.util.Calendar;
 import java.util.Collection;
 import java.util.Date;
@@ -40,6 +41,7 @@ final class Options {
         TIMEOUT("timeout"),
         TLS("tls"),
         TOKEN("token"),
+        TOKEN_FILE("tokenFile"),
         TRY_TIMEOUT("tryTimeout"),
         TTL("ttl"),
         VALUE("value"),
@@ -87,6 +89,7 @@ final class Options {
 
     // Clients and tables
     String authorization;
+    Path tokenFile;
     Long timeout; // ms
     Long tryTimeout; // ms
     double retriesPerSecond = 10;
@@ -226,6 +229,9 @@ final class Options {
                 break;
             case TOKEN:
                 authorization = (String) given;
+                break;
+            case TOKEN_FILE:
+                tokenFile = (Path) given;
                 break;
             case TRY_TIMEOUT:
                 tryTimeout = (Long) given;

@@ -3,7 +3,10 @@ package kvs.client;
 
 import static java.nio.charset.StandardCharsets.US_ASCII;
 
+import java.io.IOException;
 import java.lang.System.Logger.Level;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.security.SecureRandom;
 import java.util.List;
 import java.util.Map;
@@ -25,7 +28,7 @@ final class Session {
     final ConnectionPool pool;
     final long timeout;
     private final Long tryTimeout;
-    private final String headers; // sent with every request
+    private final Token token;
     private final MapLoader loader;
     private final Retry.Budget budget;
     private final String keyPrefix = Long.toUnsignedString(new SecureRandom().nextLong(), 36);
@@ -37,9 +40,9 @@ final class Session {
         pool = new ConnectionPool(options.tls, options.maxAnswer);
         timeout = options.timeoutOr(10_000);
         tryTimeout = options.tryTimeout;
-        headers = Request.formatHeader("Authorization", options.authorization);
+        token = new Token(options.authorization, options.tokenFile);
         budget = new Retry.Budget(options.retriesPerSecond);
-        loader = new MapLoader(map, pool, headers, budget);
+        loader = new MapLoader(map, pool, token, budget);
     }
 
     /** Logs, once for each index, that it could not hold a value. */
@@ -169,7 +172,7 @@ final class Session {
             return Reply.late(server, false);
         }
         long wait = Math.max(0, waitUntil - now);
-        String moreHeaders = route.isDirect() ? headers + "KVS-Route: direct\r\n" : headers;
+        String moreHeaders = token.header() + (route.isDirect() ? "KVS-Route: direct\r\n" : "");
         byte[] data = request.encode(server, moreHeaders, wait);
         long limit = Math.min(deadline, now + wait + attemptTimeout);
         BooleanSupplier isSuperseded = request.mayBeAbandoned() ? watch(request, route) : null;
@@ -228,6 +231,47 @@ final class Session {
             String action = pause == Retry.GIVE_UP ? "giving up" : "retrying in " + pause + " ms";
             String what = reply.status + " " + reply.code();
             LOG.log(Level.DEBUG, request + " at " + reply.endpoint + ": " + what + ", " + action);
+        }
+    }
+
+    /** The token of a client; see "Tokens" in sdk/client/protocol.md. */
+    static final class Token {
+        private static final long FRESH_NS = 1_000_000_000;
+
+        private final Path file; // or null
+        private volatile String header;
+        private volatile long readAt = System.nanoTime();
+
+        Token(String authorization, Path file) {
+            this.file = file;
+            header = file != null ? read(file)
+                                  : Request.formatHeader("Authorization", authorization);
+        }
+
+        /** Returns the line for a request that is sent now, or "" without a token. */
+        String header() {
+            if (file != null && System.nanoTime() - readAt >= FRESH_NS) {
+                readAt = System.nanoTime();
+                try {
+                    header = read(file);
+                } catch (KvsException e) {
+                    LOG.log(Level.DEBUG, "keeping the former token: " + e.getMessage());
+                }
+            }
+            return header;
+        }
+
+        private static String read(Path file) {
+            String word;
+            try {
+                word = Files.readString(file).replace("\uFEFF", "").strip().split("\\s")[0];
+            } catch (IOException e) {
+                throw KvsException.invalid("cannot read the token file: " + e);
+            }
+            if (word.isEmpty()) {
+                throw KvsException.invalid("the token file " + file + " is empty");
+            }
+            return Request.formatHeader("Authorization", "Bearer " + word);
         }
     }
 }
