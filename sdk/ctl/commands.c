@@ -123,7 +123,7 @@ void command_words(const struct command *c, size_t *ret_min, size_t *ret_max)
 
 /* ---- suggestions ----------------------------------------------------------------------------- */
 
-/* Returns the most similar word, or NULL. The first letter must be the same, because "login" does
+/* Returns the most similar word, or NULL. The first letter must be the same, because "mugins" does
  * not mean "plugins". */
 static const char *typo_of(const char *word, const char *const *words)
 {

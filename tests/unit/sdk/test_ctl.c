@@ -205,7 +205,8 @@ static void test_commands__synonyms(void **state)
         assert_string_equal(c->verb, MEANT[i].verb);
     }
     assert_null(command_meant("xyzzy", NULL, &used));
-    assert_null(command_meant("login", NULL, &used)); /* similar to "plugins", but something else */
+    assert_null(
+        command_meant("mugins", NULL, &used)); /* similar to "plugins", but something else */
 }
 
 /* Only Amazon S3 gets the bucket in its host name by default, and only its users go to its STS.
