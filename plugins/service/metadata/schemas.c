@@ -45,7 +45,8 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
               "split_at?: integer (When it was last split.), split?: {partitions: integer, state: "
               "'copying'|'switching', progress: number (From 0 to 1.)} (While it is being split.), "
               "servers?: [{name: string, replicas: integer, bytes: integer}] (With dry_run: what a "
-              "split would add to each.), job?: Job (After a change "
+              "split would add to each.), warnings?: [string] (After a creation or a split: what "
+              "it may not do as expected.), job?: Job (After a change "
               "of replication_factor or partitions.), alter_count?: integer (Only in the map: how "
               "often it was "
               "changed.), altered_at?: integer (Only in the map: when it was last changed.), "
@@ -60,7 +61,8 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
               "with indexes.)}"},
     {"Partition", "{id?: integer, leader: string|null, leader_epoch: integer, partition_epoch?: "
                   "integer, replicas: [string], isr: [string], elr?: [string], damaged?: [string], "
-                  "probation_epoch?: integer, unclean_epoch?: integer, last_known_elr?: "
+                  "probation_epoch?: integer, unawaited_epoch?: integer, unclean_epoch?: integer, "
+                  "last_known_elr?: "
                   "[string], adding?: [string], removing?: [string], unclean_elections?: integer, "
                   "replica_status?: [ReplicaStatus]}"},
     {"ReplicaStatus",

@@ -59,6 +59,7 @@ static void read_settings(struct map *m, const json_t *o)
     m->settings.timing.lease_ms = setting_at(o, "lease", LEASE_MS);
     m->settings.lag_ms = setting_at(o, "replica_lag_time_max", LAG_MS);
     m->settings.timing.session_ms = setting_at(o, "session_timeout", SESSION_MS);
+    m->settings.late_ms = setting_at(o, "late_replica_wait", m->settings.timing.session_ms);
     m->settings.former_leases_ms = number_at(o, "former_leases");
     m->settings.former_leases_until_ms = number_at(o, "former_leases_until");
     m->settings.move_bytes_per_second =
@@ -106,7 +107,7 @@ static struct table *read_table(struct storage *s, const json_t *o)
     t->seed = strtoull(text_at(json_object_get(o, "hash"), "seed"), NULL, 0);
     t->first_id = (uint32_t)setting_at(o, "first_id", t->id);
     t->root_count = (uint32_t)setting_at(o, "roots", t->partition_count);
-    t->split_at_ms = number_at(o, "split_at");
+    t->split_at_ms = t->limits.inherited_before_ms = number_at(o, "split_at");
     t->ttl_ms = number_at(o, "ttl_ms");
     t->created_at_ms = number_at(o, "created_at");
     t->acks = strcmp(acks, "none") == 0 ? 0 : strcmp(acks, "leader") == 0 ? 1 : 2;
@@ -254,6 +255,7 @@ static void read_placements(struct map *m, const json_t *list)
         p->isr_count = read_ids(m, json_object_get(o, "isr"), p->isr);
         p->elr_count = read_ids(m, json_object_get(o, "elr"), p->elr);
         p->probation_epoch = (uint32_t)number_at(o, "probation_epoch");
+        p->unawaited_epoch = (uint32_t)number_at(o, "unawaited_epoch");
         /* Earlier feature levels have not recorded when an unclean election was. */
         p->unclean_epoch = (uint32_t)setting_at(
             o, "unclean_epoch", number_at(o, "unclean_elections") == 0 ? 0 : p->leader_epoch);
@@ -384,6 +386,7 @@ static struct table *successor_read(struct storage *s, const json_t *o)
         (void)snprintf(t->name, sizeof t->name, "%.*s+", (int)sizeof t->name - 2,
                        text_at(o, "name"));
         t->limits.syncs_later = 0; /* S5: the swap deletes the only other copy */
+        t->limits.inherited_before_ms = UINT64_MAX;
     }
     return t;
 }
