@@ -331,6 +331,11 @@ static int guest_identify(const struct kvs__access *a, struct kvs_request *req,
     struct kvs__caller guest;
     int rc = guest_find(a, req, token, &req->arena, &guest, &err);
 
+    /* A browser presents its certificate for the page of any site. */
+    if (rc == 0 && token.ptr == NULL && kvs__is_of_other_page(a, req)) {
+        return refuse(req, &(struct kvs_problem){.status = 403, .code = "forbidden"},
+                      "a page of another website needs a token: see node.access.hosts");
+    }
     if (rc == 0) {
         return guest_admit(req, &guest, ret);
     }

@@ -129,6 +129,8 @@ uint32_t kvs__access_needs(const struct kvs_method *method);
 /* sites.c. Whether a browser has sent this request for a page of another site. Such a page could
  * otherwise use the browser to reach a server that only accepts connections from this machine. */
 int kvs__is_of_other_site(const struct kvs__access *a, struct kvs_request *req);
+/* The same, but whatever the host name is: TLS has checked that. */
+int kvs__is_of_other_page(const struct kvs__access *a, struct kvs_request *req);
 
 /* Declared here only for tests. */
 struct kvs__token *kvs__access_token(const struct kvs__access *a, struct kvs_slice token,

@@ -4,6 +4,7 @@
  *
  *   u8   role      0 if the grants decide
  *   u64  expiry    Unix ms
+ *   u32  doubts    see doubts_of; 0 with a role
  *   text caller    "PLUGIN:NAME"; each text ends with NUL
  *   text ..        with a role, the tables unless it has all; otherwise its groups
  *   32   signature keyed BLAKE2b of all that
@@ -14,11 +15,13 @@
 
 #include "access/access.h"
 #include "base/mem.h"
+#include "kvs/batch.h"
 #include "kvs/binary.h"
 #include "sched/sched.h"
 
 #define PURPOSE    "pass 1"
-#define HEAD_SIZE  9u
+#define DOUBTS_AT  9u
+#define HEAD_SIZE  13u
 #define MAC_SIZE   32u
 #define RELAYED_MS 3600000u /* the relay checks its caller meanwhile; this covers wrong clocks */
 #define BASE64     sodium_base64_VARIANT_URLSAFE_NO_PADDING
@@ -38,11 +41,26 @@ static void text_put(struct kvs_buf *b, const char *text)
     kvs_buf_append(b, text, strlen(text) + 1);
 }
 
-static void pass_begin(struct kvs_buf *b, uint32_t role, uint64_t expires_ms)
+/* A checksum of the plugin's group patterns that come before this grant. A pass lacks most groups
+ * of its caller, so only a sign-in can tell that none of these matches. */
+static uint32_t doubts_of(const struct kvs__access *a, const struct kvs__grant *grant)
+{
+    uint32_t sum = 0;
+
+    for (const struct kvs__grant *g = a->grants; grant != NULL && g < grant; g++) {
+        if (g->is_for_group && strcmp(g->plugin, grant->plugin) == 0) {
+            sum = kvs_crc32c(sum, g->pattern, strlen(g->pattern) + 1);
+        }
+    }
+    return sum;
+}
+
+static void pass_begin(struct kvs_buf *b, uint32_t role, uint64_t expires_ms, uint32_t doubts)
 {
     kvs_buf_init(b, kvs__mem_host(), &kvs__mem_core);
     kvs_buf_u8(b, (uint8_t)role);
     kvs_buf_u64(b, expires_ms);
+    kvs_buf_u32(b, doubts);
 }
 
 /* Without memory, the arena fails. */
@@ -74,7 +92,8 @@ struct kvs_slice kvs__pass_of_identity(const struct kvs__access *a, struct kvs_a
 {
     struct kvs_buf b;
 
-    pass_begin(&b, KVS_ACCESS_NONE, id->expires_ms);
+    pass_begin(&b, KVS_ACCESS_NONE, id->expires_ms,
+               doubts_of(a, kvs__grant_find(a, plugin, id->name, kvs_buf_slice(&id->groups))));
     kvs_buf_printf(&b, "%s:", plugin);
     text_put(&b, id->name);
     for (uint64_t i = 0; i < a->grant_count; i++) {
@@ -91,7 +110,7 @@ struct kvs_slice kvs__pass_of_request(const struct kvs__access *a, struct kvs_re
 {
     struct kvs_buf b;
 
-    pass_begin(&b, req->access, kvs__now_ms() + RELAYED_MS);
+    pass_begin(&b, req->access, kvs__now_ms() + RELAYED_MS, 0);
     text_put(&b, req->caller);
     if (req->tables != NULL) {
         text_put(&b, req->tables);
@@ -112,8 +131,9 @@ static int is_signed(const struct kvs__access *a, const unsigned char *bytes, si
     return 0;
 }
 
-static void contents_read(const struct kvs__access *a, char *bytes, size_t len,
-                          struct kvs_arena *arena, struct kvs__caller *ret)
+/* Returns 0 if the grants have changed in a way that needs a new sign-in. */
+static int contents_read(const struct kvs__access *a, char *bytes, size_t len,
+                         struct kvs_arena *arena, struct kvs__caller *ret)
 {
     char *name = bytes + HEAD_SIZE, *colon = name + strcspn(name, ":");
     size_t rest_at = HEAD_SIZE + strlen(name) + 1;
@@ -130,6 +150,7 @@ static void contents_read(const struct kvs__access *a, char *bytes, size_t len,
         ret->role = (uint8_t)bytes[0];
         ret->tables = rest.len > 0 ? rest.ptr : NULL;
     }
+    return grant == NULL || doubts_of(a, grant) == kvs_get_u32(bytes + DOUBTS_AT);
 }
 
 int kvs__pass_read(const struct kvs__access *a, struct kvs_slice token, struct kvs_arena *arena,
@@ -149,7 +170,9 @@ int kvs__pass_read(const struct kvs__access *a, struct kvs_slice token, struct k
         len <= HEAD_SIZE + MAC_SIZE || !is_signed(a, bytes, len - MAC_SIZE)) {
         return kvs_err(err, KVS_EACCES, "this cluster has not signed this pass: sign in again");
     }
-    contents_read(a, (char *)bytes, len - MAC_SIZE, arena, ret);
+    if (!contents_read(a, (char *)bytes, len - MAC_SIZE, arena, ret)) {
+        return kvs_err(err, KVS_EACCES, "the grants for groups have changed: sign in again");
+    }
     return ret->expires_ms > kvs__now_ms()
                ? 0
                : kvs_err(err, KVS_EACCES, "this pass has expired: sign in again");

@@ -66,10 +66,16 @@ static int is_our_page(const struct kvs__access *a, struct kvs_request *req, str
     return is_named(a, name);
 }
 
+int kvs__is_of_other_page(const struct kvs__access *a, struct kvs_request *req)
+{
+    struct kvs_slice origin = req->header(req, "Origin", 0);
+
+    return origin.ptr != NULL && !is_our_page(a, req, req->header(req, "Host", 0), origin);
+}
+
 int kvs__is_of_other_site(const struct kvs__access *a, struct kvs_request *req)
 {
-    struct kvs_slice host = req->header(req, "Host", 0), origin = req->header(req, "Origin", 0);
+    struct kvs_slice host = req->header(req, "Host", 0);
 
-    return (host.ptr != NULL && !is_our_name(a, host)) ||
-           (origin.ptr != NULL && !is_our_page(a, req, host, origin));
+    return (host.ptr != NULL && !is_our_name(a, host)) || kvs__is_of_other_page(a, req);
 }

@@ -92,7 +92,7 @@ static int is_refusal(const struct kvs_request *req)
 {
     uint32_t status = req->response.status;
 
-    return status == 401 || status == 403 || (status == 429 && req->access == KVS_ACCESS_NONE);
+    return status == 401 || status == 403 || (status >= 400 && req->access == KVS_ACCESS_NONE);
 }
 
 static uint32_t method_level(const struct kvs_method *m)

@@ -138,16 +138,19 @@ static int guards_ask(struct login *l)
 static void login_run(struct kvs_work *work)
 {
     struct login *l = KVS_CONTAINER_OF(work, struct login, work);
-    struct kvs_slice visitor =
-        kvs_slice_str(l->members[kind_of(l) == KVS_PROOF_CODE ? CODE : NAME]);
+    /* A code cannot be guessed, and callers within this process count their visitors themselves. */
+    int is_counted = kind_of(l) == KVS_PROOF_PASSWORD && l->peer != NULL;
+    struct kvs_slice visitor = kvs_slice_str(is_counted ? l->members[NAME] : "");
 
     if (kvs__mono_ns() >= l->until_ns) {
         l->rc = kvs_err(&l->err, KVS_EBUSY, "earlier sign-ins have taken too long");
         return;
     }
-    l->wait_ms = kvs_failures_add_visitor(&failures, l->peer, visitor, kvs__mono_ns() / 1000000u);
+    l->wait_ms = is_counted ? kvs_failures_add_visitor(&failures, l->peer, visitor,
+                                                       kvs__mono_ns() / 1000000u)
+                            : 0;
     l->rc = l->wait_ms > 0 ? KVS_ETOOMANY : guards_ask(l);
-    if (l->rc == 0 || l->rc == KVS_EBUSY) {
+    if (is_counted && (l->rc == 0 || l->rc == KVS_EBUSY)) {
         kvs_failures_take_back_visitor(&failures, l->peer, visitor, kvs__mono_ns() / 1000000u);
     }
     if (l->rc == KVS_EBUSY && l->guard != NULL) {

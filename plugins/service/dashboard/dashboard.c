@@ -190,6 +190,13 @@ static void front(void *self, struct kvs_request *req)
         pages_serve(d, req);
     } else if (!session_find(d, req, &user)) {
         answer_problem(d, req, 401, "unauthenticated", "log in first");
+    } else if (user.authorization[0] != '\0' &&
+               (users_is(path) || (runs_is(path) && req->verb != KVS_VERB_GET))) {
+        /* No request to the cluster would check that the grant of this guest still holds. */
+        answer_problem(d, req, 403, "forbidden",
+                       "only the dashboard's own users can manage users and start runs: log in as "
+                       "one of them");
+        report(d, req, users_is(path) ? "users.manage" : "runs.start", user.name, NULL);
     } else if (users_is(path)) {
         users_serve(d, req, &user);
     } else if (runs_is(path)) {

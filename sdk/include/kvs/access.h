@@ -59,7 +59,7 @@ struct kvs_identity {
     struct kvs_buf groups; /* each with its NUL */
 };
 
-/* Whether this may be the name of a caller or group: up to 255 bytes of UTF-8, without control
+/* Whether this may be the name of a caller: up to 255 bytes of UTF-8, without control
  * characters. */
 static inline int kvs_identity_name_ok(struct kvs_slice name)
 {
@@ -83,10 +83,10 @@ static inline int kvs_identity_set_name(struct kvs_identity *id, struct kvs_slic
     return 0;
 }
 
-/* Ignores a group that has no such name. */
+/* A group may have any length. One that is empty or contains NUL is ignored. */
 static inline void kvs_identity_add_group(struct kvs_identity *id, struct kvs_slice group)
 {
-    if (kvs_identity_name_ok(group)) {
+    if (group.len > 0 && memchr(group.ptr, '\0', group.len) == NULL) {
         kvs_buf_append(&id->groups, group.ptr, group.len);
         kvs_buf_append(&id->groups, "", 1);
     }

@@ -70,6 +70,7 @@ def twins() -> None:
     same(rights(admitted(issuer.pod_token("ec-old"))), writer, "the token of a pod")
     same(rights(certificate="shop"), writer, "a SPIFFE certificate")
     same(rights(certificate="report"), viewer, "a common name")
+    same([b.http("GET", ITEM, certificate="shop", headers=(("Origin", origin),)).status for origin in ("https://other.example", "null")], [403, 403], "other sites")
     same(rights(TOKENS["viewer"], "shop"), viewer, "a token beside a certificate")
     same(rights(expect(login(b, "ANN ", "ann-secret"), 200).json()["token"]), writer, "a pass")
     admitted(issuer.token("ec-main"))
@@ -163,6 +164,7 @@ def browsers() -> None:
     same([thief.open(back)[0], browser.open(back)[:2]], [401, (303, f"{BOARD}/")], "the way back")
     same(json.loads(browser.open(f"{BOARD}/session")[2])["name"], "oidc/company:alice", "the session")
     same(browser.open(f"{BOARD}/v1/tokens")[0], 200, "an administrator's request")
+    same(browser.open(f"{BOARD}/users", json.dumps({"name": "kept", "role": "admin", "password": "outlives-the-grant"}), {"KVS-Dashboard": "1"})[0], 403, "a new user")
     thief.cookies = cookies
     same([thief.open(back)[0], thief.open(f"{BOARD}/session")[0]], [401, 401], "a code that was used")
 
@@ -189,6 +191,10 @@ def reloads() -> None:
     grant(*GRANTS[2:-1])
     b.reload()
     same([word(client, "GET", "k"), word(client, "PING"), b.http("GET", ITEM, token=valid_pass).status], ["NOPERM", "NOPERM", 403], "after their grants are gone")
+    grant("viewer * ldap group cn=contractors,*", "viewer * oidc/company group long-*", *GRANTS)
+    b.reload()
+    check(b.http("PUT", ITEM, "v", valid_pass).status in (401, 429), "a pass outlasts a new grant for a group that it may lack")
+    expect(b.http("PUT", ITEM, "v", issuer.token(groups=["long-" + "x" * 300, "writers"])), 403)
     grant(*GRANTS)
     b.reload()
 
