@@ -3,9 +3,9 @@
  * Serves the methods of a service that runs on other servers: those of storage on a metadata
  * server, and the reverse; see `partner` in kvs/service.h.
  *
- * The request is sent on as the client would send it, with the client's token. It is not a peer
- * call, so the other server may still forward it to a leader. A call holds its whole body and
- * response in memory, so streams are redirected instead. */
+ * The request is sent on as the client would send it, with the client's token or a pass. It is
+ * not a peer call, so the other server may still forward it to a leader. A call holds its whole
+ * body and response in memory, so streams are redirected instead. */
 #include <strings.h>
 
 #include "api/requests.h"
@@ -15,7 +15,7 @@
 #define PATIENCE_NS    6000000000u /* by then a server that is down is no longer named */
 #define READ_MS        35000u      /* the other server gives up earlier */
 #define OTHERS_MS      360000u     /* longer than any long poll */
-#define OWN_HEADER_MAX 5u
+#define OWN_HEADER_MAX 6u
 
 struct relay {
     const struct kvs_host *host;
@@ -92,9 +92,12 @@ static void headers_take(struct kvs_call *call, struct kvs_request *req)
     if (kvs__access_is_controlled() || req->access != KVS_ACCESS_ADMIN) {
         header_add(call, all, "KVS-Role", kvs_slice_str(kvs_role_name(req->access)));
     }
-    header_add(call, all, "Authorization", req->header(req, "Authorization", 0));
+    header_add(call, all, "Authorization", kvs__access_relayed(req));
     header_add(call, all, "KVS-User", req->header(req, "KVS-User", 0));
     header_add(call, all, "KVS-Route", kvs_slice_str("relayed"));
+    if (kvs__trail_is_kept()) {
+        header_add(call, all, KVS__TRAIL_HEADER, kvs__trail_mark(req));
+    }
 }
 
 static void redirect(struct kvs_request *req, const char *url)

@@ -85,7 +85,8 @@ static void handle(const struct kvs_host *host, struct kvs_request *req)
         kvs__request_complete(req);
     } else if (KVS_UNLIKELY((req->flags & KVS__REQUEST_LIMITED) != 0)) {
         kvs__rate_hold(host, req);
-    } else if (kvs_body_check(req) != 0 || kvs_arena_failed(&req->arena)) {
+    } else if (kvs_body_check(req) != 0 || kvs_arena_failed(&req->arena) ||
+               (kvs__trail_is_kept() && kvs__trail_refuses(req))) {
         kvs__request_complete(req);
     } else if (KVS_UNLIKELY(r->absent != NULL)) {
         kvs__relay(host, req);
@@ -217,6 +218,9 @@ static void count(struct kvs_request *req)
     KVS__ASSERT(k >= 1 && k <= 5);
     req->flags |= KVS__REQUEST_COMPLETED;
     kvs__audit(req);
+    if (kvs__trail_is_kept()) {
+        kvs__trail_request(req);
+    }
     if (req->forwarded && r->method->access != KVS_ACCESS_PEER) {
         return; /* the server that the client has called counts it */
     }
@@ -326,6 +330,19 @@ static void take_target(struct kvs_request *req, const char *method)
     req->target = kvs_slice_str(kvs_arena_xstrdup(&req->arena, kvs_slice_str(target)));
 }
 
+/* A call that shows a pass has only the rights of that pass. */
+static void take_pass(struct kvs_request *req)
+{
+    static const char START[] = "Bearer " KVS__PASS_PREFIX;
+    struct kvs_slice given = req->header(req, "Authorization", 0);
+
+    if (given.len >= sizeof START &&
+        (given.ptr == NULL || strncmp(given.ptr, START, sizeof START - 1) == 0)) {
+        req->access = KVS_ACCESS_NONE;
+        req->flags = 0;
+    }
+}
+
 static void local_free(struct local_call *l)
 {
     if (l->req.response.body_free != NULL) {
@@ -406,6 +423,7 @@ static int call_local(const struct kvs_host *host, struct kvs_call *call, struct
     }
     if (strchr(call->method, ' ') != NULL) {
         take_target(req, call->method);
+        take_pass(req);
     }
     if (kvs__request_route(req) != 0) {
         if (req->method == NULL && req->method_name != NULL) {

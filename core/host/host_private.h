@@ -9,6 +9,7 @@
  *   former.c     plugins of the first release
  *   builtin.c    /healthz /readyz /metrics /version /openapi.json /v1/plugins
  *   history.c    /v1/history; see history.h
+ *   login.c      /v1/login /v1/whoami
  *   ready.c      readiness conditions
  *   settings.c   settings of the server; loads the whole configuration
  *   verbs.c      --check, --print-config, --list-plugins, --help-plugin
@@ -100,6 +101,7 @@ enum kvs__layout { KVS__LAYOUT_TODAY, KVS__LAYOUT_FIRST, KVS__LAYOUT_UNKNOWN };
 struct kvs__instance {
     const struct kvs_plugin *plugin;
     const char *path;
+    const char *name;                 /* as in the settings: that of the plugin, or NAME/LABEL */
     char component[64];               /* "persistence.wal" */
     char conf_path[80];               /* "plugins.persistence.wal" */
     _Atomic(struct kvs__node *) node; /* loops read these two while SIGHUP replaces them */
@@ -167,6 +169,7 @@ const struct kvs_host *kvs__table_of(struct kvs__instance *i);
 int kvs__datadir_open(const char *path, const char *node_id, const char **ret_path,
                       struct kvs_error *err);
 void kvs__datadir_close(void);
+uint32_t kvs__datadir_first_level(void); /* see host->first_level */
 /* Writes a small file atomically (write, fsync, rename). */
 int kvs__datadir_put(const char *name, struct kvs_slice text, struct kvs_error *err);
 void kvs__datadir_remove(const char *name); /* does nothing if there is no such file */
@@ -174,7 +177,10 @@ extern const struct kvs_fs kvs__fs;
 
 /* ---- the host's own methods ------------------------------------------------------------------ */
 
-extern const struct kvs_service_ops kvs__builtin_ops;
+extern const struct kvs_service_ops kvs__builtin_ops, kvs__login_ops;
+/* The queues of sign-ins, if a plugin has `login`. They stop after the transports. */
+int kvs__logins_start(struct kvs_error *err);
+void kvs__logins_stop(void);
 
 /* ---- readiness ------------------------------------------------------------------------------- */
 

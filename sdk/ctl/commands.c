@@ -9,18 +9,17 @@ extern const struct command CLUSTER_COMMANDS[], TOP_COMMANDS[], OUTAGES_COMMANDS
     ITEMS_COMMANDS[], QUERY_COMMANDS[], TABLES_COMMANDS[], EXPORT_COMMANDS[], IMPORT_COMMANDS[],
     BACKUP_COMMANDS[], RESTORE_COMMANDS[], ARCHIVE_COMMANDS[], NODES_COMMANDS[], QUORUM_COMMANDS[],
     PARTITIONS_COMMANDS[], JOBS_COMMANDS[], SETTINGS_COMMANDS[], TOKENS_COMMANDS[],
-    CONFIG_COMMANDS[], PLUGINS_COMMANDS[], SNAPSHOT_COMMANDS[], BENCH_COMMANDS[], CHECK_COMMANDS[],
-    LOCK_COMMANDS[], REDIS_COMMANDS[], WATCH_COMMANDS[], LOCAL_COMMANDS[];
+    LOGIN_COMMANDS[], CONFIG_COMMANDS[], PLUGINS_COMMANDS[], SNAPSHOT_COMMANDS[], BENCH_COMMANDS[],
+    CHECK_COMMANDS[], LOCK_COMMANDS[], REDIS_COMMANDS[], WATCH_COMMANDS[], LOCAL_COMMANDS[];
 
-const struct command *const COMMANDS[] = {CLUSTER_COMMANDS, TOP_COMMANDS,      OUTAGES_COMMANDS,
-                                          ITEMS_COMMANDS,   QUERY_COMMANDS,    TABLES_COMMANDS,
-                                          EXPORT_COMMANDS,  IMPORT_COMMANDS,   BACKUP_COMMANDS,
-                                          RESTORE_COMMANDS, ARCHIVE_COMMANDS,  REDIS_COMMANDS,
-                                          NODES_COMMANDS,   QUORUM_COMMANDS,   PARTITIONS_COMMANDS,
-                                          JOBS_COMMANDS,    SETTINGS_COMMANDS, TOKENS_COMMANDS,
-                                          CONFIG_COMMANDS,  PLUGINS_COMMANDS,  SNAPSHOT_COMMANDS,
-                                          BENCH_COMMANDS,   CHECK_COMMANDS,    LOCK_COMMANDS,
-                                          WATCH_COMMANDS,   LOCAL_COMMANDS,    NULL};
+const struct command *const COMMANDS[] = {
+    CLUSTER_COMMANDS,  TOP_COMMANDS,      OUTAGES_COMMANDS,    ITEMS_COMMANDS,
+    QUERY_COMMANDS,    TABLES_COMMANDS,   EXPORT_COMMANDS,     IMPORT_COMMANDS,
+    BACKUP_COMMANDS,   RESTORE_COMMANDS,  ARCHIVE_COMMANDS,    REDIS_COMMANDS,
+    NODES_COMMANDS,    QUORUM_COMMANDS,   PARTITIONS_COMMANDS, JOBS_COMMANDS,
+    SETTINGS_COMMANDS, TOKENS_COMMANDS,   LOGIN_COMMANDS,      CONFIG_COMMANDS,
+    PLUGINS_COMMANDS,  SNAPSHOT_COMMANDS, BENCH_COMMANDS,      CHECK_COMMANDS,
+    LOCK_COMMANDS,     WATCH_COMMANDS,    LOCAL_COMMANDS,      NULL};
 
 const struct option_row COMMON_OPTIONS[] = {
     {"endpoint", "URL,..", "one or more servers of the cluster", OPTION_TEXT},
@@ -124,7 +123,7 @@ void command_words(const struct command *c, size_t *ret_min, size_t *ret_max)
 
 /* ---- suggestions ----------------------------------------------------------------------------- */
 
-/* Returns the most similar word, or NULL. The first letter must be the same, because "login" does
+/* Returns the most similar word, or NULL. The first letter must be the same, because "mugins" does
  * not mean "plugins". */
 static const char *typo_of(const char *word, const char *const *words)
 {

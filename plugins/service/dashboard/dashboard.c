@@ -33,6 +33,9 @@ static const struct kvs_opt options[] = {
      "of its user."},
     {"name", KVS_OPT_STR, 0, NULL, 0, 63, AT(name), NULL,
      "Name of the cluster as shown on the pages. Default: the cluster's own name."},
+    {"url", KVS_OPT_STR, 0, NULL, 0, 900, AT(url), NULL,
+     "The address at which browsers reach the dashboard, such as https://kvs.example.org. With it, "
+     "they can sign in at an issuer, which must accept the redirect URI URL/session/callback."},
     KVS_OPTS_END,
 };
 
@@ -52,6 +55,34 @@ void respond_json(struct kvs_request *req, uint32_t status, struct kvs_buf *take
 {
     kvs_response_header(req, "Cache-Control", "no-store");
     kvs_respond_buf(req, status, "application/json", take_text);
+}
+
+int refuse_unreported(struct dashboard *d, struct kvs_request *req)
+{
+    if (!kvs_audit_refuses(d->host, KVS_AUDIT_CHANGES)) {
+        return 0;
+    }
+    kvs_postpone(req, 503, "busy", 1000, KVS_AUDIT_FULL);
+    answer(d, req);
+    return 1;
+}
+
+void report(struct dashboard *d, const struct kvs_request *req, const char *action, const char *who,
+            const char *name)
+{
+    uint32_t status = req->response.status;
+
+    kvs_audit(d->host, &(struct kvs_audit_event){
+                           .size = sizeof(struct kvs_audit_event),
+                           .level = KVS_AUDIT_CHANGES,
+                           .status = status,
+                           .is_refused = status == 401 || status == 403 || status == 429,
+                           .who = who,
+                           .from = req->peer == NULL ? "local" : req->peer,
+                           .transport = req->transport,
+                           .action = action,
+                           .request = req->id,
+                           .name = name == NULL ? kvs_slice(NULL, 0) : kvs_slice_str(name)});
 }
 
 struct kvs_slice path_of(const struct kvs_request *req)
@@ -153,10 +184,19 @@ static void front(void *self, struct kvs_request *req)
         answer_problem(d, req, 403, "forbidden", "the header KVS-Dashboard: 1 is missing");
     } else if (kvs_slice_eq_str(path, "/session")) {
         session_serve(d, req);
+    } else if (guests_serve(d, req)) {
+        return;
     } else if (!pass_is(path) && !runs_is(path) && !users_is(path)) {
         pages_serve(d, req);
     } else if (!session_find(d, req, &user)) {
         answer_problem(d, req, 401, "unauthenticated", "log in first");
+    } else if (user.authorization[0] != '\0' &&
+               (users_is(path) || (runs_is(path) && req->verb != KVS_VERB_GET))) {
+        /* No request to the cluster would check that the grant of this guest still holds. */
+        answer_problem(d, req, 403, "forbidden",
+                       "only the dashboard's own users can manage users and start runs: log in as "
+                       "one of them");
+        report(d, req, users_is(path) ? "users.manage" : "runs.start", user.name, NULL);
     } else if (users_is(path)) {
         users_serve(d, req, &user);
     } else if (runs_is(path)) {
@@ -172,6 +212,12 @@ static int dashboard_check(const void *conf_, struct kvs_error *err)
 {
     const struct dashboard_conf *conf = conf_;
 
+    if (conf->url[0] != '\0' &&
+        (strncmp(conf->url, "http", 4) != 0 || strstr(conf->url, "://") == NULL ||
+         strchr(strstr(conf->url, "://") + 3, '/') != NULL)) {
+        return kvs_err(err, KVS_EINVAL,
+                       "url: expected one without a path: https://kvs.example.org");
+    }
     for (uint64_t i = 0; i < conf->cluster.count; i++) {
         const char *url = conf->cluster.items[i];
 

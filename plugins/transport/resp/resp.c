@@ -13,7 +13,6 @@
 #define ID_STARTS         1000u
 #define ID_STRIDE         1000000u
 #define SWEEP_MS          1000u
-#define PRIORITY          "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2"
 #define TOO_MANY          "-ERR max number of clients reached\r\n"
 
 const struct kvs_mem_tag resp_memory = {"transport.resp"};
@@ -64,6 +63,7 @@ static const struct kvs_opt options[] = {
     {"tls.client_ca", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls.client_ca), NULL,
      "CA certificate file. Clients must present a certificate signed by it. Without "
      "node.access.tokens_file, each of these clients is an administrator."},
+    TLS_CLIENT_CERTIFICATE_OPT(AT(tls.is_optional)),
     KVS_OPTS_END,
 };
 
@@ -285,10 +285,8 @@ static int resp_init(const struct kvs_host *host, const void *conf, void **ret_s
         numbers_init(hub);
     }
     if (r->files.certificate[0] != '\0') {
-        r->tls.host = host;
-        r->tls.transport = "resp";
-        r->tls.files = &r->files;
-        rc = gnutls_priority_init(&r->priority, PRIORITY, NULL) < 0
+        tls_store_init(&r->tls, host, "resp", &r->files);
+        rc = gnutls_priority_init(&r->priority, TLS_PRIORITY, NULL) < 0
                  ? kvs_err(err, KVS_ENOMEM, "out of memory")
                  : tls_store_load(&r->tls, err);
     }

@@ -253,7 +253,8 @@ struct conn {
     enum conn_state state;
     int fd;
     gnutls_session_t tls; /* or NULL */
-    uint32_t has_unsent;  /* GnuTLS has kept bytes of the last send */
+    struct tls_credentials *credentials;
+    uint32_t has_unsent; /* GnuTLS has kept bytes of the last send */
     struct kvs_watch *watch;
     uint32_t events; /* that the watch waits for */
     uint32_t holds;  /* reasons why it must not be freed: calls, tasks, functions that use it */
@@ -289,7 +290,11 @@ struct conn {
     struct kvs_buf muted;
     enum reply_mode reply;
 
-    struct kvs_buf authorization, name; /* the header for requests; CLIENT SETNAME */
+    struct kvs_buf authorization, name; /* a header or a certificate; CLIENT SETNAME */
+    struct kvs_buf who;                 /* for the audit trail; with a NUL, unless it is empty */
+    struct login *login;                /* NULL unless an AUTH waits, or has had a password */
+    uint32_t is_guest;   /* a plugin has identified it, so its credential ends by itself */
+    uint32_t has_lapsed; /* that has happened, and a command was refused */
     uint32_t is_admitted;
     uint32_t subscriptions[3]; /* how many channels, patterns and shard channels it has */
     uint32_t database;

@@ -8,7 +8,7 @@
  * ones. */
 #include "shares.h"
 
-#define STRANGER_SIZE_MAX (16u << 10) /* of a command before the token is known */
+#define STRANGER_SIZE_MAX (17u << 10) /* of a command before the token is known */
 #define ARGV_SMALL        16u
 #define NO_WORDS          "*0\r\n"
 
@@ -20,7 +20,7 @@ static struct kvs_slice input_at(const struct conn *c, size_t at)
 /* Returns NULL, or the error reply. */
 static const char *admit(struct conn *c)
 {
-    const char *refusal = c->is_admitted ? NULL : token_refusal(c, NULL);
+    const char *refusal = c->is_admitted && !c->is_guest ? NULL : token_refusal(c, NULL);
 
     c->is_admitted = refusal == NULL;
     return refusal;
@@ -281,6 +281,7 @@ static void fan_out(struct conn *c, const struct command *command)
     const char *refusal = admit(c);
 
     if (refusal != NULL) {
+        audit_command(c, input_at(c, c->in_at), kvs_slice_str(refusal));
         session_refuse(c, c->scanner.len, refusal);
     } else {
         fanout_begin(c, command);
@@ -356,6 +357,8 @@ static int answer(const struct local *l, struct kvs_slice bytes)
             l->command->name);
     } else if (multi_takes(c->multi, l->command)) {
         return multi_queue(l, bytes);
+    } else if (!c->gaps.is_open && audit_refuses(c->hub, bytes)) {
+        reply_error(l->out, "ERR " KVS_AUDIT_FULL);
     } else {
         local_execute(l);
         return 1;
@@ -377,12 +380,26 @@ static void answer_count(struct conn *c, const struct command *command, size_t a
     }
 }
 
+/* A command of a transaction is reported with its frame. */
+static void answer_report(struct conn *c, const struct command *command, struct kvs_slice bytes,
+                          size_t at, int was_queued)
+{
+    const struct kvs_buf *b = c->out.buf;
+    int is_error = b->len > at && b->ptr[at] == '-';
+
+    if (command != NULL && (is_error || !was_queued) &&
+        (!is_error || !audit_refuses(c->hub, bytes))) {
+        audit_command(c, bytes,
+                      is_error ? kvs_slice(b->ptr + at + 1, b->len - at - 1) : kvs_slice("", 0));
+    }
+}
+
 static void answer_first(struct conn *c, const struct command *command)
 {
     const struct kvs_host *host = c->hub->host;
     struct kvs_slice small[ARGV_SMALL], bytes = {c->in.ptr + c->in_at, c->scanner.len};
     size_t at = c->out.buf->len;
-    int was_executed;
+    int was_executed, is_queued = command != NULL && multi_takes(c->multi, command);
     uint32_t count = c->scanner.count, is_repeated = c->multi->is_sent | c->gaps.is_open;
     /* Of other commands, only the first arguments are needed, for a message. */
     uint32_t needed =
@@ -401,6 +418,9 @@ static void answer_first(struct conn *c, const struct command *command)
     was_executed =
         answer(&(struct local){c, &c->out, command, argv, command == NULL ? needed : count}, bytes);
     answer_count(c, command, at, was_executed);
+    if (!is_repeated && kvs_audit_wants(host, KVS_AUDIT_CHANGES)) {
+        answer_report(c, command, bytes, at, is_queued);
+    }
     if (!was_executed) {
         multi_fail(c->multi);
     }
@@ -498,8 +518,17 @@ int session_step(struct conn *c)
         session_reply_set(c, NEXT[c->reply]);
     }
     command = c->last = command_at(c, c->in_at, &c->scanner);
-    if (!frame_send(c, command)) {
+    if (frame_send(c, command)) {
+        return 1;
+    }
+    if (command == NULL || (command->id != CMD_auth && command->id != CMD_hello)) {
         answer_first(c, command);
+    } else if (login_waits(c, command)) {
+        c->scanner = (struct scanner){0};
+        session_repeat(c);
+    } else {
+        answer_first(c, command);
+        login_forget(c);
     }
     return 1;
 }

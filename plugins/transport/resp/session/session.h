@@ -95,7 +95,7 @@ void job_next(struct conn *c);
 void job_note(struct conn *c, const struct call *call, enum note_kind kind, struct kvs_slice body);
 /* Counts the commands that such a call has executed, which are the first of `rows`, and lists it if
  * it was slow. Returns their number. */
-uint32_t job_count(const struct call *call, struct kvs_slice commands, const struct kvs_buf *rows,
+uint32_t job_count(struct call *call, struct kvs_slice commands, const struct kvs_buf *rows,
                    const struct output *o);
 
 /* ---- route.c --------------------------------------------------------------------------------- */
@@ -180,5 +180,17 @@ void client_kill(const struct local *l);
 void client_unblock(const struct local *l);
 void client_redirect(const struct local *l, int64_t id, uint32_t options,
                      struct kvs_slice prefixes);
+
+/* ---- login.c --------------------------------------------------------------------------------- */
+
+void login_begin(struct conn *c); /* it has no credential but its certificate */
+void login_end(struct conn *c);
+void login_sweep(struct conn *c); /* renews its pass */
+/* For AUTH or HELLO as the first command of the input. Returns whether it has started a job, after
+ * which the command must run again. When it has run, call login_forget. */
+int login_waits(struct conn *c, const struct command *command);
+void login_forget(struct conn *c);
+/* Keeps the former credential if this one is refused. Returns 0 after an error reply. */
+int login_authenticate(const struct local *l, struct kvs_slice user, struct kvs_slice secret);
 
 #endif

@@ -17,7 +17,6 @@
 #define FOR_CHANNELS                                                                               \
     (1u << FRAME_PUBLISH | 1u << FRAME_SUBSCRIBER | 1u << FRAME_LEAVE | 1u << FRAME_INTENT |       \
      1u << FRAME_DOUBT | 1u << FRAME_RENEWAL)
-#define NOT_AUTHORIZED "NOAUTH Authentication required."
 
 static const char READ[] = "procedures.read", RUN[] = "procedures.run",
                   PREPARE[] = "procedures.prepare";
@@ -62,11 +61,28 @@ struct kvs_slice call_authorization(const struct call *call)
     return kvs_buf_slice(call->conn != NULL ? &call->conn->authorization : &call->authorization);
 }
 
+struct kvs_slice call_commands(const struct call *call)
+{
+    struct kvs_reader frame = kvs_read_begin(kvs_buf_slice(&call->frame));
+
+    if (call->frame.failed) {
+        return kvs_slice("", 0);
+    }
+    frame.rest = kvs_slice(frame.rest.ptr + call->head_len, frame.rest.len - call->head_len);
+    if (call->frame.ptr[1] == FRAME_FORMAT_ADDED) {
+        (void)kvs_read_sized(&frame);
+    }
+    return frame.rest;
+}
+
 static void call_free(struct call *call)
 {
     const struct kvs_host *host = host_of(call);
     struct conn *c = call->conn;
 
+    if (call->is_unreported) {
+        audit_orphan(call);
+    }
     call->hub->paused_count -= call->timer != NULL;
     kvs_timer_end(host, &call->timer);
     receipt_owe(call, KVS_PROCEDURE_KEPT_MAX); /* if it is given up on its way */
@@ -133,6 +149,7 @@ void frame_begin_with_facts(struct call *call, enum frame_kind kind, struct kvs_
     call->kind = kind;
     call_aim(call, c == NULL || (1u << kind & FOR_CHANNELS) != 0 ? CHANNELS_DB : c->database, 0);
     call->may_write = call->needs_all = call->is_counted = call->is_delayed = 0;
+    call->is_unreported = 0;
     call->may_create = 1;
     call->wait_ms = call->intent = 0;
 }
@@ -195,11 +212,20 @@ static struct kvs_slice no_header(struct kvs_request *req, const char *name, uin
 
 static struct kvs_slice header_of(struct kvs_request *req, const char *name, uint32_t nth)
 {
-    struct kvs_slice authorization = call_authorization((struct call *)req);
+    return nth == 0 && strcmp(name, "Authorization") == 0 ? call_authorization((struct call *)req)
+                                                          : kvs_slice(NULL, 0);
+}
 
-    return nth == 0 && authorization.len > 0 && strcmp(name, "Authorization") == 0
-               ? authorization
-               : kvs_slice(NULL, 0);
+/* A certificate takes the place of the header, so that lines and receipts keep it in the same way.
+ * DER cannot begin like "Bearer". */
+static void credential_give(struct kvs_request *req, struct kvs_slice authorization)
+{
+    int is_header = authorization.len > 0 && authorization.ptr[0] == 'B';
+
+    req->header = is_header ? header_of : no_header;
+    if (!is_header) {
+        tls_certificate_give(req, authorization);
+    }
 }
 
 static void on_response(struct kvs_request *req);
@@ -225,17 +251,21 @@ static int request_route(struct call *call, const char *method)
     req->size = sizeof *req;
     req->loop = call->hub->loop;
     req->method_name = method;
-    req->header = call_authorization(call).len > 0 ? header_of : no_header;
     req->param = params_read;
     req->done = on_response;
     req->transport = "resp";
     req->peer = call->conn != NULL ? call->conn->peer : "";
     req->flags = method == call->routed_method ? KVS_REQUEST_SAME_ARGS : 0;
+    req->flags |= method == PREPARE ? 0 : KVS_REQUEST_SELF_AUDITED;
     kvs_arena_init(&req->arena, host, NULL, 0);
+    credential_give(req, call_authorization(call));
     rc = host->route(host->ctx, req);
     call->routed_method = rc == 0 && call->wait_ms == 0 ? method : NULL;
     if (rc != 0 && req->response.status == 429 && req->access == KVS_ACCESS_NONE) {
         req->response.status = 401; /* one wrong token of many: waiting does not make it right */
+    }
+    if (rc != 0 && req->response.status == 401 && call->conn != NULL) {
+        call->conn->has_lapsed = call->conn->is_guest;
     }
     return rc;
 }
@@ -246,72 +276,14 @@ static struct remains remains_of(const struct kvs_request *req)
     return (struct remains){req->arena, req->response.body_free, req->response.body_arg};
 }
 
-static int covers_all_databases(struct call *call)
+int call_probe(struct call *call, struct remains *ret)
 {
-    for (call->database = 0;
-         call->req.tables != NULL && call->database < call->hub->resp->conf->database_count;
-         call->database++) {
-        params_name_table(call);
-        if (!kvs_table_in(call->req.tables, kvs_slice_str(call->table))) {
-            return 0;
-        }
-    }
-    return 1;
-}
-
-const char *token_refusal(struct conn *c, struct identity *ret)
-{
-    struct call call = {.hub = c->hub, .conn = c, .database = c->database};
-    struct remains remains;
-    int is_known;
-
-    params_name_table(&call);
-    /* A valid token may be for other databases than the selected one. */
-    is_known = request_route(&call, READ) == 0 ||
-               (call.req.response.status == 403 && call.req.caller != NULL);
-    if (ret != NULL) {
-        ret->has_token = call.req.caller != NULL;
-        ret->is_limited = call.req.tables != NULL;
-        ret->has_all = (uint32_t)covers_all_databases(&call);
-        ret->is_admin = call.req.access == KVS_ACCESS_ADMIN && ret->has_all;
-    }
-    remains = remains_of(&call.req);
-    remains_free(&remains);
-    if (is_known) {
-        return NULL;
-    }
-    if (call.req.response.status == 503) {
-        return "LOADING this server does not know the tokens of its cluster yet";
-    }
-    return call.req.method == NULL
-               ? "ERR this server has no storage service: connect to a storage server"
-               : NOT_AUTHORIZED;
-}
-
-void token_tables(struct conn *c, struct kvs_buf *b)
-{
-    struct call call = {.hub = c->hub, .conn = c, .database = c->database};
-    struct remains remains;
-    int is_admitted;
-
-    params_name_table(&call);
-    is_admitted = request_route(&call, READ) == 0;
-    kvs_buf_append_str(b, call.req.tables != NULL ? call.req.tables : is_admitted ? "*" : "");
-    remains = remains_of(&call.req);
-    remains_free(&remains);
-}
-
-int token_may_read(struct conn *c, uint32_t database)
-{
-    struct call call = {.hub = c->hub, .conn = c, .database = database};
-    struct remains remains;
     int rc;
 
-    params_name_table(&call);
-    rc = request_route(&call, READ);
-    remains = remains_of(&call.req);
-    remains_free(&remains);
-    return rc == 0;
+    params_name_table(call);
+    rc = request_route(call, READ);
+    *ret = remains_of(&call->req);
+    return rc;
 }
 
 /* ---- responses ------------------------------------------------------------------------------- */
@@ -609,6 +581,15 @@ static void request_send(struct call *call, const char *method)
     if (request_route(call, method) != 0) {
         on_response(req);
         return;
+    }
+    if (call->is_counted && call->conn != NULL && kvs_audit_wants(host, KVS_AUDIT_CHANGES)) {
+        if (!call->is_in_doubt && audit_refuses(call->hub, call_commands(call))) {
+            kvs_refuse(req, 503, "busy", KVS_AUDIT_FULL);
+            call->is_unreported = 0;
+            on_response(req);
+            return;
+        }
+        call->is_unreported = call->may_write;
     }
     if (call->state == CALL_SENT) {
         req->flags |= call->is_counted ? KVS_REQUEST_COMMANDS : 0;
