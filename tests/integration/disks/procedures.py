@@ -7,7 +7,6 @@ import glob
 import itertools
 import os
 import re
-import re
 import shutil
 from pathlib import Path
 
