@@ -150,6 +150,7 @@ struct side {
     struct kvs_buf replies, output, stamp;
     struct fence **fences; /* [database_limit][REDIS_PARTITIONS_MAX]; a row may be NULL */
     int has_responded;
+    int is_plain;   /* a leader of 0.3 has refused a frame with additions, which is sent again */
     int is_retried; /* an outage is a passing trouble, and is not printed */
     /* Both. */
     uint64_t replies_bytes_max;  /* of those that are asked for together */

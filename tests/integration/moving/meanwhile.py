@@ -215,11 +215,32 @@ def table_acknowledges_early():
     kvs.rest_port = port
 
 
+def scan_is_refused():
+    """That says nothing about the keys, also if INFO counts none."""
+    redis = Redis("--rename-command", "SCAN", "")
+    redis.c("SET", "k", "theirs")
+    kvs.c("SET", "k", "ours")
+    with relay(redis.port, b"SCAN", 0, len, rewrite=lambda data: data.replace(b"db0:keys", b"no0:keys")) as port:
+        kvs.ctl("copy", f"redis://127.0.0.1:{port}", "--replace", status=1, says="list its keys")
+    check(kvs.c("GET", "k") == b"ours", kvs.said)
+
+
+def leader_knows_no_additions():
+    """A leader of 0.3 refuses them as any leader refuses a frame of an unknown kind."""
+    redis, port = Redis(), kvs.rest_port
+    redis.c("SET", "k", 1)
+    with relay(port, b"/run", 0, len, rewrite=lambda data: re.sub(b"\0\3[\1\2]\2\0", b"\0\3\x7f\2\0", data)) as kvs.rest_port:
+        kvs.ctl("copy", redis.url)
+    kvs.rest_port = port
+    check(kvs.c("GET", "k") == b"1", kvs.said)
+
+
 kvs = Kvs()
 # Until the map shows that the cluster is one process, clients go to its advertised address, past the relay.
 until(lambda: kvs.ask("GET", "/v1/metadata").json()["members"], "the map has the metadata server")
 for case in (scan_starts_again, table_shrinks, collection_is_replaced, pending_entries_move, list_moves, source_changes, library_is_renamed,
-             key_is_replaced, key_is_too_large_for_one_step, estimate_is_stored, terminal_closes, write_to_kvs_is_late, write_to_redis_is_late, table_acknowledges_early):
+             key_is_replaced, key_is_too_large_for_one_step, estimate_is_stored, terminal_closes, write_to_kvs_is_late, write_to_redis_is_late, table_acknowledges_early,
+             scan_is_refused, leader_knows_no_additions):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         kvs.c("FLUSHALL")
         case()
