@@ -65,6 +65,8 @@
 /* A copy does not apply the history that its pages have, and a split fails on a full disk. */
 #define KVS_LEVEL_LEAN_COPIES 7u
 /* A call with a partition key uses the parts of the Redis collection with that name. */
-#define KVS_LEVEL_SHARED_PARTS 7u
+#define KVS_LEVEL_SHARED_PARTS    7u
+#define KVS_LEVEL_HAND_OVER       7u /* a split waits for what procedures have to pass on (S5) */
+#define KVS_LEVEL_REDIS_DEADLINES 7u /* fields of hashes can expire */
 
 #endif

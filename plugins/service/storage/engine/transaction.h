@@ -87,5 +87,8 @@ int partition_answer(struct partition *p, struct procedure_call *call);
 /* Gives each procedure that has state here a turn, or frees the state if this replica no longer
  * leads. Returns the most urgent of their wishes. */
 enum kvs_upkeep partition_upkeep(struct partition *p);
+/* S5: call these functions of all procedures. The first returns whether all have finished. */
+int partition_hand_over(struct partition *p, struct kvs_slice table);
+void partition_take_over(struct partition *p);
 
 #endif

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 
 #include "replica/replica.h"
+#include "transaction.h"
 
 #define LAPSE_NS UINT64_C(2000000000) /* see part_in_touch */
 
@@ -108,6 +109,18 @@ void roles_leave(struct part *part)
     partition_idle(part->partition);
 }
 
+/* S5: the first leader after a swap continues where the procedures of its parent have ended. */
+static void take_over(const struct loop *l, struct part *part)
+{
+    uint64_t end = part->child.swapped_end;
+
+    part->child.swapped_end = 0;
+    if (end != 0 && end == partition_epoch_start(part->partition) &&
+        l->map->feature_level >= KVS_LEVEL_HAND_OVER) {
+        partition_take_over(part->partition);
+    }
+}
+
 /* Starts to lead. If appends of the former role are still in progress, this is called again when
  * they are complete. */
 static void lead_try(struct loop *l, struct part *part)
@@ -123,6 +136,7 @@ static void lead_try(struct loop *l, struct part *part)
         part->lead = kvs_xcalloc(host, &storage_service, sizeof *part->lead);
     }
     role_enter(part, ROLE_LEADER);
+    take_over(l, part);
     lead_begin(l, part, t);
     part_progress(part);
 }
@@ -210,6 +224,7 @@ static void lead_alone(const struct loop *l, struct part *part, const struct pla
     part->stale = 0;
     if (l->has_joined) {
         (void)partition_lead(part->partition, pl->leader_epoch);
+        take_over(l, part);
     } else {
         partition_idle(part->partition);
     }
@@ -230,6 +245,7 @@ void roles_take(struct loop *l, const struct table *t, struct part *part)
 
     if (part->role == ROLE_CHILD && t->parent_id == 0) {
         role_enter(part, ROLE_NONE); /* its parent is gone, also if this map gives it no role */
+        part->child.swapped_end = partition_leo(part->partition);
     }
     if (pl == NULL || part->closed || part->waits || part_is_damaged(part)) {
         return;

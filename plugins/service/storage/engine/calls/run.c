@@ -225,6 +225,42 @@ enum kvs_upkeep partition_upkeep(struct partition *p)
     return next;
 }
 
+static void reading_begin(struct transaction *t, struct partition *p, struct procedure_call *call)
+{
+    call->is_read_only = call->is_upkeep = 1;
+    transaction_begin(t, p, call);
+}
+
+int partition_hand_over(struct partition *p, struct kvs_slice table)
+{
+    struct procedure_call call = {.table = table};
+    struct transaction t;
+    int is_done = 1;
+
+    procedures_wake(p);
+    reading_begin(&t, p, &call);
+    for (const struct procedure_state *s = p->procedures; s != NULL; s = s->next) {
+        if (KVS_HAS(s->ops, hand_over) && s->ops->hand_over != NULL) {
+            is_done &= s->ops->hand_over(s->state, &t.txn) != 0;
+        }
+    }
+    return is_done;
+}
+
+void partition_take_over(struct partition *p)
+{
+    struct procedure_call call = {0};
+    struct transaction t;
+
+    procedures_wake(p);
+    reading_begin(&t, p, &call);
+    for (const struct procedure_state *s = p->procedures; s != NULL; s = s->next) {
+        if (KVS_HAS(s->ops, take_over) && s->ops->take_over != NULL) {
+            s->ops->take_over(s->state, &t.txn);
+        }
+    }
+}
+
 void procedures_tell_removed(struct partition *p, const struct item *it)
 {
     struct kvs_txn_item item;

@@ -6,10 +6,29 @@
  * replica may be rebuilt before it leads again. */
 #include "calls.h"
 
+/* S4: a freeze begins a new epoch, and the leader may step down until its appends are complete. Its
+ * leadership goes on, unless the log has records of another leader. */
+static int outlasts_freeze(const struct partition *p)
+{
+    uint32_t former = 0;
+    uint64_t end;
+
+    if (!p->conf.limits.is_frozen || p->procedures == NULL) {
+        return 0;
+    }
+    if (p->role != PARTITION_LEADER) {
+        return p->conf.leader_epoch == p->procedures_epoch;
+    }
+    partition_epoch_end(p, p->conf.leader_epoch - 1, &former, &end);
+    return former <= p->procedures_epoch;
+}
+
 void procedures_check(struct partition *p)
 {
     if (p->role != PARTITION_LEADER || p->procedures_epoch != p->conf.leader_epoch) {
-        procedures_free(p);
+        if (!outlasts_freeze(p)) {
+            procedures_free(p);
+        }
         p->procedures_epoch = p->conf.leader_epoch;
     }
 }
@@ -87,7 +106,8 @@ void procedures_tell_change(struct partition *p, enum kvs_txn_cause cause,
         char rooms[2][KVS_KEY_SIZE_MAX];
 
         if (!KVS_HAS(s->ops, changed) || s->ops->changed == NULL || s->ops->observes == NULL ||
-            p->role != PARTITION_LEADER || !s->ops->observes(s->state)) {
+            (p->role != PARTITION_LEADER && cause != KVS_CAUSE_UNDONE) ||
+            !s->ops->observes(s->state)) {
             continue;
         }
         c.told.before = version_tell(p, before, &items[0], rooms[0]);

@@ -6,6 +6,7 @@
 #include "kvs/procedure.h"
 #include "redis_slots.h"
 #include "replica/replica.h"
+#include "transaction.h"
 
 #define ROUND_BYTES (256u << 10) /* of the log for one response, which takes about a millisecond */
 
@@ -231,7 +232,7 @@ static void read_begin(struct question *q, const struct part *part, uint64_t end
 }
 
 /* S5: a frozen parent gives its cut once that is committed, and nothing after it. Returns the epoch
- * of the cut if the child has it, otherwise 0. */
+ * of the cut if the child has it and the procedures have handed over, otherwise 0. */
 static uint32_t end_at_cut(const struct question *q, struct part *part, struct division *d)
 {
     uint32_t freeze = part_table(part)->freeze;
@@ -245,7 +246,10 @@ static uint32_t end_at_cut(const struct question *q, struct part *part, struct d
         return 0;
     }
     d->end = cut.offset + 1;
-    return q->freeze == freeze && q->at.offset > cut.offset ? cut.epoch : 0;
+    return q->freeze == freeze && q->at.offset > cut.offset &&
+                   partition_hand_over(part->partition, kvs_slice_str(part_table(part)->name))
+               ? cut.epoch
+               : 0;
 }
 
 /* batches: what was read from the journal, or NULL. */

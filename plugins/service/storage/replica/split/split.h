@@ -46,6 +46,7 @@ struct child {
     uint64_t due_ns;       /* when to ask again */
     uint64_t given_end;    /* the end of its log after the last response */
     uint64_t first_offset; /* where its log began in this process */
+    uint64_t swapped_end;  /* where it ended at the swap, until this replica first leads; or 0 */
 
     uint32_t freeze; /* in its map */
     uint32_t has_begun, is_asking, parent_has_clients;
