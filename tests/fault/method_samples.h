@@ -68,6 +68,7 @@ static const struct sample SAMPLES[] = {
         {"replica.divide", 200, {NULL}, "$divide"},
 {"replica.fetch", 200, {NULL}, "$fetch"},
     {"replica.snapshot", 200, {NULL}, "$snapshot"},
+    {"storage.places", 200, {"table", "t"}, NULL},
     {"storage.sizes", 200, {NULL}, NULL},
     {"storage.status", 200, {"table", "1"}, NULL},
     {"storage.snapshot", 200, {"begin", "true"}, NULL},

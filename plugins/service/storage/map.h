@@ -27,8 +27,9 @@ struct usage;
 
 struct map_node {
     char id[NODE_ID_SIZE];
-    char rest[128]; /* address for clients; "" if it has none */
-    char peer[128]; /* address for calls from this server; see node_way */
+    char rest[128];  /* address for clients; "" if it has none */
+    char peer[128];  /* address for calls from this server; see node_way */
+    char redis[128]; /* address for clients of the Redis protocol; "" if it has none */
     uint64_t node_epoch;
     uint32_t active, draining; /* a draining server is also active */
     uint32_t is_left_out;      /* R18: it is sidelined, and writes should not wait for it */

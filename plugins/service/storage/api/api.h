@@ -144,9 +144,9 @@ kvs_handler_fn items_put, items_get, items_delete, items_list, items_query, item
 
 kvs_handler_fn items_share, backup_begin, backup_page, backup_stop, tables_restore;
 int changes_is_stream(const struct kvs_request *req); /* for items_changes */
-kvs_handler_fn procedures_run, procedures_read, procedures_prepare;
+kvs_handler_fn procedures_run, procedures_read, procedures_prepare, storage_places;
 
-#define STORAGE_METHOD_COUNT 22u
+#define STORAGE_METHOD_COUNT 23u
 extern const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT];
 extern const struct kvs_schema STORAGE_SCHEMAS[];
 

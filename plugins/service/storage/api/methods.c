@@ -226,6 +226,11 @@ static const struct kvs_param READ_PARAMS[] = {
 };
 static const struct kvs_param PREPARE_PARAMS[] = {TABLE, PROCEDURE};
 
+static const struct kvs_param PLACES_PARAMS[] = {
+    KVS_QUERY("table", STR, .flags = KVS_PARAM_REQUIRED, .max = KVS_TABLE_NAME_SIZE_MAX,
+              .help = "name of the table"),
+};
+
 static const struct kvs_param STATUS_PARAMS[] = {
     KVS_QUERY("table", UINT, .flags = KVS_PARAM_REQUIRED, .help = "id of the table"),
     KVS_QUERY("digest", BOOL, .fallback = "false",
@@ -324,6 +329,9 @@ static const struct kvs_answer PREPARE_ANSWERS[] = {
 };
 static const struct kvs_answer FETCH_ANSWERS[] = {
     KVS_ANSWER(200, "application/octet-stream", NULL, NULL, "batches"),
+};
+static const struct kvs_answer PLACES_ANSWERS[] = {
+    KVS_ANSWER(200, "application/octet-stream", NULL, NULL, "see redis_places.h"),
 };
 static const struct kvs_answer BACKUP_ANSWERS[] = {
     KVS_ANSWER(200, "application/x-ndjson", NULL, "KVS-Map-Version",
@@ -445,6 +453,9 @@ const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT] = {
     KVS_METHOD("storage.status", NONE, NULL, PEER, storage_status, KVS_PARAMS(STATUS_PARAMS),
                KVS_ANSWERS(STATUS_ANSWERS),
                .summary = "Get the state of a table's partitions on this server"),
+    KVS_METHOD("storage.places", NONE, NULL, PEER, storage_places, KVS_PARAMS(PLACES_PARAMS),
+               KVS_ANSWERS(PLACES_ANSWERS),
+               .summary = "Get the servers of a Redis database, by the map of this server"),
     KVS_METHOD("storage.sizes", NONE, NULL, PEER, storage_sizes, KVS_ANSWERS(STATUS_ANSWERS),
                .summary = "Get the memory of each replica on this server"),
     KVS_METHOD("storage.snapshot", NONE, NULL, PEER, storage_snapshot, KVS_PARAMS(SNAPSHOT_PARAMS),

@@ -181,6 +181,7 @@ static void read_endpoints(const struct storage *s, struct map_node *n, const js
     int chosen = s->conf->replication_transport[0] != '\0';
 
     read_endpoint(n->rest, urls, "http", NULL);
+    read_endpoint(n->redis, urls, "redis", NULL);
     read_endpoint(n->peer, urls, s->peer_scheme, chosen ? NULL : n->rest);
     if (n->peer[0] == '\0') {
         memcpy(n->peer, n->rest, sizeof n->peer);
