@@ -114,7 +114,11 @@ enum addition_kind {
     ADDED_ANY_SLOT =
         5, /* no body: its units may use all keys of the partition, as plain input may */
     ADDED_ABRIDGING = 6, /* no body: the transport can fill holes */
-    ADDED_ANSWERS = 16,  /* u32 number of the database; answers. Without it, a unit must not ask */
+    /* The u64 server_mark of a transport whose clients ask every primary. DBSIZE, KEYS, SCAN and
+     * keyspace notifications then cover only the partitions that its server leads. */
+    ADDED_HOME = 7,
+    ADDED_NO_TOUCH = 8, /* no body: its commands do not count as uses of their keys */
+    ADDED_ANSWERS = 16, /* u32 number of the database; answers. Without it, a unit must not ask */
 };
 
 enum tracking_flag { TRACKS_READS = 1, TRACKS_NO_LOOP = 2 };
@@ -173,6 +177,17 @@ enum note_kind {
     NOTE_CROSS_SLOT = 19, /* the name of a command with which a unit has left its slot */
     NOTE_HOLES = 20,      /* in their order. If there is such a note, it is the first */
 };
+
+/* A number for the id of a server; never 0. */
+static inline uint64_t server_mark(const char *id)
+{
+    uint64_t mark = UINT64_C(0xcbf29ce484222325); /* FNV-1a */
+
+    for (; *id != '\0'; id++) {
+        mark = (mark ^ (unsigned char)*id) * UINT64_C(0x100000001b3);
+    }
+    return mark | (mark == 0);
+}
 
 /* Appends the beginning of a frame without additions. Its commands follow. */
 static inline void frame_head(struct kvs_buf *b, enum frame_kind kind, uint32_t protocol,

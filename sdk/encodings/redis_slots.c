@@ -27,16 +27,20 @@ static uint32_t crc16(const unsigned char *at, size_t len)
     return crc;
 }
 
-/* The CRC of the key, or of its first part in braces unless that is empty. */
-uint32_t redis_cluster_slot(struct kvs_slice name)
+struct kvs_slice redis_key_tag(struct kvs_slice name)
 {
     const char *left = name.len == 0 ? NULL : memchr(name.ptr, '{', name.len);
     const char *right =
         left == NULL ? NULL : memchr(left, '}', name.len - (size_t)(left - name.ptr));
 
-    if (right != NULL && right > left + 1) {
-        name = kvs_slice(left + 1, (size_t)(right - left - 1));
-    }
+    return right == NULL ? kvs_slice("", 0) : kvs_slice(left + 1, (size_t)(right - left - 1));
+}
+
+uint32_t redis_cluster_slot(struct kvs_slice name)
+{
+    struct kvs_slice tag = redis_key_tag(name);
+
+    name = tag.len > 0 ? tag : name;
     return crc16((const unsigned char *)name.ptr, name.len) % REDIS_SLOT_COUNT;
 }
 

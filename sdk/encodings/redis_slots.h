@@ -21,6 +21,8 @@
 #define REDIS_PARTITIONS_MAX 256u          /* of a table with slots */
 #define REDIS_SLOTS_HASH     "slots-crc16" /* its `hash.algorithm`, with several partitions */
 
+/* The first part of a key in braces. If that is empty, the key has no tag. */
+struct kvs_slice redis_key_tag(struct kvs_slice name);
 /* As CLUSTER KEYSLOT replies. */
 uint32_t redis_cluster_slot(struct kvs_slice name);
 /* The slot of the item with this key. */

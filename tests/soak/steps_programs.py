@@ -275,8 +275,8 @@ def listen_to_changes(w: World, rng: Random) -> None:
                 missing = set(keys)
                 with reaching(f"a listener of {link.name}"):
                     while missing:
-                        told = link.read()[-1]
-                        missing -= set(told) if link is cache else {told}
+                        told = link.read()[-1]  # None: all keys
+                        missing -= set(told or keys) if link is cache else {told}
 
     w.redis(0, (*setting, "Ex"))
     w.patiently(listen)

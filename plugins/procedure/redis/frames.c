@@ -108,6 +108,10 @@ static void additions_read(struct request *r, struct kvs_slice additions)
         } else if (kind == ADDED_ABRIDGING && KVS_HAS(r->txn, abridged)) {
             r->abridgement.into = r->txn->abridged;
             buf_init(&r->abridgement.reads, r->db);
+        } else if (kind == ADDED_HOME) {
+            r->home = kvs_read_u64(&body);
+        } else if (kind == ADDED_NO_TOUCH) {
+            r->is_untouching = 1;
         } else if (kind == ADDED_ANSWERS) {
             r->database = kvs_read_u32(&body);
             r->answers = body.rest;

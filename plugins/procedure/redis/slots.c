@@ -80,6 +80,17 @@ static int key_admit(struct call *c, struct kvs_slice key)
     return slot_admit(r, redis_key_slot(key), key);
 }
 
+int prefix_admit(struct call *c, struct kvs_slice prefix)
+{
+    if (redis_key_tag(prefix).len > 0) {
+        return key_admit(c, prefix);
+    }
+    return slot_leave(c->request,
+                      "CROSSSLOT '%s' concerns all slots, unless its pattern has the {tag} of the "
+                      "script before any wildcard",
+                      c->command->name);
+}
+
 /* Such a unit cannot cross slots, and its transport has routed it by that key. */
 static int has_only_key(const struct call *c)
 {
@@ -94,6 +105,9 @@ int slots_admit(struct call *c)
 
     if (has_only_key(c)) {
         return 1;
+    }
+    if (c->place == CALL_IN_SCRIPT && (call_is(c, CMD_keys) || call_is(c, CMD_scan))) {
+        return 1; /* see prefix_admit */
     }
     if (c->place != CALL_ALONE && r->bound == BOUND_SLOT && command_is(c->command, ALL_KEYS)) {
         return slot_leave(r,

@@ -8,7 +8,7 @@ kvs_plugin(KIND transport NAME resp
     conn/conn.c conn/socket.c conn/gaps.c conn/backlog.c conn/rounds.c conn/letters.c conn/loan.c
     storage/call.c storage/rights.c storage/holes.c storage/inherit.c storage/job.c storage/need.c storage/numbers.c storage/params.c storage/receipts.c storage/clearance.c storage/survey.c storage/lines.c
     waiting/blocked.c waiting/subscriber.c waiting/tracking.c
-    server/about.c server/audit.c server/describe.c server/monitor.c server/slowlog.c server/stats.c server/traffic.c
+    server/about.c server/audit.c server/cluster.c server/describe.c server/monitor.c server/slowlog.c server/stats.c server/traffic.c
     session/pump.c session/moves.c session/session.c session/jobs.c session/multi.c session/local.c session/login.c session/caching.c session/clients.c
     session/route.c session/shares.c session/ahead.c session/fanout.c
   LIBS redis-protocol PkgConfig::GNUTLS)

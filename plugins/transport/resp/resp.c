@@ -19,7 +19,7 @@ const struct kvs_mem_tag resp_memory = {"transport.resp"};
 
 #define AT(field) offsetof(struct resp_conf, field)
 
-static const char *const CLUSTER_COMMANDS[] = {"none", "slots", "all", NULL};
+static const char *const CLUSTER_COMMANDS[] = {"none", "slots", "all", "shards", NULL};
 
 static const char *const DURABILITIES[] = {"always", "interval", NULL};
 
@@ -43,7 +43,10 @@ static const struct kvs_opt options[] = {
     {"cluster_commands", KVS_OPT_ENUM, 0, "slots", 0, 0, AT(cluster_commands), CLUSTER_COMMANDS,
      "What clients in cluster mode are told. slots: all but CLUSTER NODES, after which "
      "StackExchange.Redis would insist on that mode. all: also that, for Lettuce and Redisson in "
-     "cluster mode. none: nothing, for clients that try CLUSTER SLOTS first."},
+     "cluster mode. With these two, each server is the only primary, and the others are its "
+     "replicas. shards: the true leader of each slot; DBSIZE, KEYS, SCAN and keyspace "
+     "notifications then cover only the partitions that the server leads. none: nothing, for "
+     "clients that try CLUSTER SLOTS first."},
     {"connections_max", KVS_OPT_INT, 0, "20000", 1, 1000000, AT(connections_max), NULL,
      "Maximum number of open connections; further ones are refused."},
     {"buffers_size_max", KVS_OPT_BYTES, 0, "1GiB", 1 << 20, INT64_MAX, AT(buffers_size_max), NULL,

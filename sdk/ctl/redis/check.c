@@ -5,7 +5,7 @@
 #include <ctype.h>
 
 #include "redis/move.h"
-#include "redis_items.h"
+#include "redis_slots.h"
 
 #define ITEM_BYTES    46u /* what kvs needs for an item, besides its key and value */
 #define PART_BYTES    20u /* the key of a part, besides its name */
@@ -51,24 +51,64 @@ static const char *const REWRITERS[] = {"append", "bitfield", "setbit", "setrang
 static const char *const PARENTS[] = {"acl",    "client",   "cluster", "command",
                                       "config", "function", "memory",  "module",
                                       "object", "script",   NULL};
-static const char *const SUBCOMMANDS[] = {
-    "acl|whoami",          "client|caching",   "client|getname",
-    "client|getredir",     "client|kill",      "client|tracking",
-    "client|trackinginfo", "client|id",        "client|info",
-    "client|list",         "client|no-evict",  "client|reply",
-    "client|setinfo",      "client|setname",   "cluster|info",
-    "cluster|myid",        "cluster|nodes",    "cluster|shards",
-    "cluster|slots",       "command|count",    "command|docs",
-    "command|info",        "command|list",     "config|get",
-    "config|set",          "function|delete",  "function|flush",
-    "function|kill",       "function|list",    "function|load",
-    "function|stats",      "memory|usage",     "module|list",
-    "object|encoding",     "object|refcount",  "script|exists",
-    "script|flush",        "script|kill",      "script|load",
-    "script|show",         "cluster|keyslot",  "command|getkeys",
-    "object|idletime",     "slowlog|get",      "slowlog|len",
-    "slowlog|reset",       "client|unblock",   "config|resetstat",
-    "function|dump",       "function|restore", NULL};
+static const char *const SUBCOMMANDS[] = {"acl|whoami",
+                                          "client|caching",
+                                          "client|getname",
+                                          "client|getredir",
+                                          "client|kill",
+                                          "client|tracking",
+                                          "client|trackinginfo",
+                                          "client|id",
+                                          "client|info",
+                                          "client|list",
+                                          "client|no-evict",
+                                          "client|reply",
+                                          "client|setinfo",
+                                          "client|setname",
+                                          "cluster|info",
+                                          "cluster|myid",
+                                          "cluster|nodes",
+                                          "cluster|shards",
+                                          "cluster|slots",
+                                          "command|count",
+                                          "command|docs",
+                                          "command|info",
+                                          "command|list",
+                                          "config|get",
+                                          "config|set",
+                                          "function|delete",
+                                          "function|flush",
+                                          "function|kill",
+                                          "function|list",
+                                          "function|load",
+                                          "function|stats",
+                                          "memory|usage",
+                                          "module|list",
+                                          "object|encoding",
+                                          "object|refcount",
+                                          "script|exists",
+                                          "script|flush",
+                                          "script|kill",
+                                          "script|load",
+                                          "script|show",
+                                          "cluster|keyslot",
+                                          "command|getkeys",
+                                          "object|idletime",
+                                          "slowlog|get",
+                                          "slowlog|len",
+                                          "slowlog|reset",
+                                          "client|unblock",
+                                          "config|resetstat",
+                                          "function|dump",
+                                          "function|restore",
+                                          "client|capa",
+                                          "client|no-touch",
+                                          NULL};
+
+/* In a cluster, a script may use these on the keys of its node. */
+static const char *const SCRIPTERS[] = {"eval",  "eval_ro",  "evalsha", "evalsha_ro",
+                                        "fcall", "fcall_ro", NULL};
+static const char *const LISTERS[] = {"flushdb", "keys", "randomkey", "scan", NULL};
 
 struct checker {
     struct sink sink; /* must be first */
@@ -79,8 +119,9 @@ struct checker {
     uint64_t pattern[PATTERN_WORDS]; /* digests of the words of a stream's first entry */
     uint64_t repeated_bytes;         /* of the later entries, which a block has only once */
     uint64_t memory_bytes;
-    int has_rewriters;
-    uint64_t advised_db; /* the last one that needs pieces, plus 1 */
+    int has_rewriters, has_scripters, has_listers;
+    uint64_t long_tagged_count; /* of keys */
+    uint64_t advised_db;        /* the last one that needs pieces, plus 1 */
 };
 
 static void note(struct checker *c, const char *text)
@@ -165,6 +206,8 @@ static int on_end(struct sink *s)
     c->memory_bytes +=
         ITEM_BYTES + c->key.name.len + (c->sampled == 0 ? c->key.size : collection_bytes(c));
     advise_pieces(c);
+    c->long_tagged_count += c->key.kind != KIND_LIBRARY && redis_key_tag(c->key.name).len > 0 &&
+                            redis_key_slot(c->key.name) != redis_cluster_slot(c->key.name);
     return 1;
 }
 
@@ -200,6 +243,8 @@ static void check_commands(struct checker *c)
         }
         name = kvs_slice(name.ptr + strlen("cmdstat_"), name.len - strlen("cmdstat_"));
         c->has_rewriters |= kvs_word_index(name, REWRITERS) >= 0;
+        c->has_scripters |= kvs_word_index(name, SCRIPTERS) >= 0;
+        c->has_listers |= kvs_word_index(name, LISTERS) >= 0;
         if (!kvs_has(m, name)) {
             struct kvs_slice sub = name, parent = kvs_list_next(&sub, '|');
             int is_operators = kvs_word_index(name, OF_OPERATORS) >= 0 ||
@@ -271,6 +316,27 @@ static void check_settings(struct checker *c, struct kvs_slice info)
                           span_text(m->ctl, (uint64_t)reply_at(entry, 2).number / 1000)));
             break;
         }
+    }
+}
+
+/* What a cluster allows on one node, and a table with slots refuses. */
+static void check_slots(struct checker *c)
+{
+    struct move *m = c->move;
+
+    if (c->has_scripters) {
+        note(c, textf(m->ctl,
+                      "it runs scripts. With slots, each must declare a key, and stay within the "
+                      "slot of that key%s. To find those that do not, run the programs with "
+                      "--slots warn on one partition",
+                      c->has_listers ? "; SCAN and KEYS in a script need its {tag} in their pattern"
+                                     : ""));
+    }
+    if (c->long_tagged_count > 0) {
+        note(c, textf(m->ctl,
+                      "%s with a {tag} would get another slot, because a key above 1,024 bytes has "
+                      "no tag in kvs",
+                      plural(m->ctl, c->long_tagged_count, "key", "keys")));
     }
 }
 
@@ -347,6 +413,9 @@ enum outcome check_redis_run(struct ctl *ctl)
     if (is_fine(&m->trouble)) {
         check_settings(&c, info);
         check_keys(&c);
+    }
+    if (m->source->is_cluster_node) {
+        check_slots(&c);
     }
     how = move_close(m);
     o = json_pack("{s:s, s:I, s:I, s:I, s:I, s:I, s:o, s:o, s:o}", "server",

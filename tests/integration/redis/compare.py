@@ -110,6 +110,8 @@ PLACES = """GEOADD map NX|XX|CH point any point any; GEOPOS|GEOHASH map any any;
     GEOSEARCH map FROMLONLAT point BYBOX reach reach KM ASC|DESC [ COUNT small ] [ WITHDIST ] [ WITHCOORD ] [ WITHHASH ]
     GEORADIUS|GEORADIUS_RO map point reach KM|MI COUNT large [ STORE near ]; GEORADIUSBYMEMBER map any reach KM STORE near
     GEOSEARCHSTORE near map FROMMEMBER any BYRADIUS reach KM; ZRANGE near 0 -1 WITHSCORES"""
+POLYGONS = """GEOSEARCH map BYPOLYGON 3 point point point ASC|DESC [ COUNT small ] [ WITHDIST ] [ WITHCOORD ]
+    GEOSEARCHSTORE near map BYPOLYGON 5 point point point point point; GEOSEARCH map BYPOLYGON 2|4|x point point point"""
 UNORDERED = {"HKEYS", "HVALS", "HRANDFIELD", "SMEMBERS", "SUNION", "SINTER", "SDIFF", "SRANDMEMBER", "SPOP", "KEYS"}
 JOINED = {"HSET", "HMSET", "HSETNX", "SADD", "LPUSH", "RPUSH", "ZADD", "ZINCRBY"}  # repeated for one key, these form a series
 LCS_LIMIT = "too long for LCS"  # Redis refuses these in other words
@@ -298,6 +300,10 @@ def exchange_dumps(ours: Client, theirs: Client) -> None:
             client.gives("OK", "RESTORE", key, deadline, payload, "REPLACE", "ABSTTL")
 
 
+def is_valkey(client: Client) -> bool:
+    return b"valkey_version" in client("INFO", "server")
+
+
 def for_valkey(command: list) -> list:
     """Avoids where Valkey 9 differs from Redis 7.0, which kvs follows. Valkey counts a negative offset from the end of a large
     sorted set. And its SORT refuses an empty weight, so it would store nothing."""
@@ -310,15 +316,15 @@ def for_valkey(command: list) -> list:
 
 
 def compare_replies(seed: int, commands: list, ours: Client, theirs: Client, exchanges_at: int = -1) -> None:
-    is_valkey = b"valkey_version" in theirs("INFO", "server")
-    commands = list(map(for_valkey, commands)) if is_valkey else commands
+    with_valkey = is_valkey(theirs)
+    commands = list(map(for_valkey, commands)) if with_valkey else commands
     for first in range(0, len(commands), 200):
         batch = commands[first:first + 200]
         if first == exchanges_at and ["MULTI"] not in commands[first - 2:first]:
             exchange_dumps(ours, theirs)
         for i, (got, expected) in enumerate(zip(ours.pipeline(batch), theirs.pipeline(batch))):
             if comparable(batch[i], got) != comparable(batch[i], expected):
-                check(LCS_LIMIT in str(got) or (is_valkey and NO_WEIGHT in str(expected)),
+                check(LCS_LIMIT in str(got) or (with_valkey and NO_WEIGHT in str(expected)),
                       f"seed {seed}, command {first + i}: {str(batch[i - (batch[i] == ['EXEC'])])[-700:]}\n"
                       f"  kvs:   {str(got)[:500]}\n  Redis: {str(expected)[:500]}")
 
@@ -349,8 +355,10 @@ def compare_places(seed: int, ours: Client, theirs: Client) -> None:
     east, north, degrees = r.choice((180, 0, r.uniform(-180, 180))), r.choice((0, 75, r.uniform(-70, 70))), 10 ** r.uniform(-3, 0.7)
     generator.arguments |= {"point": lambda: [(east + r.uniform(-degrees, degrees) + 180) % 360 - 180, north + r.uniform(-degrees, degrees)],
                             "reach": lambda: r.uniform(0, 60 * degrees)}
+    # Valkey misses places in a polygon that spans the map.
+    templates = parts(PLACES) + (parts(POLYGONS) if is_valkey(theirs) and abs(east) + degrees < 180 else [])
     commands = [["HELLO", 2 + seed % 2], ["DEL", "map", "near"], *(generator.expand(["GEOADD", "map", "point", "any"]) for _ in range(300)),
-                *(generator.expand(r.choice(parts(PLACES)).split()) for _ in range(100))]
+                *(generator.expand(r.choice(templates).split()) for _ in range(100))]
     for command, got, expected in list(zip(commands, ours.pipeline(commands), theirs.pipeline(commands)))[1:]:
         check(plain(got) == plain(expected), f"{command}\n  kvs:   {str(got)[:500]}\n  Redis: {str(expected)[:500]}")
 

@@ -2,7 +2,7 @@
 """A job queue and a counter under faults. cluster.sh and the benchmark use it.
 
     queue_load.py SOURCE_DIR BUILD_DIR waiting HOST:PORT      the checks of waiting.py and listening.py
-    queue_load.py SOURCE_DIR BUILD_DIR listen HOST:PORT FILE  creates FILE, and waits until a failover disconnects its listeners
+    queue_load.py SOURCE_DIR BUILD_DIR listen HOST:PORT FILE  creates FILE, and waits until a failover has reached its listeners
     queue_load.py SOURCE_DIR BUILD_DIR leave HOST:PORT        asks for a job, and leaves without the reply
     queue_load.py SOURCE_DIR BUILD_DIR run FOLDER ADDRESS..   works until FOLDER/stop exists, then prints what it found
     queue_load.py SOURCE_DIR BUILD_DIR group FOLDER ADDRESS.. the same with a stream and a consumer group
@@ -159,7 +159,8 @@ def listen(connect, ready):
     r.gives("OK", "CONFIG", "SET", "notify-keyspace-events", "K$")
     listener("SUBSCRIBE", "__keyspace@0__:heard")
     open(ready, "w", encoding="ascii").close()
-    check(listener.is_closed() and cache.is_closed(), "a listener has stayed connected")
+    check(listener.is_closed(), "a listener has stayed connected")
+    check(cache.read() == [b"invalidate", None], "a cache was not emptied")
     listener = connect()
     listener("SUBSCRIBE", "__keyspace@0__:heard")
     r.gives("OK", "SET", "heard", 1)

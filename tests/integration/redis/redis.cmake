@@ -9,7 +9,7 @@ if(TARGET transport-resp AND TARGET consensus-raft AND TARGET transport-rest)
     kvs_scripts(restarts.py)
     kvs_scripts(costs/costs.py costs/request_costs.py LABELS long TIMEOUT 1800)
   endif()
-  kvs_scripts(cluster.sh faults/failover.sh faults/loading.sh faults/replies.py ALONE)
+  kvs_scripts(cluster.sh faults/cluster_mode.py faults/failover.sh faults/loading.sh faults/replies.py ALONE)
   add_test(NAME redis_failover_long
     COMMAND bash ${KVS_AREA_DIR}/faults/failover.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR} 100 30 30)
   set_tests_properties(redis_failover_long PROPERTIES LABELS "integration;long" TIMEOUT 3600

@@ -1,5 +1,9 @@
 # SPDX-License-Identifier: MIT
 """What browsers, copy tools and test suites send: DUMP and RESTORE, HELP, CONFIG RESETSTAT, CLIENT UNBLOCK."""
+import os
+import re
+import sys
+
 from world import PATIENT, Server, check, encode, reference, until
 
 
@@ -99,6 +103,36 @@ def wait_returns_after_the_commit() -> None:
         check(server.send("GET", "/v1/tables/redis-2/items/k") == i, "HTTP, which sees only what is committed, has the write")
 
 
+def waitaof_tells_whether_the_writes_are_on_disk() -> None:
+    server.create("redis-4", durability="interval")
+    writer = server.client()
+    writer.gives([1, 0], "WAITAOF", 1, 2, 0)
+    check(writer.pipeline([["MULTI"], ["WAITAOF", 1, 0, 0], ["EXEC"], ["SELECT", 4]])[2] == [[0, 0]], "WAITAOF before the commit")
+    writer.gives([0, 0], "WAITAOF", 0, 0, 0)
+    writer.refuses("durability 'interval'", "WAITAOF", 1, 0, 0)
+    writer.refuses("between 0 and 1", "WAITAOF", 2, 0, 0)
+    server.send("DELETE", "/v1/tables/redis-4", status=204)
+
+
+def a_client_may_leave_idle_times_alone() -> None:
+    quiet = server.client()
+    check(quiet.pipeline([["SET", "idle", 1], ["CLIENT", "NO-TOUCH", "ON"], ["CLIENT", "CAPA", "redirect"], ["ASKING"]]) == ["OK"] * 4, "OK")
+    check(b"flags=T " in quiet("CLIENT", "INFO"), "the flag")
+    until(lambda: quiet.pipeline([["GET", "idle"], ["OBJECT", "IDLETIME", "idle"]])[1] > 0, "the key is idle although it is read")
+
+
+def each_command_of_valkey_is_there_or_explained() -> None:
+    """With REDIS=valkey-server, the list is checked, too."""
+    with open(os.path.join(os.path.dirname(__file__), "valkey_commands.txt"), encoding="ascii") as f:
+        names = {word for line in f if line[0] != "#" for word in line.split()}
+    names |= {name.decode().partition("|")[0].upper() for name in theirs("COMMAND", "LIST")} - {"POST", "HOST:"}
+    with open(sys.argv[1] + "/sdk/manual/redis-reference.md", encoding="utf-8") as f:
+        listed, explained = re.findall(r"^\| (?:family|left out) \|.*?\n\n", f.read(), re.M | re.S)
+    ours = {name.decode().upper() for name in r("COMMAND", "LIST")}
+    check(names - ours == set(re.findall(r"[A-Z-]{4,}", "".join(row.split("|")[1] for row in explained.strip().splitlines()[2:]))), names - ours)
+    check(not (unlisted := ours - set(re.findall("[A-Z_]+", listed))), f"the reference lacks {unlisted}")
+
+
 def save_returns_when_all_databases_are_on_disk() -> None:
     server.send("POST", "/v1/tables", {"name": "redis-3", "partitions": 1, "acks": "none"}, 201)
     writer = server.client()
@@ -124,6 +158,14 @@ def tables_that_are_no_databases_disturb_nothing() -> None:
         check(server.send("GET", f"/v1/tables/{name}/items/k") == 1, "the table keeps its items")
 
 
+def a_polygon_has_the_places_inside() -> None:
+    r("GEOADD", "map", 1, 1, "a", 2, 2, "b", 4, 4, "beyond the slope", -170, 1, "far")
+    r.gives([[b"b", b"36766.4791"], [b"a", b"133903.4388"]], "GEOSEARCH", "map", "BYPOLYGON", 3, 0, 0, 5, 0, 0, 6, "ASC", "WITHDIST")
+    r.gives(4, "GEOSEARCHSTORE", "all", "map", "BYPOLYGON", 4, -179, 0, 179, 0, 179, 9, -179, 9)
+    r.refuses("at least 3", "GEOSEARCH", "map", "BYPOLYGON", 4, 0, 0, 5, 0, 0, 6)
+    r.refuses("syntax", "GEOSEARCH", "map", "BYPOLYGON", 3, 0, 0, 5, 0, 0, 6, "FROMMEMBER", "a")
+
+
 def scripts_have_a_clock() -> None:
     r.gives(1, "EVAL", "local start = os.clock() while os.clock() == start do end return os.clock() > start and os.execute == nil", 0)
 
@@ -132,7 +174,9 @@ theirs, server = reference(), Server(PATIENT, "plugins.service.storage.memory_li
 r = server.client()
 for case in (bad_payloads_leave_the_key, a_small_payload_stays_within_the_memory_limit, libraries_are_restored_as_a_whole, help_lists_subcommands,
              statistics_start_anew, an_unblocked_client_takes_nothing, only_entries_disturb_a_watched_stream, the_lag_follows_entries_read,
-             wait_returns_after_the_commit, save_returns_when_all_databases_are_on_disk, tables_that_are_no_databases_disturb_nothing, scripts_have_a_clock):
+             waitaof_tells_whether_the_writes_are_on_disk, a_client_may_leave_idle_times_alone, each_command_of_valkey_is_there_or_explained,
+             wait_returns_after_the_commit, save_returns_when_all_databases_are_on_disk, tables_that_are_no_databases_disturb_nothing, scripts_have_a_clock,
+             a_polygon_has_the_places_inside):
     r.gives("OK", "FLUSHALL")
     case()
 server.stop()

@@ -68,6 +68,10 @@ plugins:
     {{- if (.Values.redis).enabled }}
     resp:
       listen: "*:6379"
+      {{- /* For clients in cluster mode: the name outlives the pod, and is in the certificate. Outside of Kubernetes it is unknown. */}}
+      {{- if or .Values.tls.secret (eq ((.Values.service).type | default "ClusterIP") "ClusterIP") }}
+      advertise: ["{{ ternary "redis" "rediss" (empty .Values.tls.secret) }}://${POD_NAME}.{{ include "kvs.name" . }}-storage.{{ .Release.Namespace }}.svc:6379"]
+      {{- end }}
       {{- if .Values.tls.secret }}
       tls: {certificate: /etc/kvs/tls/tls.crt, key: /etc/kvs/tls/tls.key}
       {{- end }}

@@ -91,6 +91,8 @@ void outbox_add(struct database *db, struct effect e);
 /* Notifications may have been missed, so their subscribers must be disconnected. */
 void outbox_lose(struct database *db);
 void listeners_disconnect(struct database *db, uint32_t database); /* does so, at the channels */
+/* For a table that is frozen, with all its changes committed. Returns whether all are published. */
+int outbox_flush(struct database *db, struct kvs_slice table);
 void outbox_upkeep(struct database *db);
 void outbox_free(struct database *db);
 void outbox_fetch(struct request *r);                             /* FRAME_OUTBOX */

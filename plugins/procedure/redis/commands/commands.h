@@ -21,6 +21,7 @@ int glob_matches(struct call *c, struct kvs_slice pattern, struct kvs_slice text
 
 /* The value of a field in a text of INFO; empty if there is none. */
 struct kvs_slice info_field(struct kvs_slice text, const char *name);
+int claims_cluster(const struct call *c); /* its transport does, with `cluster_commands: shards` */
 void info_reset(struct database *db, struct kvs_txn *txn);
 void info_upkeep(struct database *db, struct kvs_txn *txn);
 /* Has the transport count the error reply that begins here. */

@@ -6,7 +6,8 @@
 
 #include "geo.h"
 
-#define CELLS_END (UINT64_C(1) << 2 * GRID_BITS)
+#define CELLS_END        (UINT64_C(1) << 2 * GRID_BITS)
+#define CORNERS_PER_STEP 32u
 
 enum option { WITH_DISTANCE = 1, WITH_HASH = 2, WITH_POINT = 4, WITH_ANYTHING = 7, TAKES_ANY = 8 };
 
@@ -14,9 +15,11 @@ struct search {
     struct call *call;
     struct collection places;
     enum { FROM_NOWHERE, FROM_MEMBER, FROM_POINT } from;
-    enum { BY_NOTHING, BY_RADIUS, BY_BOX } by;
+    enum { BY_NOTHING, BY_RADIUS, BY_BOX, BY_POLYGON } by;
     struct point center;
     double east_m, north_m; /* how far it reaches from there */
+    struct point *corners;  /* of a polygon */
+    size_t corner_count;
     double unit_m;
     uint32_t options;
     int direction;                /* 1: nearest first; -1: last; 0: as they are found */
@@ -69,12 +72,46 @@ static uint32_t shape_parse(struct search *s, uint32_t i, uint32_t is_box)
     return i + is_box + 2;
 }
 
+/* Distances are in meters, from the mean of the corners on the globe. */
+static uint32_t polygon_parse(struct search *s, uint32_t i)
+{
+    struct call *c = s->call;
+    double x = 0, y = 0, z = 0;
+    int64_t count;
+
+    if (!arg_least(c, i++, INT64_MIN, "ERR invalid number of vertices", &count)) {
+        return 0;
+    }
+    if (count < 3 || count > (c->argc - i) / 2) {
+        return (uint32_t)refuse(c, "ERR GEOSEARCH BYPOLYGON must have at least 3 vertices");
+    }
+    s->corner_count = (size_t)count;
+    s->corners = call_alloc(c, s->corner_count * sizeof *s->corners);
+    for (size_t n = 0; n < s->corner_count; n++, i += 2) {
+        if (!call_spend(c, 1) || !arg_point(c, i, &s->corners[n])) {
+            return 0;
+        }
+        x += cos(s->corners[n].latitude * DEGREE) * cos(s->corners[n].longitude * DEGREE);
+        y += cos(s->corners[n].latitude * DEGREE) * sin(s->corners[n].longitude * DEGREE);
+        z += sin(s->corners[n].latitude * DEGREE);
+    }
+    s->center = (struct point){atan2(y, x) / DEGREE, atan2(z, hypot(x, y)) / DEGREE};
+    s->by = BY_POLYGON;
+    s->unit_m = 1;
+    return i;
+}
+
 /* The options that only GEOSEARCH has. */
 static uint32_t search_option_parse(struct search *s, uint32_t i)
 {
     struct call *c = s->call;
     uint32_t left = c->argc - i - 1;
 
+    if (arg_is(c, i, "bypolygon") && left >= 2 && s->from == FROM_NOWHERE &&
+        (s->by == BY_NOTHING || s->by == BY_POLYGON)) {
+        return polygon_parse(s, i + 1);
+    }
+    left = s->by == BY_POLYGON ? 0 : left; /* which excludes a center and other shapes */
     if ((arg_is(c, i, "frommember") && left >= 1 && s->from != FROM_POINT) ||
         (arg_is(c, i, "fromlonlat") && left >= 2 && s->from != FROM_MEMBER)) {
         return center_parse(s, i + 1, arg_is(c, i, "frommember"));
@@ -127,7 +164,7 @@ static int options_parse(struct search *s, uint32_t i,
     if (s->destination.ptr != NULL && (s->options & WITH_ANYTHING) != 0) {
         return refuse(c, "ERR STORE is not compatible with WITHDIST, WITHHASH and WITHCOORD");
     }
-    if (s->from == FROM_NOWHERE || s->by == BY_NOTHING) {
+    if ((s->from == FROM_NOWHERE && s->by != BY_POLYGON) || s->by == BY_NOTHING) {
         reply_error(c->out, "ERR exactly one of %s can be specified for %s",
                     s->from == FROM_NOWHERE ? "FROMMEMBER or FROMLONLAT" : "BYRADIUS and BYBOX",
                     c->command->name);
@@ -140,18 +177,41 @@ static int options_parse(struct search *s, uint32_t i,
 
 /* ---- finding --------------------------------------------------------------------------------- */
 
+/* On the flat map, a line from the point to the east crosses an odd number of edges. */
+static int is_in_polygon(const struct search *s, struct point p)
+{
+    struct point a = s->corners[s->corner_count - 1];
+    int is_inside = 0;
+
+    (void)call_spend(s->call, s->corner_count / CORNERS_PER_STEP);
+    for (size_t i = 0; i < s->corner_count; a = s->corners[i++]) {
+        struct point b = s->corners[i];
+
+        is_inside ^= (a.latitude > p.latitude) != (b.latitude > p.latitude) &&
+                     p.longitude < b.longitude + (a.longitude - b.longitude) *
+                                                     (p.latitude - b.latitude) /
+                                                     (a.latitude - b.latitude);
+    }
+    return is_inside;
+}
+
+static int is_in_box(const struct search *s, struct point p)
+{
+    return fabs(p.latitude - s->center.latitude) * DEGREE * EARTH_RADIUS_M <= s->north_m &&
+           (s->by == BY_RADIUS ||
+            distance_m(p, (struct point){s->center.longitude, p.latitude}) <= s->east_m);
+}
+
 static void place_try(struct search *s, struct scored place)
 {
     struct point p = point_of(place.score);
     double m;
 
-    if (fabs(p.latitude - s->center.latitude) * DEGREE * EARTH_RADIUS_M > s->north_m ||
-        (s->by == BY_BOX &&
-         distance_m(p, (struct point){s->center.longitude, p.latitude}) > s->east_m)) {
+    if (!(s->by == BY_POLYGON ? is_in_polygon : is_in_box)(s, p)) {
         return;
     }
     m = distance_m(s->center, p);
-    if (s->by == BY_BOX || m <= s->east_m) {
+    if (s->by != BY_RADIUS || m <= s->east_m) {
         kvs_buf_append(&s->found, &(struct found){place, m / s->unit_m}, sizeof(struct found));
     }
 }
@@ -201,17 +261,39 @@ static int64_t span_at(struct span span, int shift, int steps)
                : index % (INT64_C(1) << (GRID_BITS - shift));
 }
 
-static void area_search(struct search *s)
+/* Returns how many degrees the area reaches from its middle. */
+static struct point reach_of(const struct search *s, struct point *ret_middle)
 {
-    static const int NEIGHBOURS[][2] = {{0, 0}, {0, 1},  {0, -1}, {1, 0},  {-1, 0},
-                                        {1, 1}, {-1, 1}, {1, -1}, {-1, -1}};
     double north = fmin(s->north_m / EARTH_RADIUS_M / DEGREE, 2 * LATITUDE_MAX);
     /* The area has the most degrees of longitude where it is nearest to a pole. */
     double narrowing = cos(fmin(fabs(s->center.latitude) + north, LATITUDE_MAX) * DEGREE);
     double sine = sin(fmin(s->east_m / EARTH_RADIUS_M / 2, 90 * DEGREE)) / narrowing;
-    struct span columns =
-        span_of(s->center.longitude, 2 * asin(fmin(sine, 1)) / DEGREE, LONGITUDE_MAX);
-    struct span rows = span_of(s->center.latitude, north, LATITUDE_MAX);
+
+    *ret_middle = s->center;
+    return (struct point){2 * asin(fmin(sine, 1)) / DEGREE, north};
+}
+
+static struct point polygon_reach_of(const struct search *s, struct point *ret_middle)
+{
+    struct point low = s->corners[0], high = low;
+
+    for (const struct point *p = s->corners; p < s->corners + s->corner_count; p++) {
+        low = (struct point){fmin(low.longitude, p->longitude), fmin(low.latitude, p->latitude)};
+        high = (struct point){fmax(high.longitude, p->longitude), fmax(high.latitude, p->latitude)};
+    }
+    *ret_middle =
+        (struct point){(low.longitude + high.longitude) / 2, (low.latitude + high.latitude) / 2};
+    return (struct point){high.longitude - ret_middle->longitude,
+                          high.latitude - ret_middle->latitude};
+}
+
+static void area_search(struct search *s)
+{
+    static const int NEIGHBOURS[][2] = {{0, 0}, {0, 1},  {0, -1}, {1, 0},  {-1, 0},
+                                        {1, 1}, {-1, 1}, {1, -1}, {-1, -1}};
+    struct point middle, reach = (s->by == BY_POLYGON ? polygon_reach_of : reach_of)(s, &middle);
+    struct span columns = span_of(middle.longitude, reach.longitude, LONGITUDE_MAX);
+    struct span rows = span_of(middle.latitude, reach.latitude, LATITUDE_MAX);
     int shift = 0;
 
     while (!span_fits(columns, shift) || !span_fits(rows, shift)) {

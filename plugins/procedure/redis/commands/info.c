@@ -56,6 +56,11 @@ struct kvs_slice info_field(struct kvs_slice text, const char *name)
     return kvs_slice("", 0);
 }
 
+int claims_cluster(const struct call *c)
+{
+    return kvs_slice_eq_str(info_field(c->request->facts, "redis_mode"), "cluster");
+}
+
 static uint64_t number_in(struct kvs_slice text, const char *name)
 {
     uint64_t number;
@@ -290,7 +295,7 @@ static void replication_write(struct info *i)
 
 static void cluster_write(struct info *i)
 {
-    zeros_write(i, "cluster_enabled");
+    kvs_buf_printf(&i->text, "cluster_enabled:%d\r\n", claims_cluster(i->call));
 }
 
 static void keyspace_write(struct info *i)

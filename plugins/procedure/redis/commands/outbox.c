@@ -11,13 +11,18 @@
  *   FRAME_NOTIFICATIONS  to the channels. The context is the u32 number of the database, the u64 id
  *                        of its leader, and the u64 position of the effects that follow. From 0.6
  *                        on, it also has the u64 position up to which effects were sent before, the
- *                        u64 nanoseconds since then, and the u32 number of the partition.
+ *                        u64 nanoseconds since then, and the u32 number of the partition; from 0.7
+ *                        on, the u64 server_mark of its leader.
  *
- * A relay shares no memory with its database, which may be closed at any time. It ends at any
+ * A relay never touches its database, which may be closed at any time. It ends at any
  * failure, and the database starts another. The positions keep them from publishing twice. A new
  * leader of the channels does not know how far the former one has got, so it skips what was sent
- * before, as messages.c does. */
+ * before, as messages.c does.
+ *
+ * A partition that is frozen for a split answers no requests. It starts a last relay with the
+ * effects in its frame, and keeps hold of that to learn how far it has got. */
 #include <inttypes.h>
+#include <stdatomic.h>
 #include <stdio.h>
 
 #include "changes.h"
@@ -43,6 +48,7 @@ struct outbox {
     uint64_t position;            /* of `at` */
     uint64_t fetched, fetched_ns; /* how far relays have got effects, and when */
     uint64_t relay_id, heard_ns;  /* the id is 0 if there is none */
+    struct relay *last;           /* held; or NULL */
 };
 
 /* ---- the relay ------------------------------------------------------------------------------- */
@@ -53,17 +59,30 @@ struct relay {
     struct kvs_task start;
     const struct kvs_host *host;
     struct tables tables;
-    uint64_t id, position;
-    size_t len; /* of the effects in the frame */
+    _Atomic uint32_t holds; /* a database may be closed on the main thread */
+    uint64_t id, position;  /* a last relay has the id 0 */
+    size_t len;             /* of the effects in the frame */
     struct kvs_buf frame;
 };
 
-#define NOTIFICATIONS_CONTEXT_SIZE (2 * sizeof(uint32_t) + 4 * sizeof(uint64_t))
-
-static void relay_free(struct relay *relay)
+static struct relay *relay_new(const struct database *db, uint32_t holds)
 {
-    kvs_buf_fini(&relay->frame);
-    kvs_free(relay->host, &redis_memory, relay, sizeof *relay);
+    struct relay *relay = kvs_xcalloc(db->host, &redis_memory, sizeof *relay);
+
+    relay->host = db->host;
+    relay->tables = db->outbox->tables;
+    atomic_init(&relay->holds, holds);
+    buf_init(&relay->frame, db);
+    return relay;
+}
+
+/* Accepts NULL. */
+static void relay_release(struct relay *relay)
+{
+    if (relay != NULL && atomic_fetch_sub_explicit(&relay->holds, 1, memory_order_acq_rel) == 1) {
+        kvs_buf_fini(&relay->frame);
+        kvs_free(relay->host, &redis_memory, relay, sizeof *relay);
+    }
 }
 
 static void relay_send(struct relay *relay, const char *method, const char *table,
@@ -84,7 +103,7 @@ static void relay_send(struct relay *relay, const char *method, const char *tabl
                                     .timeout_ms = REQUEST_MS,
                                     .cb = cb};
     if (relay->frame.failed || relay->host->call(relay->host->ctx, &relay->call, &err) != 0) {
-        relay_free(relay);
+        relay_release(relay);
     }
 }
 
@@ -99,30 +118,36 @@ static void on_published(struct kvs_call *call, int rc)
     } else if (rc == 0 && call->status == 200 && call->reply.len >= FRAME_TRAILER_SIZE) {
         relay->position += kvs_get_u32(call->reply.ptr + call->reply.len - sizeof(uint32_t));
     } else {
-        relay_free(relay);
+        relay_release(relay);
         return;
     }
-    relay_fetch(relay);
+    (relay->id != 0 ? relay_fetch : relay_release)(relay);
 }
 
-static void on_fetched(struct kvs_call *call, int rc)
+/* `fetched` is what outbox_write has written. */
+static void relay_publish(struct relay *relay, struct kvs_slice fetched)
 {
-    struct relay *relay = (struct relay *)call;
-    struct kvs_reader r, context;
+    struct kvs_reader r = kvs_read_begin(fetched);
+    struct kvs_reader context = kvs_read_begin(kvs_read_sized(&r));
 
-    if (rc != 0 || call->status != 200 || call->reply.len <= FRAME_TRAILER_SIZE) {
-        relay_free(relay);
-        return;
-    }
     kvs_buf_clear(&relay->frame);
-    r = kvs_read_begin(kvs_slice(call->reply.ptr, call->reply.len - FRAME_TRAILER_SIZE));
-    context = kvs_read_begin(kvs_read_bytes(&r, NOTIFICATIONS_CONTEXT_SIZE));
     frame_head(&relay->frame, FRAME_NOTIFICATIONS, 2, kvs_slice("", 0), context.rest);
     kvs_buf_append(&relay->frame, r.rest.ptr, r.rest.len);
     (void)kvs_read_bytes(&context, sizeof(uint32_t) + sizeof(uint64_t));
     relay->position = kvs_read_u64(&context);
     relay->len = r.rest.len;
     relay_send(relay, "procedures.run", relay->tables.channels, on_published);
+}
+
+static void on_fetched(struct kvs_call *call, int rc)
+{
+    struct relay *relay = (struct relay *)call;
+
+    if (rc != 0 || call->status != 200 || call->reply.len <= FRAME_TRAILER_SIZE) {
+        relay_release(relay);
+    } else {
+        relay_publish(relay, kvs_slice(call->reply.ptr, call->reply.len - FRAME_TRAILER_SIZE));
+    }
 }
 
 static void relay_fetch(struct relay *relay)
@@ -145,16 +170,13 @@ static void on_start(struct kvs_task *task)
 /* Its ids begin like that of the database, which so knows the relays that it has replaced. */
 static void relay_start(struct database *db)
 {
-    struct relay *relay = kvs_xcalloc(db->host, &redis_memory, sizeof *relay);
+    struct relay *relay = relay_new(db, 1);
     struct outbox *box = db->outbox;
 
     box->relay_id = (db->id & ~(uint64_t)UINT32_MAX) | (uint32_t)kvs_random_next(&db->random) | 1;
     box->heard_ns = kvs_mono_ns(db->host);
-    relay->host = db->host;
-    relay->tables = box->tables;
     relay->id = box->relay_id;
     relay->start.run = on_start;
-    buf_init(&relay->frame, db);
     db->host->defer(db->host->ctx, &relay->start);
 }
 
@@ -237,42 +259,92 @@ void outbox_upkeep(struct database *db)
     }
 }
 
+static void outbox_advance(struct outbox *box, uint64_t position)
+{
+    if (position > box->position && position - box->position <= box->effects.len - box->at) {
+        outbox_drop(box, position - box->position);
+    }
+}
+
+/* Writes the sized context of the next FRAME_NOTIFICATIONS, and its effects. */
+static void outbox_write(struct database *db, struct kvs_buf *to)
+{
+    struct outbox *box = db->outbox;
+    struct kvs_slice all = kvs_slice(box->effects.ptr + box->at, box->effects.len - box->at);
+    struct kvs_reader rest = kvs_read_begin(all);
+    uint64_t now_ns = kvs_mono_ns(db->host);
+    struct kvs_buf context;
+    struct effect e;
+    size_t len = 0;
+
+    while (len < FETCHED_SIZE && effect_next(&rest, &e)) {
+        len = all.len - rest.rest.len;
+    }
+    buf_init(&context, db);
+    kvs_buf_u32(&context, box->database);
+    kvs_buf_u64(&context, db->id);
+    kvs_buf_u64(&context, box->position);
+    kvs_buf_u64(&context, box->fetched);
+    kvs_buf_u64(&context, now_ns - box->fetched_ns);
+    kvs_buf_u32(&context, box->partition);
+    kvs_buf_u64(&context, server_mark(db->host->node_id));
+    buf_nest(to, &context);
+    kvs_buf_append(to, all.ptr, len);
+    if (box->position + len > box->fetched) {
+        box->fetched = box->position + len;
+        box->fetched_ns = now_ns;
+    }
+}
+
 void outbox_fetch(struct request *r)
 {
-    struct kvs_reader context = kvs_read_begin(r->context), rest;
+    struct kvs_reader context = kvs_read_begin(r->context);
     uint64_t id = kvs_read_u64(&context), position = kvs_read_u64(&context);
     struct outbox *box = r->db->outbox;
     struct kvs_txn_counts counts;
-    struct effect e;
-    size_t len = 0;
 
     if (box == NULL || id >> 32 != r->db->id >> 32) {
         return;
     }
-    if (position > box->position && position - box->position <= box->effects.len - box->at) {
-        outbox_drop(box, position - box->position);
-    }
+    outbox_advance(box, position);
     box->relay_id = id == box->relay_id && box->effects.len == 0 ? 0 : box->relay_id;
-    if (id != box->relay_id) {
-        return;
+    if (id == box->relay_id) {
+        box->heard_ns = kvs_mono_ns(r->db->host);
+        r->txn->count(r->txn, &counts); /* so the response waits until all is committed */
+        outbox_write(r->db, r->out.buf);
     }
-    box->heard_ns = kvs_mono_ns(r->db->host);
-    rest = kvs_read_begin(kvs_slice(box->effects.ptr + box->at, box->effects.len - box->at));
-    while (len < FETCHED_SIZE && effect_next(&rest, &e)) {
-        len = box->effects.len - box->at - rest.rest.len;
+}
+
+int outbox_flush(struct database *db, struct kvs_slice table)
+{
+    struct outbox *box = db->outbox;
+    struct kvs_buf fetched;
+
+    if (box == NULL || !kvs_slice_eq_str(table, box->tables.own)) {
+        return 1; /* see is_foreign in notifications.c */
     }
-    r->txn->count(r->txn, &counts); /* so the response waits until all is committed */
-    kvs_buf_u32(r->out.buf, box->database);
-    kvs_buf_u64(r->out.buf, r->db->id);
-    kvs_buf_u64(r->out.buf, box->position);
-    kvs_buf_u64(r->out.buf, box->fetched);
-    kvs_buf_u64(r->out.buf, box->heard_ns - box->fetched_ns);
-    kvs_buf_u32(r->out.buf, box->partition);
-    kvs_buf_append(r->out.buf, box->effects.ptr + box->at, len);
-    if (box->position + len > box->fetched) {
-        box->fetched = box->position + len;
-        box->fetched_ns = box->heard_ns;
+    if (box->last != NULL) {
+        if (atomic_load_explicit(&box->last->holds, memory_order_acquire) > 1) {
+            return 0;
+        }
+        outbox_advance(box, box->last->position);
+        relay_release(box->last);
+        box->last = NULL;
     }
+    if (box->effects.failed) {
+        outbox_lose(db);
+    }
+    if (box->effects.len == 0) {
+        return !box->effects.failed;
+    }
+    buf_init(&fetched, db);
+    outbox_write(db, &fetched);
+    if (!fetched.failed) {
+        box->last = relay_new(db, 2);
+        relay_publish(box->last, kvs_buf_slice(&fetched));
+    }
+    kvs_buf_fini(&fetched);
+    return 0;
 }
 
 /* ---- at the leader of the channels ----------------------------------------------------------- */
@@ -302,6 +374,7 @@ void outbox_free(struct database *db)
 {
     if (db->outbox != NULL) {
         kvs_buf_fini(&db->outbox->effects);
+        relay_release(db->outbox->last);
     }
     kvs_free(db->host, &redis_memory, db->outbox, sizeof *db->outbox);
     for (uint32_t i = 0; db->sources != NULL && i < DATABASES_MAX; i++) {
@@ -403,6 +476,7 @@ int outbox_publish(struct request *r, struct kvs_slice *effects)
         caller_tables(r->txn) != NULL) { /* only a relay sends them */
         return KVS_EINVAL;
     }
+    r->home = kvs_read_u64(&context);
     source = *source_of(r->db, database, partition);
     if (source.id != id) {
         /* A successor begins at 0. So this may be a deposed leader, whose effects are late. */

@@ -276,6 +276,18 @@ static int keys_next(struct kvs_txn *txn, struct kvs_txn_cursor *at, struct kvs_
                               : digests_follow && digests_seek(txn, at, kvs_slice(NULL, 0));
 }
 
+/* Whether it is part of a script that has to stay within its slot. */
+static int is_within_tag(const struct call *c)
+{
+    return c->place == CALL_IN_SCRIPT && c->request->bound == BOUND_SLOT;
+}
+
+/* A long key has no tag, so it is in the slot of a script only by chance. */
+static int is_in_reach(const struct call *c, struct kvs_slice stored_key)
+{
+    return !is_within_tag(c) || (c->txn->flags & KVS_TXN_SLOTS) == 0 || !is_digest(stored_key);
+}
+
 /* Replies with the wanted ones among s->count keys, starting at `from`, and returns their number.
  * *ret_has_more is set if the cursor is at a key that follows them. */
 static uint64_t reply_keys(struct call *c, const struct scan *s, struct kvs_slice from,
@@ -283,12 +295,13 @@ static uint64_t reply_keys(struct call *c, const struct scan *s, struct kvs_slic
 {
     struct kvs_slice prefix = pattern_prefix(s->pattern);
     uint64_t count = 0;
-    int more = keys_seek(c->txn, at, prefix, from);
+    int more = (!is_within_tag(c) || prefix_admit(c, prefix)) &&
+               !is_counted_elsewhere(c->request) && keys_seek(c->txn, at, prefix, from);
 
     for (int64_t n = 0; more && n < s->count && call_spend(c, 1); n++) {
         struct kvs_slice key = redis_key(item_unwrap(at->item).key);
 
-        if (is_wanted(c, s, key) && !s->has_unknown_type &&
+        if (is_in_reach(c, at->item.key) && is_wanted(c, s, key) && !s->has_unknown_type &&
             (s->type == TYPE_NONE ||
              strcmp(TYPES[s->type].name, TYPES[type_of(&at->item)].name) == 0)) {
             reply_bulk(c->out, key);
@@ -329,8 +342,9 @@ void cmd_scan(struct call *c)
         slot_clear(c->request->db, slot);
     }
     reply_page(c, begin, count,
-               more ? position_keep(c, slot, at.item.key)
-                    : (partition_own(c->txn) + 1) % partition_count(c->txn));
+               more               ? position_keep(c, slot, at.item.key)
+               : is_within_tag(c) ? 0
+                                  : (partition_own(c->txn) + 1) % partition_count(c->txn));
 }
 
 /* ---- RANDOMKEY ------------------------------------------------------------------------------- */

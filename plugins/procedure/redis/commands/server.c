@@ -43,17 +43,43 @@ void cmd_wait(struct call *c)
     }
 }
 
-/* A write is on disk once it is committed, so this waits for that in every database. */
+/* A write is on disk once it is committed, unless the table syncs later. Then this refuses. */
+static int can_await_disk(struct call *c, const char *name)
+{
+    if ((c->txn->flags & KVS_TXN_SYNCS_LATER) != 0) {
+        reply_error(c->out,
+                    "ERR table '%.*s' has the durability 'interval': its writes reach the disk "
+                    "within 100 ms, but %s cannot wait for that",
+                    (int)c->txn->table.len, c->txn->table.ptr, name);
+    }
+    return (c->txn->flags & KVS_TXN_SYNCS_LATER) == 0;
+}
+
+/* Within a unit, the writes before it are not committed yet. */
+void cmd_waitaof(struct call *c)
+{
+    struct kvs_txn_counts counts;
+    int64_t local, number;
+
+    if (!arg_integer(c, 1, &local) ||
+        !((local >= 0 && local <= 1) ||
+          refuse(c, "ERR value is out of range, value must between 0 and 1")) ||
+        !arg_least(c, 2, 0, NOT_POSITIVE, &number) ||
+        !arg_least(c, 3, 0, "ERR timeout is negative", &number) ||
+        (local > 0 && !can_await_disk(c, "WAITAOF"))) {
+        return;
+    }
+    c->txn->count(c->txn, &counts);
+    reply_array(c->out, 2);
+    reply_int(c->out, c->place == CALL_ALONE && (c->txn->flags & KVS_TXN_SYNCS_LATER) == 0);
+    reply_int(c->out, 0);
+}
+
 void cmd_save(struct call *c)
 {
     struct kvs_txn_counts counts;
 
-    if ((c->txn->flags & KVS_TXN_SYNCS_LATER) != 0) {
-        reply_error(c->out,
-                    "ERR table '%.*s' has the durability 'interval': its writes reach the disk "
-                    "within 100 ms, but SAVE cannot wait for that",
-                    (int)c->txn->table.len, c->txn->table.ptr);
-    } else if (others_tell(c, TELL_ALL, c->argv, c->argc)) {
+    if (can_await_disk(c, "SAVE") && others_tell(c, TELL_ALL, c->argv, c->argc)) {
         c->txn->count(c->txn, &counts);
         reply_ok(c->out);
     }
@@ -83,7 +109,8 @@ static const char *const SETTINGS[][2] = {
     {"appendfsync", NULL},
     {"appendonly", "yes"},
     {"busy-reply-threshold", NULL},
-    {"cluster-enabled", "no"},
+    {"cluster-enabled", NULL},
+    {"cluster-require-full-coverage", "no"},
     {"databases", NULL},
     {"latency-monitor-threshold", "0"},
     {"lua-time-limit", NULL},
@@ -133,6 +160,9 @@ static struct kvs_slice setting_value(const struct call *c, size_t row, char tex
     }
     if (strcmp(SETTINGS[row][0], "appendfsync") == 0) {
         return kvs_slice_str((c->txn->flags & KVS_TXN_SYNCS_LATER) != 0 ? "everysec" : "always");
+    }
+    if (strcmp(SETTINGS[row][0], "cluster-enabled") == 0) {
+        return kvs_slice_str(claims_cluster(c) ? "yes" : "no");
     }
     if (strcmp(SETTINGS[row][0], NOTIFY_SETTING) == 0) {
         return notifications_text(c->request, text);

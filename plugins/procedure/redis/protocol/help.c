@@ -10,6 +10,7 @@ static const char *const HELP[COMMAND_COUNT] = {
                 "WHOAMI\n",
     [CMD_client] = "CLIENT <subcommand> is one of:\n"
                    "CACHING YES|NO\n"
+                   "CAPA <capability> ...\n"
                    "GETNAME\n"
                    "GETREDIR\n"
                    "ID\n"
@@ -17,6 +18,7 @@ static const char *const HELP[COMMAND_COUNT] = {
                    "KILL <filter> <value> ...\n"
                    "LIST [TYPE <type>|ID <id> ...]\n"
                    "NO-EVICT ON|OFF\n"
+                   "NO-TOUCH ON|OFF\n"
                    "REPLY ON|OFF|SKIP\n"
                    "SETINFO <name> <value>\n"
                    "SETNAME <name>\n"

@@ -38,6 +38,7 @@ struct line *line_new(struct database *db, uint64_t id)
     struct line *line = kvs_xcalloc(db->host, &redis_memory, sizeof *line);
 
     line->id = id;
+    line->home = db->request->home;
     line->incarnation = kvs_random_next(&db->random) | 1;
     line->heard_ns = kvs_mono_ns(db->host);
     buf_init(&line->queue, db);
@@ -212,13 +213,34 @@ uint64_t topic_tell(struct database *db, const struct topic *t, const struct sub
     return count;
 }
 
+/* Clients that listen to every primary hear a notification at the server from which it comes. If
+ * none listens there, their maps may be stale, and another server takes its place. */
+static uint64_t home_of(const struct request *r, const struct topic *t)
+{
+    uint64_t home = 0;
+
+    for (const struct subscription *s = TAILQ_FIRST(&t->subscriptions);
+         s != NULL && r->kind == FRAME_NOTIFICATIONS && home != r->home;
+         s = TAILQ_NEXT(s, in_topic)) {
+        uint64_t own = s->subscriber->line->home;
+
+        home = own == r->home || own > home ? own : home;
+    }
+    return home;
+}
+
 void topic_publish(struct database *db, const struct topic *t, struct kvs_slice channel,
                    struct kvs_slice push)
 {
+    uint64_t home = home_of(db->request, t);
+
     db->topics->event_number++;
     for (const struct subscription *s = TAILQ_FIRST(&t->subscriptions); s != NULL;
          s = TAILQ_NEXT(s, in_topic)) {
-        if (!channel_is_foreign(db->request->txn, s->subscriber->line->tables, channel)) {
+        const struct line *line = s->subscriber->line;
+
+        if ((home == 0 || line->home == 0 || line->home == home) &&
+            !channel_is_foreign(db->request->txn, line->tables, channel)) {
             (void)event_add(db, s->subscriber, EVENT_PUSH, push);
         }
     }

@@ -71,7 +71,8 @@ struct line {
     uint32_t tells_changes; /* its events must wait for their commit */
     uint64_t received;      /* bytes before those in the queue */
     struct kvs_buf queue;
-    char *tables; /* that its token covers; NULL: all */
+    char *tables;  /* that its token covers; NULL: all */
+    uint64_t home; /* of the ADDED_HOME of its members, or 0 */
     /* The last event in the queue, to which further subscribers may be added. */
     uint64_t event_number;
     size_t count_at;

@@ -43,7 +43,7 @@ void uses_note(struct call *c)
 {
     struct keys keys;
 
-    if ((c->command->flags & (NO_TOUCH | RUNS_SCRIPT)) != 0) {
+    if ((c->command->flags & (NO_TOUCH | RUNS_SCRIPT)) != 0 || !call_touches(c)) {
         return;
     }
     key_indexes_begin(&keys, c->command, c->argv, c->argc);

@@ -52,7 +52,7 @@ int value_find(struct call *c, struct kvs_slice key, struct value *ret)
 {
     /* A command that adds data would otherwise count as a miss of the cache. */
     int (*read)(struct kvs_txn *, struct kvs_slice, struct kvs_txn_item *) =
-        call_adds(c) ? c->txn->peek : c->txn->get;
+        call_adds(c) || !call_touches(c) ? c->txn->peek : c->txn->get;
     char room[LONG_KEY_SIZE];
     int is_found;
 

@@ -162,6 +162,13 @@ void conn_refuse(struct conn *c, const char *error)
     c->ops->end(c);
 }
 
+void conn_dismiss(struct conn *c)
+{
+    c->is_dismissed = 1;
+    c->is_interrupted = 1; /* its client may be sending the next command */
+    conn_wake(c);
+}
+
 /* ---- sending and receiving ------------------------------------------------------------------- */
 
 static void send_output(struct conn *c)

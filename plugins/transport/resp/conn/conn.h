@@ -37,7 +37,7 @@
 
 extern const struct kvs_mem_tag resp_memory;
 
-enum cluster_commands { CLUSTER_NONE, CLUSTER_SLOTS, CLUSTER_ALL };
+enum cluster_commands { CLUSTER_NONE, CLUSTER_SLOTS, CLUSTER_ALL, CLUSTER_SHARDS };
 
 struct resp_conf {
     struct kvs_str_list listen, advertise;
@@ -261,6 +261,7 @@ struct conn {
     _Atomic uint32_t is_gone; /* it is DEAD; for the loops that redirect to it */
     uint32_t has_ended;       /* the client has sent everything */
     uint32_t is_interrupted;  /* it was refused in the middle of a command */
+    uint32_t is_dismissed;    /* it is closed when the commands in progress have their replies */
     uint32_t is_shut;         /* the server has sent everything */
     struct kvs_task wake;     /* pumps at the end of the round */
     struct turn turn;         /* pumps in a later one */
@@ -296,6 +297,7 @@ struct conn {
     uint32_t is_guest;   /* a plugin has identified it, so its credential ends by itself */
     uint32_t has_lapsed; /* that has happened, and a command was refused */
     uint32_t is_admitted;
+    uint32_t is_untouching;    /* CLIENT NO-TOUCH */
     uint32_t subscriptions[3]; /* how many channels, patterns and shard channels it has */
     uint32_t database;
     /* Until then, by hub.swept_ms, it sends no FRAME_MIXED; and nothing else that 0.3 refuses. */
@@ -326,6 +328,11 @@ static inline int is_subscribed(const struct conn *c)
     return (c->subscriptions[0] | c->subscriptions[1] | c->subscriptions[2]) != 0;
 }
 
+static inline int has_shards(const struct conn *c)
+{
+    return c->hub->resp->conf->cluster_commands == CLUSTER_SHARDS;
+}
+
 static inline int is_plain(const struct conn *c)
 {
     return c->hub->swept_ms < c->plain_until_ms;
@@ -344,6 +351,8 @@ void conn_wake(struct conn *c);
 void conn_close(struct conn *c);
 /* Closes the connection when its output is sent, after this error unless it is NULL. */
 void conn_refuse(struct conn *c, const char *error);
+/* The same, but first lets the commands in progress finish. Later ones have no effect. */
+void conn_dismiss(struct conn *c);
 void conn_hold(struct conn *c);
 void conn_release(struct conn *c);
 /* Whether so much output waits that no more should be produced. */

@@ -1,10 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * What the transport tells about the server: CLUSTER, and its part of INFO; see
- * server.h.
- *
- * For clients in cluster mode, kvs is a cluster of one node with all slots: the server that they
- * have asked. But some clients choose that mode, with its limits, if CLUSTER NODES works. */
+ * What the transport tells about the server in INFO; see server.h. */
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,43 +11,36 @@
 
 #include "../../listen.h"
 #include "kvs/batch.h"
-#include "redis_slots.h"
 #include "server.h"
-
-#define NODE_ID "6b76730000000000000000000000000000000000"
-#define CLUSTER_INFO                                                                               \
-    "cluster_state:ok\r\ncluster_slots_assigned:16384\r\ncluster_slots_ok:16384\r\n"               \
-    "cluster_slots_pfail:0\r\ncluster_slots_fail:0\r\ncluster_known_nodes:1\r\ncluster_size:1\r\n" \
-    "cluster_current_epoch:1\r\ncluster_my_epoch:1\r\ncluster_stats_messages_sent:0\r\n"           \
-    "cluster_stats_messages_received:0\r\ntotal_cluster_links_buffer_limit_exceeded:0\r\n"
 
 /* ---- the address of this server -------------------------------------------------------------- */
 
-struct address {
-    char text[ADDRESS_SIZE * 3];
-    const char *host;
-    int64_t port;
-};
+void address_read(struct kvs_slice url, struct address *ret)
+{
+    char text[sizeof ret->host], *begin, *colon;
 
-static void address_of(const struct conn *c, struct address *a)
+    (void)snprintf(text, sizeof text, "%.*s", (int)url.len, url.ptr);
+    begin = strstr(text, "://") != NULL ? strstr(text, "://") + 3 : text;
+    colon = strrchr(begin, ':');
+    ret->port = 0;
+    if (colon != NULL) {
+        ret->port = strtol(colon + 1, NULL, 10);
+        colon[begin[0] == '[' ? -1 : 0] = '\0';
+    }
+    (void)snprintf(ret->host, sizeof ret->host, "%s", begin + (begin[0] == '['));
+}
+
+void address_of(const struct conn *c, struct address *ret)
 {
     const struct kvs_str_list *advertised = &c->hub->resp->conf->advertise;
+    char text[ADDRESS_SIZE] = ":0";
     struct sockaddr_storage at;
     socklen_t len = sizeof at;
-    char *colon;
 
-    (void)snprintf(a->text, sizeof a->text, "%s",
-                   advertised->count > 0 ? strstr(advertised->items[0], "://") + 3 : ":0");
     if (advertised->count == 0 && getsockname(c->fd, (struct sockaddr *)&at, &len) == 0) {
-        address_text((const struct sockaddr *)&at, len, a->text, sizeof a->text);
+        address_text((const struct sockaddr *)&at, len, text, sizeof text);
     }
-    colon = strrchr(a->text, ':');
-    a->host = a->text + (a->text[0] == '[');
-    a->port = 0;
-    if (colon != NULL) {
-        a->port = strtol(colon + 1, NULL, 10);
-        colon[a->text[0] == '[' ? -1 : 0] = '\0';
-    }
+    address_read(kvs_slice_str(advertised->count > 0 ? advertised->items[0] : text), ret);
 }
 
 /* ---- INFO ------------------------------------------------------------------------------------ */
@@ -84,10 +73,10 @@ static void server_write(const struct conn *c, struct kvs_buf *b)
     kvs_buf_printf(
         b,
         "# Server\r\nredis_version:" REDIS_VERSION "\r\nredis_git_sha1:00000000\r\n"
-        "redis_git_dirty:0\r\nredis_build_id:%x\r\nredis_mode:standalone\r\n"
+        "redis_git_dirty:0\r\nredis_build_id:%x\r\nredis_mode:%s\r\n"
         "os:%s %s %s\r\narch_bits:64\r\nmultiplexing_api:epoll\r\nprocess_id:%ld\r\nrun_id:",
-        kvs_crc32c(0, r->host->version, strlen(r->host->version)), system.sysname, system.release,
-        system.machine, (long)getpid());
+        kvs_crc32c(0, r->host->version, strlen(r->host->version)), server_mode(c), system.sysname,
+        system.release, system.machine, (long)getpid());
     for (size_t i = 0; i < sizeof r->run_id; i++) {
         kvs_buf_printf(b, "%02x", r->run_id[i]);
     }
@@ -130,71 +119,4 @@ void about_server(const struct conn *c, struct kvs_buf *b)
     seconds_write(b, "user_children", children.ru_utime);
     stats_write(r, b);
     kvs_buf_printf(b, "db%u", c->database);
-}
-
-/* ---- CLUSTER --------------------------------------------------------------------------------- */
-
-static void cluster_slots(struct out *o, const struct address *a)
-{
-    reply_array(o, 1);
-    reply_array(o, 3);
-    reply_int(o, 0);
-    reply_int(o, REDIS_SLOT_COUNT - 1);
-    reply_array(o, 4);
-    reply_text(o, a->host);
-    reply_int(o, a->port);
-    reply_text(o, NODE_ID);
-    reply_head(o, AS_MAP, 0);
-}
-
-static void cluster_shards(struct out *o, const struct address *a)
-{
-    const char *const texts[] = {"id",    NODE_ID, "ip",     a->host,  "endpoint",
-                                 a->host, "role",  "master", "health", "online"};
-
-    reply_array(o, 1);
-    reply_head(o, AS_MAP, 2);
-    reply_text(o, "slots");
-    reply_array(o, 2);
-    reply_int(o, 0);
-    reply_int(o, REDIS_SLOT_COUNT - 1);
-    reply_text(o, "nodes");
-    reply_array(o, 1);
-    reply_head(o, AS_MAP, KVS_ARRAY_COUNT(texts) / 2 + 2);
-    for (size_t i = 0; i < KVS_ARRAY_COUNT(texts); i++) {
-        reply_text(o, texts[i]);
-    }
-    reply_text(o, "port");
-    reply_int(o, a->port);
-    reply_text(o, "replication-offset");
-    reply_int(o, 0);
-}
-
-void about_cluster(const struct local *l)
-{
-    uint32_t allowed = l->conn->hub->resp->conf->cluster_commands;
-    char line[sizeof(struct address) + 128];
-    struct address a;
-
-    address_of(l->conn, &a);
-    if (allowed == CLUSTER_NONE || (allowed == CLUSTER_SLOTS && local_is(l, 1, "nodes"))) {
-        reply_error(l->out, "ERR This instance has cluster support disabled");
-    } else if (local_is(l, 1, "slots")) {
-        cluster_slots(l->out, &a);
-    } else if (local_is(l, 1, "shards")) {
-        cluster_shards(l->out, &a);
-    } else if (local_is(l, 1, "nodes")) {
-        (void)snprintf(line, sizeof line,
-                       NODE_ID " %s:%" PRId64 "@0 myself,master - 0 0 1 connected 0-%u\n", a.host,
-                       a.port, REDIS_SLOT_COUNT - 1);
-        reply_verbatim(l->out, kvs_slice_str(line));
-    } else if (local_is(l, 1, "info")) {
-        reply_verbatim(l->out, kvs_slice_str(CLUSTER_INFO));
-    } else if (local_is(l, 1, "keyslot") && l->argc == 3) {
-        reply_int(l->out, redis_cluster_slot(l->argv[2]));
-    } else if (local_is(l, 1, "myid")) {
-        reply_text(l->out, NODE_ID);
-    } else {
-        local_unknown(l);
-    }
 }

@@ -8,7 +8,8 @@
 
 /* The commands that take constant or logarithmic time, by the measure of Redis. */
 static const char *const FAST =
-    "append,auth,bitfield_ro,bzpopmax,bzpopmin,dbsize,decr,decrby,delifeq,discard,echo,exists,"
+    "append,asking,auth,bitfield_ro,bzpopmax,bzpopmin,dbsize,decr,decrby,delifeq,discard,echo,"
+    "exists,"
     "expire,"
     "expireat,expiretime,get,getbit,getdel,getex,getset,hdel,hello,hexists,hget,hgetdel,hincrby,"
     "hincrbyfloat,hlen,hmget,hmset,hset,hsetnx,hstrlen,incr,incrby,incrbyfloat,lastsave,llen,lpop,"

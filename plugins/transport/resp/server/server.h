@@ -2,7 +2,8 @@
  *
  * Commands about the server.
  *
- *   about.c     CLUSTER, and the facts for INFO;  stats.c  the counters among them
+ *   about.c     the facts for INFO;  stats.c  the counters among them
+ *   cluster.c   CLUSTER
  *   traffic.c   what the host counts of commands
  *   audit.c     what the audit trail records of them
  *   describe.c  COMMAND
@@ -27,10 +28,23 @@ static inline int local_is(const struct local *l, uint32_t i, const char *word)
     return i < l->argc && is_word(l->argv[i], word);
 }
 
-/* ---- about.c, describe.c --------------------------------------------------------------------- */
+/* ---- about.c, cluster.c, describe.c ---------------------------------------------------------- */
+
+struct address {
+    char host[ADDRESS_SIZE * 3];
+    int64_t port;
+};
+
+void address_read(struct kvs_slice url, struct address *ret); /* with or without a scheme */
+void address_of(const struct conn *c, struct address *ret);   /* at which its client finds us */
+
+static inline const char *server_mode(const struct conn *c)
+{
+    return has_shards(c) ? "cluster" : "standalone";
+}
 
 void about_command(const struct local *l);
-void about_cluster(const struct local *l);
+void about_cluster(const struct local *l); /* may make the connection BUSY */
 /* The facts for INFO; see redis_frame.h. */
 void about_server(const struct conn *c, struct kvs_buf *b);
 

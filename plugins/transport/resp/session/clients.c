@@ -59,11 +59,12 @@ static const char *flags_text(const struct conn *c, char text[8])
 {
     const int has[] = {c->monitor->is_on != 0,        is_subscribed(c),
                        c->multi->state != MULTI_NONE, c->blocked->is_on != 0,
-                       c->tracking->options != 0,     (c->tracking->options & TRACKING_BCAST) != 0};
+                       c->tracking->options != 0,     (c->tracking->options & TRACKING_BCAST) != 0,
+                       c->is_untouching != 0};
     size_t len = 0;
 
     for (size_t i = 0; i < KVS_ARRAY_COUNT(has); i++) {
-        text[len] = "OPxbtB"[i];
+        text[len] = "OPxbtBT"[i];
         len += has[i] != 0;
     }
     text[len] = '\0';

@@ -191,10 +191,10 @@ static void join_equal(struct conn *c, const struct fanout *f)
 }
 
 static void (*const JOINS_BY_COMMAND[COMMAND_COUNT])(struct conn *c, const struct fanout *f) = {
-    [CMD_mget] = join_by_key, [CMD_mset] = join_equal,   [CMD_del] = join_sum,
-    [CMD_unlink] = join_sum,  [CMD_exists] = join_sum,   [CMD_touch] = join_sum,
-    [CMD_dbsize] = join_sum,  [CMD_keys] = join_lists,   [CMD_randomkey] = join_any,
-    [CMD_wait] = join_equal,  [CMD_flushdb] = join_equal};
+    [CMD_mget] = join_by_key, [CMD_mset] = join_equal,    [CMD_del] = join_sum,
+    [CMD_unlink] = join_sum,  [CMD_exists] = join_sum,    [CMD_touch] = join_sum,
+    [CMD_dbsize] = join_sum,  [CMD_keys] = join_lists,    [CMD_randomkey] = join_any,
+    [CMD_wait] = join_equal,  [CMD_waitaof] = join_equal, [CMD_flushdb] = join_equal};
 
 /* ---- the job --------------------------------------------------------------------------------- */
 

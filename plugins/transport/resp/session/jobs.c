@@ -86,6 +86,7 @@ static struct call *commands_begin(struct conn *c, const struct job_kind *job, e
     if (c->tracking->options != 0) {
         tracking_add(c, call, kind == FRAME_EXEC && (flags & LOCAL) == LOCAL);
     }
+    manners_add(call, flags);
     need_add(c, call, (flags & ASKS) != 0, kind != FRAME_PUBLISH && (flags & MAY_PUBLISH) != 0);
     return call;
 }
@@ -331,8 +332,8 @@ void job_note(struct conn *c, const struct call *call, enum note_kind kind, stru
         stats_reset(c->hub->resp);
     } else if (kind == NOTE_PUSH) {
         tracking_note(c, body);
-    } else if (kind == NOTE_LINE && call->member != NULL) {
-        member_confirm(call->member, body);
+    } else if (kind == NOTE_LINE) {
+        member_confirm(call, body);
     } else if (kind == NOTE_UNKNOWN) {
         unknown_count(c, body);
     } else if (kind == NOTE_CROSS_SLOT) {

@@ -116,7 +116,7 @@ static void hello(const struct local *l)
     reply_text(o, "id");
     reply_count(o, l->conn->id);
     reply_text(o, "mode");
-    reply_text(o, "standalone");
+    reply_text(o, server_mode(l->conn));
     reply_text(o, "role");
     reply_text(o, "master");
     reply_text(o, "modules");
@@ -131,6 +131,16 @@ static void client_reply(const struct local *l)
     } else if (local_is(l, 2, "off") || local_is(l, 2, "skip")) {
         session_reply_set(
             l->conn, local_is(l, 2, "off") || l->conn->reply == REPLY_OFF ? REPLY_OFF : REPLY_SKIP);
+    } else {
+        reply_error(l->out, "ERR syntax error");
+    }
+}
+
+static void client_no_touch(const struct local *l)
+{
+    if (local_is(l, 2, "on") || local_is(l, 2, "off")) {
+        l->conn->is_untouching = (uint32_t)local_is(l, 2, "on");
+        reply_ok(l->out);
     } else {
         reply_error(l->out, "ERR syntax error");
     }
@@ -165,8 +175,11 @@ static void client(const struct local *l)
     } else if (local_is(l, 1, "trackinginfo") && l->argc == 2) {
         client_trackinginfo(l);
     } else if ((local_is(l, 1, "setinfo") && l->argc == 4) ||
-               (local_is(l, 1, "no-evict") && l->argc == 3)) {
+               (local_is(l, 1, "no-evict") && l->argc == 3) ||
+               (local_is(l, 1, "capa") && l->argc > 2)) { /* kvs never redirects */
         reply_ok(l->out);
+    } else if (local_is(l, 1, "no-touch") && l->argc == 3) {
+        client_no_touch(l);
     } else if (local_is(l, 1, "reply") && l->argc == 3) {
         client_reply(l);
     } else if (local_is(l, 1, "maint_notifications")) { /* clients try it, and need no answer */
@@ -188,7 +201,7 @@ static void reset(const struct local *l)
     kvs_buf_fini(&c->name);
     login_end(c);
     login_begin(c);
-    c->is_admitted = c->database = 0;
+    c->is_admitted = c->database = c->is_untouching = 0;
     c->out.protocol = 2;
     reply_status(l->out, "RESET");
 }
@@ -296,6 +309,7 @@ void local_execute(const struct local *l)
 {
     static void (*const FUNCTIONS[COMMAND_COUNT])(const struct local *l) = {
         [CMD_acl] = acl,
+        [CMD_asking] = agree,
         [CMD_auth] = auth,
         [CMD_bgrewriteaof] = bgrewriteaof,
         [CMD_bgsave] = bgsave,

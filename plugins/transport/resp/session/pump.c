@@ -63,11 +63,15 @@ static void on_wake(struct kvs_task *task)
     }
 }
 
-/* A server that stops lets only the commands in progress finish. */
+static int is_draining(const struct conn *c)
+{
+    return atomic_load_explicit(&c->hub->resp->is_draining, memory_order_relaxed) != 0;
+}
+
+/* Whether only the commands in progress may finish. */
 static int must_stop(const struct conn *c)
 {
-    return atomic_load_explicit(&c->hub->resp->is_draining, memory_order_relaxed) &&
-           !c->gaps.is_open && !ahead_is_open(c);
+    return (is_draining(c) || c->is_dismissed) && !c->gaps.is_open && !ahead_is_open(c);
 }
 
 static int waits_for_client(const struct conn *c)
@@ -123,7 +127,7 @@ static size_t read_ahead_max(const struct conn *c)
  * that, they would see a reset instead of the error, and try again. */
 static void finish(struct conn *c)
 {
-    if (c->is_interrupted && !c->has_ended && !must_stop(c)) {
+    if (c->is_interrupted && !c->has_ended && !is_draining(c)) {
         kvs_buf_fini(&c->in);
         c->in_at = 0;
         (void)conn_weigh(c);

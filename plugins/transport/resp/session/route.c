@@ -93,7 +93,7 @@ uint32_t route_alone(struct conn *c, const struct command *command, const char *
     if (command_is(command, ANY_SLOTS) && !command_is_uneven(command, argc)) {
         return route_keys(c, command, bytes, argc, 1);
     }
-    if (command_is(command, ALL_KEYS) || command->id == CMD_wait) {
+    if (command_is(command, ALL_KEYS) || command->id == CMD_wait || command->id == CMD_waitaof) {
         return command->id == CMD_scan ? route_scan(c, bytes) : ROUTE_SEVERAL;
     }
     partition = route_queued(c, command, bytes, argc);

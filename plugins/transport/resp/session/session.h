@@ -78,6 +78,17 @@ static inline void abridging_add(struct call *call, uint32_t flags)
     }
 }
 
+/* Adds what the settings of the server and the connection change about these commands. */
+static inline void manners_add(struct call *call, uint32_t flags)
+{
+    if ((flags & ALL_KEYS) != 0) {
+        frame_add_home(call);
+    }
+    if (KVS_UNLIKELY(call->conn->is_untouching) && !is_plain(call->conn)) {
+        frame_add(call, ADDED_NO_TOUCH, kvs_slice("", 0), kvs_slice("", 0));
+    }
+}
+
 /* ---- jobs.c ---------------------------------------------------------------------------------- */
 
 void job_init(struct conn *c);

@@ -185,6 +185,7 @@ void share_begin(struct share *s)
     call->needs_all = (s->flags & COMMITS) != 0;
     call->may_write = (s->flags & FREES) | call->needs_all;
     tracking_add(call->conn, call, 0);
+    manners_add(call, s->flags);
     need_add(call->conn, call, (s->flags & ASKS) != 0, (s->flags & MAY_PUBLISH) != 0);
     abridging_add(call, s->flags);
     s->commands_at = call->frame.len;

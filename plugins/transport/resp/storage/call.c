@@ -194,6 +194,16 @@ void frame_add_names(struct call *call)
               kvs_slice_str(call->hub->resp->conf->table_prefix));
 }
 
+void frame_add_home(struct call *call)
+{
+    char mark[sizeof(uint64_t)];
+
+    if (has_shards(call->conn) && !is_plain(call->conn)) {
+        kvs_put_u64(mark, server_mark(host_of(call)->node_id));
+        frame_add(call, ADDED_HOME, kvs_slice(mark, sizeof mark), kvs_slice("", 0));
+    }
+}
+
 int call_is_too_new(const struct call *call)
 {
     return call->status == 400 && !call->frame.failed &&

@@ -77,9 +77,11 @@ static void line_free(struct line *line)
 static void line_lose(struct line *line, const char *why)
 {
     if (!line->is_lost && !LIST_EMPTY(&line->members)) {
-        KVS_LOG(line->hub->host, KVS_LOG_INFO, "waiting_ended",
-                "reason='%s' effect='subscribers are disconnected, blocked commands try again'",
-                why);
+        KVS_LOG(
+            line->hub->host, KVS_LOG_INFO, "waiting_ended",
+            "reason='%s' effect='subscribers are disconnected, client caches are emptied, blocked "
+            "commands try again'",
+            why);
     }
     line->is_lost = 1;
     turn_await(line->hub, &line->turn);
@@ -135,14 +137,16 @@ void member_add(struct member *m, struct call *call)
     kvs_write_u32(&w, m->number);
     kvs_write_u32(&w, ++m->frame_number);
     call->member = m;
+    call->member_number = m->number;
     frame_add(call, ADDED_MEMBER, kvs_slice(body, sizeof body), kvs_slice(NULL, 0));
 }
 
-void member_confirm(struct member *m, struct kvs_slice note)
+void member_confirm(const struct call *call, struct kvs_slice note)
 {
     struct kvs_reader r = kvs_read_begin(note);
     uint64_t incarnation = kvs_read_u64(&r);
-    struct line *line = m->line;
+    const struct member *m = call->member; /* it may have left, and joined another line */
+    struct line *line = m != NULL && m->number == call->member_number ? m->line : NULL;
 
     if (line != NULL && line->incarnation == 0) {
         line->incarnation = incarnation;
@@ -318,7 +322,7 @@ static void on_turn(struct turn *turn)
             return;
         }
         for (uint32_t n = 0; n < LOST_PER_TURN && !LIST_EMPTY(&line->members); n++) {
-            member_tell(LIST_FIRST(&line->members), EVENT_LOST, kvs_slice("", 0));
+            member_tell(LIST_FIRST(&line->members), EVENT_LOST, kvs_slice_str("line"));
         }
         turn_await(line->hub, turn);
         return;

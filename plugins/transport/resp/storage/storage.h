@@ -67,9 +67,10 @@ struct call {
     uint64_t intent; /* that the frame needs closed, or 0 */
     uint32_t database, may_write, may_create;
     struct place place;
-    uint32_t is_counted;   /* its commands will be; see stats_frame */
-    uint32_t needs_all;    /* acks=all, if it may write */
-    struct member *member; /* that was added to the frame, or NULL */
+    uint32_t is_counted;    /* its commands will be; see stats_frame */
+    uint32_t needs_all;     /* acks=all, if it may write */
+    struct member *member;  /* that was added to the frame, or NULL */
+    uint32_t member_number; /* that it had then */
     uint64_t wait_ms;
     uint32_t is_delayed; /* it is sent after a short pause, so that a series cannot hold the loop */
     /* `error` is NULL if `output` is valid; otherwise it is the text of an error reply. */
@@ -119,6 +120,7 @@ static inline void call_aim(struct call *call, uint32_t database, uint32_t parti
 void frame_add(struct call *call, enum addition_kind kind, struct kvs_slice head,
                struct kvs_slice rest);
 void frame_add_names(struct call *call); /* for its database */
+void frame_add_home(struct call *call);  /* with `cluster_commands: shards` */
 /* Whether it has failed because its leader runs 0.3, which has not executed it. */
 int call_is_too_new(const struct call *call);
 void call_send(struct call *call);
@@ -308,7 +310,8 @@ struct member {
     struct conn *conn;
     struct place place;
     uint32_t database, number, frame_number;
-    /* Never called within a pump; one follows. After EVENT_LOST it is in no line. */
+    /* Never called within a pump; one follows. After EVENT_LOST it is in no line; the body of
+     * that is empty unless the whole line is lost. */
     void (*told)(struct member *m, enum event_kind kind, struct kvs_slice body);
 };
 
@@ -316,7 +319,7 @@ struct member {
  * one. */
 void member_add(struct member *m, struct call *call);
 /* Takes the body of the NOTE_LINE that answers such a frame. */
-void member_confirm(struct member *m, struct kvs_slice note);
+void member_confirm(const struct call *call, struct kvs_slice note);
 /* Does nothing if it is in no line. `is_known`: the leader may still have it, and must be told. */
 void member_leave(struct member *m, int is_known);
 void member_renew(struct member *m); /* its connection has another token now */

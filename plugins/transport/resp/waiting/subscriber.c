@@ -24,10 +24,14 @@ static void counts_read(struct conn *c, struct kvs_reader *r)
     }
 }
 
+/* The replies to a change of subscriptions would have come the same way as the messages. */
 static void lose(struct conn *c, const char *why)
 {
     KVS_LOG(c->hub->host, KVS_LOG_DEBUG, "subscriber_lost", "peer=%s reason='%s'", c->peer, why);
-    conn_refuse(c, NULL);
+    conn_dismiss(c);
+    if (is_changing(c)) {
+        conn_refuse(c, NULL);
+    }
 }
 
 /* ---- with its own poll ----------------------------------------------------------------------- */
@@ -142,6 +146,7 @@ void subscriber_frame(struct conn *c, struct call *call)
     frame_begin(call, FRAME_SUBSCRIBER, kvs_slice(NULL, 0));
     c->subscriber->member.told = on_told;
     member_add(&c->subscriber->member, call);
+    frame_add_home(call);
 }
 
 /* After a timeout, nobody knows which subscriptions it has. */

@@ -4,8 +4,11 @@
  *
  * The connection is a member of a line for each partition that it uses, and the leader sends its
  * invalidations there. They could overtake the reply that they invalidate, so they are held while a
- * frame is on its way. If a line is lost, the connection is closed, and its client empties the
- * cache. */
+ * frame is on its way.
+ *
+ * If a line is lost, all keys are invalidated, and the next frame joins a new one. But with BCAST a
+ * connection may only listen. It rejoins beside its job, one partition after the other, and then
+ * all keys are invalidated again. If that fails, it is closed. */
 #include "waiting.h"
 
 #define PUSH_HEAD    ">2\r\n$10\r\ninvalidate\r\n"
@@ -15,6 +18,7 @@
 struct tracker {
     struct member member;
     struct tracker *next;
+    uint32_t must_rejoin;
 };
 
 void tracking_init(struct conn *c)
@@ -39,7 +43,7 @@ static void on_redirected(struct hub *hub, struct conn *c, struct kvs_slice push
     (void)hub;
     conn_wake(c);
     if (push.len <= strlen(PUSH_HEAD)) {
-        conn_refuse(c, NULL);
+        conn_dismiss(c);
         return;
     }
     keys = kvs_slice(push.ptr + strlen(PUSH_HEAD), push.len - strlen(PUSH_HEAD));
@@ -85,6 +89,8 @@ void tracking_end(struct conn *c)
 {
     struct tracking *t = c->tracking;
 
+    call_abandon(t->rejoining);
+    t->rejoining = NULL;
     while (t->trackers != NULL) {
         struct tracker *first = t->trackers;
 
@@ -123,31 +129,136 @@ static int is_reading(const struct conn *c)
            ((traits & JOB_HAS_SHARES) != 0 || c->job->call->database != CHANNELS_DB);
 }
 
+static void push_send(struct conn *c, struct kvs_slice push)
+{
+    if (c->tracking->redirect != NULL) {
+        redirect_send(c, push);
+    } else if (c->out.protocol == 3) {
+        gaps_append(c, push);
+    }
+}
+
+/* The keys that a frame is reading may be tracked in a lost line, too. */
+static void cache_empty(struct conn *c)
+{
+    push_send(c, kvs_slice_str(PUSH_HEAD EVERY_KEY));
+    if (is_reading(c)) {
+        kvs_buf_sized(&c->tracking->held, kvs_slice_str(PUSH_HEAD EVERY_KEY));
+    }
+}
+
+static void tracking_fail(struct conn *c)
+{
+    if (c->tracking->redirect != NULL) {
+        redirect_send(c, kvs_slice("", 0));
+    }
+    conn_dismiss(c);
+}
+
+static void rejoin_next(struct conn *c);
+
+static void on_lost(struct tracker *t, int is_whole_line)
+{
+    struct conn *c = t->member.conn;
+    int is_wide = (c->tracking->options & TRACKING_BCAST) != 0;
+
+    cache_empty(c);
+    if (!token_may_read(c, t->member.database) || (is_wide && !is_whole_line)) {
+        tracking_fail(c);
+    } else if (is_wide) {
+        t->must_rejoin = 1;
+        rejoin_next(c);
+    }
+}
+
 static void on_told(struct member *m, enum event_kind kind, struct kvs_slice body)
 {
-    struct conn *c = m->conn, *redirect = c->tracking->redirect;
+    struct conn *c = m->conn;
 
-    if (redirect != NULL) {
-        redirect_send(c, body);
-    }
     if (kind != EVENT_PUSH) {
-        conn_refuse(c, NULL);
-    } else if (redirect == NULL && is_reading(c)) {
+        on_lost(KVS_CONTAINER_OF(m, struct tracker, member), body.len > 0);
+    } else if (c->tracking->redirect != NULL) {
+        redirect_send(c, body);
+    } else if (is_reading(c)) {
         kvs_buf_sized(&c->tracking->held, body);
-    } else if (redirect == NULL && c->out.protocol == 3) {
+    } else if (c->out.protocol == 3) {
         backlog_push(c, body);
     }
 }
 
-static struct tracker *tracker_find(const struct conn *c, const struct call *call)
+static struct tracker *tracker_of(struct conn *c, uint32_t database, struct place place)
 {
     struct tracker *t = c->tracking->trackers;
 
-    while (t != NULL &&
-           (t->member.database != call->database || !places_equal(t->member.place, call->place))) {
+    while (t != NULL && (t->member.database != database || !places_equal(t->member.place, place))) {
         t = t->next;
     }
+    if (t == NULL) {
+        t = kvs_xcalloc(c->hub->host, &resp_memory, sizeof *t);
+        t->member = (struct member){.place = place, .database = database, .told = on_told};
+        t->next = c->tracking->trackers;
+        c->tracking->trackers = t;
+    }
     return t;
+}
+
+/* The table has other partitions than the call has assumed. */
+static void rejoin_all(struct conn *c, const struct call *call)
+{
+    struct place place = {0, layout_of(c->hub, call->database)->count};
+
+    member_leave(call->member, 0);
+    for (; place.partition < place.count; place.partition++) {
+        tracker_of(c, call->database, place)->must_rejoin = 1;
+    }
+}
+
+static void on_rejoined(struct call *call, struct kvs_slice bytes, const char *error)
+{
+    struct conn *c = call->conn;
+    struct kvs_slice body;
+    enum note_kind kind;
+    struct output o = {0};
+
+    c->tracking->rejoining = NULL;
+    if (call->is_outdated) {
+        rejoin_all(c, call);
+    } else if (error != NULL || !output_read(bytes, &o)) {
+        tracking_fail(c);
+    }
+    while (note_next(&o.notes, &kind, &body)) {
+        if (kind == NOTE_LINE) {
+            member_confirm(call, body);
+        }
+    }
+    call_abandon(call);
+    rejoin_next(c);
+    if (c->tracking->rejoining == NULL) {
+        cache_empty(c);
+    }
+}
+
+static void rejoin_next(struct conn *c)
+{
+    struct tracker *t = c->tracking->trackers;
+    struct call *call;
+
+    while (t != NULL && !t->must_rejoin) {
+        t = t->next;
+    }
+    if (t == NULL || c->tracking->rejoining != NULL || c->is_dismissed || c->hub->is_stopped) {
+        return;
+    }
+    t->must_rejoin = 0;
+    call = c->tracking->rejoining = call_new(c);
+    frame_begin(call, FRAME_PIPELINE, kvs_slice(NULL, 0));
+    call->database = t->member.database;
+    call->place = t->member.place;
+    call->may_create = 0;
+    call->wait_ms = POLL_MS; /* so it fails at once on a server that is cut off */
+    call->done = on_rejoined;
+    tracking_add(c, call, 0);
+    call_send(call);
 }
 
 void tracking_add(struct conn *c, struct call *call, int may_opt_in)
@@ -158,19 +269,11 @@ void tracking_add(struct conn *c, struct call *call, int may_opt_in)
         ((t->options & TRACKING_OPTIN) != 0 ? t->is_excepted || may_opt_in : !t->is_excepted);
     char flags = (char)((reads ? TRACKS_READS : 0) |
                         ((t->options & TRACKING_NOLOOP) != 0 ? TRACKS_NO_LOOP : 0));
-    struct tracker *tracker;
 
     if (t->options == 0 || call->database == CHANNELS_DB) {
         return;
     }
-    tracker = tracker_find(c, call);
-    if (tracker == NULL) {
-        tracker = kvs_xcalloc(c->hub->host, &resp_memory, sizeof *tracker);
-        tracker->member.told = on_told;
-        tracker->next = t->trackers;
-        t->trackers = tracker;
-    }
-    member_add(&tracker->member, call);
+    member_add(&tracker_of(c, call->database, call->place)->member, call);
     frame_add(call, ADDED_TRACKING, kvs_slice(&flags, 1), kvs_buf_slice(&t->prefixes));
 }
 
@@ -193,13 +296,7 @@ void tracking_replied(struct conn *c, int is_in_doubt)
         return; /* without memory, the pump closes the connection */
     }
     for (all = kvs_read_begin(kvs_buf_slice(&t->held)); all.rest.len > 0;) {
-        struct kvs_slice push = kvs_read_sized(&all);
-
-        if (t->redirect != NULL) {
-            redirect_send(c, push);
-        } else if (c->out.protocol == 3) {
-            gaps_append(c, push);
-        }
+        push_send(c, kvs_read_sized(&all));
     }
     kvs_buf_fini(&t->held);
 }

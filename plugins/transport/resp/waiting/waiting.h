@@ -81,6 +81,7 @@ struct tracking {
     struct kvs_buf prefixes; /* each sized */
     struct kvs_buf held;     /* sized invalidations that must not overtake the replies of a frame */
     struct tracker *trackers; /* one for each partition that it has used */
+    struct call *rejoining;   /* or NULL */
     struct conn *redirect;    /* held, and maybe on another loop; or NULL */
 };
 

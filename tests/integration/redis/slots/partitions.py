@@ -64,7 +64,7 @@ def commands_fan_out() -> None:
     keys = [b"k%d" % n for n in range(100)] + [b"", b"\xff", b"k" * 2000]
     expect(r, (("MSET", *[word for key in keys for word in (key, key + b"!")]), "OK"), (("MSET", "a", 1, "b"), Error("ERR wrong number")),
            (("MGET", "none", *keys, "k1"), [None, *[key + b"!" for key in keys], b"k1!"]), (("EXISTS", "k1", *keys), 104),
-           (("DBSIZE",), 103), (("WAIT", 0, 0), 0), (("FLUSHDB", "NOW"), Error("ERR syntax")))
+           (("DBSIZE",), 103), (("WAIT", 0, 0), 0), (("WAITAOF", 1, 0, 0), [1, 0]), (("FLUSHDB", "NOW"), Error("ERR syntax")))
     cursor, seen = b"", []
     while cursor != b"0":
         cursor, page = connect()("SCAN", cursor or 0, "COUNT", 7)
@@ -95,6 +95,18 @@ def units_stay_within_a_slot() -> None:
                 check(str(replies[-1]).startswith("CROSSSLOT") and r("GET", a) == b"1", f"{unit}: {replies}")
     expect(r, (("EVAL", "return redis.call('incr', KEYS[1] .. 'undeclared')", 1, TAGS[6]), 1), (("SPUBLISH", TAGS[1], 1), 0),
            (("WATCH", TAGS[6]), "OK"), (("MULTI",), "OK"), (("INCR", TAGS[6]), "QUEUED"), (("EXEC",), [1]))
+
+
+def scripts_scan_their_own_tag() -> None:
+    scan = """local at, n = '0', 0
+              repeat local page = redis.call('scan', at, 'match', ARGV[1], 'count', 7) at, n = page[1], n + #page[2] until at == '0'
+              return n"""
+    own = TAGS[2]
+    r.pipeline([("SET", tag + name, 1) for tag in TAGS for name in (*(b"%d" % n for n in range(20)), b"x" * 2000)])
+    for script in scan, "return #redis.call('keys', ARGV[1])":
+        expect(r, (("EVAL", script, 1, own, own + b"*"), 20), (("EVAL", script, 1, own, own + b"1?"), 10),
+               (("EVAL", script, 0, own + b"*"), Error("CROSSSLOT")),
+               *[(("EVAL", script, 1, own, pattern), Error("CROSSSLOT")) for pattern in (b"*", b"*" + own, own[:-1] + b"*", b"{}*", TAGS[3] + b"*")])
 
 
 def warn_only_reports() -> None:
@@ -195,7 +207,7 @@ def connect_with(token: str) -> Client:
 server = Server(PATIENT, "plugins.procedure.redis.pops.turn_timeout=1m")
 server.create("redis-1", partitions=8, slots="on")
 for case in (a_pipeline_takes_one_request_for_each_partition, replies_keep_their_order, commands_fan_out, a_part_that_fails_is_not_hidden,
-             units_stay_within_a_slot, warn_only_reports, clients_wait_in_each_partition, all_partitions_tell_of_changes,
+             units_stay_within_a_slot, scripts_scan_their_own_tag, warn_only_reports, clients_wait_in_each_partition, all_partitions_tell_of_changes,
              the_transport_follows_the_number_of_partitions, clients_may_leave_at_any_time, a_server_that_stops_answers_what_has_run):
     r = connect()
     r.gives("OK", "FLUSHDB")

@@ -8,7 +8,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(__file__)))
-from world import PATIENT, Client, Server, check, tags, until, wire
+from world import PATIENT, Client, Push, Server, check, tags, until, wire
 
 TAGS = tags(12)
 MEMBERS = [b"m%03d" % n for n in range(300)]
@@ -63,18 +63,34 @@ def a_collection_that_cannot_be_moved_is_named() -> None:
     change("--max-items", 0)
 
 
-def all_partitions_notify() -> bool:
-    """A new partition may only now disconnect the subscribers, for what they may have missed."""
-    listener = server.client()
-    try:
-        listener("SUBSCRIBE", "__keyevent@0__:hset")
-        r.pipeline([["HSET", tag, 1, 1] for tag in TAGS])
-        heard = set()
-        while heard != set(TAGS):
-            heard.add(listener.read()[2])
-    except ConnectionError:
-        return False
-    return True
+def count_beside_a_cache(client: Client, n: int) -> None:
+    if n == 1:
+        client.pipeline([["HELLO", 3], ["CLIENT", "TRACKING", "ON"], ["GET", "setting"]])
+    reply = client("INCR", "cached")
+    while isinstance(reply, Push):
+        reply = client.read()
+    check(reply == n, f"beside a cache {n}: {reply}")
+
+
+def notify(client: Client, n: int) -> None:
+    client.pipeline([["HSET", tag + b"%d" % n, 1, 1] for tag in TAGS])
+
+
+def each_event_was_heard_once() -> None:
+    r.pipeline([["HSET", tag + b"0", 1, 1] for tag in TAGS])
+    heard = sorted(listener.read()[2] for _ in range(len(TAGS) * (rounds[notify] + 1)))
+    check(heard == sorted(tag + b"%d" % n for n in range(rounds[notify] + 1) for tag in TAGS), "the events differ")
+
+
+def a_cache_that_only_listens_goes_on() -> None:
+    """Until it has joined a partition, it is told that all keys are invalid."""
+    check(cache.read() == [b"invalidate", None], "the cache was not emptied")
+    for key in (b"wide" + tag for tag in TAGS):
+        told = None
+        while told != [key]:
+            if told is None:
+                r.gives("OK", "SET", key, 1)
+            told = cache.read()[1]
 
 
 server = Server(PATIENT)
@@ -88,9 +104,12 @@ change("--slots", "on")
 a_collection_that_cannot_be_moved_is_named()
 check(call_once("", "early").body == b":1\r\n", "a call before the splits")
 worker.send("BLPOP", TAGS[7] + b"queue", 0)
-rounds = dict.fromkeys((count_in_pipelines, fan_out, run_units), 0)
+listener, cache = server.client(), server.client()
+listener("SUBSCRIBE", "__keyevent@0__:hset")
+cache.pipeline([["HELLO", 3], ["CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "wide"]])
+rounds = dict.fromkeys((count_in_pipelines, fan_out, run_units, count_beside_a_cache, notify), 0)
 cursor, scanned = 0, set()
-with ThreadPoolExecutor() as pool:
+with ThreadPoolExecutor(len(rounds)) as pool:
     jobs = [pool.submit(load, step) for step in rounds]
     try:
         for count in 2, 4, 12:
@@ -114,5 +133,6 @@ check(call_once("", "early").body == b":1\r\n", "a repeated call gets its first 
 wire.expect(call_once("", "late"), 409, "layout_changed")
 r.gives(1, "RPUSH", TAGS[7] + b"queue", "job")
 check(worker.read()[1] == b"job", "a client has waited through the splits")
-until(all_partitions_notify, "a subscriber stays connected")
+each_event_was_heard_once()
+a_cache_that_only_listens_goes_on()
 server.stop()

@@ -1,0 +1,168 @@
+# SPDX-License-Identifier: MIT
+"""What clients in cluster mode are told by three servers, and what listeners notice of a split and of a new leader.
+
+Two servers have `cluster_commands: shards`. The third has `all`, until it is restarted."""
+import contextlib
+import itertools
+import os
+import sys
+import tempfile
+
+sys.path[:0] = [os.path.join(sys.argv[1], "tests", folder) for folder in ("released", "integration/redis")]
+from released import Server, free_port
+from world import Client, Push, check, tags, until
+
+NAMES = ["storage-1", "storage-2", "storage-3"]
+PORTS = {name: free_port() for name in NAMES}
+EVENTS = "__keyevent@%d__:set"
+
+
+def start(name: str, mode: str) -> Server:
+    return stack.enter_context(Server(
+        *sys.argv[1:3], "storage", f"{folder}/{name}", "node.id=" + name, "node.threads=1", "plugins.persistence.wal.sync=os",
+        f"plugins.service.storage.metadata=[127.0.0.1:{metadata.port}]", "plugins.procedure.redis={}", "plugins.transport.grpc.listen=127.0.0.1:0",
+        f"plugins.transport.resp={{listen: '127.0.0.1:{PORTS[name]}', retry_timeout: 1m, cluster_commands: {mode}}}"))
+
+
+def connect(name: str, database: int = 0) -> Client:
+    client = Client(("127.0.0.1", PORTS[name]))
+    client.gives("OK", "SELECT", database)
+    return client
+
+
+def partitions(database: int) -> list[dict]:
+    return metadata.ask("GET", f"/v1/tables/redis-{database}/partitions")[2]["partitions"]
+
+
+def create(database: int, count: int) -> None:
+    metadata.want(201, "POST", "/v1/tables", {"name": f"redis-{database}", "partitions": count, "replication_factor": 3, "slots": "on"})
+    connect(NAMES[0], database).gives("OK", "CONFIG", "SET", "notify-keyspace-events", "E$")
+
+
+def lead(database: int, leaders: list[str]) -> None:
+    def is_led() -> bool:
+        for p, leader in enumerate(leaders):
+            metadata.ask("POST", f"/v1/tables/redis-{database}/partitions/{p}/reassign", {"replicas": sorted(NAMES, key=leader.__ne__)})
+        metadata.ask("POST", f"/v1/tables/redis-{database}/elect-preferred")
+        return [p.get("leader") for p in partitions(database)] == leaders
+
+    until(is_led, f"{leaders} lead")
+
+
+def ports_of(client: Client) -> list[list[int]]:
+    return [[node[1] for node in nodes] for _, _, *nodes in client("CLUSTER", "SLOTS")]
+
+
+def one_primary_has_the_others_as_replicas() -> None:
+    r = connect(NAMES[2], 15)
+    until(lambda: ports_of(r) in ([[PORTS[NAMES[i]] for i in order]] for order in ((2, 0, 1), (2, 1, 0))), "the map has all servers")
+    check([line.split()[2] for line in r("CLUSTER", "NODES").splitlines()] == [b"myself,master", b"slave", b"slave"], "CLUSTER NODES")
+    check(r.info("cluster_enabled") == "0", "it claims to be a cluster")
+    servers[NAMES[2]].stop()
+    until(lambda: ports_of(connect(NAMES[0])) == [[PORTS[NAMES[0]], PORTS[NAMES[1]]]], "a server that has stopped is left out")
+
+
+def shards_have_their_leaders() -> None:
+    create(0, 3)
+    lead(0, [NAMES[0], NAMES[1], NAMES[0]])
+    first, second, third = PORTS.values()
+    for r in map(connect, NAMES):
+        until(lambda r=r: ports_of(r) == [[first, third], [second, third], [first, third]], "the map is true")
+        check([row[:2] for row in r("CLUSTER", "SLOTS")] == [[0, 5461], [5462, 10922], [10923, 16383]], "the ranges")
+        check(r.info("cluster_enabled") == "1" and len(r("CLUSTER", "SHARDS")) == 2, "INFO and CLUSTER SHARDS")
+        check(r.pipeline([["MULTI"], ["CLUSTER", "MYID"], ["EXEC"]])[2][0] + b" 127.0.0.1" in r("CLUSTER", "NODES"), "CLUSTER MYID")
+    check(len(ports_of(connect(NAMES[0], 14))) == 1, "the map of a database without a table")
+
+
+def scan(client: Client) -> list[bytes]:
+    cursor, keys = client("SCAN", 0, "COUNT", 3)
+    while cursor != b"0":
+        cursor, page = client("SCAN", cursor, "COUNT", 3)
+        keys += page
+    return keys
+
+
+def primaries_count_each_key_once() -> bool:
+    """Returns False if a leader has changed meanwhile."""
+    keys, clients = sorted(b"k%d" % n for n in range(50)), [connect(name) for name in NAMES]
+    clients[2].pipeline([["SET", key, 1] for key in keys])
+    return (sum(r("DBSIZE") for r in clients) == 50 and sorted(key for r in clients for key in r("KEYS", "*")) == keys
+            and sorted(key for r in clients for key in scan(r)) == keys)
+
+
+def events_are_heard_once(names: list[str], database: int, meanwhile=lambda: None) -> bool:
+    """Returns False if a listener is disconnected. A message follows the events, once they have all come."""
+    listeners, r = [connect(name) for name in names], connect(NAMES[0], database)
+    keys, heard = [tag + b"%d" % next(numbers) for _ in range(2) for tag in tags(6)], []
+    try:
+        for listener in listeners:
+            listener("SUBSCRIBE", EVENTS % database)
+        r.pipeline([["SET", key, 1] for key in keys[:6]])
+        meanwhile()
+        r.pipeline([["SET", key, 1] for key in keys[6:]])
+
+        def have_come() -> bool:
+            r("PUBLISH", EVENTS % database, "")
+            heard.extend(key for listener in listeners for key in iter(lambda at=listener: at.read()[2], b"") if key in keys)
+            return set(heard) == set(keys)
+        until(have_come, "all events have come")
+    except ConnectionError:
+        return False
+    check(len(heard) == len(keys), f"an event has come twice: {heard}")
+    return True
+
+
+def listeners_stay_through_a_split() -> bool:
+    def split() -> None:
+        until(lambda: metadata.ask("PATCH", f"/v1/tables/redis-{database}", {"partitions": 6})[0] < 300, "the split begins")
+        until(lambda: len(partitions(database)) == 6, "the table is split")
+
+    database = next(databases)
+    create(database, 2)
+    until(lambda: events_are_heard_once(NAMES, database), "the first leaders have begun")
+    return events_are_heard_once(NAMES, database, split)
+
+
+def a_new_leader_leaves_no_reply_owed() -> None:
+    """The writers also listen, so they are disconnected. Each INCR that has counted has its reply by then."""
+    writers, cache, r = [connect(NAMES[2]) for _ in range(8)], connect(NAMES[2]), connect(NAMES[2])
+    key, answered = tags(3)[0] + b"count", 0
+    cache.pipeline([["HELLO", 3], ["CLIENT", "TRACKING", "ON"], ["GET", key + b"cached"]])
+    for writer in writers:
+        writer.pipeline([["HELLO", 3], ["SUBSCRIBE", "__keyevent@0__:del"]])
+    while writers:
+        for writer in writers:
+            with contextlib.suppress(ConnectionError):
+                writer.send("INCR", key)
+        metadata.ask("POST", "/v1/tables/redis-0/partitions/0/reassign", {"replicas": [NAMES[1], NAMES[0], NAMES[2]]})
+        metadata.ask("POST", "/v1/tables/redis-0/elect-preferred")
+        for writer in list(writers):
+            try:
+                answered += isinstance(writer.read(), int)
+            except ConnectionError:
+                writers.remove(writer)
+    check(int(r("GET", key) or 0) == answered, "an INCR has counted without a reply")
+    check(cache.read() == [b"invalidate", None], "the cache was not emptied")
+    reply = cache("PING")
+    while isinstance(reply, Push):
+        reply = cache.read()
+    check(reply == "PONG", "the cache has lost its connection")
+
+
+with contextlib.ExitStack() as stack:
+    folder, raft = stack.enter_context(tempfile.TemporaryDirectory()), f"127.0.0.1:{free_port()}"
+    numbers, databases = itertools.count(), itertools.count(1)
+    metadata = stack.enter_context(Server(*sys.argv[1:3], "metadata", folder + "/metadata", f"plugins.consensus.raft.listen={raft}",
+                                          f"plugins.consensus.raft.members=[metadata-1@{raft}]"))
+    metadata.want(200, "PATCH", "/v1/configuration", {"session_timeout": "1m"})  # for a busy machine
+    servers = {name: start(name, mode) for name, mode in zip(NAMES, ("shards", "shards", "all"))}
+    one_primary_has_the_others_as_replicas()
+    start(NAMES[2], "shards")
+    until(lambda: metadata.ask("GET", "/v1/cluster")[2]["nodes"]["active"] == 3, "all servers are active")
+    shards_have_their_leaders()
+    until(primaries_count_each_key_once, "DBSIZE, KEYS and SCAN cover each key once")
+    for some in NAMES, NAMES[2:]:  # the second has a stale map
+        until(lambda names=some: events_are_heard_once(names, 0), "the listeners stay connected")
+    check(any(listeners_stay_through_a_split() for _ in range(8)), "each split has disconnected the listeners")
+    lead(0, [NAMES[0], NAMES[1], NAMES[0]])
+    a_new_leader_leaves_no_reply_owed()
