@@ -14,6 +14,7 @@
 #define ESCAPED_PREFIX      "\377\001"     /* then a key of Redis that is empty or begins with FF */
 #define LONG_PREFIX         "\377\001\001" /* then the SHA-256 of a key that is too long */
 #define KEYS_END            "\377\002"     /* all keys of Redis are below this */
+#define ALARM_PREFIX        "\377a"        /* see store/alarms.c */
 #define MARKER_PREFIX       "\377c" /* then an id; the value is the key of the collection's head */
 #define ENTRY_PREFIX        "\377m" /* then an id, a space, and a name */
 #define NOTIFY_KEY          "\377n" /* see commands/notifications.c */
@@ -26,10 +27,11 @@
 #define ENTRY_SPACE_AT      10u /* after the prefix and the id of the collection */
 #define LONG_KEY_SIZE       35u
 
-#define HEAD_PREFIX          "application/x.redis-" /* then the name of a type */
-#define HEAD_FORMAT          1u                     /* the first byte of a head */
-#define PIECE_SIZE           1024u                  /* of a string in pieces */
-#define PIECES_ADVISED_ABOVE (256u << 10)           /* bytes of a string whose parts are changed */
+#define HEAD_PREFIX           "application/x.redis-" /* then the name of a type */
+#define HEAD_FORMAT           1u                     /* the first byte of a head */
+#define HEAD_FORMAT_DEADLINES 2u           /* that of a hash in which some fields expire */
+#define PIECE_SIZE            1024u        /* of a string in pieces */
+#define PIECES_ADVISED_ABOVE  (256u << 10) /* bytes of a string whose parts are changed */
 
 /* The second byte of a head: where its entries are. */
 enum head_form {

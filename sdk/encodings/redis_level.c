@@ -35,7 +35,9 @@ static uint32_t head_level(struct kvs_reader *key, struct kvs_slice type, struct
     if (read_literal(key, LONG_PREFIX)) {
         (void)kvs_read_sized(&r);
     }
-    (void)kvs_read_u8(&r);
+    if (kvs_read_u8(&r) == HEAD_FORMAT_DEADLINES) {
+        return KVS_LEVEL_REDIS_DEADLINES;
+    }
     layout = kvs_read_u8(&r);
     if (layout == HEAD_WITH_REMOVAL || layout == HEAD_WITH_SELECTION) {
         return layout == HEAD_WITH_REMOVAL ? KVS_LEVEL_REDIS_REMOVALS : KVS_LEVEL_REDIS_SELECTIONS;

@@ -14,6 +14,8 @@ const DATABASES = [
   { name: 'redis-1', partitions: 4, slots: 'on' },
 ];
 
+const FAR = '4000000000123'; // in the year 2096
+
 const stage = new Stage(() =>
   startKvsd('standalone-1', 'standalone.yaml', [
     'plugins.procedure.redis={}',
@@ -39,6 +41,7 @@ beforeAll(async () => {
       table.name,
       `MSET ${sessions.join(' ')} visits 7`,
       'HSET user:1:profile name Ann note "a\\nb\\xff"',
+      `HPEXPIREAT user:1:profile ${FAR} FIELDS 1 note`,
       'SADD user:1:tags red',
       'HSET user:2:profile name Bob',
       'RPUSH queue:images a b a c',
@@ -80,6 +83,7 @@ describe.each(DATABASES)('with $partitions partitions', ({ name }) => {
     await page.getByRole('button', { name: '1: 2 keys' }).click();
     await page.getByRole('link', { name: /^profile hash 2 fields/ }).click();
     await page.getByRole('cell', { name: 'Ann' }).waitFor();
+    await page.getByRole('row', { name: /^note .* 2096-/ }).waitFor();
     expect(await page.getByRole('button', { name: /^(Add|Change|Remove|New)/ }).count()).toBe(0);
 
     await page.getByLabel('Key, prefix or pattern').fill('*:[12]:pro*');
@@ -117,6 +121,7 @@ describe.each(DATABASES)('with $partitions partitions', ({ name }) => {
       `EVAL "return redis.call('HGET', KEYS[1], 'note') == ARGV[1]" 1 user:1:profile "a\\nb\\xff!"`,
       '1',
     );
+    await shows('HPEXPIRETIME user:1:profile FIELDS 1 note', FAR);
     await button(page, 'Add field').click();
     await submit('Add', { Field: 'name', Value: 'Eve' });
     await page.getByText('The hash already has it.').waitFor();

@@ -116,6 +116,7 @@ struct checker {
     json_t *lacking, *of_operators, *notes;
     struct key key;
     uint64_t sampled, sampled_bytes; /* members of that key */
+    uint64_t timed; /* those of them that are fields with a deadline, and take three items */
     uint64_t pattern[PATTERN_WORDS]; /* digests of the words of a stream's first entry */
     uint64_t repeated_bytes;         /* of the later entries, which a block has only once */
     uint64_t memory_bytes;
@@ -136,7 +137,7 @@ static void on_begin(struct sink *s, const struct key *key)
     struct checker *c = (struct checker *)s;
 
     c->key = *key;
-    c->sampled = c->sampled_bytes = c->repeated_bytes = 0;
+    c->sampled = c->timed = c->sampled_bytes = c->repeated_bytes = 0;
 }
 
 static void on_part(struct sink *s, enum part part, const struct kvs_slice *words, size_t count)
@@ -144,6 +145,7 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
     struct checker *c = (struct checker *)s;
 
     c->sampled += part == PART_MEMBER;
+    c->timed += (uint64_t)has_field_deadline(&c->key, count);
     for (size_t i = 0; part == PART_MEMBER && i < count; i++) {
         c->sampled_bytes += words[i].len + 1;
         if (c->key.kind == KIND_STREAM && i < PATTERN_WORDS) {
@@ -169,7 +171,8 @@ static void on_lose(struct sink *s, enum loss loss)
 static uint64_t collection_bytes(const struct checker *c)
 {
     const struct key *k = &c->key;
-    uint64_t count = k->size * (k->kind == KIND_ZSET ? 2 : 1), each = c->sampled_bytes / c->sampled;
+    uint64_t count = k->size * (k->kind == KIND_ZSET ? 2 : 1) + 2 * k->size * c->timed / c->sampled;
+    uint64_t each = c->sampled_bytes / c->sampled;
     uint64_t loose = each + ITEM_BYTES + PART_BYTES;
     uint64_t repeated = least(each, c->sampled > 1 ? c->repeated_bytes / (c->sampled - 1) : 0);
     uint64_t block = loose + BLOCK_MEMBERS * (each - repeated + PACKED_BYTES);

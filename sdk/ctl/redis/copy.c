@@ -113,14 +113,15 @@ static uint32_t file_read(struct move *m, FILE *file, const char *path, const ch
 /* Checks the file before anything is written. The target is asked only about one that is intact. */
 static void file_survey(struct move *m, FILE *file, const char *path)
 {
+    const uint32_t probed = 1u << LOSS_GROUPS | 1u << LOSS_FIELD_DEADLINES | 1u << LOSS_FUNCTIONS;
     const char *words = "";
     uint32_t losses;
 
     m->is_survey = m->is_silent = 1;
-    m->lacking = 1u << LOSS_GROUPS | 1u << LOSS_FUNCTIONS;
+    m->lacking = probed;
     losses = file_read(m, file, path, "checking");
     move_probe(m);
-    losses &= ~m->allowed & (m->lacking | ~(1u << LOSS_GROUPS | 1u << LOSS_FUNCTIONS));
+    losses &= ~m->allowed & (m->lacking | ~probed);
     m->is_silent = 0;
     losses = losses == 0 ? 0 : file_read(m, file, path, "checking");
     for (size_t i = 0; i < LOSS_COUNT; i++) {
@@ -155,6 +156,15 @@ static int is_host_and_port(const char *word)
     return colon != NULL && strchr(word, '/') == NULL && number_of(kvs_slice_str(colon + 1)) > 0;
 }
 
+static enum rdb_code deadlines_code_of(const struct ctl *ctl)
+{
+    const char *format = option_text(ctl, "format");
+
+    return format == NULL                      ? 0
+           : strcmp(format, FORMAT_REDIS) == 0 ? RDB_HASH_DEADLINES
+                                               : RDB_HASH_DEADLINES_VALKEY;
+}
+
 static void file_write(struct move *m, const char *path)
 {
     char *temporary = textf(m->ctl, "%s.XXXXXX", path);
@@ -181,7 +191,7 @@ static void file_write(struct move *m, const char *path)
     if (exists && fchown(fd, st.st_uid, st.st_gid) == 0) { /* its server must still read it */
         (void)fchmod(fd, st.st_mode & 0777);
     }
-    m->sink = rdb_file_new(fd, option_set(m->ctl, "new-streams"));
+    m->sink = rdb_file_new(fd, has_new_streams(m->ctl), deadlines_code_of(m->ctl));
     move_probe(m);
     if (read_once(m, path)) {
         (m->pattern == NULL ? move_warn : move_note)(
@@ -406,6 +416,9 @@ static const struct option_row COPY_OPTIONS[] = {
     {"replace", NULL, "first empty the databases that are copied to", OPTION_FLAG},
     {"merge", NULL, "replace only the keys that both sides have", OPTION_FLAG},
     {"dry-run", NULL, "only print what would be deleted or replaced", OPTION_FLAG},
+    {"format", FORMAT_REDIS "|" FORMAT_VALKEY,
+     "write a file for that server or a later one,\nwith the deadlines of hash fields",
+     OPTION_CHOICE},
     {"new-streams", NULL, "write a file for Valkey 9.1, Redis 8.8 or later", OPTION_FLAG},
     {"lose", "WHAT,..",
      "go on without what the target cannot keep: groups,\nfield-deadlines, producers, functions, "

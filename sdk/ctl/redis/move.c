@@ -209,9 +209,11 @@ void move_lose(struct move *m, const struct key *key, enum loss loss)
     /* A key that is followed comes again with each change. */
     m->tally.losses[loss] += print_once(m, "warning", key, text) || m->follower == NULL;
     if (!m->is_survey && (m->allowed & 1u << loss) == 0) {
-        trouble_set(&m->trouble, REFUSED,
-                    "the copy has stopped there. To go on without that, add --lose %s",
-                    LOSS_NAMES[loss]);
+        trouble_set(
+            &m->trouble, REFUSED,
+            "the copy has stopped there. To go on without that, add --lose %s%s", LOSS_NAMES[loss],
+            loss == LOSS_FIELD_DEADLINES && m->target == NULL ? ". To keep it, choose a --format"
+                                                              : "");
     }
 }
 
@@ -230,6 +232,14 @@ static void take_allowed(struct move *m, struct kvs_slice list)
     }
 }
 
+/* The condition never holds, so this changes nothing. kvs refuses it during an upgrade. */
+static int keeps_field_deadlines(struct side *s)
+{
+    struct reply r = side_ask(s, DB_PROBE, "HPEXPIREAT " ASIDE_SUFFIX " 0 GT FIELDS 1 a", NULL);
+
+    return !reply_says(r, "unknown command") && !reply_says(r, "needs kvs");
+}
+
 void move_probe(struct move *m)
 {
     struct side *t = m->target;
@@ -240,10 +250,16 @@ void move_probe(struct move *m)
     }
     if (t != NULL) {
         m->lacking = (side_knows(t, "XGROUP") && side_knows(t, "XCLAIM") ? 0 : 1u << LOSS_GROUPS) |
-                     (side_knows(t, "FCALL") ? 0 : 1u << LOSS_FUNCTIONS);
+                     (side_knows(t, "FCALL") ? 0 : 1u << LOSS_FUNCTIONS) |
+                     (keeps_field_deadlines(t) ? 0 : 1u << LOSS_FIELD_DEADLINES);
+        t->has_field_deadlines = !move_lacks(m, LOSS_FIELD_DEADLINES);
         t->clock_ms = side_clock_ms(t);
+    } else if (option_text(m->ctl, "format") == NULL) {
+        m->lacking = 1u << LOSS_FIELD_DEADLINES;
     }
     if (m->source != NULL) {
+        m->source->has_field_deadlines =
+            m->source->link == NULL || side_knows(m->source, "HPEXPIRETIME");
         m->source->clock_ms = side_clock_ms(m->source);
         m->evictions = side_evictions(m->source);
     }
@@ -252,6 +268,13 @@ void move_probe(struct move *m)
 int move_has_evicted(struct move *m)
 {
     return m->source != NULL && side_evictions(m->source) > m->evictions;
+}
+
+int has_new_streams(struct ctl *ctl)
+{
+    const char *format = option_text(ctl, "format");
+
+    return option_set(ctl, "new-streams") || (format != NULL && strcmp(format, FORMAT_VALKEY) == 0);
 }
 
 void move_keep_rate(struct move *m, size_t count)
@@ -263,6 +286,11 @@ void move_keep_rate(struct move *m, size_t count)
 }
 
 /* ---- the gate -------------------------------------------------------------------------------- */
+
+static uint64_t target_now_ms(const struct move *m)
+{
+    return now_ms() + (uint64_t)(m->target == NULL ? 0 : m->target->clock_ms);
+}
 
 static void gate_lose(struct sink *gate, enum loss loss)
 {
@@ -287,21 +315,21 @@ static void gate_begin(struct sink *gate, const struct key *key)
     struct move *m = (struct move *)gate;
     int is_library = key->kind == KIND_LIBRARY;
     const struct route *route = is_library ? NULL : move_route(m, key->db);
-    uint64_t now = now_ms() + (uint64_t)(m->target == NULL ? 0 : m->target->clock_ms);
     struct key passed = *key;
 
     m->key = *key;
     m->key_losses = 0;
     m->has_begun = m->has_members = 0;
-    m->state = !is_library && (route == NULL || !move_matches(m, key->name)) ? KEY_IGNORED
-               : key->kind == KIND_NONE || (key->expires_ms != 0 && key->expires_ms <= now)
-                   ? KEY_EXPIRED
-                   : KEY_OPEN;
+    m->state =
+        !is_library && (route == NULL || !move_matches(m, key->name)) ? KEY_IGNORED
+        : key->kind == KIND_NONE || (key->expires_ms != 0 && key->expires_ms <= target_now_ms(m))
+            ? KEY_EXPIRED
+            : KEY_OPEN;
     if (route != NULL && m->target != NULL && route->to >= m->target->database_limit) {
         gate_lose(gate, LOSS_DATABASES);
         return;
     }
-    if (key->kind == KIND_OTHER || (is_library && (m->lacking & 1u << LOSS_FUNCTIONS) != 0)) {
+    if (key->kind == KIND_OTHER || (is_library && move_lacks(m, LOSS_FUNCTIONS))) {
         gate_lose(gate, is_library ? LOSS_FUNCTIONS : LOSS_MODULES);
     } else if (key->kind == KIND_STRING && key->size > STRING_BYTES_MAX) {
         gate_lose(gate, LOSS_LARGE);
@@ -334,8 +362,17 @@ static void gate_part(struct sink *gate, enum part part, const struct kvs_slice 
 {
     struct move *m = (struct move *)gate;
 
+    if (has_field_deadline(&m->key, count)) {
+        if (number_of(words[2]) <= target_now_ms(m)) {
+            return;
+        }
+        if (move_lacks(m, LOSS_FIELD_DEADLINES)) {
+            gate_lose(gate, LOSS_FIELD_DEADLINES);
+            count = 2;
+        }
+    }
     m->has_members = part != PART_RESET;
-    if (part >= PART_GROUP && (m->lacking & 1u << LOSS_GROUPS) != 0) {
+    if (part >= PART_GROUP && move_lacks(m, LOSS_GROUPS)) {
         gate_lose(gate, LOSS_GROUPS);
         return;
     }
@@ -343,7 +380,7 @@ static void gate_part(struct sink *gate, enum part part, const struct kvs_slice 
         gate_lose(gate, LOSS_LARGE);
     }
     for (size_t i = 0; m->target == NULL && m->key.kind == KIND_STREAM && i < count; i++) {
-        if (rdb_is_disputed(words[i].len) && !option_set(m->ctl, "new-streams")) {
+        if (rdb_is_disputed(words[i].len) && !has_new_streams(m->ctl)) {
             move_warn(
                 m, &m->key,
                 "has a text whose length Valkey 9.1 and Redis 8.8 encode differently, so they "

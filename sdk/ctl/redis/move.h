@@ -95,6 +95,16 @@ void move_add_routes(struct move *m, const struct side *s);
 struct route *move_route(struct move *m, uint32_t db);
 /* Asks the target what it can keep, and both sides for their time. */
 void move_probe(struct move *m);
+static inline int move_lacks(const struct move *m, enum loss loss)
+{
+    return (m->lacking & 1u << loss) != 0;
+}
+
+/* The values of --format, for a file with the deadlines of fields. */
+#define FORMAT_REDIS  "redis-7.4"
+#define FORMAT_VALKEY "valkey-9.1"
+
+int has_new_streams(struct ctl *ctl); /* see rdb_is_disputed */
 /* The name under which a key is built. With `keeps_slot`, a number may follow the suffix. */
 void aside_name(struct kvs_buf *to, struct kvs_slice name, int keeps_slot);
 struct kvs_slice without_aside(struct kvs_slice name);

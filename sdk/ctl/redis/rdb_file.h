@@ -18,7 +18,7 @@
 int rdb_read(struct rdb *r);
 
 /* Writes to an empty regular file, which must be open for reading too. */
-struct sink *rdb_file_new(int fd, int is_for_newer);
+struct sink *rdb_file_new(int fd, int is_for_newer, enum rdb_code deadlines_code);
 /* Completes the file, and frees the sink. Returns 0 or an errno. */
 int rdb_file_end(struct sink *take_sink);
 

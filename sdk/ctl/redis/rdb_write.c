@@ -3,7 +3,8 @@
  * Writes an RDB file of version 9; see rdb_file.h. The checksum is computed by reading it again.
  *
  * That version has no place for the highest deleted ID of a stream, nor for its counts of entries
- * added and read. A file with libraries gets version 10, the first that has them. */
+ * added and read. A file with libraries gets version 10, the first that has them. One with the
+ * deadlines of fields has version 12 of Redis, or 80 of Valkey, which cannot read each other's. */
 #include <errno.h>
 #include <unistd.h>
 
@@ -87,19 +88,28 @@ static int on_end(struct sink *s)
     return f->error == 0;
 }
 
-struct sink *rdb_file_new(int fd, int is_for_newer)
+struct sink *rdb_file_new(int fd, int is_for_newer, enum rdb_code deadlines_code)
 {
     struct file *f = kvs_calloc(&ctl_heap, &ctl_memory, sizeof *f);
 
     f->w = (struct rdb_writer){.sink = {on_begin, on_part, on_lose, on_end},
                                .user = {.host = &ctl_heap, .tag = &ctl_memory},
                                .is_for_newer = is_for_newer,
+                               .deadlines_code = deadlines_code,
                                .amend = write_at};
     f->fd = fd;
     f->db = UINT32_MAX;
     rdb_writer_init(&f->w);
     kvs_buf_append_str(&f->w.out, "REDIS0000");
     return &f->w.sink;
+}
+
+static const char *signature_of(const struct file *f)
+{
+    if (f->w.deadlines_code != 0) {
+        return f->w.deadlines_code == RDB_HASH_DEADLINES ? "REDIS0012" : "VALKEY080";
+    }
+    return f->has_libraries ? "REDIS0010" : "REDIS0009";
 }
 
 int rdb_file_end(struct sink *take_sink)
@@ -112,7 +122,7 @@ int rdb_file_end(struct sink *take_sink)
 
     kvs_buf_u8(&f->w.out, RDB_END);
     flush(f);
-    write_at(&f->w, 0, f->has_libraries ? "REDIS0010" : "REDIS0009", 9);
+    write_at(&f->w, 0, signature_of(f), 9);
     f->error = f->error != 0 || ftruncate(f->fd, (off_t)f->w.flushed) == 0 ? f->error : errno;
     for (off_t at = 0; f->error == 0 && (n = pread(f->fd, chunk, FLUSH_BYTES, at)) > 0; at += n) {
         crc = rdb_crc(crc, chunk, (size_t)n);

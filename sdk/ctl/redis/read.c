@@ -14,8 +14,10 @@
 #define PAGE_COUNT_FIRST  64u
 #define PAGE_COUNT_SAMPLE 10u
 #define PAGE_COUNT_MAX    1000u
-#define READS_MAX         3u  /* of a key that keeps changing */
-#define TORN_READS_MAX    10u /* and besides, of one that keeps being replaced */
+#define SHIFTED_MAX                                                                                \
+    (INT64_C(1) << 62)     /* a later deadline has no room for the difference of clocks */
+#define READS_MAX      3u  /* of a key that keeps changing */
+#define TORN_READS_MAX 10u /* and besides, of one that keeps being replaced */
 
 static const struct {
     const char *type, *size, *page, *all;
@@ -81,13 +83,20 @@ static void page_ask(struct reader *r, const struct key *key, const struct posit
               number_word(key->kind == KIND_LIST ? number_of(at) + p->count - 1 : p->count, text)));
 }
 
-static int may_have_deadlines(const struct reader *r, const struct key *key)
+static uint64_t deadline_of(const struct reader *r, int64_t ms)
 {
-    return key->kind == KIND_HASH && r->side->may_have_field_deadlines;
+    const struct side *target = r->move->target;
+
+    if (ms < 0 || ms > SHIFTED_MAX) {
+        return ms < 0 ? 0 : (uint64_t)ms;
+    }
+    ms += r->side->is_version_7 ? -r->side->clock_ms : (int64_t)now_ms();
+    ms += target == NULL ? 0 : target->clock_ms;
+    return ms > 0 ? (uint64_t)ms : 1;
 }
 
-/* No command tells whether a hash has any such field, so those of each page are asked for. */
-static void look_for_deadlines(struct reader *r, const struct key *key, struct reply pairs)
+/* Returns the deadlines of these fields; or nothing, if kvs is too old to have any. */
+static struct kvs_slice deadlines_ask(struct reader *r, const struct key *key, struct reply pairs)
 {
     size_t count = (size_t)pairs.number / 2;
     struct kvs_slice replies;
@@ -96,7 +105,7 @@ static void look_for_deadlines(struct reader *r, const struct key *key, struct r
 
     commands_clear(&r->commands);
     commands_begin(&r->commands, 4 + count);
-    word_add(&r->commands.bytes, kvs_slice_str("HPTTL"));
+    word_add(&r->commands.bytes, kvs_slice_str("HPEXPIRETIME"));
     word_add(&r->commands.bytes, key->name);
     word_add(&r->commands.bytes, kvs_slice_str("FIELDS"));
     word_add(&r->commands.bytes, number_word(count, text));
@@ -104,12 +113,36 @@ static void look_for_deadlines(struct reader *r, const struct key *key, struct r
         word_add(&r->commands.bytes, reply_next(&pairs.text).text);
     }
     replies = side_run(r->side, key->db, RUN_READ, &r->commands);
-    for (times = reply_next(&replies); is_value(r, times, key) && times.text.len > 0;) {
-        if (reply_next(&times.text).number >= 0) {
-            r->sink->lose(r->sink, LOSS_FIELD_DEADLINES);
-            return;
-        }
+    times = reply_next(&replies);
+    r->side->has_field_deadlines = !reply_says(times, "unknown command");
+    return r->side->has_field_deadlines && is_value(r, times, key) ? times.text : kvs_slice("", 0);
+}
+
+/* No command returns fields with their deadlines, so a field may be gone when that is asked for.
+ * Then a small hash is read again; a larger one might never be complete. */
+static uint64_t fields_take(struct reader *r, const struct key *key, struct reply pairs)
+{
+    int asks = key->may_have_deadlines && r->side->has_field_deadlines && pairs.number > 0;
+    struct kvs_slice rest = asks ? reply_keep(&r->page, pairs).text : pairs.text, times = {"", 0};
+    uint64_t count = 0;
+    char text[ID_SIZE];
+
+    if (asks) {
+        times = deadlines_ask(r, key, (struct reply){.number = pairs.number, .text = rest});
     }
+    for (; rest.len > 0; count++) {
+        struct kvs_slice field = reply_next(&rest).text, value = reply_next(&rest).text;
+        int64_t ms = times.len > 0 ? reply_next(&times).number : -1;
+
+        if (ms == -1) {
+            r->sink->part(r->sink, PART_MEMBER, WORDS(field, value), 2);
+        } else if (ms >= 0) {
+            r->sink->part(r->sink, PART_MEMBER,
+                          WORDS(field, value, number_word(deadline_of(r, ms), text)), 3);
+        }
+        r->is_torn |= ms < -1 && key->size <= PAGE_COUNT_FIRST;
+    }
+    return count;
 }
 
 /* Passes on the members, and returns their number. Those of a stream move the position. */
@@ -118,13 +151,14 @@ static uint64_t members_take(struct reader *r, const struct key *key, struct rep
 {
     uint64_t count = 0;
 
+    if (key->kind == KIND_HASH) {
+        return fields_take(r, key, members);
+    }
     for (struct kvs_slice rest = members.text; rest.len > 0; count++) {
         struct reply first = reply_next(&rest);
 
         if (key->kind == KIND_STREAM) {
             stream_take_entry(r, first, p->at);
-        } else if (key->kind == KIND_HASH) {
-            r->sink->part(r->sink, PART_MEMBER, WORDS(first.text, reply_next(&rest).text), 2);
         } else if (key->kind == KIND_ZSET) {
             r->sink->part(r->sink, PART_MEMBER, WORDS(reply_next(&rest).text, first.text), 2);
         } else {
@@ -140,12 +174,14 @@ static void page_take(struct reader *r, const struct key *key, struct reply page
 {
     int is_scan = is_scanned(key);
     struct reply members = is_scan ? reply_at(page, 1) : page;
-    uint64_t index = number_of(kvs_slice_str(p->at)), count = members_take(r, key, members, p);
+    uint64_t index = number_of(kvs_slice_str(p->at)), count;
     struct kvs_slice cursor = reply_at(page, 0).text;
 
-    if (is_scan) {
+    if (is_scan) { /* first, because the page may not outlast its members */
         (void)snprintf(p->at, sizeof p->at, "%.*s", (int)cursor.len, cursor.ptr);
-    } else if (key->kind == KIND_LIST) {
+    }
+    count = members_take(r, key, members, p);
+    if (key->kind == KIND_LIST) {
         (void)number_word(index + count, p->at);
     }
     if (is_scan ? strcmp(p->at, "0") == 0 : count < p->count || strcmp(p->at, "0-0") == 0) {
@@ -154,9 +190,6 @@ static void page_take(struct reader *r, const struct key *key, struct reply page
     p->count = 1 + count * page_bytes(r) / (members.text.len + 1);
     p->count =
         page_count(r, key, count == 0 || p->count > PAGE_COUNT_MAX ? PAGE_COUNT_MAX : p->count);
-    if (count > 0 && may_have_deadlines(r, key)) {
-        look_for_deadlines(r, key, members);
-    }
 }
 
 /* A scan of a collection that was replaced by a small one returns all of that, and so may repeat
@@ -195,7 +228,9 @@ static void read_collection(struct reader *r, const struct key *key, struct repl
         } else {
             return;
         }
-        if (p.at[0] == '\0' || (r->move->is_sampling && !may_have_deadlines(r, key))) {
+        if (p.at[0] == '\0' ||
+            (r->move->is_sampling &&
+             !(key->may_have_deadlines && move_lacks(r->move, LOSS_FIELD_DEADLINES)))) {
             return;
         }
         follow_listen(r->move);
@@ -222,18 +257,6 @@ static void read_long_string(struct reader *r, const struct key *key)
     }
 }
 
-static uint64_t deadline_of(const struct reader *r, int64_t ms)
-{
-    const struct side *target = r->move->target;
-
-    if (ms < 0) {
-        return 0;
-    }
-    ms += r->side->is_version_7 ? -r->side->clock_ms : (int64_t)now_ms();
-    ms += target == NULL ? 0 : target->clock_ms;
-    return ms > 0 ? (uint64_t)ms : 1;
-}
-
 static void deadline_ask(struct reader *r, const struct key *key)
 {
     commands_add(&r->commands, r->side->is_version_7 ? "PEXPIRETIME ?" : "PTTL ?", &key->name);
@@ -256,6 +279,11 @@ static struct reply start_take(struct reader *r, struct key *key, int is_paged,
 static int has_usage(const struct reader *r, const struct key *key)
 {
     return r->side->kind->usage_form != NULL && key->kind > KIND_STRING && key->kind < KIND_OTHER;
+}
+
+static int has_encoding(const struct reader *r, const struct key *key)
+{
+    return key->kind == KIND_HASH && r->side->has_field_deadlines;
 }
 
 static void read_heads(struct reader *r, struct key *keys, size_t count)
@@ -282,6 +310,9 @@ static void read_heads(struct reader *r, struct key *keys, size_t count)
         if (has_usage(r, k)) {
             commands_add(&r->commands, r->side->kind->usage_form, &k->name);
         }
+        if (has_encoding(r, k)) {
+            commands_add(&r->commands, "OBJECT ENCODING ?", &k->name);
+        }
     }
     replies = side_run(r->side, keys->db, RUN_READ, &r->commands);
     for (struct key *k = keys; k < keys + count; k++) {
@@ -291,6 +322,8 @@ static void read_heads(struct reader *r, struct key *keys, size_t count)
         usage = has_usage(r, k) ? reply_next(&replies).number : 0; /* 0 if it is refused */
         k->member_bytes = usage > 0 && k->size > 0 ? (uint64_t)usage / k->size : 0;
         k->member_bytes = k->member_bytes > MEMBER_BYTES ? k->member_bytes : MEMBER_BYTES;
+        k->may_have_deadlines =
+            has_encoding(r, k) && !kvs_slice_eq_str(reply_next(&replies).text, "listpack");
     }
 }
 
@@ -356,10 +389,8 @@ static int read_at_once(struct reader *r, struct key *key)
         r->sink->part(r->sink, PART_MEMBER, &all.text, 1);
     } else if (key->kind == KIND_STREAM) {
         stream_take_whole(r, all);
-    } else if (key->kind != KIND_NONE &&
-               members_take(r, key, all, &(struct position){"0", 1}) > 0 &&
-               may_have_deadlines(r, key)) {
-        look_for_deadlines(r, key, all);
+    } else if (key->kind != KIND_NONE) {
+        (void)members_take(r, key, all, &(struct position){"0", 1});
     }
     return 1;
 }

@@ -141,7 +141,7 @@ struct side {
     struct link *link;
     uint32_t selected;
     uint64_t used_us;
-    int is_cluster_node, is_other_kvs, may_have_field_deadlines, has_transactions;
+    int is_cluster_node, is_other_kvs, has_field_deadlines, has_transactions;
     int counts_keys;    /* its INFO has counted keys, and a scan has found no other databases */
     const char *client; /* CLIENT INFO of the connection that writes; "": unknown; or NULL */
     int is_in_doubt;    /* that was lost during a write, which may still arrive */

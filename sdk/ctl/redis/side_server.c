@@ -149,7 +149,6 @@ static uint32_t databases_to_try(struct side *s)
 /* For users who may not call INFO. */
 static void list_by_trying(struct side *s)
 {
-    s->may_have_field_deadlines = side_knows(s, "HPTTL");
     for (uint32_t db = 0, end = databases_to_try(s); db < end && is_fine(s->trouble); db++) {
         struct reply r = select_database(s, db);
 
@@ -190,9 +189,6 @@ static void list_counted(struct side *s)
                 .number = (uint32_t)number_of(kvs_slice(name.ptr + 2, name.len - 2)),
                 .key_count = info_number(value, "keys"),
                 .expiring_count = info_number(value, "expires")};
-            s->may_have_field_deadlines |=
-                info_number(value, "subexpiry") + info_number(value, "keys_with_volatile_items") >
-                0;
         }
     }
 }
@@ -216,9 +212,6 @@ static void list_uncounted(struct side *s)
         }
     }
     s->counts_keys = counted > 0 && counted == s->database_count;
-    if (counted < s->database_count) {
-        s->may_have_field_deadlines = side_knows(s, "HPTTL");
-    }
 }
 
 static void list_keyspace(struct side *s)

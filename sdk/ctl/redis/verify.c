@@ -14,6 +14,9 @@
 
 struct digest {
     uint64_t expires_ms, size, value, groups;
+    /* Of the fields that expire: their first deadline, the sum of their digests, and that of each
+     * digest times its deadline. Clocks may differ, but the distances between deadlines do not. */
+    uint64_t first_ms, timed, weighted;
     enum kind kind;
     int is_outline;
 };
@@ -69,6 +72,24 @@ static int is_hyperloglog(const struct key *key, struct kvs_slice value)
             memcmp(value.ptr, "HYLL\1\0\0", HLL_HEADER_SIZE / 2) == 0);
 }
 
+static void on_lose(struct sink *s, enum loss loss);
+
+static void deadline_add(struct digester *d, struct kvs_slice field, uint64_t ms)
+{
+    uint64_t weight = digest_of(0, &field, 1) | 1;
+    struct digest *at = d->at;
+
+    if (move_lacks(d->comparison->move, LOSS_FIELD_DEADLINES)) {
+        if (at->first_ms == 0) {
+            on_lose(&d->sink, LOSS_FIELD_DEADLINES);
+        }
+        weight = 0;
+    }
+    at->first_ms = at->first_ms == 0 || ms < at->first_ms ? ms : at->first_ms;
+    at->timed += weight;
+    at->weighted += weight * ms;
+}
+
 /* Where the order is not defined, digests are added up. */
 static void on_part(struct sink *s, enum part part, const struct kvs_slice *words, size_t count)
 {
@@ -80,8 +101,11 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
 
         kvs_buf_append(&d->ids, &id, sizeof id);
     }
+    if (has_field_deadline(&d->key, count)) {
+        deadline_add(d, words[0], number_of(words[--count]));
+    }
     if (part == PART_RESET) {
-        at->value = 0;
+        at->value = at->first_ms = at->timed = at->weighted = 0;
     } else if (part == PART_GROUP) {
         at->groups += d->group = digest_of(0, words, 2);
     } else if (part == PART_CONSUMER) {
@@ -136,12 +160,22 @@ static void read_digests(const struct comparison *c, struct side *s, uint32_t db
 
 /* ---- comparing ------------------------------------------------------------------------------- */
 
+static uint64_t distance(uint64_t a, uint64_t b)
+{
+    return a > b ? a - b : b - a;
+}
+
+static int deadlines_differ(const struct digest *a, const struct digest *b, uint64_t slack_ms)
+{
+    return a->timed != b->timed ||
+           (a->timed != 0 && distance(a->first_ms, b->first_ms) > slack_ms) ||
+           a->weighted - a->timed * a->first_ms != b->weighted - b->timed * b->first_ms;
+}
+
 /* Returns what differs, or NULL. */
 static const char *difference(const struct comparison *c, const struct digest *a,
                               const struct digest *b)
 {
-    uint64_t apart = a->expires_ms > b->expires_ms ? a->expires_ms - b->expires_ms
-                                                   : b->expires_ms - a->expires_ms;
     const struct move *m = c->move;
     uint64_t slack_ms = DEADLINE_SLACK_MS;
 
@@ -165,8 +199,11 @@ static const char *difference(const struct comparison *c, const struct digest *a
     if (a->is_outline || b->is_outline ? a->size != b->size : a->value != b->value) {
         return "has another value";
     }
-    if (a->kind != KIND_NONE && apart > slack_ms) {
+    if (a->kind != KIND_NONE && distance(a->expires_ms, b->expires_ms) > slack_ms) {
         return "has another deadline";
+    }
+    if (!a->is_outline && !b->is_outline && deadlines_differ(a, b, slack_ms)) {
+        return "has other deadlines of fields";
     }
     return a->groups != b->groups && !c->is_sample ? "has other consumer groups" : NULL;
 }

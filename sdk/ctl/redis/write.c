@@ -43,7 +43,8 @@ struct writer {
     struct kvs_buf aside;   /* empty unless the target may have a key of this name */
     struct kvs_buf members; /* words for its next command */
     size_t word_count;
-    uint64_t length; /* members so far, or bytes of a string in pieces */
+    struct commands deadlines; /* of those words, if they are fields */
+    uint64_t length;           /* members so far, or bytes of a string in pieces */
     struct kvs_buf group;
 };
 
@@ -218,14 +219,18 @@ static void close_command(struct writer *w)
         word_add(&w->draft.bytes, kvs_slice_str(NAMES[w->key.kind]));
         word_add(&w->draft.bytes, w->key.name);
         kvs_buf_append(&w->draft.bytes, w->members.ptr, w->members.len);
+        kvs_buf_append(&w->draft.bytes, w->deadlines.bytes.ptr, w->deadlines.bytes.len);
+        w->draft.count += w->deadlines.count;
     }
     kvs_buf_clear(&w->members);
+    commands_clear(&w->deadlines);
     w->word_count = 0;
 }
 
 static void clear_draft(struct writer *w)
 {
     commands_clear(&w->draft);
+    commands_clear(&w->deadlines);
     kvs_buf_clear(&w->members);
     w->word_count = w->draft_members = 0;
 }
@@ -271,7 +276,7 @@ static void send_aside(struct writer *w)
 /* Sends the draft if these words would make it too large. */
 static void make_room(struct writer *w, const struct kvs_slice *words, size_t count)
 {
-    size_t bytes = w->draft.bytes.len + w->members.len;
+    size_t bytes = w->draft.bytes.len + w->members.len + w->deadlines.bytes.len;
     char text[ID_SIZE];
 
     for (size_t i = 0; i < count; i++) {
@@ -485,6 +490,11 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
         w->side->kind->create(w->side, w->db);
         commands_add(&w->draft, "FUNCTION LOAD REPLACE ?", words);
     } else {
+        if (has_field_deadline(&w->key, count)) {
+            commands_add(&w->deadlines, "HPEXPIREAT ? ? FIELDS 1 ?",
+                         WORDS(w->key.name, words[2], words[0]));
+            count = 2;
+        }
         for (size_t i = 0; i < count; i++) {
             word_add(&w->members, words[i]);
         }
@@ -539,9 +549,9 @@ static int on_end(struct sink *s)
 
 static void each_buffer(struct writer *w, void (*apply)(struct kvs_buf *b))
 {
-    struct kvs_buf *const all[] = {&w->batch.bytes, &w->ends,          &w->part.bytes,
-                                   &w->draft.bytes, &w->aside,         &w->members,
-                                   &w->group,       &w->unclaimed_name};
+    struct kvs_buf *const all[] = {&w->batch.bytes, &w->ends,           &w->part.bytes,
+                                   &w->draft.bytes, &w->aside,          &w->members,
+                                   &w->group,       &w->unclaimed_name, &w->deadlines.bytes};
 
     for (size_t i = 0; i < KVS_ARRAY_COUNT(all); i++) {
         apply(all[i]);

@@ -91,6 +91,7 @@ struct sink *payload_writer_new(const struct rdb_user *user)
     w->sink = (struct sink){on_begin, on_part, NULL, on_end};
     w->user = *user;
     w->is_payload = 1;
+    w->deadlines_code = RDB_HASH_DEADLINES_VALKEY;
     rdb_writer_init(w);
     return &w->sink;
 }
@@ -101,7 +102,9 @@ struct kvs_buf payload_writer_end(struct sink *take_sink)
     struct kvs_buf payload = w->out;
     uint64_t crc;
 
-    kvs_buf_u16(&payload, w->key.kind >= KIND_STRING && w->key.kind <= KIND_ZSET ? 9 : 10);
+    kvs_buf_u16(&payload, w->key.may_have_deadlines                                ? VALKEY_VERSION
+                          : w->key.kind >= KIND_STRING && w->key.kind <= KIND_ZSET ? 9
+                                                                                   : 10);
     payload.failed |= !sum_up(&w->user, kvs_buf_slice(&payload), &crc);
     kvs_buf_u64(&payload, crc);
     kvs_buf_init(&w->out, w->user.host, w->user.tag);

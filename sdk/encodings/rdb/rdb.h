@@ -72,8 +72,9 @@ static inline int rdb_is_disputed(size_t len)
 struct rdb_writer {
     struct sink sink; /* must be first; for the caller */
     struct rdb_user user;
-    int is_payload;   /* scores are doubles, and streams keep their counts */
-    int is_for_newer; /* see rdb_is_disputed */
+    int is_payload;               /* scores are doubles, and streams keep their counts */
+    int is_for_newer;             /* see rdb_is_disputed */
+    enum rdb_code deadlines_code; /* for a hash that may have some; 0: as any other */
     /* If the caller removes bytes from the beginning of `out`, it counts them in `flushed`. Then
      * `amend` may be asked to replace some. */
     void (*amend)(struct rdb_writer *w, uint64_t at, const char *bytes, size_t len);

@@ -55,16 +55,19 @@ static double read_score(struct rdb *r, int is_text)
     return score_parse(kvs_slice(text, (size_t)n));
 }
 
-/* Passes on a member of two words, unless its deadline has passed. 0 and -1 stand for none. */
+/* Passes on a member of two words, with its deadline. 0 and -1 stand for none. */
 static void take_pair(struct rdb *r, const struct kvs_slice words[2], uint64_t expires_ms)
 {
-    if (expires_ms != 0 && expires_ms != UINT64_MAX && rdb_is_ok(r)) {
-        if (expires_ms <= kvs_now_ms(r->user.host)) {
-            return;
-        }
-        r->sink->lose(r->sink, LOSS_FIELD_DEADLINES);
+    char text[ID_SIZE];
+
+    if (expires_ms == 0 || expires_ms == UINT64_MAX) {
+        rdb_part(r, PART_MEMBER, words, 2);
+    } else if (expires_ms > INT64_MAX) {
+        rdb_damaged(r, "the deadline of a field");
+    } else {
+        rdb_part(r, PART_MEMBER,
+                 (struct kvs_slice[]){words[0], words[1], number_word(expires_ms, text)}, 3);
     }
-    rdb_part(r, PART_MEMBER, words, 2);
 }
 
 static void read_member(struct rdb *r, uint32_t code)

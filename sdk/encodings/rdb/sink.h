@@ -22,11 +22,12 @@ enum kind {
 struct key {
     uint32_t db;
     enum kind kind;
-    struct kvs_slice name; /* valid until the end of the key */
-    uint64_t expires_ms;   /* by the clock of the target; 0: never */
-    uint64_t size;         /* only from a server: bytes of a string, or members of a collection */
-    uint64_t member_bytes; /* only from a server: the size that a member probably has */
-    int is_outline;        /* it comes without its members, to save time */
+    struct kvs_slice name;  /* valid until the end of the key */
+    uint64_t expires_ms;    /* by the clock of the target; 0: never */
+    uint64_t size;          /* only from a server: bytes of a string, or members of a collection */
+    uint64_t member_bytes;  /* only from a server: the size that a member probably has */
+    int may_have_deadlines; /* a hash whose fields may; a reader of RDB does not set it */
+    int is_outline;         /* it comes without its members, to save time */
 };
 
 #define STRING_BYTES_MAX (512u << 20)
@@ -39,13 +40,20 @@ static inline int is_long_string(const struct key *key)
 
 /* The pieces of a value, and their words. Numbers are text. */
 enum part {
-    PART_MEMBER,   /* a value; field, value; score, member; or ID, then fields and values */
+    PART_MEMBER,   /* a value; field, value, and perhaps a deadline; score, member; or ID, then
+ fields and values */
     PART_RESET,    /* not of a stream: the members so far no longer count */
     PART_LAST_ID,  /* after the entries: the last ID, entries added, the highest deleted ID */
     PART_GROUP,    /* name, last delivered ID, entries read or -1 */
     PART_CONSUMER, /* of the last group: name, and perhaps when it was seen */
     PART_PENDING,  /* of the last group: ID, time and number of deliveries, consumer */
 };
+
+/* Whether these words of a PART_MEMBER end with the deadline of a field, in Unix milliseconds. */
+static inline int has_field_deadline(const struct key *key, size_t word_count)
+{
+    return key->kind == KIND_HASH && word_count == 3;
+}
 
 /* What a target may be unable to keep, in the order of LOSS_NAMES. From LOSS_MODULES on, that is
  * the whole key. */

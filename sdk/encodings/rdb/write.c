@@ -4,8 +4,9 @@
  * filled in afterwards. */
 #include "rdb/rdb.h"
 
-#define NODE_ENTRIES 100u
-#define NODE_BYTES   4096u
+#define NODE_ENTRIES       100u
+#define NODE_BYTES         4096u
+#define REDIS_DEADLINE_MAX ((UINT64_C(1) << 46) - 1) /* of a field */
 
 /* A pending entry as its consumer lists it, or the consumer itself. */
 struct owned {
@@ -311,6 +312,26 @@ static int has_count(const struct key *key)
     return is_long_string(key) || (key->kind != KIND_STRING && key->kind != KIND_LIBRARY);
 }
 
+/* The type of the current key if it is written with deadlines; otherwise 0. */
+static enum rdb_code deadlines_code(const struct rdb_writer *w)
+{
+    return w->key.kind == KIND_HASH && w->key.may_have_deadlines ? w->deadlines_code : 0;
+}
+
+static void put_field(struct rdb_writer *w, const struct kvs_slice *words, size_t count)
+{
+    uint64_t at_ms = has_field_deadline(&w->key, count) ? number_of(words[2]) : 0;
+
+    if (deadlines_code(w) == RDB_HASH_DEADLINES) {
+        rdb_put_length(&w->out, at_ms < REDIS_DEADLINE_MAX ? at_ms : REDIS_DEADLINE_MAX);
+    }
+    put_string(&w->out, words[0]);
+    put_string(&w->out, words[1]);
+    if (deadlines_code(w) == RDB_HASH_DEADLINES_VALKEY) {
+        put_fixed(&w->out, at_ms == 0 ? UINT64_MAX : at_ms, 8);
+    }
+}
+
 void rdb_write_begin(struct rdb_writer *w, const struct key *key)
 {
     static const uint8_t CODES[] = {
@@ -320,9 +341,14 @@ void rdb_write_begin(struct rdb_writer *w, const struct key *key)
     w->key = *key;
     w->count = w->length = 0;
     w->has_last_id = 0;
-    put_byte(&w->out, key->kind == KIND_STREAM && w->is_payload ? RDB_STREAM_2 : CODES[key->kind]);
+    put_byte(&w->out, deadlines_code(w) != 0                      ? deadlines_code(w)
+                      : key->kind == KIND_STREAM && w->is_payload ? RDB_STREAM_2
+                                                                  : CODES[key->kind]);
     if (key->kind != KIND_LIBRARY && !w->is_payload) {
         put_string(&w->out, key->name);
+    }
+    if (deadlines_code(w) == RDB_HASH_DEADLINES) {
+        put_fixed(&w->out, 1, 8); /* the deadlines count from this one, plus 1 */
     }
     if (has_count(key)) {
         count_begin(w);
@@ -376,9 +402,7 @@ void rdb_write_part(struct rdb_writer *w, enum part part, const struct kvs_slice
         put_fixed(&w->out, w->is_payload ? kvs_get_u64(words[0].ptr) : score_bits(words[0]), 8);
         w->count++;
     } else {
-        for (size_t i = 0; i < count; i++) {
-            put_string(&w->out, words[i]);
-        }
+        w->key.kind == KIND_HASH ? put_field(w, words, count) : put_string(&w->out, words[0]);
         w->count++;
     }
 }

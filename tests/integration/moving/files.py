@@ -52,14 +52,28 @@ def dumps_of_all_versions():
     for path in paths:
         with gzip.open(path) as f:
             given(f.read())
-        lose = [] if any(old in path for old in ("redis-6", "redis-7.0")) else ["--lose", "field-deadlines"]
-        if lose:
-            kvs.c("SET", "earlier", 1)
-            kvs.ctl("copy", FILE, "--replace", status=1, says=["'fields:small'", "'fields:large'", "--lose field-deadlines"])
-            check(kvs.c("GET", "earlier") == b"1", "the target was emptied")
-        check(kvs.ctl("copy", FILE, "--replace", *lose)["copied"] == len(expected), kvs.said)
+        check(kvs.ctl("copy", FILE, "--replace")["copied"] == len(expected), kvs.said)
+        has_deadlines = not any(old in path for old in ("redis-6", "redis-7.0"))
+        for key in "fields:small", "fields:large":
+            check(kvs.c("HPEXPIRETIME", key, "FIELDS", 2, 0, 2) == [samples.FAR if has_deadlines else -1, -1], f"the deadlines of {key} in {path}")
         same(everything(kvs), expected, os.path.basename(path))
     check(kvs.c("FCALL", "one", 0) == 1, "the library is there")
+
+
+def deadlines_of_fields_leave_only_by_choice():
+    """Ends with the keys that Redis 7.0 can keep."""
+    out, keys = WORK + "/fields.rdb", ("fields:small", "fields:large")
+    kvs.ctl("copy", "--to", out, status=1, says=["--lose field-deadlines", "--format"])
+    for name, signature in ("redis-7.4", b"REDIS0012"), ("valkey-9.1", b"VALKEY080"):
+        kvs.ctl("copy", "--to", out, "--replace", "--format", name)
+        with open(out, "rb") as f:
+            check(f.read(9) == signature and kvs.ctl("copy", out, "--replace")["copied"] == len(expected), kvs.said)
+        check(all(kvs.c("HPEXPIRETIME", key, "FIELDS", 2, 0, 2) == [samples.FAR, -1] for key in keys), "the deadlines in a file for " + name)
+    if "REDIS" not in os.environ:
+        old = Redis()
+        kvs.ctl("copy", "--to", old.url, "--match", "fields:*", status=1, says="--lose field-deadlines")
+        check(kvs.ctl("copy", "--to", old.url, "--match", "fields:*", "--replace", "--lose", "field-deadlines")["copied"] == 2, kvs.said)
+    kvs.c.pipeline([("HPERSIST", key, "FIELDS", 1, 0) for key in keys])
 
 
 def exports_load():
@@ -155,6 +169,7 @@ for key, count in (("fields:small", 4), ("fields:large", 2000)):
     redis.c("HSET", key, *range(count))
 expected = everything(redis)
 dumps_of_all_versions()
+deadlines_of_fields_leave_only_by_choice()
 exports_load()
 choices()
 rare_forms()

@@ -235,12 +235,29 @@ def leader_knows_no_additions():
     check(kvs.c("GET", "k") == b"1", kvs.said)
 
 
+def fields_expire():
+    """Another kvs is the server. A field that is gone when its deadline is asked for must not arrive without one."""
+    other, far = Kvs(), 4_000_000_000_000
+    url, deadlines = f"redis://127.0.0.1:{other.port}", lambda side, key: side.c("HPEXPIRETIME", key, "FIELDS", 3, 0, 2, 4)
+    for key, size in ("small", 6), ("large", 9000):
+        other.c.pipeline([("HSET", key, *range(size)), ("HPEXPIREAT", key, far, "FIELDS", 2, 0, 2)])
+    with relay(other.port, rb"HPEXPIRETIME\r\n\$5\r\nsmall", 1, lambda _: other.c("HPEXPIRE", "small", 0, "FIELDS", 1, 2)) as port:
+        kvs.ctl("copy", f"redis://127.0.0.1:{port}")
+    check([[min(at, 0) for at in deadlines(kvs, key)] for key in ("small", "large")] == [[0, -2, -1], [0, 0, -1]], kvs.said)
+    kvs.ctl("verify", url)
+    kvs.c("HPEXPIREAT", "large", far + 100_000, "FIELDS", 1, 2)
+    kvs.ctl("verify", url, status=8)
+    kvs.ctl("copy", "--to", url, "--merge")
+    check(deadlines(other, "large")[1] > far + 50_000, kvs.said)
+    other.stop()
+
+
 kvs = Kvs()
 # Until the map shows that the cluster is one process, clients go to its advertised address, past the relay.
 until(lambda: kvs.ask("GET", "/v1/metadata").json()["members"], "the map has the metadata server")
 for case in (scan_starts_again, table_shrinks, collection_is_replaced, pending_entries_move, list_moves, source_changes, library_is_renamed,
              key_is_replaced, key_is_too_large_for_one_step, estimate_is_stored, terminal_closes, write_to_kvs_is_late, write_to_redis_is_late, table_acknowledges_early,
-             scan_is_refused, leader_knows_no_additions):
+             scan_is_refused, leader_knows_no_additions, fields_expire):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         kvs.c("FLUSHALL")
         case()

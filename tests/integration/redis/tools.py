@@ -26,7 +26,7 @@ def bad_payloads_leave_the_key() -> None:
     for text, payload in (("checksum", b""), ("checksum", sealed(b"\0\1a")[:-1] + b"?"), ("Bad data", sealed(b"\0\1ab")),
                           ("Bad data", sealed(b"\2\0")), ("Bad data", sealed(b"\2\2\1a\1a")), ("Bad data", sealed(b"\1\x81" + b"\xff" * 8)),
                           ("Bad data", sealed(b"\5\1\1a" + b"\xff" * 8)), ("Bad data", sealed(b"\0\xc3\2\x80\x10\0\0\0\0a")),
-                          ("modules", sealed(b"\7\1\0")), ("hash fields", sealed(b"\x16\1\1f\1v" + (1 << 50).to_bytes(8, "little"), 80))):
+                          ("modules", sealed(b"\7\1\0")), ("Bad data", sealed(b"\x16\1\1f\1v" + (1 << 63).to_bytes(8, "little"), 80))):
         r.refuses(text, "RESTORE", "k", 0, payload, "REPLACE")
     r.gives(b"old", "GET", "k")
     r.gives("OK", "RESTORE", "k", 1, sealed(b"\2\1\1a"), "REPLACE", "ABSTTL")

@@ -6,7 +6,7 @@ import { itemName, type ItemName, type Page } from '../items.ts';
 import { moment } from '../../lib/format.ts';
 import { readable } from '../../lib/items/keys.ts';
 import { bytesOf, type Reply } from '../../lib/redis/resp.ts';
-import { isDigest, lineOf, quoted, readEach, readPath } from './procedure.ts';
+import { execute, isDigest, lineOf, quoted, readEach, readPath, redisKey } from './procedure.ts';
 import type { Item, Table } from '../types.ts';
 
 const SHOWN = 50;
@@ -33,6 +33,7 @@ export interface Kind {
 
 export interface Collection {
   count: number;
+  columns: string[];
   rows: Row[];
   next: string;
   groups: string[][]; // of a stream, with GROUP_COLUMNS
@@ -153,6 +154,19 @@ function groupRow(reply: Reply): string[] {
   return [group.name, group.consumers, group.lag === 'null' ? 'unknown' : group.lag, group.pending];
 }
 
+/* Adds a column if one of these fields expires. A leader that refuses the command has no deadlines. */
+async function withDeadlines(table: Table, name: ItemName, hash: Collection): Promise<Collection> {
+  const fields = hash.rows.map((row) => row.raw[0]!);
+  const words = ['HPEXPIRETIME', redisKey(name), 'FIELDS', `${fields.length}`, ...fields];
+  const reply = await execute(table, words, 'read', name.partitionKey);
+  const times = Array.isArray(reply)
+    ? reply.map((at) => (Number(at) > 0 ? moment(Number(at)) : ''))
+    : [];
+  const rows = hash.rows.map((row, i) => ({ ...row, cells: [...row.cells, times[i]!] }));
+
+  return times.some(Boolean) ? { ...hash, columns: [...hash.columns, 'Expires'], rows } : hash;
+}
+
 /* `part`: only the members whose names contain it. */
 export async function loadCollection(
   table: Table,
@@ -173,7 +187,9 @@ export async function loadCollection(
 
     at = kind.next(page!, at, count);
     if (rows.length > 0 || !at || i === EMPTY_PAGES_MAX) {
-      return { count, rows, next: at, groups: groups.map(groupRow) };
+      const found = { count, columns: kind.columns, rows, next: at, groups: groups.map(groupRow) };
+
+      return kind.name === 'hash' && rows.length > 0 ? withDeadlines(table, name, found) : found;
     }
   }
 }

@@ -13,6 +13,10 @@ import { execute, orThrow, redisKey } from './procedure.ts';
 const CHECKED = `if redis.call(ARGV[1], KEYS[1], ARGV[2]) ~= ARGV[3] then return 0 end
 redis.call(ARGV[4], KEYS[1], ARGV[5], ARGV[6])`;
 const REPLACE = `${CHECKED} return 1`;
+/* HSET removes the deadline of a field. */
+const REPLACE_FIELD = `local at = redis.pcall('HPEXPIRETIME', KEYS[1], 'FIELDS', 1, ARGV[2])[1] or -1
+${CHECKED}
+if at > 0 then redis.call('HPEXPIREAT', KEYS[1], at, 'FIELDS', 1, ARGV[2]) end return 1`;
 const REMOVE = `${CHECKED} return redis.call('LREM', KEYS[1], 1, ARGV[6])`;
 
 /* `member` is Row.raw, or for `add` what was typed into `fields`. A reply of 0 is a conflict. */
@@ -41,7 +45,7 @@ export const EDITORS: Record<string, Editor> = {
     fields: ['Field', 'Value'],
     add: plain('HSETNX')(0),
     remove: plain('HDEL')(0, 1),
-    change: { label: 'Value', at: 1, to: replace('HGET', 'HSET') },
+    change: { label: 'Value', at: 1, to: replace('HGET', 'HSET', REPLACE_FIELD) },
   },
   list: {
     fields: ['Element'],

@@ -119,7 +119,7 @@ export function Members({ table, name, kind, onChange }: Props) {
         <RemoveMember key={editing.row.name} {...form} row={editing.row} />
       )}
       <Loaded answer={answer}>
-        {({ count: all, rows, groups }) => (
+        {({ count: all, columns, rows, groups }) => (
           <>
             {groups.length > 0 && <Rows columns={GROUP_COLUMNS} rows={groups} />}
             <p class="quiet">
@@ -128,7 +128,7 @@ export function Members({ table, name, kind, onChange }: Props) {
             </p>
             <Rows
               key={at}
-              columns={kind.columns}
+              columns={columns}
               rows={rows.map((row) => row.cells)}
               acts={
                 may('writer')

@@ -332,6 +332,26 @@ void changes_add(struct call *c, const char *event, struct kvs_slice key)
     }
 }
 
+void changes_tell_fields(struct database *db, struct kvs_slice key, uint32_t events)
+{
+    static const struct rule EVENTS[] = {
+        {RULE_NONE, NOTIFY_NEW, "new"},          {RULE_NONE, NOTIFY_HASH, "hset"},
+        {RULE_NONE, NOTIFY_HASH, "hexpire"},     {RULE_NONE, NOTIFY_HASH, "hpersist"},
+        {RULE_NONE, NOTIFY_EXPIRED, "hexpired"}, {RULE_NONE, NOTIFY_GENERIC, "del"}};
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(EVENTS); i++) {
+        if ((events & 1u << i) != 0) {
+            notify(db, EVENTS[i].class, EVENTS[i].event, redis_key(key));
+        }
+    }
+}
+
+void changes_tell_reclaimed(struct database *db, struct kvs_slice key, int is_gone)
+{
+    invalidate(db, redis_key(key));
+    changes_tell_fields(db, key, FIELDS_EXPIRED | (is_gone ? FIELDS_GONE : 0));
+}
+
 /* ---- from storage ---------------------------------------------------------------------------- */
 
 /* What a request over HTTP has done, in the words of Redis. */
@@ -360,6 +380,7 @@ void changes_notice(struct database *db, const struct kvs_txn_change *told)
     const struct kvs_txn_item *before = told->before, *after = told->after;
     uint64_t now_ms = db->request != NULL ? db->request->txn->now_ms : kvs_now_ms(db->host);
     uint64_t until_ms = after == NULL ? 0 : after->expires_at_ms;
+    struct kvs_txn_item former = before == NULL ? (struct kvs_txn_item){0} : item_unwrap(*before);
     struct change change;
 
     if (told->cause == KVS_CAUSE_UNDONE) {
@@ -372,6 +393,9 @@ void changes_notice(struct database *db, const struct kvs_txn_change *told)
     }
     if (before != NULL && before->expires_at_ms != 0 && before->expires_at_ms <= now_ms) {
         notify(db, NOTIFY_EXPIRED, "expired", change.key);
+        before = NULL;
+    } else if (is_spent(&former, now_ms)) {
+        changes_tell_fields(db, former.key, FIELDS_EXPIRED | FIELDS_GONE);
         before = NULL;
     } else if (told->cause == KVS_CAUSE_REMOVED) {
         notify(db, NOTIFY_EVICTED, "evicted", change.key);

@@ -17,6 +17,13 @@ static inline enum type call_type(const struct call *c)
 /* Matches with *, ?, [a-z], [^a] and backslashes. Returns 0 if the unit runs out of time. */
 int glob_matches(struct call *c, struct kvs_slice pattern, struct kvs_slice text);
 
+/* ---- hashes.c -------------------------------------------------------------------------------- */
+
+#define WRONG_FIELD_COUNT                                                                          \
+    "ERR numfields should be greater than 0 and match the provided number of fields"
+
+void reply_field(struct out *o, const struct field *f);
+
 /* ---- info.c, server.c ------------------------------------------------------------------------ */
 
 /* The value of a field in a text of INFO; empty if there is none. */
@@ -43,6 +50,12 @@ uint64_t memory_limit(const struct call *c); /* of the table; 0: none */
 /* Converts to Unix milliseconds, which may be negative; `how` has TIME_SECONDS and TIME_RELATIVE.
  * Refuses a result beyond 64 bits, and unless may_be_past is set, an argument below 1. */
 int arg_deadline(struct call *c, uint32_t i, uint32_t how, int may_be_past, int64_t *ret_ms);
+/* Reads NX, XX, GT and LT from the arguments from 3 up to `end`. */
+int conditions_parse(struct call *c, uint32_t end, uint32_t *ret);
+/* Whether they allow a deadline to replace another one, which may be 0. */
+int conditions_hold(uint32_t wanted, uint64_t old_ms, int64_t at_ms);
+/* A deadline that has not passed, in the form that the variant of the command asks for. */
+void reply_deadline(struct call *c, uint64_t at_ms);
 
 /* ---- lists.c --------------------------------------------------------------------------------- */
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Commands for hashes: a NAMED entry for each field. */
+ * Commands for hashes; see store/fields.c. Those for the deadlines of fields are in deadlines.c. */
 #include <math.h>
 
 #include "commands.h"
@@ -10,15 +10,21 @@ static int hash_open(struct call *c, struct collection *ret)
     return collection_open(c, c->argv[1], TYPE_HASH, ret);
 }
 
-static void reply_field(struct collection *k, struct kvs_slice field)
+void reply_field(struct out *o, const struct field *f)
 {
-    struct kvs_slice value;
-
-    if (entry_get(k, NAMED, field, &value)) {
-        reply_bulk(k->call->out, value);
+    if (f->value.ptr != NULL) {
+        reply_bulk(o, f->value);
     } else {
-        reply_null(k->call->out);
+        reply_null(o);
     }
+}
+
+static void field_get(struct collection *k, struct kvs_slice name)
+{
+    struct field f;
+
+    (void)field_find(k, name, &f);
+    reply_field(k->call->out, &f);
 }
 
 void cmd_hget(struct call *c)
@@ -26,7 +32,7 @@ void cmd_hget(struct call *c)
     struct collection k;
 
     if (hash_open(c, &k)) {
-        reply_field(&k, c->argv[2]);
+        field_get(&k, c->argv[2]);
     }
 }
 
@@ -39,27 +45,27 @@ void cmd_hmget(struct call *c)
     }
     reply_array(c->out, c->argc - 2);
     for (uint32_t i = 2; i < c->argc; i++) {
-        reply_field(&k, c->argv[i]);
+        field_get(&k, c->argv[i]);
     }
 }
 
 void cmd_hexists(struct call *c)
 {
-    struct kvs_slice value;
     struct collection k;
+    struct field f;
 
     if (hash_open(c, &k)) {
-        reply_int(c->out, entry_get(&k, NAMED, c->argv[2], &value));
+        reply_int(c->out, field_find(&k, c->argv[2], &f));
     }
 }
 
 void cmd_hstrlen(struct call *c)
 {
-    struct kvs_slice value;
     struct collection k;
+    struct field f;
 
     if (hash_open(c, &k)) {
-        reply_count(c->out, entry_get(&k, NAMED, c->argv[2], &value) ? value.len : 0);
+        reply_count(c->out, field_find(&k, c->argv[2], &f) ? f.value.len : 0);
     }
 }
 
@@ -68,7 +74,7 @@ void cmd_hlen(struct call *c)
     struct collection k;
 
     if (hash_open(c, &k)) {
-        reply_count(c->out, k.count);
+        reply_count(c->out, fields_count(&k));
     }
 }
 
@@ -82,7 +88,11 @@ void cmd_hgetall(struct call *c)
     if (!hash_open(c, &k)) {
         return;
     }
-    for (int more = walk_all(&w, &k, NAMED, 0); more; more = walk_next(&w), count++) {
+    for (int more = walk_all(&w, &k, NAMED, 0); more; more = walk_next(&w)) {
+        if (field_is_expired(&k, w.name)) {
+            continue;
+        }
+        count++;
         if (!call_has(c, NO_NAMES)) {
             reply_bulk(c->out, w.name);
         }
@@ -105,21 +115,21 @@ static int has_pairs(struct call *c)
 
 static void fields_set(struct call *c, struct collection *k)
 {
-    uint64_t before = k->count;
-    struct kvs_slice old;
+    uint64_t count = 0;
+    struct field f;
 
     for (uint32_t i = 2; i < c->argc; i += 2) {
-        int is_new = !entry_get(k, NAMED, c->argv[i], &old);
+        int is_new = !field_find(k, c->argv[i], &f);
 
         if (is_new || !call_has(c, ONLY_NEW)) {
-            entry_put(k, NAMED, c->argv[i], c->argv[i + 1]);
+            field_put(k, &f, c->argv[i + 1], 0);
         }
-        k->count += (uint64_t)is_new;
+        count += (uint64_t)is_new;
     }
     if (call_has(c, SAYS_OK)) {
         reply_ok(c->out);
     } else {
-        reply_count(c->out, k->count - before);
+        reply_count(c->out, count);
     }
 }
 
@@ -139,8 +149,8 @@ void cmd_hset(struct call *c)
 
 void cmd_remove_members(struct call *c)
 {
-    struct kvs_slice old;
     struct collection k;
+    struct field f;
     uint64_t before;
 
     if (!collection_open(c, c->argv[1], call_type(c), &k)) {
@@ -148,9 +158,8 @@ void cmd_remove_members(struct call *c)
     }
     before = k.count;
     for (uint32_t i = 2; i < c->argc; i++) {
-        if (entry_get(&k, NAMED, c->argv[i], &old)) {
-            entry_delete(&k, NAMED, c->argv[i]);
-            k.count--;
+        if (field_find(&k, c->argv[i], &f)) {
+            field_delete(&k, &f);
         }
     }
     collection_save(&k);
@@ -159,33 +168,27 @@ void cmd_remove_members(struct call *c)
 
 void cmd_hgetdel(struct call *c)
 {
-    struct kvs_slice old;
     struct collection k;
+    struct field f;
     int64_t count;
 
     if (!(arg_is(c, 2, "fields") || refuse(c, SYNTAX_ERROR)) || !arg_integer(c, 3, &count) ||
-        !(count == c->argc - 4 || refuse(c, "ERR numfields should be greater than 0 and match the "
-                                            "provided number of fields")) ||
-        !hash_open(c, &k)) {
+        !(count == c->argc - 4 || refuse(c, WRONG_FIELD_COUNT)) || !hash_open(c, &k)) {
         return;
     }
     reply_array(c->out, c->argc - 4);
     for (uint32_t i = 4; i < c->argc; i++) {
-        if (entry_get(&k, NAMED, c->argv[i], &old)) {
-            reply_bulk(c->out, old);
-            entry_delete(&k, NAMED, c->argv[i]);
-            k.count--;
-        } else {
-            reply_null(c->out);
+        if (field_find(&k, c->argv[i], &f)) {
+            field_delete(&k, &f);
         }
+        reply_field(c->out, &f);
     }
     collection_save(&k);
 }
 
-static void field_change(struct collection *k, struct kvs_slice old, struct kvs_slice value)
+static void field_change(struct collection *k, const struct field *f, struct kvs_slice value)
 {
-    k->count += old.ptr == NULL;
-    entry_put(k, NAMED, k->call->argv[2], value);
+    field_put(k, f, value, f->at_ms);
     collection_save(k);
 }
 
@@ -193,26 +196,27 @@ void cmd_hincrby(struct call *c)
 {
     char text[NUMBER_TEXT_SIZE];
     int64_t amount, sum = 0;
-    struct kvs_slice old;
     struct collection k;
+    struct field f;
 
     if (!arg_integer(c, 3, &amount) || !hash_open(c, &k)) {
         return;
     }
-    if (entry_get(&k, NAMED, c->argv[2], &old) && !integer_parse(old, &sum)) {
+    if (field_find(&k, c->argv[2], &f) && !integer_parse(f.value, &sum)) {
         (void)refuse(c, "ERR hash value is not an integer");
     } else if (__builtin_add_overflow(sum, amount, &sum)) {
         (void)refuse(c, "ERR increment or decrement would overflow");
     } else {
-        field_change(&k, old, integer_text(sum, text));
+        field_change(&k, &f, integer_text(sum, text));
         reply_int(c->out, sum);
     }
 }
 
 void cmd_hincrbyfloat(struct call *c)
 {
-    struct kvs_slice old, sum;
+    struct kvs_slice sum;
     struct collection k;
+    struct field f;
     double amount;
 
     if (double_parse(c->argv[3], &amount) && isinf(amount)) {
@@ -222,9 +226,9 @@ void cmd_hincrbyfloat(struct call *c)
     if (!hash_open(c, &k)) {
         return;
     }
-    (void)entry_get(&k, NAMED, c->argv[2], &old);
-    if (floats_add(c, old, c->argv[3], "ERR hash value is not a float", &sum)) {
-        field_change(&k, old, sum);
+    (void)field_find(&k, c->argv[2], &f);
+    if (floats_add(c, f.value, c->argv[3], "ERR hash value is not a float", &sum)) {
+        field_change(&k, &f, sum);
         reply_bulk(c->out, sum);
     }
 }

@@ -77,7 +77,9 @@ static const char *encoding_of(const struct value *v)
     if (v->type == TYPE_STRING) {
         return integer_parse(v->item.value, &number) ? "int" : "raw";
     }
-    return head_read(&v->item, &k) && k.is_spread ? TYPES[v->type].spread : TYPES[v->type].packed;
+    return head_read(&v->item, &k) && (k.is_spread || k.deadlines.count > 0)
+               ? TYPES[v->type].spread
+               : TYPES[v->type].packed;
 }
 
 void cmd_object(struct call *c)
@@ -143,6 +145,9 @@ static void rename_to(struct call *c, const struct value *from, struct kvs_slice
     struct collection k;
 
     moved.key = key;
+    if (has_deadlines(&from->item)) {
+        alarm_clear(c, &from->item);
+    }
     if (from->type != TYPE_STRING && collection_of(c, from, &k)) {
         if (!collection_can_move(&k, key)) {
             collection_copy(&k, key);
@@ -232,12 +237,12 @@ int arg_deadline(struct call *c, uint32_t i, uint32_t how, int may_be_past, int6
 
 enum { IF_NONE = 1, IF_SOME = 2, IF_LATER = 4, IF_EARLIER = 8 };
 
-static int conditions_parse(struct call *c, uint32_t *ret)
+int conditions_parse(struct call *c, uint32_t end, uint32_t *ret)
 {
     static const char *const WORDS[] = {"nx", "xx", "gt", "lt", NULL};
 
     *ret = 0;
-    for (uint32_t i = 3; i < c->argc; i++) {
+    for (uint32_t i = 3; i < end; i++) {
         int k = arg_among(c, i, WORDS);
 
         if (k < 0) {
@@ -253,27 +258,30 @@ static int conditions_parse(struct call *c, uint32_t *ret)
            refuse(c, "ERR GT and LT options at the same time are not compatible");
 }
 
+int conditions_hold(uint32_t wanted, uint64_t old_ms, int64_t at_ms)
+{
+    uint32_t holding = old_ms == 0 ? IF_NONE | IF_EARLIER : IF_SOME;
+
+    holding |= old_ms != 0 && at_ms > (int64_t)old_ms ? IF_LATER : 0;
+    holding |= at_ms < (int64_t)old_ms ? IF_EARLIER : 0;
+    return (wanted & ~holding) == 0;
+}
+
 void cmd_expire(struct call *c)
 {
-    uint32_t wanted, holding;
-    int64_t at_ms, old_ms;
+    uint32_t wanted;
     struct value v;
+    int64_t at_ms;
+    int is_set;
 
-    if (!conditions_parse(c, &wanted) || !arg_deadline(c, 2, c->variant, 1, &at_ms)) {
+    if (!conditions_parse(c, c->argc, &wanted) || !arg_deadline(c, 2, c->variant, 1, &at_ms)) {
         return;
     }
-    if (!value_find(c, c->argv[1], &v)) {
-        reply_int(c->out, 0);
-        return;
-    }
-    old_ms = (int64_t)v.item.expires_at_ms;
-    holding = old_ms == 0 ? IF_NONE | IF_EARLIER : IF_SOME;
-    holding |= old_ms != 0 && at_ms > old_ms ? IF_LATER : 0;
-    holding |= at_ms < old_ms ? IF_EARLIER : 0;
-    if ((wanted & ~holding) == 0) {
+    is_set = value_find(c, c->argv[1], &v) && conditions_hold(wanted, v.item.expires_at_ms, at_ms);
+    if (is_set) {
         value_expire(c, &v, at_ms < 1 ? 1 : (uint64_t)at_ms);
     }
-    reply_int(c->out, (wanted & ~holding) == 0);
+    reply_int(c->out, is_set);
 }
 
 void cmd_persist(struct call *c)
@@ -287,16 +295,20 @@ void cmd_persist(struct call *c)
     reply_int(c->out, expires);
 }
 
+void reply_deadline(struct call *c, uint64_t at_ms)
+{
+    uint64_t ms = at_ms - (call_has(c, TIME_RELATIVE) ? c->txn->now_ms : 0);
+
+    reply_count(c->out, call_has(c, TIME_SECONDS) ? (ms + 500) / 1000 : ms);
+}
+
 void cmd_ttl(struct call *c)
 {
-    uint32_t how = c->variant;
     struct value v;
-    uint64_t ms;
 
     if (!value_find(c, c->argv[1], &v) || v.item.expires_at_ms == 0) {
         reply_int(c->out, v.type == TYPE_NONE ? -2 : -1);
-        return;
+    } else {
+        reply_deadline(c, v.item.expires_at_ms);
     }
-    ms = v.item.expires_at_ms - ((how & TIME_RELATIVE) != 0 ? c->txn->now_ms : 0);
-    reply_count(c->out, (how & TIME_SECONDS) != 0 ? (ms + 500) / 1000 : ms);
 }

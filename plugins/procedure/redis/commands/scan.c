@@ -136,7 +136,9 @@ void cmd_scan_members(struct call *c)
     }
     more = k.is_spread ? walk_hashed(&w, &k, s.cursor) : walk_all(&w, &k, NAMED, 0);
     for (; more && (!k.is_spread || s.count > 0 || walk_hash(&w) == last); more = walk_next(&w)) {
-        count += is_wanted(c, &s, w.name) ? reply_entry(c, &s, type, &w) : 0;
+        count += is_wanted(c, &s, w.name) && !field_is_expired(&k, w.name)
+                     ? reply_entry(c, &s, type, &w)
+                     : 0;
         last = walk_hash(&w);
         s.count--;
     }
@@ -299,9 +301,11 @@ static uint64_t reply_keys(struct call *c, const struct scan *s, struct kvs_slic
                !is_counted_elsewhere(c->request) && keys_seek(c->txn, at, prefix, from);
 
     for (int64_t n = 0; more && n < s->count && call_spend(c, 1); n++) {
-        struct kvs_slice key = redis_key(item_unwrap(at->item).key);
+        struct kvs_txn_item item = item_unwrap(at->item);
+        struct kvs_slice key = redis_key(item.key);
 
-        if (is_in_reach(c, at->item.key) && is_wanted(c, s, key) && !s->has_unknown_type &&
+        if (is_in_reach(c, at->item.key) && !is_spent(&item, c->txn->now_ms) &&
+            is_wanted(c, s, key) && !s->has_unknown_type &&
             (s->type == TYPE_NONE ||
              strcmp(TYPES[s->type].name, TYPES[type_of(&at->item)].name) == 0)) {
             reply_bulk(c->out, key);
@@ -378,6 +382,22 @@ static struct kvs_slice key_invent(struct call *c, char key[KVS_KEY_SIZE_MAX])
     return kvs_slice(key, len);
 }
 
+/* Moves on, once around at most, until the cursor is at a key that exists. */
+static int key_settle(struct call *c, struct kvs_txn_cursor *at)
+{
+    for (uint32_t wraps = 0; wraps < 2 && call_spend(c, 1);) {
+        struct kvs_txn_item item = item_unwrap(at->item);
+
+        if (!is_spent(&item, c->txn->now_ms)) {
+            return 1;
+        }
+        if (!c->txn->next(c->txn, at) || !is_key(at)) {
+            wraps += key_near(c, at, kvs_slice("", 0), 0) ? 1 : 2;
+        }
+    }
+    return 0;
+}
+
 /* The index does not count keys, so some are more likely than others. */
 void cmd_randomkey(struct call *c)
 {
@@ -392,7 +412,7 @@ void cmd_randomkey(struct call *c)
     for (uint64_t n = call_random(c, counts.items); has_key && n > 0; n--) {
         has_key = (c->txn->next(c->txn, &at) && is_key(&at)) || key_near(c, &at, first, 0);
     }
-    if (has_key) {
+    if (has_key && key_settle(c, &at)) {
         reply_bulk(c->out, redis_key(item_unwrap(at.item).key));
     } else {
         reply_null(c->out);

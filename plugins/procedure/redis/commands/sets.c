@@ -213,7 +213,7 @@ void cmd_random_members(struct call *c)
         !collection_open(c, c->argv[1], type, &k)) {
         return;
     }
-    count = entries_choose(&k, (uint64_t)(wanted < 0 ? -wanted : wanted), wanted < 0, &chosen);
+    count = fields_choose(&k, (uint64_t)(wanted < 0 ? -wanted : wanted), wanted < 0, &chosen);
     if (c->argc > 2) {
         reply_array(c->out, count * (with_values ? elements_per_pair(c->out) : 1));
     } else if (count == 0) {

@@ -55,7 +55,8 @@ static struct kvs_slice look_up(struct sort *s, struct kvs_slice pattern, struct
 {
     const char *star = memchr(pattern.ptr, '*', pattern.len), *end = pattern.ptr + pattern.len,
                *arrow = star;
-    struct kvs_slice none = {NULL, 0}, key, field;
+    struct kvs_slice none = {NULL, 0}, key;
+    struct field f;
     struct call *c = s->call;
     struct collection k;
     struct value v;
@@ -80,9 +81,9 @@ static struct kvs_slice look_up(struct sort *s, struct kvs_slice pattern, struct
         value_join(c, &v);
         return v.type == TYPE_STRING ? v.item.value : none;
     }
-    field = kvs_slice(arrow + 2, (size_t)(end - arrow - 2));
-    return v.type == TYPE_HASH && collection_of(c, &v, &k) && entry_get(&k, NAMED, field, &field)
-               ? field
+    return v.type == TYPE_HASH && collection_of(c, &v, &k) &&
+                   field_find(&k, kvs_slice(arrow + 2, (size_t)(end - arrow - 2)), &f)
+               ? f.value
                : none;
 }
 

@@ -59,16 +59,6 @@ static uint64_t cost_of(const struct collection *k, const struct removal *what, 
            (WRITE_COST + 2 * smaller(size, 2 * (uint64_t)ENTRY_KEY_SIZE));
 }
 
-static uint64_t parts_count(const struct collection *k)
-{
-    struct kvs_txn *txn = k->call->txn;
-    char room[SPACE_SIZE];
-    struct kvs_slice prefix = key_join(room, ENTRY_PREFIX, kvs_slice(k->id, ID_SIZE));
-
-    room[prefix.len] = '\xff';
-    return txn->rank(txn, kvs_slice(room, sizeof room)) - txn->rank(txn, prefix);
-}
-
 static uint64_t bit_for(const struct collection *k)
 {
     return bit_of((unsigned char)k->id[ID_SIZE - 1] % 64);
@@ -91,7 +81,7 @@ int removal_postpone(struct collection *k, struct removal what, int would_copy)
         return 0;
     }
     k->removal = what;
-    k->removal.part_count = parts_count(k);
+    k->removal.part_count = collection_parts(k);
     k->is_changed = 1;
     r->unit.postponed |= bit_for(k);
     r->db->credit_bytes += size * count;
@@ -136,7 +126,7 @@ static void step(struct collection *k)
     } else {
         remove_next(k);
     }
-    k->removal.part_count = parts_count(k);
+    k->removal.part_count = collection_parts(k);
     k->is_changed = 1;
     collection_save(k);
 }
@@ -147,7 +137,7 @@ int removal_step(struct database *db, struct kvs_txn *txn, struct collection k)
     struct call c = {.request = &r, .txn = txn, .out = &r.out, .command = &COMMANDS[CMD_del]};
 
     k.call = &c;
-    if (!has_ranks(&k) || parts_count(&k) != k.removal.part_count) {
+    if (!has_ranks(&k) || collection_parts(&k) != k.removal.part_count) {
         return 0; /* a restore has yet to bring the other parts */
     }
     kvs_arena_init(&c.arena, db->host, NULL, 0);

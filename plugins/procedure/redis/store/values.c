@@ -62,6 +62,11 @@ int value_find(struct call *c, struct kvs_slice key, struct value *ret)
         return 0;
     }
     is_found = read(c->txn, stored_key(c, key, room), &ret->item);
+    if (is_found && key.len > KVS_KEY_SIZE_MAX) {
+        ret->item = item_unwrap(ret->item);
+        ret->item.key = key;
+    }
+    is_found = is_found && !(has_deadlines(&ret->item) && is_spent(&ret->item, c->txn->now_ms));
     if (KVS_UNLIKELY(c->request->tracker != NULL || c->request->db->notifies != 0) &&
         !command_is(c->command, FREES)) {
         changes_read(c, redis_key(key), is_found);
@@ -69,10 +74,6 @@ int value_find(struct call *c, struct kvs_slice key, struct value *ret)
     if (!is_found) {
         *ret = (struct value){.item.key = key};
         return 0;
-    }
-    if (key.len > KVS_KEY_SIZE_MAX) {
-        ret->item = item_unwrap(ret->item);
-        ret->item.key = key;
     }
     ret->type = type_of(&ret->item);
     return 1;
@@ -146,6 +147,10 @@ void item_put(struct call *c, const struct kvs_txn_item *item)
     char room[LONG_KEY_SIZE];
     struct kvs_buf both;
 
+    if (has_deadlines(item) &&
+        call_check(c, call_has_level(c, KVS_LEVEL_REDIS_DEADLINES) ? 0 : FAILURE_OLD_SERVERS)) {
+        alarm_set(c, item);
+    }
     if (KVS_LIKELY(item->key.len <= KVS_KEY_SIZE_MAX)) {
         stored_put(c, item);
         return;
@@ -188,6 +193,9 @@ static int give_up(struct call *c, struct kvs_slice key)
     if (cleaner_note(c->request->db, &old) > 0 && head_read(&old, &k)) {
         k.call = c;
         c->request->db->credit_bytes += collection_memory(&k);
+    }
+    if (has_deadlines(&old)) {
+        alarm_clear(c, &old);
     }
     return 1;
 }

@@ -12,6 +12,8 @@ static const char *const FAST =
     "exists,"
     "expire,"
     "expireat,expiretime,get,getbit,getdel,getex,getset,hdel,hello,hexists,hget,hgetdel,hincrby,"
+    "hexpire,hexpireat,hexpiretime,hgetex,hpersist,hpexpire,hpexpireat,hpexpiretime,hpttl,hsetex,"
+    "httl,"
     "hincrbyfloat,hlen,hmget,hmset,hset,hsetnx,hstrlen,incr,incrby,incrbyfloat,lastsave,llen,lpop,"
     "lpush,lpushx,mget,multi,persist,pexpire,pexpireat,pexpiretime,pfadd,ping,pttl,publish,quit,"
     "readonly,readwrite,renamenx,reset,role,rpop,rpush,rpushx,sadd,scard,select,setnx,sismember,"

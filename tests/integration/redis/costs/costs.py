@@ -25,7 +25,10 @@ EXPIRE zset 900$i; PEXPIRE hash 900000$i; EXPIREAT set 400000000$i; PEXPIREAT li
 SCAN 0 COUNT 10; RENAME r$i r$j; RENAMENX q$i q$j
 HGET hash $m; HMGET hash $m; HEXISTS hash $m; HSTRLEN hash $m; HLEN hash; HSET hash $m $i; HMSET hash $m $i; HSETNX hash x$i v
 HINCRBY hash $m 1; HINCRBYFLOAT hash f 1.5; HDEL hash x$i; HRANDFIELD hash; HRANDFIELD hash 3; HSCAN hash 0 COUNT 10
-HGETDEL hash FIELDS 1 $m
+HGETDEL hash FIELDS 1 $m; HGET timed $m; HLEN timed; HRANDFIELD timed; HSCAN timed 0 COUNT 10; HTTL timed FIELDS 1 $m; HPTTL timed FIELDS 1 $m
+HEXPIRETIME timed FIELDS 1 $m; HPEXPIRETIME timed FIELDS 1 $m; HEXPIRE timed 9000 FIELDS 1 $m; HPEXPIRE timed 8000000 FIELDS 1 $m
+HEXPIREAT timed 4000000000 FIELDS 1 $m; HPEXPIREAT timed 400000000000$i FIELDS 1 $m; HPERSIST timed FIELDS 1 $m; HGETEX timed EX 7000 FIELDS 1 $m
+HSETEX timed EX 6000 FIELDS 1 $m v; HSET timed $m v; HEXPIRE hash 9000 FIELDS 1 f; HSETEX timed PX 1 FIELDS 1 $m v
 SADD set x$i; SISMEMBER set $m; SMISMEMBER set $m; SCARD set; SREM set x$i; SRANDMEMBER set; SRANDMEMBER set 3; SSCAN set 0 COUNT 10
 SINTER few set; SINTERCARD 2 set few; SINTERSTORE out set few; SDIFF few set; SDIFFSTORE out few set; SMOVE set other $m; SPOP set
 ZADD zset $n.5 x$i; ZINCRBY zset 1 $m; ZSCORE zset $m; ZMSCORE zset $m; ZCARD zset; ZRANK zset $m; ZREVRANK zset $m; ZCOUNT zset 5 $n
@@ -63,6 +66,7 @@ def fill(c, size):
     for first in range(0, size, 100):
         numbers = range(first, first + 100)
         commands += [("MSET", *(w for n in numbers for w in (f"k{n}", "v"))), ("HSET", "hash", *(w for n in numbers for w in (member(n), n))),
+                     ("HSETEX", "timed", "EX", 90000 + first, "FIELDS", 100, *(w for n in numbers for w in (member(n), n))),
                      ("SADD", "set", *map(member, numbers)), ("RPUSH", "list", *map(member, numbers)),
                      ("ZADD", "zset", *(w for n in numbers for w in (n, member(n)))),
                      ("ZADD", "words", *(w for n in numbers for w in (0, member(n)))),

@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import compare
+from deadlines import compare_deadlines
 from world import Client, check, reference, tags
 
 FOLDER, PORT, URL = sys.argv[4:]
@@ -147,6 +148,8 @@ def compare_all(name: str) -> None:
     ours, theirs = Counted(("127.0.0.1", int(PORT))), reference()
     for seed in itertools.takewhile(lambda _: not is_stopped(), itertools.count()):
         compare.compare(seed, ours, theirs)
+        if compare.is_valkey(theirs):
+            compare_deadlines.compare_seed(seed, ours, theirs)
     print(f"{(seed + 1) * compare.COMMANDS_PER_SEED} commands had equal replies")
 
 

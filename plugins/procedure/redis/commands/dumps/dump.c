@@ -50,8 +50,24 @@ static void members_dump(struct collection *k, struct sink *to)
     struct walk w;
 
     for (int more = walk_all(&w, k, is_list ? ORDERED : NAMED, 0); more; more = walk_next(&w)) {
-        to->part(to, PART_MEMBER, (struct kvs_slice[]){is_list ? w.value : w.name, w.value},
-                 k->type == TYPE_HASH ? 2 : 1);
+        to->part(to, PART_MEMBER, is_list ? &w.value : &w.name, 1);
+    }
+}
+
+static void hash_dump(struct collection *k, struct sink *to)
+{
+    char text[NUMBER_TEXT_SIZE];
+    struct walk w;
+
+    for (int more = walk_all(&w, k, NAMED, 0); more; more = walk_next(&w)) {
+        uint64_t at_ms = field_deadline(k, w.name);
+
+        if (at_ms == 0) {
+            to->part(to, PART_MEMBER, (struct kvs_slice[]){w.name, w.value}, 2);
+        } else if (at_ms > k->call->txn->now_ms) {
+            to->part(to, PART_MEMBER,
+                     (struct kvs_slice[]){w.name, w.value, integer_text((int64_t)at_ms, text)}, 3);
+        }
     }
 }
 
@@ -61,7 +77,7 @@ void cmd_dump(struct call *c)
         enum kind kind;
         void (*dump)(struct collection *k, struct sink *to);
     } WAYS[TYPE_COUNT] = {
-        [TYPE_STRING] = {KIND_STRING, NULL},   [TYPE_HASH] = {KIND_HASH, members_dump},
+        [TYPE_STRING] = {KIND_STRING, NULL},   [TYPE_HASH] = {KIND_HASH, hash_dump},
         [TYPE_SET] = {KIND_SET, members_dump}, [TYPE_LIST] = {KIND_LIST, members_dump},
         [TYPE_ZSET] = {KIND_ZSET, zset_dump},  [TYPE_STREAM] = {KIND_STREAM, stream_dump}};
     struct collection k;
@@ -74,7 +90,8 @@ void cmd_dump(struct call *c)
     }
     value_join(c, &v);
     to = dump_begin(c);
-    to->begin(to, &(struct key){.kind = WAYS[v.type].kind});
+    to->begin(
+        to, &(struct key){.kind = WAYS[v.type].kind, .may_have_deadlines = has_deadlines(&v.item)});
     if (v.type == TYPE_STRING) {
         to->part(to, PART_MEMBER, &v.item.value, 1);
     } else if (collection_of(c, &v, &k) && WAYS[v.type].dump != NULL) {

@@ -24,6 +24,11 @@ struct contents {
     enum kind kind;
     struct pair *members;
     uint64_t count;
+    struct timed { /* the fields of a hash that expire */
+        const struct timed *next;
+        struct kvs_slice name;
+        uint64_t at_ms;
+    } const *timed;
 };
 
 /* Returns 0 if the payload is refused. */

@@ -87,6 +87,17 @@ static int members_grow(struct reader *r)
     return 1;
 }
 
+static void deadline_keep(struct reader *r, struct kvs_slice name, struct kvs_slice word)
+{
+    struct timed *t = has_room(r->call, sizeof *t) ? call_alloc(r->call, sizeof *t) : NULL;
+
+    if (t != NULL && kvs_u64_parse(word, &t->at_ms) == 0) {
+        t->name = name;
+        t->next = r->to->timed;
+        r->to->timed = t;
+    }
+}
+
 static void on_part(struct sink *s, enum part part, const struct kvs_slice *words, size_t count)
 {
     struct reader *r = (struct reader *)s;
@@ -103,6 +114,9 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
     } else {
         m->value = count == 1 ? kvs_slice("", 0) : word_keep(r, words[!is_scored]);
     }
+    if (has_field_deadline(&(struct key){.kind = r->to->kind}, count)) {
+        deadline_keep(r, m->name, words[2]);
+    }
 }
 
 static void on_lose(struct sink *s, enum loss loss)
@@ -110,9 +124,8 @@ static void on_lose(struct sink *s, enum loss loss)
     struct reader *r = (struct reader *)s;
 
     (void)call_check(r->call, loss == LOSS_LARGE ? FAILURE_VALUE_SIZE : 0);
-    r->lost = loss == LOSS_FIELD_DEADLINES ? BAD_PAYLOAD ": kvs has no expiry of hash fields"
-              : loss == LOSS_MODULES       ? BAD_PAYLOAD ": kvs has no modules"
-                                           : BAD_PAYLOAD ": this stream uses features of Redis 8";
+    r->lost = loss == LOSS_MODULES ? BAD_PAYLOAD ": kvs has no modules"
+                                   : BAD_PAYLOAD ": this stream uses features of Redis 8";
 }
 
 static void on_begin(struct sink *s, const struct key *key)
@@ -231,6 +244,15 @@ static void zset_restore(struct collection *k, const struct contents *from)
     }
 }
 
+static void deadlines_restore(struct collection *k, const struct timed *first)
+{
+    struct field f;
+
+    for (const struct timed *t = first; t != NULL && field_find(k, t->name, &f); t = t->next) {
+        t->at_ms <= k->call->txn->now_ms ? field_delete(k, &f) : field_schedule(k, &f, t->at_ms);
+    }
+}
+
 static void collection_restore(struct call *c, struct kvs_slice key, uint64_t expires_at_ms,
                                const struct contents *from)
 {
@@ -252,6 +274,7 @@ static void collection_restore(struct call *c, struct kvs_slice key, uint64_t ex
     } else {
         entries_fill(&k, NAMED, from->members, from->count);
         k.count = from->count;
+        deadlines_restore(&k, from->timed);
     }
     collection_save(&k);
 }

@@ -1,0 +1,210 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The fields of a hash, which may expire; see store.h.
+ *
+ * A field is a NAMED entry. With a deadline, it has two ORDERED ones besides:
+ *
+ *   ordinal of the deadline, field   nothing   so the first entry is the next to expire
+ *   BY_FIELD, field                  ordinal of the deadline
+ *
+ * A command that only reads cannot delete anything. So an expired field stays until alarms.c
+ * reclaims it or a write replaces it, and every command passes over it. The head has the first
+ * deadline, so until then no read needs to look. */
+#include "store.h"
+
+#define BY_FIELD    'd'
+#define BEHIND_TIME "c" /* a name between the two kinds */
+
+static struct kvs_slice name_join(struct call *c, struct kvs_slice head, struct kvs_slice field)
+{
+    char *room = call_alloc(c, head.len + field.len);
+
+    if (room == NULL) {
+        return kvs_slice("", 0);
+    }
+    memcpy(room, head.ptr, head.len);
+    memcpy(room + head.len, field.ptr, field.len);
+    return kvs_slice(room, head.len + field.len);
+}
+
+static struct kvs_slice name_by_field(struct call *c, struct kvs_slice field)
+{
+    return name_join(c, kvs_slice((const char[]){BY_FIELD}, 1), field);
+}
+
+static struct kvs_slice ordinal_of(uint64_t ms, char room[ORDINAL_SIZE_MAX])
+{
+    return kvs_slice(room, ordinal_put(room, ms));
+}
+
+int is_spent(const struct kvs_txn_item *item, uint64_t now_ms)
+{
+    struct collection k;
+
+    return has_deadlines(item) && head_read(item, &k) && k.deadlines.end_ms != 0 &&
+           k.deadlines.end_ms <= now_ms;
+}
+
+/* ---- one field ------------------------------------------------------------------------------- */
+
+uint64_t field_deadline(struct collection *k, struct kvs_slice name)
+{
+    struct kvs_slice value;
+
+    return k->deadlines.count > 0 && entry_get(k, ORDERED, name_by_field(k->call, name), &value)
+               ? ordinal_take(&value)
+               : 0;
+}
+
+int field_find(struct collection *k, struct kvs_slice name, struct field *ret)
+{
+    *ret = (struct field){.name = name};
+    ret->is_stored = (uint32_t)entry_get(k, NAMED, name, &ret->value);
+    if (KVS_LIKELY(k->deadlines.count == 0) || !ret->is_stored) {
+        return (int)ret->is_stored;
+    }
+    ret->stored_ms = field_deadline(k, name);
+    if (ret->stored_ms != 0 && ret->stored_ms <= k->call->txn->now_ms) {
+        ret->value = kvs_slice(NULL, 0);
+        return 0;
+    }
+    ret->at_ms = ret->stored_ms;
+    return 1;
+}
+
+void field_schedule(struct collection *k, const struct field *f, uint64_t at_ms)
+{
+    char room[ORDINAL_SIZE_MAX];
+    struct call *c = k->call;
+
+    if (KVS_LIKELY(at_ms == f->stored_ms)) {
+        return;
+    }
+    if (f->stored_ms != 0) {
+        entry_delete(k, ORDERED, name_join(c, ordinal_of(f->stored_ms, room), f->name));
+        k->has_dropped |= f->at_ms == 0;
+        k->deadlines.count--;
+    }
+    if (at_ms == 0) {
+        entry_delete(k, ORDERED, name_by_field(c, f->name));
+        return;
+    }
+    entry_put(k, ORDERED, name_join(c, ordinal_of(at_ms, room), f->name), kvs_slice("", 0));
+    entry_put(k, ORDERED, name_by_field(c, f->name), ordinal_of(at_ms, room));
+    k->deadlines.count++;
+}
+
+void field_put(struct collection *k, const struct field *f, struct kvs_slice value, uint64_t at_ms)
+{
+    entry_put(k, NAMED, f->name, value);
+    k->count += !f->is_stored;
+    field_schedule(k, f, at_ms);
+}
+
+void field_delete(struct collection *k, const struct field *f)
+{
+    entry_delete(k, NAMED, f->name);
+    k->count--;
+    field_schedule(k, f, 0);
+}
+
+/* ---- all fields ------------------------------------------------------------------------------ */
+
+/* The deadline of the entry at which a walk is, if that is one of the first kind; otherwise 0. */
+static uint64_t deadline_at(const struct walk *w, int has_entry, struct kvs_slice *ret_field)
+{
+    *ret_field = has_entry ? w->name : kvs_slice("", 0);
+    return is_ordinal(*ret_field) ? ordinal_take(ret_field) : 0;
+}
+
+static int is_at_expired(const struct walk *w, int has_entry)
+{
+    struct kvs_slice field;
+
+    return has_entry && deadline_at(w, has_entry, &field) - 1 < w->call->txn->now_ms;
+}
+
+static uint64_t expired_count(struct collection *k)
+{
+    char room[ORDINAL_SIZE_MAX];
+    uint64_t count = 0;
+    struct walk w;
+
+    if (!has_expired_fields(k)) {
+        return 0;
+    }
+    if (has_ranks(k)) {
+        return entry_rank(k, ordinal_of(k->call->txn->now_ms + 1, room));
+    }
+    for (int more = walk_all(&w, k, ORDERED, 0); is_at_expired(&w, more); more = walk_next(&w)) {
+        count++;
+    }
+    return count;
+}
+
+uint64_t fields_count(struct collection *k)
+{
+    return k->count - expired_count(k);
+}
+
+uint64_t fields_choose(struct collection *k, uint64_t count, int may_repeat, struct pair **ret)
+{
+    uint64_t chosen, live = 0;
+    struct pair *pool;
+
+    if (!has_expired_fields(k) || count == 0) {
+        return entries_choose(k, count, may_repeat, ret);
+    }
+    chosen = entries_choose(k, count + expired_count(k), 0, &pool);
+    for (uint64_t i = 0; i < chosen; i++) {
+        pool[live] = pool[i];
+        live += !field_is_expired(k, pool[i].name);
+    }
+    count = live == 0 || (!may_repeat && live < count) ? live : count;
+    *ret = call_alloc(k->call, (count + 1) * sizeof **ret);
+    for (uint64_t i = 0; *ret != NULL && i < count; i++) {
+        uint64_t at = call_random(k->call, live);
+
+        (*ret)[i] = pool[at];
+        pool[at] = may_repeat ? pool[at] : pool[--live];
+    }
+    return *ret == NULL ? 0 : count;
+}
+
+void fields_reclaim(struct collection *k, uint32_t most)
+{
+    struct walk w;
+
+    for (int more = walk_all(&w, k, ORDERED, 0); most-- > 0 && is_at_expired(&w, more);
+         more = walk_next(&w)) {
+        struct field f = {.is_stored = 1};
+
+        f.stored_ms = deadline_at(&w, more, &f.name);
+        field_delete(k, &f);
+    }
+}
+
+int deadlines_settle(struct collection *k)
+{
+    struct deadlines *d = &k->deadlines;
+    uint64_t former_ms = d->first_ms;
+    struct kvs_slice field;
+    struct walk w;
+    int is_left;
+
+    d->first_ms = d->count == 0 ? 0 : deadline_at(&w, walk_all(&w, k, ORDERED, 0), &field);
+    d->end_ms =
+        d->count == 0 || d->count < k->count
+            ? 0
+            : deadline_at(&w, walk_from(&w, k, kvs_slice_str(BEHIND_TIME), KVS_WALK_BACKWARD),
+                          &field);
+    is_left = d->end_ms == 0 || d->end_ms > k->call->txn->now_ms;
+    if (former_ms != 0 && former_ms != d->first_ms) {
+        alarm_clear_at(k->call, k->key, former_ms);
+    }
+    if ((k->has_dropped || !is_left) && !k->call->request->db->is_rearranging) {
+        changes_tell_fields(k->call->request->db, k->key, FIELDS_EXPIRED);
+    }
+    k->has_dropped = 0;
+    return is_left;
+}

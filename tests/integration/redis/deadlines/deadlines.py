@@ -1,0 +1,114 @@
+# SPDX-License-Identifier: MIT
+"""Fields of hashes expire: no command sees them then, their items go away, and their deadlines survive what the data survives."""
+import os
+import sys
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(__file__)))
+from world import PATIENT, Server, check, tags, until
+
+FAR = 4_000_000_000_000
+SIZES = (3, 600)  # packed and spread
+
+
+def some(*fields: object) -> list:
+    return ["FIELDS", len(fields), *fields]
+
+
+def fill(key: object, size: int) -> list:
+    return ["HSET", key, *(word for n in range(size) for word in (n, "v"))]
+
+
+def is_hidden(commands: list, reads: list[tuple]) -> None:
+    """The reads come right after the millisecond that the fields have, and usually before they are reclaimed."""
+    seconds, micros = map(int, r.pipeline([*commands, ["TIME"]])[-1])
+    while tuple(map(int, r("TIME"))) <= (seconds, micros):
+        pass
+    for (command, expected), got in zip(reads, r.pipeline([command for command, _ in reads])):
+        check(got == expected, f"{command}: expected {expected}, got {str(got)[:200]}")
+
+
+def commands_reply_as_in_valkey() -> None:
+    r("HSET", "h", "a", 1, "b", 2, "c", 3)
+    for expected, *command in (
+            ([1, -2], "HPEXPIREAT", "h", FAR, *some("a", "z")), ([0, 1], "HPEXPIREAT", "h", FAR + 600, "NX", *some("a", "b")),
+            ([1, 0, 0], "HEXPIREAT", "h", FAR // 1000 + 1, "GT", *some("a", "a", "c")), ([FAR + 1000, FAR + 600, -1], "HPEXPIRETIME", "h", *some(*"abc")),
+            ([FAR // 1000 + 1], "HEXPIRETIME", "h", *some("b")), (2, "HINCRBY", "h", "a", 1), (1, "HSETEX", "h", "FXX", "KEEPTTL", "FIELDS", 1, "a", 5),
+            (0, "HSET", "h", "b", 2), ([1, -1, -2], "HPERSIST", "h", *some(*"abz")), ([b"5", None], "HGETEX", "h", "EX", 0, *some("a", "a")),
+            (0, "HSETEX", "h", "FNX", "FIELDS", 2, "z", 1, "b", 1), ([2, 2], "HEXPIRE", "h", 0, *some("b", "c")), (0, "EXISTS", "h")):
+        r.gives(expected, *command)
+    for text, *command in (("invalid expire time", "HEXPIRE", "h", -1, *some("a")), ("numfields", "HEXPIRE", "h", 1, "FIELDS", 2, "a"),
+                           ("syntax", "HSETEX", "h", "EX", 1, "KEEPTTL", "FIELDS", 1, "a", 1), ("syntax", "HGETEX", "h", "EX", *some("a"))):
+        r.refuses(text, *command)
+
+
+def no_command_sees_an_expired_field() -> None:
+    for size in SIZES:
+        doomed = [["DEL", "h"], fill("h", size), ["HPEXPIRE", "h", 1, *some(*range(1, size))]]
+        is_hidden([["RPUSH", "list", "h"], *doomed], [
+            (["HLEN", "h"], 1), (["HGETALL", "h"], [b"0", b"v"]), (["HSCAN", "h", 0, "COUNT", 1000], [b"0", [b"0", b"v"]]), (["HMGET", "h", 0, 1], [b"v", None]),
+            (["HRANDFIELD", "h", 5], [b"0"]), (["HRANDFIELD", "h", -2], [b"0"] * 2), (["HTTL", "h", *some(0, 1)], [-1, -2]), (["HEXISTS", "h", 1], 0),
+            (["SORT_RO", "list", "BY", "nosort", "LIMIT", 0, 1, "GET", "*->1"], [None]), (["HINCRBY", "h", 1, 7], 7), (["HSETNX", "h", 2, "new"], 1),
+            (["HTTL", "h", *some(1, 2)], [-1, -1]), (["HLEN", "h"], 3)])
+        is_hidden(doomed, [(["HDEL", "h", 0, 1], 1), (["EXISTS", "h"], 0)])
+        is_hidden([["DEL", "list"], fill("h", size), ["HPEXPIRE", "h", 1, *some(*range(size))]], [
+            (["TYPE", "h"], "none"), (["KEYS", "*"], []), (["RANDOMKEY"], None), (["TTL", "h"], -2), (["DUMP", "h"], None), (["LPUSH", "h", 1], 1), (["DEL", "h"], 1)])
+    server.holds(0)
+
+
+def nothing_stays_behind() -> None:
+    for size in SIZES:
+        for key in "h", "k" * 2000:
+            for end in (["HPEXPIRE", key, 1, *some(*range(size))], ["DEL", key], ["PEXPIRE", key, 1], ["SET", key, 1, "PX", 1]):
+                r.pipeline([fill("old", size), ["HPEXPIREAT", "old", FAR, *some(0, 1)], ["COPY", "old", "copy"], ["RENAME", "old", key], ["DEL", "copy"], end])
+                until(lambda: not server.send("GET", "/v1/tables/redis-0/items?limit=1&values=false")["items"], f"{end[0]} has freed all items")
+
+
+def a_hash_without_deadlines_keeps_its_form() -> None:
+    r(*fill("h", 3))
+    before = r("DUMP", "h"), server.ask("GET", "/v1/tables/redis-0/items/h").body
+    r("HPEXPIREAT", "h", FAR, *some(1))
+    r.gives("OK", "RESTORE", "restored", 0, r("DUMP", "h"))
+    r.gives([-1, FAR], "HPEXPIRETIME", "restored", *some(0, 1))
+    r.pipeline([["HPERSIST", "h", *some(1)], ["DEL", "restored"]])
+    check((r("DUMP", "h"), server.ask("GET", "/v1/tables/redis-0/items/h").body) == before, "its head or its payload has changed")
+    server.holds(1)
+
+
+def clients_hear_of_it() -> None:
+    listener, cache = server.client(), server.client()
+    r("CONFIG", "SET", "notify-keyspace-events", "KAn")
+    listener("SUBSCRIBE", "__keyspace@0__:h")
+    for command, events in ((["HSETEX", "h", "PXAT", FAR, "FIELDS", 3, *"a1b2c3"], "new hset hexpire"), (["HPERSIST", "h", *some("a")], "hpersist"),
+                            (["HGETEX", "h", "PXAT", 1, *some("a")], "hexpired"), (["HPEXPIRE", "h", 1, *some("b")], "hexpire hexpired"),
+                            (["HPEXPIRE", "h", 1, *some("c")], "hexpire hexpired del"), (["HSET", "h", 1, 1], "new hset")):
+        r(*command)
+        check((heard := [listener.read()[2].decode() for _ in events.split()]) == events.split(), f"{command}: {heard}")
+    r("CONFIG", "SET", "notify-keyspace-events", "")
+    if cache.pipeline([["HELLO", 3], ["CLIENT", "TRACKING", "ON", "NOLOOP"], ["HPEXPIRE", "h", 50, *some(1)], ["HGET", "h", 1]])[-1] == b"1":
+        check(cache.read() == [b"invalidate", [b"h"]], "the cache keeps the field")
+
+
+def later_leaders_reclaim_them() -> None:
+    """After a split and a restart, and also if a call with a partition key or an import has left out the alarm."""
+    server.create("redis-1", slots="on")
+    keys, other = tags(4), server.client()
+    other.pipeline([["SELECT", 1], *(command for key in keys for command in (fill(key, 200), ["HPEXPIREAT", key, FAR, *some(0)], ["HPEXPIRE", key, 1500, *some(*range(1, 200))]))])
+    server.send("PATCH", "/v1/tables/redis-1", {"partitions": 4})
+    until(lambda: server.send("GET", "/v1/tables/redis-1")["partitions"] == 4, "the table is split")
+    server.stop()
+    server.start()
+    server.holds(len(keys) * 6)  # head, marker, alarm, and three for the field
+    other = server.client()
+    check(other.pipeline([["SELECT", 1], *(["HPEXPIRETIME", key, *some(0, 1)] for key in keys)])[1:] == [[FAR, -2]] * 4, "the deadlines")
+    other("FLUSHDB")
+    check(server.ask("POST", "/v1/tables/redis-1/procedures/redis/run?partition_key=k", "HSETEX k PX 1 FIELDS 1 a 1").body == b":1\r\n", "over HTTP")
+    server.holds(0)
+
+
+server = Server(PATIENT)
+for case in (commands_reply_as_in_valkey, no_command_sees_an_expired_field, nothing_stays_behind, a_hash_without_deadlines_keeps_its_form, clients_hear_of_it,
+             later_leaders_reclaim_them):
+    r = server.client()
+    r.gives("OK", "FLUSHALL")
+    case()
+server.stop()
