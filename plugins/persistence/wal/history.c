@@ -3,10 +3,12 @@
  * Manages the segments that recovery no longer needs; see wal_private.h.
  *
  * They are kept for keep_time, so that clients and replicas can read older changes, as long as the
- * journal is smaller than keep_size. The oldest segments are removed first. On a full disk, all of
- * them are removed before a write is refused. Their files are named <seq>.old, and recovery ignores
- * them. So they do not delay a start, and a damaged one does not affect current data. After a
- * start, their batches are indexed when a read first needs them, beginning with the newest file.
+ * journal is smaller than keep_size. What new replicas have copied from the journals of other
+ * servers does not count, up to keep_size again, so it displaces nothing. The oldest segments are
+ * removed first. On a full disk, all of them are removed before a write is refused. Their files are
+ * named <seq>.old, and recovery ignores them. So they do not delay a start, and a damaged one does
+ * not affect current data. After a start, their batches are indexed when a read first needs them,
+ * beginning with the newest file.
  *
  * Files that are not kept are reused (up to RECYCLE_MAX) or removed. If the disk is full, reusable
  * files are removed even before old segments. */
@@ -117,6 +119,7 @@ static int is_needed(struct wal *w, const struct segment *s)
 
         needed = stream != 0 && !covered_locked(w, stream - 1, s->streams.slots[i][1]);
     }
+    needed = needed || inherit_holds_locked(w, s);
     (void)pthread_mutex_unlock(&w->streams_lock);
     return needed;
 }
@@ -131,9 +134,11 @@ static int is_lost(const struct wal *w, const struct segment *s)
 static int may_stay(const struct wal *w, const struct segment *s, uint64_t now_ms)
 {
     uint64_t bytes = atomic_load_explicit(&w->journal_bytes, memory_order_relaxed) + w->old_bytes;
+    uint64_t imported = w->imported - w->segments->imported + w->importing;
+    uint64_t size = w->conf->keep_size;
 
-    return w->conf->keep_size > 0 && bytes <= w->conf->keep_size && s->format == SEGMENT_FORMAT &&
-           now_ms < s->next->begun_ms + w->conf->keep_time_ms;
+    return size > 0 && bytes <= size + (imported < size ? imported : size) &&
+           s->format == SEGMENT_FORMAT && now_ms < s->next->begun_ms + w->conf->keep_time_ms;
 }
 
 /* ---- removing segments ----------------------------------------------------------------------- */

@@ -18,11 +18,13 @@
 
 #define CHUNK_SIZE   (256u << 10)
 #define SCRATCH_KEEP (1u << 20)
+#define FORMER_SIZE  (256u << 10) /* of inherited batches, which the caller has to filter */
 
 struct scan {
     struct wal *w;
     struct kvs_journal_read *read;
     struct kvs_buf out;
+    uint64_t stream; /* that of the read, or one that it inherits from */
     uint64_t offset; /* the next record to read */
     uint64_t void_count;
     uint64_t end;            /* end of the stream when `offset` was looked up */
@@ -169,9 +171,9 @@ static int gap_skip(struct scan *k, uint64_t end, uint64_t *at, const char **ret
 static int run_read(struct scan *k, const struct run *run, struct kvs_error *err)
 {
     uint64_t at = run->pos, next = run->base;
-    uint32_t max = k->read->max_bytes;
+    uint32_t max = k->stream == k->read->stream ? KVS_JOURNAL_READ_MAX : FORMER_SIZE;
 
-    max = max < KVS_JOURNAL_READ_MAX ? max : KVS_JOURNAL_READ_MAX;
+    max = max < k->read->max_bytes ? max : k->read->max_bytes;
     while (next < run->next) {
         struct kvs_batch_header h;
         const char *p;
@@ -224,11 +226,11 @@ static void run_pin(struct scan *k, struct segment **ret_s, struct run *ret_run)
     /* If a stream was truncated since the read began, stop: the next records might not continue
      * those already read. */
     k->found = k->void_count == w->void_count && k->covered != STREAM_DROPPED &&
-               runs_find_locked(w, from, k->read->stream, k->offset, ret_s, ret_run);
+               runs_find_locked(w, from, k->stream, k->offset, ret_s, ret_run);
     if (k->found) {
         w->pinned = (*ret_s)->seq;
     } else {
-        k->end = runs_end_locked(w, k->read->stream);
+        k->end = runs_end_locked(w, k->stream);
     }
     (void)pthread_mutex_unlock(&w->read_lock);
 }
@@ -297,6 +299,19 @@ static int batches_read(struct scan *k, struct kvs_error *err)
     return rc != 0 ? rc : nothing(k, err);
 }
 
+/* Where the stream lacks the first record, those that it inherits from may have it. */
+static int lineage_read(struct scan *k, struct kvs_error *err)
+{
+    int rc = batches_read(k, err);
+
+    while (rc == KVS_ENOTFOUND && k->segment == NULL &&
+           (k->stream = inherit_former(k->w, k->stream)) != STREAM_NONE) {
+        rc = batches_read(k, err);
+        rc = rc == 0 && k->out.len == 0 ? KVS_ENOTFOUND : rc;
+    }
+    return rc;
+}
+
 static void read_free(struct kvs_journal_read *read)
 {
     const struct wal *w = read->plugin_data;
@@ -309,7 +324,7 @@ static void read_run(struct kvs_work *work)
 {
     struct kvs_journal_read *read = KVS_CONTAINER_OF(work, struct kvs_journal_read, work);
     struct wal *w = read->plugin_data;
-    struct scan k = {.w = w, .read = read, .offset = read->from_offset};
+    struct scan k = {.w = w, .read = read, .stream = read->stream, .offset = read->from_offset};
     struct kvs_error err = {0};
 
     if (atomic_load_explicit(&w->open, memory_order_acquire) == 0) {
@@ -317,7 +332,7 @@ static void read_run(struct kvs_work *work)
         return;
     }
     kvs_buf_init(&k.out, w->host, &wal_memory);
-    read->rc = batches_read(&k, &err);
+    read->rc = lineage_read(&k, &err);
     read->rc = is_lack(read->rc, &err) ? KVS_ENOMEM : read->rc; /* it may work again */
     if (read->rc == KVS_ENOTFOUND && k.covered != STREAM_DROPPED) {
         int more = history_read(w);
@@ -339,9 +354,7 @@ static void read_run(struct kvs_work *work)
     if (read->rc == 0) {
         read->next_offset = k.offset;
     } else if (read->rc == KVS_ENOTFOUND) {
-        (void)pthread_mutex_lock(&w->read_lock);
-        read->next_offset = runs_begin_locked(w, read->stream);
-        (void)pthread_mutex_unlock(&w->read_lock);
+        read->next_offset = inherit_begin(w, read->stream);
     }
     w->host->metric_add(w->host->ctx, w->read_bytes, (int64_t)k.out.len);
     if (read->rc < 0 && read->rc != KVS_ENOTFOUND) {

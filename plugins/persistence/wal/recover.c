@@ -213,6 +213,7 @@ int segment_head_read(struct reader *r, struct segment *s, struct kvs_error *err
     s->first_number = kvs_read_u64(&from);
     s->made_size = kvs_read_u64(&from);
     s->begun_ms = kvs_read_u64(&from);
+    s->imported = kvs_read_u64(&from);
     s->begun_ms = s->begun_ms == 0 ? kvs_now_ms(r->w->host) : s->begun_ms;
     s->size = r->size;
     s->end = SEGMENT_HEADER_SIZE;

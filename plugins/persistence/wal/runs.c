@@ -130,6 +130,9 @@ void runs_note(struct wal *w, struct run_index *x, const struct run *batch)
     if (x->count < x->cap || grow(w, x) == 0) {
         (void)push(w, x, &r); /* after an error, reads do not find the batch */
     }
+    /* This is only for estimates. */
+    (void)stream_map_set(w, &x->bytes, r.stream,
+                         stream_map_get(&x->bytes, r.stream) + (r.end - r.pos));
 }
 
 void runs_cut(struct run_index *x, uint64_t stream)
@@ -248,4 +251,25 @@ void runs_free(struct wal *w, struct run_index *index)
     kvs_free(w->host, &wal_memory, index->runs, index->cap * sizeof *index->runs);
     stream_map_free(w, &index->streams);
     stream_map_free(w, &index->found);
+    stream_map_free(w, &index->bytes);
+}
+
+/* Old segments that have no index yet are assumed to be like the others. */
+void wal_measure(void *self, uint64_t stream, struct kvs_stream_size *ret_size)
+{
+    struct wal *w = self;
+    uint64_t bytes = 0, count = 0, indexed = 0;
+
+    (void)pthread_mutex_lock(&w->read_lock);
+    for (const struct segment *s = w->segments; s != NULL; s = s->next) {
+        bytes += stream_map_get(&s->index.bytes, stream);
+        indexed += !s->is_unread;
+        count++;
+    }
+    (void)pthread_mutex_unlock(&w->read_lock);
+    ret_size->journal_bytes = indexed == 0 ? 0 : bytes * count / indexed;
+    ret_size->spare_bytes = w->old_bytes + w->recyclable * w->conf->segment_size;
+    (void)pthread_mutex_lock(&w->streams_lock);
+    ret_size->snapshot_bytes = stream_map_get(&w->sizes, stream);
+    (void)pthread_mutex_unlock(&w->streams_lock);
 }

@@ -12,7 +12,8 @@
  *       32    8  first_number         number of its first frame
  *       40    8  size                 of the file when it was created
  *       48    8  begun                creation time in Unix ms; 0: written by an older version
- *       56  456  reserved             0
+ *       56    8  imported             bytes of copied history in the segment before; see history.c
+ *       64  448  reserved             0
  *      512       frames, each at a multiple of 512
  *
  * A file that is no longer needed is reused (history.c). Its blocks are already allocated, so
@@ -156,6 +157,7 @@ void segment_add(struct wal *w, struct segment *take_s)
         atomic_store(&w->first_seq, take_s->seq);
     }
     segment_count(w, take_s, 1);
+    w->imported += take_s->imported;
 }
 
 void segment_count(struct wal *w, const struct segment *s, int sign)
@@ -175,6 +177,7 @@ void segment_count(struct wal *w, const struct segment *s, int sign)
 void segment_drop(struct wal *w, struct segment *s)
 {
     segment_count(w, s, -1);
+    w->imported -= s->imported;
     stream_map_free(w, &s->streams);
     runs_free(w, &s->index);
     kvs_free(w->host, &wal_memory, s, sizeof *s);
@@ -212,6 +215,7 @@ static int header_write(struct wal *w, struct kvs_file *file, const struct segme
     kvs_write_u64(&to, s->first_number);
     kvs_write_u64(&to, s->size);
     kvs_write_u64(&to, s->begun_ms);
+    kvs_write_u64(&to, s->imported);
     header_end(h, sizeof h, kvs_slice(NULL, 0));
     return w->host->fs->write(w->host->fs->ctx, file, 0, &bytes, 1, err);
 }
@@ -322,6 +326,7 @@ int segment_roll(struct wal *w, uint64_t frame_size, struct kvs_error *err)
     s->size = SEGMENT_HEADER_SIZE + frame_size;
     s->size = s->size < w->conf->segment_size ? w->conf->segment_size : s->size;
     s->begun_ms = kvs_now_ms(w->host);
+    s->imported = w->importing;
     w->host->random(w->host->ctx, &s->salt, sizeof s->salt);
     rc = file_begin(w, s, &file, &named, err);
     if (rc != 0) {
@@ -336,6 +341,7 @@ int segment_roll(struct wal *w, uint64_t frame_size, struct kvs_error *err)
     }
     w->file = file;
     w->current = s;
+    w->importing = 0;
     w->next_seq++;
     atomic_store(&w->is_full, 0);
     if (w->cut) {

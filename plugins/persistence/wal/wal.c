@@ -36,7 +36,7 @@ static const struct kvs_opt options[] = {
     {"keep_size", KVS_OPT_BYTES, 0, "1GiB", 0, INT64_MAX, AT(keep_size), NULL,
      "Keep journal files that recovery no longer needs while the journal is within this size, so "
      "that clients and replicas can read older changes. If the disk is full, they are deleted "
-     "first. 0: keep none."},
+     "first. The changes that new replicas bring along may take as much again. 0: keep none."},
     {"keep_time", KVS_OPT_DURATION, 0, "24h", 0, INT64_C(1000) * 86400 * 3650, AT(keep_time_ms),
      NULL, "Maximum age of journal files that recovery no longer needs."},
     {"scrub_rate", KVS_OPT_BYTES, 0, "2MiB", 0, 1 << 30, AT(scrub_rate), NULL,
@@ -262,7 +262,8 @@ static void metrics_make(struct wal *w)
     static const struct kvs_metric KEPT =
         KVS_METRIC("kvs_wal_kept_bytes", GAUGE, "bytes",
                    "Journal files that are kept only so that older changes can be read.",
-                   "At most keep_size, or less if the disk is full.");
+                   "At most keep_size, up to twice that after replicas have arrived, and less if "
+                   "the disk is full.");
     static const struct kvs_metric SINCE = KVS_METRIC(
         "kvs_wal_kept_since_seconds", GAUGE, "seconds",
         "Unix time of the oldest change that can be read.",
@@ -289,6 +290,7 @@ static void wal_free(struct wal *w)
     stream_map_free(w, &w->snapshots);
     stream_map_free(w, &w->sizes);
     stream_map_free(w, &w->holds);
+    stream_map_free(w, &w->formers);
     stream_map_free(w, &w->doubts);
     stream_map_free(w, &w->ends);
     stream_map_free(w, &w->damaged);
@@ -561,6 +563,8 @@ static const struct kvs_persistence_ops ops = {
     .needs_snapshot = wal_needs_snapshot,
     .salvage_remains = wal_salvage_remains,
     .erase = wal_erase,
+    .inherit = wal_inherit,
+    .measure = wal_measure,
 };
 
 KVS_PLUGIN(.kind = KVS_KIND_PERSISTENCE, .caps = KVS_CAP_ANY_THREAD | KVS_PERSISTENCE_CAP_DURABLE,

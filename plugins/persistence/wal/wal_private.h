@@ -12,6 +12,7 @@
  *   drop.c            drops streams, or erases all of them
  *   runs.c            an index of where batches are; read.c reads them, detail.c has a more exact
  *                     index
+ *   inherit.c         streams that continue others
  *   truncate.c        truncates and resets streams
  *   blob.c            small named files
  *   manifest.c        how far each stream had got, so that recovery notices what is missing
@@ -46,6 +47,9 @@
 #include "kvs/persistence.h"
 #include "kvs/support.h"
 #include "sectors.h"
+#include "streams.h"
+
+struct recovery;
 
 #define APPEND_UNSYNCED 1 /* kvs_append.rc until it has a result: it waits for no sync */
 
@@ -139,91 +143,6 @@ static inline struct kvs_append *append_of(struct kvs_task *task)
     return KVS_CONTAINER_OF(task, struct kvs_append, task);
 }
 
-/* ---- streams --------------------------------------------------------------------------------- */
-
-/* An open-addressed map from streams to numbers, such as offsets. The value 0 means that there is
- * no entry. */
-struct stream_map {
-    uint64_t (*slots)[2]; /* stream + 1, value */
-    uint64_t cap, count;
-};
-
-struct wal;
-struct recovery;
-
-/* A stream that was dropped. `seq` is the last segment that can contain batches of it. */
-struct dropped {
-    uint64_t stream, seq;
-    uint32_t snapshot_gone; /* the removal of its snapshot is durable */
-};
-
-/* The snapshot offset of a dropped stream. Recovery skips all its batches. */
-#define STREAM_DROPPED UINT64_MAX
-
-/* Sets or raises the value of a stream. Returns 0 or KVS_ENOMEM. Needs no memory if the stream
- * already has a value. */
-int stream_map_set(struct wal *w, struct stream_map *m, uint64_t stream, uint64_t value);
-int stream_map_raise(struct wal *w, struct stream_map *m, uint64_t stream, uint64_t value);
-uint64_t stream_map_get(const struct stream_map *m, uint64_t stream);
-/* Lowers the value of a stream, if it is higher. */
-void stream_map_lower(struct stream_map *m, uint64_t stream, uint64_t value);
-/* Finds the next entry; *at is 0 at first. Returns 0 after the last one. */
-int stream_map_next(const struct stream_map *m, uint64_t *at, uint64_t *ret_stream,
-                    uint64_t *ret_value);
-void stream_map_free(struct wal *w, struct stream_map *m);
-
-/* ---- the index of batches -------------------------------------------------------------------- */
-
-/* The bytes [pos, end) of a segment file. They start with a batch of the stream, and contain its
- * records [base, next) in order and without gaps. Frame headers and batches of other streams may
- * lie in between. */
-struct run {
-    uint64_t stream; /* UINT64_MAX: the run is void */
-    uint64_t base, next;
-    uint32_t pos, end;
-    uint32_t follow; /* index of the stream's next run in this segment, or RUN_NONE */
-    uint32_t cut;    /* void batches of the stream may follow, so the run must not be extended */
-};
-
-#define RUN_NONE UINT32_MAX
-
-/* The run that has only this batch, which is at `pos` of the file. */
-static inline struct run run_of(const struct kvs_batch_header *h, uint64_t pos)
-{
-    return (struct run){.stream = h->stream,
-                        .base = h->base_offset,
-                        .next = h->base_offset + h->count,
-                        .pos = (uint32_t)pos,
-                        .end = (uint32_t)(pos + h->total_size)};
-}
-
-/* The position of a frame in a segment file. */
-struct place {
-    uint64_t number, pos;
-};
-
-/* The index of the durable batches in a segment. guarded by: read_lock */
-struct run_index {
-    struct run *runs; /* [count], in the order of the file */
-    uint32_t count, cap;
-    /* Limits for the number of runs, and for the bytes of one run. Both grow when necessary; see
-     * runs.c. */
-    uint32_t count_max, span;
-    /* First and last run of each stream: (first + 1) << 32 | (last + 1). */
-    struct stream_map streams;
-    struct stream_map found; /* for each stream, the run that the last search found */
-};
-
-/* An index of the individual batches of a segment (detail.c). Guarded by read_lock. While the
- * reading thread has pinned a segment, it needs no lock, because the index is not freed then. */
-struct detail {
-    uint64_t seq, void_count;
-    uint64_t wasted;   /* bytes of other streams that reads had to skip */
-    uint64_t used_ns;  /* time of the last read */
-    struct place next; /* the first frame that is not indexed yet */
-    struct run_index index;
-};
-
 /* ---- segments -------------------------------------------------------------------------------- */
 
 struct segment {
@@ -234,6 +153,7 @@ struct segment {
     uint64_t made_size; /* for recovery: the size in the header */
     uint64_t torn;      /* for recovery: bytes of unfinished frames after `end` */
     uint64_t begun_ms;  /* when it was created, in Unix time */
+    uint64_t imported;  /* bytes of KVS_APPEND_HISTORY in the segment before it */
     /* End offset of each stream in it. Empty for old segments that existed at startup. */
     struct stream_map streams;
     struct run_index index;
@@ -321,9 +241,9 @@ struct wal {
     uint32_t dirty; /* something was written that is not synced yet */
     /* The newest segment existed at startup; it is shortened once it has a successor. */
     uint32_t cut;
-    uint32_t erase;           /* there is a failed frame at the end of `current` */
-    uint32_t recyclable;      /* number of reusable files, journal/free-<n> */
-    struct kvs_slice *slices; /* [SLICES_MAX] */
+    uint32_t erase;              /* there is a failed frame at the end of `current` */
+    _Atomic uint32_t recyclable; /* number of reusable files, journal/free-<n> */
+    struct kvs_slice *slices;    /* [SLICES_MAX] */
 
     pthread_mutex_t streams_lock;
     /* Guarded by: streams_lock; offset of the stream's snapshot, or STREAM_DROPPED. */
@@ -333,6 +253,7 @@ struct wal {
     struct stream_map doubts;
     /* Guarded by: streams_lock; 1 + offset that a follower needs, 0: none. */
     struct stream_map holds;
+    struct stream_map formers; /* guarded by: streams_lock; 1 + the stream that it inherits from */
     /* Guarded by: streams_lock; 1 + the offset that a snapshot needs to replace a damaged file. */
     struct stream_map wanted;
     struct kvs_snapshot *active; /* guarded by: streams_lock */
@@ -370,8 +291,10 @@ struct wal {
     /* Old segments with a lower seq can no longer be read, because one of them is damaged. */
     _Atomic uint64_t lost_seq;
     _Atomic uint64_t journal_bytes, journal_segments, snapshot_bytes, snapshot_count;
-    _Atomic uint32_t is_short; /* the disk is full: remove old segments */
-    uint64_t old_bytes;        /* size of old segments; used only by the journal thread */
+    _Atomic uint32_t is_short;  /* the disk is full: remove old segments */
+    _Atomic uint64_t old_bytes; /* size of old segments */
+    /* Used only by the journal thread: the sum of segment.imported, and what `current` has. */
+    uint64_t imported, importing;
     _Atomic uint64_t appended_bytes, synced_batches, sync_count;
     _Atomic uint64_t commit_ns; /* see kvs_persistence_ops */
     struct kvs_metric_ref *sync_seconds, *write_bytes, *read_bytes, *group_size, *segment_gauge;
@@ -624,6 +547,19 @@ uint64_t runs_begin_locked(const struct wal *w, uint64_t stream);
 /* The end of the stream in the index. */
 uint64_t runs_end_locked(const struct wal *w, uint64_t stream);
 void runs_free(struct wal *w, struct run_index *index);
+void wal_measure(void *self, uint64_t stream, struct kvs_stream_size *ret_size); /* locks itself */
+
+/* inherit.c */
+#define STREAM_NONE UINT64_MAX
+
+int wal_inherit(void *self, uint64_t stream, uint64_t former);
+/* The stream that this one inherits from, or STREAM_NONE. Thread-safe. */
+uint64_t inherit_former(struct wal *w, uint64_t stream);
+/* Like runs_begin_locked, with what the stream inherits. Thread-safe. */
+uint64_t inherit_begin(struct wal *w, uint64_t stream);
+/* Whether a stream is held at records that it inherits from the segment. Called with streams_lock
+ * held. */
+int inherit_holds_locked(const struct wal *w, const struct segment *s);
 
 /* detail.c, on the reading thread while `s` is pinned. void_count: wal.void_count when the read
  * began. */

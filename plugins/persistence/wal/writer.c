@@ -99,7 +99,8 @@ static void group_cut(struct append_list *list, struct group *g)
         g->count++;
         g->syncs |= is_void || append_of(list->head)->rc != APPEND_UNSYNCED;
         g->frees &= append_of(list->head)->frees == 1;
-        g->is_urged &= append_of(list->head)->frees != 0;
+        g->is_urged &=
+            append_of(list->head)->frees == 1 || append_of(list->head)->frees == KVS_APPEND_COPY;
         append_list_push(&g->list, append_list_pop(list));
     }
 }
@@ -327,6 +328,7 @@ static int group_finish(struct wal *w, const struct group *g, struct kvs_error *
         const struct kvs_append *a = append_of(t);
 
         segment_note(w, w->current, a->stream, a->base_offset + a->count);
+        w->importing += a->frees == KVS_APPEND_HISTORY ? a->batch.len : 0;
     }
     if (g->syncs) {
         rc = writer_sync(w, err);

@@ -47,13 +47,16 @@ struct kvs_append {
     uint32_t loop;          /* used by the plugin: the loop on which cb is called */
     /* 1: the batch only deletes items, so on a full disk it may use the space reserved for that.
      * KVS_APPEND_COPY, only for plugins with `is_full`: another server has stored the batch, and
-     * later deletes wait until this one has it, too. It may use most of that space. */
+     * later deletes wait until this one has it, too. It may use most of that space.
+     * KVS_APPEND_HISTORY, only for plugins with `inherit`: an old batch from another server, which
+     * is only stored for `read`. It should not displace what other streams keep for that. */
     uint32_t frees;
     /* Called on the loop that appended, but never before append() has returned. */
     void (*cb)(struct kvs_append *append, int rc);
 };
 
-#define KVS_APPEND_COPY 2u /* see kvs_append.frees */
+#define KVS_APPEND_COPY    2u /* see kvs_append.frees */
+#define KVS_APPEND_HISTORY 3u
 
 /* Describes a snapshot. It has the effect of every record below `offset`; recovery replays the
  * records from there on. `meta` is data of the service (at most 64 KiB), which recovery returns. */
@@ -158,6 +161,13 @@ struct kvs_persistence_status {
     uint64_t journal_size_max;     /* configured maximum size of the journal; 0: no limit */
     uint32_t synced;               /* 1: an append that has succeeded survives a power failure */
     uint32_t waited_ms;            /* time since the disk stopped responding; 0: it responds */
+};
+
+/* What a stream takes on the disk. */
+struct kvs_stream_size {
+    uint64_t snapshot_bytes; /* 0: it has none */
+    uint64_t journal_bytes;  /* roughly: its batches that can be read */
+    uint64_t spare_bytes;    /* of all streams: what is deleted when the disk is full */
 };
 
 struct kvs_persistence_ops {
@@ -280,6 +290,13 @@ struct kvs_persistence_ops {
      * before the recovery, and again at the next start if it was interrupted. Blocks. May be
      * NULL. */
     int (*erase)(void *self, struct kvs_error *err);
+    /* Says that `stream` continues the offsets of `former`, which is lower, and may be dropped. A
+     * read of records that the stream lacks then returns batches of `former`, or of what that
+     * inherits from, as long as they are stored; and `hold` keeps them, too. The setting is lost at
+     * a restart. Returns 0 or KVS_ENOMEM. Thread-safe. May be NULL. */
+    int (*inherit)(void *self, uint64_t stream, uint64_t former);
+    /* Called after the recovery. Thread-safe. May be NULL. */
+    void (*measure)(void *self, uint64_t stream, struct kvs_stream_size *ret_size);
 };
 
 #endif

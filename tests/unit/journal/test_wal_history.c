@@ -174,6 +174,81 @@ static void test_history__more_than_keep_size__oldest_goes(void **state)
     wal_end(w);
 }
 
+/* Copied history displaces nothing, also after a restart, until it has the size of keep_size. */
+static void test_history__imported__counts_apart(void **state)
+{
+    struct world *w = history_new(2, 1);
+
+    (void)state;
+    while (file_count(w, "journal/0") < KEPT_SEGMENTS * 3 / 4) {
+        write_one(w, 0, 400);
+    }
+    w->frees = KVS_APPEND_HISTORY;
+    while (file_count(w, "journal/0") < KEPT_SEGMENTS * 5 / 4) {
+        write_one(w, 1, 2000);
+    }
+    cover(w);
+    assert_int_equal(oldest(w, 0), 0);
+    world_stop(w);
+    wal_again(w);
+    assert_int_equal(oldest(w, 0), 0);
+    for (uint32_t n = 0; n < 200; n++) {
+        write_one(w, 1, 2000);
+    }
+    cover(w);
+    assert_in_range(file_count(w, "journal/0"), KEPT_SEGMENTS, 2 * KEPT_SEGMENTS);
+    wal_end(w);
+}
+
+/* Stream 2 continues stream 0, which is dropped. */
+static struct world *heir_new(void)
+{
+    struct world *w = history_new(4, 1);
+
+    write_many(w, 40);
+    world_list_copy(&all[2], &all[0]);
+    assert_int_equal(world_reset(w, 2, w->next_offset[0]), 0);
+    assert_int_equal(snapshot_write(w, 2, "none"), 0);
+    write_one(w, 2, 200);
+    assert_int_equal(stream_drop(w, 0), 0);
+    assert_int_equal(read_from(w, 2, 0), KVS_ENOTFOUND);
+    assert_int_equal(w->ops->inherit(w->self, world_stream(2), world_stream(0)), 0);
+    return w;
+}
+
+static void others_write(struct world *w)
+{
+    for (uint32_t n = 0; n < 300; n++) {
+        write_one(w, 1, 400);
+    }
+    assert_int_equal(snapshot_write(w, 1, "none"), 0);
+    assert_int_equal(snapshot_write(w, 2, "none"), 0);
+}
+
+static void test_history__inherited__is_read_and_held(void **state)
+{
+    struct world *w = heir_new();
+
+    (void)state;
+    assert_int_equal(read_from(w, 2, 0), all[2].count);
+    assert_int_equal(read_from(w, 0, 0), KVS_ENOTFOUND);
+    w->ops->hold(w->self, world_stream(2), 0);
+    others_write(w);
+    assert_int_equal(read_from(w, 2, 0), all[2].count);
+    w->ops->hold(w->self, world_stream(2), UINT64_MAX);
+    others_write(w);
+    assert_int_equal(read_from(w, 2, 0), KVS_ENOTFOUND);
+    wal_end(w);
+
+    w = heir_new();
+    assert_int_equal(snapshot_write(w, 1, "none"), 0);
+    world_crash(w, 1);
+    wal_again(w);
+    assert_int_equal(w->ops->inherit(w->self, world_stream(2), world_stream(0)), 0);
+    assert_int_equal(read_from(w, 2, 0), all[2].count);
+    wal_end(w);
+}
+
 /* Batches older than keep_time are deleted, even without writes and across restarts. */
 static void test_history__older_than_keep_time__goes(void **state)
 {
@@ -364,6 +439,8 @@ int main(void)
         cmocka_unit_test(test_history__covered_by_snapshots__is_read),
         cmocka_unit_test(test_history__not_indexed_yet__other_reads_go_first),
         cmocka_unit_test(test_history__more_than_keep_size__oldest_goes),
+        cmocka_unit_test(test_history__imported__counts_apart),
+        cmocka_unit_test(test_history__inherited__is_read_and_held),
         cmocka_unit_test(test_history__older_than_keep_time__goes),
         cmocka_unit_test(test_history__disk_full__goes_first),
         cmocka_unit_test(test_history__damaged__start_goes_on_without),
