@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * Runs the recorder of metrics on a queue of its own, since it reads and writes files. */
+#include <inttypes.h>
 #include <stdatomic.h>
 #include <sys/statvfs.h>
 
@@ -110,7 +111,7 @@ void kvs__history_stop(void)
     recorder = NULL;
 }
 
-/* ---- the method ------------------------------------------------------------------------------ */
+/* ---- the methods ----------------------------------------------------------------------------- */
 
 struct asked {
     struct kvs_work work; /* must be first */
@@ -142,18 +143,46 @@ static void show(struct kvs_work *work)
     kvs__request_complete(req);
 }
 
-static void handle_history(void *self, struct kvs_request *req)
+static void submit(struct kvs_request *req, void (*run)(struct kvs_work *work))
 {
     struct asked *a = kvs_arena_xcalloc(&req->arena, sizeof *a);
 
-    (void)self;
     if (queue == NULL) {
         kvs_no_memory(req);
         kvs__request_complete(req);
         return;
     }
-    *a = (struct asked){.work = {.run = show}, .req = req};
+    *a = (struct asked){.work = {.run = run}, .req = req};
     kvs__queue_submit(queue, &a->work);
+}
+
+static void disk_show(struct kvs_work *work)
+{
+    struct kvs_request *req = ((struct asked *)work)->req;
+    struct statvfs fs;
+    struct kvs_buf text;
+
+    if (statvfs(directory, &fs) != 0) {
+        kvs_problem_code(req, KVS_EIO,
+                         "the file system of the data directory does not tell its size");
+    } else {
+        kvs_buf_init(&text, kvs__mem_host(), &kvs__mem_core);
+        kvs_buf_printf(&text, "{\"free_bytes\":%" PRIu64 "}", (uint64_t)fs.f_bavail * fs.f_frsize);
+        kvs_respond_buf(req, 200, "application/json", &text);
+    }
+    kvs__request_complete(req);
+}
+
+static void handle_history(void *self, struct kvs_request *req)
+{
+    (void)self;
+    submit(req, show);
+}
+
+static void handle_disk(void *self, struct kvs_request *req)
+{
+    (void)self;
+    submit(req, disk_show);
 }
 
 static const struct kvs_param PARAMS[] = {
@@ -174,9 +203,15 @@ static const struct kvs_answer ANSWERS[] = {KVS_ANSWER(
     200, "application/json", "History", NULL,
     "Values at multiples of the step; null where the server was down or recorded nothing.")};
 
-static const struct kvs_method METHODS[] = {KVS_METHOD(
-    "host.history", GET, "/v1/history", VIEWER, handle_history, KVS_PARAMS(PARAMS),
-    KVS_ANSWERS(ANSWERS), .summary = "Get the history of this server's metrics, up to 30 days")};
+static const struct kvs_answer DISK_ANSWERS[] = {
+    KVS_ANSWER(200, "application/json", NULL, NULL, "The member free_bytes.")};
+
+static const struct kvs_method METHODS[] = {
+    KVS_METHOD("host.history", GET, "/v1/history", VIEWER, handle_history, KVS_PARAMS(PARAMS),
+               KVS_ANSWERS(ANSWERS),
+               .summary = "Get the history of this server's metrics, up to 30 days"),
+    KVS_METHOD("host.disk", NONE, NULL, PEER, handle_disk, KVS_ANSWERS(DISK_ANSWERS),
+               .summary = "Get the free space for the data directory")};
 
 static const struct kvs_schema SCHEMAS[] = {
     {"History", "{from: integer, step: integer, figures: {*: [number|null]}}"},

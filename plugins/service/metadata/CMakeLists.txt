@@ -6,7 +6,7 @@ kvs_plugin(KIND service NAME metadata LIBS kvs-encodings jansson PkgConfig::SODI
     claim.c clocks.c setback.c rebuild.c warnings.c levels.c methods.c schemas.c
     plan/advice.c plan/census.c plan/planner.c plan/steer.c plan/survey.c plan/upkeep.c
     plan/voters.c plan/zones.c
-    split/pilot.c split/request.c split/view.c
+    split/estimate.c split/pilot.c split/request.c split/view.c
     status/archives.c status/events.c status/evidence.c status/sideline.c status/health.c
     status/health_quorum.c status/outages.c status/traffic.c
     machine/state.c machine/lines.c machine/spec.c machine/settings.c machine/nodes.c machine/alter.c

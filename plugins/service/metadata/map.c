@@ -105,7 +105,8 @@ static void put_numbered(struct kvs_buf *b, const struct meta_state *s, const st
     kvs_buf_append_str(b, "}");
 }
 
-/* The map also says when a table was altered, so that an archive can date its definitions. */
+/* The map also says when a table was altered, so that an archive can date its definitions, and
+ * where storage servers find its changes from before a split. */
 static json_t *dated_view(const struct meta_table *t)
 {
     json_t *o = table_view(t);
@@ -113,6 +114,9 @@ static json_t *dated_view(const struct meta_table *t)
     if (t->alter_count > 0) {
         (void)json_object_set_new(o, "alter_count", json_integer((json_int_t)t->alter_count));
         (void)json_object_set_new(o, "altered_at", json_integer((json_int_t)t->altered_at));
+    }
+    if (t->formers[0].id != 0) {
+        (void)json_object_set_new(o, "formers", formers_json(t));
     }
     return o;
 }

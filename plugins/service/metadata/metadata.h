@@ -444,8 +444,11 @@ enum table_need {
     TABLE_NEEDS,
 };
 int traffic_names(const struct metadata *self, uint64_t table_id, enum table_need need);
-/* What most of a large partition of the table has in common, such as "the tag {a}"; or NULL. */
-const char *traffic_undividable(const struct metadata *self, uint64_t table_id);
+/* What most of a large or a busy partition of the table is about, such as "the tag {a}"; or
+ * NULL. */
+const char *traffic_undividable(const struct metadata *self, uint64_t table_id,
+                                enum table_need need);
+const char *traffic_redis_prefix(const struct metadata *self, uint32_t slot); /* "": unknown */
 void traffic_measure(struct metadata *self); /* sets the metrics that are sums over all nodes */
 void traffic_fini(struct metadata *self);
 
@@ -539,13 +542,14 @@ int table_is_in(const struct meta_table *t, const char *globs);
 struct meta_table *tables_wanted(struct metadata *self, struct kvs_request *req);
 /* warnings.c. The warn_ functions add to the view of a table, and return it. */
 enum redis_name { NAME_ORDINARY, NAME_OF_DATABASE, NAME_OF_CHANNELS };
-enum redis_name redis_name_of(const struct meta_table *t);
+/* By the table_prefix of the servers with the Redis protocol; if there are none, the default. */
+enum redis_name redis_name_of(const struct metadata *self, const struct meta_table *t);
 /* Whether PUBLISH and SUBSCRIBE use it: it has their name and one partition, and Redis is
  * served. */
-int table_is_of_channels(const struct meta_state *s, const struct meta_table *t);
-json_t *warn_of_new_table(const struct meta_state *s, const struct meta_table *t, json_t *view);
-json_t *warn_of_split(const struct meta_table *t, uint32_t partitions, uint64_t evicted_bytes,
-                      json_t *view);
+int table_is_of_channels(const struct metadata *self, const struct meta_table *t);
+json_t *warn_of_new_table(const struct metadata *self, const struct meta_table *t, json_t *view);
+json_t *warn_of_split(const struct metadata *self, const struct meta_table *t,
+                      const struct estimate *e, json_t *view);
 /* replicas.c */
 void tables_partitions(void *self, struct kvs_request *req);
 /* Asks the replicas of the table for their size. fn gets the bytes of memory of each partition; 0

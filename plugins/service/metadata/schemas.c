@@ -44,12 +44,15 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
               "before the first split.), roots?: integer (Its partitions before the first split.), "
               "split_at?: integer (When it was last split.), split?: {partitions: integer, state: "
               "'copying'|'switching', progress: number (From 0 to 1.)} (While it is being split.), "
-              "servers?: [{name: string, replicas: integer, bytes: integer}] (With dry_run: what a "
-              "split would add to each.), warnings?: [string] (After a creation or a split: what "
+              "servers?: [{name: string, replicas: integer, bytes: integer, disk_bytes?: "
+              "integer}] (With dry_run: what a split would add to the memory and the disk of "
+              "each.), warnings?: [string] (After a creation or a split: what "
               "it may not do as expected.), job?: Job (After a change "
               "of replication_factor or partitions.), alter_count?: integer (Only in the map: how "
               "often it was "
               "changed.), altered_at?: integer (Only in the map: when it was last changed.), "
+              "formers?: [{id: integer, partitions: integer}] (Only in the map: what it was before "
+              "each split.), "
               "partitions: " SPEC "}"},
     {"Tables", "{next?: string, tables: [Table]}"},
     {"Partitions", "{partitions: [Partition], usage?: [Usage]}"},

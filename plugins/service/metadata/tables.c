@@ -133,7 +133,7 @@ static void created(struct metadata *self, struct kvs_request *req)
         return;
     }
     kvs_response_header(req, "Location", kvs_arena_xprintf(&req->arena, "/v1/tables/%s", t->name));
-    metadata_reply(self, req, 201, warn_of_new_table(&self->view->state, t, table_view(t)));
+    metadata_reply(self, req, 201, warn_of_new_table(self, t, table_view(t)));
 }
 
 /* After a cluster starts, its storage servers register one after another. So a table that needs

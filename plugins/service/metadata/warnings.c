@@ -7,12 +7,12 @@
 
 #include "metadata.h"
 
-#define REDIS_PREFIX "redis-" /* a transport with another table_prefix has to be asked itself */
+#define REDIS_PREFIX "redis-" /* the default, for servers that do not report theirs */
 
-static int has_redis_endpoint(const struct meta_endpoint *list, uint32_t count)
+static int serves_redis(const struct meta_node *n)
 {
-    for (uint32_t i = 0; i < count; i++) {
-        if (strncmp(list[i].url, "redis", strlen("redis")) == 0) {
+    for (uint32_t i = 0; n->state != NODE_REMOVED && i < n->endpoint_count; i++) {
+        if (strncmp(n->endpoints[i].url, "redis", strlen("redis")) == 0) {
             return 1;
         }
     }
@@ -24,27 +24,44 @@ static int redis_is_served(const struct meta_state *s)
     int is_served = 0;
 
     for (uint32_t i = 0; i < s->node_count; i++) {
-        is_served |= s->nodes[i].state != NODE_REMOVED &&
-                     has_redis_endpoint(s->nodes[i].endpoints, s->nodes[i].endpoint_count);
+        is_served |= serves_redis(&s->nodes[i]);
     }
     return is_served;
 }
 
-enum redis_name redis_name_of(const struct meta_table *t)
+static enum redis_name name_by(const char *prefix, const struct meta_table *t)
 {
-    const char *rest = t->name + strlen(REDIS_PREFIX);
+    const char *rest = t->name + strlen(prefix);
 
-    if (strncmp(t->name, REDIS_PREFIX, strlen(REDIS_PREFIX)) != 0) {
+    if (strncmp(t->name, prefix, strlen(prefix)) != 0) {
         return NAME_ORDINARY;
     }
-    return strcmp(rest, "channels") == 0              ? NAME_OF_CHANNELS
-           : rest[strspn(rest, "0123456789")] == '\0' ? NAME_OF_DATABASE
-                                                      : NAME_ORDINARY;
+    return strcmp(rest, "channels") == 0                                 ? NAME_OF_CHANNELS
+           : rest[0] != '\0' && rest[strspn(rest, "0123456789")] == '\0' ? NAME_OF_DATABASE
+                                                                         : NAME_ORDINARY;
 }
 
-int table_is_of_channels(const struct meta_state *s, const struct meta_table *t)
+enum redis_name redis_name_of(const struct metadata *self, const struct meta_table *t)
 {
-    return t->spec.partitions == 1 && redis_name_of(t) == NAME_OF_CHANNELS && redis_is_served(s);
+    const struct meta_state *s = &self->view->state;
+    enum redis_name name = NAME_ORDINARY;
+    int is_known = 0;
+
+    for (uint32_t slot = 0; name == NAME_ORDINARY && slot < s->node_count; slot++) {
+        const char *prefix = traffic_redis_prefix(self, slot);
+
+        if (prefix[0] != '\0' && serves_redis(&s->nodes[slot])) {
+            name = name_by(prefix, t);
+            is_known = 1;
+        }
+    }
+    return is_known ? name : name_by(REDIS_PREFIX, t);
+}
+
+int table_is_of_channels(const struct metadata *self, const struct meta_table *t)
+{
+    return t->spec.partitions == 1 && redis_name_of(self, t) == NAME_OF_CHANNELS &&
+           redis_is_served(&self->view->state);
 }
 
 static void warn(json_t *view, json_t *take_text)
@@ -55,10 +72,11 @@ static void warn(json_t *view, json_t *take_text)
     (void)json_array_append_new(json_object_get(view, "warnings"), take_text);
 }
 
-json_t *warn_of_new_table(const struct meta_state *s, const struct meta_table *t, json_t *view)
+json_t *warn_of_new_table(const struct metadata *self, const struct meta_table *t, json_t *view)
 {
-    enum redis_name name =
-        t->spec.partitions > 1 && redis_is_served(s) ? redis_name_of(t) : NAME_ORDINARY;
+    enum redis_name name = t->spec.partitions > 1 && redis_is_served(&self->view->state)
+                               ? redis_name_of(self, t)
+                               : NAME_ORDINARY;
 
     if (name == NAME_OF_CHANNELS) {
         warn(view,
@@ -83,9 +101,36 @@ static void warn_of_share(json_t *view, const struct meta_table *t, const char *
                             t->spec.slots == SLOTS_ON ? "tag" : "partition key"));
 }
 
-json_t *warn_of_split(const struct meta_table *t, uint32_t partitions, uint64_t evicted_bytes,
-                      json_t *view)
+static void warn_of_disks(const struct meta_state *s, const struct estimate *e, json_t *view)
 {
+    for (uint32_t slot = 0; slot < s->node_count; slot++) {
+        const struct portion *p = &e->portions[slot];
+
+        if (p->disk.is_known && p->disk_bytes > p->disk.free_bytes) {
+            warn(view, json_sprintf(
+                           "server '%s' has %" PRIu64 " MiB of free disk, and may need %" PRIu64
+                           " MiB. It then deletes older changes of all tables, and if that is not "
+                           "enough, the split fails",
+                           s->nodes[slot].id, p->disk.free_bytes >> 20, (p->disk_bytes >> 20) + 1));
+        }
+    }
+}
+
+static void warn_of_group(const struct metadata *self, const struct meta_table *t,
+                          enum table_need need, json_t *view)
+{
+    const char *group = traffic_undividable(self, t->id, need);
+
+    if (group != NULL) {
+        warn(view, json_sprintf("its %s partition is mostly the items with %s, which stay together",
+                                need == TABLE_LARGE ? "largest" : "busiest", group));
+    }
+}
+
+json_t *warn_of_split(const struct metadata *self, const struct meta_table *t,
+                      const struct estimate *e, json_t *view)
+{
+    uint32_t partitions = e->partitions;
     char text[32];
 
     if (t->spec.max_bytes != 0) {
@@ -97,10 +142,13 @@ json_t *warn_of_split(const struct meta_table *t, uint32_t partitions, uint64_t 
                        (t->spec.max_items + partitions - 1) / partitions);
         warn_of_share(view, t, "max_items", text);
     }
-    if (evicted_bytes != 0) {
+    if (e->evicted_bytes != 0) {
         warn(view, json_sprintf("caches will evict about %" PRIu64
                                 " MiB on a server, to make room for the second copy",
-                                (evicted_bytes >> 20) + 1));
+                                (e->evicted_bytes >> 20) + 1));
     }
+    warn_of_disks(&self->view->state, e, view);
+    warn_of_group(self, t, TABLE_LARGE, view);
+    warn_of_group(self, t, TABLE_BUSY, view);
     return view;
 }

@@ -68,9 +68,14 @@ int placement_has(const struct placement *p, int node)
     return is_among(p->replicas, p->replica_count, node);
 }
 
+int placement_is_in_sync(const struct placement *p, int node)
+{
+    return is_among(p->isr, p->isr_count, node);
+}
+
 int placement_is_eligible(const struct placement *p, int node)
 {
-    return is_among(p->isr, p->isr_count, node) || is_among(p->elr, p->elr_count, node);
+    return placement_is_in_sync(p, node) || is_among(p->elr, p->elr_count, node);
 }
 
 char *map_text_copy(struct storage *s, const char *text)

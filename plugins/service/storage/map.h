@@ -19,6 +19,7 @@
 #define STORAGE_FACTOR_MAX  9u /* a partition has more replicas only during a move */
 #define STORAGE_REPLICA_MAX 12u
 #define SPLIT_FACTOR_MAX    8u /* children of a partition */
+#define TABLE_FORMER_MAX    8u
 #define NODE_ID_SIZE        64u
 
 struct storage;
@@ -71,6 +72,10 @@ struct table {
     /* S1: its id and its number of partitions when it was created, and when it was last split. */
     uint32_t first_id, root_count;
     uint64_t split_at_ms;
+    uint32_t former_count;
+    struct former { /* S3: what it was before each split, the last one first */
+        uint32_t id, partition_count;
+    } formers[TABLE_FORMER_MAX];
     uint32_t successor_count; /* the partitions that a running split gives it; or 0 */
     uint32_t freeze;          /* S4: the leader epoch with which it was frozen; or 0 */
     uint32_t parent_id;       /* not 0: it is the successor of that table, and has no name yet */
@@ -131,6 +136,7 @@ void map_free(struct storage *s, struct map *m);
 /* R9: whether the map contains the registration of this server with this node epoch. */
 int map_has_session(const struct map *m, uint64_t node_epoch);
 int placement_has(const struct placement *p, int node);
+int placement_is_in_sync(const struct placement *p, int node);
 int placement_is_eligible(const struct placement *p, int node); /* it is in the ISR or the ELR */
 /* The address for the next call to a server, after `tries` failed calls. A server may have two
  * addresses of which only one is reachable, so they alternate. */

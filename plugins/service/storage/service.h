@@ -162,6 +162,12 @@ struct loop {
 /* R18: leaders that do not answer the fetches of a loop; followers that are slow. */
 enum mark_kind { MARK_CUT, MARK_SLOW, MARK_KINDS };
 
+/* A table with a partition that it has outgrown (outgrown.h). */
+struct outgrown {
+    _Atomic uint64_t id;                 /* 0: there is none */
+    _Atomic char label[SKEW_LABEL_SIZE]; /* what most of that is about; see skew.h */
+};
+
 /* Figures for heartbeats and metrics (figures.c). Each loop writes its own. */
 struct sums {
     _Atomic uint64_t items, bytes;
@@ -174,8 +180,7 @@ struct sums {
     _Atomic uint64_t wait_us; /* the longest of the last waits for followers in sync */
     _Atomic uint64_t diverged[DIVERGED_MAX]; /* R22: streams, followed by zeros */
     _Atomic uint64_t crowded[CROWDED_MAX];   /* ids of tables near their limits, then zeros */
-    _Atomic uint64_t large, busy; /* ids of tables that need more partitions (outgrown.h), or 0 */
-    _Atomic char large_label[SKEW_LABEL_SIZE]; /* what most of that partition is; see skew.h */
+    struct outgrown large, busy;
     _Atomic uint64_t rewritten; /* id of a table that needs split_above_bytes, or 0 */
 };
 

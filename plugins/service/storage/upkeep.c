@@ -136,6 +136,14 @@ static void outgrown_note(struct totals *sum, const struct table *t, const struc
                  work > former_work ? work - former_work : 0);
 }
 
+static void outgrown_set(struct outgrown *o, uint64_t id, const char *label)
+{
+    for (size_t i = 0; i <= strlen(label); i++) {
+        atomic_store_explicit(&o->label[i], label[i], memory_order_relaxed);
+    }
+    atomic_store_explicit(&o->id, id, memory_order_release);
+}
+
 /* Names the table of a large partition only once it is known whether a split would divide that. */
 static void large_show(struct loop *l, const struct outgrown_look *look)
 {
@@ -144,7 +152,7 @@ static void large_show(struct loop *l, const struct outgrown_look *look)
     const struct part *part = id == 0 ? NULL : part_find(l, id, (uint32_t)look->largest_stream);
 
     if (part == NULL || part->stream != l->skew_stream) {
-        atomic_store_explicit(&sums->large, 0, memory_order_relaxed);
+        outgrown_set(&sums->large, 0, "");
         l->skew_stream = part == NULL ? 0 : part->stream;
         l->skew_age = OUTGROWN_LOOKS;
     }
@@ -154,10 +162,7 @@ static void large_show(struct loop *l, const struct outgrown_look *look)
     }
     if (part != NULL && part_is_kept_up(part) &&
         partition_skew(part->partition, &l->skew, SKEW_SLICE) && l->skew_age++ == 0) {
-        for (size_t i = 0; i < SKEW_LABEL_SIZE; i++) {
-            atomic_store_explicit(&sums->large_label[i], l->skew.label[i], memory_order_relaxed);
-        }
-        atomic_store_explicit(&sums->large, id, memory_order_release);
+        outgrown_set(&sums->large, id, l->skew.label);
     }
 }
 
@@ -166,10 +171,12 @@ static void outgrown_show(struct loop *l, const struct outgrown_look *look)
     struct storage *s = l->svc;
     int is_saturated = KVS_HAS(s->host, loop_load) && s->host->loop_load != NULL &&
                        s->host->loop_load(s->host->ctx, l->index) == KVS_LOOP_NEEDS_HELP;
+    uint32_t id = outgrown_busy(look, is_saturated, &l->strain);
+    const struct part *part = id == 0 ? NULL : part_find(l, id, (uint32_t)l->strain.stream);
 
     large_show(l, look);
-    atomic_store_explicit(&s->sums[l->index].busy, outgrown_busy(look, is_saturated, &l->strain),
-                          memory_order_relaxed);
+    outgrown_set(&s->sums[l->index].busy, id,
+                 part == NULL ? "" : partition_busy_group(part->partition));
 }
 
 static void totals_add(struct loop *l, const struct table *t, struct part *part, uint64_t now_ms,

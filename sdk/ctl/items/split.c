@@ -4,7 +4,6 @@
 #include "cluster/cluster.h"
 #include "items/items.h"
 
-#define PEEK_MS  1000u
 #define CHANNELS "channels" /* after the table_prefix of a transport, which only that knows */
 
 void table_split_show(struct ctl *ctl, const json_t *table)
@@ -91,27 +90,17 @@ static enum outcome plan_show(struct ctl *ctl, const char *name, const json_t *p
         (void)printf("%s already has that many partitions.\n", name);
         return DONE;
     }
-    table_begin(&t, ctl, "SERVER|>NEW REPLICAS|>MEMORY");
+    table_begin(&t, ctl, "SERVER|>NEW REPLICAS|>MEMORY|>DISK");
     json_array_foreach(servers, i, o)
     {
         TABLE_ROW(&t, ' ', s_of(o, "name"), number_text(ctl, u_of(o, "replicas")),
-                  bytes_text(ctl, u_of(o, "bytes")));
+                  bytes_text(ctl, u_of(o, "bytes")),
+                  has(o, "disk_bytes") ? bytes_text(ctl, u_of(o, "disk_bytes")) : "-");
     }
     (void)printf("A split would copy %s to these servers, and then delete its present replicas.\n",
                  name);
     table_print_below(&t);
     return DONE;
-}
-
-/* S10 */
-static void archive_warn(struct ctl *ctl)
-{
-    const json_t *o = ctl_peek(ctl, NULL, "/v1/cluster/archives", PEEK_MS);
-
-    if (json_array_size(json_object_get(o, "archives")) > 0) {
-        tell(ctl, "an archive begins a new backup of it now, and cannot restore the moments until "
-                  "that ends");
-    }
 }
 
 static enum outcome job_show(struct ctl *ctl, const json_t *before, const json_t *table,
@@ -122,14 +111,8 @@ static enum outcome job_show(struct ctl *ctl, const json_t *before, const json_t
         textf(ctl, "%s has %s", name, plural(ctl, count, "partition", "partitions"));
 
     if (count != u_of(before, "partitions")) {
-        enum outcome how;
-
         ctl->act = textf(ctl, "%s was split", name);
-        how = job_follow(ctl, json_object_get(table, "job"), name, has_count);
-        if (how == DONE && for_people(ctl) && !option_set(ctl, "no-wait")) {
-            archive_warn(ctl);
-        }
-        return how;
+        return job_follow(ctl, json_object_get(table, "job"), name, has_count);
     }
     if (!put_response(ctl, table, "name")) {
         tell(ctl, "%s%s", has(before, "split") ? "canceled the split: " : "", has_count);

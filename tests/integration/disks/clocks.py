@@ -4,19 +4,13 @@
 
     clocks.py SOURCE_DIR BUILD_DIR [NAME..]"""
 import json
-import os
 import socket
 from pathlib import Path
 
-from servers import Cluster, kill, named, run_tests, until
+from servers import Cluster, kill, named, run_tests, set_clock, until
 
 TABLES = "shared", "single"
 KEYS = range(12)
-
-
-def set_clock(s, seconds):
-    with open(s.data + ".clock", "r+b" if os.path.exists(s.data + ".clock") else "wb") as file:
-        file.write(b"--000000%+012d-" % seconds)
 
 
 def put(s, ttl, prefix=""):

@@ -10,7 +10,7 @@ import re
 import shutil
 from pathlib import Path
 
-from servers import RAFT, Cluster, copy, filled, kill, kvsctl, named, run_tests, until
+from servers import RAFT, Cluster, copy, filled, kill, kvsctl, named, run_tests, set_clock, until
 
 
 def interrupted(c, *steps):
@@ -208,8 +208,8 @@ def tables_slip_in():
         until("a refusal", lambda: re.search(r"\(other, t\) would be set aside, .* stop [ab] instead, .* Also, the data of c is missing",
                                              " ".join(empty.ctl("cluster", "rebuild")[1].split())))
         assert "other was created after the loss" in (said := rebuild(empty, "--accept-data-loss")) or "already" in said, said
+        assert "already" in said or empty.ask("PUT", "/v1/tables/other/items/late", 1)[0] != 201, "a write after the rebuild is set aside"
         until("it is told", lambda: "restart this server" in str(empty.ask("GET", "/readyz")))
-        until("it takes no more writes", lambda: empty.ask("PUT", "/v1/tables/other/items/slipped", 1)[0] >= 400)
         for _ in range(2):  # the second start reads what it has copied
             kill(empty)
             empty.start()
@@ -239,6 +239,23 @@ def wrong_disk():
         c.create("new", replication_factor=2)
 
 
+def old_tables_stay():
+    """A cluster whose tables are older than a day has not lost its metadata, whoever comes with another disk."""
+    with Cluster(2) as other, Cluster(1) as c:
+        _, stranger = filled(other, "foreign")
+        kill(*other.servers)
+        forget(stranger)
+        a, = filled(c, "t")
+        a.stop()
+        a.shim(KVS_SHIM=a.data + ".clock")
+        set_clock(a, 2 * 86400)
+        a.start(RAFT + "listen=" + a.raft)
+        c.wait_whole()
+        stranger.start(RAFT + "members=[]", RAFT + "join=true", "plugins.service.metadata.join=" + a.url)
+        until("a refusal", lambda: "by mistake" in " ".join(a.ctl("cluster", "rebuild", "--accept-data-loss")[1].split()))
+        assert ("cluster", "metadata_lost") not in a.reasons() and c.serves(a, "t")
+
+
 def no_copy_of_many():
     """The map takes several entries of the log."""
     with Cluster(1) as c:
@@ -254,4 +271,4 @@ def no_copy_of_many():
         until("the table", lambda: c.serves(s, "t7"))
 
 
-run_tests(no_whole_copy, survivor, older_copy, no_copy, no_copy_and_absent, no_table_slips_in, tables_slip_in, wrong_disk, no_copy_of_many)
+run_tests(no_whole_copy, survivor, older_copy, no_copy, no_copy_and_absent, no_table_slips_in, tables_slip_in, wrong_disk, old_tables_stay, no_copy_of_many)

@@ -9,6 +9,7 @@ import glob
 import os
 import re
 import signal
+import urllib.request
 
 from servers import WAL, Cluster, filled, until
 
@@ -150,7 +151,23 @@ def check_backups():
         assert used <= 4 / 3
 
 
+def check_backup_of_full_cache():
+    """Even on a full server, a few large items may change while a backup has not reached them."""
+    with Cluster(1, f"plugins.service.storage.memory_limit={LIMIT}") as c:
+        s, = c.servers
+        c.create("t", when_full="evict", max_value_bytes="16MiB")
+        for key in range(12):
+            s.must("PUT", f"/v1/tables/t/items/{key:02}", "v" * (4 << 20))
+        path = "/v1/tables/t/backup?partition=0"
+        cursor = s.must("POST", path)["cursor"]
+        for key in range(8, 12):
+            s.must("PUT", f"/v1/tables/t/items/{key:02}", "w" * (4 << 20))
+        with urllib.request.urlopen(f"{s.url}{path}&cursor={cursor}") as page:
+            assert page.status == 200
+
+
 check_returning_replica()
+check_backup_of_full_cache()
 check_backups()
 check_many_partitions()
 check_new_replicas()

@@ -34,7 +34,7 @@ class Server:
     def __init__(self, cluster, name):
         self.cluster, self.name, self.data = cluster, name, f"{cluster.folder}/{name}"
         self.port, self.raft, self.process = reserve(), f"127.0.0.1:{reserve()}", None
-        self.env, self.settings = {}, []
+        self.env, self.settings, self.wrapper = {}, [], []
         self.url = f"http://127.0.0.1:{self.port}"
 
     def start(self, *more):
@@ -46,7 +46,7 @@ class Server:
             settings += [RAFT + "listen=" + self.raft, RAFT + f"members=[{members}]", RAFT + "election_timeout=400ms"]
         words = [word for setting in (*settings, *c.settings, *self.settings, *more) for word in ("--set", setting)]
         with open(self.data + ".log", "wb") as log:
-            self.process = subprocess.Popen([c.build + "/bin/kvsd", "-c", c.source + "/etc/standalone.yaml", *words],
+            self.process = subprocess.Popen([*self.wrapper, c.build + "/bin/kvsd", "-c", c.source + "/etc/standalone.yaml", *words],
                                             stdout=log, stderr=log, env=os.environ | self.env)
 
     def shim(self, **variables):
@@ -196,6 +196,11 @@ def kvsctl(server, *words):
 
 def named(server, subject, code):
     until(f"the status says {subject} {code}", lambda: (subject, code) in server.reasons())
+
+
+def set_clock(s, seconds):
+    with open(s.data + ".clock", "r+b" if os.path.exists(s.data + ".clock") else "wb") as file:
+        file.write(b"--000000%+012d-" % seconds)
 
 
 def kill(*servers):

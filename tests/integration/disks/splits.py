@@ -5,6 +5,8 @@
     splits.py SOURCE_DIR BUILD_DIR [NAME..]"""
 import http.client
 import json
+import os
+import subprocess
 
 from servers import Cluster, filled, kill, kvsctl, run_tests, until
 
@@ -70,8 +72,75 @@ def advice(server):
     return {s["code"]: s["text"] for s in server.must("GET", "/v1/cluster")["suggestions"]}
 
 
+def metric(server, name, table=""):
+    lines = metrics_of(server).splitlines()
+    return sum(float(line.split()[-1]) for line in lines if line.startswith(name) and (not table or f'"{table}"' in line))
+
+
+def metrics_of(server):
+    connection = http.client.HTTPConnection("127.0.0.1", server.port)
+    connection.request("GET", "/metrics")
+    text = connection.getresponse().read().decode()
+    connection.close()
+    return text
+
+
+def changes_after(server, cursor):
+    found = []
+    while (page := server.must("GET", f"{TABLE}/changes?values=false&after={cursor}", also=(410,)))["changes"]:
+        cursor, found = page["next"], found + [(change["key"], change["version"]) for change in page["changes"]]
+    return sorted(found)
+
+
+def inherited_history():
+    """Two splits write none of it again. It outlasts a restart, and a new replica gets it."""
+    with Cluster(3) as c:
+        c.create("t", partitions=2, replication_factor=2, compression="none")
+        a = c.any()
+        cursor = a.must("GET", TABLE + "/changes")["next"]
+        for _ in range(30):
+            fill(a, "t", range(20))
+        until("all changes", lambda: len(changes_after(a, cursor)) == 600)
+        expected = changes_after(a, cursor)
+        kvsctl(a, "tables", "change", "t", "--replication-factor", "3")
+        until("all replicas in sync", lambda: all(len(p["isr"]) == 3 for p in a.must("GET", TABLE + "/partitions")["partitions"]))
+        written = [metric(s, "kvs_wal_write_bytes_total") for s in c.servers]
+        for count in "6", "12":
+            kvsctl(a, "tables", "change", "t", "--partitions", count)
+        assert all(0 < before <= metric(s, "kvs_wal_write_bytes_total") < before + 1e6 for s, before in zip(c.servers, written))
+        kill(*c.servers)
+        for s in c.servers:
+            s.start()
+        for s in c.servers:
+            until("the changes after a restart", lambda: changes_after(s, cursor) == expected)
+        for factor in "2", "3":
+            kvsctl(a, "tables", "change", "t", "--replication-factor", factor)
+        for s in c.servers:
+            until("the changes at new replicas", lambda: changes_after(s, cursor) == expected)
+
+
+def small_disk():
+    """The dry run refuses what the disk cannot hold."""
+    c = Cluster(1, "plugins.persistence.wal.keep_size=0")
+    (a,) = c.servers
+    os.mkdir(a.data)
+    a.wrapper = ["unshare", "--map-root-user", "--mount", "sh", "-c", 'mount -t tmpfs -o size=64m kvs "$0" && exec "$@"', a.data]
+    if subprocess.run([*a.wrapper, "true"], check=False).returncode != 0:
+        a.wrapper = []
+    with c:
+        c.create("t", partitions=8, compression="none")
+        for first in range(0, 4000, 200):
+            fill(a, "t", range(first, first + 200))
+            a.snapshot()
+            status, plan = a.ask("PATCH", TABLE + "?dry_run=true", {"partitions": 16})
+            if status != 200 or not a.wrapper:
+                break
+            assert 0.9 < plan["servers"][0]["disk_bytes"] / (first + 200) / 10_000 < 1.2, plan
+        assert not a.wrapper or (first > 1000 and plan["code"] == "no_space" and "its disk has room for" in plan["detail"]), plan
+
+
 def history_and_responses():
-    """The history of a table is larger than the free memory, and eight copies of its responses exceed their share. Neither is lost."""
+    """The history of a table is larger than the free memory, and eight copies of its responses would exceed their share. Neither is lost."""
     with Cluster(1, "plugins.service.storage.memory_limit=32MiB") as c:
         (a,) = filled(c, "t", "other")
         cursor = a.must("GET", TABLE + "/changes")["next"]
@@ -91,8 +160,10 @@ def history_and_responses():
             add(table, "payment", ["paid"])
         for n in range(150):
             add("t", f"views-{n}", [f"page{i}" for i in range(1000)])
+        before = metric(a, "kvs_table_memory_bytes", "t")
         kvsctl(a, "tables", "change", "t", "--partitions", "8", "--confirm", "t")
         until("the end of the former table", lambda: "replica_forgotten" in a.log())
+        until("one copy of each response", lambda: metric(a, "kvs_table_memory_bytes", "t") < before + (2 << 20))
         for table in "t", "other":
             add(table, "payment", ["paid"])
             assert a.must("GET", f"/v1/tables/{table}/items/paid") == 1
@@ -129,6 +200,42 @@ def warnings():
         assert "warnings" not in a.must("POST", "/v1/tables", {"name": "redis-2", "slots": "on"})
         c.create("redis-channels", slots="on")
         assert "PUBLISH and SUBSCRIBE" in a.ask("PATCH", "/v1/tables/redis-channels", {"partitions": 2})[1]["detail"]
+
+
+def another_prefix():
+    settings = "plugins.procedure.redis={}", "plugins.transport.resp.listen=127.0.0.1:0", "plugins.transport.resp.table_prefix=db"
+    with Cluster(1, *settings) as c:
+        a, = c.servers
+        for table in "dbchannels", "redis-channels":
+            c.create(table, slots="on")
+        for table, status in ("dbchannels", 409), ("redis-channels", 200):
+            until(f"{status} for {table}", lambda: a.ask("PATCH", f"/v1/tables/{table}?dry_run=true", {"partitions": 2})[0] == status)
+        assert "no Redis command works in db1" in a.ctl("tables", "create", "db1")[1]
+        assert "warnings" not in a.must("POST", "/v1/tables", {"name": "redis-1"})
+
+
+def collections_of_keyed_calls():
+    """In a table without slots, their parts have the call's partition key: they stay together, and RENAME copies none."""
+    def call(key, text):
+        path = f"/procedures/redis/run?partition_key={key}"
+        connection = http.client.HTTPConnection("127.0.0.1", a.port)
+        connection.request("POST", TABLE + path, text)
+        reply = connection.getresponse().read()
+        connection.close()
+        return reply
+
+    with Cluster(1, "plugins.procedure.redis={}") as c:
+        a, = c.servers
+        c.create("t")
+        fields = " ".join(f"f{n} v{n}" for n in range(300))
+        for key in "abc":
+            until("a leader", lambda: call(key, f"HSET {key}.new {fields}").startswith(b":"))
+        before = len(a.must("GET", TABLE + "/items?limit=1000&values=false")["items"])
+        assert [call(key, f"RENAME {key}.new {key}") for key in "abc"] == [b"+OK\r\n"] * 3
+        assert len(a.must("GET", TABLE + "/items?limit=1000&values=false")["items"]) == before < 1000
+        kvsctl(a, "tables", "change", "t", "--partitions", "4", "--confirm", "t")
+        for key in "abc":
+            until("its fields", lambda: call(key, f"HGET {key} f299") == b"$4\r\nv299\r\n")
 
 
 def cancel_and_repeat():
@@ -229,4 +336,5 @@ def batch_of_an_earlier_client():
             assert [a.must("GET", f"{TABLE}/items/{name}") for name in counters] == [1] * len(counters), key
 
 
-run_tests(refusals, history_and_responses, full_caches, warnings, cancel_and_repeat, full_meanwhile, move_meanwhile, batch_of_an_earlier_client)
+run_tests(refusals, inherited_history, small_disk, history_and_responses, full_caches, warnings, another_prefix,
+          collections_of_keyed_calls, cancel_and_repeat, full_meanwhile, move_meanwhile, batch_of_an_earlier_client)

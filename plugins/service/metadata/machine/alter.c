@@ -58,6 +58,7 @@ int alter_read(const struct meta_state *s, const json_t *v, struct alter_change 
         return KVS_EINVAL;
     }
     ret_change->yields = (uint32_t)yields;
+    ret_change->leaves_one_out = json_is_true(json_object_get(v, "leaves_one_out"));
     ret_change->partition = (uint32_t)partition;
     ret_change->leader_epoch = (uint32_t)leader_epoch;
     ret_change->partition_epoch = (uint32_t)partition_epoch;
@@ -116,18 +117,6 @@ enum alter_status alter_check(const struct meta_state *s, uint32_t sender,
     return c->yields != 0 ? ALTER_OK : check_members(s, p, c);
 }
 
-/* R21: whether this change ends a probation before any other eligible replica has shown its log,
- * although there is one, and no loss was accepted. */
-static int leaves_one_out(const struct meta_partition *p, const struct alter_change *c)
-{
-    for (uint32_t i = 0; i < c->isr_count; i++) {
-        if (state_slot_in(p->elr, p->elr_count, c->isr[i])) {
-            return 0;
-        }
-    }
-    return p->elr_count > 0 && p->probation_epoch > p->unclean_epoch;
-}
-
 /* Replaces the ISR with the proposed one. R6: removed members were in sync until now, so they
  * become eligible if too few remain. R5: the partition epoch increases even if the ISR stays the
  * same. A leader can therefore abandon an earlier proposal by proposing the current ISR: the
@@ -137,7 +126,7 @@ static void change_apply(struct meta_work *w, const struct alter_change *c)
     struct meta_table *t = state_own(w->s, state_table_by_id(w->s, c->table));
     struct meta_partition *p = &t->partitions[c->partition], before = *p;
 
-    if (w->level >= KVS_LEVEL_LATE_REPLICAS && leaves_one_out(p, c)) {
+    if (w->level >= KVS_LEVEL_LATE_REPLICAS && c->leaves_one_out && p->probation_epoch != 0) {
         p->unawaited_epoch = p->probation_epoch;
     }
     p->probation_epoch = 0;
@@ -176,7 +165,7 @@ static void change_yield(struct meta_work *w, const struct alter_change *c)
 }
 
 /* {"op":"isr.alter","id","node_epoch","changes":[{"table","partition","leader_epoch",
- *  "partition_epoch","isr":[{"id","node_epoch"}..],"yields":n?}]}
+ *  "partition_epoch","isr":[{"id","node_epoch"}..],"yields":n?,"leaves_one_out":true?}]}
  *
  * Each change is accepted or rejected individually; the sender sees the result in the state.
  * KVS_ESTATE: the sender's own epoch has ended. */

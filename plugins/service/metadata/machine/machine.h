@@ -182,7 +182,7 @@ void split_abort(struct meta_work *w, enum split_fault fault, const char *node);
 int split_step(struct meta_work *w);
 /* Reads what split_save has written; after the tables and the jobs. */
 int split_load(struct meta_state *s, const json_t *root);
-/* Reads first_id, roots and split_at into a table that has its id and settings. */
+/* Reads first_id, roots, split_at and formers into a table that has its id and settings. */
 int lineage_load(const json_t *o, struct meta_table *t);
 void table_remove(struct meta_state *s, uint32_t at); /* state.c; `at` is its index in s->tables */
 /* rebuild.c */

@@ -12,7 +12,7 @@
  *               "partitions":["<numbers>",..],
  *               "provisional_until":N,"min_isr_wanted":N,       each only if it is set
  *               "alter_count":N,"altered_at":N,"unsynced_until":N,        likewise
- *               "first_id":N,"roots":N,"split_at":N}],                    likewise
+ *               "first_id":N,"roots":N,"split_at":N,"formers":[..]}],     likewise
  *    "jobs":[[id,kind,state,created_at,finished_at,total,table,partition,begun,"node",[target],
  *             [left,lack_slot,lack_bytes]]],          the last only if it is guided
  *    "marks":[{"id","mark":N}],                       only if there are any
@@ -161,7 +161,8 @@ static json_t *table_json(const struct meta_table *t)
         (void)json_array_append_new(parts, partition_json(&t->partitions[i]));
     }
     return json_pack(
-        "{s:I, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*}",
+        "{s:I, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, "
+        "s:o*}",
         "id", (json_int_t)t->id, "name", t->name, "seed", hex64(t->seed), "created_at",
         (json_int_t)t->created_at, "changed", (json_int_t)t->changed, "next_index_id",
         (json_int_t)t->next_index_id, "spec", spec_json(&t->spec), "partitions", parts,
@@ -169,7 +170,7 @@ static json_t *table_json(const struct meta_table *t)
         unless_zero(t->min_isr_wanted), "alter_count", unless_zero(t->alter_count), "altered_at",
         unless_zero(t->altered_at), "unsynced_until", unless_zero(t->unsynced_until), "first_id",
         unless_zero(t->first_id), "roots", unless_zero(t->roots), "split_at",
-        unless_zero(t->split_at));
+        unless_zero(t->split_at), "formers", formers_json(t));
 }
 
 static json_t *settings_json(const struct meta_state *s)

@@ -368,6 +368,10 @@ int split_swap(struct meta_work *w, const json_t *cmd)
     state_successor(s, &successor);
     successor.partitions = children_make(s, t, is_complete);
     successor.split_at = w->now;
+    if (w->level >= KVS_LEVEL_LEAN_COPIES) {
+        memcpy(successor.formers + 1, t->formers, sizeof t->formers - sizeof *t->formers);
+        successor.formers[0] = (struct meta_former){t->id, t->spec.partitions};
+    }
     state_free(s, t->partitions, t->spec.partitions * sizeof *t->partitions);
     memcpy(t, &successor, offsetof(struct meta_table, refs));
     table_settle(w, t);
@@ -432,6 +436,36 @@ int split_load(struct meta_state *s, const json_t *root)
     return 0;
 }
 
+json_t *formers_json(const struct meta_table *t)
+{
+    json_t *list = t->formers[0].id == 0 ? NULL : json_array();
+
+    for (uint32_t i = 0; i < META_FORMER_MAX && t->formers[i].id != 0; i++) {
+        (void)json_array_append_new(list,
+                                    json_pack("{s:I, s:I}", "id", (json_int_t)t->formers[i].id,
+                                              "partitions", (json_int_t)t->formers[i].partitions));
+    }
+    return list;
+}
+
+static int formers_load(const json_t *list, struct meta_table *t)
+{
+    struct meta_former later = {t->id, t->spec.partitions};
+
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        uint64_t id = 0, partitions = 0;
+
+        if (i == META_FORMER_MAX ||
+            command_u64(json_array_get(list, i), "id", later.id - 1, &id) != 0 ||
+            command_u64(json_array_get(list, i), "partitions", UINT32_MAX, &partitions) != 0 ||
+            id == 0 || partitions == 0 || !state_may_split(partitions, later.partitions)) {
+            return KVS_ECORRUPT;
+        }
+        later = t->formers[i] = (struct meta_former){(uint32_t)id, (uint32_t)partitions};
+    }
+    return 0;
+}
+
 int lineage_load(const json_t *o, struct meta_table *t)
 {
     uint64_t first_id = 0, roots = 0;
@@ -444,5 +478,5 @@ int lineage_load(const json_t *o, struct meta_table *t)
     }
     t->first_id = (uint32_t)first_id;
     t->roots = (uint32_t)roots;
-    return 0;
+    return formers_load(json_object_get(o, "formers"), t);
 }

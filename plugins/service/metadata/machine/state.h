@@ -260,6 +260,8 @@ struct meta_mark {
     uint32_t kind; /* enum meta_mark_kind; MARK_NONE: the entry is free */
 };
 
+#define META_FORMER_MAX 8u /* a split at least doubles, up to 256 */
+
 struct meta_table {
     uint32_t id;
     uint32_t next_index_id;
@@ -277,6 +279,10 @@ struct meta_table {
      * one. All 0: it was never split. A restore may give it roots without a split. */
     uint32_t first_id, roots;
     uint64_t split_at;
+    /* S3: what it was before each split from KVS_LEVEL_LEAN_COPIES on, the last one first. */
+    struct meta_former {
+        uint32_t id, partitions; /* 0: the list has ended */
+    } formers[META_FORMER_MAX];
     struct meta_spec spec;
     struct meta_partition *partitions; /* [spec.partitions] */
     /* The members from here on are not part of the state. The live state and its copies share
@@ -364,6 +370,7 @@ void state_init(struct meta_state *s, const struct kvs_host *host);
 void state_fini(struct meta_state *s);
 
 void former_leases_save(const struct meta_state *s, json_t *o);
+json_t *formers_json(const struct meta_table *t); /* NULL if it has none */
 json_t *slots_json(const uint16_t *slots, uint8_t count);
 json_t *endpoints_json(const struct meta_endpoint *list, uint32_t count);
 /* Reads the secret as hexadecimal digits; NULL is invalid. */
@@ -549,6 +556,9 @@ struct alter_change {
     /* R21: not 0: the leader has been on probation since this epoch, and gives way to the only node
      * in `isr`. If that is the leader itself, it is incomplete and knows no successor. */
     uint32_t yields;
+    /* R21: it ends a probation before any other eligible replica has shown its log, although there
+     * is one, and no loss was accepted. Only the leader knows whose logs it has seen. */
+    uint32_t leaves_one_out;
     uint16_t isr[META_SLOT_MAX];
     uint64_t node_epochs[META_SLOT_MAX];
 };

@@ -64,6 +64,7 @@ struct wish {
     uint32_t balances;
     int32_t repairs; /* the slot of a node that is down, or -1 */
     struct draft draft;
+    uint32_t is_split; /* the draft is the successor of its table */
 };
 
 struct step {

@@ -12,6 +12,7 @@
 
 #include "kvs/consensus.h"
 #include "plan.h"
+#include "split/split.h"
 
 struct metadata;
 struct asked_node;
@@ -22,10 +23,15 @@ struct survey_plan {
     struct census census;
     struct wish wish;
     struct plan plan;
-    uint64_t responses[SPLIT_PARTITIONS_MAX]; /* by partition of the draft's table: their bytes */
-    struct asked_node *asked;                 /* [census.state.node_count] */
-    uint32_t left;                            /* calls */
-    int rc;                                   /* not 0: there is no plan */
+    struct
+        parent_size { /* for a split, in bytes: the largest among the replicas of each partition */
+        uint64_t responses, snapshot, journal;
+    } parents[SPLIT_PARTITIONS_MAX];
+    struct kvs_call_arg table_arg; /* which asks for that */
+    char table_id[12];
+    struct asked_node *asked; /* [census.state.node_count] */
+    uint32_t left;            /* calls */
+    int rc;                   /* not 0: there is no plan */
     void (*done)(struct survey_plan *take_plan);
     void *arg;
 };
@@ -47,7 +53,8 @@ struct planning {
 /* Plans for the current view. Returns 0 if `done` will be called, later. */
 int survey_begin(struct metadata *self, const struct wish *wish,
                  void (*done)(struct survey_plan *take_plan), void *arg);
-void survey_free(struct survey_plan *take_plan); /* may be NULL */
+void survey_free(struct survey_plan *take_plan);                          /* may be NULL */
+struct disk_room survey_disk(const struct survey_plan *v, uint32_t slot); /* for a split */
 /* Whether the free memory of the nodes differs by a fifth. If not, the best place for a new table
  * follows from numbers of replicas, which the state machine has. */
 int survey_is_uneven(const struct metadata *self);

@@ -2,6 +2,8 @@
  *
  * Takes a census, and plans on a thread, since that may take seconds; see planning.h. A partition
  * is as large as its largest replica. */
+#include <stdio.h>
+
 #include "metadata.h"
 
 #define ANSWER_MS 2000u
@@ -10,7 +12,9 @@ static const struct kvs_mem_tag TAG = {"metadata.plans"};
 
 struct asked_node {
     struct kvs_call call; /* must be the first member */
+    struct kvs_call disk_call;
     struct survey_plan *of;
+    struct disk_room disk;
     uint32_t has_answered;
 };
 
@@ -76,26 +80,54 @@ static void one_less(struct survey_plan *v)
     }
 }
 
-static void responses_take(struct survey_plan *v, const json_t *list)
+static uint64_t bytes_of(const json_t *value)
 {
-    for (size_t i = 0; i + 2 < json_array_size(list); i += 3) {
-        uint64_t partition = (uint64_t)json_integer_value(json_array_get(list, i + 1));
-        uint64_t bytes = (uint64_t)json_integer_value(json_array_get(list, i + 2));
+    uint64_t bytes = (uint64_t)json_integer_value(value);
 
-        if (json_integer_value(json_array_get(list, i)) == v->wish.draft.table_id &&
-            partition < SPLIT_PARTITIONS_MAX && bytes < UINT64_C(1) << 48) {
-            v->responses[partition] = timing_at_least(v->responses[partition], bytes);
-        }
+    return bytes < UINT64_C(1) << 48 ? bytes : 0;
+}
+
+/* The list is [partition, responses, snapshot, journal, ..]. */
+static void parents_take(struct survey_plan *v, const json_t *list)
+{
+    for (size_t i = 0; i + 3 < json_array_size(list); i += 4) {
+        uint64_t partition = (uint64_t)json_integer_value(json_array_get(list, i));
+        struct parent_size *p = &v->parents[partition % SPLIT_PARTITIONS_MAX];
+
+        p->responses = timing_at_least(p->responses, bytes_of(json_array_get(list, i + 1)));
+        p->snapshot = timing_at_least(p->snapshot, bytes_of(json_array_get(list, i + 2)));
+        p->journal = timing_at_least(p->journal, bytes_of(json_array_get(list, i + 3)));
     }
 }
 
-/* The lists are [table id, partition, bytes, ..]. */
+static json_t *reply_of(const struct kvs_call *call, int rc)
+{
+    return rc == 0 && call->status == 200 ? json_loadb(call->reply.ptr, call->reply.len, 0, NULL)
+                                          : NULL;
+}
+
+static void on_disk(struct kvs_call *call, int rc)
+{
+    struct asked_node *a = KVS_CONTAINER_OF(call, struct asked_node, disk_call);
+    json_t *reply = reply_of(call, rc);
+    const json_t *bytes = json_object_get(reply, "free_bytes");
+
+    a->disk.free_bytes = (uint64_t)json_integer_value(bytes);
+    a->disk.is_known = json_is_integer(bytes);
+    json_decref(reply);
+    one_less(a->of);
+}
+
+struct disk_room survey_disk(const struct survey_plan *v, uint32_t slot)
+{
+    return v->asked[slot].has_answered ? v->asked[slot].disk : (struct disk_room){0};
+}
+
+/* "sizes" is [table id, partition, bytes, ..]. */
 static void on_sizes(struct kvs_call *call, int rc)
 {
     struct asked_node *a = (struct asked_node *)call;
-    json_t *reply = rc == 0 && call->status == 200
-                        ? json_loadb(call->reply.ptr, call->reply.len, 0, NULL)
-                        : NULL;
+    json_t *reply = reply_of(call, rc);
     const json_t *list = json_object_get(reply, "sizes");
     uint64_t *sizes = NULL, last_id = 0;
     uint32_t count = 0;
@@ -112,7 +144,8 @@ static void on_sizes(struct kvs_call *call, int rc)
             sizes[partition] = bytes;
         }
     }
-    responses_take(a->of, json_object_get(reply, "responses"));
+    parents_take(a->of, json_object_get(reply, "parents"));
+    a->disk.spare_bytes = bytes_of(json_object_get(reply, "spare_bytes"));
     a->has_answered = list != NULL;
     json_decref(reply);
     one_less(a->of);
@@ -120,6 +153,7 @@ static void on_sizes(struct kvs_call *call, int rc)
 
 static void node_ask(struct survey_plan *v, uint32_t slot)
 {
+    const struct meta_node *n = &v->census.state.nodes[slot];
     struct asked_node *a = &v->asked[slot];
     struct node_memory memory = traffic_memory(v->self, slot);
 
@@ -127,9 +161,17 @@ static void node_ask(struct survey_plan *v, uint32_t slot)
     v->census.needed[slot] = memory.needed;
     a->of = v;
     a->call = (struct kvs_call){.method = "storage.sizes", .timeout_ms = ANSWER_MS, .cb = on_sizes};
-    if (state_is_live(&v->census.state.nodes[slot])) {
-        v->left += node_call(v->self, NULL, &v->census.state.nodes[slot], &a->call) == 0;
+    if (!state_is_live(n)) {
+        return;
     }
+    if (v->wish.is_split && v->census.state.level >= KVS_LEVEL_LEAN_COPIES) {
+        a->call.args = &v->table_arg;
+        a->call.arg_count = 1;
+        a->disk_call =
+            (struct kvs_call){.method = "host.disk", .timeout_ms = ANSWER_MS, .cb = on_disk};
+        v->left += node_call(v->self, NULL, n, &a->disk_call) == 0;
+    }
+    v->left += node_call(v->self, NULL, n, &a->call) == 0;
 }
 
 int survey_begin(struct metadata *self, const struct wish *wish,
@@ -154,6 +196,8 @@ int survey_begin(struct metadata *self, const struct wish *wish,
     v->work.run = plan_run;
     v->work.done = plan_done;
     v->wish = *wish;
+    (void)snprintf(v->table_id, sizeof v->table_id, "%u", wish->draft.table_id);
+    v->table_arg = (struct kvs_call_arg){"parents", kvs_slice_str(v->table_id)};
     v->done = done;
     v->arg = arg;
     v->left = 1;

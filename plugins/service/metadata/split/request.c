@@ -5,20 +5,7 @@
 
 #include "metadata.h"
 
-#define CACHES_FULL_PERCENT 90u /* of memory_limit, from where they shrink */
-
 enum { ARG_TABLE, ARG_DRY_RUN };
-
-/* What a split is going to cost. The dry run, the refusal and the warnings all follow from it. */
-struct estimate {
-    uint32_t partitions;
-    uint64_t evicted_bytes; /* the most that the caches of one node give up */
-    struct portion {
-        uint64_t replicas, bytes;
-        uint64_t lasting_bytes; /* those that cannot be evicted */
-        uint64_t response_bytes;
-    } portions[META_NODE_MAX]; /* what each node gets */
-};
 
 static const char *subject_of(struct kvs_request *req)
 {
@@ -58,8 +45,7 @@ static void reply(struct metadata *self, struct kvs_request *req, const struct e
         }
     }
     if (t != NULL) {
-        metadata_reply(self, req, 200,
-                       e == NULL ? o : warn_of_split(t, e->partitions, e->evicted_bytes, o));
+        metadata_reply(self, req, 200, e == NULL ? o : warn_of_split(self, t, e, o));
     }
 }
 
@@ -74,10 +60,10 @@ static void canceled(struct metadata *self, struct kvs_request *req)
 }
 
 /* Whether a split would break a database of Redis. */
-static int lacks_slots(const struct meta_table *t)
+static int lacks_slots(const struct metadata *self, const struct meta_table *t)
 {
     return t->spec.partitions == 1 && t->spec.slots != SLOTS_ON &&
-           redis_name_of(t) != NAME_ORDINARY;
+           redis_name_of(self, t) != NAME_ORDINARY;
 }
 
 /* Returns whether a split can begin now; otherwise it responds. */
@@ -103,13 +89,13 @@ static int may_begin(struct metadata *self, struct kvs_request *req, const struc
             self, req, 400, "invalid_body", 0,
             "'partitions' must be 2 to %u times the present %u, and at most %u: try %u",
             SPLIT_FACTOR_MAX, now, SPLIT_PARTITIONS_MAX, 2 * now);
-    } else if (table_is_of_channels(s, t)) {
+    } else if (table_is_of_channels(self, t)) {
         metadata_problem(
             self, req, 409, "conflict", 0,
             "table '%s' has the channels of Redis, and PUBLISH and SUBSCRIBE need it to "
             "have one partition",
             t->name);
-    } else if (t->spec.slots == SLOTS_WARN || lacks_slots(t)) {
+    } else if (t->spec.slots == SLOTS_WARN || lacks_slots(self, t)) {
         metadata_problem(
             self, req, 409, "conflict", 0,
             "a database of Redis needs slots for several partitions: set 'slots' to 'on' first");
@@ -143,86 +129,8 @@ static void plan_reply(struct metadata *self, struct kvs_request *req, json_t *t
         o = NULL;
     }
     if (t != NULL) {
-        metadata_reply(self, req, 200,
-                       e == NULL ? o : warn_of_split(t, e->partitions, e->evicted_bytes, o));
+        metadata_reply(self, req, 200, e == NULL ? o : warn_of_split(self, t, e, o));
     }
-}
-
-static json_t *portions_json(const struct meta_state *s, const struct portion *portions)
-{
-    json_t *list = json_array();
-
-    for (uint32_t slot = 0; slot < s->node_count; slot++) {
-        if (portions[slot].replicas > 0) {
-            (void)json_array_append_new(list,
-                                        json_pack("{s:s, s:I, s:I}", "name", s->nodes[slot].id,
-                                                  "replicas", (json_int_t)portions[slot].replicas,
-                                                  "bytes", (json_int_t)portions[slot].bytes));
-        }
-    }
-    return list;
-}
-
-/* A child gets its part of the parent's items, but all its remembered responses (S7). */
-static void estimate_make(const struct survey_plan *v, struct estimate *e)
-{
-    const struct draft *draft = &v->wish.draft;
-    uint32_t factor =
-        draft->partitions / state_table_by_id(&v->census.state, draft->table_id)->spec.partitions;
-
-    e->partitions = draft->partitions;
-    for (size_t i = 0; i < plan_length(&v->plan); i++) {
-        const struct step *step = plan_step(&v->plan, i);
-        uint64_t responses = v->responses[step->partition / factor];
-        uint64_t items = step->bytes - timing_at_most(responses / factor, step->bytes);
-
-        for (uint8_t r = 0; r < step->after.count; r++) {
-            struct portion *p = &e->portions[step->after.at[r]];
-
-            p->replicas++;
-            p->bytes += items + responses;
-            p->lasting_bytes += (draft->evicts ? 0 : items) + responses;
-            p->response_bytes += responses;
-        }
-    }
-    for (uint32_t slot = 0; slot < v->census.state.node_count; slot++) {
-        struct node_memory m = traffic_memory(v->self, slot);
-        uint64_t sum = m.used + e->portions[slot].bytes, room = m.limit / 100 * CACHES_FULL_PERCENT;
-
-        if (e->portions[slot].replicas > 0 && m.limit > 0 && sum > room && m.used > m.needed) {
-            /* What a cache evicts itself, it need not copy. */
-            uint64_t lack = (sum - room) / (draft->evicts ? 2 : 1);
-
-            e->evicted_bytes =
-                timing_at_least(e->evicted_bytes, timing_at_most(lack, m.used - m.needed));
-        }
-    }
-}
-
-/* Returns whether the nodes have room for a second copy of the table; otherwise it responds. A
- * cache gives way, and so does its copy. */
-static int has_room(const struct survey_plan *v, const struct portion *portions)
-{
-    for (uint32_t slot = 0; slot < v->census.state.node_count; slot++) {
-        const struct portion *p = &portions[slot];
-        uint64_t limit = v->census.limit[slot], sum = v->census.needed[slot] + p->lasting_bytes;
-
-        if (p->replicas > 0 && p->lasting_bytes > 0 && limit > 0 &&
-            sum >= limit / 100 * SPLIT_FULL_PERCENT) {
-            metadata_problem(
-                v->self, v->arg, 409, "memory_limit", 0,
-                "a split needs room for a second copy of the table: server '%s' would "
-                "use about %" PRIu64 " MiB, but may use only %u %% of its memory_limit "
-                "of %" PRIu64 " MiB. Raise that, or add servers%s",
-                v->census.state.nodes[slot].id, (sum >> 20) + 1, SPLIT_FULL_PERCENT, limit >> 20,
-                2 * p->response_bytes > p->lasting_bytes
-                    ? ". Most of it is responses with an Idempotency-Key, which each new partition "
-                      "remembers: fewer partitions need less"
-                    : "");
-            return 0;
-        }
-    }
-    return 1;
 }
 
 static void plan_follow(const struct survey_plan *v)
@@ -231,11 +139,11 @@ static void plan_follow(const struct survey_plan *v)
     struct estimate *e = kvs_arena_xcalloc(&req->arena, sizeof *e);
 
     estimate_make(v, e);
-    if (!has_room(v, e->portions)) {
+    if (!estimate_fits(v->self, req, v, e)) {
         return;
     }
     if (req->args[ARG_DRY_RUN].u != 0) {
-        plan_reply(v->self, req, portions_json(&v->census.state, e->portions), e);
+        plan_reply(v->self, req, estimate_json(&v->census.state, e), e);
         return;
     }
     req->state = e;
@@ -296,6 +204,7 @@ static void plan_begin(struct metadata *self, struct kvs_request *req, const str
                        uint32_t partitions, const json_t *servers)
 {
     struct wish wish = {.repairs = -1,
+                        .is_split = 1,
                         .draft = {.table_id = t->id,
                                   .partitions = partitions,
                                   .factor = t->spec.replication_factor,

@@ -4,6 +4,7 @@
  * machine/split.c the commands.
  *
  *   request.c  begins and cancels a split
+ *   estimate.c what it is going to cost
  *   pilot.c    collects the reports of the storage servers, and freezes, swaps or thaws
  *   view.c     what clients and storage servers see
  *
@@ -17,6 +18,27 @@
 #define SPLIT_FULL_PERCENT 95u /* of its memory_limit, at which a server makes a split fail */
 
 struct metadata;
+struct survey_plan;
+
+/* The disk of a node. */
+struct disk_room {
+    uint64_t free_bytes;
+    uint64_t spare_bytes; /* older changes, which it deletes when it is full */
+    uint32_t is_known;
+};
+
+/* What a split is going to cost. The dry run, the refusal and the warnings all follow from it. */
+struct estimate {
+    uint32_t partitions;
+    uint64_t evicted_bytes; /* the most that the caches of one node give up */
+    struct portion {
+        uint64_t replicas, bytes;
+        uint64_t lasting_bytes;    /* those that cannot be evicted */
+        uint64_t disk_bytes;       /* snapshots, and the history that it has to copy */
+        uint64_t least_disk_bytes; /* those that are certain, and cannot be deleted */
+        struct disk_room disk;
+    } portions[META_NODE_MAX]; /* what each node gets */
+};
 
 /* What a node has last said about all its replicas of the successor. */
 struct split_report {
@@ -51,6 +73,12 @@ struct splitting {
 void split_request(struct metadata *self, struct kvs_request *req);
 /* Returns whether other settings of the table may change; otherwise it responds. */
 int split_allows_change(struct metadata *self, struct kvs_request *req, const struct meta_table *t);
+
+/* estimate.c. estimate_fits returns whether the nodes have room; otherwise it responds. */
+void estimate_make(const struct survey_plan *v, struct estimate *ret_e);
+int estimate_fits(struct metadata *self, struct kvs_request *req, const struct survey_plan *v,
+                  const struct estimate *e);
+json_t *estimate_json(const struct meta_state *s, const struct estimate *e);
 
 /* pilot.c, on the leader. `report` is the member "split" of a heartbeat, or NULL. */
 void split_heard(struct metadata *self, uint32_t slot, const json_t *report);

@@ -97,22 +97,24 @@ void split_suggest(json_t *list, const struct metadata *self, const char *globs)
         const struct meta_table *t = s->tables[k];
         uint32_t count = 2 * t->spec.partitions;
         int is_large = traffic_names(self, t->id, TABLE_LARGE);
-        const char *group = traffic_undividable(self, t->id);
+        const char *group = traffic_undividable(self, t->id, is_large ? TABLE_LARGE : TABLE_BUSY);
 
         if (s->split.table == t->id || !table_is_in(t, globs)) {
             continue;
         }
         if (group != NULL) {
             suggest(
-                list, "group_large",
-                json_sprintf("the items of table %s with %s fill most of a large partition, and no "
-                             "split can divide them",
-                             t->name, group),
+                list, is_large ? "group_large" : "group_busy",
+                json_sprintf("the items of table %s with %s %s, and no split can divide them",
+                             t->name, group,
+                             is_large ? "fill most of a large partition" : "keep a processor busy"),
                 "advice",
-                json_string(
-                    "let the program spread them over several, or give its servers more memory"));
+                json_string(is_large ? "let the program spread them over several, or give its "
+                                       "servers more memory"
+                                     : "let the program spread them over several, or read them "
+                                       "from any replica"));
         } else if ((is_large || traffic_names(self, t->id, TABLE_BUSY)) &&
-                   state_may_split(t->spec.partitions, count) && !table_is_of_channels(s, t)) {
+                   state_may_split(t->spec.partitions, count) && !table_is_of_channels(self, t)) {
             suggest(
                 list, is_large ? "partition_large" : "partition_busy",
                 json_sprintf("one partition of table %s %s", t->name,

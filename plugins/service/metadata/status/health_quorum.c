@@ -73,11 +73,11 @@ static void look_rebuild(struct look *l)
     enum rebuild_need need = rebuild_need(l->self);
 
     if (need == REBUILD_AWAITED) {
-        look_add(
-            l, "bad", "cluster", "metadata_lost",
-            "has new metadata, but storage servers wait with the data of a former cluster",
-            "put the folders 'consensus' of the metadata servers back, or start all storage "
-            "servers and rebuild (--decline begins without their data): kvsctl cluster rebuild");
+        look_add(l, "bad", "cluster", "metadata_lost",
+                 "has new metadata, but storage servers wait with the data of a former cluster",
+                 "put the folders 'consensus' of the metadata servers back, or start all storage "
+                 "servers and rebuild all but the tokens (--decline begins without their data): "
+                 "kvsctl cluster rebuild");
     } else if (need == REBUILD_OVERDUE) {
         look_add(
             l, "bad", "cluster", "metadata_lost",

@@ -11,7 +11,8 @@
  *             "slow":[ids of the followers that it waits long for],"wait_us","ping_us",
  *             "crowded":[ids of the tables that are near their max_items or max_bytes],
  *             "large","busy":[ids of the tables that need more partitions for that reason],
- *             "undividable":[id of a large one, what most of its partition has in common],
+ *             "large_group","busy_group":[id of such a table, what most of that has in common],
+ *             "redis_prefix" (the table_prefix of its Redis transport),
  *             "rewritten":[ids of the tables that need split_above_bytes],
  *             "diverged":[streams in which it keeps committed records that the leader lacks]} */
 #include <stdio.h>
@@ -84,8 +85,11 @@ struct traffic {
     uint32_t next, count;
     uint64_t diverged[DIVERGED_MAX], named[TABLE_NEEDS][NAMED_MAX];
     struct links links;
-    uint64_t undividable_id;
-    char undividable[64];
+    struct group {
+        uint64_t table_id;
+        char label[64];
+    } large_group, busy_group;
+    char redis_prefix[KVS_TABLE_NAME_SIZE_MAX + 1];
 };
 
 static void take_text(const json_t *stats, const char *name, char *to, size_t size)
@@ -115,12 +119,19 @@ static void take_ids(const json_t *ids, uint64_t *to, size_t count)
     }
 }
 
+static void take_group(const json_t *pair, struct group *to)
+{
+    const char *label = json_string_value(json_array_get(pair, 1));
+
+    take_ids(pair, &to->table_id, 1);
+    (void)snprintf(to->label, sizeof to->label, "%s", label == NULL ? "" : label);
+}
+
 void traffic_take(struct metadata *self, uint32_t slot, const json_t *stats)
 {
     struct traffic *t = self->traffic[slot];
     uint64_t now = kvs_now_ms(self->host);
     struct point *last;
-    const char *label;
 
     if (!json_is_object(stats)) {
         return;
@@ -143,9 +154,9 @@ void traffic_take(struct metadata *self, uint32_t slot, const json_t *stats)
     t->links.wait_us = (uint64_t)json_integer_value(json_object_get(stats, "wait_us"));
     t->links.ping_us = (uint64_t)json_integer_value(json_object_get(stats, "ping_us"));
     take_ids(json_object_get(stats, "diverged"), t->diverged, DIVERGED_MAX);
-    take_ids(json_object_get(stats, "undividable"), &t->undividable_id, 1);
-    label = json_string_value(json_array_get(json_object_get(stats, "undividable"), 1));
-    (void)snprintf(t->undividable, sizeof t->undividable, "%s", label == NULL ? "" : label);
+    take_group(json_object_get(stats, "large_group"), &t->large_group);
+    take_group(json_object_get(stats, "busy_group"), &t->busy_group);
+    take_text(stats, "redis_prefix", t->redis_prefix, sizeof t->redis_prefix);
     for (size_t i = 0; i < TABLE_NEEDS; i++) {
         take_ids(json_object_get(stats, NEEDS[i]), t->named[i], NAMED_MAX);
     }
@@ -204,6 +215,13 @@ const char *traffic_configuration(const struct metadata *self, uint32_t slot)
     return t == NULL ? "" : t->configuration;
 }
 
+const char *traffic_redis_prefix(const struct metadata *self, uint32_t slot)
+{
+    const struct traffic *t = self->leading ? self->traffic[slot] : NULL;
+
+    return t == NULL ? "" : t->redis_prefix;
+}
+
 struct node_memory traffic_memory(const struct metadata *self, uint32_t slot)
 {
     const struct traffic *t = self->leading ? self->traffic[slot] : NULL;
@@ -255,15 +273,19 @@ uint64_t traffic_diverged(const struct metadata *self, uint32_t slot, uint32_t i
                : t->diverged[i];
 }
 
-const char *traffic_undividable(const struct metadata *self, uint64_t table_id)
+const char *traffic_undividable(const struct metadata *self, uint64_t table_id,
+                                enum table_need need)
 {
     const struct meta_state *s = &self->view->state;
 
     for (uint32_t slot = 0; self->leading && slot < s->node_count; slot++) {
         const struct traffic *t = state_is_live(&s->nodes[slot]) ? self->traffic[slot] : NULL;
+        const struct group *g = t == NULL             ? NULL
+                                : need == TABLE_LARGE ? &t->large_group
+                                                      : &t->busy_group;
 
-        if (t != NULL && t->undividable_id == table_id) {
-            return t->undividable;
+        if (g != NULL && g->table_id == table_id) {
+            return g->label;
         }
     }
     return NULL;

@@ -187,21 +187,15 @@ static void on_read(struct kvs_journal_read *r, int rc);
 
 static int read_begin(struct feed_share *sh, const struct part *part, uint64_t offset)
 {
-    const struct storage *s = sh->feed->svc;
     uint64_t room = room_of(sh) - sh->out.len;
     int rc;
 
-    if (!KVS_HAS(s->persistence, read) || s->persistence->read == NULL) {
-        fail(sh, FEED_TOO_OLD);
-        return 0;
-    }
     sh->read_end = partition_hw(part->partition);
     sh->read =
-        (struct kvs_journal_read){.stream = part->stream,
-                                  .from_offset = offset,
+        (struct kvs_journal_read){.from_offset = offset,
                                   .max_bytes = room < READ_BYTES ? (uint32_t)room : READ_BYTES,
                                   .cb = on_read};
-    rc = s->persistence->read(s->persistence_self, &sh->read);
+    rc = part_read_log(part, &sh->read);
     if (rc != 0) {
         fail_reading(sh, rc);
     }

@@ -342,6 +342,9 @@ static const struct kvs_answer BACKUP_PAGE_ANSWERS[] = {
 static const struct kvs_answer BACKUP_STOP_ANSWERS[] = {
     KVS_ANSWER(204, NULL, NULL, "KVS-Map-Version", "ended"),
 };
+static const struct kvs_param SIZES_PARAMS[] = {
+    KVS_QUERY("parents", UINT, .max = UINT32_MAX, .help = "id of a table that is to be split"),
+};
 static const struct kvs_param SNAPSHOT_PARAMS[] = {
     KVS_QUERY("begin", BOOL, .fallback = "false",
               .help = "write snapshots of all partitions; otherwise only report progress"),
@@ -445,7 +448,8 @@ const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT] = {
     KVS_METHOD("storage.status", NONE, NULL, PEER, storage_status, KVS_PARAMS(STATUS_PARAMS),
                KVS_ANSWERS(STATUS_ANSWERS),
                .summary = "Get the state of a table's partitions on this server"),
-    KVS_METHOD("storage.sizes", NONE, NULL, PEER, storage_sizes, KVS_ANSWERS(STATUS_ANSWERS),
+    KVS_METHOD("storage.sizes", NONE, NULL, PEER, storage_sizes, KVS_PARAMS(SIZES_PARAMS),
+               KVS_ANSWERS(STATUS_ANSWERS),
                .summary = "Get the memory of each replica on this server"),
     KVS_METHOD("storage.snapshot", NONE, NULL, PEER, storage_snapshot, KVS_PARAMS(SNAPSHOT_PARAMS),
                KVS_ANSWERS(STATUS_ANSWERS),

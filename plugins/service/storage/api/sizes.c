@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: MIT
  *
  * storage.sizes: the memory of each replica on this server, for the planner of the metadata leader.
- * The response is {"sizes":[table id, partition, bytes, ..],"responses":[..]}; the second list has
- * the part of those bytes that is remembered responses. The request visits one loop after the
+ * The response is {"sizes":[table id, partition, bytes, ..],"parents":[..],"spare_bytes":n}. For
+ * each partition of the table that is to be split, `parents` has its number, and the bytes of its
+ * remembered responses, its snapshot and its journal. The request visits one loop after the
  * other. */
 #include <inttypes.h>
 
 #include "api/api.h"
+
+enum { ARG_PARENTS };
 
 static const struct kvs_mem_tag sizes_memory = {"storage.sizes"};
 
@@ -14,7 +17,7 @@ struct tour {
     struct kvs_task task;
     struct storage *svc;
     struct kvs_request *req;
-    struct kvs_buf text, responses;
+    struct kvs_buf text, parents;
     uint32_t loop;
 };
 
@@ -22,6 +25,25 @@ static void size_put(struct kvs_buf *list, const struct table *t, uint32_t i, ui
 {
     kvs_buf_printf(list, "%s%" PRIu32 ",%" PRIu32 ",%" PRIu64,
                    list->len > 0 && list->ptr[list->len - 1] != '[' ? "," : "", t->id, i, bytes);
+}
+
+static struct kvs_stream_size measure(const struct storage *s, uint64_t stream)
+{
+    struct kvs_stream_size size = {0};
+
+    if (s->recovered && KVS_HAS(s->persistence, measure) && s->persistence->measure != NULL) {
+        s->persistence->measure(s->persistence_self, stream, &size);
+    }
+    return size;
+}
+
+static void parent_put(struct kvs_buf *list, const struct part *part)
+{
+    struct kvs_stream_size size = measure(part->svc, part->stream);
+
+    kvs_buf_printf(list, "%s%" PRIu32 ",%" PRIu64 ",%" PRIu64 ",%" PRIu64, list->len > 0 ? "," : "",
+                   part->number, partition_response_bytes(part->partition), size.snapshot_bytes,
+                   size.journal_bytes);
 }
 
 static void tour_run(struct kvs_task *task)
@@ -39,8 +61,8 @@ static void tour_run(struct kvs_task *task)
             if (part != NULL) {
                 size_put(&tour->text, t, i, partition_posted(part->partition).all);
             }
-            if (part != NULL && partition_response_bytes(part->partition) > 0) {
-                size_put(&tour->responses, t, i, partition_response_bytes(part->partition));
+            if (part != NULL && t->id == tour->req->args[ARG_PARENTS].u) {
+                parent_put(&tour->parents, part);
             }
         }
     }
@@ -48,11 +70,11 @@ static void tour_run(struct kvs_task *task)
         kvs_post(s->host, tour->loop, task);
         return;
     }
-    kvs_buf_append_str(&tour->text, "],\"responses\":[");
-    kvs_buf_append(&tour->text, tour->responses.ptr, tour->responses.len);
-    kvs_buf_append_str(&tour->text, "]}");
-    tour->text.failed |= tour->responses.failed;
-    kvs_buf_fini(&tour->responses);
+    kvs_buf_append_str(&tour->text, "],\"parents\":[");
+    kvs_buf_append(&tour->text, tour->parents.ptr, tour->parents.len);
+    kvs_buf_printf(&tour->text, "],\"spare_bytes\":%" PRIu64 "}", measure(s, 0).spare_bytes);
+    tour->text.failed |= tour->parents.failed;
+    kvs_buf_fini(&tour->parents);
     kvs_respond_buf(tour->req, 200, "application/json", &tour->text);
     kvs_complete(s->host, tour->req);
 }
@@ -65,7 +87,7 @@ void storage_sizes(void *self, struct kvs_request *req)
     tour->svc = self;
     tour->req = req;
     kvs_buf_init(&tour->text, tour->svc->host, &sizes_memory);
-    kvs_buf_init(&tour->responses, tour->svc->host, &sizes_memory);
+    kvs_buf_init(&tour->parents, tour->svc->host, &sizes_memory);
     kvs_buf_append_str(&tour->text, "{\"sizes\":[");
     kvs_post(tour->svc->host, 0, &tour->task);
 }

@@ -63,6 +63,7 @@ struct table_limits {
     uint64_t max_items;   /* limit of one partition; 0: none */
     uint64_t max_bytes;   /* limit for keys and values of one partition; 0: none */
     uint64_t split_above; /* see kvs_txn */
+    uint64_t seed;        /* of the table's hash */
     /* S7: responses from before this Unix time are copies that a split has made. */
     uint64_t inherited_before_ms;
     uint32_t syncs_later;     /* its batches count as stored before they are synced */
@@ -152,6 +153,11 @@ struct partition_conf {
     const struct secondary_def *secondaries; /* [secondary_count] */
     uint32_t secondary_count;
 };
+
+static inline int journal_inherits(const struct kvs_persistence_ops *journal)
+{
+    return KVS_HAS(journal, inherit) && journal->inherit != NULL;
+}
 
 int partition_new(const struct partition_conf *conf, struct partition **ret_p,
                   struct kvs_error *err);

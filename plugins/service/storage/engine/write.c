@@ -167,7 +167,7 @@ static int remember(struct partition *p, struct batch *b, struct write_batch *wb
     int rc = KVS_ENOMEM;
 
     kvs_buf_init(&results, p->host, &storage_other);
-    answer_results(&results, wb);
+    results_put(p, wb, &results);
     r.answers = kvs_buf_slice(&results);
     if (!results.failed) {
         rc = answer_write(p, b, &r, answer_new(p, r.key, r.answers, kvs_slice(NULL, 0)), alone);
@@ -223,6 +223,7 @@ static int each_op(struct partition *p, struct batch *b, struct write_batch *wb,
                      : wb->reads ? op_read(p, wb, op, READ_COMMITTED)
                                  : op_run(p, b, wb, op, now_ms);
         failed |= !op_changed(op->result) && op->result != WRITE_GOT;
+        access_count(p, op->key, op->partition_key);
         p->work++;
         if (wb->atomic && p->work - begun > WRITE_ATOMIC_WORK_MAX) {
             return KVS_ETOOBIG;

@@ -90,10 +90,11 @@ static json_t *alters_json(struct storage *s, const struct alter *a)
         }
         (void)json_array_append_new(
             changes,
-            json_pack("{s:I, s:I, s:I, s:I, s:o, s:I}", "table", (json_int_t)a->table, "partition",
-                      (json_int_t)a->partition, "leader_epoch", (json_int_t)a->leader_epoch,
-                      "partition_epoch", (json_int_t)a->partition_epoch, "isr", isr, "yields",
-                      (json_int_t)a->yields));
+            json_pack("{s:I, s:I, s:I, s:I, s:o, s:I, s:o*}", "table", (json_int_t)a->table,
+                      "partition", (json_int_t)a->partition, "leader_epoch",
+                      (json_int_t)a->leader_epoch, "partition_epoch",
+                      (json_int_t)a->partition_epoch, "isr", isr, "yields", (json_int_t)a->yields,
+                      "leaves_one_out", a->leaves_one_out ? json_true() : NULL));
     }
     return json_pack("{s:s, s:I, s:o}", "id", s->host->node_id, "node_epoch",
                      (json_int_t)s->node_epoch, "changes", changes);

@@ -82,6 +82,8 @@ struct figures {
     uint64_t flows_ns;      /* when their counters were last read */
     struct kvs_call about;  /* the current call to the host; cb is NULL if there is none */
     char configuration[64]; /* version of the settings from the config server, or "" */
+    uint32_t knows_plugins;
+    char redis_prefix[KVS_TABLE_NAME_SIZE_MAX + 1]; /* of the Redis transport here, or "" */
 };
 
 void figures_begin(struct storage *s)
@@ -201,19 +203,50 @@ static void on_version(struct kvs_call *call, int rc)
     f->about.cb = NULL;
 }
 
-/* Asks the host which version of the settings from a config server is active, to report it with the
- * next heartbeat. */
-static void ask_version(struct storage *s)
+static const json_t *find_named(const json_t *list, const char *name)
+{
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        const char *found = json_string_value(json_object_get(json_array_get(list, i), "name"));
+
+        if (found != NULL && strcmp(found, name) == 0) {
+            return json_array_get(list, i);
+        }
+    }
+    return NULL;
+}
+
+static void on_plugins(struct kvs_call *call, int rc)
+{
+    struct figures *f = KVS_CONTAINER_OF(call, struct figures, about);
+    json_t *reply = rc != 0 ? NULL : json_loadb(call->reply.ptr, call->reply.len, 0, NULL);
+    const json_t *resp = find_named(json_object_get(reply, "plugins"), "resp");
+    const char *prefix = json_string_value(
+        json_object_get(find_named(json_object_get(resp, "options"), "table_prefix"), "value"));
+
+    (void)snprintf(f->redis_prefix, sizeof f->redis_prefix, "%s", prefix == NULL ? "" : prefix);
+    json_decref(reply);
+    f->about.cb = NULL;
+}
+
+static void host_ask(struct storage *s, const char *method, void (*cb)(struct kvs_call *, int))
 {
     struct kvs_error err;
 
-    if (s->figures->about.cb != NULL) {
-        return;
-    }
-    s->figures->about =
-        (struct kvs_call){.method = "host.version", .timeout_ms = 1000, .cb = on_version};
+    s->figures->about = (struct kvs_call){.method = method, .timeout_ms = 1000, .cb = cb};
     if (s->host->call(s->host->ctx, &s->figures->about, &err) != 0) {
         s->figures->about.cb = NULL;
+    }
+}
+
+/* Asks the host, for the next heartbeats: once which tables are for Redis, and then always which
+ * version of the settings from a config server is active. */
+static void settings_ask(struct storage *s)
+{
+    if (s->figures->about.cb == NULL && !s->figures->knows_plugins) {
+        s->figures->knows_plugins = 1;
+        host_ask(s, "host.plugins", on_plugins);
+    } else if (s->figures->about.cb == NULL) {
+        host_ask(s, "host.version", on_version);
     }
 }
 
@@ -246,22 +279,18 @@ static uint64_t wait_us(const struct storage *s)
     return us;
 }
 
-/* [table id, label] for a large partition that no split would divide; or NULL. */
-static json_t *undividable(const struct storage *s)
+/* Sets *pair to [table id, label] if no split would divide the partition, unless it is set. */
+static void undividable_gather(json_t **pair, const struct outgrown *o)
 {
+    uint64_t id = atomic_load_explicit(&o->id, memory_order_acquire);
     char label[SKEW_LABEL_SIZE] = "";
 
-    for (uint32_t i = 0; i < s->host->loop_count; i++) {
-        uint64_t id = atomic_load_explicit(&s->sums[i].large, memory_order_acquire);
-
-        for (size_t k = 0; id != 0 && k + 1 < sizeof label; k++) {
-            label[k] = atomic_load_explicit(&s->sums[i].large_label[k], memory_order_relaxed);
-        }
-        if (label[0] != '\0') {
-            return json_pack("[I, s]", (json_int_t)id, label);
-        }
+    for (size_t k = 0; id != 0 && k + 1 < sizeof label; k++) {
+        label[k] = atomic_load_explicit(&o->label[k], memory_order_relaxed);
     }
-    return NULL;
+    if (label[0] != '\0' && *pair == NULL) {
+        *pair = json_pack("[I, s]", (json_int_t)id, label);
+    }
 }
 
 json_t *figures(struct storage *s)
@@ -270,6 +299,7 @@ json_t *figures(struct storage *s)
     uint64_t now = kvs_mono_ns(host), items = 0, bytes = 0, behind = 0, full = 0;
     struct balance memory = account_balance(&s->account);
     json_t *diverged = NULL, *crowded = NULL, *large = NULL, *busy = NULL, *rewritten = NULL;
+    json_t *large_group = NULL, *busy_group = NULL;
 
     for (uint32_t i = 0; i < host->loop_count; i++) {
         items += atomic_load_explicit(&s->sums[i].items, memory_order_relaxed);
@@ -278,19 +308,21 @@ json_t *figures(struct storage *s)
         full += atomic_load_explicit(&s->sums[i].full, memory_order_relaxed);
         ids_gather(&diverged, s->sums[i].diverged, DIVERGED_MAX);
         ids_gather(&crowded, s->sums[i].crowded, CROWDED_MAX);
-        ids_gather(&large, &s->sums[i].large, 1);
-        ids_gather(&busy, &s->sums[i].busy, 1);
+        ids_gather(&large, &s->sums[i].large.id, 1);
+        ids_gather(&busy, &s->sums[i].busy.id, 1);
+        undividable_gather(&large_group, &s->sums[i].large);
+        undividable_gather(&busy_group, &s->sums[i].busy);
         ids_gather(&rewritten, &s->sums[i].rewritten, 1);
     }
     if (now - s->figures->flows_ns >= FLOW_NS) {
         look(host, READS, &s->figures->reads, now - s->figures->flows_ns);
         look(host, WRITES, &s->figures->writes, now - s->figures->flows_ns);
         s->figures->flows_ns = now;
-        ask_version(s);
+        settings_ask(s);
     }
     return json_pack(
         "{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
-        "s:I, s:o*, s:o*, s:I, s:I, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*}",
+        "s:I, s:o*, s:o*, s:I, s:I, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:s*}",
         "version", host->version, "configuration", s->figures->configuration, "items",
         (json_int_t)items, "bytes", (json_int_t)bytes, "memory_bytes", (json_int_t)memory.used,
         "memory_limit_bytes", (json_int_t)account_limit(&s->account), "evictable_bytes",
@@ -302,6 +334,7 @@ json_t *figures(struct storage *s)
         (json_int_t)s->figures->writes.p99_us, "sync_us", (json_int_t)s->disk_time.sync_us,
         "cut_from", contact_marked(s, MARK_CUT), "slow", contact_marked(s, MARK_SLOW), "wait_us",
         (json_int_t)wait_us(s), "ping_us", (json_int_t)ping_us(s), "diverged", diverged, "crowded",
-        crowded, "large", large, "busy", busy, "rewritten", rewritten, "undividable",
-        undividable(s), "split", split_report(s));
+        crowded, "large", large, "busy", busy, "rewritten", rewritten, "large_group", large_group,
+        "busy_group", busy_group, "split", split_report(s), "redis_prefix",
+        s->figures->redis_prefix[0] == '\0' ? NULL : s->figures->redis_prefix);
 }

@@ -94,6 +94,22 @@ static int index_ordered(struct storage *s, const char *name)
            ((const struct kvs_index_ops *)ops)->seek != NULL;
 }
 
+static void read_formers(struct table *t, const json_t *list)
+{
+    struct former later = {t->id, t->partition_count};
+
+    while (t->former_count < TABLE_FORMER_MAX) {
+        const json_t *o = json_array_get(list, t->former_count);
+        struct former f = {(uint32_t)number_at(o, "id"), (uint32_t)number_at(o, "partitions")};
+
+        if (f.id >= later.id || f.partition_count == 0 ||
+            f.partition_count > later.partition_count) {
+            return;
+        }
+        later = t->formers[t->former_count++] = f;
+    }
+}
+
 static struct table *read_table(struct storage *s, const json_t *o)
 {
     struct table *t = kvs_calloc(s->host, &storage_service, sizeof *t);
@@ -108,6 +124,8 @@ static struct table *read_table(struct storage *s, const json_t *o)
     t->first_id = (uint32_t)setting_at(o, "first_id", t->id);
     t->root_count = (uint32_t)setting_at(o, "roots", t->partition_count);
     t->split_at_ms = t->limits.inherited_before_ms = number_at(o, "split_at");
+    read_formers(t, json_object_get(o, "formers"));
+    t->limits.seed = t->seed;
     t->ttl_ms = number_at(o, "ttl_ms");
     t->created_at_ms = number_at(o, "created_at");
     t->acks = strcmp(acks, "none") == 0 ? 0 : strcmp(acks, "leader") == 0 ? 1 : 2;

@@ -128,25 +128,22 @@ static void on_read(struct kvs_journal_read *jr, int rc)
     }
 }
 
-static int read_begin(struct fetch_share *sh, const struct fetch_position *p,
+static int read_begin(struct fetch_share *sh, const struct part *part, uint64_t offset,
                       const struct fetch_entry *e)
 {
-    struct storage *s = sh->fetch->svc;
-    struct read *r;
+    const struct kvs_host *host = sh->fetch->svc->host;
+    struct read *r = kvs_xcalloc(host, &fetch_memory, sizeof *r);
+    int rc;
 
-    if (!KVS_HAS(s->persistence, read) || s->persistence->read == NULL) {
-        return KVS_ENOTSUP;
-    }
-    r = kvs_xcalloc(s->host, &fetch_memory, sizeof *r);
     r->share = sh;
     r->entry = *e;
-    r->r.stream = p->stream;
-    r->r.from_offset = p->offset;
+    r->r.from_offset = offset;
     r->r.max_bytes = sh->each;
     r->r.cb = on_read;
-    if (s->persistence->read(s->persistence_self, &r->r) != 0) {
-        kvs_free(s->host, &fetch_memory, r, sizeof *r);
-        return KVS_ESTATE;
+    rc = part_read_log(part, &r->r);
+    if (rc != 0) {
+        kvs_free(host, &fetch_memory, r, sizeof *r);
+        return rc;
     }
     sh->reads++;
     sh->given += sh->each;
@@ -190,7 +187,7 @@ static void put_not_leader(struct fetch_share *sh, const struct fetch_position *
 
 /* Adds the batches that follow a position to the entry at `where`. Returns 1 if they have to be
  * read from the journal; then on_read adds the entry. */
-static int give(struct fetch_share *sh, struct partition *p, const struct fetch_position *at,
+static int give(struct fetch_share *sh, const struct part *part, const struct fetch_position *at,
                 struct fetch_entry *e, size_t where)
 {
     size_t begun = sh->out.len;
@@ -199,7 +196,7 @@ static int give(struct fetch_share *sh, struct partition *p, const struct fetch_
     if (sh->given > 0 && sh->given >= sh->fetch->share_bytes) {
         return 0;
     }
-    rc = partition_fetch(p, at->offset, sh->each, &sh->out);
+    rc = partition_fetch(part->partition, at->offset, sh->each, &sh->out);
     if (sh->out.len > begun) {
         struct kvs_slice batches = kvs_slice(sh->out.ptr + begun, sh->out.len - begun);
 
@@ -209,12 +206,12 @@ static int give(struct fetch_share *sh, struct partition *p, const struct fetch_
     if (rc != KVS_ENOTFOUND) {
         return 0;
     }
-    rc = read_begin(sh, at, e);
+    rc = read_begin(sh, part, at->offset, e);
     if (rc == 0) {
         sh->out.len = where;
         return 1;
     }
-    e->status = rc == KVS_ENOTSUP ? FETCH_TOO_OLD : FETCH_FAILED;
+    e->status = rc == KVS_ENOTFOUND ? FETCH_TOO_OLD : FETCH_FAILED;
     return 0;
 }
 
@@ -265,7 +262,7 @@ static void visit_one(struct fetch_share *sh, const struct fetch_position *at)
             return;
         }
         where = entry_room(sh);
-        if (give(sh, part->partition, at, &e, where)) {
+        if (give(sh, part, at, &e, where)) {
             return;
         }
     } else {

@@ -250,6 +250,7 @@ static void alter_begin(struct part *part)
     a->partition = part->number;
     a->leader_epoch = part->leader_epoch;
     a->partition_epoch = lead->partition_epoch;
+    a->leaves_one_out = lead->probation_epoch != 0 && lead->leaves_one_out;
     KVS_ASSERT(s->host, lead->altering || !lead->giving_up); /* R5: it withdraws a proposal */
     for (uint32_t i = 0; i < lead->count; i++) {
         const struct replica *r = &lead->replicas[i];

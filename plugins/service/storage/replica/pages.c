@@ -90,7 +90,8 @@ static int content_for_child(const struct page *pg, struct part *part, struct co
     }
     rc = content_export(pg, part->partition, c);
     rc = rc != 0 ? rc
-                 : partition_divide_page(part->partition, &asker.sieve, c->done, &c->block, &items);
+                 : partition_divide_page(part->partition, &asker.heir.sieve, c->done, &c->block,
+                                         &items);
     if (rc == KVS_ECONFLICT) {
         c->flags = PAGE_LATER | PAGE_MISPLACED;
         kvs_buf_clear(&c->block);
@@ -184,16 +185,14 @@ static void on_oldest(struct kvs_journal_read *read, int rc)
 static void page_arrives(struct kvs_task *task)
 {
     struct page *pg = KVS_CONTAINER_OF(task, struct page, task);
-    const struct storage *s = pg->svc;
     struct part *part = part_of(pg);
 
     pg->oldest = UINT64_MAX;
-    pg->read = (struct kvs_journal_read){
-        .stream = pg->stream, .max_bytes = 1, .next_offset = UINT64_MAX, .cb = on_oldest};
+    pg->read =
+        (struct kvs_journal_read){.max_bytes = 1, .next_offset = UINT64_MAX, .cb = on_oldest};
     if (pg->after.len > 0 || (pg->asked & (ASK_NO_HISTORY | ASK_FIT)) != 0 || part == NULL ||
-        !KVS_HAS(s->persistence, read) || s->persistence->read == NULL ||
         ((pg->asked & ASK_CHILD) == 0 && !lead_gives_history(part, pg->id)) ||
-        s->persistence->read(s->persistence_self, &pg->read) != 0) {
+        part_read_log(part, &pg->read) != 0) {
         page_make(pg);
     }
 }

@@ -49,6 +49,7 @@ struct leader {
     uint32_t is_alone;        /* the ISR has followers, and all of them are silent */
     uint32_t probation_epoch; /* R21: as in struct placement */
     uint64_t able_ns;         /* R21: since when it could commit but for its probation; or 0 */
+    uint32_t leaves_one_out;  /* R21: if that ends now, it has not waited for an eligible replica */
     uint64_t altered_ns;
     int shrink; /* the most that followers have asked for since the last upkeep, in percent */
     uint64_t shrink_ns; /* when one last asked; 0: never */
@@ -180,6 +181,7 @@ struct alter {
     struct storage *svc;
     uint32_t loop, table, partition, leader_epoch, partition_epoch, count;
     uint32_t yields; /* R21: not 0: the probation epoch of a leader that gives way to isr[0] */
+    uint32_t leaves_one_out; /* see struct leader */
     uint32_t outcome, ret_partition_epoch, ret_min_isr;
     struct alter_member {
         char id[NODE_ID_SIZE];
@@ -315,6 +317,12 @@ void probation_upkeep(struct part *part, uint64_t now_ns);
 
 /* Takes the next step with a damaged replica, if its partition has a leader. */
 void repair_look(struct part *part);
+
+/* ---- history.c ------------------------------------------------------------------------------- */
+
+/* Like kvs_persistence_ops.read, for the stream of this part, which it sets. Returns KVS_ENOTFOUND
+ * if the journal cannot be read at all. */
+int part_read_log(const struct part *part, struct kvs_journal_read *read);
 
 /* ---- fetch.c --------------------------------------------------------------------------------- */
 

@@ -3,10 +3,12 @@
  * The responses that a partition remembers, so that requests can be repeated.
  *
  *   idempotency.c  their records, and those that have an idempotency key
- *   senders.c      those to numbered calls */
+ *   senders.c      those to numbered calls
+ *   results.c      how their results are encoded */
 #ifndef STORAGE_ANSWERS_H
 #define STORAGE_ANSWERS_H
 
+#include "answers/results.h"
 #include "layout/record.h"
 
 struct batch;
@@ -45,6 +47,11 @@ static inline size_t answer_size(const struct answer *a)
     return sizeof *a + a->key_len + a->results_len;
 }
 
+static inline struct kvs_slice answer_results(const struct answer *a)
+{
+    return kvs_slice(a->data + a->key_len, a->results_len);
+}
+
 /* ---- idempotency.c --------------------------------------------------------------------------- */
 
 int answers_init(struct partition *p);
@@ -71,7 +78,6 @@ const struct answer *answer_before(const struct answer *a, uint64_t offset);
 uint32_t answers_trim(struct partition *p, uint64_t now_ms, uint32_t max);
 void answers_recount(struct partition *p); /* after a change of inherited_before_ms */
 void answers_free(struct partition *p);
-void answer_results(struct kvs_buf *b, const struct write_batch *wb);
 
 /* ---- senders.c ------------------------------------------------------------------------------- */
 

@@ -263,93 +263,9 @@ void answers_free(struct partition *p)
     senders_free(p);
 }
 
-/* ---- the results of a batch ------------------------------------------------------------------ */
-
-/* In place of a result (S7): as many operations as the next varint says ran in other partitions. */
-#define ELSEWHERE 0xffu
-
-static void put_elsewhere(struct kvs_buf *b, uint32_t from, uint32_t to)
-{
-    if (from < to) {
-        kvs_buf_u8(b, ELSEWHERE);
-        kvs_buf_varint(b, to - from);
-    }
-}
-
-/* Encodes the results. Each operation has u8 result, then as varints epoch, offset, expires_at_ms,
- * and for an add the sum. */
-void answer_results(struct kvs_buf *b, const struct write_batch *wb)
-{
-    uint32_t at = wb->begin;
-
-    for (uint32_t i = 0; i < wb->count; i++) {
-        const struct write_op *op = &wb->ops[i];
-        struct kvs_writer w;
-        char *room;
-
-        put_elsewhere(b, at, answer_place(wb, i));
-        at = answer_place(wb, i) + 1;
-        room = kvs_buf_reserve(b, ANSWER_OF_ONE_MAX);
-        if (room == NULL) {
-            return;
-        }
-        w = kvs_write_begin(room, ANSWER_OF_ONE_MAX);
-        kvs_write_u8(&w, (uint8_t)op->result);
-        kvs_write_varint(&w, op->version.epoch);
-        kvs_write_varint(&w, op->version.offset);
-        kvs_write_varint(&w, op->expires_at_ms);
-        if (op->kind == WRITE_ADD) {
-            kvs_write_varint(&w, (uint64_t)op->number);
-        }
-        b->len += kvs_written(&w);
-    }
-    put_elsewhere(b, at, wb->end);
-}
-
-static void result_read(const struct answer *a, uint8_t result, struct kvs_reader *in,
-                        struct write_op *op)
-{
-    uint64_t expires_at_ms;
-
-    op->result = result;
-    op->version.epoch = (uint32_t)kvs_read_varint(in);
-    op->version.offset = kvs_read_varint(in);
-    expires_at_ms = a->former ? op->expires_at_ms : kvs_read_varint(in);
-    op->expires_at_ms = op->result <= WRITE_TOUCHED ? expires_at_ms : op->expires_at_ms;
-    if (op->kind == WRITE_ADD) {
-        op->number = (int64_t)kvs_read_varint(in);
-    }
-}
-
 int answer_give(const struct answer *a, struct write_batch *wb)
 {
-    struct kvs_reader in = kvs_read_begin(kvs_slice(a->data + a->key_len, a->results_len));
-    uint64_t at = wb->begin;
-    uint32_t i = 0;
-
-    if (a->hash != (a->former ? wb->former_hash : wb->idempotency_hash)) {
-        return KVS_EREUSED;
-    }
-    while (i < wb->count && in.rest.len > 0 && !in.failed) {
-        uint8_t result = kvs_read_u8(&in);
-
-        if (result == ELSEWHERE) {
-            at += kvs_read_varint(&in);
-        } else if (at == answer_place(wb, i)) {
-            result_read(a, result, &in, &wb->ops[i++]);
-            at++;
-        } else { /* the parent has run it, and a sibling has its item */
-            struct write_op other = {.kind = wb->root.ptr[at++] % 2 != 0 ? WRITE_ADD : WRITE_PUT};
-
-            result_read(a, result, &in, &other);
-        }
-        if (i < wb->count && at > answer_place(wb, i)) {
-            return KVS_EREUSED; /* the first attempt had other operations here */
-        }
-    }
-    /* The first attempt may have stopped here, because its work was limited (write_batch.work). */
-    write_end_behind(wb, i);
-    wb->end = (uint32_t)at;
-    wb->replayed = 1;
-    return 0;
+    return a->hash == (a->former ? wb->former_hash : wb->idempotency_hash)
+               ? results_give(answer_results(a), a->former, wb)
+               : KVS_EREUSED;
 }

@@ -20,7 +20,7 @@
 
 enum form { FORM_OUTPUT = 1, FORM_REFUSAL, FORM_NOT_KEPT };
 
-#define HEAD_SIZE_MAX 2u
+#define HEAD_SIZE_MAX (RESULTS_HOME_SIZE + 2u)
 #define UNTOLD_SIZE   1024u /* of responses that have arrived: worth a record that frees them */
 #define GRANTED_SIZE  (64u << 10) /* of responses that a partition may always have on their way */
 
@@ -29,7 +29,7 @@ enum form { FORM_OUTPUT = 1, FORM_REFUSAL, FORM_NOT_KEPT };
 static int response_give(const struct partition *p, const struct answer *a,
                          struct procedure_call *call)
 {
-    struct kvs_reader in = kvs_read_begin(kvs_slice(a->data + a->key_len, a->results_len));
+    struct kvs_reader in = kvs_read_begin(results_of_call(answer_results(a)));
     uint32_t form = kvs_read_u8(&in);
 
     call->refusal.code = 0;
@@ -117,15 +117,17 @@ static struct answer *response_new(const struct transaction *t, size_t size_max)
     struct kvs_slice key = call->wb.idempotency_key;
     struct kvs_slice body =
         refusal->code != 0 ? kvs_slice_str(refusal->msg) : kvs_buf_slice(output);
-    char head[HEAD_SIZE_MAX] = {refusal->code != 0 ? FORM_REFUSAL : FORM_OUTPUT,
-                                (char)-refusal->code};
-    size_t head_len = refusal->code != 0 ? 2 : 1;
+    char head[HEAD_SIZE_MAX];
+    size_t head_len = key.ptr == NULL ? 0 : results_put_home(t->p, call->partition_key, head);
     struct answer *a;
 
-    if (body.len > size_max) {
-        head[0] = FORM_NOT_KEPT;
-        body.len = 0;
+    head[head_len++] = (char)(body.len > size_max  ? FORM_NOT_KEPT
+                              : refusal->code != 0 ? FORM_REFUSAL
+                                                   : FORM_OUTPUT);
+    if (refusal->code != 0) {
+        head[head_len++] = (char)-refusal->code;
     }
+    body.len = body.len > size_max ? 0 : body.len;
     a = answer_new(t->p, key, kvs_slice(head, head_len), body);
     if (a != NULL) {
         a->hash = call->wb.idempotency_hash;
@@ -167,7 +169,7 @@ static int keep_in_log(struct transaction *t, struct batch *b)
     if (a == NULL) {
         return KVS_ENOMEM;
     }
-    r.answers = kvs_slice(a->data + a->key_len, a->results_len);
+    r.answers = answer_results(a);
     if (answer_write(p, b, &r, a, p->leo == t->start.leo) != 0) {
         return KVS_ENOMEM;
     }

@@ -10,9 +10,8 @@
  *   DELETE  varint, key; [varint, partition key]
  *   TOUCH   varint, key; [varint, partition key]; u64 expiry (0: never)
  *   NOOP    varint 0 (R11: the first record of a new leader)
- *   ANSWER  varint, idempotency key; u64 hash of the request; u64 time; then per operation:
- *           u8 result, varint epoch, varint offset, varint expiry; of an add: varint sum.
- *           For a procedure, its response instead (calls/repeats.c)
+ *   ANSWER  varint, idempotency key; u64 hash of the request; u64 time; the results
+ *           (answers/results.h)
  *   REPLY   u64 sender; varint floor; varint number; the response of a procedure. From feature
  *           level 6. In a snapshot, the number 0 gives only the floor
  *

@@ -2,10 +2,11 @@
  *
  * What a partition gives to one of its children while its table is split (S3, S5); see
  * ../../splitting.md. The child gets the whole log, in which the records of other items are empty,
- * so it has the offsets, epochs and remembered responses of its parent. */
+ * so it has the offsets and epochs of its parent, and the remembered responses for its items. */
 #ifndef STORAGE_DIVIDE_H
 #define STORAGE_DIVIDE_H
 
+#include "answers/results.h"
 #include "layout/record.h"
 
 /* Decides which items belong to the child. */
@@ -14,6 +15,7 @@ struct sieve {
     int (*keeps)(const struct sieve *s, struct kvs_slice key);
     /* Whether this put of a page can be divided at all. */
     int (*suits)(const struct sieve *s, const struct record *put);
+    struct homes homes;
 };
 
 /* Removes other items from a page of partition_export. The last page gets a mark, so that the child
@@ -38,6 +40,9 @@ struct division {
 int partition_divide(struct partition *p, struct division *d);
 /* The same for batches from the journal. KVS_ENOTFOUND: they do not begin at d->next. */
 int partition_divide_of(struct partition *p, struct kvs_slice batches, struct division *d);
+/* For the child `p`, whose journal has given it batches of an ancestor. KVS_ENOTFOUND: the first
+ * one does not belong to its log. */
+int partition_inherit(struct partition *p, struct kvs_slice batches, struct division *d);
 
 /* S4: finds the first record of the epoch `freeze` or a later one. Returns 0 unless that is
  * committed. */

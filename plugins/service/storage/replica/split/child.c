@@ -42,11 +42,18 @@ uint64_t child_source(const struct part *part)
     return kvs_stream(t->id, child_parent(successor, t, part->number));
 }
 
+static const struct placement *parent_placement(const struct part *part)
+{
+    const struct table *t = map_table_by_id(map_of(part), part_table(part)->parent_id);
+
+    return &t->placements[(uint32_t)child_source(part)];
+}
+
 void child_place(struct part *part)
 {
     const struct map *m = map_of(part);
     const struct table *t = map_table_by_id(m, part_table(part)->parent_id);
-    const struct placement *pl = &t->placements[(uint32_t)child_source(part)];
+    const struct placement *pl = parent_placement(part);
 
     if (part->child.freeze != t->freeze) {
         part->child.freeze = t->freeze;
@@ -69,13 +76,16 @@ static void begin_anew(struct part *part)
     c->report.level_ns = c->report.cut = 0;
     c->report.percent = 0;
     c->given_end = 0;
+    c->inherits = map_of(part)->feature_level >= KVS_LEVEL_LEAN_COPIES &&
+                  journal_inherits(part->svc->persistence) &&
+                  placement_is_in_sync(parent_placement(part), map_of(part)->me);
     part_health_move(part, HEALTH_LOST);
     rebuild_look(part);
 }
 
 int child_skips_history(const struct part *part)
 {
-    return part->role == ROLE_CHILD && part->child.interruptions > 1;
+    return part->role == ROLE_CHILD && (part->child.inherits || part->child.interruptions > 1);
 }
 
 void child_paged(struct part *part, uint64_t offset, uint32_t millionths)
@@ -286,6 +296,10 @@ void child_look(struct part *part)
             begin_anew(part);
             return;
         }
+    }
+    if (c->inherits && c->freeze == 0 && !placement_has(parent_placement(part), map_of(part)->me)) {
+        begin_anew(part); /* its parent has moved away, with the history */
+        return;
     }
     leader = map_node_index(map_of(part), part->leader);
     if (leader < 0 || (c->freeze != 0 && c->report.cut >> 32 == c->freeze)) {

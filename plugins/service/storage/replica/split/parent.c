@@ -29,14 +29,14 @@ struct parent {
 
 static int keeps(const struct sieve *sieve, struct kvs_slice key)
 {
-    const struct asker *a = (const struct asker *)sieve;
+    const struct heir *h = (const struct heir *)sieve;
 
-    return table_partition(a->successor, key) == a->partition;
+    return table_partition(h->table, key) == h->partition;
 }
 
 static int suits(const struct sieve *sieve, const struct record *put)
 {
-    const struct table *t = ((const struct asker *)sieve)->successor;
+    const struct table *t = ((const struct heir *)sieve)->table;
 
     if (put->partition_key.len > 0) {
         return 1;
@@ -44,6 +44,15 @@ static int suits(const struct sieve *sieve, const struct record *put)
     return t->limits.slot_ranges > 0 ? !redis_item_is_misplaced(put->key, put->content_type,
                                                                 put->value, t->partition_count)
                                      : !kvs_slice_eq_str(put->content_type, KVS_PART_TYPE);
+}
+
+struct heir heir_of(const struct table *t, uint32_t partition)
+{
+    uint32_t has_slots = t->limits.slot_ranges > 0;
+    uint32_t count = has_slots ? t->partition_count : table_fanout(t);
+
+    return (struct heir){
+        {keeps, suits, homes_of(has_slots, partition % count, count)}, t, partition};
 }
 
 /* The successor of the table if this part leads one of its partitions; otherwise NULL. */
@@ -120,7 +129,7 @@ int parent_admit(struct part *part, uint64_t stream, const char *id, struct aske
     if (partition_hw(part->partition) == partition_leo(part->partition)) {
         part->parent->unchecked_end = 0;
     }
-    *ret_asker = (struct asker){{keeps, suits}, t, child, replica};
+    *ret_asker = (struct asker){heir_of(t, child), replica};
     return replica < pl->replica_count &&
            partition_hw(part->partition) >= part->parent->unchecked_end;
 }
@@ -136,7 +145,7 @@ int parent_is_past_cut(const struct part *part)
 
 void parent_hold(struct part *part, const struct asker *a, uint64_t offset)
 {
-    struct hold *h = &part->parent->holds[a->partition % SPLIT_FACTOR_MAX][a->replica];
+    struct hold *h = &part->parent->holds[a->heir.partition % SPLIT_FACTOR_MAX][a->replica];
 
     h->offset = offset != UINT64_MAX ? offset : h->offset;
     h->asked_ns = kvs_mono_ns(part->svc->host);
@@ -214,17 +223,12 @@ static void on_read(struct kvs_journal_read *read, int rc);
 
 static void read_begin(struct question *q, const struct part *part, uint64_t end)
 {
-    const struct storage *s = q->svc;
-    int rc = KVS_ENOTFOUND;
+    int rc;
 
     q->read_end = end;
-    q->read = (struct kvs_journal_read){.stream = part->stream,
-                                        .from_offset = q->at.offset,
-                                        .max_bytes = ROUND_BYTES,
-                                        .cb = on_read};
-    if (KVS_HAS(s->persistence, read) && s->persistence->read != NULL) {
-        rc = s->persistence->read(s->persistence_self, &q->read);
-    }
+    q->read = (struct kvs_journal_read){
+        .from_offset = q->at.offset, .max_bytes = ROUND_BYTES, .cb = on_read};
+    rc = part_read_log(part, &q->read);
     if (rc != 0) {
         respond_without(q, rc);
     }
@@ -265,7 +269,7 @@ static void answer(struct question *q, const struct kvs_slice *batches)
         return;
     }
     parent_hold(part, &asker, q->at.offset);
-    d.sieve = &asker.sieve;
+    d.sieve = &asker.heir.sieve;
     d.end = partition_hw(part->partition);
     cut_epoch = end_at_cut(q, part, &d);
     end = d.end;

@@ -50,6 +50,7 @@ struct child {
     uint32_t freeze; /* in its map */
     uint32_t has_begun, is_asking, parent_has_clients;
     uint32_t interruptions; /* how often it could not continue its log */
+    uint32_t inherits;      /* it relies on the history of its parent on this server */
 };
 
 static inline uint32_t child_parent(const struct table *successor, const struct table *t,
@@ -68,8 +69,8 @@ void child_look(struct part *part);
 uint64_t child_source(const struct part *part);
 /* The peer for a call to the leader of its parent: `endpoint`, or NULL if that is this server. */
 const char *child_peer(const struct part *part, const char *endpoint);
-/* Whether its pages should begin at the end of its parent's log, because the older batches may be
- * damaged. */
+/* Whether its pages should begin at the end of its parent's log, because this server has the older
+ * batches, or they may be damaged. */
 int child_skips_history(const struct part *part);
 /* Called for each page that it gets. `offset` is where its log will begin, and `millionths` the
  * part of its parent's items that the pages have passed. */
@@ -86,13 +87,20 @@ void turn_worked(struct part *part, uint64_t since_ns, int parent_has_clients);
 
 /* ---- parent.c -------------------------------------------------------------------------------- */
 
-/* A replica of a child, as the leader of its parent sees it while it answers. */
-struct asker {
+/* A partition that takes its part of the log of an ancestor. */
+struct heir {
     struct sieve sieve; /* must be first */
-    const struct table *successor;
-    uint32_t partition, replica;
+    const struct table *table;
+    uint32_t partition;
 };
 
+/* A replica of a child, as the leader of its parent sees it while it answers. */
+struct asker {
+    struct heir heir;
+    uint32_t replica;
+};
+
+struct heir heir_of(const struct table *t, uint32_t partition);
 /* Finds the replica of a child that the server `id` has. Returns 0 if the part is not the leader of
  * its parent, or cannot give it anything yet. */
 int parent_admit(struct part *part, uint64_t stream, const char *id, struct asker *ret_asker);
