@@ -36,7 +36,7 @@ if(TARGET service-storage AND TARGET service-metadata AND TARGET persistence-wal
   cluster_sim_test(cluster_sim_commit sim --seeds ${KVS_SEED}-${last})
   cluster_sim_mode(cluster_sim)
   cluster_sim_mode(cluster_sim_small --metadata 1 --storage 2)
-  foreach(mode operators changes interval procedures lasting links disks clocks memory)
+  foreach(mode operators changes interval procedures lasting links disks clocks memory mixed)
     cluster_sim_mode(cluster_sim_${mode} --${mode})
   endforeach()
   cluster_sim_mode(cluster_sim_splits --splits --changes)

@@ -62,6 +62,9 @@ struct conf {
     uint32_t disks;      /* a disk loses what was synced (disks.c) */
     uint32_t clocks;     /* a minority of the clocks jumps (clocks.c) */
     uint32_t splits;     /* tables are split (split.c) */
+    uint32_t zones;      /* the servers are in three zones */
+    uint32_t repairs;    /* the replicas of a server that is down are soon rebuilt elsewhere */
+    uint32_t mixed;      /* each seed draws its own modes */
     uint32_t single;     /* tables have one replica, and no disk is lost */
     uint32_t verbose;    /* 1: print events; 2: also every call */
     const char *storage_plugin, *metadata_plugin;
@@ -272,6 +275,8 @@ void trouble_begin(struct world *w);
  * refuses it. */
 void operator_begin(struct trouble *t);
 void operator_end(struct trouble *t);
+/* Lowers repair_after to less than many troubles last. */
+void operator_hasten_repairs(struct world *w);
 /* Has the fullest replica of a partition without a leader elected. */
 void operator_recover(struct world *w, const char *table, uint32_t partition);
 

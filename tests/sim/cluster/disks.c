@@ -122,6 +122,9 @@ static void harm(struct node *n)
     size_t at, len;
 
     image_take(n, now);
+    if (now->count == 0) {
+        return;
+    }
     f = file_choose(n->world, now);
     at = f->bytes.len == 0 ? 0 : world_random(n->world, f->bytes.len);
     n->is_harmed = 1;

@@ -421,16 +421,24 @@ struct search {
 struct probe {
     struct kvs_journal_read read;
     struct search *search;
+    const struct storage *svc;
 };
 
+/* Reads on to the end: a replica may have inherited the beginning of its log, but not the rest. */
 static void on_probed(struct kvs_journal_read *r, int rc)
 {
-    struct search *search = KVS_CONTAINER_OF(r, struct probe, read)->search;
+    const struct probe *p = KVS_CONTAINER_OF(r, struct probe, read);
+    struct search *search = p->search;
+    int has_more = rc == 0 && r->bytes.len > 0;
 
     if (rc == 0) {
         r->free(r);
-        search->found++;
     }
+    if (has_more) {
+        r->from_offset = r->next_offset;
+        (void)p->svc->persistence->read(p->svc->persistence_self, r);
+    }
+    search->found += rc == 0 && !has_more;
     if (search->found == search->asked) {
         world_fail(search->world,
                    "a follower of %s was told that changes are gone, but all replicas have them",
@@ -438,8 +446,24 @@ static void on_probed(struct kvs_journal_read *r, int rc)
     }
 }
 
-static void probe(struct search *search, const struct node *n, uint64_t stream, uint64_t next)
+/* S3: the server tells its journal the same, but only when it reads. */
+static void lineage_tell(const struct storage *s, const struct meta_table *t, uint32_t partition)
 {
+    uint64_t stream = kvs_stream(t->id, partition);
+
+    for (const struct meta_former *f = t->formers; f < t->formers + META_FORMER_MAX && f->id != 0;
+         f++) {
+        uint64_t former = kvs_stream(f->id, partition * f->partitions / t->spec.partitions);
+
+        (void)s->persistence->inherit(s->persistence_self, stream, former);
+        stream = former;
+    }
+}
+
+static void probe(struct search *search, const struct node *n, const struct meta_table *t,
+                  uint32_t partition, uint64_t next)
+{
+    uint64_t stream = kvs_stream(t->id, partition);
     const struct part *part = replica_on(n, stream);
     const struct storage *s = storage_of(n);
     struct probe *p = world_alloc(sizeof *p);
@@ -448,8 +472,11 @@ static void probe(struct search *search, const struct node *n, uint64_t stream, 
     if (part != NULL) {
         *p = (struct probe){
             .search = search,
-            .read = {.stream = stream, .from_offset = next, .max_bytes = 1, .cb = on_probed}};
-        kvs_mock_enter(n->mock, loop_of(s, (uint32_t)(stream >> 32), (uint32_t)stream));
+            .svc = s,
+            .read = {
+                .stream = stream, .from_offset = next, .max_bytes = UINT32_MAX, .cb = on_probed}};
+        kvs_mock_enter(n->mock, loop_of(s, t->id, partition));
+        lineage_tell(s, t, partition);
         (void)s->persistence->read(s->persistence_self, &p->read);
         kvs_mock_enter(n->mock, KVS_LOOP_NONE);
     }
@@ -467,7 +494,7 @@ void watch_gone(struct world *w, const char *table, const uint64_t *next, uint32
         const struct meta_partition *p = &t->partitions[i];
 
         for (uint32_t k = 0; k < p->replica_count; k++) {
-            probe(search, world_node(w, truth->nodes[p->replicas[k]].id), kvs_stream(t->id, i),
+            probe(search, world_node(w, truth->nodes[p->replicas[k]].id), t, i,
                   t->spec.partitions == partitions ? next[i] : 0);
         }
     }

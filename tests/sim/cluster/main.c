@@ -8,6 +8,7 @@
 #include <getopt.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -16,6 +17,7 @@
 
 #define START_MS 30000u
 #define HEAL_MS  60000u
+#define HANGS_S  30u /* of processor time for each simulated second of troubles */
 
 static const char USAGE[] =
     "usage: cluster_sim [--seeds A[-B]] [--metadata N] [--storage N] [--seconds N] [-v [-v]]\n"
@@ -29,6 +31,9 @@ static const char USAGE[] =
     "  --disks        a disk loses files, returns older ones, or is set back\n"
     "  --clocks       a minority of the clocks is wrong, and jumps\n"
     "  --splits       tables are split, and splits are canceled\n"
+    "  --zones        the servers are in three zones\n"
+    "  --repairs      the replicas of a server that is down are soon rebuilt elsewhere\n"
+    "  --mixed        each seed draws its own modes, and prints them\n"
     "  --single       tables have one replica, and no disk is lost\n"
     "  --twice        run each seed two times: the digests must be equal\n"
     "  --must-fail    succeed if a seed fails: for plugins that break a rule\n"
@@ -68,6 +73,9 @@ static uint64_t run(uint64_t seed)
     world_begin(w, &conf, seed);
     wait_healed(w, START_MS);
     load_begin(w);
+    if (conf.repairs) {
+        operator_hasten_repairs(w);
+    }
     if (conf.changes) {
         signals_begin(w);
         followers_begin(w);
@@ -150,6 +158,30 @@ static uint64_t run(uint64_t seed)
 
 static uint32_t twice, quiet;
 
+/* Adds modes to those of the command line. Writes that wait for no disk, and a disk that loses what
+ * was synced, would lose data together. */
+static void modes_draw(uint64_t seed)
+{
+    const struct {
+        const char *name;
+        uint32_t *is_on, percent;
+    } modes[] = {{"operators", &conf.operators, 50},   {"changes", &conf.changes, 50},
+                 {"procedures", &conf.procedures, 50}, {"splits", &conf.splits, 50},
+                 {"disks", &conf.disks, 40},           {"clocks", &conf.clocks, 30},
+                 {"zones", &conf.zones, 30},           {"repairs", &conf.repairs, 30},
+                 {"memory", &conf.memory, 15},         {"interval", &conf.interval, 20}};
+    struct world dice = {.rng = world_seed(seed, 9)};
+
+    for (size_t i = 0; conf.mixed && i < KVS_ARRAY_COUNT(modes); i++) {
+        if (world_random(&dice, 100) < modes[i].percent &&
+            (modes[i].is_on != &conf.interval || !conf.disks)) {
+            *modes[i].is_on = 1;
+            (void)printf(" --%s", modes[i].name);
+        }
+    }
+    conf.mixed = 0;
+}
+
 /* Runs a seed in its own process, which may crash. Nonzero: it failed. */
 static int try_seed(uint64_t seed)
 {
@@ -164,6 +196,10 @@ static int try_seed(uint64_t seed)
             _exit(2);
         }
         (void)printf("seed %5" PRIu64 ":", seed);
+        (void)setrlimit(RLIMIT_CPU,
+                        &(struct rlimit){HANGS_S * conf.seconds, HANGS_S * conf.seconds});
+        modes_draw(seed);
+        (void)fflush(stdout);
         digest = run(seed);
         if (twice && run(seed) != digest) {
             (void)fprintf(stderr, "seed %" PRIu64 ": two runs, two digests\n", seed);
@@ -188,8 +224,10 @@ static int try_seed(uint64_t seed)
 static int shrink(uint64_t seed)
 {
     struct trouble list[TROUBLE_MAX];
-    uint32_t n = trouble_draw(&conf, seed, list);
+    uint32_t n;
 
+    modes_draw(seed);
+    n = trouble_draw(&conf, seed, list);
     quiet = 1;
     if (try_seed(seed) == 0) {
         (void)printf("seed %" PRIu64 " does not fail\n", seed);
@@ -289,6 +327,9 @@ enum {
     DISKS,
     CLOCKS,
     SPLITS,
+    ZONES,
+    REPAIRS,
+    MIXED,
     SINGLE,
     TWICE,
     MUST_FAIL,
@@ -313,6 +354,9 @@ static const struct option OPTIONS[] = {
     {"disks", no_argument, NULL, DISKS},
     {"clocks", no_argument, NULL, CLOCKS},
     {"splits", no_argument, NULL, SPLITS},
+    {"zones", no_argument, NULL, ZONES},
+    {"repairs", no_argument, NULL, REPAIRS},
+    {"mixed", no_argument, NULL, MIXED},
     {"single", no_argument, NULL, SINGLE},
     {"twice", no_argument, NULL, TWICE},
     {"must-fail", no_argument, NULL, MUST_FAIL},
@@ -372,6 +416,15 @@ int main(int argc, char **argv)
         case SPLITS:
             conf.splits = 1;
             break;
+        case ZONES:
+            conf.zones = 1;
+            break;
+        case REPAIRS:
+            conf.repairs = 1;
+            break;
+        case MIXED:
+            conf.mixed = 1;
+            break;
         case SINGLE:
             conf.single = 1;
             break;
@@ -402,7 +455,7 @@ int main(int argc, char **argv)
     }
     if (optind < argc || conf.metadata_count == 0 || conf.storage_count == 0 ||
         conf.metadata_count + conf.storage_count > NODE_MAX ||
-        (conf.lasting && (conf.storage_count < 3 || shrinks || conf.splits))) {
+        (conf.lasting && (conf.storage_count < 3 || shrinks || conf.splits || conf.mixed))) {
         return usage();
     }
     return shrinks ? shrink(first) : many(first, last, must_fail);

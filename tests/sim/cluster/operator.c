@@ -243,6 +243,11 @@ void operator_end(struct trouble *t)
     }
 }
 
+void operator_hasten_repairs(struct world *w)
+{
+    change_times(w, "{\"repair_after\":\"3s\"}");
+}
+
 void operator_recover(struct world *w, const char *table, uint32_t partition)
 {
     struct act *a = act_new(w, "partitions.elect_unclean", "table", strdup(table));
