@@ -20,10 +20,13 @@ build_former() {
     )
 }
 
-verb_soak() { # [MINUTES] [OPTIONS]; see tests/soak/README.md
+run_on_clusters() { # PROGRAM [OPTIONS]
     local former=''
     install_for_tests
     build_release --target sdk/all core/all plugins/all proxy shim check_history
     [[ " $*" =~ \ --(no-upgrade|former|version) ]] || build_former
-    exec python3 -B tests/soak/soak.py . build ${former:+--former "$former"} "$@"
+    exec python3 -B "$1" . build ${former:+--former "$former"} "${@:2}"
 }
+
+verb_soak() { run_on_clusters tests/soak/soak.py "$@"; }
+verb_promises() { run_on_clusters tests/soak/promises/matrix.py "$@"; }

@@ -83,7 +83,7 @@ class Connections(threading.local):
         """`request` is like "GET /readyz". `also`: statuses that are no refusal."""
         what, sent = f"{request[:100]} at {server.name}", dict(headers or {})
         sent["Authorization"] = f"Bearer {self.token}"
-        if body is not None and not isinstance(body, str):
+        if body is not None and not isinstance(body, (str, bytes)):
             body, sent["Content-Type"] = json.dumps(body), "application/json"
         link = self.https.pop(server, None) or http.client.HTTPSConnection(
             "127.0.0.1", server.port["rest"], context=self.context

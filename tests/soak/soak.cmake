@@ -8,4 +8,10 @@ if(TARGET consensus-raft AND TARGET service-storage AND TARGET service-backup AN
   add_test(NAME soak_minute COMMAND ${KVS_PYTHON} -B ${KVS_AREA_DIR}/soak.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR}
     --seed 1 --play ${steps} --patient --without-known)
   set_tests_properties(soak_minute PROPERTIES LABELS integration TIMEOUT 600 RESOURCE_LOCK cluster)
+  # One operation of `packaging/dev promises` in one condition, which the commit chooses; and all of them.
+  set(matrix ${KVS_PYTHON} -B ${KVS_AREA_DIR}/promises/matrix.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR} --seed ${KVS_SEED} --patient)
+  add_test(NAME promises_commit COMMAND ${matrix} --one)
+  set_tests_properties(promises_commit PROPERTIES LABELS integration TIMEOUT 600)
+  add_test(NAME promises_all COMMAND ${matrix})
+  set_tests_properties(promises_all PROPERTIES LABELS "integration;long" TIMEOUT 3600)
 endif()

@@ -35,6 +35,8 @@ def start_new(w: World, version: Version) -> None:
     server.configure("archive", {"plugins": {"service": {"backup": backup}}})
     if w.options.is_patient:
         server.configure("patient", {"plugins": PATIENT})
+    if w.settings:
+        server.configure("special", {"plugins": w.settings})
     if w.servers:
         server.configure_join(w.well()[-1])
     server.start()

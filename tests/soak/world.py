@@ -67,6 +67,7 @@ class World:
         self.archive = Bucket(work, seed) if seed % 2 else Folder(work)
         self.servers: list[Server] = []  # the members
         self.machines: list[Server] = []  # also those that come or have gone
+        self.settings: dict[str, Any] = {}  # of the plugins of new servers
         self.trouble: Trouble | None = None
         self.tables: dict[str, Table] = {}
         self.collections: dict[str, int] = {}  # in redis-0, with their sizes
