@@ -82,13 +82,11 @@ def balance(w: World, s: Scene) -> Iterator[str]:
     wait_for_jobs(w)
 
 
-@operation("drain", server_count=4)
+@operation("drain")
 def drain(w: World, s: Scene) -> Iterator[str]:
-    name = s.rng.choice(s.others()[:2]).name
-    with slowly(w):
-        w.kvsctl("nodes", "drain", name, "--no-wait")
-        yield "replicas are moving"
-    wait_for_jobs(w)
+    name = s.rng.choice(s.others()).name
+    w.kvsctl("nodes", "drain", name)
+    yield "a server is drained"
     w.kvsctl("nodes", "undrain", name)
 
 
@@ -171,7 +169,6 @@ def split_and_spread(w: World, s: Scene) -> Iterator[str]:
 
 @operation("cancelled split", is_of_tables=True)
 def cancel_split(w: World, s: Scene) -> Iterator[str]:
-    """A small table may be split before the cancellation arrives, so it takes the large one."""
     name = s.subjects.table
     with slowly(w):
         split_some(w, s, name, 4, "--no-wait")

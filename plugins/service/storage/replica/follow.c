@@ -279,7 +279,8 @@ static void ask(struct fetcher *f)
     (void)each_part(f, put_position);
     if (!f->call.positions.failed && f->call.positions.len == 0 && f->waiting > 0) {
         f->durable_seen = seen; /* keep the old value, as no request was sent */
-        back_off(f, f->waiting);
+        /* Meanwhile the rate may be raised, or it may get a partition that keeps to none. */
+        back_off(f, f->waiting < BACKOFF_MS_MAX ? f->waiting : BACKOFF_MS_MAX);
     }
     if (f->call.positions.failed || f->call.positions.len == 0 || f->call.endpoint[0] == '\0') {
         return; /* there is nothing to request, or no address */
