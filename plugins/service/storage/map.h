@@ -122,6 +122,13 @@ static inline uint32_t table_fanout(const struct table *t)
     return t->partition_count / t->root_count;
 }
 
+/* The stream from which this partition comes in the i-th of its formers. */
+static inline uint64_t table_former(const struct table *t, uint32_t i, uint32_t partition)
+{
+    return kvs_stream(t->formers[i].id,
+                      partition / (t->partition_count / t->formers[i].partition_count));
+}
+
 /* The one of its first partitions from which this one comes. */
 uint32_t table_root(const struct table *t, uint32_t partition);
 

@@ -336,6 +336,16 @@ static inline int journal_is_full(const struct storage *s)
            s->persistence->is_full(s->persistence_self);
 }
 
+static inline struct kvs_stream_size journal_measure(const struct storage *s, uint64_t stream)
+{
+    struct kvs_stream_size size = {0};
+
+    if (s->recovered && KVS_HAS(s->persistence, measure) && s->persistence->measure != NULL) {
+        s->persistence->measure(s->persistence_self, stream, &size);
+    }
+    return size;
+}
+
 /* Whether the journal can prove what it has (R20). */
 static inline int journal_proves(const struct storage *s)
 {

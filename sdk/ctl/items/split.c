@@ -120,20 +120,26 @@ static enum outcome job_show(struct ctl *ctl, const json_t *before, const json_t
     return ctl->outcome;
 }
 
-/* Returns DONE if the split may begin. Nothing is changed if the server would refuse it. */
+/* Returns DONE if the split may begin, after printing the server's warnings. Nothing is changed if
+ * the server would refuse it. */
 static enum outcome prepare(struct ctl *ctl, const json_t *table, const char *dry_path,
                             json_t *body)
 {
     const char *name = s_of(table, "name");
     enum outcome how = check_users(ctl, table);
+    const json_t *plan;
 
-    if (how != DONE || option_set(ctl, "dry-run") || strcmp(s_of(table, "slots"), "on") != 0 ||
-        !is_for_redis(ctl, name)) {
+    if (how != DONE || option_set(ctl, "dry-run")) {
         return how;
     }
-    return ctl_send(ctl, "PATCH", dry_path, json_incref(body)) == NULL
-               ? ctl->outcome
-               : collections_relocate(ctl, name, u_of(table, "partitions"));
+    plan = ctl_send(ctl, "PATCH", dry_path, json_incref(body));
+    if (plan == NULL) {
+        return ctl->outcome;
+    }
+    table_warn(ctl, plan);
+    return strcmp(s_of(table, "slots"), "on") == 0 && is_for_redis(ctl, name)
+               ? collections_relocate(ctl, name, u_of(table, "partitions"))
+               : DONE;
 }
 
 enum outcome table_split(struct ctl *ctl, json_t *take_options)
@@ -159,6 +165,5 @@ enum outcome table_split(struct ctl *ctl, json_t *take_options)
         return reply == NULL ? ctl->outcome : plan_show(ctl, name, reply);
     }
     reply = ctl_send(ctl, "PATCH", path, body);
-    table_warn(ctl, reply);
     return reply == NULL ? ctl->outcome : job_show(ctl, before, reply, count);
 }

@@ -38,7 +38,9 @@ def create_tables(w: World, tables: Tables) -> None:
     limits = ("--max-bytes", QUOTA_BYTES, "--max-items", 1_000_000)
     options = ("--partitions", 2, "--compression", "zlib", "--keys", "hash")
     create(w, Table(tables.quota, 3, is_archived=True), *options, *limits)
-    tables.first_cursor = w.get(f"tables/{tables.table}/changes?prefix=history/")["next"]
+    tables.first_cursor = w.get(f"tables/{tables.table}/changes?prefix=history/")[
+        "next"
+    ]
 
 
 def fill(w: World, table: str, size: int, each: int, **members: str) -> None:
@@ -77,7 +79,7 @@ def roomy(w: World, s: Scene) -> None:
 
 def tight(w: World, s: Scene) -> None:
     """Memory, keep_size, max_bytes and the share of responses are more than half used."""
-    for tables, cached in (s.subjects, 16 * MIB), (s.bystanders, 6 * MIB):
+    for tables, cached in (s.subjects, 22 * MIB), (s.bystanders, 6 * MIB):
         overwrite(w, s.rng, tables, 11 * MIB)
         fill(w, tables.cache, cached, CACHED_SIZE)
         fill(w, tables.quota, QUOTA_BYTES * 11 // 20, 1000)

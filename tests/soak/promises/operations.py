@@ -169,11 +169,13 @@ def split_and_spread(w: World, s: Scene) -> Iterator[str]:
 
 @operation("cancelled split", is_of_tables=True)
 def cancel_split(w: World, s: Scene) -> Iterator[str]:
-    name = s.subjects.table
+    names = s.subjects.table, s.subjects.cache
     with slowly(w):
-        split_some(w, s, name, 4, "--no-wait")
-        yield "the table is being copied"
-        split(w, name, 2)
+        for name in names:
+            split_some(w, s, name, 4, "--no-wait")
+            if name == names[-1]:
+                yield "a cache is being copied"
+            split(w, name, 2)
     s.changed.clear()
 
 

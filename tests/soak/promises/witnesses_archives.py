@@ -8,6 +8,7 @@ from contextlib import contextmanager
 
 from archives import wait_for_archive
 from cells import Place, Redeem, witness
+from protocols import Answer
 from verdict import check
 from witnesses_tables import path_of, write
 from world import World
@@ -21,6 +22,10 @@ def now_ms() -> int:
     return moment
 
 
+def ask_spare(w: World, at: Place, request: str) -> Answer:
+    return w.patiently(lambda: w.links.http(at.scene.spare, request, also=[404]))
+
+
 @contextmanager
 def restored(w: World, at: Place, *words: object) -> Iterator[None]:
     """The spare server has what the command restores."""
@@ -32,12 +37,12 @@ def restored(w: World, at: Place, *words: object) -> Iterator[None]:
         check(done.returncode == 0, f"the restore fails: {done.stderr}")
         yield
     finally:
-        for table in w.links.http(spare, "GET /v1/tables").json()["tables"]:
-            w.links.http(spare, f"DELETE /v1/tables/{table['name']}")
+        for table in ask_spare(w, at, "GET /v1/tables").json()["tables"]:
+            ask_spare(w, at, f"DELETE /v1/tables/{table['name']}")
 
 
 def check_value(w: World, at: Place, expected: str) -> None:
-    found = w.links.http(at.scene.spare, f"GET {path_of(at, 'mark')}", also=[404]).body
+    found = ask_spare(w, at, f"GET {path_of(at, 'mark')}").body
     check(found == expected.encode(), f"it restores {found!r:.80}, not '{expected}'")
 
 
@@ -65,7 +70,7 @@ def all_tables(w: World, at: Place) -> Redeem:
     def redeem() -> None:
         archive = wait_for_archive(w, at.tables.table, 0)
         with restored(w, at, archive if archive in archives else min(archives)):
-            found = w.links.http(at.scene.spare, "GET /v1/tables").json()["tables"]
+            found = ask_spare(w, at, "GET /v1/tables").json()["tables"]
             lacking = names - {table["name"] for table in found}
             check(not lacking, f"it leaves out {lacking}")
             check_value(w, at, "archived")

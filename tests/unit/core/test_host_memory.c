@@ -190,6 +190,9 @@ static void test_methods__nth_allocation_fails__whole_or_507(void **state)
         for (uint32_t k = 0; k < SERVICES[i]->method_count; k++) {
             const struct kvs_method *m = &SERVICES[i]->methods[k];
 
+            if (m->access == KVS_ACCESS_PEER) { /* no client can ask it */
+                continue;
+            }
             front = m->verb == KVS_VERB_NONE ? m->name : NULL;
             if (front != NULL) {
                 sweep("/healthz");

@@ -25,7 +25,7 @@ struct survey_plan {
     struct plan plan;
     struct
         parent_size { /* for a split, in bytes: the largest among the replicas of each partition */
-        uint64_t responses, snapshot, journal;
+        uint64_t responses, snapshot, since_snapshot, journal;
     } parents[SPLIT_PARTITIONS_MAX];
     struct kvs_call_arg table_arg; /* which asks for that */
     char table_id[12];

@@ -87,16 +87,18 @@ static uint64_t bytes_of(const json_t *value)
     return bytes < UINT64_C(1) << 48 ? bytes : 0;
 }
 
-/* The list is [partition, responses, snapshot, journal, ..]. */
+/* The list is [partition, responses, snapshot, since_snapshot, journal, ..]. */
 static void parents_take(struct survey_plan *v, const json_t *list)
 {
-    for (size_t i = 0; i + 3 < json_array_size(list); i += 4) {
+    for (size_t i = 0; i + 4 < json_array_size(list); i += 5) {
         uint64_t partition = (uint64_t)json_integer_value(json_array_get(list, i));
         struct parent_size *p = &v->parents[partition % SPLIT_PARTITIONS_MAX];
 
         p->responses = timing_at_least(p->responses, bytes_of(json_array_get(list, i + 1)));
         p->snapshot = timing_at_least(p->snapshot, bytes_of(json_array_get(list, i + 2)));
-        p->journal = timing_at_least(p->journal, bytes_of(json_array_get(list, i + 3)));
+        p->since_snapshot =
+            timing_at_least(p->since_snapshot, bytes_of(json_array_get(list, i + 3)));
+        p->journal = timing_at_least(p->journal, bytes_of(json_array_get(list, i + 4)));
     }
 }
 

@@ -16,8 +16,11 @@ static void child_add(const struct survey_plan *v, const struct meta_table *t,
     /* S7: a response goes to the child with its item, and to the one that its key hashes to. */
     uint64_t responses = size->responses / factor;
     uint64_t items = step->bytes - timing_at_most(responses, step->bytes);
-    /* Only a snapshot shows how well the items compress, and it may be outdated. */
-    uint64_t snapshot = timing_at_most(size->snapshot / factor, items);
+    /* Only files show how well the items compress. Later writes may have added or replaced
+     * items. */
+    uint64_t least = timing_at_most(size->snapshot / factor, items);
+    uint64_t written = (size->snapshot + size->since_snapshot) / factor;
+    uint64_t most = written == 0 ? items : timing_at_most(written, items);
 
     for (uint8_t r = 0; r < step->after.count; r++) {
         struct portion *p = &e->portions[step->after.at[r]];
@@ -27,9 +30,8 @@ static void child_add(const struct survey_plan *v, const struct meta_table *t,
         p->replicas++;
         p->bytes += items + 2 * responses;
         p->lasting_bytes += (t->spec.evicts ? 0 : items) + 2 * responses;
-        p->disk_bytes +=
-            (snapshot != 0 ? snapshot : items) + (has_history ? 0 : size->journal / factor);
-        p->least_disk_bytes += t->spec.evicts ? 0 : snapshot;
+        p->disk_bytes += most + (has_history ? 0 : size->journal / factor);
+        p->least_disk_bytes += t->spec.evicts ? 0 : least;
     }
 }
 

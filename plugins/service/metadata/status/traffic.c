@@ -11,7 +11,7 @@
  *             "slow":[ids of the followers that it waits long for],"wait_us","ping_us",
  *             "crowded":[ids of the tables that are near their max_items or max_bytes],
  *             "large","busy":[ids of the tables that need more partitions for that reason],
- *             "large_group","busy_group":[id of such a table, what most of that has in common],
+ *             "large_groups","busy_groups":[[id of such a table, what most of that is about]..],
  *             "redis_prefix" (the table_prefix of its Redis transport),
  *             "rewritten":[ids of the tables that need split_above_bytes],
  *             "diverged":[streams in which it keeps committed records that the leader lacks]} */
@@ -88,7 +88,7 @@ struct traffic {
     struct group {
         uint64_t table_id;
         char label[64];
-    } large_group, busy_group;
+    } large_groups[NAMED_MAX], busy_groups[NAMED_MAX];
     char redis_prefix[KVS_TABLE_NAME_SIZE_MAX + 1];
 };
 
@@ -119,12 +119,14 @@ static void take_ids(const json_t *ids, uint64_t *to, size_t count)
     }
 }
 
-static void take_group(const json_t *pair, struct group *to)
+static void take_groups(const json_t *list, struct group *to)
 {
-    const char *label = json_string_value(json_array_get(pair, 1));
+    for (size_t i = 0; i < NAMED_MAX; i++) {
+        const char *label = json_string_value(json_array_get(json_array_get(list, i), 1));
 
-    take_ids(pair, &to->table_id, 1);
-    (void)snprintf(to->label, sizeof to->label, "%s", label == NULL ? "" : label);
+        take_ids(json_array_get(list, i), &to[i].table_id, 1);
+        (void)snprintf(to[i].label, sizeof to[i].label, "%s", label == NULL ? "" : label);
+    }
 }
 
 void traffic_take(struct metadata *self, uint32_t slot, const json_t *stats)
@@ -154,8 +156,8 @@ void traffic_take(struct metadata *self, uint32_t slot, const json_t *stats)
     t->links.wait_us = (uint64_t)json_integer_value(json_object_get(stats, "wait_us"));
     t->links.ping_us = (uint64_t)json_integer_value(json_object_get(stats, "ping_us"));
     take_ids(json_object_get(stats, "diverged"), t->diverged, DIVERGED_MAX);
-    take_group(json_object_get(stats, "large_group"), &t->large_group);
-    take_group(json_object_get(stats, "busy_group"), &t->busy_group);
+    take_groups(json_object_get(stats, "large_groups"), t->large_groups);
+    take_groups(json_object_get(stats, "busy_groups"), t->busy_groups);
     take_text(stats, "redis_prefix", t->redis_prefix, sizeof t->redis_prefix);
     for (size_t i = 0; i < TABLE_NEEDS; i++) {
         take_ids(json_object_get(stats, NEEDS[i]), t->named[i], NAMED_MAX);
@@ -280,12 +282,13 @@ const char *traffic_undividable(const struct metadata *self, uint64_t table_id,
 
     for (uint32_t slot = 0; self->leading && slot < s->node_count; slot++) {
         const struct traffic *t = state_is_live(&s->nodes[slot]) ? self->traffic[slot] : NULL;
-        const struct group *g = t == NULL             ? NULL
-                                : need == TABLE_LARGE ? &t->large_group
-                                                      : &t->busy_group;
 
-        if (g != NULL && g->table_id == table_id) {
-            return g->label;
+        for (uint32_t i = 0; t != NULL && i < NAMED_MAX; i++) {
+            const struct group *g = need == TABLE_LARGE ? &t->large_groups[i] : &t->busy_groups[i];
+
+            if (g->table_id == table_id) {
+                return g->label;
+            }
         }
     }
     return NULL;

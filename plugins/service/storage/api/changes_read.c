@@ -19,6 +19,8 @@
 #define UNIT_BYTES  (40u << 20) /* a page ends within a unit once it has so many */
 #define READ_BYTES  (1u << 20)  /* bytes read from the journal at a time */
 
+#define INHERITED_BYTES (256u << 10) /* what such a read costs at least */
+
 /* ---- one partition --------------------------------------------------------------------------- */
 
 /* How many bytes this share may add to a page. During a copy, all items come from one share, which
@@ -444,6 +446,9 @@ static void on_read(struct kvs_journal_read *r, int rc)
 
     sh->has_read = rc == 0;
     sh->batches = r->bytes;
+    if (rc == 0 && r->next_offset < sh->read_end) { /* of inherited batches, little may be left */
+        sh->looked += (int64_t)timing_at_most(r->max_bytes, INHERITED_BYTES);
+    }
     if (rc != 0) {
         fail_reading(sh, rc);
     }

@@ -3,8 +3,8 @@
  * storage.sizes: the memory of each replica on this server, for the planner of the metadata leader.
  * The response is {"sizes":[table id, partition, bytes, ..],"parents":[..],"spare_bytes":n}. For
  * each partition of the table that is to be split, `parents` has its number, and the bytes of its
- * remembered responses, its snapshot and its journal. The request visits one loop after the
- * other. */
+ * remembered responses, its snapshot, its journal since that, and all its history. The request
+ * visits one loop after the other. */
 #include <inttypes.h>
 
 #include "api/api.h"
@@ -27,23 +27,19 @@ static void size_put(struct kvs_buf *list, const struct table *t, uint32_t i, ui
                    list->len > 0 && list->ptr[list->len - 1] != '[' ? "," : "", t->id, i, bytes);
 }
 
-static struct kvs_stream_size measure(const struct storage *s, uint64_t stream)
+static void parent_put(struct kvs_buf *list, const struct table *t, const struct part *part)
 {
-    struct kvs_stream_size size = {0};
+    struct kvs_stream_size size = journal_measure(part->svc, part->stream);
 
-    if (s->recovered && KVS_HAS(s->persistence, measure) && s->persistence->measure != NULL) {
-        s->persistence->measure(s->persistence_self, stream, &size);
+    for (uint32_t i = 0; i < t->former_count; i++) {
+        size.journal_bytes +=
+            journal_measure(part->svc, table_former(t, i, part->number)).journal_bytes /
+            (t->partition_count / t->formers[i].partition_count);
     }
-    return size;
-}
-
-static void parent_put(struct kvs_buf *list, const struct part *part)
-{
-    struct kvs_stream_size size = measure(part->svc, part->stream);
-
-    kvs_buf_printf(list, "%s%" PRIu32 ",%" PRIu64 ",%" PRIu64 ",%" PRIu64, list->len > 0 ? "," : "",
-                   part->number, partition_response_bytes(part->partition), size.snapshot_bytes,
-                   size.journal_bytes);
+    kvs_buf_printf(list, "%s%" PRIu32 ",%" PRIu64 ",%" PRIu64 ",%" PRIu64 ",%" PRIu64,
+                   list->len > 0 ? "," : "", part->number,
+                   partition_response_bytes(part->partition), size.snapshot_bytes,
+                   part->stats.journaled_bytes, size.journal_bytes);
 }
 
 static void tour_run(struct kvs_task *task)
@@ -62,7 +58,7 @@ static void tour_run(struct kvs_task *task)
                 size_put(&tour->text, t, i, partition_posted(part->partition).all);
             }
             if (part != NULL && t->id == tour->req->args[ARG_PARENTS].u) {
-                parent_put(&tour->parents, part);
+                parent_put(&tour->parents, t, part);
             }
         }
     }
@@ -72,7 +68,8 @@ static void tour_run(struct kvs_task *task)
     }
     kvs_buf_append_str(&tour->text, "],\"parents\":[");
     kvs_buf_append(&tour->text, tour->parents.ptr, tour->parents.len);
-    kvs_buf_printf(&tour->text, "],\"spare_bytes\":%" PRIu64 "}", measure(s, 0).spare_bytes);
+    kvs_buf_printf(&tour->text, "],\"spare_bytes\":%" PRIu64 "}",
+                   journal_measure(s, 0).spare_bytes);
     tour->text.failed |= tour->parents.failed;
     kvs_buf_fini(&tour->parents);
     kvs_respond_buf(tour->req, 200, "application/json", &tour->text);

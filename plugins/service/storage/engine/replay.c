@@ -39,14 +39,28 @@ static void position(struct partition *p, uint64_t offset)
     p->leo = p->hw = p->purged = offset;
 }
 
+/* Returns the epochs, which have 12 bytes each. What remains of a damaged snapshot needs every
+ * record. */
+static struct kvs_slice superseded_take(struct partition *p, struct kvs_slice meta)
+{
+    if (meta.len % 12 == sizeof p->superseded_end) {
+        meta.len -= sizeof p->superseded_end;
+        p->superseded_end = p->remains != NULL ? 0 : kvs_get_u64(meta.ptr + meta.len);
+        p->recover_end = p->superseded_end > p->recover_end ? p->superseded_end : p->recover_end;
+    }
+    return meta;
+}
+
 int partition_recover_begin(struct partition *p, const struct kvs_snapshot_info *info,
                             struct kvs_error *err)
 {
+    struct kvs_slice epochs;
     int rc;
 
     if (p->conf.index->count(p->index) != 0) {
         return kvs_err(err, KVS_ESTATE, "recover: two snapshots for one partition");
     }
+    epochs = superseded_take(p, info->meta);
     p->snapshot_offset = info->offset;
     p->recover_epoch = info->leader_epoch;
     /* Snapshots of format 1 had no epochs, so their `meta` is empty. */
@@ -54,16 +68,17 @@ int partition_recover_begin(struct partition *p, const struct kvs_snapshot_info 
     if (p->remains != NULL) {
         remains_begin(p, info);
     }
-    rc = epochs_decode(p, info->meta);
+    rc = epochs_decode(p, epochs);
     return rc == 0            ? 0
            : rc == KVS_ENOMEM ? kvs_err(err, rc, "recover: out of memory")
                               : damaged(err, "the epoch history of a snapshot is damaged");
 }
 
-void partition_supersede(struct partition *p, uint64_t offset)
+void meta_put_superseded(struct kvs_buf *meta, uint64_t offset, uint64_t end)
 {
-    p->superseded_end = offset;
-    p->recover_end = offset > p->recover_end ? offset : p->recover_end;
+    if (end > offset) {
+        kvs_buf_u64(meta, end);
+    }
 }
 
 int replay_committed(struct partition *p, const struct record *r, uint32_t epoch, uint64_t offset,

@@ -50,8 +50,8 @@ int partition_mend(struct partition *p, struct kvs_error *err);
 /* NULL unless there was a gap. */
 const struct loss *partition_loss(const struct partition *p);
 
-/* Says that the snapshot has the effect of all records below this offset. They are then journaled,
- * but not applied: a history can need much more memory than its result. */
-void partition_supersede(struct partition *p, uint64_t offset);
+/* Adds to the `meta` of a snapshot at `offset` that it has the effect of all records below `end`.
+ * They are then journaled, but not applied: a history can need much more memory than its result. */
+void meta_put_superseded(struct kvs_buf *meta, uint64_t offset, uint64_t end);
 
 #endif

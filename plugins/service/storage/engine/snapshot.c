@@ -7,6 +7,7 @@
  * with the scan of its index; each slice continues from a stored position. If two blocks are being
  * written, reading waits for the disk. */
 #include "partition_private.h"
+#include "replay.h"
 
 #define BLOCK_SIZE (256u << 10)
 #define BLOCKS     2u
@@ -402,6 +403,7 @@ int partition_snapshot_begin(struct partition *p, uint32_t slice_items,
     }
     kvs_buf_init(&meta, p->host, &storage_other);
     epochs_encode(p, run->offset, &meta);
+    meta_put_superseded(&meta, run->offset, p->superseded_end);
     info.meta = kvs_buf_slice(&meta);
     rc = meta.failed
              ? KVS_ENOMEM

@@ -279,8 +279,8 @@ static uint64_t wait_us(const struct storage *s)
     return us;
 }
 
-/* Sets *pair to [table id, label] if no split would divide the partition, unless it is set. */
-static void undividable_gather(json_t **pair, const struct outgrown *o)
+/* Adds the table id and the label if no split would divide the partition. */
+static void undividable_gather(json_t **list, const struct outgrown *o)
 {
     uint64_t id = atomic_load_explicit(&o->id, memory_order_acquire);
     char label[SKEW_LABEL_SIZE] = "";
@@ -288,8 +288,9 @@ static void undividable_gather(json_t **pair, const struct outgrown *o)
     for (size_t k = 0; id != 0 && k + 1 < sizeof label; k++) {
         label[k] = atomic_load_explicit(&o->label[k], memory_order_relaxed);
     }
-    if (label[0] != '\0' && *pair == NULL) {
-        *pair = json_pack("[I, s]", (json_int_t)id, label);
+    if (label[0] != '\0') {
+        *list = *list == NULL ? json_array() : *list;
+        (void)json_array_append_new(*list, json_pack("[I, s]", (json_int_t)id, label));
     }
 }
 
@@ -299,7 +300,7 @@ json_t *figures(struct storage *s)
     uint64_t now = kvs_mono_ns(host), items = 0, bytes = 0, behind = 0, full = 0;
     struct balance memory = account_balance(&s->account);
     json_t *diverged = NULL, *crowded = NULL, *large = NULL, *busy = NULL, *rewritten = NULL;
-    json_t *large_group = NULL, *busy_group = NULL;
+    json_t *large_groups = NULL, *busy_groups = NULL;
 
     for (uint32_t i = 0; i < host->loop_count; i++) {
         items += atomic_load_explicit(&s->sums[i].items, memory_order_relaxed);
@@ -310,8 +311,8 @@ json_t *figures(struct storage *s)
         ids_gather(&crowded, s->sums[i].crowded, CROWDED_MAX);
         ids_gather(&large, &s->sums[i].large.id, 1);
         ids_gather(&busy, &s->sums[i].busy.id, 1);
-        undividable_gather(&large_group, &s->sums[i].large);
-        undividable_gather(&busy_group, &s->sums[i].busy);
+        undividable_gather(&large_groups, &s->sums[i].large);
+        undividable_gather(&busy_groups, &s->sums[i].busy);
         ids_gather(&rewritten, &s->sums[i].rewritten, 1);
     }
     if (now - s->figures->flows_ns >= FLOW_NS) {
@@ -334,7 +335,7 @@ json_t *figures(struct storage *s)
         (json_int_t)s->figures->writes.p99_us, "sync_us", (json_int_t)s->disk_time.sync_us,
         "cut_from", contact_marked(s, MARK_CUT), "slow", contact_marked(s, MARK_SLOW), "wait_us",
         (json_int_t)wait_us(s), "ping_us", (json_int_t)ping_us(s), "diverged", diverged, "crowded",
-        crowded, "large", large, "busy", busy, "rewritten", rewritten, "large_group", large_group,
-        "busy_group", busy_group, "split", split_report(s), "redis_prefix",
+        crowded, "large", large, "busy", busy, "rewritten", rewritten, "large_groups", large_groups,
+        "busy_groups", busy_groups, "split", split_report(s), "redis_prefix",
         s->figures->redis_prefix[0] == '\0' ? NULL : s->figures->redis_prefix);
 }

@@ -77,20 +77,49 @@ static void on_read(struct kvs_journal_read *own, int rc)
 }
 
 /* The journal forgets this at a restart. */
-static int lineage_tell(const struct part *part, const struct table *t)
+static int lineage_tell(const struct storage *s, const struct table *t, uint32_t number)
 {
-    const struct storage *s = part->svc;
-    uint64_t stream = part->stream;
+    uint64_t stream = kvs_stream(t->id, number);
     int rc = 0;
 
-    for (const struct former *f = t->formers; rc == 0 && f < t->formers + t->former_count; f++) {
-        uint64_t former =
-            kvs_stream(f->id, part->number / (t->partition_count / f->partition_count));
-
-        rc = s->persistence->inherit(s->persistence_self, stream, former);
-        stream = former;
+    for (uint32_t i = 0; rc == 0 && i < t->former_count; i++) {
+        rc = s->persistence->inherit(s->persistence_self, stream, table_former(t, i, number));
+        stream = table_former(t, i, number);
     }
     return rc;
+}
+
+static int read_begin(const struct storage *s, const struct table *t, uint32_t number,
+                      struct kvs_journal_read *read)
+{
+    int rc = journal_inherits(s->persistence) ? lineage_tell(s, t, number) : 0;
+
+    read->stream = kvs_stream(t->id, number);
+    if (!KVS_HAS(s->persistence, read) || s->persistence->read == NULL) {
+        return KVS_ENOTFOUND;
+    }
+    return rc != 0 ? rc : s->persistence->read(s->persistence_self, read);
+}
+
+static void on_probed(struct kvs_journal_read *read, int rc)
+{
+    struct log_probe *probe = KVS_CONTAINER_OF(read, struct log_probe, read);
+
+    probe->oldest = rc == 0 ? 0 : rc == KVS_ENOTFOUND ? read->next_offset : UINT64_MAX;
+    if (rc == 0) {
+        read->free(read);
+    }
+    probe->done(probe);
+}
+
+void log_probe(const struct storage *s, const struct table *t, uint32_t number,
+               struct log_probe *probe)
+{
+    probe->read =
+        (struct kvs_journal_read){.max_bytes = 1, .next_offset = UINT64_MAX, .cb = on_probed};
+    if (read_begin(s, t, number, &probe->read) != 0) {
+        on_probed(&probe->read, KVS_ESTATE);
+    }
 }
 
 int part_read_log(const struct part *part, struct kvs_journal_read *read)
@@ -100,19 +129,14 @@ int part_read_log(const struct part *part, struct kvs_journal_read *read)
     struct reading *r;
     int rc;
 
-    read->stream = part->stream;
-    if (!KVS_HAS(s->persistence, read) || s->persistence->read == NULL) {
-        return KVS_ENOTFOUND;
-    }
-    if (t->former_count == 0 || !journal_inherits(s->persistence)) {
-        return s->persistence->read(s->persistence_self, read);
+    if (t->former_count == 0) {
+        return read_begin(s, t, part->number, read);
     }
     r = kvs_xcalloc(s->host, &history_memory, sizeof *r);
     *r = (struct reading){.own = *read, .asked = read, .svc = s};
     r->own.cb = on_read;
     kvs_buf_init(&r->divided, s->host, &history_memory);
-    rc = lineage_tell(part, t);
-    rc = rc != 0 ? rc : s->persistence->read(s->persistence_self, &r->own);
+    rc = read_begin(s, t, part->number, &r->own);
     if (rc != 0) {
         reading_free(r);
     }

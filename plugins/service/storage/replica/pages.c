@@ -7,17 +7,19 @@
 #include "replica/replica.h"
 
 #define ANSWER_SIZE 32u
+/* Journals lose their oldest files at different moments, so a server counts as having the history
+ * if it lacks no more than the first eighth. */
+#define LACKING_PART 8u
 
 static const struct kvs_mem_tag rebuild_memory = {"storage.rebuild"};
 
 struct page {
     struct kvs_task task;
-    struct kvs_journal_read read; /* finds out where the leader's journal begins */
-    uint64_t oldest;              /* the first offset in the journal; UINT64_MAX: not needed */
+    struct log_probe probe; /* its `oldest` is UINT64_MAX if the replica gets no history */
     struct storage *svc;
     struct kvs_request *req;
     char id[NODE_ID_SIZE];
-    uint64_t stream, node_epoch, fit_bytes, child_stream;
+    uint64_t stream, node_epoch, fit_bytes, child_stream, child_oldest;
     uint32_t leader_epoch, asked; /* asked: ASK_* */
     struct kvs_slice after;
 };
@@ -50,9 +52,9 @@ static int content_export(const struct page *pg, struct partition *p, struct con
                               &c->done);
 
     /* Batches from before the first epoch that the leader knows are not part of its history. */
-    if (rc == 0 && pg->after.len == 0 && pg->oldest < c->offset &&
-        partition_knows_history(p, pg->oldest)) {
-        c->offset = pg->oldest;
+    if (rc == 0 && pg->after.len == 0 && pg->probe.oldest < c->offset &&
+        (c->flags & PAGE_INHERITS) == 0 && partition_knows_history(p, pg->probe.oldest)) {
+        c->offset = pg->probe.oldest;
         kvs_buf_clear(&c->meta);
         partition_epochs(p, c->offset, &c->meta);
         rc = c->meta.failed ? KVS_ENOMEM : 0;
@@ -76,6 +78,14 @@ static int content_for_replica(const struct page *pg, struct part *part, struct 
     return rc;
 }
 
+static int may_inherit(const struct page *pg, uint64_t hw)
+{
+    uint64_t oldest = timing_at_most(pg->probe.oldest, hw);
+
+    return (pg->asked & ASK_INHERIT) != 0 &&
+           pg->child_oldest <= oldest + (hw - oldest) / LACKING_PART;
+}
+
 static int content_for_child(const struct page *pg, struct part *part, struct content *c)
 {
     struct partition_stats st;
@@ -88,6 +98,7 @@ static int content_for_child(const struct page *pg, struct part *part, struct co
         c->flags = PAGE_LATER;
         return 0;
     }
+    c->flags = may_inherit(pg, partition_hw(part->partition)) ? PAGE_INHERITS : 0;
     rc = content_export(pg, part->partition, c);
     rc = rc != 0 ? rc
                  : partition_divide_page(part->partition, &asker.heir.sieve, c->done, &c->block,
@@ -98,7 +109,7 @@ static int content_for_child(const struct page *pg, struct part *part, struct co
         return 0;
     }
     if (rc == 0) {
-        c->flags = loop_here(pg->svc)->leisure.in_use > 0 ? PAGE_HAS_CLIENTS : 0;
+        c->flags |= loop_here(pg->svc)->leisure.in_use > 0 ? PAGE_HAS_CLIENTS : 0;
         partition_stats(part->partition, &st);
         c->millionths =
             (uint32_t)(items * 1000000u / (st.item_count > items ? st.item_count : items + 1));
@@ -169,15 +180,9 @@ static void page_make(struct page *pg)
     kvs_complete(s->host, pg->req);
 }
 
-static void on_oldest(struct kvs_journal_read *read, int rc)
+static void on_probed(struct log_probe *probe)
 {
-    struct page *pg = KVS_CONTAINER_OF(read, struct page, read);
-
-    pg->oldest = rc == 0 ? 0 : rc == KVS_ENOTFOUND ? read->next_offset : UINT64_MAX;
-    if (rc == 0) {
-        read->free(read);
-    }
-    page_make(pg);
+    page_make(KVS_CONTAINER_OF(probe, struct page, probe));
 }
 
 /* Runs on the partition's loop. The first page tells the replica from which offset to follow the
@@ -187,13 +192,12 @@ static void page_arrives(struct kvs_task *task)
     struct page *pg = KVS_CONTAINER_OF(task, struct page, task);
     struct part *part = part_of(pg);
 
-    pg->oldest = UINT64_MAX;
-    pg->read =
-        (struct kvs_journal_read){.max_bytes = 1, .next_offset = UINT64_MAX, .cb = on_oldest};
+    pg->probe = (struct log_probe){.oldest = UINT64_MAX, .done = on_probed};
     if (pg->after.len > 0 || (pg->asked & (ASK_NO_HISTORY | ASK_FIT)) != 0 || part == NULL ||
-        ((pg->asked & ASK_CHILD) == 0 && !lead_gives_history(part, pg->id)) ||
-        part_read_log(part, &pg->read) != 0) {
+        ((pg->asked & ASK_CHILD) == 0 && !lead_gives_history(part, pg->id))) {
         page_make(pg);
+    } else {
+        log_probe(pg->svc, part_table(part), part->number, &pg->probe);
     }
 }
 
@@ -216,6 +220,7 @@ static int page_read(struct page *pg, struct kvs_slice b)
     id = kvs_read_bytes(&in, id_len);
     pg->fit_bytes = (pg->asked & ASK_FIT) != 0 ? kvs_read_u64(&in) : FIT_ANY;
     pg->child_stream = (pg->asked & ASK_CHILD) != 0 ? kvs_read_u64(&in) : 0;
+    pg->child_oldest = (pg->asked & ASK_INHERIT) != 0 ? kvs_read_u64(&in) : UINT64_MAX;
     if (in.failed || id.len == 0 || id.len >= sizeof pg->id || in.rest.len > EXPORT_POSITION_MAX) {
         return KVS_EINVAL;
     }

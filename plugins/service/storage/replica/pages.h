@@ -14,7 +14,8 @@
  *        cluster id, node id             u32  length of the block
  *   u64  ASK_FIT: the size               u32  for a child: millionths of the items; or 0
  *   u64  ASK_CHILD: its stream           u64  PAGE_AS_OF: the leader's high watermark
- *        key after which to continue          history, key, block */
+ *   u64  ASK_INHERIT: its oldest offset       history, key, block
+ *        key after which to continue */
 #ifndef STORAGE_PAGES_H
 #define STORAGE_PAGES_H
 
@@ -27,6 +28,7 @@ enum {
     ASK_FIT = 2,   /* the leader has to shrink its cache first */
     ASK_CHILD = 4, /* only the items of this child */
     ASK_AS_OF = 8,
+    ASK_INHERIT = 16, /* S3: the server of this child has the log of its parent, from that offset */
 };
 
 enum {
@@ -35,6 +37,7 @@ enum {
     PAGE_MISPLACED = 4,   /* S3: with PAGE_LATER; an item cannot be divided */
     PAGE_HAS_CLIENTS = 8, /* for a child; see split/turns.c */
     PAGE_AS_OF = 16,      /* the pages have the effect of all records below that offset */
+    PAGE_INHERITS = 32,   /* that is enough, so it gets no history */
 };
 
 #endif

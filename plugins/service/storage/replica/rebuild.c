@@ -41,6 +41,7 @@ static const struct kvs_mem_tag rebuild_memory = {"storage.rebuild"};
 struct rebuild {
     struct kvs_call call; /* must be first */
     struct kvs_snapshot_step step;
+    struct log_probe parent; /* what this server has of the history of a child */
     struct part *part;
     struct storage *svc;
     struct kvs_snapshot *snapshot; /* being written, or NULL */
@@ -118,6 +119,11 @@ static int must_fit(const struct rebuild *r)
     return r->part->fit.bytes != 0 && r->part->fit.leader_epoch == r->leader_epoch;
 }
 
+static int may_inherit(const struct rebuild *r)
+{
+    return r->first && r->parent.oldest != UINT64_MAX;
+}
+
 static void ask_now(struct rebuild *r)
 {
     struct storage *s = r->svc;
@@ -143,6 +149,7 @@ static void ask_now(struct rebuild *r)
         (uint8_t)((part->filling == FILLING_ITEMS_ONLY || child_skips_history(part) ? ASK_NO_HISTORY
                                                                                     : 0) |
                   (must_fit(r) ? ASK_FIT : 0) | (r->is_child ? ASK_CHILD : 0) |
+                  (may_inherit(r) ? ASK_INHERIT : 0) |
                   (r->first && l->map->feature_level >= KVS_LEVEL_LEAN_COPIES ? ASK_AS_OF : 0)));
     kvs_buf_u32(&r->body, r->leader_epoch);
     kvs_buf_u64(&r->body, r->is_child ? child_source(part) : part->stream);
@@ -154,6 +161,9 @@ static void ask_now(struct rebuild *r)
     }
     if (r->is_child) {
         kvs_buf_u64(&r->body, part->stream);
+    }
+    if (may_inherit(r)) {
+        kvs_buf_u64(&r->body, r->parent.oldest);
     }
     kvs_buf_append(&r->body, r->after.ptr, r->after.len);
     claim_set(r, 1);
@@ -342,8 +352,9 @@ static int take_page(struct rebuild *r, struct kvs_slice b)
         r->first = 0;
         r->offset = offset;
         kvs_buf_append(&r->meta, meta.ptr, meta.len);
+        meta_put_superseded(&r->meta, offset, as_of);
+        r->part->child.inherits = (r->flags & PAGE_INHERITS) != 0;
         rc = snapshot_begin(r);
-        partition_supersede(r->part->partition, as_of);
     }
     kvs_buf_clear(&r->after);
     kvs_buf_append(&r->after, next.ptr, next.len);
@@ -419,6 +430,11 @@ static void on_page(struct kvs_call *call, int rc)
     }
 }
 
+static void on_probed(struct log_probe *probe)
+{
+    ask_page(KVS_CONTAINER_OF(probe, struct rebuild, parent));
+}
+
 /* Called when the stream is empty on disk, too. Requests the first page. */
 static void on_reset(struct kvs_snapshot_step *step, int rc)
 {
@@ -426,7 +442,7 @@ static void on_reset(struct kvs_snapshot_step *step, int rc)
 
     if (rc != 0) {
         rebuild_end(r, rc, "reset the stream");
-    } else {
+    } else if (r->part->closed || !child_probe_parent(r->part, &r->parent)) {
         ask_page(r);
     }
 }
@@ -472,6 +488,7 @@ void rebuild_look(struct part *part)
     r->svc = s;
     r->part = part;
     r->first = 1;
+    r->parent = (struct log_probe){.oldest = UINT64_MAX, .done = on_probed};
     r->is_child = part->role == ROLE_CHILD;
     r->leader_epoch = part->leader_epoch;
     r->begin_ns = kvs_mono_ns(s->host);

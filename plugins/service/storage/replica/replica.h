@@ -324,6 +324,16 @@ void repair_look(struct part *part);
  * if the journal cannot be read at all. */
 int part_read_log(const struct part *part, struct kvs_journal_read *read);
 
+struct log_probe {
+    struct kvs_journal_read read;
+    uint64_t oldest; /* the first offset from which the journal has the log; or UINT64_MAX */
+    void (*done)(struct log_probe *probe); /* may be called within log_probe */
+};
+
+/* On any loop, for a partition of the table. */
+void log_probe(const struct storage *s, const struct table *t, uint32_t number,
+               struct log_probe *probe);
+
 /* ---- fetch.c --------------------------------------------------------------------------------- */
 
 void replica_fetch(void *self, struct kvs_request *req);

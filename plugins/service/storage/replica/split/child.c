@@ -76,16 +76,41 @@ static void begin_anew(struct part *part)
     c->report.level_ns = c->report.cut = 0;
     c->report.percent = 0;
     c->given_end = 0;
-    c->inherits = map_of(part)->feature_level >= KVS_LEVEL_LEAN_COPIES &&
-                  journal_inherits(part->svc->persistence) &&
-                  placement_is_in_sync(parent_placement(part), map_of(part)->me);
+    c->inherits = 0;
     part_health_move(part, HEALTH_LOST);
     rebuild_look(part);
 }
 
 int child_skips_history(const struct part *part)
 {
-    return part->role == ROLE_CHILD && (part->child.inherits || part->child.interruptions > 1);
+    return part->role == ROLE_CHILD && part->child.interruptions > 1;
+}
+
+static int can_inherit(const struct part *part)
+{
+    return map_of(part)->feature_level >= KVS_LEVEL_LEAN_COPIES &&
+           journal_inherits(part->svc->persistence);
+}
+
+int child_probe_parent(const struct part *part, struct log_probe *probe)
+{
+    const struct map *m = map_of(part);
+
+    if (part->role != ROLE_CHILD || part->svc->loops[part->loop].ending ||
+        part_table(part) == NULL || part_table(part)->parent_id == 0 || !can_inherit(part) ||
+        !placement_is_in_sync(parent_placement(part), m->me)) {
+        return 0;
+    }
+    log_probe(part->svc, map_table_by_id(m, part_table(part)->parent_id),
+              (uint32_t)child_source(part), probe);
+    return 1;
+}
+
+/* After a restart, it has forgotten whether it inherits. */
+static int may_have_inherited(const struct part *part)
+{
+    return can_inherit(part) && (placement_has(parent_placement(part), map_of(part)->me) ||
+                                 journal_measure(part->svc, child_source(part)).journal_bytes > 0);
 }
 
 void child_paged(struct part *part, uint64_t offset, uint32_t millionths)
@@ -292,6 +317,7 @@ void child_look(struct part *part)
     if (!c->has_begun) {
         c->has_begun = 1;
         c->first_offset = partition_leo(part->partition);
+        c->inherits = (uint32_t)may_have_inherited(part);
         if (c->first_offset == 0) {
             begin_anew(part);
             return;

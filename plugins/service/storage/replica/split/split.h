@@ -21,6 +21,8 @@
 #include "service.h"
 #include "split/divide.h"
 
+struct log_probe;
+
 #define DIVIDE_VERSION     1u
 #define DIVIDE_HAS_CLIENTS 1u /* the loop of the parent; see turns.c */
 
@@ -69,9 +71,12 @@ void child_look(struct part *part);
 uint64_t child_source(const struct part *part);
 /* The peer for a call to the leader of its parent: `endpoint`, or NULL if that is this server. */
 const char *child_peer(const struct part *part, const char *endpoint);
-/* Whether its pages should begin at the end of its parent's log, because this server has the older
- * batches, or they may be damaged. */
+/* Whether its pages should begin at the end of its parent's log, because the older batches may be
+ * damaged. */
 int child_skips_history(const struct part *part);
+/* Finds out how much of the history this server has, if the part is a child that could inherit it.
+ * Otherwise returns 0. */
+int child_probe_parent(const struct part *part, struct log_probe *probe);
 /* Called for each page that it gets. `offset` is where its log will begin, and `millionths` the
  * part of its parent's items that the pages have passed. */
 void child_paged(struct part *part, uint64_t offset, uint32_t millionths);
