@@ -385,7 +385,8 @@ const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT] = {
                        "cursor, on any server. The changes of a key are returned in order and at "
                        "least once. The copy is complete at the change of kind `copied`."),
     KVS_METHOD("procedures.run", POST, "/v1/tables/{table}/procedures/{procedure}/run", WRITER,
-               procedures_run, .flags = KVS_METHOD_BODY_OPTIONAL | KVS_METHOD_WRITE,
+               procedures_run,
+               .flags = KVS_METHOD_BODY_OPTIONAL | KVS_METHOD_WRITE | KVS_METHOD_AUDITED,
                KVS_PARAMS(RUN_PARAMS), KVS_ANSWERS(RUN_ANSWERS), .body_types = "*",
                .body_size_max = KVS_PROCEDURE_INPUT_MAX,
                .summary = "Run a procedure atomically in a partition",
