@@ -172,6 +172,7 @@ enum note_kind {
     NOTE_RESET = 18, /* the statistics start anew */
     NOTE_CROSS_SLOT = 19, /* the name of a command with which a unit has left its slot */
     NOTE_HOLES = 20,      /* in their order. If there is such a note, it is the first */
+    NOTE_FLUSH = 21,      /* for the audit trail: a script has called FLUSHDB */
 };
 
 /* Appends the beginning of a frame without additions. Its commands follow. */

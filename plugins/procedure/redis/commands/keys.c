@@ -65,6 +65,12 @@ void cmd_flushdb(struct call *c)
         }
         value_delete(c, at.item.key);
     }
+    if (c->place == CALL_IN_SCRIPT) {
+        struct kvs_buf nothing;
+
+        buf_init(&nothing, c->request->db);
+        note_add(c->request, NOTE_FLUSH, &nothing);
+    }
     reply_ok(c->out);
 }
 

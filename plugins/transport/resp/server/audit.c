@@ -46,6 +46,12 @@ static uint32_t level_of(const char *commands, struct row row, const char **ret_
     return *word != NULL ? KVS_AUDIT_CHANGES : KVS_AUDIT_READS;
 }
 
+/* Only the output of such a command tells whether it has called FLUSHDB. */
+static int may_flush(uint32_t id)
+{
+    return command_is(&COMMANDS[id], RUNS_SCRIPT) && command_is(&COMMANDS[id], FREES);
+}
+
 static size_t capitals_put(char *to, const char *word)
 {
     size_t len = 0;
@@ -60,6 +66,11 @@ static size_t capitals_put(char *to, const char *word)
 static int is_refusal(uint32_t status)
 {
     return status == 401 || status == 403;
+}
+
+static int is_in_doubt(const struct call *call, uint32_t status)
+{
+    return status == 499 || status == 504 || (status != 200 && call != NULL && call->is_in_doubt);
 }
 
 static struct kvs_audit_event event_of(const struct conn *c, uint32_t level, uint32_t status)
@@ -83,7 +94,9 @@ static void command_report(const struct conn *c, const struct call *call, const 
     char action[ACTION_SIZE];
     size_t len;
 
-    level = is_refusal(status) ? KVS_AUDIT_CHANGES : level;
+    if (is_refusal(status) || (is_in_doubt(call, status) && may_flush(row.id))) {
+        level = KVS_AUDIT_CHANGES;
+    }
     if (!kvs_audit_wants(c->hub->host, level) || row.id == CMD_auth || row.id == CMD_hello) {
         return;
     }
@@ -120,6 +133,19 @@ static int is_forbidden(const struct conn *c, struct kvs_reader notes, uint32_t 
     return 0;
 }
 
+static int has_script_flushed(struct kvs_reader notes)
+{
+    struct kvs_slice body;
+    enum note_kind kind;
+
+    while (notes.rest.len > 0 && note_next(&notes, &kind, &body)) {
+        if (kind == NOTE_FLUSH) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 void audit_frame(const struct call *call, struct kvs_slice commands, const struct kvs_buf *rows,
                  const struct output *o)
 {
@@ -134,6 +160,9 @@ void audit_frame(const struct call *call, struct kvs_slice commands, const struc
         } else if (!command_is(&COMMANDS[all[i].id], LOCAL) && !was_held_back) {
             command_report(call->conn, call, commands.ptr, all[i], call->status);
         }
+    }
+    if (o != NULL && has_script_flushed(o->notes)) {
+        command_report(call->conn, call, commands.ptr, (struct row){0, CMD_flushdb, 1}, 200);
     }
 }
 
@@ -197,7 +226,7 @@ int audit_refuses(const struct hub *hub, struct kvs_slice commands)
         return 0;
     }
     for (size_t at = 0; row_next(hub, commands, &at, &row);) {
-        if (row.id == CMD_auth || row.id == CMD_hello ||
+        if (row.id == CMD_auth || row.id == CMD_hello || may_flush(row.id) ||
             kvs_audit_wants(hub->host, level_of(commands.ptr, row, &word))) {
             return 1;
         }
