@@ -7,6 +7,7 @@
 #include <sys/socket.h>
 
 #include "../../transport/listen.h"
+#include "kvs/access.h"
 #include "kvs/batch.h"
 #include "raft_private.h"
 #include "tls.h"
@@ -356,6 +357,22 @@ static void tls_flush(struct raft_conn *c)
     }
 }
 
+/* Tells the audit trail of a caller that lacks the cluster's secret. */
+static void impostor_report(const struct raft_conn *c)
+{
+    char peer[RAFT_ADDRESS_SIZE];
+
+    if (c->inbound) {
+        kvs_audit(c->self->host, &(struct kvs_audit_event){.size = sizeof(struct kvs_audit_event),
+                                                           .level = KVS_AUDIT_CHANGES,
+                                                           .status = 401,
+                                                           .is_refused = 1,
+                                                           .from = peer_text(c, peer),
+                                                           .transport = "raft",
+                                                           .action = "cluster.call"});
+    }
+}
+
 static void tls_shake(struct raft_conn *c)
 {
     char text[RAFT_REFUSAL_SIZE];
@@ -366,6 +383,7 @@ static void tls_shake(struct raft_conn *c)
         return;
     }
     if (rc < 0) {
+        impostor_report(c);
         raft_conn_fail(c, text);
         return;
     }
@@ -394,6 +412,7 @@ static void refuse_plain(struct raft_conn *c)
 {
     raft_tls_free(c->tls);
     c->tls = NULL;
+    impostor_report(c);
     raft_conn_refuse(
         c, REFUSED_SECRET,
         "this cluster uses a secret: set node.access.cluster_secret_file as on the other servers");
