@@ -390,7 +390,8 @@ static enum outcome denied(struct ctl *ctl, const struct kvs_result *r, const js
     }
     advise(ctl, "%s", again(ctl, " --token-file FILE"));
     if (ctl->token == NULL && getenv("KVS_TOKEN") != NULL) {
-        explain(ctl, "KVS_TOKEN is not used with --endpoint or a context: set KVS_ENDPOINTS.");
+        explain(ctl, "KVS_TOKEN is not used with a context, or with an --endpoint that "
+                     "KVS_ENDPOINTS lacks.");
     }
     add_request(ctl, r);
     return DENIED;

@@ -41,20 +41,36 @@ static const char *env(const char *name)
     return value == NULL || *value == '\0' ? NULL : value;
 }
 
+static int is_in_environment(struct kvs_slice endpoint)
+{
+    const char *all = env("KVS_ENDPOINTS");
+
+    for (struct kvs_slice left = kvs_slice_str(all == NULL ? "" : all); left.len > 0;) {
+        if (kvs_slice_eq(kvs_list_next(&left, ','), endpoint)) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 /* KVS_CA_FILE replaces the CAs of the system, so it does not apply to an endpoint that may belong
  * to another cluster than KVS_ENDPOINTS. */
-static const char *ca_file_for(const char *endpoint)
+static const char *ca_file_for(const char *endpoints)
 {
-    struct kvs_slice known =
-        kvs_slice_str(env("KVS_ENDPOINTS") == NULL ? "" : env("KVS_ENDPOINTS"));
-    int applies = known.len == 0;
+    return env("KVS_ENDPOINTS") == NULL ||
+                   is_in_environment(kvs_slice(endpoints, strcspn(endpoints, ",")))
+               ? env("KVS_CA_FILE")
+               : NULL;
+}
 
-    while (known.len > 0 && !applies) {
-        struct kvs_slice one = kvs_list_next(&known, ',');
-
-        applies = one.len == strcspn(endpoint, ",") && strncmp(one.ptr, endpoint, one.len) == 0;
+static const char *token_for(const char *endpoints)
+{
+    for (struct kvs_slice left = kvs_slice_str(endpoints); left.len > 0;) {
+        if (!is_in_environment(kvs_list_next(&left, ','))) {
+            return NULL;
+        }
     }
-    return applies ? env("KVS_CA_FILE") : NULL;
+    return env("KVS_TOKEN");
 }
 
 /* Determines the cluster from the first of these that is set: an option, the environment, the
@@ -72,6 +88,7 @@ static enum outcome choose(struct ctl *ctl)
     }
     if (endpoint != NULL) {
         ctl->endpoints = endpoint;
+        ctl->token = token_for(endpoint);
         ctl->ca_file = strstr(endpoint, "https:") == NULL ? NULL : ca_file_for(endpoint);
     } else if (context == NULL && !config && env("KVS_ENDPOINTS") != NULL) {
         ctl->endpoints = env("KVS_ENDPOINTS");
