@@ -361,7 +361,7 @@ static int guest_identify(const struct kvs__access *a, struct kvs_request *req,
 }
 
 /* What a plugin has accepted under these settings is no token of kvs, so a long token that is in
- * the cache need not be hashed a second time. */
+ * the cache need not be hashed. */
 static int guest_recall(const struct kvs__access *a, struct kvs_request *req,
                         struct kvs_slice token, struct kvs__caller *ret)
 {
@@ -537,6 +537,9 @@ int kvs__access_check(struct kvs_request *req, int rc)
     struct who who = {0};
     int refused;
 
+    if (KVS_UNLIKELY(a->proxy_count > 0)) {
+        kvs__peer_unmask(a, req);
+    }
     if (needs == KVS_ACCESS_NONE ||
         ((req->method->flags & KVS_METHOD_SIGNED) != 0 && is_webhook(a, req))) {
         return rc;
@@ -582,6 +585,15 @@ int kvs__access_caller(struct kvs_request *req, struct kvs__caller *ret)
 
     return req->rights == RIGHTS_OF_GUEST &&
            guest_find(now(), req, token_of(req, text), &req->arena, ret, NULL) == 0;
+}
+
+int kvs__access_has_admin_token(struct kvs_request *req)
+{
+    struct kvs_slice token = credentials(req, "Bearer");
+    const struct kvs__token *t =
+        token.ptr == NULL ? NULL : kvs__access_token(now(), token, req->peer);
+
+    return t != NULL && t->role == KVS_ACCESS_ADMIN && t->tables == NULL && !has_expired(t);
 }
 
 struct kvs_slice kvs__access_relayed(struct kvs_request *req)

@@ -4,7 +4,7 @@
  * cluster, rate.c their limits, verbs.c writes the files (`kvsd token`, `kvsd user`), audit.c logs
  * who changed what, plugins.c knows the plugins of the kind `access`, trail.c reports to
  * them, identity.c asks them who is calling, grants.c says what those may do, and pass.c signs
- * it. */
+ * it. proxies.c finds a caller's address, and guesses.c limits wrong passwords. */
 #ifndef KVS_CORE_ACCESS_H
 #define KVS_CORE_ACCESS_H
 
@@ -37,6 +37,12 @@ struct kvs__grant {
     uint32_t role, is_for_group;
 };
 
+/* An entry of node.access.trusted_proxies. */
+struct kvs__network {
+    uint8_t bytes[16]; /* IPv6, to which IPv4 is mapped */
+    uint32_t bit_count;
+};
+
 /* The access configuration; immutable once in effect. */
 struct kvs__access {
     struct kvs__tokens tokens; /* from the tokens file */
@@ -55,6 +61,8 @@ struct kvs__access {
     const char *authorization; /* "Peer SECRET", or NULL */
     struct kvs__grant *grants; /* [grant_count] */
     uint64_t grant_count, pass_time_ms;
+    struct kvs__network *proxies; /* [proxy_count] */
+    uint64_t proxy_count;
 };
 
 /* The settings in the section node.access. */
@@ -62,7 +70,7 @@ struct kvs__access_conf {
     const char *tokens_file, *cluster_secret_file;
     struct kvs_str_list hosts;
     uint32_t insecure, open_metrics;
-    struct kvs_str_list grants;
+    struct kvs_str_list grants, trusted_proxies;
     uint64_t pass_time_ms;
 };
 
@@ -131,6 +139,29 @@ uint32_t kvs__access_needs(const struct kvs_method *method);
 int kvs__is_of_other_site(const struct kvs__access *a, struct kvs_request *req);
 /* The same, but whatever the host name is: TLS has checked that. */
 int kvs__is_of_other_page(const struct kvs__access *a, struct kvs_request *req);
+
+/* proxies.c. Reads "10.0.0.0/8", "2001:db8::/32" or one address. Returns 0 or KVS_EINVAL. */
+int kvs__network_read(const char *text, struct kvs__network *ret);
+/* Whether this address, as in kvs_request.peer, is a trusted proxy. */
+int kvs__is_proxy(const struct kvs__access *a, const char *peer);
+/* The last entry of X-Forwarded-For that is not a trusted proxy; ptr is NULL if there is none. */
+struct kvs_slice kvs__forwarded_for(const struct kvs__access *a, struct kvs_request *req);
+/* Replaces req->peer by the client's address, with port 0, if a trusted proxy has named that. */
+void kvs__peer_unmask(const struct kvs__access *a, struct kvs_request *req);
+
+/* guesses.c. An attempt to sign in with a password. */
+struct kvs__guess {
+    const char *peer, *visitor; /* NULL: it is not counted */
+    uint32_t slot_plus_one;     /* of its name, if that is counted instead */
+};
+
+/* Dashboards count their visitors themselves, so calls within this process and those with an
+ * administrator's token are not counted. The texts are kept in `arena`. */
+void kvs__guess_init(struct kvs__guess *g, struct kvs_request *req, const char *name,
+                     struct kvs_arena *arena);
+/* These two are like kvs_failures_add and kvs_failures_take_back, but may block briefly. */
+uint64_t kvs__guess_count(const struct kvs__guess *g);
+void kvs__guess_take_back(const struct kvs__guess *g);
 
 /* Declared here only for tests. */
 struct kvs__token *kvs__access_token(const struct kvs__access *a, struct kvs_slice token,
@@ -201,6 +232,8 @@ struct kvs__caller {
 
 /* access.c. Returns 0 if the caller of a request that was admitted has a token, or needs none. */
 int kvs__access_caller(struct kvs_request *req, struct kvs__caller *ret);
+/* Whether the request shows a valid token of kvs for the role admin and all tables. */
+int kvs__access_has_admin_token(struct kvs_request *req);
 /* The header Authorization for another server, to which the request is relayed. */
 struct kvs_slice kvs__access_relayed(struct kvs_request *req);
 
@@ -252,7 +285,10 @@ static inline int kvs__trail_is_kept(void)
 void kvs__trail_request(struct kvs_request *req);
 /* Returns 1 with a response if the request must not run, because it could not be recorded. */
 int kvs__trail_refuses(struct kvs_request *req);
-/* A relay that keeps a trail sends this header, so that the next server does not report, too. */
+/* Reports a caller whom kvs__access_admit has refused. */
+void kvs__trail_impostor(const struct kvs_request *req);
+/* A relay that keeps a trail sends this header, so that the next server does not report, too. There
+ * is no mark without a cluster secret. */
 #define KVS__TRAIL_HEADER "KVS-Audited"
 struct kvs_slice kvs__trail_mark(struct kvs_request *req);
 

@@ -212,6 +212,25 @@ static void check_guard(struct kvs__conf *c, const struct kvs__access *a,
     }
 }
 
+/* ---- proxies --------------------------------------------------------------------------------- */
+
+static void read_proxies(struct kvs__conf *c, const struct kvs_str_list *all, struct kvs__access *a)
+{
+    a->proxies = kvs__conf_alloc(c, (all->count + 1) * sizeof *a->proxies);
+    for (uint64_t i = 0; i < all->count; i++) {
+        char why[160];
+
+        if (kvs__network_read(all->items[i], &a->proxies[a->proxy_count]) == 0) {
+            a->proxy_count++;
+        } else {
+            (void)snprintf(why, sizeof why,
+                           "'%.60s' is not an IP address, or a network such as 10.0.0.0/8",
+                           all->items[i]);
+            complain(c, "access.trusted_proxies", why);
+        }
+    }
+}
+
 /* ---- listeners ------------------------------------------------------------------------------- */
 
 int kvs__access_is_loopback(const char *listen)
@@ -410,6 +429,7 @@ const struct kvs__access *kvs__access_load(struct kvs__conf *c, const struct kvs
     a->metrics_open = conf->open_metrics;
     a->pass_time_ms = conf->pass_time_ms;
     read_grants(c, &conf->grants, a);
+    read_proxies(c, &conf->trusted_proxies, a);
     if (conf->tokens_file != NULL && conf->tokens_file[0] != '\0') {
         read_tokens(c, conf->tokens_file, a);
     }

@@ -2,13 +2,14 @@
  *
  * Asks the plugins who is calling, and remembers what they accept; see access.h.
  *
- * Each loop has a cache of its own, so there is no lock. An entry is found by the hash of its
- * proof, and ends with its expiry, with the settings, or with the generation of its plugin. */
-#include <sodium.h>
+ * Each loop has a cache of its own, so there is no lock. An entry ends with its expiry, with the
+ * settings, or with the generation of its plugin. It keeps its proof, because comparing a JWT costs
+ * a fraction of hashing it. */
 #include <stdio.h>
 
 #include "access/access.h"
 #include "base/mem.h"
+#include "kvs/batch.h"
 #include "kvs/binary.h"
 #include "sched/sched.h"
 
@@ -17,12 +18,13 @@
 #define NAME_SIZE (KVS_IDENTITY_NAME_SIZE + 48u)
 
 struct entry {
-    unsigned char hash[crypto_generichash_BYTES];
+    char *proof; /* owned; or NULL */
+    size_t proof_len;
     const struct kvs__access *access; /* NULL: it is free */
     const struct kvs__guard *guard;
     const struct kvs__grant *grant;
     uint64_t generation, expires_ms, used_ms;
-    uint32_t kind;
+    uint32_t kind, checksum;
     char name[NAME_SIZE];
 };
 
@@ -42,10 +44,29 @@ static uint64_t generation_of(const struct kvs__guard *g)
     return g->ops.generation == NULL ? 0 : g->ops.generation(g->self);
 }
 
-static void hash_make(const struct kvs_proof *proof, unsigned char ret[crypto_generichash_BYTES])
+/* Compares all bytes, so that the time reveals nothing about another client's proof. */
+static int has_proof(const struct entry *e, struct kvs_slice proof)
 {
-    (void)crypto_generichash(ret, crypto_generichash_BYTES, (const unsigned char *)proof->bytes.ptr,
-                             proof->bytes.len, NULL, 0);
+    uint64_t differ = 0;
+    size_t at = 0;
+
+    if (e->proof_len != proof.len) {
+        return 0;
+    }
+    for (; at + sizeof differ <= proof.len; at += sizeof differ) {
+        differ |= kvs_get_u64(e->proof + at) ^ kvs_get_u64(proof.ptr + at);
+    }
+    for (; at < proof.len; at++) {
+        differ |= (unsigned char)(e->proof[at] ^ proof.ptr[at]);
+    }
+    return differ == 0;
+}
+
+static void proof_free(struct entry *e)
+{
+    if (e->proof != NULL) {
+        kvs__mem_free(&TAG, e->proof, e->proof_len);
+    }
 }
 
 static struct cache **cache_of_loop(void)
@@ -62,19 +83,19 @@ int kvs__identity_recall(const struct kvs__access *a, const struct kvs_proof *pr
                          struct kvs_arena *arena, struct kvs__caller *ret)
 {
     struct cache *cache = *cache_of_loop();
-    unsigned char hash[crypto_generichash_BYTES];
     uint64_t now_ms = kvs__now_ms();
+    uint32_t checksum;
     struct set *set;
 
     if (cache == NULL || proof->bytes.len > KVS_PROOF_SIZE_MAX) {
         return 0;
     }
-    hash_make(proof, hash);
-    set = cache->sets[kvs_get_u32(hash) % SET_COUNT];
+    checksum = kvs_crc32c(0, proof->bytes.ptr, proof->bytes.len);
+    set = cache->sets[checksum % SET_COUNT];
     for (uint32_t i = 0; set != NULL && i < WAY_COUNT; i++) {
         struct entry *e = &set->ways[i];
 
-        if (memcmp(e->hash, hash, sizeof hash) == 0 && e->kind == proof->kind &&
+        if (e->checksum == checksum && e->kind == proof->kind && has_proof(e, proof->bytes) &&
             is_current(e, a, now_ms)) {
             e->used_ms = now_ms;
             kvs__caller_make(arena, e->name, e->grant, e->expires_ms, ret);
@@ -85,20 +106,24 @@ int kvs__identity_recall(const struct kvs__access *a, const struct kvs_proof *pr
 }
 
 /* Replaces an entry that has ended, or else the one that was used least recently. */
-static void remember(const struct entry *fresh)
+static void remember(struct entry *fresh, struct kvs_slice proof)
 {
     struct cache **cache = cache_of_loop();
     struct entry *oldest;
     struct set **set;
 
     *cache = *cache != NULL ? *cache : kvs__mem_xcalloc(&TAG, sizeof **cache);
-    set = &(*cache)->sets[kvs_get_u32(fresh->hash) % SET_COUNT];
+    fresh->proof = memcpy(kvs__mem_xcalloc(&TAG, proof.len), proof.ptr, proof.len);
+    fresh->proof_len = proof.len;
+    fresh->checksum = kvs_crc32c(0, proof.ptr, proof.len);
+    set = &(*cache)->sets[fresh->checksum % SET_COUNT];
     *set = *set != NULL ? *set : kvs__mem_xcalloc(&TAG, sizeof **set);
     oldest = (*set)->ways;
     for (struct entry *e = (*set)->ways; e < (*set)->ways + WAY_COUNT; e++) {
         e->used_ms = is_current(e, fresh->access, fresh->used_ms) ? e->used_ms : 0;
         oldest = e->used_ms < oldest->used_ms ? e : oldest;
     }
+    proof_free(oldest);
     *oldest = *fresh;
 }
 
@@ -164,8 +189,7 @@ int kvs__identity_find(const struct kvs__access *a, const struct kvs_proof *proo
         int rc = g->ops.verify == NULL ? KVS_ENOTFOUND : guard_ask(g, proof, &e, &said);
 
         if (rc == 0) {
-            hash_make(proof, e.hash);
-            remember(&e);
+            remember(&e, proof->bytes);
             kvs__caller_make(arena, e.name, e.grant, e.expires_ms, ret);
             return 0;
         }
@@ -176,13 +200,21 @@ int kvs__identity_find(const struct kvs__access *a, const struct kvs_proof *proo
     return result;
 }
 
+static void set_free(struct set *set)
+{
+    if (set != NULL) {
+        for (uint32_t i = 0; i < WAY_COUNT; i++) {
+            proof_free(&set->ways[i]);
+        }
+        kvs__mem_free(&TAG, set, sizeof *set);
+    }
+}
+
 void kvs__identities_fini(void)
 {
     for (uint32_t loop = 0; loop < KVS__LOOP_MAX; loop++) {
         for (uint32_t i = 0; caches[loop] != NULL && i < SET_COUNT; i++) {
-            if (caches[loop]->sets[i] != NULL) {
-                kvs__mem_free(&TAG, caches[loop]->sets[i], sizeof(struct set));
-            }
+            set_free(caches[loop]->sets[i]);
         }
         if (caches[loop] != NULL) {
             kvs__mem_free(&TAG, caches[loop], sizeof(struct cache));

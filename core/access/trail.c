@@ -69,7 +69,7 @@ struct kvs_slice kvs__trail_mark(struct kvs_request *req)
 {
     char *mark = kvs_arena_xcalloc(&req->arena, MARK_SIZE);
 
-    return kvs_slice_str(mark_make(0, mark) == 0 ? mark : "yes");
+    return mark_make(0, mark) == 0 ? kvs_slice_str(mark) : kvs_slice(NULL, 0);
 }
 
 static int is_marked(struct kvs_request *req)
@@ -83,7 +83,7 @@ static int is_marked(struct kvs_request *req)
             return 1;
         }
     }
-    return given.ptr != NULL && kvs__access_now()->peers_open;
+    return 0;
 }
 
 /* ---- requests -------------------------------------------------------------------------------- */
@@ -104,12 +104,19 @@ static uint32_t method_level(const struct kvs_method *m)
     return m->access == KVS_ACCESS_WRITER ? KVS_AUDIT_WRITES : KVS_AUDIT_READS;
 }
 
+/* Without a cluster secret anyone can claim to be a server, which counts only for the methods that
+ * clients do not have. */
+static int is_of_server(const struct kvs_request *req)
+{
+    return (req->flags & KVS__REQUEST_ADMITTED) != 0 &&
+           (req->forwarded || req->access == KVS_ACCESS_PEER) &&
+           (!kvs__access_now()->peers_open || req->method->access == KVS_ACCESS_PEER ||
+            strcmp(req->transport, "local") == 0);
+}
+
 static int is_reported(struct kvs_request *req, uint32_t level)
 {
-    int is_of_server = (req->flags & KVS__REQUEST_ADMITTED) != 0 &&
-                       (req->forwarded || req->access == KVS_ACCESS_PEER);
-
-    return level <= __atomic_load_n(&kvs__trail_level, __ATOMIC_RELAXED) && !is_of_server &&
+    return level <= __atomic_load_n(&kvs__trail_level, __ATOMIC_RELAXED) && !is_of_server(req) &&
            (req->flags & KVS_REQUEST_SELF_AUDITED) == 0 &&
            (kvs__access_needs(req->method) != KVS_ACCESS_NONE ||
             (req->method->flags & KVS_METHOD_AUDITED) != 0) &&
@@ -158,25 +165,39 @@ static void objects_find(struct kvs_request *req, struct kvs_audit_event *e)
     }
 }
 
+static struct kvs_audit_event event_of(const struct kvs_request *req, uint32_t level,
+                                       const char *action)
+{
+    return (struct kvs_audit_event){
+        .size = sizeof(struct kvs_audit_event),
+        .level = level,
+        .status = req->response.status,
+        .is_refused = (uint32_t)is_refusal(req),
+        .who = req->caller == NULL || req->caller[0] == '\0' ? NULL : req->caller,
+        .from = req->peer == NULL ? "local" : req->peer,
+        .transport = req->transport,
+        .action = action,
+        .request = req->id};
+}
+
 void kvs__trail_request(struct kvs_request *req)
 {
     uint32_t level = is_refusal(req) ? KVS_AUDIT_CHANGES : method_level(req->method);
 
     if (is_reported(req, level)) {
-        struct kvs_audit_event e = {
-            .size = sizeof e,
-            .level = level,
-            .status = req->response.status,
-            .is_refused = (uint32_t)is_refusal(req),
-            .who = req->caller == NULL || req->caller[0] == '\0' ? NULL : req->caller,
-            .from = req->peer == NULL ? "local" : req->peer,
-            .transport = req->transport,
-            .action = req->method->name,
-            .request = req->id};
+        struct kvs_audit_event e = event_of(req, level, req->method->name);
 
         objects_find(req, &e);
         kvs__trail_add(NULL, &e);
     }
+}
+
+void kvs__trail_impostor(const struct kvs_request *req)
+{
+    struct kvs_audit_event e = event_of(req, KVS_AUDIT_CHANGES, "cluster.call");
+
+    e.is_refused = 1;
+    kvs__trail_add(NULL, &e);
 }
 
 int kvs__trail_refuses(struct kvs_request *req)

@@ -32,7 +32,7 @@ struct login {
     uint64_t until_ns;
     struct kvs_arena arena;
     char *members[MEMBER_COUNT];
-    const char *peer;
+    struct kvs__guess guess;
     /* The result. */
     int rc;
     uint64_t wait_ms;
@@ -43,7 +43,6 @@ struct login {
 
 static const struct kvs_mem_tag TAG = {"core.logins"};
 static struct lane lanes[QUEUE_COUNT];
-static struct kvs_failures failures;
 
 static int offers(const struct kvs__guard *g, uint32_t kind)
 {
@@ -138,20 +137,15 @@ static int guards_ask(struct login *l)
 static void login_run(struct kvs_work *work)
 {
     struct login *l = KVS_CONTAINER_OF(work, struct login, work);
-    /* A code cannot be guessed, and callers within this process count their visitors themselves. */
-    int is_counted = kind_of(l) == KVS_PROOF_PASSWORD && l->peer != NULL;
-    struct kvs_slice visitor = kvs_slice_str(is_counted ? l->members[NAME] : "");
 
     if (kvs__mono_ns() >= l->until_ns) {
         l->rc = kvs_err(&l->err, KVS_EBUSY, "earlier sign-ins have taken too long");
         return;
     }
-    l->wait_ms = is_counted ? kvs_failures_add_visitor(&failures, l->peer, visitor,
-                                                       kvs__mono_ns() / 1000000u)
-                            : 0;
+    l->wait_ms = kvs__guess_count(&l->guess);
     l->rc = l->wait_ms > 0 ? KVS_ETOOMANY : guards_ask(l);
-    if (is_counted && (l->rc == 0 || l->rc == KVS_EBUSY)) {
-        kvs_failures_take_back_visitor(&failures, l->peer, visitor, kvs__mono_ns() / 1000000u);
+    if (l->rc == 0 || l->rc == KVS_EBUSY) {
+        kvs__guess_take_back(&l->guess);
     }
     if (l->rc == KVS_EBUSY && l->guard != NULL) {
         KVS__LOG(KVS_LOG_WARN, "host", "login_failed", "plugin=%s error='%s'", l->guard->name,
@@ -305,7 +299,9 @@ static void handle_login(void *self, struct kvs_request *req)
     } else {
         l->req = req;
         l->lane = lane;
-        l->peer = req->peer == NULL ? NULL : kvs_arena_xstrdup(&l->arena, kvs_slice_str(req->peer));
+        if (kind_of(l) == KVS_PROOF_PASSWORD) { /* a code cannot be guessed */
+            kvs__guess_init(&l->guess, req, l->members[NAME], &l->arena);
+        }
         l->until_ns = kvs__mono_ns() + LOGIN_MS * 1000000ULL;
         l->timer = kvs__timer_start(LOGIN_MS, 0, on_late, l);
         l->work = (struct kvs_work){.reply_loop = req->loop, .run = login_run, .done = login_done};

@@ -221,7 +221,11 @@ static int table_admit(void *ctx, struct kvs_request *req)
 {
     (void)ctx;
     kvs__request_id(req); /* a refusal needs an id */
-    return kvs__access_admit(req);
+    if (kvs__access_admit(req) == 0) {
+        return 0;
+    }
+    kvs__trail_impostor(req);
+    return 1;
 }
 
 static void table_dispatch(void *ctx, struct kvs_request *req)

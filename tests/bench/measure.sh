@@ -105,7 +105,7 @@ count() {
     for pid in $servers; do
         callgrind_control -d "$pid" >/dev/null 2>&1
     done
-    awk -v n="$operations" '/^totals:/ { sum += $2 } END { printf "%.0f", int(sum / n / 100 + 0.5) * 100 }' \
+    awk -v n="$operations" -v step="${ROUND_TO:-100}" '/^totals:/ { sum += $2 } END { printf "%.0f", int(sum / n / step + 0.5) * step }' \
         "$work"/callgrind.*.* >"$work/$name.instructions"
     rm "$work"/callgrind.*.*
 }

@@ -10,6 +10,7 @@ export interface Session {
   name: string;
   role: Role;
   cluster: string;
+  guest?: boolean; // known to a plugin of the cluster, not to the dashboard's users file
 }
 
 export interface Users {

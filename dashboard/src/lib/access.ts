@@ -9,3 +9,6 @@ const RANK: Record<Role, number> = { viewer: 0, writer: 1, operator: 2, admin: 3
 export function may(needed: Role): boolean {
   return RANK[session.value?.role ?? 'viewer'] >= RANK[needed];
 }
+
+/* For what the dashboard keeps itself: its users, load tests and mock data. */
+export const mayManage = (needed: Role): boolean => may(needed) && !session.value?.guest;

@@ -7,7 +7,7 @@ import { Head } from '../components/Head.tsx';
 import { LoadForm } from '../components/LoadForm.tsx';
 import { LoadResult } from '../components/LoadResult.tsx';
 import { Empty, Loaded } from '../components/State.tsx';
-import { may } from '../lib/access.ts';
+import { mayManage } from '../lib/access.ts';
 import { count, latency, moment } from '../lib/format.ts';
 import { dataText, earlierOf, loadText, missedRate } from '../lib/loadtest.ts';
 import { href, route, text } from '../lib/route.ts';
@@ -87,8 +87,8 @@ export function LoadTests() {
         title="Load test"
         text="Load tests run on the dashboard server, so you can close this page."
       />
-      <div class={may('operator') ? 'load' : ''}>
-        {may('operator') && answer.data && (
+      <div class={mayManage('operator') ? 'load' : ''}>
+        {mayManage('operator') && answer.data && (
           <LoadForm running={runs.find((r) => r.state === 'running')} last={runs[0]} />
         )}
         <div id="run">

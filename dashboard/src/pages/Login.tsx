@@ -4,9 +4,14 @@ import { Mark } from '../components/Icon.tsx';
 import { useTitle } from '../components/Head.tsx';
 import { Trouble } from '../components/State.tsx';
 import { forget } from '../api/poll.ts';
-import { callJson, signIn } from '../api/http.ts';
+import { callJson, Problem, signIn } from '../api/http.ts';
 import { useAction } from '../lib/action.ts';
 import { useFocus } from '../lib/focus.ts';
+
+interface Ways {
+  browser: string[]; // the plugins that sign users in at an issuer
+  refusal?: string; // why such a sign-in has just failed
+}
 
 /* The logo of kvs, enlarged: each line is the progress of a replica. */
 function Art() {
@@ -42,13 +47,11 @@ export function Login() {
   const password = useRef<HTMLInputElement>(null);
   const form = useRef<HTMLFormElement>(null);
   const action = useAction();
-  const [issuers, setIssuers] = useState<string[]>([]);
+  const [ways, setWays] = useState<Ways>({ browser: [] });
+  const refusal = ways.refusal ? new Problem({ code: 'issuer', detail: ways.refusal }) : undefined;
 
   useEffect(() => {
-    callJson<{ browser: string[] }>('GET', '/session/ways').then(
-      (ways) => setIssuers(ways.browser),
-      () => setIssuers([]), // a password may still work
-    );
+    callJson<Ways>('GET', '/session/ways').then(setWays, () => {}); // a password may still work
   }, []);
   useTitle('Sign in');
   useFocus(form);
@@ -78,12 +81,12 @@ export function Login() {
         <button class="btn main" disabled={action.busy}>
           Sign in
         </button>
-        {issuers.map((issuer) => (
+        {ways.browser.map((issuer) => (
           <a key={issuer} class="btn" href={`/session/start?with=${issuer}`}>
             Sign in with {issuer.split('/').pop()}
           </a>
         ))}
-        <Trouble error={action.error} />
+        <Trouble error={action.error ?? refusal} />
       </form>
       <Art />
     </div>

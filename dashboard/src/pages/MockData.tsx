@@ -12,7 +12,7 @@ import { Head } from '../components/Head.tsx';
 import { Icon } from '../components/Icon.tsx';
 import { Empty, Loaded, Trouble } from '../components/State.tsx';
 import { InUse } from '../components/tables/InUse.tsx';
-import { may } from '../lib/access.ts';
+import { mayManage } from '../lib/access.ts';
 import { useAction } from '../lib/action.ts';
 import { count, moment, parseSize, span } from '../lib/format.ts';
 import { href, route, text } from '../lib/route.ts';
@@ -179,7 +179,7 @@ function Row({ run }: { run: MockData }) {
         {run.per_second > 0 && <small>{count(run.per_second)} per second</small>}
       </td>
       <td class="num">
-        {run.state === 'running' && may('writer') && (
+        {run.state === 'running' && mayManage('writer') && (
           <Act onAct={() => callJson('POST', `/mockdata/${run.id}/stop`)}>Stop</Act>
         )}
       </td>
@@ -196,7 +196,7 @@ export function MockDataPage() {
         title="Mock data"
         text="Realistic products, users and orders. The same seed generates the same rows."
       />
-      {may('writer') && <Maker />}
+      {mayManage('writer') && <Maker />}
       <Loaded answer={answer}>
         {({ mockdata }) =>
           mockdata.length === 0 ? (

@@ -71,10 +71,18 @@ function Rows({ list }: { list: List }) {
 }
 
 export function Users() {
-  const answer = usePoll<List>('/users', 0);
+  const answer = usePoll<List>(session.value?.guest ? null : '/users', 0);
   const adding = useSignal(false);
   const list = answer.data;
 
+  if (session.value?.guest) {
+    return (
+      <>
+        <Head title="Users" text="To manage the dashboard's own users, sign in as one of them." />
+        <Tokens />
+      </>
+    );
+  }
   return (
     <>
       <Head title="Users" text={list && `${many(list.users.length, 'user')} can sign in.`}>

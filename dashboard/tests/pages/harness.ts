@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, join, resolve } from 'node:path';
 import { chromium, type Browser, type BrowserContextOptions, type Page } from 'playwright-core';
 
-const TOP = resolve(import.meta.dirname, '../../..');
+export const TOP = resolve(import.meta.dirname, '../../..');
 export const BIN = join(TOP, 'build/bin');
 const KVSD = process.env['KVSD'] ?? join(BIN, 'kvsd');
 const SHIM = join(TOP, 'build/tests/shim.so'); // see tests/lib/shim.c
@@ -118,7 +118,7 @@ export interface Cluster extends Servers {
 const random = () => 1 + Math.floor(Math.random() * 250);
 
 /* HOST:PORT that nothing listens on. */
-function freeAddress(host: string): Promise<string> {
+export function freeAddress(host: string): Promise<string> {
   return new Promise((done, fail) => {
     const server = createServer();
 

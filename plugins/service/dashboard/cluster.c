@@ -156,7 +156,7 @@ void ask_init(struct ask *a, struct dashboard *d, const struct user *user)
     a->call.args = a->headers;
     a->call.cb = on_reply;
     a->turn = d->cluster == NULL ? 0 : __atomic_fetch_add(&d->cluster->turn, 1, __ATOMIC_RELAXED);
-    if (user != NULL && user->authorization[0] != '\0') {
+    if (user != NULL && is_guest(user)) {
         ask_header(a, "Authorization", kvs_slice_str(user->authorization));
         return;
     }

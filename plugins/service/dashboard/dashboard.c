@@ -67,8 +67,31 @@ int refuse_unreported(struct dashboard *d, struct kvs_request *req)
     return 1;
 }
 
-void report(struct dashboard *d, const struct kvs_request *req, const char *action, const char *who,
-            const char *name)
+static int only_reads(const struct kvs_request *req)
+{
+    return req->verb == KVS_VERB_GET || req->verb == KVS_VERB_HEAD;
+}
+
+static const char *action_of(const struct kvs_request *req)
+{
+    struct kvs_slice path = path_of(req);
+    int deletes = req->verb == KVS_VERB_DELETE;
+
+    if (users_is(path)) {
+        return only_reads(req) ? "users.list" : deletes ? "users.delete" : "users.create";
+    }
+    if (runs_is(path) && !only_reads(req)) {
+        int stops = memcmp(path.ptr + path.len - strlen("/stop"), "/stop", strlen("/stop")) == 0;
+
+        return deletes ? "runs.delete" : stops ? "runs.stop" : "runs.start";
+    }
+    return kvs_slice_eq_str(path, "/session/callback") ||
+                   (kvs_slice_eq_str(path, "/session") && req->verb == KVS_VERB_POST)
+               ? "dashboard.login"
+               : "dashboard.request";
+}
+
+void report(struct dashboard *d, const struct kvs_request *req, const char *who, const char *name)
 {
     uint32_t status = req->response.status;
 
@@ -80,7 +103,7 @@ void report(struct dashboard *d, const struct kvs_request *req, const char *acti
                            .who = who,
                            .from = req->peer == NULL ? "local" : req->peer,
                            .transport = req->transport,
-                           .action = action,
+                           .action = action_of(req),
                            .request = req->id,
                            .name = name == NULL ? kvs_slice(NULL, 0) : kvs_slice_str(name)});
 }
@@ -166,8 +189,46 @@ int text_read(const struct kvs_host *host, const char *path, uint64_t size_max,
  * cookie. */
 static int is_ours(struct kvs_request *req)
 {
-    return req->verb == KVS_VERB_GET || req->verb == KVS_VERB_HEAD ||
-           kvs_slice_eq_str(req->header(req, "KVS-Dashboard", 0), "1");
+    return only_reads(req) || kvs_slice_eq_str(req->header(req, "KVS-Dashboard", 0), "1");
+}
+
+/* Sets the refusal unless the user has this role. A guest has none here, because no request to the
+ * cluster would check that its grant still holds. */
+static int is_allowed(struct kvs_request *req, const struct user *user, uint32_t needs)
+{
+    if (is_guest(user)) {
+        kvs_refuse(req, 403, "forbidden",
+                   "only the dashboard's own users can manage users, load tests and mock data: log "
+                   "in as one of them");
+    } else if (user->role < needs) {
+        kvs_problem(req,
+                    &(struct kvs_problem){.status = 403,
+                                          .code = "forbidden",
+                                          .role = kvs_role_name(user->role),
+                                          .needs = kvs_role_name(needs)},
+                    "this requires the role %s", kvs_role_name(needs));
+    }
+    return !is_guest(user) && user->role >= needs;
+}
+
+/* Serves the users and the runs, which the dashboard keeps itself. */
+static void own_serve(struct dashboard *d, struct kvs_request *req, const struct user *user)
+{
+    struct kvs_slice path = path_of(req);
+
+    if (runs_is(path) && only_reads(req)) {
+        runs_serve(d, req, user);
+    } else if (!is_allowed(req, user, users_is(path) ? KVS_ACCESS_ADMIN : runs_need(path))) {
+        answer(d, req);
+        report(d, req, user->name, NULL);
+    } else if (!only_reads(req) && refuse_unreported(d, req)) {
+        return;
+    } else if (users_is(path)) {
+        users_serve(d, req, user);
+    } else {
+        runs_serve(d, req, user);
+        report(d, req, user->name, NULL);
+    }
 }
 
 static void front(void *self, struct kvs_request *req)
@@ -182,6 +243,7 @@ static void front(void *self, struct kvs_request *req)
                        "ADDRESS/dashboard`");
     } else if (!is_ours(req)) {
         answer_problem(d, req, 403, "forbidden", "the header KVS-Dashboard: 1 is missing");
+        report(d, req, NULL, NULL);
     } else if (kvs_slice_eq_str(path, "/session")) {
         session_serve(d, req);
     } else if (guests_serve(d, req)) {
@@ -190,19 +252,11 @@ static void front(void *self, struct kvs_request *req)
         pages_serve(d, req);
     } else if (!session_find(d, req, &user)) {
         answer_problem(d, req, 401, "unauthenticated", "log in first");
-    } else if (user.authorization[0] != '\0' &&
-               (users_is(path) || (runs_is(path) && req->verb != KVS_VERB_GET))) {
-        /* No request to the cluster would check that the grant of this guest still holds. */
-        answer_problem(d, req, 403, "forbidden",
-                       "only the dashboard's own users can manage users and start runs: log in as "
-                       "one of them");
-        report(d, req, users_is(path) ? "users.manage" : "runs.start", user.name, NULL);
-    } else if (users_is(path)) {
-        users_serve(d, req, &user);
-    } else if (runs_is(path)) {
-        runs_serve(d, req, &user);
-    } else {
+        report(d, req, NULL, NULL);
+    } else if (pass_is(path)) {
         pass_serve(d, req, &user);
+    } else {
+        own_serve(d, req, &user);
     }
 }
 

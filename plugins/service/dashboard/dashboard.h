@@ -42,10 +42,13 @@ struct dashboard_conf {
 struct user {
     char name[USER_NAME_SIZE];
     uint32_t role;
-    /* Only for guests: */
-    uint32_t is_limited;           /* to certain tables */
-    char authorization[PASS_SIZE]; /* "Bearer PASS"; empty for others */
+    char authorization[PASS_SIZE]; /* of a guest: "Bearer PASS"; empty for others */
 };
+
+static inline int is_guest(const struct user *user)
+{
+    return user->authorization[0] != '\0';
+}
 
 struct session {
     char secret[SECRET_SIZE];
@@ -97,9 +100,9 @@ void answer_problem(struct dashboard *d, struct kvs_request *req, uint32_t statu
 void respond_json(struct kvs_request *req, uint32_t status, struct kvs_buf *take_text);
 /* Returns 1 after responding, if a change must not begin because the audit trail is full. */
 int refuse_unreported(struct dashboard *d, struct kvs_request *req);
-/* Reports to the audit trail what the dashboard does itself. `who` and `name` may be NULL. */
-void report(struct dashboard *d, const struct kvs_request *req, const char *action, const char *who,
-            const char *name);
+/* Reports a request that the dashboard has served or refused itself to the audit trail. `who` and
+ * `name` may be NULL. */
+void report(struct dashboard *d, const struct kvs_request *req, const char *who, const char *name);
 /* The path of the target, without the query. */
 struct kvs_slice path_of(const struct kvs_request *req);
 /* Reads a whole file and appends a NUL; free it with kvs_free(size + 1). Blocks. */
@@ -135,7 +138,8 @@ void cookie_set(struct dashboard *d, struct kvs_request *req, const char *kind, 
                 const char *more);
 /* Serves GET, POST and DELETE of /session. */
 void session_serve(struct dashboard *d, struct kvs_request *req);
-/* Reads {"name":"..","password":"..","role":".."} from the body. Without a role, role is 0. */
+/* Reads {"name":"..","password":"..","role":".."} from the body. Without a role, role is 0. The
+ * name is any that a guest may have. */
 int user_read(struct kvs_request *req, struct user *ret, char password[PASSWORD_SIZE]);
 /* Ends the sessions of users that were deleted or have another role or password. Blocks. */
 void session_check_all(struct dashboard *d);
@@ -155,6 +159,7 @@ int guests_serve(struct dashboard *d, struct kvs_request *req);
 /* Returns KVS_EINVAL if the text of a users file has a malformed line. */
 int users_check(struct kvs_slice text, struct kvs_error *err);
 int users_is(struct kvs_slice path);
+/* The user is an administrator. */
 void users_serve(struct dashboard *d, struct kvs_request *req, const struct user *user);
 
 /* ---- cluster.c ------------------------------------------------------------------------------- */

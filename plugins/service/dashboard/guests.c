@@ -14,6 +14,7 @@
 
 #define TIMEOUT_MS 8000u /* longer than the host takes for a sign-in */
 #define FLOW       "flow"
+#define REFUSAL    "refusal"
 #define WITH_MAX   40u
 #define BASE64     sodium_base64_VARIANT_URLSAFE_NO_PADDING
 
@@ -92,7 +93,7 @@ static int pass_take(struct guest_call *g, uint32_t status, const json_t *reply,
 {
     json_int_t life_ms = json_integer_value(json_object_get(reply, "expires_in_ms"));
 
-    *ret = (struct user){.is_limited = strcmp(text_of(reply, "tables"), "*") != 0};
+    *ret = (struct user){0};
     (void)snprintf(ret->name, sizeof ret->name, "%s", text_of(reply, "name"));
     if (status != 200 || life_ms <= 0 ||
         kvs_role_parse(kvs_slice_str(text_of(reply, "role")), &ret->role) != 0 ||
@@ -131,24 +132,31 @@ void guest_login(struct dashboard *d, struct kvs_request *req, const char *name,
 
 /* ---- with an issuer -------------------------------------------------------------------------- */
 
+/* Returns "" if this is no percent-encoded text. */
+static const char *decoded(struct kvs_request *req, struct kvs_slice coded)
+{
+    char *text = kvs_arena_calloc(&req->arena, coded.len + 1);
+    size_t len;
+
+    return text != NULL && kvs_percent_decode(coded, 1, text, coded.len, &len) == 0 &&
+                   kvs_utf8_valid(kvs_slice(text, len))
+               ? text
+               : "";
+}
+
 /* A decoded parameter of the query, or "" if it is missing or no text. */
 static const char *query_text(struct kvs_request *req, const char *name)
 {
-    size_t at = path_of(req).len + 1, name_len = strlen(name), len;
+    size_t at = path_of(req).len + 1;
     struct kvs_slice rest = at < req->target.len
                                 ? kvs_slice(req->target.ptr + at, req->target.len - at)
                                 : kvs_slice("", 0);
 
     while (rest.len > 0) {
         struct kvs_slice pair = kvs_list_next(&rest, '&');
-        char *text;
 
-        if (pair.len > name_len && memcmp(pair.ptr, name, name_len) == 0 &&
-            pair.ptr[name_len] == '=' && (text = kvs_arena_calloc(&req->arena, pair.len)) != NULL &&
-            kvs_percent_decode(kvs_slice(pair.ptr + name_len + 1, pair.len - name_len - 1), 1, text,
-                               pair.len - 1, &len) == 0 &&
-            kvs_utf8_valid(kvs_slice(text, len))) {
-            return text;
+        if (kvs_slice_eq_str(kvs_list_next(&pair, '='), name)) {
+            return decoded(req, pair);
         }
     }
     return "";
@@ -181,6 +189,27 @@ static void redirect(struct kvs_request *req, const char *url)
     kvs_response_header(req, "Location", kvs_arena_xstrdup(&req->arena, kvs_slice_str(url)));
 }
 
+/* Completes a step of a sign-in. A browser is sent back to the login page with the reason of a
+ * refusal. That travels in a cookie, so that no link can put its own text on the page. */
+static void flow_answer(struct dashboard *d, struct kvs_request *req)
+{
+    struct kvs_slice accepted = req->header(req, "Accept", 0), body = req->response.body;
+
+    if (req->response.status >= 400 && accepted.len > 0 &&
+        kvs_slice_eq_str(kvs_list_next(&accepted, ','), "text/html")) {
+        json_t *problem = json_loadb(body.ptr, body.len, 0, NULL);
+        struct kvs_buf reason = text_begin(d, "");
+
+        kvs_percent_encode(&reason, kvs_slice_str(text_of(problem, "detail")));
+        cookie_set(d, req, REFUSAL, kvs_arena_xstrdup(&req->arena, kvs_buf_slice(&reason)),
+                   "; Max-Age=60");
+        kvs_buf_fini(&reason);
+        json_decref(problem);
+        redirect(req, "/");
+    }
+    answer(d, req);
+}
+
 static void on_url(struct guest_call *g, uint32_t status, const json_t *reply)
 {
     const char *url = text_of(reply, "url");
@@ -190,7 +219,7 @@ static void on_url(struct guest_call *g, uint32_t status, const json_t *reply)
     } else {
         refusal_take(g->req, status, reply);
     }
-    answer(g->ask.d, g->req);
+    flow_answer(g->ask.d, g->req);
 }
 
 static void flow_start(struct dashboard *d, struct kvs_request *req)
@@ -229,8 +258,8 @@ static void on_code(struct guest_call *g, uint32_t status, const json_t *reply)
         refusal_take(g->req, status, reply);
     }
     cookie_set(g->ask.d, g->req, FLOW, "", "; Max-Age=0");
-    report(g->ask.d, g->req, "dashboard.login", is_in ? user.name : NULL, NULL);
-    answer(g->ask.d, g->req);
+    report(g->ask.d, g->req, is_in ? user.name : NULL, NULL);
+    flow_answer(g->ask.d, g->req);
 }
 
 static void flow_end(struct dashboard *d, struct kvs_request *req)
@@ -260,20 +289,26 @@ static void flow_end(struct dashboard *d, struct kvs_request *req)
         guest_call(d, req, &method, &body, NULL, on_code);
         return;
     }
-    report(d, req, "dashboard.login", NULL, NULL);
-    answer(d, req);
+    report(d, req, NULL, NULL);
+    flow_answer(d, req);
 }
 
 static void on_ways(struct guest_call *g, uint32_t status, const json_t *reply)
 {
     const json_t *names = status == 200 ? json_object_get(reply, "browser") : NULL;
+    struct kvs_slice refusal = cookie_of(g->req, REFUSAL);
     struct kvs_buf b = text_begin(g->ask.d, "{\"browser\":[");
 
     for (size_t i = 0; json_is_string(json_array_get(names, i)); i++) {
         kvs_json_comma(&b);
         kvs_json_str(&b, kvs_slice_str(json_string_value(json_array_get(names, i))));
     }
-    kvs_buf_append_str(&b, "]}\n");
+    kvs_buf_append_str(&b, "]");
+    if (refusal.len > 0) {
+        kvs_json_text(&b, REFUSAL, decoded(g->req, refusal));
+        cookie_set(g->ask.d, g->req, REFUSAL, "", "; Max-Age=0");
+    }
+    kvs_buf_append_str(&b, "}\n");
     respond_json(g->req, 200, &b);
     answer(g->ask.d, g->req);
 }

@@ -18,16 +18,14 @@ const char *const RUN_STATES[] = {"running", "done", "stopped", "failed"};
 
 static const struct {
     const char *name; /* in paths, responses and file names */
-    const char *what;
     uint32_t at_once, needs;
     int (*new)(struct run *run, const json_t *settings, struct kvs_error *err);
     json_t *(*told)(struct run *run);
     void (*begin)(struct run *run);
     void (*free)(struct run *run);
 } KINDS[RUN_KINDS] = {
-    {"loadtests", "load test", 1, KVS_ACCESS_OPERATOR, load_new, load_told, load_begin, load_free},
-    {"mockdata", "mock data", MOCK_MAX, KVS_ACCESS_WRITER, mock_new, mock_told, mock_begin,
-     mock_free},
+    {"loadtests", 1, KVS_ACCESS_OPERATOR, load_new, load_told, load_begin, load_free},
+    {"mockdata", MOCK_MAX, KVS_ACCESS_WRITER, mock_new, mock_told, mock_begin, mock_free},
 };
 
 struct runs {
@@ -329,6 +327,13 @@ int runs_is(struct kvs_slice path)
     return place_of(path).kind != RUN_KINDS;
 }
 
+uint32_t runs_need(struct kvs_slice path)
+{
+    uint32_t kind = place_of(path).kind;
+
+    return kind < RUN_KINDS ? KINDS[kind].needs : KVS_ACCESS_ADMIN;
+}
+
 static void reply(struct dashboard *d, struct kvs_request *req, uint32_t status, struct kvs_buf *b)
 {
     kvs_buf_append(b, "\n", 1);
@@ -493,15 +498,7 @@ void runs_serve(struct dashboard *d, struct kvs_request *req, const struct user 
     struct place p = place_of(path_of(req));
     int read = req->verb == KVS_VERB_GET || req->verb == KVS_VERB_HEAD;
 
-    if (!read && (user->role < KINDS[p.kind].needs || user->is_limited)) {
-        kvs_problem(req,
-                    &(struct kvs_problem){.status = 403,
-                                          .code = "forbidden",
-                                          .role = kvs_role_name(user->role),
-                                          .needs = kvs_role_name(KINDS[p.kind].needs)},
-                    "%s: this requires a higher role, see `role` and `needs`", KINDS[p.kind].what);
-        answer(d, req);
-    } else if (p.all && read) {
+    if (p.all && read) {
         serve_list(d, req, p.kind);
     } else if (p.all && req->verb == KVS_VERB_POST) {
         serve_start(d, req, p.kind, user);

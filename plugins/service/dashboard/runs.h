@@ -49,6 +49,8 @@ void runs_drain(struct dashboard *d, void (*done)(void *arg), void *arg);
 void runs_stop(struct dashboard *d);
 void runs_free(struct dashboard *d);
 int runs_is(struct kvs_slice path);
+/* The role that may start, stop and delete the runs of this path. */
+uint32_t runs_need(struct kvs_slice path);
 void runs_serve(struct dashboard *d, struct kvs_request *req, const struct user *user);
 
 int run_stopped(const struct run *run);

@@ -189,7 +189,7 @@ void session_check_all(struct dashboard *d)
     for (uint32_t i = 0; i < SESSION_MAX; i++) {
         struct session *s = &d->sessions[i];
 
-        if (s->ends_ms != 0 && s->user.authorization[0] == '\0' &&
+        if (s->ends_ms != 0 && !is_guest(&s->user) &&
             (kvs_credential_find(text, s->user.name, &c, NULL).ptr == NULL ||
              stamp_of(&c) != s->stamp)) {
             s->ends_ms = 0;
@@ -203,7 +203,8 @@ void session_check_all(struct dashboard *d)
 
 /* ---- answers --------------------------------------------------------------------------------- */
 
-/* Responds with {"name":"alice","role":"admin","cluster":"the shop"}. */
+/* Responds with {"name":"alice","role":"admin","cluster":"the shop"}, and "guest":true for a
+ * guest. */
 static void answer_user(struct dashboard *d, struct kvs_request *req, const struct user *user)
 {
     struct kvs_buf b;
@@ -213,7 +214,7 @@ static void answer_user(struct dashboard *d, struct kvs_request *req, const stru
     kvs_json_text(&b, "name", user->name);
     kvs_buf_printf(&b, ",\"role\":\"%s\",\"cluster\":", kvs_role_name(user->role));
     kvs_json_str(&b, kvs_slice_str(d->conf->name));
-    kvs_buf_append_str(&b, "}\n");
+    kvs_buf_append_str(&b, is_guest(user) ? ",\"guest\":true}\n" : "}\n");
     respond_json(req, 200, &b);
     answer(d, req);
 }
@@ -286,16 +287,25 @@ void session_begin(struct dashboard *d, struct kvs_request *req, const struct us
 void login_end(struct dashboard *d, struct kvs_request *req, const char *typed,
                const struct user *user)
 {
+    struct kvs_buf word; /* a name with spaces must not look like more of the line */
+
+    kvs_buf_init(&word, d->host, &dashboard_memory);
+    if (kvs_credential_name_ok(kvs_slice_str(typed))) {
+        kvs_buf_append_str(&word, typed);
+    } else {
+        kvs_percent_encode(&word, kvs_slice_str(typed));
+    }
     KVS_LOG(d->host, user != NULL ? KVS_LOG_INFO : KVS_LOG_WARN,
-            user != NULL ? "login" : "login_refused", "user=%s from=%s", typed,
-            req->peer == NULL ? "?" : req->peer);
+            user != NULL ? "login" : "login_refused", "user=%.*s from=%s", (int)word.len,
+            word.len == 0 ? "" : word.ptr, req->peer == NULL ? "?" : req->peer);
+    kvs_buf_fini(&word);
     if (user != NULL) {
         kvs_failures_take_back_visitor(&d->failures, req->peer, visitor_of(req, typed), now_ms(d));
         answer_user(d, req, user);
     } else {
         answer(d, req);
     }
-    report(d, req, "dashboard.login", user != NULL ? user->name : NULL, typed);
+    report(d, req, user != NULL ? user->name : NULL, typed);
 }
 
 static void refusal_set(const struct login *l)
@@ -360,8 +370,8 @@ int user_read(struct kvs_request *req, struct user *ret, char password[PASSWORD_
         if (v.type == KVS_JSON_STRING && kvs_slice_eq_str(member, "role")) {
             rc = kvs_role_parse(v.text, &ret->role);
         } else if (v.type == KVS_JSON_STRING && kvs_slice_eq_str(member, "name") &&
-                   v.text.len < sizeof ret->name) {
-            memcpy(ret->name, v.text.ptr, v.text.len);
+                   kvs_identity_name_ok(v.text)) {
+            (void)snprintf(ret->name, sizeof ret->name, "%.*s", (int)v.text.len, v.text.ptr);
         } else if (v.type == KVS_JSON_STRING && kvs_slice_eq_str(member, "password") &&
                    v.text.len < PASSWORD_SIZE) {
             memcpy(password, v.text.ptr, v.text.len);
@@ -369,8 +379,7 @@ int user_read(struct kvs_request *req, struct user *ret, char password[PASSWORD_
             rc = KVS_EINVAL;
         }
     }
-    return rc == 0 && kvs_json_end(&r) == 0 && kvs_credential_name_ok(kvs_slice_str(ret->name)) &&
-                   password[0] != '\0'
+    return rc == 0 && kvs_json_end(&r) == 0 && ret->name[0] != '\0' && password[0] != '\0'
                ? 0
                : KVS_EINVAL;
 }
@@ -396,7 +405,7 @@ static void login_begin(struct dashboard *d, struct kvs_request *req)
         refuse_late(d, req, wait_ms > 0 ? wait_ms : 1000,
                     wait_ms > 0 ? "too many failed logins from this address"
                                 : "too many logins at the moment: try again");
-        report(d, req, "dashboard.login", NULL, NULL);
+        report(d, req, NULL, NULL);
         return;
     }
     l->d = d;

@@ -156,13 +156,6 @@ static void users_run(struct kvs_work *work)
 
 /* ---- on the event loop ----------------------------------------------------------------------- */
 
-static const char *action_of(const struct kvs_request *req)
-{
-    return req->verb == KVS_VERB_POST     ? "users.create"
-           : req->verb == KVS_VERB_DELETE ? "users.delete"
-                                          : "users.list";
-}
-
 static void users_done(struct kvs_work *work)
 {
     struct change *c = KVS_CONTAINER_OF(work, struct change, work);
@@ -179,7 +172,7 @@ static void users_done(struct kvs_work *work)
         req->response.status = req->verb == KVS_VERB_POST ? 201 : 204;
     }
     if (req->verb != KVS_VERB_GET) {
-        report(d, req, action_of(req), c->by.name, c->user.name);
+        report(d, req, c->by.name, c->user.name);
     }
     kvs_buf_fini(&c->text);
     kvs_free(d->host, &dashboard_memory, c, sizeof *c);
@@ -204,6 +197,9 @@ static const char *users_read(struct change *c, struct kvs_slice name)
     if (c->req->verb == KVS_VERB_POST) {
         return user_read(c->req, &c->user, c->password) != 0 || c->user.role == 0
                    ? "expected {\"name\":\"..\",\"role\":\"..\",\"password\":\"..\"}"
+               : !kvs_credential_name_ok(kvs_slice_str(c->user.name))
+                   ? "a name must have up to 63 letters, digits and ._@-, and begin with a letter "
+                     "or digit"
                : strlen(c->password) < PASSWORD_LEN_MIN
                    ? "the password must have at least 8 characters"
                    : NULL;
@@ -221,19 +217,11 @@ void users_serve(struct dashboard *d, struct kvs_request *req, const struct user
     const char *wrong;
     struct change *c;
 
-    if (user->role < KVS_ACCESS_ADMIN || user->is_limited) {
-        answer_problem(d, req, 403, "forbidden", "only administrators can manage users");
-        report(d, req, action_of(req), user->name, NULL);
-        return;
-    }
     if (name.len > 0 ? req->verb != KVS_VERB_DELETE
                      : req->verb != KVS_VERB_GET && req->verb != KVS_VERB_POST) {
         kvs_response_header(req, "Allow", name.len > 0 ? "DELETE" : "GET, POST");
         answer_problem(d, req, 405, "method_not_allowed",
                        "/users supports GET and POST, /users/NAME supports DELETE");
-        return;
-    }
-    if (req->verb != KVS_VERB_GET && refuse_unreported(d, req)) {
         return;
     }
     c = kvs_calloc(d->host, &dashboard_memory, sizeof *c);

@@ -22,6 +22,7 @@
 #include <strings.h>
 #include <sys/socket.h>
 
+#include "kvs/access.h"
 #include "kvs/support.h"
 #include "rest_private.h"
 
@@ -198,6 +199,27 @@ static int in_pieces(const struct exchange *x)
            (x->req.method->flags & KVS_METHOD_BODY_PIECES) != 0;
 }
 
+/* The host has reported the request if it has refused it, too. */
+static void refuse_uncertified(struct exchange *x)
+{
+    const struct kvs_request *req = &x->req;
+    int is_reported = req->response.status != 0;
+
+    exchange_refuse(x, &(struct kvs_problem){.status = 403, .code = "forbidden"},
+                    "a client certificate signed by the configured CA is required");
+    if (!is_reported) {
+        kvs_audit(x->server->rest->host,
+                  &(struct kvs_audit_event){.size = sizeof(struct kvs_audit_event),
+                                            .level = KVS_AUDIT_CHANGES,
+                                            .status = 403,
+                                            .is_refused = 1,
+                                            .from = req->peer,
+                                            .transport = req->transport,
+                                            .action = x->peer ? "cluster.call" : req->method->name,
+                                            .request = req->id});
+    }
+}
+
 /* Refuses a request whose headers are malformed or too large, or whose client has not presented a
  * required certificate. Returns 1 if it was refused. */
 static int refuse_head(struct exchange *x, const char *fault)
@@ -211,8 +233,7 @@ static int refuse_head(struct exchange *x, const char *fault)
     } else if (x->head_size > limit) {
         exchange_refuse_as(x, 431);
     } else if (x->server->secure && !x->connection->client_ok) {
-        exchange_refuse(x, &(struct kvs_problem){.status = 403, .code = "forbidden"},
-                        "a client certificate signed by the configured CA is required");
+        refuse_uncertified(x);
     } else {
         return 0;
     }

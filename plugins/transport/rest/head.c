@@ -49,6 +49,21 @@ static int only(unsigned cls, const char *text, size_t len)
     return 1;
 }
 
+/* Like only(IN_VALUE, ..), but skips eight printable bytes at once: a JWT has about a thousand. */
+static int is_value(const char *text, size_t len)
+{
+    const uint64_t ones = UINT64_MAX / 0xff;
+    size_t at = 0;
+
+    for (uint64_t word; at + sizeof word <= len; at += sizeof word) {
+        memcpy(&word, text + at, sizeof word);
+        if ((((word - ' ' * ones) | (word + ones)) & 0x80 * ones) != 0) {
+            break;
+        }
+    }
+    return only(IN_VALUE, text + at, len - at);
+}
+
 struct walk {
     struct exchange *x;
     uint32_t hosts;
@@ -95,7 +110,7 @@ static enum MHD_Result visit(void *arg, enum MHD_ValueKind kind, const char *key
     lengths_add(&w->x->name_lengths, key_len);
     if (key_len == 0 || !only(IN_NAME, key, key_len)) {
         w->fault = "a header name contains an invalid character";
-    } else if (!only(IN_VALUE, value, value_len)) {
+    } else if (!is_value(value, value_len)) {
         w->fault = "a header value contains a control character";
     } else {
         w->fault = note_field(w, key, key_len, kvs_slice(value, value_len));

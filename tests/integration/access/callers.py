@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Callers with JWTs, certificates and passwords get the responses of a token with the same rights; see callers.sh."""
 import concurrent.futures
+import itertools
 import json
 import os
 import signal
@@ -8,7 +9,7 @@ import subprocess
 import sys
 import time
 
-from world import MINE, TOKENS, Server, certify, pair, path, same, tls, with_tokens, word
+from world import MINE, TOKENS, Server, certify, context, pair, path, same, tls, with_tokens, word
 import ports
 import wire
 from parties import BASE, Browser, Directory, Issuer
@@ -91,6 +92,10 @@ def command_line() -> None:
     env = {"KVS_CA_FILE": path("ca.pem"), "HOME": path("")}
     same(run("login", "ann", text="wrong\n").stderr.count("wrong name or password"), 1, "kvsctl login with a wrong password")
     file = path("token", run("login", "ann", text="ann-secret\n").stdout)
+    env["KVS_TOKEN"] = TOKENS["viewer"]
+    check("KVS_TOKEN is not used" in run("whoami").stderr, "KVS_TOKEN is sent to a server that may be of another cluster")
+    env["KVS_ENDPOINTS"] = f"https://127.0.0.1:{a.address[1]},https://127.0.0.1:{b.address[1]}"
+    same(json.loads(run("whoami").stdout)["name"], "viewer", "KVS_TOKEN for one of KVS_ENDPOINTS")
     same(json.loads(run("whoami", "--token-file", file).stdout)["grant"], GRANTS[-1], "kvsctl whoami")
 
     # The holder of a lock needs the new token to release it.
@@ -137,8 +142,48 @@ def strangers() -> None:
 
     same([login(b, *pair).status for pair in (("ann", "wrong"), ("ann", ""), ("a*", "ann-secret"), ("nobody",), ("eve",))], [401, 400, 401, 401, 403], "sign-ins")
     same([word(client, "AUTH", *pair) for pair in (("ann", "wrong"), ("ann", ""), ("eve", "eve-secret"))], ["WRONGPASS", "WRONGPASS", "NOPERM"], "AUTH")
+
+
+def lockouts() -> None:
+    """One visitor's failures lock out nobody else. Server a trusts this machine as a proxy, and b does not."""
+    def forwarded(server: Server, client: str, name: str, password: str) -> int:
+        return int(server.http("POST", "/v1/login", {"name": name, "password": password}, headers=(("X-Forwarded-For", client),)).status)
+
     until(lambda: login(b, "guessed", "wrong").status == 429, "guessing is slowed down")
     expect(login(b, "ann"), 200)
+    for server in (a, b):
+        until(lambda s=server: forwarded(s, "192.0.2.1", "ann", "wrong") == 429, "guessing through a proxy is slowed down")
+        same(forwarded(server, "192.0.2.2", "ann", "ann-secret"), 200, "another client of the proxy")
+    client, spellings = a.redis(), (" " * n + "Guessed" for n in itertools.count())
+    same({word(client, "AUTH", f"user-{n}", "wrong") for n in range(60)}, {"WRONGPASS"}, "many names")
+    same(word(client, "AUTH", "ann", "ann-secret"), "ok", "another name behind a proxy that does not name its clients")
+    until(lambda: "too many" in client("AUTH", next(spellings), "wrong"), "the spellings of a name share its count")
+    code = {"with": "oidc/company", "code": "made-up", "redirect_uri": f"{BOARD}/session/callback", "verifier": "v" * 43, "nonce": "n"}
+    same({b.http("POST", "/v1/login", code).status for _ in range(15)}, {401}, "made-up codes")
+
+
+def dashboards() -> None:
+    """The cluster leaves the counting to a dashboard, whether that is in its process or on a server of its own."""
+    def sign_in(url: str, name: str, password: str, client: str) -> int:
+        return Browser().open(f"{url}/session", json.dumps({"name": name, "password": password}), {"KVS-Dashboard": "1", "X-Forwarded-For": client})[0]
+
+    port = ports.reserve()
+    alone = wire.Server(sys.argv, *tls()[:2], *with_tokens(), f"plugins.transport.rest.tls.peer_ca={path('ca.pem')}", f"plugins.access.audit.file={path('board')}",
+                        f"plugins.transport.rest.listen=[127.0.0.1:0, 127.0.0.1:{port}/dashboard]", f"plugins.service.dashboard.cluster=[https://127.0.0.1:{a.address[1]}]",
+                        f"plugins.service.dashboard.token_file={path('admin', TOKENS['admin'])}", context=context(), config=os.path.join(sys.argv[1], "etc", "dashboard.yaml"))
+    url, guest = f"https://127.0.0.1:{port}", Browser()
+    for board in (BOARD, url):
+        same({sign_in(board, "jörg m", "wrong", f"192.0.2.{10 + n % 3}") for n in range(15)}, {401}, "wrong passwords of three visitors")
+        same(sign_in(board, "jörg m", "jörg m-secret", "192.0.2.9"), 200, "a fourth one")
+    same([guest.open(f"{url}{target}", body, {"KVS-Dashboard": "1"})[0] for target, body in (
+        ("/v1/tables", None), ("/session", json.dumps({"name": "ann", "password": "ann-secret"})), ("/users", None), ("/mockdata", "{}"), ("/mockdata/1/stop", "{}"))],
+        [401, 200, 403, 403, 403], "a guest")
+    alone.stop()
+    check("user=j%C3%B6rg%20m " in alone.log(), "a name is not one word of the log")
+    with open(path("board"), encoding="utf-8") as f:
+        same([(line.get("who"), line["action"], line["result"]) for line in map(json.loads, f)][-6:],
+             [("ldap:jörg m", "dashboard.login", "allowed"), (None, "dashboard.request", "refused"), ("ldap:ann", "dashboard.login", "allowed"),
+              *(("ldap:ann", action, "refused") for action in ("users.list", "runs.start", "runs.stop"))], "the dashboard's trail")
 
 
 def expiry(seconds: int = 2) -> None:
@@ -232,6 +277,7 @@ def wrong_settings() -> None:
     for sets, text in ((["plugins.access.certificate={}"], "needs node.access.tokens_file"),
                        ([*with_tokens(), "node.access.grants=[admin * ldap user ann]"], "there is no 'ldap' under plugins.access"),
                        ([*with_tokens(), "plugins.access.certificate={}", "node.access.grants=[admin * certificate ann]"], "expected ROLE TABLES"),
+                       (["node.access.trusted_proxies=[10.0.0.0/33]"], "is not an IP address"),
                        ([*with_tokens(), "plugins.access.oidc={issuer: 'http://localhost', audience: kvs}"], "begins with https://"),
                        ([*tls(client_ca=path("ca.pem"), client_certificate="optional")[:4], "plugins.transport.rest.listen=0.0.0.0:0"], "other machines can reach")):
         run = subprocess.run([KVSD, "--check", os.path.join(sys.argv[1], "etc", "standalone.yaml"), *(w for one in sets for w in ("--set", one))],
@@ -243,8 +289,8 @@ wrong_settings()
 grant(*GRANTS)
 a, b = pair(*tls(client_ca=path("ca.pem"), client_certificate="optional"), *with_tokens(),
             first=(plugins(f"ldap://127.0.0.1:{directory.plain_port}"), f"plugins.transport.rest.listen=[127.0.0.1:0, 127.0.0.1:{pages}/dashboard]",
-                   f"plugins.service.dashboard.url={BOARD}"),
+                   f"plugins.service.dashboard.url={BOARD}", "node.access.trusted_proxies=127.0.0.0/8"),
             second=(plugins(f"ldaps://127.0.0.1:{directory.port}"),))
-for step in (twins, command_line, browsers, expiry, rotation, reloads, strangers, outages):
+for step in (twins, command_line, browsers, expiry, rotation, reloads, strangers, lockouts, dashboards, outages):
     step()
 print("callers: as expected")

@@ -86,7 +86,7 @@ class Issuer:
 
 
 class Directory:
-    """Ann and Bob are in the group `shop (eu)`, and Eve is in none. Each password is the name with "-secret"."""
+    """Ann, Bob and Jörg M are in the group `shop (eu)`, and Eve is in none. Each password is the name with "-secret"."""
 
     def __init__(self) -> None:
         self.port, self.plain_port = ports.reserve(), ports.reserve()
@@ -97,10 +97,10 @@ class Directory:
         self.process = launch(["slapd", "-d", "0", "-f", path("slapd.conf", "\n".join(settings) + "\n"),
                                "-h", f"ldap://127.0.0.1:{self.plain_port} ldaps://127.0.0.1:{self.port}"], self.port)
         self.change("-a", f"dn: {BASE}\nobjectClass: domain\n",
-                    *(f"dn: uid={name},{BASE}\nobjectClass: account\nobjectClass: simpleSecurityObject\nuserPassword: {name}-secret\n" for name in ("ann", "bob", "eve")),
-                    f"dn: cn=shop (eu),{BASE}\nobjectClass: groupOfNames\nmember: uid=ann,{BASE}\nmember: uid=bob,{BASE}\n")
+                    *(f"dn: uid={name},{BASE}\nobjectClass: account\nobjectClass: simpleSecurityObject\nuserPassword: {name}-secret\n" for name in ("ann", "bob", "eve", "jörg m")),
+                    f"dn: cn=shop (eu),{BASE}\nobjectClass: groupOfNames\nmember: uid=ann,{BASE}\nmember: uid=bob,{BASE}\nmember: uid=jörg m,{BASE}\n")
 
     def change(self, option: str, *entries: str) -> None:
         run = subprocess.run(["ldapmodify", option, "-x", "-H", f"ldaps://127.0.0.1:{self.port}", "-D", f"cn=kvs,{BASE}", "-w", "kvs-secret"],
-                             input="\n".join(entries), env={**os.environ, "LDAPTLS_CACERT": path("ca.pem")}, capture_output=True, text=True, check=False)
+                             input="\n".join(entries), encoding="utf-8", env={**os.environ, "LDAPTLS_CACERT": path("ca.pem")}, capture_output=True, check=False)
         check(run.returncode == 0, f"ldapmodify: {run.stderr}")

@@ -35,8 +35,38 @@ def news(server: Server, name: str) -> list[tuple[Any, ...]]:
     return [(line.get("who"), line["action"], line.get("key") or line.get("name") or line.get("table"), line["result"]) for line in lines[:-1]]
 
 
+def hidden(server: Server) -> None:
+    """What `changes` has to record although the request does not show it."""
+    writer = server.redis(WRITER)
+    writer.pipeline([("EVAL", "return redis.call('set', 'k', 'a-value')", 0), ("EVAL", "return redis.call('flush' .. 'db')", 0)])
+    expect(server.ask("POST", "/v1/tables/redis-0/procedures/redis/run", "FLUSHDB", (("Authorization", f"Bearer {WRITER}"),)), 200)
+    server.http("POST", "/v1/peer/tables.drop", headers=(("Authorization", "Peer kvs_wrong"),))
+    until(lambda: server.http("GET", "/v1/tables/orders", token="kvs_wrong").status == 429, "wrong tokens are slowed down")
+    lines = news(server, "a")
+    same(lines[:4], [("writer", "AUTH", None, "allowed"), ("writer", "FLUSHDB", "redis-0", "allowed"), ("writer", "procedures.run", "redis", "allowed"),
+                     (None, "cluster.call", None, "refused")], "flushes, and a wrong secret")
+    same(set(lines[4:]), {(None, "tables.get", "orders", "refused")}, "unknown callers, also with 429")
+
+    for chain in ("192.0.2.1", "192.0.2.1, 192.0.2.2:4711 ,10.1.2.3", "192.0.2.1,[2001:db8::1]:80", "192.0.2.1, unknown", "10.0.0.1"):
+        server.http("GET", "/v1/tables/payroll", token=WRITER, headers=(("X-Forwarded-For", chain),))
+    until(lambda: len(lines_of("a")) == 5, "the trail has the lines")
+    same([line["from"].rsplit(":", 1)[0] for line in lines_of("a")], ["192.0.2.1", "192.0.2.2", "[2001:db8::1]", "127.0.0.1", "127.0.0.1"], "addresses behind proxies")
+
+
+def without_secret() -> None:
+    """A client cannot pass for a server, nor name its own address."""
+    server = Server(*tls(client_ca=path("ca.pem")), *audit("open"), certificate="server")
+    claims = (("KVS-Audited", "yes"), ("X-Forwarded-For", "192.0.2.1"))
+    expect(server.http("POST", "/v1/tables", {"name": "orders", "partitions": 1}, certificate="server", headers=claims), 201)
+    expect(server.http("DELETE", "/v1/tables/orders"), 403)
+    expect(server.ask("POST", "/v1/peer/tables.drop", b"\1\1\1\5table\6orders\0", (("Content-Type", "application/vnd.kvs.peer"),)), 204)
+    server.stop()
+    same([(line["action"], line["result"], line["from"][:9]) for line in lines_of("open")],
+         [("tables.create", "allowed", "127.0.0.1"), ("tables.drop", "refused", "127.0.0.1"), ("tables.drop", "allowed", "127.0.0.1")], "the trail")
+
+
 def levels() -> None:
-    a, b = pair(*tls(), *with_tokens(), first=audit("a"), second=audit("b", record="reads"))
+    a, b = pair(*tls(), *with_tokens(), first=(*audit("a"), "node.access.trusted_proxies=[127.0.0.1, 10.0.0.0/9]"), second=audit("b", record="reads"))
     news(a, "a")
     news(b, "b")
     for server, name in ((b, "b"), (a, "a")):
@@ -58,6 +88,7 @@ def levels() -> None:
         same([line for line in news(server, name) if line[1] not in ("MULTI", "EXEC")], everything if server is b else changes, f"the trail of {name}")
         same(news(a, "a"), [], "what was forwarded or relayed")
 
+    hidden(a)
     os.rename(path("a"), path("a.1"))
     path("a", '{"half":')
     a.reload()
@@ -106,6 +137,7 @@ def wrong_file() -> None:
 
 
 levels()
+without_secret()
 stuck("refuse")
 stuck("drop")
 wrong_file()

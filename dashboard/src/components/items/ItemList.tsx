@@ -7,7 +7,7 @@ import type { Answer } from '../../api/poll.ts';
 import { isPart, withoutParts } from '../../api/redis/collections.ts';
 import type { SizedPage } from '../../api/redis/sizes.ts';
 import type { Table } from '../../api/types.ts';
-import { may } from '../../lib/access.ts';
+import { mayManage } from '../../lib/access.ts';
 import { many } from '../../lib/format.ts';
 import { readable, unpercent } from '../../lib/items/keys.ts';
 import { go, href, hrefRaw, route } from '../../lib/route.ts';
@@ -122,7 +122,7 @@ function None({ table }: { table: Table }) {
     <Empty
       title={`${table.name} is empty`}
       act={
-        may('writer') && (
+        mayManage('writer') && (
           <a class="btn" href={href('mockdata', { table: table.name })}>
             Generate mock data
           </a>
