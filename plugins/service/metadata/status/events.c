@@ -5,7 +5,6 @@
  * the state, so `after` means the same on every server. The text of an event continues a sentence
  * that begins with the subject, as in "orders was created". Outages are kept for longer, with their
  * duration; see outages.c. */
-#include <inttypes.h>
 #include <stdio.h>
 
 #include "metadata.h"
@@ -148,22 +147,47 @@ static void compare_tables(struct scribe *w, const struct meta_state *was,
     }
 }
 
+/* Says what has become of the table or server of a job that has ended. */
+static void note_job(struct scribe *w, const struct meta_state *s, const struct meta_job *job)
+{
+    static const struct {
+        const char *done, *undone; /* done NULL: that has an event of its own */
+    } TEXTS[] = {[JOB_DRAIN] = {"was drained", "was not drained"},
+                 [JOB_REMOVE] = {NULL, "was not removed"},
+                 [JOB_REASSIGN] = {"had a partition moved", "did not have its partition moved"},
+                 [JOB_REPLICATE] = {"got its new number of replicas",
+                                    "did not get its new number of replicas"},
+                 [JOB_BALANCE] = {"was balanced", "was not balanced"},
+                 [JOB_REPAIR] = {"had its replicas rebuilt on other servers",
+                                 "did not have its replicas rebuilt"},
+                 [JOB_SPLIT] = {NULL, "was not split"}};
+    int is_of_table =
+        job->kind == JOB_REASSIGN || job->kind == JOB_REPLICATE || job->kind == JOB_SPLIT;
+    const struct meta_table *t = is_of_table ? state_table_by_id(s, job->table) : NULL;
+    const char *subject = t != NULL ? t->name : job->node[0] != '\0' ? job->node : "cluster";
+    char text[96];
+
+    if (job->kind >= KVS_ARRAY_COUNT(TEXTS) || (is_of_table && t == NULL)) {
+        return;
+    }
+    w->kind = is_of_table ? "table" : "server";
+    if (job->state != JOB_DONE) {
+        (void)snprintf(text, sizeof text, "%s: the job %s", TEXTS[job->kind].undone,
+                       job->state == JOB_FAILED ? "failed" : "was cancelled");
+        note(w, job->state == JOB_FAILED ? "warn" : "info", subject, text);
+    } else if (TEXTS[job->kind].done != NULL) {
+        note(w, "info", subject, TEXTS[job->kind].done);
+    }
+}
+
 static void compare_rest(struct scribe *w, const struct meta_state *was,
                          const struct meta_state *is)
 {
-    char text[96];
-
-    w->kind = "server";
     for (uint32_t i = 0; i < is->job_count; i++) {
         struct meta_job *b = state_job(was, is->jobs[i].id);
 
         if (b != NULL && b->state == JOB_RUNNING && is->jobs[i].state != JOB_RUNNING) {
-            (void)snprintf(text, sizeof text, "has ended job %" PRIu64 ": %s", is->jobs[i].id,
-                           is->jobs[i].state == JOB_DONE     ? "done"
-                           : is->jobs[i].state == JOB_FAILED ? "failed"
-                                                             : "canceled");
-            note(w, is->jobs[i].state == JOB_FAILED ? "warn" : "info",
-                 is->jobs[i].node[0] != '\0' ? is->jobs[i].node : "cluster", text);
+            note_job(w, is, &is->jobs[i]);
         }
     }
     w->kind = "setting";
