@@ -82,7 +82,9 @@ bench_rows() {
     printf '| what | kvs | compared with | ratio |\n|---|---|---|---|\n' >"$table"
     for script in "${@:2}"; do
         say "bench: $script"
-        BUILD=$PWD/build bash "tests/bench/run_$script.sh" | tee "build/bench-$script.out"
+        file=tests/bench/run_$script.sh
+        [ -e "$file" ] || file=tests/bench/$script/run.sh
+        BUILD=$PWD/build bash "$file" | tee "build/bench-$script.out"
         grep '^|' "build/bench-$script.out" >>"$table" || true
     done
 }

@@ -5,7 +5,7 @@
 # another release, whose instructions are compared with those of a server without these plugins.
 set -euo pipefail
 # shellcheck source=tests/bench/bench_lib.sh
-. "$(dirname "$0")/bench_lib.sh"
+. "$(dirname "$0")/../bench_lib.sh"
 
 encode() { basenc --base64url -w 0 | tr -d =; }
 
@@ -47,9 +47,10 @@ names=(token jwt changes reads)
 for name in "${names[@]}"; do
     start "$name"
 done
-for _ in $(seq $((RUNS * 4))); do
-    for name in "${names[@]}"; do
-        cost "$name" "${pid[$name]}" 20000 get "$name" -w 0 -n 20000 >>"$work/$name.runs"
+pid[twin]=${pid[jwt]} port[twin]=${port[jwt]} # the same server, with a token
+for _ in $(seq $((RUNS * 30))); do
+    for name in $(shuf -e twin "${names[@]}"); do
+        cost "$name" "${pid[$name]}" 4000 get "$name" -w 0 -n 4000 >/dev/null
     done
 done
 for name in "${names[@]}"; do
@@ -71,12 +72,14 @@ done
 
 declare -A title=([jwt]='a JWT' [changes]='`record: changes`' [reads]='`record: reads`')
 for name in jwt changes reads; do
-    versus "GET with ${title[$name]}, and with only a token" "$name" token
-    costs "GET with ${title[$name]}" "$name" token
+    other=token
+    [ $name != jwt ] || other=twin
+    row "GET with ${title[$name]}: instructions; requests for the same processor time" "$(cat "$work/$name.instructions")" \
+        "$(cat "$work/token.instructions")" "$(paired "$other.cost" "$name.cost")"
 done
 if [ -n "${FORMER-}" ]; then
     for kind in '' _redis; do
         now=$(cat "$work/token$kind.instructions") before=$(cat "$work/former$kind.instructions")
-        echo "| GET${kind:+ of Redis} with a token, and in the other release | | $now | | $before | $(ratio $((100 * now)) "$before") % |"
+        row "GET${kind:+ of Redis} with a token: instructions, and those of the other release" "$now" "$before" "$(ratio "$now" "$before")"
     done
 fi
