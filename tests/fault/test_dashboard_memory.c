@@ -45,7 +45,7 @@ static void on_drained(void *arg)
 static int start(uint64_t n, int once)
 {
     struct kvs_mock *m = kvs_mock_new(&(struct kvs_mock_conf){.seed = 1});
-    struct dashboard d = {.host = kvs_mock_host(m)};
+    struct dashboard d = {.host = kvs_mock_host(m), .conf = &(struct dashboard_conf){0}};
     const struct kvs_mock_answer *a;
     int fired, drained = 0;
     uint32_t status;

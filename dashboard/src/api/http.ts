@@ -38,6 +38,9 @@ export class Problem extends Error {
 /* undefined: not known yet; null: signed out. */
 export const session = signal<Session | null | undefined>(undefined);
 
+/* Those of the last change that had any, until the user closes them. */
+export const warnings = signal<string[]>([]);
+
 export interface Options {
   json?: unknown;
   body?: BodyInit;
@@ -105,8 +108,12 @@ export async function call(method: string, path: string, options: Options = {}):
 
 export async function callJson<T>(method: string, path: string, options?: Options): Promise<T> {
   const answer = await call(method, path, options);
+  const data = answer.status === 204 ? undefined : await answer.json();
 
-  return (answer.status === 204 ? undefined : await answer.json()) as T;
+  if (method !== 'GET' && !path.includes('dry_run=true') && Array.isArray(data?.warnings)) {
+    warnings.value = data.warnings;
+  }
+  return data as T;
 }
 
 export async function resume(): Promise<void> {
@@ -126,5 +133,6 @@ export async function signIn(name: string, password: string): Promise<void> {
 
 export async function signOut(): Promise<void> {
   await call('DELETE', '/session');
+  warnings.value = [];
   session.value = null;
 }

@@ -43,21 +43,21 @@ export function itemText(item: Item): string | null {
     : decode(fromBase64(item.value_base64));
 }
 
-/* Whether the key is "." or "..". Browsers resolve such segments of a path, even if they are
- * encoded, so these items need other requests. */
-const isDots = (name: ItemName) => /^\.{1,2}$/.test(name.key);
+/* Proxies and browsers resolve the segments "." and "..", even encoded ones, so a key that has one
+ * goes into the query. */
+const hasDots = (key: string) => /(^|%2F|%5C)\.\.?($|%2F|%5C)/i.test(key);
 
 export function itemPath(
   table: string,
-  name: ItemName,
+  { key, partitionKey }: ItemName,
   query: Record<string, string> = {},
 ): string {
-  const all = { ...(name.partitionKey ? { partition_key: name.partitionKey } : {}), ...query };
-  const text = Object.entries(all).map(([k, v]) => `${k}=${v}`);
+  const name = hasDots(key)
+    ? { partition_key: partitionKey || key, real_key: key }
+    : partitionKey && { partition_key: partitionKey };
+  const text = Object.entries({ ...(name || {}), ...query }).map(([k, v]) => `${k}=${v}`);
 
-  const key = isDots(name) ? name.key.replaceAll('.', '%2E') : name.key; // curl resolves plain dots
-
-  return `/v1/tables/${table}/items/${key}${text.length > 0 ? `?${text.join('&')}` : ''}`;
+  return `/v1/tables/${table}/items/${hasDots(key) ? '-' : key}${text.length > 0 ? `?${text.join('&')}` : ''}`;
 }
 
 /* The API lists an item once for each of its values in an index. Here it is returned only once;
@@ -95,23 +95,7 @@ export function turned(before: string[], cursor: string): string[] {
   return at < 0 ? before : before.slice(0, at);
 }
 
-/* Finds an item with the key "." or ".." by listing the items with that key. */
-async function findDots(table: string, name: ItemName): Promise<Found> {
-  const place = name.partitionKey || name.key;
-  const range = `start=${name.key}&end=${name.key}%00&partition_key=${place}&limit=1000`;
-  const { items } = await loadPage(`/v1/tables/${table}/items?${range}`);
-  const item = items.find((i) => itemName(i).partitionKey === name.partitionKey);
-
-  if (!item) {
-    throw new Problem({ status: 404, code: 'not_found' });
-  }
-  return { item, partition: '' };
-}
-
 export async function loadItem(table: string, name: ItemName): Promise<Found> {
-  if (isDots(name)) {
-    return findDots(table, name);
-  }
   const answer = await call('GET', itemPath(table, name, { format: 'envelope' }));
 
   return {
@@ -204,8 +188,12 @@ export async function deleteItem(table: string, name: ItemName, version: string)
   await write(table, operation);
 }
 
-export function curlOf(endpoint: string, table: string, name: ItemName): string {
-  return `curl -H "Authorization: Bearer $KVS_TOKEN" \\\n  '${endpoint}${itemPath(table, name)}'`;
+/* Uses the variables that kvsctl has, and works if they are not set. */
+export function curlTo(endpoint: string, path: string, ...more: string[]): string {
+  const trust = endpoint.startsWith('https') ? 'CURL_CA_BUNDLE="$KVS_CA_FILE" ' : '';
+  const command = `${trust}curl -H "Authorization: Bearer $KVS_TOKEN"`;
+
+  return [command, `'${endpoint}${path}'`, ...more].join(' \\\n  ');
 }
 
 export function keyBytes(name: ItemName): Uint8Array {

@@ -20,6 +20,7 @@ export interface Change {
 
 export interface Plan {
   text: string;
+  warnings?: string[];
   changes: Map<string, Change>; // by server
   start?: { label: string; run: () => Promise<unknown> }; // absent: there is nothing to do
 }
@@ -66,6 +67,7 @@ async function planBalance(): Promise<Plan> {
 
 interface SplitPlan {
   servers: { name: string; replicas: number; bytes: number }[];
+  warnings?: string[];
 }
 
 /* The servers would split such a table, and its Redis clients could no longer use it. */
@@ -82,7 +84,9 @@ async function planSplit(name: string, partitions: number): Promise<Plan> {
   if (obstacleToSplit(table)) {
     throw new Problem({ code: 'page', detail: obstacleToSplit(table) });
   }
-  const { servers } = await callJson<SplitPlan>('PATCH', `${path}?dry_run=true`, { json });
+  const { servers, warnings } = await callJson<SplitPlan>('PATCH', `${path}?dry_run=true`, {
+    json,
+  });
   const size = bytes(servers.reduce((n, s) => n + s.bytes, 0));
   const loses = table.partitions === 1 && table.slots !== 'on';
   const relocates = isDatabase(name);
@@ -108,6 +112,7 @@ async function planSplit(name: string, partitions: number): Promise<Plan> {
           ]
         : []),
     ].join(' '),
+    warnings,
     changes: new Map(servers.map((s) => [s.name, { ...s, leaders: 0 }])),
     start: { label: 'Start the split', run },
   };

@@ -65,7 +65,12 @@ export interface Cluster {
   suggestions?: { code: string; text: string; advice?: string; command?: string }[];
 }
 
+/* Whether each server responds to the dashboard. One that is missing is not known yet. */
+export type Responses = Map<string, boolean>;
+
 export interface Node {
+  // Set by the pages while there is no metadata leader. waiting: it runs, but cannot register.
+  doubt?: 'unknown' | 'waiting';
   id: string;
   state: 'active' | 'fenced' | 'draining' | 'removed';
   rack: string;
@@ -150,7 +155,8 @@ export interface ClusterMap {
   members: { id: string; endpoints: string[]; rack?: string }[];
   nodes: Node[];
   tables: Table[];
-  partitions: (PartitionState & { table: number; partition: number })[];
+  partitions: (PartitionState & { table: number; partition: number; awaited?: number })[];
+  responses?: Responses; // set by the pages, like `awaited`: see lib/cluster/leaderless.ts
 }
 
 export interface ReplicaStatus {

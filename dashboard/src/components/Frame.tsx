@@ -5,9 +5,9 @@
 import { effect, useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
-import { session, signOut } from '../api/http.ts';
+import { session, signOut, warnings } from '../api/http.ts';
 import { refresh, usePoll, type Answer } from '../api/poll.ts';
-import { useQuorum } from '../api/quorum.ts';
+import { useQuorum } from '../api/servers.ts';
 import type { Cluster, Quorum, Role, Severity } from '../api/types.ts';
 import { may } from '../lib/access.ts';
 import { downMembers } from '../lib/cluster/map.ts';
@@ -20,6 +20,7 @@ import { useAction } from '../lib/action.ts';
 import { Icon, Mark } from './Icon.tsx';
 import { Search } from './Search.tsx';
 import { Trouble } from './State.tsx';
+import { Warnings } from './Warnings.tsx';
 
 const GROUPS: [string, string][][] = [
   [['overview', 'Overview']],
@@ -87,6 +88,9 @@ function troubles(
   if (!c) {
     return none;
   }
+  if (q?.leader === null && (page === 'storage' || page === 'partitions')) {
+    return none; // these counts are from before the leader was lost
+  }
   if (page === 'storage') {
     return troubledServers(c);
   }
@@ -94,7 +98,7 @@ function troubles(
     const p = c.partitions;
     const refuse = Math.max(p.offline, p.under_min_isr);
     /* If servers are down, under-replicated partitions are only an effect, and are not counted. */
-    const behind = troubledServers(c).n > 0 ? 0 : p.under_replicated;
+    const behind = troubledServers(c).n > 0 ? 0 : p.under_replicated - p.moving;
 
     return refuse > 0 ? { n: refuse, severity: 'bad' } : { n: behind, severity: 'warn' };
   }
@@ -253,6 +257,7 @@ export function Frame({ children }: { children: ComponentChildren }) {
       </div>
       <main ref={main} tabIndex={-1}>
         <Banner />
+        <Warnings texts={warnings.value} onClose={() => (warnings.value = [])} />
         <article>{children}</article>
       </main>
       {searching.value && (

@@ -70,8 +70,10 @@ export function Icon({ name, label }: { name: Severity | keyof typeof SHAPES; la
 }
 
 /* The state of something that can be healthy. */
-export function Health({ severity, label }: { severity: Severity; label?: string }) {
-  return <Icon name={severity === 'info' ? 'good' : severity} label={label} />;
+export function Health({ severity, label }: { severity: Severity | 'unknown'; label?: string }) {
+  const names = { info: 'good', unknown: 'info', warn: 'warn', bad: 'bad' };
+
+  return <Icon name={names[severity]} label={label} />;
 }
 
 export function Mark({ size }: { size: number }) {

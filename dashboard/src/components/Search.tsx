@@ -4,6 +4,7 @@
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { itemName, type Page } from '../api/items.ts';
 import { usePoll } from '../api/poll.ts';
+import { useMap } from '../api/servers.ts';
 import type { ClusterMap, Setting, Table } from '../api/types.ts';
 import { isSorted } from '../lib/items/indexes.ts';
 import { percent, readable, typed, unpercent } from '../lib/items/keys.ts';
@@ -76,7 +77,7 @@ export function Search({ pages, onClose }: Props) {
   const [text, setText] = useState('');
   const [at, setAt] = useState(0);
   const tables = usePoll<{ tables: Table[] }>('/v1/tables').data?.tables ?? [];
-  const map = usePoll<ClusterMap>('/v1/metadata').data;
+  const map = useMap().data;
   const settings = usePoll<{ configuration: Setting[] }>('/v1/configuration', 5000).data;
   const entries = useMemo(
     () => entriesOf(pages, tables, map, settings?.configuration ?? []),

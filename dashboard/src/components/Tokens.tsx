@@ -14,7 +14,8 @@ import { RoleChoice } from './RoleChoice.tsx';
 import { Loaded } from './State.tsx';
 
 const PATH = '/v1/tokens';
-const REQUIRE = "kvsd token new --role admin && kvsd token require && systemctl reload 'kvs@*'";
+const REQUIRE =
+  "sudo kvsd token new --role admin && sudo kvsd token require && sudo systemctl reload 'kvs@*'";
 
 interface NewProps {
   onMade: (token: Token) => void;

@@ -150,3 +150,12 @@ export function parseSize(text: string): number | null {
 
   return digits && factor ? Math.round(Number(digits.replaceAll(',', '')) * factor) : null;
 }
+
+const UNIT_MS: Record<string, number> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+
+/* "30m" in milliseconds, or null if it is malformed. */
+export function parseDuration(text: string): number | null {
+  const [, number, unit = ''] = /^(\d{1,9}) *(ms|[smhd])$/.exec(text) ?? [];
+
+  return number ? Number(number) * UNIT_MS[unit]! : null;
+}

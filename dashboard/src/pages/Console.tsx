@@ -7,6 +7,7 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { session, type Problem } from '../api/http.ts';
 import { usePoll } from '../api/poll.ts';
 import { execute, isDatabase } from '../api/redis/procedure.ts';
+import { asksOthers, executeAsking } from '../api/redis/questions.ts';
 import type { Table } from '../api/types.ts';
 import { Confirm } from '../components/Confirm.tsx';
 import { Head } from '../components/Head.tsx';
@@ -47,7 +48,10 @@ async function replyTo(
     return 'OK';
   }
   const database = databases.find((t) => t.name === table)!;
-  const reply = await execute(database, words, may('writer') ? 'run' : 'read');
+  const verb = may('writer') ? 'run' : 'read';
+  const reply = await (asksOthers(words)
+    ? executeAsking(database, words, verb, databases)
+    : execute(database, words, verb));
 
   return nameOf(words) === 'INFO' && reply instanceof Uint8Array ? textOf(reply) : reply;
 }
@@ -149,7 +153,8 @@ function Terminal({ table, databases }: { table: Table; databases: Table[] }) {
           }}
         >
           <b>
-            Delete all {wiped(waiting.asked)} in {waiting.asked.table}?
+            Delete all {wiped(waiting.asked)} in{' '}
+            {wiped(waiting.asked) === 'keys' ? waiting.asked.table : 'all your databases'}?
           </b>{' '}
           <code>{waiting.asked.line}</code> cannot be undone.
         </Confirm>

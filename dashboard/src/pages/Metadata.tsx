@@ -2,11 +2,11 @@
  *
  * The metadata servers: whether they agree, and which one leads. */
 import { callJson } from '../api/http.ts';
-import { useQuorum } from '../api/quorum.ts';
+import { useQuorum } from '../api/servers.ts';
 import type { Quorum } from '../api/types.ts';
 import { Act } from '../components/Act.tsx';
 import { Head } from '../components/Head.tsx';
-import { Icon } from '../components/Icon.tsx';
+import { Health } from '../components/Icon.tsx';
 import { Loaded } from '../components/State.tsx';
 import { may } from '../lib/access.ts';
 import { downMembers } from '../lib/cluster/map.ts';
@@ -37,7 +37,8 @@ function Row({ member: m, quorum: q }: { member: Member; quorum: Quorum }) {
         <small>{m.address}</small>
       </td>
       <td>
-        <Icon name={down ? 'warn' : 'good'} /> {leads ? <b>Leader</b> : roleOf(m, q)}
+        <Health severity={down ? 'warn' : roleOf(m, q) === 'Unknown' ? 'unknown' : 'info'} />{' '}
+        {leads ? <b>Leader</b> : roleOf(m, q)}
       </td>
       <td class="num" data-l="Term">
         {down || (q.leader === null && m.id !== q.id) ? '' : q.term}
@@ -59,7 +60,7 @@ function summary(q: Quorum): string {
   const down = downMembers(q).length;
 
   if (q.leader === null) {
-    return `No leader${down > 0 ? `: ${down} of ${many(q.members.length, 'server')} ${down === 1 ? 'is' : 'are'} down` : ''}. Until a majority of these servers reach each other, reads fail, no server takes over for a failed one, and tables and settings cannot be changed.`;
+    return `No leader${down > 0 ? `: ${down} of ${many(q.members.length, 'server')} ${down === 1 ? 'is' : 'are'} down` : ''}. Until a majority of these servers reach each other, no server takes over for a failed one, and tables and settings cannot be changed.`;
   }
   return down > 0
     ? `${q.leader} is the leader. ${down} of ${many(q.members.length, 'server')} ${down === 1 ? 'is' : 'are'} down.`

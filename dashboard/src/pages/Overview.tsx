@@ -6,7 +6,7 @@ import { useMemo } from 'preact/hooks';
 import { usePoll } from '../api/poll.ts';
 import { useHistory } from '../api/history.ts';
 import { useOutages } from '../api/outages.ts';
-import { useQuorum } from '../api/quorum.ts';
+import { useMap, useQuorum } from '../api/servers.ts';
 import type { Cluster, ClusterMap, Event } from '../api/types.ts';
 import { Charts, type Figures } from '../components/charts/Charts.tsx';
 import { marksOf } from '../components/charts/marks.ts';
@@ -17,7 +17,6 @@ import { ServerMap } from '../components/map/ServerMap.tsx';
 import { Outages } from '../components/cluster/Outages.tsx';
 import { Loaded } from '../components/State.tsx';
 import { storiesOf, toldOf, type Story } from '../lib/cluster/events.ts';
-import { downMembers } from '../lib/cluster/map.ts';
 import { causes, type Cause } from '../lib/cluster/causes.ts';
 import { refuses, verdict } from '../lib/cluster/health.ts';
 import { now } from '../lib/connection.ts';
@@ -58,9 +57,13 @@ function Reason({ cause }: { cause: Cause }) {
 }
 
 function Verdict({ cluster, map }: { cluster: Cluster; map: ClusterMap | undefined }) {
-  const down = downMembers(useQuorum().data).map((m) => m.id);
-  const v = verdict(cluster, map, down);
-  const reasons = causes(cluster, map, down);
+  const members = useQuorum().data?.members ?? [];
+  const v = verdict(
+    cluster,
+    map,
+    members.flatMap((m) => (m.role === 'voter' ? [m.id] : [])),
+  );
+  const reasons = causes(cluster, map);
 
   return (
     <>
@@ -100,7 +103,7 @@ function memory(past: Past): Figures {
 
   return {
     title: limited ? 'Memory, percent of the limit' : 'Memory',
-    kind: limited ? 'percent' : 'bytes',
+    kind: limited ? 'share' : 'bytes',
     lines: [
       ['fullest server', joined(lines, highest)],
       ['average', joined(lines, mean)],
@@ -192,7 +195,7 @@ const NONE: Event[] = [];
 
 export function Overview() {
   const cluster = usePoll<Cluster>('/v1/cluster');
-  const map = usePoll<ClusterMap>('/v1/metadata').data;
+  const map = useMap().data;
   const past = useHistory(map).data;
   const only = map?.nodes.length === 1 ? map.nodes[0]!.id : undefined;
   const figures = useMemo(() => (past ? figuresOf(past, only) : []), [past, only]);

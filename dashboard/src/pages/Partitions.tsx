@@ -5,8 +5,8 @@
 import { useSignal } from '@preact/signals';
 import { useCallback, useMemo } from 'preact/hooks';
 import { callJson } from '../api/http.ts';
-import { usePoll } from '../api/poll.ts';
-import type { ClusterMap, Node } from '../api/types.ts';
+import { useMap } from '../api/servers.ts';
+import type { Node } from '../api/types.ts';
 import { Act } from '../components/Act.tsx';
 import { Balance } from '../components/cluster/Balance.tsx';
 import { Find } from '../components/Find.tsx';
@@ -17,6 +17,7 @@ import { Segments } from '../components/Segments.tsx';
 import { Empty, Loaded } from '../components/State.tsx';
 import { may } from '../lib/access.ts';
 import {
+  isUnderReplicated,
   loadsOf,
   partitionsOf,
   partitionsText,
@@ -33,7 +34,7 @@ type Show = 'all' | 'behind' | 'refusing' | 'offline';
 
 const FILTERS: Record<Show, (p: Partition) => boolean> = {
   all: () => true,
-  behind: (p) => p.isr.length < p.replicas.length,
+  behind: isUnderReplicated,
   refusing: (p) => p.severity === 'bad',
   offline: (p) => p.leader === null,
 };
@@ -147,7 +148,7 @@ function List({ all }: { all: Partition[] }) {
 }
 
 export function Partitions() {
-  const answer = usePoll<ClusterMap>('/v1/metadata');
+  const answer = useMap();
   const list = useMemo(() => (answer.data ? partitionsOf(answer.data) : []), [answer.data]);
   const loads = useMemo(() => loadsOf(list), [list]);
 

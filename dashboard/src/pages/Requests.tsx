@@ -4,7 +4,7 @@
 import { useMemo } from 'preact/hooks';
 import { callJson } from '../api/http.ts';
 import { usePoll } from '../api/poll.ts';
-import type { ClusterMap } from '../api/types.ts';
+import { useMap } from '../api/servers.ts';
 import { Head } from '../components/Head.tsx';
 import { Icon } from '../components/Icon.tsx';
 import { Empty, Loaded } from '../components/State.tsx';
@@ -115,7 +115,7 @@ function Hot({ servers }: { servers: Map<string, Told> }) {
 }
 
 export function Requests() {
-  const map = usePoll<ClusterMap>('/v1/metadata').data;
+  const map = useMap().data;
   const ids = (map?.nodes ?? []).filter((n) => n.state === 'active').map((n) => n.id);
   const answer = usePoll<Map<string, Told>>(
     ids.length > 0 ? `requests ${ids.join(' ')}` : null,

@@ -5,8 +5,8 @@
 import { Fragment } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { useHistory } from '../api/history.ts';
-import { usePoll } from '../api/poll.ts';
-import type { ClusterMap, Node } from '../api/types.ts';
+import { useMap, useNodes } from '../api/servers.ts';
+import type { Node } from '../api/types.ts';
 import { Share, held } from '../components/cluster/Balance.tsx';
 import { Head } from '../components/Head.tsx';
 import { Health } from '../components/Icon.tsx';
@@ -14,6 +14,7 @@ import { ServerDetail } from '../components/cluster/ServerDetail.tsx';
 import { Spark } from '../components/charts/Spark.tsx';
 import { Empty, Loaded } from '../components/State.tsx';
 import { may } from '../lib/access.ts';
+import { START_STORAGE } from '../lib/cluster/health.ts';
 import { loadsOf, partitionsOf, standing, type Load } from '../lib/cluster/map.ts';
 import { bytes, count, many, perSecond, span } from '../lib/format.ts';
 import { joined, lineOf, sum, type Past } from '../lib/charts/history.ts';
@@ -42,7 +43,9 @@ function columnsOf(nodes: Node[], loads: Map<string, Load>, past: Past | undefin
     sync: nodes.some((n) => n.sync_ms),
     version: nodes.some((n) => n.version),
     most: Math.max(1, ...[...loads.values()].map(held)),
-    limits: new Set(nodes.map((n) => n.memory_limit_bytes ?? 0)),
+    limits: new Set(
+      nodes.flatMap((n) => (n.memory_bytes === undefined ? [] : [n.memory_limit_bytes ?? 0])),
+    ),
     busiest: Math.max(1, ...lines.map((v) => v ?? 0)),
   };
 }
@@ -56,15 +59,17 @@ function heartbeat(n: Node): string {
   return ago === null ? '' : `${ago < 10_000 ? `${(ago / 1000).toFixed(1)} s` : span(ago)} ago`;
 }
 
-/* "3 servers in 2 racks. 1 is down." */
+/* "3 servers in 2 zones. 1 is down." */
 function summary(nodes: Node[], loads: Map<string, Load>): string {
-  const racks = new Set(nodes.map((n) => n.rack).filter(Boolean)).size;
+  const zones = new Set(nodes.map((n) => n.rack).filter(Boolean)).size;
   const down = nodes.filter((n) => n.state === 'fenced').length;
-  const look = nodes.filter((n) => standing(n, loads.get(n.id)).severity !== 'info').length - down;
+  const look =
+    nodes.filter((n) => ['warn', 'bad'].includes(standing(n, loads.get(n.id)).severity)).length -
+    down;
   const told = (n: number, one: string, more: string) =>
     n === 0 ? '' : ` ${n === nodes.length && n > 1 ? 'All' : count(n)} ${n === 1 ? one : more}.`;
 
-  return `${many(nodes.length, 'server')}${racks > 0 ? ` in ${many(racks, 'rack')}` : ''}.${told(down, 'is down', 'are down')}${told(look, 'needs attention', 'need attention')}`;
+  return `${many(nodes.length, 'server')}${zones > 0 ? ` in ${many(zones, 'zone')}` : ''}.${told(down, 'is down', 'are down')}${told(look, 'needs attention', 'need attention')}`;
 }
 
 function memoryTitle(limits: Set<number>): string {
@@ -75,9 +80,11 @@ function memoryTitle(limits: Set<number>): string {
 
 /* The bar shows a percentage of the limit, so there is none without a limit. */
 function Memory({ node, shared }: { node: Node; shared: boolean }) {
-  const used = node.memory_bytes ?? 0;
-  const limit = node.memory_limit_bytes;
+  const { memory_bytes: used, memory_limit_bytes: limit } = node;
 
+  if (used === undefined) {
+    return <span class="faint">unknown</span>;
+  }
   if (!limit) {
     return (
       <>
@@ -128,7 +135,7 @@ function Row({
         <button class="name" aria-pressed={chosen}>
           {n.id}
         </button>
-        {n.rack && <small>rack {n.rack}</small>}
+        {n.rack && <small>zone {n.rack}</small>}
       </td>
       <td>
         <Health severity={state.severity} /> {state.text}
@@ -152,7 +159,9 @@ function Row({
             <Spark values={requests(past, n.id)} max={columns.busiest} />
           </td>
           <td class="num fit" data-l="Requests">
-            {up && perSecond((n.reads_per_second ?? 0) + (n.writes_per_second ?? 0))}
+            {up &&
+              n.reads_per_second !== undefined &&
+              perSecond(n.reads_per_second + (n.writes_per_second ?? 0))}
           </td>
         </>
       )}
@@ -235,8 +244,8 @@ function Servers({
 }
 
 export function Storage() {
-  const answer = usePoll<{ nodes: Node[] }>('/v1/nodes');
-  const map = usePoll<ClusterMap>('/v1/metadata');
+  const answer = useNodes();
+  const map = useMap();
   const loads = useMemo(
     () => (map.data ? loadsOf(partitionsOf(map.data)) : new Map<string, Load>()),
     [map.data],
@@ -246,7 +255,7 @@ export function Storage() {
     return [...(answer.data?.nodes ?? [])].sort((a, b) =>
       a.id.localeCompare(b.id, 'en', { numeric: true }),
     );
-  }, [answer]);
+  }, [answer.data]);
   const chosen = text(route.value, 'server');
 
   return (
@@ -262,8 +271,7 @@ export function Storage() {
         {() =>
           nodes.length === 0 ? (
             <Empty title="No storage server has joined yet">
-              Start one with <code>kvsd -c /etc/kvs/storage.yaml</code>. It appears here
-              automatically.
+              Start one with <code>{START_STORAGE}</code>. It appears here automatically.
             </Empty>
           ) : (
             <>

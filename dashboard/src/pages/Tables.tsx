@@ -6,7 +6,8 @@ import { useMemo, useRef } from 'preact/hooks';
 import { useKeyCount } from '../api/redis/procedure.ts';
 import { usePoll } from '../api/poll.ts';
 import { figureText, useAllFigures, useFigures } from '../api/tables.ts';
-import type { Archive, ClusterMap, Severity, Table } from '../api/types.ts';
+import { useMap } from '../api/servers.ts';
+import type { Archive, Severity, Table } from '../api/types.ts';
 import { RestoreForm } from '../components/tables/Backup.tsx';
 import { Beside } from '../components/Beside.tsx';
 import { Find } from '../components/Find.tsx';
@@ -80,7 +81,7 @@ function Row({ table, severity, unarchived, chosen, stop }: RowProps) {
 function List({ tables, chosen }: { tables: Table[]; chosen: string }) {
   const find = text(route.value, 'find');
   const sort = (text(route.value, 'sort') || 'name') as Column;
-  const map = usePoll<ClusterMap>('/v1/metadata').data;
+  const map = useMap().data;
   const archives = usePoll<{ archives: Archive[] }>('/v1/cluster/archives', 5000).data?.archives;
   const archived = useMemo(
     () =>

@@ -105,7 +105,7 @@ export function Users() {
             {!data.writable && (
               <Command
                 title="How to manage users"
-                text={`kvsd user new NAME --role viewer --file ${data.file}`}
+                text={`sudo kvsd user new NAME --role viewer --file ${data.file}`}
               >
                 These users are in a file outside the data directory, so you manage them on the
                 server:

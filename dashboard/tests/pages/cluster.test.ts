@@ -28,7 +28,9 @@ test('a dead storage server is seen, and so is a cluster that does not answer', 
   await page.getByRole('heading', { name: 'storage-2 is down' }).waitFor();
   await page.getByText('Writes fail in table orders. All reads work.').waitFor();
   expect(await page.locator('.reasons li').allTextContents()).toEqual([
-    expect.stringMatching(/storage-2 went down\. On storage-2, run systemctl restart kvs@storage/),
+    expect.stringMatching(
+      /storage-2 went down\. On storage-2, run sudo systemctl restart kvs@storage/,
+    ),
     expect.stringMatching(
       /4 partitions refuse writes: too few replicas are in sync\. Affected: orders\./,
     ),

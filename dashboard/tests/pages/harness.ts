@@ -27,6 +27,7 @@ const ROLES = ['viewer', 'writer', 'operator', 'admin'];
 export interface Servers {
   url: string; // of the API
   dashboard: string; // of the pages; '' without
+  token?: string; // of an administrator, if they need one
   kill: () => Promise<void>;
 }
 
@@ -52,6 +53,7 @@ export async function startKvsd(
   const data = mkdtempSync(join(tmpdir(), 'kvs-pages-'));
   const listen = {
     'standalone.yaml': '[127.0.0.1:0, 127.0.0.1:0/dashboard]',
+    'join.yaml': '[127.0.0.1:0, 127.0.0.1:0/dashboard]',
     'dashboard.yaml': '127.0.0.1:0/dashboard',
   }[config];
   const all = [
@@ -179,6 +181,42 @@ export async function startCluster(
     dashboard: dashboard.dashboard,
     kill: async () => {
       await Promise.all(all.map((s) => s.kill()));
+    },
+  };
+}
+
+export interface Joined extends Servers {
+  all: Kvsd[];
+}
+
+/* As in sdk/manual/cluster.md, but without TLS: each server has both roles and a dashboard. */
+export async function startJoined(ids: string[]): Promise<Joined> {
+  const net = `127.${random()}.${random()}`;
+  const etc = mkdtempSync(join(tmpdir(), 'kvs-pages-'));
+  const words = ['token', 'new', '--role', 'admin', '--file', join(etc, 'tokens')];
+  const token = execFileSync(KVSD, words, { encoding: 'utf8', stdio: 'pipe' }).trim();
+  const all: Kvsd[] = [];
+
+  writeFileSync(join(etc, 'cluster'), 'the-secret-of-this-cluster');
+  for (const [i, id] of ids.entries()) {
+    const settings = [
+      'node.threads=1',
+      `node.access={tokens_file: ${etc}/tokens, cluster_secret_file: ${etc}/cluster}`,
+      `plugins.consensus.raft.listen=${await freeAddress(`${net}.${i + 1}`)}`,
+      'plugins.service.storage.memory_limit=64MiB',
+      ...(i > 0 ? [`plugins.service.metadata.join=${all[0]!.url}`] : []),
+    ];
+
+    all.push(await startKvsd(id, i > 0 ? 'join.yaml' : 'standalone.yaml', settings));
+  }
+  return {
+    all,
+    token,
+    url: all[0]!.url,
+    dashboard: all[0]!.dashboard,
+    kill: async () => {
+      await Promise.all(all.map((s) => s.kill()));
+      rmSync(etc, { recursive: true });
     },
   };
 }

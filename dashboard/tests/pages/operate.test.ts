@@ -119,7 +119,7 @@ test('a server is removed once others have its replicas', async () => {
   await page.getByLabel('Type storage-3 to confirm').fill('storage-3');
   await button(page, 'Remove the server').click();
   await page.locator('tr[data-id=storage-3]').waitFor({ state: 'detached' });
-  await page.getByText('2 servers in 2 racks').waitFor();
+  await page.getByText('2 servers in 2 zones').waitFor();
   await page.getByText('storage-3 is not part of the cluster').waitFor();
   expect((await ask<{ nodes: Node[] }>('/v1/nodes')).nodes.map((n) => n.id).sort()).toEqual([
     'storage-1',

@@ -182,6 +182,55 @@ describe.each(DATABASES)('with $partitions partitions', ({ name }) => {
     expect(errors).toEqual([]);
   });
 
+  test('INFO, scripts and functions concern all partitions', async () => {
+    const { page, errors } = await stage.open('writer', `console?table=${name}`);
+    const sha = redis('redis-0', `SCRIPT LOAD "return redis.call('GET', KEYS[1]) -- ${name}"`);
+    const library = `#!lua name=shop\\nredis.register_function('peek', function(k) return redis.call('GET', k[1]) end)`;
+    const keyspace = (info: string) => info.match(/^db\d+:keys=\d+/gm);
+
+    expect(keyspace(await type(page, 'INFO'))).toEqual(keyspace(redis(name, 'INFO keyspace')));
+    expect(await type(page, `FUNCTION LOAD REPLACE "${library}"`)).toBe('"shop"');
+    expect(redis(name, 'FCALL peek 1 session:1000')).toBe('x');
+    for (let i = 1000; i < 1004; i++) {
+      expect(await type(page, `EVALSHA ${sha} 1 session:${i}`)).toBe('"x"');
+      expect(await type(page, `FCALL peek 1 session:${i}`)).toBe('"x"');
+    }
+    const publisher = redis(name, `SCRIPT LOAD "return redis.call('PUBLISH', 'news', 'a')"`);
+
+    expect(await type(page, `EVALSHA ${publisher} 0`)).toContain('needs a connection');
+    await page.getByLabel('Command', { exact: true }).fill('SCRIPT FLUSH');
+    await page.keyboard.press('Enter');
+    await page.getByLabel(`Type ${name} to confirm`).fill(name);
+    await button(page, 'Run the command').click();
+    expect(await type(page, `SCRIPT EXISTS ${sha}`)).toBe('1) (integer) 0');
+    expect(redis('redis-0', `SCRIPT EXISTS ${sha}`)).toBe('0');
+    expect(errors).toEqual([]);
+  });
+
+  test('a collection is renamed and given an expiry, and its list loads no values', async () => {
+    redis(name, 'HSET {a}old f v', 'SET {a}taken a-value');
+    const { page, errors } = await stage.open('writer', `${ITEMS}&key=%7Ba%7Dold&prefix=%7B`);
+    const submit = async (label: string, text: string) => {
+      await page.getByLabel(label).fill(text);
+      await page.keyboard.press('Enter');
+    };
+
+    expect(await (await page.waitForResponse(/\/items\?limit/)).text()).not.toContain('a-value');
+    await button(page, 'Rename').click();
+    await submit('New name', '{a}taken');
+    await page.getByText('A key with this name already exists').waitFor();
+    await submit('New name', '{a}new');
+    await page.getByRole('heading', { name: '{a}new' }).waitFor();
+    await button(page, 'Set expiry').click();
+    await submit('Expires in, such as', 'soon');
+    await page.getByText('Expected a number above 0').waitFor();
+    await submit('Expires in, such as', '2h');
+    await page.locator('dt:text-is("Expires in")').waitFor();
+    expect(Number(redis(name, 'TTL {a}new'))).toBeGreaterThan(3600);
+    expect(redis(name, 'HGET {a}new f', 'DEL {a}old {a}new {a}taken')).toBe('v\n2');
+    expect(errors).toEqual([]);
+  });
+
   test('pasted lines run one by one, each in its database', async () => {
     const { page, errors } = await stage.open('writer', `console?table=${name}`);
     const other = DATABASES.find((d) => d.name !== name)!.name;

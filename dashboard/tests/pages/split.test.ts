@@ -40,6 +40,27 @@ test('the page of the table offers nothing that a split forbids', async () => {
   expect(await button(page, 'Change').or(button(page, 'Split')).count()).toBe(0);
 });
 
+test('the warnings of a dry run and of the split itself are shown', async () => {
+  await ask('/v1/tables', 'POST', { name: 'carts', partitions: 1 });
+  const { page } = await stage.open('operator', 'plugins');
+  const servers = [{ name: 'storage-1', replicas: 2, bytes: 1 }];
+
+  await page.route(/\/v1\/tables\/carts/, (route) =>
+    route.request().method() === 'PATCH'
+      ? route.fulfill({
+          json: { servers, warnings: [route.request().url().includes('dry') ? 'would' : 'will'] },
+        })
+      : route.continue(),
+  );
+  await page.goto(stage.address('overview?plan=split&table=carts&partitions=2'));
+  await page.locator('.plan').getByText('Warning: would.').waitFor();
+  await button(page, 'Start the split').click();
+  await page.getByText('Warning: will.').waitFor();
+  await button(page, 'Dismiss').click();
+  await page.locator('.warnings').waitFor({ state: 'detached' });
+  await fetch(`${stage.servers.url}/v1/tables/carts`, { method: 'DELETE' });
+});
+
 test('the map shows which servers get the new partitions, until the split ends', async () => {
   const { page, errors } = await stage.open('viewer', 'overview');
   const tile = (id: string) => page.locator(`[data-tile=${id}]`);

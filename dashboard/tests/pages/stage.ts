@@ -57,9 +57,13 @@ export class Stage<T extends Servers> {
 
   /* The cluster itself: does it say what the page says? */
   async ask<A>(path: string, method = 'GET', body?: object): Promise<A> {
-    const answer = await fetch(this.servers.url + path, {
+    const { url, token } = this.servers;
+    const answer = await fetch(url + path, {
       method,
-      headers: { 'Content-Type': 'application/json' },
+      headers: {
+        'Content-Type': 'application/json',
+        ...(token && { Authorization: `Bearer ${token}` }),
+      },
       body: body && JSON.stringify(body),
     });
 

@@ -117,15 +117,15 @@ test('an export or deletion knows whether there are more items than it may have'
 test('items whose keys are dots can be read and deleted, although browsers resolve such paths', async () => {
   const name = { key: '..', partitionKey: '' };
 
-  answer(200, {
-    items: [
-      { key: '..', partition_key: 'p', version: '1-1' },
-      { key: '..', version: '1-2' },
-    ],
-  });
+  answer(200, { key: '..', version: '1-2' });
   expect((await loadItem('t', name)).item.version).toBe('1-2');
-  answer(200, { items: [] });
-  await expect(loadItem('t', name)).rejects.toMatchObject({ status: 404 });
+  expect(['.', 'a%2F..%5Cb', '...'].map((key) => itemPath('t', { key, partitionKey: '' }))).toEqual(
+    [
+      '/v1/tables/t/items/-?partition_key=.&real_key=.',
+      '/v1/tables/t/items/-?partition_key=a%2F..%5Cb&real_key=a%2F..%5Cb',
+      '/v1/tables/t/items/...',
+    ],
+  );
   answer(200, [{ status: 412, problem: { code: 'precondition_failed' } }]);
   await expect(deleteItem('t', name, '1-2')).rejects.toMatchObject({ status: 412 });
   for (const [path] of asked) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 import { expect, test } from 'vitest';
 import { highest, sum, type Past } from '../../src/lib/charts/history.ts';
-import { latencyAxis, ticks } from '../../src/lib/charts/scale.ts';
+import { latencyAxis, ticks, shareAxis } from '../../src/lib/charts/scale.ts';
 import { hitShare, tableLine } from '../../src/lib/charts/tables.ts';
 import { scaleOf } from '../../src/lib/cluster/layout.ts';
 import { perSecond } from '../../src/lib/format.ts';
@@ -23,10 +23,14 @@ test('a rare event does not look like none', () => {
   expect([0, 0.02, 2.54, 2170.2].map(perSecond)).toEqual(['0/s', '< 0.1/s', '2.5/s', '2,170/s']);
 });
 
-test('bars reach to the limit, unless that would leave them almost empty', () => {
-  expect(scaleOf([{ bytes: 300, limit: 900 }])).toBe(900);
-  expect(scaleOf([{ bytes: 28, limit: 900 }])).toBe(30);
+test('only servers without a limit need a scale', () => {
+  expect(scaleOf([{ bytes: 28, limit: 900 }])).toBe(0);
   expect(scaleOf([{ bytes: 28, limit: 0 }])).toBe(30);
+});
+
+test('a share ends at 100 %', () => {
+  expect([[20], [91], [100.4]].map((v) => shareAxis(v).marks.at(-1))).toEqual([24, 100, 100]);
+  expect(shareAxis([100.4]).at(100.4)).toBe(1);
 });
 
 test('a table has the sum of its servers, and a gap before it existed', () => {

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import type { Cluster, ClusterMap, Reason } from '../../src/api/types.ts';
 import { causes } from '../../src/lib/cluster/causes.ts';
+import { asResponding } from '../../src/lib/cluster/leaderless.ts';
 import { troubledServers, verdict } from '../../src/lib/cluster/health.ts';
 
 const healthy: Cluster = {
@@ -35,6 +36,7 @@ function tablesOf(tables: Record<string, string[][]>) {
       name,
       partitions: isr.length,
       min_in_sync_replicas: 2,
+      acks: 'all',
     })),
     partitions: list.flatMap(([, all], table) =>
       all.map((isr, partition) => ({
@@ -43,6 +45,8 @@ function tablesOf(tables: Record<string, string[][]>) {
         leader: isr[0] ?? null,
         replicas: ['s1', 's2', 's3'],
         isr,
+        elr: [],
+        adding: [],
       })),
     ),
   } as unknown as Pick<ClusterMap, 'tables' | 'partitions'>;
@@ -110,9 +114,47 @@ test('a full disk stands first, and is bad only where nobody else can take the w
   });
 });
 
+function responding(map: ClusterMap, up: string, down: string): ClusterMap {
+  const all = (ids: string, is: boolean) =>
+    (ids.match(/\w+/g) ?? []).map((id) => [id, is] as const);
+
+  return asResponding(map, new Map([...all(up, true), ...all(down, false)]));
+}
+
+test('without a metadata leader, only what the servers say themselves counts', () => {
+  const servers = ['s1', 's2', 's3'].map((id) => ({ id, endpoints: [`https://kvs-${id}:9200`] }));
+  const tables = tablesOf({ orders: [['s1', 's2', 's3']], carts: [['s2', 's1']] });
+  const map = { nodes: servers, members: servers, ...tables } as unknown as ClusterMap;
+  const c = { ...healthy, reasons: [reason('cluster', 'no_quorum'), reason('s1', 'member_lost')] };
+
+  expect(verdict(c, responding(map, '', '')).text).toMatch(/^It is not known yet/);
+  expect(verdict(c, responding(map, 's1', 's2 s3'))).toMatchObject({
+    title: 's2 and s3 are down',
+    text: expect.stringMatching(
+      /^Reads and writes fail in table carts .* Writes fail in table orders/,
+    ),
+  });
+  expect(causes(c, responding(map, 's1', 's2 s3')).map((r) => r.subject)).toEqual([
+    's2 and s3',
+    'carts/0',
+    'orders/0',
+  ]);
+  expect(causes(c, responding(map, 's1', 's2'))[0]!.text).toContain(
+    'On kvs-s2, run `sudo systemctl restart kvs@join`',
+  );
+});
+
+test('a replica that a job is filling is no warning', () => {
+  const copying = reason('s3', 'behind', { text: 'is copying 1 new replica for a job' });
+  const c = { ...trouble({ under_replicated: 1, moving: 1 }), reasons: [copying] };
+
+  expect([verdict(c).severity, causes(c)]).toEqual(['info', []]);
+});
+
 test('a metadata server that is down is no good day', () => {
   const members = ['m1', 'm2'].map((id) => ({ id, endpoints: [] }));
-  const map = { nodes: [{ id: 's1' }], members } as unknown as ClusterMap;
+  const map = { nodes: [{ id: 's1' }], members, ...tablesOf({}) } as unknown as ClusterMap;
+  const seen = responding(map, 's1', 'm1 m2');
   const one = { ...healthy, reasons: [reason('m2', 'member_lost')] };
   const all = { ...healthy, reasons: [reason('cluster', 'no_quorum', { severity: 'bad' })] };
 
@@ -126,9 +168,9 @@ test('a metadata server that is down is no good day', () => {
     severity: 'bad',
     title: 'The metadata servers have no leader',
   });
-  expect(verdict(all, map, ['m1', 'm2']).title).toBe('m1 and m2 are down');
+  expect(verdict(all, seen).title).toBe('m1 and m2 are down');
   expect(causes(all, map)).toMatchObject([{ severity: 'bad', address: '#metadata' }]);
-  expect(causes(all, map, ['m1', 'm2'])).toMatchObject([{ severity: 'bad', subject: 'm1 and m2' }]);
+  expect(causes(all, seen)).toMatchObject([{ severity: 'bad', subject: 'm1 and m2' }]);
 });
 
 test('a server that is down comes with the commands that bring it back and say why', () => {
@@ -136,10 +178,10 @@ test('a server that is down comes with the commands that bring it back and say w
     causes({ ...healthy, reasons: names.map((name) => reason(name, code)) })[0]!.text;
 
   expect(down('lost', 's2')).toBe(
-    'went down. On s2, run `systemctl restart kvs@storage`. Log: `journalctl -u kvs@storage`.',
+    'went down. On s2, run `sudo systemctl restart kvs@storage`. Log: `sudo journalctl -u kvs@storage`.',
   );
   expect(down('member_lost', 'm1', 'm2')).toBe(
-    'went down. On m1 and m2, run `systemctl restart kvs@metadata`. Log: `journalctl -u kvs@metadata`.',
+    'went down. On m1 and m2, run `sudo systemctl restart kvs@metadata`. Log: `sudo journalctl -u kvs@metadata`.',
   );
 });
 
@@ -222,7 +264,8 @@ test('without a metadata leader, the server that failed first keeps its own time
     reason('cluster', 'no_quorum', { severity: 'bad', since_at: at + 60_000 }),
     reason('m2', 'member_lost', { severity: 'bad', since_at: at }),
   ];
-  const rows = causes({ ...healthy, reasons }, undefined, ['m1', 'm2']);
+  const map = { nodes: [], members: [], ...tablesOf({}) } as unknown as ClusterMap;
+  const rows = causes({ ...healthy, reasons }, responding(map, '', 'm1 m2'));
 
   expect(rows).toHaveLength(1);
   expect(rows[0]!.subject).toMatch(/^m2 \(.*21:23.*\) and m1 \(.*21:24.*\)$/);

@@ -20,6 +20,8 @@ test('a line has words as in redis-cli', () => {
     "it's \\n",
     '',
   ]);
+  expect(words('"\\a\\b\\t\\q\\x4"')).toEqual(['\x07\b\tqx4']);
+  expect(printed(bytesOf('\x07\b\t\\x09'))).toBe('"\\a\\b\\t\\x5cx09"');
   expect(words('SET a "\\\\x41 100%41"')).toEqual(['SET', 'a', '\\x41 100%41']);
   expect(['GET "a', "GET 'a", 'GET "a"b'].map(wordsOf)).toEqual([null, null, null]);
 });

@@ -15,7 +15,6 @@ function risk(up: number, tables: Record<string, Told>, full: string[] = []): st
 
   return riskText(
     {
-      members: [{ id: 'm1' }],
       nodes: [1, 2, 3, 4].map((i) => ({ id: `s${i}`, state: i <= up ? 'active' : 'fenced' })),
       tables: list.map(([name, { min, isr }], id) => ({
         ...{ id, name, partitions: isr.length, min_in_sync_replicas: min },
@@ -24,10 +23,11 @@ function risk(up: number, tables: Record<string, Told>, full: string[] = []): st
         isr.map((in_sync, partition) => ({
           ...{ table, partition, isr: in_sync, leader: in_sync[0] ?? null },
           replicas: ['s1', 's2', 's3', 's4'].slice(0, copies),
+          adding: [],
         })),
       ),
     } as unknown as ClusterMap,
-    0,
+    { lost: 0, voters: 1 },
     full,
   );
 }
@@ -92,13 +92,14 @@ test('metadata servers need a majority', () => {
   const members = (n: number, lost: number) =>
     riskText(
       {
-        members: Array.from({ length: n }, (_, i) => ({ id: `m${i}` })),
-        ...{ nodes: [], tables: [], partitions: [] },
+        nodes: [],
+        tables: [],
+        partitions: [],
       } as unknown as ClusterMap,
-      lost,
+      { lost, voters: n },
       [],
     );
-  const text = 'If one more metadata server fails, there can be no failover.';
+  const text = 'If one more voter fails, there can be no failover.';
 
   expect([members(3, 0), members(3, 1), members(5, 1), members(5, 2)]).toEqual([
     '',

@@ -4,8 +4,8 @@
  *
  * The map of the cluster contains all servers. It is requested every second; the response is small
  * unless the map has changed. The servers in the option `cluster` are used at first, and when no
- * other server is reachable. Without that option, all calls go to this process, and there is no
- * map. */
+ * other server is reachable. Without that option, calls go to this process, unless they are for a
+ * certain other server. Only those need the map, so it is requested only while there are users. */
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdio.h>
@@ -15,7 +15,8 @@
 #define LOOK_MS    1000u
 #define TIMEOUT_MS 3000u
 #define SILENT_MS  15000u
-#define HOME       0u /* the loop that requests the map */
+#define WANTED_MS  60000u /* after the last request of a browser */
+#define HOME       0u     /* the loop that requests the map */
 
 struct cluster {
     struct kvs_task task;
@@ -25,11 +26,22 @@ struct cluster {
     uint32_t asking;
     uint64_t version;
     char path[80];
-    uint32_t turn;               /* atomic */
+    uint64_t wanted_until_ms; /* atomic, like the next one; monotonic */
+    uint32_t is_posted;
     uint32_t count;              /* guarded by: dashboard.lock, like the following members */
     char leader[SERVER_ID_SIZE]; /* id of the leader of the metadata quorum, or "" */
     struct server servers[SERVER_MAX];
 };
+
+static int is_remote(const struct dashboard *d)
+{
+    return d->conf->cluster.count > 0;
+}
+
+static uint64_t now_ms(const struct dashboard *d)
+{
+    return kvs_mono_ns(d->host) / 1000000u;
+}
 
 /* ---- calls ----------------------------------------------------------------------------------- */
 
@@ -37,7 +49,7 @@ struct cluster {
 static const struct server *nth_of(const struct cluster *c, const uint32_t *fit, uint32_t count,
                                    uint32_t first, uint32_t nth)
 {
-    uint64_t now = kvs_mono_ns(c->d->host) / 1000000u;
+    uint64_t now = now_ms(c->d);
 
     for (uint32_t k = 0; k < 2 * count; k++) {
         const struct server *s = &c->servers[fit[(first + k) % count]];
@@ -56,7 +68,7 @@ static void note_silence(struct ask *a)
     (void)pthread_mutex_lock(&a->d->lock);
     for (uint32_t i = 0; i < c->count; i++) {
         if (strcmp(c->servers[i].url, a->url) == 0) {
-            c->servers[i].silent_ms = kvs_mono_ns(a->d->host) / 1000000u + SILENT_MS;
+            c->servers[i].silent_ms = now_ms(a->d) + SILENT_MS;
         }
     }
     (void)pthread_mutex_unlock(&a->d->lock);
@@ -120,7 +132,7 @@ static int send_next(struct ask *a, struct kvs_error *err)
 static int send_where_told(struct ask *a)
 {
     const struct kvs_host *host = a->d->host;
-    json_t *problem = a->call.status != 421 || a->is_told || a->d->cluster == NULL
+    json_t *problem = a->call.status != 421 || a->is_told || !is_remote(a->d)
                           ? NULL
                           : json_loadb(a->call.reply.ptr, a->call.reply.len, 0, NULL);
     const char *leader = json_string_value(json_object_get(problem, "leader"));
@@ -138,13 +150,13 @@ static void on_reply(struct kvs_call *call, int rc)
     struct ask *a = (struct ask *)call;
     int next = rc == KVS_EUNREACHABLE || (rc == KVS_ETIMEDOUT && a->reads);
 
-    if (rc == KVS_ETIMEDOUT && a->d->cluster != NULL) {
+    if (rc == KVS_ETIMEDOUT && call->peer != NULL) {
         note_silence(a);
     }
     if (rc == 0 && send_where_told(a)) {
         return;
     }
-    if (!next || a->d->cluster == NULL || send_next(a, NULL) != 0) {
+    if (!next || call->peer == NULL || send_next(a, NULL) != 0) {
         a->done(a, rc);
     }
 }
@@ -155,7 +167,7 @@ void ask_init(struct ask *a, struct dashboard *d, const struct user *user)
     a->d = d;
     a->call.args = a->headers;
     a->call.cb = on_reply;
-    a->turn = d->cluster == NULL ? 0 : __atomic_fetch_add(&d->cluster->turn, 1, __ATOMIC_RELAXED);
+    a->turn = __atomic_fetch_add(&d->turn, 1, __ATOMIC_RELAXED);
     if (user != NULL && is_guest(user)) {
         ask_header(a, "Authorization", kvs_slice_str(user->authorization));
         return;
@@ -164,7 +176,7 @@ void ask_init(struct ask *a, struct dashboard *d, const struct user *user)
         ask_header(a, "KVS-Role", kvs_slice_str(kvs_role_name(user->role)));
         ask_header(a, "KVS-User", kvs_slice_str(user->name));
     }
-    if (d->authorization != NULL && d->cluster != NULL) {
+    if (d->authorization != NULL && is_remote(d)) {
         ask_header(a, "Authorization", kvs_slice_str(d->authorization));
     }
 }
@@ -176,18 +188,18 @@ void ask_header(struct ask *a, const char *name, struct kvs_slice value)
     }
 }
 
+int ask_is_for_neighbour(const struct ask *a)
+{
+    return !is_remote(a->d) && a->of == ASK_SERVER && strcmp(a->server, a->d->host->node_id) != 0;
+}
+
 int ask_send(struct ask *a, struct kvs_error *err)
 {
     const struct kvs_host *host = a->d->host;
 
     a->tried = a->is_told = 0;
-    if (a->d->cluster != NULL) {
-        return send_next(a, err);
-    }
-    if (a->of == ASK_SERVER && strcmp(a->server, host->node_id) != 0) {
-        return kvs_err(err, KVS_ENOTFOUND, "there is no server '%s'", a->server);
-    }
-    return host->call(host->ctx, &a->call, err);
+    return is_remote(a->d) || ask_is_for_neighbour(a) ? send_next(a, err)
+                                                      : host->call(host->ctx, &a->call, err);
 }
 
 /* ---- the map --------------------------------------------------------------------------------- */
@@ -266,7 +278,7 @@ static void on_map(struct ask *a, int rc)
         (void)pthread_mutex_unlock(&c->d->lock);
         json_decref(root);
     }
-    if (rc == KVS_ECANCELED || ask_send(&c->quorum, NULL) != 0) {
+    if (rc == KVS_ECANCELED || !is_remote(c->d) || ask_send(&c->quorum, NULL) != 0) {
         c->asking = 0;
     }
 }
@@ -275,13 +287,36 @@ static void look(void *arg)
 {
     struct cluster *c = arg;
 
-    if (c->asking) {
+    if (c->asking || (!is_remote(c->d) &&
+                      now_ms(c->d) >= __atomic_load_n(&c->wanted_until_ms, __ATOMIC_RELAXED))) {
         return;
     }
     /* delta: only changed tables, because the tables are not used here. */
     (void)snprintf(c->path, sizeof c->path, "GET /v1/metadata?delta=true&after=%" PRIu64,
                    c->version);
     c->asking = ask_send(&c->map, NULL) == 0;
+}
+
+static void on_wanted(struct kvs_task *task)
+{
+    struct cluster *c = KVS_CONTAINER_OF(task, struct cluster, task);
+
+    __atomic_store_n(&c->is_posted, 0, __ATOMIC_RELEASE);
+    if (c->timer != NULL) {
+        look(c);
+    }
+}
+
+void cluster_want(struct dashboard *d)
+{
+    struct cluster *c = d->cluster;
+    uint64_t now = now_ms(d);
+
+    if (__atomic_exchange_n(&c->wanted_until_ms, now + WANTED_MS, __ATOMIC_RELAXED) <= now &&
+        !__atomic_exchange_n(&c->is_posted, 1, __ATOMIC_ACQUIRE)) {
+        c->task.run = on_wanted;
+        kvs_post(d->host, HOME, &c->task);
+    }
 }
 
 static void begin(void *arg)
@@ -302,12 +337,8 @@ static void end(void *arg)
 
 int cluster_start(struct dashboard *d, struct kvs_error *err)
 {
-    struct cluster *c;
+    struct cluster *c = kvs_calloc(d->host, &dashboard_memory, sizeof *c);
 
-    if (d->conf->cluster.count == 0) {
-        return 0;
-    }
-    c = kvs_calloc(d->host, &dashboard_memory, sizeof *c);
     if (c == NULL) {
         return kvs_err(err, KVS_ENOMEM, "out of memory");
     }

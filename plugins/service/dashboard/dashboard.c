@@ -116,6 +116,25 @@ struct kvs_slice path_of(const struct kvs_request *req)
                      mark == NULL ? req->target.len : (size_t)(mark - req->target.ptr));
 }
 
+struct kvs_slice query_of(const struct kvs_request *req)
+{
+    size_t at = path_of(req).len + 1;
+
+    return at < req->target.len ? kvs_slice(req->target.ptr + at, req->target.len - at)
+                                : kvs_slice("", 0);
+}
+
+const char *decoded(struct kvs_request *req, struct kvs_slice coded)
+{
+    char *text = kvs_arena_calloc(&req->arena, coded.len + 1);
+    size_t len;
+
+    return text != NULL && kvs_percent_decode(coded, 1, text, coded.len, &len) == 0 &&
+                   kvs_utf8_valid(kvs_slice(text, len))
+               ? text
+               : "";
+}
+
 int file_read(const struct kvs_host *host, const char *path, uint64_t size_max,
               struct kvs_slice *ret, struct kvs_error *err)
 {
@@ -192,15 +211,9 @@ static int is_ours(struct kvs_request *req)
     return only_reads(req) || kvs_slice_eq_str(req->header(req, "KVS-Dashboard", 0), "1");
 }
 
-/* Sets the refusal unless the user has this role. A guest has none here, because no request to the
- * cluster would check that its grant still holds. */
-static int is_allowed(struct kvs_request *req, const struct user *user, uint32_t needs)
+int has_role(struct kvs_request *req, const struct user *user, uint32_t needs)
 {
-    if (is_guest(user)) {
-        kvs_refuse(req, 403, "forbidden",
-                   "only the dashboard's own users can manage users, load tests and mock data: log "
-                   "in as one of them");
-    } else if (user->role < needs) {
+    if (user->role < needs) {
         kvs_problem(req,
                     &(struct kvs_problem){.status = 403,
                                           .code = "forbidden",
@@ -208,7 +221,19 @@ static int is_allowed(struct kvs_request *req, const struct user *user, uint32_t
                                           .needs = kvs_role_name(needs)},
                     "this requires the role %s", kvs_role_name(needs));
     }
-    return !is_guest(user) && user->role >= needs;
+    return user->role >= needs;
+}
+
+/* The same, but a guest is refused: no request to the cluster would check that its grant still
+ * holds. */
+static int is_allowed(struct kvs_request *req, const struct user *user, uint32_t needs)
+{
+    if (is_guest(user)) {
+        kvs_refuse(req, 403, "forbidden",
+                   "only the dashboard's own users can manage users, load tests and mock data: log "
+                   "in as one of them");
+    }
+    return !is_guest(user) && has_role(req, user, needs);
 }
 
 /* Serves the users and the runs, which the dashboard keeps itself. */
@@ -237,6 +262,7 @@ static void front(void *self, struct kvs_request *req)
     struct kvs_slice path = path_of(req);
     struct user user;
 
+    cluster_want(d);
     if (path.len == 0) {
         answer_problem(d, req, 404, "not_found",
                        "this address does not serve the dashboard: use the one of `listen: "

@@ -81,8 +81,8 @@ struct dashboard {
     char users_file[4096];
     char *authorization; /* "Bearer TOKEN" for calls to the cluster, or NULL */
     struct kvs_failures failures;
-    uint32_t login_count;    /* atomic */
-    struct cluster *cluster; /* NULL: all calls go to this process */
+    uint32_t login_count, turn; /* atomic */
+    struct cluster *cluster;
     struct runs *runs;
     pthread_mutex_t lock;                 /* no other lock is taken while it is held */
     struct page_set *pages;               /* guarded by: lock */
@@ -105,6 +105,12 @@ int refuse_unreported(struct dashboard *d, struct kvs_request *req);
 void report(struct dashboard *d, const struct kvs_request *req, const char *who, const char *name);
 /* The path of the target, without the query. */
 struct kvs_slice path_of(const struct kvs_request *req);
+/* The query of the target, or an empty text. */
+struct kvs_slice query_of(const struct kvs_request *req);
+/* Returns "" if this is no percent-encoded text. */
+const char *decoded(struct kvs_request *req, struct kvs_slice coded);
+/* Sets the refusal unless the user has this role. */
+int has_role(struct kvs_request *req, const struct user *user, uint32_t needs);
 /* Reads a whole file and appends a NUL; free it with kvs_free(size + 1). Blocks. */
 int file_read(const struct kvs_host *host, const char *path, uint64_t size_max,
               struct kvs_slice *ret, struct kvs_error *err);
@@ -199,8 +205,13 @@ void ask_header(struct ask *a, const char *name, struct kvs_slice value);
  */
 int ask_send(struct ask *a, struct kvs_error *err);
 
-/* Starts to request the map of the cluster regularly. Does nothing if all calls go to this
- * process. */
+/* Whether the call is for another server of the cluster that this process belongs to. The dashboard
+ * has no token for that. */
+int ask_is_for_neighbour(const struct ask *a);
+
+/* Notes that a browser is there, which may soon ask for any server. */
+void cluster_want(struct dashboard *d);
+/* Starts to request the map of the cluster regularly. */
 int cluster_start(struct dashboard *d, struct kvs_error *err);
 void cluster_stop(struct dashboard *d);
 void cluster_free(struct dashboard *d);

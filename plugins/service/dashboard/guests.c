@@ -132,27 +132,10 @@ void guest_login(struct dashboard *d, struct kvs_request *req, const char *name,
 
 /* ---- with an issuer -------------------------------------------------------------------------- */
 
-/* Returns "" if this is no percent-encoded text. */
-static const char *decoded(struct kvs_request *req, struct kvs_slice coded)
-{
-    char *text = kvs_arena_calloc(&req->arena, coded.len + 1);
-    size_t len;
-
-    return text != NULL && kvs_percent_decode(coded, 1, text, coded.len, &len) == 0 &&
-                   kvs_utf8_valid(kvs_slice(text, len))
-               ? text
-               : "";
-}
-
 /* A decoded parameter of the query, or "" if it is missing or no text. */
 static const char *query_text(struct kvs_request *req, const char *name)
 {
-    size_t at = path_of(req).len + 1;
-    struct kvs_slice rest = at < req->target.len
-                                ? kvs_slice(req->target.ptr + at, req->target.len - at)
-                                : kvs_slice("", 0);
-
-    while (rest.len > 0) {
+    for (struct kvs_slice rest = query_of(req); rest.len > 0;) {
         struct kvs_slice pair = kvs_list_next(&rest, '&');
 
         if (kvs_slice_eq_str(kvs_list_next(&pair, '='), name)) {

@@ -21,6 +21,7 @@ struct pass {
     struct ask ask; /* must be first */
     struct kvs_request *req;
     struct user user;
+    uint32_t is_as_peer;
 };
 
 int pass_is(struct kvs_slice path)
@@ -117,6 +118,9 @@ static void on_reply(struct ask *a, int rc)
         kvs_no_client(req);
     } else if (rc != 0) {
         refuse(req, a->of, rc);
+    } else if (((struct pass *)a)->is_as_peer && a->call.status == 401) { /* not the user's fault */
+        kvs_refuse(req, 502, "peer_unreachable", "server '%s' has another cluster secret",
+                   a->server);
     } else if (reply_take(req, &a->call) != 0) {
         req->response.header_count = 0;
         kvs_no_memory(req);
@@ -126,45 +130,75 @@ static void on_reply(struct ask *a, int rc)
 
 /* ---- choice of the server -------------------------------------------------------------------- */
 
-/* "/v1/nodes/ID/plugins" is /v1/plugins of that server. The same applies to its version, history
- * and requests. */
-static struct kvs_slice server_of(struct kvs_slice path, const char **ret_target)
+/* What each server knows only itself: "/v1/nodes/ID/plugins" is its /v1/plugins. */
+static const struct own {
+    const char *suffix, *path, *method;
+    uint32_t needs; /* the role, as in that method */
+} OWN[] = {{"/plugins", "/v1/plugins", "host.plugins", KVS_ACCESS_VIEWER},
+           {"/version", "/version", "host.version", KVS_ACCESS_VIEWER},
+           {"/history", "/v1/history", "host.history", KVS_ACCESS_VIEWER},
+           {"/requests", "/v1/requests", "host.requests", KVS_ACCESS_OPERATOR}};
+
+/* Returns NULL if the path is for no certain server. */
+static const struct own *own_find(struct kvs_slice path, struct kvs_slice *ret_server)
 {
     static const char BEFORE[] = "/v1/nodes/";
-    static const char *const OWN[][2] = {{"/plugins", "/v1/plugins"},
-                                         {"/version", "/version"},
-                                         {"/history", "/v1/history"},
-                                         {"/requests", "/v1/requests"}};
     size_t before = sizeof BEFORE - 1;
 
-    for (size_t i = 0; i < KVS_ARRAY_COUNT(OWN); i++) {
-        size_t after = strlen(OWN[i][0]);
+    for (const struct own *o = OWN; o < OWN + KVS_ARRAY_COUNT(OWN); o++) {
+        size_t after = strlen(o->suffix);
 
         if (path.len > before + after && memcmp(path.ptr, BEFORE, before) == 0 &&
-            memcmp(path.ptr + path.len - after, OWN[i][0], after) == 0) {
-            *ret_target = OWN[i][1];
-            return kvs_slice(path.ptr + before, path.len - before - after);
+            memcmp(path.ptr + path.len - after, o->suffix, after) == 0) {
+            *ret_server = kvs_slice(path.ptr + before, path.len - before - after);
+            return o;
         }
     }
-    return kvs_slice(NULL, 0);
+    return NULL;
 }
 
-static void target_take(struct ask *a, struct kvs_request *req)
+/* Calls the method as a server of the cluster, so the role has to be checked here. Returns 0 with a
+ * refusal if the user lacks it. */
+static int peer_call_make(struct pass *p, const struct own *own)
+{
+    struct kvs_request *req = p->req;
+    struct ask *a = &p->ask;
+
+    p->is_as_peer = 1;
+    a->call.method = own->method;
+    a->call.arg_count = 0;
+    a->call.body = kvs_slice(NULL, 0);
+    for (struct kvs_slice rest = query_of(req); rest.len > 0;) {
+        struct kvs_slice pair = kvs_list_next(&rest, '&'), name = kvs_list_next(&pair, '=');
+
+        ask_header(a, decoded(req, name), kvs_slice_str(decoded(req, pair)));
+    }
+    return has_role(req, &p->user, own->needs);
+}
+
+/* Returns 0 with a refusal if the call must not be sent. */
+static int target_take(struct pass *p)
 {
     static const char *const VERBS[] = {"",       "GET",   "PUT", "POST",
                                         "DELETE", "PATCH", "GET", "OPTIONS"};
-    const char *own = NULL;
-    struct kvs_slice path = path_of(req), server = server_of(path, &own), target = req->target;
+    struct kvs_request *req = p->req;
+    struct ask *a = &p->ask;
+    struct kvs_slice path = path_of(req), server, target = req->target;
+    const struct own *own = own_find(path, &server);
+    const char *verb = VERBS[req->verb < 8 ? req->verb : 7];
 
     a->of = kvs_path_has_items(path) ? ASK_ITEMS : ASK_CLUSTER;
-    if (server.ptr != NULL) {
+    if (own != NULL) {
         a->of = ASK_SERVER;
-        a->server = kvs_arena_strdup(&req->arena, server);
-        target = kvs_slice_str(kvs_arena_printf(
-            &req->arena, "%s%.*s", own, (int)(target.len - path.len), target.ptr + path.len));
+        a->server = kvs_arena_xstrdup(&req->arena, server);
+        if (ask_is_for_neighbour(a) && !is_guest(&p->user) && strcmp(verb, "GET") == 0) {
+            return peer_call_make(p, own);
+        }
+        target = kvs_slice_str(kvs_arena_xprintf(
+            &req->arena, "%s%.*s", own->path, (int)(target.len - path.len), target.ptr + path.len));
     }
-    a->call.method = kvs_arena_printf(&req->arena, "%s %.*s", VERBS[req->verb < 8 ? req->verb : 7],
-                                      (int)target.len, target.ptr);
+    a->call.method = kvs_arena_printf(&req->arena, "%s %.*s", verb, (int)target.len, target.ptr);
+    return 1;
 }
 
 /* A server that hangs must not block the pages, so requests that only read continue with the next
@@ -188,7 +222,7 @@ static void on_cancel(void *arg)
 
 void pass_serve(struct dashboard *d, struct kvs_request *req, const struct user *user)
 {
-    struct pass *p = kvs_arena_alloc(&req->arena, sizeof *p);
+    struct pass *p = kvs_arena_calloc(&req->arena, sizeof *p);
     struct kvs_error err = {0};
     int rc = p == NULL ? KVS_ENOMEM : 0;
 
@@ -201,12 +235,14 @@ void pass_serve(struct dashboard *d, struct kvs_request *req, const struct user 
         a->done = on_reply;
         a->call.body = req->body;
         a->call.content_type = kvs_arena_strdup(&req->arena, req->content_type);
-        target_take(a, req);
-        timeout_set(a, req);
         headers_take(a, req);
-        rc = a->call.method == NULL || (a->of == ASK_SERVER && a->server == NULL)
-                 ? KVS_ENOMEM
-                 : ask_send(a, &err);
+        if (!target_take(p)) {
+            answer(d, req);
+            report(d, req, user->name, NULL);
+            return;
+        }
+        timeout_set(a, req);
+        rc = a->call.method == NULL ? KVS_ENOMEM : ask_send(a, &err);
     }
     if (rc == KVS_EUNREACHABLE) {
         refuse(req, p->ask.of, rc);

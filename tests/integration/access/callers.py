@@ -210,6 +210,8 @@ def browsers() -> None:
     same(json.loads(browser.open(f"{BOARD}/session")[2])["name"], "oidc/company:alice", "the session")
     same(browser.open(f"{BOARD}/v1/tokens")[0], 200, "an administrator's request")
     same(browser.open(f"{BOARD}/users", json.dumps({"name": "kept", "role": "admin", "password": "outlives-the-grant"}), {"KVS-Dashboard": "1"})[0], 403, "a new user")
+    other = next(n["id"] for n in a.http("GET", "/v1/nodes", token=TOKENS["admin"]).json()["nodes"] if n["id"] != "standalone-1")
+    until(lambda: browser.open(f"{BOARD}/v1/nodes/{other}/requests")[0] == 200, "a guest sees the other server")
     thief.cookies = cookies
     same([thief.open(back)[0], thief.open(f"{BOARD}/session")[0]], [401, 401], "a code that was used")
 

@@ -2,7 +2,7 @@
  *
  * Collections of the Redis protocol. The item under the key is only a head, and large ones have
  * further items as parts, so they are read through the procedure. */
-import { itemName, type ItemName, type Page } from '../items.ts';
+import { curlTo, itemName, type ItemName, type Page } from '../items.ts';
 import { moment } from '../../lib/format.ts';
 import { readable } from '../../lib/items/keys.ts';
 import { bytesOf, type Reply } from '../../lib/redis/resp.ts';
@@ -179,9 +179,5 @@ export async function loadCollection(
 }
 
 export function curlOfCollection(endpoint: string, table: Table, name: ItemName, kind: Kind) {
-  return [
-    'curl -H "Authorization: Bearer $KVS_TOKEN"',
-    `'${endpoint}${readPath(table, name)}'`,
-    `-d '${lineOf(kind.page('', ''), name)}'`,
-  ].join(' \\\n  ');
+  return curlTo(endpoint, readPath(table, name), `-d '${lineOf(kind.page('', ''), name)}'`);
 }

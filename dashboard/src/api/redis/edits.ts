@@ -2,7 +2,9 @@
  *
  * Adds, changes and removes the members of collections. A change takes effect only if the member is
  * still as the user saw it; in a queue, an index may soon belong to another element. */
+import { parseDuration } from '../../lib/format.ts';
 import type { Word } from '../../lib/redis/resp.ts';
+import { slotOf } from '../../lib/redis/slots.ts';
 import { Problem } from '../http.ts';
 import type { ItemName } from '../items.ts';
 import type { Table } from '../types.ts';
@@ -88,5 +90,28 @@ export async function edit(
 
   if (orThrow(await execute(table, words, 'run', name.partitionKey)) === 0n) {
     throw new Problem({ status: 409, code: 'conflict', detail: conflict });
+  }
+}
+
+const refusal = (detail: string) => new Problem({ status: 400, code: 'page', detail });
+
+/* Never replaces another key. */
+export async function rename(table: Table, name: ItemName, to: Uint8Array): Promise<void> {
+  if (table.slots === 'on' && slotOf(to) !== slotOf(redisKey(name))) {
+    throw refusal('in a database with slots, the new name needs the same {tag} as the old one');
+  }
+  await edit(table, name, plain('RENAMENX')(0), [to], 'a key with this name already exists');
+}
+
+/* An empty text removes the expiry. */
+export async function expire(table: Table, name: ItemName, text: string): Promise<void> {
+  const ms = parseDuration(text);
+
+  if (text === '') {
+    orThrow(await execute(table, ['PERSIST', redisKey(name)], 'run', name.partitionKey));
+  } else if (ms) {
+    await edit(table, name, plain('PEXPIRE')(0), [String(ms)], 'the key no longer exists');
+  } else {
+    throw refusal('expected a number above 0 and a unit, such as 90s, 30m, 12h or 7d');
   }
 }

@@ -10,7 +10,7 @@ import { partitionOf } from '../../lib/redis/slots.ts';
 import { usePoll } from '../poll.ts';
 import type { Item, Table } from '../types.ts';
 
-type Verb = 'read' | 'run';
+export type Verb = 'read' | 'run';
 
 export const LONG_PREFIX = '%FF%01%01';
 export const MARKER_PREFIX = '%FFc';
@@ -49,9 +49,9 @@ export const quoted = (bytes: Uint8Array) =>
 export const lineOf = (command: string, name: ItemName) =>
   command.replace('KEY', quoted(redisKey(name)));
 
-const countOf = (table: Table) => (table.slots === 'on' ? table.partitions : 1);
+export const countOf = (table: Table) => (table.slots === 'on' ? table.partitions : 1);
 
-function pathOf(table: Table, verb: Verb, partition: number, partitionKey: string): string {
+export function pathOf(table: Table, verb: Verb, partition: number, partitionKey: string): string {
   const path = `/v1/tables/${table.name}/procedures/redis/${verb}`;
 
   if (partitionKey) {

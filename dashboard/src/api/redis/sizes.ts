@@ -29,7 +29,7 @@ export async function measure(table: Table, items: SizedItem[]): Promise<void> {
 }
 
 export async function loadSized(table: Table, path: string): Promise<SizedPage> {
-  const page = await loadPage(path);
+  const page = await loadPage(`${path}&values=false`);
 
   await measure(table, page.items).catch(() => {}); // the servers may lack the procedure
   return page;

@@ -14,6 +14,7 @@ import {
   latencyAxis,
   linear,
   nearest,
+  shareAxis,
   sizeTicks,
   ticks,
   timeTicks,
@@ -22,7 +23,7 @@ import {
 import { theme } from '../../lib/theme.ts';
 import { drawMarks, type Mark, type Plane } from './marks.ts';
 
-export type Kind = 'count' | 'rate' | 'ms' | 'percent' | 'lag' | 'bytes' | 'flow';
+export type Kind = 'count' | 'rate' | 'ms' | 'percent' | 'share' | 'lag' | 'bytes' | 'flow';
 
 export interface Series {
   name: string;
@@ -42,6 +43,7 @@ interface Props {
 /* Margins around the lines, in pixels. */
 const LEFT = 62;
 const TOP = 14;
+const TOP_WITH_MARKS = 27; // their labels have two rows
 const RIGHT = 2;
 const BOTTOM = 22;
 const EDGE = 16; // time labels closer to an edge would be cut off
@@ -71,11 +73,8 @@ const FORMATS: Record<Kind, Format> = {
   count: { value: count, tick: short, axis: fitted(ticks) },
   rate: { value: perSecond, tick: (v) => `${short(v)}/s`, axis: fitted(ticks) },
   ms: { value: latency, tick: latency, axis: latencyAxis, none: 'none' },
-  percent: {
-    value: percent,
-    tick: percent,
-    axis: fitted((max) => (max > 90 && max <= 100 ? [50, 100] : ticks(max))),
-  },
+  percent: { value: percent, tick: percent, axis: fitted(ticks) },
+  share: { value: percent, tick: percent, axis: shareAxis },
   lag: { value: (v) => many(Math.round(v), 'record'), tick: short, axis: fitted(ticks) },
   bytes: { value: size, tick: size, axis: fitted(sizeTicks) },
   flow: { value: flow, tick: flow, axis: fitted(sizeTicks) },
@@ -95,11 +94,12 @@ const axisOf = (kind: Kind, series: Series[]): Axis =>
   FORMATS[kind].axis(series.flatMap((s) => s.values.filter((v) => v !== null)));
 
 /* Clears the canvas, adapts it to its current size, and returns its coordinates. */
-function planeOf(canvas: HTMLCanvasElement, times: number[]): Plane {
+function planeOf(canvas: HTMLCanvasElement, { times, marks = [] }: Props): Plane {
+  const top = marks.some((m) => m.to >= times[0]!) ? TOP_WITH_MARKS : TOP;
   const c = canvas.getContext('2d')!;
   const [low, high] = [times[0] ?? 0, times.at(-1) ?? 0];
   const width = canvas.clientWidth - LEFT - RIGHT;
-  const height = canvas.clientHeight - TOP - BOTTOM;
+  const height = canvas.clientHeight - top - BOTTOM;
 
   canvas.width = canvas.clientWidth * devicePixelRatio;
   canvas.height = canvas.clientHeight * devicePixelRatio;
@@ -107,9 +107,9 @@ function planeOf(canvas: HTMLCanvasElement, times: number[]): Plane {
   c.font = `11px ${token('--sans')}`;
   c.textBaseline = 'middle';
   return {
-    ...{ c, left: LEFT, top: TOP, width, height },
+    ...{ c, left: LEFT, top, width, height },
     x: (time) => LEFT + (width * (time - low)) / (high - low || 1),
-    y: (share) => TOP + (height * (1 - share)) / (1 + BASE),
+    y: (share) => top + (height * (1 - share)) / (1 + BASE),
   };
 }
 
@@ -196,7 +196,7 @@ function drawArea({ c, x, y }: Plane, times: number[], places: Line): void {
 }
 
 function draw(canvas: HTMLCanvasElement, props: Props, index: number | null): void {
-  const plane = planeOf(canvas, props.times);
+  const plane = planeOf(canvas, props);
   const { c, x, top, height } = plane;
   const { at } = axisOf(props.kind, props.series);
 

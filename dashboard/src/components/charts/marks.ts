@@ -2,7 +2,7 @@
  *
  * Marks outages in a chart: a shaded time, with a shape and a label where it begins. */
 import type { Severity } from '../../api/types.ts';
-import { GAP, placeLabels } from '../../lib/charts/labels.ts';
+import { placeLabels } from '../../lib/charts/labels.ts';
 import type { Incident } from '../../lib/cluster/outages.ts';
 
 export interface Mark {
@@ -16,6 +16,7 @@ export interface Mark {
 const TRIANGLE = new Path2D('M8 1.5 15 14H1z');
 const OCTAGON = new Path2D('M5 1h6l4 4v6l-4 4H5l-4-4V5z');
 const SHAPE = 10; // pixels
+const ROW = 13;
 
 /* Newest first, like the incidents. */
 export const marksOf = (incidents: Incident[]): Mark[] =>
@@ -76,14 +77,8 @@ export function drawMarks(
     }
     c.globalAlpha = 1;
     c.fillStyle = token('--ink-2');
-    if (label?.downwards) {
-      c.save();
-      c.translate(shapes[i]! + SHAPE / 2, top + GAP);
-      c.rotate(Math.PI / 2);
-      c.fillText(label.text, 0, 0, height - GAP);
-      c.restore();
-    } else if (label) {
-      c.fillText(label.text, shapes[i]! + SHAPE + GAP, top - SHAPE / 2 - 2);
+    if (label) {
+      c.fillText(label.text, label.x, top - SHAPE / 2 - 2 - (label.isAbove ? ROW : 0));
     }
     c.fillStyle = token(`--${kind}-mark`);
     c.save();

@@ -5,7 +5,7 @@
 import { useMemo } from 'preact/hooks';
 import { statusOf, usePartitions } from '../../api/partitions.ts';
 import type { PartitionStatus, ReplicaStatus } from '../../api/types.ts';
-import type { Partition } from '../../lib/cluster/map.ts';
+import { isBehind, type Partition } from '../../lib/cluster/map.ts';
 import { count } from '../../lib/format.ts';
 import { useSame } from '../../lib/same.ts';
 import { behind } from '../../lib/charts/scale.ts';
@@ -49,7 +49,7 @@ function replicasOf(p: Partition, status: PartitionStatus | undefined): Replica[
     return {
       node,
       role: roleOf(p, node, s),
-      texture: node === p.leader ? 'fill' : p.isr.includes(node) ? 'follow' : 'hatch',
+      texture: node === p.leader ? 'fill' : isBehind(p, node) ? 'hatch' : 'follow',
       end: s?.leo,
       lag: s?.leo === undefined || end === undefined ? undefined : Math.max(0, end - s.leo),
     };

@@ -4,8 +4,9 @@
 import { useSignal } from '@preact/signals';
 import { useState } from 'preact/hooks';
 import { callJson } from '../../api/http.ts';
-import { refresh, usePoll } from '../../api/poll.ts';
-import type { ClusterMap, Node, ReplicaStatus } from '../../api/types.ts';
+import { refresh } from '../../api/poll.ts';
+import { useMap } from '../../api/servers.ts';
+import type { Node, ReplicaStatus } from '../../api/types.ts';
 import { may } from '../../lib/access.ts';
 import type { Partition } from '../../lib/cluster/map.ts';
 import { count, listed } from '../../lib/format.ts';
@@ -111,12 +112,14 @@ function Elect({ p, able, onDone }: { p: Partition; able: ReplicaStatus[]; onDon
 }
 
 export function Recover({ partition: p, replicas }: Props) {
-  const nodes = usePoll<ClusterMap>('/v1/metadata').data?.nodes ?? [];
+  const map = useMap().data;
+  const nodes = map?.nodes ?? [];
   const mode = useSignal<'' | 'move' | 'elect'>('');
   const done = () => (mode.value = '');
   const able = replicas.filter((r) => r.leo !== undefined);
 
-  if (!may('operator')) {
+  /* Both changes need a metadata leader. */
+  if (!may('operator') || map?.responses) {
     return null;
   }
   if (mode.value === 'move') {

@@ -8,7 +8,8 @@ import { useHistory } from '../../api/history.ts';
 import { callJson } from '../../api/http.ts';
 import { refresh, usePoll } from '../../api/poll.ts';
 import { saveServer, savingText } from '../../api/snapshot.ts';
-import type { ClusterMap, Job, Node } from '../../api/types.ts';
+import { useMap } from '../../api/servers.ts';
+import type { Job, Node } from '../../api/types.ts';
 import { may } from '../../lib/access.ts';
 import { listed, moment } from '../../lib/format.ts';
 import { lineOf, type Figure, type Line, type Past } from '../../lib/charts/history.ts';
@@ -64,11 +65,17 @@ function JobLine({ job }: { job: Job }) {
 }
 
 /* What to do about a server that is down. */
-const Lost = ({ id }: { id: string }) => (
+const Lost = ({ id, isMember }: { id: string; isMember: boolean }) => (
   <p class="lost">
     <b>{id} is down.</b> If its machine works, start the server again: it catches up automatically.
-    If it is lost permanently, start a new storage server with another id, then remove this one: its
-    replicas are rebuilt from those on other servers.
+    If it is lost permanently, add a new server with another id, then remove this one: its replicas
+    are rebuilt from those on other servers.
+    {isMember && (
+      <>
+        {' '}
+        It is also a metadata server, so finish with <code>kvsctl quorum remove {id}</code>.
+      </>
+    )}
   </p>
 );
 
@@ -127,7 +134,7 @@ export function ServerDetail({ node }: { node: Node }) {
   const running = (jobs.data?.jobs ?? []).filter(
     (j) => j.node === node.id && j.state === 'running',
   );
-  const map = usePoll<ClusterMap>('/v1/metadata').data;
+  const map = useMap().data;
   const past = useHistory(undefined, node.id).data;
   const outages = useOutages(map, past);
   const marks = useMemo(() => marksOf(incidentsOf(outages)), [outages]);
@@ -148,7 +155,9 @@ export function ServerDetail({ node }: { node: Node }) {
           onRemove={() => (removing.value = true)}
         />
       </div>
-      {node.state === 'fenced' && !removing.value && <Lost id={node.id} />}
+      {node.state === 'fenced' && !removing.value && (
+        <Lost id={node.id} isMember={map?.members.some((m) => m.id === node.id) ?? false} />
+      )}
       {removing.value && (
         <Confirm
           name={node.id}

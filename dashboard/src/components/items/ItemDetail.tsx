@@ -5,7 +5,7 @@ import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import { curlOfCollection, isHead, isPart, kindOf } from '../../api/redis/collections.ts';
 import {
-  curlOf,
+  curlTo,
   deleteItem,
   itemBytes,
   itemPath,
@@ -15,8 +15,10 @@ import {
   type Found,
   type ItemName,
 } from '../../api/items.ts';
+import { isDatabase, isDigest } from '../../api/redis/procedure.ts';
 import { usePoll } from '../../api/poll.ts';
-import type { Node, Table } from '../../api/types.ts';
+import { useNodes } from '../../api/servers.ts';
+import type { Table } from '../../api/types.ts';
 import { may } from '../../lib/access.ts';
 import { now } from '../../lib/connection.ts';
 import { bytes, count, span } from '../../lib/format.ts';
@@ -28,6 +30,7 @@ import { Confirm } from '../Confirm.tsx';
 import { Copy } from '../Copy.tsx';
 import { Icon } from '../Icon.tsx';
 import { ItemForm } from './ItemForm.tsx';
+import { ExpireKey, RenameKey } from '../redis/KeyForms.tsx';
 import { Members } from '../redis/Members.tsx';
 import { Failed, Loading } from '../State.tsx';
 import { Tree } from './Tree.tsx';
@@ -124,8 +127,8 @@ function Value({ table, found }: { table: Table; found: Found }) {
 
 export function ItemDetail({ table, name, onChange }: Props) {
   const answer = usePoll<Found>(itemPath(table.name, name), 5000, () => loadItem(table.name, name));
-  const nodes = usePoll<{ nodes: Node[] }>('/v1/nodes', 5000);
-  const mode = useSignal<'' | 'edit' | 'delete'>('');
+  const nodes = useNodes();
+  const mode = useSignal<'' | 'edit' | 'delete' | 'rename' | 'expire'>('');
   const label = readable(keyBytes(name));
   const found = answer.data;
 
@@ -162,15 +165,18 @@ export function ItemDetail({ table, name, onChange }: Props) {
     }
     return answer.error ? <Failed error={answer.error} /> : <Loading />;
   }
-  const endpoint =
-    nodes.data?.nodes
-      .find((n) => n.state === 'active')
-      ?.endpoints.find((e) => e.startsWith('http')) ?? location.origin;
+  const endpoint = nodes.data?.nodes
+    .find((n) => n.state === 'active')
+    ?.endpoints.find((e) => e.startsWith('http'));
   const kind = kindOf(found.item);
   const mayChange = may('writer') && !isPart(found.item); // a key changes as a whole
-  const curl = kind
-    ? curlOfCollection(endpoint, table, name, kind)
-    : curlOf(endpoint, table.name, name);
+  const isKey = mayChange && isDatabase(table.name) && !isDigest(name);
+  const close = () => (mode.value = '');
+  const curl = !endpoint
+    ? ''
+    : kind
+      ? curlOfCollection(endpoint, table, name, kind)
+      : curlTo(endpoint, itemPath(table.name, name));
 
   return (
     <>
@@ -183,7 +189,7 @@ export function ItemDetail({ table, name, onChange }: Props) {
           name=""
           act="Delete"
           keep="Keep"
-          onKeep={() => (mode.value = '')}
+          onKeep={close}
           onAct={async () => {
             await deleteItem(table.name, name, found.item.version);
             onChange();
@@ -191,6 +197,12 @@ export function ItemDetail({ table, name, onChange }: Props) {
         >
           <b>Delete {label}?</b> This cannot be undone.
         </Confirm>
+      )}
+      {mode.value === 'rename' && (
+        <RenameKey table={table} name={name} onClose={close} onChange={onChange} />
+      )}
+      {mode.value === 'expire' && (
+        <ExpireKey table={table} name={name} onClose={close} onChange={onChange} />
       )}
       {mode.value === '' && (
         <>
@@ -201,7 +213,17 @@ export function ItemDetail({ table, name, onChange }: Props) {
                 Edit
               </button>
             )}
-            <Copy text={curl} label="Copy as curl" />
+            {isKey && (
+              <>
+                <button class="btn" onClick={() => (mode.value = 'rename')}>
+                  Rename
+                </button>
+                <button class="btn" onClick={() => (mode.value = 'expire')}>
+                  Set expiry
+                </button>
+              </>
+            )}
+            {curl && <Copy text={curl} label="Copy as curl" />}
             {!kind && (
               <button
                 class="btn"
@@ -224,7 +246,7 @@ export function ItemDetail({ table, name, onChange }: Props) {
           ) : (
             <Value table={table} found={found} />
           )}
-          <pre>{curl}</pre>
+          {curl && <pre>{curl}</pre>}
         </>
       )}
     </>

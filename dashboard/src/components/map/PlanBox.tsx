@@ -5,6 +5,7 @@ import { useAction } from '../../lib/action.ts';
 import { sentence } from '../../lib/format.ts';
 import { go, href } from '../../lib/route.ts';
 import { Trouble } from '../State.tsx';
+import { Warnings } from '../Warnings.tsx';
 
 /* Sums up the plan that the map shows, and starts it. */
 export function PlanBox({ answer: { data, error } }: { answer: Answer<Plan> }) {
@@ -19,6 +20,7 @@ export function PlanBox({ answer: { data, error } }: { answer: Answer<Plan> }) {
           <b>Plan.</b> {data?.text ?? 'Calculating …'}
         </p>
       )}
+      {!error && <Warnings texts={data?.warnings ?? []} />}
       <Trouble
         error={trouble}
         text={trouble?.code === 'memory_limit' ? sentence(trouble.message) : undefined}

@@ -5,8 +5,8 @@ import { useMemo, useState } from 'preact/hooks';
 import { useTableMemory } from '../../api/history.ts';
 import { usePlan, type Plan } from '../../api/plans.ts';
 import { usePoll } from '../../api/poll.ts';
-import { useQuorum } from '../../api/quorum.ts';
-import type { Cluster, ClusterMap, Job, Node, Table } from '../../api/types.ts';
+import { useNodes, useQuorum } from '../../api/servers.ts';
+import type { Cluster, ClusterMap, Job, Table } from '../../api/types.ts';
 import { may } from '../../lib/access.ts';
 import {
   layoutOf,
@@ -45,7 +45,8 @@ function ZoneBox({ zone, titled, look, plan }: ZoneProps) {
           {title}
           {storage.length > 0 && (
             <small>
-              {many(storage.length, 'storage server')}, {bytes(used)}
+              {many(storage.length, 'storage server')}
+              {storage.every((s) => s.storage!.isMeasured) && `, ${bytes(used)}`}
             </small>
           )}
         </h3>
@@ -66,9 +67,16 @@ function ZoneBox({ zone, titled, look, plan }: ZoneProps) {
 
 interface LegendProps {
   layout: Layout;
-  scale: number;
+  scale: string;
   splitTable: Table | undefined;
   onPoint: (colour: number | undefined) => void;
+}
+
+function scaleText(servers: { limit: number }[], scale: number): string {
+  if (servers.some((s) => s.limit > 0)) {
+    return `A full bar is the server's memory limit${scale ? `, or ${bytes(scale)} if it has none` : ''}.`;
+  }
+  return scale ? `No memory limit is set. A full bar is ${bytes(scale)}.` : '';
 }
 
 /* Pointing at a table shows where it is. */
@@ -96,7 +104,7 @@ function Legend({ layout, scale, splitTable, onPoint }: LegendProps) {
           {layout.tables.length > 0 ? other : 'memory'} <small>{bytes(layout.otherBytes)}</small>
         </span>
       )}
-      <span class="scale">A full bar is {bytes(scale)} of memory.</span>
+      <span class="scale">{scale}</span>
     </p>
   );
 }
@@ -110,7 +118,7 @@ function useSplitTable(): Table | undefined {
 }
 
 export function ServerMap({ cluster, map }: { cluster: Cluster; map: ClusterMap }) {
-  const nodes = usePoll<{ nodes: Node[] }>('/v1/nodes').data?.nodes ?? map.nodes;
+  const nodes = useNodes().data?.nodes ?? map.nodes;
   const quorum = useQuorum().data;
   const memory = useTableMemory(map);
   const splitTable = useSplitTable();
@@ -123,7 +131,9 @@ export function ServerMap({ cluster, map }: { cluster: Cluster; map: ClusterMap 
   const plan = answer?.error ? undefined : answer?.data;
   const sizes = layout.zones.flatMap((zone) =>
     zone.servers.flatMap(({ id, storage: s }) =>
-      s ? [{ ...s, bytes: s.bytes + Math.max(0, plan?.changes.get(id)?.bytes ?? 0) }] : [],
+      s?.isMeasured
+        ? [{ ...s, bytes: s.bytes + Math.max(0, plan?.changes.get(id)?.bytes ?? 0) }]
+        : [],
     ),
   );
   const look: Look = {
@@ -135,7 +145,12 @@ export function ServerMap({ cluster, map }: { cluster: Cluster; map: ClusterMap 
   };
   const titled = layout.zones.some((zone) => zone.name);
   const legend = (
-    <Legend layout={layout} scale={look.scale} splitTable={splitTable} onPoint={setPointed} />
+    <Legend
+      layout={layout}
+      scale={scaleText(sizes, look.scale)}
+      splitTable={splitTable}
+      onPoint={setPointed}
+    />
   );
 
   if (layout.storageCount === 0) {

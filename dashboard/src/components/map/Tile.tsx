@@ -15,7 +15,7 @@ import { Health, Icon } from '../Icon.tsx';
 
 export interface Look {
   tables: Layout['tables'];
-  scale: number; // bytes of a full bar
+  scale: number; // bytes of a full bar, for servers without a limit
   pointed: number | undefined; // the table that stands out
   first: string; // the server at which the Tab key stops
   dense: boolean; // there are so many servers that details are only in the tooltip
@@ -23,7 +23,8 @@ export interface Look {
 
 const signed = (n: number, text: string) => `${n < 0 ? '−' : '+'}${text}`;
 
-const memoryText = (s: Storage) => `${bytes(s.bytes)}${s.limit ? ` of ${bytes(s.limit)}` : ''}`;
+const memoryText = (s: Storage) =>
+  s.isMeasured ? `${bytes(s.bytes)}${s.limit ? ` of ${bytes(s.limit)}` : ''}` : 'memory unknown';
 const heldText = (s: Storage) => `${many(s.leaders, 'leader')}, ${many(s.replicas, 'replica')}`;
 
 const movesText = ({ arriving, leaving }: Storage) =>
@@ -41,7 +42,8 @@ const changeTexts = (c: Change): string[] => [
 ];
 
 function Memory({ s, look, change }: { s: Storage; look: Look; change: number }) {
-  const share = (n: number) => `${Math.max(0, Math.min(100, (n / look.scale) * 100))}%`;
+  const share = (n: number) =>
+    `${Math.max(0, Math.min(100, (n / (s.limit || look.scale)) * 100))}%`;
   const tone = (i: number) => (look.pointed === undefined || look.pointed === i ? '' : 'faded');
 
   return (
@@ -56,7 +58,6 @@ function Memory({ s, look, change }: { s: Storage; look: Look; change: number })
           style={{ left: share(s.bytes + Math.min(0, change)), width: share(Math.abs(change)) }}
         />
       )}
-      {s.limit > 0 && s.limit < look.scale && <u style={{ left: share(s.limit) }} />}
     </div>
   );
 }
@@ -120,7 +121,7 @@ export function Tile({ server, look, change }: Props) {
       <a class="tile member" href="#metadata" {...common}>
         <span class="tile-name">
           {name}
-          <small>{troubled ? `${vote}, down` : vote}</small>
+          <small>{troubled ? `${vote}, ${standing.text.toLowerCase()}` : vote}</small>
         </span>
       </a>
     );
@@ -140,7 +141,7 @@ export function Tile({ server, look, change }: Props) {
         {name}
         {vote && (look.dense ? <Icon name="vote" label={vote} /> : <small>{vote}</small>)}
       </span>
-      {!server.down && <Memory s={s} look={look} change={change?.bytes ?? 0} />}
+      {s.isMeasured && <Memory s={s} look={look} change={change?.bytes ?? 0} />}
       {look.dense ? (
         <Brief server={server} s={s} planned={planned[0]} />
       ) : (

@@ -4,8 +4,7 @@
 import { useMemo } from 'preact/hooks';
 import { useTableHistory } from '../../api/history.ts';
 import { useOutages } from '../../api/outages.ts';
-import { usePoll } from '../../api/poll.ts';
-import type { ClusterMap } from '../../api/types.ts';
+import { useMap } from '../../api/servers.ts';
 import { has, highest, sum, type Past } from '../../lib/charts/history.ts';
 import { rangeNow } from '../../lib/charts/range.ts';
 import { hitShare, tableLine } from '../../lib/charts/tables.ts';
@@ -37,14 +36,14 @@ function figuresOf(past: Past, table: string): Figures[] {
     { title: 'Errors', kind: 'rate', lines: [['failed', line('errors', sum)]] },
     { title: 'Memory', kind: 'bytes', lines: [['all replicas', line('memory', sum)]] },
   ];
-  const hit: Figures = { title: 'Gets that hit', kind: 'percent', lines: [['found', hits]] };
+  const hit: Figures = { title: 'Gets that hit', kind: 'share', lines: [['found', hits]] };
   const evicted: Figures = { title: 'Evictions', kind: 'rate', lines: [['items', evictions]] };
 
   return [...always, ...(has(hits) ? [hit] : []), ...(evictions.some(Boolean) ? [evicted] : [])];
 }
 
 export function TableCharts({ table }: { table: string }) {
-  const map = usePoll<ClusterMap>('/v1/metadata').data;
+  const map = useMap().data;
   const past = useTableHistory(map, table).data;
   const outages = useOutages(map, past);
   const marks = useMemo(() => marksOf(incidentsOf(outages)), [outages]);

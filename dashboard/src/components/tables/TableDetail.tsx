@@ -6,9 +6,10 @@ import type { ComponentChildren } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { isDatabase, useKeyCount } from '../../api/redis/procedure.ts';
 import { callJson } from '../../api/http.ts';
-import { refresh, usePoll } from '../../api/poll.ts';
+import { refresh } from '../../api/poll.ts';
 import { figureText, useFigures, type Figures } from '../../api/tables.ts';
-import type { ClusterMap, Table } from '../../api/types.ts';
+import { useMap } from '../../api/servers.ts';
+import type { Table } from '../../api/types.ts';
 import { may } from '../../lib/access.ts';
 import { partitionsOf, partitionsText } from '../../lib/cluster/map.ts';
 import { bytes, count, many, perSecond } from '../../lib/format.ts';
@@ -43,7 +44,7 @@ const limits = (table: Table) =>
 
 /* What is wrong with its partitions, if anything is. */
 function Harm({ table }: { table: Table }) {
-  const map = usePoll<ClusterMap>('/v1/metadata').data;
+  const map = useMap().data;
   const list = useMemo(
     () => (map ? partitionsOf(map).filter((p) => p.table === table.name) : []),
     [map, table.name],

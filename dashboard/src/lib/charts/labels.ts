@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: MIT
  *
  * Places labels beside a row of shapes, such as those of the outages above a chart. */
-export const GAP = 4; // pixels
+const GAP = 4; // pixels
 
 export interface Label {
   text: string;
-  downwards: boolean; // below its shape, and not to the right
+  x: number; // where it begins
+  isAbove: boolean; // in the row above the shapes, and not beside its own
 }
 
 /* shapes: where each one begins, from right to left. Shapes that touch share a label, which names
- * the first of them: "storage-1 down, 1 earlier". A label is never to the left of its shape, where
- * it would suggest an earlier time. */
+ * the first of them: "storage-1 down, 1 earlier". A label is to the right of its shape, or else above
+ * it. One that has no room there either is left out, because it would cover the lines. */
 export function placeLabels(
   shapes: number[],
   size: number,
@@ -19,6 +20,7 @@ export function placeLabels(
   right: number,
 ): (Label | null)[] {
   const touches = (i: number) => shapes[i - 1]! - shapes[i]! < size + GAP;
+  let freeAbove = right;
 
   return shapes.map((shape, i) => {
     if (touches(i)) {
@@ -31,7 +33,16 @@ export function placeLabels(
     }
     const text = last > i ? `${names[i]}, ${last - i} earlier` : names[i]!;
     const free = i === 0 ? right : shapes[i - 1]! - GAP;
+    const width = widthOf(text);
+    const x = Math.min(shape, freeAbove - width);
 
-    return { text, downwards: shape + size + GAP + widthOf(text) > free };
+    if (shape + size + GAP + width <= free) {
+      return { text, x: shape + size + GAP, isAbove: false };
+    }
+    if (x < 0 || x + width < shape + size) {
+      return null;
+    }
+    freeAbove = x - 2 * GAP;
+    return { text, x, isAbove: true };
   });
 }

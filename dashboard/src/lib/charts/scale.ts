@@ -15,6 +15,14 @@ export interface Axis {
 
 export const linear = (marks: number[]): Axis => ({ marks, at: (v) => v / marks.at(-1)! });
 
+/* For percentages of a whole. A cache may briefly exceed its limit; its line stays at the top. */
+export function shareAxis(values: number[]): Axis {
+  const round = ticks(Math.max(3, ...values));
+  const { marks, at } = linear(round.at(-1)! > 100 ? [50, 100] : round);
+
+  return { marks, at: (v) => Math.min(1, at(v)) };
+}
+
 const LINEAR_RATIO_MAX = 100;
 
 /* Latencies that are far apart get a logarithmic axis, so that small values stay readable next to a

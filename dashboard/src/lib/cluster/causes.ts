@@ -6,6 +6,7 @@ import type { Cluster, ClusterMap, Reason, Severity } from '../../api/types.ts';
 import { firstOf, listed, many, moment, sentence } from '../format.ts';
 import { href } from '../route.ts';
 import { NAMES_MAX, mainReasons, subjectsOf, verb } from './health.ts';
+import { silentOf } from './leaderless.ts';
 import { partitionsOf, type Partition } from './map.ts';
 
 export interface Cause {
@@ -21,14 +22,13 @@ export interface Cause {
 interface Text {
   one?: string; // default: the text from the server
   many?: string;
-  unit?: string; // for servers that are down: the systemd service to restart
 }
 
 /* Texts by the code of a reason, or by its severity and code. Several servers with the same reason
  * share one text. */
 const TEXTS: Record<string, Text> = {
-  lost: { unit: 'kvs@storage' },
-  member_lost: { unit: 'kvs@metadata' },
+  lost: {}, // see restartText
+  member_lost: {},
   archive_late: {
     one: 'is late with the archive: recent changes or backups are missing from it.',
     many: 'are late with their archives: recent changes or backups are missing from them.',
@@ -63,21 +63,42 @@ const TEXTS: Record<string, Text> = {
   },
 };
 
-/* In Kubernetes, a server has the name of its pod and an address such as
- * NAME.kvs-storage.default.svc:9300. A pod's log is deleted with it, so the log comes first. */
-function restartText(unit: string, names: string[], map: ClusterMap | undefined): string {
-  const servers = [...(map?.nodes ?? []), ...(map?.members ?? [])];
-  const inPods = servers.some(
-    ({ id, endpoints }) => names.includes(id) && endpoints.some((e) => /\.svc[.:]/.test(e)),
-  );
-  const pod = names.length > 1 ? 'NAME' : names[0];
+/* The systemd service of a server. Of those that have both roles, the first one is called as in
+ * standalone.yaml, and the others have joined it. */
+function unitOf(id: string, code: string, map: ClusterMap | undefined): string {
+  const has = (servers: { id: string }[] = []) => servers.some((s) => s.id === id);
 
-  return inPods
-    ? `went down. Log: \`kubectl logs ${pod}\`. Restart: \`kubectl delete pod ${pod}\`.`
-    : `went down. On ${firstOf(names, NAMES_MAX)}, run \`systemctl restart ${unit}\`. Log: \`journalctl -u ${unit}\`.`;
+  if (has(map?.nodes) && has(map?.members)) {
+    return id.startsWith('standalone') ? 'kvs@standalone' : 'kvs@join';
+  }
+  return code === 'lost' ? 'kvs@storage' : 'kvs@metadata';
 }
 
-const kindOf = (r: Reason) => [r.code ?? '', `${r.severity} ${r.code}`].find((kind) => TEXTS[kind]);
+/* In Kubernetes, a server has the name of its pod and an address such as
+ * NAME.kvs-storage.default.svc:9300. A pod's log is deleted with it, so the log comes first. */
+function restartText(code: string, names: string[], map: ClusterMap | undefined): string {
+  const servers = [...(map?.nodes ?? []), ...(map?.members ?? [])];
+  const hostOf = (id: string) =>
+    /\/\/(.*):\d+/.exec(servers.find((s) => s.id === id)?.endpoints?.[0] ?? '')?.[1] ?? id;
+  const machineOf = (id: string) =>
+    /^(127\.|localhost$|\[::1])/.test(hostOf(id)) ? id : hostOf(id);
+  const pod = names.length > 1 ? 'NAME' : names[0];
+  const steps = [...new Set(names.map((id) => unitOf(id, code, map)))].map((unit) => {
+    const machines = names.filter((id) => unitOf(id, code, map) === unit).map(machineOf);
+
+    return `On ${firstOf([...new Set(machines)], NAMES_MAX)}, run \`sudo systemctl restart ${unit}\`. Log: \`sudo journalctl -u ${unit}\`.`;
+  });
+
+  return names.some((id) => /\.svc(\.|$)/.test(hostOf(id)))
+    ? `went down. Log: \`kubectl logs ${pod}\`. Restart: \`kubectl delete pod ${pod}\`.`
+    : `went down. ${steps.join(' ')}`;
+}
+
+/* A voter that was removed as a storage server must not be restarted, so it keeps its own text. */
+const kindOf = (r: Reason) =>
+  r.advice?.includes('quorum remove')
+    ? undefined
+    : [r.code ?? '', `${r.severity} ${r.code}`].find((kind) => TEXTS[kind]);
 
 function pageOf({ code, subject }: Reason, map: ClusterMap | undefined) {
   if (code === 'archive_late' || code === 'archive_forked') {
@@ -108,6 +129,7 @@ function affected(list: Partition[]): string {
 
 const lacks = (p: Partition, id: string) => p.replicas.includes(id) && !p.isr.includes(id);
 
+const DOWN = /^(member_)?lost$/;
 const SAME_MS = 15_000; // servers notice the same problem seconds apart
 
 function causeOf(reasons: Reason[], map: ClusterMap | undefined, list: Partition[]): Cause {
@@ -115,8 +137,10 @@ function causeOf(reasons: Reason[], map: ClusterMap | undefined, list: Partition
   const named = reasons.filter((r) => r.subject && r.subject !== 'cluster');
   const names = named.map((r) => r.subject!).sort();
   const page = pageOf(first, map);
-  const { unit, ...texts } = TEXTS[kindOf(first) ?? ''] ?? {};
-  const known = unit ? restartText(unit, names, map) : texts[names.length > 1 ? 'many' : 'one'];
+  const kind = kindOf(first) ?? '';
+  const known = DOWN.test(kind)
+    ? restartText(kind, names, map)
+    : TEXTS[kind]?.[names.length > 1 ? 'many' : 'one'];
   const text =
     known ?? [first.text, first.advice].flatMap((t) => (t ? [sentence(t)] : [])).join(' ');
   const late = first.code === 'behind' ? list.filter((p) => names.some((id) => lacks(p, id))) : [];
@@ -162,7 +186,11 @@ function startText(list: Partition[]): string {
 }
 
 /* Returns a cause for the partitions without a leader, and one for those that refuse writes. */
-function harms(all: Partition[], since: (code: string) => number | undefined): Cause[] {
+function harms(
+  all: Partition[],
+  since: (code: string) => number | undefined,
+  hasQuorum: boolean,
+): Cause[] {
   const row = (list: Partition[], text: string, code: string, show: string): Cause[] => {
     const [one] = list;
     const alone = list.length === 1;
@@ -191,7 +219,7 @@ function harms(all: Partition[], since: (code: string) => number | undefined): C
   return [
     ...row(
       offline,
-      `${verb(offline.length, 'has', 'have')} no leader. ${startText(offline)}`,
+      `${verb(offline.length, 'has', 'have')} no leader.${hasQuorum ? ` ${startText(offline)}` : ''}`,
       'no_leader',
       'offline',
     ),
@@ -207,32 +235,39 @@ function harms(all: Partition[], since: (code: string) => number | undefined): C
 const FIRST = /^(no_quorum|no_nodes|lost|member_lost|disk_full)$/;
 const EFFECT = /^(draining|behind)$/; // not shown if the server's disk is full, which causes them
 
-/* Returns the reasons of the cluster. If one of them is that there is no metadata leader, replaces
- * it by the metadata servers that are down (`members`), because they are the cause. Servers that
- * went down earlier already have reasons of their own. */
-function reasonsOf(c: Cluster, members: string[]): Reason[] {
-  const before = subjectsOf(c, 'member_lost');
+/* Returns the reasons of the cluster, with one for each server that is down. Without a metadata
+ * leader, these are the servers that do not respond. They replace that reason, as its cause. */
+function reasonsOf(c: Cluster, map: ClusterMap | undefined): Reason[] {
+  const lost = subjectsOf(c, 'lost');
+  const known = [...lost, ...subjectsOf(c, 'member_lost')];
+  const silent = map ? silentOf(map) : [];
+  const codeOf = (id: string) => (map?.nodes.some((n) => n.id === id) ? 'lost' : 'member_lost');
+  const isNeedless = ({ code = '', subject = '' }: Reason) =>
+    (code === 'member_lost' && lost.includes(subject)) ||
+    (DOWN.test(code) && map?.responses?.get(subject));
 
-  return mainReasons(c).flatMap((r) =>
-    typeof r === 'string'
-      ? [{ severity: 'warn', text: r }]
-      : r.code === 'no_quorum' && members.length > 0
-        ? members
-            .filter((id) => !before.includes(id))
-            .map((subject) => ({ ...r, code: 'member_lost', subject }))
-        : [r],
-  );
+  return mainReasons(c).flatMap((r) => {
+    if (typeof r === 'string') {
+      return [{ severity: 'warn', text: r }];
+    }
+    if (r.code === 'no_quorum' && silent.length > 0) {
+      return silent
+        .filter((id) => !known.includes(id))
+        .map((subject) => ({ ...r, code: codeOf(subject), subject }));
+    }
+    return isNeedless(r) ? [] : [r];
+  });
 }
 
 /* Returns servers that are down first, then the effect on partitions, then the rest. The partitions
  * are taken from the map, because the reasons in `c` name only some of them. */
-export function causes(c: Cluster, map?: ClusterMap, members: string[] = []): Cause[] {
-  const reasons = reasonsOf(c, members);
+export function causes(c: Cluster, map?: ClusterMap): Cause[] {
+  const reasons = reasonsOf(c, map);
   const full = subjectsOf(c, 'disk_full');
   const since = (code: string) =>
     reasons.flatMap((r) => (r.code === code && r.since_at ? [r.since_at] : [])).sort()[0];
   const list = map?.partitions ? partitionsOf(map) : [];
-  const partitions = harms(list, since);
+  const partitions = harms(list, since, map?.responses === undefined);
   const groups = new Map<string, Reason[]>();
 
   for (const r of reasons) {

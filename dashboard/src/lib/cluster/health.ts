@@ -4,6 +4,7 @@
  * what one more failure would stop. */
 import type { Cluster, ClusterMap, Reason, Severity } from '../../api/types.ts';
 import { count, firstOf, listed, many, manyFirst } from '../format.ts';
+import { silentOf } from './leaderless.ts';
 import { partitionsOf, type Partition } from './map.ts';
 import { riskText } from './risk.ts';
 
@@ -14,14 +15,18 @@ export interface Verdict {
 }
 
 export const NAMES_MAX = 3;
+export const START_STORAGE = 'sudo systemctl enable --now kvs@storage';
 
 export const verb = (n: number, one: string, more: string) => (n === 1 ? one : more);
 const bad = (title: string, text: string): Verdict => ({ severity: 'bad', title, text });
 const warn = (title: string, text: string): Verdict => ({ severity: 'warn', title, text });
 
-/* Without the reasons of partitions that repeat the one of their table. */
+/* A server that only lacks the replicas that a job is giving it. */
+const isPlanned = (r: Reason) => r.code === 'behind' && r.text.startsWith('is copying');
+
+/* Without these, and the reasons of partitions that repeat the one of their table. */
 export const mainReasons = (c: Cluster) =>
-  c.reasons.filter((r) => typeof r === 'string' || !r.part_of);
+  c.reasons.filter((r) => typeof r === 'string' || !(r.part_of || isPlanned(r)));
 const reasonsOf = (c: Cluster) => mainReasons(c).filter((r): r is Reason => typeof r !== 'string');
 const withCode = (c: Cluster, codes: string[]) =>
   reasonsOf(c).filter((r) => codes.includes(r.code ?? ''));
@@ -100,28 +105,59 @@ function fullVerdict(c: Cluster, map: ClusterMap | undefined): Verdict | undefin
       );
 }
 
-/* What fails, for which tables, and what works. */
+/* What fails, and for which tables. */
+function failures(map: ClusterMap): string[] {
+  const hit = partitionsOf(map).filter((p) => p.severity === 'bad');
+  const offline = hit.filter((p) => p.leader === null);
+  const refuse = hit.filter((p) => p.leader !== null);
+  const named = new Set(offline.map((p) => p.table));
+
+  return [
+    ...(offline.length > 0 ? [failing('reads and writes', offline, map)] : []),
+    ...(refuse.length === 0
+      ? []
+      : refuse.every((p) => named.has(p.table))
+        ? ['Other partitions refuse writes.']
+        : [failing('writes', refuse, map)]),
+  ];
+}
+
+/* The same, and what works. */
 function harmText(map: ClusterMap | undefined): string {
   if (!map) {
     return '';
   }
   const hit = partitionsOf(map).filter((p) => p.severity === 'bad');
-  const offline = hit.filter((p) => p.leader === null);
-  const refuse = hit.filter((p) => p.leader !== null);
   const tables = new Set(hit.map((p) => p.table));
   const rest = map.tables.filter((t) => !tables.has(t.name));
+  const works = hit.every((p) => p.leader !== null)
+    ? ['All reads work.']
+    : rest.length > 0
+      ? [
+          `The other ${rest.length === 1 ? `table, ${rest[0]!.name}, works` : `${count(rest.length)} tables work`}.`,
+        ]
+      : [];
 
-  return [
-    offline.length > 0 ? failing('reads and writes', offline, map) : '',
-    refuse.length > 0 ? failing('writes', refuse, map) : '',
-    offline.length === 0
-      ? 'All reads work.'
-      : rest.length > 0
-        ? `The other ${rest.length === 1 ? `table, ${rest[0]!.name}, works` : `${count(rest.length)} tables work`}.`
-        : '',
-  ]
-    .filter(Boolean)
-    .join(' ');
+  return [...failures(map), ...works].join(' ');
+}
+
+function leaderless(map: ClusterMap | undefined): Verdict {
+  const silent = map ? silentOf(map) : [];
+  const title =
+    silent.length > 0
+      ? `${firstOf(silent, NAMES_MAX, 'server')} ${verb(silent.length, 'is', 'are')} down`
+      : 'The metadata servers have no leader';
+  const harm = map ? failures(map) : [];
+
+  if (harm.length > 0) {
+    return bad(title, `${harm.join(' ')} No server takes over until most voters are up again.`);
+  }
+  return bad(
+    title,
+    map?.responses && map.nodes.every((n) => n.doubt !== 'unknown')
+      ? 'Writes still work, and so do reads of partitions with two replicas in sync. If a storage server fails now, no other takes over.'
+      : 'It is not known yet which servers are up, and which requests fail.',
+  );
 }
 
 function warning(c: Cluster, map: ClusterMap | undefined, down: number): Verdict {
@@ -172,20 +208,17 @@ function warning(c: Cluster, map: ClusterMap | undefined, down: number): Verdict
   return warn('The cluster works, but there is a warning', ALL_WORK);
 }
 
-function judge(c: Cluster, map: ClusterMap | undefined, members: string[]): Verdict {
+function judge(c: Cluster, map: ClusterMap | undefined): Verdict {
   const p = c.partitions;
   const down = Math.max(0, c.nodes.total - c.nodes.active - subjectsOf(c, 'draining').length);
 
   if (subjectsOf(c, 'no_quorum').length > 0) {
-    return bad(
-      members.length > 0 ? membersText(members) : 'The metadata servers have no leader',
-      'Writes still work, and so do reads of partitions with two replicas in sync. If a storage server fails now, no other takes over.',
-    );
+    return leaderless(map);
   }
   if (c.nodes.total === 0) {
     return bad(
       'No storage server has joined yet',
-      'Start one with kvsd -c /etc/kvs/storage.yaml. It appears here automatically.',
+      `Start one with ${START_STORAGE}. It appears here automatically.`,
     );
   }
   if (p.offline > 0 || p.under_min_isr > 0) {
@@ -202,7 +235,7 @@ function judge(c: Cluster, map: ClusterMap | undefined, members: string[]): Verd
   }
   return (
     fullVerdict(c, map) ??
-    (down + p.under_replicated > 0 || reasonsOf(c).some((r) => r.severity !== 'info')
+    (down > 0 || p.under_replicated > p.moving || reasonsOf(c).some((r) => r.severity !== 'info')
       ? warning(c, map, down)
       : {
           severity: 'info',
@@ -210,18 +243,18 @@ function judge(c: Cluster, map: ClusterMap | undefined, members: string[]): Verd
           text:
             c.nodes.total === 1
               ? `One server, no replication. It has ${many(p.total, 'partition')}.`
-              : `${many(p.total, 'partition')}, all replicas in sync. All ${c.nodes.total} storage servers are up.`,
+              : `${many(p.total, 'partition')}, ${p.moving > 0 ? `${count(p.moving)} being moved` : 'all replicas in sync'}. All ${c.nodes.total} storage servers are up.`,
         })
   );
 }
 
-/* members: the metadata servers that are down. Used only if there is no metadata leader, because
- * `c` does not name them in that case. */
-export function verdict(c: Cluster, map?: ClusterMap, members: string[] = []): Verdict {
-  const v = judge(c, map, members);
+export function verdict(c: Cluster, map?: ClusterMap, voters: string[] = []): Verdict {
+  const v = judge(c, map);
   const told = v.severity === 'info' || !map || subjectsOf(c, 'no_quorum').length > 0;
-  const lost = subjectsOf(c, 'member_lost').length;
-  const risk = told ? '' : riskText(map, lost, subjectsOf(c, 'disk_full'));
+  const lost = subjectsOf(c, 'member_lost').filter((id) => voters.includes(id)).length;
+  const risk = told
+    ? ''
+    : riskText(map, { lost, voters: voters.length }, subjectsOf(c, 'disk_full'));
 
   return risk ? { ...v, text: `${v.text} ${risk}` } : v;
 }

@@ -6,7 +6,6 @@ import { sizeTicks } from '../charts/scale.ts';
 import { loadsOf, partitionsOf, standing, type Standing } from './map.ts';
 
 export const COLOURS = 6; // tables with a colour of their own; the smaller ones share one
-const VISIBLE = 0.2; // if no server uses this share of its limit, bars are scaled to the fullest
 
 export type TableBytes = Map<string, number>;
 
@@ -18,6 +17,7 @@ export interface Portion {
 }
 
 export interface Storage {
+  isMeasured: boolean; // otherwise its memory is unknown
   bytes: number;
   limit: number; // 0: none
   tables: number[]; // bytes, in the order of Layout.tables
@@ -101,7 +101,6 @@ function storageServers(
   const loads = loadsOf(partitionsOf(map));
   const arriving = tally(map.partitions.flatMap((p) => p.adding));
   const leaving = tally(map.partitions.flatMap((p) => p.removing));
-  const copying = tally(map.partitions.flatMap((p) => p.adding.filter((n) => !p.isr.includes(n))));
 
   return nodes.map((n) => {
     const load = loads.get(n.id) ?? { leads: 0, follows: 0, out: 0 };
@@ -110,9 +109,10 @@ function storageServers(
     return {
       id: n.id,
       zone: n.rack,
-      standing: standing(n, { ...load, out: load.out - (copying.get(n.id) ?? 0) }),
+      standing: standing(n, load),
       down,
       storage: {
+        isMeasured: !down && n.memory_bytes !== undefined,
         bytes: down ? 0 : (n.memory_bytes ?? 0),
         limit: n.memory_limit_bytes ?? 0,
         tables: tables.map((t) => (down ? 0 : (memory?.get(n.id)?.get(t.name) ?? 0))),
@@ -136,7 +136,11 @@ function withMembers(storage: Server[], { map, quorum }: Sources): Server[] {
     const server: Server = servers.get(id) ?? {
       id,
       zone: map.members.find((m) => m.id === id)?.rack ?? '',
-      standing: down ? { severity: 'warn', text: 'Down' } : { severity: 'info', text: 'Active' },
+      standing: down
+        ? { severity: 'warn', text: 'Down' }
+        : quorum?.leader === null && online === null
+          ? { severity: 'unknown', text: 'Unknown' }
+          : { severity: 'info', text: 'Active' },
       down,
     };
 
@@ -167,12 +171,11 @@ export function layoutOf(sources: Sources): Layout {
 export const otherBytes = (s: Storage): number =>
   Math.max(0, s.bytes - s.tables.reduce((a, b) => a + b, 0));
 
-/* The bytes of a full bar. All servers share the scale, so that their bars can be compared. */
+/* The bytes of a full bar for the servers that have no limit, or 0 if there are none. */
 export function scaleOf(servers: Pick<Storage, 'bytes' | 'limit'>[]): number {
-  const fullest = Math.max(1, ...servers.map((s) => s.bytes));
-  const limit = Math.max(0, ...servers.map((s) => s.limit));
+  const unlimited = servers.filter((s) => s.limit === 0).map((s) => s.bytes);
 
-  return fullest >= limit * VISIBLE && fullest <= limit ? limit : sizeTicks(fullest).at(-1)!;
+  return unlimited.length > 0 ? sizeTicks(Math.max(1, ...unlimited)).at(-1)! : 0;
 }
 
 export function toleranceText({ tolerates, nodes }: Cluster): string {

@@ -27,14 +27,18 @@ export interface Load {
   missed?: boolean; // requests fail because one of them is not in sync
 }
 
-export function partitionSeverity(
-  p: { leader: string | null; isr: string[]; replicas: string[] },
-  needed: number,
-): Severity {
+type Replicas = Pick<Partition, 'leader' | 'isr' | 'replicas' | 'adding'>;
+
+/* A replica that a job is still filling is not missed. */
+export const isBehind = (p: Replicas, id: string) => !p.isr.includes(id) && !p.adding.includes(id);
+
+export const isUnderReplicated = (p: Replicas) => p.replicas.some((id) => isBehind(p, id));
+
+export function partitionSeverity(p: Replicas, needed: number): Severity {
   if (p.leader === null || p.isr.length < needed) {
     return 'bad';
   }
-  return p.isr.length < p.replicas.length ? 'warn' : 'info';
+  return isUnderReplicated(p) ? 'warn' : 'info';
 }
 
 export const RANK = { bad: 0, warn: 1, info: 2 };
@@ -57,7 +61,7 @@ function sort(map: ClusterMap): Partition[] {
     const table = tables.get(p.table);
 
     if (table) {
-      const needed = table.min_in_sync_replicas;
+      const needed = Math.max(table.min_in_sync_replicas, p.awaited ?? 0);
 
       list.push({
         name: `${table.name}/${p.partition}`,
@@ -104,6 +108,11 @@ export function partitionsText(list: Partition[]): string {
     ...told((p) => p.severity === 'warn', 'is under-replicated', 'are under-replicated'),
   ];
 
+  const moving = list.filter((p) => p.adding.length > 0).length;
+
+  if (harm.length === 0 && moving > 0) {
+    return `${many(list.length, 'partition')}. ${count(moving)} ${moving === 1 ? 'is' : 'are'} getting new replicas.`;
+  }
   return harm.length === 0 ? `${what}, all in sync.` : `${what}. ${sentence(harm.join(', '))}`;
 }
 
@@ -128,7 +137,7 @@ export function loadsOf(partitions: Partition[]): Map<string, Load> {
 
       if (node === p.leader) {
         load.leads++;
-      } else if (p.isr.includes(node)) {
+      } else if (!isBehind(p, node)) {
         load.follows++;
       } else {
         load.out++;
@@ -155,7 +164,7 @@ export const downMembers = (q: Quorum | undefined) =>
   q?.members.filter((m) => m.online === false && m.id !== q.leader) ?? [];
 
 export interface Standing {
-  severity: Severity;
+  severity: Severity | 'unknown';
   text: string;
 }
 
@@ -164,6 +173,11 @@ export function standing(n: Node, load: Load | undefined): Standing {
   const needed = (n.memory_bytes ?? 0) - (n.evictable_bytes ?? 0);
   const memory = n.memory_limit_bytes ? needed / n.memory_limit_bytes : 0;
 
+  if (n.doubt) {
+    return n.doubt === 'unknown'
+      ? { severity: 'unknown', text: 'Unknown' }
+      : { severity: 'warn', text: 'Waiting to rejoin' };
+  }
   if (n.state === 'fenced') {
     const heard = n.heard_ms_ago ?? (n.heartbeat_at ? Date.now() - n.heartbeat_at : null);
 

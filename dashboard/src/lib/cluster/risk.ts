@@ -59,15 +59,15 @@ function storageRisk(map: ClusterMap, full: string[]): string {
     .join(' ');
 }
 
-/* Failovers need a metadata leader, which needs a majority. lost: metadata servers that are down. */
-export function riskText(map: ClusterMap, lost: number, full: string[]): string {
-  const members = map.members?.length ?? 0;
-  const last = lost > 0 && 2 * (members - lost - 1) <= members;
+/* Failovers need a metadata leader, which needs a majority. lost: the voters that are down. */
+export function riskText(
+  map: ClusterMap,
+  { lost, voters }: { lost: number; voters: number },
+  full: string[],
+): string {
+  const last = lost > 0 && 2 * (voters - lost - 1) <= voters;
 
-  return [
-    storageRisk(map, full),
-    last ? 'If one more metadata server fails, there can be no failover.' : '',
-  ]
+  return [storageRisk(map, full), last ? 'If one more voter fails, there can be no failover.' : '']
     .filter(Boolean)
     .join(' ');
 }

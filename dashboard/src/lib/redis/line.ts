@@ -7,7 +7,14 @@ import { bytesOf, type Reply } from './resp.ts';
 const LINES_MAX = 1000;
 const BYTES_MAX = 10_000; // of one string
 const WORD = /\s*(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|([^\s"']\S*))(?=\s|$)/y;
-const ESCAPES: Record<string, string> = { n: '\n', r: '\r', t: '\t', '\\': '\\x5c' };
+const ESCAPES: Record<string, string> = {
+  n: '\n',
+  r: '\r',
+  t: '\t',
+  a: '\x07',
+  b: '\b',
+  '\\': '\\x5c',
+};
 
 const unescaped = (text: string) =>
   typed(text.replace(/\\(?!x[0-9a-fA-F]{2})(.)/g, (_, c: string) => ESCAPES[c] ?? c));
@@ -33,9 +40,10 @@ export function wordsOf(line: string): Uint8Array[] | null {
 
 /* In double quotes, so that wordsOf reads the same bytes. */
 export const quotedOf = (bytes: Uint8Array): string =>
-  `"${readable(bytes).replace(/"|\\(?!x[0-9a-f]{2})/g, '\\$&')}"`
-    .replaceAll('\\x0a', '\\n')
-    .replaceAll('\\x0d', '\\r');
+  `"${readable(bytes).replace(/"|\\(?!x[0-9a-f]{2})/g, '\\$&')}"`.replace(
+    /\\x0([789ad])/g,
+    (_, digit: string) => `\\${'abtnr'['789ad'.indexOf(digit)]}`,
+  );
 
 /* Quotes only if that is needed. */
 export const wordOf = (bytes: Uint8Array): string =>

@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The servers and the map. The metadata leader knows which servers are up. Without a leader, the map
+ * stays as it was, so each server is asked, and the map is corrected by the responses. */
+import { useMemo } from 'preact/hooks';
+import { asResponding, nodeAsResponding } from '../lib/cluster/leaderless.ts';
+import { call, type Problem } from './http.ts';
+import { usePoll, type Answer } from './poll.ts';
+import type { ClusterMap, Node, Quorum, Responses } from './types.ts';
+
+const NONE_YET: Responses = new Map();
+
+/* Only these statuses say that the dashboard has tried to reach a server. */
+const isSilence = (problem: Problem) => problem.status === 503 || problem.status === 504;
+
+async function responsesOf(ids: string[]): Promise<Responses> {
+  const responses: Responses = new Map();
+
+  await Promise.all(
+    ids.map((id) =>
+      call('GET', `/v1/nodes/${id}/version`).then(
+        () => responses.set(id, true),
+        (problem: Problem) => isSilence(problem) && responses.set(id, false),
+      ),
+    ),
+  );
+  return responses;
+}
+
+/* Returns undefined while there is a leader. */
+function useResponses(): Responses | undefined {
+  const quorum = usePoll<Quorum>('/v1/quorum').data;
+  const isLeaderless = quorum?.leader === null;
+  const map = usePoll<ClusterMap>(isLeaderless ? '/v1/metadata' : null).data;
+  const nodes = map?.nodes.filter((n) => n.state !== 'removed') ?? [];
+  const ids = isLeaderless ? [...new Set([...quorum.members, ...nodes].map((s) => s.id))] : [];
+  const { data, at } = usePoll(isLeaderless ? `up ${ids.join(' ')}` : null, 3000, () =>
+    responsesOf(ids),
+  );
+  const since = useMemo(Date.now, [isLeaderless]); // earlier responses may be of another outage
+
+  return isLeaderless ? (data && at > since - 5000 ? data : NONE_YET) : undefined;
+}
+
+function useCorrected<T>(path: string, correct: (data: T, responses: Responses) => T): Answer<T> {
+  const answer = usePoll<T>(path);
+  const responses = useResponses();
+  const data = useMemo(
+    () => (answer.data && responses ? correct(answer.data, responses) : answer.data),
+    [answer.data, responses],
+  );
+
+  return { ...answer, data };
+}
+
+export const useMap = () => useCorrected<ClusterMap>('/v1/metadata', asResponding);
+
+export const useNodes = () =>
+  useCorrected<{ nodes: Node[] }>('/v1/nodes', ({ nodes }, responses) => ({
+    nodes: nodes.map((n) => nodeAsResponding(n, responses)),
+  }));
+
+export const useQuorum = () =>
+  useCorrected<Quorum>('/v1/quorum', (quorum, responses) => ({
+    ...quorum,
+    members: quorum.members.map((m) => ({ ...m, online: responses.get(m.id) ?? null })),
+  }));
