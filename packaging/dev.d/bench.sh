@@ -78,7 +78,7 @@ bench_split() {
 
 # bench_rows NAME SCRIPT..: runs scripts, and writes their rows to the table build/bench-NAME.md
 bench_rows() {
-    local table=build/bench-$1.md script
+    local table=build/bench-$1.md script file
     printf '| what | kvs | compared with | ratio |\n|---|---|---|---|\n' >"$table"
     for script in "${@:2}"; do
         say "bench: $script"
@@ -90,7 +90,7 @@ bench_rows() {
 }
 
 # bench [NAME..]: writes the tables of the README that have these names, or all of them. Any other NAME runs
-# tests/bench/run_<NAME>.sh and only prints its rows; `cluster` includes failover and catchup.
+# tests/bench/run_<NAME>.sh or <NAME>/run.sh, and only prints its rows; `cluster` includes failover and catchup.
 verb_bench() {
     local -A tables=([server]="get put cache memory snapshot pages growth"
         [servers]="cluster failover catchup partitions metadata")
