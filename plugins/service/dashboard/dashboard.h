@@ -42,10 +42,13 @@ struct dashboard_conf {
 struct user {
     char name[USER_NAME_SIZE];
     uint32_t role;
-    /* Only for guests: */
-    uint32_t is_limited;           /* to certain tables */
-    char authorization[PASS_SIZE]; /* "Bearer PASS"; empty for others */
+    char authorization[PASS_SIZE]; /* of a guest: "Bearer PASS"; empty for others */
 };
+
+static inline int is_guest(const struct user *user)
+{
+    return user->authorization[0] != '\0';
+}
 
 struct session {
     char secret[SECRET_SIZE];
@@ -78,8 +81,8 @@ struct dashboard {
     char users_file[4096];
     char *authorization; /* "Bearer TOKEN" for calls to the cluster, or NULL */
     struct kvs_failures failures;
-    uint32_t login_count;    /* atomic */
-    struct cluster *cluster; /* NULL: all calls go to this process */
+    uint32_t login_count, turn; /* atomic */
+    struct cluster *cluster;
     struct runs *runs;
     pthread_mutex_t lock;                 /* no other lock is taken while it is held */
     struct page_set *pages;               /* guarded by: lock */
@@ -97,11 +100,17 @@ void answer_problem(struct dashboard *d, struct kvs_request *req, uint32_t statu
 void respond_json(struct kvs_request *req, uint32_t status, struct kvs_buf *take_text);
 /* Returns 1 after responding, if a change must not begin because the audit trail is full. */
 int refuse_unreported(struct dashboard *d, struct kvs_request *req);
-/* Reports to the audit trail what the dashboard does itself. `who` and `name` may be NULL. */
-void report(struct dashboard *d, const struct kvs_request *req, const char *action, const char *who,
-            const char *name);
+/* Reports a request that the dashboard has served or refused itself to the audit trail. `who` and
+ * `name` may be NULL. */
+void report(struct dashboard *d, const struct kvs_request *req, const char *who, const char *name);
 /* The path of the target, without the query. */
 struct kvs_slice path_of(const struct kvs_request *req);
+/* The query of the target, or an empty text. */
+struct kvs_slice query_of(const struct kvs_request *req);
+/* Returns "" if this is no percent-encoded text. */
+const char *decoded(struct kvs_request *req, struct kvs_slice coded);
+/* Sets the refusal unless the user has this role. */
+int has_role(struct kvs_request *req, const struct user *user, uint32_t needs);
 /* Reads a whole file and appends a NUL; free it with kvs_free(size + 1). Blocks. */
 int file_read(const struct kvs_host *host, const char *path, uint64_t size_max,
               struct kvs_slice *ret, struct kvs_error *err);
@@ -135,7 +144,8 @@ void cookie_set(struct dashboard *d, struct kvs_request *req, const char *kind, 
                 const char *more);
 /* Serves GET, POST and DELETE of /session. */
 void session_serve(struct dashboard *d, struct kvs_request *req);
-/* Reads {"name":"..","password":"..","role":".."} from the body. Without a role, role is 0. */
+/* Reads {"name":"..","password":"..","role":".."} from the body. Without a role, role is 0. The
+ * name is any that a guest may have. */
 int user_read(struct kvs_request *req, struct user *ret, char password[PASSWORD_SIZE]);
 /* Ends the sessions of users that were deleted or have another role or password. Blocks. */
 void session_check_all(struct dashboard *d);
@@ -155,6 +165,7 @@ int guests_serve(struct dashboard *d, struct kvs_request *req);
 /* Returns KVS_EINVAL if the text of a users file has a malformed line. */
 int users_check(struct kvs_slice text, struct kvs_error *err);
 int users_is(struct kvs_slice path);
+/* The user is an administrator. */
 void users_serve(struct dashboard *d, struct kvs_request *req, const struct user *user);
 
 /* ---- cluster.c ------------------------------------------------------------------------------- */
@@ -194,8 +205,13 @@ void ask_header(struct ask *a, const char *name, struct kvs_slice value);
  */
 int ask_send(struct ask *a, struct kvs_error *err);
 
-/* Starts to request the map of the cluster regularly. Does nothing if all calls go to this
- * process. */
+/* Whether the call is for another server of the cluster that this process belongs to. The dashboard
+ * has no token for that. */
+int ask_is_for_neighbour(const struct ask *a);
+
+/* Notes that a browser is there, which may soon ask for any server. */
+void cluster_want(struct dashboard *d);
+/* Starts to request the map of the cluster regularly. */
 int cluster_start(struct dashboard *d, struct kvs_error *err);
 void cluster_stop(struct dashboard *d);
 void cluster_free(struct dashboard *d);
