@@ -5,7 +5,7 @@
 import { may } from '../lib/access.ts';
 import { bytes, many } from '../lib/format.ts';
 import { route, text } from '../lib/route.ts';
-import { callJson, Problem } from './http.ts';
+import { callJson } from './http.ts';
 import { usePoll, type Answer } from './poll.ts';
 import { isDatabase } from './redis/procedure.ts';
 import { relocateCollections } from './redis/relocate.ts';
@@ -66,28 +66,20 @@ async function planBalance(): Promise<Plan> {
 }
 
 interface SplitPlan {
-  servers: { name: string; replicas: number; bytes: number }[];
+  servers: { name: string; replicas: number; bytes: number; disk_bytes?: number }[];
   warnings?: string[];
 }
-
-/* The servers would split such a table, and its Redis clients could no longer use it. */
-export const obstacleToSplit = ({ name, slots }: Table): string =>
-  isDatabase(name) && slots !== 'on'
-    ? `A Redis database needs slots for several partitions. Set “Redis slots” of ${name} to warn, check that kvs_redis_cross_slot_total stays 0, then set it to on.`
-    : '';
 
 async function planSplit(name: string, partitions: number): Promise<Plan> {
   const path = `/v1/tables/${encodeURIComponent(name)}`;
   const table = await callJson<Table>('GET', path);
   const json = { partitions };
 
-  if (obstacleToSplit(table)) {
-    throw new Problem({ code: 'page', detail: obstacleToSplit(table) });
-  }
   const { servers, warnings } = await callJson<SplitPlan>('PATCH', `${path}?dry_run=true`, {
     json,
   });
   const size = bytes(servers.reduce((n, s) => n + s.bytes, 0));
+  const disk = servers.reduce((n, s) => n + (s.disk_bytes ?? 0), 0);
   const loses = table.partitions === 1 && table.slots !== 'on';
   const relocates = isDatabase(name);
 
@@ -103,7 +95,7 @@ async function planSplit(name: string, partitions: number): Promise<Plan> {
   }
   return {
     text: [
-      `Splitting ${name} into ${partitions} partitions builds a second copy of it (${size}), and then deletes the first.`,
+      `Splitting ${name} into ${partitions} partitions builds a second copy of it (${size}${disk ? `, and ${bytes(disk)} on disk` : ''}), and then deletes the first.`,
       'It ends with a pause like a failover, and only a restore can undo it.',
       ...(loses ? ['Atomic batches and procedures will need a partition key.'] : []),
       ...(relocates

@@ -338,8 +338,9 @@ test('a database is split once it has slots, and its keys can still be read', as
   const { page, errors } = await stage.open('operator', 'tables?table=redis-2');
 
   await button(page, 'Split').click();
-  await page.getByText('A Redis database needs slots').waitFor();
-  await button(page, 'Close').click();
+  await button(page, 'Show the plan').click();
+  await page.getByText(/database of Redis needs slots/).waitFor();
+  await page.goto(stage.address('tables?table=redis-2'));
   await button(page, 'Change').click();
   await page.getByLabel('Redis slots').selectOption('on');
   await button(page, 'Save').click();

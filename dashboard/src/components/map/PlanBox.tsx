@@ -7,6 +7,8 @@ import { go, href } from '../../lib/route.ts';
 import { Trouble } from '../State.tsx';
 import { Warnings } from '../Warnings.tsx';
 
+const ROOM = ['memory_limit', 'no_space']; // the usual texts of these are about writes
+
 /* Sums up the plan that the map shows, and starts it. */
 export function PlanBox({ answer: { data, error } }: { answer: Answer<Plan> }) {
   const action = useAction();
@@ -23,7 +25,7 @@ export function PlanBox({ answer: { data, error } }: { answer: Answer<Plan> }) {
       {!error && <Warnings texts={data?.warnings ?? []} />}
       <Trouble
         error={trouble}
-        text={trouble?.code === 'memory_limit' ? sentence(trouble.message) : undefined}
+        text={trouble && ROOM.includes(trouble.code) ? sentence(trouble.message) : undefined}
       />
       <div class="acts">
         {start && (

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
  * Chooses the number of partitions for a split. The overview shows its plan, and starts it. */
-import { obstacleToSplit } from '../../api/plans.ts';
 import type { Table } from '../../api/types.ts';
 import { many } from '../../lib/format.ts';
 import { go, href } from '../../lib/route.ts';
@@ -14,13 +13,10 @@ export const splitCounts = (table: Table): number[] =>
   FACTORS.map((factor) => factor * table.partitions).filter((n) => n <= PARTITIONS_MAX);
 
 export function SplitForm({ table, onDone }: { table: Table; onDone: () => void }) {
-  const obstacle = obstacleToSplit(table);
-
   return (
     <Form
       kind="confirm"
       act="Show the plan"
-      barred={obstacle !== ''}
       onClose={onDone}
       onAct={async (fields) => {
         const partitions = String(fields.get('partitions'));
@@ -28,18 +24,14 @@ export function SplitForm({ table, onDone }: { table: Table; onDone: () => void 
         go(href('overview', { plan: 'split', table: table.name, partitions }));
       }}
     >
-      {obstacle ? (
-        <p>{obstacle}</p>
-      ) : (
-        <label>
-          <span>Split {many(table.partitions, 'partition')} into</span>
-          <select name="partitions">
-            {splitCounts(table).map((n) => (
-              <option key={n}>{n}</option>
-            ))}
-          </select>
-        </label>
-      )}
+      <label>
+        <span>Split {many(table.partitions, 'partition')} into</span>
+        <select name="partitions">
+          {splitCounts(table).map((n) => (
+            <option key={n}>{n}</option>
+          ))}
+        </select>
+      </label>
     </Form>
   );
 }

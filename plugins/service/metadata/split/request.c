@@ -98,7 +98,8 @@ static int may_begin(struct metadata *self, struct kvs_request *req, const struc
     } else if (t->spec.slots == SLOTS_WARN || lacks_slots(self, t)) {
         metadata_problem(
             self, req, 409, "conflict", 0,
-            "a database of Redis needs slots for several partitions: set 'slots' to 'on' first");
+            "a database of Redis needs slots for several partitions: set 'slots' to 'warn', check "
+            "that kvs_redis_cross_slot_total stays 0, then set it to 'on'");
     } else if (s->split.table != 0) {
         metadata_problem(self, req, 409, "conflict", 0,
                          "job %" PRIu64 " is splitting a table to %u partitions, and only one "
