@@ -4,7 +4,6 @@
 #include "cluster/cluster.h"
 #include "items/items.h"
 
-#define PEEK_MS  1000u
 #define CHANNELS "channels" /* after the table_prefix of a transport, which only that knows */
 
 void table_split_show(struct ctl *ctl, const json_t *table)
@@ -91,27 +90,17 @@ static enum outcome plan_show(struct ctl *ctl, const char *name, const json_t *p
         (void)printf("%s already has that many partitions.\n", name);
         return DONE;
     }
-    table_begin(&t, ctl, "SERVER|>NEW REPLICAS|>MEMORY");
+    table_begin(&t, ctl, "SERVER|>NEW REPLICAS|>MEMORY|>DISK");
     json_array_foreach(servers, i, o)
     {
         TABLE_ROW(&t, ' ', s_of(o, "name"), number_text(ctl, u_of(o, "replicas")),
-                  bytes_text(ctl, u_of(o, "bytes")));
+                  bytes_text(ctl, u_of(o, "bytes")),
+                  has(o, "disk_bytes") ? bytes_text(ctl, u_of(o, "disk_bytes")) : "-");
     }
     (void)printf("A split would copy %s to these servers, and then delete its present replicas.\n",
                  name);
     table_print_below(&t);
     return DONE;
-}
-
-/* S10 */
-static void archive_warn(struct ctl *ctl)
-{
-    const json_t *o = ctl_peek(ctl, NULL, "/v1/cluster/archives", PEEK_MS);
-
-    if (json_array_size(json_object_get(o, "archives")) > 0) {
-        tell(ctl, "an archive begins a new backup of it now, and cannot restore the moments until "
-                  "that ends");
-    }
 }
 
 static enum outcome job_show(struct ctl *ctl, const json_t *before, const json_t *table,
@@ -122,14 +111,8 @@ static enum outcome job_show(struct ctl *ctl, const json_t *before, const json_t
         textf(ctl, "%s has %s", name, plural(ctl, count, "partition", "partitions"));
 
     if (count != u_of(before, "partitions")) {
-        enum outcome how;
-
         ctl->act = textf(ctl, "%s was split", name);
-        how = job_follow(ctl, json_object_get(table, "job"), name, has_count);
-        if (how == DONE && for_people(ctl) && !option_set(ctl, "no-wait")) {
-            archive_warn(ctl);
-        }
-        return how;
+        return job_follow(ctl, json_object_get(table, "job"), name, has_count);
     }
     if (!put_response(ctl, table, "name")) {
         tell(ctl, "%s%s", has(before, "split") ? "canceled the split: " : "", has_count);
@@ -137,20 +120,26 @@ static enum outcome job_show(struct ctl *ctl, const json_t *before, const json_t
     return ctl->outcome;
 }
 
-/* Returns DONE if the split may begin. Nothing is changed if the server would refuse it. */
+/* Returns DONE if the split may begin, after printing the server's warnings. Nothing is changed if
+ * the server would refuse it. */
 static enum outcome prepare(struct ctl *ctl, const json_t *table, const char *dry_path,
                             json_t *body)
 {
     const char *name = s_of(table, "name");
     enum outcome how = check_users(ctl, table);
+    const json_t *plan;
 
-    if (how != DONE || option_set(ctl, "dry-run") || strcmp(s_of(table, "slots"), "on") != 0 ||
-        !is_for_redis(ctl, name)) {
+    if (how != DONE || option_set(ctl, "dry-run")) {
         return how;
     }
-    return ctl_send(ctl, "PATCH", dry_path, json_incref(body)) == NULL
-               ? ctl->outcome
-               : collections_relocate(ctl, name, u_of(table, "partitions"));
+    plan = ctl_send(ctl, "PATCH", dry_path, json_incref(body));
+    if (plan == NULL) {
+        return ctl->outcome;
+    }
+    table_warn(ctl, plan);
+    return strcmp(s_of(table, "slots"), "on") == 0 && is_for_redis(ctl, name)
+               ? collections_relocate(ctl, name, u_of(table, "partitions"))
+               : DONE;
 }
 
 enum outcome table_split(struct ctl *ctl, json_t *take_options)
@@ -176,6 +165,5 @@ enum outcome table_split(struct ctl *ctl, json_t *take_options)
         return reply == NULL ? ctl->outcome : plan_show(ctl, name, reply);
     }
     reply = ctl_send(ctl, "PATCH", path, body);
-    table_warn(ctl, reply);
     return reply == NULL ? ctl->outcome : job_show(ctl, before, reply, count);
 }

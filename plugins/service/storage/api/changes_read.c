@@ -19,6 +19,8 @@
 #define UNIT_BYTES  (40u << 20) /* a page ends within a unit once it has so many */
 #define READ_BYTES  (1u << 20)  /* bytes read from the journal at a time */
 
+#define INHERITED_BYTES (256u << 10) /* what such a read costs at least */
+
 /* ---- one partition --------------------------------------------------------------------------- */
 
 /* How many bytes this share may add to a page. During a copy, all items come from one share, which
@@ -187,21 +189,15 @@ static void on_read(struct kvs_journal_read *r, int rc);
 
 static int read_begin(struct feed_share *sh, const struct part *part, uint64_t offset)
 {
-    const struct storage *s = sh->feed->svc;
     uint64_t room = room_of(sh) - sh->out.len;
     int rc;
 
-    if (!KVS_HAS(s->persistence, read) || s->persistence->read == NULL) {
-        fail(sh, FEED_TOO_OLD);
-        return 0;
-    }
     sh->read_end = partition_hw(part->partition);
     sh->read =
-        (struct kvs_journal_read){.stream = part->stream,
-                                  .from_offset = offset,
+        (struct kvs_journal_read){.from_offset = offset,
                                   .max_bytes = room < READ_BYTES ? (uint32_t)room : READ_BYTES,
                                   .cb = on_read};
-    rc = s->persistence->read(s->persistence_self, &sh->read);
+    rc = part_read_log(part, &sh->read);
     if (rc != 0) {
         fail_reading(sh, rc);
     }
@@ -450,6 +446,9 @@ static void on_read(struct kvs_journal_read *r, int rc)
 
     sh->has_read = rc == 0;
     sh->batches = r->bytes;
+    if (rc == 0 && r->next_offset < sh->read_end) { /* of inherited batches, little may be left */
+        sh->looked += (int64_t)timing_at_most(r->max_bytes, INHERITED_BYTES);
+    }
     if (rc != 0) {
         fail_reading(sh, rc);
     }

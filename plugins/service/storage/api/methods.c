@@ -350,6 +350,9 @@ static const struct kvs_answer BACKUP_PAGE_ANSWERS[] = {
 static const struct kvs_answer BACKUP_STOP_ANSWERS[] = {
     KVS_ANSWER(204, NULL, NULL, "KVS-Map-Version", "ended"),
 };
+static const struct kvs_param SIZES_PARAMS[] = {
+    KVS_QUERY("parents", UINT, .max = UINT32_MAX, .help = "id of a table that is to be split"),
+};
 static const struct kvs_param SNAPSHOT_PARAMS[] = {
     KVS_QUERY("begin", BOOL, .fallback = "false",
               .help = "write snapshots of all partitions; otherwise only report progress"),
@@ -393,7 +396,8 @@ const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT] = {
                        "cursor, on any server. The changes of a key are returned in order and at "
                        "least once. The copy is complete at the change of kind `copied`."),
     KVS_METHOD("procedures.run", POST, "/v1/tables/{table}/procedures/{procedure}/run", WRITER,
-               procedures_run, .flags = KVS_METHOD_BODY_OPTIONAL | KVS_METHOD_WRITE,
+               procedures_run,
+               .flags = KVS_METHOD_BODY_OPTIONAL | KVS_METHOD_WRITE | KVS_METHOD_AUDITED,
                KVS_PARAMS(RUN_PARAMS), KVS_ANSWERS(RUN_ANSWERS), .body_types = "*",
                .body_size_max = KVS_PROCEDURE_INPUT_MAX,
                .summary = "Run a procedure atomically in a partition",
@@ -456,7 +460,8 @@ const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT] = {
     KVS_METHOD("storage.places", NONE, NULL, PEER, storage_places, KVS_PARAMS(PLACES_PARAMS),
                KVS_ANSWERS(PLACES_ANSWERS),
                .summary = "Get the servers of a Redis database, by the map of this server"),
-    KVS_METHOD("storage.sizes", NONE, NULL, PEER, storage_sizes, KVS_ANSWERS(STATUS_ANSWERS),
+    KVS_METHOD("storage.sizes", NONE, NULL, PEER, storage_sizes, KVS_PARAMS(SIZES_PARAMS),
+               KVS_ANSWERS(STATUS_ANSWERS),
                .summary = "Get the memory of each replica on this server"),
     KVS_METHOD("storage.snapshot", NONE, NULL, PEER, storage_snapshot, KVS_PARAMS(SNAPSHOT_PARAMS),
                KVS_ANSWERS(STATUS_ANSWERS),
