@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Fields of hashes expire: no command sees them then, their items go away, and their deadlines survive what the data survives."""
 import os
+import subprocess
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(__file__)))
@@ -105,9 +106,20 @@ def later_leaders_reclaim_them() -> None:
     server.holds(0)
 
 
+def backups_keep_them() -> None:
+    keys = tags(4)
+    r.pipeline([["SELECT", 1], *(command for key, size in zip(keys, SIZES * 2) for command in (fill(key, size), ["HPEXPIREAT", key, FAR, *some(0)]))])
+    for words in ("backup", server.work + "/backup", "redis-1"), ("restore", server.work + "/backup", "redis-1=redis-2", "--partitions", "2"):
+        done = subprocess.run([sys.argv[2] + "/bin/kvsctl", *words, "--endpoint", f"http://127.0.0.1:{server.address[1]}"], capture_output=True, check=False)
+        check(done.returncode == 0, f"{words[0]}: {done.stderr!r}")
+    check(r.pipeline([["SELECT", 2], *(["HPEXPIRETIME", key, *some(0, 1)] for key in keys)])[1:] == [[FAR, -1]] * 4, "the deadlines")
+    r.pipeline([*(["DEL", key] for key in keys), ["SELECT", 1], ["FLUSHDB"]])
+    server.holds(0)
+
+
 server = Server(PATIENT)
 for case in (commands_reply_as_in_valkey, no_command_sees_an_expired_field, nothing_stays_behind, a_hash_without_deadlines_keeps_its_form, clients_hear_of_it,
-             later_leaders_reclaim_them):
+             later_leaders_reclaim_them, backups_keep_them):
     r = server.client()
     r.gives("OK", "FLUSHALL")
     case()
