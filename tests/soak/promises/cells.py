@@ -77,6 +77,7 @@ class Witness:
     open: Open
     has_bystander: bool  # it is about a table, and is also opened on one that stands by
     is_single: bool  # only one may be open
+    is_new: bool  # the last release does not make this promise
 
 
 @dataclass
@@ -91,12 +92,12 @@ OPERATIONS: dict[str, Operation] = {}
 
 
 def witness(
-    row: str, has_bystander: bool = False, is_single: bool = False
+    row: str, has_bystander: bool = False, is_single: bool = False, is_new: bool = False
 ) -> Callable[[Open], Open]:
     """It opens a promise, and returns the function that redeems it."""
 
     def add(run: Open) -> Open:
-        WITNESSES[row] = Witness(run, has_bystander, is_single)
+        WITNESSES[row] = Witness(run, has_bystander, is_single, is_new)
         return run
 
     return add

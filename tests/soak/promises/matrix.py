@@ -69,6 +69,8 @@ class Trial:
                 self.rows and row not in self.rows
             ):
                 continue
+            if witness.is_new and not self.w.is_upgraded():
+                continue
             has_two = witness.has_bystander and OPERATIONS[self.column].is_of_tables
             for tables in [s.subjects, s.bystanders][: 1 + has_two]:
                 stack = self.stack.enter_context(ExitStack())

@@ -129,6 +129,44 @@ def client_cache(w: World, at: Place) -> Redeem:
     return redeem
 
 
+@witness("a client in cluster mode", is_new=True)
+def cluster_client(w: World, at: Place) -> Redeem:
+    """It has the map of one server, and goes on with another that this names."""
+    asked = at.scene.rng.choice(w.well())
+    (ranges,) = w.patiently(lambda: w.links.redis(asked, 0, [("CLUSTER", "SLOTS")]))
+    named = {node[1] for slots in ranges for node in slots[2:]}
+
+    def redeem() -> None:
+        others = [s for s in w.well() if s is not asked and s.port["resp"] in named]
+        check(others, f"{asked.name} names only the ports {named}")
+        commands = [("CLUSTER", "SLOTS"), ("SET", key_of(at), 1)]
+        w.patiently(lambda: w.links.redis(others[0], 0, commands))
+
+    return redeem
+
+
+@witness("the deadline of a hash field", is_new=True)
+def field_deadline(w: World, at: Place) -> Redeem:
+    key, fields = key_of(at), [n for n in range(300) for _ in range(2)]
+    expiry = ("HPEXPIRETIME", key, "FIELDS", 1, 1)
+    *_, before = w.redis(
+        0,
+        ("HSET", key, *fields),
+        ("HEXPIRE", key, 7200, "FIELDS", 1, 1),
+        ("HEXPIRE", key, 3, "FIELDS", 1, 2),
+        expiry,
+    )
+
+    def has_expired() -> None:
+        soon(w.redis(0, ("HLEN", key)) == [299], "a field outlives its deadline")
+
+    def redeem() -> None:
+        check(w.redis(0, expiry) == [before], f"it has moved from {before}")
+        w.patiently(has_expired)
+
+    return redeem
+
+
 @witness("WATCH")
 def watch(w: World, at: Place) -> Redeem:
     keys = key_of(at, "changed"), key_of(at, "unchanged")
