@@ -17,6 +17,7 @@
 #define NEVER UINT64_MAX
 #define DATA                                                                                       \
     "SET s 1|SET e 1 EX 99|HSET h f 1|SADD t a|RPUSH l a b|ZADD z 1 a|XADD x 1 f 1|"               \
+    "HSETEX v EX 99 FIELDS 1 f 1|"                                                                 \
     "XGROUP CREATE x g 0|XREADGROUP GROUP g c STREAMS x >|CONFIG SET notify-keyspace-events KEA"
 /* It can be stopped, so it has the commands before it dropped. */
 #define SLOW "EVAL 'return 1' 0"
@@ -29,8 +30,8 @@ static const char WRITES[] =
     "psetex n 9000 1|set s 2|setex s 9 1|setnx n 1|setrange s 1 x|bitfield s SET u8 0 7|"
     "bitop NOT n s|setbit s 9 1|pfadd n a|pfmerge n|delifeq s 1|msetex 1 n 1 EX 9|hdel h f|"
     "hincrby h f 1|hincrbyfloat h f 1|hmset h g 1|hset h g 1|hsetnx h g 1|"
-    "hsetex h EX 100 FIELDS 2 f 1 g 2|hexpire h 200 FIELDS 1 g|hexpireat h 4000000000 FIELDS 1 g|"
-    "hpexpire h 300000 FIELDS 1 g|hpexpireat h 1 FIELDS 1 g|hpersist h FIELDS 1 f|"
+    "hsetex h EX 100 FIELDS 2 f 1 g 2|hexpire h 200 FIELDS 1 f|hexpireat h 4000000000 FIELDS 1 f|"
+    "hpexpire v 300000 FIELDS 1 f|hpexpireat v 1 FIELDS 1 f|hpersist v FIELDS 1 f|"
     "hgetex h EX 100 FIELDS 1 f|"
     "hgetdel h FIELDS 1 f|sadd t b|sdiffstore n t|sinterstore n t|smove t n a|spop t|"
     "srem t a|sunionstore n t|blmove l n LEFT LEFT 0|blmpop 0 1 l LEFT|blpop l 0|brpop l 0|"

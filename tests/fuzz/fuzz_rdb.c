@@ -35,8 +35,10 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
     struct watcher *w = (struct watcher *)s;
 
     must(w->is_in_key && (part == PART_MEMBER || w->kind == KIND_STREAM));
-    if (w->kind != KIND_STREAM) {
-        must(count == (w->kind == KIND_HASH || w->kind == KIND_ZSET ? 2 : 1));
+    if (w->kind == KIND_HASH) {
+        must(count == 2 || count == 3);
+    } else if (w->kind != KIND_STREAM) {
+        must(count == (w->kind == KIND_ZSET ? 2 : 1));
     } else {
         must(part == PART_CONSUMER  ? count == 2
              : part == PART_PENDING ? count == 4

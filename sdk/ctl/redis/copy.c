@@ -421,8 +421,8 @@ static const struct option_row COPY_OPTIONS[] = {
      OPTION_CHOICE},
     {"new-streams", NULL, "write a file for Valkey 9.1, Redis 8.8 or later", OPTION_FLAG},
     {"lose", "WHAT,..",
-     "go on without what the target cannot keep: groups,\nfield-deadlines, producers, functions, "
-     "modules,\nlarge, databases; or all",
+     "go on without what the target cannot keep:\ngroups, field-deadlines, producers, functions,\n"
+     "modules, large, databases; or all",
      OPTION_TEXT},
     OPTIONS_OF_KEYS,
     {NULL, NULL, NULL, 0},

@@ -40,8 +40,8 @@ static inline int is_long_string(const struct key *key)
 
 /* The pieces of a value, and their words. Numbers are text. */
 enum part {
-    PART_MEMBER,   /* a value; field, value, and perhaps a deadline; score, member; or ID, then
- fields and values */
+    /* A value; field, value, and perhaps a deadline; score, member; or ID, fields and values. */
+    PART_MEMBER,
     PART_RESET,    /* not of a stream: the members so far no longer count */
     PART_LAST_ID,  /* after the entries: the last ID, entries added, the highest deleted ID */
     PART_GROUP,    /* name, last delivered ID, entries read or -1 */

@@ -99,7 +99,7 @@ class Data:
         r.pipeline([["SCRIPT", "LOAD", READING], ["SCRIPT", "LOAD", GROWING], ["FUNCTION", "LOAD", "REPLACE", SHOP],
                     ["RPUSH", "mark", *map(self.member, range(self.times))]])
         self.fixed |= {"PAYLOAD": r("DUMP", "mark"), "LIBRARIES": r("FUNCTION", "DUMP")}
-        r("SET", "mark", 1)
+        r.pipeline([["SET", "mark", 1], ["HSETEX", "timed", "EX", 9999, "FIELDS", 1, "f", 1]])
 
     def command(self, row: Row) -> list[object]:
         words, olds = row.words, itertools.count()

@@ -117,9 +117,20 @@ def backups_keep_them() -> None:
     server.holds(0)
 
 
+def a_full_table_lets_them_expire() -> None:
+    server.create("redis-3")
+    r.pipeline([["SELECT", 3], fill("plain", 1), *(command for size in SIZES for command in (fill(size, size), ["HPEXPIREAT", size, FAR, *some(0)]))])
+    r.pipeline([["HPEXPIRE", size, 1000, *some(*range(1, size))] for size in SIZES])
+    server.send("PATCH", "/v1/tables/redis-3", {"max_bytes": 1})
+    until(lambda: "OOM" in str(r("APPEND", "ballast", "x")), "the table is full")
+    r.refuses("OOM", "HPEXPIREAT", "plain", FAR, *some(0))
+    until(lambda: len(server.send("GET", "/v1/tables/redis-3/items?limit=20&values=false")["items"]) < 20, "the fields are reclaimed")
+    check(r.pipeline([["HPERSIST", size, *some(0, 1)] for size in SIZES]) == [[1, -2]] * 2, "HPERSIST")
+
+
 server = Server(PATIENT)
 for case in (commands_reply_as_in_valkey, no_command_sees_an_expired_field, nothing_stays_behind, a_hash_without_deadlines_keeps_its_form, clients_hear_of_it,
-             later_leaders_reclaim_them, backups_keep_them):
+             later_leaders_reclaim_them, backups_keep_them, a_full_table_lets_them_expire):
     r = server.client()
     r.gives("OK", "FLUSHALL")
     case()
