@@ -89,6 +89,7 @@ static void relay_send(struct relay *relay, const char *method, const char *tabl
                        void (*cb)(struct kvs_call *call, int rc))
 {
     int has_partitions = table == relay->tables.own && relay->tables.of[0] != '\0';
+    const struct kvs_host *host = relay->host;
     struct kvs_error err = {0};
 
     relay->args[0] = (struct kvs_call_arg){"table", kvs_slice_str(table)};
@@ -102,7 +103,7 @@ static void relay_send(struct relay *relay, const char *method, const char *tabl
                                     .content_type = "application/octet-stream",
                                     .timeout_ms = REQUEST_MS,
                                     .cb = cb};
-    if (relay->frame.failed || relay->host->call(relay->host->ctx, &relay->call, &err) != 0) {
+    if (relay->frame.failed || host->call(host->ctx, &relay->call, &err) != 0) {
         relay_release(relay);
     }
 }
