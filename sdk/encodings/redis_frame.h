@@ -114,7 +114,7 @@ enum addition_kind {
     ADDED_ANY_SLOT =
         5, /* no body: its units may use all keys of the partition, as plain input may */
     ADDED_ABRIDGING = 6, /* no body: the transport can fill holes */
-    /* The u64 server_mark of a transport whose clients ask every primary. DBSIZE, KEYS, SCAN and
+    /* The u64 server_home of a transport whose clients ask every primary. DBSIZE, KEYS, SCAN and
      * keyspace notifications then cover only the partitions that its server leads. */
     ADDED_HOME = 7,
     ADDED_NO_TOUCH = 8, /* no body: its commands do not count as uses of their keys */
@@ -179,7 +179,7 @@ enum note_kind {
     NOTE_FLUSH = 21,      /* for the audit trail: a script has called FLUSHDB */
 };
 
-/* A number for the id of a server; never 0. */
+/* A number for the id or the address of a server; never 0. */
 static inline uint64_t server_mark(const char *id)
 {
     uint64_t mark = UINT64_C(0xcbf29ce484222325); /* FNV-1a */

@@ -10,7 +10,7 @@
 #include "kvs/levels.h"
 #include "redis_items.h"
 
-#define REDIS_LEVEL_MAX KVS_LEVEL_REDIS_SELECTIONS /* no item needs a higher one */
+#define REDIS_LEVEL_MAX KVS_LEVEL_REDIS_DEADLINES /* no item needs a higher one */
 
 /* The feature level that the type and the encoding of the item need; 0: any. */
 uint32_t redis_level_of(struct kvs_slice key, struct kvs_slice content_type,

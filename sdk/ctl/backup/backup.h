@@ -112,15 +112,26 @@ uint32_t file_level(const struct file *file);
  * this: backups do not name their release. */
 int file_predates_blocks(const struct file *file);
 
+/* ---- rounds.c -------------------------------------------------------------------------------- */
+
+/* A server acts on some items of Redis as soon as they arrive, so a table is written in rounds.
+ * Only after the first can it be compared with the backup. */
+enum round {
+    ROUND_STILL,
+    ROUND_EXPIRING, /* heads of hashes whose fields expire, and their alarms */
+    ROUND_MARKERS,  /* if one has no head, the members of its collection are deleted */
+    ROUND_COUNT
+};
+
+enum round round_of(struct kvs_slice line);
+/* Adds the lines of the rounds after the first to `sum`; see sum_add. Returns 0 or an errno. */
+int later_rounds_add(const struct file *file, uint64_t after_ms, struct sum *sum);
+
 /* ---- write.c --------------------------------------------------------------------------------- */
 
-/* Writes the lines of a file to a table. `saved` is their entry in the manifest.
- *
- * The markers of Redis collections are appended to `markers` instead. A server that finds a marker
- * without the head of its collection deletes the members: those of a head that is yet to come, or
- * leftovers that the backup has. So markers are written last, after the table was verified. */
+/* Writes the lines of one round from a file to a table. `saved` is their entry in the manifest.
+ * The first round counts the lines of each in `counts`, for the later ones. */
 enum outcome items_write(struct ctl *ctl, const char *table, const json_t *saved,
-                         const struct file *file, struct kvs_buf *markers);
-enum outcome markers_write(struct ctl *ctl, const char *table, struct kvs_slice markers);
+                         const struct file *file, enum round round, uint64_t counts[ROUND_COUNT]);
 
 #endif

@@ -431,9 +431,9 @@ static enum outcome make_table(struct restore *r, struct target *t)
 
 /* ---- reading back ---------------------------------------------------------------------------- */
 
-/* `unwritten`: lines of the backup that the table does not have yet. */
+/* `has_later`: the backup has lines for later rounds, which the table does not have yet. */
 static enum outcome verify(struct restore *r, const struct target *t, uint64_t took_ms,
-                           struct kvs_slice unwritten)
+                           int has_later)
 {
     struct ctl *ctl = r->ctl;
     struct sum saved = t->sum;
@@ -449,8 +449,11 @@ static enum outcome verify(struct restore *r, const struct target *t, uint64_t t
     const char *wrong =
         some_expire ? file_check(ctl, &t->file, &t->sum, pull.after_ms, &saved) : NULL;
     enum outcome how = wrong != NULL ? fail(ctl, REFUSED, "%s", wrong) : pull_run(&pull);
+    int rc = how == DONE && has_later ? later_rounds_add(&t->file, pull.after_ms, &table.sum) : 0;
 
-    sum_add(&table.sum, unwritten, pull.after_ms);
+    if (rc != 0) {
+        return fail(ctl, REFUSED, "%s cannot be read: %s", t->file.path, strerror(rc));
+    }
     if (how == DONE && (table.sum.items != saved.items || table.sum.digest != saved.digest)) {
         how = fail(ctl, TROUBLE,
                    "%s was written, but differs from the backup: %s read back, %s saved", t->name,
@@ -490,17 +493,21 @@ static enum outcome restore_table(struct restore *r, struct target *t)
     uint64_t begin = mono_us(), took_ms;
     int is_new = t->there == NULL;
     enum outcome how = is_new ? make_table(r, t) : adopt_table(r, t);
-    struct kvs_buf markers;
+    uint64_t counts[ROUND_COUNT] = {0};
 
     if (how != DONE) {
         return how;
     }
-    kvs_buf_init(&markers, &ctl_heap, &ctl_memory);
-    how = items_write(ctl, t->name, t->saved, &t->file, &markers);
+    how = items_write(ctl, t->name, t->saved, &t->file, ROUND_STILL, counts);
     took_ms = (mono_us() - begin) / 1000;
-    how = how == DONE ? verify(r, t, took_ms, kvs_buf_slice(&markers)) : how;
-    how = how == DONE ? markers_write(ctl, t->name, kvs_buf_slice(&markers)) : how;
-    kvs_buf_fini(&markers);
+    if (how == DONE) {
+        how = verify(r, t, took_ms, counts[ROUND_EXPIRING] + counts[ROUND_MARKERS] > 0);
+    }
+    for (enum round round = ROUND_STILL + 1; round < ROUND_COUNT && how == DONE; round++) {
+        if (counts[round] > 0) {
+            how = items_write(ctl, t->name, t->saved, &t->file, round, counts);
+        }
+    }
     if (how == DONE && is_new &&
         ctl_send(ctl, "PATCH", path_of(ctl, "/v1/tables/%s", t->name),
                  definition_limits(json_object_get(t->saved, "definition"))) == NULL) {

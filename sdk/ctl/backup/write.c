@@ -6,8 +6,6 @@
 
 #include "backup/backup.h"
 #include "files/files.h"
-#include "kvs/procedure.h"
-#include "redis_items.h"
 
 #define PIECE_LINES 2000u
 #define PIECE_BYTES (4u << 20)
@@ -26,7 +24,8 @@ struct writing {
     struct ctl *ctl;
     const char *table, *path; /* path: for batch requests */
     const json_t *indexes;    /* of the table */
-    struct kvs_buf *markers;  /* NULL: they are written like other items */
+    enum round round;
+    uint64_t *counts;
     struct piece pieces[PIECES];
     size_t at; /* the piece being filled */
     struct progress progress;
@@ -276,20 +275,6 @@ static void write_large(struct writing *w, struct kvs_slice line)
 
 /* ---- a table --------------------------------------------------------------------------------- */
 
-/* Only the first four digits of the key are decoded. */
-static int is_marker(struct kvs_slice line)
-{
-    static const char KEY[] = "{\"key_base64\":\"";
-    static const char TYPE[] = ",\"content_type\":\"" KVS_PART_TYPE "\"";
-    size_t len = strlen(KEY);
-    char start[4];
-
-    return line.len > len + 4 && memcmp(line.ptr, KEY, len) == 0 &&
-           kvs_base64_decode(kvs_slice(line.ptr + len, 4), start, sizeof start, &len) == 0 &&
-           len >= PREFIX_SIZE && memcmp(start, MARKER_PREFIX, PREFIX_SIZE) == 0 &&
-           line_find(line.ptr, line.ptr + line.len, TYPE, strlen(TYPE)) != NULL;
-}
-
 static int write_lines(void *arg, struct kvs_slice lines)
 {
     struct writing *w = arg;
@@ -298,13 +283,12 @@ static int write_lines(void *arg, struct kvs_slice lines)
     while (at < end && w->how == DONE && !interrupted) {
         const char *eol = memchr(at, '\n', (size_t)(end - at));
         struct kvs_slice line = {at, (size_t)((eol == NULL ? end : eol) - at)};
+        enum round round = round_of(line);
 
-        if (line.len > LARGE_BYTES) {
+        w->counts[round] += w->round == ROUND_STILL;
+        if (round == w->round && line.len > LARGE_BYTES) {
             write_large(w, line);
-        } else if (w->markers != NULL && is_marker(line)) {
-            kvs_buf_append(w->markers, line.ptr, line.len);
-            kvs_buf_append_str(w->markers, "\n");
-        } else {
+        } else if (round == w->round) {
             add_operation(w, "put", line);
         }
         at = eol == NULL ? end : eol + 1;
@@ -338,7 +322,7 @@ static enum outcome writing_end(struct writing *w)
 }
 
 enum outcome items_write(struct ctl *ctl, const char *table, const json_t *saved,
-                         const struct file *file, struct kvs_buf *markers)
+                         const struct file *file, enum round round, uint64_t counts[ROUND_COUNT])
 {
     struct writing w;
     enum outcome how;
@@ -346,24 +330,13 @@ enum outcome items_write(struct ctl *ctl, const char *table, const json_t *saved
 
     writing_begin(&w, ctl, table);
     w.indexes = json_object_get(json_object_get(saved, "definition"), "indexes");
-    w.markers = markers;
-    progress_begin(&w.progress, table, "items", u_of(saved, "items"));
+    w.round = round;
+    w.counts = counts;
+    progress_begin(&w.progress, table, "items",
+                   round == ROUND_STILL ? u_of(saved, "items") : counts[round]);
     rc = file_read(file, write_lines, &w);
     how = writing_end(&w);
     return how != DONE || rc == 0
                ? how
                : fail(ctl, REFUSED, "%s cannot be read: %s", file->path, strerror(rc));
-}
-
-enum outcome markers_write(struct ctl *ctl, const char *table, struct kvs_slice markers)
-{
-    struct writing w;
-
-    if (markers.len == 0) {
-        return DONE;
-    }
-    writing_begin(&w, ctl, table);
-    progress_begin(&w.progress, table, "collections", 0);
-    (void)write_lines(&w, markers);
-    return writing_end(&w);
 }

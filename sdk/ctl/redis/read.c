@@ -95,27 +95,62 @@ static uint64_t deadline_of(const struct reader *r, int64_t ms)
     return ms > 0 ? (uint64_t)ms : 1;
 }
 
-/* Returns the deadlines of these fields; or nothing, if kvs is too old to have any. */
-static struct kvs_slice deadlines_ask(struct reader *r, const struct key *key, struct reply pairs)
+/* Adds a command with the names of these fields, for HPEXPIRETIME after their number. */
+static void fields_ask(struct reader *r, const char *name, int is_counted, const struct key *key,
+                       struct reply pairs)
 {
     size_t count = (size_t)pairs.number / 2;
-    struct kvs_slice replies;
-    struct reply times;
     char text[ID_SIZE];
 
-    commands_clear(&r->commands);
-    commands_begin(&r->commands, 4 + count);
-    word_add(&r->commands.bytes, kvs_slice_str("HPEXPIRETIME"));
+    commands_begin(&r->commands, (is_counted ? 4 : 2) + count);
+    word_add(&r->commands.bytes, kvs_slice_str(name));
     word_add(&r->commands.bytes, key->name);
-    word_add(&r->commands.bytes, kvs_slice_str("FIELDS"));
-    word_add(&r->commands.bytes, number_word(count, text));
+    if (is_counted) {
+        word_add(&r->commands.bytes, kvs_slice_str("FIELDS"));
+        word_add(&r->commands.bytes, number_word(count, text));
+    }
     for (; pairs.text.len > 0; (void)reply_next(&pairs.text)) {
         word_add(&r->commands.bytes, reply_next(&pairs.text).text);
     }
-    replies = side_run(r->side, key->db, RUN_READ, &r->commands);
+}
+
+static int has_any_deadline(struct kvs_slice times)
+{
+    while (times.len > 0) {
+        if (reply_next(&times).number >= 0) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* Returns the deadlines of these fields; or nothing, if kvs is too old to have any. If the fields
+ * are still the whole hash, *ret_values gets the values that they have at the same moment. */
+static struct kvs_slice deadlines_ask(struct reader *r, const struct key *key, struct reply pairs,
+                                      struct kvs_slice *ret_values)
+{
+    struct kvs_slice replies;
+    struct reply times, values;
+
+    commands_clear(&r->commands);
+    fields_ask(r, "HPEXPIRETIME", 1, key, pairs);
+    if (r->is_one_reply) {
+        fields_ask(r, "HMGET", 0, key, pairs);
+        commands_add(&r->commands, "HLEN ?", &key->name);
+    }
+    replies = side_run(r->side, key->db, r->is_one_reply ? RUN_AT_ONCE : RUN_READ, &r->commands);
     times = reply_next(&replies);
+    values = reply_next(&replies);
     r->side->has_field_deadlines = !reply_says(times, "unknown command");
-    return r->side->has_field_deadlines && is_value(r, times, key) ? times.text : kvs_slice("", 0);
+    if (!r->side->has_field_deadlines || !is_value(r, times, key)) {
+        return kvs_slice("", 0);
+    }
+    if (values.type == '*' && reply_next(&replies).number == values.number) {
+        *ret_values = values.text;
+    } else if (r->is_one_reply && key->size <= PAGE_COUNT_FIRST) {
+        r->is_torn |= has_any_deadline(times.text);
+    }
+    return times.text;
 }
 
 /* No command returns fields with their deadlines, so a field may be gone when that is asked for.
@@ -124,16 +159,19 @@ static uint64_t fields_take(struct reader *r, const struct key *key, struct repl
 {
     int asks = key->may_have_deadlines && r->side->has_field_deadlines && pairs.number > 0;
     struct kvs_slice rest = asks ? reply_keep(&r->page, pairs).text : pairs.text, times = {"", 0};
+    struct kvs_slice values = times;
     uint64_t count = 0;
     char text[ID_SIZE];
 
     if (asks) {
-        times = deadlines_ask(r, key, (struct reply){.number = pairs.number, .text = rest});
+        times =
+            deadlines_ask(r, key, (struct reply){.number = pairs.number, .text = rest}, &values);
     }
     for (; rest.len > 0; count++) {
         struct kvs_slice field = reply_next(&rest).text, value = reply_next(&rest).text;
         int64_t ms = times.len > 0 ? reply_next(&times).number : -1;
 
+        value = values.len > 0 ? reply_next(&values).text : value;
         if (ms == -1) {
             r->sink->part(r->sink, PART_MEMBER, WORDS(field, value), 2);
         } else if (ms >= 0) {
@@ -385,6 +423,7 @@ static int read_at_once(struct reader *r, struct key *key)
         return 0;
     }
     key_begin(r, key);
+    r->is_one_reply = 1;
     if (key->kind == KIND_STRING) {
         r->sink->part(r->sink, PART_MEMBER, &all.text, 1);
     } else if (key->kind == KIND_STREAM) {
@@ -415,7 +454,8 @@ static int read_watched(struct reader *r, struct key *key)
     }
     replies = side_run(r->side, key->db, RUN_PAGES, &r->commands);
     page = start_take(r, key, has_pages(r, key), &replies);
-    has_steps = needs_more_steps(r, key, page);
+    has_steps = needs_more_steps(r, key, page) || key->may_have_deadlines;
+    r->is_one_reply = 0;
     read_value(r, key, page);
     is_same = is_watched ? kind->watch_end(r->side, key) : !follow_has_seen(r->move, key);
     if (is_same && key->kind == KIND_STREAM) { /* consumers do not disturb WATCH */
@@ -486,6 +526,7 @@ static void copy_key(struct reader *r, struct key *key, struct reply page)
     uint64_t begin_us = mono_us();
 
     r->is_torn = 0;
+    r->is_one_reply = !has_steps;
     if (!has_steps) {
         read_value(r, key, page);
         if (r->is_torn && r->move->state == KEY_OPEN) {

@@ -13,6 +13,7 @@ struct reader {
     struct commands commands;
     struct kvs_buf first_pages, page, words;
     /* Of the current key. */
+    int is_one_reply;      /* all of its members are in one, and nothing has watched it */
     int is_torn;           /* a reply does not fit the earlier ones */
     struct id last_read;   /* of a stream */
     uint64_t state_digest; /* of a stream: its last ID and its groups */

@@ -4,7 +4,8 @@
  *
  * A batch takes effect in one step in each partition, and has only whole keys. A key that is too
  * large for that is built aside, under a name with ASIDE_SUFFIX, and then renamed. It has a
- * deadline until then, so that a copy which is killed leaves nothing behind.
+ * deadline until then, so that a copy which is killed leaves nothing behind. If all fields of a
+ * hash may expire meanwhile, a further one keeps it alive.
  *
  * Commands whose outcome is unknown are sent again, behind a fence (watch.c). Each key begins with
  * SET or DEL, so only its later pieces need care: a list is first cut back to its earlier length,
@@ -41,6 +42,7 @@ struct writer {
     struct commands draft; /* what was not sent yet, under its own name */
     size_t draft_members;
     struct kvs_buf aside;   /* empty unless the target may have a key of this name */
+    int has_keeper;         /* that key has a field of the same name */
     struct kvs_buf members; /* words for its next command */
     size_t word_count;
     struct commands deadlines; /* of those words, if they are fields */
@@ -253,10 +255,14 @@ static void add_to_batch(struct writer *w)
 
 static void send_aside(struct writer *w)
 {
-    close_command(w);
     if (w->aside.len == 0) {
         aside_name(&w->aside, w->key.name, w->side->kind->slot_ranges(w->side, w->db) > 0);
+        w->has_keeper = w->deadlines.count > 0 && w->deadlines.count == w->word_count / 2;
+        if (w->has_keeper) {
+            commands_add(&w->draft, "HSET ? ? 1", WORDS(w->key.name, kvs_buf_slice(&w->aside)));
+        }
     }
+    close_command(w);
     commands_add(&w->draft, "EXPIRE ? " ASIDE_SECONDS, &w->key.name);
     for (struct kvs_slice rest = kvs_buf_slice(&w->draft.bytes); rest.len > 0;) {
         struct reply command = reply_next(&rest);
@@ -534,6 +540,9 @@ static int on_end(struct sink *s)
         send_batch(w); /* if a batch is undone in one partition, all of its keys are sent again */
         commands_add(&w->draft, "RENAME ? ?", WORDS(kvs_buf_slice(&w->aside), w->key.name));
         commands_add(&w->draft, "PERSIST ?", &w->key.name);
+        if (w->has_keeper) {
+            commands_add(&w->draft, "HDEL ? ?", WORDS(w->key.name, kvs_buf_slice(&w->aside)));
+        }
     }
     if (w->key.expires_ms != 0 && w->key.kind != KIND_NONE) {
         commands_add(&w->draft, "PEXPIREAT ? ?",

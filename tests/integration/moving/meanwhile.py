@@ -249,6 +249,15 @@ def fields_expire():
     kvs.ctl("verify", url, status=8)
     kvs.ctl("copy", "--to", url, "--merge")
     check(deadlines(other, "large")[1] > far + 50_000, kvs.said)
+    with relay(other.port, rb"HPEXPIRETIME\r\n\$5\r\nsmall", 1, lambda _: other.c("HSET", "small", 0, "lasting")) as port:
+        kvs.ctl("copy", f"redis://127.0.0.1:{port}", "--merge")
+    check((kvs.c("HGET", "small", 0), deadlines(kvs, "small")[0]) == (b"lasting", -1), "a value has the deadline of another moment")
+    fields = range(0, 9000, 2)
+    for at in far, None:  # the second time, each piece has expired when it arrives
+        other.c("HPEXPIREAT", "large", far, "FIELDS", len(fields), *fields)
+        with relay(other.port, rb"HPEXPIRETIME", 0, lambda _: None, rewrite=lambda data, at=at: data if at else data.replace(b":%d\r" % far, b":1000000000000\r")) as port:
+            kvs.ctl("copy", f"redis://127.0.0.1:{port}", "--merge")
+        check(kvs.c("HLEN", "large") == len(fields) if at else kvs.c("HLEN", "large") < 50, kvs.said)
     other.stop()
 
 

@@ -44,7 +44,7 @@ void cmd_dbsize(struct call *c)
     struct kvs_txn_counts counts;
 
     c->txn->count(c->txn, &counts);
-    reply_count(c->out, is_counted_elsewhere(c->request) ? 0 : counts.items);
+    reply_count(c->out, is_counted_elsewhere(c) ? 0 : counts.items);
 }
 
 void cmd_flushdb(struct call *c)

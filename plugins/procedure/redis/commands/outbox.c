@@ -12,7 +12,7 @@
  *                        of its leader, and the u64 position of the effects that follow. From 0.6
  *                        on, it also has the u64 position up to which effects were sent before, the
  *                        u64 nanoseconds since then, and the u32 number of the partition; from 0.7
- *                        on, the u64 server_mark of its leader.
+ *                        on, the u64 server_home of its leader; 0 if it has all slots.
  *
  * A relay never touches its database, which may be closed at any time. It ends at any
  * failure, and the database starts another. The positions keep them from publishing twice. A new
@@ -288,7 +288,7 @@ static void outbox_write(struct database *db, struct kvs_buf *to)
     kvs_buf_u64(&context, box->fetched);
     kvs_buf_u64(&context, now_ns - box->fetched_ns);
     kvs_buf_u32(&context, box->partition);
-    kvs_buf_u64(&context, server_mark(db->host->node_id));
+    kvs_buf_u64(&context, box->tables.of[0] == '\0' ? 0 : server_home(db->host, &db->home));
     buf_nest(to, &context);
     kvs_buf_append(to, all.ptr, len);
     if (box->position + len > box->fetched) {

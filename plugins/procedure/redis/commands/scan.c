@@ -297,8 +297,8 @@ static uint64_t reply_keys(struct call *c, const struct scan *s, struct kvs_slic
 {
     struct kvs_slice prefix = pattern_prefix(s->pattern);
     uint64_t count = 0;
-    int more = (!is_within_tag(c) || prefix_admit(c, prefix)) &&
-               !is_counted_elsewhere(c->request) && keys_seek(c->txn, at, prefix, from);
+    int more = (!is_within_tag(c) || prefix_admit(c, prefix)) && !is_counted_elsewhere(c) &&
+               keys_seek(c->txn, at, prefix, from);
 
     for (int64_t n = 0; more && n < s->count && call_spend(c, 1); n++) {
         struct kvs_txn_item item = item_unwrap(at->item);

@@ -80,6 +80,15 @@ static uint64_t alarm_time(struct kvs_slice key)
     return ordinal_take(&key);
 }
 
+/* Programs may have items of their own with the same prefix. */
+static int is_alarm(const struct kvs_txn_item *item)
+{
+    char room[KEY_SIZE];
+
+    return kvs_slice_eq_str(item->content_type, KVS_PART_TYPE) &&
+           kvs_slice_eq(item->key, alarm_key(item->value, alarm_time(item->key), room));
+}
+
 static uint64_t first_deadline(const struct kvs_txn_item *head)
 {
     struct collection k;
@@ -160,6 +169,9 @@ static int alarm_check(struct call *c, const struct kvs_txn_item *alarm, struct 
 {
     struct kvs_txn_item head;
 
+    if (!is_alarm(alarm)) {
+        return 0;
+    }
     if (item_peek(c->txn, alarm->value, &head) && head_read(&head, ret) &&
         ret->deadlines.count > 0 && ret->deadlines.first_ms == alarm_time(alarm->key)) {
         ret->call = c;
@@ -195,12 +207,24 @@ static void alarm_ring(struct step *s, const struct kvs_txn_item *alarm)
     }
 }
 
+/* Moves a cursor that has an item on to the first alarm. */
+static int alarm_reach(struct kvs_txn *txn, struct kvs_txn_cursor *at)
+{
+    int more = 1;
+
+    while (more && !is_alarm(&at->item)) {
+        more = txn->next(txn, at);
+    }
+    return more;
+}
+
 static int slot_seek(struct kvs_txn *txn, struct kvs_txn_cursor *at, uint32_t slot)
 {
     char room[KEY_SIZE];
 
     return slot < REDIS_SLOT_COUNT &&
-           txn->seek(txn, at, kvs_slice_str(ALARM_PREFIX), slot_key(slot, room), 0);
+           txn->seek(txn, at, kvs_slice_str(ALARM_PREFIX), slot_key(slot, room), 0) &&
+           alarm_reach(txn, at);
 }
 
 /* Rings the alarms of a group that are due. Returns 0 if some are left. A hash that is
@@ -219,7 +243,7 @@ static int group_search(struct step *s, uint32_t group)
             more = slot_seek(txn, &at, redis_item_slot(at.item.key) + 1);
         } else if (step_goes_on(s)) {
             alarm_ring(s, &at.item);
-            more = txn->next(txn, &at);
+            more = txn->next(txn, &at) && alarm_reach(txn, &at);
         } else {
             break;
         }

@@ -130,6 +130,7 @@ struct hub {
     struct listener listeners[LISTENER_MAX];
     struct kvs_timer *sweep;
     uint64_t swept_ms; /* a coarse clock: it advances with each sweep */
+    uint64_t home;     /* see server_home */
     LIST_HEAD(, conn) conns;
     struct rounds rounds;
     LIST_HEAD(, line) lines;

@@ -8,6 +8,7 @@
 
 #include "../../../service/cut_off.h"
 #include "kvs/procedure.h"
+#include "redis_home.h"
 #include "storage.h"
 
 #define PAUSE_MS       20u
@@ -199,7 +200,7 @@ void frame_add_home(struct call *call)
     char mark[sizeof(uint64_t)];
 
     if (has_shards(call->conn) && !is_plain(call->conn)) {
-        kvs_put_u64(mark, server_mark(host_of(call)->node_id));
+        kvs_put_u64(mark, server_home(host_of(call), &call->hub->home));
         frame_add(call, ADDED_HOME, kvs_slice(mark, sizeof mark), kvs_slice("", 0));
     }
 }

@@ -106,15 +106,33 @@ def later_leaders_reclaim_them() -> None:
     server.holds(0)
 
 
+def kvsctl(*words: str) -> None:
+    done = subprocess.run([sys.argv[2] + "/bin/kvsctl", *words, "--endpoint", f"http://127.0.0.1:{server.address[1]}"], capture_output=True, check=False)
+    check(done.returncode == 0, f"{words[0]}: {done.stderr!r}")
+
+
 def backups_keep_them() -> None:
     keys = tags(4)
     r.pipeline([["SELECT", 1], *(command for key, size in zip(keys, SIZES * 2) for command in (fill(key, size), ["HPEXPIREAT", key, FAR, *some(0)]))])
-    for words in ("backup", server.work + "/backup", "redis-1"), ("restore", server.work + "/backup", "redis-1=redis-2", "--partitions", "2"):
-        done = subprocess.run([sys.argv[2] + "/bin/kvsctl", *words, "--endpoint", f"http://127.0.0.1:{server.address[1]}"], capture_output=True, check=False)
-        check(done.returncode == 0, f"{words[0]}: {done.stderr!r}")
-    check(r.pipeline([["SELECT", 2], *(["HPEXPIRETIME", key, *some(0, 1)] for key in keys)])[1:] == [[FAR, -1]] * 4, "the deadlines")
+    r.pipeline([["HPEXPIRE", key, 500, *some(2)] for key in keys])
+    kvsctl("backup", server.work + "/backup", "redis-1")
+    until(lambda: r("HEXISTS", keys[-1], 2) == 0, "a deadline in the backup has passed")
+    kvsctl("restore", server.work + "/backup", "redis-1=redis-2", "--partitions", "2")
+    check(r.pipeline([["SELECT", 2], *(["HPEXPIRETIME", key, *some(0, 1, 2)] for key in keys)])[1:] == [[FAR, -1, -2]] * 4, "the deadlines")
     r.pipeline([*(["DEL", key] for key in keys), ["SELECT", 1], ["FLUSHDB"]])
     server.holds(0)
+
+
+def items_that_look_like_alarms_stay() -> None:
+    paths = [f"/v1/tables/redis-0/items/%FFa{rest}" for rest in ("", "%00", "%80%80%01", "%80%80%03abcdefghijk", "%FF%FF%FF")]
+    r("GET", "h")
+    for path in paths:
+        server.ask("PUT", path, "mine")
+    r.pipeline([["HSETEX", key, "PX", 200, "FIELDS", 1, "a", 1] for key in tags(8)])
+    server.holds(len(paths))
+    check([server.ask("GET", path).body for path in paths] == [b"mine"] * len(paths), "one was deleted")
+    for path in paths:
+        server.ask("DELETE", path)
 
 
 def a_full_table_lets_them_expire() -> None:
@@ -130,7 +148,7 @@ def a_full_table_lets_them_expire() -> None:
 
 server = Server(PATIENT)
 for case in (commands_reply_as_in_valkey, no_command_sees_an_expired_field, nothing_stays_behind, a_hash_without_deadlines_keeps_its_form, clients_hear_of_it,
-             later_leaders_reclaim_them, backups_keep_them, a_full_table_lets_them_expire):
+             items_that_look_like_alarms_stay, later_leaders_reclaim_them, backups_keep_them, a_full_table_lets_them_expire):
     r = server.client()
     r.gives("OK", "FLUSHALL")
     case()

@@ -90,6 +90,37 @@ def primaries_count_each_key_once() -> bool:
             and sorted(key for r in clients for key in scan(r)) == keys)
 
 
+def scripts_find_their_keys_everywhere() -> None:
+    connect(NAMES[0]).gives("OK", "SET", "{t}:1", 1)
+    for r in map(connect, NAMES):
+        check(r.pipeline([["DBSIZE"], ["EVAL", "return #redis.call('KEYS', '{t}:*')", 1, "{t}"]])[1] == 1, "KEYS in a script")
+    connect(NAMES[0]).gives(1, "DEL", "{t}:1")
+
+
+def a_sole_partition_is_heard_everywhere() -> None:
+    database = next(databases)
+    create(database, 1)
+
+    def is_heard() -> bool:
+        listeners = [connect(name) for name in NAMES]
+        with contextlib.suppress(ConnectionError):
+            for listener in listeners:
+                listener("SUBSCRIBE", EVENTS % database)
+            connect(NAMES[0], database)("SET", "k", 1)
+            return all(listener.read()[2] == b"k" for listener in listeners)
+        return False
+    until(is_heard, "each listener has the event")
+
+
+def servers_behind_one_balancer_count_all_keys() -> None:
+    for name in NAMES:
+        servers[name].stop()
+        servers[name] = start(name, f"shards, advertise: ['redis://127.0.0.1:{PORTS[NAMES[0]]}']")
+    lead(0, NAMES)
+    connect(NAMES[0]).pipeline([["FLUSHDB"], *(["SET", tag, 1] for tag in tags(3))])
+    until(lambda: [connect(name)("DBSIZE") for name in NAMES] == [3] * 3, "each server counts all keys")
+
+
 def events_are_heard_once(names: list[str], database: int, meanwhile=lambda: None) -> bool:
     """Returns False if a listener is disconnected. A message follows the events, once they have all come."""
     listeners, r = [connect(name) for name in names], connect(NAMES[0], database)
@@ -157,12 +188,15 @@ with contextlib.ExitStack() as stack:
     metadata.want(200, "PATCH", "/v1/configuration", {"session_timeout": "1m"})  # for a busy machine
     servers = {name: start(name, mode) for name, mode in zip(NAMES, ("shards", "shards", "all"))}
     one_primary_has_the_others_as_replicas()
-    start(NAMES[2], "shards")
+    servers[NAMES[2]] = start(NAMES[2], "shards")
     until(lambda: metadata.ask("GET", "/v1/cluster")[2]["nodes"]["active"] == 3, "all servers are active")
     shards_have_their_leaders()
     until(primaries_count_each_key_once, "DBSIZE, KEYS and SCAN cover each key once")
+    scripts_find_their_keys_everywhere()
+    a_sole_partition_is_heard_everywhere()
     for some in NAMES, NAMES[2:]:  # the second has a stale map
         until(lambda names=some: events_are_heard_once(names, 0), "the listeners stay connected")
     check(any(listeners_stay_through_a_split() for _ in range(8)), "each split has disconnected the listeners")
     lead(0, [NAMES[0], NAMES[1], NAMES[0]])
     a_new_leader_leaves_no_reply_owed()
+    servers_behind_one_balancer_count_all_keys()

@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Tells when a restore writes a line of a backup; see backup.h. */
+#include "backup/backup.h"
+#include "files/files.h"
+#include "kvs/procedure.h"
+#include "redis_items.h"
+
+static int has_text(struct kvs_slice line, const char *text)
+{
+    return line_find(line.ptr, line.ptr + line.len, text, strlen(text)) != NULL;
+}
+
+/* Only the first four digits of the key are decoded. */
+static int is_part_with(struct kvs_slice line, const char *prefix)
+{
+    static const char KEY[] = "{\"key_base64\":\"";
+    size_t len = strlen(KEY);
+    char start[4];
+
+    return line.len > len + 4 && memcmp(line.ptr, KEY, len) == 0 &&
+           kvs_base64_decode(kvs_slice(line.ptr + len, 4), start, sizeof start, &len) == 0 &&
+           len >= PREFIX_SIZE && memcmp(start, prefix, PREFIX_SIZE) == 0 &&
+           has_text(line, ",\"content_type\":\"" KVS_PART_TYPE "\"");
+}
+
+static int has_field_deadlines(struct kvs_slice line)
+{
+    struct kvs_arena arena;
+    struct kvs_op op;
+    int has;
+
+    if (!has_text(line, ",\"content_type\":\"" HEAD_PREFIX "hash\"")) {
+        return 0;
+    }
+    kvs_arena_init(&arena, &ctl_heap, NULL, 0);
+    has = item_of_line(&arena, line, &op) == NULL && item_level(&op) == KVS_LEVEL_REDIS_DEADLINES;
+    kvs_arena_fini(&arena);
+    return has;
+}
+
+enum round round_of(struct kvs_slice line)
+{
+    if (is_part_with(line, MARKER_PREFIX)) {
+        return ROUND_MARKERS;
+    }
+    return is_part_with(line, ALARM_PREFIX) || has_field_deadlines(line) ? ROUND_EXPIRING
+                                                                         : ROUND_STILL;
+}
+
+struct adding {
+    struct sum *sum;
+    uint64_t after_ms;
+};
+
+static int lines_add(void *arg, struct kvs_slice lines)
+{
+    const char *at = lines.ptr, *end = lines.len == 0 ? at : at + lines.len, *eol;
+    const struct adding *a = arg;
+
+    for (; at < end && (eol = memchr(at, '\n', (size_t)(end - at))) != NULL; at = eol + 1) {
+        if (round_of(kvs_slice(at, (size_t)(eol - at))) != ROUND_STILL) {
+            sum_add(a->sum, kvs_slice(at, (size_t)(eol + 1 - at)), a->after_ms);
+        }
+    }
+    return 0;
+}
+
+int later_rounds_add(const struct file *file, uint64_t after_ms, struct sum *sum)
+{
+    return file_read(file, lines_add, &(struct adding){sum, after_ms});
+}
