@@ -67,7 +67,7 @@ test('a leader out of sync is elected only by who accepts the loss', async () =>
   await page.getByText(`${follower} leader`).waitFor();
 
   await page.goto(stage.address(`storage?server=${leader}`));
-  await page.getByText(/If it is lost permanently, start a new storage server/).waitFor();
+  await page.getByText(/If it is lost permanently, add a new server/).waitFor();
   expect(errors).toEqual([]);
 });
 
