@@ -2,6 +2,7 @@
  *
  * Loads the TLS files of a transport; see tls_files.h. */
 #include "tls_files.h"
+#include "kvs/access.h"
 
 #include <errno.h>
 #include <gnutls/x509.h>
@@ -268,4 +269,19 @@ struct kvs_slice tls_client_demanded(gnutls_session_t session, const struct tls_
     return files->client_ca[0] != '\0' && (!files->is_optional || tls_client_is_trusted(session))
                ? tls_client_certificate(session)
                : kvs_slice(NULL, 0);
+}
+
+void tls_refusal_report(const struct kvs_host *host, int rc, const char *transport,
+                        const char *peer)
+{
+    if (rc == GNUTLS_E_CERTIFICATE_REQUIRED || rc == GNUTLS_E_NO_CERTIFICATE_FOUND ||
+        rc == GNUTLS_E_CERTIFICATE_ERROR || rc == GNUTLS_E_CERTIFICATE_VERIFICATION_ERROR) {
+        kvs_audit(host, &(struct kvs_audit_event){.size = sizeof(struct kvs_audit_event),
+                                                  .level = KVS_AUDIT_CHANGES,
+                                                  .status = 403,
+                                                  .is_refused = 1,
+                                                  .from = peer,
+                                                  .transport = transport,
+                                                  .action = "connect"});
+    }
 }

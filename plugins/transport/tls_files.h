@@ -62,6 +62,9 @@ int tls_client_is_trusted(gnutls_session_t session);
 /* Makes a server's session ask for a certificate if there is a client_ca. Unless that is optional,
  * the handshake fails without a trusted one. */
 void tls_client_demand(gnutls_session_t session, const struct tls_files *files);
+/* Tells the audit trail if such a handshake has failed with this code for lack of a certificate. */
+void tls_refusal_report(const struct kvs_host *host, int rc, const char *transport,
+                        const char *peer);
 /* The client's certificate, valid as long as the session; empty if there is none. */
 struct kvs_slice tls_client_certificate(gnutls_session_t session);
 /* The same if it is trusted, after a handshake with tls_client_demand. */

@@ -142,6 +142,9 @@ int tls_handshake(struct link *l, uint32_t *ret_events, const char **ret_why)
         return KVS_EBUSY;
     }
     if (rc < 0) {
+        if (!l->is_client) {
+            tls_refusal_report(l->hub->grpc->host, rc, "grpc", l->peer);
+        }
         (void)gnutls_alert_send_appropriate(s, rc);
         *ret_why = gnutls_strerror(rc);
         return KVS_EACCES;

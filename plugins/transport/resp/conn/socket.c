@@ -58,6 +58,7 @@ int socket_handshake(struct conn *c, uint32_t *ret_events)
         return KVS_EBUSY;
     }
     if (rc < 0) {
+        tls_refusal_report(c->hub->host, rc, "resp", c->peer);
         (void)gnutls_alert_send_appropriate(c->tls, rc);
         KVS_LOG(c->hub->host, KVS_LOG_DEBUG, "handshake_failed", "peer=%s reason='%s'", c->peer,
                 gnutls_strerror(rc));

@@ -133,17 +133,17 @@ static int is_forbidden(const struct conn *c, struct kvs_reader notes, uint32_t 
     return 0;
 }
 
-static int has_script_flushed(struct kvs_reader notes)
+/* A script may flush in a loop, so this counts no more than `max`. */
+static size_t flushes_count(struct kvs_reader notes, size_t max)
 {
     struct kvs_slice body;
     enum note_kind kind;
+    size_t count = 0;
 
-    while (notes.rest.len > 0 && note_next(&notes, &kind, &body)) {
-        if (kind == NOTE_FLUSH) {
-            return 1;
-        }
+    while (count < max && notes.rest.len > 0 && note_next(&notes, &kind, &body)) {
+        count += kind == NOTE_FLUSH;
     }
-    return 0;
+    return count;
 }
 
 void audit_frame(const struct call *call, struct kvs_slice commands, const struct kvs_buf *rows,
@@ -161,7 +161,7 @@ void audit_frame(const struct call *call, struct kvs_slice commands, const struc
             command_report(call->conn, call, commands.ptr, all[i], call->status);
         }
     }
-    if (o != NULL && has_script_flushed(o->notes)) {
+    for (size_t n = o == NULL ? 0 : flushes_count(o->notes, rows->len / sizeof *all); n > 0; n--) {
         command_report(call->conn, call, commands.ptr, (struct row){0, CMD_flushdb, 1}, 200);
     }
 }

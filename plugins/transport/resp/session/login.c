@@ -9,6 +9,7 @@
 
 #define DEFAULT_USER      "default"
 #define PASSWORD_SIZE_MAX 256u /* anything longer is a token, which no directory should see */
+#define TOKEN_LEN_MIN     44u  /* anything shorter is a password, however it begins */
 #define WORDS_MAX         8u   /* of HELLO */
 #define RETRY_MS          100u
 #define PATIENCE_MS       10000u /* for the keys of an issuer */
@@ -303,11 +304,16 @@ static void on_pause_over(void *arg)
     job_finish(c);
 }
 
+static int is_token(struct kvs_slice secret, const char *prefix)
+{
+    return secret.len >= TOKEN_LEN_MIN && memcmp(secret.ptr, prefix, strlen(prefix)) == 0;
+}
+
 static int may_be_password(struct kvs_slice user, struct kvs_slice secret)
 {
     return !kvs_slice_eq_str(user, DEFAULT_USER) && secret.len <= PASSWORD_SIZE_MAX &&
            user.len <= PASSWORD_SIZE_MAX && kvs_utf8_valid(user) && kvs_utf8_valid(secret) &&
-           !(secret.len > 5 && memcmp(secret.ptr, "kvsp_", 5) == 0);
+           !is_token(secret, "kvsp_");
 }
 
 int login_waits(struct conn *c, const struct command *command)
@@ -318,8 +324,7 @@ int login_waits(struct conn *c, const struct command *command)
 
     if (c->multi->state != MULTI_NONE || c->gaps.is_open ||
         (c->login != NULL && (c->login->status != 0 || c->login->waited_ms >= PATIENCE_MS)) ||
-        !words_find(c, command->id, &user, &secret) ||
-        (secret.len > 4 && memcmp(secret.ptr, "kvs_", 4) == 0) ||
+        !words_find(c, command->id, &user, &secret) || is_token(secret, "kvs_") ||
         kvs_audit_refuses(c->hub->host, KVS_AUDIT_CHANGES)) {
         return 0;
     }
