@@ -37,10 +37,11 @@ struct kvs__grant {
     uint32_t role, is_for_group;
 };
 
-/* An entry of node.access.trusted_proxies. */
+/* An entry of node.access.trusted_proxies or tcp_proxies. */
 struct kvs__network {
     uint8_t bytes[16]; /* IPv6, to which IPv4 is mapped */
     uint32_t bit_count;
+    uint32_t is_trusted; /* it writes X-Forwarded-For itself */
 };
 
 /* The access configuration; immutable once in effect. */
@@ -70,7 +71,7 @@ struct kvs__access_conf {
     const char *tokens_file, *cluster_secret_file;
     struct kvs_str_list hosts;
     uint32_t insecure, open_metrics;
-    struct kvs_str_list grants, trusted_proxies;
+    struct kvs_str_list grants, trusted_proxies, tcp_proxies;
     uint64_t pass_time_ms;
 };
 
@@ -142,7 +143,7 @@ int kvs__is_of_other_page(const struct kvs__access *a, struct kvs_request *req);
 
 /* proxies.c. Reads "10.0.0.0/8", "2001:db8::/32" or one address. Returns 0 or KVS_EINVAL. */
 int kvs__network_read(const char *text, struct kvs__network *ret);
-/* Whether this address, as in kvs_request.peer, is a trusted proxy. */
+/* Whether this address, as in kvs_request.peer, is a proxy of either kind. */
 int kvs__is_proxy(const struct kvs__access *a, const char *peer);
 /* The last entry of X-Forwarded-For that is not a trusted proxy; ptr is NULL if there is none. */
 struct kvs_slice kvs__forwarded_for(const struct kvs__access *a, struct kvs_request *req);

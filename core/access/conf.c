@@ -214,21 +214,30 @@ static void check_guard(struct kvs__conf *c, const struct kvs__access *a,
 
 /* ---- proxies --------------------------------------------------------------------------------- */
 
-static void read_proxies(struct kvs__conf *c, const struct kvs_str_list *all, struct kvs__access *a)
+static void read_networks(struct kvs__conf *c, const char *option, const struct kvs_str_list *all,
+                          uint32_t is_trusted, struct kvs__access *a)
 {
-    a->proxies = kvs__conf_alloc(c, (all->count + 1) * sizeof *a->proxies);
     for (uint64_t i = 0; i < all->count; i++) {
         char why[160];
 
         if (kvs__network_read(all->items[i], &a->proxies[a->proxy_count]) == 0) {
-            a->proxy_count++;
+            a->proxies[a->proxy_count++].is_trusted = is_trusted;
         } else {
             (void)snprintf(why, sizeof why,
                            "'%.60s' is not an IP address, or a network such as 10.0.0.0/8",
                            all->items[i]);
-            complain(c, "access.trusted_proxies", why);
+            complain(c, option, why);
         }
     }
+}
+
+static void read_proxies(struct kvs__conf *c, const struct kvs__access_conf *conf,
+                         struct kvs__access *a)
+{
+    a->proxies = kvs__conf_alloc(c, (conf->trusted_proxies.count + conf->tcp_proxies.count + 1) *
+                                        sizeof *a->proxies);
+    read_networks(c, "access.trusted_proxies", &conf->trusted_proxies, 1, a);
+    read_networks(c, "access.tcp_proxies", &conf->tcp_proxies, 0, a);
 }
 
 /* ---- listeners ------------------------------------------------------------------------------- */
@@ -429,7 +438,7 @@ const struct kvs__access *kvs__access_load(struct kvs__conf *c, const struct kvs
     a->metrics_open = conf->open_metrics;
     a->pass_time_ms = conf->pass_time_ms;
     read_grants(c, &conf->grants, a);
-    read_proxies(c, &conf->trusted_proxies, a);
+    read_proxies(c, conf, a);
     if (conf->tokens_file != NULL && conf->tokens_file[0] != '\0') {
         read_tokens(c, conf->tokens_file, a);
     }

@@ -4,7 +4,7 @@
  *
  * A visitor is an address together with the client that it claims to forward, or else with the name
  * that it tries. Visitors can lie about both, so their address has a limit, too. That would lock
- * out all clients of a trusted proxy that does not name them, as on the Redis protocol. There, each
+ * out all clients of a listed proxy that does not name them, as on the Redis protocol. There, each
  * name has a count instead. */
 #include <ctype.h>
 #include <pthread.h>
@@ -15,7 +15,7 @@
 
 #define COST_MS    3000u /* these two are as in struct kvs_failures */
 #define FREE       10u
-#define NAME_COUNT 4096u
+#define NAME_COUNT 16384u
 
 static struct kvs_failures failures;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
@@ -25,21 +25,31 @@ static uint64_t names_until_ms[NAME_COUNT];
 
 /* A directory ignores case and spaces. It may also map other letters to those of ASCII, so a name
  * with any of them gets 0: it could be a spelling of any name. */
-static uint32_t slot_plus_one_of(const char *name)
+static uint32_t slot_plus_one_of(const struct kvs__access *a, const char *name)
 {
     unsigned char letters[KVS_IDENTITY_NAME_SIZE], hash[crypto_generichash_BYTES_MIN];
+    uint8_t key[KVS_CLUSTER_KEY_SIZE];
     size_t len = 0;
 
     for (const unsigned char *at = (const unsigned char *)name; *at != '\0'; at++) {
         if (*at > 0x7f) {
             return 0;
         }
-        if (isalnum(*at) && len < sizeof letters) {
+        if (isgraph(*at) && len < sizeof letters) {
             letters[len++] = (unsigned char)tolower(*at);
         }
     }
-    (void)crypto_generichash(hash, sizeof hash, letters, len, NULL, 0);
+    kvs__access_key(a->secrets[0], "names", key);
+    (void)crypto_generichash(hash, sizeof hash, letters, len, key, sizeof key);
     return 1 + (hash[0] * 256u + hash[1]) % NAME_COUNT;
+}
+
+/* Then its address is already that from X-Forwarded-For; see kvs__peer_unmask. */
+static int is_unmasked(const char *peer)
+{
+    const char *port = strrchr(peer, ':');
+
+    return port != NULL && strcmp(port, ":0") == 0;
 }
 
 void kvs__guess_init(struct kvs__guess *g, struct kvs_request *req, const char *name,
@@ -51,8 +61,9 @@ void kvs__guess_init(struct kvs__guess *g, struct kvs_request *req, const char *
     *g = (struct kvs__guess){0};
     if (req->peer != NULL && !kvs__access_has_admin_token(req)) {
         g->peer = kvs_arena_xstrdup(arena, kvs_slice_str(req->peer));
-        g->visitor = kvs_arena_xstrdup(arena, client.ptr != NULL ? client : kvs_slice_str(name));
-        g->slot_plus_one = kvs__is_proxy(a, req->peer) ? slot_plus_one_of(name) : 0;
+        g->visitor = kvs_arena_xstrdup(
+            arena, client.ptr != NULL && !is_unmasked(req->peer) ? client : kvs_slice_str(name));
+        g->slot_plus_one = kvs__is_proxy(a, req->peer) ? slot_plus_one_of(a, name) : 0;
     }
 }
 

@@ -59,13 +59,19 @@ int kvs__network_read(const char *text, struct kvs__network *ret)
     return 0;
 }
 
-static int is_trusted(const struct kvs__access *a, const struct in6_addr *address)
+/* Whether this text names a proxy: a trusted one, or else one that passes TCP through. */
+static int is_listed(const struct kvs__access *a, struct kvs_slice text, uint32_t is_trusted)
 {
+    struct in6_addr address;
+
+    if (a->proxy_count == 0 || endpoint_read(text, &address) == 0) {
+        return 0;
+    }
     for (const struct kvs__network *n = a->proxies; n < a->proxies + a->proxy_count; n++) {
         uint32_t whole = n->bit_count / 8, rest = n->bit_count % 8;
 
-        if (memcmp(n->bytes, address->s6_addr, whole) == 0 &&
-            (rest == 0 || (n->bytes[whole] ^ address->s6_addr[whole]) >> (8 - rest) == 0)) {
+        if (n->is_trusted == is_trusted && memcmp(n->bytes, address.s6_addr, whole) == 0 &&
+            (rest == 0 || (n->bytes[whole] ^ address.s6_addr[whole]) >> (8 - rest) == 0)) {
             return 1;
         }
     }
@@ -74,22 +80,18 @@ static int is_trusted(const struct kvs__access *a, const struct in6_addr *addres
 
 int kvs__is_proxy(const struct kvs__access *a, const char *peer)
 {
-    struct in6_addr address;
-
-    return a->proxy_count > 0 && peer != NULL &&
-           endpoint_read(kvs_slice_str(peer), &address) != 0 && is_trusted(a, &address);
+    return is_listed(a, kvs_slice_str(peer), 1) || is_listed(a, kvs_slice_str(peer), 0);
 }
 
 struct kvs_slice kvs__forwarded_for(const struct kvs__access *a, struct kvs_request *req)
 {
     struct kvs_slice last = {NULL, 0}, list;
-    struct in6_addr address;
 
     for (uint32_t i = 0; (list = req->header(req, FORWARDED_FOR, i)).ptr != NULL; i++) {
         while (list.len > 0) {
             struct kvs_slice one = kvs_list_next(&list, ',');
 
-            last = endpoint_read(one, &address) != 0 && is_trusted(a, &address) ? last : one;
+            last = is_listed(a, one, 1) ? last : one;
         }
     }
     return last;
@@ -101,8 +103,8 @@ void kvs__peer_unmask(const struct kvs__access *a, struct kvs_request *req)
     struct in6_addr address;
     struct kvs_slice client;
 
-    if (!kvs__is_proxy(a, req->peer) || (client = kvs__forwarded_for(a, req)).ptr == NULL ||
-        endpoint_read(client, &address) == 0) {
+    if (req->peer == NULL || !is_listed(a, kvs_slice_str(req->peer), 1) ||
+        (client = kvs__forwarded_for(a, req)).ptr == NULL || endpoint_read(client, &address) == 0) {
         return;
     }
     req->peer =

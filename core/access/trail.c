@@ -186,7 +186,12 @@ void kvs__trail_request(struct kvs_request *req)
 
     if (is_reported(req, level)) {
         struct kvs_audit_event e = event_of(req, level, req->method->name);
+        struct kvs_slice browser;
 
+        if (req->peer == NULL && (browser = req->header(req, "X-Forwarded-For", 0)).ptr != NULL) {
+            e.from =
+                kvs_arena_xstrdup(&req->arena, browser); /* a dashboard in this process says so */
+        }
         objects_find(req, &e);
         kvs__trail_add(NULL, &e);
     }

@@ -280,6 +280,14 @@ static void refuse_way(struct kvs_request *req)
                "no plugin of this server offers this way to sign in: see GET /v1/login");
 }
 
+/* Whether a dashboard has passed it on for one of its users. It counts only the attempts at its own
+ * login form, and the host does not count those of a dashboard. */
+static int is_passed_on(struct kvs_request *req)
+{
+    return req->header(req, "KVS-Role", 0).len > 0 ||
+           (req->peer == NULL && req->header(req, "Authorization", 0).len > 0);
+}
+
 static void handle_login(void *self, struct kvs_request *req)
 {
     struct login *l = kvs__mem_xcalloc(&TAG, sizeof *l);
@@ -288,7 +296,11 @@ static void handle_login(void *self, struct kvs_request *req)
     (void)self;
     kvs_arena_init(&l->arena, kvs__mem_host(), NULL, 0);
     kvs__identity_init(&l->identity);
-    if (!members_read(l, req)) {
+    if (is_passed_on(req)) {
+        kvs_refuse(
+            req, 403, "forbidden",
+            "a sign-in cannot use a dashboard's session or KVS-Role: send it to the API itself");
+    } else if (!members_read(l, req)) {
         kvs_refuse(req, 400, "invalid_body",
                    "expected {\"name\":\"..\",\"password\":\"..\"}, or `with`, `code`, "
                    "`redirect_uri`, `verifier` and `nonce`; none may be empty");

@@ -59,9 +59,12 @@ const struct kvs_opt kvs__node_opts[] = {
      AT(access.pass_time_ms), NULL, "How long the token lasts that POST /v1/login returns."},
     {"access.trusted_proxies", KVS_OPT_LIST, KVS_OPT_RELOAD | KVS_OPT_COMMAS, NULL, 0, 0,
      AT(access.trusted_proxies), NULL,
-     "Addresses or networks of proxies, such as 10.0.0.0/8. The audit trail and the limit on "
-     "failed "
-     "sign-ins then use the client's address from X-Forwarded-For."},
+     "Addresses or networks, such as 10.0.0.0/8, of HTTP proxies that append to X-Forwarded-For. "
+     "The audit trail and the limit on failed sign-ins then use the client's address."},
+    {"access.tcp_proxies", KVS_OPT_LIST, KVS_OPT_RELOAD | KVS_OPT_COMMAS, NULL, 0, 0,
+     AT(access.tcp_proxies), NULL,
+     "Addresses or networks of load balancers that pass TCP through. Failed sign-ins from there "
+     "count for the name that was tried."},
     {"access.open_metrics", KVS_OPT_BOOL, KVS_OPT_RELOAD, "false", 0, 0, AT(access.open_metrics),
      NULL, "Serve /metrics without a token. It shows the names of tables."},
     {"access.insecure", KVS_OPT_BOOL, KVS_OPT_RELOAD, "false", 0, 0, AT(access.insecure), NULL,

@@ -221,6 +221,7 @@ static int table_admit(void *ctx, struct kvs_request *req)
 {
     (void)ctx;
     kvs__request_id(req); /* a refusal needs an id */
+    kvs__peer_unmask(kvs__access_now(), req);
     if (kvs__access_admit(req) == 0) {
         return 0;
     }

@@ -111,6 +111,9 @@ access:
   #   grants: ["admin * oidc/company group kvs-admins"]
   plugins: {}
   grants: []
+  # Networks of the ingress and of TCP load balancers: node.access.trusted_proxies and tcp_proxies.
+  trustedProxies: []
+  tcpProxies: []
   # Name of a secret with the files that these plugins need, mounted at /etc/kvs/identity.
   secret: ""
   # Accept the tokens of this cluster's service accounts for the audience kvs, as the plugin oidc/k8s; the example shop

@@ -57,9 +57,9 @@ void respond_json(struct kvs_request *req, uint32_t status, struct kvs_buf *take
     kvs_respond_buf(req, status, "application/json", take_text);
 }
 
-int refuse_unreported(struct dashboard *d, struct kvs_request *req)
+int refuse_unreported(struct dashboard *d, struct kvs_request *req, uint32_t level)
 {
-    if (!kvs_audit_refuses(d->host, KVS_AUDIT_CHANGES)) {
+    if (!kvs_audit_refuses(d->host, level)) {
         return 0;
     }
     kvs_postpone(req, 503, "busy", 1000, KVS_AUDIT_FULL);
@@ -93,17 +93,23 @@ static const char *action_of(const struct kvs_request *req)
 
 void report(struct dashboard *d, const struct kvs_request *req, const char *who, const char *name)
 {
+    report_as(d, req, KVS_AUDIT_CHANGES, action_of(req), who, name);
+}
+
+void report_as(struct dashboard *d, const struct kvs_request *req, uint32_t level,
+               const char *action, const char *who, const char *name)
+{
     uint32_t status = req->response.status;
 
     kvs_audit(d->host, &(struct kvs_audit_event){
                            .size = sizeof(struct kvs_audit_event),
-                           .level = KVS_AUDIT_CHANGES,
+                           .level = level,
                            .status = status,
                            .is_refused = status == 401 || status == 403 || status == 429,
                            .who = who,
                            .from = req->peer == NULL ? "local" : req->peer,
                            .transport = req->transport,
-                           .action = action_of(req),
+                           .action = action,
                            .request = req->id,
                            .name = name == NULL ? kvs_slice(NULL, 0) : kvs_slice_str(name)});
 }
@@ -246,7 +252,7 @@ static void own_serve(struct dashboard *d, struct kvs_request *req, const struct
     } else if (!is_allowed(req, user, users_is(path) ? KVS_ACCESS_ADMIN : runs_need(path))) {
         answer(d, req);
         report(d, req, user->name, NULL);
-    } else if (!only_reads(req) && refuse_unreported(d, req)) {
+    } else if (!only_reads(req) && refuse_unreported(d, req, KVS_AUDIT_CHANGES)) {
         return;
     } else if (users_is(path)) {
         users_serve(d, req, user);

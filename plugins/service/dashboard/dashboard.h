@@ -98,11 +98,15 @@ void answer_problem(struct dashboard *d, struct kvs_request *req, uint32_t statu
                     const char *detail);
 /* Sets the response, which must not be cached; see kvs_respond_buf. */
 void respond_json(struct kvs_request *req, uint32_t status, struct kvs_buf *take_text);
-/* Returns 1 after responding, if a change must not begin because the audit trail is full. */
-int refuse_unreported(struct dashboard *d, struct kvs_request *req);
+/* Returns 1 after responding, if a request of this level must not begin because the audit trail is
+ * full. */
+int refuse_unreported(struct dashboard *d, struct kvs_request *req, uint32_t level);
 /* Reports a request that the dashboard has served or refused itself to the audit trail. `who` and
  * `name` may be NULL. */
 void report(struct dashboard *d, const struct kvs_request *req, const char *who, const char *name);
+/* The same with this enum kvs_audit_level and action. */
+void report_as(struct dashboard *d, const struct kvs_request *req, uint32_t level,
+               const char *action, const char *who, const char *name);
 /* The path of the target, without the query. */
 struct kvs_slice path_of(const struct kvs_request *req);
 /* The query of the target, or an empty text. */

@@ -113,7 +113,7 @@ static void on_password(struct guest_call *g, uint32_t status, const json_t *rep
     struct user user;
     int is_in = pass_take(g, status, reply, &user);
 
-    if (status == 401 || status == 403 || status == 429 || status == 503) {
+    if (status == 0 || status == 401 || status == 403 || status == 429 || status == 503) {
         refusal_take(g->req, status, reply);
     }
     login_end(g->ask.d, g->req, g->typed, is_in ? &user : NULL);
@@ -313,7 +313,7 @@ int guests_serve(struct dashboard *d, struct kvs_request *req)
                        "to sign in at an issuer, set plugins.service.dashboard.url");
     } else if (path == 1) {
         flow_start(d, req);
-    } else if (path == 2 && !refuse_unreported(d, req)) {
+    } else if (path == 2 && !refuse_unreported(d, req, KVS_AUDIT_CHANGES)) {
         flow_end(d, req);
     }
     return path >= 0;

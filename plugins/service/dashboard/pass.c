@@ -21,7 +21,7 @@ struct pass {
     struct ask ask; /* must be first */
     struct kvs_request *req;
     struct user user;
-    uint32_t is_as_peer;
+    uint32_t is_as_peer; /* then no server reports it to the audit trail */
 };
 
 int pass_is(struct kvs_slice path)
@@ -41,6 +41,9 @@ int pass_is(struct kvs_slice path)
 
 static void headers_take(struct ask *a, struct kvs_request *req)
 {
+    if (req->peer != NULL) {
+        ask_header(a, "X-Forwarded-For", kvs_slice_str(req->peer));
+    }
     for (size_t i = 0; i < KVS_ARRAY_COUNT(HEADERS); i++) {
         for (uint32_t nth = 0; nth < REPEAT_MAX; nth++) {
             struct kvs_slice value = req->header(req, HEADERS[i], nth);
@@ -108,6 +111,7 @@ static void on_reply(struct ask *a, int rc)
 {
     struct kvs_request *req = ((struct pass *)a)->req;
     int reads = req->verb == KVS_VERB_GET || req->verb == KVS_VERB_HEAD;
+    const struct pass *p = (struct pass *)a;
     struct user user;
 
     if (reads && !session_find(a->d, req, &user)) { /* the session may have ended in the meantime */
@@ -118,12 +122,15 @@ static void on_reply(struct ask *a, int rc)
         kvs_no_client(req);
     } else if (rc != 0) {
         refuse(req, a->of, rc);
-    } else if (((struct pass *)a)->is_as_peer && a->call.status == 401) { /* not the user's fault */
+    } else if (p->is_as_peer && a->call.status == 401) { /* not the user's fault */
         kvs_refuse(req, 502, "peer_unreachable", "server '%s' has another cluster secret",
                    a->server);
     } else if (reply_take(req, &a->call) != 0) {
         req->response.header_count = 0;
         kvs_no_memory(req);
+    }
+    if (p->is_as_peer) {
+        report_as(a->d, req, KVS_AUDIT_READS, a->call.method, p->user.name, a->server);
     }
     answer(a->d, req);
 }
@@ -238,7 +245,10 @@ void pass_serve(struct dashboard *d, struct kvs_request *req, const struct user 
         headers_take(a, req);
         if (!target_take(p)) {
             answer(d, req);
-            report(d, req, user->name, NULL);
+            report_as(d, req, KVS_AUDIT_CHANGES, a->call.method, user->name, a->server);
+            return;
+        }
+        if (p->is_as_peer && refuse_unreported(d, req, KVS_AUDIT_READS)) {
             return;
         }
         timeout_set(a, req);

@@ -262,11 +262,16 @@ static void refuse_late(struct dashboard *d, struct kvs_request *req, uint64_t w
 }
 
 /* Tells apart those who share the address of a proxy: by the address that it has appended to
- * X-Forwarded-For, or else by the name that they try. */
+ * X-Forwarded-For, or else by the name that they try. Port 0 means that the host has already taken
+ * the address from there. */
 static struct kvs_slice visitor_of(struct kvs_request *req, const char *name)
 {
     struct kvs_slice visitor = kvs_slice_str(name), list;
+    const char *port = req->peer == NULL ? NULL : strrchr(req->peer, ':');
 
+    if (port != NULL && strcmp(port, ":0") == 0) {
+        return visitor;
+    }
     for (uint32_t i = 0; (list = req->header(req, "X-Forwarded-For", i)).ptr != NULL; i++) {
         while (list.len > 0) {
             visitor = kvs_list_next(&list, ',');
@@ -299,8 +304,10 @@ void login_end(struct dashboard *d, struct kvs_request *req, const char *typed,
             user != NULL ? "login" : "login_refused", "user=%.*s from=%s", (int)word.len,
             word.len == 0 ? "" : word.ptr, req->peer == NULL ? "?" : req->peer);
     kvs_buf_fini(&word);
-    if (user != NULL) {
+    if (user != NULL || req->response.status == 503) {
         kvs_failures_take_back_visitor(&d->failures, req->peer, visitor_of(req, typed), now_ms(d));
+    }
+    if (user != NULL) {
         answer_user(d, req, user);
     } else {
         answer(d, req);
@@ -421,7 +428,7 @@ void session_serve(struct dashboard *d, struct kvs_request *req)
     struct user user;
 
     if (req->verb == KVS_VERB_POST) {
-        if (!refuse_unreported(d, req)) {
+        if (!refuse_unreported(d, req, KVS_AUDIT_CHANGES)) {
             login_begin(d, req);
         }
     } else if (req->verb == KVS_VERB_DELETE) {

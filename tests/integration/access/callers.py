@@ -145,7 +145,7 @@ def strangers() -> None:
 
 
 def lockouts() -> None:
-    """One visitor's failures lock out nobody else. Server a trusts this machine as a proxy, and b does not."""
+    """One visitor's failures lock out nobody else. Server a trusts this machine as a proxy, and b does not, until it is a TCP proxy there."""
     def forwarded(server: Server, client: str, name: str, password: str) -> int:
         return int(server.http("POST", "/v1/login", {"name": name, "password": password}, headers=(("X-Forwarded-For", client),)).status)
 
@@ -158,6 +158,14 @@ def lockouts() -> None:
     same({word(client, "AUTH", f"user-{n}", "wrong") for n in range(60)}, {"WRONGPASS"}, "many names")
     same(word(client, "AUTH", "ann", "ann-secret"), "ok", "another name behind a proxy that does not name its clients")
     until(lambda: "too many" in client("AUTH", next(spellings), "wrong"), "the spellings of a name share its count")
+    same(forwarded(a, "192.0.2.1", "bob", "bob-secret"), 200, "another name from the same client")
+    same({word(client, "AUTH", "b.o.b", "wrong") for _ in range(12)} | {word(client, "AUTH", "bob", "bob-secret")}, {"WRONGPASS", "ok"}, "a similar name")
+    path("storage/conf.d/proxy.yaml", "node: {access: {tcp_proxies: [127.0.0.1]}}")
+    b.reload()
+    clients = (f"192.0.{n // 256}.{n % 256}" for n in itertools.count())
+    until(lambda: forwarded(b, next(clients), "hidden", "wrong") == 429, "a client of a TCP proxy cannot choose its address")
+    directory.change("-c", f"dn: uid=ann,{BASE}\nchangetype: modify\nadd: userPassword\nuserPassword: kvs_short\n")
+    same(word(client, "AUTH", "ann", "kvs_short"), "ok", "a password that begins like a token")
     code = {"with": "oidc/company", "code": "made-up", "redirect_uri": f"{BOARD}/session/callback", "verifier": "v" * 43, "nonce": "n"}
     same({b.http("POST", "/v1/login", code).status for _ in range(15)}, {401}, "made-up codes")
 
@@ -179,6 +187,22 @@ def dashboards() -> None:
         ("/v1/tables", None), ("/session", json.dumps({"name": "ann", "password": "ann-secret"})), ("/users", None), ("/mockdata", "{}"), ("/mockdata/1/stop", "{}"))],
         [401, 200, 403, 403, 403], "a guest")
     alone.stop()
+    subprocess.run([KVSD, "user", "new", "own", "--role", "viewer", "--file", os.path.join(a.work, "data", "users")], input=b"own-password\n", check=True, capture_output=True)
+    for name, password in (("own", "own-password"), ("ann", "ann-secret")):
+        user, headers = Browser(), {"KVS-Dashboard": "1", "Content-Type": "application/json"}
+        same([user.open(f"{BOARD}{target}", json.dumps({"name": name, "password": password}), headers)[0] for target in ("/session", "/v1/login")],
+             [200, 403], "a sign-in through a session, which nobody would count")
+    other = next(n["id"] for n in a.http("GET", "/v1/nodes", token=TOKENS["admin"]).json()["nodes"] if n["id"] != "standalone-1")
+    user.open(f"{BOARD}/session", json.dumps({"name": "own", "password": "own-password"}), headers)
+    until(lambda: user.open(f"{BOARD}/v1/nodes/{other}/plugins")[0] == 200, "an own user sees the other server")
+    user.open(f"{BOARD}/v1/whoami")
+
+    def actions() -> set[str]:
+        with open(path("reads"), encoding="utf-8") as f:
+            lines = [json.loads(line) for line in f if line.endswith("\n")]
+        return {line["action"] for line in lines if line.get("who") == "own" and line["from"].startswith("127.0.0.1:")}
+
+    until(lambda: actions() >= {"host.plugins", "host.whoami"}, "the trail has both requests, with the browser's address")
     check("user=j%C3%B6rg%20m " in alone.log(), "a name is not one word of the log")
     with open(path("board"), encoding="utf-8") as f:
         same([(line.get("who"), line["action"], line["result"]) for line in map(json.loads, f)][-6:],
@@ -271,6 +295,9 @@ def outages() -> None:
         hanging = [pool.submit(login, server, "ann") for server in (a, b)]
         expect(b.http("GET", ITEM, token=token), 200)
         same([one.result().status for one in hanging], [503, 503], "sign-ins while the directory hangs")
+    directory.process.kill()
+    form = json.dumps({"name": "ann", "password": "ann-secret"})
+    same({Browser().open(f"{BOARD}/session", form, {"KVS-Dashboard": "1", "X-Forwarded-For": "192.0.2.99"})[0] for _ in range(13)}, {503}, "an outage is no failure")
     b.stop()
     a.stop()
 
@@ -291,7 +318,8 @@ wrong_settings()
 grant(*GRANTS)
 a, b = pair(*tls(client_ca=path("ca.pem"), client_certificate="optional"), *with_tokens(),
             first=(plugins(f"ldap://127.0.0.1:{directory.plain_port}"), f"plugins.transport.rest.listen=[127.0.0.1:0, 127.0.0.1:{pages}/dashboard]",
-                   f"plugins.service.dashboard.url={BOARD}", "node.access.trusted_proxies=127.0.0.0/8"),
+                   f"plugins.service.dashboard.url={BOARD}", "node.access.trusted_proxies=127.0.0.0/8",
+                   f"plugins.access.audit={{file: {path('reads')}, record: reads}}"),
             second=(plugins(f"ldaps://127.0.0.1:{directory.port}"),))
 for step in (twins, command_line, browsers, expiry, rotation, reloads, strangers, lockouts, dashboards, outages):
     step()

@@ -2,16 +2,20 @@
 """The audit trail has each request once, on the server that the client has called, and no silent gaps.
 
     trail.py SOURCE_DIR BUILD_DIR"""
+import contextlib
 import json
 import os
+import socket
 import subprocess
 import sys
 from typing import Any
 
 from world import TOKENS, Server, pair, path, same, tls, with_tokens, word
+import ports
 from wire import check, expect, until
 
 Line = dict[str, Any]
+RAFT_PORT = ports.reserve()
 ADMIN, WRITER, VIEWER = (TOKENS[name] for name in ("admin", "writer", "viewer"))
 
 
@@ -38,14 +42,18 @@ def news(server: Server, name: str) -> list[tuple[Any, ...]]:
 def hidden(server: Server) -> None:
     """What `changes` has to record although the request does not show it."""
     writer = server.redis(WRITER)
-    writer.pipeline([("EVAL", "return redis.call('set', 'k', 'a-value')", 0), ("EVAL", "return redis.call('flush' .. 'db')", 0)])
+    writer.pipeline([("EVAL", "return redis.call('set', 'k', 'a-value')", 0), *[("EVAL", "return redis.call('flush' .. 'db')", 0)] * 2])
     expect(server.ask("POST", "/v1/tables/redis-0/procedures/redis/run", "FLUSHDB", (("Authorization", f"Bearer {WRITER}"),)), 200)
     server.http("POST", "/v1/peer/tables.drop", headers=(("Authorization", "Peer kvs_wrong"),))
     until(lambda: server.http("GET", "/v1/tables/orders", token="kvs_wrong").status == 429, "wrong tokens are slowed down")
     lines = news(server, "a")
-    same(lines[:4], [("writer", "AUTH", None, "allowed"), ("writer", "FLUSHDB", "redis-0", "allowed"), ("writer", "procedures.run", "redis", "allowed"),
+    same(lines[:5], [("writer", "AUTH", None, "allowed"), *[("writer", "FLUSHDB", "redis-0", "allowed")] * 2, ("writer", "procedures.run", "redis", "allowed"),
                      (None, "cluster.call", None, "refused")], "flushes, and a wrong secret")
-    same(set(lines[4:]), {(None, "tables.get", "orders", "refused")}, "unknown callers, also with 429")
+    same(set(lines[5:]), {(None, "tables.get", "orders", "refused")}, "unknown callers, also with 429")
+    with socket.create_connection(("127.0.0.1", RAFT_PORT)) as member:
+        member.sendall(b"KVR1")  # as a member without a secret begins
+        member.recv(1)
+    same(news(server, "a"), [(None, "cluster.call", None, "refused")], "a member without the secret")
 
     for chain in ("192.0.2.1", "192.0.2.1, 192.0.2.2:4711 ,10.1.2.3", "192.0.2.1,[2001:db8::1]:80", "192.0.2.1, unknown", "10.0.0.1"):
         server.http("GET", "/v1/tables/payroll", token=WRITER, headers=(("X-Forwarded-For", chain),))
@@ -60,13 +68,19 @@ def without_secret() -> None:
     expect(server.http("POST", "/v1/tables", {"name": "orders", "partitions": 1}, certificate="server", headers=claims), 201)
     expect(server.http("DELETE", "/v1/tables/orders"), 403)
     expect(server.ask("POST", "/v1/peer/tables.drop", b"\1\1\1\5table\6orders\0", (("Content-Type", "application/vnd.kvs.peer"),)), 204)
+    server.grpc("orders")
+    with contextlib.suppress(OSError):
+        word(server.redis(), "PING")
+    until(lambda: len(lines_of("open")) == 5, "both handshakes are refused")
     server.stop()
     same([(line["action"], line["result"], line["from"][:9]) for line in lines_of("open")],
-         [("tables.create", "allowed", "127.0.0.1"), ("tables.drop", "refused", "127.0.0.1"), ("tables.drop", "allowed", "127.0.0.1")], "the trail")
+         [("tables.create", "allowed", "127.0.0.1"), ("tables.drop", "refused", "127.0.0.1"), ("tables.drop", "allowed", "127.0.0.1"),
+          *[("connect", "refused", "127.0.0.1")] * 2], "the trail")
 
 
 def levels() -> None:
-    a, b = pair(*tls(), *with_tokens(), first=(*audit("a"), "node.access.trusted_proxies=[127.0.0.1, 10.0.0.0/9]"), second=audit("b", record="reads"))
+    raft = f"plugins.consensus.raft.listen=127.0.0.1:{RAFT_PORT}"
+    a, b = pair(*tls(), *with_tokens(), first=(*audit("a"), "node.access.trusted_proxies=[127.0.0.1, 10.0.0.0/9]", raft), second=audit("b", record="reads"))
     news(a, "a")
     news(b, "b")
     for server, name in ((b, "b"), (a, "a")):

@@ -25,6 +25,12 @@ node:
     {{- with $grants }}
     grants: {{ toJson . }}
     {{- end }}
+    {{- with $access.trustedProxies }}
+    trusted_proxies: {{ toJson . }}
+    {{- end }}
+    {{- with $access.tcpProxies }}
+    tcp_proxies: {{ toJson . }}
+    {{- end }}
 plugins:
   {{- with $plugins }}
   access: {{ toJson . }}
