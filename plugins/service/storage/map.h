@@ -28,8 +28,9 @@ struct usage;
 
 struct map_node {
     char id[NODE_ID_SIZE];
-    char rest[128]; /* address for clients; "" if it has none */
-    char peer[128]; /* address for calls from this server; see node_way */
+    char rest[128];  /* address for clients; "" if it has none */
+    char peer[128];  /* address for calls from this server; see node_way */
+    char redis[128]; /* address for clients of the Redis protocol; "" if it has none */
     uint64_t node_epoch;
     uint32_t active, draining; /* a draining server is also active */
     uint32_t is_left_out;      /* R18: it is sidelined, and writes should not wait for it */
@@ -120,6 +121,13 @@ uint32_t table_partition(const struct table *t, struct kvs_slice key);
 static inline uint32_t table_fanout(const struct table *t)
 {
     return t->partition_count / t->root_count;
+}
+
+/* The stream from which this partition comes in the i-th of its formers. */
+static inline uint64_t table_former(const struct table *t, uint32_t i, uint32_t partition)
+{
+    return kvs_stream(t->formers[i].id,
+                      partition / (t->partition_count / t->formers[i].partition_count));
 }
 
 /* The one of its first partitions from which this one comes. */
