@@ -253,11 +253,12 @@ def fields_expire():
         kvs.ctl("copy", f"redis://127.0.0.1:{port}", "--merge")
     check((kvs.c("HGET", "small", 0), deadlines(kvs, "small")[0]) == (b"lasting", -1), "a value has the deadline of another moment")
     fields = range(0, 9000, 2)
-    for at in far, None:  # the second time, each piece has expired when it arrives
-        other.c("HPEXPIREAT", "large", far, "FIELDS", len(fields), *fields)
-        with relay(other.port, rb"HPEXPIRETIME", 0, lambda _: None, rewrite=lambda data, at=at: data if at else data.replace(b":%d\r" % far, b":1000000000000\r")) as port:
-            kvs.ctl("copy", f"redis://127.0.0.1:{port}", "--merge")
-        check(kvs.c("HLEN", "large") == len(fields) if at else kvs.c("HLEN", "large") < 50, kvs.said)
+    kvs.c("HPEXPIREAT", "large", far, "FIELDS", len(fields), *fields)
+    kvs.ctl("copy", "--to", url, "--merge")
+    check(other.c("HLEN", "large") == len(fields), "the copy has a further field")
+    with relay(other.port, rb"HPEXPIREAT", 0, lambda _: None, rewrite=lambda data: re.sub(rb"\n[34][09]{5}\d{7}\r", b"\n1000000000000\r", data)) as port:
+        kvs.ctl("copy", "--to", f"redis://127.0.0.1:{port}", "--merge")  # each piece has expired when it arrives
+    check(other.c("HLEN", "large") < 50, kvs.said)
     other.stop()
 
 
