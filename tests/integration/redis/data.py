@@ -86,7 +86,7 @@ def parts_follow_their_heads():
         server.ask("DELETE", TABLE + "/items/s") if way == "REST" else r.pipeline(way)
         server.holds(0)
     fill(r, "s", 3000)
-    r.refuses("stopped and undone", "EVAL", "redis.call('del', 's') while true do end", 0)
+    r.refuses("stopped and undone", "EVAL", "redis.call('del', 's') local s = 'x' while true do s = s .. s end", 0)
     r.gives("OK", "RENAME", "s", "kept")
     fill(r, "s", 300)
     r.pipeline([["DEL", "s"], ["SCRIPT", "FLUSH"]])
