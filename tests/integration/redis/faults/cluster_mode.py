@@ -31,7 +31,8 @@ def connect(name: str, database: int = 0) -> Client:
 
 
 def partitions(database: int) -> list[dict]:
-    return metadata.ask("GET", f"/v1/tables/redis-{database}/partitions")[2]["partitions"]
+    """None while the answer is a 503, as at the end of a split."""
+    return metadata.ask("GET", f"/v1/tables/redis-{database}/partitions")[2].get("partitions", [])
 
 
 def create(database: int, count: int) -> None:
@@ -158,7 +159,7 @@ with contextlib.ExitStack() as stack:
     servers = {name: start(name, mode) for name, mode in zip(NAMES, ("shards", "shards", "all"))}
     one_primary_has_the_others_as_replicas()
     start(NAMES[2], "shards")
-    until(lambda: metadata.ask("GET", "/v1/cluster")[2]["nodes"]["active"] == 3, "all servers are active")
+    until(lambda: metadata.ask("GET", "/v1/cluster")[2].get("nodes", {}).get("active") == 3, "all servers are active")
     shards_have_their_leaders()
     until(primaries_count_each_key_once, "DBSIZE, KEYS and SCAN cover each key once")
     for some in NAMES, NAMES[2:]:  # the second has a stale map
