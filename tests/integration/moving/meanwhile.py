@@ -249,6 +249,16 @@ def fields_expire():
     kvs.ctl("verify", url, status=8)
     kvs.ctl("copy", "--to", url, "--merge")
     check(deadlines(other, "large")[1] > far + 50_000, kvs.said)
+    with relay(other.port, rb"HPEXPIRETIME\r\n\$5\r\nsmall", 1, lambda _: other.c("HSET", "small", 0, "lasting")) as port:
+        kvs.ctl("copy", f"redis://127.0.0.1:{port}", "--merge")
+    check((kvs.c("HGET", "small", 0), deadlines(kvs, "small")[0]) == (b"lasting", -1), "a value has the deadline of another moment")
+    fields = range(0, 9000, 2)
+    kvs.c("HPEXPIREAT", "large", far, "FIELDS", len(fields), *fields)
+    kvs.ctl("copy", "--to", url, "--merge")
+    check(other.c("HLEN", "large") == len(fields), "the copy has a further field")
+    with relay(other.port, rb"HPEXPIREAT", 0, lambda _: None, rewrite=lambda data: re.sub(rb"\n[34][09]{5}\d{7}\r", b"\n1000000000000\r", data)) as port:
+        kvs.ctl("copy", "--to", f"redis://127.0.0.1:{port}", "--merge")  # each piece has expired when it arrives
+    check(other.c("HLEN", "large") < 50, kvs.said)
     other.stop()
 
 
