@@ -136,7 +136,7 @@ static void survey_answer(struct survey *v)
 
     if (t != NULL && (t->id != v->table_id || t->spec.partitions != v->partition_count)) {
         metadata_problem(v->self, v->req, 503, "table_changed", 1,
-                         "the table was deleted and created again in the meantime");
+                         "the table was split or created again in the meantime; ask again");
     } else if (t != NULL && v->fn != NULL) {
         survey_sizes(v);
     } else if (t != NULL) {

@@ -118,7 +118,8 @@ void log_probe(const struct storage *s, const struct table *t, uint32_t number,
     probe->read =
         (struct kvs_journal_read){.max_bytes = 1, .next_offset = UINT64_MAX, .cb = on_probed};
     if (read_begin(s, t, number, &probe->read) != 0) {
-        on_probed(&probe->read, KVS_ESTATE);
+        probe->oldest = UINT64_MAX;
+        probe->done(probe);
     }
 }
 
