@@ -113,7 +113,8 @@ static void on_password(struct guest_call *g, uint32_t status, const json_t *rep
     struct user user;
     int is_in = pass_take(g, status, reply, &user);
 
-    if (status == 0 || status == 401 || status == 403 || status == 429 || status == 503) {
+    if ((status == 0 && g->req->response.status == 401) || status == 401 || status == 403 ||
+        status == 429 || status == 503) {
         refusal_take(g->req, status, reply);
     }
     login_end(g->ask.d, g->req, g->typed, is_in ? &user : NULL);
