@@ -55,10 +55,12 @@ tokens_without_secret_are_refused() {
 
 advice_of_the_dashboard_works() {
     local name advice
-    advice=$(sed -n 's/^const REQUIRE = "\(.*\)";$/\1/p' "$source_dir/dashboard/src/components/Tokens.tsx")
+    advice=$(grep -oP '"\K.*kvsd token require.*(?=";$)' "$source_dir/dashboard/src/components/Tokens.tsx")
     token=$(
         # shellcheck disable=SC2317 # called by the advice
         kvsd() { command kvsd "$@" --file "$work/etc/tokens"; }
+        # shellcheck disable=SC2317
+        sudo() { "$@"; }
         # shellcheck disable=SC2317
         systemctl() { kill -HUP "${node_pid[@]}"; }
         eval "$advice" 2>/dev/null | sed -n 1p
