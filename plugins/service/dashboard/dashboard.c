@@ -364,6 +364,7 @@ static int dashboard_init(const struct kvs_host *host, const void *conf, void **
     }
     d->host = host;
     d->conf = conf;
+    d->session_timeout_ms = d->conf->session_timeout_ms;
     (void)pthread_mutex_init(&d->lock, NULL);
     (void)snprintf(d->users_file, sizeof d->users_file, "%s%s",
                    d->conf->users_file[0] != '\0' ? d->conf->users_file : host->data_dir,
@@ -413,9 +414,10 @@ static int dashboard_start(void *self, struct kvs_error *err)
 
 static int dashboard_reload(void *self, const void *conf, struct kvs_error *err)
 {
+    const struct dashboard_conf *changed = conf;
     struct dashboard *d = self;
 
-    d->conf = conf;
+    __atomic_store_n(&d->session_timeout_ms, changed->session_timeout_ms, __ATOMIC_RELAXED);
     session_check_all(d);
     return pages_load(d, err);
 }

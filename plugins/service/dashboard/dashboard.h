@@ -77,6 +77,7 @@ struct runs;
 struct dashboard {
     const struct kvs_host *host;
     const struct dashboard_conf *conf;
+    uint64_t session_timeout_ms; /* atomic: the only setting that a reload changes */
     struct kvs_queue *logins;
     char users_file[4096];
     char *authorization; /* "Bearer TOKEN" for calls to the cluster, or NULL */

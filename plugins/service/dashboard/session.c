@@ -82,7 +82,7 @@ static void login_run(struct kvs_work *work)
 
 static void session_extend(const struct dashboard *d, struct session *s)
 {
-    uint64_t ends_ms = now_ms(d) + d->conf->session_timeout_ms;
+    uint64_t ends_ms = now_ms(d) + __atomic_load_n(&d->session_timeout_ms, __ATOMIC_RELAXED);
 
     s->ends_ms = ends_ms < s->last_ms ? ends_ms : s->last_ms;
 }
