@@ -14,27 +14,22 @@ static void check_lists(const struct metadata_life *life, const struct meta_stat
                         const struct meta_partition *p)
 {
     must(life,
-         p->isr_count > 0 ? state_slot_in(p->isr, p->isr_count, (uint32_t)p->leader)
-                          : p->leader < 0,
+         state_count_in(p, IN_ISR) > 0 ? state_is_in(p, (uint32_t)p->leader, IN_ISR)
+                                       : p->leader < 0,
          "the leader is not in the ISR");
     for (uint8_t i = 0; i < p->replica_count; i++) {
         uint32_t slot = p->replicas[i];
-        int in_isr = state_slot_in(p->isr, p->isr_count, slot);
-        int in_elr = state_slot_in(p->elr, p->elr_count, slot);
-        int known = state_slot_in(p->last_known, p->last_known_count, slot);
+        int in_isr = state_is_in(p, slot, IN_ISR);
+        int in_elr = state_is_in(p, slot, IN_ELR);
 
         must(life, !state_slot_in(p->replicas, i, slot), "a replica twice");
-        must(life, in_isr + in_elr + known <= 1, "a replica in two of ISR, ELR, last known ELR");
         must(life, !in_isr || state_is_live(&s->nodes[slot]), "a fenced node in the ISR");
         must(life, !in_elr || !state_is_live(&s->nodes[slot]) || p->leader >= 0,
              "an eligible replica lives and nobody leads (R7)");
         must(life, s->nodes[slot].state != NODE_REMOVED, "a removed node has a replica");
-    }
-    for (uint8_t i = 0; i < p->isr_count; i++) {
-        must(life, state_slot_in(p->replicas, p->replica_count, p->isr[i]),
-             "the ISR holds what is no replica");
         must(life,
-             s->nodes[p->leader].state != NODE_DRAINING || s->nodes[p->isr[i]].state != NODE_ACTIVE,
+             !in_isr || s->nodes[p->leader].state != NODE_DRAINING ||
+                 s->nodes[slot].state != NODE_ACTIVE,
              "a draining node leads what another could (R13)");
     }
     must(life, (p->target_count > 0 || p->adding_count == 0) && p->adding_count <= p->replica_count,
@@ -57,13 +52,14 @@ static uint32_t broken_links(const struct meta_state *s, const struct meta_parti
 static void check_links(const struct metadata_life *life, const struct meta_state *s,
                         const struct meta_partition *p)
 {
-    for (uint8_t i = 0; i < p->isr_count && !p->handed; i++) {
-        const struct meta_node *n = &s->nodes[p->isr[i]];
+    for (uint8_t i = 0; i < state_count_in(p, IN_ISR) && !p->handed; i++) {
+        const struct meta_node *n = &s->nodes[state_slots_in(p, IN_ISR).at[i]];
 
         must(life,
              n->state != s->nodes[p->leader].state ||
                  (n->drain & (DRAIN_FULL | DRAIN_SHUTDOWN)) != 0 ||
-                 broken_links(s, p, p->isr[i]) >= broken_links(s, p, (uint32_t)p->leader),
+                 broken_links(s, p, state_slots_in(p, IN_ISR).at[i]) >=
+                     broken_links(s, p, (uint32_t)p->leader),
              "another replica has better links than the leader (R18)");
     }
 }

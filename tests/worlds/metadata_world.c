@@ -189,13 +189,13 @@ int metadata_alter(struct metadata_world *w, uint32_t partition, const char *isr
                         p->leader_epoch, p->partition_epoch, list);
 }
 
-static void put_ids(struct metadata_world *w, const uint16_t *slots, uint8_t count, char end)
+static void put_ids(struct metadata_world *w, struct slots slots, char end)
 {
     size_t at = strlen(w->text);
 
-    for (uint8_t i = 0; i < count; i++) {
+    for (uint8_t i = 0; i < slots.count; i++) {
         at += (size_t)snprintf(w->text + at, sizeof w->text - at, "%s%s", i == 0 ? "" : ",",
-                               w->s.nodes[slots[i]].id);
+                               w->s.nodes[slots.at[i]].id);
     }
     (void)snprintf(w->text + at, sizeof w->text - at, "%.1s", &end);
 }
@@ -205,9 +205,9 @@ const char *metadata_shape(struct metadata_world *w, uint32_t partition)
     const struct meta_partition *p = metadata_partition(w, partition);
 
     (void)snprintf(w->text, sizeof w->text, "%s|", p->leader < 0 ? "-" : w->s.nodes[p->leader].id);
-    put_ids(w, p->replicas, p->replica_count, '|');
-    put_ids(w, p->isr, p->isr_count, '|');
-    put_ids(w, p->elr, p->elr_count, '|');
-    put_ids(w, p->last_known, p->last_known_count, '\0');
+    put_ids(w, state_slots_in(p, IN_ANY), '|');
+    put_ids(w, state_slots_in(p, IN_ISR), '|');
+    put_ids(w, state_slots_in(p, IN_ELR), '|');
+    put_ids(w, state_slots_in(p, IN_LAST_KNOWN), '\0');
     return w->text;
 }

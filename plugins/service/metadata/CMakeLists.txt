@@ -12,5 +12,5 @@ kvs_plugin(KIND service NAME metadata LIBS kvs-encodings jansson PkgConfig::SODI
     machine/state.c machine/lines.c machine/spec.c machine/settings.c machine/nodes.c machine/alter.c
     machine/election.c machine/fitness.c machine/placement.c machine/spread.c machine/moves.c machine/jobs.c
     machine/growth.c machine/trust.c machine/eras.c machine/origin.c machine/rebuild.c machine/guided.c
-    machine/marks.c machine/split.c
+    machine/marks.c machine/split.c machine/standing.c machine/roster.c
     machine/save.c machine/load.c)

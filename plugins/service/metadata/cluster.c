@@ -62,8 +62,8 @@ void node_shares(const struct meta_state *s, struct node_share ret_shares[META_N
                 struct node_share *share = &ret_shares[p->replicas[r]];
 
                 share->holds++;
-                if (p->leader >= 0 && p->isr_count < p->replica_count &&
-                    !state_slot_in(p->isr, p->isr_count, p->replicas[r])) {
+                if (p->leader >= 0 && state_count_in(p, IN_ISR) < p->replica_count &&
+                    !state_is_in(p, p->replicas[r], IN_ISR)) {
                     share->behind++;
                     share->adding += r >= p->replica_count - p->adding_count;
                 }
@@ -152,11 +152,11 @@ static int is_filling(const struct meta_table *t, const struct meta_partition *p
     uint32_t former = (uint32_t)(p->replica_count - p->adding_count);
 
     for (uint32_t i = 0; i < former; i++) {
-        if (!state_slot_in(p->isr, p->isr_count, p->replicas[i])) {
+        if (!state_is_in(p, p->replicas[i], IN_ISR)) {
             return 0;
         }
     }
-    return former >= t->spec.replication_factor && p->isr_count < p->replica_count;
+    return former >= t->spec.replication_factor && state_count_in(p, IN_ISR) < p->replica_count;
 }
 
 struct counters cluster_count(const struct meta_state *s)
@@ -175,11 +175,11 @@ struct counters cluster_count(const struct meta_state *s)
             const struct meta_partition *p = &table->partitions[i];
 
             c.offline += p->leader < 0;
-            c.under_replicated += p->isr_count < p->replica_count ||
+            c.under_replicated += state_count_in(p, IN_ISR) < p->replica_count ||
                                   p->replica_count < table->spec.replication_factor;
             c.filling += is_filling(table, p);
-            c.under_min_isr += p->isr_count < table->spec.min_isr;
-            c.refusing += p->leader < 0 || p->isr_count < table->spec.min_isr;
+            c.under_min_isr += state_count_in(p, IN_ISR) < table->spec.min_isr;
+            c.refusing += p->leader < 0 || state_count_in(p, IN_ISR) < table->spec.min_isr;
             c.moving += p->target_count > 0;
         }
     }

@@ -251,14 +251,14 @@ static int ties_find(const struct metadata *self, uint64_t now, uint8_t ret_tied
     }
     for (uint32_t k = 0; k < s->table_count; k++) {
         for (uint32_t i = 0; i < s->tables[k]->spec.partitions; i++) {
-            const struct meta_partition *p = &s->tables[k]->partitions[i];
+            const struct slots isr = state_slots_in(&s->tables[k]->partitions[i], IN_ISR);
             uint8_t n = 0;
 
-            while (n < p->isr_count && silent[p->isr[n]]) {
+            while (n < isr.count && silent[isr.at[n]]) {
                 n++;
             }
-            for (uint8_t r = 0; n == p->isr_count && n > s->tables[k]->spec.min_isr && r < n; r++) {
-                is_any = ret_tied[p->isr[r]] = 1;
+            for (uint8_t r = 0; n == isr.count && n > s->tables[k]->spec.min_isr && r < n; r++) {
+                is_any = ret_tied[isr.at[r]] = 1;
             }
         }
     }

@@ -35,6 +35,14 @@ static void put_ids(struct kvs_buf *b, const char *name, const struct meta_state
     kvs_buf_append_str(b, "]");
 }
 
+static void put_those_in(struct kvs_buf *b, const char *name, const struct meta_state *s,
+                         const struct meta_partition *p, uint32_t set)
+{
+    const struct slots those = state_slots_in(p, set);
+
+    put_ids(b, name, s, those.at, those.count);
+}
+
 /* The members of a partition object, without braces. */
 static void put_partition(struct kvs_buf *b, const struct meta_state *s,
                           const struct meta_partition *p)
@@ -58,9 +66,9 @@ static void put_partition(struct kvs_buf *b, const struct meta_state *s,
     kvs_buf_append_str(b, ",\"partition_epoch\":");
     kvs_json_u64(b, p->partition_epoch);
     put_ids(b, ",\"replicas\":[", s, p->replicas, p->replica_count);
-    put_ids(b, ",\"isr\":[", s, p->isr, p->isr_count);
-    put_ids(b, ",\"elr\":[", s, p->elr, p->elr_count);
-    put_ids(b, ",\"last_known_elr\":[", s, p->last_known, p->last_known_count);
+    put_those_in(b, ",\"isr\":[", s, p, IN_ISR);
+    put_those_in(b, ",\"elr\":[", s, p, IN_ELR);
+    put_those_in(b, ",\"last_known_elr\":[", s, p, IN_LAST_KNOWN);
     put_ids(b, ",\"adding\":[", s, p->replicas + kept, p->adding_count);
     put_ids(b, ",\"removing\":[", s, removing, gone);
     kvs_buf_append_str(b, ",\"unclean_elections\":");
@@ -74,8 +82,8 @@ static void put_partition(struct kvs_buf *b, const struct meta_state *s,
     if (p->unawaited_epoch != 0) {
         kvs_buf_printf(b, ",\"unawaited_epoch\":%" PRIu32, p->unawaited_epoch);
     }
-    if (p->damaged_count > 0) {
-        put_ids(b, ",\"damaged\":[", s, p->damaged, p->damaged_count);
+    if (state_count_in(p, IN_DAMAGED) > 0) {
+        put_those_in(b, ",\"damaged\":[", s, p, IN_DAMAGED);
     }
 }
 

@@ -259,10 +259,12 @@ static void rebalance(struct metadata *self, uint64_t now)
 static int goers_know(const struct metadata *self, const struct meta_table *t,
                       const struct meta_partition *p, uint64_t now)
 {
-    for (uint8_t i = 0; i < p->isr_count; i++) {
-        const struct node_watch *w = &self->nodes[p->isr[i]];
+    const struct slots isr = state_slots_in(p, IN_ISR);
 
-        if (!state_slot_in(p->target, p->target_count, p->isr[i]) &&
+    for (uint8_t i = 0; i < isr.count; i++) {
+        const struct node_watch *w = &self->nodes[isr.at[i]];
+
+        if (!state_slot_in(p->target, p->target_count, isr.at[i]) &&
             w->map_version < (w->unled_version != 0 ? w->unled_version : t->changed) &&
             (w->map_version != 0 || now < self->former_leases_ns ||
              now - self->moves_ns < metadata_session_timeout(self) * (uint64_t)NS_PER_MS)) {

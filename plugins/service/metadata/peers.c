@@ -336,11 +336,11 @@ static void heartbeat_on_leader(struct metadata *self, struct kvs_request *req)
 
 static int same_set(const struct meta_partition *p, const struct alter_change *c)
 {
-    if (c->unknown || p->isr_count != c->isr_count) {
+    if (c->unknown || state_count_in(p, IN_ISR) != c->isr_count) {
         return 0;
     }
     for (uint32_t i = 0; i < c->isr_count; i++) {
-        if (!state_slot_in(p->isr, p->isr_count, c->isr[i])) {
+        if (!state_is_in(p, c->isr[i], IN_ISR)) {
             return 0;
         }
     }
@@ -390,7 +390,9 @@ static json_t *result_json(const struct meta_state *s, uint32_t sender, const js
                                   json_integer(state_table_by_id(s, c.table)->spec.min_isr));
         (void)json_object_set_new(o, "partition_epoch", json_integer(p->partition_epoch));
         (void)json_object_set_new(o, "leader_epoch", json_integer(p->leader_epoch));
-        (void)json_object_set_new(o, "isr", node_ids(s, p->isr, p->isr_count));
+        const struct slots isr = state_slots_in(p, IN_ISR);
+
+        (void)json_object_set_new(o, "isr", node_ids(s, isr.at, isr.count));
     }
     return o;
 }

@@ -141,8 +141,9 @@ void clocks_judge(struct world *w)
             const struct meta_partition *p = &truth->tables[i]->partitions[k];
             uint32_t others = 0;
 
-            for (uint8_t r = 0; r < p->isr_count; r++) {
-                others += p->isr[r] != p->leader && truth->nodes[p->isr[r]].drain == 0;
+            for (uint8_t r = 0; r < p->replica_count; r++) {
+                others += p->standings[r] == STANDING_IN_SYNC && p->replicas[r] != p->leader &&
+                          truth->nodes[p->replicas[r]].drain == 0;
             }
             if (others > 0 && strcmp(truth->nodes[p->leader].id, victim->id) == 0) {
                 world_fail(w, "%s leads with a wrong clock", victim->id);

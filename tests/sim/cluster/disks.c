@@ -243,12 +243,14 @@ static void status_check(struct world *w)
 
 static int has_lost_its_heir(const struct world *w, const struct meta_partition *p)
 {
+    const struct slots last_known = state_slots_in(p, IN_LAST_KNOWN);
     int has_given_way = 0;
 
-    for (uint32_t i = 0; i < p->last_known_count; i++) {
-        has_given_way |= !world_node(w, watch_truth(w)->nodes[p->last_known[i]].id)->is_harmed;
+    for (uint32_t i = 0; i < last_known.count; i++) {
+        has_given_way |= !world_node(w, watch_truth(w)->nodes[last_known.at[i]].id)->is_harmed;
     }
-    return p->leader < 0 && p->probation_epoch != 0 && p->elr_count == 0 && has_given_way;
+    return p->leader < 0 && p->probation_epoch != 0 && state_count_in(p, IN_ELR) == 0 &&
+           has_given_way;
 }
 
 void disks_decide(struct world *w)

@@ -60,11 +60,11 @@ const struct meta_state *watch_truth(const struct world *w)
     return &w->watch->truth;
 }
 
-static void put_slots(FILE *out, const char *name, const uint16_t *slots, uint8_t count)
+static void put_slots(FILE *out, const char *name, struct slots slots)
 {
     (void)fprintf(out, "; %s", name);
-    for (uint8_t i = 0; i < count; i++) {
-        (void)fprintf(out, " %u", slots[i]);
+    for (uint8_t i = 0; i < slots.count; i++) {
+        (void)fprintf(out, " %u", slots.at[i]);
     }
 }
 
@@ -78,11 +78,11 @@ static const char *shape(const struct meta_partition *p)
         return "";
     }
     (void)fprintf(out, "epoch %u, leader %d", p->leader_epoch, p->leader);
-    put_slots(out, "replicas", p->replicas, p->replica_count);
-    put_slots(out, "isr", p->isr, p->isr_count);
-    put_slots(out, "elr", p->elr, p->elr_count);
-    put_slots(out, "last known", p->last_known, p->last_known_count);
-    put_slots(out, "damaged", p->damaged, p->damaged_count);
+    put_slots(out, "replicas", state_slots_in(p, IN_ANY));
+    put_slots(out, "isr", state_slots_in(p, IN_ISR));
+    put_slots(out, "elr", state_slots_in(p, IN_ELR));
+    put_slots(out, "last known", state_slots_in(p, IN_LAST_KNOWN));
+    put_slots(out, "damaged", state_slots_in(p, IN_DAMAGED));
     (void)fprintf(out, "; probation %u", p->probation_epoch);
     (void)fclose(out);
     return text;
@@ -222,9 +222,10 @@ static void check_committed(const struct node *n, const struct log *log, const s
     const struct meta_state *truth = &w->watch->truth;
     const struct meta_partition *p = truth_of(w->watch, log->stream);
     uint64_t hw = partition_hw(part->partition);
+    const struct slots isr = p == NULL ? (struct slots){0} : state_slots_in(p, IN_ISR);
 
-    for (uint32_t i = 0; p != NULL && i < p->isr_count; i++) {
-        const struct meta_node *member = &truth->nodes[p->isr[i]];
+    for (uint32_t i = 0; i < isr.count; i++) {
+        const struct meta_node *member = &truth->nodes[isr.at[i]];
         const struct node *other = world_node(w, member->id);
         const struct part *replica = replica_on(other, log->stream);
 
@@ -523,7 +524,7 @@ static const char *replicas_unhealed(const struct world *w, uint64_t stream,
     if (leader == NULL || partition_role(leader->partition) != PARTITION_LEADER) {
         return "has no leader";
     }
-    if (p->isr_count < p->replica_count || p->target_count > 0) {
+    if (state_count_in(p, IN_ISR) < p->replica_count || p->target_count > 0) {
         return "has replicas that are not in sync";
     }
     for (uint32_t i = 0; i < p->replica_count; i++) {

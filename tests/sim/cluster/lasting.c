@@ -293,15 +293,18 @@ static void probe(struct lasting *l, const struct meta_table *t, uint32_t partit
     if (leader < 0) {
         fail(l, "a partition", "has no leader");
     }
-    for (uint32_t i = 0; l->faults[0].kind == FAULT_DEAF && i < t->partitions[partition].isr_count;
+    for (uint32_t i = 0;
+         l->faults[0].kind == FAULT_DEAF && i < state_count_in(&t->partitions[partition], IN_ISR);
          i++) {
-        if (world_node(w, watch_truth(w)->nodes[t->partitions[partition].isr[i]].id) ==
-            l->faults[0].node) {
+        if (world_node(w, watch_truth(w)
+                              ->nodes[state_slots_in(&t->partitions[partition], IN_ISR).at[i]]
+                              .id) == l->faults[0].node) {
             fail(l, "a replica that hears nobody", "counts as in sync");
         }
     }
     if (w->conf->links && has_hub(w, &t->partitions[partition]) &&
-        t->partitions[partition].isr_count < t->partitions[partition].replica_count) {
+        state_count_in(&t->partitions[partition], IN_ISR) <
+            t->partitions[partition].replica_count) {
         fail(l, "a replica stays behind", "although another leader would reach it");
     }
     node = world_node(w, watch_truth(w)->nodes[leader].id)->index;
@@ -426,7 +429,8 @@ static int all_in_sync(const struct meta_state *s)
 {
     for (uint32_t k = 0; k < s->table_count; k++) {
         for (uint32_t i = 0; i < s->tables[k]->spec.partitions; i++) {
-            if (s->tables[k]->partitions[i].isr_count < s->tables[k]->spec.replication_factor) {
+            if (state_count_in(&s->tables[k]->partitions[i], IN_ISR) <
+                s->tables[k]->spec.replication_factor) {
                 return 0;
             }
         }

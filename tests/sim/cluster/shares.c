@@ -132,8 +132,8 @@ static void child_check(const struct world *w, const struct meta_table *t, uint3
     if (p->leader_epoch <= all->highest_epoch) {
         world_fail(w, "partition %" PRIx64 " begins in an epoch that its parents had", stream);
     }
-    for (uint8_t r = 0; r < p->isr_count; r++) {
-        const struct meta_node *member = &watch_truth(w)->nodes[p->isr[r]];
+    for (uint8_t r = 0; r < state_count_in(p, IN_ISR); r++) {
+        const struct meta_node *member = &watch_truth(w)->nodes[state_slots_in(p, IN_ISR).at[r]];
         const struct part *part = replica_on(world_node(w, member->id), stream);
         uint64_t digests[SPLIT_COUNT_MAX], sum = 0;
 

@@ -42,7 +42,7 @@ static void catch_up(struct metadata_world *w, uint32_t partition)
         isr[2 * r] = w->s.nodes[p->replicas[r]].id[0];
         isr[2 * r + 1] = r + 1 < p->replica_count ? ',' : '\0';
     }
-    if (p->isr_count < p->replica_count) {
+    if (state_count_in(p, IN_ISR) < p->replica_count) {
         assert_int_equal(metadata_alter(w, partition, isr), 0);
     }
     (void)metadata_run(w,
@@ -56,7 +56,7 @@ static void complete(struct metadata_world *w)
     for (uint32_t round = 0; w->s.jobs_running > 0; round++) {
         assert_in_range(round, 0, 200);
         for (uint32_t i = 0; i < spec(w)->partitions; i++) {
-            assert_true(metadata_partition(w, i)->isr_count >= spec(w)->min_isr);
+            assert_true(state_count_in(metadata_partition(w, i), IN_ISR) >= spec(w)->min_isr);
             catch_up(w, i);
         }
     }
@@ -227,7 +227,7 @@ static void test_balance__canceled__keeps_what_has_moved(void **state)
 
         assert_int_equal(p->target_count, 0);
         assert_int_equal(p->replica_count, 3);
-        assert_int_equal(p->isr_count, 3);
+        assert_int_equal(state_count_in(p, IN_ISR), 3);
         on_new += (uint32_t)state_slot_in(p->replicas, p->replica_count, 3);
     }
     assert_int_equal(on_new, 1);

@@ -105,8 +105,8 @@ static struct known truth(struct model *m, uint32_t i)
     struct known k = {p->leader, p->leader_epoch, p->partition_epoch, 0,
                       state_table(&m->w.s, "t")->spec.min_isr};
 
-    for (uint8_t n = 0; n < p->isr_count; n++) {
-        k.isr |= 1u << p->isr[n];
+    for (uint8_t n = 0; n < state_count_in(p, IN_ISR); n++) {
+        k.isr |= 1u << state_slots_in(p, IN_ISR).at[n];
     }
     return k;
 }
@@ -124,7 +124,8 @@ static void check_change(struct model *m, const struct meta_partition *p,
                          const struct meta_partition *b)
 {
     const struct meta_table *t = state_table(&m->w.s, "t");
-    int min_isr = (int)t->spec.min_isr, changed = memcmp(p, b, sizeof *p) != 0;
+    uint32_t min_isr = t->spec.min_isr;
+    int changed = memcmp(p, b, sizeof *p) != 0;
 
     must(m, p->leader_epoch >= b->leader_epoch && p->partition_epoch >= b->partition_epoch,
          "an epoch went back");
@@ -135,8 +136,8 @@ static void check_change(struct model *m, const struct meta_partition *p,
     must(m, !changed || t->changed == m->w.s.version,
          "a change that the table's version does not tell");
     must(m,
-         p->isr_count + p->elr_count >= min_isr || m->doubt || p->unclean != b->unclean ||
-             b->isr_count + b->elr_count < min_isr,
+         state_count_in(p, IN_ISR | IN_ELR) >= min_isr || m->doubt || p->unclean != b->unclean ||
+             state_count_in(b, IN_ISR | IN_ELR) < min_isr,
          "|ISR + ELR| fell below min ISR (R6)");
 }
 

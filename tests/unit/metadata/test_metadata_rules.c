@@ -490,7 +490,7 @@ static void test_metadata__r13_shutdown__leads_nothing(void **state)
                      0);
     for (uint32_t i = 0; i < 6; i++) {
         assert_int_not_equal(metadata_partition(w, i)->leader, 0);
-        assert_int_equal(metadata_partition(w, i)->isr_count, 3);
+        assert_int_equal(state_count_in(metadata_partition(w, i), IN_ISR), 3);
     }
     assert_int_equal(state_leads_movable(&w->s, 0), 0);
     assert_shape(w, 0, "b|a,b,c|a,b,c||");

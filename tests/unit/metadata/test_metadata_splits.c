@@ -71,7 +71,7 @@ static void test_split__swap__keeps_the_lineage_and_raises_the_epochs(void **sta
     assert_int_equal(w->s.jobs[0].state, JOB_DONE);
     for (const struct meta_partition *p = t->partitions; p < t->partitions + 4; p++) {
         assert_true(p->leader >= 0 && p->leader_epoch > epoch);
-        assert_false(state_slot_in(p->isr, p->isr_count, 3));
+        assert_false(state_is_in(p, 3, IN_ISR));
     }
 }
 
@@ -114,7 +114,7 @@ static void test_split__swap__ends_a_move_of_a_former_partition(void **state)
     assert_true(w->s.jobs[1].state == JOB_FAILED && w->s.jobs[1].table == t->id);
     assert_int_equal(w->s.jobs[1].fault, JOB_OUTDATED);
     for (p = t->partitions; p < t->partitions + 4; p++) {
-        assert_true(p->replica_count == 3 && p->isr_count == 3);
+        assert_true(p->replica_count == 3 && state_count_in(p, IN_ISR) == 3);
     }
 }
 

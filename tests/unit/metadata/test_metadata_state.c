@@ -85,7 +85,7 @@ static void test_state__create_table__places_replicas_evenly(void **state)
         struct meta_partition *p = &t->partitions[i];
 
         assert_int_equal(p->replica_count, 2);
-        assert_int_equal(p->isr_count, 2);
+        assert_int_equal(state_count_in(p, IN_ISR), 2);
         assert_int_equal(p->leader, p->replicas[0]);
         assert_string_not_equal(f->s.nodes[p->replicas[0]].rack, f->s.nodes[p->replicas[1]].rack);
         leads[p->leader]++;

@@ -80,7 +80,7 @@ static enum alter_status check_members(const struct meta_state *s, const struct 
         if (!state_slot_in(p->replicas, p->replica_count, c->isr[i])) {
             return ALTER_INELIGIBLE;
         }
-        if (state_slot_in(p->isr, p->isr_count, c->isr[i])) {
+        if (state_is_in(p, c->isr[i], IN_ISR)) {
             continue;
         }
         if (n->node_epoch != c->node_epochs[i]) { /* R4, R5: the node has registered again */
@@ -130,18 +130,7 @@ static void change_apply(struct meta_work *w, const struct alter_change *c)
         p->unawaited_epoch = p->probation_epoch;
     }
     p->probation_epoch = 0;
-    memset(p->isr, 0, sizeof p->isr);
-    p->isr_count = 0;
-    for (uint32_t i = 0; i < c->isr_count; i++) {
-        slots_add(p->isr, &p->isr_count, c->isr[i]);
-        slots_remove(p->elr, &p->elr_count, c->isr[i]);
-        slots_remove(p->last_known, &p->last_known_count, c->isr[i]);
-    }
-    for (uint8_t i = 0; i < before.isr_count && p->isr_count < t->spec.min_isr; i++) {
-        if (!state_slot_in(p->isr, p->isr_count, before.isr[i])) {
-            slots_add(p->elr, &p->elr_count, before.isr[i]);
-        }
-    }
+    roster_isr_set(p, c->isr, c->isr_count, t->spec.min_isr);
     if (!partition_settle(w, t, p, &before)) {
         p->partition_epoch++;
         t->changed = w->s->version + 1;
@@ -158,7 +147,10 @@ static void change_yield(struct meta_work *w, const struct alter_change *c)
     p->probation_epoch = c->yields;
     if (!c->unknown && w->s->nodes[heir].node_epoch == c->node_epochs[0] &&
         state_slot_in(p->replicas, p->replica_count, c->isr[0])) {
-        partition_yield(p, heir == p->leader ? -1 : heir);
+        roster_note_others(p, -1, ON_YIELDING);
+        if (heir != p->leader) {
+            roster_note(p, (uint32_t)heir, ON_PROVING_FULLER);
+        }
     }
     partition_leader_set(w, p, -1);
     (void)partition_settle(w, t, p, &before);

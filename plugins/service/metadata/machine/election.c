@@ -1,46 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * Leader, ISR and ELR of a partition; see machine.h.
+ * Who leads a partition; see machine.h. standing.c says which replicas may.
  *
- * The ISR contains only nodes with a live session: fencing removes a node (R3). If too few nodes
- * remain when a node leaves, nothing more is committed, so the node that left still has every
- * committed record. It becomes eligible as leader, that is, it enters the ELR (R6). When the ISR is
- * large enough again, commits resume and the ELR is emptied. */
+ * The ISR contains only nodes with a live session: fencing removes a node (R3). */
 #include "machine.h"
-
-int state_slot_in(const uint16_t *list, uint8_t count, uint32_t slot)
-{
-    for (uint8_t i = 0; i < count; i++) {
-        if (list[i] == slot) {
-            return 1;
-        }
-    }
-    return 0;
-}
-
-void slots_add(uint16_t *list, uint8_t *count, uint32_t slot)
-{
-    if (!state_slot_in(list, *count, slot)) {
-        list[(*count)++] = (uint16_t)slot;
-    }
-}
-
-void slots_remove(uint16_t *list, uint8_t *count, uint32_t slot)
-{
-    for (uint8_t i = 0; i < *count; i++) {
-        if (list[i] == slot) {
-            memmove(&list[i], &list[i + 1], (size_t)(*count - i - 1) * sizeof *list);
-            list[--*count] = 0;
-            return;
-        }
-    }
-}
-
-static void slots_clear(uint16_t *list, uint8_t *count)
-{
-    memset(list, 0, *count * sizeof *list);
-    *count = 0;
-}
 
 /* ---- epochs ---------------------------------------------------------------------------------- */
 
@@ -103,17 +66,15 @@ void partition_leader_set(struct meta_work *w, struct meta_partition *p, int32_t
     }
 }
 
-/* The lowest leader_cost of the nodes in `list` that have this state; UINT32_MAX: there is none. */
+/* The lowest leader_cost of the nodes `among` that have this state; UINT32_MAX: there is none. */
 static uint32_t lowest_cost(const struct meta_state *s, const struct meta_partition *p,
-                            const uint16_t *list, uint8_t count, uint32_t node_state)
+                            struct slots among, uint32_t node_state)
 {
     uint32_t lowest = UINT32_MAX;
 
-    for (uint8_t i = 0; i < p->replica_count && lowest > 0; i++) {
-        uint32_t slot = p->replicas[i];
-
-        if (s->nodes[slot].state == node_state && state_slot_in(list, count, slot)) {
-            uint32_t cost = leader_cost(s, p, slot);
+    for (uint8_t i = 0; i < among.count && lowest > 0; i++) {
+        if (s->nodes[among.at[i]].state == node_state) {
+            uint32_t cost = leader_cost(s, p, among.at[i]);
 
             lowest = cost < lowest ? cost : lowest;
         }
@@ -126,26 +87,25 @@ static int is_fittest(const struct meta_state *s, const struct meta_partition *p
 {
     uint32_t cost = leader_cost(s, p, slot);
 
-    return cost == 0 || cost <= lowest_cost(s, p, p->isr, p->isr_count, s->nodes[slot].state);
+    return cost == 0 || cost <= lowest_cost(s, p, state_slots_in(p, IN_ISR), s->nodes[slot].state);
 }
 
-/* R7: chooses among the fittest nodes in `list` that have this state: the preferred replica,
+/* R7: chooses among the fittest of these nodes that have this state: the preferred replica,
  * otherwise the node that leads the fewest partitions. If several lead equally few, the first of
- * them in `replicas` is chosen. Returns -1 if there is none. */
-static int32_t choose(struct meta_work *w, const struct meta_partition *p, const uint16_t *list,
-                      uint8_t count, uint32_t node_state)
+ * them is chosen. Returns -1 if there is none. */
+static int32_t choose(struct meta_work *w, const struct meta_partition *p, struct slots among,
+                      uint32_t node_state)
 {
-    uint32_t cost = lowest_cost(w->s, p, list, count, node_state);
+    uint32_t cost = lowest_cost(w->s, p, among, node_state);
     int32_t best = -1;
 
-    for (uint8_t i = 0; i < p->replica_count; i++) {
-        uint32_t slot = p->replicas[i];
+    for (uint8_t i = 0; i < among.count; i++) {
+        uint32_t slot = among.at[i];
 
-        if (w->s->nodes[slot].state != node_state || !state_slot_in(list, count, slot) ||
-            leader_cost(w->s, p, slot) > cost) {
+        if (w->s->nodes[slot].state != node_state || leader_cost(w->s, p, slot) > cost) {
             continue;
         }
-        if (i == 0) {
+        if (slot == p->replicas[0]) {
             return (int32_t)slot;
         }
         count_leads(w);
@@ -157,20 +117,16 @@ static int32_t choose(struct meta_work *w, const struct meta_partition *p, const
 }
 
 /* Like choose, for live nodes. A draining node is chosen only if there is no other. */
-static int32_t choose_live(struct meta_work *w, const struct meta_partition *p,
-                           const uint16_t *list, uint8_t count)
+static int32_t choose_live(struct meta_work *w, const struct meta_partition *p, struct slots among)
 {
-    int32_t slot = choose(w, p, list, count, NODE_ACTIVE);
+    int32_t slot = choose(w, p, among, NODE_ACTIVE);
 
-    return slot >= 0 ? slot : choose(w, p, list, count, NODE_DRAINING);
+    return slot >= 0 ? slot : choose(w, p, among, NODE_DRAINING);
 }
 
-static void isr_only(struct meta_partition *p, uint32_t slot)
+static int32_t choose_in(struct meta_work *w, const struct meta_partition *p, uint32_t set)
 {
-    slots_clear(p->isr, &p->isr_count);
-    slots_add(p->isr, &p->isr_count, slot);
-    slots_remove(p->elr, &p->elr_count, slot);
-    slots_remove(p->last_known, &p->last_known_count, slot);
+    return choose_live(w, p, state_slots_in(p, set));
 }
 
 /* R21: puts the leader that is being elected on probation, unless the former one still was. */
@@ -184,9 +140,8 @@ static void probation_begin(const struct meta_work *w, struct meta_partition *p)
 /* R7: makes a replica the leader although it may lack committed records. */
 static void lead_unclean(struct meta_work *w, struct meta_partition *p, int32_t slot)
 {
-    isr_only(p, (uint32_t)slot);
-    slots_clear(p->elr, &p->elr_count);
-    slots_clear(p->last_known, &p->last_known_count);
+    roster_note_others(p, slot, ON_OVERRULING);
+    roster_note(p, (uint32_t)slot, ON_JOINING);
     partition_leader_set(w, p, slot);
     p->unclean++;
     p->unclean_epoch = w->level >= KVS_LEVEL_PROOF ? epoch_after(w, p->leader_epoch) : 0;
@@ -201,11 +156,12 @@ static void elect_unclean(struct meta_work *w, const struct meta_table *t, struc
     int32_t slot = -1;
 
     if (t->spec.unclean_recovery == RECOVERY_PROACTIVE ||
-        (t->spec.unclean_recovery == RECOVERY_BALANCED && p->isr_count + p->elr_count == 0)) {
-        slot = choose_live(w, p, p->last_known, p->last_known_count);
+        (t->spec.unclean_recovery == RECOVERY_BALANCED &&
+         state_count_in(p, IN_ISR | IN_ELR) == 0)) {
+        slot = choose_in(w, p, IN_LAST_KNOWN);
     }
     if (slot < 0 && t->spec.unclean_recovery == RECOVERY_PROACTIVE) {
-        slot = choose_live(w, p, p->replicas, p->replica_count);
+        slot = choose_in(w, p, IN_ANY);
     }
     if (slot >= 0) {
         lead_unclean(w, p, slot);
@@ -216,75 +172,38 @@ static void elect_unclean(struct meta_work *w, const struct meta_table *t, struc
  * has no leader, unless the table allows an unclean election. */
 static void elect(struct meta_work *w, const struct meta_table *t, struct meta_partition *p)
 {
-    int32_t slot = choose_live(w, p, p->isr, p->isr_count);
+    int32_t slot = choose_in(w, p, IN_ISR);
 
     if (slot >= 0) {
         partition_leader_set(w, p, slot);
         return;
     }
-    slot = choose_live(w, p, p->elr, p->elr_count);
+    slot = choose_in(w, p, IN_ELR);
     if (slot < 0) {
         elect_unclean(w, t, p);
         return;
     }
-    while (p->isr_count > 0) { /* only in states of format 1: members without a live session */
-        partition_isr_leave(p, p->isr[0], UINT32_MAX);
-    }
-    isr_only(p, (uint32_t)slot); /* R3 */
+    /* Only in states of format 1 are there others, without a live session. */
+    roster_isr_set(p, &(uint16_t){(uint16_t)slot}, 1, UINT32_MAX);
     if (p->elr_restarted) {
         probation_begin(w, p);
     }
     partition_leader_set(w, p, slot);
 }
 
-/* ---- ISR and ELR ----------------------------------------------------------------------------- */
-
-void partition_isr_leave(struct meta_partition *p, uint32_t slot, uint32_t min_isr)
-{
-    if (!state_slot_in(p->isr, p->isr_count, slot)) {
-        return;
-    }
-    slots_remove(p->isr, &p->isr_count, slot);
-    if (p->isr_count < min_isr) { /* R6 */
-        slots_add(p->elr, &p->elr_count, slot);
-    }
-}
-
-void partition_yield(struct meta_partition *p, int32_t heir)
-{
-    while (p->isr_count > 0) {
-        slots_add(p->last_known, &p->last_known_count, p->isr[0]);
-        slots_remove(p->isr, &p->isr_count, p->isr[0]);
-    }
-    if (heir >= 0) {
-        slots_remove(p->last_known, &p->last_known_count, (uint32_t)heir);
-        slots_add(p->elr, &p->elr_count, (uint32_t)heir);
-    }
-}
-
-/* R6: empties the ELR when enough replicas are in sync, since records can then be committed without
- * it. */
-static void elr_settle(struct meta_partition *p, uint32_t min_isr)
-{
-    if (p->isr_count >= min_isr) {
-        slots_clear(p->elr, &p->elr_count);
-        slots_clear(p->last_known, &p->last_known_count);
-        p->elr_restarted = 0;
-    }
-}
+/* ---- what follows from a change -------------------------------------------------------------- */
 
 int move_ready(const struct meta_partition *p, uint32_t min_isr)
 {
     uint32_t in_sync = 0;
 
     for (uint8_t i = 0; i < p->target_count; i++) {
-        in_sync += (uint32_t)state_slot_in(p->isr, p->isr_count, p->target[i]);
+        in_sync += (uint32_t)state_is_in(p, p->target[i], IN_ISR);
     }
     for (uint8_t i = 0; i < p->adding_count; i++) {
         uint16_t slot = p->replicas[p->replica_count - p->adding_count + i];
 
-        if (state_slot_in(p->target, p->target_count, slot) &&
-            !state_slot_in(p->isr, p->isr_count, slot)) {
+        if (state_slot_in(p->target, p->target_count, slot) && !state_is_in(p, slot, IN_ISR)) {
             return 0;
         }
     }
@@ -309,15 +228,14 @@ static int move_settle(struct meta_work *w, struct meta_partition *p, uint32_t m
         return 0;
     }
     if (p->leader >= 0 && !state_slot_in(p->target, p->target_count, (uint32_t)p->leader)) {
-        uint16_t heirs[META_SLOT_MAX];
-        uint8_t count = 0;
+        struct slots isr = state_slots_in(p, IN_ISR), heirs = {0};
 
-        for (uint8_t i = 0; i < p->isr_count; i++) {
-            if (state_slot_in(p->target, p->target_count, p->isr[i])) {
-                heirs[count++] = p->isr[i];
+        for (uint8_t i = 0; i < isr.count; i++) {
+            if (state_slot_in(p->target, p->target_count, isr.at[i])) {
+                heirs.at[heirs.count++] = isr.at[i];
             }
         }
-        heir = choose_live(w, p, heirs, count);
+        heir = choose_live(w, p, heirs);
         if (heir >= 0) {
             partition_leader_set(w, p, heir);
             p->handed = 1;
@@ -328,29 +246,11 @@ static int move_settle(struct meta_work *w, struct meta_partition *p, uint32_t m
     if (p->handed && !w->finishing) {
         return 0;
     }
-    KVS_ASSERT(w->s->host, p->isr_count >= min_isr); /* R12 */
-    memcpy(p->replicas, p->target, sizeof p->replicas);
-    p->replica_count = p->target_count;
-    p->adding_count = 0;
-    p->handed = 0;
-    slots_clear(p->target, &p->target_count);
+    KVS_ASSERT(w->s->host, state_count_in(p, IN_ISR) >= min_isr); /* R12 */
+    roster_keep(p, p->target, p->target_count);
+    memset(p->target, 0, sizeof p->target);
+    p->target_count = p->adding_count = p->handed = 0;
     return 1;
-}
-
-/* Sorts the list in the order of `replicas` and drops nodes that are not among them, so that equal
- * sets have equal bytes. */
-static void slots_order(const struct meta_partition *p, uint16_t *list, uint8_t *count)
-{
-    uint16_t ordered[META_SLOT_MAX] = {0};
-    uint8_t n = 0;
-
-    for (uint8_t i = 0; i < p->replica_count; i++) {
-        if (state_slot_in(list, *count, p->replicas[i])) {
-            ordered[n++] = p->replicas[i];
-        }
-    }
-    memcpy(list, ordered, sizeof ordered);
-    *count = n;
 }
 
 /* Whether a node would be elected if it joined an ISR of draining nodes. */
@@ -359,7 +259,7 @@ static int would_take_over(const struct meta_state *s, const struct meta_partiti
 {
     return s->nodes[slot].state == NODE_ACTIVE ||
            (!p->handed &&
-            leader_cost(s, p, slot) < lowest_cost(s, p, p->isr, p->isr_count, NODE_DRAINING));
+            leader_cost(s, p, slot) < lowest_cost(s, p, state_slots_in(p, IN_ISR), NODE_DRAINING));
 }
 
 /* R18: a leader that is cut off may have dropped its followers from the ISR. One of the ELR returns
@@ -370,13 +270,12 @@ static void recall_heir(struct meta_work *w, struct meta_partition *p)
     int32_t heir;
 
     if (p->leader < 0 || (w->s->nodes[p->leader].drain & DRAIN_CUT) == 0 || p->elr_restarted ||
-        choose(w, p, p->isr, p->isr_count, NODE_ACTIVE) >= 0) {
+        choose(w, p, state_slots_in(p, IN_ISR), NODE_ACTIVE) >= 0) {
         return;
     }
-    heir = choose_live(w, p, p->elr, p->elr_count);
+    heir = choose_in(w, p, IN_ELR);
     if (heir >= 0 && would_take_over(w->s, p, (uint32_t)heir)) {
-        slots_remove(p->elr, &p->elr_count, (uint32_t)heir);
-        slots_add(p->isr, &p->isr_count, (uint32_t)heir);
+        roster_note(p, (uint32_t)heir, ON_JOINING);
     }
 }
 
@@ -384,7 +283,7 @@ static int leads_well(const struct meta_work *w, const struct meta_partition *p)
 {
     const struct meta_node *nodes = w->s->nodes;
 
-    if (p->leader < 0 || !state_slot_in(p->isr, p->isr_count, (uint32_t)p->leader)) {
+    if (p->leader < 0 || !state_is_in(p, (uint32_t)p->leader, IN_ISR)) {
         return 0;
     }
     /* R12: the heir of a move stays, or the lead could return to the replica that is leaving. */
@@ -395,12 +294,7 @@ static int leads_well(const struct meta_work *w, const struct meta_partition *p)
         return nodes[p->leader].state == NODE_ACTIVE;
     }
     /* R13: a draining leader hands over as soon as another node can lead. */
-    for (uint8_t i = 0; i < p->isr_count; i++) {
-        if (nodes[p->isr[i]].state == NODE_ACTIVE) {
-            return 0;
-        }
-    }
-    return 1;
+    return lowest_cost(w->s, p, state_slots_in(p, IN_ISR), NODE_ACTIVE) == UINT32_MAX;
 }
 
 /* What holds after every change of a partition, whatever the state and the command were. A failed
@@ -410,13 +304,14 @@ static void assert_settled(const struct meta_work *w, const struct meta_table *t
 {
     const struct kvs_host *host = w->s->host;
 
-    KVS_ASSERT(host, p->isr_count < t->spec.min_isr || p->elr_count == 0); /* R6 */
+    KVS_ASSERT(host, state_count_in(p, IN_ISR) < t->spec.min_isr ||
+                         state_count_in(p, IN_ELR) == 0); /* R6 */
     if (p->leader >= 0) {
         uint32_t state = w->s->nodes[p->leader].state;
 
-        KVS_ASSERT(host, state_slot_in(p->isr, p->isr_count, (uint32_t)p->leader)); /* R7 */
-        KVS_ASSERT(host, state == NODE_ACTIVE || state == NODE_DRAINING);           /* R9 */
-        KVS_ASSERT(host, leads_well(w, p));                                         /* R13 */
+        KVS_ASSERT(host, state_is_in(p, (uint32_t)p->leader, IN_ISR));    /* R7 */
+        KVS_ASSERT(host, state == NODE_ACTIVE || state == NODE_DRAINING); /* R9 */
+        KVS_ASSERT(host, leads_well(w, p));                               /* R13 */
         KVS_ASSERT(host, p->leader == before->leader ||
                              p->leader_epoch != before->leader_epoch); /* R17 */
     }
@@ -427,26 +322,17 @@ int partition_settle(struct meta_work *w, struct meta_table *t, struct meta_part
 {
     int new_epoch = move_settle(w, p, t->spec.min_isr);
 
-    trust_recall(p);
-    slots_order(p, p->elr, &p->elr_count);
     recall_heir(w, p);
-    slots_order(p, p->isr, &p->isr_count);
-    slots_order(p, p->last_known, &p->last_known_count);
-    elr_settle(p, t->spec.min_isr);
+    roster_settle(p, t->spec.min_isr);
     if (!leads_well(w, p)) {
         partition_leader_set(w, p, -1);
         elect(w, t, p);
-        elr_settle(p, t->spec.min_isr);
+        roster_settle(p, t->spec.min_isr);
         new_epoch |= p->leader >= 0 || before->leader >= 0;
     }
     if (new_epoch) {
         p->leader_epoch = epoch_after(w, p->leader_epoch);
     }
-    slots_order(p, p->damaged, &p->damaged_count);
-    if (p->leader >= 0) { /* R20: they now give up what they cannot use */
-        slots_clear(p->damaged, &p->damaged_count);
-    }
-    trust_recall(p); /* only forgets one that has left last_known since */
     p->probation_epoch = p->replica_count > 1 ? p->probation_epoch : 0;
     assert_settled(w, t, p, before);
     if (memcmp(p, before, sizeof *p) == 0) {
@@ -470,7 +356,7 @@ void table_settle(struct meta_work *w, struct meta_table *t)
 static void partition_lead_by(struct meta_work *w, struct meta_table *t, struct meta_partition *p,
                               uint32_t slot)
 {
-    KVS_ASSERT(w->s->host, state_slot_in(p->isr, p->isr_count, slot)); /* R15 */
+    KVS_ASSERT(w->s->host, state_is_in(p, slot, IN_ISR)); /* R15 */
     partition_leader_set(w, p, (int32_t)slot);
     p->leader_epoch = epoch_after(w, p->leader_epoch);
     p->partition_epoch++;
@@ -483,7 +369,7 @@ static int prefers_another(const struct meta_state *s, const struct meta_partiti
 {
     return p->leader >= 0 && p->leader != p->replicas[0] &&
            s->nodes[p->replicas[0]].state == NODE_ACTIVE &&
-           state_slot_in(p->isr, p->isr_count, p->replicas[0]) && is_fittest(s, p, p->replicas[0]);
+           state_is_in(p, p->replicas[0], IN_ISR) && is_fittest(s, p, p->replicas[0]);
 }
 
 uint32_t table_prefer(struct meta_work *w, struct meta_table *shared, uint32_t max, int settled)
@@ -557,10 +443,9 @@ int partition_recover(struct meta_work *w, const json_t *cmd)
         chosen = live && state_slot_in(p->replicas, p->replica_count, slot) ? (int32_t)slot : -1;
     } else {
         /* A damaged replica gives up its remains if another leads, even an empty one. */
-        chosen =
-            w->level >= KVS_LEVEL_SALVAGE ? choose_live(w, p, p->damaged, p->damaged_count) : -1;
-        chosen = chosen >= 0 ? chosen : choose_live(w, p, p->last_known, p->last_known_count);
-        chosen = chosen >= 0 ? chosen : choose_live(w, p, p->replicas, p->replica_count);
+        chosen = w->level >= KVS_LEVEL_SALVAGE ? choose_in(w, p, IN_DAMAGED) : -1;
+        chosen = chosen >= 0 ? chosen : choose_in(w, p, IN_LAST_KNOWN);
+        chosen = chosen >= 0 ? chosen : choose_in(w, p, IN_ANY);
     }
     if (chosen < 0) {
         return KVS_ENOREPLICAS;

@@ -61,7 +61,7 @@ uint32_t growth_left(const struct meta_state *s, const struct meta_job *job)
         const struct meta_partition *p = &t->partitions[i];
 
         left += p->target_count > 0 || p->replica_count != t->spec.replication_factor ||
-                (job->min_isr > t->spec.min_isr && p->isr_count < job->min_isr);
+                (job->min_isr > t->spec.min_isr && state_count_in(p, IN_ISR) < job->min_isr);
     }
     return left;
 }

@@ -137,7 +137,7 @@ static const struct meta_node *move_holdup(const struct meta_state *s,
 
         if ((n->state == NODE_FENCED || (n->drain & DRAIN_FULL) != 0) &&
             state_slot_in(p->target, p->target_count, p->replicas[i]) &&
-            !state_slot_in(p->isr, p->isr_count, p->replicas[i])) {
+            !state_is_in(p, p->replicas[i], IN_ISR)) {
             return n;
         }
     }
@@ -474,10 +474,8 @@ int state_removable(const struct meta_state *s, uint32_t slot, const char **ret_
     for (uint32_t k = 0; k < s->table_count; k++) {
         for (uint32_t i = 0; i < s->tables[k]->spec.partitions; i++) {
             const struct meta_partition *p = &s->tables[k]->partitions[i];
-            int eligible = state_slot_in(p->isr, p->isr_count, slot) ||
-                           state_slot_in(p->elr, p->elr_count, slot);
-            int known = eligible || state_slot_in(p->last_known, p->last_known_count, slot) ||
-                        state_slot_in(p->damaged, p->damaged_count, slot);
+            uint32_t eligible = (uint32_t)state_is_in(p, slot, IN_ISR | IN_ELR);
+            int known = state_is_in(p, slot, IN_ISR | IN_ELR | IN_LAST_KNOWN | IN_DAMAGED);
 
             *ret_table = s->tables[k]->name;
             *ret_partition = i;
@@ -485,7 +483,7 @@ int state_removable(const struct meta_state *s, uint32_t slot, const char **ret_
                 continue;
             }
             if (s->nodes[slot].state == NODE_FENCED && known &&
-                p->isr_count + p->elr_count == eligible) {
+                state_count_in(p, IN_ISR | IN_ELR) == eligible) {
                 return KVS_ECONFLICT;
             }
             if (placement_pick(s, p->replicas, p->replica_count, (int)slot, NULL, load) < 0) {

@@ -129,9 +129,22 @@ static int partition_whole(const struct meta_partition *p)
 
     return p->replica_count > 0 && p->adding_count <= p->replica_count &&
            (p->target_count > 0 || (p->adding_count == 0 && !p->handed)) &&
-           all_in(p->isr, p->isr_count, p) && all_in(p->elr, p->elr_count, p) &&
-           all_in(p->last_known, p->last_known_count, p) && all_in(p->target, p->target_count, p) &&
-           all_in(p->damaged, p->damaged_count, p) && (p->leader < 0 || all_in(&leader, 1, p));
+           all_in(p->target, p->target_count, p) && (p->leader < 0 || all_in(&leader, 1, p));
+}
+
+/* Gives a list of replicas their standing, unless an earlier list has named them. */
+static int standings_take(struct meta_partition *p, const struct slots *list,
+                          enum standing standing)
+{
+    if (!all_in(list->at, list->count, p)) {
+        return KVS_ECORRUPT;
+    }
+    for (uint8_t i = 0; i < list->count; i++) {
+        if (state_is_in(p, list->at[i], 1u << STANDING_BEHIND)) {
+            roster_add(p, list->at[i], standing);
+        }
+    }
+    return 0;
 }
 
 /* Reads the next number, which ends at a space or the end of the text. */
@@ -170,6 +183,16 @@ static int text_slots(const char **at, uint32_t node_count, uint16_t *slots, uin
     return 0;
 }
 
+static int text_standings(const char **at, uint32_t node_count, struct meta_partition *p,
+                          enum standing standing)
+{
+    struct slots list = {0};
+
+    return text_slots(at, node_count, list.at, &list.count) != 0
+               ? KVS_ECORRUPT
+               : standings_take(p, &list, standing);
+}
+
 /* Reads the numbers that the feature levels 5 to 7 have added to a partition. */
 static int load_text_proof(const char *at, uint32_t node_count, struct meta_partition *p)
 {
@@ -178,7 +201,7 @@ static int load_text_proof(const char *at, uint32_t node_count, struct meta_part
     if (text_number(&at, UINT32_MAX, &unclean_epoch) != 0 ||
         text_number(&at, UINT32_MAX, &probation_epoch) != 0 ||
         text_number(&at, 1, &elr_restarted) != 0 ||
-        text_slots(&at, node_count, p->damaged, &p->damaged_count) != 0 ||
+        text_standings(&at, node_count, p, STANDING_DAMAGED) != 0 ||
         (*at != '\0' && text_number(&at, node_count, &doubted) != 0) ||
         (*at != '\0' && text_number(&at, UINT32_MAX, &unawaited_epoch) != 0) || *at != '\0') {
         return KVS_ECORRUPT;
@@ -186,7 +209,9 @@ static int load_text_proof(const char *at, uint32_t node_count, struct meta_part
     p->unclean_epoch = (uint32_t)unclean_epoch;
     p->probation_epoch = (uint32_t)probation_epoch;
     p->elr_restarted = (uint8_t)elr_restarted;
-    p->doubted = (uint16_t)doubted;
+    if (doubted != 0 && state_is_in(p, (uint32_t)doubted - 1, IN_LAST_KNOWN)) {
+        roster_add(p, (uint32_t)doubted - 1, STANDING_DOUBTED);
+    }
     p->unawaited_epoch = (uint32_t)unawaited_epoch;
     return 0;
 }
@@ -201,9 +226,9 @@ static int load_text_partition(const char *at, uint32_t node_count, struct meta_
         text_number(&at, META_SLOT_MAX, &adding) != 0 || text_number(&at, 1, &handed) != 0 ||
         text_number(&at, UINT32_MAX, &unclean) != 0 ||
         text_slots(&at, node_count, p->replicas, &p->replica_count) != 0 ||
-        text_slots(&at, node_count, p->isr, &p->isr_count) != 0 ||
-        text_slots(&at, node_count, p->elr, &p->elr_count) != 0 ||
-        text_slots(&at, node_count, p->last_known, &p->last_known_count) != 0 ||
+        text_standings(&at, node_count, p, STANDING_IN_SYNC) != 0 ||
+        text_standings(&at, node_count, p, STANDING_ELIGIBLE) != 0 ||
+        text_standings(&at, node_count, p, STANDING_LAST_KNOWN) != 0 ||
         text_slots(&at, node_count, p->target, &p->target_count) != 0 ||
         (*at != '\0' && load_text_proof(at, node_count, p) != 0)) {
         return KVS_ECORRUPT;
@@ -222,6 +247,7 @@ static int load_partition(const json_t *v, uint32_t node_count, struct meta_part
     json_int_t leader = json_integer_value(json_array_get(v, 0));
     json_int_t leader_epoch = json_integer_value(json_array_get(v, 1));
     json_int_t partition_epoch = json_integer_value(json_array_get(v, 2));
+    struct slots isr = {0}, elr = {0};
 
     if (json_is_string(v)) {
         return load_text_partition(json_string_value(v), node_count, p);
@@ -230,8 +256,10 @@ static int load_partition(const json_t *v, uint32_t node_count, struct meta_part
         leader_epoch < 0 || leader_epoch > UINT32_MAX || partition_epoch < 0 ||
         partition_epoch > UINT32_MAX ||
         load_slots(json_array_get(v, 3), node_count, p->replicas, &p->replica_count) != 0 ||
-        load_slots(json_array_get(v, 4), node_count, p->isr, &p->isr_count) != 0 ||
-        load_slots(json_array_get(v, 5), node_count, p->elr, &p->elr_count) != 0) {
+        load_slots(json_array_get(v, 4), node_count, isr.at, &isr.count) != 0 ||
+        load_slots(json_array_get(v, 5), node_count, elr.at, &elr.count) != 0 ||
+        standings_take(p, &isr, STANDING_IN_SYNC) != 0 ||
+        standings_take(p, &elr, STANDING_ELIGIBLE) != 0) {
         return KVS_ECORRUPT;
     }
     p->leader = (int32_t)leader;

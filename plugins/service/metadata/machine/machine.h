@@ -39,7 +39,7 @@ void state_must_grow(struct meta_state *s, void **list, uint32_t count, uint32_t
  * share `t`. */
 struct meta_table *state_own(struct meta_state *s, struct meta_table *t);
 
-/* ---- lists of slots (election.c) ------------------------------------------------------------- */
+/* ---- lists of slots -------------------------------------------------------------------------- */
 
 /* R18: how much a replica would hinder its partition as the leader; 0: not at all (fitness.c). */
 uint32_t leader_cost(const struct meta_state *s, const struct meta_partition *p, uint32_t slot);
@@ -50,6 +50,20 @@ int load_spec(const json_t *spec, struct meta_table *t);
 void slots_add(uint16_t *list, uint8_t *count, uint32_t slot);
 void slots_remove(uint16_t *list, uint8_t *count, uint32_t slot);
 
+/* ---- replicas and their standings (roster.c) ------------------------------------------------- */
+
+void roster_add(struct meta_partition *p, uint32_t slot, enum standing first);
+void roster_remove(struct meta_partition *p, uint32_t slot);
+/* Keeps these replicas, in this order. */
+void roster_keep(struct meta_partition *p, const uint16_t *slots, uint8_t count);
+/* An event other than ON_LEAVING and ON_SETTLING happens to one replica, or to all but one. */
+void roster_note(struct meta_partition *p, uint32_t slot, enum standing_event what);
+void roster_note_others(struct meta_partition *p, int32_t slot, enum standing_event what);
+/* R3, R6: these replicas are the ISR, and the others leave it. */
+void roster_isr_set(struct meta_partition *p, const uint16_t *isr, uint32_t count,
+                    uint32_t min_isr);
+void roster_settle(struct meta_partition *p, uint32_t min_isr);
+
 /* ---- partitions (election.c) ----------------------------------------------------------------- */
 
 void partition_leader_set(struct meta_work *w, struct meta_partition *p, int32_t slot);
@@ -57,14 +71,10 @@ void partition_leader_set(struct meta_work *w, struct meta_partition *p, int32_t
 uint32_t epoch_after(const struct meta_work *w, uint32_t epoch);
 /* R12: whether all new replicas are in sync, and at least min_isr replicas of the final set. */
 int move_ready(const struct meta_partition *p, uint32_t min_isr);
-/* R3, R6: the replica leaves the ISR. */
-void partition_isr_leave(struct meta_partition *p, uint32_t slot, uint32_t min_isr);
 /* Applies the rules that follow from a change; `before` is a copy of the partition from before the
  * change. Returns whether the partition differs from it. */
 int partition_settle(struct meta_work *w, struct meta_table *t, struct meta_partition *p,
                      const struct meta_partition *before);
-/* R21: the leader gives way to a replica with a fuller log; -1: to any eligible one. */
-void partition_yield(struct meta_partition *p, int32_t heir);
 /* R17: lets all partitions of a table continue in an epoch above `epoch`. */
 void table_epochs_raise(struct meta_work *w, struct meta_table *t, uint32_t epoch);
 /* R6, R7: updates all partitions after a change of the table, because a new min ISR or policy may
@@ -97,9 +107,6 @@ struct evidence {
 /* Updates whether the node's replica of partition i is eligible. */
 void trust_update(const struct meta_work *w, struct meta_table *t, uint32_t i, uint32_t slot,
                   const struct evidence *e);
-/* R8: a replica that was merely in doubt is eligible again once no other one is. So the order in
- * which servers return does not matter. */
-void trust_recall(struct meta_partition *p);
 /* Called before the durability of a table changes to that of `spec`. */
 void trust_durability(const struct meta_work *w, struct meta_table *t,
                       const struct meta_spec *spec);

@@ -34,17 +34,12 @@ void move_begin(struct meta_work *w, struct meta_table *shared, uint32_t partiti
 
     for (uint8_t i = 0; i < count; i++) {
         if (!state_slot_in(before.replicas, before.replica_count, target[i])) {
-            slots_add(p->replicas, &p->replica_count, target[i]);
+            roster_add(p, target[i], STANDING_BEHIND);
             p->adding_count++;
         }
         slots_add(p->target, &p->target_count, target[i]);
     }
     (void)partition_settle(w, t, p, &before);
-}
-
-static int is_eligible(const struct meta_partition *p, uint32_t slot)
-{
-    return state_slot_in(p->isr, p->isr_count, slot) || state_slot_in(p->elr, p->elr_count, slot);
 }
 
 static int is_added(const struct meta_partition *p, uint32_t slot)
@@ -57,11 +52,7 @@ static int is_added(const struct meta_partition *p, uint32_t slot)
  * the same epoch, that fetch would acknowledge records that the replica no longer has. */
 static void added_remove(struct meta_partition *p, uint32_t slot)
 {
-    slots_remove(p->isr, &p->isr_count, slot);
-    slots_remove(p->elr, &p->elr_count, slot);
-    slots_remove(p->last_known, &p->last_known_count, slot);
-    slots_remove(p->damaged, &p->damaged_count, slot);
-    slots_remove(p->replicas, &p->replica_count, slot);
+    roster_remove(p, slot);
     p->adding_count--;
 }
 
@@ -74,7 +65,7 @@ void move_divert(struct meta_work *w, struct meta_table *shared, uint32_t partit
     for (uint8_t i = 0; i < p->target_count; i++) {
         p->target[i] = p->target[i] == lost ? (uint16_t)other : p->target[i];
     }
-    if (is_added(p, lost) && !is_eligible(p, lost)) {
+    if (is_added(p, lost) && !state_is_in(p, lost, IN_ISR | IN_ELR)) {
         added_remove(p, lost);
         p->leader_epoch = epoch_after(w, p->leader_epoch);
     }
@@ -86,8 +77,8 @@ void move_divert(struct meta_work *w, struct meta_table *shared, uint32_t partit
 /* R14: whether a new replica is in sync. Then it may have led, and may still have its lease. */
 static int added_in_sync(const struct meta_partition *p)
 {
-    for (uint8_t i = 0; i < p->isr_count; i++) {
-        if (is_added(p, p->isr[i])) {
+    for (uint8_t i = (uint8_t)(p->replica_count - p->adding_count); i < p->replica_count; i++) {
+        if (p->standings[i] == STANDING_IN_SYNC) {
             return 1;
         }
     }
@@ -112,13 +103,13 @@ static int move_undo(struct meta_work *w, struct meta_partition *p, uint32_t min
         p->leader_epoch = epoch_after(w, p->leader_epoch);
     }
     while (p->adding_count > 0) {
-        needed |= is_eligible(p, p->replicas[p->replica_count - 1]);
+        needed |= state_is_in(p, p->replicas[p->replica_count - 1], IN_ISR | IN_ELR);
         added_remove(p, p->replicas[p->replica_count - 1]);
     }
     memset(p->target, 0, sizeof p->target);
     p->target_count = 0;
     p->handed = 0;
-    return needed && (uint32_t)(p->isr_count + p->elr_count) < min_isr ? KVS_ECONFLICT : 0;
+    return needed && state_count_in(p, IN_ISR | IN_ELR) < min_isr ? KVS_ECONFLICT : 0;
 }
 
 int move_cancel(struct meta_work *w, struct meta_table *shared, uint32_t partition)

@@ -35,19 +35,15 @@ int endpoints_read(const json_t *list, struct meta_endpoint *ret_list, uint32_t 
 static void isr_end(const struct meta_work *w, struct meta_partition *p, uint32_t slot,
                     uint32_t min_isr)
 {
-    uint16_t gone[META_SLOT_MAX];
-    uint8_t count = 0;
+    struct slots isr = state_slots_in(p, IN_ISR), kept = {0};
 
-    for (uint8_t i = 0; i < p->isr_count; i++) {
-        if (p->isr[i] == slot ||
-            (w->level >= KVS_LEVEL_SURVIVORS && !state_is_live(&w->s->nodes[p->isr[i]]))) {
-            gone[count++] = p->isr[i];
+    for (uint8_t i = 0; i < isr.count; i++) {
+        if (isr.at[i] != slot &&
+            (w->level < KVS_LEVEL_SURVIVORS || state_is_live(&w->s->nodes[isr.at[i]]))) {
+            kept.at[kept.count++] = isr.at[i];
         }
     }
-    min_isr = (uint32_t)(p->isr_count - count) < min_isr ? UINT32_MAX : 0;
-    for (uint8_t i = 0; i < count; i++) {
-        partition_isr_leave(p, gone[i], min_isr);
-    }
+    roster_isr_set(p, kept.at, kept.count, min_isr);
 }
 
 /* Updates every partition that has a replica on the node, and applies the rules that follow.

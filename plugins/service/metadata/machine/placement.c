@@ -150,22 +150,21 @@ void place_table(struct meta_work *w, struct meta_table *t, const json_t *placem
     }
     for (uint32_t i = 0; i < t->spec.partitions; i++) {
         struct meta_partition *p = &t->partitions[i];
+        uint8_t active;
 
         add_planned(s, p, t->spec.replication_factor, json_array_get(placement, i), load);
         add_replicas(is_active, s, p, t->spec.replication_factor, load);
         prefer_least_leading(p, own, leads);
         own[p->replicas[0]]++;
         leads[p->replicas[0]]++;
-        memcpy(p->isr, p->replicas, sizeof p->isr);
-        p->isr_count = p->replica_count;
+        active = p->replica_count;
         add_replicas(stays, s, p, t->spec.replication_factor, load);
         /* R6: nothing can be committed yet, so those that are down lack nothing. */
-        for (uint8_t r = p->isr_count; w->level >= KVS_LEVEL_SURVIVORS &&
-                                       p->isr_count < t->spec.min_isr && r < p->replica_count;
-             r++) {
-            p->elr[p->elr_count++] = p->replicas[r];
+        if (w->level >= KVS_LEVEL_SURVIVORS) {
+            roster_note_others(p, -1, ON_JOINING);
         }
-        KVS_ASSERT(s->host, p->isr_count > 0 && p->replica_count == t->spec.replication_factor);
+        roster_isr_set(p, p->replicas, active, t->spec.min_isr);
+        KVS_ASSERT(s->host, active > 0 && p->replica_count == t->spec.replication_factor);
         p->leader = p->replicas[0];
         p->leader_epoch = s->dropped_epoch + 1;
         p->partition_epoch = 1;

@@ -153,13 +153,10 @@ static int partition_take(const json_t *v, const struct cast *cast, struct meta_
                                  .unclean_epoch = (uint32_t)epochs[2]};
     for (uint8_t i = 0; i < replica_count; i++) {
         uint32_t slot = cast->slots[replicas[i]];
+        enum standing was = cast->is_present[replicas[i]] ? STANDING_ELIGIBLE : STANDING_LAST_KNOWN;
 
-        slots_add(p->replicas, &p->replica_count, slot);
-        if (state_slot_in(eligible, eligible_count, replicas[i]) && cast->is_present[replicas[i]]) {
-            slots_add(p->elr, &p->elr_count, slot);
-        } else if (state_slot_in(eligible, eligible_count, replicas[i])) {
-            slots_add(p->last_known, &p->last_known_count, slot);
-        }
+        roster_add(p, slot,
+                   state_slot_in(eligible, eligible_count, replicas[i]) ? was : STANDING_BEHIND);
     }
     return 0;
 }

@@ -122,8 +122,17 @@ static char *put_slots(char *at, const uint16_t *slots, uint8_t count)
     return at;
 }
 
+static char *put_those_in(char *at, const struct meta_partition *p, uint32_t set)
+{
+    const struct slots those = state_slots_in(p, set);
+
+    return put_slots(at, those.at, those.count);
+}
+
 static json_t *partition_json(const struct meta_partition *p)
 {
+    const struct slots doubted = state_slots_in(p, 1u << STANDING_DOUBTED);
+    const int has_level_6 = (doubted.count | p->unawaited_epoch) != 0;
     char text[PARTITION_TEXT_MAX], *at = text;
 
     at = put_number(at, (uint64_t)((int64_t)p->leader + 1));
@@ -133,19 +142,19 @@ static json_t *partition_json(const struct meta_partition *p)
     at = put_number(at, p->handed);
     at = put_number(at, p->unclean);
     at = put_slots(at, p->replicas, p->replica_count);
-    at = put_slots(at, p->isr, p->isr_count);
-    at = put_slots(at, p->elr, p->elr_count);
-    at = put_slots(at, p->last_known, p->last_known_count);
+    at = put_those_in(at, p, IN_ISR);
+    at = put_those_in(at, p, IN_ELR);
+    at = put_those_in(at, p, IN_LAST_KNOWN);
     at = put_slots(at, p->target, p->target_count);
-    if ((p->unclean_epoch | p->probation_epoch | p->elr_restarted | p->damaged_count | p->doubted |
-         p->unawaited_epoch) != 0) {
+    if ((p->unclean_epoch | p->probation_epoch | p->elr_restarted) != 0 ||
+        state_count_in(p, IN_DAMAGED) > 0 || has_level_6) {
         at = put_number(at, p->unclean_epoch);
         at = put_number(at, p->probation_epoch);
         at = put_number(at, p->elr_restarted);
-        at = put_slots(at, p->damaged, p->damaged_count);
+        at = put_those_in(at, p, IN_DAMAGED);
     }
-    if ((p->doubted | p->unawaited_epoch) != 0) {
-        at = put_number(at, p->doubted);
+    if (has_level_6) {
+        at = put_number(at, doubted.count == 0 ? 0 : doubted.at[0] + 1u);
     }
     if (p->unawaited_epoch != 0) {
         at = put_number(at, p->unawaited_epoch);

@@ -326,10 +326,8 @@ static struct meta_partition *children_make(struct meta_state *s, const struct m
                                      .unclean = parent->unclean,
                                      .unclean_epoch = parent->unclean_epoch};
         for (uint8_t r = 0; r < replicas->count; r++) {
-            slots_add(p->replicas, &p->replica_count, replicas->at[r]);
-            if (is_complete[replicas->at[r]]) {
-                slots_add(p->isr, &p->isr_count, replicas->at[r]);
-            }
+            roster_add(p, replicas->at[r],
+                       is_complete[replicas->at[r]] ? STANDING_IN_SYNC : STANDING_BEHIND);
         }
     }
     return children;

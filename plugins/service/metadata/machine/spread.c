@@ -68,7 +68,7 @@ static uint16_t least_needed(const struct planner *pl, const struct meta_partiti
 
     for (uint8_t i = 0; i < c->count; i++) {
         uint16_t slot = c->target[i];
-        uint64_t spare = (uint64_t)!state_slot_in(p->isr, p->isr_count, slot) << 48 |
+        uint64_t spare = (uint64_t)!state_is_in(p, slot, IN_ISR) << 48 |
                          (uint64_t)placement_rack_shared(pl->s, c->target, c->count, slot, slot)
                              << 32 |
                          (pl->all.holds[slot] + 1);

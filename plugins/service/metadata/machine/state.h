@@ -31,6 +31,7 @@
 #include "kvs/levels.h"
 #include "kvs/plugin.h"
 #include "kvs/support.h"
+#include "standing.h"
 #include "table_settings.h"
 
 #define META_NODE_MAX     1024u
@@ -169,21 +170,16 @@ struct meta_partition {
     uint32_t probation_epoch;
     /* R21: the same of the last probation that ended without an eligible replica; or 0. */
     uint32_t unawaited_epoch;
-    uint8_t replica_count, isr_count, elr_count, last_known_count, target_count, adding_count;
+    uint8_t replica_count, target_count, adding_count;
     uint8_t handed;        /* R14: a replica that is being removed may have led; see move_settle */
     uint8_t elr_restarted; /* R21: a member of the ELR has restarted since it was in sync */
-    uint8_t damaged_count, reserved;
-    uint16_t doubted; /* R8: 1 + the member of last_known that left the ELR last, for doubt alone */
+    uint8_t reserved[3];
     uint16_t replicas[META_SLOT_MAX]; /* in order; the first is the preferred leader */
-    uint16_t isr[META_SLOT_MAX];      /* sorted as in replicas, like elr and last_known */
-    uint16_t elr[META_SLOT_MAX];
-    uint16_t last_known[META_SLOT_MAX]; /* R8: eligible until a restart put their data in doubt */
+    uint8_t standings[META_SLOT_MAX]; /* enum standing of each of them */
     uint16_t target[META_SLOT_MAX];
-    /* R20: they would be eligible if their files were restored. Empty while there is a leader. */
-    uint16_t damaged[META_SLOT_MAX];
 };
 
-KVS_STATIC_ASSERT(sizeof(struct meta_partition) == 184, "compared with memcmp: no padding");
+KVS_STATIC_ASSERT(sizeof(struct meta_partition) == 96, "compared with memcmp: no padding");
 
 /* The number of replicas after a running move. */
 static inline uint8_t state_final_count(const struct meta_partition *p)
@@ -452,6 +448,10 @@ uint32_t state_job_left(const struct meta_state *s, const struct meta_job *job);
  * replica: in a move that the job needs, or in so many others that the job cannot start any. */
 const struct meta_node *state_job_holdup(const struct meta_state *s, const struct meta_job *job);
 int state_slot_in(const uint16_t *list, uint8_t count, uint32_t slot);
+/* `set` is IN_ISR, IN_ELR or the like (standing.h). Slots are in the order of `replicas`. */
+int state_is_in(const struct meta_partition *p, uint32_t slot, uint32_t set);
+uint32_t state_count_in(const struct meta_partition *p, uint32_t set);
+struct slots state_slots_in(const struct meta_partition *p, uint32_t set);
 
 static inline int slots_have(const struct slots *slots, uint32_t slot)
 {

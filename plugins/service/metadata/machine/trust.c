@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * R8, R20: which replicas stay eligible when their node may have lost data; see machine.h. */
+ * R8, R20: what the end of a session says about the data of a replica; see machine.h. */
 #include "kvs/batch.h"
 #include "machine.h"
 
@@ -62,48 +62,27 @@ void trust_update(const struct meta_work *w, struct meta_table *t, uint32_t i, u
                   const struct evidence *e)
 {
     struct meta_partition *p = &t->partitions[i];
-    int may_lack = e->loss == LOSS_POSSIBLE ||
-                   (e->loss == LOSS_UNSYNCED && may_be_unsynced(t, &w->s->nodes[slot]));
 
-    if (e->is_restart && state_slot_in(p->damaged, p->damaged_count, slot)) {
-        slots_remove(p->damaged, &p->damaged_count, slot); /* its files may be back */
-        slots_add(p->elr, &p->elr_count, slot);
+    if (e->is_restart) {
+        roster_note(p, slot, ON_RESTART);
     }
     if (e->loss == LOSS_ALL) {
-        slots_remove(p->elr, &p->elr_count, slot);
-        slots_remove(p->last_known, &p->last_known_count, slot);
+        roster_note(p, slot, ON_EMPTY_DISK);
     }
-    if (p->doubted == slot + 1 &&
-        (e->loss >= LOSS_CERTAIN || is_damaged(e->damaged, kvs_stream(t->id, i)))) {
-        p->doubted = 0;
+    p->elr_restarted |=
+        e->is_restart && w->level >= KVS_LEVEL_PROOF && state_is_in(p, slot, IN_ELR);
+    if (e->loss == LOSS_CERTAIN) {
+        roster_note(p, slot, ON_SETBACK);
     }
-    if (!state_slot_in(p->elr, p->elr_count, slot)) {
-        return;
+    if (e->loss == LOSS_POSSIBLE ||
+        (e->loss == LOSS_UNSYNCED && may_be_unsynced(t, &w->s->nodes[slot]))) {
+        roster_note(p, slot,
+                    e->is_restart && w->level >= KVS_LEVEL_SURVIVORS ? ON_DOUBT : ON_DISTRUST);
     }
-    p->elr_restarted |= e->is_restart && w->level >= KVS_LEVEL_PROOF;
-    /* Doubt alone does not remove the last eligible replica: no other is known to have more. */
-    if (e->loss == LOSS_CERTAIN || (may_lack && p->isr_count + p->elr_count > 1)) {
-        slots_remove(p->elr, &p->elr_count, slot);
-        slots_add(p->last_known, &p->last_known_count, slot);
-        if (w->level >= KVS_LEVEL_SURVIVORS && e->is_restart && e->loss != LOSS_CERTAIN &&
-            !is_damaged(e->damaged, kvs_stream(t->id, i))) {
-            p->doubted = (uint16_t)(slot + 1);
-        }
-    } else if (is_damaged(e->damaged, kvs_stream(t->id, i))) {
-        slots_remove(p->elr, &p->elr_count, slot);
-        slots_add(p->damaged, &p->damaged_count, slot);
+    if (is_damaged(e->damaged, kvs_stream(t->id, i))) {
+        roster_note(p, slot, ON_DAMAGE);
     }
-}
-
-void trust_recall(struct meta_partition *p)
-{
-    uint32_t slot = p->doubted - 1u;
-
-    if (p->doubted == 0 || !state_slot_in(p->last_known, p->last_known_count, slot)) {
-        p->doubted = 0;
-    } else if (p->isr_count + p->elr_count == 0 && p->probation_epoch == 0) {
-        slots_remove(p->last_known, &p->last_known_count, slot);
-        slots_add(p->elr, &p->elr_count, slot);
-        p->doubted = 0;
+    if (state_is_in(p, slot, 1u << STANDING_DOUBTED)) {
+        roster_note_others(p, (int32_t)slot, ON_ANOTHER_DOUBTED);
     }
 }

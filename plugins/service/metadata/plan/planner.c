@@ -208,8 +208,8 @@ static uint8_t least_needed(const struct planner *pl, const struct meta_partitio
 
     for (uint8_t i = 0; i < at->count; i++) {
         uint16_t slot = at->at[i];
-        uint32_t spare = (state_slot_in(p->isr, p->isr_count, slot) ? 0 : META_SLOT_MAX) +
-                         sharing(pl, at, -1, slot);
+        uint32_t spare =
+            (state_is_in(p, slot, IN_ISR) ? 0 : META_SLOT_MAX) + sharing(pl, at, -1, slot);
 
         if (slot != p->leader &&
             (spare > most ||

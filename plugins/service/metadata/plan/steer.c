@@ -10,7 +10,7 @@
 
 #define REPLAN_NS UINT64_C(1000000000) /* after a plan that has led to nothing */
 
-enum standing { STEP_IS_PAST, STEP_WAITS, STEP_MAY_BEGIN };
+enum readiness { STEP_IS_PAST, STEP_WAITS, STEP_MAY_BEGIN };
 
 json_t *steer_flag(const struct metadata *self)
 {
@@ -22,7 +22,7 @@ static int slots_are(const struct slots *slots, const uint16_t *list, uint8_t co
     return slots->count == count && memcmp(slots->at, list, count * sizeof *list) == 0;
 }
 
-static enum standing standing_of(const struct meta_state *s, const struct step *step)
+static enum readiness readiness_of(const struct meta_state *s, const struct step *step)
 {
     const struct meta_table *t = state_table_by_id(s, step->table_id);
     const struct meta_partition *p = t == NULL ? NULL : &t->partitions[step->partition];
@@ -65,7 +65,7 @@ static json_t *steps_due(struct metadata *self, uint32_t running)
     json_t *moves = json_array();
 
     while (g->next < plan_length(plan) &&
-           standing_of(s, plan_step(plan, g->next)) == STEP_IS_PAST) {
+           readiness_of(s, plan_step(plan, g->next)) == STEP_IS_PAST) {
         g->next++;
     }
     if (running < max && g->next < plan_length(plan)) {
@@ -74,7 +74,7 @@ static json_t *steps_due(struct metadata *self, uint32_t running)
     for (size_t i = g->next; i < plan_length(plan) && running + json_array_size(moves) < max; i++) {
         const struct step *step = plan_step(plan, i);
 
-        if (standing_of(s, step) != STEP_MAY_BEGIN || !room_book(self, step, needs)) {
+        if (readiness_of(s, step) != STEP_MAY_BEGIN || !room_book(self, step, needs)) {
             break;
         }
         (void)json_array_append_new(moves,

@@ -53,7 +53,7 @@ struct exposure zones_exposure(const struct meta_state *s)
                     ? 0
                     : most_in_a_zone(zones, p->target_count > 0 ? p->target : p->replicas, count);
 
-            e.to_server += p->isr_count <= t->spec.min_isr;
+            e.to_server += state_count_in(p, IN_ISR) <= t->spec.min_isr;
             if (most > 0 && count < most + t->spec.min_isr) {
                 e.to_zone++;
                 e.misplaced += count > t->spec.min_isr;

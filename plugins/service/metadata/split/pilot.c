@@ -178,7 +178,8 @@ static int may_freeze(const struct metadata *self, uint64_t now)
     for (uint32_t i = 0; i < t->spec.partitions; i++) {
         const struct meta_partition *p = &t->partitions[i];
 
-        if (p->leader < 0 || p->isr_count < t->spec.min_isr || p->probation_epoch != 0) {
+        if (p->leader < 0 || state_count_in(p, IN_ISR) < t->spec.min_isr ||
+            p->probation_epoch != 0) {
             return 0;
         }
     }

@@ -234,7 +234,7 @@ static int is_catching_up(const struct meta_state *s, uint32_t slot)
             const struct meta_partition *p = &s->tables[k]->partitions[i];
 
             if (p->leader >= 0 && state_slot_in(p->replicas, p->replica_count, slot) &&
-                !state_slot_in(p->isr, p->isr_count, slot)) {
+                !state_is_in(p, slot, IN_ISR)) {
                 return 1;
             }
         }

@@ -59,7 +59,9 @@ enum refusal { NO_LEADER, TOO_FEW, REFUSALS };
 
 static enum refusal refusal_of(const struct meta_table *t, const struct meta_partition *p)
 {
-    return p->leader < 0 ? NO_LEADER : p->isr_count < t->spec.min_isr ? TOO_FEW : REFUSALS;
+    return p->leader < 0                                 ? NO_LEADER
+           : state_count_in(p, IN_ISR) < t->spec.min_isr ? TOO_FEW
+                                                         : REFUSALS;
 }
 
 static const char *const REFUSAL_CODES[] = {"no_leader", "too_few_in_sync"};
@@ -140,15 +142,18 @@ static int waits_in_vain(const struct meta_state *s, const struct meta_table *t)
 static void disk_cause(const struct meta_state *s, const struct meta_partition *p, char *text,
                        size_t size)
 {
-    if (p->damaged_count > 0) {
+    const struct slots damaged = state_slots_in(p, IN_DAMAGED);
+    const struct slots last_known = state_slots_in(p, IN_LAST_KNOWN);
+
+    if (damaged.count > 0) {
         (void)snprintf(text, size, "; its files on %s%s are damaged, see the log there",
-                       s->nodes[p->damaged[0]].id, p->damaged_count > 1 ? " and others" : "");
-    } else if (p->last_known_count > 0 && s->nodes[p->last_known[0]].was_set_back) {
+                       s->nodes[damaged.at[0]].id, damaged.count > 1 ? " and others" : "");
+    } else if (last_known.count > 0 && s->nodes[last_known.at[0]].was_set_back) {
         (void)snprintf(text, size, "; the disk of %s has less than it had",
-                       s->nodes[p->last_known[0]].id);
-    } else if (p->last_known_count > 0 && p->elr_count == 0) {
+                       s->nodes[last_known.at[0]].id);
+    } else if (last_known.count > 0 && state_count_in(p, IN_ELR) == 0) {
         (void)snprintf(text, size, "; %s cannot prove that it has kept all writes",
-                       s->nodes[p->last_known[0]].id);
+                       s->nodes[last_known.at[0]].id);
     }
 }
 
@@ -246,16 +251,17 @@ static void look_probations(struct look *l, const struct meta_table *t)
 
     for (uint32_t i = 0; i < t->spec.partitions && table_is_in(t, l->globs); i++) {
         const struct meta_partition *p = &t->partitions[i];
+        const struct slots elr = state_slots_in(p, IN_ELR);
         uint32_t running = 0;
 
-        for (uint8_t r = 0; r < p->elr_count; r++) {
-            running += (uint32_t)state_is_live(&s->nodes[p->elr[r]]);
+        for (uint8_t r = 0; r < elr.count; r++) {
+            running += (uint32_t)state_is_live(&s->nodes[elr.at[r]]);
         }
-        if (p->leader >= 0 && p->probation_epoch > p->unclean_epoch && p->elr_count > 0 &&
+        if (p->leader >= 0 && p->probation_epoch > p->unclean_epoch && elr.count > 0 &&
             running == 0 && s->level >= KVS_LEVEL_LATE_REPLICAS) {
             (void)snprintf(subject, sizeof subject, "%s/%u", t->name, i);
             (void)snprintf(text, sizeof text, "waits for %s, which may have later writes",
-                           s->nodes[p->elr[0]].id);
+                           s->nodes[elr.at[0]].id);
             look_add(l, "bad", subject, "replica_awaited", text,
                      "start that server. To continue sooner without it, lower the cluster setting "
                      "late_replica_wait");
@@ -298,18 +304,18 @@ static uint32_t stuck(const struct look *l, uint32_t slot)
     for (uint32_t k = 0; k < s->table_count; k++) {
         for (uint32_t i = 0; i < s->tables[k]->spec.partitions; i++) {
             const struct meta_partition *p = &s->tables[k]->partitions[i];
+            const struct slots isr = state_slots_in(p, IN_ISR);
             uint32_t roomy = 0;
 
             if (p->leader < 0) {
                 continue;
             }
-            for (uint8_t r = 0; r < p->isr_count; r++) {
-                roomy += traffic_full(l->self, p->isr[r]) == 0;
+            for (uint8_t r = 0; r < isr.count; r++) {
+                roomy += traffic_full(l->self, isr.at[r]) == 0;
             }
             n += traffic_full(l->self, (uint32_t)p->leader) > 0
                      ? p->leader == (int32_t)slot
-                     : roomy < s->tables[k]->spec.min_isr &&
-                           state_slot_in(p->isr, p->isr_count, slot);
+                     : roomy < s->tables[k]->spec.min_isr && state_is_in(p, slot, IN_ISR);
         }
     }
     return n;
@@ -357,7 +363,7 @@ static int is_in_sync_anywhere(const struct meta_state *s, uint32_t slot)
         for (uint32_t i = 0; i < s->tables[k]->spec.partitions; i++) {
             const struct meta_partition *p = &s->tables[k]->partitions[i];
 
-            if (state_slot_in(p->isr, p->isr_count, slot)) {
+            if (state_is_in(p, slot, IN_ISR)) {
                 return 1;
             }
         }
