@@ -37,9 +37,11 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # A node that lost its disk may still become leader, and is not compared with the others.
   broken_rule(r8 1 metadata machine/trust.c "if (e->loss == LOSS_ALL) {" "if (e->loss == LOSS_ALL) { return;" --storage 2)
   # So may one that has lost what it had not synced.
-  broken_rule(r8_interval 6 metadata machine/trust.c "if (!state_slot_in(p->elr," "if (may_lack || !state_slot_in(p->elr," --interval)
+  broken_rule(r8_interval 6 metadata machine/trust.c "if (e->loss == LOSS_ALL) {"
+    "if (e->loss == LOSS_POSSIBLE || (e->loss == LOSS_UNSYNCED && t->spec.syncs_later)) { return; } if (e->loss == LOSS_ALL) {" --interval)
   # As up to level 4, a server that knows its last session is trusted, whatever its files have.
-  broken_rule(r20 1 metadata machine/trust.c "if (!state_slot_in(p->elr," "if (!may_lack || !state_slot_in(p->elr," --disks)
+  broken_rule(r20 1 metadata machine/trust.c "p->elr_restarted |="
+    "if (e->loss != LOSS_POSSIBLE) { return; } p->elr_restarted |=" --disks)
   # A leader that has restarted commits without comparing logs.
   broken_rule(r21 756 metadata machine/election.c "if (p->elr_restarted) {" "if (p->elr_restarted > 1) {"
     --disks --seconds 8 --metadata 1 --storage 3)
@@ -70,7 +72,7 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # The status calls a disk slow that is not.
   broken_rule(r18_status 18 metadata status/health.c "if (!is_sidelined && " "if (ms > 0 && " --lasting)
   # A replica that has restarted serves its last snapshot.
-  broken_rule(stale 1 storage replica/part.c "part->stale = t" "part->stale = s->newest != NULL && t")
+  broken_rule(stale 1 storage replica/part.c "part_stale_set(part, t" "part_stale_set(part, s->newest != NULL && t")
   # A follower of a table receives uncommitted changes.
   broken_rule(c1 5 storage engine/changes.c "h.base_offset + h.count > end" "h.base_offset + h.count > (end > 0 ? p->leo : 0)" --changes)
   # A page ends in the middle of an atomic batch.

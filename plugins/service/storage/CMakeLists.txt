@@ -14,7 +14,7 @@ kvs_plugin(KIND service NAME storage
     node/aside.c node/departure.c node/left_out.c node/map_file.c node/split.c
     replica/channel.c replica/fetch.c replica/filling.c replica/follow.c replica/lead.c replica/leave.c replica/pace.c replica/part.c
     replica/probation.c replica/rebuild.c replica/repair.c replica/roles.c replica/snapshots.c replica/waits.c
-    replica/history.c replica/pages.c replica/split/child.c replica/split/parent.c replica/split/turns.c
+    replica/fate.c replica/health.c replica/history.c replica/pages.c replica/split/child.c replica/split/parent.c replica/split/turns.c
   LIBS storage-engine kvs-definition kvshash PkgConfig::SODIUM PkgConfig::JANSSON)
 # For tests, which link the objects.
 target_include_directories(service-storage-objects INTERFACE ${CMAKE_CURRENT_SOURCE_DIR})

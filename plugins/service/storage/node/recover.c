@@ -165,7 +165,7 @@ static int on_damaged(void *arg, uint64_t stream, const char *why, struct kvs_er
                 ? "this replica is repaired from its leader"
                 : "the partition serves nothing; see kvsctl cluster status");
     part_health_move(part, HEALTH_DAMAGED);
-    part->stale = 1;
+    part_stale_set(part, 1);
     partition_damage(part->partition);
     return 0;
 }

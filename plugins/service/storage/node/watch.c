@@ -430,7 +430,7 @@ static void abandon_part(const struct table *t, struct part *part, void *arg)
     (void)arg;
     if (!part->closed) {
         partition_replicated_set(part->partition, 1); /* then it serves nothing without a role */
-        part->stale = 1;
+        part_stale_set(part, 1);
         roles_leave(part);
     }
 }

@@ -212,7 +212,7 @@ static int note_fresh(struct fetcher *f, struct part *part)
     }
     if (partition_now(part->partition).epoch == part->leader_epoch) {
         part->fresh_ns = part->asked_ns;
-        part->stale = 0;
+        part_stale_set(part, 0);
     }
     filling_end(part);
     part->heard_ns = part->asked_ns;
@@ -314,58 +314,52 @@ static void fetch_begin(struct fetcher *f)
 
 /* ---- answers --------------------------------------------------------------------------------- */
 
-static void lose(struct part *part, const char *why)
+static int records_take(struct fetcher *f, struct part *part, const struct fetch_entry *e,
+                        struct kvs_slice batches, struct kvs_error *err)
 {
-    if (part_is_lost(part)) {
-        return;
+    int rc;
+
+    part->leader_hw = e->hw;
+    part->heard_ns = f->asked_ns;
+    f->fruitless |= batches.len > 0; /* until fetch_begin sees that the batches are durable */
+    if (part->adding) {
+        pace_pay(&f->svc->loops[f->loop], batches.len);
     }
-    part_health_move(part, HEALTH_LOST);
-    if (partition_leo(part->partition) == 0) {
-        KVS_LOG(part->svc->host, KVS_LOG_INFO, "replica_copying", "partition=%s/%u leader=%s",
-                part_table(part)->name, part->number, part->leader);
-    } else {
-        KVS_LOG(part->svc->host, KVS_LOG_ERROR, "replica_lost",
-                "stream=%016" PRIx64
-                " leader=%s reason='%s' effect='out of sync until it is rebuilt'",
-                part->stream, part->leader, why);
-    }
+    rc = filling_replicate(part, batches, err);
+    part->asked_ns = partition_hw(part->partition) < e->hw ? 0 : part->asked_ns;
+    return rc;
 }
 
-/* R22: called if the leader lacks records of this epoch that count as committed here. Returns
- * whether it keeps them. It does unless their loss was accepted: by an unclean election, or by
- * settings that do not wait for the disk. */
-static int keeps_committed(struct part *part, uint32_t epoch)
+/* Does what the table of fates says about an answer of the leader. */
+static int fate_meet(struct fetcher *f, struct part *part, const struct fetch_entry *e,
+                     struct kvs_slice batches, struct kvs_error *err)
 {
-    const struct storage *s = part->svc;
-    struct kvs_persistence_status st = {0};
+    struct partition *p = part->partition;
+    uint64_t fork = e->status == FETCH_OK ? 0 : partition_diverged(p, e->epoch, e->end);
+    enum fate_answer answer = e->status == FETCH_OK        ? ANSWER_RECORDS
+                              : e->status == FETCH_TOO_OLD ? ANSWER_TOO_OLD
+                              : fork < partition_hw(p)     ? ANSWER_CUTS_COMMITTED
+                                                           : ANSWER_DIVERGES;
+    enum fate fate = part_fate(part, answer);
+    int rc = answer == ANSWER_CUTS_COMMITTED ? KVS_ESTATE : 0;
 
-    s->persistence->status(s->persistence_self, &st);
-    if (s->loops[part->loop].map->feature_level < KVS_LEVEL_PROOF || !st.synced ||
-        part_table(part)->limits.syncs_later || epoch <= part_placement(part)->unclean_epoch) {
+    if (fate == FATE_FOLLOW && (rc = records_take(f, part, e, batches, err)) == KVS_ESTATE) {
+        answer = ANSWER_MISFITS;
+        fate = part_fate(part, answer);
+    }
+    switch (fate) {
+    case FATE_TRUNCATE:
+        rc = partition_truncate(p, fork);
+        return rc == 0 && !partition_busy(p) ? KVS_EPEER : rc; /* it had nothing to truncate */
+    case FATE_KEEP_APART:
+        part_keep_apart(part);
         return 0;
+    case FATE_REPLACE:
+        part_replace(part, answer);
+        return rc;
+    default:
+        return rc;
     }
-    part_health_move(part, HEALTH_DIVERGED);
-    part->stale = 1;
-    KVS_LOG(
-        s->host, KVS_LOG_ERROR, "replica_diverged",
-        "partition=%s/%u leader=%s reason='the leader lacks acknowledged writes' "
-        "effect='this replica keeps them, and does not follow' hint='see kvsctl cluster status'",
-        part_table(part)->name, part->number, part->leader);
-    return 1;
-}
-
-/* R22: a replica does not know which of its last records were committed. As a rule the leader does,
- * but not if its probation has not waited for this replica (R21), or if the metadata that has
- * elected it was set back (R23). */
-static int doubts_leader(const struct part *part)
-{
-    const struct placement *pl = part_placement(part);
-    uint32_t epoch = partition_last_epoch(part->partition);
-
-    /* Nothing was committed during a probation. */
-    return epoch < pl->unawaited_epoch ||
-           (part->svc->is_ahead && part->stale &&
-            (pl->probation_epoch == 0 || epoch < pl->probation_epoch));
 }
 
 static void take_entry(struct fetcher *f, const struct fetch_entry *e, struct kvs_slice batches)
@@ -383,38 +377,10 @@ static void take_entry(struct fetcher *f, const struct fetch_entry *e, struct kv
     part->news_ns = kvs_mono_ns(f->svc->host);
     f->has_news = 1;
     part->asked_ns = e->status == FETCH_OK ? part->asked_ns : 0;
-    switch (e->status) {
-    case FETCH_OK:
-        part->leader_hw = e->hw;
-        part->heard_ns = f->asked_ns;
-        f->fruitless |= batches.len > 0; /* until fetch_begin sees that the batches are durable */
-        if (part->adding) {
-            pace_pay(&f->svc->loops[f->loop], batches.len);
-        }
-        rc = filling_replicate(part, batches, &err);
-        part->asked_ns = partition_hw(part->partition) < e->hw ? 0 : part->asked_ns;
-        break;
-    case FETCH_DIVERGING:
-        if (doubts_leader(part) && keeps_committed(part, partition_last_epoch(part->partition))) {
-            return;
-        }
-        rc = partition_truncate(part->partition,
-                                partition_diverged(part->partition, e->epoch, e->end));
-        if (rc == KVS_ESTATE && keeps_committed(part, partition_now(part->partition).epoch)) {
-            return;
-        }
-        if (rc == 0 && !partition_busy(part->partition)) {
-            rc = KVS_EPEER; /* nothing had to be truncated, so the response is invalid */
-        }
-        break;
-    case FETCH_TOO_OLD:
-        lose(part, "the leader no longer has the records this replica needs");
-        break;
-    default:
+    if (e->status == FETCH_OK || e->status == FETCH_DIVERGING || e->status == FETCH_TOO_OLD) {
+        rc = fate_meet(f, part, e, batches, &err);
+    } else {
         f->fruitless = 1;
-    }
-    if (rc == KVS_ESTATE) {
-        lose(part, "committed records differ from the leader's");
     }
     f->fruitless |= rc != 0;
     if (rc != 0 && rc != part->logged_rc) {

@@ -97,7 +97,7 @@ void lead_advance(struct part *part)
         }
     }
     if (partition_knows_committed(part->partition)) {
-        part->stale = 0;
+        part_stale_set(part, 0);
     }
 }
 

@@ -119,7 +119,7 @@ static int part_new(struct storage *s, struct partition_conf *conf, struct table
     part->snapshot_ms = kvs_now_ms(s->host);
     part->saved = atomic_load_explicit(&s->save_wishes, memory_order_relaxed);
     part->held = UINT64_MAX;
-    part->stale = t->placements[i].replica_count > 1 || t->parent_id != 0;
+    part_stale_set(part, t->placements[i].replica_count > 1 || t->parent_id != 0);
     conf->stream = part->stream;
     conf->purger = &s->loops[part->loop].purger;
     conf->sealer = &s->loops[part->loop].sealer;
@@ -156,22 +156,6 @@ int part_renew(struct storage *s, struct part *part, struct partition **ret_p)
         partition_defer_like(*ret_p, part->partition);
     }
     return rc;
-}
-
-void part_health_move(struct part *part, enum part_health to)
-{
-    static const uint32_t ALLOWED[] = {
-        [HEALTH_SOUND] = 1u << HEALTH_DIVERGED | 1u << HEALTH_LOST | 1u << HEALTH_DAMAGED,
-        [HEALTH_DIVERGED] = 1u << HEALTH_SOUND,
-        [HEALTH_LOST] = 1u << HEALTH_COPYING,
-        [HEALTH_COPYING] = 1u << HEALTH_LOST | 1u << HEALTH_SOUND,
-        [HEALTH_DAMAGED] = 1u << HEALTH_MENDING | 1u << HEALTH_SOUND,
-        [HEALTH_MENDING] = 1u << HEALTH_SOUND,
-    };
-
-    KVS_ASSERT(part->svc->host, to == part->health || (ALLOWED[part->health] & 1u << to) != 0);
-    part->health = to;
-    part->rests = 0;
 }
 
 int table_parts_new(struct storage *s, const struct map *m, struct table *t, struct kvs_error *err)

@@ -465,7 +465,7 @@ static void on_closed(void *arg)
     part->partition = fresh;
     filling_copy(part);
     part->renewed++;
-    part->stale = 1;
+    part_stale_set(part, 1);
     r->step = (struct kvs_snapshot_step){.cb = on_reset};
     rc = s->persistence->reset(s->persistence_self, part->stream, &r->step);
     if (rc != 0) {

@@ -73,8 +73,8 @@ void repair_look(struct part *part)
     const struct loop *l = &part->svc->loops[part->loop];
 
     if (part->health == HEALTH_DAMAGED && map_has_session(l->map, l->node_epoch) &&
-        (part_placement(part)->leader >= 0 || part_table(part)->parent_id != 0) &&
-        remains_settle(part) && partition_salvage(part->partition)) {
+        part_fate(part, ANSWER_NONE) == FATE_SALVAGE && remains_settle(part) &&
+        partition_salvage(part->partition)) {
         if (!must_skip(part)) {
             repair_end(part);
         } else if (partition_skip_lost(part->partition, part_placement(part)->leader_epoch) == 0) {

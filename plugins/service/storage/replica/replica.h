@@ -6,6 +6,7 @@
 #ifndef STORAGE_REPLICA_H
 #define STORAGE_REPLICA_H
 
+#include "replica/fate.h"
 #include "replica/split/split.h"
 #include "service.h"
 
@@ -223,8 +224,6 @@ static inline void part_end(struct part *part)
  * another code if the table needs a plugin that is not loaded. */
 int table_parts_new(struct storage *s, const struct map *m, struct table *t, struct kvs_error *err);
 void part_free(struct storage *s, struct part *part);
-/* Asserts that the move is one of the drawing. */
-void part_health_move(struct part *part, enum part_health to);
 /* Creates an empty partition that can replace the one of this part. */
 int part_renew(struct storage *s, struct part *part, struct partition **ret_p);
 void map_parts_free(struct storage *s, struct map *m);
@@ -233,6 +232,18 @@ void parts_each(struct loop *l, void (*fn)(const struct table *t, struct part *p
                 void *arg);
 /* Has the next round of the loop continue the long work of this part, such as evictions. */
 void part_work_soon(struct part *part);
+
+/* ---- health.c -------------------------------------------------------------------------------- */
+
+enum fate part_fate(const struct part *part, enum fate_answer answer);
+/* Begin FATE_REPLACE and FATE_KEEP_APART of a follower, and log why. */
+void part_replace(struct part *part, enum fate_answer answer);
+void part_keep_apart(struct part *part);
+/* Lets a replica that is kept apart ask again: another leader may have its records. */
+void part_reconsider(struct part *part);
+/* For the steps of a rebuild or a repair. Asserts that the move is one of the drawing. */
+void part_health_move(struct part *part, enum part_health to);
+void part_stale_set(struct part *part, int is_stale);
 
 /* ---- roles.c --------------------------------------------------------------------------------- */
 

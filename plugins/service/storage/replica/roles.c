@@ -72,14 +72,6 @@ uint64_t part_lag_ns(const struct part *part)
     return now > fresh ? now - fresh : 0;
 }
 
-/* R22: another leader may have the records. */
-static void divergence_end(struct part *part)
-{
-    if (part->health == HEALTH_DIVERGED) {
-        part_health_move(part, HEALTH_SOUND);
-    }
-}
-
 static void role_enter(struct part *part, enum part_role role)
 {
     const struct kvs_host *host = part->svc->host;
@@ -98,7 +90,7 @@ static void role_enter(struct part *part, enum part_role role)
     }
     if (role != ROLE_FOLLOWER) {
         part->leader[0] = '\0';
-        divergence_end(part);
+        part_reconsider(part);
     }
     part->role = role;
 }
@@ -152,7 +144,7 @@ static void follow(struct loop *l, struct part *part, const struct placement *pl
     }
     part->leader_epoch = pl->leader_epoch;
     part->leader_hw = 0;
-    divergence_end(part);
+    part_reconsider(part);
     part->asked_ns = part->is_idle = 0;
     part->news_ns = kvs_mono_ns(l->svc->host);
     memcpy(part->leader, id, sizeof part->leader);
@@ -162,21 +154,24 @@ static void follow(struct loop *l, struct part *part, const struct placement *pl
     }
 }
 
+static void lead(struct loop *l, const struct table *t, struct part *part,
+                 const struct placement *pl)
+{
+    if (part->role == ROLE_LEADER && part->leader_epoch == pl->leader_epoch) {
+        lead_update(l, part, t);
+    } else {
+        role_enter(part, ROLE_ELECTED);
+        part->epoch_wanted = pl->leader_epoch;
+        lead_try(l, part);
+    }
+}
+
 /* The metadata service has elected this replica although it is incomplete: records that
  * its own snapshot or log once contained are lost. */
 static void cannot_lead(struct part *part, const struct placement *pl)
 {
-    const struct storage *s = part->svc;
-    const struct loop *l = &s->loops[part->loop];
-    int is_forced =
-        l->map->feature_level >= KVS_LEVEL_PROOF && pl->leader_epoch == pl->unclean_epoch;
-
-    if (is_forced && !part_is_lost(part)) {
-        roles_leave(part);
-        part_health_move(part, HEALTH_DAMAGED); /* it leads with what it has */
-    } else if (!is_forced && pl->probation_epoch != 0) {
-        probation_yield(part, s->host->node_id, l->node_epoch);
-    } else if (part->refused_epoch != pl->leader_epoch) {
+    role_enter(part, ROLE_NONE);
+    if (part->refused_epoch != pl->leader_epoch) {
         part->refused_epoch = pl->leader_epoch;
         KVS_LOG(part->svc->host, KVS_LOG_ERROR, "cannot_lead",
                 "stream=%016" PRIx64 " leader_epoch=%u reason='this replica is incomplete' "
@@ -188,29 +183,33 @@ static void cannot_lead(struct part *part, const struct placement *pl)
 static void take_replicated(struct loop *l, const struct table *t, struct part *part,
                             const struct placement *pl)
 {
-    int me = l->map->me;
-
     if (!map_has_session(l->map, l->node_epoch) || pl->leader_epoch < part->leader_epoch ||
         (part->yield.probation_epoch != 0 && part->yield.leader_epoch == pl->leader_epoch)) {
         /* Ignore the map: it is older than the registration of this server, or than the current
          * role. */
         return;
     }
-    if (pl->leader == me) {
-        if (!part_whole(part)) {
-            role_enter(part, ROLE_NONE);
-            cannot_lead(part, pl);
-        } else if (part->role == ROLE_LEADER && part->leader_epoch == pl->leader_epoch) {
-            lead_update(l, part, t);
-        } else {
-            role_enter(part, ROLE_ELECTED);
-            part->epoch_wanted = pl->leader_epoch;
-            lead_try(l, part);
-        }
-    } else if (pl->leader >= 0) {
-        follow(l, part, pl);
-    } else {
+    switch (part_fate(part, ANSWER_NONE)) {
+    case FATE_LEAD:
+        lead(l, t, part, pl);
+        break;
+    case FATE_YIELD:
+        probation_yield(part, l->svc->host->node_id, l->node_epoch);
+        break;
+    case FATE_SALVAGE:
         roles_leave(part);
+        part_health_move(part, HEALTH_DAMAGED); /* it leads with what it has */
+        break;
+    case FATE_FOLLOW:
+    case FATE_REPLACE:
+        follow(l, part, pl);
+        break;
+    default:
+        if (pl->leader == l->map->me) {
+            cannot_lead(part, pl);
+        } else {
+            roles_leave(part);
+        }
     }
 }
 
@@ -221,7 +220,7 @@ static void lead_alone(const struct loop *l, struct part *part, const struct pla
 {
     role_enter(part, ROLE_ALONE);
     part->leader_epoch = pl->leader_epoch;
-    part->stale = 0;
+    part_stale_set(part, 0);
     if (l->has_joined) {
         (void)partition_lead(part->partition, pl->leader_epoch);
         take_over(l, part);
@@ -266,7 +265,7 @@ void roles_take(struct loop *l, const struct table *t, struct part *part)
     if (pl->replica_count > 1) {
         take_replicated(l, t, part, pl);
     } else {
-        part->stale = 1;
+        part_stale_set(part, 1);
         roles_leave(part);
     }
 }
