@@ -13,6 +13,7 @@ struct ask {
     struct kvs_mock *mock;
     void (*cb)(void *arg, const struct kvs_mock_answer *answer);
     void *arg;
+    const struct kvs_call_arg *forward_arg;
     const char *params[2 * KVS_METHOD_PARAM_MAX + 1]; /* name, value, .., NULL */
 };
 
@@ -72,6 +73,9 @@ static struct kvs_slice param_of(struct kvs_request *req, const char *name, uint
 {
     const struct ask *a = KVS_CONTAINER_OF(req, struct ask, req);
 
+    if (a->forward_arg != NULL && nth == 0 && strcmp(a->forward_arg->name, name) == 0) {
+        return a->forward_arg->value;
+    }
     for (const char *const *p = a->params; *p != NULL; p += 2) {
         if (strcmp(p[0], name) == 0 && nth-- == 0) {
             return kvs_slice_str(p[1]);
@@ -99,12 +103,13 @@ int kvs_mock_ask(struct kvs_mock *m, const struct kvs_mock_ask *ask)
     }
     a = mock_need(calloc(1, sizeof *a));
     req = &a->req;
-    *a = (struct ask){.mock = m, .cb = ask->cb, .arg = ask->arg};
+    *a = (struct ask){.mock = m, .cb = ask->cb, .arg = ask->arg, .forward_arg = ask->forward_arg};
     LIST_INSERT_HEAD(&m->asks, a, others);
     mock_request_init(m, req, method, service);
     req->loop = ask->loop;
     req->done = ask_done;
     req->forwarded = ask->forwarded;
+    req->sequence = ask->sequence;
     req->param = ask->forwarded ? param_of : NULL;
     if (ask->body.len > 0) {
         req->body = kvs_slice(keep(req, ask->body), ask->body.len);

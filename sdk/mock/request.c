@@ -328,6 +328,21 @@ static void mock_call_cancel(void *ctx, struct kvs_call *call)
     }
 }
 
+static void mock_hang_up(void *ctx, const char *peer)
+{
+    struct kvs_mock *m = ctx;
+    const void *found;
+    void *self;
+
+    for (uint32_t i = 0; m->host.each(m, KVS_KIND_TRANSPORT, i, NULL, &found, &self) == 0; i++) {
+        const struct kvs_transport_ops *ops = found;
+
+        if (KVS_HAS(ops, hang_up) && ops->hang_up != NULL) {
+            ops->hang_up(self, peer);
+        }
+    }
+}
+
 static int mock_method_stats(void *ctx, const char *method, struct kvs_method_stats *ret)
 {
     (void)ctx;
@@ -364,5 +379,6 @@ void mock_request_fill(struct kvs_mock *m)
     m->host.dispatch = mock_dispatch;
     m->host.complete = mock_complete;
     m->host.call = mock_call;
+    m->host.hang_up = mock_hang_up;
     m->host.call_cancel = mock_call_cancel;
 }

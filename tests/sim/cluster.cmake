@@ -5,7 +5,7 @@ if(TARGET service-storage AND TARGET service-metadata AND TARGET persistence-wal
   add_executable(cluster_sim ${folder}/main.c ${folder}/world.c ${folder}/node.c ${folder}/plugin.c
     ${folder}/wire.c ${folder}/agreed.c ${folder}/trouble.c ${folder}/operator.c
     ${folder}/client.c ${folder}/batch.c ${folder}/pass.c ${folder}/wait.c ${folder}/follow.c
-    ${folder}/bank.c ${folder}/lasting.c ${folder}/disks.c ${folder}/clocks.c
+    ${folder}/bank.c ${folder}/numbers.c ${folder}/late.c ${folder}/lasting.c ${folder}/disks.c ${folder}/clocks.c
     ${folder}/memory.c ${folder}/split.c ${folder}/counts.c ${folder}/shares.c ${folder}/invariants.c)
   set_target_properties(cluster_sim PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
   target_include_directories(cluster_sim PRIVATE ${folder}
@@ -36,7 +36,7 @@ if(TARGET service-storage AND TARGET service-metadata AND TARGET persistence-wal
   cluster_sim_test(cluster_sim_commit sim --seeds ${KVS_SEED}-${last})
   cluster_sim_mode(cluster_sim)
   cluster_sim_mode(cluster_sim_small --metadata 1 --storage 2)
-  foreach(mode operators changes interval procedures lasting links disks clocks memory mixed)
+  foreach(mode operators changes interval procedures numbered lasting links disks late clocks memory mixed)
     cluster_sim_mode(cluster_sim_${mode} --${mode})
   endforeach()
   cluster_sim_mode(cluster_sim_splits --splits --changes)

@@ -8,9 +8,9 @@ kvs_plugin(KIND service NAME metadata LIBS kvs-encodings jansson PkgConfig::SODI
     plan/voters.c plan/zones.c
     split/estimate.c split/pilot.c split/request.c split/view.c
     status/archives.c status/events.c status/evidence.c status/sideline.c status/health.c
-    status/health_quorum.c status/outages.c status/traffic.c
+    status/health_quorum.c status/kept.c status/outages.c status/traffic.c
     machine/state.c machine/lines.c machine/spec.c machine/settings.c machine/nodes.c machine/alter.c
     machine/election.c machine/fitness.c machine/placement.c machine/spread.c machine/moves.c machine/jobs.c
     machine/growth.c machine/trust.c machine/eras.c machine/origin.c machine/rebuild.c machine/guided.c
-    machine/marks.c machine/split.c machine/standing.c machine/roster.c
+    machine/marks.c machine/split.c machine/standing.c machine/roster.c machine/kept.c
     machine/save.c machine/load.c)

@@ -443,22 +443,6 @@ static const char *unrecoverable(const struct meta_state *s, const struct meta_p
                                : NULL;
 }
 
-/* R22: whether a replica keeps committed records that the leader lacks. */
-static int has_diverged(const struct metadata *self, const struct meta_table *t, uint32_t partition)
-{
-    const struct meta_partition *p = &t->partitions[partition];
-    uint64_t stream;
-
-    for (uint8_t r = 0; r < p->replica_count; r++) {
-        for (uint32_t i = 0; (stream = traffic_diverged(self, p->replicas[r], i)) != 0; i++) {
-            if (stream >> 32 == t->id && (uint32_t)stream == partition) {
-                return 1;
-            }
-        }
-    }
-    return 0;
-}
-
 /* Whether a replica counts as running only because it did under an earlier leader. Electing it
  * could be in vain: its next process would report the same damage, and lose the lead again. */
 static int has_unheard_replica(const struct metadata *self, const struct meta_partition *p)
@@ -487,7 +471,7 @@ static void elect_unclean_on_leader(struct metadata *self, struct kvs_request *r
         return;
     }
     node = json_object_get(body, "node");
-    overrides = json_is_string(node) && has_diverged(self, t, partition);
+    overrides = json_is_string(node) && kept_any(self, t, partition);
     why = unrecoverable(&self->view->state, &t->partitions[partition], node);
     if (!json_is_true(json_object_get(body, "accept_data_loss"))) {
         metadata_problem(self, req, 400, "invalid_body", 0,

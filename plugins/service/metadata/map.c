@@ -47,6 +47,13 @@ static void put_those_in(struct kvs_buf *b, const char *name, const struct meta_
 static void put_partition(struct kvs_buf *b, const struct meta_state *s,
                           const struct meta_partition *p)
 {
+    static const struct {
+        const char *name;
+        uint32_t set;
+    } RARE[] = {{",\"damaged\":[", IN_DAMAGED},
+                {",\"left_out\":[", IN_LEFT_OUT},
+                {",\"late\":[", IN_LATE},
+                {",\"diverged\":[", IN_KEEPING}};
     uint8_t kept = (uint8_t)(p->replica_count - p->adding_count), gone = 0;
     uint16_t removing[META_SLOT_MAX];
 
@@ -82,8 +89,13 @@ static void put_partition(struct kvs_buf *b, const struct meta_state *s,
     if (p->unawaited_epoch != 0) {
         kvs_buf_printf(b, ",\"unawaited_epoch\":%" PRIu32, p->unawaited_epoch);
     }
-    if (state_count_in(p, IN_DAMAGED) > 0) {
-        put_those_in(b, ",\"damaged\":[", s, p, IN_DAMAGED);
+    if (p->swap_epoch != 0) {
+        kvs_buf_printf(b, ",\"swap_epoch\":%" PRIu32, p->swap_epoch);
+    }
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(RARE); i++) {
+        if (state_count_in(p, RARE[i].set) > 0) {
+            put_those_in(b, RARE[i].name, s, p, RARE[i].set);
+        }
     }
 }
 

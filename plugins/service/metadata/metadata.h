@@ -243,7 +243,7 @@ struct metadata {
     uint32_t leading, draining;
     /* Proposals of this server in progress: */
     uint32_t initializing, ticking, naming, electing, forgetting, finishing, recording, shortening;
-    uint32_t confirming, sidelining, abdicating, doubting, fencing_tied, awaiting;
+    uint32_t confirming, sidelining, abdicating, doubting, fencing_tied, awaiting, keeping;
     /* The transfer of the leadership at shutdown. Its callback is set once it was tried. */
     /* R18: servers should measure their round trips; one has named another as slow or cut off. */
     uint32_t needs_pings, has_complaints;
@@ -380,6 +380,13 @@ void setback_heard(struct metadata *self, uint32_t slot, const json_t *body);
 void setback_refuse(struct metadata *self, struct kvs_request *req);
 void setback_stamp(struct metadata *self, json_t *command); /* adds "era" and "heard" */
 void setback_tick(struct metadata *self, uint64_t now);
+
+/* ---- status/kept.c --------------------------------------------------------------------------- */
+
+/* R22: whether a replica may have committed records that the leader lacks. */
+int kept_any(const struct metadata *self, const struct meta_table *t, uint32_t partition);
+/* Puts into the state what heartbeats have told. */
+void kept_tick(struct metadata *self);
 kvs_handler_fn cluster_recover;
 #define SETBACK_ADVICE                                                                             \
     "put the newer folders 'consensus' of the metadata servers back, or continue without the "     \

@@ -360,6 +360,7 @@ static void monitor_tick(void *arg)
         lease_tick(self, now);
         sideline_tick(self, now);
         setback_tick(self, now);
+        kept_tick(self);
         levels_raise(self);
         finish_moves(self, now);
         steer_tick(self, now);

@@ -62,12 +62,14 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
               "operations?: integer (Like requests, but each Redis command counts.), "
               "operation_errors?: integer, memory_bytes?: integer (Of its replicas on this server, "
               "with indexes.)}"},
-    {"Partition", "{id?: integer, leader: string|null, leader_epoch: integer, partition_epoch?: "
-                  "integer, replicas: [string], isr: [string], elr?: [string], damaged?: [string], "
-                  "probation_epoch?: integer, unawaited_epoch?: integer, unclean_epoch?: integer, "
-                  "last_known_elr?: "
-                  "[string], adding?: [string], removing?: [string], unclean_elections?: integer, "
-                  "replica_status?: [ReplicaStatus]}"},
+    {"Partition",
+     "{id?: integer, leader: string|null, leader_epoch: integer, partition_epoch?: "
+     "integer, replicas: [string], isr: [string], elr?: [string], damaged?: [string], "
+     "probation_epoch?: integer, unawaited_epoch?: integer, unclean_epoch?: integer, "
+     "swap_epoch?: integer, left_out?: [string], late?: [string], diverged?: [string], "
+     "last_known_elr?: "
+     "[string], adding?: [string], removing?: [string], unclean_elections?: integer, "
+     "replica_status?: [ReplicaStatus]}"},
     {"ReplicaStatus",
      "{node: string, state: 'online'|'catching_up'|'rebuilding'|'failed'|'absent'|'unreachable', "
      "role?: 'none'|'leader'|'follower', leader_epoch?: integer, leo?: integer (Log end offset.), "

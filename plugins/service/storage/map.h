@@ -42,11 +42,13 @@ struct placement {
     uint32_t probation_epoch; /* R21: since when its leaders are on probation; 0: they are not */
     uint32_t unawaited_epoch; /* R21: the last probation that has left an eligible replica out */
     uint32_t unclean_epoch;   /* R22: no unclean election has begun a later epoch */
+    uint32_t left_out_epoch;  /* S5: this server was incomplete at a swap after this epoch; or 0 */
     int16_t leader;           /* -1: the partition has no leader */
     int16_t replicas[STORAGE_REPLICA_MAX], isr[STORAGE_REPLICA_MAX], elr[STORAGE_REPLICA_MAX];
     uint8_t replica_count, isr_count, elr_count;
-    uint8_t adding; /* this server is being added as a replica (R12) */
-    uint8_t moving; /* replicas are being added or removed */
+    uint8_t adding;     /* this server is being added as a replica (R12) */
+    uint8_t is_keeping; /* R22: the metadata knows that this server keeps records apart */
+    uint8_t moving;     /* replicas are being added or removed */
 };
 
 /* Cluster settings for storage servers. Changes apply without a restart. */

@@ -242,7 +242,8 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
     lead_upkeep(part, now_ns);
     waits_add(&sum->waits, part, now_ns);
     sum->alone += part->lead != NULL && part->lead->is_alone;
-    if (part->health == HEALTH_DIVERGED && sum->diverged_count < DIVERGED_MAX) {
+    if (part->health == HEALTH_DIVERGED && !t->placements[part->number].is_keeping &&
+        sum->diverged_count < DIVERGED_MAX) {
         sum->diverged[sum->diverged_count++] = part->stream;
     }
     probation_upkeep(part, now_ns);

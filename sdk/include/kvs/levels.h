@@ -61,6 +61,7 @@
 #define KVS_LEVEL_ROOTS          7u /* tables accept `roots` */
 #define KVS_LEVEL_AWAITS_REBUILD 7u /* no table is created while a rebuild is offered (R25) */
 #define KVS_LEVEL_MODERN_TLS     7u /* servers that began with it refuse TLS 1.0 and 1.1 */
+#define KVS_LEVEL_LEFT_OUT       7u /* a swap marks the replicas that are incomplete (S5) */
 #define KVS_LEVEL_LATE_REPLICAS  7u /* a probation notes that it has not waited for all (R21) */
 /* A copy does not apply the history that its pages have, and a split fails on a full disk. */
 #define KVS_LEVEL_LEAN_COPIES 7u

@@ -108,6 +108,8 @@ struct kvs_mock_ask {
     uint32_t forwarded; /* another server has forwarded it, so it must not be forwarded again */
     void (*cb)(void *arg, const struct kvs_mock_answer *answer);
     void *arg;
+    struct kvs_sequence *sequence;          /* as in kvs_request; or NULL */
+    const struct kvs_call_arg *forward_arg; /* likewise, of a forwarded request; it is not copied */
 };
 /* Sends a request. cb gets the response on `loop`, valid only in cb; it is not called if the host
  * crashes first. Parameters and body are copied. Call it between events. Returns KVS_ENOTFOUND if

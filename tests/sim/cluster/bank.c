@@ -18,7 +18,6 @@
 
 struct bank {
     char name[8];
-    uint32_t is_open;
     uint64_t told;     /* the highest count in any response */
     uint64_t possible; /* transfers that were sent, less those that were certainly refused */
 };
@@ -104,27 +103,27 @@ static void on_done(struct exchange *x, int rc)
     *(uint32_t *)x->arg |= rc == 0 && (x->status < 300 || x->status == 409 || x->status == 412);
 }
 
-static void open_banks(struct banks *all)
+void banks_open(struct world *w, const char *table, uint32_t count)
 {
-    struct world *w = all->world;
     uint32_t *has_table = world_alloc(sizeof *has_table);
     char *spec = world_alloc(256);
 
-    table_spec(w, "banks", "", spec, 256);
+    table_spec(w, table, "", spec, 256);
     while (!*has_table) {
         wire_ask(w, 0, "tables.create", NULL, spec, "application/json", on_done, has_table);
         world_run(w, 500);
     }
-    for (uint32_t i = 0; i < BANKS; i++) {
-        struct bank *b = &all->banks[i];
-        const char *given[] = {"table", "banks",         "key", "from", "partition_key",
-                               b->name, "If-None-Match", "*",   NULL};
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t *is_open = world_alloc(sizeof *is_open);
+        char *name = world_alloc(16);
+        const char *given[] = {"table", table,           "key", "from", "partition_key",
+                               name,    "If-None-Match", "*",   NULL};
         const char **params = memcpy(world_alloc(sizeof given), given, sizeof given);
 
-        (void)snprintf(b->name, sizeof b->name, "bank%u", i);
-        while (!b->is_open) {
+        (void)snprintf(name, 16, "bank%u", i);
+        while (!*is_open) {
             wire_ask(w, some_server(w), "items.put", params, CAPITAL, "text/plain", on_done,
-                     &b->is_open);
+                     is_open);
             world_run(w, 500);
         }
     }
@@ -136,10 +135,11 @@ void banks_begin(struct world *w)
 
     all->world = w;
     all->is_running = 1;
-    open_banks(all);
+    banks_open(w, "banks", BANKS);
     for (uint32_t i = 0; i < CLERKS; i++) {
         struct bank *b = &all->banks[i % BANKS];
 
+        (void)snprintf(b->name, sizeof b->name, "bank%u", i % BANKS);
         all->clerks[i] = (struct clerk){
             .all = all,
             .bank = b,

@@ -11,6 +11,7 @@
  *   operator.c    actions of operators: tables, indexes, moves; entries of the same list
  *   lasting.c     faults that stay, in place of that list; the cluster must make progress
  *   disks.c       disks that lose files, return older ones, or are set back
+ *   late.c        probations that do not wait long enough
  *   clocks.c      clocks that are wrong, and jump
  *   split.c       an operator who splits tables, and troubles at the worst moment
  *   client.c      clients, and the history of the responses they received
@@ -19,6 +20,7 @@
  *   wait.c        clients that wait until an item changes
  *   follow.c      clients that follow the changes of a table
  *   bank.c        clients of a procedure that moves amounts between items
+ *   numbers.c     servers that repeat numbered calls of that procedure
  *   memory.c      a memory limit, and clients that fill it
  *   counts.c      clients that repeat batches of adds, also long after their response
  *   invariants.c  what must be true for the replicas after every step
@@ -36,6 +38,7 @@
 #include "kvs/mock.h"
 #include "kvs/service.h"
 #include "kvs/support.h"
+#include "kvs/transport.h"
 
 #define NODE_MAX    8u
 #define PLUGIN_MAX  8u
@@ -64,6 +67,8 @@ struct conf {
     uint32_t splits;     /* tables are split (split.c) */
     uint32_t zones;      /* the servers are in three zones */
     uint32_t repairs;    /* the replicas of a server that is down are soon rebuilt elsewhere */
+    uint32_t late;       /* with disks: a probation waits too briefly (late.c) */
+    uint32_t numbered;   /* servers repeat numbered calls (numbers.c) */
     uint32_t mixed;      /* each seed draws its own modes */
     uint32_t single;     /* tables have one replica, and no disk is lost */
     uint32_t verbose;    /* 1: print events; 2: also every call */
@@ -91,9 +96,10 @@ struct node {
     uint32_t index, is_metadata;
     uint32_t life; /* number of starts: events for an earlier life are dropped */
     uint32_t up, stopping, paused;
-    uint32_t fuse;         /* steps until the power fails; 0: it does not */
-    uint32_t disk_ms;      /* maximum duration of its disk operations */
-    uint32_t is_harmed;    /* disks.c has changed its files */
+    uint32_t fuse;                   /* steps until the power fails; 0: it does not */
+    uint32_t disk_ms;                /* maximum duration of its disk operations */
+    uint32_t is_harmed;              /* disks.c has changed its files */
+    uint32_t was_wiped, was_removed; /* at some time; the latter was at least requested */
     uint32_t log_ms;       /* how long it takes to write an entry of the consensus log; or 0 */
     uint64_t clock_rate;   /* units that its clock advances in a million of the world's */
     int64_t clock_off_ms;  /* by how much its time of day is wrong */
@@ -133,6 +139,9 @@ struct world {
     struct splits *splits;   /* only with conf.splits, like the next two */
     struct counts *counts;
     struct shares *shares;
+    struct numbers *numbers; /* only with conf.numbered */
+    struct late *late;       /* only with conf.late */
+    uint32_t has_forked;     /* see late.c */
 };
 
 uint64_t world_random(struct world *w, uint64_t below);
@@ -191,6 +200,7 @@ struct exchange {
     const char *type;
     uint64_t timeout_ms;
     uint32_t forwarded;
+    struct kvs_call_arg forward_arg;
     void (*cb)(struct exchange *x, int rc);
     void *arg;
     /* the response */
@@ -275,10 +285,10 @@ void trouble_begin(struct world *w);
  * refuses it. */
 void operator_begin(struct trouble *t);
 void operator_end(struct trouble *t);
-/* Lowers repair_after to less than many troubles last. */
-void operator_hasten_repairs(struct world *w);
-/* Has the fullest replica of a partition without a leader elected. */
-void operator_recover(struct world *w, const char *table, uint32_t partition);
+/* Changes settings of the cluster. */
+void operator_set(struct world *w, const char *body);
+/* Has the replica on this node elected uncleanly; NULL: the fullest one. */
+void operator_recover(struct world *w, const char *table, uint32_t partition, const char *node);
 
 /* ---- lasting.c ------------------------------------------------------------------------------- */
 
@@ -300,6 +310,22 @@ void disks_judge(struct world *w);
  * know whether the records between them were committed. The status must say so, and the operator
  * then decides. Since a whole copy exists, that may still lose nothing. */
 void disks_decide(struct world *w);
+
+/* ---- late.c ---------------------------------------------------------------------------------- */
+
+struct part;
+struct version;
+
+void late_begin(struct world *w);
+/* To be called when an entry has changed the true metadata. */
+void late_agreed(struct world *w);
+/* To be called when a leader is past its probation, with the end of what was committed. */
+void late_trusted(const struct node *n, const struct part *part, struct version committed);
+int late_has_forked(const struct world *w, uint64_t stream);
+/* Gives up what replicas keep apart, if none of it was committed. */
+void late_decide(struct world *w);
+/* If a partition has forked, judges what becomes of it, and ends the seed. */
+void late_judge(struct world *w);
 
 /* ---- clocks.c -------------------------------------------------------------------------------- */
 
@@ -337,7 +363,6 @@ void counts_judge(struct world *w);
 
 /* ---- shares.c -------------------------------------------------------------------------------- */
 
-struct part;
 /* To be called when a leader has committed more. */
 void shares_committed(const struct node *n, const struct part *part);
 /* Called when any replica has changed: a child ends at the cut. */
@@ -395,10 +420,19 @@ void followers_judge(struct world *w);
 
 /* ---- bank.c ---------------------------------------------------------------------------------- */
 
+/* Creates a table with the partition keys "bank0" and so on, each with the account "from". */
+void banks_open(struct world *w, const char *table, uint32_t count);
 void banks_begin(struct world *w);
 void banks_end(struct world *w);
 /* Without troubles: every client gets one more response. */
 void banks_judge(struct world *w);
+
+/* ---- numbers.c ------------------------------------------------------------------------------- */
+
+void numbers_begin(struct world *w);
+void numbers_end(struct world *w);
+/* Without troubles: every call has succeeded. */
+void numbers_judge(struct world *w);
 
 /* ---- memory.c -------------------------------------------------------------------------------- */
 

@@ -121,6 +121,7 @@ static void harm(struct node *n)
     const struct image_file *f;
     size_t at, len;
 
+    how = n->world->late != NULL && n->world->disks->victim == n ? HARM_SET_BACK : how;
     image_take(n, now);
     if (now->count == 0) {
         return;
@@ -175,6 +176,15 @@ static void on_down(void *arg)
     }
 }
 
+static void on_cut(void *arg)
+{
+    struct node *n = arg;
+
+    if (n->up && !n->stopping && n->fuse == 0) {
+        node_cut(n);
+    }
+}
+
 static void on_up(void *arg)
 {
     struct node *n = arg;
@@ -187,6 +197,43 @@ static void on_up(void *arg)
     }
 }
 
+static void mute(const struct node *n, int by)
+{
+    for (uint32_t i = 0; i < n->world->conf->metadata_count; i++) {
+        n->world->wire.cut[n->index][i] += (uint32_t)by;
+    }
+}
+
+/* The metadata servers do not learn how far it gets from here on. */
+static void on_last_copy(void *node)
+{
+    on_copy(node);
+    mute(node, 1);
+}
+
+static void on_audible(void *node)
+{
+    mute(node, -1);
+}
+
+/* R21: one server is down early, so it is behind. The others lose power together, and the victim
+ * forgets its last moments. These two return long before the rest. */
+static void outage_for_late(struct world *w, uint64_t at_ms)
+{
+    struct node *victim = w->disks->victim, *storage = w->nodes + w->conf->metadata_count;
+    uint32_t count = w->conf->storage_count;
+    const struct node *behind =
+        &storage[((uint64_t)(victim - storage) + 1 + world_random(w, count - 1)) % count];
+
+    on_copy(victim);
+    world_after(w, (at_ms - world_random(w, 800)) * MS, on_last_copy, victim);
+    world_after(w, (at_ms + 1) * MS, on_audible, victim);
+    for (struct node *n = storage; n < storage + count; n++) {
+        world_after(w, (n == behind ? 0 : at_ms) * MS, on_cut, n);
+        world_after(w, (at_ms + (n == victim || n == behind ? 3000 : 10000)) * MS, on_up, n);
+    }
+}
+
 void disks_begin(struct world *w)
 {
     uint64_t at_ms = 2000 + world_random(w, w->conf->seconds * 400);
@@ -196,6 +243,10 @@ void disks_begin(struct world *w)
 
     d->victim = &w->nodes[w->conf->metadata_count + world_random(w, w->conf->storage_count)];
     d->until = w->now + w->conf->seconds * 1000 * MS;
+    if (w->late != NULL) {
+        outage_for_late(w, 4000 + at_ms / 2);
+        return;
+    }
     for (uint32_t i = w->conf->metadata_count; i < w->node_count; i++) {
         struct node *n = &w->nodes[i];
         int is_fixed = is_last && n == d->victim;
@@ -266,7 +317,7 @@ void disks_decide(struct world *w)
         for (uint32_t k = 0; k < t->spec.partitions; k++) {
             if (has_lost_its_heir(w, &t->partitions[k])) {
                 world_tell(w, "the operator recovers %s/%u", t->name, k);
-                operator_recover(w, t->name, k);
+                operator_recover(w, t->name, k, NULL);
             }
         }
     }

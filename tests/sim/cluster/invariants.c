@@ -30,8 +30,9 @@ struct term {
 
 /* The log of a partition, on all nodes. */
 struct log {
-    uint64_t stream;    /* 0: free */
-    uint64_t committed; /* highest high watermark of any leader */
+    uint64_t stream;          /* 0: free */
+    uint64_t committed;       /* highest high watermark of any leader */
+    uint32_t committed_epoch; /* of the last record below it */
     struct term *terms;
     uint64_t served[NODE_MAX]; /* highest high watermark at which a node would have served reads */
     /* [digest_count]: digest of the committed records, by high watermark; 0: none */
@@ -83,6 +84,8 @@ static const char *shape(const struct meta_partition *p)
     put_slots(out, "elr", state_slots_in(p, IN_ELR));
     put_slots(out, "last known", state_slots_in(p, IN_LAST_KNOWN));
     put_slots(out, "damaged", state_slots_in(p, IN_DAMAGED));
+    put_slots(out, "left out", state_slots_in(p, IN_LEFT_OUT));
+    put_slots(out, "kept", state_slots_in(p, IN_KEPT));
     (void)fprintf(out, "; probation %u", p->probation_epoch);
     (void)fclose(out);
     return text;
@@ -130,6 +133,7 @@ void watch_agreed(struct world *w, uint64_t index, struct kvs_slice entry)
     }
     shares_after(w);
     splits_agreed(w);
+    late_agreed(w);
 }
 
 /* ---- replicas -------------------------------------------------------------------------------- */
@@ -346,12 +350,19 @@ static void look(const struct node *n, const struct part *part)
         check_epoch(n, log, part);
     }
     if (is_trusted && (!seen->is_trusted || seen->leader_epoch != part->leader_epoch)) {
+        late_trusted(n, part, (struct version){log->committed_epoch, log->committed});
+        if (late_has_forked(n->world, part->stream)) {
+            return;
+        }
         check_leader(n, log, part);
     }
     /* What an only replica recovers is committed, also if it lost its power while it wrote that. */
     if (part->role == ROLE_ALONE ? hw > log->committed || hw > seen->hw : leads && hw > seen->hw) {
         check_committed(n, log, part);
-        log->committed = hw > log->committed ? hw : log->committed;
+        if (hw > log->committed) {
+            log->committed = hw;
+            log->committed_epoch = partition_now(part->partition).epoch;
+        }
         shares_committed(n, part);
     }
     if (leads && hw > seen->hw && hw > partition_epoch_start(part->partition)) {
@@ -385,7 +396,8 @@ void watch_step(struct node *n)
             for (uint32_t p = 0; p < t->partition_count; p++) {
                 const struct part *part = loop_of(s, t->id, p) == k ? t->parts[p] : NULL;
 
-                if (part != NULL && replica_on(n, part->stream) == part) {
+                if (part != NULL && replica_on(n, part->stream) == part &&
+                    !late_has_forked(n->world, part->stream)) {
                     look(n, part);
                 }
             }

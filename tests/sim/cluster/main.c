@@ -24,11 +24,13 @@ static const char USAGE[] =
     "  --operators    people also change min ISR and sessions, cancel moves, remove servers\n"
     "  --changes      clients also wait for changes, and follow them\n"
     "  --procedures   clients also move amounts between items, with a procedure\n"
+    "  --numbered     servers also repeat numbered calls of a procedure\n"
     "  --memory       servers have a memory limit, and a cache fills it\n"
     "  --interval     tables do not wait for the disks; only one storage server loses power\n"
     "  --lasting      faults stay, and the cluster must serve and report them meanwhile\n"
     "  --links        the same with many broken links between storage servers\n"
     "  --disks        a disk loses files, returns older ones, or is set back\n"
+    "  --late         the same, while the only other copy returns after late_replica_wait\n"
     "  --clocks       a minority of the clocks is wrong, and jumps\n"
     "  --splits       tables are split, and splits are canceled\n"
     "  --zones        the servers are in three zones\n"
@@ -56,8 +58,12 @@ static void wait_healed(struct world *w, uint64_t ms)
 
     for (uint64_t t = 0; t < ms && why != NULL; t += 50) {
         world_run(w, 50);
+        late_judge(w);
         if (t == ms / 2) {
             disks_decide(w);
+        }
+        if (t % 5000 == 0) {
+            late_decide(w);
         }
         why = watch_unhealed(w);
     }
@@ -74,7 +80,13 @@ static uint64_t run(uint64_t seed)
     wait_healed(w, START_MS);
     load_begin(w);
     if (conf.repairs) {
-        operator_hasten_repairs(w);
+        operator_set(w, "{\"repair_after\":\"3s\"}"); /* less than many troubles last */
+    }
+    if (conf.late) {
+        late_begin(w);
+    }
+    if (conf.numbered) {
+        numbers_begin(w);
     }
     if (conf.changes) {
         signals_begin(w);
@@ -102,7 +114,11 @@ static uint64_t run(uint64_t seed)
         trouble_begin(w);
         world_run(w, conf.seconds * 1000);
     }
+    late_judge(w);
     load_end(w);
+    if (conf.numbered) {
+        numbers_end(w);
+    }
     if (conf.changes) {
         signals_end(w);
         followers_end(w);
@@ -133,6 +149,9 @@ static uint64_t run(uint64_t seed)
     if (conf.procedures) {
         banks_judge(w);
     }
+    if (conf.numbered) {
+        numbers_judge(w);
+    }
     if (conf.splits) {
         counts_judge(w);
         splits_tell(w);
@@ -156,7 +175,7 @@ static uint64_t run(uint64_t seed)
 
 /* ---- many seeds ------------------------------------------------------------------------------ */
 
-static uint32_t twice, quiet;
+static uint32_t twice, quiet, must_fail, shrinks;
 
 /* Adds modes to those of the command line. Writes that wait for no disk, and a disk that loses what
  * was synced, would lose data together. */
@@ -169,12 +188,14 @@ static void modes_draw(uint64_t seed)
                  {"procedures", &conf.procedures, 50}, {"splits", &conf.splits, 50},
                  {"disks", &conf.disks, 40},           {"clocks", &conf.clocks, 30},
                  {"zones", &conf.zones, 30},           {"repairs", &conf.repairs, 30},
-                 {"memory", &conf.memory, 15},         {"interval", &conf.interval, 20}};
+                 {"memory", &conf.memory, 15},         {"interval", &conf.interval, 20},
+                 {"numbered", &conf.numbered, 40},     {"late", &conf.late, 25}};
     struct world dice = {.rng = world_seed(seed, 9)};
 
     for (size_t i = 0; conf.mixed && i < KVS_ARRAY_COUNT(modes); i++) {
         if (world_random(&dice, 100) < modes[i].percent &&
-            (modes[i].is_on != &conf.interval || !conf.disks)) {
+            (modes[i].is_on != &conf.interval || !conf.disks) &&
+            (modes[i].is_on != &conf.late || conf.disks)) {
             *modes[i].is_on = 1;
             (void)printf(" --%s", modes[i].name);
         }
@@ -257,7 +278,7 @@ static int shrink(uint64_t seed)
     return 0;
 }
 
-static int many(uint64_t first, uint64_t last, int must_fail)
+static int many(uint64_t first, uint64_t last)
 {
     time_t began = time(NULL);
     uint64_t failed = 0;
@@ -312,65 +333,47 @@ static uint64_t bits_of(const char *text)
     return bits;
 }
 
-enum {
-    SEEDS = 1,
-    METADATA,
-    STORAGE,
-    SECONDS,
-    OPERATORS,
-    CHANGES,
-    PROCEDURES,
-    MEMORY,
-    INTERVAL,
-    LASTING,
-    LINKS,
-    DISKS,
-    CLOCKS,
-    SPLITS,
-    ZONES,
-    REPAIRS,
-    MIXED,
-    SINGLE,
-    TWICE,
-    MUST_FAIL,
-    STORAGE_SO,
-    METADATA_SO,
-    SHRINK,
-    WITHOUT
-};
+enum { SEEDS = 1, METADATA, STORAGE, SECONDS, STORAGE_SO, METADATA_SO, WITHOUT };
+
+#define FLAG(name, is_on)                                                                          \
+    {                                                                                              \
+        name, no_argument, (int *)&(is_on), 1                                                      \
+    }
 
 static const struct option OPTIONS[] = {
     {"seeds", required_argument, NULL, SEEDS},
     {"metadata", required_argument, NULL, METADATA},
     {"storage", required_argument, NULL, STORAGE},
     {"seconds", required_argument, NULL, SECONDS},
-    {"operators", no_argument, NULL, OPERATORS},
-    {"changes", no_argument, NULL, CHANGES},
-    {"interval", no_argument, NULL, INTERVAL},
-    {"procedures", no_argument, NULL, PROCEDURES},
-    {"memory", no_argument, NULL, MEMORY},
-    {"lasting", no_argument, NULL, LASTING},
-    {"links", no_argument, NULL, LINKS},
-    {"disks", no_argument, NULL, DISKS},
-    {"clocks", no_argument, NULL, CLOCKS},
-    {"splits", no_argument, NULL, SPLITS},
-    {"zones", no_argument, NULL, ZONES},
-    {"repairs", no_argument, NULL, REPAIRS},
-    {"mixed", no_argument, NULL, MIXED},
-    {"single", no_argument, NULL, SINGLE},
-    {"twice", no_argument, NULL, TWICE},
-    {"must-fail", no_argument, NULL, MUST_FAIL},
     {"service-storage", required_argument, NULL, STORAGE_SO},
     {"service-metadata", required_argument, NULL, METADATA_SO},
-    {"shrink", no_argument, NULL, SHRINK},
     {"without", required_argument, NULL, WITHOUT},
+    FLAG("operators", conf.operators),
+    FLAG("changes", conf.changes),
+    FLAG("interval", conf.interval),
+    FLAG("procedures", conf.procedures),
+    FLAG("numbered", conf.numbered),
+    FLAG("memory", conf.memory),
+    FLAG("lasting", conf.lasting),
+    FLAG("links", conf.links),
+    FLAG("disks", conf.disks),
+    FLAG("late", conf.late),
+    FLAG("clocks", conf.clocks),
+    FLAG("splits", conf.splits),
+    FLAG("zones", conf.zones),
+    FLAG("repairs", conf.repairs),
+    FLAG("mixed", conf.mixed),
+    FLAG("single", conf.single),
+    FLAG("twice", twice),
+    FLAG("must-fail", must_fail),
+    FLAG("shrink", shrinks),
     {NULL, 0, NULL, 0},
 };
 
 int main(int argc, char **argv)
 {
     uint64_t first = 1, last = 20;
-    int must_fail = 0, shrinks = 0, c;
+    int c;
 
     while ((c = getopt_long(argc, argv, "v", OPTIONS, NULL)) != -1) {
         switch (c) {
@@ -386,62 +389,13 @@ int main(int argc, char **argv)
         case SECONDS:
             conf.seconds = strtoull(optarg, NULL, 10);
             break;
-        case OPERATORS:
-            conf.operators = 1;
-            break;
-        case CHANGES:
-            conf.changes = 1;
-            break;
-        case INTERVAL:
-            conf.interval = 1;
-            break;
-        case PROCEDURES:
-            conf.procedures = 1;
-            break;
-        case MEMORY:
-            conf.memory = 1;
-            break;
-        case LINKS:
-            conf.links = conf.lasting = 1;
-            break;
-        case LASTING:
-            conf.lasting = 1;
-            break;
-        case DISKS:
-            conf.disks = 1;
-            break;
-        case CLOCKS:
-            conf.clocks = 1;
-            break;
-        case SPLITS:
-            conf.splits = 1;
-            break;
-        case ZONES:
-            conf.zones = 1;
-            break;
-        case REPAIRS:
-            conf.repairs = 1;
-            break;
-        case MIXED:
-            conf.mixed = 1;
-            break;
-        case SINGLE:
-            conf.single = 1;
-            break;
-        case TWICE:
-            twice = 1;
-            break;
-        case MUST_FAIL:
-            must_fail = 1;
+        case 0:
             break;
         case STORAGE_SO:
             conf.storage_plugin = optarg;
             break;
         case METADATA_SO:
             conf.metadata_plugin = optarg;
-            break;
-        case SHRINK:
-            shrinks = 1;
             break;
         case WITHOUT:
             conf.without = bits_of(optarg);
@@ -453,10 +407,12 @@ int main(int argc, char **argv)
             return usage();
         }
     }
-    if (optind < argc || conf.metadata_count == 0 || conf.storage_count == 0 ||
-        conf.metadata_count + conf.storage_count > NODE_MAX ||
+    conf.lasting |= conf.links;
+    conf.disks |= conf.late;
+    if (optind < argc || (conf.late && conf.storage_count < 3) || conf.metadata_count == 0 ||
+        conf.storage_count == 0 || conf.metadata_count + conf.storage_count > NODE_MAX ||
         (conf.lasting && (conf.storage_count < 3 || shrinks || conf.splits || conf.mixed))) {
         return usage();
     }
-    return shrinks ? shrink(first) : many(first, last, must_fail);
+    return shrinks ? shrink(first) : many(first, last);
 }

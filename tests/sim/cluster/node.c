@@ -158,6 +158,7 @@ void node_wipe(struct node *n)
     kvs_mock_free(n->mock);
     host_make(n);
     world_tell(n->world, "%s: its disk is lost", n->id);
+    n->was_wiped = 1;
 }
 
 int node_ready(const struct node *n)

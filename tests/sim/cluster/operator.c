@@ -120,7 +120,7 @@ static void change_min_isr(struct world *w, const char *table, uint32_t min_isr)
     act_ask(a);
 }
 
-static void change_times(struct world *w, const char *body)
+void operator_set(struct world *w, const char *body)
 {
     struct act *a = act_new(w, "configuration.set", NULL, NULL);
 
@@ -216,7 +216,7 @@ void operator_begin(struct trouble *t)
                        t->no_loss ? 1 + t->amount / 2 % 3 : 2 + t->amount / 2 % 2);
         break;
     case TROUBLE_TIMES:
-        change_times(w, TIMES[t->amount % KVS_ARRAY_COUNT(TIMES)]);
+        operator_set(w, TIMES[t->amount % KVS_ARRAY_COUNT(TIMES)]);
         break;
     case TROUBLE_CANCEL:
         cancel_jobs(w);
@@ -224,6 +224,7 @@ void operator_begin(struct trouble *t)
     case TROUBLE_REMOVE:
     case TROUBLE_DEAF:
         act_ask(act_new(w, "nodes.remove", "id", w->nodes[t->node].id));
+        w->nodes[t->node].was_removed = 1;
         come_again(t);
         break;
     default:
@@ -234,7 +235,7 @@ void operator_begin(struct trouble *t)
 void operator_end(struct trouble *t)
 {
     if (t->kind == TROUBLE_TIMES) {
-        change_times(t->world, "{\"heartbeat_interval\":null,\"lease\":null,"
+        operator_set(t->world, "{\"heartbeat_interval\":null,\"lease\":null,"
                                "\"session_timeout\":null,\"replica_lag_time_max\":null}");
     } else if (t->kind == TROUBLE_REMOVE || t->kind == TROUBLE_DEAF) {
         cancel_jobs(t->world); /* it might wait forever */
@@ -243,18 +244,15 @@ void operator_end(struct trouble *t)
     }
 }
 
-void operator_hasten_repairs(struct world *w)
-{
-    change_times(w, "{\"repair_after\":\"3s\"}");
-}
-
-void operator_recover(struct world *w, const char *table, uint32_t partition)
+void operator_recover(struct world *w, const char *table, uint32_t partition, const char *node)
 {
     struct act *a = act_new(w, "partitions.elect_unclean", "table", strdup(table));
 
     (void)snprintf(a->number, sizeof a->number, "%u", partition);
     a->params[2] = "partition";
     a->params[3] = a->number;
-    a->body = "{\"accept_data_loss\":true}";
+    (void)snprintf(a->text, sizeof a->text, "{\"accept_data_loss\":true,\"node\":\"%s\"}",
+                   node == NULL ? "" : node);
+    a->body = node == NULL ? "{\"accept_data_loss\":true}" : a->text;
     act_ask(a);
 }

@@ -13,6 +13,8 @@
 #define PROBE_MS 15u
 #define CALM_MAX 2u /* the factor of the last split */
 
+static const char *const TABLES[] = {"hash", "tree", "tills"};
+
 struct splits {
     struct world *world;
     uint64_t until;             /* the end of the troubles */
@@ -267,8 +269,9 @@ void splits_begin(struct world *w)
 void splits_calm(struct world *w)
 {
     const struct meta_table *t =
-        w->splits == NULL ? NULL
-                          : state_table(watch_truth(w), world_random(w, 2) ? "tree" : "hash");
+        w->splits == NULL
+            ? NULL
+            : state_table(watch_truth(w), TABLES[world_random(w, 2 + w->conf->numbered)]);
 
     if (t != NULL) {
         partitions_ask(w, t, t->spec.partitions * CALM_MAX, NULL);

@@ -18,7 +18,8 @@ static void finish(struct exchange *x, int rc)
 {
     struct world *w = x->world;
 
-    if (x->over || !caller_lives(x)) {
+    if (x->over || !caller_lives(x) ||
+        (w->has_forked && x->from == CLIENT && !w->nodes[x->to].is_metadata)) {
         return;
     }
     x->over = 1;
@@ -113,6 +114,8 @@ static void request_arrives(void *arg)
                                      .content_type = x->type,
                                      .loop = (uint32_t)world_random(w, n->host->loop_count),
                                      .forwarded = x->forwarded,
+                                     .forward_arg =
+                                         x->forward_arg.name == NULL ? NULL : &x->forward_arg,
                                      .cb = on_answer,
                                      .arg = x};
 
@@ -193,15 +196,23 @@ static void on_exchange(struct exchange *x, int rc)
     kvs_post(x->world->nodes[x->from].host, p->loop, &p->call->task);
 }
 
-static const char *const *params_of(const struct kvs_call *call)
+/* The number of a call is not text. */
+static void args_take(struct exchange *x, const struct kvs_call *call)
 {
-    const char **params = world_alloc((2 * call->arg_count + 1) * sizeof *params);
+    const char **at = world_alloc((2 * call->arg_count + 1) * sizeof *at);
 
+    x->params = at;
     for (uint64_t i = 0; i < call->arg_count; i++) {
-        params[2 * i] = copy(kvs_slice_str(call->args[i].name));
-        params[2 * i + 1] = copy(call->args[i].value);
+        const struct kvs_call_arg *a = &call->args[i];
+
+        if (strcmp(a->name, "kvs-sequence") == 0) {
+            x->forward_arg =
+                (struct kvs_call_arg){"kvs-sequence", kvs_slice(copy(a->value), a->value.len)};
+        } else {
+            *at++ = copy(kvs_slice_str(a->name));
+            *at++ = copy(a->value);
+        }
     }
-    return params;
 }
 
 static void call_send(struct node *n, uint32_t to, struct kvs_call *call)
@@ -215,13 +226,13 @@ static void call_send(struct node *n, uint32_t to, struct kvs_call *call)
                              .from = n->index,
                              .to = to,
                              .method = copy(kvs_slice_str(call->method)),
-                             .params = params_of(call),
                              .body = kvs_slice(copy(call->body), call->body.len),
                              .type = copy(kvs_slice_str(call->content_type)),
                              .timeout_ms = call->timeout_ms,
                              .forwarded = (call->flags & KVS_CALL_FORWARDED) != 0,
                              .cb = on_exchange,
                              .next = w->wire.calls};
+    args_take(&p->x, call);
     w->wire.calls = &p->x;
     wire_send(&p->x);
 }
@@ -274,6 +285,20 @@ void wire_cancel(struct node *n)
     }
 }
 
+/* Only with conf.numbered; in other seeds, calls to a fenced server end with their timeouts. */
+static void wire_hang_up(void *self, const char *peer)
+{
+    const struct node *n = self;
+    const struct world *w = n->world;
+
+    for (struct exchange *x = w->conf->numbered ? w->wire.calls : NULL; x != NULL; x = x->next) {
+        if (!x->over && x->from == n->index && strcmp(w->nodes[x->to].address, peer) == 0 &&
+            ((struct peer_call *)x)->loop == n->host->loop_current(n->host->ctx)) {
+            finish(x, KVS_EPEER);
+        }
+    }
+}
+
 static size_t wire_endpoint(void *self, uint32_t i, char *buf, size_t buf_size)
 {
     const struct node *n = self;
@@ -302,7 +327,7 @@ static void call_here(void *node, struct kvs_call *call)
 void wire_attach(struct node *n)
 {
     static const struct kvs_transport_ops OPS = {
-        .size = sizeof OPS, .endpoint = wire_endpoint, .call = wire_call};
+        .size = sizeof OPS, .endpoint = wire_endpoint, .call = wire_call, .hang_up = wire_hang_up};
 
     kvs_mock_add(n->mock, KVS_KIND_TRANSPORT, "rest", &OPS, n); /* replaces the mock's own */
     kvs_mock_on_call(n->mock, "quorum.endpoints", call_self, n);

@@ -128,6 +128,7 @@ static void change_apply(struct meta_work *w, const struct alter_change *c)
 
     if (w->level >= KVS_LEVEL_LATE_REPLICAS && c->leaves_one_out && p->probation_epoch != 0) {
         p->unawaited_epoch = p->probation_epoch;
+        roster_note_others(p, p->leader, ON_PASSING_OVER);
     }
     p->probation_epoch = 0;
     roster_isr_set(p, c->isr, c->isr_count, t->spec.min_isr);

@@ -207,7 +207,8 @@ int move_ready(const struct meta_partition *p, uint32_t min_isr)
             return 0;
         }
     }
-    return p->target_count > 0 && in_sync >= min_isr && p->probation_epoch == 0;
+    return p->target_count > 0 && in_sync >= min_isr && p->probation_epoch == 0 &&
+           !state_drops_kept(p, p->target, p->target_count);
 }
 
 int state_move_waits(const struct meta_table *t, const struct meta_partition *p)

@@ -475,7 +475,8 @@ int state_removable(const struct meta_state *s, uint32_t slot, const char **ret_
         for (uint32_t i = 0; i < s->tables[k]->spec.partitions; i++) {
             const struct meta_partition *p = &s->tables[k]->partitions[i];
             uint32_t eligible = (uint32_t)state_is_in(p, slot, IN_ISR | IN_ELR);
-            int known = state_is_in(p, slot, IN_ISR | IN_ELR | IN_LAST_KNOWN | IN_DAMAGED);
+            int known =
+                state_is_in(p, slot, IN_ISR | IN_ELR | IN_LAST_KNOWN | IN_DAMAGED | IN_KEPT);
 
             *ret_table = s->tables[k]->name;
             *ret_partition = i;
@@ -509,8 +510,9 @@ int job_remove(struct meta_work *w, const json_t *cmd, uint64_t *ret_id)
     job = state_job_running(w->s, JOB_REMOVE, id);
     if (job != NULL) {
         *ret_id = job->id;
+        rc = n->state == NODE_FENCED && kept_abandon(w, slot) ? 0 : COMMAND_NO_EFFECT;
         if (!job->is_guided || w->is_guided) {
-            return COMMAND_NO_EFFECT;
+            return rc;
         }
         job->is_guided = 0;
         job->lack_bytes = job->lack_slot = 0;
@@ -527,6 +529,9 @@ int job_remove(struct meta_work *w, const json_t *cmd, uint64_t *ret_id)
     memcpy(job->node, id, strlen(id) + 1);
     job->total = replicas_on(w->s, slot);
     *ret_id = job->id;
+    if (n->state == NODE_FENCED) {
+        (void)kept_abandon(w, slot);
+    }
     node_drain_set(w, slot, n->drain | DRAIN_OPERATOR);
     return 0;
 }

@@ -193,17 +193,33 @@ static int text_standings(const char **at, uint32_t node_count, struct meta_part
                : standings_take(p, &list, standing);
 }
 
+static int load_text_kept(const char *at, uint32_t node_count, struct meta_partition *p)
+{
+    uint64_t unawaited_epoch, swap_epoch;
+
+    if (text_number(&at, UINT32_MAX, &unawaited_epoch) != 0 ||
+        text_number(&at, UINT32_MAX, &swap_epoch) != 0 ||
+        text_standings(&at, node_count, p, STANDING_LEFT_OUT) != 0 ||
+        text_standings(&at, node_count, p, STANDING_LATE) != 0 ||
+        text_standings(&at, node_count, p, STANDING_KEEPING) != 0 || *at != '\0') {
+        return KVS_ECORRUPT;
+    }
+    p->unawaited_epoch = (uint32_t)unawaited_epoch;
+    p->swap_epoch = (uint32_t)swap_epoch;
+    return 0;
+}
+
 /* Reads the numbers that the feature levels 5 to 7 have added to a partition. */
 static int load_text_proof(const char *at, uint32_t node_count, struct meta_partition *p)
 {
-    uint64_t unclean_epoch, probation_epoch, elr_restarted, doubted = 0, unawaited_epoch = 0;
+    uint64_t unclean_epoch, probation_epoch, elr_restarted, doubted = 0;
 
     if (text_number(&at, UINT32_MAX, &unclean_epoch) != 0 ||
         text_number(&at, UINT32_MAX, &probation_epoch) != 0 ||
         text_number(&at, 1, &elr_restarted) != 0 ||
         text_standings(&at, node_count, p, STANDING_DAMAGED) != 0 ||
         (*at != '\0' && text_number(&at, node_count, &doubted) != 0) ||
-        (*at != '\0' && text_number(&at, UINT32_MAX, &unawaited_epoch) != 0) || *at != '\0') {
+        (*at != '\0' && load_text_kept(at, node_count, p) != 0)) {
         return KVS_ECORRUPT;
     }
     p->unclean_epoch = (uint32_t)unclean_epoch;
@@ -212,7 +228,6 @@ static int load_text_proof(const char *at, uint32_t node_count, struct meta_part
     if (doubted != 0 && state_is_in(p, (uint32_t)doubted - 1, IN_LAST_KNOWN)) {
         roster_add(p, (uint32_t)doubted - 1, STANDING_DOUBTED);
     }
-    p->unawaited_epoch = (uint32_t)unawaited_epoch;
     return 0;
 }
 

@@ -69,7 +69,8 @@ void roster_settle(struct meta_partition *p, uint32_t min_isr);
 void partition_leader_set(struct meta_work *w, struct meta_partition *p, int32_t slot);
 /* R17: the leader epoch that follows `epoch`. */
 uint32_t epoch_after(const struct meta_work *w, uint32_t epoch);
-/* R12: whether all new replicas are in sync, and at least min_isr replicas of the final set. */
+/* R12: whether all new replicas are in sync, and at least min_isr replicas of the final set.
+ * R22: and no replica that leaves may have records that the leader lacks. */
 int move_ready(const struct meta_partition *p, uint32_t min_isr);
 /* Applies the rules that follow from a change; `before` is a copy of the partition from before the
  * change. Returns whether the partition differs from it. */
@@ -207,6 +208,10 @@ void outage_crashed(struct meta_work *w, const char *id, const json_t *cmd);
 int archives_expect(struct meta_work *w, const json_t *cmd);
 /* alter.c */
 int isr_alter(struct meta_work *w, const json_t *cmd);
+/* kept.c */
+int replicas_keep(struct meta_work *w, const json_t *cmd);
+/* Gives up what the late replicas of a node may have. Returns whether there were any. */
+int kept_abandon(struct meta_work *w, uint32_t slot);
 /* jobs.c */
 int job_drain(struct meta_work *w, const json_t *cmd, uint64_t *ret_id);
 int job_undrain(struct meta_work *w, const json_t *cmd);

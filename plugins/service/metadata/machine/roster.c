@@ -122,6 +122,16 @@ void roster_note(struct meta_partition *p, uint32_t slot, enum standing_event wh
     note(p, place_in(p->replicas, p->replica_count, slot), what, 0);
 }
 
+int state_would_change(const struct meta_partition *p, uint32_t slot, enum standing_event what)
+{
+    struct meta_partition after = *p;
+
+    if (state_is_in(p, slot, IN_ANY)) {
+        roster_note(&after, slot, what);
+    }
+    return memcmp(&after, p, sizeof after) != 0;
+}
+
 void roster_note_others(struct meta_partition *p, int32_t slot, enum standing_event what)
 {
     for (int i = 0; i < p->replica_count; i++) {
@@ -147,4 +157,5 @@ void roster_settle(struct meta_partition *p, uint32_t min_isr)
         note(p, i, ON_SETTLING, isr_suffices);
     }
     p->elr_restarted = isr_suffices ? 0 : p->elr_restarted;
+    p->swap_epoch = state_count_in(p, IN_LEFT_OUT) == 0 ? 0 : p->swap_epoch;
 }

@@ -31,7 +31,8 @@
  * epoch, partition epoch, adding_count, handed, number of unclean elections, then the lists
  * replicas, ISR, ELR, last known ELR and target, each preceded by its length. Unless all are 0,
  * unclean_epoch, probation_epoch, elr_restarted and the list of damaged replicas follow, and then
- * `doubted` and unawaited_epoch, as far as they are set. This has to be compact and fast, because
+ * 1 + the doubted one, and then unawaited_epoch, swap_epoch and the lists of those that are left
+ * out, late and keeping, as far as any is set. This has to be compact and fast, because
  * there may be 100,000 partitions, and the consensus thread waits until the snapshot is complete.
  *
  * Format 1 had no members, jobs, disks or drains, and wrote a partition as [leader,leader_epoch,
@@ -42,7 +43,7 @@
 #include "kvs/support.h"
 #include "machine.h"
 
-#define PARTITION_TEXT_MAX (11u * 11u + 6u * (META_SLOT_MAX + 1u) * 6u)
+#define PARTITION_TEXT_MAX (12u * 11u + 9u * (META_SLOT_MAX + 1u) * 6u)
 
 static json_t *hex64(uint64_t v)
 {
@@ -132,7 +133,8 @@ static char *put_those_in(char *at, const struct meta_partition *p, uint32_t set
 static json_t *partition_json(const struct meta_partition *p)
 {
     const struct slots doubted = state_slots_in(p, 1u << STANDING_DOUBTED);
-    const int has_level_6 = (doubted.count | p->unawaited_epoch) != 0;
+    const int has_level_7 = p->unawaited_epoch != 0 || state_count_in(p, IN_LEFT_OUT | IN_KEPT) > 0;
+    const int has_level_6 = doubted.count > 0 || has_level_7;
     char text[PARTITION_TEXT_MAX], *at = text;
 
     at = put_number(at, (uint64_t)((int64_t)p->leader + 1));
@@ -156,8 +158,12 @@ static json_t *partition_json(const struct meta_partition *p)
     if (has_level_6) {
         at = put_number(at, doubted.count == 0 ? 0 : doubted.at[0] + 1u);
     }
-    if (p->unawaited_epoch != 0) {
+    if (has_level_7) {
         at = put_number(at, p->unawaited_epoch);
+        at = put_number(at, p->swap_epoch);
+        at = put_those_in(at, p, IN_LEFT_OUT);
+        at = put_those_in(at, p, IN_LATE);
+        at = put_those_in(at, p, IN_KEEPING);
     }
     return json_stringn_nocheck(text, (size_t)(at - 1 - text));
 }

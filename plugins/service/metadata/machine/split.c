@@ -309,9 +309,11 @@ static int complete_read(const struct meta_state *s, const json_t *list, uint8_t
 }
 
 /* The children have no leaders yet, and the epoch of the newest parent. */
-static struct meta_partition *children_make(struct meta_state *s, const struct meta_table *t,
+static struct meta_partition *children_make(const struct meta_work *w, const struct meta_table *t,
                                             const uint8_t *is_complete)
 {
+    struct meta_state *s = w->s;
+    enum standing incomplete = w->level >= KVS_LEVEL_LEFT_OUT ? STANDING_LEFT_OUT : STANDING_BEHIND;
     struct meta_partition *children = state_must_alloc(s, s->split.partitions * sizeof *children);
     uint32_t factor = s->split.partitions / t->spec.partitions, epoch = highest_epoch(t);
 
@@ -323,11 +325,12 @@ static struct meta_partition *children_make(struct meta_state *s, const struct m
         /* R22: a replica that is not complete may have records that the parent has lost. */
         *p = (struct meta_partition){.leader = -1,
                                      .leader_epoch = epoch,
+                                     .swap_epoch = epoch,
                                      .unclean = parent->unclean,
                                      .unclean_epoch = parent->unclean_epoch};
         for (uint8_t r = 0; r < replicas->count; r++) {
             roster_add(p, replicas->at[r],
-                       is_complete[replicas->at[r]] ? STANDING_IN_SYNC : STANDING_BEHIND);
+                       is_complete[replicas->at[r]] ? STANDING_IN_SYNC : incomplete);
         }
     }
     return children;
@@ -355,7 +358,8 @@ int split_swap(struct meta_work *w, const json_t *cmd)
     uint8_t is_complete[META_NODE_MAX] = {0};
     struct meta_state *s = w->s;
     struct meta_table successor, *t;
-    int rc = is_current(s, cmd) && s->split.freeze != 0
+    int rc = is_current(s, cmd) && s->split.freeze != 0 &&
+                     !state_has_kept(state_table_by_id(s, s->split.table))
                  ? complete_read(s, json_object_get(cmd, "complete"), is_complete)
                  : KVS_ESTATE;
 
@@ -364,7 +368,7 @@ int split_swap(struct meta_work *w, const json_t *cmd)
     }
     t = state_own(s, state_table_by_id(s, s->split.table));
     state_successor(s, &successor);
-    successor.partitions = children_make(s, t, is_complete);
+    successor.partitions = children_make(w, t, is_complete);
     successor.split_at = w->now;
     if (w->level >= KVS_LEVEL_LEAN_COPIES) {
         memcpy(successor.formers + 1, t->formers, sizeof t->formers - sizeof *t->formers);

@@ -15,6 +15,9 @@ enum standing {
     STANDING_DOUBTED,    /* it was eligible last, and cannot prove that it has lost nothing */
     STANDING_LAST_KNOWN, /* it was eligible, and has probably lost something */
     STANDING_DAMAGED,    /* it would be eligible if its files were restored */
+    STANDING_LEFT_OUT,   /* it was incomplete at the swap of a split, so its log is of no use */
+    STANDING_LATE,       /* it was eligible, but a probation has ended without it */
+    STANDING_KEEPING,    /* it has found records that may be committed, and that its leader lacks */
     STANDING_COUNT
 };
 
@@ -24,6 +27,10 @@ enum {
     IN_ELR = 1 << STANDING_ELIGIBLE,
     IN_LAST_KNOWN = 1 << STANDING_DOUBTED | 1 << STANDING_LAST_KNOWN,
     IN_DAMAGED = 1 << STANDING_DAMAGED,
+    IN_LEFT_OUT = 1 << STANDING_LEFT_OUT,
+    IN_LATE = 1 << STANDING_LATE,
+    IN_KEEPING = 1 << STANDING_KEEPING,
+    IN_KEPT = IN_LATE | IN_KEEPING, /* nothing but an operator may drop these (R22) */
     IN_ANY = (1 << STANDING_COUNT) - 1
 };
 
@@ -35,6 +42,9 @@ enum standing_event {
     ON_OVERRULING,      /* R7: another one is elected uncleanly */
     ON_YIELDING,        /* R21: its leader gives way */
     ON_PROVING_FULLER,  /* R21: to this replica */
+    ON_PASSING_OVER,    /* R21: a probation ends that has heard of no second eligible replica */
+    ON_KEEPING,         /* R22: it reports records that its leader lacks */
+    ON_ABANDONING,      /* R22: an operator removes its server, which is down */
     ON_RESTART,         /* R8, R20: its server registers anew, and shows any of these: */
     ON_EMPTY_DISK,      /*   another disk */
     ON_SETBACK,         /*   less progress than it has reported */

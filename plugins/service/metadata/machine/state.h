@@ -170,6 +170,7 @@ struct meta_partition {
     uint32_t probation_epoch;
     /* R21: the same of the last probation that ended without an eligible replica; or 0. */
     uint32_t unawaited_epoch;
+    uint32_t swap_epoch; /* S5: while a replica is left out, the last epoch before the swap; or 0 */
     uint8_t replica_count, target_count, adding_count;
     uint8_t handed;        /* R14: a replica that is being removed may have led; see move_settle */
     uint8_t elr_restarted; /* R21: a member of the ELR has restarted since it was in sync */
@@ -179,7 +180,7 @@ struct meta_partition {
     uint16_t target[META_SLOT_MAX];
 };
 
-KVS_STATIC_ASSERT(sizeof(struct meta_partition) == 96, "compared with memcmp: no padding");
+KVS_STATIC_ASSERT(sizeof(struct meta_partition) == 100, "compared with memcmp: no padding");
 
 /* The number of replicas after a running move. */
 static inline uint8_t state_final_count(const struct meta_partition *p)
@@ -452,6 +453,11 @@ int state_slot_in(const uint16_t *list, uint8_t count, uint32_t slot);
 int state_is_in(const struct meta_partition *p, uint32_t slot, uint32_t set);
 uint32_t state_count_in(const struct meta_partition *p, uint32_t set);
 struct slots state_slots_in(const struct meta_partition *p, uint32_t set);
+/* Whether the node has a replica, whose standing this event would change. */
+int state_would_change(const struct meta_partition *p, uint32_t slot, enum standing_event what);
+/* R22: whether a replica is IN_KEPT and not in `target`; whether the table has one (kept.c). */
+int state_drops_kept(const struct meta_partition *p, const uint16_t *target, uint8_t count);
+int state_has_kept(const struct meta_table *t);
 
 static inline int slots_have(const struct slots *slots, uint32_t slot)
 {

@@ -103,6 +103,12 @@ static void step_add(struct planner *pl, struct seat *seat, const struct slots *
     seat->at = *after;
 }
 
+/* R22: a move that drops such a replica could not end. */
+static int is_kept(const struct planner *pl, const struct seat *seat, uint32_t slot)
+{
+    return state_is_in(&pl->s->tables[seat->table]->partitions[seat->partition], slot, IN_KEPT);
+}
+
 static void seat_change(struct planner *pl, struct seat *seat, const struct slots *after)
 {
     seat_leave(pl, seat);
@@ -187,10 +193,12 @@ static void vacate(struct planner *pl, uint32_t slot, int is_needed)
 {
     for (struct seat *seat = pl->seats; seat < pl->seats + pl->seat_count; seat++) {
         for (uint8_t i = 0; !seat->is_fixed && i < seat->at.count; i++) {
-            int other = seat->at.at[i] != slot || seat->at.count == META_SLOT_MAX ? -1
-                        : is_needed ? receiver_needed(pl, seat, &seat->at, (int)slot)
-                                    : receiver(pl, seat, &seat->at,
-                                               (struct search){(int)slot, ROOM_WITH_REST, 0});
+            int other =
+                seat->at.at[i] != slot || seat->at.count == META_SLOT_MAX || is_kept(pl, seat, slot)
+                    ? -1
+                : is_needed
+                    ? receiver_needed(pl, seat, &seat->at, (int)slot)
+                    : receiver(pl, seat, &seat->at, (struct search){(int)slot, ROOM_WITH_REST, 0});
 
             if (other >= 0) {
                 seat_replace(pl, seat, i, other);
@@ -236,7 +244,8 @@ static void resize(struct planner *pl, struct seat *seat, uint32_t factor)
     while (after.count < factor && (slot = receiver_needed(pl, seat, &after, -1)) >= 0) {
         after.at[after.count++] = (uint16_t)slot;
     }
-    if (after.count != seat->at.count) {
+    if (after.count != seat->at.count &&
+        !state_drops_kept(&t->partitions[seat->partition], after.at, after.count)) {
         seat_change(pl, seat, &after);
     }
 }
@@ -391,7 +400,7 @@ static int pass_replica(struct planner *pl, struct seat *seat, const struct pass
         uint32_t before = sharing(pl, &seat->at, from, from), after;
         int other;
 
-        if (!is_active(pl, from) ||
+        if (!is_active(pl, from) || is_kept(pl, seat, from) ||
             (pass->is_for_zones ? before == 0 : share_of(pl, from, 0) <= floor) ||
             (at >= 0 && share_of(pl, from, 0) <= share_of(pl, seat->at.at[at], 0))) {
             continue;

@@ -179,7 +179,7 @@ static int may_freeze(const struct metadata *self, uint64_t now)
         const struct meta_partition *p = &t->partitions[i];
 
         if (p->leader < 0 || state_count_in(p, IN_ISR) < t->spec.min_isr ||
-            p->probation_epoch != 0) {
+            p->probation_epoch != 0 || state_count_in(p, IN_KEPT) > 0) {
             return 0;
         }
     }

@@ -447,34 +447,6 @@ static int look_conduct(struct look *l, const struct meta_node *n)
     return (n->drain & (DRAIN_LATE | DRAIN_FLAPS)) != 0;
 }
 
-/* R22 */
-static void look_diverged(struct look *l, uint32_t slot)
-{
-    const struct meta_state *s = &l->self->view->state;
-    char subject[KVS_TABLE_NAME_SIZE_MAX + 12], text[160], advice[256];
-    uint64_t stream;
-
-    for (uint32_t i = 0; (stream = traffic_diverged(l->self, slot, i)) != 0; i++) {
-        const struct meta_table *t = state_table_by_id(s, stream >> 32);
-
-        if (t == NULL || !table_is_in(t, l->globs)) {
-            continue;
-        }
-        (void)snprintf(subject, sizeof subject, "%s/%u", t->name, (uint32_t)stream);
-        (void)snprintf(text, sizeof text, "%s acknowledged writes on %s that its leader lacks",
-                       (uint32_t)stream < t->spec.partitions &&
-                               t->partitions[(uint32_t)stream].unawaited_epoch != 0
-                           ? "may have"
-                           : "has",
-                       s->nodes[slot].id);
-        (void)snprintf(advice, sizeof advice,
-                       "back the table up, then choose the copy that continues: kvsctl partitions "
-                       "recover %s --from SERVER",
-                       subject);
-        look_add(l, "bad", subject, "diverged", text, advice);
-    }
-}
-
 /* A server stays drained until an operator ends that, unless it is stopping or being removed. */
 static void look_drain(struct look *l, uint32_t slot)
 {
@@ -553,7 +525,7 @@ static void look_node(struct look *l, uint32_t slot, const struct node_share *sh
     if (n->state == NODE_DRAINING && (n->drain & ~DRAIN_SIDELINED) != 0) {
         look_drain(l, slot);
     }
-    look_diverged(l, slot);
+    look_kept(l, slot);
     look_space(l, slot, share->leads);
 }
 

@@ -22,6 +22,9 @@ void look_add(struct look *l, const char *severity, const char *subject, const c
 void look_remember(struct look *l, uint64_t began_ms, const char *subject, const char *code,
                    uint32_t partitions);
 
+/* kept.c */
+void look_kept(struct look *l, uint32_t slot);
+
 /* health_quorum.c */
 void look_members(struct look *l);
 

@@ -249,6 +249,17 @@ static uint8_t read_ids(const struct map *m, const json_t *list, int16_t ids[STO
     return n;
 }
 
+static uint8_t names_me(const struct map *m, const json_t *list)
+{
+    int16_t ids[STORAGE_REPLICA_MAX];
+    uint8_t count = read_ids(m, list, ids);
+
+    while (count > 0 && ids[count - 1] != m->me) {
+        count--;
+    }
+    return count > 0;
+}
+
 static void read_placements(struct map *m, const json_t *list)
 {
     struct table *t = NULL; /* the table of the previous partition: the list is sorted by table */
@@ -257,8 +268,6 @@ static void read_placements(struct map *m, const json_t *list)
         const json_t *o = json_array_get(list, i);
         uint64_t id = number_at(o, "table");
         uint64_t number = number_at(o, "partition");
-        int16_t adding[STORAGE_REPLICA_MAX];
-        uint32_t adding_count;
         struct placement *p;
 
         t = t != NULL && t->id == id ? t : map_table_by_id(m, (uint32_t)id);
@@ -278,11 +287,13 @@ static void read_placements(struct map *m, const json_t *list)
         /* Earlier feature levels have not recorded when an unclean election was. */
         p->unclean_epoch = (uint32_t)setting_at(
             o, "unclean_epoch", number_at(o, "unclean_elections") == 0 ? 0 : p->leader_epoch);
-        adding_count = read_ids(m, json_object_get(o, "adding"), adding);
-        p->moving = adding_count + json_array_size(json_object_get(o, "removing")) > 0;
-        for (uint32_t k = 0; k < adding_count; k++) {
-            p->adding |= adding[k] == m->me;
-        }
+        p->left_out_epoch =
+            names_me(m, json_object_get(o, "left_out")) ? (uint32_t)number_at(o, "swap_epoch") : 0;
+        p->is_keeping = names_me(m, json_object_get(o, "diverged"));
+        p->adding = names_me(m, json_object_get(o, "adding"));
+        p->moving = json_array_size(json_object_get(o, "adding")) +
+                        json_array_size(json_object_get(o, "removing")) >
+                    0;
     }
 }
 

@@ -28,7 +28,9 @@ enum {
     FORCED = 1,    /* an unclean election has chosen the leader */
     PROBATION = 2, /* the leader is on probation */
     OWED = 4,      /* the loss of its committed records was not accepted */
-    UNVOUCHED = 8  /* its last records may be committed, although the leader lacks them */
+    UNVOUCHED = 8, /* its last records may be committed, although the leader lacks them */
+    LEFTOVER = 16, /* its log is that of an unfinished child */
+    TRUSTED = 32   /* the leader is not on probation */
 };
 
 /* The first row counts that fits. */
@@ -38,22 +40,25 @@ static const struct row {
     /* clang-format off */
     /* leader      log             answer             when */
     /* R20: until there is a leader, an operator can restore its files. */
-    {NONE,         ANY,            ANY,               ALWAYS,    FATE_WAIT},
-    {OTHER | THIS, DAMAGED,        ANY,               ALWAYS,    FATE_SALVAGE},
-    {THIS,         WHOLE,          ANY,               ALWAYS,    FATE_LEAD},
-    {THIS,         PARTIAL,        ANY,               FORCED,    FATE_SALVAGE},
-    {THIS,         LOST,           ANY,               FORCED,    FATE_WAIT},
-    {THIS,         PARTIAL | LOST, ANY,               PROBATION, FATE_YIELD},
-    {THIS,         PARTIAL | LOST, ANY,               ALWAYS,    FATE_WAIT},
-    {OTHER,        LOST,           ANY,               ALWAYS,    FATE_REPLACE},
+    {NONE,         ANY,            ANY,               ALWAYS,             FATE_WAIT},
+    {OTHER | THIS, DAMAGED,        ANY,               ALWAYS,             FATE_SALVAGE},
+    {THIS,         WHOLE,          ANY,               ALWAYS,             FATE_LEAD},
+    {THIS,         PARTIAL,        ANY,               FORCED,             FATE_SALVAGE},
+    {THIS,         LOST,           ANY,               FORCED,             FATE_WAIT},
+    {THIS,         PARTIAL | LOST, ANY,               PROBATION,          FATE_YIELD},
+    {THIS,         PARTIAL | LOST, ANY,               ALWAYS,             FATE_WAIT},
+    {OTHER,        LOST,           ANY,               ALWAYS,             FATE_REPLACE},
+    /* S5. A leader on probation gets to compare it first. */
+    {OTHER,        INTACT,         UNASKED,           LEFTOVER | TRUSTED, FATE_REPLACE},
+    {OTHER,        INTACT,         ANY & ~UNASKED,    LEFTOVER,           FATE_REPLACE},
     /* R22 */
-    {OTHER,        INTACT,         DIVERGES | CUTS,   UNVOUCHED, FATE_KEEP_APART},
-    {OTHER,        INTACT,         CUTS,              OWED,      FATE_KEEP_APART},
-    {OTHER,        INTACT,         CUTS,              ALWAYS,    FATE_REPLACE},
+    {OTHER,        INTACT,         DIVERGES | CUTS,   UNVOUCHED,          FATE_KEEP_APART},
+    {OTHER,        INTACT,         CUTS,              OWED,               FATE_KEEP_APART},
+    {OTHER,        INTACT,         CUTS,              ALWAYS,             FATE_REPLACE},
     /* R10 */
-    {OTHER,        INTACT,         DIVERGES,          ALWAYS,    FATE_TRUNCATE},
-    {OTHER,        INTACT,         TOO_OLD | MISFITS, ALWAYS,    FATE_REPLACE},
-    {OTHER,        INTACT,         UNASKED | RECORDS, ALWAYS,    FATE_FOLLOW},
+    {OTHER,        INTACT,         DIVERGES,          ALWAYS,             FATE_TRUNCATE},
+    {OTHER,        INTACT,         TOO_OLD | MISFITS, ALWAYS,             FATE_REPLACE},
+    {OTHER,        INTACT,         UNASKED | RECORDS, ALWAYS,             FATE_FOLLOW},
     /* clang-format on */
 };
 
@@ -73,12 +78,18 @@ static int is_unvouched(const struct facts *f)
             (f->is_ahead && (f->probation_epoch == 0 || f->last_epoch < f->probation_epoch)));
 }
 
+static int is_leftover(const struct facts *f)
+{
+    return f->left_out_epoch != 0 && f->last_epoch <= f->left_out_epoch &&
+           f->copied_epoch <= f->left_out_epoch;
+}
+
 enum fate fate_of(const struct facts *f)
 {
-    uint32_t holds = (f->leader_epoch == f->unclean_epoch ? FORCED : 0u) |
-                     (f->probation_epoch != 0 ? PROBATION : 0u) |
-                     (is_owed(f, f->committed_epoch) ? OWED : 0u) |
-                     (is_unvouched(f) ? UNVOUCHED : 0u);
+    uint32_t holds =
+        (f->leader_epoch == f->unclean_epoch ? FORCED : 0u) |
+        (f->probation_epoch != 0 ? PROBATION : TRUSTED) | (is_leftover(f) ? LEFTOVER : 0u) |
+        (is_owed(f, f->committed_epoch) ? OWED : 0u) | (is_unvouched(f) ? UNVOUCHED : 0u);
 
     for (const struct row *r = ROWS; r < ROWS + sizeof ROWS / sizeof *ROWS; r++) {
         if ((r->leader >> f->leader & r->log >> f->log & r->answer >> f->answer & 1) != 0 &&

@@ -43,12 +43,15 @@ enum fate_answer {
 struct facts {
     /* The map; struct placement explains the epochs. */
     enum fate_leader leader;
-    uint32_t leader_epoch, unclean_epoch, probation_epoch, unawaited_epoch;
+    uint32_t leader_epoch, unclean_epoch, probation_epoch, unawaited_epoch, left_out_epoch;
     uint32_t is_synced; /* writes wait for the disks, so nothing committed may be missing */
-    uint32_t is_ahead;  /* R23: it has not caught up since it found the metadata to be older */
+    /* It has not caught up since it found the metadata to be older (R23), or first kept apart. */
+    uint32_t is_ahead;
     /* The disk. */
     enum fate_log log;
     uint32_t last_epoch, committed_epoch; /* of its last record, and its last committed one */
+    /* Of the leader that it was copied from. A restart forgets this, and at worst copies again. */
+    uint32_t copied_epoch;
     enum fate_answer answer;
 };
 

@@ -352,7 +352,7 @@ static int fate_meet(struct fetcher *f, struct part *part, const struct fetch_en
         rc = partition_truncate(p, fork);
         return rc == 0 && !partition_busy(p) ? KVS_EPEER : rc; /* it had nothing to truncate */
     case FATE_KEEP_APART:
-        part_keep_apart(part);
+        part_keep_apart(part, fork);
         return 0;
     case FATE_REPLACE:
         part_replace(part, answer);

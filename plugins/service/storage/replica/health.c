@@ -28,7 +28,9 @@ enum fate part_fate(const struct part *part, enum fate_answer answer)
                       .leader_epoch = pl->leader_epoch,
                       .probation_epoch = pl->probation_epoch,
                       .unawaited_epoch = pl->unawaited_epoch,
-                      .is_ahead = part->svc->is_ahead && part->stale,
+                      .left_out_epoch = pl->left_out_epoch,
+                      .is_ahead = (part->svc->is_ahead || pl->is_keeping) && part->stale,
+                      .copied_epoch = part->copied_epoch,
                       .log = part_is_damaged(part)                 ? LOG_DAMAGED
                              : part_is_lost(part)                  ? LOG_LOST
                              : partition_readable(part->partition) ? LOG_WHOLE
@@ -73,7 +75,7 @@ void part_replace(struct part *part, enum fate_answer answer)
         return;
     }
     part_health_move(part, HEALTH_LOST);
-    if (partition_leo(part->partition) == 0) {
+    if (partition_leo(part->partition) == 0 || part_placement(part)->left_out_epoch != 0) {
         KVS_LOG(part->svc->host, KVS_LOG_INFO, "replica_copying", "partition=%s/%u leader=%s",
                 part_table(part)->name, part->number, part->leader);
     } else {
@@ -86,8 +88,9 @@ void part_replace(struct part *part, enum fate_answer answer)
     }
 }
 
-void part_keep_apart(struct part *part)
+void part_keep_apart(struct part *part, uint64_t fork)
 {
+    part->fork = fork;
     part_health_move(part, HEALTH_DIVERGED);
     part->stale = 1;
     KVS_LOG(

@@ -266,11 +266,15 @@ static void on_committed(struct kvs_snapshot_step *step, int rc)
             part->leader, r->bytes >> 20, (kvs_mono_ns(s->host) - r->begin_ns) / 1000000u);
     part->rebuild = NULL;
     part_health_move(part, HEALTH_SOUND);
+    part->copied_epoch = r->leader_epoch;
     part->fit = (struct fit){0};
     /* Follow the current leader, even if it has changed during the rebuild: what was committed
      * stays committed. */
     if (part->role == ROLE_FOLLOWER) {
         partition_follow(part->partition, part->leader_epoch);
+        if (part_fate(part, ANSWER_NONE) == FATE_REPLACE) { /* it began as a child */
+            part_replace(part, ANSWER_NONE);
+        }
     }
     rebuild_free(r);
     part_progress(part);

@@ -145,6 +145,8 @@ struct part {
     uint64_t heard_ns;    /* when the last request that got a response was sent */
     uint32_t dirty;       /* it has made progress in this round, and is in loop.dirty */
     enum part_health health;
+    uint64_t fork;         /* HEALTH_DIVERGED: its leader lacks the records from this offset on */
+    uint32_t copied_epoch; /* of the leader from which this process has last copied it; or 0 */
     enum part_filling filling;
     uint64_t backlog_bytes; /* its memory when FILLING_BACKLOG began */
     struct fit fit;
@@ -238,7 +240,7 @@ void part_work_soon(struct part *part);
 enum fate part_fate(const struct part *part, enum fate_answer answer);
 /* Begin FATE_REPLACE and FATE_KEEP_APART of a follower, and log why. */
 void part_replace(struct part *part, enum fate_answer answer);
-void part_keep_apart(struct part *part);
+void part_keep_apart(struct part *part, uint64_t fork);
 /* Lets a replica that is kept apart ask again: another leader may have its records. */
 void part_reconsider(struct part *part);
 /* For the steps of a rebuild or a repair. Asserts that the move is one of the drawing. */

@@ -201,8 +201,11 @@ static void take_replicated(struct loop *l, const struct table *t, struct part *
         part_health_move(part, HEALTH_DAMAGED); /* it leads with what it has */
         break;
     case FATE_FOLLOW:
+        follow(l, part, pl);
+        break;
     case FATE_REPLACE:
         follow(l, part, pl);
+        part_replace(part, ANSWER_NONE);
         break;
     default:
         if (pl->leader == l->map->me) {
