@@ -94,6 +94,18 @@ int answer_misplaced(struct storage *s, struct kvs_request *req, const struct ta
     return 1;
 }
 
+int answer_no_partition(struct storage *s, struct kvs_request *req, const struct table *t,
+                        uint64_t partition)
+{
+    if (partition < t->partition_count) {
+        return 0;
+    }
+    kvs_refuse(req, 404, "partition_not_found", "table '%s' has partitions 0 to %u", t->name,
+               t->partition_count - 1);
+    kvs_complete(s->host, req);
+    return 1;
+}
+
 void answer_layout_changed(struct storage *s, struct kvs_request *req, const struct table *t)
 {
     kvs_problem(

@@ -21,6 +21,9 @@ int answer_too_new(struct storage *s, struct kvs_request *req, const struct tabl
 /* The same for an item of Redis that a table with slots would cut off from what it belongs to. */
 int answer_misplaced(struct storage *s, struct kvs_request *req, const struct table *t,
                      const struct write_op *op);
+/* The same if the table has no such partition. */
+int answer_no_partition(struct storage *s, struct kvs_request *req, const struct table *t,
+                        uint64_t partition);
 /* Refuses and completes a request that has assumed another number of partitions. */
 void answer_layout_changed(struct storage *s, struct kvs_request *req, const struct table *t);
 /* With separate_databases, a token that lacks some databases of Redis must not change the functions

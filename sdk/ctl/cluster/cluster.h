@@ -68,5 +68,12 @@ uint64_t partitions_size(const json_t *partitions, uint64_t *ret_items, uint64_t
 /* Returns the partitions of a table once all sizes are known, or the timeout of a request is over.
  * Returns NULL after printing the reason. */
 const json_t *partitions_await(struct ctl *ctl, const char *table);
+/* Gets a partition such as orders/17. Returns NULL after printing the reason if that fails. */
+json_t *partition_get(struct ctl *ctl, const char *word, const char **ret_table, uint64_t *ret_n);
+
+/* ---- diverged.c ------------------------------------------------------------------------------ */
+
+enum outcome diverged_diff(struct ctl *ctl);
+enum outcome diverged_merge(struct ctl *ctl);
 
 #endif

@@ -118,8 +118,10 @@ static void add_partition(struct ctl *ctl, struct table *t, const char *name, co
                 continue;
             }
             TABLE_ROW(t, first ? mark : ' ', first ? name : "", node,
-                      rank == 2 && *state != '\0' && strcmp(state, "online") != 0 ? "not responding"
-                                                                                  : ROLES[rank],
+                      list_has(json_object_get(p, "diverged"), node) ? "diverged"
+                      : rank == 2 && *state != '\0' && strcmp(state, "online") != 0
+                          ? "not responding"
+                          : ROLES[rank],
                       has(r, "leo") ? number_text(ctl, u_of(r, "leo")) : "",
                       rank == 0 || !has(r, "lag") ? "" : number_text(ctl, u_of(r, "lag")));
             first = 0;
@@ -230,9 +232,7 @@ static enum outcome list_run(struct ctl *ctl)
 
 /* ---- a single partition ---------------------------------------------------------------------- */
 
-/* Gets a partition such as orders/17. Returns NULL after printing the reason if that fails. */
-static json_t *partition_get(struct ctl *ctl, const char *word, const char **ret_table,
-                             uint64_t *ret_n)
+json_t *partition_get(struct ctl *ctl, const char *word, const char **ret_table, uint64_t *ret_n)
 {
     const char *slash = strrchr(word, '/');
     const json_t *list;
@@ -535,6 +535,11 @@ static const struct option_row RECOVER_OPTIONS[] = {
     {NULL, NULL, NULL, 0},
 };
 
+static const struct option_row MERGE_OPTIONS[] = {
+    {"accept-data-loss", NULL, "give up those of items that have changed since", OPTION_FLAG},
+    {NULL, NULL, NULL, 0},
+};
+
 static const struct option_row MOVE_OPTIONS[] = {
     {"force", NULL, "go on even if the server exceeds its memory_limit", OPTION_FLAG},
     {"no-wait", NULL, "return immediately; the job continues", OPTION_FLAG},
@@ -552,5 +557,9 @@ const struct command PARTITIONS_COMMANDS[] = {
      "kvsctl partitions elect\nkvsctl partitions elect orders", elect_run, 0, NULL},
     {"partitions", "recover", "TABLE[/N]", "elect a replica that may lack writes", RECOVER_OPTIONS,
      "kvsctl partitions recover orders/17 --accept-data-loss", recover_run, 0, NULL},
+    {"partitions", "diff", "PARTITION", "show the writes that only one replica has", NULL,
+     "kvsctl partitions diff orders/17", diverged_diff, 0, NULL},
+    {"partitions", "merge", "PARTITION", "bring those writes back", MERGE_OPTIONS,
+     "kvsctl partitions merge orders/17", diverged_merge, 0, NULL},
     {.noun = NULL},
 };

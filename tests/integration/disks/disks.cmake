@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 # Disks that lose or change what was synced, and clocks that are wrong.
 if(TARGET consensus-raft AND TARGET service-storage AND TARGET transport-rest)
-  kvs_scripts(fullest.py losses.py procedures.py salvage.py clocks.py placement.py idle.py splits.py TIMEOUT 600)
+  kvs_scripts(fullest.py losses.py merges.py procedures.py salvage.py clocks.py placement.py idle.py splits.py TIMEOUT 600)
   if(NOT KVS_SANITIZE) # it measures the allocator
     kvs_scripts(restart_memory.py TIMEOUT 600)
   endif()

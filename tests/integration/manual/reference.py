@@ -76,6 +76,7 @@ EXAMPLES = {
     "configuration.set": ("", """--json '{"default_partitions": 16}'"""),
     "tokens.create": ("", """--json '{"name": "shop", "role": "writer"}'"""),
     "tokens.change": ("", """--json '{"rate": 5000}'"""),
+    "partitions.log": ("?node=kvs-2", ""),
     "partitions.reassign": ("", """--json '{"replicas": ["kvs-2"]}'"""),
     "cluster.rebuild": ("", "--json '{}'"),
     "cluster.recover": ("", """--json '{"accept_data_loss": true}'"""),

@@ -131,7 +131,9 @@ void watch_agreed(struct world *w, uint64_t index, struct kvs_slice entry)
         world_tell(w, "agreed: %.*s", entry.len > 600 ? 600 : (int)entry.len, entry.ptr);
         tell_changes(w);
     }
-    shares_after(w);
+    if (!w->has_forked) {
+        shares_after(w);
+    }
     splits_agreed(w);
     late_agreed(w);
 }

@@ -19,6 +19,7 @@ struct late {
     /* A partition whose probation has ended without an eligible replica. */
     struct passed {
         uint64_t stream;
+        uint32_t first_id;        /* of its table */
         uint32_t epoch;           /* of that probation */
         struct version committed; /* the end of what was committed before, if the leader lacks it */
         struct slots awaited;
@@ -119,12 +120,25 @@ static void passings_note(struct world *w)
 
             if (p->unawaited_epoch > (former == NULL ? 0 : former->epoch) &&
                 !late_has_forked(w, stream) && l->count < PASSED_MAX) {
-                l->passed[l->count++] = (struct passed){.stream = stream,
-                                                        .epoch = p->unawaited_epoch,
-                                                        .awaited = state_slots_in(p, IN_KEPT)};
+                l->passed[l->count++] =
+                    (struct passed){.stream = stream,
+                                    .first_id = state_first_id(truth->tables[k]),
+                                    .epoch = p->unawaited_epoch,
+                                    .awaited = state_slots_in(p, IN_KEPT)};
             }
         }
     }
+}
+
+static int was_dropped(const struct world *w, const struct passed *p)
+{
+    const struct meta_state *truth = watch_truth(w);
+    uint32_t k = 0;
+
+    while (k < truth->table_count && state_first_id(truth->tables[k]) != p->first_id) {
+        k++;
+    }
+    return k == truth->table_count;
 }
 
 void late_agreed(struct world *w)
@@ -136,7 +150,8 @@ void late_agreed(struct world *w)
     for (const struct passed *p = w->late->passed; p < w->late->passed + w->late->count; p++) {
         const struct meta_partition *now = truth_of(w, p->stream);
 
-        if (p->committed.offset == 0 || now == NULL || state_count_in(now, IN_KEPT) > 0) {
+        if (p->committed.offset == 0 ||
+            (now == NULL ? was_dropped(w, p) : state_count_in(now, IN_KEPT) > 0)) {
             continue;
         }
         if (is_excused(w, p)) {

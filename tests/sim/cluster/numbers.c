@@ -13,6 +13,7 @@
 #define LANES    2u
 #define TILLS    2u /* partition keys */
 #define THINK_MS 150u
+#define LOST_MS  35000u /* a forwarded call that was lost ends only with its timeout */
 
 struct lane {
     struct sender *sender;
@@ -169,10 +170,12 @@ void numbers_end(struct world *w)
 
 void numbers_judge(struct world *w)
 {
-    world_run(w, PATIENCE_MS);
-    for (uint32_t i = 0; i < w->node_count; i++) {
-        if (lives(w->numbers->senders[i]) && floor_of(w->numbers->senders[i]) != UINT64_MAX) {
-            world_fail(w, "%s: a numbered call never ends", w->nodes[i].id);
+    for (uint32_t i = 0, ms = 0; i < w->node_count; i++) {
+        while (lives(w->numbers->senders[i]) && floor_of(w->numbers->senders[i]) != UINT64_MAX) {
+            world_run(w, 100);
+            if ((ms += 100) > LOST_MS) {
+                world_fail(w, "%s: a numbered call never ends", w->nodes[i].id);
+            }
         }
     }
     (void)printf(" %4" PRIu64 " repeated", w->numbers->repeated);

@@ -83,6 +83,11 @@ static void add_kept(struct look *l, const struct meta_table *t, uint32_t i,
     if (!is_known) {
         (void)snprintf(advice, sizeof advice,
                        "start that server. If it is lost for good: kvsctl nodes remove %s", n->id);
+    } else if (l->self->view->state.level < KVS_LEVEL_LATE_REPLICAS) {
+        (void)snprintf(advice, sizeof advice,
+                       "back the table up, then choose the copy that continues: kvsctl partitions "
+                       "recover %s --from SERVER",
+                       subject);
     } else {
         (void)snprintf(advice, sizeof advice, "%ssee them, and decide: kvsctl partitions diff %s",
                        state_is_live(n) ? "" : "start that server, ", subject);

@@ -142,11 +142,11 @@ int backup_work(struct part *part, uint64_t now_ms);
 kvs_handler_fn items_put, items_get, items_delete, items_list, items_query, items_batch,
     storage_status, storage_sizes, items_changes, changes_share;
 
-kvs_handler_fn items_share, backup_begin, backup_page, backup_stop, tables_restore;
+kvs_handler_fn items_share, backup_begin, backup_page, backup_stop, tables_restore, partitions_log;
 int changes_is_stream(const struct kvs_request *req); /* for items_changes */
 kvs_handler_fn procedures_run, procedures_read, procedures_prepare, storage_places;
 
-#define STORAGE_METHOD_COUNT 23u
+#define STORAGE_METHOD_COUNT 24u
 extern const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT];
 extern const struct kvs_schema STORAGE_SCHEMAS[];
 
@@ -264,6 +264,7 @@ enum {
     CALL_IDEMPOTENCY_KEY,
     CALL_WAIT = CALL_ACKS
 };
+enum { LOG_TABLE, LOG_PARTITION, LOG_NODE, LOG_FROM, LOG_DELETES, LOG_MAP_VERSION };
 enum { STATUS_TABLE, STATUS_DIGEST };
 enum { BACKUP_TABLE, BACKUP_PARTITION, BACKUP_MAP_VERSION, BACKUP_CURSOR };
 enum { BACKUP_AT = BACKUP_CURSOR, BACKUP_DIGEST, BACKUP_YIELD, BACKUP_OF };

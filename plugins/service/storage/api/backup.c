@@ -555,10 +555,7 @@ static void start(struct storage *s, struct kvs_request *req, uint32_t any_repli
         return;
     }
     partition = req->args[BACKUP_PARTITION].u;
-    if (partition >= t->partition_count) {
-        kvs_refuse(req, 404, "partition_not_found", "table '%s' has partitions 0 to %" PRIu32,
-                   t->name, t->partition_count - 1);
-        kvs_complete(s->host, req);
+    if (answer_no_partition(s, req, t, partition)) {
         return;
     }
     r = kvs_arena_xcalloc(&req->arena, sizeof *r);

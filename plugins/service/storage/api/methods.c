@@ -267,6 +267,18 @@ static const struct kvs_param BACKUP_PAGE_PARAMS[] = {
                       "previous page"),
 };
 
+static const struct kvs_param LOG_PARAMS[] = {
+    TABLE,
+    KVS_PATH("partition", UINT, .max = UINT32_MAX, .help = "number of the partition"),
+    KVS_QUERY("node", STR, .min = 1, .max = NODE_ID_SIZE - 1,
+              .help = "the server whose replica is read; default: the leader"),
+    KVS_QUERY("from", UINT, .max = INT64_MAX,
+              .help = "the first offset, or `next` of the previous page; default: where a diverged "
+                      "replica has parted from its leader"),
+    KVS_QUERY("deletes", BOOL, .fallback = "false", .help = "return only deletes"),
+    MAP_VERSION,
+};
+
 static const struct kvs_param RESTORE_PARAMS[] = {
     KVS_QUERY("table", STR, .min = 1, .max = KVS_TABLE_NAME_SIZE_MAX,
               .help = "name of the new table; default: the name in the backup"),
@@ -312,6 +324,12 @@ static const struct kvs_answer CHANGES_ANSWERS[] = {
                "{\"next\":\"..\"} or an event with only an id"),
     KVS_ANSWER(410, "application/problem+json", "Problem", "KVS-Map-Version",
                "the changes after the cursor are no longer kept: start again with after=start"),
+};
+static const struct kvs_answer LOG_ANSWERS[] = {
+    KVS_ANSWER(200, "application/json", "LogPage", "KVS-Map-Version",
+               "a page; the last page has no `next`"),
+    KVS_ANSWER(410, "application/problem+json", "Problem", "KVS-Map-Version",
+               "these changes are no longer kept"),
 };
 static const struct kvs_answer CALL_ANSWERS[] = {
     KVS_ANSWER(200, "*", NULL, "X-Content-Type-Options Content-Security-Policy " ITEM_HEADERS,
@@ -436,6 +454,11 @@ const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT] = {
                .summary = "Restore a table from a backup",
                .help = "The body is the response of POST /v1/tables/{table}/backup, of any size. "
                        "If it is incomplete, the new table is deleted."),
+    KVS_METHOD("partitions.log", GET, "/v1/tables/{table}/partitions/{partition}/log", OPERATOR,
+               partitions_log, .flags = KVS_METHOD_AUDITED, KVS_PARAMS(LOG_PARAMS),
+               KVS_ANSWERS(LOG_ANSWERS), .summary = "Read the changes in the log of one replica",
+               .help =
+                   "Shows the writes that a diverged replica keeps, and that its leader lacks."),
     KVS_METHOD("items.share", NONE, NULL, PEER, items_share, .flags = KVS_METHOD_BODY_REQUIRED,
                KVS_ANSWERS(FETCH_ANSWERS), .body_types = "*",
                .summary = "This server's part of a list or query (list_away.c)"),
@@ -478,6 +501,7 @@ const struct kvs_schema STORAGE_SCHEMAS[] = {
                    "'copy'|'copied'|'put'|'touch'|'delete'|'expire', value_bytes?: integer, " ITEM
                    "?: string, version?: string, expires_at?: integer|null, indexes?: object, "
                    "written_at?: integer, continued?: boolean}]}"},
+    {"LogPage", "{from: integer, next?: integer, changes: [object]}"},
     {"BatchOperations", "[{op: 'put'|'delete'|'get'|'touch'|'add', by?: integer, " ITEM
                         "?: string, ttl?: string, expires_at?: integer|null, version?: string, "
                         "indexes?: object, if_version?: string, if_absent?: boolean}] ..10000"},

@@ -347,6 +347,8 @@ void partition_idle(struct partition *p);
 uint64_t partition_leo(const struct partition *p);
 /* R19: whether this offset lies between the batches of a unit that is not committed. */
 int partition_within_unit(const struct partition *p, uint64_t offset);
+/* The end of the last whole unit on its disk. */
+uint64_t partition_whole_end(const struct partition *p);
 uint64_t partition_hw(const struct partition *p);
 /* Followers may get the records below this offset: those passed to the journal or, if the disk was
  * full recently, only the durable ones. */

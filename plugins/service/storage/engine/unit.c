@@ -67,6 +67,11 @@ int partition_within_unit(const struct partition *p, uint64_t offset)
     return unit_begin(p, offset) < offset;
 }
 
+uint64_t partition_whole_end(const struct partition *p)
+{
+    return unit_begin(p, p->durable);
+}
+
 uint64_t units_reach(struct partition *p, uint64_t offset)
 {
     uint64_t begin = unit_begin(p, offset);

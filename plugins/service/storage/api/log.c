@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * partitions.log: the changes in the log of one replica, page by page; see api.h.
+ *
+ * R22: a replica that keeps records apart serves nothing else, so this is how an operator sees
+ * them. It also returns those that it does not know to be committed. */
+#include <inttypes.h>
+
+#include "api/api.h"
+
+#define PAGE_BYTES (256u << 10) /* of batches */
+
+static const struct kvs_mem_tag log_memory = {"storage.logs"};
+
+struct log_page {
+    struct route route; /* must be first */
+    struct kvs_journal_read read;
+    struct partition *partition;
+    uint64_t end;
+    struct kvs_buf out;
+    uint32_t count;
+};
+
+static void take(void *arg, const struct log_change *c)
+{
+    struct log_page *pg = arg;
+
+    if (c->kind == CHANGE_DELETE || !pg->route.req->args[LOG_DELETES].u) {
+        kvs_buf_append(&pg->out, ",", pg->count++ > 0);
+        render_change(&pg->out, pg->partition, pg->route.partition, c, 1);
+    }
+}
+
+/* rc is 0 if `batches` are valid. */
+static void page_send(struct log_page *pg, struct kvs_slice batches, int rc)
+{
+    struct kvs_request *req = pg->route.req;
+    struct change_reader reader = {
+        .at.offset = pg->read.from_offset, .room = PAGE_BYTES, .take = take, .arg = pg};
+
+    kvs_buf_init(&pg->out, pg->route.svc->host, &log_memory);
+    kvs_buf_printf(&pg->out, "{\"from\":%" PRIu64 ",\"changes\":[", reader.at.offset);
+    rc = rc != 0 ? rc : partition_changes_of(pg->partition, &batches, pg->end, &reader);
+    kvs_buf_append_str(&pg->out, "]");
+    if (reader.at.offset < pg->end) {
+        kvs_buf_printf(&pg->out, ",\"next\":%" PRIu64, reader.at.offset);
+        rc = rc == 0 && reader.at.offset == pg->read.from_offset ? KVS_ENOTFOUND : rc;
+    }
+    kvs_buf_append_str(&pg->out, "}");
+    if (rc == 0) {
+        kvs_respond_buf(req, 200, "application/json", &pg->out);
+    } else if (rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT) {
+        kvs_refuse(req, 410, "changes_gone", "this replica no longer has the changes from %" PRIu64,
+                   pg->read.from_offset);
+    } else {
+        kvs_problem(req, &(struct kvs_problem){.status = 503, .code = "not_ready", .retryable = 1},
+                    "the log cannot be read now: %s", kvs_code_text(rc));
+    }
+    if (rc != 0) {
+        kvs_buf_fini(&pg->out);
+    }
+}
+
+static void on_read(struct kvs_journal_read *read, int rc)
+{
+    struct log_page *pg = KVS_CONTAINER_OF(read, struct log_page, read);
+    const struct route *r = &pg->route;
+    const struct table *t;
+
+    page_send(pg, read->bytes,
+              part_here(r->svc, r->table_id, r->partition, &t) == pg->partition ? rc
+                                                                                : KVS_ECANCELED);
+    if (rc == 0) {
+        read->free(read);
+    }
+    kvs_complete(r->svc->host, r->req);
+}
+
+static void page_begin(struct route *r, const struct table *t, struct partition *p)
+{
+    struct log_page *pg = (struct log_page *)r;
+    const struct part *part = t->parts[r->partition];
+    int is_apart = part->health == HEALTH_DIVERGED, rc = 0;
+
+    if (!is_apart && !kvs_arg_given(r->req, LOG_FROM)) {
+        kvs_refuse(r->req, 409, "conflict",
+                   "this replica keeps no changes apart, or has not heard from its leader yet");
+        kvs_complete(r->svc->host, r->req);
+        return;
+    }
+    if (!is_apart && !part_may_read(part, r->any_replica ? READ_ANY : READ_COMMITTED)) {
+        answer_no_leader(r->svc, r->req, UNCONFIRMED);
+        return;
+    }
+    pg->partition = p;
+    pg->end = is_apart ? partition_whole_end(p) : partition_hw(p);
+    pg->read = (struct kvs_journal_read){
+        .from_offset = kvs_arg_given(r->req, LOG_FROM) ? r->req->args[LOG_FROM].u : part->fork,
+        .max_bytes = PAGE_BYTES,
+        .cb = on_read};
+    if (pg->read.from_offset >= pg->end || (rc = part_read_log(part, &pg->read)) != 0) {
+        page_send(pg, kvs_slice(NULL, 0), rc);
+        kvs_complete(r->svc->host, r->req);
+    }
+}
+
+void partitions_log(void *self, struct kvs_request *req)
+{
+    struct storage *s = self;
+    const struct table *t = route_table(s, req, LOG_MAP_VERSION);
+    const struct map *m = t == NULL ? NULL : map_routing(loop_here(s));
+    uint32_t partition = (uint32_t)req->args[LOG_PARTITION].u;
+    struct log_page *pg;
+    int node;
+
+    if (t == NULL || answer_no_partition(s, req, t, partition)) {
+        return;
+    }
+    pg = kvs_arena_xcalloc(&req->arena, sizeof *pg);
+    pg->route = (struct route){.svc = s, .req = req, .run = page_begin};
+    if (!kvs_arg_given(req, LOG_NODE)) {
+        route_partition(&pg->route, t, partition);
+        return;
+    }
+    pg->route.any_replica = 1;
+    node = map_node_index(m, kvs_arena_xstrdup(&req->arena, kvs_arg(req, LOG_NODE)));
+    if (node < 0 || !placement_has(&t->placements[partition], node)) {
+        kvs_refuse(req, 404, "node_not_found", "that server has no replica of %s/%u", t->name,
+                   partition);
+        kvs_complete(s->host, req);
+    } else if (node == m->me) {
+        route_here(&pg->route, t, partition);
+    } else if (!route_away(s, req, &m->nodes[node])) {
+        answer_no_leader(s, req, "the server of that replica cannot be reached");
+    }
+}

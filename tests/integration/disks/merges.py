@@ -1,0 +1,76 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: MIT
+"""The writes that only a late server has are shown, and brought back beside newer ones.
+
+    merges.py SOURCE_DIR BUILD_DIR [NAME..]"""
+import json
+import os
+
+from servers import Cluster, copy, filled, kill, named, run_tests, until
+
+ITEM = "/v1/tables/t/items/"
+LAST = [{"op": "put", "key": key, "value": "1"} for key in ("changed", "both", "gone-since", "retried")] + [
+    {"op": "put", "key": "new", "value": "first"}, {"op": "delete", "key": "deleted"}, {"op": "touch", "key": "touched", "ttl": "1h"},
+    {"op": "put", "key_base64": "/wA=", "value_base64": "/g==", "ttl": "1h"},
+    {"op": "put", "key": "from", "partition_key": "p", "value": "1"}, {"op": "put", "key": "to", "partition_key": "p", "value": "1"}]
+
+
+def fork(c):
+    """Only the second server, which is then down, has the last writes. False: the metadata has noticed the setback of the first."""
+    a, late, behind = filled(c, "t")
+    a.must("PATCH", "/v1/configuration", {"late_replica_wait": "1s"})
+    behind.stop()
+    for key in "changed", "deleted", "both", "touched", "gone-since":
+        until("a write", lambda k=key: 200 < a.ask("PUT", ITEM + k, "old")[0] < 300)
+    a.photograph(a.data + ".older")
+    a.must("POST", "/v1/tables/t/batch", LAST)
+    for n in range(3):  # several pages
+        a.must("PUT", f"{ITEM}large{n}", os.urandom(150000).hex())
+    a.must("PUT", ITEM + "new", 1)
+    kill(a, late)
+    copy(a.data + "/consensus", a.data + ".older/consensus")
+    copy(a.data + ".older", a.data)
+    a.start()
+    behind.start()
+    until("a decision", lambda: "late" in c.partition("t") or "event=data_set_back" in a.log())
+    return "late" in c.partition("t")
+
+
+def merge(c):
+    a, late, _ = c.servers
+    named(a, "t/0", "replica_late")
+    until("a write", lambda: a.ask("PUT", ITEM + "both", 2)[0] == 204)
+    a.must("DELETE", ITEM + "gone-since")
+    a.must("PUT", ITEM + "retried", 1)
+    a.must("PUT", ITEM + "from?partition_key=p", 2)
+    for _ in range(2):
+        late.start()
+        until("it is noted", lambda: c.partition("t").get("diverged") == [late.name])
+        said = until("its log", lambda: (done := a.ctl("partitions", "diff", "t/0", "-o", "json"))[0] == 0 and done[1])
+        lines = [json.loads(line) for line in said.splitlines()]
+        assert {change.get("key"): change["state"] for change in lines} == {
+            **dict.fromkeys(["new", "changed", "deleted", "touched", None, "large0", "large1", "large2"], "missing"),
+            **dict.fromkeys(["both", "gone-since", "from", "to"], "conflict"), "retried": "same"}, lines
+        kill(late)
+        named(a, "t/0", "diverged")
+    late.start()
+    until("its log", lambda: "partitions merge t/0" in a.ctl("partitions", "diff", "t/0", "-o", "table")[1])
+    assert a.ctl("partitions", "merge", "t/0")[0] == 2 and a.ask("GET", ITEM + "new")[0] == 404
+    assert json.loads(a.ctl("partitions", "merge", "t/0", "--accept-data-loss", "-o", "json")[1])["merged"] == 8
+    until("all follow again", lambda: not a.must("GET", "/v1/cluster")["reasons"])
+    assert [a.must("GET", ITEM + key) for key in ("new", "changed", "both", "from?partition_key=p")] == [1, 1, 2, 2]
+    assert [a.ask("GET", ITEM + key)[0] for key in ("deleted", "gone-since", "to?partition_key=p")] == [404] * 3
+    assert all(a.must("GET", f"{ITEM}{key}?format=envelope")["expires_at"] for key in ("touched", "%FF%00"))
+    assert len(a.must("GET", ITEM + "large2")) == 300000
+
+
+def late_copy():
+    for _ in range(8):
+        with Cluster(3) as c:
+            if fork(c):
+                merge(c)
+                return
+    raise AssertionError("the setback is always noticed")
+
+
+run_tests(late_copy)
