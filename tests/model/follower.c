@@ -2,6 +2,7 @@
  *
  * Fetching, R10; see state.h. A response reaches the follower in the same step or never, because a
  * follower ignores late responses. */
+#include "replica/fate.h"
 #include "state.h"
 
 struct fetch fetch_make(struct state *s, int f)
@@ -81,7 +82,13 @@ void fetch_done(struct state *s, int f)
     fetch_arrives(s, &q);
     if (diverges(l, &q, &epoch, &end)) {
         end = where_to_cut(r, epoch, end);
-        if (end < r->hw) {
+        /* No disk loses a record here, so nothing but a truncation is ever needed. */
+        if (fate_of(&(struct facts){.leader = LED_BY_ANOTHER,
+                                    .leader_epoch = r->map.leader_epoch,
+                                    .is_synced = 1,
+                                    .last_epoch = q.last_epoch,
+                                    .answer = end < r->hw ? ANSWER_CUTS_COMMITTED
+                                                          : ANSWER_DIVERGES}) != FATE_TRUNCATE) {
             s->broken = CUT_COMMITTED;
         }
         log_cut(r, end);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "disks.h"
 #include "lease.h"
 #include "state.h"
 
@@ -19,6 +20,12 @@ static const struct wrong_rule {
 #define VARIANT(id, name, what, bounds) [id] = {name, what, bounds},
 #include "variants.h"
 #undef VARIANT
+};
+
+static const struct wrong_rule WRONG_DISKS[DISK_VARIANT_COUNT] = {
+#define DISK_VARIANT(id, name, what, bounds) [id] = {name, what, bounds},
+    DISK_VARIANTS(DISK_VARIANT)
+#undef DISK_VARIANT
 };
 
 static const struct wrong_lease {
@@ -47,7 +54,38 @@ static const char *const LONG[] = {
     "writes=2 crashes=2 moves=1 epochs=3 progress=64",
 };
 
+static const char *const DISKS_SHORT[] = {
+    "crashes=3 harms=1 doubts=1 lates=1 epochs=4",
+    "writes=1 crashes=2 harms=1 doubts=1 lates=1 epochs=4",
+    "crashes=2 harms=1 swaps=1 lates=1 epochs=4",
+    "writes=1 crashes=1 drops=1 swaps=1 unmended=1 epochs=3",
+};
+static const char *const DISKS_LONG[] = {
+    "writes=1 crashes=3 drops=1 harms=1 doubts=1 lates=1 epochs=4",
+    "crashes=4 harms=1 doubts=2 lates=2 epochs=5",
+    "crashes=3 harms=1 swaps=1 lates=1 epochs=5",
+};
+
 /* ---- bounds ---------------------------------------------------------------------------------- */
+
+static int disk_bound_set(const char *name, size_t len, int value)
+{
+    struct disk_bounds *b = &disk_bounds;
+    const struct {
+        const char *name;
+        int *number;
+    } known[] = {{"writes", &b->writes}, {"crashes", &b->crashes}, {"drops", &b->drops},
+                 {"epochs", &b->epochs}, {"harms", &b->harms},     {"doubts", &b->doubts},
+                 {"lates", &b->lates},   {"swaps", &b->swaps},     {"unmended", &b->unmended}};
+
+    for (size_t i = 0; i < sizeof known / sizeof *known; i++) {
+        if (strlen(known[i].name) == len && memcmp(known[i].name, name, len) == 0) {
+            *known[i].number = value;
+            return 0;
+        }
+    }
+    return -1;
+}
 
 static int bound_set(const char *name, size_t len, int value)
 {
@@ -76,8 +114,9 @@ static int bound_set(const char *name, size_t len, int value)
 }
 
 /* For example "writes=1 epochs=2". Events that are not named do not happen. */
-static void bounds_read(const char *text)
+static void bounds_read(const char *text, int (*set)(const char *name, size_t len, int value))
 {
+    memset(&disk_bounds, 0, sizeof disk_bounds);
     memset(&bounds, 0, sizeof bounds);
     while (*text != '\0') {
         const char *equals = strchr(text, '=');
@@ -85,13 +124,14 @@ static void bounds_read(const char *text)
         long value = equals == NULL ? -1 : strtol(equals + 1, &end, 10);
 
         if (equals == NULL || end == equals + 1 || value < 0 || value > 255 ||
-            bound_set(text, (size_t)(equals - text), (int)value) != 0) {
+            set(text, (size_t)(equals - text), (int)value) != 0) {
             (void)fprintf(stderr, "replication_model: invalid bound '%s'\n", text);
             exit(2);
         }
         text = end + strspn(end, " ");
     }
-    if (bounds.max.writes > 3 || bounds.epochs < 1 || bounds.epochs > 7) {
+    if (bounds.max.writes + disk_bounds.writes > 3 || bounds.epochs + disk_bounds.epochs < 1 ||
+        bounds.epochs + disk_bounds.epochs > 7) {
         (void)fprintf(stderr, "replication_model: writes must be 0 to 3, epochs 1 to 7\n");
         exit(2);
     }
@@ -111,7 +151,7 @@ static struct search_result run(const char *text, int trace)
                             .show = show_state};
     uint8_t replicas;
 
-    bounds_read(text);
+    bounds_read(text, bound_set);
     replicas = bounds.max.added > 0 ? ALL & ~(1 << 2) : ALL;
     memset(&first, 0, sizeof first);
     first.map = (struct map){
@@ -121,6 +161,12 @@ static struct search_result run(const char *text, int trace)
         first.nodes[n] = (struct node){.life = UP, .node_epoch = 1, .map = first.map, .placed = 1};
     }
     return search_run(&m, STATES_MAX, trace);
+}
+
+static struct search_result run_disks(const char *text, int trace)
+{
+    bounds_read(text, disk_bound_set);
+    return search_run(&DISK_MODEL, STATES_MAX, trace);
 }
 
 static int tell(const char *what, struct search_result r, int expected)
@@ -135,12 +181,13 @@ static int tell(const char *what, struct search_result r, int expected)
     return expected ? 0 : 1;
 }
 
-static int rules_check(const char *const *list, size_t n)
+static int rules_check(struct search_result (*search)(const char *text, int trace),
+                       const char *const *list, size_t n)
 {
     int failed = 0;
 
     for (size_t i = 0; i < n; i++) {
-        struct search_result r = run(list[i], 1);
+        struct search_result r = search(list[i], 1);
 
         failed |= tell(list[i], r, r.exhausted != 0);
     }
@@ -164,6 +211,18 @@ static int variants_check(void)
         failed |= tell(WRONG_LEASE[lease_wrong].name, r, r.broken != NULL);
     }
     lease_wrong = LEASE_RIGHT;
+    return failed;
+}
+
+static int disks_check(void)
+{
+    int failed = rules_check(run_disks, DISKS_SHORT, sizeof DISKS_SHORT / sizeof *DISKS_SHORT);
+
+    for (disk_wrong = 1; disk_wrong < DISK_VARIANT_COUNT; disk_wrong++) {
+        struct search_result r = run_disks(WRONG_DISKS[disk_wrong].bounds, 0);
+
+        failed |= tell(WRONG_DISKS[disk_wrong].name, r, r.broken != NULL);
+    }
     return failed;
 }
 
@@ -219,6 +278,13 @@ static int trace(const char *name)
             return 0;
         }
     }
+    for (disk_wrong = 1; disk_wrong < DISK_VARIANT_COUNT; disk_wrong++) {
+        if (strcmp(WRONG_DISKS[disk_wrong].name, name) == 0) {
+            (void)printf("%s\n", WRONG_DISKS[disk_wrong].what);
+            (void)tell(name, run_disks(WRONG_DISKS[disk_wrong].bounds, 1), 1);
+            return 0;
+        }
+    }
     (void)fprintf(stderr, "replication_model: unknown variant '%s'; --list shows all\n", name);
     return 2;
 }
@@ -227,6 +293,9 @@ static int list(void)
 {
     for (int i = 1; i < VARIANT_COUNT; i++) {
         (void)printf("%-28s %s\n", WRONG[i].name, WRONG[i].what);
+    }
+    for (int i = 1; i < DISK_VARIANT_COUNT; i++) {
+        (void)printf("%-28s %s\n", WRONG_DISKS[i].name, WRONG_DISKS[i].what);
     }
     for (int i = 1; i < LEASE_VARIANT_COUNT; i++) {
         (void)printf("%-28s %s\n", WRONG_LEASE[i].name, WRONG_LEASE[i].what);
@@ -239,10 +308,11 @@ int main(int argc, char **argv)
     const char *what = argc > 1 ? argv[1] : "";
 
     if (argc == 2 && strcmp(what, "--rules") == 0) {
-        return rules_check(SHORT, sizeof SHORT / sizeof *SHORT) | lease_check();
+        return rules_check(run, SHORT, sizeof SHORT / sizeof *SHORT) | lease_check();
     }
     if (argc == 2 && strcmp(what, "--long") == 0) {
-        return rules_check(LONG, sizeof LONG / sizeof *LONG);
+        return rules_check(run, LONG, sizeof LONG / sizeof *LONG) |
+               rules_check(run_disks, DISKS_LONG, sizeof DISKS_LONG / sizeof *DISKS_LONG);
     }
     if (argc == 2 && strcmp(what, "--wrong") == 0) {
         return variants_check();
@@ -253,12 +323,16 @@ int main(int argc, char **argv)
     if (argc == 3 && strcmp(what, "--trace") == 0) {
         return trace(argv[2]);
     }
-    if (argc == 3 && strcmp(what, "--bounds") == 0) {
+    if (argc == 2 && strcmp(what, "--disks") == 0) {
+        return disks_check();
+    }
+    if (argc == 3 && (strcmp(what, "--bounds") == 0 || strcmp(what, "--disks") == 0)) {
         const char *const own[] = {argv[2]};
 
-        return rules_check(own, 1);
+        return rules_check(strcmp(what, "--disks") == 0 ? run_disks : run, own, 1);
     }
     (void)fprintf(stderr, "usage: replication_model --rules | --long | --bounds 'writes=1 ..'\n"
+                          "       replication_model --disks ['harms=1 ..']\n"
                           "       replication_model --wrong | --list | --trace VARIANT\n");
     return 2;
 }

@@ -3,11 +3,25 @@
  * The metadata service, as a single state machine: R3, R5, R6, R7; see state.h. */
 #include "state.h"
 
-/* R6: replicas that leave an ISR that is too small are eligible. While enough are in sync, no
- * others are. */
-static void settle_elr(struct state *s, int removed)
+/* The sets of a state are kept, since maps have them; they change as the table of standings
+ * says. */
+void metadata_notes(struct state *s, int n, enum standing_event what, int isr)
 {
-    s->elr = count(s->map.isr) >= MIN_ISR ? 0 : (uint8_t)((s->elr | removed) & ~s->map.isr);
+    enum standing now = has(s->map.isr, n) ? STANDING_IN_SYNC
+                        : has(s->elr, n)   ? STANDING_ELIGIBLE
+                                           : STANDING_BEHIND;
+    enum standing next = standing_after(now, what, count(isr) >= MIN_ISR ? PEERS_SUFFICE : 0);
+
+    s->map.isr = (uint8_t)((s->map.isr & ~(1 << n)) | (next == STANDING_IN_SYNC) << n);
+    s->elr = (uint8_t)((s->elr & ~(1 << n)) | (next == STANDING_ELIGIBLE) << n);
+}
+
+static void isr_set(struct state *s, int isr)
+{
+    for (int n = 0; n < NODES; n++) {
+        metadata_notes(s, n, has(isr, n) ? ON_JOINING : ON_LEAVING, isr);
+        metadata_notes(s, n, ON_SETTLING, isr);
+    }
 }
 
 int metadata_candidates(const struct state *s)
@@ -22,10 +36,7 @@ void metadata_elects(struct state *s, int n)
     s->map.leader = (uint8_t)n;
     s->map.leader_epoch++;
     s->map.partition_epoch++;
-    if (!has(s->map.isr, n)) {
-        s->map.isr |= (uint8_t)(1 << n);
-        settle_elr(s, 0);
-    }
+    isr_set(s, s->map.isr | 1 << n);
 }
 
 /* R3: removes the node from the ISR, even if it is the last member. */
@@ -35,8 +46,7 @@ void metadata_fences(struct state *s, int n)
 
     s->fenced |= (uint8_t)(1 << n);
     if (has(s->map.isr, n) && wrong != FENCED_STAYS) {
-        s->map.isr &= (uint8_t) ~(1 << n);
-        settle_elr(s, 1 << n);
+        isr_set(s, s->map.isr & ~(1 << n));
         changed = 1;
     }
     s->map.leader = s->map.leader == n ? NOBODY : s->map.leader;
@@ -97,10 +107,7 @@ int metadata_decides(struct state *s, int i, int answered)
 
     s->changes[i] = (struct change){0};
     if (accepted) {
-        int removed = s->map.isr & ~c.isr;
-
-        s->map.isr = c.isr;
-        settle_elr(s, removed);
+        isr_set(s, c.isr);
         s->map.partition_epoch++;
     }
     if (answered) {

@@ -67,9 +67,11 @@ void node_starts(struct state *s, int n)
     for (int o = 0; o < r->end; o++) {
         r->hw = (uint8_t)(hw_of(r->log[o]) > r->hw ? hw_of(r->log[o]) : r->hw);
     }
-    if ((was.life == WIPED && wrong != WIPED_IS_ELIGIBLE) || wrong == CRASHED_IS_NOT) {
-        s->elr &= (uint8_t) ~(1 << n);
-    }
+    metadata_notes(s, n,
+                   (was.life == WIPED && wrong != WIPED_IS_ELIGIBLE) || wrong == CRASHED_IS_NOT
+                       ? ON_EMPTY_DISK
+                       : ON_RESTART,
+                   s->map.isr);
     metadata_registers(s, n);
     if (wrong == MAP_OF_FORMER_LIFE && was.map.partition_epoch > 0) {
         r->node_epoch = s->node_epochs[n];

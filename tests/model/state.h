@@ -7,6 +7,7 @@
 
 #include <stdint.h>
 
+#include "machine/standing.h"
 #include "search.h"
 
 enum { NODES = 3, ALL = 7, NOBODY = 3, MIN_ISR = 2, LOG_MAX = 8, CHANGES_MAX = 2 };
@@ -171,7 +172,8 @@ void node_stops(struct state *s, int n, int how, int kept); /* kept: number of e
 
 /* ---- metadata.c ------------------------------------------------------------------------------ */
 
-int metadata_candidates(const struct state *s); /* R7 */
+void metadata_notes(struct state *s, int n, enum standing_event what, int isr); /* R6, R8 */
+int metadata_candidates(const struct state *s);                                 /* R7 */
 void metadata_elects(struct state *s, int n);
 void metadata_fences(struct state *s, int n);
 void metadata_registers(struct state *s, int n);

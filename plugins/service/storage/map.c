@@ -78,6 +78,11 @@ int placement_is_eligible(const struct placement *p, int node)
     return placement_is_in_sync(p, node) || is_among(p->elr, p->elr_count, node);
 }
 
+int placement_was_eligible(const struct placement *p, int node)
+{
+    return placement_is_eligible(p, node) || is_among(p->last_known, p->last_known_count, node);
+}
+
 char *map_text_copy(struct storage *s, const char *text)
 {
     char *copy = text == NULL ? NULL : kvs_alloc(s->host, &storage_service, strlen(text) + 1);

@@ -45,7 +45,8 @@ struct placement {
     uint32_t left_out_epoch;  /* S5: this server was incomplete at a swap after this epoch; or 0 */
     int16_t leader;           /* -1: the partition has no leader */
     int16_t replicas[STORAGE_REPLICA_MAX], isr[STORAGE_REPLICA_MAX], elr[STORAGE_REPLICA_MAX];
-    uint8_t replica_count, isr_count, elr_count;
+    int16_t last_known[STORAGE_REPLICA_MAX];
+    uint8_t replica_count, isr_count, elr_count, last_known_count;
     uint8_t adding;     /* this server is being added as a replica (R12) */
     uint8_t is_keeping; /* R22: the metadata knows that this server keeps records apart */
     uint8_t moving;     /* replicas are being added or removed */
@@ -147,7 +148,8 @@ void map_free(struct storage *s, struct map *m);
 int map_has_session(const struct map *m, uint64_t node_epoch);
 int placement_has(const struct placement *p, int node);
 int placement_is_in_sync(const struct placement *p, int node);
-int placement_is_eligible(const struct placement *p, int node); /* it is in the ISR or the ELR */
+int placement_is_eligible(const struct placement *p, int node);  /* it is in the ISR or the ELR */
+int placement_was_eligible(const struct placement *p, int node); /* or in the last known ELR */
 /* The address for the next call to a server, after `tries` failed calls. A server may have two
  * addresses of which only one is reachable, so they alternate. */
 const char *node_way(const struct map_node *n, uint32_t tries);

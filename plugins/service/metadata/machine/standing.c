@@ -43,7 +43,7 @@ static const struct row {
     {ON_OVERRULING,      ALWAYS,  {o,   OUT, OUT, OUT, OUT, OUT, o,   OUT, OUT}},
     {ON_YIELDING,        ALWAYS,  {o,   LKN, o,   o,   o,   o,   o,   o,   o  }},
     {ON_PROVING_FULLER,  ALWAYS,  {ELR, ELR, o,   ELR, ELR, ELR, ELR, ELR, ELR}},
-    {ON_PASSING_OVER,    ALWAYS,  {o,   o,   LAT, o,   o,   o,   o,   o,   o  }},
+    {ON_PASSING_OVER,    ALWAYS,  {o,   o,   LAT, LAT, LAT, o,   o,   o,   o  }},
     /* One that may still be elected stays so, and reports again. */
     {ON_KEEPING,         ALWAYS,  {KPT, o,   o,   o,   o,   o,   o,   KPT, o  }},
     {ON_ABANDONING,      ALWAYS,  {o,   o,   o,   o,   o,   o,   o,   OUT, o  }},

@@ -251,17 +251,21 @@ static void look_probations(struct look *l, const struct meta_table *t)
 
     for (uint32_t i = 0; i < t->spec.partitions && table_is_in(t, l->globs); i++) {
         const struct meta_partition *p = &t->partitions[i];
-        const struct slots elr = state_slots_in(p, IN_ELR);
-        uint32_t running = 0;
+        const struct slots awaited = state_slots_in(p, IN_ELR | IN_LAST_KNOWN);
+        const struct meta_node *down = NULL;
+        int is_vouched = 0;
 
-        for (uint8_t r = 0; r < elr.count; r++) {
-            running += (uint32_t)state_is_live(&s->nodes[elr.at[r]]);
+        for (uint8_t r = awaited.count; r-- > 0;) {
+            const struct meta_node *n = &s->nodes[awaited.at[r]];
+
+            down = state_is_live(n) ? down : n;
+            is_vouched |= state_is_live(n) && state_is_in(p, awaited.at[r], IN_ELR);
         }
-        if (p->leader >= 0 && p->probation_epoch > p->unclean_epoch && elr.count > 0 &&
-            running == 0 && s->level >= KVS_LEVEL_LATE_REPLICAS) {
+        if (p->leader >= 0 && p->probation_epoch > p->unclean_epoch && down != NULL &&
+            !is_vouched && s->level >= KVS_LEVEL_LATE_REPLICAS) {
             (void)snprintf(subject, sizeof subject, "%s/%u", t->name, i);
             (void)snprintf(text, sizeof text, "waits for %s, which may have later writes",
-                           s->nodes[elr.at[0]].id);
+                           down->id);
             look_add(l, "bad", subject, "replica_awaited", text,
                      "start that server. To continue sooner without it, lower the cluster setting "
                      "late_replica_wait");

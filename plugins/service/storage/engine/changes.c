@@ -23,12 +23,7 @@
 /* The position at `offset`. Its epoch is that of the record before. */
 static struct version position_at(const struct partition *p, uint64_t offset)
 {
-    uint32_t n = p->epoch_count;
-
-    while (n > 0 && p->epochs[n - 1].start >= offset) {
-        n--;
-    }
-    return (struct version){.epoch = n == 0 ? 0 : p->epochs[n - 1].epoch, .offset = offset};
+    return (struct version){offset == 0 ? 0 : partition_epoch_at(p, offset - 1), offset};
 }
 
 struct version partition_now(const struct partition *p)

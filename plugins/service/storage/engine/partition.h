@@ -380,6 +380,8 @@ void partition_epoch_end(const struct partition *p, uint32_t epoch, uint32_t *re
  * the result of partition_epoch_end on the leader, for the last epoch of this log. If this log does
  * not have `epoch`, the leader must be asked again after the truncation. */
 uint64_t partition_diverged(const struct partition *p, uint32_t epoch, uint64_t end);
+/* The epoch of the record at this offset; 0 if it is forgotten. */
+uint32_t partition_epoch_at(const struct partition *p, uint64_t offset);
 
 /* R1: sets the high watermark: records below hw are committed. It never decreases, and never
  * exceeds what is durable here. */

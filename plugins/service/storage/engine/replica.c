@@ -95,15 +95,19 @@ int epochs_decode(struct partition *p, struct kvs_slice meta)
     return 0;
 }
 
-uint32_t partition_last_epoch(const struct partition *p)
+uint32_t partition_epoch_at(const struct partition *p, uint64_t offset)
 {
     uint32_t n = p->epoch_count;
 
-    /* Skip an epoch without records: it is not in the log yet. */
-    while (n > 0 && p->epochs[n - 1].start >= p->leo) {
+    while (n > 0 && p->epochs[n - 1].start > offset) {
         n--;
     }
     return n == 0 ? 0 : p->epochs[n - 1].epoch;
+}
+
+uint32_t partition_last_epoch(const struct partition *p)
+{
+    return p->leo == 0 ? 0 : partition_epoch_at(p, p->leo - 1);
 }
 
 void partition_epoch_end(const struct partition *p, uint32_t epoch, uint32_t *ret_epoch,

@@ -282,6 +282,7 @@ static void read_placements(struct map *m, const json_t *list)
         p->replica_count = read_ids(m, json_object_get(o, "replicas"), p->replicas);
         p->isr_count = read_ids(m, json_object_get(o, "isr"), p->isr);
         p->elr_count = read_ids(m, json_object_get(o, "elr"), p->elr);
+        p->last_known_count = read_ids(m, json_object_get(o, "last_known_elr"), p->last_known);
         p->probation_epoch = (uint32_t)number_at(o, "probation_epoch");
         p->unawaited_epoch = (uint32_t)number_at(o, "unawaited_epoch");
         /* Earlier feature levels have not recorded when an unclean election was. */

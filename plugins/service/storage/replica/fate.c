@@ -70,12 +70,13 @@ static int is_owed(const struct facts *f, uint32_t epoch)
 
 /* A replica does not know which of its last records were committed. As a rule the leader does, but
  * not if its probation has not waited for this replica (R21), or if the metadata that has elected
- * it was set back (R23). Nothing was committed during a probation. */
+ * it was set back (R23). Nothing was committed during a probation, but a log may end with
+ * records of one after others that were. */
 static int is_unvouched(const struct facts *f)
 {
     return is_owed(f, f->last_epoch) &&
-           (f->last_epoch < f->unawaited_epoch ||
-            (f->is_ahead && (f->probation_epoch == 0 || f->last_epoch < f->probation_epoch)));
+           (f->cut_epoch < f->unawaited_epoch ||
+            (f->is_ahead && (f->probation_epoch == 0 || f->cut_epoch < f->probation_epoch)));
 }
 
 static int is_leftover(const struct facts *f)

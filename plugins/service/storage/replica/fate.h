@@ -53,6 +53,7 @@ struct facts {
     /* Of the leader that it was copied from. A restart forgets this, and at worst copies again. */
     uint32_t copied_epoch;
     enum fate_answer answer;
+    uint32_t cut_epoch; /* if the leader lacks records: of the first of them */
 };
 
 /* FATE_COUNT: the table has no row for this, which a test rules out. */

@@ -335,17 +335,17 @@ static int fate_meet(struct fetcher *f, struct part *part, const struct fetch_en
                      struct kvs_slice batches, struct kvs_error *err)
 {
     struct partition *p = part->partition;
-    uint64_t fork = e->status == FETCH_OK ? 0 : partition_diverged(p, e->epoch, e->end);
+    uint64_t fork = e->status == FETCH_OK ? UINT64_MAX : partition_diverged(p, e->epoch, e->end);
     enum fate_answer answer = e->status == FETCH_OK        ? ANSWER_RECORDS
                               : e->status == FETCH_TOO_OLD ? ANSWER_TOO_OLD
                               : fork < partition_hw(p)     ? ANSWER_CUTS_COMMITTED
                                                            : ANSWER_DIVERGES;
-    enum fate fate = part_fate(part, answer);
+    enum fate fate = part_fate_after(part, answer, fork);
     int rc = answer == ANSWER_CUTS_COMMITTED ? KVS_ESTATE : 0;
 
     if (fate == FATE_FOLLOW && (rc = records_take(f, part, e, batches, err)) == KVS_ESTATE) {
         answer = ANSWER_MISFITS;
-        fate = part_fate(part, answer);
+        fate = part_fate_after(part, answer, fork);
     }
     switch (fate) {
     case FATE_TRUNCATE:

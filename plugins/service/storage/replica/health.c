@@ -16,7 +16,7 @@ static int is_synced(const struct part *part)
     return st.synced && !part_table(part)->limits.syncs_later;
 }
 
-enum fate part_fate(const struct part *part, enum fate_answer answer)
+enum fate part_fate_after(const struct part *part, enum fate_answer answer, uint64_t fork)
 {
     const struct map *m = part->svc->loops[part->loop].map;
     const struct placement *pl = part_placement(part);
@@ -43,9 +43,15 @@ enum fate part_fate(const struct part *part, enum fate_answer answer)
     }
     if (!part_is_lost(part)) {
         f.last_epoch = partition_last_epoch(part->partition);
+        f.cut_epoch = partition_epoch_at(part->partition, fork);
         f.committed_epoch = partition_now(part->partition).epoch;
     }
     return fate_of(&f);
+}
+
+enum fate part_fate(const struct part *part)
+{
+    return part_fate_after(part, ANSWER_NONE, UINT64_MAX);
 }
 
 void part_health_move(struct part *part, enum part_health to)

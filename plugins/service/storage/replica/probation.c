@@ -95,9 +95,9 @@ int probation_compare(struct part *part, const char *id, uint64_t node_epoch,
     return 1;
 }
 
-/* Servers that run are always waited for. Those that are down get a moment to start, and eligible
- * ones late_replica_wait; unless a second eligible replica has no more than the leader, or a loss
- * was accepted. */
+/* Servers that run are always waited for. Those that are down get a moment to start, and those that
+ * are or were eligible late_replica_wait; unless a second eligible replica has no more than the
+ * leader, or a loss was accepted. */
 int probation_may_end(struct part *part, uint64_t now_ns)
 {
     const struct map *m = part->svc->loops[part->loop].map;
@@ -116,7 +116,7 @@ int probation_may_end(struct part *part, uint64_t now_ns)
         } else if (node >= 0 && node != m->me) {
             running += m->nodes[node].active;
             down += !m->nodes[node].active;
-            eligible += (uint32_t)placement_is_eligible(pl, node);
+            eligible += (uint32_t)placement_was_eligible(pl, node);
         }
     }
     if ((compared == 0 && lead->min_isr > 1) ||

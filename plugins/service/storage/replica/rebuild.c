@@ -272,7 +272,7 @@ static void on_committed(struct kvs_snapshot_step *step, int rc)
      * stays committed. */
     if (part->role == ROLE_FOLLOWER) {
         partition_follow(part->partition, part->leader_epoch);
-        if (part_fate(part, ANSWER_NONE) == FATE_REPLACE) { /* it began as a child */
+        if (part_fate(part) == FATE_REPLACE) { /* it began as a child */
             part_replace(part, ANSWER_NONE);
         }
     }

@@ -73,7 +73,7 @@ void repair_look(struct part *part)
     const struct loop *l = &part->svc->loops[part->loop];
 
     if (part->health == HEALTH_DAMAGED && map_has_session(l->map, l->node_epoch) &&
-        part_fate(part, ANSWER_NONE) == FATE_SALVAGE && remains_settle(part) &&
+        part_fate(part) == FATE_SALVAGE && remains_settle(part) &&
         partition_salvage(part->partition)) {
         if (!must_skip(part)) {
             repair_end(part);

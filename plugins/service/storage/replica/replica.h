@@ -237,7 +237,9 @@ void part_work_soon(struct part *part);
 
 /* ---- health.c -------------------------------------------------------------------------------- */
 
-enum fate part_fate(const struct part *part, enum fate_answer answer);
+enum fate part_fate(const struct part *part);
+/* The same after an answer of its leader, which lacks its records from `fork` on. */
+enum fate part_fate_after(const struct part *part, enum fate_answer answer, uint64_t fork);
 /* Begin FATE_REPLACE and FATE_KEEP_APART of a follower, and log why. */
 void part_replace(struct part *part, enum fate_answer answer);
 void part_keep_apart(struct part *part, uint64_t fork);

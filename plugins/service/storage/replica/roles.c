@@ -189,7 +189,7 @@ static void take_replicated(struct loop *l, const struct table *t, struct part *
          * role. */
         return;
     }
-    switch (part_fate(part, ANSWER_NONE)) {
+    switch (part_fate(part)) {
     case FATE_LEAD:
         lead(l, t, part, pl);
         break;
