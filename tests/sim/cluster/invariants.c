@@ -358,8 +358,10 @@ static void look(const struct node *n, const struct part *part)
         }
         check_leader(n, log, part);
     }
-    /* What an only replica recovers is committed, also if it lost its power while it wrote that. */
-    if (part->role == ROLE_ALONE ? hw > log->committed || hw > seen->hw : leads && hw > seen->hw) {
+    /* What an only replica recovers is committed, also if it lost its power while it wrote that.
+     * The remains of a damaged snapshot are not, as long as their leader is on probation. */
+    if (part->role == ROLE_ALONE ? hw > log->committed || hw > seen->hw
+                                 : is_trusted && hw > seen->hw) {
         check_committed(n, log, part);
         if (hw > log->committed) {
             log->committed = hw;
