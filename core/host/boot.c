@@ -2,7 +2,8 @@
  *
  * The life of the process: configuration, start, signals, stop.
  *
- *   start   configuration -> data directory -> loops -> init -> routes -> start -> listening
+ *   start   configuration -> keys -> data directory -> loops -> init -> routes -> are all files
+ *           under these keys? -> start -> listening
  *   run     the main thread waits for signals, readiness changes and a timer; it has no event loop
  *   stop    transports drain -> services drain -> pending requests end -> stop -> loops end ->
  *           fini; a second signal is only logged, since stopping has its own time limit */
@@ -169,8 +170,8 @@ static void raise_open_files(void)
     }
 }
 
-static const struct kvs_service_ops *const OWN_SERVICES[] = {&kvs__builtin_ops, &kvs__history_ops,
-                                                             &kvs__login_ops, &kvs__sample_ops};
+static const struct kvs_service_ops *const OWN_SERVICES[] = {
+    &kvs__builtin_ops, &kvs__history_ops, &kvs__login_ops, &kvs__sample_ops, &kvs__rekey_ops};
 
 /* The partner of a service, if it does not run here but is installed; otherwise NULL. */
 static const struct kvs_service_ops *absent_partner(const struct kvs__instance *in)
@@ -209,7 +210,8 @@ static int complete_api(struct kvs_error *err)
     return kvs__openapi_make(all, n, err);
 }
 
-static int start_services(struct kvs_error *err)
+static int start_services(const struct kvs__node_conf *node, const char *data_dir,
+                          struct kvs_error *err)
 {
     kvs__commands_init();
     for (size_t i = 0; i < KVS_ARRAY_COUNT(OWN_SERVICES); i++) {
@@ -218,7 +220,8 @@ static int start_services(struct kvs_error *err)
         }
     }
     (void)kvs__pages_limit_changed(); /* the plugins start with this limit */
-    if (kvs__instances_init(err) != 0 || complete_api(err) != 0 || kvs__instances_start(err) != 0) {
+    if (kvs__instances_init(err) != 0 || complete_api(err) != 0 || kvs__rekey_start(err) != 0 ||
+        kvs__keys_verify(node, data_dir, err) != 0 || kvs__instances_start(err) != 0) {
         return KVS_EFAILED;
     }
     return kvs__served_follow(keep_served, on_served, err);
@@ -229,7 +232,7 @@ static int start(const struct kvs__node_conf *node, uint32_t threads, struct kvs
     const char *data_dir = "";
 
     raise_open_files();
-    if (signals_open(err) != 0 ||
+    if (kvs__keys_open(node, err) != 0 || signals_open(err) != 0 ||
         kvs__datadir_open(node->data_dir, node->id, &data_dir, err) != 0 ||
         kvs__loops_start(threads, err) != 0) {
         return KVS_EFAILED;
@@ -242,7 +245,7 @@ static int start(const struct kvs__node_conf *node, uint32_t threads, struct kvs
     }
     kvs__mem_adopt_jansson();
     kvs__history_start(data_dir);
-    return start_services(err);
+    return start_services(node, data_dir, err);
 }
 
 /* ---- run ------------------------------------------------------------------------------------- */
@@ -462,7 +465,9 @@ static void stop(const struct kvs__node_conf *node)
     (void)alarm((unsigned)((node->shutdown_timeout_ms + 999) / 1000));
     kvs__served_stop();
     drain(node->shutdown_timeout_ms * 3 / 4);
+    kvs__rekey_end();
     kvs__instances_stop();
+    kvs__rekey_stop();
     kvs__history_stop();
     kvs__loops_stop();
     kvs__instances_fini();
@@ -477,6 +482,7 @@ static void free_rest(void)
     kvs__ready_fini();
     kvs__watch_fini();
     kvs__datadir_close();
+    kvs__keys_close();
 }
 
 int kvs__run(const struct kvs__run_args *args)

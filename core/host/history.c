@@ -68,7 +68,7 @@ static void open_file(struct kvs_work *work)
 
     (void)work;
     disk_measure();
-    if (kvs__recorder_open(&kvs__fs, FILE_NAME, &recorder, &err) != 0) {
+    if (kvs__recorder_open(&kvs__fs, kvs__keys(), FILE_NAME, &recorder, &err) != 0) {
         unavailable(&err);
     }
     atomic_store(&busy, 0);
@@ -101,6 +101,11 @@ void kvs__history_pulse(void)
     atomic_store(&busy, 1);
     taking = (struct kvs_work){.run = take};
     kvs__queue_submit(queue, &taking);
+}
+
+int kvs__history_report(struct kvs_rekey *rekey, struct kvs_error *err)
+{
+    return kvs__recorder_report(&kvs__fs, FILE_NAME, rekey, err);
 }
 
 void kvs__history_stop(void)

@@ -15,5 +15,7 @@ void kvs__history_start(const char *data_dir);
 /* Reads the metrics if the next reading is due. The main thread calls it at least once a second. */
 void kvs__history_pulse(void);
 void kvs__history_stop(void); /* after the last request */
+/* Reports the keys of its file. Blocks; any thread. */
+int kvs__history_report(struct kvs_rekey *rekey, struct kvs_error *err);
 
 #endif

@@ -10,6 +10,7 @@
  *   builtin.c    /healthz /readyz /metrics /version /openapi.json /v1/plugins
  *   history.c    /v1/history; see history.h
  *   login.c      /v1/login /v1/whoami
+ *   keys.c       node.encryption; rekey.c: which files are under which key, /v1/encryption
  *   ready.c      readiness conditions
  *   settings.c   settings of the server; loads the whole configuration
  *   verbs.c      --check, --print-config, --list-plugins, --help-plugin
@@ -23,6 +24,7 @@
 #include "conf/served.h"
 #include "conf/watch.h"
 #include "host/host.h"
+#include "kvs/encryption.h"
 #include "kvs/plugin.h"
 #include "kvs/service.h"
 #include "kvs/transport.h"
@@ -37,6 +39,8 @@ struct kvs__node_conf {
     uint32_t log_level, log_format, share_threads;
     struct kvs_str_list log_levels;
     struct kvs__access_conf access;
+    const char *key_file;
+    struct kvs_str_list key_command;
 };
 
 extern const struct kvs_opt kvs__node_opts[];
@@ -175,9 +179,37 @@ int kvs__datadir_put(const char *name, struct kvs_slice text, struct kvs_error *
 void kvs__datadir_remove(const char *name); /* does nothing if there is no such file */
 extern const struct kvs_fs kvs__fs;
 
+/* ---- encryption at rest ---------------------------------------------------------------------- */
+
+struct key_list;
+
+/* Checks node.encryption against the plugins. With `reads`, also the key file. Problems are
+ * reported in c. */
+void kvs__keys_check(struct kvs__conf *c, const struct kvs__node_conf *node, int reads);
+/* Reads the keys, or runs the command. After that, kvs__keys is valid until kvs__keys_close. */
+int kvs__keys_open(const struct kvs__node_conf *node, struct kvs_error *err);
+/* Between init and start. Returns KVS_ENOKEY if a file is under another key. */
+int kvs__keys_verify(const struct kvs__node_conf *node, const char *data_dir,
+                     struct kvs_error *err);
+/* If the keys cannot be read, or lack one that is needed, logs that and keeps the former ones. */
+void kvs__keys_reload(const struct kvs__node_conf *node);
+void kvs__keys_close(void);
+const struct kvs_keys *kvs__keys(void);
+/* Appends the member "keys" and, if the last reload has not applied them, "reload_error". */
+void kvs__keys_json(struct kvs_buf *b);
+
+/* The queue on which plugins are asked for their files. kvs__rekey_end comes before they stop, and
+ * kvs__rekey_stop after the transports. */
+int kvs__rekey_start(struct kvs_error *err);
+void kvs__rekey_end(void);
+void kvs__rekey_stop(void);
+/* Returns KVS_ENOKEY if a file of the data directory is under a key that is not in the list, or
+ * another code if that is unknown. Sets *ret_archive_id to such a key of the archive, or 0. */
+int kvs__rekey_covers(const struct key_list *list, uint64_t *ret_archive_id, struct kvs_error *err);
+
 /* ---- the host's own methods ------------------------------------------------------------------ */
 
-extern const struct kvs_service_ops kvs__builtin_ops, kvs__login_ops;
+extern const struct kvs_service_ops kvs__builtin_ops, kvs__login_ops, kvs__rekey_ops;
 /* The queues of sign-ins, if a plugin has `login`. They stop after the transports. */
 int kvs__logins_start(struct kvs_error *err);
 void kvs__logins_stop(void);

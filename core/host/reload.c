@@ -201,6 +201,7 @@ void kvs__reload(const struct kvs__run_args *args, struct kvs__conf *c, struct k
         kvs__settings_read(fresh, &fresh_node, &threads);
         is_served = served_read(fresh, &served);
         kvs__plugins_each(fresh, prepare);
+        kvs__keys_check(fresh, &fresh_node, 0);
         access = kvs__instances_access(fresh, &fresh_node.access);
         if (!kvs__access_lacks_secret()) {
             kvs__access_need_secret(fresh, access);
@@ -226,6 +227,7 @@ void kvs__reload(const struct kvs__run_args *args, struct kvs__conf *c, struct k
     kvs__log_levels_apply(node);
     kvs__tokens_warn(&access->tokens);
     kvs__access_apply(access);
+    kvs__keys_reload(node);
     for (uint32_t n = 0; n < kvs__instance_count(); n++) {
         reload_one(kvs__instance(n));
     }

@@ -74,6 +74,13 @@ const struct kvs_opt kvs__node_opts[] = {
      "Host names, in addition to local ones, that clients without tokens may use for this server, "
      "such as that of a proxy. Requests for other names are rejected, because a malicious web page "
      "could send them. Default with access.insecure: any name."},
+    {"encryption.key_file", KVS_OPT_STR, KVS_OPT_RELOAD, NULL, 0, 4096, AT(key_file), NULL,
+     "Encrypts the data directory and the archive. The file has one key per line, from `openssl "
+     "rand -hex 32`. The first one encrypts, and all decrypt. Data cannot be recovered without its "
+     "key."},
+    {"encryption.key_command", KVS_OPT_LIST, KVS_OPT_RELOAD, NULL, 0, 0, AT(key_command), NULL,
+     "Instead of key_file: a program that prints the keys, and its arguments. It runs at the start "
+     "and at each reload, for at most 30 seconds."},
     KVS_OPTS_END,
 };
 
@@ -216,6 +223,7 @@ int kvs__settings_load(const struct kvs__run_args *args, int is_check, struct kv
         (void)kvs__loader_dirs(&node->plugin_dir);
         kvs__instances_load(c);
         kvs__layouts_find(c, &node->plugin_releases);
+        kvs__keys_check(c, node, is_check && !args->is_part);
         *ret_access = args->is_part ? NULL : kvs__instances_access(c, &node->access);
         if (*ret_access != NULL && is_check) {
             kvs__access_need_secret(c, *ret_access);

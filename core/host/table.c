@@ -419,6 +419,7 @@ void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
         .audit_level = &kvs__trail_level,
         .audit = kvs__trail_add,
         .audit_is_full = kvs__trail_is_full,
+        .keys = kvs__keys(),
         .first_level = kvs__datadir_first_level(),
     };
 }

@@ -10,8 +10,10 @@
 #include "obs/recorder.h"
 
 #define MAGIC           "kvshist1"
+#define MAGIC_ENCRYPTED "kvshist2"
 #define COLUMNS         160u
 #define NAME_SIZE       96u
+#define NAMES_SIZE      ((size_t)COLUMNS * NAME_SIZE)
 #define NAMES_AT        16u
 #define ROWS_AT         16384u
 #define ROW_SIZE        (8u + COLUMNS * 4u)
@@ -19,7 +21,8 @@
 #define SHEET_MAX       15u
 #define PAUSE_MS        10000u /* after a longer pause no rates are computed */
 
-KVS_STATIC_ASSERT(NAMES_AT + COLUMNS * NAME_SIZE <= ROWS_AT, "the names fit before the rows");
+KVS_STATIC_ASSERT(NAMES_AT + NAMES_SIZE + KVS_ENVELOPE_OVERHEAD <= ROWS_AT,
+                  "the names fit before the rows");
 
 static const struct ring {
     uint64_t step_ms, count;
@@ -35,11 +38,13 @@ struct row {
 struct sheet {
     const struct kvs_fs *fs;
     struct kvs_file *file;
-    uint64_t at; /* its offset in the file */
+    const struct kvs_keys *keys;
+    uint64_t key_id; /* of the names in the file */
+    uint64_t at;     /* its offset in the file */
     uint32_t column_count, name_size;
-    int renamed;                     /* the column names have changed and must be written */
-    char names[COLUMNS * NAME_SIZE]; /* see name_of; "": the column is free */
-    uint8_t is_present[COLUMNS];     /* the last reading had the series of this column */
+    int renamed;                 /* the column names have changed and must be written */
+    char names[NAMES_SIZE];      /* see name_of; "": the column is free */
+    uint8_t is_present[COLUMNS]; /* the last reading had the series of this column */
     /* Last values, to compute rates. Those of a histogram are at its first column. */
     double counted[COLUMNS];
     struct kvs__durations seen[COLUMNS];
@@ -49,6 +54,7 @@ struct sheet {
 struct kvs__recorder {
     const struct kvs_fs *fs;
     struct kvs_file *file;
+    const struct kvs_keys *keys;
     uint64_t taken_ms; /* time of the last reading; 0: none yet */
     double seconds;    /* time since the previous reading; 0: rates are unknown */
     int is_full;       /* a series of a table has found no column */
@@ -219,27 +225,64 @@ static int columns_reclaim(struct sheet *s, struct kvs_error *err)
 
 static int names_write(struct sheet *s, struct kvs_error *err)
 {
-    uint8_t head[NAMES_AT] = MAGIC;
-    struct kvs_slice parts[2] = {kvs_slice(head, sizeof head),
-                                 kvs_slice(s->names, sizeof s->names)};
+    uint64_t key_id = kvs_key_first(s->keys);
+    uint8_t head[NAMES_AT] = {0};
+    struct kvs_slice parts[2] = {kvs_slice(head, sizeof head), kvs_slice(s->names, NAMES_SIZE)};
+    struct kvs_buf envelope;
+    int rc = 0;
 
+    memcpy(head, key_id != 0 ? MAGIC_ENCRYPTED : MAGIC, 8);
     kvs_put_u32(head + 8, s->column_count);
-    return s->fs->write(s->fs->ctx, s->file, s->at, parts, 2, err);
+    kvs_buf_init(&envelope, kvs__mem_host(), &kvs__mem_core);
+    if (key_id != 0) {
+        rc = kvs_encrypt(s->keys, key_id, parts[0], parts[1], &envelope, err);
+        parts[1] = kvs_buf_slice(&envelope);
+    }
+    rc = rc != 0 ? rc : s->fs->write(s->fs->ctx, s->file, s->at, parts, 2, err);
+    /* The former key may be removed next. */
+    rc = rc != 0 || key_id == s->key_id ? rc : s->fs->sync(s->fs->ctx, s->file, err);
+    s->key_id = rc == 0 ? key_id : s->key_id;
+    kvs_buf_fini(&envelope);
+    return rc;
+}
+
+/* The beginning of a sheet, as it is in the file. */
+struct stored {
+    size_t len;
+    char bytes[NAMES_AT + NAMES_SIZE + KVS_ENVELOPE_OVERHEAD];
+};
+
+/* 0 unless its names are an intact envelope. */
+static uint64_t stored_key(const struct stored *t)
+{
+    return t->len == sizeof t->bytes && memcmp(t->bytes, MAGIC_ENCRYPTED, 8) == 0
+               ? kvs_envelope_key(kvs_slice(t->bytes + NAMES_AT, t->len - NAMES_AT))
+               : 0;
 }
 
 /* *ret_found is 0 if the file has no such sheet, or one of an unknown format. */
 static int names_read(struct sheet *s, int *ret_found, struct kvs_error *err)
 {
-    uint8_t head[NAMES_AT] = {0};
-    size_t n = 0, names = 0;
-    int rc = s->fs->read(s->fs->ctx, s->file, s->at, head, sizeof head, &n, err);
+    struct stored t = {0};
+    struct kvs_slice names = kvs_slice(t.bytes + NAMES_AT, NAMES_SIZE);
+    struct kvs_buf plain;
+    int rc = s->fs->read(s->fs->ctx, s->file, s->at, t.bytes, sizeof t.bytes, &t.len, err);
 
-    rc = rc != 0 ? rc
-                 : s->fs->read(s->fs->ctx, s->file, s->at + NAMES_AT, s->names, sizeof s->names,
-                               &names, err);
-    *ret_found = names == sizeof s->names && memcmp(head, MAGIC, 8) == 0 &&
-                 kvs_get_u32(head + 8) == s->column_count;
-    return rc == 0 && *ret_found ? columns_free(s, err) : rc;
+    kvs_buf_init(&plain, kvs__mem_host(), &kvs__mem_core);
+    s->key_id = stored_key(&t);
+    if (rc == 0 && s->key_id != 0) {
+        rc = kvs_decrypt(s->keys, "the history of metrics", kvs_slice(t.bytes, NAMES_AT),
+                         kvs_slice(names.ptr, t.len - NAMES_AT), &plain, err);
+        names = kvs_buf_slice(&plain);
+    }
+    *ret_found = rc == 0 && t.len >= NAMES_AT + NAMES_SIZE &&
+                 (s->key_id != 0 || memcmp(t.bytes, MAGIC, 8) == 0) &&
+                 kvs_get_u32(t.bytes + 8) == s->column_count;
+    if (*ret_found) {
+        memcpy(s->names, names.ptr, NAMES_SIZE);
+    }
+    kvs_buf_fini(&plain);
+    return *ret_found ? columns_free(s, err) : rc;
 }
 
 /* ---- sheets ---------------------------------------------------------------------------------- */
@@ -263,6 +306,7 @@ static struct sheet *sheet_add(struct kvs__recorder *r)
     memset(s, 0, sizeof *s);
     s->fs = r->fs;
     s->file = r->file;
+    s->keys = r->keys;
     s->at = r->sheet_count * ring_offset(RING_COUNT);
     s->name_size = r->sheet_count == 0 ? NAME_SIZE : TABLE_NAME_SIZE;
     s->column_count = (uint32_t)(sizeof s->names / s->name_size);
@@ -302,7 +346,7 @@ static int sheets_read(struct kvs__recorder *r, struct kvs_error *err)
 static int sheet_write(struct sheet *s, uint64_t now_ms, struct kvs_error *err)
 {
     struct row coarse;
-    int rc = s->renamed ? names_write(s, err) : 0;
+    int rc = s->renamed || s->key_id != kvs_key_first(s->keys) ? names_write(s, err) : 0;
 
     s->renamed = rc != 0; /* tried again with the next reading */
     s->now.at_ms = now_ms - now_ms % RINGS[0].step_ms;
@@ -585,8 +629,8 @@ int kvs__recorder_show(struct kvs__recorder *r, const struct kvs__recorder_query
 
 /* ---- opening --------------------------------------------------------------------------------- */
 
-int kvs__recorder_open(const struct kvs_fs *fs, const char *path, struct kvs__recorder **ret,
-                       struct kvs_error *err)
+int kvs__recorder_open(const struct kvs_fs *fs, const struct kvs_keys *keys, const char *path,
+                       struct kvs__recorder **ret, struct kvs_error *err)
 {
     struct kvs__recorder *r = kvs__mem_alloc(&kvs__mem_core, sizeof *r);
     int rc;
@@ -596,6 +640,7 @@ int kvs__recorder_open(const struct kvs_fs *fs, const char *path, struct kvs__re
     }
     memset(r, 0, sizeof *r);
     r->fs = fs;
+    r->keys = keys;
     rc = fs->open(fs->ctx, path, KVS_FS_READ | KVS_FS_WRITE | KVS_FS_CREATE, &r->file, err);
     rc = rc != 0 ? rc : sheets_read(r, err);
     if (rc != 0) {
@@ -615,4 +660,26 @@ void kvs__recorder_close(struct kvs__recorder *r)
         r->fs->close(r->fs->ctx, r->file);
     }
     kvs__mem_free(&kvs__mem_core, r, sizeof *r);
+}
+
+int kvs__recorder_report(const struct kvs_fs *fs, const char *path, struct kvs_rekey *rekey,
+                         struct kvs_error *err)
+{
+    struct kvs_file *file;
+    struct stored t;
+    int rc = fs->open(fs->ctx, path, KVS_FS_READ, &file, err);
+
+    if (rc != 0) {
+        return rc == KVS_ENOTFOUND ? 0 : rc;
+    }
+    for (uint64_t k = 0; k < SHEET_MAX && rc == 0; k++) {
+        rc = fs->read(fs->ctx, file, k * ring_offset(RING_COUNT), t.bytes, sizeof t.bytes, &t.len,
+                      err);
+        if (rc == 0 && t.len >= NAMES_AT &&
+            (stored_key(&t) != 0 || memcmp(t.bytes, MAGIC, 8) == 0)) {
+            rekey->report(rekey, path, KVS_FILE_LIVE, stored_key(&t), NAMES_SIZE);
+        }
+    }
+    fs->close(fs->ctx, file);
+    return rc;
 }

@@ -18,6 +18,9 @@
  *   16      names, NUL-terminated: 160 of 96 bytes, or for tables 128 of 120 bytes
  *   16384   rows of each ring: u64 start in Unix ms, 160 floats (NaN: no value)
  *
+ * With a key, a sheet begins with "kvshist2", and its names are in an envelope, since they contain
+ * those of tables. They follow a new key with the next reading.
+ *
  * If the row at a position has another time than expected, it is an old one: the server was down
  * when it should have been replaced. Such a row counts as empty. A coarse row is recomputed from
  * the finer rows whenever one of them is written. It has the average of rates and the maximum of
@@ -34,18 +37,22 @@
 #ifndef KVS_CORE_RECORDER_H
 #define KVS_CORE_RECORDER_H
 
-#include "kvs/host.h"
-#include "kvs/support.h"
+#include "kvs/encryption.h"
 
 #define KVS__RECORDER_STEP_MS   2000u
 #define KVS__RECORDER_POINT_MAX 2000u /* maximum number of points in a response */
 
 struct kvs__recorder;
 
-/* Opens or creates the file. Returns KVS_ENOMEM, KVS_EIO or a code of fs->open. */
-int kvs__recorder_open(const struct kvs_fs *fs, const char *path, struct kvs__recorder **ret,
-                       struct kvs_error *err);
+/* Opens or creates the file. `keys` may be NULL. Returns KVS_ENOMEM, KVS_EIO, KVS_ENOKEY or a code
+ * of fs->open. */
+int kvs__recorder_open(const struct kvs_fs *fs, const struct kvs_keys *keys, const char *path,
+                       struct kvs__recorder **ret, struct kvs_error *err);
 void kvs__recorder_close(struct kvs__recorder *r); /* accepts NULL */
+
+/* Reports the keys of a file, which a recorder may be writing meanwhile. Any thread. */
+int kvs__recorder_report(const struct kvs_fs *fs, const char *path, struct kvs_rekey *rekey,
+                         struct kvs_error *err);
 
 /* Reads all metrics and stores their current values. Rates need two readings, so the first call
  * stores none. */

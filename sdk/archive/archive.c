@@ -13,6 +13,8 @@
 #define TIME        "%013" PRIu64
 #define NUMBER      "%010" PRIu64
 #define PIECE_BYTES (1u << 20)
+/* Of envelopes. The name of a file is in its head, where a wrong one counts as damage. */
+#define LABEL kvs_slice_str(ARCHIVE_ENCRYPTED)
 
 /* ---- names ----------------------------------------------------------------------------------- */
 
@@ -118,7 +120,17 @@ char *archive_progress(const char *cluster, char path[STORE_NAME_SIZE])
 
 /* ---- the mark -------------------------------------------------------------------------------- */
 
-static const char MARK[] = ARCHIVE_FORMAT "\n";
+static struct kvs_slice mark_of(int is_encrypted)
+{
+    return kvs_slice_str(is_encrypted ? ARCHIVE_ENCRYPTED "\n" : ARCHIVE_FORMAT "\n");
+}
+
+static int key_check(const struct store *store, struct kvs_error *err)
+{
+    return store->is_encrypted && store->key_id == 0
+               ? kvs_err(err, KVS_ENOKEY, "the archive is encrypted, but there is no key")
+               : 0;
+}
 
 int archive_check(struct store *store, struct kvs_error *err)
 {
@@ -127,10 +139,13 @@ int archive_check(struct store *store, struct kvs_error *err)
 
     kvs_buf_init(&text, store->host, &store_memory);
     rc = store_get(store, ARCHIVE_MARK, &text, err);
-    if (rc == 0 && !kvs_slice_eq_str(kvs_buf_slice(&text), MARK)) {
+    if (rc == 0) {
+        store->is_encrypted = (uint32_t)kvs_slice_eq(kvs_buf_slice(&text), mark_of(1));
+    }
+    if (rc == 0 && !store->is_encrypted && !kvs_slice_eq(kvs_buf_slice(&text), mark_of(0))) {
         rc = kvs_err(err, KVS_EFORMAT,
                      "its file '" ARCHIVE_MARK "' does not say " ARCHIVE_FORMAT
-                     ": a newer kvs may have written it");
+                     " or " ARCHIVE_ENCRYPTED ": a newer kvs may have written it");
     }
     kvs_buf_fini(&text);
     return rc;
@@ -141,19 +156,31 @@ int archive_claim(struct store *store, struct kvs_error *err)
     int rc = archive_check(store, err);
 
     if (rc == KVS_ENOTFOUND) {
-        rc = store_put(store, ARCHIVE_MARK, kvs_slice_str(MARK), STORE_CREATE, err);
+        store->is_encrypted = store->key_id != 0;
+        rc = store_put(store, ARCHIVE_MARK, mark_of((int)store->is_encrypted), STORE_CREATE, err);
+        rc = rc == KVS_EEXIST ? archive_check(store, err) : rc;
     }
+    rc = rc != 0 ? rc : key_check(store, err);
     if (rc != 0) {
-        return rc == KVS_EEXIST ? 0 : rc;
+        return rc;
     }
     /* Any refusal will do. A store that is full must be usable, so that files can be deleted. */
     if (store_is_s3(store->where) &&
-        store_put(store, ARCHIVE_MARK, kvs_slice_str(MARK), STORE_CREATE, NULL) == 0) {
+        store_put(store, ARCHIVE_MARK, mark_of((int)store->is_encrypted), STORE_CREATE, NULL) ==
+            0) {
         return kvs_err(err, KVS_ENOTSUP,
                        "the storage ignores If-None-Match, so servers could overwrite each other's "
                        "files: upgrade it, or use a folder");
     }
     return 0;
+}
+
+int archive_encrypt(struct store *store, struct kvs_error *err)
+{
+    int rc = store_put(store, ARCHIVE_MARK, mark_of(1), STORE_REPLACE, err);
+
+    store->is_encrypted |= rc == 0;
+    return rc;
 }
 
 /* ---- files ----------------------------------------------------------------------------------- */
@@ -198,19 +225,53 @@ static int pack(struct kvs_buf *out, const struct kvs_slice *texts, size_t count
     return ok;
 }
 
+/* Returns the first line of a file, from malloc; or NULL. */
+static char *head_text(const struct store *store, const char *path, json_t *head)
+{
+    const char *format = store->is_encrypted ? ARCHIVE_ENCRYPTED : ARCHIVE_FORMAT;
+
+    return json_object_set_new(head, "format", json_string(format)) == 0 &&
+                   json_object_set_new(head, "name", json_string(path)) == 0 &&
+                   (!store->is_encrypted ||
+                    json_object_set_new(head, "key", json_sprintf("%016" PRIx64, store->key_id)) ==
+                        0)
+               ? json_dumps(head, JSON_COMPACT)
+               : NULL;
+}
+
+uint64_t archive_key_of(const json_t *head)
+{
+    return strtoull(archive_text(head, "key"), NULL, 16);
+}
+
+static int frame_put(struct store *store, const char *path, struct kvs_slice frame,
+                     enum store_mode mode, struct kvs_error *err)
+{
+    struct kvs_buf envelope;
+    int rc;
+
+    if (!store->is_encrypted) {
+        return store_put(store, path, frame, mode, err);
+    }
+    kvs_buf_init(&envelope, store->host, &store_memory);
+    rc = key_check(store, err);
+    rc = rc != 0 ? rc : kvs_encrypt(store->keys, store->key_id, LABEL, frame, &envelope, err);
+    rc = rc != 0 ? rc : store_put(store, path, kvs_buf_slice(&envelope), mode, err);
+    kvs_buf_fini(&envelope);
+    return rc;
+}
+
 int archive_put(struct store *store, const char *path, json_t *take_head, struct kvs_slice lines,
                 enum store_mode mode, struct kvs_error *err)
 {
-    int is_whole = json_object_set_new(take_head, "format", json_string(ARCHIVE_FORMAT)) == 0 &&
-                   json_object_set_new(take_head, "name", json_string(path)) == 0;
-    char *head = is_whole ? json_dumps(take_head, JSON_COMPACT) : NULL;
+    char *head = head_text(store, path, take_head);
     const struct kvs_slice texts[] = {kvs_slice_str(head), kvs_slice_str("\n"), lines};
     struct kvs_buf packed;
     int rc;
 
     kvs_buf_init(&packed, store->host, &store_memory);
     rc = head != NULL && pack(&packed, texts, lines.len > 0 ? 3 : 2)
-             ? store_put(store, path, kvs_buf_slice(&packed), mode, err)
+             ? frame_put(store, path, kvs_buf_slice(&packed), mode, err)
              : kvs_err(err, KVS_ENOMEM, "cannot write '%s': out of memory", path);
     kvs_buf_fini(&packed);
     free(head);
@@ -243,8 +304,27 @@ static int unpack(struct kvs_slice frame, struct kvs_buf *out)
     return out->failed ? KVS_ENOMEM : wanted == 0 && frame.len == 0 ? 0 : KVS_ECORRUPT;
 }
 
-int archive_decode(const char *path, int fetched, struct kvs_slice frame, json_t **ret_head,
-                   struct kvs_buf *lines, struct kvs_error *err)
+/* Like unpack, for a frame that may be in an envelope. Sets err for KVS_ENOKEY. */
+static int unwrap(const struct store *store, const char *path, struct kvs_slice bytes,
+                  struct kvs_buf *out, struct kvs_error *err)
+{
+    char what[STORE_NAME_SIZE + 2];
+    struct kvs_buf frame;
+    int rc;
+
+    if (kvs_envelope_size(bytes) == 0) {
+        return bytes.len == 0 ? KVS_ECORRUPT : unpack(bytes, out);
+    }
+    kvs_buf_init(&frame, store->host, &store_memory);
+    (void)snprintf(what, sizeof what, "'%s'", path);
+    rc = kvs_decrypt(store->keys, what, LABEL, bytes, &frame, err);
+    rc = rc != 0 ? rc : unpack(kvs_buf_slice(&frame), out);
+    kvs_buf_fini(&frame);
+    return rc;
+}
+
+int archive_decode(const struct store *store, const char *path, int fetched, struct kvs_slice frame,
+                   json_t **ret_head, struct kvs_buf *lines, struct kvs_error *err)
 {
     const char *eol;
     json_error_t why;
@@ -255,7 +335,10 @@ int archive_decode(const char *path, int fetched, struct kvs_slice frame, json_t
         return fetched == KVS_ENOTFOUND ? kvs_err(err, fetched, "'%s' is missing", path) : fetched;
     }
     kvs_buf_clear(lines);
-    rc = frame.len == 0 ? KVS_ECORRUPT : unpack(frame, lines);
+    rc = unwrap(store, path, frame, lines, err);
+    if (rc == KVS_ENOKEY) {
+        return rc;
+    }
     eol = rc != 0 ? NULL : memchr(lines->ptr, '\n', lines->len);
     head = eol == NULL ? NULL : json_loadb(lines->ptr, (size_t)(eol - lines->ptr), 0, &why);
     if (rc == KVS_ENOMEM ||
@@ -284,7 +367,7 @@ int archive_get(struct store *store, const char *path, json_t **ret_head, struct
     kvs_buf_init(&frame, store->host, &store_memory);
     kvs_buf_init(&unwanted, store->host, &store_memory);
     rc = store_get(store, path, &frame, err);
-    rc = archive_decode(path, rc, kvs_buf_slice(&frame), ret_head,
+    rc = archive_decode(store, path, rc, kvs_buf_slice(&frame), ret_head,
                         lines != NULL ? lines : &unwanted, err);
     kvs_buf_fini(&unwanted);
     kvs_buf_fini(&frame);

@@ -8,7 +8,8 @@
 #include "archive/store.h"
 
 #define ARCHIVE_FORMAT       "kvs-archive-1"
-#define ARCHIVE_MARK         "kvs-archive" /* the file that has the version of the format */
+#define ARCHIVE_ENCRYPTED    "kvs-archive-2" /* the format whose new files are encrypted */
+#define ARCHIVE_MARK         "kvs-archive"   /* the file that has the version of the format */
 #define ARCHIVE_TABLES       "tables"
 #define ARCHIVE_CLUSTER_SIZE 40u
 #define ARCHIVE_SERIES_SIZE  136u
@@ -78,22 +79,34 @@ char *archive_progress(const char *cluster, char path[STORE_NAME_SIZE]);
 
 /* Returns 0 if the store is an archive, KVS_ENOTFOUND if not, or KVS_EFORMAT for a newer one. */
 int archive_check(struct store *store, struct kvs_error *err) KVS_MUST_CHECK;
-/* Makes the store an archive, unless it is one. Returns KVS_EFORMAT for a newer one, and
- * KVS_ENOTSUP if the store overwrites files that it should only create. */
+/* Makes the store an archive, unless it is one; with store->key_id, an encrypted one. Returns
+ * KVS_EFORMAT for a newer one, KVS_ENOKEY for an encrypted one if there is no key, and KVS_ENOTSUP
+ * if the store overwrites files that it should only create. */
 int archive_claim(struct store *store, struct kvs_error *err) KVS_MUST_CHECK;
+/* Makes an archive an encrypted one, permanently. Its earlier files stay as they are. */
+int archive_encrypt(struct store *store, struct kvs_error *err) KVS_MUST_CHECK;
+
+/* The id of the key for the next file; 0: it is not encrypted. */
+static inline uint64_t archive_key(const struct store *store)
+{
+    return store->is_encrypted ? store->key_id : 0;
+}
+
+/* The id of the key that the file with this head is under, or 0. */
+uint64_t archive_key_of(const json_t *head);
 
 /* Writes a file with this head and these lines. take_head is NULL if memory ran out. */
 int archive_put(struct store *store, const char *path, json_t *take_head, struct kvs_slice lines,
                 enum store_mode mode, struct kvs_error *err) KVS_MUST_CHECK;
 /* Reads and checks a file. The lines after its head replace the contents of `lines`, which may be
- * NULL. Returns KVS_ENOTFOUND or KVS_ECORRUPT if it is missing or damaged. */
+ * NULL. Returns KVS_ENOTFOUND or KVS_ECORRUPT if it is missing or damaged, and KVS_ENOKEY. */
 int archive_get(struct store *store, const char *path, json_t **ret_head, struct kvs_buf *lines,
                 struct kvs_error *err) KVS_MUST_CHECK;
 
 /* The second half of archive_get: `fetched` is the result of store_get, which has set `frame` or
  * `err`. */
-int archive_decode(const char *path, int fetched, struct kvs_slice frame, json_t **ret_head,
-                   struct kvs_buf *lines, struct kvs_error *err) KVS_MUST_CHECK;
+int archive_decode(const struct store *store, const char *path, int fetched, struct kvs_slice frame,
+                   json_t **ret_head, struct kvs_buf *lines, struct kvs_error *err) KVS_MUST_CHECK;
 
 /* Raises *next to the number after that of the last file of changes. */
 int series_end(struct store *store, const struct series *s, uint64_t *next,

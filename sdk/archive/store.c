@@ -83,6 +83,7 @@ int store_open(const struct kvs_host *host, const struct store_conf *conf, const
     s->host = host;
     s->where = conf->where;
     s->stop = stop;
+    s->keys = host->keys;
     *ret_store = s;
     return 0;
 }

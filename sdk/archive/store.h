@@ -10,7 +10,7 @@
 
 #include <jansson.h>
 
-#include "kvs/support.h"
+#include "kvs/encryption.h"
 
 #define STORE_FILE_SIZE_MAX (512u << 20)
 #define STORE_NAME_SIZE     256u
@@ -35,6 +35,11 @@ struct store {
     /* S3: requests that fail or time out are repeated for this long. 0: only a few times, for a
      * caller that tries again by itself. */
     uint64_t patience_ms;
+    /* For archive.c. The owner sets the keys, which are the host's at first, and the id of the one
+     * for new files, or 0. */
+    const struct kvs_keys *keys;
+    uint64_t key_id;
+    uint32_t is_encrypted; /* by the archive's mark, when it was last read */
 };
 
 extern const struct kvs_mem_tag store_memory;

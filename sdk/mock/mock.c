@@ -600,6 +600,11 @@ const struct kvs_host *kvs_mock_host(struct kvs_mock *m)
     return &m->host;
 }
 
+void kvs_mock_keys(struct kvs_mock *m, const struct kvs_keys *keys)
+{
+    m->host.keys = keys;
+}
+
 static void forget_running(struct kvs_mock *m)
 {
     while (m->timers != NULL) {

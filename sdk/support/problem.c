@@ -222,6 +222,7 @@ void kvs_problem_code(struct kvs_request *req, int code, const char *detail)
          {.status = 503, .code = "no_leader", .retryable = 1, .retry_after_ms = 1000}},
         {KVS_ENOREPLICAS,
          {.status = 503, .code = "not_enough_replicas", .retryable = 1, .retry_after_ms = 1000}},
+        {KVS_ENOKEY, {.status = 503, .code = "storage_failed"}},
         {KVS_EACCES, {.status = 403, .code = "forbidden"}},
         {KVS_ENOTSUP, {.status = 501, .code = "not_supported"}},
         {KVS_EREUSED, {.status = 422, .code = "idempotency_reused"}},

@@ -3,6 +3,7 @@
  * persistence-wal when a disk operation or an allocation fails: each one in turn, once or
  * permanently, with each error code. Every call is answered, nothing leaks, and what was
  * acknowledged is there after a power failure. */
+#include "key_world.h"
 #include "wal_world.h"
 
 static const struct wal_conf SMALL = {.sync = WAL_SYNC_ALWAYS,
@@ -17,6 +18,10 @@ static const struct wal_conf INTERVAL = {.sync = WAL_SYNC_INTERVAL,
                                          .snapshot_interval_ms = 60000};
 
 #define N_MAX 5000u /* far more than the number of operations in a run */
+
+#define KEYS_SEED 100u /* runs with such seeds have keys */
+
+static struct key_world keys;
 
 /* Reads something. What is returned must be right. */
 static void read_some(struct world *w, uint32_t stream)
@@ -47,6 +52,15 @@ static void use(struct world *w)
                 if (w->dropped[s] == 0 && w->pending[s] == 0 && !w->cutting[s]) {
                     (void)snapshot_write(w, s, "none");
                 }
+            }
+        }
+        if (i == 14 && keys.ring != NULL) {
+            struct census c = census_new(&keys, KVS_REKEY_REWRITE | KVS_REKEY_DROP_HISTORY);
+
+            keys_rotate(&keys);
+            kvs_mock_enter(w->mock, KVS_LOOP_NONE);
+            if (w->plugin->rekey(w->self, &c.rekey, &w->err) == 0) {
+                (void)keys_prune(&keys, &c);
             }
         }
         if (i % 8 == 5) {
@@ -84,6 +98,9 @@ static int run_with(const struct wal_conf *conf, uint64_t seed,
     struct world *w = world_new(kvs_plugin_entry(), conf, seed, 2);
     int fired;
 
+    if (seed >= KEYS_SEED) {
+        keys_attach(&keys, w->mock);
+    }
     w->tolerant = 1;
     arm(w->mock, n, how);
     for (int life = 0; life < 3; life++) {
@@ -122,6 +139,8 @@ static int run_with(const struct wal_conf *conf, uint64_t seed,
     world_recover(w);
     world_stop(w);
     world_free(w);
+    keyring_free(keys.ring);
+    keys = (struct key_world){0};
     return fired;
 }
 
@@ -160,6 +179,7 @@ static void test_wal_io__nth_call_fails__nothing_acknowledged_is_lost(void **sta
     sweep(&SMALL, 1, arm_io, 1);
     sweep(&SMALL, 2, arm_io, 0);
     sweep(&SMALL, 3, arm_io, 5);
+    sweep(&SMALL, KEYS_SEED, arm_io, 1);
 }
 
 /* A disk operation fails because the disk is full. */
@@ -185,6 +205,7 @@ static void test_wal_io__nth_allocation_fails__refused_and_nothing_leaks(void **
     sweep(&SMALL, 8, arm_alloc, 1);
     sweep(&SMALL, 9, arm_alloc, 0);
     sweep(&INTERVAL, 10, arm_alloc, 1);
+    sweep(&SMALL, KEYS_SEED, arm_alloc, 1);
 }
 
 /* If cleaning up after a drop fails, the entry of the stream is kept until that succeeds. Whatever

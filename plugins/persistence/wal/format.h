@@ -7,9 +7,10 @@
 #include "kvs/batch.h"
 #include "kvs/binary.h"
 
-#define SEGMENT_MAGIC    0x4753564bu /* "KVSG" */
-#define SEGMENT_FORMAT   2u          /* format 1: same layout, but no file journal/voids */
-#define SEGMENT_MANIFEST 1u          /* a flag: the directory had a manifest when it was created */
+#define SEGMENT_MAGIC            0x4753564bu /* "KVSG" */
+#define SEGMENT_FORMAT           2u          /* format 1: same layout, but no file journal/voids */
+#define SEGMENT_FORMAT_ENCRYPTED 3u /* it has a key, and its batches are encrypted (stored.c) */
+#define SEGMENT_MANIFEST         1u /* a flag: the directory had a manifest when it was created */
 /* Headers and frames fill whole sectors, so that a power failure during a write damages no other
  * frame. */
 #define SEGMENT_HEADER_SIZE 512u

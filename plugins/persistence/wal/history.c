@@ -17,8 +17,6 @@
 
 #include "wal_private.h"
 
-#define RECYCLE_MAX 4u
-
 /* ---- files ----------------------------------------------------------------------------------- */
 
 void free_path(char out[64], uint32_t n)
@@ -59,7 +57,7 @@ static int file_retire(struct wal *w, const struct segment *s, int removes, stru
         segment_path(path, s->seq);
     }
     if (removes || w->recyclable >= RECYCLE_MAX || s->size != w->conf->segment_size ||
-        s->is_damaged) {
+        s->is_damaged || s->key_id != kvs_key_first(w->host->keys)) {
         rc = fs->remove(fs->ctx, path, err);
     } else {
         free_path(to, w->recyclable);
@@ -138,7 +136,8 @@ static int may_stay(const struct wal *w, const struct segment *s, uint64_t now_m
     uint64_t size = w->conf->keep_size;
 
     return size > 0 && bytes <= size + (imported < size ? imported : size) &&
-           s->format == SEGMENT_FORMAT && now_ms < s->next->begun_ms + w->conf->keep_time_ms;
+           s->format >= SEGMENT_FORMAT && s->seq >= w->shed_seq &&
+           now_ms < s->next->begun_ms + w->conf->keep_time_ms;
 }
 
 /* ---- removing segments ----------------------------------------------------------------------- */
@@ -309,25 +308,24 @@ static int batches_note(struct wal *w, struct run_index *to, uint64_t number, ui
                         struct kvs_slice payload, struct kvs_error *err)
 {
     while (payload.len > 0) {
-        struct kvs_batch_header h;
-        struct kvs_slice body;
+        struct stored b;
         struct run run;
-        int is_void, rc = kvs_batch_open(payload, &h, &body, err);
+        int is_void, rc = stored_open(payload, &b, err);
 
         if (rc != 0) {
             return rc;
         }
-        run = run_of(&h, pos);
+        run = run_of(&b.h, pos);
         (void)pthread_mutex_lock(&w->read_lock);
-        is_void = voids_hold(w, h.stream, number, run.next);
+        is_void = voids_hold(w, run.stream, number, run.next);
         (void)pthread_mutex_unlock(&w->read_lock);
         if (is_void) {
-            runs_cut(to, h.stream); /* needs no lock: no other thread uses this index yet */
+            runs_cut(to, run.stream); /* needs no lock: no other thread uses this index yet */
         } else {
             runs_note(w, to, &run);
         }
         pos = run.end;
-        payload = kvs_slice(payload.ptr + h.total_size, payload.len - h.total_size);
+        payload = kvs_slice(payload.ptr + b.bytes.len, payload.len - b.bytes.len);
     }
     return 0;
 }

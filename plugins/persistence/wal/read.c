@@ -111,10 +111,9 @@ static int bytes_at(struct scan *k, uint64_t at, size_t n, uint64_t end, const c
 }
 
 /* Reads and verifies the batch at `at`. It is damaged if it extends beyond `end`. */
-static int batch_at(struct scan *k, uint64_t at, uint64_t end, const char **ret_p,
-                    struct kvs_batch_header *ret_h, struct kvs_error *err)
+static int batch_at(struct scan *k, uint64_t at, uint64_t end, struct stored *ret_b,
+                    struct kvs_error *err)
 {
-    struct kvs_slice payload;
     const char *p = NULL;
     uint32_t size;
     int rc = bytes_at(k, at, KVS_BATCH_HEADER_SIZE, end, &p, err);
@@ -126,9 +125,9 @@ static int batch_at(struct scan *k, uint64_t at, uint64_t end, const char **ret_
     if (size < KVS_BATCH_HEADER_SIZE || size > end - at) {
         return broken(k, at, "a batch has the wrong size", err);
     }
-    rc = bytes_at(k, at, size, end, ret_p, err);
+    rc = bytes_at(k, at, size, end, &p, err);
     if (rc == 0) {
-        rc = kvs_batch_open(kvs_slice(*ret_p, size), ret_h, &payload, err);
+        rc = stored_open(kvs_slice(p, size), ret_b, err);
         rc = rc != 0 ? kvs_err_wrap(err, "'%s' at offset %" PRIu64, k->path, at) : 0;
     }
     return rc;
@@ -151,7 +150,7 @@ static int gap_skip(struct scan *k, uint64_t end, uint64_t *at, const char **ret
         }
         /* NOLINTNEXTLINE(clang-analyzer-core.CallAndMessage) */
         magic = kvs_get_u32(*ret_p);
-        if (magic == KVS_BATCH_MAGIC) {
+        if (magic == KVS_BATCH_MAGIC || magic == STORED_MAGIC) {
             return 0;
         }
         if (*at % FRAME_ALIGN != 0) {
@@ -175,37 +174,39 @@ static int run_read(struct scan *k, const struct run *run, struct kvs_error *err
 
     max = max < k->read->max_bytes ? max : k->read->max_bytes;
     while (next < run->next) {
-        struct kvs_batch_header h;
+        struct stored b = {0};
+        const struct kvs_batch_header *h = &b.h;
         const char *p;
         int rc = gap_skip(k, run->end, &at, &p, err);
 
-        rc = rc != 0 ? rc : batch_at(k, at, run->end, &p, &h, err);
+        rc = rc != 0 ? rc : batch_at(k, at, run->end, &b, err);
         if (rc != 0) {
             return rc;
         }
-        if (h.stream == run->stream) {
-            if (h.base_offset != next) {
+        if (h->stream == run->stream) {
+            if (h->base_offset != next) {
                 return broken(k, at, "a batch is missing", err);
             }
-            next += h.count;
+            next += h->count;
         }
-        if (h.stream == run->stream && next > k->offset) {
-            if (next > run->next || (k->out.len > 0 && k->out.len + h.total_size > max)) {
+        if (h->stream == run->stream && next > k->offset) {
+            size_t size = h->total_size - (b.is_encrypted ? STORED_OVERHEAD : 0);
+
+            if (next > run->next || (k->out.len > 0 && k->out.len + size > max)) {
                 k->full = 1; /* enough was read, or the rest is void */
                 return 0;
             }
-            if (k->out.len > 0 && h.base_offset < k->offset) {
+            if (k->out.len > 0 && h->base_offset < k->offset) {
                 return broken(k, at, "batches overlap", err);
             }
-            kvs_buf_append(&k->out, p, h.total_size);
-            if (k->out.failed) {
-                return kvs_err(err, KVS_ENOMEM, "cannot read '%s': out of memory", k->path);
+            if (stored_get(k->w, &b, &k->out, err) != 0) {
+                return kvs_err_wrap(err, "'%s' at offset %" PRIu64, k->path, at);
             }
             k->offset = next;
         } else {
-            k->wasted += h.total_size;
+            k->wasted += h->total_size;
         }
-        at += h.total_size;
+        at += h->total_size;
     }
     return 0;
 }

@@ -40,10 +40,10 @@ void recovery_progress(struct recovery *v, uint64_t n)
 /* ---- batches --------------------------------------------------------------------------------- */
 
 /* Passes a batch, which is at `pos` of the segment file, to the service. */
-static int deliver(struct recovery *v, struct segment *s, uint64_t pos,
-                   const struct kvs_batch_header *h, struct kvs_slice payload,
+static int deliver(struct recovery *v, struct segment *s, uint64_t pos, const struct stored *b,
                    struct kvs_error *err)
 {
+    const struct kvs_batch_header *h = &b->h;
     struct run run = run_of(h, pos);
     uint64_t end = run.next;
     int follows, rc;
@@ -64,7 +64,7 @@ static int deliver(struct recovery *v, struct segment *s, uint64_t pos,
     }
     v->report->batch_count++;
     v->report->record_count += h->count;
-    return v->ops->batch(v->arg, h, payload, err);
+    return stored_pass(v, b, err);
 }
 
 static int take_frame(struct recovery *v, struct reader *r, struct segment *s,
@@ -73,19 +73,18 @@ static int take_frame(struct recovery *v, struct reader *r, struct segment *s,
     struct kvs_slice rest = {(const char *)payload, size};
 
     while (rest.len > 0) {
-        struct kvs_batch_header h;
-        struct kvs_slice body;
+        struct stored b = {0};
         uint64_t pos = s->end + FRAME_HEADER_SIZE + (size - rest.len);
-        int rc = kvs_batch_open(rest, &h, &body, err);
+        int rc = stored_open(rest, &b, err);
 
-        h.flags |= s->format == 1 ? KVS_BATCH_FORMAT_1 : 0;
-        rc = rc != 0 ? rc : deliver(v, s, pos, &h, body, err);
+        b.h.flags |= s->format == 1 ? KVS_BATCH_FORMAT_1 : 0;
+        rc = rc != 0 ? rc : deliver(v, s, pos, &b, err);
         if (rc != 0) {
             (void)kvs_err_wrap(err, "'%s' at offset %" PRIu64, r->path, pos);
             return rc;
         }
-        rest.ptr += h.total_size;
-        rest.len -= h.total_size;
+        rest.ptr += b.bytes.len;
+        rest.len -= b.bytes.len;
     }
     return 0;
 }
@@ -200,11 +199,11 @@ int segment_head_read(struct reader *r, struct segment *s, struct kvs_error *err
     }
     s->format = kvs_read_u32(&from);
     s->flags = kvs_read_u32(&from);
-    if (s->format == 0 || s->format > SEGMENT_FORMAT) {
+    if (s->format == 0 || s->format > SEGMENT_FORMAT_ENCRYPTED) {
         return kvs_err(err, KVS_EFORMAT,
                        "'%s' is in journal format %" PRIu32
                        ", but this version of kvs reads only formats up to %u",
-                       r->path, s->format, SEGMENT_FORMAT);
+                       r->path, s->format, SEGMENT_FORMAT_ENCRYPTED);
     }
     if (kvs_read_u64(&from) != s->seq) {
         return damaged(r, 16, "the header belongs to another segment", err);
@@ -214,6 +213,7 @@ int segment_head_read(struct reader *r, struct segment *s, struct kvs_error *err
     s->made_size = kvs_read_u64(&from);
     s->begun_ms = kvs_read_u64(&from);
     s->imported = kvs_read_u64(&from);
+    s->key_id = kvs_read_u64(&from);
     s->begun_ms = s->begun_ms == 0 ? kvs_now_ms(r->w->host) : s->begun_ms;
     s->size = r->size;
     s->end = SEGMENT_HEADER_SIZE;
@@ -624,7 +624,9 @@ int wal_salvage_remains(void *self, const struct kvs_recover_ops *ops,
 
     memset(ret_report, 0, sizeof *ret_report);
     w->keeps_manifest = salvage != NULL;
+    kvs_buf_init(&v.decrypted, w->host, &wal_memory);
     rc = read_all(&v, err == NULL ? &unwanted : err);
+    kvs_buf_fini(&v.decrypted);
     stream_map_free(w, &v.listed);
     stream_map_free(w, &v.unreadable);
     stream_map_free(w, &v.passed);

@@ -85,9 +85,9 @@ static int nothing_pass(struct recovery *v, uint64_t stream, uint64_t offset, st
 
 /* ---- batches --------------------------------------------------------------------------------- */
 
-static int batch_pass(struct pass *p, const struct kvs_batch_header *h, struct kvs_slice payload,
-                      struct kvs_error *err)
+static int batch_pass(struct pass *p, const struct stored *b, struct kvs_error *err)
 {
+    const struct kvs_batch_header *h = &b->h;
     uint64_t next = stream_map_get(&p->next, h->stream), end = h->base_offset + h->count;
     int rc = 0;
 
@@ -104,7 +104,7 @@ static int batch_pass(struct pass *p, const struct kvs_batch_header *h, struct k
     }
     rc = note(p, &p->next, h->stream, end + 1, err);
     rc = rc != 0 ? rc : note(p, &p->last, h->stream, end, err);
-    return rc != 0 ? rc : p->v->ops->batch(p->v->arg, h, payload, err);
+    return rc != 0 ? rc : stored_pass(p->v, b, err);
 }
 
 static int frame_pass(struct pass *p, const struct segment *s, uint64_t number,
@@ -113,19 +113,18 @@ static int frame_pass(struct pass *p, const struct segment *s, uint64_t number,
     int rc = 0;
 
     while (rest.len > 0 && rc == 0) {
-        struct kvs_batch_header h;
-        struct kvs_slice payload;
+        struct stored b;
 
-        rc = kvs_batch_open(rest, &h, &payload, err);
+        rc = stored_open(rest, &b, err);
         if (rc != 0) {
             return rc;
         }
-        h.flags |= s->format == 1 ? KVS_BATCH_FORMAT_1 : 0;
-        if (stream_map_get(&p->next, h.stream) != NOTHING &&
-            !voids_hold(p->v->w, h.stream, number, h.base_offset + h.count)) {
-            rc = batch_pass(p, &h, payload, err);
+        b.h.flags |= s->format == 1 ? KVS_BATCH_FORMAT_1 : 0;
+        if (stream_map_get(&p->next, b.h.stream) != NOTHING &&
+            !voids_hold(p->v->w, b.h.stream, number, b.h.base_offset + b.h.count)) {
+            rc = batch_pass(p, &b, err);
         }
-        rest = kvs_slice(rest.ptr + h.total_size, rest.len - h.total_size);
+        rest = kvs_slice(rest.ptr + b.bytes.len, rest.len - b.bytes.len);
     }
     return rc;
 }

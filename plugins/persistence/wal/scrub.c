@@ -40,8 +40,7 @@ static int is_damage(int rc)
     return rc == KVS_ECORRUPT || rc == KVS_ENOTFOUND;
 }
 
-/* Whether the journal may be written. Called with `turn` held. */
-static int is_writable(struct wal *w)
+int journal_is_writable(struct wal *w)
 {
     return atomic_load(&w->open) && atomic_load(&w->failed) == 0 && !w->is_loss_unknown;
 }
@@ -56,27 +55,32 @@ static int file_open(struct scrub *c, const char *path, uint32_t flags, struct k
 
 /* ---- asking for snapshots -------------------------------------------------------------------- */
 
-static void want(struct wal *w, uint64_t stream, uint64_t offset)
+void snapshot_want(struct wal *w, struct stream_map *wishes, uint64_t stream, uint64_t offset)
 {
     (void)pthread_mutex_lock(&w->streams_lock);
     /* Without memory, the next regular snapshot has the same effect. */
-    (void)stream_map_raise(w, &w->wanted, stream, offset + 1);
+    (void)stream_map_raise(w, wishes, stream, offset + 1);
     (void)pthread_mutex_unlock(&w->streams_lock);
     atomic_store(&w->has_wanted, 1);
 }
 
-void scrub_replace(struct wal *w, const struct segment *damaged)
+void snapshots_want(struct wal *w, struct stream_map *wishes, const struct segment *last)
 {
     uint64_t stream, end;
 
     /* Segments are removed oldest first, so those before it have to be covered, too. */
-    for (const struct segment *s = segments_needed(w); s != damaged->next; s = s->next) {
+    for (const struct segment *s = segments_needed(w); s != last->next; s = s->next) {
         for (uint64_t i = 0; stream_map_next(&s->streams, &i, &stream, &end);) {
             if (snapshot_offset(w, stream) < end) {
-                want(w, stream, end);
+                snapshot_want(w, wishes, stream, end);
             }
         }
     }
+}
+
+void scrub_replace(struct wal *w, const struct segment *damaged)
+{
+    snapshots_want(w, &w->wanted, damaged);
 }
 
 uint32_t wal_needs_snapshot(void *self, uint64_t stream)
@@ -88,7 +92,7 @@ uint32_t wal_needs_snapshot(void *self, uint64_t stream)
         return 0;
     }
     (void)pthread_mutex_lock(&w->streams_lock);
-    wanted = stream_map_get(&w->wanted, stream);
+    wanted = stream_map_get(&w->wanted, stream) | stream_map_get(&w->stale, stream);
     (void)pthread_mutex_unlock(&w->streams_lock);
     return wanted != 0;
 }
@@ -121,10 +125,10 @@ static void small_files_check(struct wal *w)
         (void)dropped_write(w, &ignored);
     }
     (void)pthread_mutex_lock(&w->turn);
-    if (is_writable(w) && small_is_damaged(w, "journal", "voids", w->void_size > 0)) {
+    if (journal_is_writable(w) && small_is_damaged(w, "journal", "voids", w->void_size > 0)) {
         (void)voids_write(w, &ignored);
     }
-    if (is_writable(w) && small_is_damaged(w, "", MANIFEST_NAME, (int)w->has_manifest) &&
+    if (journal_is_writable(w) && small_is_damaged(w, "", MANIFEST_NAME, (int)w->has_manifest) &&
         writer_sync(w, &ignored) == 0) {
         (void)manifest_write(w);
     }
@@ -170,7 +174,7 @@ static void snapshot_step(struct scrub *c)
     if (is_damage(rc) && snapshot_offset(c->w, which->stream) == which->offset &&
         !wal_needs_snapshot(c->w, which->stream)) {
         damage_tell(c->w, &err, EFFECT);
-        want(c->w, which->stream, which->offset);
+        snapshot_want(c->w, &c->w->wanted, which->stream, which->offset);
     }
     if (rc != 0 || done) {
         reader_close(&c->r);
@@ -248,7 +252,7 @@ static void segment_give_up(struct wal *w, uint64_t seq, const struct kvs_error 
 
     (void)pthread_mutex_lock(&w->turn);
     s = segment_from(w, seq);
-    if (s != NULL && s->seq == seq && is_writable(w)) {
+    if (s != NULL && s->seq == seq && journal_is_writable(w)) {
         damage_tell(w, why, EFFECT);
         scrub_replace(w, s);
         s->is_damaged = 1;

@@ -5,7 +5,7 @@
  *   offset size  field                little-endian
  *        0    4  magic                "KVSG"
  *        4    4  crc32c               over bytes 8 .. 511
- *        8    4  format               2
+ *        8    4  format               2; with a key 3
  *       12    4  flags                SEGMENT_MANIFEST
  *       16    8  seq                  as in the file's name
  *       24    8  salt                 random, new each time the file is reused
@@ -13,19 +13,22 @@
  *       40    8  size                 of the file when it was created
  *       48    8  begun                creation time in Unix ms; 0: written by an older version
  *       56    8  imported             bytes of copied history in the segment before; see history.c
- *       64  448  reserved             0
+ *       64    8  key_id               of its batches; see stored.c
+ *       72  440  reserved             0
  *      512       frames, each at a multiple of 512
  *
  * A file that is no longer needed is reused (history.c). Its blocks are already allocated, so
  * writing to it changes no metadata, and a sync needs only a single disk write. The salt
- * distinguishes new frames from old ones. A file gets the name of its segment only when header and
- * size are durable, so a file with such a name and an invalid header is damaged. */
+ * distinguishes new frames from old ones, which must be under the same key. A file gets the name of
+ * its segment only when header and size are durable, so a file with such a name and an invalid
+ * header is damaged. */
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "wal_private.h"
 
-#define NEW_PATH "journal/new.tmp"
+#define NEW_PATH  "journal/new.tmp"
+#define KEY_ID_AT 64u
 
 /* ---- stream maps ----------------------------------------------------------------------------- */
 
@@ -208,7 +211,7 @@ static int header_write(struct wal *w, struct kvs_file *file, const struct segme
     struct kvs_writer to = header_begin(h, sizeof h, SEGMENT_MAGIC);
     struct kvs_slice bytes = {(const char *)h, sizeof h};
 
-    kvs_write_u32(&to, SEGMENT_FORMAT);
+    kvs_write_u32(&to, s->format);
     kvs_write_u32(&to, s->flags);
     kvs_write_u64(&to, s->seq);
     kvs_write_u64(&to, s->salt);
@@ -216,8 +219,22 @@ static int header_write(struct wal *w, struct kvs_file *file, const struct segme
     kvs_write_u64(&to, s->size);
     kvs_write_u64(&to, s->begun_ms);
     kvs_write_u64(&to, s->imported);
+    kvs_write_u64(&to, s->key_id);
     header_end(h, sizeof h, kvs_slice(NULL, 0));
     return w->host->fs->write(w->host->fs->ctx, file, 0, &bytes, 1, err);
+}
+
+int segment_key_read(struct reader *r, uint64_t *ret_key_id, struct kvs_error *err)
+{
+    uint8_t h[SEGMENT_HEADER_SIZE];
+    size_t len = 0;
+    int rc = sectors_read(r->w, r->file, 0, h, sizeof h, &len, err);
+
+    *ret_key_id = rc == 0 && len == sizeof h && kvs_get_u32(h) == SEGMENT_MAGIC &&
+                          kvs_get_u32(h + HEADER_CRC_AT) == header_crc(h, len, kvs_slice(NULL, 0))
+                      ? kvs_get_u64(h + KEY_ID_AT)
+                      : 0;
+    return rc < 0 ? rc : 0;
 }
 
 /* Creates a file at NEW_PATH with s->size bytes, a header and no valid frames. Uses one of the
@@ -226,6 +243,7 @@ static int file_make(struct wal *w, struct segment *s, struct kvs_file **ret_fil
                      struct kvs_error *err)
 {
     const struct kvs_fs *fs = w->host->fs;
+    uint64_t key_id = 0;
     int rc, recycled = 0;
 
     if (w->recyclable > 0 && s->size == w->conf->segment_size) {
@@ -237,12 +255,16 @@ static int file_make(struct wal *w, struct segment *s, struct kvs_file **ret_fil
         /* If the reusable file is gone, a new one is created. */
         w->recyclable = recycled ? w->recyclable - 1 : 0;
     }
-    s->written = recycled ? s->size : 0;
     rc = fs->open(fs->ctx, NEW_PATH, KVS_FS_WRITE | KVS_FS_CREATE, ret_file, err);
     if (rc != 0) {
         return rc;
     }
-    rc = recycled ? 0 : fs->truncate(fs->ctx, *ret_file, 0, err);
+    if (recycled && s->key_id != 0) {
+        rc = segment_key_read(&(struct reader){.w = w, .file = *ret_file}, &key_id, err);
+        recycled = key_id == s->key_id;
+    }
+    s->written = recycled ? s->size : 0;
+    rc = rc != 0 || recycled ? rc : fs->truncate(fs->ctx, *ret_file, 0, err);
     rc = rc != 0 ? rc : fs->allocate(fs->ctx, *ret_file, s->size, err);
     rc = rc != 0 ? rc : header_write(w, *ret_file, s, err);
     return rc != 0 ? rc : fs->sync(fs->ctx, *ret_file, err);
@@ -305,7 +327,7 @@ static void segment_shorten(struct wal *w)
     s->size = s->end;
 }
 
-int segment_roll(struct wal *w, uint64_t frame_size, struct kvs_error *err)
+int segment_roll(struct wal *w, uint64_t size, uint64_t count, struct kvs_error *err)
 {
     struct kvs_file *file = NULL;
     struct segment *s;
@@ -319,11 +341,12 @@ int segment_roll(struct wal *w, uint64_t frame_size, struct kvs_error *err)
     KVS_ASSERT(w->host, w->durable_number == w->next_number && !w->erase);
     s = kvs_xcalloc(w->host, &wal_memory, sizeof *s);
     s->seq = w->next_seq;
-    s->format = SEGMENT_FORMAT;
+    s->key_id = kvs_key_first(w->host->keys);
+    s->format = s->key_id != 0 ? SEGMENT_FORMAT_ENCRYPTED : SEGMENT_FORMAT;
     s->flags = w->has_manifest ? SEGMENT_MANIFEST : 0;
     s->first_number = w->next_number;
     s->end = SEGMENT_HEADER_SIZE;
-    s->size = SEGMENT_HEADER_SIZE + frame_size;
+    s->size = SEGMENT_HEADER_SIZE + frame_total(stored_size(s->key_id, size, count));
     s->size = s->size < w->conf->segment_size ? w->conf->segment_size : s->size;
     s->begun_ms = kvs_now_ms(w->host);
     s->imported = w->importing;
@@ -384,7 +407,7 @@ int segment_resume(struct wal *w, struct kvs_error *err)
     char path[64];
     int rc;
 
-    if (s == NULL || s->format != SEGMENT_FORMAT || s->is_damaged || s->seq + 1 != w->next_seq) {
+    if (s == NULL || s->format < SEGMENT_FORMAT || s->is_damaged || s->seq + 1 != w->next_seq) {
         return KVS_ENOSPC; /* `err` already says that the disk is full */
     }
     segment_path(path, s->seq);

@@ -34,6 +34,8 @@ struct kvs_snapshot {
     uint32_t aborted; /* guarded by: streams_lock */
     uint8_t *stored;  /* the compressed block */
     size_t stored_cap;
+    uint64_t key_id; /* set with streams_lock held, so that wal_rekey cannot miss it */
+    struct kvs_buf envelope;
     struct step_work slots[3];
 };
 
@@ -88,6 +90,7 @@ static void snapshot_free(struct kvs_snapshot *s)
     }
     kvs_free(w->host, &wal_memory, s->meta, s->info.meta.len);
     kvs_free(w->host, &wal_memory, s->stored, s->stored_cap);
+    kvs_buf_fini(&s->envelope);
     kvs_free(w->host, &wal_memory, s, sizeof *s);
 }
 
@@ -96,6 +99,31 @@ void snapshots_free(struct wal *w)
     while (w->active != NULL) {
         snapshot_free(w->active); /* the next start removes its file */
     }
+}
+
+void snapshots_report_active(struct wal *w, struct kvs_rekey *rekey)
+{
+    char path[80];
+
+    (void)pthread_mutex_lock(&w->streams_lock);
+    for (const struct kvs_snapshot *s = w->active; s != NULL; s = s->next) {
+        snapshot_path(path, s->info.stream, s->info.offset, 1);
+        rekey->report(rekey, path, KVS_FILE_LIVE, s->key_id, 0);
+    }
+    (void)pthread_mutex_unlock(&w->streams_lock);
+}
+
+struct kvs_slice snapshot_label(uint8_t label[SNAPSHOT_LABEL_SIZE], uint64_t stream,
+                                uint64_t offset, const uint8_t *head)
+{
+    struct kvs_writer to = kvs_write_begin(label, SNAPSHOT_LABEL_SIZE);
+
+    kvs_write_u64(&to, stream);
+    kvs_write_u64(&to, offset);
+    if (head != NULL) { /* without its checksum */
+        kvs_write_bytes(&to, head + sizeof(uint32_t), SNAPSHOT_BLOCK_HEADER - sizeof(uint32_t));
+    }
+    return kvs_slice(label, kvs_written(&to));
 }
 
 /* ---- on the snapshot thread ------------------------------------------------------------------ */
@@ -109,6 +137,21 @@ static int write_at_end(struct kvs_snapshot *s, const struct kvs_slice *slices, 
     for (uint32_t i = 0; i < count && rc == 0; i++) {
         s->end += slices[i].len;
     }
+    return rc;
+}
+
+/* Replaces `bytes` with their envelope. `head`: see snapshot_label. */
+static int bytes_encrypt(struct kvs_snapshot *s, const uint8_t *head, struct kvs_slice *bytes,
+                         struct kvs_error *err)
+{
+    uint8_t label[SNAPSHOT_LABEL_SIZE];
+    int rc;
+
+    kvs_buf_clear(&s->envelope);
+    rc = kvs_encrypt(s->wal->host->keys, s->key_id,
+                     snapshot_label(label, s->info.stream, s->info.offset, head), *bytes,
+                     &s->envelope, err);
+    *bytes = kvs_buf_slice(&s->envelope);
     return rc;
 }
 
@@ -128,17 +171,21 @@ static int header_put(struct kvs_snapshot *s, struct kvs_error *err)
         rc = rc != 0 ? rc : fs->open(fs->ctx, path, KVS_FS_WRITE | KVS_FS_CREATE, &s->file, err);
     }
     rc = rc != 0 ? rc : fs->truncate(fs->ctx, s->file, 0, err);
+    rc = rc != 0 || s->key_id == 0 ? rc : bytes_encrypt(s, NULL, &slices[1], err);
     if (rc != 0) {
         return rc;
     }
-    kvs_write_u32(&to, kvs_codec_sees_all(s->codec) ? SNAPSHOT_FORMAT : SNAPSHOT_FORMAT_PLAIN);
+    kvs_write_u32(&to, s->key_id != 0                 ? SNAPSHOT_FORMAT_ENCRYPTED
+                       : kvs_codec_sees_all(s->codec) ? SNAPSHOT_FORMAT
+                                                      : SNAPSHOT_FORMAT_PLAIN);
     kvs_write_u32(&to, s->codec == NULL ? KVS_CODEC_NONE : s->codec->id);
     kvs_write_u64(&to, s->info.stream);
     kvs_write_u64(&to, s->info.offset);
     kvs_write_u64(&to, s->info.item_count);
     kvs_write_u32(&to, s->info.leader_epoch);
-    kvs_write_u32(&to, (uint32_t)s->info.meta.len);
-    header_end(h, sizeof h, s->info.meta);
+    kvs_write_u32(&to, (uint32_t)slices[1].len);
+    kvs_write_u64(&to, s->key_id);
+    header_end(h, sizeof h, slices[1]);
     return write_at_end(s, slices, 2, err);
 }
 
@@ -173,6 +220,7 @@ static int block_put(struct kvs_snapshot *s, struct kvs_slice raw, struct kvs_er
     struct kvs_slice stored = compress(s, raw), slices[2];
     uint8_t h[SNAPSHOT_BLOCK_HEADER];
     struct kvs_writer to = kvs_write_begin(h, sizeof h);
+    int is_encrypted = s->key_id != 0 && raw.len > 0;
     int rc = s->file == NULL ? header_put(s, err) : 0;
 
     if (rc != 0) {
@@ -182,10 +230,16 @@ static int block_put(struct kvs_snapshot *s, struct kvs_slice raw, struct kvs_er
         return kvs_err(err, KVS_EFAILED, "codec %" PRIu32 " has failed", s->codec->id);
     }
     kvs_write_u32(&to, 0);
-    kvs_write_u32(&to, (uint32_t)stored.len |
+    kvs_write_u32(&to, (uint32_t)(is_encrypted
+                                      ? (stored.len + KVS_ENVELOPE_OVERHEAD) | SNAPSHOT_ENCRYPTED
+                                      : stored.len) |
                            (kvs_codec_sees_all(s->codec) && raw.len > 0 ? SNAPSHOT_CODED : 0));
     kvs_write_u32(&to, (uint32_t)raw.len);
     kvs_write_u32(&to, s->block_count);
+    rc = is_encrypted ? bytes_encrypt(s, h, &stored, err) : 0;
+    if (rc != 0) {
+        return rc;
+    }
     kvs_put_u32(h, block_crc(h, stored));
     slices[0] = kvs_slice(h, sizeof h);
     slices[1] = stored;
@@ -268,7 +322,8 @@ static int commit_file(struct kvs_snapshot *s, struct kvs_error *err)
     return rc;
 }
 
-/* Notes that the stream no longer depends on a damaged file, if this snapshot covers enough. */
+/* Notes that the stream no longer depends on a damaged file, or on one of a former key, if this
+ * snapshot covers enough. */
 static void wish_fulfil(const struct kvs_snapshot *s)
 {
     struct wal *w = s->wal;
@@ -281,6 +336,7 @@ static void wish_fulfil(const struct kvs_snapshot *s)
     if (is_enough) {
         stream_map_lower(&w->wanted, s->info.stream, 0);
     }
+    stream_map_lower(&w->stale, s->info.stream, 0); /* if it does not, rekey.c asks again */
     (void)pthread_mutex_unlock(&w->streams_lock);
     if (is_enough) {
         KVS_LOG(w->host, KVS_LOG_INFO, "damage_repaired",
@@ -296,15 +352,18 @@ static void commit_tidy(struct kvs_snapshot *s, uint64_t former)
     const struct kvs_fs *fs = w->host->fs;
     struct kvs_error err = {0};
     char path[80];
-    int rc = 0;
+    int has_former, rc = 0;
 
+    (void)pthread_mutex_lock(&w->streams_lock);
+    has_former = former != 0 || stream_map_get(&w->sizes, s->info.stream) != 0;
+    (void)pthread_mutex_unlock(&w->streams_lock);
     snapshot_count(w, s->info.stream, s->end);
     wish_fulfil(s);
     if (offset_raise(w, &w->snapshots, s) != 0) {
         return; /* out of memory: the next snapshot removes the segments */
     }
     snapshot_path(path, s->info.stream, former, 0);
-    if (former != 0 && former != s->info.offset) {
+    if (has_former && former != s->info.offset) {
         rc = fs->remove(fs->ctx, path, &err);
     }
     if (rc != 0 && rc != KVS_ENOTFOUND) {
@@ -467,6 +526,7 @@ static int claim_stream(struct kvs_snapshot *s, struct kvs_error *err)
         taken |= o->info.stream == s->info.stream;
     }
     if (!taken) {
+        s->key_id = kvs_key_first(w->host->keys);
         s->next = w->active;
         w->active = s;
     }
@@ -491,6 +551,7 @@ int wal_snapshot_begin(void *self, const struct kvs_snapshot_info *info, const c
     }
     s = kvs_xcalloc(w->host, &wal_memory, sizeof *s);
     s->wal = w;
+    kvs_buf_init(&s->envelope, w->host, &wal_memory);
     s->info = *info;
     s->info.meta.len = 0;
     if (info->meta.len > 0) {

@@ -5,18 +5,19 @@
  *   offset size  field                 little-endian
  *        0    4  magic                 "KVSS"
  *        4    4  crc32c                over bytes 8 .. 55 and meta
- *        8    4  format                1, or 2 for a codec with KVS_CODEC_SEES_ALL
+ *        8    4  format                1; 2 for a codec with KVS_CODEC_SEES_ALL; 3 with a key
  *       12    4  codec                 KVS_CODEC_*
  *       16    8  stream
  *       24    8  offset                the snapshot has all records below it
  *       32    8  item_count
  *       40    4  leader_epoch
  *       44    4  meta_len
- *       48    8  reserved              0
+ *       48    8  key_id                0, or meta and all blocks but the last are in envelopes
  *       56       meta, then blocks:
  *        0    4  crc32c                over bytes 4 .. 15 and the stored bytes
  *        4    4  stored_len            equal to raw_len: not compressed. In format 2 the highest
- *                                    bit is set: it has passed the codec, whatever its length
+ *                                    bit is set: it has passed the codec, whatever its length.
+ *                                    The next bit is set if it is an envelope
  *        8    4  raw_len               0: the end
  *       12    4  index                 0, 1, 2, ..
  *       16       stored bytes
@@ -41,8 +42,12 @@ struct file {
     uint64_t at, size;
     uint8_t *stored, *raw;
     size_t stored_cap, raw_cap;
-    int is_coded; /* the last block that was read has SNAPSHOT_CODED */
+    int is_coded;     /* the last block that was read has SNAPSHOT_CODED */
+    int is_encrypted; /* and SNAPSHOT_ENCRYPTED */
     int is_head_lost;
+    uint8_t head[SNAPSHOT_BLOCK_HEADER]; /* of that block */
+    uint64_t stream, offset, key_id;
+    struct kvs_buf decrypted; /* its host is NULL until it is used */
 };
 
 static int broken(const struct file *f, uint64_t offset, const char *what, struct kvs_error *err)
@@ -77,8 +82,28 @@ static int read_exact(struct file *f, void *buf, size_t n, struct kvs_error *err
 static int lengths_fit(uint32_t stored_len, uint32_t raw_len)
 {
     return raw_len <= KVS_SNAPSHOT_BLOCK_MAX &&
-           (stored_len & ~SNAPSHOT_CODED) <=
-               ((stored_len & SNAPSHOT_CODED) != 0 ? KVS_CODEC_BOUND_MAX(raw_len) : raw_len);
+           (stored_len & ~(SNAPSHOT_CODED | SNAPSHOT_ENCRYPTED)) <=
+               ((stored_len & SNAPSHOT_CODED) != 0 ? KVS_CODEC_BOUND_MAX(raw_len) : raw_len) +
+                   ((stored_len & SNAPSHOT_ENCRYPTED) != 0 ? KVS_ENVELOPE_OVERHEAD : 0);
+}
+
+/* Replaces an envelope with its plaintext. `head`: see snapshot_label. */
+static int bytes_decrypt(struct file *f, const uint8_t *head, struct kvs_slice *bytes,
+                         struct kvs_error *err)
+{
+    uint8_t label[SNAPSHOT_LABEL_SIZE];
+    char what[sizeof f->path + 2];
+    int rc;
+
+    if (f->decrypted.host == NULL) {
+        kvs_buf_init(&f->decrypted, f->w->host, &wal_memory);
+    }
+    kvs_buf_clear(&f->decrypted);
+    (void)snprintf(what, sizeof what, "'%s'", f->path);
+    rc = kvs_decrypt(f->w->host->keys, what, snapshot_label(label, f->stream, f->offset, head),
+                     *bytes, &f->decrypted, err);
+    *bytes = kvs_buf_slice(&f->decrypted);
+    return rc;
 }
 
 static const struct kvs_compression_ops *codec_by_id(struct wal *w, uint32_t id, void **ret_self)
@@ -94,8 +119,9 @@ static const struct kvs_compression_ops *codec_by_id(struct wal *w, uint32_t id,
     return NULL;
 }
 
-static int read_head(struct file *f, struct kvs_snapshot_info *info, uint32_t *ret_codec,
-                     struct kvs_error *err)
+/* Leaves info->meta as it is stored. */
+static int read_stored_head(struct file *f, struct kvs_snapshot_info *info, uint32_t *ret_codec,
+                            struct kvs_error *err)
 {
     uint8_t h[SNAPSHOT_HEADER_SIZE];
     struct kvs_reader from = kvs_read_begin(kvs_slice(h, sizeof h));
@@ -115,7 +141,7 @@ static int read_head(struct file *f, struct kvs_snapshot_info *info, uint32_t *r
     info->item_count = kvs_read_u64(&from);
     info->leader_epoch = kvs_read_u32(&from);
     meta_len = kvs_read_u32(&from);
-    if (magic != SNAPSHOT_MAGIC || meta_len > KVS_SNAPSHOT_META_MAX) {
+    if (magic != SNAPSHOT_MAGIC || meta_len > KVS_SNAPSHOT_META_MAX + KVS_ENVELOPE_OVERHEAD) {
         return broken(f, 0, "not a snapshot", err);
     }
     rc = room_for(f, &f->raw, &f->raw_cap, meta_len, err);
@@ -126,18 +152,29 @@ static int read_head(struct file *f, struct kvs_snapshot_info *info, uint32_t *r
     if (header_crc(h, sizeof h, kvs_slice(f->raw, meta_len)) != crc) {
         return broken(f, 0, "the header fails its checksum", err);
     }
-    if (format > SNAPSHOT_FORMAT) {
+    if (format > SNAPSHOT_FORMAT_ENCRYPTED) {
         return kvs_err(err, KVS_EFORMAT,
                        "'%s' is in snapshot format %" PRIu32
                        ", but this version of kvs reads only formats up to %u",
-                       f->path, format, SNAPSHOT_FORMAT);
+                       f->path, format, SNAPSHOT_FORMAT_ENCRYPTED);
     }
     if (stream != info->stream || offset != info->offset) {
         return broken(f, 16, "the stream or offset in its header does not match the file name",
                       err);
     }
+    f->key_id = kvs_read_u64(&from);
     info->meta = kvs_slice(f->raw, meta_len);
     return 0;
+}
+
+static int read_head(struct file *f, struct kvs_snapshot_info *info, uint32_t *ret_codec,
+                     struct kvs_error *err)
+{
+    int rc = read_stored_head(f, info, ret_codec, err);
+
+    f->stream = info->stream;
+    f->offset = info->offset;
+    return rc != 0 || f->key_id == 0 ? rc : bytes_decrypt(f, NULL, &info->meta, err);
 }
 
 /* Reads and verifies a block as it is stored. */
@@ -145,10 +182,9 @@ static int read_stored(struct file *f, uint32_t index, struct kvs_slice *ret_sto
                        uint32_t *ret_raw_len, struct kvs_error *err)
 {
     uint64_t at = f->at;
-    uint8_t h[SNAPSHOT_BLOCK_HEADER];
-    struct kvs_reader from = kvs_read_begin(kvs_slice(h, sizeof h));
+    struct kvs_reader from = kvs_read_begin(kvs_slice(f->head, sizeof f->head));
     uint32_t crc, stored_len, raw_len;
-    int rc = read_exact(f, h, sizeof h, err);
+    int rc = read_exact(f, f->head, sizeof f->head, err);
 
     if (rc != 0) {
         return rc;
@@ -160,7 +196,8 @@ static int read_stored(struct file *f, uint32_t index, struct kvs_slice *ret_sto
         return broken(f, at, "not a block", err);
     }
     f->is_coded = (stored_len & SNAPSHOT_CODED) != 0;
-    stored_len &= ~SNAPSHOT_CODED;
+    f->is_encrypted = (stored_len & SNAPSHOT_ENCRYPTED) != 0;
+    stored_len &= ~(SNAPSHOT_CODED | SNAPSHOT_ENCRYPTED);
     if (stored_len > f->size - f->at) {
         return broken(f, at, "the file is truncated", err);
     }
@@ -169,7 +206,7 @@ static int read_stored(struct file *f, uint32_t index, struct kvs_slice *ret_sto
     if (rc != 0) {
         return rc;
     }
-    if (block_crc(h, kvs_slice(f->stored, stored_len)) != crc) {
+    if (block_crc(f->head, kvs_slice(f->stored, stored_len)) != crc) {
         return broken(f, at, "a block fails its checksum", err);
     }
     if (raw_len == 0 && f->at != f->size) {
@@ -187,6 +224,7 @@ static int read_block(struct file *f, uint32_t index, const struct kvs_compressi
     uint32_t raw_len = 0;
     int rc = read_stored(f, index, ret_raw, &raw_len, err);
 
+    rc = rc != 0 || !f->is_encrypted ? rc : bytes_decrypt(f, f->head, ret_raw, err);
     if (rc != 0 || (ret_raw->len == raw_len && !f->is_coded)) {
         return rc;
     }
@@ -269,6 +307,7 @@ static void file_fini(struct file *f)
 {
     kvs_free(f->w->host, &wal_memory, f->stored, f->stored_cap);
     kvs_free(f->w->host, &wal_memory, f->raw, f->raw_cap);
+    kvs_buf_fini(&f->decrypted);
 }
 
 int snapshots_read(struct recovery *v, const struct snapshot_file *list, struct kvs_error *err)
@@ -293,12 +332,27 @@ int snapshot_check(struct reader *r, const struct kvs_snapshot_info *which, stru
     int rc;
 
     snapshot_path(f.path, which->stream, which->offset, 0);
-    rc = at->pos == 0 ? read_head(&f, &info, &codec, err)
+    rc = at->pos == 0 ? read_stored_head(&f, &info, &codec, err)
                       : read_stored(&f, (uint32_t)at->number++, &stored, &raw_len, err);
     at->pos = f.at;
     *ret_done = raw_len == 0;
     file_fini(&f);
     return rc;
+}
+
+int snapshot_key_read(struct reader *r, const struct kvs_snapshot_info *which, uint64_t *ret_key_id,
+                      struct kvs_error *err)
+{
+    struct file f = {.w = r->w, .file = r->file, .size = r->size};
+    struct kvs_snapshot_info info = *which;
+    uint32_t codec;
+    int rc;
+
+    snapshot_path(f.path, which->stream, which->offset, 0);
+    rc = read_stored_head(&f, &info, &codec, err);
+    *ret_key_id = f.key_id;
+    file_fini(&f);
+    return rc == KVS_ECORRUPT ? 0 : rc;
 }
 
 /* ---- a damaged file -------------------------------------------------------------------------- */

@@ -295,6 +295,8 @@ static void wal_free(struct wal *w)
     stream_map_free(w, &w->ends);
     stream_map_free(w, &w->damaged);
     stream_map_free(w, &w->wanted);
+    stream_map_free(w, &w->stale);
+    kvs_buf_fini(&w->encrypted);
     scrub_free(w);
     voids_free(w);
     details_free(w, 0);
@@ -306,6 +308,7 @@ static void wal_free(struct wal *w)
     (void)pthread_mutex_destroy(&w->turn);
     (void)pthread_mutex_destroy(&w->turnstile);
     (void)pthread_mutex_destroy(&w->sync_lock);
+    (void)pthread_mutex_destroy(&w->blob_lock);
     (void)pthread_cond_destroy(&w->unpinned);
     kvs_free(w->host, &wal_memory, w, sizeof *w);
 }
@@ -346,6 +349,7 @@ static int wal_init(const struct kvs_host *host, const void *conf, void **ret_se
     w = kvs_xcalloc(host, &wal_memory, sizeof *w);
     w->host = host;
     w->conf = conf;
+    kvs_buf_init(&w->encrypted, host, &wal_memory);
     append_list_clear(&w->inbox);
     w->work.run = writer_run;
     w->work.reply_loop = KVS_LOOP_NONE;
@@ -358,6 +362,7 @@ static int wal_init(const struct kvs_host *host, const void *conf, void **ret_se
     (void)pthread_mutex_init(&w->turn, NULL);
     (void)pthread_mutex_init(&w->turnstile, NULL);
     (void)pthread_mutex_init(&w->sync_lock, NULL);
+    (void)pthread_mutex_init(&w->blob_lock, NULL);
     (void)pthread_cond_init(&w->unpinned, NULL);
     w->pinned = UINT64_MAX;
     for (uint32_t i = 0; i < WAL_LOOP_MAX; i++) {
@@ -571,4 +576,4 @@ KVS_PLUGIN(.kind = KVS_KIND_PERSISTENCE, .caps = KVS_CAP_ANY_THREAD | KVS_PERSIS
            .name = "wal", .version = "1.0.0",
            .summary = "one write-ahead journal for all tables, and snapshots", .opts = options,
            .conf_size = sizeof(struct wal_conf), .ops = &ops, .init = wal_init, .start = wal_start,
-           .stop = wal_stop, .fini = wal_fini);
+           .stop = wal_stop, .fini = wal_fini, .rekey = wal_rekey);

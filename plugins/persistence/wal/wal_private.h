@@ -19,6 +19,8 @@
  *   damage.c          which streams lack records after damage
  *   remains.c         what is left of a stream whose snapshot is damaged
  *   scrub.c           checks the files in the background
+ *   stored.c          batches as they are in a frame, with or without encryption
+ *   rekey.c           which files are under which key; replaces those of former keys
  *
  * Terms:
  *
@@ -44,6 +46,7 @@
 #include "format.h"
 #include "kvs/binary.h"
 #include "kvs/compression.h"
+#include "kvs/encryption.h"
 #include "kvs/persistence.h"
 #include "kvs/support.h"
 #include "sectors.h"
@@ -154,6 +157,7 @@ struct segment {
     uint64_t torn;      /* for recovery: bytes of unfinished frames after `end` */
     uint64_t begun_ms;  /* when it was created, in Unix time */
     uint64_t imported;  /* bytes of KVS_APPEND_HISTORY in the segment before it */
+    uint64_t key_id;    /* of all its batches; 0: they are not encrypted */
     /* End offset of each stream in it. Empty for old segments that existed at startup. */
     struct stream_map streams;
     struct run_index index;
@@ -244,6 +248,10 @@ struct wal {
     uint32_t erase;              /* there is a failed frame at the end of `current` */
     _Atomic uint32_t recyclable; /* number of reusable files, journal/free-<n> */
     struct kvs_slice *slices;    /* [SLICES_MAX] */
+    struct kvs_buf encrypted;    /* the payload of the frame that is being written */
+    uint64_t shed_seq;           /* segments below it are not kept for their history (rekey.c) */
+
+    pthread_mutex_t blob_lock; /* held while a blob is written, or rewritten */
 
     pthread_mutex_t streams_lock;
     /* Guarded by: streams_lock; offset of the stream's snapshot, or STREAM_DROPPED. */
@@ -256,6 +264,7 @@ struct wal {
     struct stream_map formers; /* guarded by: streams_lock; 1 + the stream that it inherits from */
     /* Guarded by: streams_lock; 1 + the offset that a snapshot needs to replace a damaged file. */
     struct stream_map wanted;
+    struct stream_map stale;     /* guarded by: streams_lock; the same for a file of a former key */
     struct kvs_snapshot *active; /* guarded by: streams_lock */
     /* Guarded by: streams_lock; drops that wait. asked: for the journal thread; marked: for the
      * snapshot thread. */
@@ -263,7 +272,7 @@ struct wal {
     /* Guarded by: streams_lock; mark_work and drop_work have been submitted. */
     uint32_t mark_busy, drop_busy;
     uint32_t stopping;           /* guarded by: streams_lock; no more work may be submitted */
-    _Atomic uint32_t has_wanted; /* `wanted` has ever had an entry */
+    _Atomic uint32_t has_wanted; /* one of these two has ever had an entry */
     /* Used only by the snapshot thread and by recovery. */
     struct dropped *dropped; /* [dropped_cap] */
     size_t dropped_count, dropped_cap;
@@ -338,9 +347,9 @@ int writer_erase(struct wal *w, struct kvs_error *err);
 
 /* segment.c */
 void segment_path(char out[64], uint64_t seq);
-/* Creates a new current segment with room for a frame of frame_size bytes. Returns KVS_ENOSPC or
- * KVS_EIO. */
-int segment_roll(struct wal *w, uint64_t frame_size, struct kvs_error *err);
+/* Creates a new current segment under the first key, with room for a frame of `count` batches that
+ * have `size` bytes together. Returns KVS_ENOSPC or KVS_EIO. */
+int segment_roll(struct wal *w, uint64_t size, uint64_t count, struct kvs_error *err);
 /* After a start, continues to write to the newest segment, because the disk has no room for a new
  * one. Returns KVS_ENOSPC if that is not possible. */
 int segment_resume(struct wal *w, struct kvs_error *err);
@@ -355,7 +364,43 @@ void segment_drop(struct wal *w, struct segment *s);
 /* Adds the segment to the totals, or subtracts it if sign is -1. */
 void segment_count(struct wal *w, const struct segment *s, int sign);
 
+/* The key of an open segment file, also of a reusable one; 0 if its header is damaged. */
+int segment_key_read(struct reader *r, uint64_t *ret_key_id, struct kvs_error *err);
+
+/* stored.c */
+#define STORED_MAGIC       0x4542564bu /* "KVBE" */
+#define STORED_HEADER_SIZE 32u
+#define STORED_OVERHEAD    (STORED_HEADER_SIZE + KVS_ENVELOPE_OVERHEAD)
+
+/* A batch in a frame. If it is encrypted, h has only total_size, which is that in the frame,
+ * stream, base_offset and count. */
+struct stored {
+    struct kvs_batch_header h;
+    struct kvs_slice bytes, payload;
+    uint32_t is_encrypted;
+};
+
+/* The size of `count` batches that have `size` bytes together, in a segment with this key. */
+static inline uint64_t stored_size(uint64_t key_id, uint64_t size, uint64_t count)
+{
+    return size + (key_id != 0 ? count * STORED_OVERHEAD : 0);
+}
+
+/* Appends the encrypted form of a batch. */
+int stored_put(struct wal *w, uint64_t key_id, const struct kvs_append *a, struct kvs_buf *to,
+               struct kvs_error *err);
+/* Like kvs_batch_open. Needs no key. */
+int stored_open(struct kvs_slice bytes, struct stored *ret_b, struct kvs_error *err);
+/* Appends the batch as the service has made it. Returns KVS_ECORRUPT, KVS_ENOKEY or KVS_ENOMEM. */
+int stored_get(struct wal *w, const struct stored *b, struct kvs_buf *to, struct kvs_error *err);
+/* Passes it to the service. */
+int stored_pass(struct recovery *v, const struct stored *b, struct kvs_error *err);
+
+/* rekey.c */
+int wal_rekey(void *self, struct kvs_rekey *rekey, struct kvs_error *err);
+
 /* history.c */
+#define RECYCLE_MAX 4u /* reusable files */
 
 /* Keeps, reuses or removes the oldest segments that no stream needs anymore. On the journal
  * thread. */
@@ -402,6 +447,7 @@ struct recovery {
     struct stream_map passed;     /* the end of the batches that the service has got */
     struct stream_map last;       /* the end of the last batch in the journal */
     struct kvs_error cause;       /* the first damage that was found */
+    struct kvs_buf decrypted;     /* the batch that is being passed */
     uint32_t is_tail_unreadable;  /* the disk cannot read what follows the last frame */
 };
 
@@ -463,6 +509,12 @@ void scrub_stop(struct wal *w);
 void scrub_free(struct wal *w);
 /* Asks for the snapshots that make a damaged segment unnecessary. On the journal thread. */
 void scrub_replace(struct wal *w, const struct segment *damaged);
+/* Asks for a snapshot with at least this offset. `wishes` is wal.wanted or wal.stale. */
+void snapshot_want(struct wal *w, struct stream_map *wishes, uint64_t stream, uint64_t offset);
+/* The same for all that make a segment unnecessary. On the journal thread. */
+void snapshots_want(struct wal *w, struct stream_map *wishes, const struct segment *last);
+/* Whether the journal may be written. Called with `turn` held. */
+int journal_is_writable(struct wal *w);
 uint32_t wal_needs_snapshot(void *self, uint64_t stream);
 
 /* snapshot.c */
@@ -472,15 +524,27 @@ void wal_snapshot_block(void *self, struct kvs_snapshot *snapshot, struct kvs_sn
 void wal_snapshot_commit(void *self, struct kvs_snapshot *snapshot, struct kvs_snapshot_step *step);
 void wal_snapshot_abort(void *self, struct kvs_snapshot *snapshot);
 
-#define SNAPSHOT_MAGIC        0x5353564bu /* "KVSS" */
-#define SNAPSHOT_FORMAT       2u
-#define SNAPSHOT_FORMAT_PLAIN 1u          /* written unless a block may have SNAPSHOT_CODED */
-#define SNAPSHOT_CODED        0x80000000u /* in stored_len */
-#define SNAPSHOT_HEADER_SIZE  56u
-#define SNAPSHOT_BLOCK_HEADER 16u
+#define SNAPSHOT_MAGIC            0x5353564bu /* "KVSS" */
+#define SNAPSHOT_FORMAT           2u
+#define SNAPSHOT_FORMAT_PLAIN     1u          /* written unless a block may have SNAPSHOT_CODED */
+#define SNAPSHOT_CODED            0x80000000u /* in stored_len */
+#define SNAPSHOT_FORMAT_ENCRYPTED 3u
+#define SNAPSHOT_ENCRYPTED        0x40000000u /* in stored_len */
+#define SNAPSHOT_LABEL_SIZE       28u
+#define SNAPSHOT_HEADER_SIZE      56u
+#define SNAPSHOT_BLOCK_HEADER     16u
 
 /* The checksum of a block, which is the first field of its header. */
 uint32_t block_crc(const uint8_t head[SNAPSHOT_BLOCK_HEADER], struct kvs_slice stored);
+
+/* The label of a block's envelope; with head NULL, that of the snapshot's `meta`. */
+struct kvs_slice snapshot_label(uint8_t label[SNAPSHOT_LABEL_SIZE], uint64_t stream,
+                                uint64_t offset, const uint8_t *head);
+/* Reports the keys of the snapshots that are being written. */
+void snapshots_report_active(struct wal *w, struct kvs_rekey *rekey);
+/* The key of an open snapshot file; 0 if its header is damaged. */
+int snapshot_key_read(struct reader *r, const struct kvs_snapshot_info *which, uint64_t *ret_key_id,
+                      struct kvs_error *err);
 
 void snapshot_path(char out[80], uint64_t stream, uint64_t offset, int tmp);
 /* Whether a snapshot with at least this offset is being written. Called with streams_lock held. */
@@ -616,8 +680,11 @@ void voids_free(struct wal *w);
 int wal_blob_put(void *self, const char *name, struct kvs_slice bytes, struct kvs_error *err);
 int wal_blob_get(void *self, const char *name, void *buf, size_t buf_size, size_t *ret_len,
                  struct kvs_error *err);
-/* Like wal_blob_put and wal_blob_get, for any path; `dir` may be "". ret_bytes must be
- * initialized; it stays empty if the file does not exist. */
+/* Reports the key of a file in the folder of blobs, after rewriting it if that is asked for.
+ * Called with blob_lock held. */
+int blob_rekey(struct wal *w, const char *name, struct kvs_rekey *rekey, struct kvs_error *err);
+/* Like wal_blob_put and wal_blob_get, for any path, and never encrypted; `dir` may be "".
+ * ret_bytes must be initialized; it stays empty if the file does not exist. */
 int file_put(struct wal *w, const char *dir, const char *name, struct kvs_slice bytes,
              struct kvs_error *err);
 /* Replaces a file. Sets *ret_named if the new file already has its name, even if an error is

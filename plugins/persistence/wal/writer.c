@@ -12,7 +12,8 @@
 #include "wal_private.h"
 
 #define QUICK_SIZE_MAX (16u << 10)
-#define QUICK_NS_MAX   20000000u /* after a slower sync, loops leave all writes to the thread */
+#define ENCRYPTED_KEEP (1u << 20) /* a larger buffer is freed after its frame */
+#define QUICK_NS_MAX   20000000u  /* after a slower sync, loops leave all writes to the thread */
 
 KVS_STATIC_ASSERT(QUICK_SIZE_MAX / KVS_BATCH_HEADER_SIZE <= GROUP_COUNT_MAX, "one group");
 
@@ -75,7 +76,7 @@ struct group {
     uint32_t frees;    /* it contains only deletes, which free space */
     uint32_t is_urged; /* it contains only deletes and copies (KVS_APPEND_COPY) */
     uint32_t syncs;    /* one of its appends waits for that */
-    uint64_t size;     /* size of the payload in bytes */
+    uint64_t size;     /* of its batches, before encryption */
 };
 
 /* Takes the next group from the list: the truncations at its beginning, or else as many appends as
@@ -144,10 +145,32 @@ static uint32_t write_ahead(struct wal *w, uint64_t end, uint32_t n)
     return n;
 }
 
+/* The size of the group's payload in the current segment. */
+static uint64_t payload_size(const struct wal *w, const struct group *g)
+{
+    return stored_size(w->current->key_id, g->size, g->count);
+}
+
+/* Fills w->encrypted, if the current segment has a key. */
+static int group_encrypt(struct wal *w, const struct group *g, struct kvs_error *err)
+{
+    int rc = 0;
+
+    kvs_buf_clear(&w->encrypted);
+    if (w->current->key_id == 0) {
+        return 0;
+    }
+    (void)kvs_buf_reserve(&w->encrypted, payload_size(w, g)); /* stored_put reports a failure */
+    for (struct kvs_task *t = g->list.head; t != NULL && rc == 0; t = t->next) {
+        rc = stored_put(w, w->current->key_id, append_of(t), &w->encrypted, err);
+    }
+    return rc;
+}
+
 static int frame_write(struct wal *w, struct group *g, uint64_t total, struct kvs_error *err)
 {
     static const char zeros[FRAME_ALIGN];
-    struct frame f = {.size = (uint32_t)g->size,
+    struct frame f = {.size = (uint32_t)payload_size(w, g),
                       .salt = w->current->salt,
                       .number = w->next_number,
                       .durable = w->durable_number};
@@ -161,15 +184,18 @@ static int frame_write(struct wal *w, struct group *g, uint64_t total, struct kv
     KVS_ASSERT(w->host, f.durable <= f.number);
     frame_encode(head, &f, 0);
     crc = frame_crc(head);
-    for (struct kvs_task *t = g->list.head; t != NULL; t = t->next) {
-        struct kvs_slice batch = append_of(t)->batch;
-
-        crc = kvs_crc32c(crc, batch.ptr, batch.len);
-        w->slices[n++] = batch;
+    if (w->current->key_id != 0) {
+        w->slices[n++] = kvs_buf_slice(&w->encrypted);
+    }
+    for (struct kvs_task *t = g->list.head; t != NULL && w->current->key_id == 0; t = t->next) {
+        w->slices[n++] = append_of(t)->batch;
+    }
+    for (uint32_t i = 1; i < n; i++) {
+        crc = kvs_crc32c(crc, w->slices[i].ptr, w->slices[i].len);
     }
     kvs_put_u32(head + HEADER_CRC_AT, crc);
     w->slices[0] = kvs_slice(head, sizeof head);
-    w->slices[n++] = kvs_slice(zeros, total - FRAME_HEADER_SIZE - g->size);
+    w->slices[n++] = kvs_slice(zeros, total - FRAME_HEADER_SIZE - f.size);
     n = write_ahead(w, w->current->end + total, n);
     KVS_ASSERT(w->host, n <= SLICES_MAX);
     return w->host->fs->write(w->host->fs->ctx, w->file, w->current->end, w->slices, n, err);
@@ -185,9 +211,10 @@ static void say_full(struct wal *w, const struct kvs_error *err)
 
 /* Whether the current segment has room for a frame, and for `spare` bytes after it. The first frame
  * of a segment may use these bytes, too. */
-static int has_room(const struct wal *w, uint64_t total, uint64_t spare)
+static int has_room(const struct wal *w, const struct group *g, uint64_t spare)
 {
     const struct segment *s = w->current;
+    uint64_t total = s == NULL ? 0 : frame_total(payload_size(w, g));
 
     return s != NULL && s->end + total <= s->size &&
            (s->end + total + spare <= s->size || s->end == SEGMENT_HEADER_SIZE);
@@ -198,28 +225,34 @@ static uint64_t share_of_segment(const struct wal *w, uint64_t share)
     return w->conf->segment_size / share & ~(uint64_t)(FRAME_ALIGN - 1);
 }
 
-/* Makes room for a frame. While the disk has no room for another segment, the end of the current
- * one is reserved; see RESERVE_SHARE. */
-static int room_make(struct wal *w, const struct group *g, uint64_t total, struct kvs_error *err)
+/* Whether any append may go to the current segment. A new key begins a new one. */
+static int fits(const struct wal *w, const struct group *g)
 {
-    uint64_t spare = share_of_segment(w, RESERVE_SHARE);
+    return has_room(w, g, share_of_segment(w, RESERVE_SHARE)) &&
+           w->current->key_id == kvs_key_first(w->host->keys);
+}
+
+/* Makes room for a frame. While the disk has no room for another segment, the end of the current
+ * one is reserved, whatever its key; see RESERVE_SHARE. */
+static int room_make(struct wal *w, const struct group *g, struct kvs_error *err)
+{
     int rc;
 
-    if (has_room(w, total, spare)) {
+    if (fits(w, g)) {
         return 0;
     }
     do {
-        rc = segment_roll(w, total, err);
+        rc = segment_roll(w, g->size, g->count, err);
     } while (rc == KVS_ENOSPC && history_shed(w));
     if (rc == KVS_ENOSPC && w->current == NULL) {
         rc = segment_resume(w, err);
-        if (rc != 0 || has_room(w, total, spare)) {
+        if (rc != 0 || fits(w, g)) {
             return rc;
         }
         rc = KVS_ENOSPC;
     }
     if (rc == KVS_ENOSPC && g->is_urged &&
-        has_room(w, total, g->frees ? 0 : share_of_segment(w, SPARE_SHARE))) {
+        has_room(w, g, g->frees ? 0 : share_of_segment(w, SPARE_SHARE))) {
         atomic_store(&w->is_full, 1);
         say_full(w, err);
         return 0;
@@ -239,7 +272,7 @@ int writer_roll(struct wal *w)
     struct kvs_error err = {0};
     int rc = writer_erase(w, &err);
 
-    rc = rc != 0 ? rc : segment_roll(w, 0, &err);
+    rc = rc != 0 ? rc : segment_roll(w, 0, 0, &err);
     if (rc != 0 && rc != KVS_ENOSPC && rc != KVS_ENOMEM && rc != KVS_EFAILED) {
         writer_fail(w, &err);
     }
@@ -262,18 +295,23 @@ void writer_room_run(struct kvs_work *work)
 static int group_write(struct wal *w, struct group *g, struct kvs_error *err)
 {
     const struct kvs_host *host = w->host;
-    uint64_t total = frame_total(g->size);
+    uint64_t total;
     int rc = host->fault(host->ctx, "wal.write");
 
     if (rc != 0) {
         return kvs_err(err, rc, "cannot write the journal: injected");
     }
     rc = writer_erase(w, err);
-    rc = rc != 0 ? rc : room_make(w, g, total, err);
+    rc = rc != 0 ? rc : room_make(w, g, err);
+    rc = rc != 0 ? rc : group_encrypt(w, g, err);
     if (rc != 0) {
         return rc;
     }
+    total = frame_total(payload_size(w, g));
     rc = frame_write(w, g, total, err);
+    if (w->encrypted.cap > ENCRYPTED_KEEP) {
+        kvs_buf_fini(&w->encrypted);
+    }
     if (rc != 0) {
         struct kvs_error second = {0};
         int erased;
@@ -301,7 +339,7 @@ static int group_write(struct wal *w, struct group *g, struct kvs_error *err)
 /* Lets reads find the group, which is the last frame of `current`. */
 static void group_publish(struct wal *w, const struct group *g)
 {
-    uint64_t pos = w->current->end - frame_total(g->size) + FRAME_HEADER_SIZE;
+    uint64_t pos = w->current->end - frame_total(payload_size(w, g)) + FRAME_HEADER_SIZE;
 
     KVS_ASSERT(w->host, !g->syncs || w->durable_number == w->next_number);
     (void)pthread_mutex_lock(&w->read_lock);
@@ -311,7 +349,8 @@ static void group_publish(struct wal *w, const struct group *g)
                           .base = a->base_offset,
                           .next = a->base_offset + a->count,
                           .pos = (uint32_t)pos,
-                          .end = (uint32_t)(pos + a->batch.len)};
+                          .end =
+                              (uint32_t)(pos + stored_size(w->current->key_id, a->batch.len, 1))};
 
         runs_note(w, &w->current->index, &run);
         pos = run.end;
@@ -454,19 +493,20 @@ void writer_flush(struct wal *w)
  * even a write to the page cache may have to. */
 static int is_quick_locked(const struct wal *w)
 {
-    uint64_t size = 0;
+    struct group g = {0};
 
     if (w->writing || w->erase || atomic_load(&w->failed) != 0 || atomic_load(&w->aside_ns) != 0 ||
         atomic_load_explicit(&w->commit_ns, memory_order_relaxed) >= QUICK_NS_MAX) {
         return 0;
     }
     for (struct kvs_task *t = w->inbox.head; t != NULL; t = t->next) {
-        size += append_of(t)->batch.len;
-        if (append_is_void(t) || append_of(t)->rc != APPEND_UNSYNCED || size > QUICK_SIZE_MAX) {
+        g.size += append_of(t)->batch.len;
+        g.count++;
+        if (append_is_void(t) || append_of(t)->rc != APPEND_UNSYNCED || g.size > QUICK_SIZE_MAX) {
             return 0;
         }
     }
-    return has_room(w, frame_total(size), share_of_segment(w, RESERVE_SHARE));
+    return fits(w, &g);
 }
 
 /* This saves two wake-ups. */

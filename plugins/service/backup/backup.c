@@ -174,4 +174,4 @@ KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .caps = KVS_CAP_ANY_THREAD, .name = "backup
            .summary = "keeps backups and changes in a folder or in S3, to restore any moment",
            .opts = OPTIONS, .conf_size = sizeof(struct backup_conf), .ops = &OPS,
            .check = backup_check, .init = backup_init, .start = backup_start, .stop = backup_stop,
-           .fini = backup_fini);
+           .fini = backup_fini, .rekey = keys_report);

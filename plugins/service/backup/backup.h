@@ -6,6 +6,7 @@
 
 #include <inttypes.h>
 #include <semaphore.h>
+#include <stdatomic.h>
 #include <stdio.h>
 
 #include "archive/archive.h"
@@ -15,6 +16,7 @@
 #define HOME       0u         /* the loop on which the plugin runs */
 #define FILE_BYTES (8u << 20) /* a file is written when it has this much, before compression */
 #define CALL_MS    10000u
+#define KEYS_MAX   64u /* that the status names */
 
 struct backup_conf {
     struct store_conf store;
@@ -46,6 +48,7 @@ struct table {
     uint64_t file_count;         /* the number of the next file of changes */
     uint64_t until_ms, saved_ms; /* saved_ms: until_ms as the cluster's file has it */
     uint64_t history;            /* the number of the series with which it began */
+    uint64_t key_id;             /* of the last file of changes */
     json_t *stored_definition;
     json_t *cursors; /* [partition_count] */
     /* Of its chain; all zero without a backup. own: the first one since its last split or gap. */
@@ -105,6 +108,9 @@ struct archiver {
     struct kvs_queue *queue;
     volatile int stop; /* atomic; set on the loop */
     struct ask ask;
+    /* The keys that the archive needs, with 0 for files that have none. Any thread reads them. */
+    _Atomic uint64_t key_ids[KEYS_MAX];
+    _Atomic uint32_t key_count;
 
     /* Used on the loop. */
     struct kvs_timer *ticker, *pause;
@@ -216,6 +222,15 @@ void copy_clear(struct copy *c);
 int audit_table(struct archiver *a, struct table *t, struct kvs_error *err) KVS_MUST_CHECK;
 /* Writes the mark of the archive again if it is gone, because no restore works without it. */
 int audit_mark(struct archiver *a, struct kvs_error *err) KVS_MUST_CHECK;
+
+/* keys.c. Gives the store the key for this turn, and encrypts the archive once that is allowed. */
+int keys_choose(struct archiver *a, struct kvs_error *err) KVS_MUST_CHECK;
+/* Notes in the entry of a series in the cluster's file that a key was in use until now. */
+void keys_note(const struct archiver *a, json_t *entry, uint64_t key_id);
+/* Forgets the keys that a series has last used before this time; its older files are deleted. */
+void keys_expire(struct archiver *a, const struct series *s, uint64_t before_ms);
+void keys_publish(struct archiver *a);
+int keys_report(void *archiver, struct kvs_rekey *rekey, struct kvs_error *err); /* any thread */
 
 /* size.c. Continues to measure the archive, if that is due. Sets a->outcome.bytes at the end. */
 void size_step(struct archiver *a, uint64_t deadline_ns);

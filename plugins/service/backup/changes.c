@@ -29,11 +29,13 @@ void table_set_backups(struct table *t, const struct chain *c)
 }
 
 /* Takes the state of the table from the head of its last file; NULL: the series is empty. */
-static int continue_from(struct table *t, const json_t *head, struct kvs_error *err)
+static int continue_from(const struct archiver *a, struct table *t, const json_t *head,
+                         struct kvs_error *err)
 {
     json_decref(t->cursors);
     json_decref(t->stored_definition);
     t->stored_definition = json_incref(json_object_get(head, "table"));
+    t->key_id = head == NULL ? archive_key(a->store) : archive_key_of(head);
     t->cursors = json_array();
     for (uint32_t i = 0; i < t->partition_count; i++) {
         json_t *cursor = json_array_get(json_object_get(head, "cursors"), i);
@@ -211,7 +213,7 @@ static int load(struct archiver *a, struct table *t, struct kvs_error *err)
     }
     if (rc == 0) {
         table_set_backups(t, &tail.chain);
-        rc = continue_from(t, tail.head, err);
+        rc = continue_from(a, t, tail.head, err);
     }
     tail_fini(&tail);
     return rc;
@@ -306,6 +308,7 @@ static int write_file(struct archiver *a, struct table *t, uint64_t until_ms, st
     }
     if (rc == 0) {
         t->file_count++;
+        t->key_id = archive_key(a->store);
         json_decref(t->stored_definition);
         t->stored_definition = json_incref(t->definition);
     }
@@ -324,7 +327,9 @@ static void note_set_back(const struct archiver *a, json_t *entry, uint64_t now_
     (void)json_object_set(entry, "twice_until", json_object_get(entry, "until"));
 }
 
-static void note_progress(struct archiver *a, struct table *t, uint64_t until_ms)
+/* former_key_id: that of the last file before this turn. */
+static void note_progress(struct archiver *a, struct table *t, uint64_t until_ms,
+                          uint64_t former_key_id)
 {
     char name[ARCHIVE_SERIES_SIZE];
     json_t *before = json_object_get(a->progress, series_name(&t->series, name));
@@ -335,12 +340,15 @@ static void note_progress(struct archiver *a, struct table *t, uint64_t until_ms
         note_set_back(a, before, now_ms);
     } else {
         (void)json_object_set_new(a->progress, name,
-                                  json_pack("{s:I, s:I, s:I, s:O*, s:O*}", "next",
+                                  json_pack("{s:I, s:I, s:I, s:O*, s:O*, s:O*}", "next",
                                             (json_int_t)t->file_count, "until",
                                             (json_int_t)until_ms, "history", (json_int_t)t->history,
                                             "twice_from", json_object_get(before, "twice_from"),
-                                            "twice_until", json_object_get(before, "twice_until")));
+                                            "twice_until", json_object_get(before, "twice_until"),
+                                            "keys", json_object_get(before, "keys")));
     }
+    keys_note(a, json_object_get(a->progress, name), former_key_id);
+    keys_note(a, json_object_get(a->progress, name), t->key_id);
     a->has_progress_changed = 1;
 }
 
@@ -348,6 +356,7 @@ static int collect(struct archiver *a, struct table *t, struct kvs_error *err)
 {
     int has_moved = 0, rc = 0, unread = read_table(a, t, &has_moved, err);
     uint64_t until_ms = a->map_ms; /* a later change of the definition is not known yet */
+    uint64_t key_id = t->key_id;
 
     if (unread != 0 && unread != KVS_EPEER) {
         return unread;
@@ -360,11 +369,12 @@ static int collect(struct archiver *a, struct table *t, struct kvs_error *err)
         t->is_loaded = 0; /* the first file needs a cursor for every partition */
         return unread;
     }
-    if (has_moved || !json_equal(t->definition, t->stored_definition)) {
+    if (has_moved || key_id != archive_key(a->store) ||
+        !json_equal(t->definition, t->stored_definition)) {
         rc = write_file(a, t, until_ms, err);
     }
     if (rc == 0) {
-        note_progress(a, t, until_ms);
+        note_progress(a, t, until_ms, key_id);
     }
     return rc != 0 ? rc : unread;
 }

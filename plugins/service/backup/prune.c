@@ -86,7 +86,10 @@ static int prune_current(struct archiver *a, struct table *t, uint64_t deadline_
         table_set_backups(t, &chain);
     }
     chain_fini(&chain);
-    return is_old ? remove_older(a, &of->series, &kept, deadline_ns, err) : rc;
+    if (is_old && (rc = remove_older(a, &of->series, &kept, deadline_ns, err)) == 0) {
+        keys_expire(a, &of->series, kept.begun_ms);
+    }
+    return rc;
 }
 
 static int prune_ended(struct archiver *a, const struct series *s, uint64_t deadline_ns,

@@ -169,6 +169,7 @@ static int open_store(struct archiver *a, struct kvs_error *err)
     if (rc != 0) {
         return rc;
     }
+    a->store->key_id = kvs_key_first(a->store->keys);
     rc = archive_claim(a->store, err);
     if (rc == 0 && a->progress == NULL) {
         rc = load_progress(a, err);
@@ -190,12 +191,16 @@ static void note_failure(struct archiver *a, enum job job, int rc, const struct 
     a->outcome.failures++;
     a->errors[job] = *err;
     a->errors[job].code = rc;
+    if (rc == KVS_ENOKEY) {
+        (void)kvs_err(&a->errors[job], rc, "%s. Add the key to node.encryption of %s", err->msg,
+                      a->host->node_id);
+    }
     if (kvs_mono_ns(a->host) >= a->logged_ns[job]) {
         a->logged_ns[job] = ns_after(a, LOG_AGAIN_MS);
         KVS_LOG(a->host, rc == KVS_EPEER ? KVS_LOG_WARN : KVS_LOG_ERROR, "archive_failed",
-                "to='%s' error='%s' next=retrying", a->conf->store.where, err->msg);
+                "to='%s' error='%s' next=retrying", a->conf->store.where, a->errors[job].msg);
     }
-    if (rc == KVS_EUNREACHABLE || rc == KVS_EACCES || rc == KVS_EFORMAT) {
+    if (rc == KVS_EUNREACHABLE || rc == KVS_EACCES || rc == KVS_EFORMAT || rc == KVS_ENOKEY) {
         drop_store(a);
     }
 }
@@ -351,6 +356,9 @@ static void run_jobs(struct archiver *a)
     if (rc == 0 && a->store == NULL) {
         rc = open_store(a, &err);
     }
+    if (rc == 0 && (rc = keys_choose(a, &err)) != 0) {
+        drop_store(a); /* nothing more may be written without encryption */
+    }
     if (rc == 0) {
         collect_changes(a, is_due);
         rc = can_work(a) && a->has_progress_changed ? save_progress(a, &err) : 0;
@@ -454,6 +462,7 @@ void turn_run(struct archiver *a)
     a->silent = json_object();
     run_jobs(a);
     sum_up(a);
+    keys_publish(a);
     json_decref(a->silent);
     json_decref(a->series);
     a->silent = a->series = NULL;
@@ -479,5 +488,6 @@ void turn_forget(struct archiver *a)
     a->tables = NULL;
     a->map = a->progress = a->to_prune = NULL;
     a->changes_due_ns = a->prune_due_ns = a->audit_due_ns = 0;
+    keys_publish(a);
     memset(a->errors, 0, sizeof a->errors);
 }

@@ -29,6 +29,7 @@
 #ifndef STORAGE_SERVICE_H
 #define STORAGE_SERVICE_H
 
+#include <pthread.h>
 #include <stdatomic.h>
 #include <sys/queue.h>
 
@@ -258,7 +259,8 @@ struct storage {
     uint64_t clean_epoch;
     /* Incarnations of this server that have tried to register since `clean_epoch`. */
     uint64_t tried[32];
-    json_t *damaged; /* R20: as in the registration; set by recovery */
+    json_t *damaged;               /* R20: as in the registration; set by recovery */
+    pthread_mutex_t map_file_lock; /* held while that file is written; never by a loop */
     json_t *offer; /* R25: the body of nodes.offer; set by a recovery that finds foreign metadata */
     /* R23: recovery reads it from the disk; afterwards it belongs to loop 0. */
     struct seen_map seen;

@@ -108,6 +108,7 @@ static int storage_init(const struct kvs_host *host, const void *conf, void **re
         kvs_free(host, &storage_service, s, sizeof *s);
         return rc;
     }
+    (void)pthread_mutex_init(&s->map_file_lock, NULL);
     s->persistence = ops;
     s->persistence->status(s->persistence_self, &status);
     s->snapshot_interval_ms = status.snapshot_interval_ms;
@@ -297,6 +298,7 @@ static void storage_fini(void *self)
     orphans_free(s);
     json_decref(s->damaged);
     json_decref(s->offer);
+    (void)pthread_mutex_destroy(&s->map_file_lock);
     usage_fini(s);
     kvs_arena_fini(&s->states);
     /* Frees the queue if the service was never started. */
@@ -373,4 +375,4 @@ KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .caps = KVS_CAP_ANY_THREAD, .name = "storag
            .version = "1.0.0", .summary = "tables in memory: items, lists, indexes, batches",
            .opts = options, .conf_size = sizeof(struct storage_conf), .needs = needs, .ops = &ops,
            .init = storage_init, .start = storage_start, .stop = storage_stop, .fini = storage_fini,
-           .reload = storage_reload);
+           .reload = storage_reload, .rekey = map_file_rekey);

@@ -96,7 +96,8 @@ int ahead_next(struct ahead *h, json_t **ret_head, struct kvs_buf *lines, struct
         l->rc = store_get(h->a->store, l->path, &l->frame, &l->err);
     }
     *err = l->err;
-    rc = archive_decode(l->path, l->rc, kvs_buf_slice(&l->frame), ret_head, lines, err);
+    rc =
+        archive_decode(h->a->store, l->path, l->rc, kvs_buf_slice(&l->frame), ret_head, lines, err);
     ask(h, h->next++ + AHEAD_COUNT);
     return rc;
 }

@@ -123,7 +123,7 @@ static enum outcome status_of_files(struct ctl *ctl, const char *where)
 static enum outcome status_run(struct ctl *ctl)
 {
     if (ctl->line.word_count > 0) {
-        return status_of_files(ctl, ctl->line.words[0]);
+        return keys_load(ctl) == DONE ? status_of_files(ctl, ctl->line.words[0]) : ctl->outcome;
     }
     return session_open(ctl) == DONE ? status_of_cluster(ctl) : ctl->outcome;
 }
@@ -139,6 +139,7 @@ static enum outcome forget_run(struct ctl *ctl)
 }
 
 static const struct option_row OPTIONS[] = {
+    OPTIONS_KEYS,
     OPTIONS_S3,
     {NULL, NULL, NULL, 0},
 };

@@ -131,8 +131,8 @@ struct step {
 
 struct fold;
 
-/* Opens a temporary file that has no name. Returns its descriptor, or -1 after printing why not. */
-int scratch_open(struct ctl *ctl);
+/* Opens a temporary file that has no name, and is encrypted. Returns 0 after printing why not. */
+int scratch_open(struct ctl *ctl, struct file *file);
 struct fold *fold_new(struct ctl *ctl); /* NULL after printing the reason */
 void fold_free(struct fold *f);
 /* The steps that follow were written under this definition of the table. */

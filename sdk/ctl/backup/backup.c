@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
+#include <sys/random.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -16,8 +17,9 @@
 struct backup {
     struct ctl *ctl;
     const char *folder;
-    int made;   /* this command has created the folder */
-    int *files; /* [pull.table_count] descriptors; -1: not open */
+    const char *id;     /* see file_of_table */
+    int made;           /* this command has created the folder */
+    struct file *files; /* [pull.table_count]; fd is -1 until one is created */
     struct pull pull;
 };
 
@@ -81,25 +83,31 @@ static enum outcome choose_tables(struct backup *b)
 
 /* ---- files ----------------------------------------------------------------------------------- */
 
-static enum outcome cannot_write(const struct backup *b, size_t table)
+static enum outcome cannot_write(const struct backup *b, size_t table, int e)
 {
-    return fail(b->ctl, REFUSED, "%s cannot be written: %s",
-                file_name(b->ctl, b->folder, b->pull.tables[table].name), strerror(errno));
+    return fail(b->ctl, REFUSED, "%s cannot be written: %s", b->files[table].path, strerror(e));
 }
 
 static enum outcome take(void *arg, size_t table, struct kvs_slice lines)
 {
     const struct backup *b = arg;
-    ssize_t n;
+    int e = file_append(&b->files[table], lines, FILE_PIECE_BYTES);
 
-    while (lines.len > 0) {
-        n = write(b->files[table], lines.ptr, lines.len);
-        if (n < 0 && errno != EINTR) {
-            return cannot_write(b, table);
-        }
-        lines = kvs_slice(lines.ptr + (n < 0 ? 0 : n), lines.len - (size_t)(n < 0 ? 0 : n));
+    return e == 0 ? DONE : cannot_write(b, table, e);
+}
+
+static void name_files(struct backup *b)
+{
+    struct ctl *ctl = b->ctl;
+    uint64_t id = 0;
+
+    need_memory(getentropy(&id, sizeof id) == 0);
+    b->id = keys_given(ctl) == NULL ? "" : textf(ctl, "%016" PRIx64, id);
+    b->files = kvs_arena_alloc(&ctl->arena, b->pull.table_count * sizeof *b->files);
+    for (size_t i = 0; i < b->pull.table_count; i++) {
+        b->files[i] = file_of_table(ctl, b->folder, b->id, b->pull.tables[i].name);
+        b->files[i].end = 0;
     }
-    return DONE;
 }
 
 /* Creates a file for each table. Raises the limit of open files first, because there may be more
@@ -113,10 +121,9 @@ static enum outcome open_files(struct backup *b)
         (void)setrlimit(RLIMIT_NOFILE, &limit);
     }
     for (size_t i = 0; i < b->pull.table_count; i++) {
-        b->files[i] = open(file_name(b->ctl, b->folder, b->pull.tables[i].name),
-                           O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-        if (b->files[i] < 0) {
-            return cannot_write(b, i);
+        b->files[i].fd = open(b->files[i].path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+        if (b->files[i].fd < 0) {
+            return cannot_write(b, i, errno);
         }
     }
     return DONE;
@@ -129,11 +136,11 @@ static enum outcome settle_files(struct backup *b)
 
     for (size_t i = 0; i < b->pull.table_count && !interrupted; i++) {
         const struct pull_table *t = &b->pull.tables[i];
-        const struct file file = file_whole(file_name(ctl, b->folder, t->name));
+        const struct file file = file_of_table(ctl, b->folder, b->id, t->name);
         const char *wrong;
 
-        if (fsync(b->files[i]) != 0) {
-            return cannot_write(b, i);
+        if (fsync(b->files[i].fd) != 0) {
+            return cannot_write(b, i, errno);
         }
         live(ctl, textf(ctl, "%s  verifying what was written", t->name));
         wrong = file_check(ctl, &file, &t->sum, 0, NULL);
@@ -151,8 +158,8 @@ static enum outcome give_up(const struct backup *b, enum outcome how)
     struct ctl *ctl = b->ctl;
 
     for (size_t i = 0; i < b->pull.table_count; i++) {
-        if (b->files[i] >= 0) {
-            (void)unlink(file_name(ctl, b->folder, b->pull.tables[i].name));
+        if (b->files[i].fd >= 0) {
+            (void)unlink(b->files[i].path);
         }
     }
     (void)unlink(textf(ctl, "%s/" MANIFEST_NAME ".new", b->folder));
@@ -183,6 +190,10 @@ static void say_saved(const struct backup *b, uint64_t begin_us)
              bytes_text(ctl, bytes), span_text(ctl, (mono_us() - begin_us) / 100000 * 100));
         tell(ctl, "verified: %s what the servers sent",
              b->pull.table_count == 1 ? "the file matches" : "all files match");
+        if (keys_given(ctl) != NULL) {
+            tell(ctl, "encrypted with key %016" PRIx64 ": it cannot be restored without it",
+                 kvs_key_first(keys_given(ctl)));
+        }
     } else {
         put_new(ctl,
                 json_pack("{s:s, s:I, s:I, s:I, s:I}", "folder", b->folder, "tables",
@@ -196,14 +207,14 @@ static enum outcome backup_run(struct ctl *ctl)
 {
     struct backup b = {.ctl = ctl, .folder = ctl->line.words[0]};
     uint64_t begin = mono_us();
-    enum outcome how = choose_tables(&b);
+    enum outcome how = keys_load(ctl);
 
+    how = how == DONE ? choose_tables(&b) : how;
     how = how == DONE ? make_folder(&b) : how;
     if (how != DONE) {
         return how;
     }
-    b.files = kvs_arena_alloc(&ctl->arena, b.pull.table_count * sizeof *b.files);
-    memset(b.files, 0xff, b.pull.table_count * sizeof *b.files);
+    name_files(&b);
     b.pull.ctl = ctl;
     b.pull.take = take;
     b.pull.arg = &b;
@@ -211,10 +222,10 @@ static enum outcome backup_run(struct ctl *ctl)
     how = open_files(&b);
     how = how == DONE ? pull_run(&b.pull) : how;
     how = how == DONE ? settle_files(&b) : how;
-    how = how == DONE ? manifest_write(ctl, b.folder, &b.pull) : how;
+    how = how == DONE ? manifest_write(ctl, b.folder, b.id, &b.pull) : how;
     for (size_t i = 0; i < b.pull.table_count; i++) {
-        if (b.files[i] >= 0) {
-            (void)close(b.files[i]);
+        if (b.files[i].fd >= 0) {
+            (void)close(b.files[i].fd);
         }
     }
     if (how != DONE) {
@@ -224,10 +235,16 @@ static enum outcome backup_run(struct ctl *ctl)
     return DONE;
 }
 
+static const struct option_row OPTIONS[] = {
+    OPTIONS_KEYS,
+    {NULL, NULL, NULL, 0},
+};
+
 const struct command BACKUP_COMMANDS[] = {
-    {"backup", NULL, "FOLDER [TABLE..]", "back up tables without stopping writes", NULL,
+    {"backup", NULL, "FOLDER [TABLE..]", "back up tables without stopping writes", OPTIONS,
      "kvsctl backup /srv/backup/monday\n"
-     "kvsctl backup /srv/backup/orders orders carts",
+     "kvsctl backup /srv/backup/orders orders carts\n"
+     "kvsctl backup /srv/backup/monday --key-file /etc/kvs/keys",
      backup_run, 0, NULL},
     {.noun = NULL},
 };

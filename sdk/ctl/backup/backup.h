@@ -2,10 +2,11 @@
  *
  * A backup is a folder with one file per table and manifest.json. Each line of a file is an item as
  * JSON, as in the API's lists of items. The manifest is written last: without it the folder is not
- * a backup.
+ * a backup. With a key, the files consist of envelopes, and the manifest is in one.
  *
  *   pull.c      reads the items of tables at one moment, from all leaders in parallel
- *   manifest.c  checksums, files, the manifest
+ *   manifest.c  checksums, the manifest
+ *   file.c      reads and writes files, which may be encrypted; keys.c gets the keys
  *   single.c    reads the single file that the API returns as the backup of a table
  *   level.c     finds data that the cluster is too old for
  *   write.c     writes the items of a backup to a table
@@ -16,11 +17,13 @@
 #define CTL_BACKUP_H
 
 #include "frame/ctl.h"
+#include "kvs/encryption.h"
 #include "redis_level.h"
 
-#define MANIFEST_NAME   "manifest.json"
-#define MANIFEST_FORMAT "kvs-backup-1"
-#define PATIENCE_US     60000000u /* to wait for the leader of a partition */
+#define MANIFEST_NAME      "manifest.json"
+#define MANIFEST_FORMAT    "kvs-backup-1"
+#define MANIFEST_ENCRYPTED "kvs-backup-2"
+#define PATIENCE_US        60000000u /* to wait for the leader of a partition */
 
 /* Checksums of lines. */
 struct sum {
@@ -65,7 +68,25 @@ struct pull {
 /* Reads all items of the tables, each once, as they were when the copy started. */
 enum outcome pull_run(struct pull *pull);
 
-/* ---- manifest.c ------------------------------------------------------------------------------ */
+/* ---- keys.c ---------------------------------------------------------------------------------- */
+
+#define OPTIONS_KEYS                                                                               \
+    {"key-file", "FILE", "encryption keys, one per line", OPTION_TEXT},                            \
+    {                                                                                              \
+        "key-command", "COMMAND", "a shell command that prints them", OPTION_TEXT                  \
+    }
+
+/* Reads the keys that these options name, if any. */
+enum outcome keys_load(struct ctl *ctl);
+const struct kvs_keys *keys_given(const struct ctl *ctl); /* NULL if there are none */
+/* A random key that only this process has. */
+const struct kvs_keys *keys_for_scratch(struct ctl *ctl);
+/* Reports a KVS_ENOKEY. */
+enum outcome key_missing(struct ctl *ctl, const char *what);
+
+/* ---- file.c ---------------------------------------------------------------------------------- */
+
+#define FILE_PIECE_BYTES (1u << 20)
 
 /* Where the lines of a table are. */
 struct file {
@@ -73,6 +94,10 @@ struct file {
     int fd;              /* -1: the path is opened whenever it is read */
     uint64_t begin, end; /* only these bytes */
     int is_folded;       /* made from an archive, so it lacks the entries of indexes with a path */
+    /* NULL: not encrypted. Otherwise it is a series of envelopes, each tied to the label and to its
+     * offset; `begin` and `end` are between two of them. */
+    const struct kvs_keys *keys;
+    const char *label;
 };
 
 static inline struct file file_whole(const char *path)
@@ -80,19 +105,30 @@ static inline struct file file_whole(const char *path)
     return (struct file){.path = path, .fd = -1, .end = UINT64_MAX};
 }
 
-char *file_name(struct ctl *ctl, const char *folder, const char *table);
+/* The file of a table in the folder of a backup. `id` is that of an encrypted one, or "". */
+struct file file_of_table(struct ctl *ctl, const char *folder, const char *id, const char *table);
+/* Writes bytes at file->end, and moves that. No envelope gets more than piece_bytes. Returns 0 or
+ * an errno. */
+int file_append(struct file *file, struct kvs_slice bytes, size_t piece_bytes);
+/* Appends the next piece of an open file to `to`, and moves file->begin; at the end of the file,
+ * sets file->end to that. Returns 0 or an errno: EBADMSG if an envelope is damaged or misplaced. */
+int file_next(struct file *file, struct kvs_buf *to);
 /* Reads a file and passes it to `take` in pieces of whole lines. An incomplete last line is passed
  * separately. Returns 0, an errno, or the first result of `take` that is not 0. */
 int file_read(const struct file *file, int (*take)(void *arg, struct kvs_slice lines), void *arg);
+
+/* ---- manifest.c ------------------------------------------------------------------------------ */
+
 /* Compares the size and the CRC of a file with `should`. Returns what is wrong, or NULL. *ret_sum
  * becomes the checksums of the file, see sum_add; ret_sum may be NULL. */
 const char *file_check(struct ctl *ctl, const struct file *file, const struct sum *should,
                        uint64_t after_ms, struct sum *ret_sum);
-/* Returns DONE, or another outcome after printing the reason. */
-enum outcome manifest_write(struct ctl *ctl, const char *folder, const struct pull *pull);
+/* Returns DONE, or another outcome after printing the reason. `id`: see file_of_table. */
+enum outcome manifest_write(struct ctl *ctl, const char *folder, const char *id,
+                            const struct pull *pull);
 /* Returns the tables in the manifest, each with name, items, bytes, digest, definition and
  * partitions. Returns NULL after printing the reason if that fails. */
-const json_t *manifest_read(struct ctl *ctl, const char *folder);
+const json_t *manifest_read(struct ctl *ctl, const char *folder, const char **ret_id);
 struct sum manifest_sum(const json_t *table);
 /* Makes the entry of a table in a manifest. Of the partitions, a restore only needs the epochs. */
 json_t *manifest_table(const json_t *definition, const struct sum *sum, const json_t *partitions);

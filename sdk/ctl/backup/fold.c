@@ -15,7 +15,7 @@
 #include "files/files.h"
 
 #define RUN_BYTES    (15u << 20)
-#define WINDOW_BYTES (15u << 10) /* read from a run at a time */
+#define WINDOW_BYTES (8u << 10) /* read from a run at a time */
 #define OUT_BYTES    (1u << 20)
 
 /* The head of a step. Its texts follow: the line up to its deadline, and its indexes. */
@@ -80,56 +80,52 @@ static const char *scratch_folder(void)
     return folder == NULL || *folder == '\0' ? "/var/tmp" : folder;
 }
 
-static enum outcome scratch_failed(struct ctl *ctl)
+static enum outcome scratch_failed(struct ctl *ctl, int e)
 {
     return fail(ctl, REFUSED,
                 "a temporary file in %s cannot be used: %s. Set TMPDIR to a folder with room for "
                 "the tables and their changes",
-                scratch_folder(), strerror(errno));
+                scratch_folder(), strerror(e));
 }
 
-int scratch_open(struct ctl *ctl)
+int scratch_open(struct ctl *ctl, struct file *file)
 {
     char *path = textf(ctl, "%s/kvsctl-XXXXXX", scratch_folder());
-    int fd = mkstemp(path);
 
-    if (fd < 0) {
-        (void)scratch_failed(ctl);
-    } else {
-        (void)unlink(path);
+    file->fd = mkstemp(path);
+    if (file->fd < 0) {
+        (void)scratch_failed(ctl, errno);
+        return 0;
     }
-    return fd;
+    (void)unlink(path);
+    file->keys = keys_for_scratch(ctl);
+    file->label = strrchr(path, '/');
+    return 1;
 }
 
 /* Moves the contents of a buffer to the end of a file. */
-static enum outcome append(struct ctl *ctl, struct file *file, struct kvs_buf *b)
+static enum outcome append(struct ctl *ctl, struct file *file, struct kvs_buf *b,
+                           size_t piece_bytes)
 {
-    for (size_t done = 0; done < b->len;) {
-        ssize_t n = pwrite(file->fd, b->ptr + done, b->len - done, (off_t)(file->end + done));
+    int e = file_append(file, kvs_buf_slice(b), piece_bytes);
 
-        if (n < 0 && errno != EINTR) {
-            return scratch_failed(ctl);
-        }
-        done += n < 0 ? 0 : (size_t)n;
-    }
-    file->end += b->len;
     kvs_buf_clear(b);
-    return DONE;
+    return e == 0 ? DONE : scratch_failed(ctl, e);
 }
 
 /* ---- collecting ------------------------------------------------------------------------------ */
 
 struct fold *fold_new(struct ctl *ctl)
 {
-    int fd = scratch_open(ctl);
+    struct file spool = {.path = "a temporary file"};
     struct fold *f;
 
-    if (fd < 0) {
+    if (!scratch_open(ctl, &spool)) {
         return NULL;
     }
     f = kvs_calloc(&ctl_heap, &ctl_memory, sizeof *f);
     f->ctl = ctl;
-    f->spool.fd = fd;
+    f->spool = spool;
     f->definitions = json_array();
     kvs_buf_init(&f->steps, &ctl_heap, &ctl_memory);
     f->runs = f->out = f->name = f->steps;
@@ -192,11 +188,11 @@ static enum outcome write_run(struct fold *f)
         if (!kvs_slice_eq(name_of(sorted[i]), decided)) {
             decided = record_at(sorted[i]).kind == STEP_TOUCH ? decided : name_of(sorted[i]);
             kvs_buf_append(&f->out, sorted[i], size_of(sorted[i]));
-            how = f->out.len >= OUT_BYTES ? append(f->ctl, &f->spool, &f->out) : DONE;
+            how = f->out.len >= OUT_BYTES ? append(f->ctl, &f->spool, &f->out, WINDOW_BYTES) : DONE;
         }
     }
     free(sorted);
-    how = how == DONE ? append(f->ctl, &f->spool, &f->out) : how;
+    how = how == DONE ? append(f->ctl, &f->spool, &f->out, WINDOW_BYTES) : how;
     run.end = f->spool.end;
     kvs_buf_init(&run.window, &ctl_heap, &ctl_memory);
     kvs_buf_append(&f->runs, &run, sizeof run);
@@ -247,26 +243,28 @@ static const char *next_of(const struct run *run)
 static enum outcome run_read(struct fold *f, struct run *run, size_t size)
 {
     struct kvs_buf *w = &run->window;
-    size_t len;
+    struct file rest = f->spool;
+    int e = 0;
 
     if (w->len - run->taken >= size) {
         return DONE;
     }
     kvs_buf_drop(w, run->taken);
     run->taken = 0;
-    if (w->len == 0 && w->cap > (size_t)2 * WINDOW_BYTES) { /* it had a large item */
-        kvs_buf_fini(w);
+    if (w->len <= WINDOW_BYTES && w->cap > (size_t)4 * WINDOW_BYTES) { /* it had a large item */
+        struct kvs_buf large = *w;
+
+        kvs_buf_init(w, &ctl_heap, &ctl_memory);
+        kvs_buf_append(w, large.ptr, large.len);
+        kvs_buf_fini(&large);
     }
-    len = (size > WINDOW_BYTES ? size : WINDOW_BYTES) - w->len;
-    len = len < run->end - run->at ? len : (size_t)(run->end - run->at);
-    errno = EIO; /* for a short read */
-    if (w->len + len < size ||
-        pread(f->spool.fd, kvs_buf_reserve(w, len), len, (off_t)run->at) != (ssize_t)len) {
-        return scratch_failed(f->ctl);
+    rest.begin = run->at;
+    rest.end = run->end;
+    while (e == 0 && w->len < size) {
+        e = rest.begin < rest.end ? file_next(&rest, w) : EIO;
     }
-    w->len += len;
-    run->at += len;
-    return DONE;
+    run->at = rest.begin;
+    return e == 0 ? DONE : scratch_failed(f->ctl, e);
 }
 
 /* Sets run->name. */
@@ -380,7 +378,7 @@ static void take_step(struct fold *f, const char *step)
 static enum outcome flush(struct fold *f, struct file *out, struct sum *sum)
 {
     sum_add(sum, kvs_buf_slice(&f->out), 0);
-    return append(f->ctl, out, &f->out);
+    return append(f->ctl, out, &f->out, FILE_PIECE_BYTES / 4);
 }
 
 static enum outcome merge(struct fold *f, struct run **heap, size_t count, struct file *out,

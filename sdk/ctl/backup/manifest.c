@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Checksums, files and the manifest of a backup; see backup.h. */
-#define _GNU_SOURCE /* memrchr */
+ * Checksums and the manifest of a backup; see backup.h. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -12,7 +11,7 @@
 #include "kvs/files.h"
 #include "kvs/hashing.h"
 
-#define READ_BYTES (1u << 20)
+#define LABEL kvs_slice_str(MANIFEST_ENCRYPTED) /* of the envelope of a manifest */
 
 /* ---- sums ------------------------------------------------------------------------------------ */
 
@@ -76,60 +75,6 @@ void sum_add(struct sum *sum, struct kvs_slice lines, uint64_t after_ms)
 
 /* ---- files ----------------------------------------------------------------------------------- */
 
-char *file_name(struct ctl *ctl, const char *folder, const char *table)
-{
-    return textf(ctl, "%s/%s.ndjson", folder, table);
-}
-
-static int read_pieces(struct file f, struct kvs_buf *b,
-                       int (*take)(void *arg, struct kvs_slice lines), void *arg)
-{
-    int rc = 0;
-
-    while (rc == 0 && f.begin < f.end) {
-        size_t whole,
-            wanted = f.end - f.begin < READ_BYTES ? (size_t)(f.end - f.begin) : READ_BYTES;
-        ssize_t n = pread(f.fd, kvs_buf_reserve(b, wanted), wanted, (off_t)f.begin);
-        const char *eol;
-
-        if (n < 0) {
-            return errno;
-        }
-        if (n == 0) {
-            break;
-        }
-        f.begin += (size_t)n;
-        b->len += (size_t)n;
-        eol = memrchr(b->ptr + b->len - n, '\n', (size_t)n);
-        if (eol != NULL) {
-            whole = (size_t)(eol - b->ptr) + 1;
-            rc = take(arg, kvs_slice(b->ptr, whole));
-            memmove(b->ptr, b->ptr + whole, b->len - whole);
-            b->len -= whole;
-        }
-    }
-    return rc != 0 || b->len == 0 ? rc : take(arg, kvs_buf_slice(b));
-}
-
-int file_read(const struct file *file, int (*take)(void *arg, struct kvs_slice lines), void *arg)
-{
-    struct file f = *file;
-    struct kvs_buf b;
-    int rc;
-
-    f.fd = f.fd < 0 ? open(f.path, O_RDONLY | O_CLOEXEC) : f.fd;
-    if (f.fd < 0) {
-        return errno;
-    }
-    kvs_buf_init(&b, &ctl_heap, &ctl_memory);
-    rc = read_pieces(f, &b, take, arg);
-    kvs_buf_fini(&b);
-    if (file->fd < 0) {
-        (void)close(f.fd);
-    }
-    return rc;
-}
-
 struct checking {
     struct sum sum;
     uint64_t after_ms;
@@ -153,7 +98,8 @@ const char *file_check(struct ctl *ctl, const struct file *file, const struct su
     if (ret_sum != NULL) {
         *ret_sum = c.sum;
     }
-    return rc != 0 ? textf(ctl, "%s cannot be read: %s", path, strerror(rc))
+    return rc == EBADMSG ? textf(ctl, "%s is damaged, or belongs to another backup", path)
+           : rc != 0     ? textf(ctl, "%s cannot be read: %s", path, strerror(rc))
            : c.sum.bytes != should->bytes
                ? textf(ctl, "%s is damaged: it has %s bytes, not %s", path,
                        number_text(ctl, c.sum.bytes), number_text(ctl, should->bytes))
@@ -196,7 +142,7 @@ json_t *manifest_table(const json_t *definition, const struct sum *sum, const js
                      "partitions", partitions);
 }
 
-static json_t *make(struct ctl *ctl, const struct pull *pull)
+static json_t *make(struct ctl *ctl, const char *id, const struct pull *pull)
 {
     json_t *list = json_array(), *o;
 
@@ -208,15 +154,69 @@ static json_t *make(struct ctl *ctl, const struct pull *pull)
     o = json_pack("{s:s, s:s, s:I, s:I, s:o}", "format", MANIFEST_FORMAT, "cluster",
                   cluster_name(ctl), "as_of", (json_int_t)pull->as_of_ms, "within_ms",
                   (json_int_t)pull->within_ms, "tables", list);
+    if (*id != '\0') {
+        (void)json_object_set_new(o, "id", json_string(id));
+    }
     (void)json_object_set_new(o, "checksum", checksum_of(o));
     return o;
 }
 
+/* Returns the document that has a manifest in an envelope, or NULL if out of memory. */
+static json_t *encrypted(const struct kvs_keys *keys, json_t *take_manifest)
+{
+    char *text = json_dumps(take_manifest, JSON_COMPACT);
+    struct kvs_buf envelope, coded;
+    json_t *o = NULL;
+
+    kvs_buf_init(&envelope, &ctl_heap, &ctl_memory);
+    coded = envelope;
+    if (text != NULL &&
+        kvs_encrypt(keys, kvs_key_first(keys), LABEL, kvs_slice_str(text), &envelope, NULL) == 0) {
+        kvs_base64(&coded, kvs_buf_slice(&envelope));
+        o = json_pack("{s:s, s:o, s:s%}", "format", MANIFEST_ENCRYPTED, "key",
+                      hex(kvs_key_first(keys), 16), "envelope", coded.ptr, coded.len);
+    }
+    kvs_buf_fini(&coded);
+    kvs_buf_fini(&envelope);
+    free(text);
+    json_decref(take_manifest);
+    return o;
+}
+
+/* The opposite. Returns NULL after printing the reason. */
+static json_t *decrypted(struct ctl *ctl, const char *path, const json_t *o)
+{
+    struct kvs_slice coded = kvs_slice_str(s_of(o, "envelope"));
+    char *bytes = kvs_arena_alloc(&ctl->arena, coded.len + 1);
+    struct kvs_error err = {0};
+    json_t *manifest = NULL;
+    struct kvs_buf text;
+    size_t len = 0;
+    int rc;
+
+    kvs_buf_init(&text, &ctl_heap, &ctl_memory);
+    len = kvs_base64_decode(coded, bytes, coded.len, &len) == 0 ? len : 0;
+    rc = kvs_decrypt(keys_given(ctl), "the backup", LABEL, kvs_slice(bytes, len), &text, &err);
+    if (rc == KVS_ENOKEY) {
+        (void)key_missing(ctl, textf(ctl, "%s: %s", path, err.msg));
+    } else if (rc != 0) {
+        (void)fail(ctl, REFUSED, "%s: %s", path, err.msg);
+    } else {
+        manifest = json_loadb(text.ptr, text.len, 0, NULL);
+        manifest = manifest != NULL ? manifest : json_object(); /* which has no format */
+        (void)json_array_append_new(ctl->documents, manifest);
+    }
+    kvs_buf_fini(&text);
+    return manifest;
+}
+
 /* Writes the manifest under another name, and renames it when it is complete on disk. */
-enum outcome manifest_write(struct ctl *ctl, const char *folder, const struct pull *pull)
+enum outcome manifest_write(struct ctl *ctl, const char *folder, const char *id,
+                            const struct pull *pull)
 {
     const char *path = textf(ctl, "%s/" MANIFEST_NAME, folder), *fresh = textf(ctl, "%s.new", path);
-    json_t *o = make(ctl, pull);
+    json_t *plain = make(ctl, id, pull),
+           *o = *id == '\0' ? plain : encrypted(keys_given(ctl), plain);
     char *text = json_dumps(o, JSON_INDENT(2));
     struct kvs_slice bytes = kvs_slice_str(text == NULL ? NULL : textf(ctl, "%s\n", text));
     int e = text == NULL
@@ -229,7 +229,7 @@ enum outcome manifest_write(struct ctl *ctl, const char *folder, const struct pu
     return e == 0 ? DONE : fail(ctl, REFUSED, "%s cannot be written: %s", path, strerror(e));
 }
 
-const json_t *manifest_read(struct ctl *ctl, const char *folder)
+const json_t *manifest_read(struct ctl *ctl, const char *folder, const char **ret_id)
 {
     const char *path = textf(ctl, "%s/" MANIFEST_NAME, folder);
     json_error_t err;
@@ -253,6 +253,10 @@ const json_t *manifest_read(struct ctl *ctl, const char *folder)
         return NULL;
     }
     (void)json_array_append_new(ctl->documents, o);
+    if (strcmp(s_of(o, "format"), MANIFEST_ENCRYPTED) == 0 &&
+        (o = decrypted(ctl, path, o)) == NULL) {
+        return NULL;
+    }
     if (strcmp(s_of(o, "format"), MANIFEST_FORMAT) != 0) {
         (void)fail(ctl, REFUSED,
                    "%s is not in the format " MANIFEST_FORMAT
@@ -267,6 +271,7 @@ const json_t *manifest_read(struct ctl *ctl, const char *folder)
         (void)fail(ctl, REFUSED, "%s is damaged or was changed: its checksum does not match", path);
         return NULL;
     }
+    *ret_id = s_of(o, "id");
     return json_object_get(o, "tables");
 }
 

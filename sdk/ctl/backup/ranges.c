@@ -46,6 +46,9 @@ enum outcome archive_fail(const struct archive *a, int rc, const struct kvs_erro
         a->ctl->outcome = INTERRUPTED;
         return INTERRUPTED;
     }
+    if (rc == KVS_ENOKEY) {
+        return key_missing(a->ctl, textf(a->ctl, "%s: %s", a->where, err->msg));
+    }
     return fail(a->ctl,
                 rc == KVS_EINVAL         ? MISUSED
                 : rc == KVS_EACCES       ? DENIED
@@ -92,6 +95,7 @@ enum outcome archive_open(struct ctl *ctl, const char *where, struct archive *re
     if (rc != 0) {
         return archive_fail(ret, rc, &err);
     }
+    ret->store->keys = keys_given(ctl);
     ret->ranges = kvs_arena_alloc(&ctl->arena, (json_array_size(names) + 1) * sizeof *ret->ranges);
     json_array_foreach(names, i, name)
     {

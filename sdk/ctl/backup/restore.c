@@ -30,8 +30,8 @@ struct target {
 
 struct restore {
     struct ctl *ctl;
-    const char *folder;
-    struct file single; /* the items of a backup that is one file; else its path is NULL */
+    const char *folder, *id; /* id: see file_of_table */
+    struct file single;      /* the items of a backup that is one file; else its path is NULL */
     struct target *targets;
     size_t count;
     uint64_t active; /* storage servers */
@@ -86,7 +86,7 @@ static enum outcome choose(struct restore *r, const json_t *tables)
         t->name = word[len] == '=' ? word + len + 1 : t->from;
         t->saved = find_in(tables, "name", t->from);
         t->file =
-            r->single.path != NULL ? r->single : file_whole(file_name(ctl, r->folder, t->from));
+            r->single.path != NULL ? r->single : file_of_table(ctl, r->folder, r->id, t->from);
         if (t->saved == NULL) {
             return not_in_backup(r, tables, t->from);
         }
@@ -573,7 +573,7 @@ static enum outcome from_backup(struct restore *r)
     struct stat st;
     const json_t *tables = stat(r->folder, &st) == 0 && S_ISREG(st.st_mode)
                                ? single_read(ctl, r->folder, &r->single)
-                               : manifest_read(ctl, r->folder);
+                               : manifest_read(ctl, r->folder, &r->id);
     enum outcome how = tables == NULL ? REFUSED : choose(r, tables);
 
     if (how == DONE && option_set(ctl, "at")) {
@@ -632,12 +632,12 @@ static enum outcome from_archive(struct restore *r, struct archive *a, uint64_t 
 
 static enum outcome restore_run(struct ctl *ctl)
 {
-    struct restore r = {.ctl = ctl, .folder = ctl->line.words[0]};
+    struct restore r = {.ctl = ctl, .folder = ctl->line.words[0], .id = ""};
     uint64_t at_ms = moment_given(ctl);
     struct archive archive;
     enum outcome how;
 
-    if (at_ms == 0) {
+    if (at_ms == 0 || keys_load(ctl) != DONE) {
         return MISUSED;
     }
     if (!is_archive(ctl, r.folder)) {
@@ -660,6 +660,7 @@ static const struct option_row OPTIONS[] = {
     {"replication-factor", "N", "replicas of new tables; default: as in the backup", OPTION_NUMBER},
     {"cluster", "ID", "if the archive has tables of several clusters", OPTION_TEXT},
     {"history", "N", "if copies of a cluster have written to the archive", OPTION_NUMBER},
+    OPTIONS_KEYS,
     OPTIONS_S3,
     {NULL, NULL, NULL, 0},
 };

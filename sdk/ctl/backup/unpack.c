@@ -508,8 +508,7 @@ const json_t *range_unpack(struct archive *a, const struct range *r, uint64_t at
     const json_t *saved = NULL;
     int rc;
 
-    a->folded.fd = a->folded.fd >= 0 ? a->folded.fd : scratch_open(ctl);
-    if (a->folded.fd < 0) {
+    if (a->folded.fd < 0 && !scratch_open(ctl, &a->folded)) {
         return NULL;
     }
     kvs_buf_init(&u.lines, &ctl_heap, &ctl_memory);

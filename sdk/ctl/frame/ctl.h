@@ -28,6 +28,7 @@ enum outcome {
 };
 
 struct ctl;
+struct keyring;
 
 /* ---- commands -------------------------------------------------------------------------------- */
 
@@ -160,6 +161,9 @@ struct ctl {
     size_t width;     /* columns of the terminal */
     int cuts;         /* tables are limited to `width`, because of a terminal or COLUMNS */
     const char *live; /* NULL unless there is a progress line on standard error */
+
+    /* For backups, and for temporary files; NULL until they are needed. */
+    struct keyring *keys, *scratch_keys;
 
     struct kvs_client *client;
     const char *endpoints, *token, *token_file, *ca_file, *cert_file, *key_file;

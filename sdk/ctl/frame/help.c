@@ -30,6 +30,7 @@ static const char TOP[] =
     "      jobs            list show cancel                    data being moved\n"
     "      settings        list change                         cluster-wide settings\n"
     "      tokens          list create limit delete            API tokens\n"
+    "      encryption      status rewrite                      keys of stored data\n"
     "      config          show status diff history            settings for programs,\n"
     "                      validate compare refresh encrypt    served from git\n"
     "More  lock                                                run a command alone\n"

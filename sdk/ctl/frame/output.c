@@ -8,6 +8,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include "encryption/keyring.h"
 #include "frame/ctl.h"
 
 static size_t columns(int fd)
@@ -47,6 +48,8 @@ void ctl_init(struct ctl *ctl)
 void ctl_fini(struct ctl *ctl)
 {
     kvs_client_free(ctl->client);
+    keyring_free(ctl->keys);
+    keyring_free(ctl->scratch_keys);
     json_decref(ctl->documents);
     json_decref(ctl->problem);
     json_decref(ctl->answered);

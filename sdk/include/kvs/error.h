@@ -47,7 +47,8 @@ extern "C" {
     X(EFAILED, -24, "failed earlier and stopped permanently")                                      \
     X(EREUSED, -25, "idempotency key reused with another request")                                 \
     X(EPEER, -26, "the peer was lost, or its response is malformed")                               \
-    X(EUNREACHABLE, -27, "the peer cannot be reached")
+    X(EUNREACHABLE, -27, "the peer cannot be reached")                                             \
+    X(ENOKEY, -28, "the encryption key is missing or wrong")
 
 enum kvs_code {
     KVS_OK = 0,

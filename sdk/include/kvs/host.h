@@ -44,6 +44,7 @@ struct kvs_queue;
 struct kvs_commands;
 struct kvs_metric_ref;
 struct kvs_file;
+struct kvs_keys;
 struct kvs_wait;
 
 /* ---- tasks ----------------------------------------------------------------------------------- */
@@ -390,6 +391,8 @@ struct kvs_host {
     const uint32_t *audit_level;
     void (*audit)(void *ctx, const struct kvs_audit_event *event);
     int (*audit_is_full)(void *ctx);
+    /* The keys for encryption at rest; see kvs/encryption.h. May be NULL. */
+    const struct kvs_keys *keys;
 };
 
 /* ---- wrappers -------------------------------------------------------------------------------- */

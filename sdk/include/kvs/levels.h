@@ -68,5 +68,7 @@
 #define KVS_LEVEL_SHARED_PARTS    7u
 #define KVS_LEVEL_HAND_OVER       7u /* a split waits for what procedures have to pass on (S5) */
 #define KVS_LEVEL_REDIS_DEADLINES 7u /* fields of hashes can expire */
+/* An archive that exists already becomes encrypted. */
+#define KVS_LEVEL_ENCRYPTED_ARCHIVES 7u
 
 #endif

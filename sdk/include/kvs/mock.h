@@ -63,6 +63,9 @@ void kvs_mock_run_until(struct kvs_mock *m, const int *flag);
 /* Changes the wall clock, but not the monotonic clock. */
 void kvs_mock_wall_jump(struct kvs_mock *m, int64_t ms);
 
+/* Sets host->keys, which is NULL at first; see kvs/encryption.h. */
+void kvs_mock_keys(struct kvs_mock *m, const struct kvs_keys *keys);
+
 /* Adds another plugin, which host->find and host->each then return. Replaces one of the same kind
  * and name. */
 void kvs_mock_add(struct kvs_mock *m, uint32_t kind, const char *name, const void *ops, void *self);

@@ -26,6 +26,7 @@
  *                 may report success the second time although data were lost.
  *   KVS_ECORRUPT  Recovery has found damage other than a torn tail. err names the file and the byte
  *                 offset, and nothing from there on is used.
+ *   KVS_ENOKEY    Intact data cannot be decrypted (kvs/encryption.h). Nothing was changed.
  *
  * Instances of this kind keep all their files below `host->fs`. */
 #ifndef KVS_PERSISTENCE_H
@@ -271,8 +272,8 @@ struct kvs_persistence_ops {
     /* A number that rises when appends become durable, and falls only if durable ones are lost. 0:
      * unknown. Thread-safe. */
     uint64_t (*progress)(void *self);
-    /* Whether a file that this stream depends on was found damaged, so that a new snapshot has to
-     * replace it. Thread-safe, and cheap while there is no damage. */
+    /* Whether a file that this stream depends on was found damaged, or is being rewritten under a
+     * new key, so that a snapshot has to replace it. Thread-safe, and cheap while there is none. */
     uint32_t (*needs_snapshot)(void *self, uint64_t stream);
     /* --- end of 1.4 --- */
     /* Like salvage, but a stream that has lost its snapshot, or a part of it, is passed again with

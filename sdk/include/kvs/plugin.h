@@ -22,6 +22,10 @@
  *   fini   frees everything; event loops have ended. Called only if init returned 0.
  *   reload applies a new configuration after SIGHUP; only options with KVS_OPT_RELOAD differ.
  *          Optional.
+ *   rekey  says which of the plugin's files are under which key, and rewrites them; see
+ *          kvs/encryption.h. Called on a pool thread, one call at a time, between init and stop;
+ *          first before start. It may block. With a key, the host refuses a consensus plugin or a
+ *          durable persistence plugin that lacks it.
  *
  * Instances. The descriptor stands for the plugin, and `self` for an instance of it. A process may
  * contain several instances of a plugin, so a plugin must not have mutable globals.
@@ -52,7 +56,8 @@
  *        kvs_request.sequence and .forward_arg, kvs_txn.repeated_after_ns and .advise_split.
  *   1.6  host->clock_latest_ms and ->memory_expect, kvs_txn.latest_ms.
  *        `erase` of persistence plugins. kvs_txn.abridged and .parts_can_follow.
- *        The kind `access`, host->audit* and ->first_level, kvs_request.certificate. */
+ *        The kind `access`, host->audit* and ->first_level, kvs_request.certificate.
+ *        kvs/encryption.h, host->keys, `rekey`. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 
@@ -94,6 +99,8 @@ enum kvs_kind {
  * errno. */
 #define KVS_CAP_ANY_THREAD (1u << 31)
 
+struct kvs_rekey;
+
 struct kvs_plugin {
     uint32_t size;                 /* sizeof at build time */
     uint16_t abi_major, abi_minor; /* KVS_ABI_* at build time */
@@ -115,12 +122,13 @@ struct kvs_plugin {
     void (*fini)(void *self);
     int (*reload)(void *self, const void *conf, struct kvs_error *err);
     /* --- end of 1.0 --- */
+    int (*rekey)(void *self, struct kvs_rekey *rekey, struct kvs_error *err);
 };
 
 KVS_STATIC_ASSERT(offsetof(struct kvs_plugin, kind) == 8, "ABI");
 KVS_STATIC_ASSERT(offsetof(struct kvs_plugin, name) == 16, "ABI");
 KVS_STATIC_ASSERT(offsetof(struct kvs_plugin, ops) == 64, "ABI");
-KVS_STATIC_ASSERT(sizeof(struct kvs_plugin) == 120, "ABI");
+KVS_STATIC_ASSERT(sizeof(struct kvs_plugin) == 128, "ABI");
 
 typedef const struct kvs_plugin *(*kvs_plugin_entry_fn)(void);
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Servers with all roles, and the items that they have acknowledged."""
+"""Servers with all roles, and the items that they have acknowledged. With KVS_ENCRYPTED, each has a key of its own."""
 import http.client
 import json
 import os
@@ -36,6 +36,13 @@ class Server:
         self.port, self.raft, self.process = reserve(), f"127.0.0.1:{reserve()}", None
         self.env, self.settings, self.wrapper = {}, [], []
         self.url = f"http://127.0.0.1:{self.port}"
+        if os.environ.get("KVS_ENCRYPTED"):
+            self.set_keys(os.urandom(32).hex())
+
+    def set_keys(self, *keys):
+        with open(self.data + ".keys~", "w", encoding="ascii") as file:
+            file.write("".join(key + "\n" for key in keys))
+        os.rename(self.data + ".keys~", self.data + ".keys")
 
     def start(self, *more):
         c = self.cluster
@@ -44,6 +51,8 @@ class Server:
         if len(c.servers) > 1:
             members = ",".join(f"{s.name}@{s.raft}" for s in c.servers)
             settings += [RAFT + "listen=" + self.raft, RAFT + f"members=[{members}]", RAFT + "election_timeout=400ms"]
+        if os.path.exists(self.data + ".keys"):
+            settings.append(f"node.encryption.key_file={self.data}.keys")
         words = [word for setting in (*settings, *c.settings, *self.settings, *more) for word in ("--set", setting)]
         with open(self.data + ".log", "wb") as log:
             self.process = subprocess.Popen([*self.wrapper, c.build + "/bin/kvsd", "-c", c.source + "/etc/standalone.yaml", *words],

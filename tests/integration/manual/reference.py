@@ -86,8 +86,9 @@ EXAMPLES = {
     "host.login_url": ("?with=oidc&redirect_uri=https://kvs.example.org/back&nonce=N&state=S&challenge=C", ""),
     "host.history": ("?from=$(date -d '1 hour ago' +%s000)&to=$(date +%s000)", ""),
 }
-# These examples need a second server, a job, tokens or a plugin. Here they only have to be understood.
-NEED_MORE = ("cluster.re", "nodes.", "jobs.", "quorum.", "partitions.", "tokens.", "backup.page", "backup.stop", "host.login")
+# These examples need a second server, a job, tokens, a key or a plugin. Here they only have to be understood.
+NEED_MORE = ("cluster.re", "nodes.", "jobs.", "quorum.", "partitions.", "tokens.", "backup.page", "backup.stop", "host.login",
+             "host.rewrite")
 RUN_LAST = ["tables.restore", "tables.drop"]
 
 

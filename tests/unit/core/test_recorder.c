@@ -41,7 +41,7 @@ static void reopen(void)
 
     kvs__recorder_close(recorder);
     recorder = NULL;
-    assert_int_equal(kvs__recorder_open(&kvs__fs, FILE_NAME, &recorder, &err), 0);
+    assert_int_equal(kvs__recorder_open(&kvs__fs, NULL, FILE_NAME, &recorder, &err), 0);
 }
 
 static int setup(void **state)
@@ -208,7 +208,7 @@ static void test_recorder__a_full_disk__is_told(void **state)
 
     (void)state;
     full.write = refuse;
-    assert_int_equal(kvs__recorder_open(&full, FILE_NAME, &r, &err), 0);
+    assert_int_equal(kvs__recorder_open(&full, NULL, FILE_NAME, &r, &err), 0);
     assert_int_equal(kvs__recorder_take(r, T0, &err), KVS_ENOSPC);
     kvs__recorder_close(r);
 }
@@ -223,7 +223,7 @@ static void test_recorder__a_disk_with_room_again__has_all_names(void **state)
     (void)state;
     kvs__recorder_close(recorder);
     fs.write = refuse;
-    assert_int_equal(kvs__recorder_open(&fs, FILE_NAME, &recorder, &err), 0);
+    assert_int_equal(kvs__recorder_open(&fs, NULL, FILE_NAME, &recorder, &err), 0);
     assert_int_equal(kvs__recorder_take(recorder, T0, &err), KVS_ENOSPC);
     fs.write = kvs__fs.write;
     take(T0 + STEP, 6);

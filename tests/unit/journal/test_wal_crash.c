@@ -3,12 +3,16 @@
  * persistence-wal and power failures: random use, interrupted at a random moment, repeatedly on the
  * same disk. After each one every acknowledged batch must be there, in order, and nothing else
  * except appends in progress. Truncations and resets must be complete or without effect, and
- * everything can be read back. Recovery itself is interrupted, too.
+ * everything can be read back. Recovery itself is interrupted, too. Every fifth seed has keys,
+ * which change, and are removed as soon as no file is reported to need them.
  *
  *   test_wal_crash [FIRST_SEED [COUNT]] */
+#include "key_world.h"
 #include "wal_world.h"
 
 static uint64_t first_seed, seed_count = 3000;
+static struct key_world keys; /* its ring is NULL in a seed without keys */
+static uint64_t pruned;
 
 static const struct wal_conf SMALL = {.sync = WAL_SYNC_ALWAYS,
                                       .sync_interval_ms = 100,
@@ -37,11 +41,29 @@ static void read_some(struct world *w, uint32_t stream)
     }
 }
 
+static void use_keys(struct world *w)
+{
+    static const uint32_t FLAGS[] = {0, KVS_REKEY_REWRITE,
+                                     KVS_REKEY_REWRITE | KVS_REKEY_DROP_HISTORY};
+    struct census c = census_new(&keys, FLAGS[world_random(w) % KVS_ARRAY_COUNT(FLAGS)]);
+
+    kvs_mock_enter(w->mock, KVS_LOOP_NONE);
+    if (keys.list.count == 0 || world_random(w) % 4 == 0) {
+        keys_rotate(&keys);
+    } else if (w->plugin->rekey(w->self, &c.rekey, &w->err) == 0) {
+        pruned += keys_prune(&keys, &c);
+    }
+    assert_int_equal(c.missing, 0);
+}
+
 /* Uses the journal a little. Returns 0 when it accepts no more appends. */
 static int use(struct world *w)
 {
     uint32_t stream = (uint32_t)(world_random(w) % WORLD_STREAMS);
 
+    if (keys.ring != NULL && world_random(w) % 6 == 0) {
+        use_keys(w);
+    }
     switch (world_random(w) % 20) {
     case 0:
         if (w->dropped[stream] == 0 && w->pending[stream] == 0 && !w->cutting[stream]) {
@@ -145,6 +167,9 @@ static void test_wal__power_cuts__acknowledged_survives_in_order(void **state)
         if (getenv("KVS_SEED_TRACE") != NULL) {
             (void)fprintf(stderr, "seed %llu\n", (unsigned long long)seed);
         }
+        if (seed % 5 == 0) {
+            keys_attach(&keys, w->mock);
+        }
         for (uint64_t i = 0; i < lives; i++) {
             life(w, seed * 16 + i);
         }
@@ -157,7 +182,10 @@ static void test_wal__power_cuts__acknowledged_survives_in_order(void **state)
         }
         acked += w->acked;
         wal_end(w);
+        keyring_free(keys.ring);
+        keys = (struct key_world){0};
     }
+    assert_true(pruned >= seed_count / 20);
     assert_true(acked > seed_count * 10); /* otherwise, the test has covered too little */
 }
 

@@ -374,18 +374,18 @@ static void test_wal__newer_format__refused(void **state)
     s = o;
     original_keep(&s, "snapshots/", ".snap");
     /* The checksum of a snapshot's header also covers the metadata after it. */
-    format_set(&s, SNAPSHOT_FORMAT + 1, SNAPSHOT_HEADER_SIZE + 40);
+    format_set(&s, SNAPSHOT_FORMAT_ENCRYPTED + 1, SNAPSHOT_HEADER_SIZE + 40);
     assert_int_equal(judge(&s), REFUSED);
-    assert_non_null(strstr(s.w->err.msg, "snapshot format 3"));
+    assert_non_null(strstr(s.w->err.msg, "snapshot format 4"));
     kvs_put_u32(s.bytes + 8, 1);
     original_keep(&s, "journal/dropped", "");
-    format_set(&s, 2, s.len);
+    format_set(&s, 3, s.len);
     assert_int_equal(judge(&s), REFUSED);
-    assert_non_null(strstr(s.w->err.msg, "blob format 2"));
+    assert_non_null(strstr(s.w->err.msg, "blob format 3"));
     assert_int_equal(o.w->host->fs->remove(o.w->host->fs->ctx, "journal/dropped", NULL), 0);
-    format_set(&o, SEGMENT_FORMAT + 1, SEGMENT_HEADER_SIZE);
+    format_set(&o, SEGMENT_FORMAT_ENCRYPTED + 1, SEGMENT_HEADER_SIZE);
     assert_int_equal(judge(&o), REFUSED);
-    assert_non_null(strstr(o.w->err.msg, "journal format 3"));
+    assert_non_null(strstr(o.w->err.msg, "journal format 4"));
     world_free(o.w);
 }
 

@@ -87,6 +87,7 @@ int raft_disk_open(struct raft_plugin *self, struct kvs_error *err)
     self->io_inited = 1;
     self->io.version = 2; /* raft_uv resets it; version 2 is needed for asynchronous snapshots */
     raft_net_hook(self);
+    raft_encryption_hook(self);
     raft_repair_hook(self);
     raft_uv_set_segment_size(&self->io, SEGMENT_BYTES);
     raft_uv_set_auto_recovery(&self->io, false);

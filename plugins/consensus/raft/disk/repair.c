@@ -111,6 +111,7 @@ static int load_checked(struct raft_io *io, raft_term *term, raft_id *vote,
                        "the snapshot or the first file in 'consensus/log' is missing");
         rv = RAFT_CORRUPT;
     }
+    rv = rv != 0 ? rv : raft_loaded_decrypt(self, *snapshot, *entries, *n);
     rv = rv != 0 ? rv : end_check(self, end);
     rv = rv != 0 ? rv : sample_check(self, *start, *entries, *n);
     rv = rv != 0 ? rv : vote_restore(self, end.term, term, vote);

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "kvs/encryption.h"
 #include "kvs/files.h"
 #include "node/node.h"
 
@@ -133,4 +134,19 @@ int aside_copy(struct storage *s, uint64_t version, struct kvs_error *err)
             "folder=%s/%s reason='the rebuilt metadata does not have them on this server'",
             s->host->data_dir, name);
     return 0;
+}
+
+static int aside_visit(void *arg, const char *name)
+{
+    struct kvs_rekey *rekey = arg;
+
+    if (strncmp(name, PREFIX, strlen(PREFIX)) == 0) {
+        rekey->report(rekey, name, KVS_FILE_SET_ASIDE, 0, 0);
+    }
+    return 0;
+}
+
+int aside_report(struct storage *s, struct kvs_rekey *rekey, struct kvs_error *err)
+{
+    return s->host->fs->list(s->host->fs->ctx, "", aside_visit, rekey, err);
 }

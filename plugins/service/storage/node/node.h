@@ -97,6 +97,9 @@ int map_file_write(struct storage *s, const struct map *m, struct kvs_error *err
 void map_file_recall(struct storage *s, const char *cluster_id);
 /* Tells the metadata service about it, and sends the map if that was asked for. On loop 0. */
 void map_file_offer(struct storage *s);
+/* See kvs_plugin.rekey. It also reports the copies of aside_copy, with aside_report. */
+int map_file_rekey(void *self, struct kvs_rekey *rekey, struct kvs_error *err);
+int aside_report(struct storage *s, struct kvs_rekey *rekey, struct kvs_error *err);
 /* Copies the data directory into the folder set-aside-<version>, unless that exists. Blocks. */
 int aside_copy(struct storage *s, uint64_t version, struct kvs_error *err);
 
