@@ -30,8 +30,9 @@ struct term {
 
 /* The log of a partition, on all nodes. */
 struct log {
-    uint64_t stream;    /* 0: free */
-    uint64_t committed; /* highest high watermark of any leader */
+    uint64_t stream;          /* 0: free */
+    uint64_t committed;       /* highest high watermark of any leader */
+    uint32_t committed_epoch; /* of the last record below it */
     struct term *terms;
     uint64_t served[NODE_MAX]; /* highest high watermark at which a node would have served reads */
     /* [digest_count]: digest of the committed records, by high watermark; 0: none */
@@ -60,11 +61,11 @@ const struct meta_state *watch_truth(const struct world *w)
     return &w->watch->truth;
 }
 
-static void put_slots(FILE *out, const char *name, const uint16_t *slots, uint8_t count)
+static void put_slots(FILE *out, const char *name, struct slots slots)
 {
     (void)fprintf(out, "; %s", name);
-    for (uint8_t i = 0; i < count; i++) {
-        (void)fprintf(out, " %u", slots[i]);
+    for (uint8_t i = 0; i < slots.count; i++) {
+        (void)fprintf(out, " %u", slots.at[i]);
     }
 }
 
@@ -78,11 +79,13 @@ static const char *shape(const struct meta_partition *p)
         return "";
     }
     (void)fprintf(out, "epoch %u, leader %d", p->leader_epoch, p->leader);
-    put_slots(out, "replicas", p->replicas, p->replica_count);
-    put_slots(out, "isr", p->isr, p->isr_count);
-    put_slots(out, "elr", p->elr, p->elr_count);
-    put_slots(out, "last known", p->last_known, p->last_known_count);
-    put_slots(out, "damaged", p->damaged, p->damaged_count);
+    put_slots(out, "replicas", state_slots_in(p, IN_ANY));
+    put_slots(out, "isr", state_slots_in(p, IN_ISR));
+    put_slots(out, "elr", state_slots_in(p, IN_ELR));
+    put_slots(out, "last known", state_slots_in(p, IN_LAST_KNOWN));
+    put_slots(out, "damaged", state_slots_in(p, IN_DAMAGED));
+    put_slots(out, "left out", state_slots_in(p, IN_LEFT_OUT));
+    put_slots(out, "kept", state_slots_in(p, IN_KEPT));
     (void)fprintf(out, "; probation %u", p->probation_epoch);
     (void)fclose(out);
     return text;
@@ -130,6 +133,7 @@ void watch_agreed(struct world *w, uint64_t index, struct kvs_slice entry)
     }
     shares_after(w);
     splits_agreed(w);
+    late_agreed(w);
 }
 
 /* ---- replicas -------------------------------------------------------------------------------- */
@@ -222,9 +226,10 @@ static void check_committed(const struct node *n, const struct log *log, const s
     const struct meta_state *truth = &w->watch->truth;
     const struct meta_partition *p = truth_of(w->watch, log->stream);
     uint64_t hw = partition_hw(part->partition);
+    const struct slots isr = p == NULL ? (struct slots){0} : state_slots_in(p, IN_ISR);
 
-    for (uint32_t i = 0; p != NULL && i < p->isr_count; i++) {
-        const struct meta_node *member = &truth->nodes[p->isr[i]];
+    for (uint32_t i = 0; i < isr.count; i++) {
+        const struct meta_node *member = &truth->nodes[isr.at[i]];
         const struct node *other = world_node(w, member->id);
         const struct part *replica = replica_on(other, log->stream);
 
@@ -345,12 +350,19 @@ static void look(const struct node *n, const struct part *part)
         check_epoch(n, log, part);
     }
     if (is_trusted && (!seen->is_trusted || seen->leader_epoch != part->leader_epoch)) {
+        late_trusted(n, part, (struct version){log->committed_epoch, log->committed});
+        if (late_has_forked(n->world, part->stream)) {
+            return;
+        }
         check_leader(n, log, part);
     }
     /* What an only replica recovers is committed, also if it lost its power while it wrote that. */
     if (part->role == ROLE_ALONE ? hw > log->committed || hw > seen->hw : leads && hw > seen->hw) {
         check_committed(n, log, part);
-        log->committed = hw > log->committed ? hw : log->committed;
+        if (hw > log->committed) {
+            log->committed = hw;
+            log->committed_epoch = partition_now(part->partition).epoch;
+        }
         shares_committed(n, part);
     }
     if (leads && hw > seen->hw && hw > partition_epoch_start(part->partition)) {
@@ -384,7 +396,8 @@ void watch_step(struct node *n)
             for (uint32_t p = 0; p < t->partition_count; p++) {
                 const struct part *part = loop_of(s, t->id, p) == k ? t->parts[p] : NULL;
 
-                if (part != NULL && replica_on(n, part->stream) == part) {
+                if (part != NULL && replica_on(n, part->stream) == part &&
+                    !late_has_forked(n->world, part->stream)) {
                     look(n, part);
                 }
             }
@@ -523,7 +536,7 @@ static const char *replicas_unhealed(const struct world *w, uint64_t stream,
     if (leader == NULL || partition_role(leader->partition) != PARTITION_LEADER) {
         return "has no leader";
     }
-    if (p->isr_count < p->replica_count || p->target_count > 0) {
+    if (state_count_in(p, IN_ISR) < p->replica_count || p->target_count > 0) {
         return "has replicas that are not in sync";
     }
     for (uint32_t i = 0; i < p->replica_count; i++) {

@@ -31,7 +31,8 @@
  * epoch, partition epoch, adding_count, handed, number of unclean elections, then the lists
  * replicas, ISR, ELR, last known ELR and target, each preceded by its length. Unless all are 0,
  * unclean_epoch, probation_epoch, elr_restarted and the list of damaged replicas follow, and then
- * `doubted` and unawaited_epoch, as far as they are set. This has to be compact and fast, because
+ * 1 + the doubted one, and then unawaited_epoch, swap_epoch and the lists of those that are left
+ * out, late and keeping, as far as any is set. This has to be compact and fast, because
  * there may be 100,000 partitions, and the consensus thread waits until the snapshot is complete.
  *
  * Format 1 had no members, jobs, disks or drains, and wrote a partition as [leader,leader_epoch,
@@ -42,7 +43,7 @@
 #include "kvs/support.h"
 #include "machine.h"
 
-#define PARTITION_TEXT_MAX (11u * 11u + 6u * (META_SLOT_MAX + 1u) * 6u)
+#define PARTITION_TEXT_MAX (12u * 11u + 9u * (META_SLOT_MAX + 1u) * 6u)
 
 static json_t *hex64(uint64_t v)
 {
@@ -122,8 +123,18 @@ static char *put_slots(char *at, const uint16_t *slots, uint8_t count)
     return at;
 }
 
+static char *put_those_in(char *at, const struct meta_partition *p, uint32_t set)
+{
+    const struct slots those = state_slots_in(p, set);
+
+    return put_slots(at, those.at, those.count);
+}
+
 static json_t *partition_json(const struct meta_partition *p)
 {
+    const struct slots doubted = state_slots_in(p, 1u << STANDING_DOUBTED);
+    const int has_level_7 = p->unawaited_epoch != 0 || state_count_in(p, IN_LEFT_OUT | IN_KEPT) > 0;
+    const int has_level_6 = doubted.count > 0 || has_level_7;
     char text[PARTITION_TEXT_MAX], *at = text;
 
     at = put_number(at, (uint64_t)((int64_t)p->leader + 1));
@@ -133,22 +144,26 @@ static json_t *partition_json(const struct meta_partition *p)
     at = put_number(at, p->handed);
     at = put_number(at, p->unclean);
     at = put_slots(at, p->replicas, p->replica_count);
-    at = put_slots(at, p->isr, p->isr_count);
-    at = put_slots(at, p->elr, p->elr_count);
-    at = put_slots(at, p->last_known, p->last_known_count);
+    at = put_those_in(at, p, IN_ISR);
+    at = put_those_in(at, p, IN_ELR);
+    at = put_those_in(at, p, IN_LAST_KNOWN);
     at = put_slots(at, p->target, p->target_count);
-    if ((p->unclean_epoch | p->probation_epoch | p->elr_restarted | p->damaged_count | p->doubted |
-         p->unawaited_epoch) != 0) {
+    if ((p->unclean_epoch | p->probation_epoch | p->elr_restarted) != 0 ||
+        state_count_in(p, IN_DAMAGED) > 0 || has_level_6) {
         at = put_number(at, p->unclean_epoch);
         at = put_number(at, p->probation_epoch);
         at = put_number(at, p->elr_restarted);
-        at = put_slots(at, p->damaged, p->damaged_count);
+        at = put_those_in(at, p, IN_DAMAGED);
     }
-    if ((p->doubted | p->unawaited_epoch) != 0) {
-        at = put_number(at, p->doubted);
+    if (has_level_6) {
+        at = put_number(at, doubted.count == 0 ? 0 : doubted.at[0] + 1u);
     }
-    if (p->unawaited_epoch != 0) {
+    if (has_level_7) {
         at = put_number(at, p->unawaited_epoch);
+        at = put_number(at, p->swap_epoch);
+        at = put_those_in(at, p, IN_LEFT_OUT);
+        at = put_those_in(at, p, IN_LATE);
+        at = put_those_in(at, p, IN_KEEPING);
     }
     return json_stringn_nocheck(text, (size_t)(at - 1 - text));
 }
