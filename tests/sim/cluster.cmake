@@ -6,12 +6,12 @@ if(TARGET service-storage AND TARGET service-metadata AND TARGET persistence-wal
     ${folder}/wire.c ${folder}/agreed.c ${folder}/trouble.c ${folder}/operator.c
     ${folder}/client.c ${folder}/batch.c ${folder}/pass.c ${folder}/wait.c ${folder}/follow.c
     ${folder}/bank.c ${folder}/numbers.c ${folder}/late.c ${folder}/lasting.c ${folder}/disks.c ${folder}/clocks.c
-    ${folder}/memory.c ${folder}/split.c ${folder}/counts.c ${folder}/shares.c ${folder}/invariants.c)
+    ${folder}/keys.c ${folder}/memory.c ${folder}/split.c ${folder}/counts.c ${folder}/shares.c ${folder}/invariants.c)
   set_target_properties(cluster_sim PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
-  target_include_directories(cluster_sim PRIVATE ${folder}
+  target_include_directories(cluster_sim PRIVATE ${folder} ${CMAKE_SOURCE_DIR}/tests
     ${CMAKE_SOURCE_DIR}/plugins/service/metadata ${CMAKE_SOURCE_DIR}/plugins/service/storage)
   target_link_libraries(cluster_sim PRIVATE kvs-flags kvs-history kvs-mock service-metadata-objects
-    storage-engine kvs::hashing kvs::sdk jansson ${CMAKE_DL_LIBS})
+    storage-engine kvs-encryption kvs::hashing kvs::sdk jansson ${CMAKE_DL_LIBS})
   foreach(pair "LZ4:compression-lz4" "BTREE:index-btree" "HASH:index-hash" "WAL:persistence-wal"
       "TRANSFER:procedure-transfer" "METADATA:service-metadata" "STORAGE:service-storage")
     string(REPLACE ":" ";" pair ${pair})
@@ -39,6 +39,7 @@ if(TARGET service-storage AND TARGET service-metadata AND TARGET persistence-wal
   foreach(mode operators changes interval procedures numbered lasting links disks late clocks memory mixed)
     cluster_sim_mode(cluster_sim_${mode} --${mode})
   endforeach()
+  cluster_sim_mode(cluster_sim_keys --keys --disks)
   cluster_sim_mode(cluster_sim_splits --splits --changes)
   cluster_sim_test(cluster_sim_splits_single sim --seeds 1-4 --splits --changes --single)
   foreach(mode disks operators procedures)

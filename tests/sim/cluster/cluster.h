@@ -12,6 +12,7 @@
  *   lasting.c     faults that stay, in place of that list; the cluster must make progress
  *   disks.c       disks that lose files, return older ones, or are set back
  *   late.c        probations that do not wait long enough
+ *   keys.c        encryption keys that change, or are missing
  *   clocks.c      clocks that are wrong, and jump
  *   split.c       an operator who splits tables, and troubles at the worst moment
  *   client.c      clients, and the history of the responses they received
@@ -64,6 +65,7 @@ struct conf {
     uint32_t links;      /* with lasting: many links break */
     uint32_t disks;      /* a disk loses what was synced (disks.c) */
     uint32_t clocks;     /* a minority of the clocks jumps (clocks.c) */
+    uint32_t keys;       /* storage servers encrypt their files (keys.c) */
     uint32_t splits;     /* tables are split (split.c) */
     uint32_t zones;      /* the servers are in three zones */
     uint32_t repairs;    /* the replicas of a server that is down are soon rebuilt elsewhere */
@@ -136,6 +138,7 @@ struct world {
     struct banks *banks;     /* only with conf.procedures */
     struct lasting *lasting; /* only with conf.lasting */
     struct disks *disks;     /* only with conf.disks */
+    struct keys *keys;       /* only with conf.keys */
     struct splits *splits;   /* only with conf.splits, like the next two */
     struct counts *counts;
     struct shares *shares;
@@ -326,6 +329,17 @@ int late_has_forked(const struct world *w, uint64_t stream);
 void late_decide(struct world *w);
 /* If a partition has forked, judges what becomes of it, and ends the seed. */
 void late_judge(struct world *w);
+
+/* ---- keys.c ---------------------------------------------------------------------------------- */
+
+/* Called before the plugins of a node are loaded, before they start, and before they stop. */
+void keys_boot(struct node *n);
+int keys_allow_start(struct node *n);
+void keys_stop(struct node *n);
+/* Changes keys and rewrites files, beside the other troubles and for as long. */
+void keys_begin(struct world *w);
+/* Without troubles: a rewrite must end, and leave nothing readable. Each server then restarts. */
+void keys_judge(struct world *w);
 
 /* ---- clocks.c -------------------------------------------------------------------------------- */
 

@@ -32,6 +32,7 @@ static const char USAGE[] =
     "  --disks        a disk loses files, returns older ones, or is set back\n"
     "  --late         the same, while the only other copy returns after late_replica_wait\n"
     "  --clocks       a minority of the clocks is wrong, and jumps\n"
+    "  --keys         storage servers encrypt; keys change, and are missing at some starts\n"
     "  --splits       tables are split, and splits are canceled\n"
     "  --zones        the servers are in three zones\n"
     "  --repairs      the replicas of a server that is down are soon rebuilt elsewhere\n"
@@ -104,6 +105,9 @@ static uint64_t run(uint64_t seed)
     if (conf.clocks) {
         clocks_begin(w);
     }
+    if (conf.keys) {
+        keys_begin(w);
+    }
     if (conf.splits) {
         counts_begin(w);
         splits_begin(w);
@@ -156,6 +160,10 @@ static uint64_t run(uint64_t seed)
         counts_judge(w);
         splits_tell(w);
     }
+    if (conf.keys) {
+        keys_judge(w);
+        wait_healed(w, HEAL_MS);
+    }
     load_judge(w);
     if (conf.disks) {
         disks_judge(w);
@@ -184,12 +192,19 @@ static void modes_draw(uint64_t seed)
     const struct {
         const char *name;
         uint32_t *is_on, percent;
-    } modes[] = {{"operators", &conf.operators, 50},   {"changes", &conf.changes, 50},
-                 {"procedures", &conf.procedures, 50}, {"splits", &conf.splits, 50},
-                 {"disks", &conf.disks, 40},           {"clocks", &conf.clocks, 30},
-                 {"zones", &conf.zones, 30},           {"repairs", &conf.repairs, 30},
-                 {"memory", &conf.memory, 15},         {"interval", &conf.interval, 20},
-                 {"numbered", &conf.numbered, 40},     {"late", &conf.late, 25}};
+    } modes[] = {{"operators", &conf.operators, 50},
+                 {"changes", &conf.changes, 50},
+                 {"procedures", &conf.procedures, 50},
+                 {"splits", &conf.splits, 50},
+                 {"disks", &conf.disks, 40},
+                 {"clocks", &conf.clocks, 30},
+                 {"zones", &conf.zones, 30},
+                 {"repairs", &conf.repairs, 30},
+                 {"memory", &conf.memory, 15},
+                 {"interval", &conf.interval, 20},
+                 {"numbered", &conf.numbered, 40},
+                 {"late", &conf.late, 25},
+                 {"keys", &conf.keys, 30}};
     struct world dice = {.rng = world_seed(seed, 9)};
 
     for (size_t i = 0; conf.mixed && i < KVS_ARRAY_COUNT(modes); i++) {
@@ -359,6 +374,7 @@ static const struct option OPTIONS[] = {
     FLAG("disks", conf.disks),
     FLAG("late", conf.late),
     FLAG("clocks", conf.clocks),
+    FLAG("keys", conf.keys),
     FLAG("splits", conf.splits),
     FLAG("zones", conf.zones),
     FLAG("repairs", conf.repairs),
@@ -411,7 +427,8 @@ int main(int argc, char **argv)
     conf.disks |= conf.late;
     if (optind < argc || (conf.late && conf.storage_count < 3) || conf.metadata_count == 0 ||
         conf.storage_count == 0 || conf.metadata_count + conf.storage_count > NODE_MAX ||
-        (conf.lasting && (conf.storage_count < 3 || shrinks || conf.splits || conf.mixed))) {
+        (conf.lasting &&
+         (conf.storage_count < 3 || shrinks || conf.splits || conf.keys || conf.mixed))) {
         return usage();
     }
     return shrinks ? shrink(first) : many(first, last);

@@ -104,12 +104,20 @@ static void add_storage(struct node *n)
     plugin_add(n, n->world->conf->storage_plugin, storage);
 }
 
-void node_boot(struct node *n)
+static void gone(struct node *n)
+{
+    n->up = n->stopping = n->paused = n->fuse = 0;
+    n->member = NULL;
+    watch_forget(n);
+    kvs_mock_crash(n->mock, world_random(n->world, UINT64_MAX));
+}
+
+static void plugins_load(struct node *n)
 {
     static const char *const NONE[] = {NULL};
-    struct kvs_error err = {0};
 
     disks_boot(n);
+    keys_boot(n);
     n->up = 1;
     n->life++;
     n->fuse = n->instance_count = 0;
@@ -120,6 +128,15 @@ void node_boot(struct node *n)
         plugin_add(n, n->world->conf->metadata_plugin, NONE);
     } else {
         add_storage(n);
+    }
+}
+
+void node_boot(struct node *n)
+{
+    struct kvs_error err = {0};
+
+    for (plugins_load(n); !keys_allow_start(n); plugins_load(n)) {
+        gone(n);
     }
     for (uint32_t i = 0; i < n->instance_count; i++) {
         const struct instance *in = &n->instances[i];
@@ -133,14 +150,6 @@ void node_boot(struct node *n)
         agreed_start(n);
     }
     world_tell(n->world, "%s is up, life %u", n->id, n->life);
-}
-
-static void gone(struct node *n)
-{
-    n->up = n->stopping = n->paused = n->fuse = 0;
-    n->member = NULL;
-    watch_forget(n);
-    kvs_mock_crash(n->mock, world_random(n->world, UINT64_MAX));
 }
 
 void node_cut(struct node *n)
@@ -187,6 +196,7 @@ static void stop_now(struct node *n)
 {
     kvs_mock_cut_io(n->mock, 0);
     kvs_mock_work_time(n->mock, 0);
+    keys_stop(n);
     wire_cancel(n);
     turn_all(n);
     for (uint32_t i = n->instance_count; i-- > 0;) {
