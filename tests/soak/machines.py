@@ -46,6 +46,17 @@ class Site:
         library = shlex.quote(str(self.tools.source / "tests/lib/pki.sh"))
         self.run("bash", "-ec", f". {library}; {command}").check_returncode()
 
+    def add_key(self) -> None:
+        """It comes first, so it encrypts."""
+        keys, draft = self.work / "keys", self.work / "keys~"
+        former = keys.read_text() if keys.exists() else ""
+        draft.write_text(f"{secrets.token_hex(32)}\n{former}")
+        draft.rename(keys)
+
+    def key_options(self) -> list[str]:
+        """For backups and restores."""
+        return ["--key-file", "keys"] if (self.work / "keys").exists() else []
+
     def note(self, line: str) -> None:
         self.script.append(line)
 
@@ -142,6 +153,12 @@ class Server:
         }
         settings = {"node": node | {"access": access}, "plugins": plugins}
         self.configure("cluster", settings)
+        self.configure_keys()
+
+    def configure_keys(self) -> None:
+        if self.site.key_options():
+            encryption = {"key_file": f"{self.site.work}/keys"}
+            self.configure("keys", {"node": {"encryption": encryption}})
 
     def configure_join(self, member: Server) -> None:
         self.template = "join.yaml"

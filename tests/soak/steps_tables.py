@@ -153,6 +153,7 @@ def restore(w: World, source: str, table: str, name: str, *options: object) -> N
             delete(w, name)
         return False
 
+    options += (*w.site.key_options(),)
     w.kvsctl("restore", source, f"{table}={name}", *options, is_done=start_anew)
 
 

@@ -56,6 +56,8 @@ class Trial:
         former = args.former if column == UPGRADE else None
         options = Options(tools, args.version or tools, former, args.patient)
         self.w = World(Path(tempfile.mkdtemp(prefix="kvs-matrix-")), args.seed, options)
+        if args.keys and former is None:
+            self.w.site.add_key()
         self.column, self.condition, self.rows = column, condition, args.witness
         self.cells, self.stack = read_cells(tools.source), ExitStack()
         self.tags = (f"w{n}" for n in itertools.count())
@@ -131,6 +133,7 @@ def run(args: argparse.Namespace, column: str, condition: str) -> bool:
         (site.work / "steps.sh").write_text("\n".join(script))
         lines.append(f"    logs, settings and commands: {site.work}")
         again = f"--seed {args.seed} --operation '{column}' --condition {condition}"
+        again += " --keys" * args.keys
         lines.append(f"    again: packaging/dev promises {again}")
     else:
         shutil.rmtree(site.work)
@@ -149,6 +152,7 @@ def arguments() -> argparse.Namespace:
         text = f"only these; repeatable: {', '.join(known)}"
         add(f"--{name}", action="append", choices=known, metavar="NAME", help=text)
     add("--one", action="store_true", help="one operation and condition, by the seed")
+    add("--keys", action="store_true", help="encrypt disks, archives and backups")
     add("--jobs", type=int, default=1, help="so many clusters at a time")
     add("--patient", action="store_true", help="longer time limits, for a busy machine")
     add("--version", type=tree, metavar="TREE", help="test the build in this checkout")
@@ -166,6 +170,7 @@ def main() -> int:
         sys.exit("promises: the upgrade needs --former")
     if args.one:
         pairs = [random.Random(args.seed).choice(pairs)]
+        args.keys |= args.seed % 4 >= 2 and args.version is None
     print(f"seed {args.seed}", flush=True)
     if args.jobs == 1:
         results = [run(args, *pair) for pair in pairs]

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import shutil
+import signal
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from typing import Any
 
 from archives import wait_for_archive
 from cells import Scene, operation
@@ -191,7 +193,7 @@ def replace_all(w: World, s: Scene, bring_back: Callable[[str], None]) -> Iterat
 
 @operation("restore", is_of_tables=True)
 def restore_backup(w: World, s: Scene) -> Iterator[str]:
-    w.kvsctl("backup", "monday", *names_of(s))
+    w.kvsctl("backup", "monday", *names_of(s), *w.site.key_options())
     return replace_all(w, s, lambda name: restore(w, "monday", name, name))
 
 
@@ -211,7 +213,7 @@ def restore_moment(w: World, s: Scene) -> Iterator[str]:
     """Caches are not archived."""
     moment, cache = now_ms(), s.subjects.cache
     archives = {n: wait_for_archive(w, n, moment) for n in names_of(s) if n != cache}
-    w.kvsctl("backup", "monday", cache)
+    w.kvsctl("backup", "monday", cache, *w.site.key_options())
 
     def bring_back(name: str) -> None:
         options = () if name == cache else ("--at", moment, *w.archive.options)
@@ -233,6 +235,29 @@ def lose_power(w: World, s: Scene) -> Iterator[str]:
 def upgrade_all(w: World, s: Scene) -> Iterator[str]:
     upgrade(w, s.rng)
     yield from ()
+
+
+@operation("a new key")
+def change_key(w: World, s: Scene) -> Iterator[str]:
+    """If there was none, this turns encryption on."""
+
+    def statuses() -> list[Any]:
+        return [w.links.http(one, "GET /v1/encryption").json() for one in w.servers]
+
+    def all_have_it() -> None:
+        found = [len(status["keys"]) for status in statuses()]
+        soon(min(found) > count, f"the servers have {found} keys")
+
+    count = len(w.patiently(statuses)[0]["keys"])
+    w.site.add_key()
+    for server in w.servers:
+        server.configure_keys()
+        server.signal(signal.SIGHUP)
+    w.patiently(all_have_it)
+    yield "older files are not yet rewritten"
+    w.kvsctl("encryption", "rewrite")
+    left = [status["to_rewrite"] for status in w.patiently(statuses)]
+    check(not any(rest["files"] for rest in left), f"a rewrite has left {left}")
 
 
 @contextmanager

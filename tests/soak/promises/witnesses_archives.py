@@ -30,7 +30,7 @@ def ask_spare(w: World, at: Place, request: str) -> Answer:
 def restored(w: World, at: Place, *words: object) -> Iterator[None]:
     """The spare server has what the command restores."""
     spare, kvsctl = at.scene.spare, w.options.version.build / "bin/kvsctl"
-    options = ("--replication-factor", 1, *w.archive.options)
+    options = ("--replication-factor", 1, *w.archive.options, *w.site.key_options())
     w.site.note(f"kvsctl restore {' '.join(map(str, (*words, *options)))}")
     done = w.site.run(kvsctl, "restore", *words, *options, KVS_ENDPOINTS=spare.url)
     try:
