@@ -126,7 +126,8 @@ static struct evals evals_survey(struct call *c)
     struct kvs_txn_cursor at;
     struct evals all = {0};
 
-    for (int more = scripts_first(c, &at); more; more = c->txn->next(c->txn, &at)) {
+    for (int more = scripts_first(c, &at); more && call_spend(c, 1);
+         more = c->txn->next(c->txn, &at)) {
         uint64_t ms = at.item.key.len >= PREFIX_SIZE + SHA_LEN && at.item.key.len <= KEY_SIZE
                           ? time_of(&at.item)
                           : 0;

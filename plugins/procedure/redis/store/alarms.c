@@ -13,7 +13,10 @@
  *
  * Commands keep heads and alarms in step, but requests over HTTP and rollbacks may not. So one
  * group is searched in each step in any case, and a slow sweep deletes alarms that have no head,
- * and gives heads the alarms that they lack. */
+ * and gives heads the alarms that they lack.
+ *
+ * Programs may have any number of items of their own among the alarms. A search that has passed
+ * PASSED_MOST of them pauses, and the next step resumes it. */
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
@@ -26,6 +29,7 @@
 #define KEY_DIGITS    8u
 #define KEY_SIZE      (SLOT_END + ORDINAL_SIZE_MAX + KEY_DIGITS)
 #define FIELDS_MOST   128u       /* of one hash in one unit */
+#define PASSED_MOST   1024u      /* items that are no alarms, in one step */
 #define SWEEP_COUNT   32u        /* keys, and as many alarms, in one step */
 #define ORPHANED_SIZE (1u << 20) /* the sweep finds the others */
 
@@ -34,6 +38,7 @@ struct alarms {
     uint32_t group, rechecked; /* the next to be searched, and the last that was searched anyway */
     struct kvs_buf orphaned; /* the keys of alarms whose heads storage has removed; KEY_SIZE each */
     struct kvs_buf swept[2]; /* the last alarm, and the last key */
+    struct kvs_buf paused;   /* the key at which the search of `group` resumes, or empty */
 };
 
 static struct alarms *alarms_of(struct database *db)
@@ -41,7 +46,7 @@ static struct alarms *alarms_of(struct database *db)
     if (db->alarms == NULL) {
         db->alarms = kvs_xcalloc(db->host, &redis_memory, sizeof *db->alarms);
         buf_init(&db->alarms->orphaned, db);
-        db->alarms->swept[0] = db->alarms->swept[1] = db->alarms->orphaned;
+        db->alarms->swept[0] = db->alarms->swept[1] = db->alarms->paused = db->alarms->orphaned;
     }
     return db->alarms;
 }
@@ -52,6 +57,7 @@ void alarms_free(struct database *db)
         kvs_buf_fini(&db->alarms->orphaned);
         kvs_buf_fini(&db->alarms->swept[0]);
         kvs_buf_fini(&db->alarms->swept[1]);
+        kvs_buf_fini(&db->alarms->paused);
     }
     kvs_free(db->host, &redis_memory, db->alarms, sizeof *db->alarms);
 }
@@ -80,7 +86,6 @@ static uint64_t alarm_time(struct kvs_slice key)
     return ordinal_take(&key);
 }
 
-/* Programs may have items of their own with the same prefix. */
 static int is_alarm(const struct kvs_txn_item *item)
 {
     char room[KEY_SIZE];
@@ -156,6 +161,7 @@ struct step {
     struct call call;
     struct alarms *all;
     uint32_t has_told; /* clients of a change */
+    uint32_t passed_count;
 };
 
 /* Begins a unit. Returns 0 if the step has to end. */
@@ -207,66 +213,89 @@ static void alarm_ring(struct step *s, const struct kvs_txn_item *alarm)
     }
 }
 
-/* Moves a cursor that has an item on to the first alarm. */
-static int alarm_reach(struct kvs_txn *txn, struct kvs_txn_cursor *at)
-{
-    int more = 1;
-
-    while (more && !is_alarm(&at->item)) {
-        more = txn->next(txn, at);
-    }
-    return more;
-}
-
 static int slot_seek(struct kvs_txn *txn, struct kvs_txn_cursor *at, uint32_t slot)
 {
     char room[KEY_SIZE];
 
     return slot < REDIS_SLOT_COUNT &&
-           txn->seek(txn, at, kvs_slice_str(ALARM_PREFIX), slot_key(slot, room), 0) &&
-           alarm_reach(txn, at);
+           txn->seek(txn, at, kvs_slice_str(ALARM_PREFIX), slot_key(slot, room), 0);
 }
 
-/* Rings the alarms of a group that are due. Returns 0 if some are left. A hash that is
+/* For a key from the beginning of the group on. It need not be that of an alarm. */
+static int is_in_group(struct kvs_slice key, uint32_t group)
+{
+    char room[KEY_SIZE];
+
+    return group + 1 == GROUP_COUNT ||
+           kvs_slice_cmp(key, slot_key((group + 1) * GROUP_SLOTS, room)) < 0;
+}
+
+/* Begins or resumes the search of a group. Returns whether the cursor has an item. */
+static int group_seek(struct step *s, struct kvs_txn_cursor *at, uint32_t group)
+{
+    struct kvs_txn *txn = s->call.txn;
+    struct kvs_buf *paused = &s->all->paused;
+    int more;
+
+    if (paused->len == 0) {
+        s->all->due_ms[group] = UINT64_MAX;
+        return slot_seek(txn, at, group * GROUP_SLOTS);
+    }
+    more = txn->seek(txn, at, kvs_slice_str(ALARM_PREFIX), kvs_buf_slice(paused), 0);
+    kvs_buf_fini(paused);
+    return more;
+}
+
+/* Rings the alarms of a group that are due. Returns 0 if some may be left. A hash that is
  * not done gets another alarm, perhaps behind the walk, which so makes the group due again. */
 static int group_search(struct step *s, uint32_t group)
 {
     struct kvs_txn *txn = s->call.txn;
     uint64_t *due_ms = &s->all->due_ms[group];
     struct kvs_txn_cursor at;
-    int more = slot_seek(txn, &at, group * GROUP_SLOTS);
+    int more = group_seek(s, &at, group);
 
-    *due_ms = UINT64_MAX;
-    while (more && redis_item_slot(at.item.key) / GROUP_SLOTS == group) {
-        if (alarm_time(at.item.key) > txn->now_ms) {
+    while (more && is_in_group(at.item.key, group)) {
+        if (!is_alarm(&at.item)) {
+            if (++s->passed_count > PASSED_MOST) {
+                kvs_buf_append(&s->all->paused, at.item.key.ptr, at.item.key.len);
+                break;
+            }
+            more = txn->next(txn, &at);
+        } else if (alarm_time(at.item.key) > txn->now_ms) {
             due_note(s->request.db, at.item.key);
             more = slot_seek(txn, &at, redis_item_slot(at.item.key) + 1);
         } else if (step_goes_on(s)) {
             alarm_ring(s, &at.item);
-            more = txn->next(txn, &at) && alarm_reach(txn, &at);
+            more = txn->next(txn, &at);
         } else {
             break;
         }
     }
     if (call_has_failed(&s->call) ||
-        (more && redis_item_slot(at.item.key) / GROUP_SLOTS == group)) {
+        (more && is_in_group(at.item.key, group) && s->all->paused.len == 0)) {
         *due_ms = 0;
     }
-    return *due_ms > txn->now_ms;
+    return *due_ms > txn->now_ms && s->all->paused.len == 0;
 }
 
-/* Returns 0 if alarms are left that are due. */
+/* Returns 0 if alarms may be left that are due. */
 static int groups_search(struct step *s)
 {
     struct alarms *all = s->all;
 
-    all->rechecked = (all->rechecked + 1) % GROUP_COUNT;
-    all->due_ms[all->rechecked] = 0;
+    if (all->paused.len == 0) {
+        all->rechecked = (all->rechecked + 1) % GROUP_COUNT;
+        all->due_ms[all->rechecked] = 0;
+    }
     for (uint32_t n = 0; n < GROUP_COUNT; n++) {
-        uint32_t group = all->group;
+        int is_due = all->paused.len > 0 || all->due_ms[all->group] <= s->call.txn->now_ms;
+        int is_done = !is_due || group_search(s, all->group);
 
-        all->group = (group + 1) % GROUP_COUNT; /* a busy one does not starve the others */
-        if (all->due_ms[group] <= s->call.txn->now_ms && !group_search(s, group)) {
+        if (all->paused.len == 0) { /* a busy one does not starve the others */
+            all->group = (all->group + 1) % GROUP_COUNT;
+        }
+        if (!is_done) {
             return 0;
         }
     }
@@ -317,7 +346,7 @@ static void sweep(struct step *s, int takes_keys)
     }
 }
 
-int alarms_step(struct database *db, struct kvs_txn *txn)
+enum kvs_upkeep alarms_step(struct database *db, struct kvs_txn *txn)
 {
     struct step s = {.request = {.db = db, .txn = txn}, .all = alarms_of(db)};
     struct kvs_txn_cursor at;
@@ -326,11 +355,12 @@ int alarms_step(struct database *db, struct kvs_txn *txn)
     s.call = (struct call){
         .request = &s.request, .txn = txn, .out = &s.request.out, .command = &COMMANDS[CMD_hdel]};
     if (!call_has_level(&s.call, KVS_LEVEL_REDIS_DEADLINES) || !kvs_clock_is_judged(db->host)) {
-        return 0;
+        return KVS_UPKEEP_DONE;
     }
     kvs_arena_init(&s.call.arena, db->host, NULL, 0);
     db->is_rearranging = 1;
-    is_done = orphans_delete(&s) && (!slot_seek(txn, &at, 0) || groups_search(&s));
+    is_done = orphans_delete(&s) &&
+              ((s.all->paused.len == 0 && !slot_seek(txn, &at, 0)) || groups_search(&s));
     if (is_done && step_goes_on(&s)) {
         sweep(&s, 0);
         sweep(&s, 1);
@@ -343,5 +373,11 @@ int alarms_step(struct database *db, struct kvs_txn *txn)
     if (s.request.unit.failure == FAILURE_CANCELED && s.has_told) {
         outbox_lose(db); /* storage undoes the earlier units, too */
     }
-    return !is_done && s.request.unit.has_written && !call_has_failed(&s.call);
+    if (is_done || call_has_failed(&s.call)) {
+        return KVS_UPKEEP_DONE;
+    }
+    if (s.request.unit.has_written) {
+        return KVS_UPKEEP_AT_ONCE;
+    }
+    return s.all->paused.len > 0 ? KVS_UPKEEP_AT_LEISURE : KVS_UPKEEP_DONE;
 }
