@@ -177,6 +177,8 @@ enum note_kind {
     NOTE_CROSS_SLOT = 19, /* the name of a command with which a unit has left its slot */
     NOTE_HOLES = 20,      /* in their order. If there is such a note, it is the first */
     NOTE_FLUSH = 21,      /* for the audit trail: a script has called FLUSHDB */
+    /* With several partitions: the u32 offset of the reply of a script, whose messages follow. */
+    NOTE_ORIGIN = 22,
 };
 
 /* A number for the id or the address of a server; never 0. */

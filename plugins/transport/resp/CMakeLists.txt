@@ -10,7 +10,7 @@ kvs_plugin(KIND transport NAME resp
     waiting/blocked.c waiting/subscriber.c waiting/tracking.c
     server/about.c server/audit.c server/cluster.c server/describe.c server/monitor.c server/slowlog.c server/stats.c server/traffic.c
     session/pump.c session/moves.c session/session.c session/jobs.c session/multi.c session/local.c session/login.c session/caching.c session/clients.c
-    session/route.c session/shares.c session/ahead.c session/fanout.c
+    session/route.c session/shares.c session/held.c session/ahead.c session/fanout.c
   LIBS redis-protocol PkgConfig::GNUTLS)
 if(TARGET transport-resp-objects)
   target_include_directories(transport-resp-objects PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})

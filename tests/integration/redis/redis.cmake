@@ -3,11 +3,11 @@
 if(TARGET transport-resp AND TARGET consensus-raft AND TARGET transport-rest)
   kvs_scripts(blocks.py caches.py compare.py data.py figures.py groups.py limits.py memory.py removals.py scripts.py shapes.py teams.py tools.py LABELS short)
   kvs_scripts(bursts.py crowds.py loops.py notices.py sessions.py sizes.py LABELS short threads)
-  kvs_scripts(deadlines/deadlines.py slots/placement.py slots/compare_slots.py LABELS short)
+  kvs_scripts(deadlines/deadlines.py slots/placement.py slots/compare_slots.py costs/pipeline_costs.py LABELS short)
   if(DEFINED ENV{REDIS}) # it needs Valkey 9, which Debian does not have
     kvs_scripts(deadlines/compare_deadlines.py LABELS short)
   endif()
-  kvs_scripts(slots/partitions.py slots/splits.py LABELS short threads)
+  kvs_scripts(slots/partitions.py slots/ahead.py slots/splits.py LABELS short threads)
   if(NOT KVS_SANITIZE) # it measures the allocator
     kvs_scripts(restarts.py)
     kvs_scripts(costs/costs.py costs/request_costs.py LABELS long TIMEOUT 1800)

@@ -192,6 +192,15 @@ void cmd_unsubscribe(struct call *c)
 
 /* ---- publishing ------------------------------------------------------------------------------ */
 
+static void origin_note(struct request *r)
+{
+    struct kvs_buf note;
+
+    buf_init(&note, r->db);
+    kvs_buf_u32(&note, (uint32_t)r->unit.reply_at);
+    note_add(r, NOTE_ORIGIN, &note);
+}
+
 void cmd_publish(struct call *c)
 {
     int is_shard = kind_of(c) == TOPIC_SHARD;
@@ -208,6 +217,10 @@ void cmd_publish(struct call *c)
         clearance_need(c->request);
         reply_line(c->out, '-', c->request->clearance.rest);
         return;
+    }
+    if (c->place == CALL_IN_SCRIPT && c->request->unit.budget.published_size == 0 &&
+        partition_count(c->txn) > 1) {
+        origin_note(c->request);
     }
     buf_init(&note, c->request->db);
     reply_command(&(struct out){.buf = &note, .protocol = 2}, c->argv, c->argc);

@@ -428,6 +428,9 @@ void gaps_weigh(const struct gaps *g, struct weight *w);
 void gaps_end(struct gaps *g);
 /* Takes the replies of an EXEC or a FRAME_MIXED. Returns 0, and leaves them, if none is missing. */
 int gaps_begin(struct conn *c, const struct output *o, enum frame_kind frame);
+/* For an owner that finds the gaps itself: adds replies, and a gap for the last of so many
+ * messages. End with 0 messages, which leaves no gap. */
+void gaps_leave(struct gaps *g, struct kvs_slice replies, uint32_t message_count);
 /* Takes the replies to its messages, or the error that stands for them. */
 void gaps_published(struct gaps *g, struct kvs_slice replies, const char *error);
 /* Moves the next piece to the output. Returns a command to execute now, unless its len is 0. */

@@ -44,6 +44,11 @@ static void piece_add(struct gaps *g, struct kvs_slice bytes, uint32_t counts,
     kvs_buf_sized(&g->pieces, command);
 }
 
+void gaps_leave(struct gaps *g, struct kvs_slice replies, uint32_t message_count)
+{
+    piece_add(g, replies, message_count, kvs_slice("", 0));
+}
+
 void gaps_append(struct conn *c, struct kvs_slice bytes)
 {
     if (!c->gaps.is_open) {

@@ -3,44 +3,84 @@
  * Lets the commands of a pipeline run ahead of their turn, so that each partition gets all of its
  * own in one frame; see shares.h. Otherwise nearly every command would need a commit.
  *
- * A window is a piece of the input whose commands are divided into shares. Sending these consumes
- * no input. When it is the turn of a command, its share has one of these for it:
+ * A window is a piece of the input whose commands are divided into shares. A command for several
+ * partitions, such as MSET, has a part in each. Sending the shares consumes no input. When it is
+ * the turn of a command, its share has one of these for it:
  *
- *   a reply or an error   that is taken, together with the command
- *   nothing               its frame was cut short, and the shares that have nothing are sent again
- *   it is returned        the command needs something, or has another partition now. It goes into
- *                         an ordinary frame, like the later ones of its share
+ *   a reply or an error   that is taken, together with the command. Its messages are published
+ *   nothing               its frame was cut short, or needs something. The needs are fetched, and
+ *                         the shares are sent again with the commands that have nothing
+ *   it is returned        it has another partition now, or needs what no window fetches. It goes
+ *                         into an ordinary frame, like the later ones of its share
  *
- * A partition executes its share from the beginning, so the order holds within each slot. A window
- * ends before any command whose order with those of other slots can be seen, such as PUBLISH. */
+ * A partition executes its share from the beginning, so the order holds within each slot. PUBLISH
+ * goes with the command before it, but takes effect only in its turn. A window ends before any
+ * other command whose order with those of other slots can be seen, such as DBSIZE. */
 #include "shares.h"
+
+#define FETCHES_MAX 8u /* in one window: scripts may choose other channels each time */
 
 struct entry {
     struct row row; /* within the window */
-    uint32_t len, share;
+    uint32_t len;
+    uint32_t is_divided;
+    uint32_t share; /* its index; or for a divided one, that of its first word in `owners` */
 };
 
 struct ahead {
     struct shares shares;
     struct kvs_buf entries;
-    uint32_t next, count; /* of the entries; the window is open until they are equal */
-    uint64_t position;    /* of the window, among all bytes of the connection */
+    struct kvs_buf owners; /* see struct division */
+    uint32_t next, count;  /* of the entries; the window is open until they are equal */
+    uint32_t fetches_left;
+    uint64_t position; /* of the window, among all bytes of the connection */
 };
 
 void ahead_weigh(const struct ahead *a, struct weight *w)
 {
     shares_weigh(&a->shares, w);
-    w->size += sizeof *a + a->entries.cap;
+    w->size += sizeof *a + a->entries.cap + a->owners.cap;
 }
 
-void ahead_end(struct conn *c)
+/* What was fetched for it must not serve later commands. */
+static void window_close(struct conn *c)
+{
+    c->ahead->next = c->ahead->count = 0;
+    need_used(c, 1);
+    clearance_end(c);
+}
+
+static void ahead_free(struct ahead *a, struct conn *c, struct call *publishing)
+{
+    held_bequeath(&a->shares, c, publishing);
+    shares_fini(&a->shares, c);
+    kvs_buf_fini(&a->entries);
+    kvs_buf_fini(&a->owners);
+    kvs_free(c->hub->host, &resp_memory, a, sizeof *a);
+}
+
+void ahead_end(struct conn *c, struct call *publishing)
 {
     struct ahead *a = c->ahead;
 
+    if (a->count > 0) {
+        window_close(c);
+    }
     c->ahead = NULL;
-    shares_fini(&a->shares, c);
-    kvs_buf_fini(&a->entries);
-    kvs_free(c->hub->host, &resp_memory, a, sizeof *a);
+    if (!shares_leave(&a->shares)) {
+        ahead_free(a, c, publishing);
+    }
+}
+
+static int on_ended(struct shares *all, struct conn *c)
+{
+    if (c->ahead == NULL) {
+        ahead_free(KVS_CONTAINER_OF(all, struct ahead, shares), c, NULL);
+    } else if (all->is_in_doubt || (c->clearance->kept != 0 && !held_exist(all))) {
+        intent_close_kept(c, all->is_in_doubt != 0);
+        all->is_in_doubt = 0;
+    }
+    return 0;
 }
 
 static struct entry *entries_of(const struct ahead *a)
@@ -48,9 +88,12 @@ static struct entry *entries_of(const struct ahead *a)
     return (struct entry *)(void *)a->entries.ptr;
 }
 
+/* NULL if the command is divided. */
 static struct share *share_at(const struct ahead *a, uint32_t i)
 {
-    return a->shares.all[entries_of(a)[i].share];
+    const struct entry *e = &entries_of(a)[i];
+
+    return e->is_divided ? NULL : a->shares.all[e->share];
 }
 
 /* A command that is put before the input moves it back. */
@@ -64,6 +107,17 @@ static int64_t window_offset(const struct conn *c)
     return (int64_t)(input_position(c) - c->ahead->position);
 }
 
+static const char *bytes_of(const struct conn *c, const struct entry *e)
+{
+    return c->in.ptr + c->in_at + (e->row.at - window_offset(c));
+}
+
+static struct division division_of(const struct conn *c, const struct entry *e)
+{
+    return (struct division){&COMMANDS[e->row.id], bytes_of(c, e), e->len, e->row.argc,
+                             (uint16_t *)(void *)c->ahead->owners.ptr + e->share};
+}
+
 int ahead_is_open(const struct conn *c)
 {
     return c->ahead != NULL && c->ahead->next < c->ahead->count;
@@ -74,7 +128,7 @@ static uint32_t run_end(const struct ahead *a)
 {
     uint32_t end = a->next + 1;
 
-    while (end < a->count && share_at(a, end) == share_at(a, a->next)) {
+    while (end < a->count && share_at(a, end) != NULL && share_at(a, end) == share_at(a, a->next)) {
         end++;
     }
     return end;
@@ -89,6 +143,24 @@ size_t ahead_room(const struct conn *c)
 
 /* ---- finding a window ------------------------------------------------------------------------ */
 
+/* XREAD and XREADGROUP block only with the option BLOCK. */
+static int may_block(struct conn *c, const struct command *command, const char *bytes,
+                     uint32_t argc)
+{
+    int has_option = 0;
+    struct words w;
+
+    if ((command->id != CMD_xread && command->id != CMD_xreadgroup) ||
+        !words_init(&w, c, bytes, argc)) {
+        return command_is(command, BLOCKS);
+    }
+    for (uint32_t i = 1; i < argc; i++) {
+        has_option |= is_word(w.argv[i], "block");
+    }
+    words_fini(&w, c);
+    return has_option;
+}
+
 static int may_run_ahead(const struct conn *c, const struct command *command, int is_queued)
 {
     switch (command->id) {
@@ -96,96 +168,135 @@ static int may_run_ahead(const struct conn *c, const struct command *command, in
         return !is_queued && session_may_mix(c);
     case CMD_exec:
         return is_queued;
+    case CMD_publish:
+    case CMD_spublish:
+        return session_may_mix(c);
     case CMD_ping:
     case CMD_echo:
     case CMD_time:
         return 1;
     default:
         return (command->first_key > 0 || keys_move(command)) && !command_has_channels(command) &&
-               !command_is(command, NO_MULTI) && (is_queued || !command_is(command, BLOCKS));
+               !command_is(command, NO_MULTI);
     }
 }
 
-/* Adds the commands of the unit at *at to the entries, and returns its partition. It is
- * ROUTE_SEVERAL also if the unit is incomplete, or has to wait for its turn. */
-static uint32_t unit_scan(struct conn *c, size_t *at, uint32_t *flags)
+/* Commands that take effect together. */
+struct unit {
+    size_t end; /* within the window */
+    uint32_t flags, partition;
+};
+
+/* Adds the commands of the unit at u->end to the entries. Returns 0 if it is incomplete, or has to
+ * wait for its turn. */
+static int unit_scan(struct conn *c, struct unit *u)
 {
     struct kvs_buf *entries = &c->ahead->entries;
-    uint32_t partition = ROUTE_ANY;
+    size_t begin = u->end;
     int is_queued = 0;
 
+    *u = (struct unit){begin, 0, ROUTE_ANY};
     do {
-        struct kvs_slice rest = {c->in.ptr + c->in_at + *at, c->in.len - c->in_at - *at};
+        struct kvs_slice rest = {c->in.ptr + c->in_at + u->end, c->in.len - c->in_at - u->end};
         const struct command *command;
         struct scanner s = {0};
 
-        if (command_scan(&s, rest) != SCAN_DONE || s.count == 0 || *at + s.len > FRAME_SIZE_MAX ||
-            (command = command_at(c, c->in_at + *at, &s)) == NULL ||
-            !command_takes(command, s.count) || !may_run_ahead(c, command, is_queued)) {
-            return ROUTE_SEVERAL;
+        if (command_scan(&s, rest) != SCAN_DONE || s.count == 0 ||
+            u->end + s.len > FRAME_SIZE_MAX ||
+            (command = command_at(c, c->in_at + u->end, &s)) == NULL ||
+            !command_takes(command, s.count) || !may_run_ahead(c, command, is_queued) ||
+            (!is_queued && may_block(c, command, rest.ptr, s.count))) {
+            return 0;
         }
-        if (partition == ROUTE_ANY) {
-            partition = (is_queued ? route_queued : route_alone)(c, command, rest.ptr, s.count);
+        if (u->partition == ROUTE_ANY) {
+            u->partition = (is_queued ? route_queued : route_alone)(c, command, rest.ptr, s.count);
         }
         kvs_buf_append(entries,
-                       &(struct entry){{(uint32_t)*at, command->id, s.count}, (uint32_t)s.len, 0},
+                       &(struct entry){.row = {(uint32_t)u->end, command->id, s.count},
+                                       .len = (uint32_t)s.len},
                        sizeof(struct entry));
-        *at += s.len;
-        *flags |= command->id == CMD_multi ? IS_MIXED : flags_of(command);
+        u->end += s.len;
+        u->flags |= command->id == CMD_multi ? IS_MIXED : flags_of(command);
         is_queued ^= command->id == CMD_multi || command->id == CMD_exec;
     } while (is_queued);
-    return entries->failed ? ROUTE_SEVERAL : partition;
+    /* A transaction that only publishes would do so even if its client left before its turn. */
+    if ((u->flags & (IS_MIXED | CHANNELS)) == (IS_MIXED | CHANNELS) && u->partition == ROUTE_ANY) {
+        return 0;
+    }
+    u->flags |= (u->flags & CHANNELS) != 0 ? IS_MIXED : 0;
+    return !entries->failed;
+}
+
+/* Returns the share of its last key, or NULL if out of memory. */
+static struct share *entry_divide(struct conn *c, struct entry *e)
+{
+    struct kvs_buf *owners = &c->ahead->owners;
+    size_t size = e->row.argc * sizeof(uint16_t);
+
+    if (kvs_buf_reserve(owners, size) == NULL) {
+        return NULL;
+    }
+    memset(owners->ptr + owners->len, 0, size);
+    e->is_divided = 1;
+    e->share = (uint32_t)(owners->len / sizeof(uint16_t));
+    owners->len += size;
+    return division_assign(division_of(c, e), &c->ahead->shares, c);
 }
 
 static void window_find(struct conn *c)
 {
     struct ahead *a = c->ahead;
-    uint32_t last = 0;
-    size_t at = 0;
+    struct share *last = NULL;
+    struct unit u = {0};
 
     shares_begin(&a->shares, c);
     kvs_buf_clear(&a->entries);
+    kvs_buf_clear(&a->owners);
     a->position = input_position(c);
-    for (a->next = a->count = 0; a->count < FRAME_COUNT_MAX;) {
-        uint32_t flags = 0, partition = unit_scan(c, &at, &flags);
-        struct share *s;
-
-        if (partition == ROUTE_SEVERAL) {
-            return;
+    a->fetches_left = FETCHES_MAX;
+    for (a->next = a->count = 0; a->count < FRAME_COUNT_MAX && unit_scan(c, &u);) {
+        if (u.partition == ROUTE_SEVERAL) {
+            if ((last = entry_divide(c, &entries_of(a)[a->count])) == NULL) {
+                return;
+            }
+            a->count++;
+            continue;
         }
-        last = partition == ROUTE_ANY ? last : partition;
-        s = share_of(&a->shares, c, last);
-        s->flags |= flags;
+        if (u.partition != ROUTE_ANY || last == NULL) {
+            last = share_of(&a->shares, c, u.partition == ROUTE_ANY ? 0 : u.partition);
+        }
+        last->flags |= u.flags;
         while (a->count < a->entries.len / sizeof(struct entry)) {
-            entries_of(a)[a->count++].share = s->index;
+            entries_of(a)[a->count++].share = last->index;
         }
     }
 }
 
 /* ---- running it ------------------------------------------------------------------------------ */
 
-/* A share that still has replies waits, so that a window never holds more than one output of
- * each. */
 static void window_send(struct conn *c)
 {
     struct ahead *a = c->ahead;
-    const struct entry *all = entries_of(a);
 
-    for (uint32_t i = a->next; i < a->count; i++) {
-        struct share *s = share_at(a, i);
-        struct kvs_buf *frame = &s->call->frame;
-
-        if (s->done_count > 0 || s->is_returned) {
-            continue;
-        }
-        if (!s->is_due) {
-            share_begin(s);
-        }
-        row_add(&s->rows, frame->len - s->commands_at, &COMMANDS[all[i].row.id], all[i].row.argc);
-        kvs_buf_append(frame, c->in.ptr + c->in_at + (all[i].row.at - all[a->next].row.at),
-                       all[i].len);
+    if (!survey_may_be_shared(c, FRAME_SIZE_MAX)) {
+        need_used(c, 1);
+        a->fetches_left = 0;
     }
-    shares_send(&a->shares, c);
+    for (uint32_t i = a->next; i < a->count; i++) {
+        const struct entry *e = &entries_of(a)[i];
+        struct share *s = share_at(a, i);
+
+        if (s == NULL) {
+            division_offer(division_of(c, e), &a->shares, c, 1);
+        } else if (share_wants(s)) {
+            share_row(s, &COMMANDS[e->row.id], e->row.argc);
+            kvs_buf_append(&s->call->frame, bytes_of(c, e), e->len);
+        }
+    }
+    clearance_keep(c);
+    if (!c->in.failed) { /* or a command may be missing, and the pump closes the connection */
+        shares_send(&a->shares, c);
+    }
 }
 
 int ahead_begin(struct conn *c)
@@ -197,35 +308,80 @@ int ahead_begin(struct conn *c)
     }
     if (c->ahead == NULL) {
         c->ahead = kvs_xcalloc(c->hub->host, &resp_memory, sizeof *c->ahead);
+        c->ahead->shares.ended = on_ended;
         conn_buf_init(c, &c->ahead->entries);
+        conn_buf_init(c, &c->ahead->owners);
     }
     window_find(c);
-    if (c->ahead->shares.count < 2) {
+    if (c->ahead->shares.count < 2 || c->ahead->count == 0) {
         c->ahead->count = 0;
         return 0;
     }
+    c->scanner = (struct scanner){0};
     window_send(c);
     return 1;
+}
+
+/* ---- taking the results ---------------------------------------------------------------------- */
+
+/* For a divided command, the last that applies to any part. */
+enum progress { HAS_REPLY, HAS_ERROR, IS_RETURNED, HAS_NOTHING };
+
+static enum progress progress_of_share(const struct share *s)
+{
+    if (share_has_result(s)) {
+        return s->reply_count > 0 ? HAS_REPLY : HAS_ERROR;
+    }
+    return s->is_returned ? IS_RETURNED : HAS_NOTHING;
+}
+
+/* That of the next command. */
+static enum progress progress_of(const struct conn *c)
+{
+    const struct ahead *a = c->ahead;
+    enum progress worst = HAS_REPLY;
+    struct division d;
+
+    if (share_at(a, a->next) != NULL) {
+        return progress_of_share(share_at(a, a->next));
+    }
+    d = division_of(c, &entries_of(a)[a->next]);
+    for (uint32_t i = 1; i < d.argc; i += (uint32_t)d.command->key_step) {
+        enum progress part = progress_of_share(a->shares.all[d.owners[i]]);
+
+        worst = part > worst ? part : worst;
+    }
+    return worst;
+}
+
+static void parts_take(struct conn *c)
+{
+    struct ahead *a = c->ahead;
+
+    fanout_resume(c, division_of(c, &entries_of(a)[a->next++]), &a->shares);
 }
 
 static void replies_take(struct conn *c)
 {
     struct ahead *a = c->ahead;
-    size_t len = 0;
+    struct release release;
 
-    for (struct share *s;
-         a->next < a->count && (s = share_at(a, a->next))->done_count > 0 && !s->has_failed;
-         a->next++) {
-        struct kvs_slice reply = reply_take(&s->rest);
+    release_begin(&release, c);
+    do {
+        const struct entry *e = &entries_of(a)[a->next];
 
-        c->output.failed |= reply.len == 0;
-        conn_reply(c, reply, NULL);
-        len += entries_of(a)[a->next].len;
-        s->done_count--;
-    }
-    c->last = &COMMANDS[entries_of(a)[a->next - 1].row.id];
-    monitor_show(c, c->database, kvs_slice(c->in.ptr + c->in_at, len));
-    c->in_at += len;
+        c->last = &COMMANDS[e->row.id];
+        if (e->is_divided) {
+            parts_take(c);
+        } else {
+            release_reply(&release, a->shares.all[e->share]);
+            a->next++;
+            monitor_show(c, c->database, kvs_slice(c->in.ptr + c->in_at, e->len));
+            c->in_at += e->len;
+        }
+    } while (a->next < a->count && !c->in.failed && progress_of(c) == HAS_REPLY &&
+             c->job->publishes.len < FRAME_SIZE_MAX);
+    release_end(&release, &a->shares);
 }
 
 static void error_take(struct conn *c, struct share *s)
@@ -234,36 +390,55 @@ static void error_take(struct conn *c, struct share *s)
     size_t len = ahead_room(c);
     uint32_t end = run_end(a);
 
-    s->done_count -= end - a->next;
+    s->failed_count -= end - a->next;
     a->next = end;
-    session_refuse(c, len, s->replies.ptr);
+    session_refuse(c, len, s->error.ptr);
+}
+
+/* Whether the table has other partitions now, and nothing would be lost with the window. */
+static int is_obsolete(const struct conn *c)
+{
+    const struct shares *all = &c->ahead->shares;
+
+    for (uint32_t i = 0; i < all->count; i++) {
+        if (share_has_result(all->all[i])) {
+            return 0;
+        }
+    }
+    return all->partition_count != partition_count(c) && !need_is_fetched(c);
 }
 
 int ahead_step(struct conn *c)
 {
     struct ahead *a = c->ahead;
     const struct entry *all = entries_of(a);
-    struct share *s;
+    enum progress progress;
 
-    if (a->next == a->count) {
+    if (a->count == 0) {
         return 0;
     }
     while (a->next < a->count && all[a->next].row.at + all[a->next].len <= window_offset(c)) {
         a->next++; /* an ordinary frame has had it */
     }
-    if (a->next == a->count) {
-        return 1;
-    }
-    s = share_at(a, a->next);
-    if (all[a->next].row.at != window_offset(c) || (s->done_count == 0 && s->is_returned)) {
+    if (a->next < a->count && all[a->next].row.at != window_offset(c)) {
         return 0;
     }
-    if (s->done_count == 0) {
-        window_send(c);
-    } else if (s->has_failed) {
-        error_take(c, s);
-    } else {
+    if (a->next == a->count || ((progress = progress_of(c)) == IS_RETURNED && is_obsolete(c))) {
+        window_close(c);
+    } else if (progress == HAS_REPLY) {
         replies_take(c);
+    } else if (progress == HAS_NOTHING) {
+        if (!shares_fetch(&a->shares, c, a->fetches_left > 0)) {
+            window_send(c);
+        } else if (a->fetches_left > 0) {
+            a->fetches_left--;
+        }
+    } else if (all[a->next].is_divided) {
+        parts_take(c);
+    } else if (progress == HAS_ERROR) {
+        error_take(c, a->shares.all[all[a->next].share]);
+    } else {
+        return 0;
     }
     return 1;
 }

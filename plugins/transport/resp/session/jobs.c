@@ -258,14 +258,15 @@ static void on_orphan_done(struct call *call, struct kvs_slice bytes, const char
 void job_end(struct conn *c)
 {
     struct call *call = c->job->call;
-    int is_publishing = job_was(c, &JOB_PUBLISH) && c->job->publishes.len > 0;
+    int is_publishing = job_was(c, &JOB_PUBLISH) && c->job->publishes.len > 0 && call != NULL &&
+                        call->state != CALL_IDLE;
 
     c->job->call = NULL;
     kvs_buf_fini(&c->job->publishes);
     kvs_buf_fini(&c->job->yields);
     kvs_buf_fini(&c->job->rows);
     if (c->ahead != NULL) {
-        ahead_end(c);
+        ahead_end(c, is_publishing ? call : NULL);
     }
     if (c->fanout != NULL) {
         fanout_end(c);
@@ -273,7 +274,7 @@ void job_end(struct conn *c)
     if (call == NULL) {
         return;
     }
-    if (is_publishing && call->state != CALL_IDLE) {
+    if (is_publishing) {
         call->done = call_last_done; /* the messages of committed units still follow */
     } else if (call->state == CALL_SENT && call->may_write) {
         call->done = on_orphan_done;
@@ -449,7 +450,7 @@ static int falls_back(struct conn *c, const struct call *call)
     }
     if (call_is_too_new(call) && !is_plain(c)) {
         c->plain_until_ms = c->hub->swept_ms + PLAIN_MS;
-    } else if (call->kind != FRAME_MIXED || call->status < 400 || call->status > 404) {
+    } else if (!call_needs_unmixing(call)) {
         return 0;
     }
     c->unmixed_until_ms = c->hub->swept_ms + PLAIN_MS;
@@ -621,6 +622,7 @@ static int publish_done(struct conn *c, const struct output *o, const char *erro
 {
     if (error != NULL) {
         KVS_LOG(c->hub->host, KVS_LOG_WARN, "publish_failed", "peer=%s error='%s'", c->peer, error);
+        (void)intent_unkeep(c);
     }
     gaps_published(&c->gaps, o->replies, error);
     kvs_buf_drop(&c->job->publishes, error != NULL ? c->job->publishes.len : o->taken);

@@ -184,7 +184,7 @@ static int stretch_routes(struct conn *c, struct stretch *s, const struct comman
         return 1;
     }
     if (partition == ROUTE_SEVERAL || s->partition != ROUTE_ANY) {
-        s->continues = partition != ROUTE_SEVERAL;
+        s->continues = partition != ROUTE_SEVERAL || command_is(next, ANY_SLOTS);
         return 0;
     }
     s->partition = partition;
@@ -283,7 +283,7 @@ static void fan_out(struct conn *c, const struct command *command)
     if (refusal != NULL) {
         audit_command(c, input_at(c, c->in_at), kvs_slice_str(refusal));
         session_refuse(c, c->scanner.len, refusal);
-    } else {
+    } else if (c->in_at + c->scanner.len == c->in.len || !ahead_begin(c)) {
         fanout_begin(c, command);
     }
 }

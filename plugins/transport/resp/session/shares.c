@@ -2,8 +2,8 @@
  *
  * Sends each partition its share, and keeps what comes back; see shares.h.
  *
- * No share blocks or publishes: its frame has no clearance and no answers, so a unit that needs
- * either is returned without effect. Therefore nothing is left to do for a client that leaves. */
+ * No share blocks. One whose unit needs answers or a clearance ends there. The needs of all shares
+ * are fetched together, and each frame of the next round gets all that was fetched. */
 #include "shares.h"
 
 #define REPLIES_KEPT_MAX (64u << 10)
@@ -13,8 +13,12 @@ void shares_weigh(const struct shares *all, struct weight *w)
     for (uint32_t i = 0; i < all->made_count; i++) {
         const struct share *s = all->all[i];
 
-        w->size += sizeof *s + sizeof *s->call + s->call->frame.cap + s->rows.cap;
+        w->size += sizeof *s + sizeof *s->call + s->rows.cap + s->uncounted.cap;
+        w->size += s->call == NULL ? 0 : s->call->frame.cap;
         weigh(w, &s->replies);
+        weigh(w, &s->error);
+        weigh(w, &s->messages);
+        weigh(w, &s->need);
     }
 }
 
@@ -25,19 +29,30 @@ void shares_fini(struct shares *all, const struct conn *c)
 
         call_abandon(s->call);
         kvs_buf_fini(&s->rows);
+        kvs_buf_fini(&s->uncounted);
         kvs_buf_fini(&s->replies);
+        kvs_buf_fini(&s->error);
+        kvs_buf_fini(&s->messages);
+        kvs_buf_fini(&s->need);
         kvs_free(c->hub->host, &resp_memory, s, sizeof *s);
     }
 }
 
-static void result_clear(struct share *s)
+static void results_clear(struct share *s)
 {
     if (s->replies.cap > REPLIES_KEPT_MAX) {
         kvs_buf_fini(&s->replies);
     }
     kvs_buf_clear(&s->replies);
-    s->rest = kvs_slice("", 0);
-    s->done_count = s->has_failed = s->is_returned = 0;
+    kvs_buf_fini(&s->messages);
+    s->replies_at = s->messages_at = 0;
+    s->reply_count = s->failed_count = s->is_returned = 0;
+}
+
+static void need_clear(struct share *s)
+{
+    kvs_buf_fini(&s->need);
+    s->need_kind = 0;
 }
 
 void shares_begin(struct shares *all, const struct conn *c)
@@ -47,7 +62,8 @@ void shares_begin(struct shares *all, const struct conn *c)
         struct share *s = all->all[--all->count];
 
         all->by_partition[s->partition] = NULL;
-        result_clear(s);
+        results_clear(s);
+        need_clear(s);
     }
     all->partition_count = partition_count(c);
 }
@@ -62,27 +78,46 @@ static struct kvs_slice commands_of(const struct share *s)
                          : kvs_slice(frame->ptr + s->commands_at, frame->len - s->commands_at);
 }
 
+static void doubt_note(struct share *s)
+{
+    s->of->is_in_doubt |= s->call->is_in_doubt && (s->flags & MAY_PUBLISH) != 0;
+}
+
+/* How many commands without a row begin within the first `len` bytes. */
+static uint32_t uncounted_within(const struct share *s, size_t len)
+{
+    uint32_t count = 0;
+
+    while (count < s->uncounted.len / sizeof count &&
+           kvs_get_u32(s->uncounted.ptr + count * sizeof count) < len) {
+        count++;
+    }
+    return count;
+}
+
 static void error_take(struct share *s, const char *error)
 {
     const struct conn *c = s->call->conn;
 
     stats_frame(s->call, commands_of(s), &s->rows, kvs_mono_ns(c->hub->host) - c->job->began_ns,
                 NULL);
-    kvs_buf_append(&s->replies, error, strlen(error) + 1);
-    s->done_count = (uint32_t)(s->rows.len / sizeof(struct row));
-    s->has_failed = 1;
+    kvs_buf_clear(&s->error);
+    kvs_buf_append(&s->error, error, strlen(error) + 1);
+    s->failed_count = (uint32_t)(s->rows.len / sizeof(struct row)) + uncounted_within(s, SIZE_MAX);
+    need_clear(s);
+    doubt_note(s);
 }
 
 /* Commands that have only read may still be refused if there is no room for their replies. */
 static int lacks_room(const struct share *s, size_t len)
 {
     for (uint32_t i = 0; len > READ_SIZE && i < s->of->count; i++) {
-        len += s->of->all[i]->rest.len;
+        len += s->of->all[i]->replies.len - s->of->all[i]->replies_at;
     }
     return !s->call->may_write && reply_is_too_much(s->call->conn, len);
 }
 
-/* Returns 0 if the connection is closing, and the share is gone. */
+/* Returns 0 if the connection is closing, and the share may be gone. */
 static int notes_take(struct share *s, struct kvs_reader notes)
 {
     struct conn *c = s->call->conn;
@@ -91,40 +126,52 @@ static int notes_take(struct share *s, struct kvs_reader notes)
 
     while (c->state == CONN_BUSY && note_next(&notes, &kind, &body)) {
         if (kind == NOTE_ASK || kind == NOTE_QUESTIONS) {
-            s->is_returned = 1;
-        } else {
+            s->need_kind = kind;
+            kvs_buf_append(&s->need, body.ptr, body.len);
+        } else if (kind != NOTE_PUBLISH) {
             job_note(c, s->call, kind, body);
         }
     }
     return c->state == CONN_BUSY;
 }
 
-/* Returns 0 if it is not back yet, or gone. */
+static int output_is_valid(struct share *s, struct kvs_slice bytes, struct output *ret)
+{
+    int is_valid = output_read(bytes, ret) && ret->taken <= commands_of(s).len;
+
+    s->call->is_in_doubt |= !is_valid;
+    return is_valid;
+}
+
+/* Returns 0 if it is not back yet, or may be gone. */
 static int output_take(struct share *s, struct kvs_slice bytes)
 {
     struct call *call = s->call;
     struct output o;
+    int has_room;
 
-    if (!output_read(bytes, &o) || o.taken > commands_of(s).len) {
-        call->is_in_doubt = 1;
+    if (!output_is_valid(s, bytes, &o)) {
         error_take(s, MALFORMED_OUTPUT);
         return 1;
+    }
+    has_room = !lacks_room(s, o.replies.len);
+    if (has_room) {
+        held_add(s, &o); /* first, because a note may end the connection */
     }
     if (!notes_take(s, o.notes)) {
         return 0;
     }
-    if (o.taken == 0 && !s->is_returned) { /* a FLUSHDB has more to do */
+    if (!has_room) {
+        error_take(s, BUFFERS_FULL);
+        return 1;
+    }
+    if (o.taken == 0 && s->need_kind == 0) { /* a FLUSHDB has more to do */
         call->is_delayed = 1;
         call_send(call);
         return 0;
     }
-    if (lacks_room(s, o.replies.len)) {
-        error_take(s, BUFFERS_FULL);
-        return 1;
-    }
-    s->done_count = job_count(call, kvs_slice(commands_of(s).ptr, o.taken), &s->rows, &o);
-    kvs_buf_append(&s->replies, o.replies.ptr, o.replies.len);
-    s->rest = kvs_buf_slice(&s->replies);
+    s->reply_count += job_count(call, kvs_slice(commands_of(s).ptr, o.taken), &s->rows, &o) +
+                      uncounted_within(s, o.taken);
     return 1;
 }
 
@@ -134,7 +181,7 @@ static void on_done(struct call *call, struct kvs_slice bytes, const char *error
     struct shares *all = s->of;
     struct conn *c = call->conn;
 
-    if (call->is_outdated) {
+    if (call->is_outdated || (error != NULL && call_needs_unmixing(call))) {
         s->is_returned = 1;
     } else if (error != NULL) {
         error_take(s, error);
@@ -146,9 +193,90 @@ static void on_done(struct call *call, struct kvs_slice bytes, const char *error
     }
     if (!conn_weigh(c)) {
         conn_refuse(c, NULL); /* replies are missing */
-    } else if (all->ended == NULL || !all->ended(c)) {
+    } else if (!all->ended(all, c)) {
         job_finish(c);
     }
+}
+
+/* ---- a connection that has ended ------------------------------------------------------------- */
+
+static void on_orphan_done(struct call *call, struct kvs_slice bytes, const char *error)
+{
+    struct share *s = call->share;
+    struct output o;
+
+    if (error == NULL && output_is_valid(s, bytes, &o)) {
+        held_add(s, &o);
+    }
+    doubt_note(s);
+    if (--s->of->open_count == 0) {
+        (void)s->of->ended(s->of, call->conn);
+    }
+}
+
+int shares_leave(struct shares *all)
+{
+    all->open_count = 0;
+    for (uint32_t i = 0; i < all->count; i++) {
+        struct share *s = all->all[i];
+
+        if (s->call->state == CALL_SENT && (s->flags & MAY_PUBLISH) != 0) {
+            all->open_count++;
+            s->call->done = on_orphan_done;
+            call_doubt(s->call);
+        } else if (s->call->state != CALL_IDLE) {
+            doubt_note(s);
+            call_abandon(s->call);
+            s->call = NULL;
+        }
+    }
+    return all->open_count > 0;
+}
+
+/* ---- needs ----------------------------------------------------------------------------------- */
+
+static int need_is_repeated(const struct shares *all, const struct share *s)
+{
+    for (uint32_t i = 0; i < s->index; i++) {
+        const struct share *earlier = all->all[i];
+
+        if (share_may_go(earlier) && earlier->need_kind == s->need_kind &&
+            kvs_slice_eq(kvs_buf_slice(&earlier->need), kvs_buf_slice(&s->need))) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+int shares_fetch(struct shares *all, struct conn *c, int may_fetch)
+{
+    const struct place nowhere = {UINT32_MAX, all->partition_count}; /* so each one is asked */
+    size_t size = 0;
+    int has_needs = 0;
+
+    for (uint32_t i = 0; i < all->count; i++) {
+        struct share *s = all->all[i];
+
+        if (s->need_kind == 0 || !share_may_go(s)) {
+            continue;
+        }
+        has_needs = 1;
+        if (!may_fetch || size + s->need.len > FRAME_SIZE_MAX) {
+            s->is_returned = 1;
+        } else if (!need_is_repeated(all, s)) {
+            size += s->need.len;
+            need_note(c, nowhere, s->need_kind, kvs_buf_slice(&s->need));
+        }
+    }
+    for (uint32_t i = 0; i < all->count; i++) {
+        if (share_may_go(all->all[i])) {
+            need_clear(all->all[i]);
+        }
+    }
+    if (has_needs) {
+        (void)need_fetch(c); /* without a job, the connection stays READY */
+    }
+    return has_needs;
 }
 
 /* ---- sending --------------------------------------------------------------------------------- */
@@ -163,7 +291,7 @@ struct share *share_add(struct shares *all, struct conn *c, uint32_t partition)
         s->call->share = s;
         s->call->done = on_done;
         conn_buf_init(c, &s->rows);
-        conn_buf_init(c, &s->replies);
+        s->uncounted = s->replies = s->error = s->messages = s->need = s->rows;
     }
     all->count++;
     all->by_partition[partition] = s;
@@ -176,8 +304,11 @@ void share_begin(struct share *s)
 {
     struct call *call = s->call;
 
-    result_clear(s);
+    if (s->reply_count == 0) {
+        results_clear(s);
+    }
     kvs_buf_clear(&s->rows);
+    kvs_buf_clear(&s->uncounted);
     frame_begin(call, (s->flags & IS_MIXED) != 0 ? FRAME_MIXED : FRAME_PIPELINE,
                 kvs_slice(NULL, 0));
     call->place = (struct place){s->partition, s->of->partition_count};
@@ -186,7 +317,12 @@ void share_begin(struct share *s)
     call->may_write = (s->flags & FREES) | call->needs_all;
     tracking_add(call->conn, call, 0);
     manners_add(call, s->flags);
-    need_add(call->conn, call, (s->flags & ASKS) != 0, (s->flags & MAY_PUBLISH) != 0);
+    if ((s->flags & ASKS) != 0) {
+        survey_add(call->conn, call);
+    }
+    if ((s->flags & MAY_PUBLISH) != 0) {
+        clearance_lend(call->conn, call);
+    }
     abridging_add(call, s->flags);
     s->commands_at = call->frame.len;
     s->is_due = 1;
@@ -200,11 +336,13 @@ void shares_send(struct shares *all, struct conn *c)
     c->job->began_ns = kvs_mono_ns(c->hub->host);
     for (uint32_t i = 0; i < all->count; i++) {
         struct share *s = all->all[i];
+        uint32_t has_failed = s->rows.failed | s->uncounted.failed;
 
+        s->passed_count = 0;
         if (s->is_due) {
             s->is_due = 0;
-            s->call->frame.failed |= s->rows.failed;
-            s->replies.failed |= s->rows.failed; /* it could not tell which have failed */
+            s->call->frame.failed |= has_failed;
+            s->replies.failed |= has_failed; /* it could not tell which have failed */
             all->open_count++;
             call_send(s->call);
         }

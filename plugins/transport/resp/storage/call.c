@@ -629,6 +629,19 @@ void call_send(struct call *call)
     }
 }
 
+/* Its heir must not close an intent if messages are lost. */
+static void last_end(struct call *call, int has_failed)
+{
+    if (call->heir != NULL && has_failed) {
+        call_free(call->heir);
+    } else if (call->heir != NULL) {
+        call->heir->done = call_last_done;
+        call->heir->may_create = 0;
+        call_send(call->heir);
+    }
+    call_free(call);
+}
+
 void call_last_done(struct call *call, struct kvs_slice output, const char *error)
 {
     struct kvs_reader frame = kvs_read_begin(kvs_buf_slice(&call->frame));
@@ -639,7 +652,7 @@ void call_last_done(struct call *call, struct kvs_slice output, const char *erro
     (void)kvs_read_sized(&frame);
     (void)kvs_read_sized(&frame);
     if (error != NULL || !output_read(output, &o) || o.taken == 0 || o.taken >= frame.rest.len) {
-        call_free(call);
+        last_end(call, error != NULL || call->hub->is_stopped);
         return;
     }
     commands = call->frame.ptr + call->frame.len - frame.rest.len;
@@ -654,7 +667,7 @@ void call_send_last(struct call *call)
     call->done = call_last_done;
     call->may_create = 0;
     if (call->hub->is_stopped) {
-        call_free(call);
+        last_end(call, 1);
     } else {
         call_send(call);
     }

@@ -4,7 +4,9 @@
  *
  *   NONE -- NOTE_ASK --> needed -- FRAME_INTENT --> GIVEN or REFUSED -- the next frame --> NONE
  *
- * The intent then belongs to the call of that frame. Its messages close it, or intent_end. */
+ * The intent then belongs to the call of that frame. Its messages close it, or intent_end.
+ * Shares have one clearance together, and the connection keeps their intent. An intent says nothing
+ * about the messages, so a newer one can take its place. */
 #include "storage.h"
 
 #define ASKS_MAX 3u /* a script may choose other channels each time */
@@ -55,6 +57,7 @@ void clearance_sweep(struct conn *c)
         intent_send(c, FRAME_RENEWAL, call->intent);
     }
     intent_send(c, FRAME_RENEWAL, c->clearance->intent);
+    intent_send(c, FRAME_RENEWAL, c->clearance->kept);
 }
 
 void clearance_end(struct conn *c)
@@ -67,14 +70,46 @@ void clearance_end(struct conn *c)
     has->intent = has->is_needed = 0;
 }
 
+void clearance_lend(struct conn *c, struct call *call)
+{
+    char kind = (char)c->clearance->kind;
+
+    if (!is_plain(c)) {
+        frame_add(call, ADDED_CLEARANCE, kvs_slice(&kind, 1), kvs_buf_slice(&c->clearance->bytes));
+    }
+}
+
+uint64_t intent_unkeep(struct conn *c)
+{
+    uint64_t intent = c->clearance->kept;
+
+    c->clearance->kept = 0;
+    return intent;
+}
+
+void intent_close_kept(struct conn *c, int is_in_doubt)
+{
+    intent_send(c, is_in_doubt ? FRAME_DOUBT : FRAME_PUBLISH, intent_unkeep(c));
+}
+
+void clearance_keep(struct conn *c)
+{
+    struct clearance *has = c->clearance;
+    uint64_t former = has->kept;
+
+    if (has->intent != 0) {
+        has->kept = has->intent;
+        has->intent = former;
+    }
+    has->ask_count = 0;
+    clearance_end(c);
+}
+
 void clearance_add(struct conn *c, struct call *call)
 {
     struct clearance *has = c->clearance;
-    char kind = (char)has->kind;
 
-    if (!is_plain(c)) {
-        frame_add(call, ADDED_CLEARANCE, kvs_slice(&kind, 1), kvs_buf_slice(&has->bytes));
-    }
+    clearance_lend(c, call);
     has->ask_count = has->kind == CLEARANCE_NONE ? 0 : has->ask_count;
     call->intent = has->intent;
     has->intent = 0;

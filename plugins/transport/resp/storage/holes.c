@@ -59,7 +59,8 @@ static void output_end(struct filling *f)
     while (note_next(&f->rest.notes, &kind, &body)) {
         kvs_buf_u8(&f->whole, (uint8_t)kind);
         kvs_buf_sized(&f->whole, body);
-        if (kind == NOTE_GAP && body.len >= sizeof(uint32_t) && !f->whole.failed) {
+        if ((kind == NOTE_GAP || kind == NOTE_ORIGIN) && body.len >= sizeof(uint32_t) &&
+            !f->whole.failed) {
             kvs_put_u32(f->whole.ptr + f->whole.len - body.len,
                         offset_now(f, kvs_get_u32(body.ptr)));
         }

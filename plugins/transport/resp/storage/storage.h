@@ -56,7 +56,7 @@ struct call {
     struct kvs_task collection;
     enum { CALL_IDLE, CALL_SENT, CALL_CREATING, CALL_INHERITING, CALL_PAUSED } state;
     uint32_t is_answered;
-    struct call *heir;       /* that waits for this one; see inherit.c */
+    struct call *heir;       /* that waits for this one; see inherit.c, call_last_done */
     struct filling *filling; /* that this one fetches replies for; see holes.c */
     struct share *share;     /* that it belongs to; see session/shares.h */
     STAILQ_ENTRY(call) answered;
@@ -123,6 +123,12 @@ void frame_add_names(struct call *call); /* for its database */
 void frame_add_home(struct call *call);  /* with `cluster_commands: shards` */
 /* Whether it has failed because its leader runs 0.3, which has not executed it. */
 int call_is_too_new(const struct call *call);
+/* Whether it is a FRAME_MIXED that was refused for a reason that may not concern all commands. */
+static inline int call_needs_unmixing(const struct call *call)
+{
+    return call->kind == FRAME_MIXED && call->status >= 400 && call->status <= 404;
+}
+
 void call_send(struct call *call);
 /* Only routes a read of its database. Returns 0 if that is allowed; free `ret` after using
  * `req`. */
@@ -137,7 +143,8 @@ void call_finish(struct call *call, struct kvs_slice output, const char *error);
 void calls_collect(struct conn *c);
 /* Sends a frame whose result nobody needs. The call frees itself. */
 void call_send_last(struct call *call);
-/* The `done` of such a call. It sends the commands for which the procedure has had no time. */
+/* The `done` of such a call. It sends the commands for which the procedure has had no time, and
+ * then its heir. */
 void call_last_done(struct call *call, struct kvs_slice output, const char *error);
 
 struct identity {
@@ -263,6 +270,7 @@ struct clearance {
     uint32_t is_needed;       /* `bytes` is the body of a NOTE_ASK */
     uint32_t ask_count;       /* for the same unit */
     uint64_t intent;          /* that is open, or 0 */
+    uint64_t kept;            /* an open one for the messages that shares hold, or 0 */
     struct kvs_buf bytes;     /* the rest of its ADDED_CLEARANCE */
 };
 
@@ -272,6 +280,11 @@ void clearance_end(struct conn *c);
 void clearance_sweep(struct conn *c); /* renews its intent */
 /* Adds it to a frame that may publish, which uses it up. */
 void clearance_add(struct conn *c, struct call *call);
+/* The same for several frames. Their intent is kept until their messages are passed on. */
+void clearance_lend(struct conn *c, struct call *call);
+void clearance_keep(struct conn *c);
+uint64_t intent_unkeep(struct conn *c); /* returns it; the caller has to close it */
+void intent_close_kept(struct conn *c, int is_in_doubt);
 void clearance_ask(struct conn *c); /* starts the job that fetches it */
 /* Starts the FRAME_PUBLISH that closes an intent, which may be 0. */
 void intent_frame(struct call *call, enum frame_kind kind, uint64_t intent);
@@ -298,6 +311,9 @@ void survey_init(struct conn *c);
 void survey_weigh(const struct survey *s, struct weight *w);
 void survey_end(struct conn *c);
 void survey_add(struct conn *c, struct call *call); /* the answers so far */
+/* Whether they have at most this size, and hold for units of any slot. That none of the partitions
+ * has a script does not: an earlier command for another slot may yet store it. */
+int survey_may_be_shared(const struct conn *c, size_t size_max);
 /* Asks what is left to ask. Returns whether the job waits for that. */
 int survey_goes_on(struct conn *c);
 

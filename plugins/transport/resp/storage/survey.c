@@ -12,6 +12,8 @@
 #define ANY_MS  3000u
 #define EACH_MS 1000u
 
+#define SHARED_MAX 256u /* answers; they count towards the limit of each unit */
+
 struct question {
     enum audience whom;
     struct kvs_slice command;
@@ -76,6 +78,19 @@ void survey_add(struct conn *c, struct call *call)
         frame_add(call, ADDED_ANSWERS, kvs_slice(database, sizeof database),
                   kvs_buf_slice(&c->survey->answers));
     }
+}
+
+int survey_may_be_shared(const struct conn *c, size_t size_max)
+{
+    struct kvs_reader all = kvs_read_begin(kvs_buf_slice(&c->survey->answers));
+
+    for (uint32_t count = 0; all.rest.len > 0; count++) {
+        (void)kvs_read_sized(&all);
+        if (kvs_read_sized(&all).len == 0 || count == SHARED_MAX) {
+            return 0;
+        }
+    }
+    return c->survey->answers.len <= size_max;
 }
 
 static int is_for_one(enum audience whom)

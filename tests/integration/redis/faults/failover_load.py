@@ -170,6 +170,8 @@ def fan_out(name: str) -> None:
         r.gives("OK", "MSET", *[word for key in keys for word in (key, n)])
         r.gives([b"%d" % n] * 4, "MGET", *keys)
         r.gives(4, "DEL", *keys)
+        replies = r.pipeline([["MSET", *[word for key in keys for word in (key, n)]], ["MGET", *keys], ["DEL", *keys]] * 2)
+        check(replies == ["OK", [b"%d" % n] * 4, 4] * 2, f"pipeline {n}: {replies}")
 
 
 def start(work: Callable[[str], None], name: str) -> threading.Thread:

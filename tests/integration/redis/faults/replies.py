@@ -173,6 +173,30 @@ def split(c: Cluster) -> None:
     c.repeats(r, [["EXISTS", b], ["GET", a], ["GET", b], ["INCR", a + b"n"], ["INCR", b + b"n"], ["GET", b]], [1, PAGE, OTHER, 1, 1, OTHER])
 
 
+def window(c: Cluster, is_mixed: bool) -> None:
+    """Commands have run ahead in one partition when the table is split; in the other, large replies have cut the frame short."""
+    def grow() -> None:
+        c.metadata.ask("PATCH", "/v1/tables/redis-4", {"partitions": 4})
+        until(lambda: c.get("/v1/tables/redis-4")["partitions"] == 4, "the split ends")
+
+    r, listener, (a, _, b, other) = c.create(4, slots="on", partitions=2), c.client(OWN, 0), tags(4)
+    script = "redis.call('publish', 'window', KEYS[1]) return 1"
+    large = "redis.call('publish', 'window', redis.call('incr', KEYS[1])) local t = {} for i = 1, 45 do t[i] = ARGV[1] end return t"
+    r.pipeline([["SET", a, PAGE], ["SET", b, OTHER * 6]])
+    listener("SUBSCRIBE", "window")
+    c.repeats(r, [["GET", a], ["PUBLISH", "window", "first"], ["GET", b], ["GET", b], ["MGET", a, b, other], ["MSET", a, 1, b, 2, other, 3],
+                  ["PUBLISH", "window", "second"], ["DEL", a, other], ["EVAL", script, 1, b], ["MGET", a, b]],
+              [PAGE, 1, OTHER * 6, OTHER * 6, [PAGE, OTHER * 6, None], "OK", 1, 2, 1, [None, b"2"]], grow)
+    check([listener.read()[2] for _ in range(3)] == [b"first", b"second", b], "the messages")
+    if not is_mixed:  # a reply that is too large to be remembered
+        r = c.create(5, slots="on", partitions=2)
+        r.pipeline([["EVAL", script, 1, key] for key in (a, b)])
+        check([listener.read()[2] for _ in range(2)] == [a, b], "the messages")
+        c.relay.instead = lambda: None
+        replies = r.pipeline([["EVAL", large, 1, a, MARK + PAGE], ["INCR", b]])
+        check("outcome unknown" in replies[0] and replies[1] == 1 and listener.is_closed(), f"a message may be lost unnoticed: {replies!s:.300}")
+
+
 def crowd(c: Cluster) -> None:
     """Replies that would exceed the memory wait for each other, and are freed although their senders stay silent."""
     page, peak = PAGE * 5, 0
@@ -203,6 +227,7 @@ for behind in [dict.fromkeys([name, "metadata"], sys.argv[3:]) for name in STORA
         cluster = Cluster(servers, behind)
         pipelines(cluster, bool(behind))
         split(cluster)
+        window(cluster, bool(behind))
         if not behind:
             crowd(cluster)
         failover(cluster)
