@@ -35,10 +35,25 @@ static void put_ids(struct kvs_buf *b, const char *name, const struct meta_state
     kvs_buf_append_str(b, "]");
 }
 
+static void put_those_in(struct kvs_buf *b, const char *name, const struct meta_state *s,
+                         const struct meta_partition *p, uint32_t set)
+{
+    const struct slots those = state_slots_in(p, set);
+
+    put_ids(b, name, s, those.at, those.count);
+}
+
 /* The members of a partition object, without braces. */
 static void put_partition(struct kvs_buf *b, const struct meta_state *s,
                           const struct meta_partition *p)
 {
+    static const struct {
+        const char *name;
+        uint32_t set;
+    } RARE[] = {{",\"damaged\":[", IN_DAMAGED},
+                {",\"left_out\":[", IN_LEFT_OUT},
+                {",\"late\":[", IN_LATE},
+                {",\"diverged\":[", IN_KEEPING}};
     uint8_t kept = (uint8_t)(p->replica_count - p->adding_count), gone = 0;
     uint16_t removing[META_SLOT_MAX];
 
@@ -58,9 +73,9 @@ static void put_partition(struct kvs_buf *b, const struct meta_state *s,
     kvs_buf_append_str(b, ",\"partition_epoch\":");
     kvs_json_u64(b, p->partition_epoch);
     put_ids(b, ",\"replicas\":[", s, p->replicas, p->replica_count);
-    put_ids(b, ",\"isr\":[", s, p->isr, p->isr_count);
-    put_ids(b, ",\"elr\":[", s, p->elr, p->elr_count);
-    put_ids(b, ",\"last_known_elr\":[", s, p->last_known, p->last_known_count);
+    put_those_in(b, ",\"isr\":[", s, p, IN_ISR);
+    put_those_in(b, ",\"elr\":[", s, p, IN_ELR);
+    put_those_in(b, ",\"last_known_elr\":[", s, p, IN_LAST_KNOWN);
     put_ids(b, ",\"adding\":[", s, p->replicas + kept, p->adding_count);
     put_ids(b, ",\"removing\":[", s, removing, gone);
     kvs_buf_append_str(b, ",\"unclean_elections\":");
@@ -74,8 +89,13 @@ static void put_partition(struct kvs_buf *b, const struct meta_state *s,
     if (p->unawaited_epoch != 0) {
         kvs_buf_printf(b, ",\"unawaited_epoch\":%" PRIu32, p->unawaited_epoch);
     }
-    if (p->damaged_count > 0) {
-        put_ids(b, ",\"damaged\":[", s, p->damaged, p->damaged_count);
+    if (p->swap_epoch != 0) {
+        kvs_buf_printf(b, ",\"swap_epoch\":%" PRIu32, p->swap_epoch);
+    }
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(RARE); i++) {
+        if (state_count_in(p, RARE[i].set) > 0) {
+            put_those_in(b, RARE[i].name, s, p, RARE[i].set);
+        }
     }
 }
 

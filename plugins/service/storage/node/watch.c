@@ -63,7 +63,6 @@ static void adopt_table(struct loop *l, struct table *t)
 void hang_up_fenced(const struct storage *s, const struct map *m, const struct map *former)
 {
     const struct kvs_host *host = s->host;
-    /* The simulator does not have this function. */
     int can = KVS_HAS(host, hang_up) && host->hang_up != NULL;
 
     for (uint32_t i = 0; can && i < m->node_count; i++) {
@@ -430,7 +429,7 @@ static void abandon_part(const struct table *t, struct part *part, void *arg)
     (void)arg;
     if (!part->closed) {
         partition_replicated_set(part->partition, 1); /* then it serves nothing without a role */
-        part->stale = 1;
+        part_stale_set(part, 1);
         roles_leave(part);
     }
 }
