@@ -181,6 +181,12 @@ static int may_run_ahead(const struct conn *c, const struct command *command, in
     }
 }
 
+/* Most commands need not be split again to be routed. */
+static int goes_by_second_word(const struct command *command)
+{
+    return command->first_key == 1 && (command->flags & (ANY_SLOTS | CHANNELS)) == 0;
+}
+
 /* Commands that take effect together. */
 struct unit {
     size_t end; /* within the window */
@@ -199,16 +205,19 @@ static int unit_scan(struct conn *c, struct unit *u)
     do {
         struct kvs_slice rest = {c->in.ptr + c->in_at + u->end, c->in.len - c->in_at - u->end};
         const struct command *command;
+        struct kvs_slice argv[2];
         struct scanner s = {0};
 
-        if (command_scan(&s, rest) != SCAN_DONE || s.count == 0 ||
+        if (command_parse(&s, rest, argv, KVS_ARRAY_COUNT(argv)) != SCAN_DONE || s.count == 0 ||
             u->end + s.len > FRAME_SIZE_MAX ||
             (command = command_at(c, c->in_at + u->end, &s)) == NULL ||
             !command_takes(command, s.count) || !may_run_ahead(c, command, is_queued) ||
             (!is_queued && may_block(c, command, rest.ptr, s.count))) {
             return 0;
         }
-        if (u->partition == ROUTE_ANY) {
+        if (u->partition == ROUTE_ANY && s.count > 1 && goes_by_second_word(command)) {
+            u->partition = route_key(c, argv[1]);
+        } else if (u->partition == ROUTE_ANY) {
             u->partition = (is_queued ? route_queued : route_alone)(c, command, rest.ptr, s.count);
         }
         kvs_buf_append(entries,

@@ -61,7 +61,6 @@ void shares_begin(struct shares *all, const struct conn *c)
     while (all->count > 0) {
         struct share *s = all->all[--all->count];
 
-        all->by_partition[s->partition] = NULL;
         results_clear(s);
         need_clear(s);
     }
@@ -283,19 +282,22 @@ int shares_fetch(struct shares *all, struct conn *c, int may_fetch)
 
 struct share *share_add(struct shares *all, struct conn *c, uint32_t partition)
 {
-    struct share *s = all->all[all->count];
+    struct share *s = all->by_partition[partition];
 
-    if (all->count == all->made_count) {
-        s = all->all[all->made_count++] = kvs_xcalloc(c->hub->host, &resp_memory, sizeof *s);
-        *s = (struct share){.of = all, .call = call_new(c), .index = all->count};
+    if (s == NULL) {
+        s = all->by_partition[partition] = kvs_xcalloc(c->hub->host, &resp_memory, sizeof *s);
+        *s = (struct share){
+            .of = all, .call = call_new(c), .index = all->made_count++, .partition = partition};
+        all->all[s->index] = s;
         s->call->share = s;
         s->call->done = on_done;
         conn_buf_init(c, &s->rows);
         s->uncounted = s->replies = s->error = s->messages = s->need = s->rows;
     }
-    all->count++;
-    all->by_partition[partition] = s;
-    s->partition = partition;
+    all->all[s->index] = all->all[all->count];
+    all->all[s->index]->index = s->index;
+    all->all[all->count] = s;
+    s->index = all->count++;
     s->flags = s->word_count = 0;
     return s;
 }

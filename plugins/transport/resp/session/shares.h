@@ -49,7 +49,8 @@ struct shares {
      * connection has ended, it must free them. */
     int (*ended)(struct shares *all, struct conn *c);
     struct share *all[REDIS_PARTITIONS_MAX];
-    struct share *by_partition[REDIS_PARTITIONS_MAX]; /* or NULL */
+    /* NULL, or perhaps not in use. A partition keeps its share, and so its checked parameters. */
+    struct share *by_partition[REDIS_PARTITIONS_MAX];
 };
 
 /* A struct shares is zero at first. */
@@ -61,8 +62,9 @@ struct share *share_add(struct shares *all, struct conn *c, uint32_t partition);
 
 static inline struct share *share_of(struct shares *all, struct conn *c, uint32_t partition)
 {
-    return all->by_partition[partition] != NULL ? all->by_partition[partition]
-                                                : share_add(all, c, partition);
+    struct share *s = all->by_partition[partition];
+
+    return s != NULL && s->index < all->count ? s : share_add(all, c, partition);
 }
 
 /* Whether it may be sent. One that holds many replies waits until they are taken. */
