@@ -45,6 +45,10 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # A leader that has restarted commits without comparing logs.
   broken_rule(r21 756 metadata machine/election.c "if (p->elr_restarted) {" "if (p->elr_restarted > 1) {"
     --disks --seconds 8 --metadata 1 --storage 3)
+  # A late replica truncates its log.
+  broken_rule(r22 10 storage replica/fate.c "f->cut_epoch < f->unawaited_epoch" "f->cut_epoch < f->unawaited_epoch / UINT32_MAX" --late)
+  # A numbered call that is repeated runs again.
+  broken_rule(numbers 1 storage engine/answers/senders.c "a->number == number ? a" "a->number > number ? a" --numbered)
   # A log that has diverged from the leader's is not truncated.
   broken_rule(r10 1 storage replica/fetch.c "= diverges(part->partition, at, &e)" "= diverges(part->partition, at, &e) > 1")
   # A move ends before its new replicas have any data.
