@@ -93,10 +93,8 @@ recovering() {
     create_table '{"name":"slow","partitions":1}'
     put slow k v
     server_stop
-    local segment
-    segment=$(find "$data/journal" -name '*.seg' | sort | tail -n 1)
-    mv "$segment" "$work/segment"
-    mkfifo "$segment"
+    mv "$data/manifest" "$work/manifest"
+    mkfifo "$data/manifest"
     "$build_dir/bin/kvsd" -c "$config" --set "node.data_dir=$data" \
         --set plugins.transport.rest.listen=127.0.0.1:0 2>>"$work/log" &
     server=$!
@@ -118,8 +116,7 @@ recovering() {
     request GET /healthz
     expect 200
     server_kill
-    rm "$segment"
-    mv "$work/segment" "$segment"
+    mv "$work/manifest" "$data/manifest"
     server_start
     request GET /v1/tables/slow/items/k
     expect 200

@@ -19,7 +19,8 @@ NEEDS = {
     "none": """GET /v1/login, POST /v1/login, GET /v1/login/url,
         GET /healthz, GET /readyz, GET /version, GET /openapi.json, GET /actuator/health""",
     "viewer": """
-        GET /metrics, GET /v1/plugins, GET /v1/history, GET /v1/metadata, GET /v1/tables, GET /v1/tables/{table},
+        GET /metrics, GET /v1/plugins, GET /v1/history, GET /v1/encryption,
+        GET /v1/metadata, GET /v1/tables, GET /v1/tables/{table},
         GET /v1/tables/{table}/partitions, GET /v1/nodes, GET /v1/nodes/{id}, GET /v1/cluster, GET /v1/events,
         GET /v1/cluster/archives, GET /v1/whoami,
         GET /v1/outages, GET /v1/configuration, GET /v1/nodes/{id}/snapshot, GET /v1/jobs, GET /v1/jobs/{id}, GET /v1/quorum,
@@ -45,7 +46,8 @@ NEEDS = {
         DELETE /v1/nodes/{id}, PATCH /v1/configuration, POST /v1/quorum/members, DELETE /v1/quorum/members/{id},
         POST /v1/tables/{table}/partitions/{partition}/elect-unclean, POST /v1/cluster/recover, POST /v1/quorum/transfer,
         POST /v1/cluster/rebuild, POST /v1/quorum/snapshot, GET /v1/tokens, POST /v1/tokens, PATCH /v1/tokens/{name},
-        DELETE /v1/cluster/archives, DELETE /v1/tokens/{name}, POST /decrypt, POST /decrypt/{name}/{profiles}""",
+        DELETE /v1/cluster/archives, DELETE /v1/tokens/{name}, POST /decrypt, POST /decrypt/{name}/{profiles},
+        POST /v1/encryption/rewrite""",
 }
 NEEDS = {m.strip(): role for role, methods in NEEDS.items() for m in methods.split(",")}
 # Tokens for some tables have the same rights otherwise. These methods check the name in their body or parameter

@@ -382,6 +382,8 @@ CLUSTER = [
     Row("POST", "/v1/login", 501, "not_supported", {"name": "ann", "password": "a secret"}, [JSON]),
     Row("POST", "/v1/login", 400, "invalid_body", {"name": "ann"}, [JSON]),
     get("/v1/requests", members={"one_in": lambda n: n > 0}),
+    get("/v1/encryption", members={"done": False, "keys": []}),
+    Row("POST", "/v1/encryption/rewrite", 409, "conflict"),
     get("/healthz", members={"status": "ok"}),
     get("/readyz", members={"ready": True}),
     get("/version", members={"version": lambda v: v}),

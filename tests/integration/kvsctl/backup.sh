@@ -179,7 +179,7 @@ rm bad/points.ndjson
 damaged 'No such file'
 sed -i 's/"partitions": 4/"partitions": 5/' bad/manifest.json
 damaged 'its checksum does not match'
-sed -i 's/kvs-backup-1/kvs-backup-2/' bad/manifest.json
+sed -i 's/kvs-backup-1/kvs-backup-3/' bad/manifest.json
 damaged 'a newer kvsctl may have written it'
 truncate -s 100 bad/manifest.json
 damaged 'cannot be read'
