@@ -52,7 +52,8 @@ function(choose_for_sanitizer tests targets)
 endfunction()
 
 # Labels the tests of an area by where CI runs them: `quick` in `packaging/dev test`, `asan` only under AddressSanitizer,
-# `remaining` in this build after the quick ones. A quick test needs the programs of its area.
+# `remaining` in this build after the quick ones.
+# A quick test needs the program of its name, or else those of its area; see quick.cmake for the exceptions.
 function(choose_for_release tests targets)
   foreach(test ${tests})
     get_test_property(${test} LABELS labels)
@@ -62,9 +63,7 @@ function(choose_for_release tests targets)
       continue()
     elseif(quick)
       set_property(TEST ${test} APPEND PROPERTY LABELS quick)
-      if(targets)
-        add_dependencies(quick-tests ${targets})
-      endif()
+      quick_needs(${test} "${targets}")
     elseif(repeated AND NOT test MATCHES "${also_without_asan}")
       set_property(TEST ${test} APPEND PROPERTY LABELS asan)
     else()

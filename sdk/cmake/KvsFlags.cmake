@@ -6,7 +6,8 @@ set(CMAKE_C_STANDARD_REQUIRED ON)
 set(CMAKE_C_EXTENSIONS OFF)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 set(CMAKE_C_VISIBILITY_PRESET hidden)
-set(CMAKE_C_FLAGS_RELEASE "-O2 -g")
+# Stack traces need only functions and lines. For a debugger, choose the build type RelWithDebInfo.
+set(CMAKE_C_FLAGS_RELEASE "-O2 -g1")
 
 add_library(kvs-flags INTERFACE)
 target_compile_definitions(kvs-flags INTERFACE _POSIX_C_SOURCE=200809L)

@@ -7,10 +7,17 @@
 # Every folder of tests/ collects its *.cmake files, one per area, so that areas do not share a list.
 include_guard(GLOBAL)
 
+# A test spends its time in the product. Optimizing its own code would take longer than running it. Without
+# that, GCC has false alarms; the builds with sanitizers keep these warnings.
+if(CMAKE_BUILD_TYPE STREQUAL "Release" AND CMAKE_C_COMPILER_ID STREQUAL "GNU")
+  set(KVS_TEST_OPTIONS -Og -Wno-restrict -Wno-maybe-uninitialized -Wno-format-truncation)
+endif()
+
 function(kvs_test)
   cmake_parse_arguments(T "" "NAME;LABEL;TIMEOUT" "SOURCES;LINK;ARGS" ${ARGN})
   add_executable(${T_NAME} ${T_SOURCES})
   set_target_properties(${T_NAME} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
+  target_compile_options(${T_NAME} PRIVATE ${KVS_TEST_OPTIONS})
   target_link_libraries(${T_NAME} PRIVATE ${T_LINK} kvs-mock kvs::sdk kvs-flags cmocka)
   target_include_directories(${T_NAME} PRIVATE ${PROJECT_SOURCE_DIR}/tests/lib
     ${PROJECT_SOURCE_DIR}/tests/worlds)
@@ -31,6 +38,7 @@ function(kvs_contract_test)
     add_executable(${program} ${T_SOURCES})
     set_target_properties(${program} PROPERTIES
       RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
+    target_compile_options(${program} PRIVATE ${KVS_TEST_OPTIONS})
     target_link_libraries(${program} PRIVATE ${T_LIBS} kvs-mock kvs::sdk kvs-flags cmocka
       ${CMAKE_DL_LIBS})
     target_include_directories(${program} PRIVATE ${PROJECT_SOURCE_DIR}/tests/lib

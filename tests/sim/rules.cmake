@@ -15,14 +15,14 @@ function(broken_rule rule first service file old new)
     COMMAND ${CMAKE_COMMAND} -DFROM=${from} -DTO=${copy} "-DOLD=${old}" "-DNEW=${new}"
       -P ${folder}/break.cmake)
   string(REPLACE "." "\\." object ${file})
-  add_library(${name} MODULE EXCLUDE_FROM_ALL ${copy}
+  add_library(${name} MODULE ${copy}
     $<FILTER:$<TARGET_OBJECTS:service-${service}-objects>,EXCLUDE,/${object}>)
   set_target_properties(${name} PROPERTIES PREFIX "" C_VISIBILITY_PRESET hidden
     LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
   cmake_path(GET from PARENT_PATH beside)
   target_include_directories(${name} PRIVATE ${CMAKE_SOURCE_DIR}/plugins/service/${service} ${beside})
   target_link_libraries(${name} PRIVATE storage-engine kvs-definition kvshash PkgConfig::SODIUM jansson kvs::sdk)
-  add_dependencies(cluster_sim ${name})
+  add_dependencies(broken-rules ${name})
   add_test(NAME cluster_sim_without_${rule}
     COMMAND cluster_sim --seeds ${first}-2000 --must-fail ${ARGN} --service-${service} $<TARGET_FILE:${name}>)
   set_tests_properties(cluster_sim_without_${rule} PROPERTIES LABELS sim TIMEOUT 1800
@@ -30,6 +30,8 @@ function(broken_rule rule first service file old new)
 endfunction()
 if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   set(folder ${KVS_AREA_DIR}/cluster)
+  add_custom_target(broken-rules)
+  add_dependencies(broken-rules cluster_sim)
   # A record is considered committed as soon as the leader has it.
   broken_rule(r1 1 storage replica/lead.c "&& r->match < hw" "&& r->match > hw")
   # A follower enters the ISR before it has all committed records.

@@ -2,7 +2,8 @@
 if(TARGET service-metadata-objects)
   set(metadata ${CMAKE_SOURCE_DIR}/plugins/service/metadata)
   set(worlds ${CMAKE_SOURCE_DIR}/tests/worlds)
-  add_library(metadata-world STATIC ${worlds}/metadata_world.c ${worlds}/metadata_checks.c)
+  add_library(metadata-world STATIC ${worlds}/metadata_world.c ${worlds}/metadata_checks.c
+    ${worlds}/fake_consensus.c)
   target_include_directories(metadata-world PUBLIC ${worlds} ${metadata})
   target_link_libraries(metadata-world PUBLIC service-metadata-objects kvs-mock kvs::sdk kvs-flags)
   foreach(test state rules jobs leases growth lives disks origin planner splits released)
@@ -12,7 +13,7 @@ if(TARGET service-metadata-objects)
   kvs_test(NAME test_standings LABEL unit SOURCES ${KVS_AREA_DIR}/test_standings.c LINK metadata-world)
   foreach(test service levels operators health outages replicas tokens fencing sideline wishes)
     kvs_test(NAME test_metadata_${test} LABEL unit
-      SOURCES ${KVS_AREA_DIR}/test_metadata_${test}.c ${worlds}/fake_consensus.c
+      SOURCES ${KVS_AREA_DIR}/test_metadata_${test}.c
       LINK metadata-world jansson TIMEOUT 120)
   endforeach()
 endif()
