@@ -76,6 +76,7 @@ EXAMPLES = {
     "configuration.set": ("", """--json '{"default_partitions": 16}'"""),
     "tokens.create": ("", """--json '{"name": "shop", "role": "writer"}'"""),
     "tokens.change": ("", """--json '{"rate": 5000}'"""),
+    "partitions.log": ("?node=kvs-2", ""),
     "partitions.reassign": ("", """--json '{"replicas": ["kvs-2"]}'"""),
     "cluster.rebuild": ("", "--json '{}'"),
     "cluster.recover": ("", """--json '{"accept_data_loss": true}'"""),
@@ -86,8 +87,9 @@ EXAMPLES = {
     "host.login_url": ("?with=oidc&redirect_uri=https://kvs.example.org/back&nonce=N&state=S&challenge=C", ""),
     "host.history": ("?from=$(date -d '1 hour ago' +%s000)&to=$(date +%s000)", ""),
 }
-# These examples need a second server, a job, tokens or a plugin. Here they only have to be understood.
-NEED_MORE = ("cluster.re", "nodes.", "jobs.", "quorum.", "partitions.", "tokens.", "backup.page", "backup.stop", "host.login")
+# These examples need a second server, a job, tokens, a key or a plugin. Here they only have to be understood.
+NEED_MORE = ("cluster.re", "nodes.", "jobs.", "quorum.", "partitions.", "tokens.", "backup.page", "backup.stop", "host.login",
+             "host.rewrite")
 RUN_LAST = ["tables.restore", "tables.drop"]
 
 

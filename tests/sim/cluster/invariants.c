@@ -131,7 +131,9 @@ void watch_agreed(struct world *w, uint64_t index, struct kvs_slice entry)
         world_tell(w, "agreed: %.*s", entry.len > 600 ? 600 : (int)entry.len, entry.ptr);
         tell_changes(w);
     }
-    shares_after(w);
+    if (!w->has_forked) {
+        shares_after(w);
+    }
     splits_agreed(w);
     late_agreed(w);
 }
@@ -356,8 +358,10 @@ static void look(const struct node *n, const struct part *part)
         }
         check_leader(n, log, part);
     }
-    /* What an only replica recovers is committed, also if it lost its power while it wrote that. */
-    if (part->role == ROLE_ALONE ? hw > log->committed || hw > seen->hw : leads && hw > seen->hw) {
+    /* What an only replica recovers is committed, also if it lost its power while it wrote that.
+     * The remains of a damaged snapshot are not, as long as their leader is on probation. */
+    if (part->role == ROLE_ALONE ? hw > log->committed || hw > seen->hw
+                                 : is_trusted && hw > seen->hw) {
         check_committed(n, log, part);
         if (hw > log->committed) {
             log->committed = hw;

@@ -347,6 +347,8 @@ void partition_idle(struct partition *p);
 uint64_t partition_leo(const struct partition *p);
 /* R19: whether this offset lies between the batches of a unit that is not committed. */
 int partition_within_unit(const struct partition *p, uint64_t offset);
+/* The end of the last whole unit on its disk. */
+uint64_t partition_whole_end(const struct partition *p);
 uint64_t partition_hw(const struct partition *p);
 /* Followers may get the records below this offset: those passed to the journal or, if the disk was
  * full recently, only the durable ones. */
@@ -378,6 +380,8 @@ void partition_epoch_end(const struct partition *p, uint32_t epoch, uint32_t *re
  * the result of partition_epoch_end on the leader, for the last epoch of this log. If this log does
  * not have `epoch`, the leader must be asked again after the truncation. */
 uint64_t partition_diverged(const struct partition *p, uint32_t epoch, uint64_t end);
+/* The epoch of the record at this offset; 0 if it is forgotten. */
+uint32_t partition_epoch_at(const struct partition *p, uint64_t offset);
 
 /* R1: sets the high watermark: records below hw are committed. It never decreases, and never
  * exceeds what is durable here. */
