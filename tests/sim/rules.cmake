@@ -86,7 +86,7 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # A follower receives changes of items before their copy.
   broken_rule(c5 40 storage engine/changes.c "return c == NULL ||" "return c == NULL || r != NULL ||" --changes)
   # A watch begins at a follower, which is behind.
-  broken_rule(c13 1 storage api/changes_read.c "int may_read = part_may_read(part, READ_COMMITTED);"
+  broken_rule(c13 1 storage api/changes/changes_read.c "int may_read = part_may_read(part, READ_COMMITTED);"
     "int may_read = 1; d->at = partition_passed(p); d->at.offset -= d->at.offset > 0; d->from_now = 0; if (p != NULL) { return 0; }" --changes)
   # A server goes by its own clock, although it knows the time of the majority.
   broken_rule(r24 31 metadata clocks.c "json_integer(zero_ms + mono_ms(self))" "NULL" --clocks)
@@ -96,7 +96,7 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   broken_rule(r19 2 storage engine/replica.c "if (unit_is_open(p)) {" "if (unit_is_open(p) && epoch == 0) {" --procedures)
   # C6, epochs of cursors, matters only after an unclean election: test_partition_changes checks it.
   # Changes that are only in the journal are reported as gone.
-  broken_rule(c8 1 storage api/changes_read.c "return read_begin(sh, part, d->at.offset);"
+  broken_rule(c8 1 storage api/changes/changes_read.c "return read_begin(sh, part, d->at.offset);"
     "fail(sh, FEED_TOO_OLD); return part == NULL ? read_begin(sh, part, 0) : 0;" --changes)
   # A client that waits for an item is not notified of its change.
   broken_rule(c10 1 storage api/wait.c "partition_watch(p, k->key, &k->watch) != 0" "0 != 0" --changes)
@@ -119,5 +119,5 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   broken_rule(s7_places 1 storage api/batch_groups.c "b->loops = kvs_arena_alloc("
     "struct table flat = *t; flat.root_count = t->partition_count; t = &flat; b->loops = kvs_arena_alloc(" --splits)
   # A cursor continues at the end of the children's logs.
-  broken_rule(s8 4 storage api/changes_query.c "f->parts[i].from_now = 0;" "f->parts[i].from_now = children > 1;" --splits --changes)
+  broken_rule(s8 4 storage api/changes/changes_query.c "f->parts[i].from_now = 0;" "f->parts[i].from_now = children > 1;" --splits --changes)
 endif()

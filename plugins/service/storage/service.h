@@ -135,7 +135,7 @@ struct loop {
     struct part *dirty;
     struct fetch_share *fetches; /* fetches of followers that wait for new records */
     /* Requests that read many changes take turns: each round of the loop continues one of them
-     * (api/changes.c). They form a ring, and this is its last element or NULL. */
+     * (api/changes/changes.c). They form a ring, and this is its last element or NULL. */
     struct feed_share *turns;
     struct kvs_task turn;
     /* Selects the partition with which the next fetch starts, so that every partition gets its

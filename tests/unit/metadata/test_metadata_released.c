@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * Commands of released feature levels keep their effect: during an upgrade, old and new members
- * apply the same log. Random logs are applied, and the partitions in the snapshot after each command
- * are hashed. DIGESTS has what this program prints with the state machine of 0.6.0. */
+ * apply the same log. Random logs are applied, and the partitions in the snapshot after each
+ * command are hashed. DIGESTS has what this program prints with the state machine of 0.6.0. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

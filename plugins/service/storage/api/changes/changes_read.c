@@ -10,7 +10,7 @@
  * prefix without changes therefore stays near the end of the log, where changes are in memory.
  *
  * A page grows beyond its size to hold a whole unit, but only as far as other servers accept it. */
-#include "api/changes.h"
+#include "api/changes/changes.h"
 
 #define SILENT_NS   UINT64_C(3000000000)
 #define ROUND_BYTES (32 << 10) /* maximum number of bytes read in one round */

@@ -14,7 +14,7 @@
  * cursor is sent every HEARTBEAT_MS. A stream ends after several minutes; when clients reconnect,
  * their access is checked again, and they spread over the servers. A problem is sent as the last
  * line or event. */
-#include "api/changes.h"
+#include "api/changes/changes.h"
 
 #define HEARTBEAT_MS 15000u
 #define LIFE_MS      600000u /* minimum duration of a stream */

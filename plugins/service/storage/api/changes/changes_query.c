@@ -14,7 +14,7 @@
  * and a signature (cursor.c). Positions mean the same on every replica, so a client can continue at
  * any server. A position in a partition is also one in each of its children (S8), so the cursor of
  * one partition also serves a request for one of its children. */
-#include "api/changes.h"
+#include "api/changes/changes.h"
 
 #define FORMAT       4u
 #define FORMAT_SPLIT 5u

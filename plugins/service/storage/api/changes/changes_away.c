@@ -19,7 +19,7 @@
  * If a page is sent while a call is in progress, the result of that call is ignored. Nothing is
  * lost, since the next page asks for the same changes again. Canceling a call may cost a
  * connection, so that is done only if the client has left. */
-#include "api/changes.h"
+#include "api/changes/changes.h"
 
 #define VERSION      1u
 #define VALUES       1u

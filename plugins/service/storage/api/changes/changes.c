@@ -11,7 +11,7 @@
  * With after=start, a copy of all items comes first, one partition after the other. Changes of the
  * partitions copied so far are returned in between. Changes of later partitions are not needed: the
  * copy will contain them. */
-#include "api/changes.h"
+#include "api/changes/changes.h"
 
 #define LOOK_MS 5000u /* how often to check that replicas are in touch with their leaders */
 /* How long another server may wait for changes before it responds. This is short, because the call
