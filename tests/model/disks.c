@@ -59,10 +59,10 @@ static int probation_ends(struct cluster *c)
         for (int n = 0; n < SERVERS; n++) {
             note(c, n, ON_PASSING_OVER, 0);
         }
-        c->lates++;
+        c->misses++;
     }
     c->probation_epoch = 0;
-    return c->lates <= disk_bounds.lates;
+    return c->misses <= disk_bounds.misses;
 }
 
 static void try_following(const struct turn *t, int n)

@@ -11,7 +11,7 @@ struct disk_bounds {
     int writes, crashes, drops, epochs;
     int harms;    /* a disk is wiped, set back or damaged while its server is down */
     int doubts;   /* a server cannot prove that it has lost nothing */
-    int lates;    /* a probation ends without a server that is eligible, but down */
+    int misses;   /* a probation ends without a server that is eligible, but down */
     int swaps;    /* the partition is a child, and one replica is incomplete */
     int unmended; /* without two further guards of a swap: R4's first record, and S5's last page */
 };
@@ -28,11 +28,11 @@ extern struct disk_bounds disk_bounds;
     X(NO_PROBATION, "r21-no-probation", "a leader that has restarted commits at once",             \
       "writes=1 crashes=2 harms=1 epochs=2")                                                       \
     X(LATE_IS_CUT, "r22-late-is-cut", "a late replica truncates its log (seed 1310918)",           \
-      "writes=1 crashes=2 harms=1 lates=1 epochs=2")                                               \
+      "writes=1 crashes=2 harms=1 misses=1 epochs=2")                                              \
     X(JUDGED_BY_LAST, "r22-judged-by-last", "it does so if its last record is of the probation",   \
-      "crashes=3 harms=1 lates=1 epochs=5")                                                        \
+      "crashes=3 harms=1 misses=1 epochs=5")                                                       \
     X(LATE_IS_BEHIND, "r22-late-is-behind", "the metadata forgets a late replica",                 \
-      "writes=1 crashes=2 harms=1 lates=1 epochs=2")                                               \
+      "writes=1 crashes=2 harms=1 misses=1 epochs=2")                                              \
     X(PARTIAL_FOLLOWS, "s5-partial-follows",                                                       \
       "a replica that was left out follows, although it lacks records of its items (seed "         \
       "1300549)",                                                                                  \

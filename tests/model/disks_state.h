@@ -43,7 +43,7 @@ struct cluster {
     uint8_t elr_restarted;
     uint8_t committed[RECORDS_MAX], committed_end;
     uint8_t has_forked; /* a leader has begun to commit without some of them */
-    uint8_t writes, crashes, drops, harms, doubts, lates, swaps, zero;
+    uint8_t writes, crashes, drops, harms, doubts, misses, swaps, zero;
 };
 _Static_assert(sizeof(struct cluster) % 8 == 0, "states are hashed in words");
 

@@ -55,15 +55,15 @@ static const char *const LONG[] = {
 };
 
 static const char *const DISKS_SHORT[] = {
-    "crashes=3 harms=1 doubts=1 lates=1 epochs=4",
-    "writes=1 crashes=2 harms=1 doubts=1 lates=1 epochs=4",
-    "crashes=2 harms=1 swaps=1 lates=1 epochs=4",
+    "crashes=3 harms=1 doubts=1 misses=1 epochs=4",
+    "writes=1 crashes=2 harms=1 doubts=1 misses=1 epochs=4",
+    "crashes=2 harms=1 swaps=1 misses=1 epochs=4",
     "writes=1 crashes=1 drops=1 swaps=1 unmended=1 epochs=3",
 };
 static const char *const DISKS_LONG[] = {
-    "writes=1 crashes=3 drops=1 harms=1 doubts=1 lates=1 epochs=4",
-    "crashes=4 harms=1 doubts=2 lates=2 epochs=5",
-    "crashes=3 harms=1 swaps=1 lates=1 epochs=5",
+    "writes=1 crashes=3 drops=1 harms=1 doubts=1 misses=1 epochs=4",
+    "crashes=4 harms=1 doubts=2 misses=2 epochs=5",
+    "crashes=3 harms=1 swaps=1 misses=1 epochs=5",
 };
 
 /* ---- bounds ---------------------------------------------------------------------------------- */
@@ -76,7 +76,7 @@ static int disk_bound_set(const char *name, size_t len, int value)
         int *number;
     } known[] = {{"writes", &b->writes}, {"crashes", &b->crashes}, {"drops", &b->drops},
                  {"epochs", &b->epochs}, {"harms", &b->harms},     {"doubts", &b->doubts},
-                 {"lates", &b->lates},   {"swaps", &b->swaps},     {"unmended", &b->unmended}};
+                 {"misses", &b->misses}, {"swaps", &b->swaps},     {"unmended", &b->unmended}};
 
     for (size_t i = 0; i < sizeof known / sizeof *known; i++) {
         if (strlen(known[i].name) == len && memcmp(known[i].name, name, len) == 0) {
