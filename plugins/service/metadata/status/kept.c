@@ -89,8 +89,8 @@ static void add_kept(struct look *l, const struct meta_table *t, uint32_t i,
                        "recover %s --from SERVER",
                        subject);
     } else {
-        (void)snprintf(advice, sizeof advice, "%ssee them, and decide: kvsctl partitions diff %s",
-                       state_is_live(n) ? "" : "start that server, ", subject);
+        (void)snprintf(advice, sizeof advice, "%s them, and decide: kvsctl partitions diff %s",
+                       state_is_live(n) ? "see" : "start that server, see", subject);
     }
     look_add(l, is_known ? "bad" : "warn", subject, is_known ? "diverged" : "replica_late", text,
              advice);
