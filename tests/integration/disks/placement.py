@@ -112,6 +112,33 @@ def voters_move():
         until("a standby without `join` votes", lambda: roles(a)["d"] == "voter")
 
 
+def voters_lost():
+    """Five servers lose two voters for good, one after the other. A sixth was asked for as a standby."""
+    with Cluster(3) as c:
+        filled(c, "t")
+        for name in "def":
+            s = Server(c, name)
+            s.settings = [RAFT + "members=[]", RAFT + "join=true"]
+            c.servers.append(s)
+            if name == "d":
+                s.start()
+                c.any().must("POST", "/v1/quorum/members", {"id": "d", "address": s.raft, "role": "standby"}, also=[409])
+            else:
+                s.start(f"plugins.service.metadata.join=[{c.any().url}]")
+        a, b, _, d, *_ = c.servers
+        until("six servers", lambda: len(roles(d)) == 6 and len(nodes(d)) == 6)
+        d.must("PATCH", "/v1/configuration", {"repair_after": "2s"})
+        for lost in a, b:
+            kill(lost)
+            until("a standby in its place", lambda n=lost.name: (now := roles(d))[n] == "standby" and list(now.values()).count("voter") == 3)
+            until("its replica is rebuilt", lambda n=lost.name: n not in c.partition("t")["replicas"])
+            c.write("t")
+        for s in a, b:
+            s.start(RAFT + "members=[" + ",".join(f"{m.name}@{m.raft}" for m in c.servers[:3]) + "]")
+        c.wait_whole()
+        assert {n for n, role in roles(a).items() if role == "voter"} == {"c", "e", "f"}
+
+
 def zones():
     """A table is created while a zone is down, and three of five voters are in one zone."""
     c = Cluster(5)
@@ -136,4 +163,4 @@ def zones():
         until("no risk", lambda: a.must("GET", "/v1/cluster")["tolerates"]["zone"])
 
 
-run_tests(repair_and_return, no_room, uneven, zones, voters_move)
+run_tests(repair_and_return, no_room, uneven, zones, voters_move, voters_lost)

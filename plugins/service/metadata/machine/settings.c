@@ -50,10 +50,9 @@ const struct setting_def SETTINGS[SETTING_COUNT] = {
     [SETTING_REMOVED_SERVERS_REJOIN] =
         {"removed_servers_rejoin", "", 0, 0, 1, 0,
          "1: a storage server that was removed joins as a new one when it is restarted"},
-    [SETTING_REPAIR_AFTER] =
-        {"repair_after", "ms", 900000, 0, 30 * UINT64_C(86400000), 0,
-         "the replicas of a storage server that is down for this long are built "
-         "on others; 0s: never"},
+    [SETTING_REPAIR_AFTER] = {"repair_after", "ms", 900000, 0, 30 * UINT64_C(86400000), 0,
+                              "a server that is down for this long has its replicas built on "
+                              "others, and its vote given to a standby; 0s: never"},
     [SETTING_AUTO_BALANCE] = {"auto_balance", "", 0, 0, 1, 0,
                               "1: the servers are balanced when a new one has joined"},
     [SETTING_LATE_REPLICA_WAIT] =

@@ -48,6 +48,10 @@ struct planning {
     struct kvs_proposal role_change; /* of a metadata server */
     uint32_t is_changing_roles;
     uint64_t refills_until_ns; /* this leader has removed a voter */
+    struct absence {
+        char id[64]; /* "": that member is no voter, or is up */
+        uint64_t term, since_ns;
+    } absences[KVS_CONSENSUS_MEMBER_MAX]; /* in the order of the quorum's members */
 };
 
 /* Plans for the current view. Returns 0 if `done` will be called, later. */
@@ -70,7 +74,7 @@ int upkeep_newcomer(const struct meta_state *s);
 
 /* The leader calls both regularly. */
 void voters_refill(struct metadata *self);
-void voters_spread(struct metadata *self);
+void voters_tend(struct metadata *self, uint64_t now);
 void voters_removed(struct metadata *self); /* called when this leader has removed one */
 json_t *voters_mark(const char *id, enum meta_mark_kind kind); /* the command */
 const char *voters_zone_of(const struct meta_state *s, const struct kvs_member *m); /* "": none */
@@ -80,7 +84,7 @@ uint32_t voters_in(const struct meta_state *s, const struct kvs_consensus_status
 /* A zone without which the voters have no majority, or NULL. Voters without one are in none. */
 const char *voters_zone_needed(const struct meta_state *s, const struct kvs_consensus_status *st);
 /* The standby that should vote next: one in the zone with the fewest voters; or NULL. */
-enum standbys { STANDBY_ANY, STANDBY_UNMARKED /* and with a zone */ };
+enum standbys { STANDBY_ANY, STANDBY_UNMARKED, STANDBY_ZONED /* unmarked, and with a zone */ };
 const struct kvs_member *voters_standby(const struct metadata *self,
                                         const struct kvs_consensus_status *st, enum standbys which);
 

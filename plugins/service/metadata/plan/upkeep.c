@@ -154,5 +154,5 @@ void upkeep_tick(struct metadata *self, uint64_t now)
         balance_if_due(self);
     }
     repair_if_due(self, now);
-    voters_spread(self);
+    voters_tend(self, now);
 }

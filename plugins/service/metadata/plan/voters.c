@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: MIT
  *
  * Which metadata servers vote; see planning.h. A standby takes the place of a voter that was
- * removed. And in clusters that began at KVS_LEVEL_GUIDED, three voters move into three zones:
+ * removed, or has been down for repair_after. And in clusters that began at KVS_LEVEL_GUIDED, three
+ * voters move into three zones. The last two go in steps:
  *
- *   1. A voter in the crowded zone is marked as relieved.
- *   2. A standby in a zone without voters begins to vote.
+ *   1. The voter that is down, or one in the crowded zone, is marked as relieved.
+ *   2. A standby in the zone with the fewest voters begins to vote.
  *   3. The relieved voter becomes a standby, and loses its mark.
  *
- * So there are never fewer than three, and a new leader goes on where the former one stopped. */
+ * So there are never fewer voters than before, and a new leader goes on where the former one stopped. */
 #include "metadata.h"
 
 #define CHANGE_TIMEOUT_MS 10000u
@@ -44,6 +45,21 @@ const char *voters_zone_needed(const struct meta_state *s, const struct kvs_cons
     return NULL;
 }
 
+/* Only the leader knows who is down. */
+static uint32_t running_in(const struct metadata *self, const struct kvs_consensus_status *st,
+                           const char *zone)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < st->member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
+        const struct kvs_member *m = &st->members[i];
+
+        n += m->role == KVS_ROLE_VOTER && (m->online || !self->leading) &&
+             strcmp(voters_zone_of(&self->view->state, m), zone) == 0;
+    }
+    return n;
+}
+
 const struct kvs_member *voters_standby(const struct metadata *self,
                                         const struct kvs_consensus_status *st, enum standbys which)
 {
@@ -56,10 +72,10 @@ const struct kvs_member *voters_standby(const struct metadata *self,
 
         if (m->role == KVS_ROLE_STANDBY && (m->online || !self->leading) && known != NULL &&
             known->level >= members_voters_level(self) &&
-            (which == STANDBY_ANY ||
-             (state_mark(s, m->id) != MARK_STANDBY && known->rack[0] != '\0')) &&
+            (which == STANDBY_ANY || state_mark(s, m->id) != MARK_STANDBY) &&
+            (which != STANDBY_ZONED || known->rack[0] != '\0') &&
             (best == NULL ||
-             voters_in(s, st, known->rack) < voters_in(s, st, voters_zone_of(s, best)))) {
+             running_in(self, st, known->rack) < running_in(self, st, voters_zone_of(s, best)))) {
             best = m;
         }
     }
@@ -128,7 +144,7 @@ static const struct kvs_member *relief(const struct metadata *self,
                                        const struct kvs_consensus_status *st)
 {
     const struct meta_state *s = &self->view->state;
-    const struct kvs_member *m = voters_standby(self, st, STANDBY_UNMARKED);
+    const struct kvs_member *m = voters_standby(self, st, STANDBY_ZONED);
 
     for (uint32_t i = 0; i < st->member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
         if (st->members[i].role == KVS_ROLE_VOTER && !st->members[i].online) {
@@ -157,13 +173,62 @@ static void relieve(struct metadata *self, const struct kvs_consensus_status *st
     }
 }
 
-/* The next step for a voter that is marked as relieved. */
+/* ---- voters that are down -------------------------------------------------------------------- */
+
+/* Notes since when each voter is down. A new leader counts from 0. */
+static void absences_update(struct metadata *self, const struct kvs_consensus_status *st,
+                            uint64_t now)
+{
+    for (uint32_t i = 0; i < KVS_CONSENSUS_MEMBER_MAX; i++) {
+        const struct kvs_member *m = &st->members[i];
+        struct absence *a = &self->planning.absences[i];
+
+        if (i >= st->member_count || m->role != KVS_ROLE_VOTER || m->online) {
+            *a = (struct absence){0};
+        } else if (strcmp(a->id, m->id) != 0 || a->term != st->term) {
+            *a = (struct absence){.term = st->term, .since_ns = now};
+            memcpy(a->id, m->id, sizeof a->id);
+        }
+    }
+}
+
+/* The standby that can take the seat of a voter that is down; or NULL. */
+static const struct kvs_member *successor(const struct metadata *self,
+                                          const struct kvs_consensus_status *st)
+{
+    const struct meta_state *s = &self->view->state;
+
+    return setting_get(s, SETTING_REPAIR_AFTER) == 0 || zones_in_outage(s)
+               ? NULL
+               : voters_standby(self, st, STANDBY_UNMARKED);
+}
+
+static const char *overdue(const struct metadata *self, uint64_t now)
+{
+    uint64_t after_ns = setting_get(&self->view->state, SETTING_REPAIR_AFTER) * NS_PER_MS;
+
+    for (uint32_t i = 0; i < KVS_CONSENSUS_MEMBER_MAX; i++) {
+        const struct absence *a = &self->planning.absences[i];
+
+        if (a->id[0] != '\0' && now - a->since_ns >= after_ns) {
+            return a->id;
+        }
+    }
+    return NULL;
+}
+
+/* ---- handing a seat over --------------------------------------------------------------------- */
+
+/* The next step for a voter that is marked as relieved. With an even number of voters, a standby has
+ * joined them, or none is needed: one voter less survives as many failures. */
 static void replace(struct metadata *self, const struct kvs_consensus_status *st, const char *id)
 {
-    const struct kvs_member *m = quorum_member(st, id), *other = relief(self, st);
+    const struct kvs_member *m = quorum_member(st, id);
     int votes = m != NULL && m->role == KVS_ROLE_VOTER;
+    const struct kvs_member *other = votes && !m->online ? successor(self, st) : relief(self, st);
+    uint32_t voters = metadata_voters(self);
 
-    if (votes && metadata_voters(self) == QUORUM_VOTERS_WANTED + 1) {
+    if (votes && voters > QUORUM_VOTERS_WANTED && voters % 2 == 0) {
         if (strcmp(id, st->id) == 0) {
             quorum_give_way(self, kvs_mono_ns(self->host));
         } else {
@@ -176,23 +241,31 @@ static void replace(struct metadata *self, const struct kvs_consensus_status *st
     }
 }
 
-void voters_spread(struct metadata *self)
+void voters_tend(struct metadata *self, uint64_t now)
 {
     const struct meta_state *s = &self->view->state;
-    struct kvs_consensus_status st;
+    struct kvs_consensus_status st = metadata_quorum(self);
+    const char *lost;
 
-    if (self->planning.is_changing_roles || state_origin(s) < KVS_LEVEL_GUIDED ||
-        !KVS_HAS(self->consensus, member_demote) || self->consensus->member_demote == NULL) {
+    absences_update(self, &st, now);
+    if (self->planning.is_changing_roles || !KVS_HAS(self->consensus, member_demote) ||
+        self->consensus->member_demote == NULL) {
         return;
     }
-    st = metadata_quorum(self);
     for (uint32_t i = 0; i < META_MEMBER_MAX; i++) {
         if (s->marks[i].kind == MARK_RELIEVED) {
             replace(self, &st, s->marks[i].id);
             return;
         }
     }
-    if (relief(self, &st) != NULL) {
+    lost = overdue(self, now);
+    if (lost != NULL && successor(self, &st) != NULL) {
+        KVS_LOG(self->host, KVS_LOG_WARN, "voter_replaced",
+                "id=%s by=%s reason='it is down for long' effect='it returns as a standby'", lost,
+                successor(self, &st)->id);
+        metadata_propose_own(self, voters_mark(lost, MARK_RELIEVED),
+                             &self->planning.is_changing_roles);
+    } else if (state_origin(s) >= KVS_LEVEL_GUIDED && relief(self, &st) != NULL) {
         relieve(self, &st);
     }
 }
