@@ -93,6 +93,12 @@ static void ask_begin(struct kvs_task *task)
 
 int kvs_mock_ask(struct kvs_mock *m, const struct kvs_mock_ask *ask)
 {
+    return kvs_mock_ask_numbered(m, ask, NULL, NULL);
+}
+
+int kvs_mock_ask_numbered(struct kvs_mock *m, const struct kvs_mock_ask *ask,
+                          struct kvs_sequence *sequence, const struct kvs_call_arg *forward_arg)
+{
     void *service = NULL;
     const struct kvs_method *method = method_find(m, ask->method, &service);
     struct kvs_request *req;
@@ -103,13 +109,13 @@ int kvs_mock_ask(struct kvs_mock *m, const struct kvs_mock_ask *ask)
     }
     a = mock_need(calloc(1, sizeof *a));
     req = &a->req;
-    *a = (struct ask){.mock = m, .cb = ask->cb, .arg = ask->arg, .forward_arg = ask->forward_arg};
+    *a = (struct ask){.mock = m, .cb = ask->cb, .arg = ask->arg, .forward_arg = forward_arg};
     LIST_INSERT_HEAD(&m->asks, a, others);
     mock_request_init(m, req, method, service);
     req->loop = ask->loop;
     req->done = ask_done;
     req->forwarded = ask->forwarded;
-    req->sequence = ask->sequence;
+    req->sequence = sequence;
     req->param = ask->forwarded ? param_of : NULL;
     if (ask->body.len > 0) {
         req->body = kvs_slice(keep(req, ask->body), ask->body.len);

@@ -88,6 +88,7 @@ static const struct sample SAMPLES[] = {
     {"tables.partitions", 200, {T}, NULL},
     {"tables.elect_preferred", 200, {T}, NULL},
     {"partitions.reassign", 202, {T, "partition", "0"}, "{'replicas':['mock-1']}"},
+    {"partitions.release", 409, {T, "partition", "0"}, "{'partition_epoch':1}"},
     {"partitions.elect_unclean", 409, {T, "partition", "0"}, "{'accept_data_loss':true}"},
     {"nodes.list", 200, {"limit", "1"}, NULL},
     {"nodes.get", 200, {"id", "mock-1"}, NULL},

@@ -457,6 +457,28 @@ static int has_unheard_replica(const struct metadata *self, const struct meta_pa
     return 0;
 }
 
+/* R22 */
+static void release_on_leader(struct metadata *self, struct kvs_request *req)
+{
+    static const char *const MEMBERS[] = {"partition_epoch", NULL};
+    uint32_t partition;
+    const struct meta_table *t = partition_wanted(self, req, &partition);
+    json_t *body = t == NULL ? NULL : metadata_body_of(self, req, MEMBERS);
+    json_t *epoch = json_object_get(body, "partition_epoch");
+
+    if (body != NULL && !json_is_integer(epoch)) {
+        metadata_problem(self, req, 400, "invalid_body", 0,
+                         "'partition_epoch' must be that of the partition");
+    } else if (body != NULL) {
+        metadata_propose(self, req,
+                         json_pack("{s:s, s:I, s:I, s:O}", "op", "replicas.release", "table",
+                                   (json_int_t)t->id, "partition", (json_int_t)partition,
+                                   "partition_epoch", epoch),
+                         subject(req, "the replicas of table", t->name), recovered);
+    }
+    json_decref(body);
+}
+
 /* R7: manual unclean recovery. */
 static void elect_unclean_on_leader(struct metadata *self, struct kvs_request *req)
 {
@@ -536,6 +558,7 @@ METADATA_HANDLER(nodes_undrain, NEED_LEADER, undrain_on_leader);
 METADATA_HANDLER(nodes_remove, NEED_LEADER, remove_on_leader);
 METADATA_HANDLER(nodes_snapshot, NEED_VIEW, snapshot_on_view);
 METADATA_HANDLER(partitions_reassign, NEED_LEADER, reassign_on_leader);
+METADATA_HANDLER(partitions_release, NEED_LEADER, release_on_leader);
 METADATA_HANDLER(partitions_elect_unclean, NEED_LEADER, elect_unclean_on_leader);
 METADATA_HANDLER(tables_elect_preferred, NEED_LEADER, elect_preferred_on_leader);
 /* The leader answers these, because it is the first to know a new job. */

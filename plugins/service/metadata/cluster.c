@@ -63,7 +63,7 @@ void node_shares(const struct meta_state *s, struct node_share ret_shares[META_N
 
                 share->holds++;
                 if (p->leader >= 0 && state_count_in(p, IN_ISR) < p->replica_count &&
-                    !state_is_in(p, p->replicas[r], IN_ISR)) {
+                    !state_is_in(p, p->replicas[r], IN_ISR | IN_KEEPING)) {
                     share->behind++;
                     share->adding += r >= p->replica_count - p->adding_count;
                 }

@@ -598,7 +598,8 @@ enum unheard { UNHEARD_DO_NOT, UNHEARD_DO };
 int nodes_use_map(const struct metadata *self, uint64_t version, enum unheard unheard);
 /* admin.c */
 kvs_handler_fn nodes_drain, nodes_undrain, nodes_remove, nodes_snapshot, partitions_reassign,
-    partitions_elect_unclean, tables_elect_preferred, jobs_list, jobs_get, jobs_cancel;
+    partitions_elect_unclean, partitions_release, tables_elect_preferred, jobs_list, jobs_get,
+    jobs_cancel;
 json_t *job_view(const struct meta_state *s, const struct meta_job *job);
 /* Responds with 202 and the newest job that has these values, which are "" or 0 where they do not
  * apply to its kind. */
@@ -624,7 +625,7 @@ void tokens_tell(struct metadata *self);
 int tokens_required(const struct metadata *self);
 
 /* methods.c */
-#define METADATA_METHOD_COUNT 49
+#define METADATA_METHOD_COUNT 50
 extern const struct kvs_method METADATA_METHODS[METADATA_METHOD_COUNT];
 extern const struct kvs_schema METADATA_SCHEMAS[];
 

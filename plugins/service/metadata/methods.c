@@ -309,6 +309,14 @@ const struct kvs_method METADATA_METHODS[] = {
         KVS_ANSWERS(PARTITION_ANSWER), .body_types = "application/json",
         .body_schema = "UncleanElection", .body_size_max = BODY_MAX,
         .summary = "Elect a replica that may lack acknowledged writes, when no other is left"),
+    KVS_METHOD(
+        "partitions.release", POST, "/v1/tables/{table}/partitions/{partition}/release", ADMIN,
+        partitions_release, .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE,
+        KVS_PARAMS(PARTITION_PARAMS), KVS_ANSWERS(PARTITION_ANSWER),
+        .body_types = "application/json", .body_schema = "Release", .body_size_max = BODY_MAX,
+        .summary = "Let diverged replicas give up the writes that their leader lacks",
+        .help =
+            "It is the last step of a merge. 409 if the partition has changed since it was read."),
     KVS_METHOD("tables.elect_preferred", POST, "/v1/tables/{table}/elect-preferred", OPERATOR,
                tables_elect_preferred, .flags = KVS_METHOD_WRITE, KVS_PARAMS(TABLE_PARAM),
                KVS_ANSWERS(PREFERRED_ANSWER),

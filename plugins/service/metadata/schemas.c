@@ -91,6 +91,7 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
                 "tables created since the loss), "
                 "decline?: boolean (begin as a new cluster instead)}"},
     {"Recovery", "{accept_data_loss: true}"},
+    {"Release", "{partition_epoch: integer}"},
     {"UncleanElection", "{node?: string|null, accept_data_loss: true}"},
     {"Job",
      "{id: integer, kind: 'drain'|'remove'|'reassign'|'replicate'|'balance'|'repair'|'split', "

@@ -83,6 +83,11 @@ int placement_was_eligible(const struct placement *p, int node)
     return placement_is_eligible(p, node) || is_among(p->last_known, p->last_known_count, node);
 }
 
+int placement_is_kept(const struct placement *p, int node)
+{
+    return is_among(p->kept, p->kept_count, node);
+}
+
 char *map_text_copy(struct storage *s, const char *text)
 {
     char *copy = text == NULL ? NULL : kvs_alloc(s->host, &storage_service, strlen(text) + 1);

@@ -46,7 +46,8 @@ struct placement {
     int16_t leader;           /* -1: the partition has no leader */
     int16_t replicas[STORAGE_REPLICA_MAX], isr[STORAGE_REPLICA_MAX], elr[STORAGE_REPLICA_MAX];
     int16_t last_known[STORAGE_REPLICA_MAX];
-    uint8_t replica_count, isr_count, elr_count, last_known_count;
+    int16_t kept[STORAGE_REPLICA_MAX]; /* R22: those that are late or keeping */
+    uint8_t replica_count, isr_count, elr_count, last_known_count, kept_count;
     uint8_t adding;     /* this server is being added as a replica (R12) */
     uint8_t is_keeping; /* R22: the metadata knows that this server keeps records apart */
     uint8_t moving;     /* replicas are being added or removed */
@@ -150,6 +151,7 @@ int placement_has(const struct placement *p, int node);
 int placement_is_in_sync(const struct placement *p, int node);
 int placement_is_eligible(const struct placement *p, int node);  /* it is in the ISR or the ELR */
 int placement_was_eligible(const struct placement *p, int node); /* or in the last known ELR */
+int placement_is_kept(const struct placement *p, int node);
 /* The address for the next call to a server, after `tries` failed calls. A server may have two
  * addresses of which only one is reachable, so they alternate. */
 const char *node_way(const struct map_node *n, uint32_t tries);

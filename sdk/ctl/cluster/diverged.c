@@ -1,490 +1,428 @@
 /* SPDX-License-Identifier: MIT
  *
- * kvsctl partitions diff and merge: writes that a replica keeps, and that its leader lacks.
- *
- * Of each item, only the result of these writes matters. It can be brought back if the partition
- * has not changed the item since the copies parted. Items with one partition key are brought back
- * together or not at all, and so are all items once a collection of Redis is among them. Each write
- * names the version that was compared, so a merge may be interrupted and repeated. */
+ * kvsctl partitions diff and merge; see kept.h. Each write names the version that was compared, and
+ * tied items are one atomic batch. So a merge may be interrupted and repeated. */
+#include <stdlib.h>
+
 #include "cluster/cluster.h"
-#include "redis_items.h"
+#include "cluster/kept.h"
 
-#define BATCH_COUNT 1000u
-#define BATCH_BYTES (4u << 20)
+#define BATCH_COUNT 10000u
+#define BATCH_BYTES (KVS_BATCH_BODY_SIZE_MAX - 16u)
 
-/* How a kept change relates to the item as it is now. The first is in its member "state". */
-static const struct state {
+static const struct {
     const char *name, *text;
-} MISSING_STATE = {"missing", "missing"}, SAME = {"same", "already there"},
-  NEWER = {"conflict", "changed since"}, TIED = {"conflict", "belongs to one that changed"},
-  UNSURE = {"conflict", "may have been deleted since"};
-
-struct copy {
-    struct ctl *ctl;
-    const char *word, *table, *path; /* of the partition */
-    const char *node;
-    uint64_t fork;
-    json_t *changes; /* the last one of each item, by name_of */
-    json_t *deleted; /* a set of the items that the leader has deleted since; NULL: unknown */
-    uint64_t missing, conflicts;
-};
-
-static json_t *kept(struct ctl *ctl, json_t *take_o)
-{
-    need_memory(take_o != NULL && json_array_append_new(ctl->documents, take_o) == 0);
-    return take_o;
-}
-
-/* A member that is text, or else bytes in base64. */
-static const char *bytes_of(struct ctl *ctl, const json_t *o, const char *name)
-{
-    const json_t *text = json_object_get(o, name);
-    const json_t *v = text != NULL ? text : json_object_get(o, textf(ctl, "%s_base64", name));
-
-    return v == NULL ? NULL : textf(ctl, "%c%s", text != NULL ? 't' : 'b', exact_json(ctl, v));
-}
-
-static const char *group_of(struct ctl *ctl, const json_t *change)
-{
-    const char *given = bytes_of(ctl, change, "partition_key");
-
-    return given != NULL ? given : bytes_of(ctl, change, "key");
-}
-
-static const char *name_of(struct ctl *ctl, const json_t *change)
-{
-    return textf(ctl, "%s%s", group_of(ctl, change), bytes_of(ctl, change, "key"));
-}
-
-static int is_kind(const json_t *change, const char *kind)
-{
-    return strcmp(s_of(change, "kind"), kind) == 0;
-}
-
-/* ---- reading both logs ----------------------------------------------------------------------- */
-
-static void fold(struct copy *c, json_t *change)
-{
-    const char *name = name_of(c->ctl, change);
-    json_t *former = json_object_get(c->changes, name);
-
-    if (is_kind(change, "touch") && former != NULL) {
-        (void)json_object_set(former, "expires_at", json_object_get(change, "expires_at"));
-    } else if (!is_kind(change, "expire") || former != NULL) { /* the leader expires items itself */
-        (void)json_object_set(c->changes, name, change);
-    }
-}
-
-static int kept_read(struct copy *c)
-{
-    const char *path = textf(c->ctl, "%s/log?node=%s", c->path, path_of(c->ctl, "%s", c->node));
-    json_t *page = ctl_get(c->ctl, path), *change;
-    size_t i;
-
-    c->changes = kept(c->ctl, json_object());
-    c->fork = u_of(page, "from");
-    for (; page != NULL;
-         page = ctl_get(c->ctl, textf(c->ctl, "%s&from=%" PRIu64, path, u_of(page, "next")))) {
-        json_array_foreach(json_object_get(page, "changes"), i, change)
-        {
-            fold(c, change);
-        }
-        if (!has(page, "next")) {
-            return 1;
-        }
-    }
-    return 0;
-}
-
-static void deletes_read(struct copy *c)
-{
-    const json_t *page = NULL, *change;
-    size_t i;
-
-    c->deleted = kept(c->ctl, json_object());
-    do {
-        page = ctl_peek(c->ctl, NULL,
-                        textf(c->ctl, "%s/log?deletes=true&from=%" PRIu64, c->path,
-                              page == NULL ? c->fork : u_of(page, "next")),
-                        c->ctl->timeout_ms);
-        json_array_foreach(json_object_get(page, "changes"), i, change)
-        {
-            (void)json_object_set_new(c->deleted, name_of(c->ctl, change), json_null());
-        }
-    } while (has(page, "next"));
-    c->deleted = has(page, "changes") ? c->deleted : NULL;
-}
-
-/* ---- comparing ------------------------------------------------------------------------------- */
-
-/* An operation of a batch with the members of a change that are listed. */
-static json_t *op_of(const char *op, const json_t *change, const char *const *members)
-{
-    json_t *o = json_pack("{s:s}", "op", op);
-
-    for (; *members != NULL; members++) {
-        if (json_object_get(change, *members) != NULL) {
-            (void)json_object_set(o, *members, json_object_get(change, *members));
-        }
-    }
-    return o;
-}
-
-#define NAMES "key", "key_base64", "partition_key", "partition_key_base64"
-
-static int is_gone(const json_t *change)
-{
-    return is_kind(change, "delete") || is_kind(change, "expire") ||
-           (has(change, "expires_at") && u_of(change, "expires_at") <= now_ms());
-}
-
-static int is_equal(struct ctl *ctl, const json_t *change, const json_t *item)
-{
-    const char *value = bytes_of(ctl, item, "value");
-
-    if (is_kind(change, "touch")) {
-        return u_of(change, "expires_at") == u_of(item, "expires_at");
-    }
-    return value != NULL && strcmp(value, bytes_of(ctl, change, "value")) == 0;
-}
-
-static const struct state *state_of(const struct copy *c, const json_t *change, const json_t *item)
-{
-    const char *dash = strchr(s_of(item, "version"), '-');
-    uint64_t offset = UINT64_MAX;
-
-    if (item == NULL) {
-        return is_gone(change)      ? &SAME
-               : c->deleted == NULL ? &UNSURE
-               : is_kind(change, "touch") || json_object_get(c->deleted, name_of(c->ctl, change))
-                   ? &NEWER
-                   : &MISSING_STATE;
-    }
-    (void)kvs_u64_parse(kvs_slice_str(dash == NULL ? "" : dash + 1), &offset);
-    return offset < c->fork                                     ? &MISSING_STATE
-           : !is_gone(change) && is_equal(c->ctl, change, item) ? &SAME
-                                                                : &NEWER;
-}
-
-static void state_set(json_t *change, const struct state *state)
-{
-    (void)json_object_set_new(change, "state", json_string(state->name));
-    (void)json_object_set_new(change, "reason", json_string(state->text));
-}
-
-static int is_in_state(const json_t *change, const struct state *state)
-{
-    return strcmp(s_of(change, "state"), state->name) == 0;
-}
-
-/* Gives each change the member "current": the item as it is now, if there is one. */
-static int items_get(struct copy *c)
-{
-    static const char *const MEMBERS[] = {NAMES, NULL};
-    const char *path = path_of(c->ctl, "/v1/tables/%s/batch", c->table), *name;
-    struct progress progress;
-    json_t *change;
-
-    progress_begin(&progress, c->word, "items", json_object_size(c->changes));
-    json_object_foreach(c->changes, name, change)
-    {
-        const json_t *result = json_array_get(
-            ctl_send(c->ctl, "POST", path, json_pack("[o]", op_of("get", change, MEMBERS))), 0);
-
-        if (result != NULL && !has(result, "item") && u_of(result, "status") != 404) {
-            (void)fail(c->ctl, LATER, "an item of %s cannot be read: %s", c->table,
-                       s_of(json_object_get(result, "problem"), "detail"));
-            return 0;
-        }
-        if (result == NULL) {
-            return 0;
-        }
-        if (has(result, "item")) {
-            (void)json_object_set(change, "current", json_object_get(result, "item"));
-        }
-        progress.done++;
-        progress_show(c->ctl, &progress);
-    }
-    live(c->ctl, "");
-    return 1;
-}
-
-static struct kvs_slice key_of(struct ctl *ctl, const json_t *change)
-{
-    const json_t *text = json_object_get(change, "key");
-    struct kvs_slice coded = kvs_slice_str(s_of(change, "key_base64"));
-    char *bytes = kvs_arena_alloc(&ctl->arena, coded.len + 1);
-    size_t len = 0;
-
-    return text != NULL
-               ? kvs_slice(json_string_value(text), json_string_length(text))
-               : kvs_slice(bytes, kvs_base64_decode(coded, bytes, coded.len, &len) == 0 ? len : 0);
-}
-
-static int is_part(struct ctl *ctl, const json_t *change)
-{
-    struct kvs_slice key = key_of(ctl, change);
-
-    return key.len >= ENTRY_SPACE_AT && (memcmp(key.ptr, MARKER_PREFIX, PREFIX_SIZE) == 0 ||
-                                         memcmp(key.ptr, ENTRY_PREFIX, PREFIX_SIZE) == 0);
-}
-
-static void compare(struct copy *c)
-{
-    json_t *blocked = kept(c->ctl, json_object()), *change;
-    const char *name;
-    int has_parts = 0;
-
-    json_object_foreach(c->changes, name, change)
-    {
-        state_set(change, state_of(c, change, json_object_get(change, "current")));
-        has_parts |= is_part(c->ctl, change);
-        if (is_in_state(change, &NEWER)) {
-            (void)json_object_set_new(blocked, group_of(c->ctl, change), json_null());
-        }
-    }
-    json_object_foreach(c->changes, name, change)
-    {
-        if (is_in_state(change, &MISSING_STATE) &&
-            (has_parts ? json_object_size(blocked) > 0
-                       : json_object_get(blocked, group_of(c->ctl, change)) != NULL)) {
-            state_set(change, &TIED);
-        }
-        c->missing += (uint64_t)is_in_state(change, &MISSING_STATE);
-        c->conflicts += (uint64_t)is_in_state(change, &NEWER);
-    }
-}
+} STATES[KEPT_STATES] = {[KEPT_MISSING] = {"missing", "missing"},
+                         [KEPT_SAME] = {"same", "already there"},
+                         [KEPT_NEWER] = {"newer", "changed since"},
+                         [KEPT_TIED] = {"tied", "missing, but tied to one that changed"},
+                         [KEPT_UNSURE] = {"unsure", "missing, or deleted since"}};
 
 /* Returns the partition that the command names, or NULL after printing the reason. */
-static json_t *copy_begin(struct ctl *ctl, struct copy *c)
+static json_t *begin(struct ctl *ctl, struct kept *k)
 {
+    const char *word = ctl->line.words[0];
     uint64_t n;
     json_t *p;
 
-    *c = (struct copy){.ctl = ctl, .word = ctl->line.words[0]};
-    p = partition_get(ctl, c->word, &c->table, &n);
+    *k = (struct kept){.ctl = ctl, .is_forced = option_set(ctl, "force")};
+    p = partition_get(ctl, word, &k->table, &n);
     if (p == NULL) {
         return NULL;
     }
-    c->path = textf(ctl, "%s%" PRIu64, path_of(ctl, "/v1/tables/%s/partitions/", c->table), n);
+    k->path = textf(ctl, "%s%" PRIu64, path_of(ctl, "/v1/tables/%s/partitions/", k->table), n);
     if (has(p, "late")) {
-        ctl_warn(ctl, textf(ctl, "%s has not been heard yet, and may have further writes",
+        ctl_warn(ctl, textf(ctl, "%s has not been heard yet, and may have such writes",
                             list_text(ctl, json_object_get(p, "late"), NULL, ", ")));
     }
     if (!has(p, "diverged")) {
-        tell(ctl, "no replica of %s is known to keep writes that its leader lacks", c->word);
+        tell(ctl, "no replica of %s is known to keep writes that its leader lacks", word);
         return NULL;
     }
     return p;
 }
 
-/* Deletes are read last, so that none falls between the items and them. */
-static int copy_read(struct copy *c, const json_t *node)
+/* Like kept_read, with the ways out if that fails. */
+static int read_from(struct kept *k, const json_t *p, const json_t *node)
 {
-    c->node = json_string_value(node);
-    c->missing = c->conflicts = 0;
-    if (!kept_read(c) || !items_get(c)) {
+    struct ctl *ctl = k->ctl;
+    const json_t *replica;
+
+    k->node = json_string_value(node);
+    replica = find_in(json_object_get(p, "replica_status"), "node", k->node);
+    if (!has(replica, "leo")) {
+        (void)fail(ctl, LATER,
+                   "%s does not respond: start it. If it is lost, give its writes up:", k->node);
+        (void)advise(ctl, "kvsctl partitions recover %s --from %s --accept-data-loss",
+                     ctl->line.words[0], s_of(p, "leader"));
         return 0;
     }
-    deletes_read(c);
-    compare(c);
-    return 1;
+    if (kept_read(k)) {
+        return 1;
+    }
+    kept_fini(k);
+    if (ctl->outcome == REFUSED) {
+        explain(ctl, "Its items still have these writes. To continue with its copy, export the "
+                     "table for the newer ones, and then:");
+        (void)advise(ctl, "kvsctl partitions recover %s --from %s --accept-data-loss",
+                     ctl->line.words[0], k->node);
+    }
+    return 0;
 }
 
 /* ---- diff ------------------------------------------------------------------------------------ */
 
-static void changes_print(const struct copy *c)
+static void put_item(const struct kept *k, const struct kept_item *it)
 {
-    struct ctl *ctl = c->ctl;
-    const char *name;
+    struct kvs_buf b;
+
+    kvs_buf_init(&b, &ctl_heap, &ctl_memory);
+    if (it->now->code == 0) {
+        kvs_buf_printf(&b, "{\"version\":\"%s\",", it->now->item.version);
+        kvs_json_bytes_member(&b, "value", it->now->item.value);
+        kvs_buf_append_str(&b, "}");
+        (void)json_object_set_new(it->change, "current",
+                                  json_loadb(b.ptr, b.len, JSON_ALLOW_NUL, NULL));
+    }
+    kvs_buf_fini(&b);
+    (void)json_object_set_new(it->change, "node", json_string(k->node));
+    (void)json_object_set_new(it->change, "state", json_string(STATES[it->state].name));
+    put_json(k->ctl, it->change);
+}
+
+static void items_print(const struct kept *k)
+{
+    struct ctl *ctl = k->ctl;
     struct table t;
-    json_t *change;
 
     table_begin(&t, ctl, "KEY|CHANGE|WRITTEN|IN THE TABLE");
-    json_object_foreach(c->changes, name, change)
-    {
+    for (size_t i = 0; i < kept_count(k); i++) {
+        const struct kept_item *it = kept_at(k, i);
+        const char *key = key_text(ctl, kept_bytes(ctl, it->change, "key"));
+
         if (ctl->output == OUTPUT_JSON) {
-            (void)json_object_set_new(change, "node", json_string(c->node));
-            put_json(ctl, change);
+            put_item(k, it);
         } else if (ctl->output == OUTPUT_NAME) {
-            (void)printf("%s\n", key_text(ctl, key_of(ctl, change)));
+            (void)printf("%s\n", key);
         } else {
-            TABLE_ROW(&t, is_in_state(change, &NEWER) ? '!' : ' ',
-                      key_text(ctl, key_of(ctl, change)), s_of(change, "kind"),
-                      time_text(ctl, u_of(change, "written_at")), s_of(change, "reason"));
+            TABLE_ROW(&t, it->state >= KEPT_NEWER ? '!' : ' ', key, s_of(it->change, "kind"),
+                      time_text(ctl, u_of(it->change, "written_at")), STATES[it->state].text);
         }
     }
     if (for_people(ctl)) {
-        (void)printf("%s on %s has changes of %s that its leader did not get.\n", c->word,
-                     shown(ctl, c->node),
-                     plural(ctl, json_object_size(c->changes), "item", "items"));
+        (void)printf("%s on %s has changes of %s that its leader did not get.\n",
+                     ctl->line.words[0], shown(ctl, k->node),
+                     plural(ctl, kept_count(k), "item", "items"));
         table_print_below(&t);
     }
 }
 
 enum outcome diverged_diff(struct ctl *ctl)
 {
-    struct copy c;
-    const json_t *p = copy_begin(ctl, &c), *node;
+    struct kept k;
+    const json_t *p = begin(ctl, &k), *node;
     size_t i;
 
     json_array_foreach(json_object_get(p, "diverged"), i, node)
     {
-        if (!copy_read(&c, node)) {
+        if (!read_from(&k, p, node)) {
             return ctl->outcome;
         }
-        changes_print(&c);
+        items_print(&k);
+        kept_fini(&k);
     }
     if (p != NULL && for_people(ctl)) {
         (void)printf("\nTo bring back what is missing, and let the replica follow again:\n");
-        suggest(ctl, "kvsctl partitions merge %s", c.word);
+        suggest(ctl, "kvsctl partitions merge %s", ctl->line.words[0]);
         (void)printf("To give these changes up:\n");
-        suggest(ctl, "kvsctl partitions recover %s --from %s --accept-data-loss", c.word,
-                s_of(p, "leader"));
+        suggest(ctl, "kvsctl partitions recover %s --from %s --accept-data-loss",
+                ctl->line.words[0], s_of(p, "leader"));
     }
     return p == NULL ? ctl->outcome : DONE;
 }
 
-/* ---- merge ----------------------------------------------------------------------------------- */
+/* ---- writing --------------------------------------------------------------------------------- */
 
-static json_t *write_of(const json_t *change)
+static json_t *op_of(const struct kept_item *it)
 {
-    static const char *const NAMED[] = {NAMES, NULL};
-    static const char *const PUT[] = {NAMES,          "value",   "value_base64",
-                                      "content_type", "indexes", NULL};
-    const json_t *current = json_object_get(change, "current");
-    json_t *op = is_gone(change)            ? op_of("delete", change, NAMED)
-                 : is_kind(change, "touch") ? op_of("touch", change, NAMED)
-                                            : op_of("put", change, PUT);
+    static const char *const MEMBERS[] = {
+        "key",   "key_base64",   "partition_key", "partition_key_base64",
+        "value", "value_base64", "content_type",  "indexes"};
+    int is_gone = kept_is_gone(it->change), is_put = !is_gone && !kept_is_touch(it->change);
+    json_t *op = json_pack("{s:s}", "op", is_gone ? "delete" : is_put ? "put" : "touch");
 
-    if (!is_gone(change)) { /* null: not the default of the table */
-        (void)json_object_set(op, "expires_at",
-                              has(change, "expires_at") ? json_object_get(change, "expires_at")
-                                                        : json_null());
+    for (size_t i = 0; i < (is_put ? KVS_ARRAY_COUNT(MEMBERS) : 4); i++) {
+        if (json_object_get(it->change, MEMBERS[i]) != NULL) {
+            (void)json_object_set(op, MEMBERS[i], json_object_get(it->change, MEMBERS[i]));
+        }
     }
-    (void)json_object_set(op, current != NULL ? "if_version" : "if_absent",
-                          current != NULL ? json_object_get(current, "version") : json_true());
+    if (!is_gone) { /* null: not the default of the table */
+        (void)json_object_set(op, "expires_at",
+                              has(it->change, "expires_at")
+                                  ? json_object_get(it->change, "expires_at")
+                                  : json_null());
+    }
+    (void)json_object_set_new(op, it->now->code == 0 ? "if_version" : "if_absent",
+                              it->now->code == 0 ? json_string(it->now->item.version)
+                                                 : json_true());
     return op;
 }
 
-static enum outcome batch_send(struct copy *c, json_t *take_ops)
+static enum outcome refused(struct ctl *ctl, const char *why)
 {
-    const json_t *results =
-        ctl_send(c->ctl, "POST",
-                 path_of(c->ctl, "/v1/tables/%s/batch?atomic=true&acks=all", c->table), take_ops);
-    const json_t *r;
+    (void)fail(ctl, REFUSED,
+               "a change could not be brought back: %s. The replica still keeps all of them. To "
+               "try again:",
+               why);
+    return advise(ctl, "%s", again(ctl, ""));
+}
+
+/* Sends the operations, if there are any, and empties the list. */
+static enum outcome batch_send(const struct kept *k, json_t *ops)
+{
+    struct ctl *ctl = k->ctl;
+    const json_t *r, *results;
     size_t i;
 
+    if (json_array_size(ops) == 0) {
+        return DONE;
+    }
+    results =
+        ctl_send(ctl, "POST", path_of(ctl, "/v1/tables/%s/batch?atomic=true&acks=all", k->table),
+                 json_incref(ops));
+    (void)json_array_clear(ops);
     json_array_foreach(results, i, r)
     {
         /* The others of an atomic batch get 409. */
         if (u_of(r, "status") >= 300 &&
             (u_of(r, "status") != 409 || i + 1 == json_array_size(results))) {
-            (void)fail(c->ctl, REFUSED,
-                       "a change could not be brought back: %s. The replica still keeps all of "
-                       "them. To try again:",
-                       s_of(json_object_get(r, "problem"), "detail"));
-            return advise(c->ctl, "%s", again(c->ctl, ""));
+            return refused(ctl, s_of(json_object_get(r, "problem"), "detail"));
         }
     }
-    return results == NULL ? c->ctl->outcome : DONE;
+    return results == NULL ? ctl->outcome : DONE;
 }
 
-static enum outcome missing_write(struct copy *c)
+/* For a value that is too large for a batch, as JSON. */
+static enum outcome put_alone(const struct kept *k, const struct kept_item *it)
 {
-    enum outcome how = DONE;
-    json_t *ops = NULL, *change;
+    struct ctl *ctl = k->ctl;
+    const json_t *given = json_object_get(it->change, "indexes"), *values, *v;
+    struct kvs_buf index;
+    struct kvs_result *r;
+    enum outcome how;
     const char *name;
-    size_t bytes = 0;
+    size_t i;
 
-    c->ctl->act = textf(c->ctl, "the changes of %s were brought back", c->word);
-    json_object_foreach(c->changes, name, change)
+    kvs_buf_init(&index, &ctl_heap, &ctl_memory);
+    json_object_foreach((json_t *)(uintptr_t)given, name, values)
     {
-        json_t *op = how == DONE && is_in_state(change, &MISSING_STATE) ? write_of(change) : NULL;
-        size_t size = op == NULL ? 0 : json_dumpb(op, NULL, 0, JSON_COMPACT);
+        json_array_foreach(values, i, v)
+        {
+            const char *pair[] = {name,
+                                  json_is_string(v) ? json_string_value(v) : exact_json(ctl, v)};
 
-        if (op != NULL && ops != NULL &&
-            (json_array_size(ops) == BATCH_COUNT || bytes + size > BATCH_BYTES)) {
-            how = batch_send(c, ops);
-            ops = NULL;
-            bytes = 0;
-        }
-        if (op != NULL) {
-            ops = ops == NULL ? json_array() : ops;
-            (void)json_array_append_new(ops, op);
-            bytes += size;
+            kvs_buf_append(&index, pair, sizeof pair);
         }
     }
-    if (how != DONE) {
-        json_decref(ops);
-    }
-    return how == DONE && ops != NULL ? batch_send(c, ops) : how;
+    kvs_buf_append(&index, &(const char *){NULL}, sizeof(const char *));
+    r = ctl_item(ctl, k->table,
+                 &(struct kvs_op){
+                     .kind = KVS_OP_PUT,
+                     .flags = it->now->code == 0 ? 0 : KVS_OP_IF_ABSENT,
+                     .key = kept_bytes(ctl, it->change, "key"),
+                     .partition_key = kept_bytes(ctl, it->change, "partition_key"),
+                     .value = kept_bytes(ctl, it->change, "value"),
+                     .content_type = json_string_value(json_object_get(it->change, "content_type")),
+                     .ttl_ms = has(it->change, "expires_at") ? 0 : KVS_TTL_NONE,
+                     .expires_at_ms = u_of(it->change, "expires_at"),
+                     .if_version = it->now->code == 0 ? it->now->item.version : NULL,
+                     .index = (const char *const *)(const void *)index.ptr,
+                     .acks = KVS_ACKS_ALL});
+    how = r->code == 0 ? DONE : refused(ctl, r->detail);
+    kvs_result_free(r);
+    kvs_buf_fini(&index);
+    return how;
 }
 
-/* An election by the operator ends the wait of all replicas. */
-static enum outcome release(struct copy *c)
+static int by_tie(const void *a, const void *b)
 {
-    struct ctl *ctl = c->ctl;
-    uint64_t n;
-    const json_t *p = partition_get(ctl, c->word, &c->table, &n);
+    const struct kept_item *x = a, *y = b;
+    size_t first = x->state == KEPT_MISSING ? x->tie : SIZE_MAX;
+    size_t second = y->state == KEPT_MISSING ? y->tie : SIZE_MAX;
 
-    ctl->act = textf(ctl, "the replicas of %s follow again", c->word);
-    return p == NULL || ctl_send(ctl, "POST", textf(ctl, "%s/elect-unclean", c->path),
-                                 json_pack("{s:b, s:s}", "accept_data_loss", 1, "node",
-                                           s_of(p, "leader"))) == NULL
+    return (first > second) - (first < second);
+}
+
+static size_t size_of(const struct kept_item *it)
+{
+    json_t *op = op_of(it);
+    size_t size = json_dumpb(op, NULL, 0, JSON_COMPACT) + 1;
+
+    json_decref(op);
+    return size;
+}
+
+/* The items are sorted by by_tie. Returns the end of those that are tied to the first. */
+static size_t tied_end(const struct kept *k, size_t first, size_t *ret_bytes)
+{
+    size_t end = first;
+
+    *ret_bytes = 0;
+    while (end < k->counts[KEPT_MISSING] && kept_at(k, end)->tie == kept_at(k, first)->tie) {
+        *ret_bytes += size_of(kept_at(k, end++));
+    }
+    return end;
+}
+
+static int would_tear(const struct kept *k)
+{
+    for (size_t first = 0, end, bytes; first < k->counts[KEPT_MISSING]; first = end) {
+        end = tied_end(k, first, &bytes);
+        if (end - first > BATCH_COUNT || (end - first > 1 && bytes > BATCH_BYTES)) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* A batch ends between tied items only if they do not fit into one. */
+static enum outcome missing_write(const struct kept *k)
+{
+    json_t *ops = json_array();
+    enum outcome how = DONE;
+    size_t used = 0;
+
+    k->ctl->act = "the changes were brought back";
+    for (size_t i = 0, end = 0; how == DONE && i < k->counts[KEPT_MISSING]; i++) {
+        size_t size = size_of(kept_at(k, i)), bytes = size, count = 1;
+
+        if (i == end) {
+            end = tied_end(k, i, &bytes);
+            count = end - i;
+        }
+        if (json_array_size(ops) + count > BATCH_COUNT || used + bytes > BATCH_BYTES) {
+            how = batch_send(k, ops);
+            used = 0;
+        }
+        if (how == DONE && size > BATCH_BYTES) {
+            how = put_alone(k, kept_at(k, i));
+        } else {
+            need_memory(json_array_append_new(ops, op_of(kept_at(k, i))) == 0);
+            used += size;
+        }
+    }
+    how = how == DONE ? batch_send(k, ops) : how;
+    json_decref(ops);
+    return how;
+}
+
+/* ---- merge ----------------------------------------------------------------------------------- */
+
+static enum outcome ask_to_choose(const struct kept *k)
+{
+    struct ctl *ctl = k->ctl;
+
+    (void)fail(ctl, MISUSED,
+               "not all that %s keeps can be brought back; `kvsctl partitions diff %s -o json` has "
+               "both versions",
+               k->node, ctl->line.words[0]);
+    for (enum kept_state s = KEPT_NEWER; s < KEPT_STATES; s++) {
+        if (k->counts[s] > 0) {
+            explain(ctl, textf(ctl, "%s: %s", STATES[s].text,
+                               plural(ctl, k->counts[s], "item", "items")));
+        }
+    }
+    if (!k->is_forced && k->counts[KEPT_TIED] + k->counts[KEPT_UNSURE] > 0) {
+        explain(ctl, "--force also brings back the missing ones among these.");
+    }
+    explain(ctl, textf(ctl, "To give them up, and bring back the other %" PRIu64 ":",
+                       k->counts[KEPT_MISSING]));
+    return advise(ctl, "%s", again(ctl, " --accept-data-loss"));
+}
+
+static enum outcome merge_one(struct kept *k, uint64_t *merged, uint64_t *given_up)
+{
+    struct ctl *ctl = k->ctl;
+    uint64_t left = k->counts[KEPT_NEWER] + k->counts[KEPT_TIED] + k->counts[KEPT_UNSURE];
+
+    if (left > 0 && !option_set(ctl, "accept-data-loss")) {
+        return ask_to_choose(k);
+    }
+    if (kept_count(k) > 0) {
+        qsort(kept_at(k, 0), kept_count(k), sizeof(struct kept_item), by_tie);
+    }
+    if (!k->is_forced && would_tear(k)) {
+        (void)fail(ctl, MISUSED,
+                   "items that belong together are too many for one atomic batch. Stop the "
+                   "programs that use them, and write them in several:");
+        return advise(ctl, "%s", again(ctl, " --force"));
+    }
+    *merged += k->counts[KEPT_MISSING];
+    *given_up += left;
+    return missing_write(k);
+}
+
+static int has_the_same(const json_t *a, const json_t *b, const char *name)
+{
+    return has(a, name) ? json_equal(json_object_get(a, name), json_object_get(b, name))
+                        : !has(b, name);
+}
+
+/* Lets the replicas follow that were read, unless there are others by now. */
+static enum outcome release(const struct kept *k, const json_t *before)
+{
+    struct ctl *ctl = k->ctl;
+    const char *table;
+    uint64_t n;
+    const json_t *p = partition_get(ctl, ctl->line.words[0], &table, &n);
+
+    if (p != NULL && !(has_the_same(before, p, "diverged") && has_the_same(before, p, "late"))) {
+        (void)fail(ctl, LATER, "the replicas have changed meanwhile. To go on:");
+        return advise(ctl, "%s", again(ctl, ""));
+    }
+    ctl->act = "the replicas follow again";
+    return p == NULL || ctl_send(ctl, "POST", textf(ctl, "%s/release", k->path),
+                                 json_pack("{s:I}", "partition_epoch",
+                                           (json_int_t)u_of(p, "partition_epoch"))) == NULL
                ? ctl->outcome
                : DONE;
 }
 
-static enum outcome ask_to_accept(struct ctl *ctl, const char *why)
-{
-    (void)fail(ctl, MISUSED, "%s", why);
-    return advise(ctl, "%s", again(ctl, " --accept-data-loss"));
-}
-
 enum outcome diverged_merge(struct ctl *ctl)
 {
-    int accepts = option_set(ctl, "accept-data-loss");
     uint64_t merged = 0, given_up = 0;
-    struct copy c;
-    const json_t *p = copy_begin(ctl, &c), *node;
+    struct kept k;
+    const json_t *p = begin(ctl, &k), *node;
+    enum outcome how = DONE;
     size_t i;
 
     if (p == NULL) {
         return ctl->outcome;
     }
-    if (has(p, "late") && !accepts) {
-        return ask_to_accept(ctl, "start that server first. To give its writes up instead:");
+    if (has(p, "late") && !option_set(ctl, "accept-data-loss")) {
+        (void)fail(ctl, MISUSED, "start that server first. To give its writes up instead:");
+        return advise(ctl, "%s", again(ctl, " --accept-data-loss"));
     }
     json_array_foreach(json_object_get(p, "diverged"), i, node)
     {
-        if (!copy_read(&c, node)) {
+        if (!read_from(&k, p, node)) {
             return ctl->outcome;
         }
-        if (c.conflicts > 0 && !accepts) {
-            return ask_to_accept(
-                ctl, textf(ctl,
-                           "%s on %s cannot be brought back, since the table has newer changes; "
-                           "`kvsctl partitions diff %s -o json` has both versions. To keep the "
-                           "newer ones, and bring back the rest:",
-                           plural(ctl, c.conflicts, "item", "items"), c.node, c.word));
+        how = merge_one(&k, &merged, &given_up);
+        kept_fini(&k);
+        if (how != DONE) {
+            return how;
         }
-        if (missing_write(&c) != DONE) {
-            return ctl->outcome;
-        }
-        merged += c.missing;
-        given_up += c.conflicts;
     }
-    if (release(&c) != DONE) {
-        return ctl->outcome;
-    }
-    tell(ctl, "brought back %s of %s; all replicas follow again",
-         plural(ctl, merged, "item", "items"), c.word);
-    if (!for_people(ctl)) {
+    how = release(&k, p);
+    if (how == DONE && for_people(ctl)) {
+        tell(ctl, "brought back %s of %s, and gave up %" PRIu64 "; all replicas follow again",
+             plural(ctl, merged, "item", "items"), ctl->line.words[0], given_up);
+    } else if (how == DONE) {
         put_new(ctl,
-                json_pack("{s:s, s:I, s:I}", "partition", c.word, "merged", (json_int_t)merged,
-                          "given_up", (json_int_t)given_up),
+                json_pack("{s:s, s:I, s:I}", "partition", ctl->line.words[0], "merged",
+                          (json_int_t)merged, "given_up", (json_int_t)given_up),
                 "partition");
     }
-    return DONE;
+    return how;
 }

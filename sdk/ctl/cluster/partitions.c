@@ -536,7 +536,10 @@ static const struct option_row RECOVER_OPTIONS[] = {
 };
 
 static const struct option_row MERGE_OPTIONS[] = {
-    {"accept-data-loss", NULL, "give up those of items that have changed since", OPTION_FLAG},
+    {"accept-data-loss", NULL, "give up those that cannot be brought back", OPTION_FLAG},
+    {"force", NULL,
+     "also bring back parts of transactions,\nand items that may have been deleted since",
+     OPTION_FLAG},
     {NULL, NULL, NULL, 0},
 };
 

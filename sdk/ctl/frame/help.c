@@ -27,6 +27,7 @@ static const char TOP[] =
     "                      balance\n"
     "      quorum          list add remove transfer            metadata servers\n"
     "      partitions      list show move elect recover        where the data is\n"
+    "                      diff merge                          if two copies differ\n"
     "      jobs            list show cancel                    data being moved\n"
     "      settings        list change                         cluster-wide settings\n"
     "      tokens          list create limit delete            API tokens\n"

@@ -111,13 +111,15 @@ struct kvs_mock_ask {
     uint32_t forwarded; /* another server has forwarded it, so it must not be forwarded again */
     void (*cb)(void *arg, const struct kvs_mock_answer *answer);
     void *arg;
-    struct kvs_sequence *sequence;          /* as in kvs_request; or NULL */
-    const struct kvs_call_arg *forward_arg; /* likewise, of a forwarded request; it is not copied */
 };
 /* Sends a request. cb gets the response on `loop`, valid only in cb; it is not called if the host
  * crashes first. Parameters and body are copied. Call it between events. Returns KVS_ENOTFOUND if
  * no service here has the method. */
 int kvs_mock_ask(struct kvs_mock *m, const struct kvs_mock_ask *ask);
+/* The same with these members of kvs_request, the second for a forwarded request. Either may be
+ * NULL. They are not copied. */
+int kvs_mock_ask_numbered(struct kvs_mock *m, const struct kvs_mock_ask *ask,
+                          struct kvs_sequence *sequence, const struct kvs_call_arg *forward_arg);
 /* Cancels the requests with this `arg` that have no response yet, as if their client had left. Call
  * it between events. */
 void kvs_mock_cancel(struct kvs_mock *m, const void *arg);

@@ -4,28 +4,41 @@
 
     merges.py SOURCE_DIR BUILD_DIR [NAME..]"""
 import json
-import os
+import shutil
 
-from servers import Cluster, copy, filled, kill, named, run_tests, until
+from servers import Cluster, copy, filled, kill, kvsctl, named, run_tests, until
 
 ITEM = "/v1/tables/t/items/"
-LAST = [{"op": "put", "key": key, "value": "1"} for key in ("changed", "both", "gone-since", "retried")] + [
-    {"op": "put", "key": "new", "value": "first"}, {"op": "delete", "key": "deleted"}, {"op": "touch", "key": "touched", "ttl": "1h"},
-    {"op": "put", "key_base64": "/wA=", "value_base64": "/g==", "ttl": "1h"},
-    {"op": "put", "key": "from", "partition_key": "p", "value": "1"}, {"op": "put", "key": "to", "partition_key": "p", "value": "1"}]
+
+
+def put(key, value="1", **more):
+    return {"op": "put", "key": key, "value": value} | more
+
+
+# Each line is written apart from the others.
+LAST = [[put("new", "first")], [put("changed")], [{"op": "delete", "key": "deleted"}], [{"op": "touch", "key": "touched", "ttl": "1h"}],
+        [{"op": "put", "key_base64": "/wA=", "value_base64": "/g==", "ttl": "1h"}],
+        [put("both")], [put("gone-since")], [put("expired-since")], [put("retried")],
+        [put("from", partition_key="p")], [put("to", partition_key="p")],
+        [put("payer", "90"), put("payee", "10")],
+        [put(f"many{n}") for n in range(1500)]]
+STATES = {**dict.fromkeys(["new", "changed", "deleted", "touched", None, "large", *(f"many{n}" for n in range(1500))], "missing"),
+          **dict.fromkeys(["both", "gone-since", "expired-since", "from"], "newer"),
+          "retried": "same", "payer": "same", "to": "tied", "payee": "tied"}
+LARGE = 9 << 20  # twice as much as JSON within JSON
 
 
 def fork(c):
     """Only the second server, which is then down, has the last writes. False: the metadata has noticed the setback of the first."""
-    a, late, behind = filled(c, "t")
+    a, late, behind = filled(c, "t", max_value_bytes=16 << 20)
     a.must("PATCH", "/v1/configuration", {"late_replica_wait": "1s"})
     behind.stop()
     for key in "changed", "deleted", "both", "touched", "gone-since":
         until("a write", lambda k=key: 200 < a.ask("PUT", ITEM + k, "old")[0] < 300)
     a.photograph(a.data + ".older")
-    a.must("POST", "/v1/tables/t/batch", LAST)
-    for n in range(3):  # several pages
-        a.must("PUT", f"{ITEM}large{n}", os.urandom(150000).hex())
+    for ops in LAST:
+        a.must("POST", "/v1/tables/t/batch", ops)
+    a.must("PUT", ITEM + "large", "\\" * (LARGE // 2))
     a.must("PUT", ITEM + "new", 1)
     kill(a, late)
     copy(a.data + "/consensus", a.data + ".older/consensus")
@@ -41,27 +54,35 @@ def merge(c):
     named(a, "t/0", "replica_late")
     until("a write", lambda: a.ask("PUT", ITEM + "both", 2)[0] == 204)
     a.must("DELETE", ITEM + "gone-since")
+    a.must("PUT", ITEM + "expired-since?ttl=1ms", 2)
     a.must("PUT", ITEM + "retried", 1)
+    a.must("PUT", ITEM + "payer", 90)
+    a.must("PATCH", "/v1/tables/t", {"durability": "interval"})  # later than the kept writes
     a.must("PUT", ITEM + "from?partition_key=p", 2)
     for _ in range(2):
         late.start()
         until("it is noted", lambda: c.partition("t").get("diverged") == [late.name])
         said = until("its log", lambda: (done := a.ctl("partitions", "diff", "t/0", "-o", "json"))[0] == 0 and done[1])
         lines = [json.loads(line) for line in said.splitlines()]
-        assert {change.get("key"): change["state"] for change in lines} == {
-            **dict.fromkeys(["new", "changed", "deleted", "touched", None, "large0", "large1", "large2"], "missing"),
-            **dict.fromkeys(["both", "gone-since", "from", "to"], "conflict"), "retried": "same"}, lines
+        assert {change.get("key"): change["state"] for change in lines} == STATES
         kill(late)
         named(a, "t/0", "diverged")
-    late.start()
+    for s in c.servers:  # nor does the loss of all metadata cost the kept writes
+        if s.runs():
+            s.stop()
+    for s in c.servers:
+        shutil.rmtree(s.data + "/consensus")
+        s.start()
+    kvsctl(a, "cluster", "rebuild")
     until("its log", lambda: "partitions merge t/0" in a.ctl("partitions", "diff", "t/0", "-o", "table")[1])
     assert a.ctl("partitions", "merge", "t/0")[0] == 2 and a.ask("GET", ITEM + "new")[0] == 404
-    assert json.loads(a.ctl("partitions", "merge", "t/0", "--accept-data-loss", "-o", "json")[1])["merged"] == 8
+    assert json.loads(a.ctl("partitions", "merge", "t/0", "--accept-data-loss", "-o", "json")[1]) == {
+        "partition": "t/0", "merged": 1506, "given_up": 6}
     until("all follow again", lambda: not a.must("GET", "/v1/cluster")["reasons"])
     assert [a.must("GET", ITEM + key) for key in ("new", "changed", "both", "from?partition_key=p")] == [1, 1, 2, 2]
-    assert [a.ask("GET", ITEM + key)[0] for key in ("deleted", "gone-since", "to?partition_key=p")] == [404] * 3
+    assert [a.ask("GET", ITEM + key)[0] for key in ("deleted", "gone-since", "to?partition_key=p", "payee", "expired-since")] == [404] * 5
     assert all(a.must("GET", f"{ITEM}{key}?format=envelope")["expires_at"] for key in ("touched", "%FF%00"))
-    assert len(a.must("GET", ITEM + "large2")) == 300000
+    assert len(a.must("GET", ITEM + "large")) == LARGE // 2 and c.partition("t")["unclean_elections"] == 0
 
 
 def late_copy():

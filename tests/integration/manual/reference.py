@@ -80,6 +80,7 @@ EXAMPLES = {
     "partitions.reassign": ("", """--json '{"replicas": ["kvs-2"]}'"""),
     "cluster.rebuild": ("", "--json '{}'"),
     "cluster.recover": ("", """--json '{"accept_data_loss": true}'"""),
+    "partitions.release": ("", """--json '{"partition_epoch": 7}'"""),
     "partitions.elect_unclean": ("", """--json '{"accept_data_loss": true}'"""),
     "quorum.add": ("", """--json '{"id": "kvs-2", "address": "kvs-2:9310"}'"""),
     "quorum.transfer": ("", """--json '{"id": "kvs-2"}'"""),

@@ -290,6 +290,7 @@ void operator_begin(struct trouble *t);
 void operator_end(struct trouble *t);
 /* Changes settings of the cluster. */
 void operator_set(struct world *w, const char *body);
+void operator_release(struct world *w, const char *table, uint32_t partition, uint32_t epoch);
 /* Has the replica on this node elected uncleanly; NULL: the fullest one. */
 void operator_recover(struct world *w, const char *table, uint32_t partition, const char *node);
 

@@ -320,12 +320,12 @@ static void check_digest(const struct node *n, struct log *log, const struct par
 
 /* Until it has caught up, a rebuilt replica may lack items deleted during the copy. The remains of
  * a damaged snapshot are no state that the partition ever had; they get the epoch of the unclean
- * election (R20). */
+ * election (R20). Records that were kept apart may count as committed (R22). */
 static int is_comparable(const struct node *n, const struct part *part, uint32_t leads)
 {
     const struct meta_partition *p = truth_of(n->world->watch, part->stream);
 
-    return (leads || part->renewed == 0) &&
+    return (leads || (part->renewed == 0 && (p == NULL || p->unawaited_epoch == 0))) &&
            (p == NULL || p->unclean_epoch == 0 ||
             partition_now(part->partition).epoch != p->unclean_epoch);
 }
@@ -337,6 +337,8 @@ static void look(const struct node *n, const struct part *part)
     uint64_t hw = partition_hw(part->partition);
     uint32_t leads = partition_role(part->partition) == PARTITION_LEADER, serves = !part->stale;
     uint32_t is_trusted = leads && (part->lead == NULL || part->lead->probation_epoch == 0);
+    /* A leader that is elected again may still commit in its former epoch. */
+    uint32_t commits = part->lead != NULL ? part->lead->probation_epoch == 0 : leads;
 
     if (seen->partition == part->partition && seen->hw == hw && seen->leads == leads &&
         seen->leader_epoch == part->leader_epoch && seen->serves == serves &&
@@ -361,7 +363,7 @@ static void look(const struct node *n, const struct part *part)
     /* What an only replica recovers is committed, also if it lost its power while it wrote that.
      * The remains of a damaged snapshot are not, as long as their leader is on probation. */
     if (part->role == ROLE_ALONE ? hw > log->committed || hw > seen->hw
-                                 : is_trusted && hw > seen->hw) {
+                                 : commits && hw > seen->hw) {
         check_committed(n, log, part);
         if (hw > log->committed) {
             log->committed = hw;

@@ -172,7 +172,7 @@ void late_decide(struct world *w)
             const struct meta_partition *p = &truth->tables[k]->partitions[i];
 
             if (p->leader >= 0 && state_count_in(p, IN_KEEPING) > 0 && p->unawaited_epoch != 0) {
-                operator_recover(w, truth->tables[k]->name, i, truth->nodes[p->leader].id);
+                operator_release(w, truth->tables[k]->name, i, p->partition_epoch);
             }
         }
     }

@@ -120,13 +120,14 @@ static void send(void *lane)
         l->calls++;
     }
     l->sequence.floor = floor_of(s);
-    (void)kvs_mock_ask(s->node->mock, &(struct kvs_mock_ask){.method = "procedures.run",
-                                                             .params = params,
-                                                             .body = kvs_slice_str(l->body),
-                                                             .content_type = "text/plain",
-                                                             .sequence = &l->sequence,
-                                                             .cb = on_answer,
-                                                             .arg = l});
+    (void)kvs_mock_ask_numbered(s->node->mock,
+                                &(struct kvs_mock_ask){.method = "procedures.run",
+                                                       .params = params,
+                                                       .body = kvs_slice_str(l->body),
+                                                       .content_type = "text/plain",
+                                                       .cb = on_answer,
+                                                       .arg = l},
+                                &l->sequence, NULL);
 }
 
 static void senders_renew(void *world)

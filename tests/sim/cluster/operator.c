@@ -57,6 +57,18 @@ static struct act *act_new(struct world *w, const char *method, const char *name
     return a;
 }
 
+static struct act *act_on(struct world *w, const char *method, const char *table,
+                          uint32_t partition)
+{
+    struct act *a = act_new(w, method, "table", strdup(table));
+
+    (void)snprintf(a->number, sizeof a->number, "%u", partition);
+    a->params[2] = "partition";
+    a->params[3] = a->number;
+    a->body = a->text;
+    return a;
+}
+
 static void make_anew(struct world *w)
 {
     struct act *drop = act_new(w, "tables.drop", "table", "passing");
@@ -86,7 +98,7 @@ static void change_index(struct world *w, uint32_t which)
 static void move(struct world *w, const char *table, uint32_t partition, uint32_t first,
                  uint32_t replicas)
 {
-    struct act *a = act_new(w, "partitions.reassign", "table", table);
+    struct act *a = act_on(w, "partitions.reassign", table, partition);
     uint32_t count = w->conf->storage_count;
     int len = snprintf(a->text, sizeof a->text, "{\"replicas\":");
 
@@ -95,10 +107,6 @@ static void move(struct world *w, const char *table, uint32_t partition, uint32_
                         w->nodes[w->conf->metadata_count + (first + i) % count].id);
     }
     (void)snprintf(a->text + len, sizeof a->text - (size_t)len, "]}");
-    (void)snprintf(a->number, sizeof a->number, "%u", partition);
-    a->params[2] = "partition";
-    a->params[3] = a->number;
-    a->body = a->text;
     act_ask(a);
 }
 
@@ -244,13 +252,18 @@ void operator_end(struct trouble *t)
     }
 }
 
+void operator_release(struct world *w, const char *table, uint32_t partition, uint32_t epoch)
+{
+    struct act *a = act_on(w, "partitions.release", table, partition);
+
+    (void)snprintf(a->text, sizeof a->text, "{\"partition_epoch\":%u}", epoch);
+    act_ask(a);
+}
+
 void operator_recover(struct world *w, const char *table, uint32_t partition, const char *node)
 {
-    struct act *a = act_new(w, "partitions.elect_unclean", "table", strdup(table));
+    struct act *a = act_on(w, "partitions.elect_unclean", table, partition);
 
-    (void)snprintf(a->number, sizeof a->number, "%u", partition);
-    a->params[2] = "partition";
-    a->params[3] = a->number;
     (void)snprintf(a->text, sizeof a->text, "{\"accept_data_loss\":true,\"node\":\"%s\"}",
                    node == NULL ? "" : node);
     a->body = node == NULL ? "{\"accept_data_loss\":true}" : a->text;

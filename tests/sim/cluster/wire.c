@@ -114,15 +114,15 @@ static void request_arrives(void *arg)
                                      .content_type = x->type,
                                      .loop = (uint32_t)world_random(w, n->host->loop_count),
                                      .forwarded = x->forwarded,
-                                     .forward_arg =
-                                         x->forward_arg.name == NULL ? NULL : &x->forward_arg,
                                      .cb = on_answer,
                                      .arg = x};
 
     world_mix(w, &x->to, sizeof x->to);
     world_mix(w, x->body.ptr, x->body.len);
     /* A server that is stopping accepts no new clients, but serves its peers until the end. */
-    if (!n->up || (n->stopping && x->from == CLIENT) || kvs_mock_ask(n->mock, &ask) != 0) {
+    if (!n->up || (n->stopping && x->from == CLIENT) ||
+        kvs_mock_ask_numbered(n->mock, &ask, NULL,
+                              x->forward_arg.name == NULL ? NULL : &x->forward_arg) != 0) {
         world_after(w, delay(w), on_refused, x);
     }
 }

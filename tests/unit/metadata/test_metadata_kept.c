@@ -34,14 +34,13 @@ static struct metadata_world *cluster(void **state)
     return w;
 }
 
-/* a and c go on without b, which is down. */
-static struct metadata_world *with_late_b(void **state)
+/* After an outage, a and c go on without the server that was in sync with a. */
+static void go_on_without(struct metadata_world *w, const char *late)
 {
-    struct metadata_world *w = cluster(state);
     const struct meta_partition *p;
 
     assert_int_equal(metadata_fence(w, "c"), 0);
-    assert_int_equal(metadata_fence(w, "b"), 0);
+    assert_int_equal(metadata_fence(w, late), 0);
     assert_int_equal(metadata_fence(w, "a"), 0);
     assert_int_equal(metadata_start(w, "a", "a", 1) | metadata_start(w, "c", "c", 1), 0);
     p = metadata_partition(w, 0);
@@ -54,6 +53,13 @@ static struct metadata_world *with_late_b(void **state)
                      metadata_epoch(w, "a"), p->leader_epoch, p->partition_epoch,
                      metadata_epoch(w, "c")),
         0);
+}
+
+static struct metadata_world *with_late_b(void **state)
+{
+    struct metadata_world *w = cluster(state);
+
+    go_on_without(w, "b");
     assert_true(stands(w, B, IN_LATE));
     return w;
 }
@@ -138,6 +144,52 @@ static void test_kept__removal_of_its_server__gives_up_only_a_late_one(void **st
     assert_true(stands(w, B, IN_KEEPING));
 }
 
+static void test_kept__release__keeps_the_leader_and_its_isr(void **state)
+{
+    static const char RELEASE[] = "\"op\":\"replicas.release\",\"table\":1,\"partition\":0";
+    struct metadata_world *w = with_late_b(state);
+    uint32_t epoch = metadata_partition(w, 0)->partition_epoch;
+
+    b_reports_records(w);
+    assert_int_equal(metadata_run(w, "{%s,\"partition_epoch\":%u}", RELEASE, epoch), KVS_ECONFLICT);
+    assert_int_equal(metadata_run(w, "{%s,\"partition_epoch\":%u}", RELEASE, epoch + 1), 0);
+    assert_false(stands(w, B, IN_KEPT));
+    assert_shape(w, 0, "a|a,b,c|a,c||");
+    assert_int_equal(w->s.unclean_elections, 0);
+}
+
+static void test_kept__added_by_a_move__survives_its_cancel(void **state)
+{
+    struct metadata_world *w = cluster(state);
+    uint64_t job;
+
+    assert_int_equal(metadata_start(w, "e", "e", 0), 0);
+    assert_int_equal(metadata_run(w, "{\"op\":\"partition.reassign\",\"table\":\"t\",\"partition\":"
+                                     "0,\"replicas\":[\"a\",\"c\",\"d\",\"e\"]}"),
+                     0);
+    job = w->value;
+    assert_int_equal(metadata_alter(w, 0, "a,d"), 0);
+    go_on_without(w, "d");
+    assert_int_equal(metadata_run(w, "{\"op\":\"job.cancel\",\"id\":%" PRIu64 "}", job),
+                     KVS_ECONFLICT);
+    assert_true(stands(w, D, IN_LATE));
+}
+
+static void test_probation__min_isr_1__others_stay_eligible(void **state)
+{
+    struct metadata_world *w = cluster(state);
+
+    assert_int_equal(metadata_fence(w, "c") | metadata_fence(w, "b") | metadata_fence(w, "a"), 0);
+    assert_int_equal(metadata_start(w, "a", "a", 1), 0);
+    assert_int_equal(
+        metadata_run(
+            w, "{\"op\":\"table.alter\",\"name\":\"t\",\"body\":{\"min_in_sync_replicas\":1}}"),
+        0);
+    assert_true(stands(w, B, IN_ELR));
+    assert_int_equal(metadata_alter(w, 0, "a"), 0);
+    assert_shape(w, 0, "a|a,b,c|a||");
+}
+
 static void test_kept__swap__is_refused(void **state)
 {
     struct metadata_world *w = with_late_b(state);
@@ -169,6 +221,9 @@ int main(void)
         TEST(test_kept__repair__waits_for_the_operator),
         TEST(test_kept__move__ends_only_when_it_has_caught_up),
         TEST(test_kept__removal_of_its_server__gives_up_only_a_late_one),
+        TEST(test_kept__release__keeps_the_leader_and_its_isr),
+        TEST(test_kept__added_by_a_move__survives_its_cancel),
+        TEST(test_probation__min_isr_1__others_stay_eligible),
         TEST(test_kept__swap__is_refused),
         TEST(test_left_out__restart__keeps_the_mark_until_it_is_in_sync),
     };

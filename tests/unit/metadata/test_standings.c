@@ -29,7 +29,8 @@ static void check(enum standing now, enum standing_event what, uint32_t peers)
                 is_in(now, IN_ISR | IN_DAMAGED | 1u << STANDING_DOUBTED));
     /* Nothing but an operator's decision, or a new disk, gives up what the leader may lack. */
     assert_true(!is_in(now, IN_KEPT) || is_in(next, IN_ISR | IN_ELR | IN_KEPT) ||
-                what == ON_OVERRULING || what == ON_ABANDONING || what == ON_EMPTY_DISK);
+                what == ON_OVERRULING || what == ON_ABANDONING || what == ON_RELEASING ||
+                what == ON_EMPTY_DISK);
     /* Doubt alone does not remove the last one. */
     assert_false((what == ON_DOUBT || what == ON_DISTRUST) && (peers & PEERS_NONE_ELIGIBLE) != 0);
 }

@@ -31,6 +31,7 @@ static int facts_of(uint32_t n, struct facts *f)
     f->answer = (enum fate_answer)take(&n, ANSWER_COUNT);
     f->is_synced = take(&n, 2);
     f->is_ahead = take(&n, 2);
+    f->is_keeping = take(&n, 2);
     for (size_t i = 0; i < sizeof epochs / sizeof *epochs; i++) {
         *epochs[i] = take(&n, EPOCHS);
     }

@@ -126,7 +126,8 @@ static void change_apply(struct meta_work *w, const struct alter_change *c)
     struct meta_table *t = state_own(w->s, state_table_by_id(w->s, c->table));
     struct meta_partition *p = &t->partitions[c->partition], before = *p;
 
-    if (w->level >= KVS_LEVEL_LATE_REPLICAS && c->leaves_one_out && p->probation_epoch != 0) {
+    if (w->level >= KVS_LEVEL_LATE_REPLICAS && c->leaves_one_out && p->probation_epoch != 0 &&
+        !t->spec.syncs_later) {
         p->unawaited_epoch = p->probation_epoch;
         roster_note_others(p, p->leader, ON_PASSING_OVER);
     }

@@ -298,6 +298,15 @@ static int leads_well(const struct meta_work *w, const struct meta_partition *p)
     return lowest_cost(w->s, p, state_slots_in(p, IN_ISR), NODE_ACTIVE) == UINT32_MAX;
 }
 
+/* R6: how many have to be in sync for a commit. During a probation, no number is enough. */
+static uint32_t isr_needed(const struct meta_work *w, const struct meta_table *t,
+                           const struct meta_partition *p)
+{
+    return w->level >= KVS_LEVEL_LATE_REPLICAS && p->probation_epoch != 0 && p->replica_count > 1
+               ? UINT32_MAX
+               : t->spec.min_isr;
+}
+
 /* What holds after every change of a partition, whatever the state and the command were. A failed
  * assertion would stop every member, so nothing here may depend on those. */
 static void assert_settled(const struct meta_work *w, const struct meta_table *t,
@@ -305,7 +314,7 @@ static void assert_settled(const struct meta_work *w, const struct meta_table *t
 {
     const struct kvs_host *host = w->s->host;
 
-    KVS_ASSERT(host, state_count_in(p, IN_ISR) < t->spec.min_isr ||
+    KVS_ASSERT(host, state_count_in(p, IN_ISR) < isr_needed(w, t, p) ||
                          state_count_in(p, IN_ELR) == 0); /* R6 */
     if (p->leader >= 0) {
         uint32_t state = w->s->nodes[p->leader].state;
@@ -324,11 +333,11 @@ int partition_settle(struct meta_work *w, struct meta_table *t, struct meta_part
     int new_epoch = move_settle(w, p, t->spec.min_isr);
 
     recall_heir(w, p);
-    roster_settle(p, t->spec.min_isr);
+    roster_settle(p, isr_needed(w, t, p));
     if (!leads_well(w, p)) {
         partition_leader_set(w, p, -1);
         elect(w, t, p);
-        roster_settle(p, t->spec.min_isr);
+        roster_settle(p, isr_needed(w, t, p));
         new_epoch |= p->leader >= 0 || before->leader >= 0;
     }
     if (new_epoch) {

@@ -68,6 +68,37 @@ int replicas_keep(struct meta_work *w, const json_t *cmd)
     return changed ? 0 : COMMAND_NO_EFFECT;
 }
 
+/* {"op":"replicas.release","table":id,"partition":n,"partition_epoch":n}: they give up what the
+ * leader lacks. It leads on in a new epoch, so that they ask again. */
+int replicas_release(struct meta_work *w, const json_t *cmd)
+{
+    uint64_t id = 0, i = UINT64_MAX, epoch = 0;
+    struct meta_partition *p, before;
+    struct meta_table *t;
+
+    if (command_u64(cmd, "table", UINT32_MAX, &id) != 0 ||
+        command_u64(cmd, "partition", UINT32_MAX, &i) != 0 ||
+        command_u64(cmd, "partition_epoch", UINT32_MAX, &epoch) != 0) {
+        return KVS_EINVAL;
+    }
+    t = state_table_by_id(w->s, id);
+    if (t == NULL || i >= t->spec.partitions) {
+        return KVS_ENOTFOUND;
+    }
+    before = t->partitions[i];
+    if (before.partition_epoch != epoch || before.leader < 0 || before.probation_epoch != 0 ||
+        state_count_in(&before, IN_KEPT) == 0) {
+        return KVS_ECONFLICT;
+    }
+    t = state_own(w->s, t);
+    p = &t->partitions[i];
+    roster_note_others(p, -1, ON_RELEASING);
+    p->unclean_epoch = p->unclean_epoch < p->leader_epoch ? p->leader_epoch - 1 : p->unclean_epoch;
+    p->leader_epoch = epoch_after(w, p->leader_epoch);
+    (void)partition_settle(w, t, p, &before);
+    return 0;
+}
+
 int kept_abandon(struct meta_work *w, uint32_t slot)
 {
     int changed = 0;

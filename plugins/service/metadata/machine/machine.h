@@ -124,7 +124,7 @@ void move_begin(struct meta_work *w, struct meta_table *shared, uint32_t partiti
 /* Lets a running move go to the node `other` instead of the fenced node `lost`. */
 void move_divert(struct meta_work *w, struct meta_table *shared, uint32_t partition, uint32_t lost,
                  uint32_t other);
-/* Returns to the former replicas. KVS_ECONFLICT: too few of them are in sync. */
+/* Returns to the former replicas. KVS_ECONFLICT: too few of them are in sync, or a new one is late. */
 int move_cancel(struct meta_work *w, struct meta_table *shared, uint32_t partition);
 int move_finish(struct meta_work *w, const json_t *cmd);
 
@@ -210,6 +210,7 @@ int archives_expect(struct meta_work *w, const json_t *cmd);
 int isr_alter(struct meta_work *w, const json_t *cmd);
 /* kept.c */
 int replicas_keep(struct meta_work *w, const json_t *cmd);
+int replicas_release(struct meta_work *w, const json_t *cmd);
 /* Gives up what the late replicas of a node may have. Returns whether there were any. */
 int kept_abandon(struct meta_work *w, uint32_t slot);
 /* jobs.c */

@@ -65,7 +65,7 @@ void move_divert(struct meta_work *w, struct meta_table *shared, uint32_t partit
     for (uint8_t i = 0; i < p->target_count; i++) {
         p->target[i] = p->target[i] == lost ? (uint16_t)other : p->target[i];
     }
-    if (is_added(p, lost) && !state_is_in(p, lost, IN_ISR | IN_ELR)) {
+    if (is_added(p, lost) && !state_is_in(p, lost, IN_ISR | IN_ELR | IN_KEPT)) {
         added_remove(p, lost);
         p->leader_epoch = epoch_after(w, p->leader_epoch);
     }
@@ -99,6 +99,9 @@ static int move_undo(struct meta_work *w, struct meta_partition *p, uint32_t min
 {
     int needed = 0;
 
+    if (state_drops_kept(p, p->replicas, (uint8_t)(p->replica_count - p->adding_count))) {
+        return KVS_ECONFLICT;
+    }
     if (p->adding_count > 0) {
         p->leader_epoch = epoch_after(w, p->leader_epoch);
     }

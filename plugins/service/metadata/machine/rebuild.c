@@ -138,25 +138,31 @@ static int partition_take(const json_t *v, const struct cast *cast, struct meta_
 {
     uint16_t replicas[META_SLOT_MAX], eligible[META_SLOT_MAX];
     uint8_t replica_count, eligible_count;
-    json_int_t epochs[3];
+    json_int_t epochs[3], unawaited_epoch = json_integer_value(json_array_get(v, 5));
+    struct slots kept = {0};
 
     if (json_unpack((json_t *)(uintptr_t)v, "[III]", &epochs[0], &epochs[1], &epochs[2]) != 0 ||
-        (uint64_t)(epochs[0] | epochs[1] | epochs[2]) > UINT32_MAX ||
+        (uint64_t)(epochs[0] | epochs[1] | epochs[2] | unawaited_epoch) > UINT32_MAX ||
         load_slots(json_array_get(v, 3), cast->count, replicas, &replica_count) != 0 ||
         load_slots(json_array_get(v, 4), cast->count, eligible, &eligible_count) != 0 ||
+        (json_array_size(v) > 6 &&
+         load_slots(json_array_get(v, 6), cast->count, kept.at, &kept.count) != 0) ||
         replica_count == 0) {
         return KVS_EINVAL;
     }
     *p = (struct meta_partition){.leader = -1,
                                  .leader_epoch = (uint32_t)epochs[0],
                                  .partition_epoch = (uint32_t)epochs[1],
-                                 .unclean_epoch = (uint32_t)epochs[2]};
+                                 .unclean_epoch = (uint32_t)epochs[2],
+                                 .unawaited_epoch = (uint32_t)unawaited_epoch};
     for (uint8_t i = 0; i < replica_count; i++) {
         uint32_t slot = cast->slots[replicas[i]];
         enum standing was = cast->is_present[replicas[i]] ? STANDING_ELIGIBLE : STANDING_LAST_KNOWN;
 
         roster_add(p, slot,
-                   state_slot_in(eligible, eligible_count, replicas[i]) ? was : STANDING_BEHIND);
+                   state_slot_in(eligible, eligible_count, replicas[i]) ? was
+                   : slots_have(&kept, replicas[i])                     ? STANDING_LATE
+                                                                        : STANDING_BEHIND);
     }
     return 0;
 }

@@ -47,6 +47,7 @@ static const struct row {
     /* One that may still be elected stays so, and reports again. */
     {ON_KEEPING,         ALWAYS,  {KPT, o,   o,   o,   o,   o,   o,   KPT, o  }},
     {ON_ABANDONING,      ALWAYS,  {o,   o,   o,   o,   o,   o,   o,   OUT, o  }},
+    {ON_RELEASING,       ALWAYS,  {o,   o,   o,   o,   o,   o,   o,   OUT, OUT}},
     /* R20: its files may be back. */
     {ON_RESTART,         ALWAYS,  {o,   o,   o,   o,   o,   ELR, o,   o,   o  }},
     {ON_EMPTY_DISK,      ALWAYS,  {o,   o,   OUT, OUT, OUT, o,   o,   OUT, OUT}},

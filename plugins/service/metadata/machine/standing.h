@@ -45,6 +45,7 @@ enum standing_event {
     ON_PASSING_OVER,    /* R21: a probation ends that has heard of no second eligible replica */
     ON_KEEPING,         /* R22: it reports records that its leader lacks */
     ON_ABANDONING,      /* R22: an operator removes its server, which is down */
+    ON_RELEASING,       /* R22: an operator has got what it wants of them */
     ON_RESTART,         /* R8, R20: its server registers anew, and shows any of these: */
     ON_EMPTY_DISK,      /*   another disk */
     ON_SETBACK,         /*   less progress than it has reported */
@@ -57,7 +58,7 @@ enum standing_event {
 
 /* What is true of the other replicas. */
 enum {
-    PEERS_SUFFICE = 1,       /* the ISR has min ISR members, so records can be committed */
+    PEERS_SUFFICE = 1,       /* the ISR has min ISR members and no probation: it can commit */
     PEERS_LED = 2,           /* there is a leader */
     PEERS_NONE_ELIGIBLE = 4, /* no other one is in the ISR or the ELR */
     PEERS_NO_PROBATION = 8,  /* R21 */

@@ -607,6 +607,7 @@ static const struct meta_op {
     {"split.thaw", KVS_LEVEL_SPLITS, split_thaw, NULL},
     {"split.swap", KVS_LEVEL_SPLITS, split_swap, NULL},
     {"replicas.keep", KVS_LEVEL_LATE_REPLICAS, replicas_keep, NULL},
+    {"replicas.release", KVS_LEVEL_LATE_REPLICAS, replicas_release, NULL},
     {"split.fail", KVS_LEVEL_SPLITS, split_fail, NULL},
     {"rebuild.await", KVS_LEVEL_AWAITS_REBUILD, rebuild_await, NULL},
     {"rebuild.decline", KVS_LEVEL_AWAITS_REBUILD, rebuild_decline, NULL},

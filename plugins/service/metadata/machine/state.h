@@ -164,7 +164,7 @@ struct meta_partition {
     uint32_t leader_epoch;
     uint32_t partition_epoch;
     uint32_t unclean;       /* number of unclean elections so far; each may have lost data */
-    uint32_t unclean_epoch; /* R22: the leader epoch that the last of them began; 0: unknown */
+    uint32_t unclean_epoch; /* R22: losses up to this leader epoch are accepted; 0: unknown */
     /* R21: the leader is on probation, and nothing of this epoch or a later one is committed; or
      * 0. */
     uint32_t probation_epoch;

@@ -74,23 +74,28 @@ void kept_tick(struct metadata *self)
 static void add_kept(struct look *l, const struct meta_table *t, uint32_t i,
                      const struct meta_node *n, int is_known)
 {
+    const struct meta_state *s = &l->self->view->state;
     const struct meta_partition *p = &t->partitions[i];
-    char subject[KVS_TABLE_NAME_SIZE_MAX + 12], text[192], advice[512];
+    char subject[KVS_TABLE_NAME_SIZE_MAX + 12], text[256], advice[512];
 
     (void)snprintf(subject, sizeof subject, "%s/%u", t->name, i);
-    (void)snprintf(text, sizeof text, "%s acknowledged writes on %s that its leader lacks",
-                   p->unawaited_epoch != 0 ? "may have" : "has", n->id);
-    if (!is_known) {
-        (void)snprintf(advice, sizeof advice,
-                       "start that server. If it is lost for good: kvsctl nodes remove %s", n->id);
-    } else if (l->self->view->state.level < KVS_LEVEL_LATE_REPLICAS) {
+    (void)snprintf(text, sizeof text, "%s acknowledged writes on %s that its leader lacks%s",
+                   p->unawaited_epoch != 0 ? "may have" : "has", n->id,
+                   s->jobs_running > 0 ? "; jobs that would drop that copy are waiting" : "");
+    if (s->level < KVS_LEVEL_LATE_REPLICAS) {
         (void)snprintf(advice, sizeof advice,
                        "back the table up, then choose the copy that continues: kvsctl partitions "
                        "recover %s --from SERVER",
                        subject);
+    } else if (state_is_live(n)) {
+        (void)snprintf(advice, sizeof advice, "%s: kvsctl partitions %s %s",
+                       is_known ? "see them, and decide" : "it has to reach the leader first",
+                       is_known ? "diff" : "show", subject);
     } else {
-        (void)snprintf(advice, sizeof advice, "%s them, and decide: kvsctl partitions diff %s",
-                       state_is_live(n) ? "see" : "start that server, see", subject);
+        (void)snprintf(advice, sizeof advice,
+                       "start that server. Only if it is lost for good: kvsctl partitions recover "
+                       "%s --from %s --accept-data-loss",
+                       subject, p->leader < 0 ? "SERVER" : s->nodes[p->leader].id);
     }
     look_add(l, is_known ? "bad" : "warn", subject, is_known ? "diverged" : "replica_late", text,
              advice);
@@ -110,9 +115,7 @@ void look_kept(struct look *l, uint32_t slot)
             int is_known = state_is_in(p, slot, IN_KEEPING) ||
                            is_reported(l->self, slot, kvs_stream(t->id, i));
 
-            /* One that runs soon knows whether it has such records. */
-            if ((is_known || (!state_is_live(n) && state_is_in(p, slot, IN_LATE))) &&
-                table_is_in(t, l->globs)) {
+            if ((is_known || state_is_in(p, slot, IN_LATE)) && table_is_in(t, l->globs)) {
                 add_kept(l, t, i, n, is_known);
                 named++;
             }

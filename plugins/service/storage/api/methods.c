@@ -275,7 +275,7 @@ static const struct kvs_param LOG_PARAMS[] = {
     KVS_QUERY("from", UINT, .max = INT64_MAX,
               .help = "the first offset, or `next` of the previous page; default: where a diverged "
                       "replica has parted from its leader"),
-    KVS_QUERY("deletes", BOOL, .fallback = "false", .help = "return only deletes"),
+    VALUES_PARAM,
     MAP_VERSION,
 };
 

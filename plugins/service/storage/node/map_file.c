@@ -5,8 +5,9 @@
  *
  * The file has its CRC-32C as 8 hexadecimal digits, a newline, and a JSON object: the members of
  * the map that HEAD lists, and "tables":[{"table":{..},"partitions":[..]}]. A partition is
- * [leader epoch, partition epoch, unclean epoch, [replicas], [eligible replicas]], where a replica
- * is an index into "nodes". With a key, all this is in an envelope. */
+ * [leader epoch, partition epoch, unclean epoch, [replicas], [eligible replicas]], perhaps followed
+ * by the unawaited epoch and [late or keeping replicas]. A replica is an index into "nodes".
+ * With a key, all this is in an envelope. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -62,6 +63,10 @@ static void put_table(struct kvs_buf *b, const struct table *t)
         kvs_buf_append_str(b, "],[");
         put_places(b, p->isr, p->isr_count, 1);
         put_places(b, p->elr, p->elr_count, p->isr_count == 0);
+        if (p->kept_count > 0 || p->unawaited_epoch != 0) {
+            kvs_buf_printf(b, "],%" PRIu32 ",[", p->unawaited_epoch);
+            put_places(b, p->kept, p->kept_count, 1);
+        }
         kvs_buf_append_str(b, "]]");
     }
     kvs_buf_append_str(b, "]}");

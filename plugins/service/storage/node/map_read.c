@@ -260,6 +260,18 @@ static uint8_t names_me(const struct map *m, const json_t *list)
     return count > 0;
 }
 
+static void read_kept(const struct map *m, const json_t *o, struct placement *p)
+{
+    int16_t keeping[STORAGE_REPLICA_MAX];
+    uint8_t count = read_ids(m, json_object_get(o, "diverged"), keeping);
+
+    p->kept_count = read_ids(m, json_object_get(o, "late"), p->kept);
+    while (count-- > 0 && p->kept_count < STORAGE_REPLICA_MAX) {
+        p->kept[p->kept_count++] = keeping[count];
+        p->is_keeping |= keeping[count] == m->me;
+    }
+}
+
 static void read_placements(struct map *m, const json_t *list)
 {
     struct table *t = NULL; /* the table of the previous partition: the list is sorted by table */
@@ -290,7 +302,7 @@ static void read_placements(struct map *m, const json_t *list)
             o, "unclean_epoch", number_at(o, "unclean_elections") == 0 ? 0 : p->leader_epoch);
         p->left_out_epoch =
             names_me(m, json_object_get(o, "left_out")) ? (uint32_t)number_at(o, "swap_epoch") : 0;
-        p->is_keeping = names_me(m, json_object_get(o, "diverged"));
+        read_kept(m, o, p);
         p->adding = names_me(m, json_object_get(o, "adding"));
         p->moving = json_array_size(json_object_get(o, "adding")) +
                         json_array_size(json_object_get(o, "removing")) >

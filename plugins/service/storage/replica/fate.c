@@ -30,7 +30,8 @@ enum {
     OWED = 4,      /* the loss of its committed records was not accepted */
     UNVOUCHED = 8, /* its last records may be committed, although the leader lacks them */
     LEFTOVER = 16, /* its log is that of an unfinished child */
-    TRUSTED = 32   /* the leader is not on probation */
+    TRUSTED = 32,  /* the leader is not on probation */
+    KEEPING = 64   /* it has kept such records from an earlier leader */
 };
 
 /* The first row counts that fits. */
@@ -53,6 +54,7 @@ static const struct row {
     {OTHER,        INTACT,         ANY & ~UNASKED,    LEFTOVER,           FATE_REPLACE},
     /* R22 */
     {OTHER,        INTACT,         DIVERGES | CUTS,   UNVOUCHED,          FATE_KEEP_APART},
+    {OTHER,        INTACT,         TOO_OLD,           KEEPING,            FATE_KEEP_APART},
     {OTHER,        INTACT,         CUTS,              OWED,               FATE_KEEP_APART},
     {OTHER,        INTACT,         CUTS,              ALWAYS,             FATE_REPLACE},
     /* R10 */
@@ -90,7 +92,8 @@ enum fate fate_of(const struct facts *f)
     uint32_t holds =
         (f->leader_epoch == f->unclean_epoch ? FORCED : 0u) |
         (f->probation_epoch != 0 ? PROBATION : TRUSTED) | (is_leftover(f) ? LEFTOVER : 0u) |
-        (is_owed(f, f->committed_epoch) ? OWED : 0u) | (is_unvouched(f) ? UNVOUCHED : 0u);
+        (is_owed(f, f->committed_epoch) ? OWED : 0u) | (is_unvouched(f) ? UNVOUCHED : 0u) |
+        (f->is_keeping && is_owed(f, f->last_epoch) ? KEEPING : 0u);
 
     for (const struct row *r = ROWS; r < ROWS + sizeof ROWS / sizeof *ROWS; r++) {
         if ((r->leader >> f->leader & r->log >> f->log & r->answer >> f->answer & 1) != 0 &&

@@ -45,8 +45,9 @@ struct facts {
     enum fate_leader leader;
     uint32_t leader_epoch, unclean_epoch, probation_epoch, unawaited_epoch, left_out_epoch;
     uint32_t is_synced; /* writes wait for the disks, so nothing committed may be missing */
-    /* It has not caught up since it found the metadata to be older (R23), or first kept apart. */
+    /* It has not caught up since it found the metadata to be older (R23), or kept apart. */
     uint32_t is_ahead;
+    uint32_t is_keeping; /* it is known to have records that the leader lacks */
     /* The disk. */
     enum fate_log log;
     uint32_t last_epoch, committed_epoch; /* of its last record, and its last committed one */

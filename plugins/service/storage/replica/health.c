@@ -13,7 +13,9 @@ static int is_synced(const struct part *part)
     struct kvs_persistence_status st = {0};
 
     s->persistence->status(s->persistence_self, &st);
-    return st.synced && !part_table(part)->limits.syncs_later;
+    /* The durability may have been lowered since the kept records were written. */
+    return st.synced && (!part_table(part)->limits.syncs_later ||
+                         placement_is_kept(part_placement(part), s->loops[part->loop].map->me));
 }
 
 enum fate part_fate_after(const struct part *part, enum fate_answer answer, uint64_t fork)
@@ -30,6 +32,7 @@ enum fate part_fate_after(const struct part *part, enum fate_answer answer, uint
                       .unawaited_epoch = pl->unawaited_epoch,
                       .left_out_epoch = pl->left_out_epoch,
                       .is_ahead = (part->svc->is_ahead || pl->is_keeping) && part->stale,
+                      .is_keeping = pl->is_keeping && fork < partition_leo(part->partition),
                       .copied_epoch = part->copied_epoch,
                       .log = part_is_damaged(part)                 ? LOG_DAMAGED
                              : part_is_lost(part)                  ? LOG_LOST
@@ -97,6 +100,7 @@ void part_replace(struct part *part, enum fate_answer answer)
 void part_keep_apart(struct part *part, uint64_t fork)
 {
     part->fork = fork;
+    part->holds_fork = 1;
     part_health_move(part, HEALTH_DIVERGED);
     part->stale = 1;
     KVS_LOG(
@@ -104,6 +108,16 @@ void part_keep_apart(struct part *part, uint64_t fork)
         "partition=%s/%u leader=%s reason='the leader lacks acknowledged writes' "
         "effect='this replica keeps them, and does not follow' hint='see kvsctl cluster status'",
         part_table(part)->name, part->number, part->leader);
+}
+
+void part_release_journal(struct part *part)
+{
+    part->holds_fork = 0;
+    partition_hw_set(part->partition, partition_whole_end(part->partition));
+    KVS_LOG(part->svc->host, KVS_LOG_WARN, "kept_changes_released",
+            "partition=%s/%u reason='the journal is too long' "
+            "effect='the items keep these writes, but they can no longer be merged'",
+            part_table(part)->name, part->number);
 }
 
 void part_reconsider(struct part *part)

@@ -336,7 +336,8 @@ void hold_update(struct part *part, uint64_t now_ns)
 {
     const struct leader *lead = part->lead;
     struct storage *s = part->svc;
-    uint64_t from = parent_held(part, now_ns);
+    uint64_t from = part->health == HEALTH_DIVERGED && part->holds_fork ? part->fork
+                                                                        : parent_held(part, now_ns);
 
     for (uint32_t i = 0; lead != NULL && i < lead->count; i++) {
         const struct replica *r = &lead->replicas[i];

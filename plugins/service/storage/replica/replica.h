@@ -146,6 +146,7 @@ struct part {
     uint32_t dirty;       /* it has made progress in this round, and is in loop.dirty */
     enum part_health health;
     uint64_t fork;         /* HEALTH_DIVERGED: its leader lacks the records from this offset on */
+    uint32_t holds_fork;   /* and the journal keeps them */
     uint32_t copied_epoch; /* of the leader from which this process has last copied it; or 0 */
     enum part_filling filling;
     uint64_t backlog_bytes; /* its memory when FILLING_BACKLOG began */
@@ -243,6 +244,8 @@ enum fate part_fate_after(const struct part *part, enum fate_answer answer, uint
 /* Begin FATE_REPLACE and FATE_KEEP_APART of a follower, and log why. */
 void part_replace(struct part *part, enum fate_answer answer);
 void part_keep_apart(struct part *part, uint64_t fork);
+/* Lets snapshots replace the records that it keeps apart, so that the journal can shrink. */
+void part_release_journal(struct part *part);
 /* Lets a replica that is kept apart ask again: another leader may have its records. */
 void part_reconsider(struct part *part);
 /* For the steps of a rebuild or a repair. Asserts that the move is one of the drawing. */

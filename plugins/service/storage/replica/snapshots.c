@@ -25,11 +25,14 @@
 #define AGAIN_MS 5000u
 /* A snapshot has only what is committed, so replacing a damaged file may take several. */
 #define REPAIR_MS 1000u
+/* R22: by how much the records that a replica keeps apart may lengthen the journal. */
+#define KEPT_BYTES (UINT64_C(4) << 30)
 
 /* The snapshots of a loop. Other loops read only the atomic members. */
 struct snapshots {
-    uint32_t count;     /* in progress */
-    uint64_t failed_ms; /* when one last failed; 0: never */
+    uint32_t count;       /* in progress */
+    uint32_t is_overlong; /* the journal cannot afford records that are kept apart */
+    uint64_t failed_ms;   /* when one last failed; 0: never */
     /* Candidates for the next one. pins: the partition with the oldest record that is not in a
      * snapshot yet; the journal must keep all files since that record. due: of the partitions whose
      * snapshot is due, the one with the oldest such record. */
@@ -146,6 +149,9 @@ void snapshots_look(struct loop *l, struct part *part, const struct partition_st
                     uint64_t now_ms)
 {
     peak_note(part, st->memory_bytes);
+    if (l->snapshots->is_overlong && part->health == HEALTH_DIVERGED && part->holds_fork) {
+        part_release_journal(part);
+    }
     if (replaces_damage(l, part, now_ms) && !part->snapshot_busy &&
         partition_readable(part->partition)) {
         l->snapshots->due = older(l->snapshots->due, part);
@@ -220,6 +226,8 @@ void snapshots_begin(struct loop *l, const struct balance *memory, uint64_t now_
     int may_add = s->snapshot_interval_ms != 0 && now_ms - l->snapshots->failed_ms >= AGAIN_MS;
 
     s->persistence->status(s->persistence_self, &st);
+    l->snapshots->is_overlong =
+        st.journal_bytes > size_max(&st, memory->used) + KEPT_BYTES || journal_is_full(s);
     if (crowds_restart(l, memory) && may_add && part == NULL) {
         part = l->snapshots->shrunk.most;
     }

@@ -8,7 +8,8 @@
 
 #include "api/api.h"
 
-#define PAGE_BYTES (256u << 10) /* of batches */
+#define CONTINUED  ",\"continued\":true}" /* the next change was written together with this one */
+#define PAGE_BYTES (256u << 10)           /* of batches */
 
 static const struct kvs_mem_tag log_memory = {"storage.logs"};
 
@@ -18,29 +19,49 @@ struct log_page {
     struct partition *partition;
     uint64_t end;
     struct kvs_buf out;
-    uint32_t count;
+    uint32_t count, is_continued; /* is_continued: `out` ends with CONTINUED */
 };
 
 static void take(void *arg, const struct log_change *c)
 {
     struct log_page *pg = arg;
 
-    if (c->kind == CHANGE_DELETE || !pg->route.req->args[LOG_DELETES].u) {
-        kvs_buf_append(&pg->out, ",", pg->count++ > 0);
-        render_change(&pg->out, pg->partition, pg->route.partition, c, 1);
+    kvs_buf_append(&pg->out, ",", pg->count++ > 0);
+    render_change(&pg->out, pg->partition, pg->route.partition, c,
+                  (int)pg->route.req->args[LOG_VALUES].u);
+    pg->out.len -= !pg->out.failed;
+    kvs_buf_append_str(&pg->out, CONTINUED);
+    pg->is_continued = !pg->out.failed;
+}
+
+/* Takes one batch at a time, to mark where their units end. */
+static int batches_take(struct log_page *pg, struct kvs_slice batches, struct change_reader *r)
+{
+    size_t left = 0;
+    int rc = 0;
+
+    while (rc == 0 && batches.len > 0 && batches.len != left) {
+        left = batches.len;
+        r->room = 1;
+        rc = partition_changes_of(pg->partition, &batches, pg->end, r);
+        if (pg->is_continued && !r->is_within_unit) {
+            pg->out.len -= strlen(CONTINUED);
+            kvs_buf_append_str(&pg->out, "}");
+            pg->is_continued = 0;
+        }
     }
+    return rc;
 }
 
 /* rc is 0 if `batches` are valid. */
 static void page_send(struct log_page *pg, struct kvs_slice batches, int rc)
 {
     struct kvs_request *req = pg->route.req;
-    struct change_reader reader = {
-        .at.offset = pg->read.from_offset, .room = PAGE_BYTES, .take = take, .arg = pg};
+    struct change_reader reader = {.at.offset = pg->read.from_offset, .take = take, .arg = pg};
 
     kvs_buf_init(&pg->out, pg->route.svc->host, &log_memory);
     kvs_buf_printf(&pg->out, "{\"from\":%" PRIu64 ",\"changes\":[", reader.at.offset);
-    rc = rc != 0 ? rc : partition_changes_of(pg->partition, &batches, pg->end, &reader);
+    rc = rc != 0 ? rc : batches_take(pg, batches, &reader);
     kvs_buf_append_str(&pg->out, "]");
     if (reader.at.offset < pg->end) {
         kvs_buf_printf(&pg->out, ",\"next\":%" PRIu64, reader.at.offset);
