@@ -31,6 +31,7 @@ const GROUPS: [string, string][][] = [
     ['partitions', 'Partitions'],
     ['jobs', 'Jobs'],
     ['archive', 'Archive'],
+    ['encryption', 'Encryption'],
   ],
   [
     ['items', 'Items'],

@@ -6,6 +6,7 @@ import type { ComponentType } from 'preact';
 import { Archive } from './Archive.tsx';
 import { Configuration } from './Configuration.tsx';
 import { Console } from './Console.tsx';
+import { Encryption } from './Encryption.tsx';
 import { Items } from './Items.tsx';
 import { Jobs } from './Jobs.tsx';
 import { LoadTests } from './LoadTests.tsx';
@@ -25,6 +26,7 @@ export const PAGES: Record<string, ComponentType> = {
   partitions: Partitions,
   jobs: Jobs,
   archive: Archive,
+  encryption: Encryption,
   requests: Requests,
   items: Items,
   console: Console,

@@ -43,6 +43,7 @@ test('a dashboard sees all servers, with the role of its user', async () => {
   await page.getByText(/plugins on 4 servers/).waitFor();
   expect(await page.locator('main').innerText()).not.toContain('no response');
   expect([await status('history?from=0&to=1'), await status('requests')]).toEqual([200, 403]);
+  expect(await status('encryption')).toBe(200);
   await page.goto(stage.address('overview'));
   await page.getByText("A full bar is the server's memory limit.").waitFor();
   for (const id of IDS) {

@@ -19,6 +19,7 @@ const PAGES: [string, string][] = [
   ['partitions', '.part .fill >> nth=0'],
   ['jobs', 'h2'],
   ['archive', '.command'],
+  ['encryption', '.command'],
   ['requests', 'td[data-l="Took"] >> nth=0'],
   ['items?table=users&key=user%3A0000001', '.tree'],
   ['mockdata', 'td:has-text("Done") >> nth=0'],

@@ -144,6 +144,7 @@ static const struct own {
 } OWN[] = {{"/plugins", "/v1/plugins", "host.plugins", KVS_ACCESS_VIEWER},
            {"/version", "/version", "host.version", KVS_ACCESS_VIEWER},
            {"/history", "/v1/history", "host.history", KVS_ACCESS_VIEWER},
+           {"/encryption", "/v1/encryption", "host.encryption", KVS_ACCESS_VIEWER},
            {"/requests", "/v1/requests", "host.requests", KVS_ACCESS_OPERATOR}};
 
 /* Returns NULL if the path is for no certain server. */
