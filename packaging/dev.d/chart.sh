@@ -46,14 +46,16 @@ chart_render() { # DIR: creates kvs.yaml and tls.yaml
         --set metadata.settings.plugins.service.backup.to=/var/lib/kvs/archive)
     mkdir -p "$1"
     helm template kvs $CHART "${sets[@]}" >"$1/kvs.yaml"
-    helm template kvs $CHART "${sets[@]}" --set tls.secret=kvs-tls >"$1/tls.yaml"
+    helm template kvs $CHART "${sets[@]}" --set tls.secret=kvs-tls,encryption.secret=kvs-keys >"$1/tls.yaml"
     chart_certificate >>"$1/tls.yaml"
+    echo --- >>"$1/tls.yaml"
+    kubectl create secret generic kvs-keys --dry-run=client -o yaml --from-literal="keys=$(openssl rand -hex 32)" >>"$1/tls.yaml"
     helm template other $CHART --set "$CHART_ALL" --set-json 'networkPolicy.clients=[]' >"$1/all.yaml"
     helm template kvs $CHART --set metadata.replicas=0,tls.secret=tls >"$1/combined.yaml"
     helm template kvs $CHART --set "$CHART_ALL,access.secret=identity,access.serviceAccountIssuer=https://issuer.example.org" \
         --set-json 'access.plugins={"audit": {}, "certificate": {}},access.grants=["viewer * certificate user cn:*"]' >"$1/access.yaml"
     # After `helm upgrade --reuse-values` from the released chart, newer values are missing.
-    helm template kvs $CHART --set-json shop=null,redis=null >"$1/reused.yaml"
+    helm template kvs $CHART --set-json shop=null,redis=null,encryption=null >"$1/reused.yaml"
 }
 
 verb_chart() {
@@ -69,7 +71,7 @@ verb_chart() {
     say "chart: run it"
     node=$(command -v node)
     as_root "$node" deploy/tests/chart.mjs $out/kvs.yaml build/image/root
-    say "chart: run it with TLS, on IPv6 only"
+    say "chart: run it with TLS and encrypted volumes, on IPv6 only"
     as_root env NODE_TLS_REJECT_UNAUTHORIZED=0 NODE_NO_WARNINGS=1 "$node" deploy/tests/chart.mjs $out/tls.yaml \
         build/image/root ipv6
     say "chart: scale it"

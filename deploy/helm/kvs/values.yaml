@@ -129,6 +129,12 @@ tls:
   # called kvs. An ingress must then use HTTPS for the dashboard, which usually requires an annotation.
   secret: ""
 
+# Encrypts the volumes of metadata and storage servers, and the archive. It cannot be turned off again.
+encryption:
+  # Your secret with the entry `keys`: one key per line, from `openssl rand -hex 32`. Keep a copy outside of the
+  # cluster, because the data cannot be recovered without it.
+  secret: ""
+
 # Replicas are placed in different zones and on different machines: always (DoNotSchedule), or if possible
 # (ScheduleAnyway).
 spread: ScheduleAnyway

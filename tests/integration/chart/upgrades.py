@@ -75,6 +75,17 @@ def advice_works() -> None:
     check(kube.get("statefulset/advice-kvs-storage")["spec"]["replicas"] == 3, "the servers stay stopped")
 
 
+def keys_stay() -> None:
+    """Servers with data get the keys, and keep them."""
+    check("encryption" not in kube.run("helm", "template", "keys", CHART, "--set", "encryption=null"), "reused values ask for keys")
+    kube.run("helm", "install", "keys", CHART, "--set", "encryption.secret=mine")
+    for kind, has_keys in ("metadata", True), ("storage", True), ("dashboard", False):
+        volumes = kube.get(f"statefulset/keys-kvs-{kind}")["spec"]["template"]["spec"]["volumes"]
+        check(any(volume.get("secret", {}).get("secretName") == "mine" for volume in volumes) == has_keys, f"{kind}: {volumes}")
+    error = upgrade("keys", "--set", "encryption.secret=")
+    check("must stay set" in error, f"the keys can be taken away: {error}")
+
+
 def shrinking() -> None:
     """Servers that still serve are not stopped together."""
     kube.run("helm", "install", "shrink", CHART, "--set", "storage.replicas=5")
@@ -131,6 +142,7 @@ def released_chart() -> None:
 kube = Kubernetes()
 released_chart()
 advice_works()
+keys_stay()
 shrinking()
 any_name()
 names_without_cluster()

@@ -3,6 +3,11 @@
 {{ .Values.access.existingSecret | default (printf "%s-access" (include "kvs.name" .)) }}
 {{- end }}
 
+{{- /* The secret with the keys for a kind of server, if it has data to encrypt. */ -}}
+{{- define "kvs.keys" -}}
+{{- if has .kind (list "metadata" "storage") }}{{ (.root.Values.encryption).secret | default "" }}{{ end }}
+{{- end }}
+
 {{- define "kvs.scheme" -}}
 {{ ternary "https" "http" (ne .Values.tls.secret "") }}
 {{- end }}

@@ -119,6 +119,9 @@ containers:
       {{- if .root.Values.tls.secret }}
       - {name: tls, mountPath: /etc/kvs/tls}
       {{- end }}
+      {{- if include "kvs.keys" . }}
+      - {name: encryption, mountPath: /etc/kvs/encryption}
+      {{- end }}
       {{- if $secret }}
       - {name: secret, mountPath: /etc/kvs/secret}
       {{- end }}
@@ -149,6 +152,10 @@ volumes:
   {{- with .root.Values.tls.secret }}
   - name: tls
     secret: {secretName: {{ . }}, defaultMode: 0440}
+  {{- end }}
+  {{- with include "kvs.keys" . }}
+  - name: encryption
+    secret: {secretName: {{ . }}, defaultMode: 0440, items: [{key: keys, path: keys}]}
   {{- end }}
   {{- if $secret }}
   - name: secret

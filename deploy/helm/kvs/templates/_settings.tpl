@@ -18,6 +18,9 @@ The settings of each kind of server, which kvsd merges over the file for that ki
 node:
   id: ${POD_NAME}
   threads: {{ div (include "kvs.millicores" (include "kvs.cpu" .) | add 999) 1000 | min 64 }}
+  {{- if include "kvs.keys" . }}
+  encryption: {key_file: /etc/kvs/encryption/keys}
+  {{- end }}
   access:
     tokens_file: /etc/kvs/access/tokens
     cluster_secret_file: /etc/kvs/access/cluster

@@ -71,6 +71,13 @@ Refuses upgrades that would fail halfway, lose data or break the quorum, before 
 {{- end }}
 {{- end }}
 
+{{- /* A server does not start without the keys of its files. */}}
+{{- range (((($storage.spec).template).spec).volumes) }}
+{{- if and (eq .name "encryption") (not ($.Values.encryption).secret) (not (dig "node" "encryption" "" $.Values.storage.settings)) }}
+{{- fail (printf "encryption.secret must stay set, because the volumes are encrypted with the keys in %s. To turn encryption off, install another release, and move the tables with backup and restore" .secret.secretName) }}
+{{- end }}
+{{- end }}
+
 {{- /* Under another name, the servers would start with new, empty volumes. */}}
 {{- range (lookup "apps/v1" "StatefulSet" $.Release.Namespace "").items }}
 {{- $labels := .metadata.labels | default dict }}
