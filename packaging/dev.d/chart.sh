@@ -40,6 +40,11 @@ chart_certificate() {
     rm -r "$dir"
 }
 
+chart_keys() {
+    echo ---
+    kubectl create secret generic kvs-keys --dry-run=client -o yaml --from-literal="keys=$(openssl rand -hex 32)"
+}
+
 chart_render() { # DIR: creates kvs.yaml and tls.yaml
     local sets=(--set "storage.replicas=4,config.replicas=1,shop.enabled=true,redis.enabled=true" --set config.repository=/usr/share/kvs/sample
         --set config.settings.plugins.service.config.backend=directory
@@ -47,9 +52,7 @@ chart_render() { # DIR: creates kvs.yaml and tls.yaml
     mkdir -p "$1"
     helm template kvs $CHART "${sets[@]}" >"$1/kvs.yaml"
     helm template kvs $CHART "${sets[@]}" --set tls.secret=kvs-tls,encryption.secret=kvs-keys >"$1/tls.yaml"
-    chart_certificate >>"$1/tls.yaml"
-    echo --- >>"$1/tls.yaml"
-    kubectl create secret generic kvs-keys --dry-run=client -o yaml --from-literal="keys=$(openssl rand -hex 32)" >>"$1/tls.yaml"
+    { chart_certificate && chart_keys; } >>"$1/tls.yaml"
     helm template other $CHART --set "$CHART_ALL" --set-json 'networkPolicy.clients=[]' >"$1/all.yaml"
     helm template kvs $CHART --set metadata.replicas=0,tls.secret=tls >"$1/combined.yaml"
     helm template kvs $CHART --set "$CHART_ALL,access.secret=identity,access.serviceAccountIssuer=https://issuer.example.org" \
