@@ -124,7 +124,7 @@ void move_begin(struct meta_work *w, struct meta_table *shared, uint32_t partiti
 /* Lets a running move go to the node `other` instead of the fenced node `lost`. */
 void move_divert(struct meta_work *w, struct meta_table *shared, uint32_t partition, uint32_t lost,
                  uint32_t other);
-/* Returns to the former replicas. KVS_ECONFLICT: too few of them are in sync, or a new one is late. */
+/* Returns to the former replicas. KVS_ECONFLICT: too few are in sync, or a new one is late. */
 int move_cancel(struct meta_work *w, struct meta_table *shared, uint32_t partition);
 int move_finish(struct meta_work *w, const json_t *cmd);
 

@@ -8,7 +8,7 @@
  *   2. A standby in the zone with the fewest voters begins to vote.
  *   3. The relieved voter becomes a standby, and loses its mark.
  *
- * So there are never fewer voters than before, and a new leader goes on where the former one stopped. */
+ * So there are never fewer voters, and a new leader goes on where the former one stopped. */
 #include "metadata.h"
 
 #define CHANGE_TIMEOUT_MS 10000u
@@ -219,8 +219,8 @@ static const char *overdue(const struct metadata *self, uint64_t now)
 
 /* ---- handing a seat over --------------------------------------------------------------------- */
 
-/* The next step for a voter that is marked as relieved. With an even number of voters, a standby has
- * joined them, or none is needed: one voter less survives as many failures. */
+/* The next step for a voter that is marked as relieved. With an even number of voters, a standby
+ * has joined them, or none is needed: one voter less survives as many failures. */
 static void replace(struct metadata *self, const struct kvs_consensus_status *st, const char *id)
 {
     const struct kvs_member *m = quorum_member(st, id);
