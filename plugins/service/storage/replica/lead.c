@@ -564,8 +564,10 @@ void lead_upkeep(struct part *part, uint64_t now_ns)
     if (partition_failed(part->partition)) {
         return; /* its journal has failed: the followers stay in the ISR, so one can take over */
     }
+    if (lead->probation_epoch != 0 || !journal_is_full(part->svc)) {
+        partition_epoch_retry(part->partition); /* no write may come to take its place */
+    }
     if (lead->probation_epoch != 0) {
-        partition_epoch_retry(part->partition); /* no write would take its place */
         if (in_sync_count(lead) >= lead->min_isr && probation_may_end(part, now_ns)) {
             alter_begin(part);
         }
