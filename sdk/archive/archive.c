@@ -118,6 +118,12 @@ char *archive_progress(const char *cluster, char path[STORE_NAME_SIZE])
     return path;
 }
 
+char *archive_setup(const char *cluster, char path[STORE_NAME_SIZE])
+{
+    (void)snprintf(path, STORE_NAME_SIZE, ARCHIVE_SETUP "/%s" SUFFIX, cluster);
+    return path;
+}
+
 /* ---- the mark -------------------------------------------------------------------------------- */
 
 static struct kvs_slice mark_of(int is_encrypted)

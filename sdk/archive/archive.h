@@ -10,6 +10,7 @@
 #define ARCHIVE_FORMAT       "kvs-archive-1"
 #define ARCHIVE_ENCRYPTED    "kvs-archive-2" /* the format whose new files are encrypted */
 #define ARCHIVE_MARK         "kvs-archive"   /* the file that has the version of the format */
+#define ARCHIVE_SETUP        "setup"
 #define ARCHIVE_TABLES       "tables"
 #define ARCHIVE_CLUSTER_SIZE 40u
 #define ARCHIVE_SERIES_SIZE  136u
@@ -74,6 +75,7 @@ char *series_items(const struct series *s, uint64_t begun_ms, uint64_t piece,
 char *series_manifest(const struct series *s, const struct archive_backup *b,
                       char path[STORE_NAME_SIZE]);
 char *archive_progress(const char *cluster, char path[STORE_NAME_SIZE]);
+char *archive_setup(const char *cluster, char path[STORE_NAME_SIZE]);
 
 /* ---- files ----------------------------------------------------------------------------------- */
 

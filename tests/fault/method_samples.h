@@ -100,6 +100,7 @@ static const struct sample SAMPLES[] = {
     {"cluster.get", 200, {NULL}, NULL},
     {"cluster.archives", 200, {NULL}, NULL},
     {"cluster.forget_archives", 204, {NULL}, NULL},
+    {"cluster.setup", 200, {NULL}, NULL},
     {"archive.report", 200, {NULL}, "{'server':'b','tables':[]}"},
     {"cluster.rebuild", 409, {NULL}, "{}"},
     {"nodes.offer", 200, {NULL}, "{'id':'s9','cluster_id':'c','disk':'1','version':7}"},

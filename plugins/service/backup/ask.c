@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Lets the queue call a storage server. Calls can only be made on loops, so the queue posts its
+ * Lets the queue call a server. Calls can only be made on loops, so the queue posts its
  * call to the loop, and waits until the response has been copied. */
 #include <strings.h>
 
@@ -106,6 +106,18 @@ static int refused(struct archiver *a, const char *leader, struct kvs_error *err
     a->ask.is_missing = strcmp(archive_text(problem, "code"), "table_not_found") == 0;
     json_decref(problem);
     return rc;
+}
+
+int ask_here(struct archiver *a, const char *method, uint32_t timeout_ms, struct kvs_error *err)
+{
+    int rc;
+
+    a->ask.call = (struct kvs_call){.method = method, .timeout_ms = timeout_ms, .cb = on_reply};
+    rc = call_at(a, NULL);
+    if (rc != 0) {
+        return kvs_err(err, KVS_EPEER, "the quorum did not respond: %s", kvs_code_text(rc));
+    }
+    return a->ask.call.status < 300 ? 0 : refused(a, a->host->node_id, err);
 }
 
 int ask_leader(struct archiver *a, const struct table *t, uint32_t partition, const char *method,

@@ -73,7 +73,7 @@ struct size {
     uint64_t sum_bytes, spent_ns, due_ns;
 };
 
-enum job { JOB_CHANGES, JOB_COPY, JOB_PRUNE, JOB_AUDIT, JOB_COUNT };
+enum job { JOB_CHANGES, JOB_COPY, JOB_PRUNE, JOB_AUDIT, JOB_SETUP, JOB_COUNT };
 
 /* The result of the last turn. */
 struct outcome {
@@ -98,6 +98,12 @@ struct ask {
     char next[72];         /* the header KVS-Next, or "" */
     uint32_t has_diverged; /* the cursor was refused because the table has another history */
     uint32_t is_missing;   /* the server does not know the table */
+};
+
+/* The settings and tokens that this server has stored last. */
+struct setup {
+    json_t *stored; /* NULL: they must be stored again */
+    uint64_t map_version, key_id;
 };
 
 struct archiver {
@@ -139,6 +145,7 @@ struct archiver {
     uint64_t busy_until_ns;        /* until then, `changes` keeps its memory */
     json_t *to_prune;              /* names of series, or NULL */
     uint32_t has_pruned;
+    struct setup setup;
     struct size size;
     uint64_t changes_due_ns, prune_due_ns, audit_due_ns, next_turn_ns;
     struct kvs_error errors[JOB_COUNT]; /* of the last attempt */
@@ -195,6 +202,9 @@ void schedule_stop(void *archiver);
  * longer valid, or KVS_EPEER for any other failure of the cluster. */
 int ask_leader(struct archiver *a, const struct table *t, uint32_t partition, const char *method,
                const struct kvs_call_arg *args, struct kvs_error *err) KVS_MUST_CHECK;
+/* Calls a method of this metadata server; the response is in a->ask.reply. */
+int ask_here(struct archiver *a, const char *method, uint32_t timeout_ms,
+             struct kvs_error *err) KVS_MUST_CHECK;
 void ask_cancel(struct archiver *a); /* on the loop */
 
 /* ---- on the queue ---------------------------------------------------------------------------- */
@@ -238,5 +248,9 @@ void size_step(struct archiver *a, uint64_t deadline_ns);
 /* prune.c. Begins to clean up, or continues until the deadline. It is complete when a->to_prune is
  * NULL again. */
 int prune_step(struct archiver *a, uint64_t deadline_ns, struct kvs_error *err) KVS_MUST_CHECK;
+
+/* setup.c. Stores the settings and tokens of the cluster if they have changed. */
+int setup_save(struct archiver *a, struct kvs_error *err) KVS_MUST_CHECK;
+void setup_forget(struct archiver *a); /* the next setup_save stores them in any case */
 
 #endif

@@ -235,6 +235,18 @@ static void collect_changes(struct archiver *a, int is_due)
     }
 }
 
+static void save_setup(struct archiver *a)
+{
+    struct kvs_error err;
+    int rc = setup_save(a, &err);
+
+    a->errors[JOB_SETUP].code = 0;
+    if (rc != 0) {
+        (void)kvs_err_wrap(&err, "settings and tokens");
+        note_failure(a, JOB_SETUP, rc, &err);
+    }
+}
+
 static struct table *next_to_audit(const struct archiver *a)
 {
     struct table *t = a->tables;
@@ -258,6 +270,7 @@ static void audit(struct archiver *a, uint64_t slice_ms)
         for (t = a->tables; t != NULL; t = t->next) {
             t->needs_audit = 1;
         }
+        setup_forget(a); /* writing it again is as cheap as checking it */
     }
     while (can_work(a) && kvs_mono_ns(a->host) < deadline_ns && (t = next_to_audit(a)) != NULL) {
         int rc = audit_table(a, t, &err);
@@ -371,6 +384,9 @@ static void run_jobs(struct archiver *a)
         audit(a, slice_beside_copy(a, slice_ms));
     }
     if (a->map != NULL && can_work(a)) {
+        save_setup(a);
+    }
+    if (a->map != NULL && can_work(a)) {
         take_backups(a, slice_ms);
     }
     if (a->map != NULL && can_work(a)) {
@@ -476,6 +492,7 @@ void turn_run(struct archiver *a)
 void turn_forget(struct archiver *a)
 {
     drop_store(a);
+    setup_forget(a);
     tables_free(a, a->tables);
     json_decref(a->map);
     json_decref(a->progress);

@@ -297,6 +297,21 @@ static void configuration_on_view(struct metadata *self, struct kvs_request *req
     metadata_reply(self, req, 200, json_pack("{s:o}", "configuration", list));
 }
 
+static void setup_on_view(struct metadata *self, struct kvs_request *req)
+{
+    const uint64_t *values = self->view->state.settings;
+    json_t *settings = json_object();
+
+    for (int i = 0; i < SETTING_COUNT; i++) {
+        if (values[i] != UINT64_MAX) {
+            (void)json_object_set_new(settings, SETTINGS[i].name,
+                                      setting_value(&SETTINGS[i], values[i]));
+        }
+    }
+    metadata_reply(self, req, 200,
+                   json_pack("{s:o, s:o}", "settings", settings, "tokens", tokens_export(self)));
+}
+
 /* The value of a setting after applying the body. */
 static uint64_t setting_after(struct metadata *self, const json_t *body, enum meta_setting which)
 {
@@ -429,5 +444,6 @@ static void configuration_set_on_view(struct metadata *self, struct kvs_request 
 METADATA_HANDLER(nodes_list, NEED_WATCH, list_on_view);
 METADATA_HANDLER(nodes_get, NEED_WATCH, get_on_view);
 METADATA_HANDLER(cluster_get, NEED_TABLES, cluster_on_view);
+METADATA_HANDLER(cluster_setup, NEED_LATEST, setup_on_view);
 METADATA_HANDLER(configuration_get, NEED_FRESH, configuration_on_view);
 METADATA_HANDLER(configuration_set, NEED_LEADER, configuration_set_on_view);

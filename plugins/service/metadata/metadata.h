@@ -578,7 +578,8 @@ void suggest(json_t *list, const char *code, json_t *take_text, const char *memb
 /* Next steps for a cluster that works, as in GET /v1/cluster. globs: see kvs_request.tables. */
 json_t *grow_suggestions(const struct metadata *self, const char *globs);
 /* cluster.c */
-kvs_handler_fn nodes_list, nodes_get, cluster_get, configuration_get, configuration_set;
+kvs_handler_fn nodes_list, nodes_get, cluster_get, cluster_setup, configuration_get,
+    configuration_set;
 json_t *node_view(const struct meta_node *n);
 json_t *node_ids(const struct meta_state *s, const uint16_t *slots, uint8_t count);
 /* Calls the node: within this process if it runs here, otherwise at the first of its addresses that
@@ -623,9 +624,11 @@ kvs_handler_fn tokens_list, tokens_create, tokens_change, tokens_delete;
  * role. */
 void tokens_tell(struct metadata *self);
 int tokens_required(const struct metadata *self);
+/* The tokens with their hashes, as tokens.create takes them. */
+json_t *tokens_export(const struct metadata *self);
 
 /* methods.c */
-#define METADATA_METHOD_COUNT 50
+#define METADATA_METHOD_COUNT 51
 extern const struct kvs_method METADATA_METHODS[METADATA_METHOD_COUNT];
 extern const struct kvs_schema METADATA_SCHEMAS[];
 

@@ -264,6 +264,9 @@ const struct kvs_method METADATA_METHODS[] = {
     KVS_METHOD("archive.report", NONE, NULL, PEER, archives_report,
                .flags = KVS_METHOD_BODY_REQUIRED, KVS_ANSWERS(OBJECT_ANSWER),
                .body_types = "application/json", .summary = "Report the state of an archive"),
+    KVS_METHOD("cluster.setup", NONE, NULL, PEER, cluster_setup, KVS_PARAMS(NO_PARAMS),
+               KVS_ANSWERS(OBJECT_ANSWER),
+               .summary = "Get the settings and the hashes of the tokens, for archives"),
     KVS_METHOD("configuration.get", GET, "/v1/configuration", VIEWER, configuration_get,
                KVS_PARAMS(NO_PARAMS), KVS_ANSWERS(SETTINGS_ANSWER),
                .summary = "List the settings of the cluster with their values, defaults, origins "

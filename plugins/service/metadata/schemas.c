@@ -161,11 +161,13 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "requests because of it.), table_count?: integer, tables?: [string], "
      "crashes?: integer (With the code crashed: how often in a row.), "
      "began_earlier?: boolean (No metadata leader saw when it began.)}]}"},
-    {"TokenSpec",
-     "{tables?: " TOKEN ", expires?: string|null (a lifetime, such as 90d), " RATE "}"},
+    {"TokenSpec", "{tables?: " TOKEN
+                  ", expires?: string|null (a lifetime, such as 90d), expires_at?: integer|null "
+                  "(instead of expires), sha256?: string (of a token that exists already; no new "
+                  "one is made), created?: string (the day on which that one was), " RATE "}"},
     {"TokenPatch", "{" RATE "}"},
     {"Token", "{" TOKEN_SHOWN "}"},
-    {"NewToken", "{" TOKEN_SHOWN ", token: string}"},
+    {"NewToken", "{" TOKEN_SHOWN ", token?: string (unless sha256 was given)}"},
     {"Tokens", "{required: boolean (Requests need a token.), tokens: [Token]}"},
     {"Settings", "{configuration: [object]}"},
     {"SettingsPatch", "object"},

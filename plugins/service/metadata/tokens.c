@@ -6,7 +6,7 @@
  *
  * The state stores them as lines of such a file: name, role, hash, day, tables, expiry, rate.
  * Commands, map and hosts use the same parser. The token itself is only in the response that
- * creates it.
+ * creates it. A token can also be created from its hash, as when an archive is restored.
  *
  *   POST /v1/tokens -> log -> state of every metadata server -> host->tokens_set
  *                               metadata.watch -> every storage server -> host->tokens_set
@@ -25,6 +25,7 @@
  * - A token expires by the clock of each server. It stays in the list for at least a day, and is
  *   removed when another token is created or deleted.
  * - Standalone config servers and dashboards use only their own file. */
+#include <ctype.h>
 #include <sodium.h>
 #include <stdio.h>
 
@@ -91,7 +92,7 @@ static json_t *token_view(const struct kvs_credential *c, const char *end)
         rate == 0 ? json_null() : json_integer(rate));
 }
 
-static void list_on_view(struct metadata *self, struct kvs_request *req)
+static json_t *token_list(const struct metadata *self, int with_hashes)
 {
     struct kvs_slice left = state_tokens(&self->view->state);
     json_t *list = json_array();
@@ -99,10 +100,26 @@ static void list_on_view(struct metadata *self, struct kvs_request *req)
     uint32_t line_n = 0;
 
     while (kvs_credential_next(&left, &line_n, &one, NULL) > 0) {
-        (void)json_array_append_new(list, token_view(&one, left.ptr));
+        json_t *o = token_view(&one, left.ptr);
+
+        if (with_hashes) {
+            (void)json_object_set_new(o, "sha256", json_stringn(one.hash.ptr, one.hash.len));
+        }
+        (void)json_array_append_new(list, o);
     }
-    metadata_reply(self, req, 200,
-                   json_pack("{s:b, s:o}", "required", tokens_required(self), "tokens", list));
+    return list;
+}
+
+json_t *tokens_export(const struct metadata *self)
+{
+    return token_list(self, 1);
+}
+
+static void list_on_view(struct metadata *self, struct kvs_request *req)
+{
+    metadata_reply(
+        self, req, 200,
+        json_pack("{s:b, s:o}", "required", tokens_required(self), "tokens", token_list(self, 0)));
 }
 
 /* ---- create ---------------------------------------------------------------------------------- */
@@ -154,6 +171,43 @@ static const char *token_read(const json_t *body, uint64_t now_ms, struct kvs_cr
     return NULL;
 }
 
+/* Whether the text has this form, in which 0 stands for a digit. */
+static int has_form(struct kvs_slice text, const char *form)
+{
+    size_t i = 0;
+
+    while (i < text.len && form[i] != '\0' &&
+           (form[i] == '0' ? isdigit((unsigned char)text.ptr[i]) : text.ptr[i] == form[i])) {
+        i++;
+    }
+    return i == text.len && form[i] == '\0';
+}
+
+/* Reads the members that bring back a token of another cluster. Returns what is wrong, or NULL. */
+static const char *former_read(const json_t *body, struct kvs_credential *ret)
+{
+    const json_t *expires_at = json_object_get(body, "expires_at");
+    json_int_t expires_s = json_integer_value(expires_at) / 1000;
+
+    ret->hash = text_at(body, "sha256", "");
+    ret->created = text_at(body, "created", "");
+    if (json_object_get(body, "sha256") != NULL &&
+        (ret->hash.len != 64 || strspn(ret->hash.ptr, "0123456789abcdef") != 64)) {
+        return "'sha256' must be the SHA-256 of the token, as 64 digits from 0-9 and a-f";
+    }
+    if (json_object_get(body, "created") != NULL &&
+        (ret->hash.len == 0 || !has_form(ret->created, "0000-00-00"))) {
+        return "'created' must be a day, as in 2026-03-02, and needs 'sha256'";
+    }
+    if (expires_at != NULL && !json_is_null(expires_at)) {
+        if (ret->expires_s != 0 || expires_s < 1000000000 || expires_s > UINT32_MAX - 86400) {
+            return "'expires_at' must be in milliseconds since 1970, and excludes 'expires'";
+        }
+        ret->expires_s = (uint32_t)expires_s;
+    }
+    return NULL;
+}
+
 static void token_make(const struct kvs_host *host, char *token, size_t size, char hex[65])
 {
     unsigned char bytes[TOKEN_BYTES], hash[crypto_hash_sha256_BYTES];
@@ -180,7 +234,9 @@ static void created(struct metadata *self, struct kvs_request *req)
         return;
     }
     body = token_view(&one, line.ptr + line.len);
-    (void)json_object_set_new(body, "token", json_string(m->token));
+    if (m->token[0] != '\0') {
+        (void)json_object_set_new(body, "token", json_string(m->token));
+    }
     kvs_response_header(req, "Cache-Control", "no-store");
     metadata_reply(self, req, 201, body);
 }
@@ -192,12 +248,14 @@ static void token_propose(struct metadata *self, struct kvs_request *req, struct
     struct kvs_buf line;
     char hex[65];
 
-    token_make(self->host, m->token, sizeof m->token, hex);
+    if (one.hash.len == 0) {
+        token_make(self->host, m->token, sizeof m->token, hex);
+        one.hash = kvs_slice_str(hex);
+    }
     (void)snprintf(m->name, sizeof m->name, "%.*s", (int)one.name.len, one.name.ptr);
     (void)snprintf(m->what, sizeof m->what, "token '%s'", m->name);
-    one.hash = kvs_slice_str(hex);
     kvs_buf_init(&line, self->host, &TAG);
-    kvs_credential_add(&line, &one, now_ms / 1000);
+    kvs_credential_add(&line, &one, one.created.len > 0 ? 0 : now_ms / 1000);
     kvs_credential_limit(&line, rate);
     req->state = m;
     metadata_propose(
@@ -209,7 +267,8 @@ static void token_propose(struct metadata *self, struct kvs_request *req, struct
 
 static void create_on_view(struct metadata *self, struct kvs_request *req)
 {
-    static const char *const MEMBERS[] = {"name", "role", "tables", "expires", "rate", NULL};
+    static const char *const MEMBERS[] = {"name",   "role",    "tables",     "expires", "rate",
+                                          "sha256", "created", "expires_at", NULL};
     json_t *body = metadata_body_of(self, req, MEMBERS);
     uint64_t now_ms = kvs_now_ms(self->host);
     struct kvs_credential one = {0};
@@ -219,6 +278,7 @@ static void create_on_view(struct metadata *self, struct kvs_request *req)
     if (body == NULL) {
         return;
     }
+    wrong = wrong != NULL ? wrong : former_read(body, &one);
     wrong = wrong != NULL ? wrong : rate_read(body, &rate);
     if (wrong != NULL) {
         metadata_problem(self, req, 400, "invalid_body", 0, "%s", wrong);

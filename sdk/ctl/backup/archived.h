@@ -6,6 +6,7 @@
  *
  *   ranges.c   which moments an archive has, and which series to restore
  *   whole.c    which tables a restore of all tables takes
+ *   setup.c    brings back the settings and tokens of a cluster
  *   unpack.c   reads a backup and the changes up to a moment
  *   ahead.c    fetches the files of changes before they are needed
  *   fold.c     reduces them to the last state of each item
@@ -60,9 +61,10 @@ struct archive {
     struct store *twins[AHEAD_COUNT]; /* for ahead.c; NULL until they are needed */
     struct range *ranges;             /* [count], sorted by table */
     size_t count;
-    json_t *progress;   /* by cluster: `series` of its file */
-    json_t *missing;    /* as names of members: the tables that whole_tables had to leave out */
-    struct file folded; /* the temporary file; fd is -1 until it is needed */
+    json_t *progress;    /* by cluster: `series` of its file */
+    json_t *missing;     /* as names of members: the tables that whole_tables had to leave out */
+    const json_t *setup; /* the head of the file that setup_read has read, or NULL */
+    struct file folded;  /* the temporary file; fd is -1 until it is needed */
 };
 
 int is_archive(struct ctl *ctl, const char *where);
@@ -97,6 +99,23 @@ const json_t *archive_names(struct archive *a);
 const json_t *whole_tables(struct archive *a, uint64_t at_ms);
 /* Fails if whole_tables has left out a table that existed. */
 enum outcome whole_conclude(struct archive *a);
+
+/* ---- setup.c --------------------------------------------------------------------------------- */
+
+#define OPTIONS_SETUP                                                                              \
+    {"settings", NULL, "also restore the cluster's settings, from an archive", OPTION_FLAG},       \
+        {"tokens", NULL, "also restore its tokens", OPTION_FLAG},                                  \
+    {                                                                                              \
+        "no-tables", NULL, "restore only settings or tokens", OPTION_FLAG                          \
+    }
+
+/* Refuses options of OPTIONS_SETUP that do not fit the rest of the command. */
+enum outcome setup_options_check(struct ctl *ctl, int is_archive);
+/* If they were asked for, reads the settings and tokens of a cluster (NULL: of the only one), and
+ * checks that they can be restored. */
+enum outcome setup_read(struct archive *a, const char *cluster);
+enum outcome setup_restore_settings(struct archive *a);
+enum outcome setup_restore_tokens(struct archive *a);
 
 /* ---- unpack.c -------------------------------------------------------------------------------- */
 

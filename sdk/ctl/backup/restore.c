@@ -53,7 +53,7 @@ static const char *command_for(const struct restore *r, const struct target *t, 
             text = textf(ctl, "%s --%s %s", text, o->name, quoted(ctl, option_text(ctl, o->name)));
         }
     }
-    return text;
+    return option_set(ctl, "tokens") ? textf(ctl, "%s --tokens", text) : text;
 }
 
 /* ---- which tables ---------------------------------------------------------------------------- */
@@ -610,14 +610,22 @@ static uint64_t moment_given(struct ctl *ctl)
 static enum outcome from_archive(struct restore *r, struct archive *a, uint64_t at_ms)
 {
     struct ctl *ctl = r->ctl;
-    const json_t *tables = ctl->line.word_count == 1 ? whole_tables(a, at_ms) : archive_names(a);
-    enum outcome how = tables == NULL ? ctl->outcome : choose(r, tables);
+    enum outcome how = DONE;
 
+    if (!option_set(ctl, "no-tables")) {
+        const json_t *tables =
+            ctl->line.word_count == 1 ? whole_tables(a, at_ms) : archive_names(a);
+
+        how = tables == NULL ? ctl->outcome : choose(r, tables);
+    }
     for (struct target *t = r->targets; how == DONE && t < r->targets + r->count; t++) {
         t->range = range_choose(a, t->from, at_ms);
         how = t->range == NULL ? ctl->outcome : DONE;
     }
     how = how == DONE ? check_targets(r) : how;
+    if (how == DONE) {
+        how = setup_read(a, r->count > 0 ? r->targets[0].range->series.cluster : NULL);
+    }
     catch_interrupt();
     for (struct target *t = r->targets; how == DONE && t < r->targets + r->count; t++) {
         t->saved = range_unpack(a, t->range, at_ms, &t->file, &t->sum);
@@ -626,7 +634,10 @@ static enum outcome from_archive(struct restore *r, struct archive *a, uint64_t 
             how = interrupted ? INTERRUPTED : ctl->outcome;
         }
     }
-    how = how == DONE ? restore_all(r) : how;
+    /* Tokens come last, so that programs do not write to tables that are incomplete. */
+    how = how == DONE ? setup_restore_settings(a) : how;
+    how = how == DONE && r->count > 0 ? restore_all(r) : how;
+    how = how == DONE ? setup_restore_tokens(a) : how;
     return how == DONE ? whole_conclude(a) : how;
 }
 
@@ -635,12 +646,13 @@ static enum outcome restore_run(struct ctl *ctl)
     struct restore r = {.ctl = ctl, .folder = ctl->line.words[0], .id = ""};
     uint64_t at_ms = moment_given(ctl);
     struct archive archive;
+    int has_archive = is_archive(ctl, r.folder);
     enum outcome how;
 
-    if (at_ms == 0 || keys_load(ctl) != DONE) {
+    if (at_ms == 0 || keys_load(ctl) != DONE || setup_options_check(ctl, has_archive) != DONE) {
         return MISUSED;
     }
-    if (!is_archive(ctl, r.folder)) {
+    if (!has_archive) {
         return from_backup(&r);
     }
     how = archive_open(ctl, r.folder, &archive);
@@ -660,6 +672,7 @@ static const struct option_row OPTIONS[] = {
     {"replication-factor", "N", "replicas of new tables; default: as in the backup", OPTION_NUMBER},
     {"cluster", "ID", "if the archive has tables of several clusters", OPTION_TEXT},
     {"history", "N", "if copies of a cluster have written to the archive", OPTION_NUMBER},
+    OPTIONS_SETUP,
     OPTIONS_KEYS,
     OPTIONS_S3,
     {NULL, NULL, NULL, 0},
@@ -672,7 +685,8 @@ const struct command RESTORE_COMMANDS[] = {
      "kvsctl restore /srv/backup/monday orders=orders-old\n"
      "kvsctl restore /srv/backup/monday orders=wider --partitions 64\n"
      "kvsctl restore /srv/backup/monday --dry-run\n"
-     "kvsctl restore s3://backups/shop orders=before --at 2026-03-02T14:02:00Z",
+     "kvsctl restore s3://backups/shop orders=before --at 2026-03-02T14:02:00Z\n"
+     "kvsctl restore s3://backups/shop --settings --tokens",
      restore_run, 0, NULL},
     {.noun = NULL},
 };

@@ -71,5 +71,6 @@
 #define KVS_LEVEL_REDIS_DEADLINES 7u /* fields of hashes can expire */
 /* An archive that exists already becomes encrypted. */
 #define KVS_LEVEL_ENCRYPTED_ARCHIVES 7u
+#define KVS_LEVEL_SETUP              7u /* cluster.setup, and tokens that are created from a hash */
 
 #endif

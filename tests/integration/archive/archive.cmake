@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 # Archives: service-backup writes them, and kvsctl restores them. world.py has what the scripts share.
 if(TARGET service-backup AND TARGET consensus-raft AND TARGET service-storage AND TARGET transport-rest)
-  kvs_scripts(story.py bad_input.py restores.py keys.py LABELS short threads)
+  kvs_scripts(story.py bad_input.py restores.py keys.py founding.py LABELS short threads)
   kvs_scripts(kills.py late.py promises.py moody.py splits.py)
   kvs_scripts(cluster.sh ALONE)
   kvs_scripts(s3.py ALONE LABELS long TIMEOUT 1200)

@@ -1,0 +1,204 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * kvsctl restore --settings --tokens; see archived.h. Both are restored as the archive had them
+ * last, also with --at: a token that was deleted must not come back. Whoever can write to an
+ * archive can add a token to it, so each one is named with its rights. */
+#include "backup/archived.h"
+#include "kvs/levels.h"
+
+static int is_wanted(struct ctl *ctl)
+{
+    return option_set(ctl, "settings") || option_set(ctl, "tokens");
+}
+
+/* The settings or tokens in the archive; NULL unless they were asked for. */
+static json_t *wanted(const struct archive *a, const char *part)
+{
+    return option_set(a->ctl, part) ? json_object_get(a->setup, part) : NULL;
+}
+
+enum outcome setup_options_check(struct ctl *ctl, int is_archive)
+{
+    if (option_set(ctl, "no-tables") && !is_wanted(ctl)) {
+        return fail(ctl, MISUSED, "--no-tables needs --settings or --tokens");
+    }
+    if (option_set(ctl, "no-tables") && (ctl->line.word_count > 1 || option_set(ctl, "at"))) {
+        return fail(ctl, MISUSED, "--no-tables takes neither tables nor --at");
+    }
+    if (is_wanted(ctl) && !is_archive) {
+        return fail(ctl, MISUSED, "%s is no archive, so it has neither settings nor tokens",
+                    ctl->line.words[0]);
+    }
+    return DONE;
+}
+
+/* ---- reading --------------------------------------------------------------------------------- */
+
+/* Finds the one cluster with a setup that --cluster allows. The cluster into which is restored may
+ * write to the same archive; it is chosen only if there is no other. */
+static enum outcome cluster_choose(struct archive *a, const char *own, const char **ret_cluster)
+{
+    struct ctl *ctl = a->ctl;
+    const char *prefix = option_set(ctl, "cluster") ? option_text(ctl, "cluster") : "";
+    json_t *names = NULL, *name;
+    struct kvs_error err;
+    int rc = store_list(a->store, ARCHIVE_SETUP, "", SIZE_MAX, &names, &err);
+    size_t i;
+
+    if (rc != 0) {
+        return archive_fail(a, rc, &err);
+    }
+    (void)json_array_append_new(ctl->documents, names);
+    *ret_cluster = own;
+    json_array_foreach(names, i, name)
+    {
+        const char *file = json_string_value(name);
+        const char *id = textf(ctl, "%.*s", (int)strcspn(file, "."), file);
+        char path[STORE_NAME_SIZE];
+
+        if (strcmp(strchr(archive_setup(id, path), '/') + 1, file) != 0 || strcmp(id, own) == 0 ||
+            strncmp(id, prefix, strlen(prefix)) != 0) {
+            continue;
+        }
+        if (*ret_cluster != own) {
+            return fail(ctl, MISUSED, "%s is of several clusters: add --cluster %s or --cluster %s",
+                        a->where, shown(ctl, *ret_cluster), shown(ctl, id));
+        }
+        *ret_cluster = id;
+    }
+    return DONE;
+}
+
+static enum outcome settings_check(struct archive *a)
+{
+    struct ctl *ctl = a->ctl;
+    const json_t *known = ctl_get(ctl, "/v1/configuration"), *value;
+    const char *name;
+
+    if (known == NULL) {
+        return ctl->outcome;
+    }
+    json_object_foreach(wanted(a, "settings"), name, value)
+    {
+        if (find_in(json_object_get(known, "configuration"), "name", name) == NULL) {
+            return fail(ctl, REFUSED, "this cluster has no setting '%s': upgrade it first",
+                        shown(ctl, name));
+        }
+    }
+    return DONE;
+}
+
+enum outcome setup_read(struct archive *a, const char *cluster)
+{
+    struct ctl *ctl = a->ctl;
+    const json_t *tokens, *here;
+    char path[STORE_NAME_SIZE];
+    struct kvs_error err;
+    json_t *head = NULL;
+    int rc;
+
+    if (!is_wanted(ctl)) {
+        return DONE;
+    }
+    tokens = ctl_get(ctl, "/v1/tokens"); /* only an admin may read them */
+    here = tokens == NULL ? NULL : ctl_get(ctl, "/v1/cluster");
+    if (here == NULL ||
+        (cluster == NULL && cluster_choose(a, s_of(here, "cluster_id"), &cluster) != DONE)) {
+        return ctl->outcome;
+    }
+    rc = archive_get(a->store, archive_setup(cluster, path), &head, NULL, &err);
+    if (rc == KVS_ENOTFOUND) {
+        return fail(ctl, MISSING,
+                    "%s has no settings and tokens of that cluster; kvs archives them since 0.7.0",
+                    a->where);
+    }
+    if (rc != 0) {
+        return archive_fail(a, rc, &err);
+    }
+    (void)json_array_append_new(ctl->documents, head);
+    a->setup = head;
+    if (json_array_size(wanted(a, "tokens")) == 0) {
+        return settings_check(a);
+    }
+    if (u_of(here, "feature_level") < KVS_LEVEL_SETUP) {
+        return fail(ctl, REFUSED,
+                    "this cluster runs kvs older than 0.7.0, and cannot restore tokens");
+    }
+    if (!json_is_true(json_object_get(tokens, "required"))) {
+        return fail(ctl, REFUSED,
+                    "this cluster accepts requests without a token: first run `kvsd token require` "
+                    "on all servers");
+    }
+    return settings_check(a);
+}
+
+/* ---- restoring ------------------------------------------------------------------------------- */
+
+static void say(struct archive *a, const char *kind, const char *name, const char *detail)
+{
+    struct ctl *ctl = a->ctl;
+    int is_dry = option_set(ctl, "dry-run");
+
+    if (for_people(ctl)) {
+        tell(ctl, "%s %s %s: %s", is_dry ? "would restore" : "restored", kind, shown(ctl, name),
+             shown(ctl, detail));
+    } else {
+        put_new(ctl, json_pack("{s:s, s:s, s:b}", kind, name, "is", detail, "restored", !is_dry),
+                kind);
+    }
+}
+
+enum outcome setup_restore_settings(struct archive *a)
+{
+    struct ctl *ctl = a->ctl;
+    json_t *settings = wanted(a, "settings"), *value;
+    const char *name;
+
+    if (json_object_size(settings) > 0 && !option_set(ctl, "dry-run") &&
+        ctl_send(ctl, "PATCH", "/v1/configuration", json_incref(settings)) == NULL) {
+        return ctl->outcome;
+    }
+    if (settings != NULL && json_object_size(settings) == 0) {
+        tell(ctl, "no settings to restore: the cluster had the defaults");
+    }
+    json_object_foreach(settings, name, value)
+    {
+        say(a, "setting", name,
+            json_is_string(value) ? json_string_value(value)
+                                  : textf(ctl, "%" PRIu64, u_of(settings, name)));
+    }
+    return DONE;
+}
+
+enum outcome setup_restore_tokens(struct archive *a)
+{
+    struct ctl *ctl = a->ctl;
+    json_t *tokens = wanted(a, "tokens"), *token;
+    const json_t *there = tokens == NULL ? NULL : ctl_get(ctl, "/v1/tokens");
+    size_t i;
+
+    if (there == NULL) {
+        return tokens == NULL ? DONE : ctl->outcome;
+    }
+    tell(ctl, "the cluster had %s at %s", plural(ctl, json_array_size(tokens), "token", "tokens"),
+         moment_text(ctl, u_of(a->setup, "at") / 1000 * 1000));
+    json_array_foreach(tokens, i, token)
+    {
+        const char *name = s_of(token, "name");
+        uint64_t expires_ms = u_of(token, "expires_at");
+
+        if (expires_ms != 0 && expires_ms <= now_ms()) {
+            tell(ctl, "token %s has expired", shown(ctl, name));
+        } else if (find_in(json_object_get(there, "tokens"), "name", name) != NULL) {
+            ctl_warn(ctl, textf(ctl, "token %s is left out: this cluster has one with that name",
+                                shown(ctl, name)));
+        } else if (option_set(ctl, "dry-run") ||
+                   ctl_send(ctl, "POST", "/v1/tokens", json_incref(token)) != NULL) {
+            say(a, "token", name,
+                textf(ctl, "%s of %s", s_of(token, "role"), s_of(token, "tables")));
+        } else {
+            return ctl->outcome;
+        }
+    }
+    return DONE;
+}

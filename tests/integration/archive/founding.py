@@ -1,0 +1,113 @@
+# SPDX-License-Identifier: MIT
+"""A new cluster gets the tables, settings and tokens of a lost one from its archive.
+
+    founding.py SOURCE_DIR BUILD_DIR"""
+import hashlib
+import json
+import os
+
+import world
+from world import WORK, Folder, check, now, until, wire
+
+OWN = {role: "kvs_" + os.urandom(20).hex() for role in ("admin", "operator")}
+
+
+def write(name, text):
+    with open(f"{WORK}/{name}", "w", encoding="ascii") as file:
+        file.write(text)
+    return f"{WORK}/{name}"
+
+
+def sha256(token):
+    return hashlib.sha256(token.encode()).hexdigest()
+
+
+class Server(world.Server):
+    """Requires tokens; requests are an admin's unless they name another."""
+
+    def __init__(self, archive=None):
+        super().__init__(archive)
+        self.stop()
+        lines = "".join(f"own-{role} {role} {sha256(token)} 2026-01-01 *\n" for role, token in OWN.items())
+        self.sets += ("node.access.tokens_file=" + write("tokens", lines),
+                      "node.access.cluster_secret_file=" + write("secret", "a-secret-of-this-cluster"))
+        self.start()
+        until(lambda: self.ask("GET", "/v1/tokens").status == 200, "the server serves")
+
+    def ask(self, verb, path, body=None, headers=(), token=OWN["admin"]):
+        return super().ask(verb, path, body, (*headers, ("Authorization", "Bearer " + token)))
+
+    def restore(self, *words, token=OWN["admin"], **more):
+        return self.ctl("restore", *words, "--token-file", write("token", token), **more)
+
+    def tokens(self):
+        return {t["name"]: t for t in self.send("GET", "/v1/tokens")["tokens"]}
+
+    def settings(self):
+        return {s["name"]: (s["value"], s["origin"]) for s in self.send("GET", "/v1/configuration")["configuration"]}
+
+    def is_new(self):
+        return not self.tables() and not self.tokens() and all(o == "default" for _, o in self.settings().values())
+
+
+archive = Folder("archive")
+old = Server(archive)
+old.send("POST", "/v1/tables", {"name": "orders", "partitions": 2}, 201)
+wire.expect(old.ask("PUT", "/v1/tables/orders/items/k", "v"), 201)
+old.send("PATCH", "/v1/configuration", {"repair_after": "90m", "default_partitions": 3, "replica_move_bytes_per_second": 0})
+made = {spec["name"]: old.send("POST", "/v1/tokens", spec, 201) for spec in (
+    {"name": "shop", "role": "writer", "tables": "orders,carts-*", "rate": 500, "expires": "90d"},
+    {"name": "leaked", "role": "admin"}, {"name": "brief", "role": "viewer", "expires": "1s"}, {"name": "twin", "role": "admin"})}
+veteran = {"name": "veteran", "role": "viewer", "sha256": sha256("from-elsewhere"), "created": "2020-02-03"}
+check("token" not in old.send("POST", "/v1/tokens", veteran, 201), "a second token was made for a hash")
+for wrong in ({"sha256": "ab"}, {"sha256": "G" * 64}, {"sha256": 5}, {"created": "2020-02-03 *"}, {"created": 1}, {"expires_at": 5},
+              {"expires_at": "soon"}, {"expires_at": now() + 9000, "expires": "1d"}, {"expires_at": 1 << 60}):
+    old.send("POST", "/v1/tokens", {**veteran, "name": "wrong", **wrong}, 400)
+old.archived("orders")
+before = now()
+until(lambda: "veteran" in old.restore(archive.where, "--tokens", "--no-tables", "--dry-run") + old.complaint, "the tokens are archived")
+old.send("DELETE", "/v1/tokens/leaked", status=204)
+until(lambda: now() > made["brief"]["expires_at"], "a token has expired")
+until(lambda: "leaked" not in old.restore(archive.where, "--tokens", "--no-tables", "--dry-run") + old.complaint, "the deletion is archived")
+old.archived("orders")
+tokens, settings = old.tokens(), old.settings()
+check("sha256" not in json.dumps(tokens), "the list of tokens has their hashes")
+old.stop()
+
+# Whatever is refused writes nothing.
+unguarded = world.Server()
+unguarded.ctl("restore", archive.where, "--tokens", status=1, says="kvsd token require")
+check(not unguarded.tables(), "tables were restored before the refusal")
+unguarded.stop()
+new = Server(archive)
+until(lambda: len(archive.files("setup/*")) == 2, "the new cluster writes to the same archive")
+new.restore(archive.where, "--settings", token=OWN["operator"], status=None, says="admin")
+new.restore(archive.where, "--no-tables", status=2, says="--settings or --tokens")
+new.restore(WORK, "--tokens", status=2, says="is no archive")
+new.restore(archive.where, "--settings", "--tokens", "--dry-run")
+check(new.is_new(), "a refused restore or a dry run has written something")
+
+new.send("POST", "/v1/tokens", {"name": "twin", "role": "viewer"}, 201)
+new.restore(archive.where, "--settings", "--tokens", "--at", before, says="token twin is left out")
+check(new.settings() == settings, f"the settings differ: {new.settings()}")
+got = new.tokens()
+check(got.pop("twin")["role"] == "viewer", "a token of the new cluster was replaced")
+check(got == {name: tokens[name] for name in ("shop", "veteran")}, f"the tokens differ: {got}")
+for token in made["shop"]["token"], "from-elsewhere":
+    until(lambda t=token: new.ask("GET", "/v1/tables/orders/items/k", token=t).status == 200, "a restored token works")
+wire.expect(new.ask("GET", "/v1/tables", token=made["leaked"]["token"]), 401)
+
+# Later, and without tables: it is the old cluster's that are meant.
+new.send("DELETE", "/v1/tokens/shop", status=204)
+new.send("PATCH", "/v1/configuration", {"default_partitions": 5})
+new.restore(archive.where, "--tokens", "--no-tables")
+check(new.tokens()["shop"] == tokens["shop"] and new.settings()["default_partitions"][0] == 5, "--tokens alone")
+new.stop()
+
+third = Server()
+third.restore(archive.where, "--settings", "--no-tables", status=2, says="--cluster")
+for name in archive.files("setup/*"):
+    os.unlink(f"{archive.where}/{name}")
+third.restore(archive.where, "--settings", "--no-tables", status=None, says="has no settings and tokens")
+check(third.is_new(), "a refused restore has written something")
+third.stop()
