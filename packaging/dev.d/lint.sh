@@ -8,6 +8,7 @@ lint_sources() {
     git ls-files | grep -vE '^tests/(data|fuzz/corpus)/|package-lock.json' |
         bash tests/lint/changed.sh codespell -q 3 -I tests/lint/words.txt
     JOBS=$jobs_n bash tests/lint/shell.sh
+    ! command -v actionlint >/dev/null || actionlint # Debian has no package of it
     git ls-files '*.py' | bash tests/lint/changed.sh flake8 --select E9,F
     git ls-files 'tests/soak/*.py' tests/lib/resp.py | bash tests/lint/changed.sh black --quiet --check --diff
     MYPYPATH=tests/lib flock "$cache_dir/mypy-soak.lock" \

@@ -4,6 +4,9 @@
 # Creates Debian packages of the committed sources in build/packages. With `--test`, also installs
 # and uses them in a new Debian system.
 
+# shellcheck source=packaging/dev.d/tar.sh
+. packaging/dev.d/tar.sh
+
 package_version() { sed -n 's/^project(kvs VERSION \([0-9.]*\).*/\1/p' CMakeLists.txt; }
 
 # Fails if packaging/debian/copyright does not name the authors of all modules that are part of the
@@ -138,7 +141,8 @@ UNIT
     as_root rm -rf "$root" "$root.log"
 }
 
-verb_package() { # [--test | --rpm]
+verb_package() { # [--test] [--tar] | --rpm
+    [[ $* =~ ^(|--rpm|--test|--tar|--tar\ --test|--test\ --tar)$ ]] || die "package takes --test, --tar or --rpm"
     if [ "${1:-}" = --rpm ]; then
         install_missing git nodejs npm rpm
         say "package: a source RPM"
@@ -153,8 +157,12 @@ verb_package() { # [--test | --rpm]
     lintian --fail-on error,warning build/packages/*.deb
     build_javascript
     bash packaging/dev.d/clients.sh build/packages
+    [[ $* != *--tar* ]] || tar_build
     ls -sh build/packages
-    if [ "${1:-}" = --test ]; then
+    if [[ $* == *--tar* && $* == *--test* ]]; then
+        say "package: unpack the archive in bare systems"
+        tar_test
+    elif [ "${1:-}" = --test ]; then
         say "package: install in a clean root"
         package_test
     fi

@@ -148,17 +148,21 @@ with_dashboard() { # ARGUMENT
     fi
 }
 
+# Prints the usual port of Redis if nothing listens on it, or else 0, which selects a free one.
+redis_port() { grep -qs '^ *[0-9]*: [0-9A-F]*:18EB [0-9A-F:]* 0A ' /proc/net/tcp{,6} && echo 0 || echo 6379; }
+
 verb_run() {
     local data=${KVS_DATA_DIR:-$PWD/build/standalone} url='' argument arguments=()
     say "building: some minutes the first time"
     build_programs
+    command -v redis-cli >/dev/null || install_missing redis-tools
     mkdir -p "$data"
     data=$(cd "$data" && pwd)
     rm -f "$data/endpoints.json"
     dashboard_user "$data"
     say "starting build/bin/kvsd -c etc/standalone.yaml, data in $data"
     [ ! -e build/lib/kvs/plugins/transport-resp.so ] ||
-        set -- --set plugins.transport.resp.listen=127.0.0.1:0 --set 'plugins.procedure.redis={}' "$@"
+        set -- --set "plugins.transport.resp.listen=127.0.0.1:$(redis_port)" --set 'plugins.procedure.redis={}' "$@"
     for argument; do arguments+=("$(with_dashboard "$argument")"); done
     build/bin/kvsd -c etc/standalone.yaml --set "node.data_dir=$data" "${arguments[@]}" &
     run_pid=$! # not local: traps outlive this function

@@ -37,4 +37,4 @@ if [ "${1:-}" = --one ]; then
 fi
 version=$(shellcheck --version)
 export version
-git ls-files -z '*.sh' packaging/dev .ci/run | xargs -0 -n 1 -P "${JOBS:-$(nproc)}" bash tests/lint/shell.sh --one
+git ls-files -z '*.sh' packaging/dev packaging/tar/start .ci/run | xargs -0 -n 1 -P "${JOBS:-$(nproc)}" bash tests/lint/shell.sh --one
