@@ -6,7 +6,7 @@
  * these are (rekey.c), so there is no list that could be lost or outdated. That is checked before
  * any plugin starts, and before a reload removes a key. A reload cannot remove the first key, since
  * a file may be begun under it at any moment. */
-#define _DEFAULT_SOURCE /* realpath */
+#define _GNU_SOURCE /* realpath */
 #include <inttypes.h>
 #include <limits.h>
 #include <pthread.h>

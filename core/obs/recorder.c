@@ -231,7 +231,7 @@ static int names_write(struct sheet *s, struct kvs_error *err)
     struct kvs_buf envelope;
     int rc = 0;
 
-    memcpy(head, key_id != 0 ? MAGIC_ENCRYPTED : MAGIC, 8);
+    memcpy(head, key_id != 0 ? MAGIC_ENCRYPTED : MAGIC, sizeof MAGIC - 1);
     kvs_put_u32(head + 8, s->column_count);
     kvs_buf_init(&envelope, kvs__mem_host(), &kvs__mem_core);
     if (key_id != 0) {
