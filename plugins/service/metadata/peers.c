@@ -233,6 +233,22 @@ int nodes_use_map(const struct metadata *self, uint64_t version, enum unheard un
     return 1;
 }
 
+/* Whether the node leads a partition that it may yet hand over. A probation ends only after a record
+ * of its leader is durable, so a node that leaves because of its disk must not wait for that. */
+static int has_handovers(const struct meta_state *s, uint32_t slot, int for_disk)
+{
+    uint32_t stuck = 0;
+
+    for (uint32_t t = 0; for_disk && t < s->table_count; t++) {
+        for (uint32_t i = 0; i < s->tables[t]->spec.partitions; i++) {
+            const struct meta_partition *p = &s->tables[t]->partitions[i];
+
+            stuck += p->leader == (int32_t)slot && p->probation_epoch != 0;
+        }
+    }
+    return state_leads_movable(s, slot) > stuck;
+}
+
 /* R13: hands over leaderships and ends the session when the other storage servers know about it, so
  * that no server waits for acknowledgements of a process that has exited. Returns whether it has
  * answered. */
@@ -248,7 +264,7 @@ static int shutdown_step(struct metadata *self, struct kvs_request *req, const s
     }
     if ((n->drain & DRAIN_SHUTDOWN) == 0) {
         op = "node.shutdown";
-    } else if (state_leads_movable(&self->view->state, slot) > 0) {
+    } else if (has_handovers(&self->view->state, slot, for_disk)) {
         w->moved_version = 0;
     } else {
         /* It may have led again between two heartbeats, as the last replica in sync. */
