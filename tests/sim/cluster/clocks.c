@@ -8,6 +8,7 @@
 
 #define STEP_MS_MAX 6000u /* between two steps */
 #define SETTLE_MS   5000u
+#define SESSION_MS  8000u /* the longest session_timeout that an operator sets */
 #define GAP_MS_MAX  4000u /* between two servers that return after a blackout */
 #define LOOK_MS     10u
 
@@ -101,6 +102,10 @@ void clocks_blackout(struct world *w)
     }
     run_checked(w, SETTLE_MS);
     for (uint32_t i = 0; i < w->node_count; i++) {
+        /* The clock of a storage server is heard only when its former session has ended. */
+        if (kvs_clock_latest(w->nodes[i].host) != 0) {
+            run_checked(w, SESSION_MS);
+        }
         if (kvs_clock_latest(w->nodes[i].host) != 0) {
             world_fail(w, "all servers are back, but %s has no agreed time", w->nodes[i].id);
         }
