@@ -8,6 +8,7 @@
  * after damage, and the files that they replace go the usual way. Each call asks for what is still
  * missing, so a rewrite has no state that a crash could lose. */
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "wal_private.h"
 
@@ -80,11 +81,31 @@ static int file_open(struct survey *v, const char *path, struct reader *r, struc
     return rc == KVS_ECORRUPT ? 0 : rc;
 }
 
+/* For a segment whose header is damaged. Returns 0 if the recovery has left it out: it then keeps
+ * its name until the next start, but nothing replaces it. */
+static int is_in_use(struct wal *w, const char *name, uint64_t *ret_key_id)
+{
+    uint64_t seq = strtoull(name, NULL, 16);
+    const struct segment *s;
+
+    if (!atomic_load(&w->open)) {
+        return 1;
+    }
+    turn_take(w);
+    for (s = w->segments; s != NULL && s->seq != seq;) {
+        s = s->next;
+    }
+    *ret_key_id = s == NULL ? 0 : s->key_id;
+    (void)pthread_mutex_unlock(&w->turn);
+    return s != NULL;
+}
+
 static int segment_visit(struct survey *v, const char *name, struct kvs_error *err)
 {
     struct reader r = {.w = v->w};
     char path[PATH_SIZE];
     uint64_t key_id = 0;
+    uint32_t use;
     int rc;
 
     if (strchr(name, '.') == NULL ? strncmp(name, "free-", 5) != 0 : ends_with(name, ".tmp")) {
@@ -96,12 +117,15 @@ static int segment_visit(struct survey *v, const char *name, struct kvs_error *e
         memcpy(strrchr(path, '.'), ".old", sizeof ".old");
         rc = file_open(v, path, &r, err);
     }
-    rc = rc != 0 || r.file == NULL ? rc : segment_key_read(&r, &key_id, err);
+    use = ends_with(path, ".old")                                ? KVS_FILE_HISTORY
+          : ends_with(path, ".seg") || strchr(name, '.') == NULL ? KVS_FILE_LIVE
+                                                                 : KVS_FILE_SET_ASIDE;
+    rc = rc != 0 ? rc : r.file == NULL ? KVS_ECORRUPT : segment_key_read(&r, &key_id, err);
+    if (rc == KVS_ECORRUPT && strchr(name, '.') != NULL && !is_in_use(v->w, name, &key_id)) {
+        use = KVS_FILE_SET_ASIDE;
+    }
+    rc = rc == KVS_ECORRUPT ? 0 : rc;
     if (rc == 0) {
-        uint32_t use = ends_with(path, ".old")                                ? KVS_FILE_HISTORY
-                       : ends_with(path, ".seg") || strchr(name, '.') == NULL ? KVS_FILE_LIVE
-                                                                              : KVS_FILE_SET_ASIDE;
-
         v->rekey->report(v->rekey, path, use, use == KVS_FILE_SET_ASIDE ? 0 : key_id, r.size);
     }
     reader_close(&r);

@@ -230,11 +230,12 @@ int segment_key_read(struct reader *r, uint64_t *ret_key_id, struct kvs_error *e
     size_t len = 0;
     int rc = sectors_read(r->w, r->file, 0, h, sizeof h, &len, err);
 
-    *ret_key_id = rc == 0 && len == sizeof h && kvs_get_u32(h) == SEGMENT_MAGIC &&
-                          kvs_get_u32(h + HEADER_CRC_AT) == header_crc(h, len, kvs_slice(NULL, 0))
-                      ? kvs_get_u64(h + KEY_ID_AT)
-                      : 0;
-    return rc < 0 ? rc : 0;
+    if (rc != 0 || len != sizeof h || kvs_get_u32(h) != SEGMENT_MAGIC ||
+        kvs_get_u32(h + HEADER_CRC_AT) != header_crc(h, len, kvs_slice(NULL, 0))) {
+        return rc < 0 ? rc : KVS_ECORRUPT;
+    }
+    *ret_key_id = kvs_get_u64(h + KEY_ID_AT);
+    return 0;
 }
 
 /* Creates a file at NEW_PATH with s->size bytes, a header and no valid frames. Uses one of the

@@ -364,7 +364,7 @@ void segment_drop(struct wal *w, struct segment *s);
 /* Adds the segment to the totals, or subtracts it if sign is -1. */
 void segment_count(struct wal *w, const struct segment *s, int sign);
 
-/* The key of an open segment file, also of a reusable one; 0 if its header is damaged. */
+/* The key of an open segment file, also of a reusable one. KVS_ECORRUPT: a damaged header. */
 int segment_key_read(struct reader *r, uint64_t *ret_key_id, struct kvs_error *err);
 
 /* stored.c */

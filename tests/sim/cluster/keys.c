@@ -291,13 +291,13 @@ void keys_judge(struct world *w)
 {
     for (struct node *n = w->nodes + w->conf->metadata_count; n < w->nodes + w->node_count; n++) {
         rewrite_all_files(n);
-        judge_unreadable(n);
         node_stop(n);
         while (n->up) {
             world_run(w, 100);
         }
         node_boot(n);
         world_run(w, 1000);
+        judge_unreadable(n); /* by now, damaged files have been renamed */
     }
     (void)printf(" %2u keys removed %2u starts refused", w->keys->removed, w->keys->refused);
 }

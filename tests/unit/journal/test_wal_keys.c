@@ -189,6 +189,29 @@ static void test_keys__damaged_header__names_no_key(void **state)
 }
 
 /* Kept changes stay until they are dropped. Then nothing of the time before the key is left. */
+/* One that the journal uses still has its key. Any other is left to the operator. */
+static void test_keys__damaged_segments__do_not_hold_up_a_rewrite(void **state)
+{
+    struct world *w = begin(&KEEP, 1);
+    const struct kvs_fs *fs = w->host->fs;
+    struct kvs_file *file;
+    struct census c;
+    char path[128];
+    size_t len;
+
+    (void)state;
+    fill(w);
+    file_last(w, "journal/", ".seg", path, &len)[0] ^= 2;
+    assert_int_equal(fs->open(fs->ctx, "journal/00000000000000ff.seg", KVS_FS_WRITE | KVS_FS_CREATE,
+                              &file, NULL),
+                     0);
+    fs->close(fs->ctx, file);
+    c = count_files(w, 0);
+    assert_int_equal(c.stale[KVS_FILE_LIVE], 0);
+    assert_int_equal(c.stale[KVS_FILE_SET_ASIDE], 1);
+    end(w);
+}
+
 static void test_keys__turned_on_and_rewritten__nothing_is_readable(void **state)
 {
     struct world *w = begin(&KEEP, 0);
@@ -285,6 +308,7 @@ int main(void)
         cmocka_unit_test(test_keys__from_the_start__nothing_is_readable),
         cmocka_unit_test(test_keys__wrong_key__is_no_damage),
         cmocka_unit_test(test_keys__damaged_header__names_no_key),
+        cmocka_unit_test(test_keys__damaged_segments__do_not_hold_up_a_rewrite),
         cmocka_unit_test(test_keys__turned_on_and_rewritten__nothing_is_readable),
         cmocka_unit_test(test_keys__reusable_files__keep_nothing_of_the_former_key),
         cmocka_unit_test(test_keys__snapshot_in_progress__needs_its_key),
