@@ -262,6 +262,7 @@ static int file_make(struct wal *w, struct segment *s, struct kvs_file **ret_fil
     }
     if (recycled && s->key_id != 0) {
         rc = segment_key_read(&(struct reader){.w = w, .file = *ret_file}, &key_id, err);
+        rc = rc == KVS_ECORRUPT ? 0 : rc;
         recycled = key_id == s->key_id;
     }
     s->written = recycled ? s->size : 0;

@@ -209,6 +209,10 @@ static void test_keys__damaged_segments__do_not_hold_up_a_rewrite(void **state)
     c = count_files(w, 0);
     assert_int_equal(c.stale[KVS_FILE_LIVE], 0);
     assert_int_equal(c.stale[KVS_FILE_SET_ASIDE], 1);
+    file_last(w, "journal/free-", "", path, &len)[0] ^= 2; /* it is emptied before its reuse */
+    while (file_count(w, "journal/free-") > 0) {
+        put_ok(w, 0, 300);
+    }
     end(w);
 }
 
