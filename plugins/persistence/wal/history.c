@@ -241,19 +241,6 @@ static int trim(struct wal *w, int *ret_changed, struct kvs_error *err)
     return rc;
 }
 
-/* A segment with a damaged header is in no list. It goes when those before it have gone. */
-static void headless_set_aside(struct wal *w)
-{
-    const struct segment *first = segments_needed(w);
-    char path[64];
-
-    while (w->headless_seq < w->headless_end && first != NULL && w->headless_seq < first->seq &&
-           !damage_remains(w)) {
-        segment_path(path, w->headless_seq++);
-        damage_set_aside(w, path);
-    }
-}
-
 void segments_trim(struct wal *w)
 {
     struct kvs_error err = {0};
@@ -264,9 +251,6 @@ void segments_trim(struct wal *w)
         int dir_rc = names_sync(w, &err);
 
         rc = dir_rc != 0 ? dir_rc : rc;
-    }
-    if (rc == 0) {
-        headless_set_aside(w);
     }
     while (atomic_load(&w->is_short) && history_shed(w)) {
     }

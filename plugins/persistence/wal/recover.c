@@ -434,9 +434,6 @@ static int needed_meet(struct recovery *v, uint64_t seq, struct kvs_error *err)
     if (rc == KVS_ECORRUPT && seq < v->manifest.next_seq) { /* the manifest keeps it in mind */
         segment_path(path, seq);
         damage_set_aside(v->w, path);
-    } else if (rc == KVS_ECORRUPT) {
-        v->w->headless_seq = v->w->headless_end == 0 ? seq : v->w->headless_seq;
-        v->w->headless_end = seq + 1;
     }
     return damage_in_segment(v, seq, rc, err);
 }

@@ -242,8 +242,7 @@ struct wal {
     /* It is unknown what a damaged file contained, and the manifest does not say so yet. Until it
      * does, restoring the file makes all streams whole again. */
     uint32_t is_loss_unknown;
-    uint64_t headless_seq, headless_end; /* segments with a damaged header are among these */
-    uint32_t dirty;                      /* something was written that is not synced yet */
+    uint32_t dirty; /* something was written that is not synced yet */
     /* The newest segment existed at startup; it is shortened once it has a successor. */
     uint32_t cut;
     uint32_t erase;              /* there is a failed frame at the end of `current` */

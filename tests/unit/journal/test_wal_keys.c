@@ -188,7 +188,6 @@ static void test_keys__damaged_header__names_no_key(void **state)
     end(w);
 }
 
-/* Kept changes stay until they are dropped. Then nothing of the time before the key is left. */
 /* One that the journal uses still has its key. Any other is left to the operator. */
 static void test_keys__damaged_segments__do_not_hold_up_a_rewrite(void **state)
 {
@@ -216,6 +215,7 @@ static void test_keys__damaged_segments__do_not_hold_up_a_rewrite(void **state)
     end(w);
 }
 
+/* Kept changes stay until they are dropped. Then nothing of the time before the key is left. */
 static void test_keys__turned_on_and_rewritten__nothing_is_readable(void **state)
 {
     struct world *w = begin(&KEEP, 0);
