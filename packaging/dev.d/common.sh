@@ -136,6 +136,26 @@ build_release() {
 programs=(sdk/all core/all plugins/all packaging/all example-shop)
 build_programs() { build_release --target "${programs[@]}"; }
 
+# build_profiled [cmake --build options]: builds into build-profiled/ as the packages are built. Any change of the
+# sources needs a new training.
+build_profiled() {
+    local trained=build-profiled/trained
+    install_packages packaging/packages/test-quick.txt
+    if [ ! -e $trained ] || [ -n "$(find core plugins sdk tests/training -newer $trained \
+        \( -name '*.[ch]' -o -name '*.cmake' -o -name CMakeLists.txt -o -name train.py \) -print -quit)" ]; then
+        say "training the programs, which takes some minutes"
+        rm -f $trained
+        configure build-profiled -DCMAKE_BUILD_TYPE=Release
+        packaging/train build-profiled -j "$jobs_n" >build-profiled/train.log 2>&1 || {
+            tail -n 40 build-profiled/train.log >&2
+            die "the training failed: see build-profiled/train.log"
+        }
+        touch $trained
+    fi
+    build_in build-profiled "$@"
+    build_pages
+}
+
 # left_out TEXT: a server works without some parts, but CI must build them all.
 left_out() {
     [ -z "${CI:-}" ] || die "$*"

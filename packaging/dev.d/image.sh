@@ -22,7 +22,9 @@ image_files() { # TARGET
     package_debian_source "$PWD/$source"
     as_root rm -rf $system/kvs
     as_root mv $source $system/kvs
-    as_root chroot $system env -i PATH=/usr/sbin:/usr/bin DEBIAN_FRONTEND=noninteractive CCACHE_DIR=/var/cache/ccache \
+    # The training of the programs needs /proc.
+    as_root unshare --root=$system --mount-proc env -i PATH=/usr/sbin:/usr/bin DEBIAN_FRONTEND=noninteractive \
+        CCACHE_DIR=/var/cache/ccache DEB_BUILD_OPTIONS="${DEB_BUILD_OPTIONS:-}" \
         sh -ec 'cd /kvs/kvs-*
             apt-get -q update
             apt-get -qy --no-install-recommends build-dep .
@@ -38,7 +40,7 @@ image_files() { # TARGET
 # Does nothing if the image of the last commit that affects it exists already.
 image_build() {
     local version dir=build/image storage commit
-    commit=$(git log -1 --format=%H -- CMakeLists.txt core dashboard deploy/image etc packaging plugins sdk \
+    commit=$(git log -1 --format=%H -- CMakeLists.txt core dashboard deploy/image etc packaging plugins sdk tests/training \
         ':!packaging/dev*')
     [ "$(cat $dir/commit 2>/dev/null)" != "$commit" ] || return 0
     install_missing buildah curl debootstrap git jq nodejs npm

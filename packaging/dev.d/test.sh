@@ -54,10 +54,24 @@ test_quickly() {
 TEXT
 }
 
-verb_test() { # [--all] [FOLDER..]
+# Runs real servers that are built like the packaged ones. tests/CMakeLists.txt chooses the tests.
+test_profiled() {
+    install_for_tests
+    stage "profiled: build"
+    build_profiled
+    build_javascript
+    stage "profiled: tests"
+    ctest_in build-profiled -L '^profiled$'
+}
+
+verb_test() { # [--all] [FOLDER..] | --profiled
     local lists=() chosen=() less=(-LE '^long$') which="all but the long tests"
     if [ $# = 0 ]; then
         test_quickly
+        return
+    fi
+    if [ "$*" = --profiled ]; then
+        test_profiled
         return
     fi
     if [ "$1" = --all ]; then

@@ -3,6 +3,8 @@
 # Creates the same packages as packaging/debian, with the names that are usual in Fedora.
 # `packaging/dev package --rpm` sets the version, and creates a source RPM with the built pages of
 # the dashboard. Build it on the target system: rpmbuild --rebuild kvs-VERSION-1.src.rpm
+# The programs are profile-guided, unless you add: --without pgo
+%bcond_without pgo
 %{!?_unitdir: %global _unitdir /usr/lib/systemd/system}
 %{!?_sysusersdir: %global _sysusersdir /usr/lib/sysusers.d}
 
@@ -13,7 +15,7 @@ Summary:       Distributed, durable, in-memory key-value store
 License:       MIT
 URL:           https://kvs.example
 Source0:       kvs-%{version}.tar.gz
-BuildRequires: cmake >= 3.25, gcc, ninja-build, pkgconfig, protobuf-c-compiler, systemd-rpm-macros
+BuildRequires: cmake >= 3.25, gcc, ninja-build, pkgconfig, protobuf-c-compiler, python3, systemd-rpm-macros
 BuildRequires: gnutls-devel, jansson-devel, jemalloc-devel, libcurl-devel, libfyaml-devel, libgit2-devel
 BuildRequires: libmicrohttpd-devel, libnghttp2-devel, libsodium-devel, libtool-ltdl-devel, libuv-devel
 BuildRequires: libjose-devel, lz4-devel, openldap-devel, protobuf-c-devel, raft-devel, xxhash-devel, zlib-devel
@@ -84,6 +86,9 @@ for each kind of plugin (kvs-plugin-check).
 cmake -S . -B build -G Ninja -DCMAKE_BUILD_TYPE=None -DCMAKE_C_FLAGS="%{optflags}" \
     -DCMAKE_INSTALL_PREFIX=%{_prefix} -DCMAKE_INSTALL_LIBDIR=%{_lib} -DCMAKE_INSTALL_SYSCONFDIR=%{_sysconfdir} \
     -DKVS_TESTS=OFF -DKVS_WERROR=OFF
+%if %{with pgo}
+packaging/train build
+%endif
 cmake --build build
 
 %install

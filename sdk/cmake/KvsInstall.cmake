@@ -14,6 +14,11 @@ install(TARGETS kvs-client kvshash-shared kvshash EXPORT kvs-client-targets
   LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR} ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR})
 install(TARGETS kvs-support kvs-mock EXPORT kvs-plugin-targets
   ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR})
+if(CMAKE_INTERPROCEDURAL_OPTIMIZATION) # other compilers need machine code
+  foreach(archive kvshash kvs-support kvs-mock)
+    target_compile_options(${archive} PRIVATE -ffat-lto-objects)
+  endforeach()
+endif()
 foreach(export client plugin)
   install(EXPORT kvs-${export}-targets NAMESPACE kvs:: DESTINATION ${package_dir})
 endforeach()

@@ -1,17 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
- * Not every x86-64 has the instruction, so the loader chooses between two versions. */
+ * Not every x86-64 has the instruction, so there are two versions. The loader cannot choose between
+ * them: in a build that counts branches, its resolver would run before the counters exist. */
 #include "popcount.h"
 
 #include <string.h>
 
-#if defined(__x86_64__)
-#define WITH_POPCOUNT __attribute__((target_clones("popcnt", "default")))
-#else
-#define WITH_POPCOUNT
-#endif
-
-WITH_POPCOUNT static uint64_t words_count(const char *bytes, uint64_t words)
+__attribute__((always_inline)) static inline uint64_t words_count(const char *bytes, uint64_t words)
 {
     uint64_t count = 0;
 
@@ -25,7 +20,20 @@ WITH_POPCOUNT static uint64_t words_count(const char *bytes, uint64_t words)
     return count;
 }
 
+#if defined(__x86_64__)
+__attribute__((target("popcnt"))) static uint64_t words_count_fast(const char *bytes,
+                                                                   uint64_t words)
+{
+    return words_count(bytes, words);
+}
+#endif
+
 uint64_t popcount_words(const char *bytes, uint64_t words)
 {
+#if defined(__x86_64__)
+    if (__builtin_cpu_supports("popcnt")) {
+        return words_count_fast(bytes, words);
+    }
+#endif
     return words_count(bytes, words);
 }
