@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: MIT
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2154
 
-# Debian 12 has no Valkey: installs it from conda-forge to build/valkey, where the benchmarks look for it, unless REDIS
-# names a program. Without micromamba, they use Debian's Redis.
+# shellcheck source=packaging/dev.d/soak.sh
+. packaging/dev.d/soak.sh
+
+# Debian 12 has no Valkey: installs it from conda-forge to build-profiled/valkey, where the benchmarks look for it,
+# unless REDIS names a program. Without micromamba, they use Debian's Redis.
 bench_valkey() {
-    local dir=$PWD/build/valkey
+    local dir=$PWD/build-profiled/valkey
     if [ -z "${REDIS:-}" ] && [ ! -x "$dir/bin/valkey-server" ] && command -v micromamba >/dev/null; then
         say "fetching Valkey"
         micromamba create -y -p "$dir" -c conda-forge valkey-server >/dev/null ||
@@ -39,41 +42,48 @@ bench_publish() {
 # bench_versus NAME SCRIPT..: runs scripts that also count instructions, and writes their table
 bench_versus() {
     local table=build/bench-$1.md script
-    build_release --target sdk/all core/all plugins/all load load_client load_etcd mhd_bare disk_and_wire
+    build_profiled --target sdk/all core/all plugins/all load load_client load_etcd mhd_bare disk_and_wire
     printf '| what | kvs | instructions | compared with | instructions | ratio |\n' >"$table"
     printf '|---|---|---|---|---|---|\n' >>"$table"
     for script in "${@:2}"; do
         say "bench: $script"
-        BUILD=$PWD/build DURATION=${DURATION:-1} bash "tests/bench/run_$script.sh" >>"$table"
+        BUILD=$PWD/build-profiled DURATION=${DURATION:-1} bash "tests/bench/run_$script.sh" >>"$table"
     done
     cat "$table"
     bench_publish "$1" "$table"
 }
 
 bench_loops() {
-    build_release --target core/all plugins/all load load_client
-    BUILD=$PWD/build DURATION=${DURATION:-1} bash tests/bench/run_loops.sh | tee build/bench-loops.md
+    build_profiled --target core/all plugins/all load load_client
+    BUILD=$PWD/build-profiled DURATION=${DURATION:-1} bash tests/bench/run_loops.sh | tee build/bench-loops.md
     bench_publish loops build/bench-loops.md
 }
 
 bench_slots() {
-    build_release --target core/all plugins/all load
+    build_profiled --target core/all plugins/all load
     printf '| what | kvs | compared with | ratio |\n|---|---|---|---|\n' >build/bench-slots.md
-    BUILD=$PWD/build DURATION=${DURATION:-1} bash tests/bench/slots/run.sh | tee -a build/bench-slots.md
+    BUILD=$PWD/build-profiled DURATION=${DURATION:-1} bash tests/bench/slots/run.sh | tee -a build/bench-slots.md
     bench_publish slots build/bench-slots.md
 }
 
 bench_paced() {
-    build_release --target core/all plugins/all load load_paced
-    BUILD=$PWD/build bash tests/bench/paced/run.sh | tee build/bench-paced.md
+    build_profiled --target core/all plugins/all load load_paced
+    BUILD=$PWD/build-profiled bash tests/bench/paced/run.sh | tee build/bench-paced.md
     bench_publish paced build/bench-paced.md
 }
 
 bench_split() {
-    build_release --target sdk/all core/all plugins/all load
+    build_profiled --target sdk/all core/all plugins/all load
     printf '| what | kvs | compared with | ratio |\n|---|---|---|---|\n' >build/bench-split.md
-    BUILD=$PWD/build bash tests/bench/split/run.sh | tee -a build/bench-split.md
+    BUILD=$PWD/build-profiled bash tests/bench/split/run.sh | tee -a build/bench-split.md
     bench_publish split build/bench-split.md
+}
+
+bench_release() {
+    build_former
+    build_profiled --target core/all plugins/all load load_client
+    FORMER=$former DURATION=${DURATION:-3} bench_rows release release
+    bench_publish release build/bench-release.md
 }
 
 # bench_rows NAME SCRIPT..: runs scripts, and writes their rows to the table build/bench-NAME.md
@@ -84,7 +94,7 @@ bench_rows() {
         say "bench: $script"
         file=tests/bench/run_$script.sh
         [ -e "$file" ] || file=tests/bench/$script/run.sh
-        BUILD=$PWD/build bash "$file" | tee "build/bench-$script.out"
+        BUILD=$PWD/build-profiled bash "$file" | tee "build/bench-$script.out"
         grep '^|' "build/bench-$script.out" >>"$table" || true
     done
 }
@@ -97,12 +107,14 @@ verb_bench() {
     local name scripts
     install_for_tests
     install_missing python3-redis nghttp2-client valgrind # what the benchmarks compare and measure with
+    mkdir -p build # for the tables
     bench_valkey
     bench_etcd
-    [ $# -gt 0 ] || set -- speed loops redis paced slots server servers split
+    [ $# -gt 0 ] || set -- release speed loops redis paced slots server servers split
     for name in "$@"; do
         case $name in
             speed) bench_versus speed speed replicas; continue ;;
+            release) bench_release; continue ;;
             loops) bench_loops; continue ;;
             redis) bench_versus redis redis; continue ;;
             paced) bench_paced; continue ;;
@@ -111,7 +123,7 @@ verb_bench() {
             cluster) scripts=(cluster failover catchup) ;;
             *) read -ra scripts <<<"${tables[$name]:-$name}" ;;
         esac
-        build_release
+        build_profiled --target all bench-programs
         build_javascript
         bench_rows "$name" "${scripts[@]}"
         [ -z "${tables[$name]:-}" ] || bench_publish "$name" "build/bench-$name.md"

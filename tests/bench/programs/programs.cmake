@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: MIT
 #
 #   bench_program(NAME [SOURCES file ...] LINK library ...)
+add_custom_target(bench-programs)
 function(bench_program name)
   cmake_parse_arguments(B "" "" "SOURCES;LINK" ${ARGN})
   add_executable(${name} ${KVS_AREA_DIR}/${name}.c ${B_SOURCES})
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
+  add_dependencies(bench-programs ${name})
   target_compile_definitions(${name} PRIVATE _DEFAULT_SOURCE)
   target_include_directories(${name} PRIVATE ${CMAKE_SOURCE_DIR}/tests/worlds)
   target_link_libraries(${name} PRIVATE ${B_LINK} kvs-flags)
