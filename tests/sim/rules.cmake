@@ -47,6 +47,10 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # A leader that has restarted commits without comparing logs.
   broken_rule(r21 756 metadata machine/election.c "if (p->elr_restarted) {" "if (p->elr_restarted > 1) {"
     --disks --seconds 8 --metadata 1 --storage 3)
+  # A late replica truncates its log.
+  broken_rule(r22 10 storage replica/fate.c "f->cut_epoch < f->unawaited_epoch" "f->cut_epoch < f->unawaited_epoch / UINT32_MAX" --late)
+  # A numbered call that is repeated runs again.
+  broken_rule(numbers 1 storage engine/answers/senders.c "a->number == number ? a" "a->number > number ? a" --numbered)
   # A log that has diverged from the leader's is not truncated.
   broken_rule(r10 1 storage replica/fetch.c "= diverges(part->partition, at, &e)" "= diverges(part->partition, at, &e) > 1")
   # A move ends before its new replicas have any data.
@@ -82,7 +86,7 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # A follower receives changes of items before their copy.
   broken_rule(c5 40 storage engine/changes.c "return c == NULL ||" "return c == NULL || r != NULL ||" --changes)
   # A watch begins at a follower, which is behind.
-  broken_rule(c13 1 storage api/changes_read.c "int may_read = part_may_read(part, READ_COMMITTED);"
+  broken_rule(c13 1 storage api/changes/changes_read.c "int may_read = part_may_read(part, READ_COMMITTED);"
     "int may_read = 1; d->at = partition_passed(p); d->at.offset -= d->at.offset > 0; d->from_now = 0; if (p != NULL) { return 0; }" --changes)
   # A server goes by its own clock, although it knows the time of the majority.
   broken_rule(r24 31 metadata clocks.c "json_integer(zero_ms + mono_ms(self))" "NULL" --clocks)
@@ -92,7 +96,7 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   broken_rule(r19 2 storage engine/replica.c "if (unit_is_open(p)) {" "if (unit_is_open(p) && epoch == 0) {" --procedures)
   # C6, epochs of cursors, matters only after an unclean election: test_partition_changes checks it.
   # Changes that are only in the journal are reported as gone.
-  broken_rule(c8 1 storage api/changes_read.c "return read_begin(sh, part, d->at.offset);"
+  broken_rule(c8 1 storage api/changes/changes_read.c "return read_begin(sh, part, d->at.offset);"
     "fail(sh, FEED_TOO_OLD); return part == NULL ? read_begin(sh, part, 0) : 0;" --changes)
   # A client that waits for an item is not notified of its change.
   broken_rule(c10 1 storage api/wait.c "partition_watch(p, k->key, &k->watch) != 0" "0 != 0" --changes)
@@ -115,5 +119,5 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   broken_rule(s7_places 1 storage api/batch_groups.c "b->loops = kvs_arena_alloc("
     "struct table flat = *t; flat.root_count = t->partition_count; t = &flat; b->loops = kvs_arena_alloc(" --splits)
   # A cursor continues at the end of the children's logs.
-  broken_rule(s8 4 storage api/changes_query.c "f->parts[i].from_now = 0;" "f->parts[i].from_now = children > 1;" --splits --changes)
+  broken_rule(s8 4 storage api/changes/changes_query.c "f->parts[i].from_now = 0;" "f->parts[i].from_now = children > 1;" --splits --changes)
 endif()

@@ -336,7 +336,8 @@ void hold_update(struct part *part, uint64_t now_ns)
 {
     const struct leader *lead = part->lead;
     struct storage *s = part->svc;
-    uint64_t from = parent_held(part, now_ns);
+    uint64_t from = part->health == HEALTH_DIVERGED && part->holds_fork ? part->fork
+                                                                        : parent_held(part, now_ns);
 
     for (uint32_t i = 0; lead != NULL && i < lead->count; i++) {
         const struct replica *r = &lead->replicas[i];
@@ -563,8 +564,10 @@ void lead_upkeep(struct part *part, uint64_t now_ns)
     if (partition_failed(part->partition)) {
         return; /* its journal has failed: the followers stay in the ISR, so one can take over */
     }
+    if (lead->probation_epoch != 0 || !journal_is_full(part->svc)) {
+        partition_epoch_retry(part->partition); /* no write may come to take its place */
+    }
     if (lead->probation_epoch != 0) {
-        partition_epoch_retry(part->partition); /* no write would take its place */
         if (in_sync_count(lead) >= lead->min_isr && probation_may_end(part, now_ns)) {
             alter_begin(part);
         }
