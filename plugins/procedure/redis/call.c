@@ -3,6 +3,7 @@
  * Executes one command, and reads its arguments; see redis.h. */
 #include <ctype.h>
 #include <errno.h>
+#include <float.h>
 #include <math.h>
 #include <stdalign.h>
 #include <stdio.h>
@@ -218,6 +219,30 @@ static int float_copy(struct kvs_slice text, char copy[FLOAT_TEXT_SIZE])
     return 1;
 }
 
+/* Up to 15 digits and their power of ten are exact doubles, so one division rounds as strtod does.
+ * Returns 0 for any other text. */
+static int short_decimal_parse(struct kvs_slice text, double *ret)
+{
+    size_t first = text.len > 0 && text.ptr[0] == '-', point = 0;
+    uint64_t digits = 0, scale = 1;
+
+    if (FLT_EVAL_METHOD != 0 || text.len == first || text.len - first > DBL_DIG) {
+        return 0;
+    }
+    for (size_t i = first; i < text.len; i++) {
+        if ((unsigned char)(text.ptr[i] - '0') <= 9) {
+            digits = digits * 10 + (uint64_t)(text.ptr[i] - '0');
+            scale *= point > 0 ? 10 : 1;
+        } else if (text.ptr[i] == '.' && point == 0 && i > first) {
+            point = i;
+        } else {
+            return 0;
+        }
+    }
+    *ret = (first > 0 ? -(double)digits : (double)digits) / (double)scale;
+    return 1;
+}
+
 int double_parse(struct kvs_slice text, double *ret)
 {
     char copy[FLOAT_TEXT_SIZE], *end;
@@ -225,6 +250,9 @@ int double_parse(struct kvs_slice text, double *ret)
 
     if (integer_parse(text, &whole)) {
         *ret = (double)whole;
+        return 1;
+    }
+    if (short_decimal_parse(text, ret)) {
         return 1;
     }
     if (!float_copy(text, copy)) {

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Bad input of the Redis protocol: malformed, too large, endless. Each gets an error, and nothing is lost."""
+import random
 import re
 import socket
 
@@ -218,6 +219,20 @@ def lookups_count_towards_the_time():
     hasty.stop()
 
 
+def short_decimals_are_exact():
+    """They are parsed without strtod."""
+    plain, chance = Server(), random.Random(1)
+    c = plain.client()
+    texts = ["007", "-0.0", "5.", ".5", "0.1", "999999999999999", "0.0000000000001", "9007199254740993.0"]
+    texts += [f"{chance.choice(('', '-'))}{chance.randrange(10 ** chance.randint(1, 9))}.{chance.randrange(10 ** 8):0{chance.randint(1, 10)}}" for _ in range(2000)]
+    for text, reply in zip(texts, c.pipeline([["ZINCRBY", "z", text, n] for n, text in enumerate(texts)])):
+        check(float(reply) == float(text), f"{text} has become {reply}")
+    for text in "-", ".", "-.", "1.2.3", "1-", "--1", "1 ":
+        c.refuses("not a valid float", "ZADD", "z", text, "m")
+    plain.stop()
+
+
+short_decimals_are_exact()
 single_replies_count_as_buffers()
 no_command_holds_the_loop()
 lookups_count_towards_the_time()
