@@ -196,10 +196,13 @@ static int removal_check(const struct key_list *now, const struct key_list *fres
                        why.msg);
     }
     if (archive_id != 0) {
+        char id[17] = "unknown";
+
+        if (archive_id != KVS_KEY_UNKNOWN) {
+            (void)snprintf(id, sizeof id, "%016" PRIx64, archive_id);
+        }
         KVS__LOG(KVS_LOG_WARN, "host", "archive_needs_key",
-                 "key=%016" PRIx64
-                 " effect='older moments cannot be checked or restored without it'",
-                 archive_id);
+                 "key=%s effect='some or all moments cannot be restored without it'", id);
     }
     return 0;
 }

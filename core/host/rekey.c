@@ -39,7 +39,7 @@ struct survey {
     struct kvs_request *req;
     uint64_t first_id;
     struct usage usages[USAGE_MAX];
-    uint32_t usage_count, aside_count;
+    uint32_t usage_count, aside_count, is_archive_unknown;
     struct rest live, history;
     struct kvs_buf aside; /* JSON strings */
     /* For the main thread. */
@@ -90,7 +90,7 @@ static void check_file(struct kvs_rekey *rekey, const char *path, uint32_t use, 
         return;
     }
     if (use == KVS_FILE_ARCHIVE) {
-        v->archive_id = key_id;
+        v->archive_id = key_id == KVS_KEY_UNKNOWN && v->archive_id != 0 ? v->archive_id : key_id;
     } else if (v->missing.code == 0) {
         (void)kvs_err(&v->missing, KVS_ENOKEY,
                       "'%s' is encrypted with key %016" PRIx64 ", which is missing", path, key_id);
@@ -150,6 +150,10 @@ static void count_file(struct kvs_rekey *rekey, const char *path, uint32_t use, 
     struct rest *rest = use == KVS_FILE_HISTORY ? &v->history : &v->live;
     struct usage *u = v->usages;
 
+    if (use == KVS_FILE_ARCHIVE && key_id == KVS_KEY_UNKNOWN) {
+        v->is_archive_unknown = 1;
+        return;
+    }
     if (use == KVS_FILE_SET_ASIDE && (key_id == 0 || key_id != v->first_id) &&
         v->aside_count++ < ASIDE_MAX) {
         kvs_json_comma(&v->aside);
@@ -197,8 +201,8 @@ static void put_rest(struct kvs_buf *b, const char *name, const struct rest *res
 static void put_status(struct kvs_buf *b, const struct survey *v)
 {
     const struct usage *u, *end = v->usages + v->usage_count;
-    int is_done =
-        v->first_id != 0 && v->rc == 0 && v->live.count + v->history.count + v->aside_count == 0;
+    int is_done = v->first_id != 0 && v->rc == 0 && !v->is_archive_unknown &&
+                  v->live.count + v->history.count + v->aside_count == 0;
 
     kvs_buf_append_str(b, "{");
     kvs_json_text(b, "node", kvs__settings_now()->conf.id);
@@ -221,7 +225,8 @@ static void put_status(struct kvs_buf *b, const struct survey *v)
             put_key(b, u->key_id);
         }
     }
-    kvs_buf_append_str(b, "],\"set_aside\":[");
+    kvs_buf_printf(b, "],\"archive_unknown\":%s,\"set_aside\":[",
+                   v->is_archive_unknown ? "true" : "false");
     kvs_buf_append(b, v->aside.ptr, v->aside.len);
     kvs_buf_append_str(b, "]");
     put_rest(b, "to_rewrite", &v->live);
@@ -303,7 +308,8 @@ static const struct kvs_schema SCHEMAS[] = {
      "{node: string, done: boolean (All files are under the first key.), keys: [string] (Their "
      "ids. The first one encrypts.), usage: [{key: string|null, bytes: integer, history_bytes: "
      "integer}], archive_keys: [string|null] (Those that the archive needs, if this server writes "
-     "it. null stands for files that are not encrypted.), set_aside: [string] (Files that only the "
+     "it. null stands for files that are not encrypted.), archive_unknown: boolean (The archive "
+     "may need further keys.), set_aside: [string] (Files that only the "
      "operator deletes, and that may be readable or under any key.), to_rewrite: StaleFiles, "
      "history: StaleFiles, error?: string, reload_error?: string}"},
     {"StaleFiles", "{files: integer, bytes: integer, example?: string}"},

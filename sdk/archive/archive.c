@@ -114,7 +114,7 @@ char *series_manifest(const struct series *s, const struct archive_backup *b,
 
 char *archive_progress(const char *cluster, char path[STORE_NAME_SIZE])
 {
-    (void)snprintf(path, STORE_NAME_SIZE, "clusters/%s" SUFFIX, cluster);
+    (void)snprintf(path, STORE_NAME_SIZE, ARCHIVE_CLUSTERS "/%s" SUFFIX, cluster);
     return path;
 }
 

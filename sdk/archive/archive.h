@@ -10,6 +10,7 @@
 #define ARCHIVE_FORMAT       "kvs-archive-1"
 #define ARCHIVE_ENCRYPTED    "kvs-archive-2" /* the format whose new files are encrypted */
 #define ARCHIVE_MARK         "kvs-archive"   /* the file that has the version of the format */
+#define ARCHIVE_CLUSTERS     "clusters"
 #define ARCHIVE_SETUP        "setup"
 #define ARCHIVE_TABLES       "tables"
 #define ARCHIVE_CLUSTER_SIZE 40u

@@ -11,6 +11,7 @@ export interface Encryption {
   keys: string[]; // the first one encrypts
   usage: { key: string | null; bytes: number; history_bytes: number }[];
   archive_keys: (string | null)[];
+  archive_unknown: boolean;
   set_aside: string[];
   to_rewrite: { files: number };
   history: { files: number };

@@ -43,6 +43,8 @@ function Remarks({ id, status }: ServerKeys) {
     status?.set_aside.length &&
       `${id} has set aside files that may be readable or under a former key. Delete them when the cluster is healthy: ${listed(status.set_aside)}`,
     status?.archive_keys.includes(null) && `The archive of ${id} has readable files`,
+    status?.archive_unknown &&
+      `${id} does not know all keys that its archive needs. Keep all former keys`,
   ];
 
   return (

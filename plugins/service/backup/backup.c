@@ -95,6 +95,7 @@ static int backup_init(const struct kvs_host *host, const void *conf, void **ret
     (void)sem_init(&a->ask.answered, 0, 0);
     kvs_buf_init(&a->ask.reply, host, &backup_memory);
     kvs_buf_init(&a->report, host, &backup_memory);
+    keys_publish(a);
     kvs_buf_init(&a->map_text, host, &backup_memory);
     kvs_buf_init(&a->changes, host, &backup_memory);
     kvs_buf_init(&a->items, host, &backup_memory);

@@ -49,6 +49,7 @@ struct table {
     uint64_t until_ms, saved_ms; /* saved_ms: until_ms as the cluster's file has it */
     uint64_t history;            /* the number of the series with which it began */
     uint64_t key_id;             /* of the last file of changes */
+    uint32_t has_lost_keys;      /* the cluster's file no longer tells those of its earlier files */
     json_t *stored_definition;
     json_t *cursors; /* [partition_count] */
     /* Of its chain; all zero without a backup. own: the first one since its last split or gap. */
@@ -117,6 +118,7 @@ struct archiver {
     /* The keys that the archive needs, with 0 for files that have none. Any thread reads them. */
     _Atomic uint64_t key_ids[KEYS_MAX];
     _Atomic uint32_t key_count;
+    _Atomic uint32_t stands_by; /* another server writes the archive */
 
     /* Used on the loop. */
     struct kvs_timer *ticker, *pause;
@@ -141,6 +143,7 @@ struct archiver {
     json_t *series;   /* the names of all series, if they were listed in this turn */
     json_t *progress; /* `series` of the cluster's file */
     uint32_t has_progress_changed;
+    json_t *strangers; /* the same of other clusters in the archive; NULL until they are read */
     struct kvs_buf changes, items; /* of the files being filled */
     uint64_t busy_until_ns;        /* until then, `changes` keeps its memory */
     json_t *to_prune;              /* names of series, or NULL */
@@ -239,6 +242,10 @@ int keys_choose(struct archiver *a, struct kvs_error *err) KVS_MUST_CHECK;
 void keys_note(const struct archiver *a, json_t *entry, uint64_t key_id);
 /* Forgets the keys that a series has last used before this time; its older files are deleted. */
 void keys_expire(struct archiver *a, const struct series *s, uint64_t before_ms);
+/* Sets t->has_lost_keys, for a series that has files but no entry. */
+int keys_recall(struct archiver *a, struct table *t, const struct chain *c,
+                struct kvs_error *err) KVS_MUST_CHECK;
+int keys_read_strangers(struct archiver *a, struct kvs_error *err) KVS_MUST_CHECK;
 void keys_publish(struct archiver *a);
 int keys_report(void *archiver, struct kvs_rekey *rekey, struct kvs_error *err); /* any thread */
 

@@ -215,6 +215,10 @@ static int load(struct archiver *a, struct table *t, struct kvs_error *err)
         table_set_backups(t, &tail.chain);
         rc = continue_from(a, t, tail.head, err);
     }
+    if (rc == 0 && tail.progress == NULL) {
+        rc = keys_recall(a, t, &tail.chain, err);
+        t->is_loaded = rc == 0;
+    }
     tail_fini(&tail);
     return rc;
 }
@@ -349,6 +353,10 @@ static void note_progress(struct archiver *a, struct table *t, uint64_t until_ms
     }
     keys_note(a, json_object_get(a->progress, name), former_key_id);
     keys_note(a, json_object_get(a->progress, name), t->key_id);
+    if (t->has_lost_keys) {
+        keys_note(a, json_object_get(a->progress, name), KVS_KEY_UNKNOWN);
+        t->has_lost_keys = 0;
+    }
     a->has_progress_changed = 1;
 }
 

@@ -5,7 +5,11 @@
  * Files never change, so a former key is needed until the last file under it is pruned. Reading all
  * files would take too long. Instead, the entry of each series in the cluster's file has `keys`:
  * for each id, when it was last in use. A series gets a file of changes under a new key even if its
- * table is idle, so a backup that begins after that time needs nothing under the former one. */
+ * table is idle, so a backup that begins after that time needs nothing under the former one.
+ *
+ * Users remove the keys that the status does not name. So it says when it does not know them:
+ * before the archive was read, and for files whose entry was lost. It also names those of other
+ * clusters' files. */
 #include <stdlib.h>
 
 #include "backup.h"
@@ -15,6 +19,11 @@ int keys_choose(struct archiver *a, struct kvs_error *err)
 {
     struct store *store = a->store;
 
+    /* The new key must be noted before a backup uses it. */
+    for (struct table *t = a->tables; t != NULL && store->key_id != kvs_key_first(store->keys);
+         t = t->next) {
+        t->is_behind |= t->is_loaded;
+    }
     store->key_id = kvs_key_first(store->keys);
     /* Servers of earlier releases would take encrypted files for damaged ones. */
     return store->key_id != 0 && !store->is_encrypted &&
@@ -55,6 +64,54 @@ void keys_expire(struct archiver *a, const struct series *s, uint64_t before_ms)
     }
 }
 
+int keys_recall(struct archiver *a, struct table *t, const struct chain *c, struct kvs_error *err)
+{
+    char path[STORE_NAME_SIZE];
+    struct archive_backup oldest;
+    json_t *head = NULL;
+    int rc;
+
+    if (!a->store->is_encrypted || chain_backup_count(c) == 0) {
+        return 0;
+    }
+    oldest = chain_backup(c, 0);
+    rc = archive_get(a->store, series_manifest(&chain_stretch(c, 0)->series, &oldest, path), &head,
+                     NULL, err);
+    t->has_lost_keys = rc != 0 || archive_key_of(head) != t->key_id;
+    json_decref(head);
+    return rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT || rc == KVS_ENOKEY ? 0 : rc;
+}
+
+/* A file that this server cannot read needs none of its keys, or does not tell. */
+int keys_read_strangers(struct archiver *a, struct kvs_error *err)
+{
+    char own[STORE_NAME_SIZE], path[STORE_NAME_SIZE];
+    json_t *names = NULL, *all = json_object(), *name;
+    int rc = store_list(a->store, ARCHIVE_CLUSTERS, "", SIZE_MAX, &names, err);
+    size_t i;
+
+    (void)archive_progress(archive_text(a->map, "cluster_id"), own);
+    json_array_foreach(names, i, name)
+    {
+        json_t *head = NULL;
+
+        (void)snprintf(path, sizeof path, ARCHIVE_CLUSTERS "/%s", json_string_value(name));
+        if (rc == 0 && strcmp(path, own) != 0) {
+            rc = archive_get(a->store, path, &head, NULL, err);
+            rc = rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT || rc == KVS_ENOKEY ? 0 : rc;
+            (void)json_object_update(all, json_object_get(head, "series"));
+            json_decref(head);
+        }
+    }
+    if (rc == 0) {
+        json_decref(a->strangers);
+        a->strangers = json_incref(all);
+    }
+    json_decref(all);
+    json_decref(names);
+    return rc;
+}
+
 /* Returns the new number of ids. */
 static uint32_t id_add(uint64_t ids[KEYS_MAX], uint32_t count, uint64_t id)
 {
@@ -69,14 +126,13 @@ static uint32_t id_add(uint64_t ids[KEYS_MAX], uint32_t count, uint64_t id)
     return count;
 }
 
-void keys_publish(struct archiver *a)
+/* Adds those of some series, which are NULL if they have not been read. */
+static uint32_t ids_add(uint64_t ids[KEYS_MAX], uint32_t count, json_t *series)
 {
-    uint64_t ids[KEYS_MAX];
-    uint32_t count = 0;
     const char *name, *id;
     json_t *entry, *used;
 
-    json_object_foreach(a->progress, name, entry)
+    json_object_foreach(series, name, entry)
     {
         json_t *keys = json_object_get(entry, "keys");
 
@@ -84,6 +140,21 @@ void keys_publish(struct archiver *a)
         json_object_foreach(keys, id, used)
         {
             count = id_add(ids, count, strtoull(id, NULL, 16));
+        }
+    }
+    return series == NULL ? id_add(ids, count, KVS_KEY_UNKNOWN) : count;
+}
+
+void keys_publish(struct archiver *a)
+{
+    uint64_t ids[KEYS_MAX];
+    uint32_t count = ids_add(ids, ids_add(ids, 0, a->progress), a->strangers);
+
+    for (const struct table *t = a->tables; t != NULL; t = t->next) {
+        char name[ARCHIVE_SERIES_SIZE];
+
+        if (json_object_get(a->progress, series_name(&t->series, name)) == NULL) {
+            count = id_add(ids, count, KVS_KEY_UNKNOWN);
         }
     }
     for (uint32_t i = 0; i < count; i++) {
@@ -97,7 +168,7 @@ int keys_report(void *archiver, struct kvs_rekey *rekey, struct kvs_error *err)
     struct archiver *a = archiver;
 
     (void)err;
-    for (uint32_t i = 0; i < atomic_load(&a->key_count); i++) {
+    for (uint32_t i = 0; i < atomic_load(&a->key_count) && !atomic_load(&a->stands_by); i++) {
         rekey->report(rekey, a->conf->store.where, KVS_FILE_ARCHIVE, atomic_load(&a->key_ids[i]),
                       0);
     }

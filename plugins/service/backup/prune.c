@@ -104,6 +104,9 @@ static int prune_ended(struct archiver *a, const struct series *s, uint64_t dead
         if (progress == NULL && json_object_set_new(a->progress, name, json_object()) != 0) {
             return no_memory(err);
         }
+        if (progress == NULL) {
+            keys_note(a, json_object_get(a->progress, name), KVS_KEY_UNKNOWN);
+        }
         (void)json_object_set_new(json_object_get(a->progress, name), "ended",
                                   json_integer((json_int_t)now_ms));
         a->has_progress_changed = 1;

@@ -199,6 +199,7 @@ static void choose_role(struct archiver *a)
         a->shown = a->outcome;
         a->is_active = is_active;
     }
+    atomic_store(&a->stands_by, !is_active);
 }
 
 static void begin_turn(void *arg)

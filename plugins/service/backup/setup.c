@@ -36,7 +36,8 @@ int setup_save(struct archiver *a, struct kvs_error *err)
     if (a->setup.key_id != a->store->key_id) {
         setup_forget(a);
     }
-    if (a->setup.map_version == version ||
+    /* Metadata that has never had a table may only be waiting for `cluster rebuild`. */
+    if (a->setup.map_version == version || archive_number(a->map, "next_table_id") <= 1 ||
         archive_number(a->map, "feature_level") < KVS_LEVEL_SETUP) {
         return 0;
     }

@@ -174,6 +174,7 @@ static int open_store(struct archiver *a, struct kvs_error *err)
     if (rc == 0 && a->progress == NULL) {
         rc = load_progress(a, err);
     }
+    rc = rc != 0 ? rc : keys_read_strangers(a, err);
     if (rc != 0) {
         drop_store(a);
     }
@@ -263,6 +264,7 @@ static void audit(struct archiver *a, uint64_t slice_ms)
     uint64_t deadline_ns = ns_after(a, slice_ms), every_ms = a->conf->late_after_ms / 2;
     struct kvs_error err;
     struct table *t;
+    int rc;
 
     if (next_to_audit(a) == NULL && kvs_mono_ns(a->host) >= a->audit_due_ns) {
         a->errors[JOB_AUDIT].code = 0;
@@ -271,10 +273,13 @@ static void audit(struct archiver *a, uint64_t slice_ms)
             t->needs_audit = 1;
         }
         setup_forget(a); /* writing it again is as cheap as checking it */
+        rc = keys_read_strangers(a, &err);
+        if (rc != 0) {
+            note_failure(a, JOB_AUDIT, rc, &err);
+        }
     }
     while (can_work(a) && kvs_mono_ns(a->host) < deadline_ns && (t = next_to_audit(a)) != NULL) {
-        int rc = audit_table(a, t, &err);
-
+        rc = audit_table(a, t, &err);
         t->needs_audit = 0;
         if (rc != 0) {
             (void)kvs_err_wrap(&err, "check of %s", t->series.table);
@@ -496,6 +501,7 @@ void turn_forget(struct archiver *a)
     tables_free(a, a->tables);
     json_decref(a->map);
     json_decref(a->progress);
+    json_decref(a->strangers);
     json_decref(a->to_prune);
     kvs_buf_fini(&a->items);
     kvs_buf_fini(&a->changes);
@@ -503,7 +509,7 @@ void turn_forget(struct archiver *a)
     kvs_buf_fini(&a->size.cursor);
     a->size = (struct size){.cursor = a->size.cursor};
     a->tables = NULL;
-    a->map = a->progress = a->to_prune = NULL;
+    a->map = a->progress = a->strangers = a->to_prune = NULL;
     a->changes_due_ns = a->prune_due_ns = a->audit_due_ns = 0;
     keys_publish(a);
     memset(a->errors, 0, sizeof a->errors);

@@ -47,7 +47,17 @@ enum outcome archive_fail(const struct archive *a, int rc, const struct kvs_erro
         return INTERRUPTED;
     }
     if (rc == KVS_ENOKEY) {
-        return key_missing(a->ctl, textf(a->ctl, "%s: %s", a->where, err->msg));
+        enum outcome how = key_missing(a->ctl, textf(a->ctl, "%s: %s", a->where, err->msg));
+
+        for (size_t i = 1; i < a->count; i++) {
+            if (strcmp(a->ranges[i].series.cluster, a->ranges[0].series.cluster) != 0) {
+                explain(a->ctl,
+                        textf(a->ctl, "Or choose one of its clusters: --cluster %s or --cluster %s",
+                              a->ranges[0].series.cluster, a->ranges[i].series.cluster));
+                break;
+            }
+        }
+        return how;
     }
     return fail(a->ctl,
                 rc == KVS_EINVAL         ? MISUSED

@@ -88,6 +88,28 @@ static enum outcome settings_check(struct archive *a)
     return DONE;
 }
 
+/* Anybody who can write to an archive can put a file without encryption into it. */
+static int setup_get(struct archive *a, const char *path, json_t **ret_head, struct kvs_error *err)
+{
+    struct kvs_buf frame, lines;
+    int rc;
+
+    kvs_buf_init(&frame, a->store->host, &store_memory);
+    lines = frame;
+    rc = store_get(a->store, path, &frame, err);
+    if (rc == 0 && kvs_key_first(a->store->keys) != 0 &&
+        kvs_envelope_size(kvs_buf_slice(&frame)) == 0) {
+        rc = kvs_err(err, KVS_ECORRUPT,
+                     "'%s' is not encrypted, so it may be forged. If you trust it, restore it with "
+                     "--no-tables and without a key",
+                     path);
+    }
+    rc = archive_decode(a->store, path, rc, kvs_buf_slice(&frame), ret_head, &lines, err);
+    kvs_buf_fini(&frame);
+    kvs_buf_fini(&lines);
+    return rc;
+}
+
 enum outcome setup_read(struct archive *a, const char *cluster)
 {
     struct ctl *ctl = a->ctl;
@@ -106,7 +128,7 @@ enum outcome setup_read(struct archive *a, const char *cluster)
         (cluster == NULL && cluster_choose(a, s_of(here, "cluster_id"), &cluster) != DONE)) {
         return ctl->outcome;
     }
-    rc = archive_get(a->store, archive_setup(cluster, path), &head, NULL, &err);
+    rc = setup_get(a, archive_setup(cluster, path), &head, &err);
     if (rc == KVS_ENOTFOUND) {
         return fail(ctl, MISSING,
                     "%s has no settings and tokens of that cluster; kvs archives them since 0.7.0",

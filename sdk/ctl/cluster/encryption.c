@@ -148,6 +148,11 @@ static void put_remarks(struct ctl *ctl, const json_t *status)
             (void)printf("%s The archive of %s has readable files.\n", mark, id);
         }
     }
+    if (json_is_true(json_object_get(status, "archive_unknown"))) {
+        (void)printf("%s %s does not know all keys that its archive needs. Keep all former keys, "
+                     "and see `kvsctl archive status`.\n",
+                     mark, id);
+    }
     if (needs != NULL) {
         (void)printf("The archive of %s needs these keys: %s\n", id, shown(ctl, needs));
     }
@@ -320,11 +325,32 @@ static enum outcome rewrite_one(struct ctl *ctl, const struct servers *all, cons
     return INTERRUPTED;
 }
 
+/* A merge of two copies of a partition reads the changes of both since they parted. */
+static enum outcome history_check(struct ctl *ctl)
+{
+    const json_t *cluster = ctl_get(ctl, "/v1/cluster"), *reason;
+    size_t i;
+
+    json_array_foreach(json_object_get(cluster, "reasons"), i, reason)
+    {
+        const char *code = s_of(reason, "code");
+
+        if (strcmp(code, "diverged") == 0 || strcmp(code, "replica_late") == 0) {
+            (void)fail(ctl, LATER,
+                       "the kept changes are needed to merge two copies of a partition. Settle "
+                       "that first:");
+            return advise(ctl, "kvsctl cluster status");
+        }
+    }
+    return cluster == NULL ? ctl->outcome : DONE;
+}
+
 static enum outcome rewrite_run(struct ctl *ctl)
 {
     struct servers all = {0};
     enum outcome how = servers_find(ctl, &all);
 
+    how = how == DONE && option_set(ctl, "drop-history") ? history_check(ctl) : how;
     catch_interrupt();
     for (size_t i = 0; how == DONE && i < json_array_size(all.ids); i++) {
         how = rewrite_one(ctl, &all, json_string_value(json_array_get(all.ids, i)));

@@ -70,6 +70,9 @@ uint64_t kvs_envelope_key(struct kvs_slice envelope);
 
 /* ---- which files are under which key --------------------------------------------------------- */
 
+/* As the key of a KVS_FILE_ARCHIVE: it may need keys besides those that were reported. */
+#define KVS_KEY_UNKNOWN UINT64_MAX
+
 enum kvs_file_use {
     KVS_FILE_LIVE = 0,
     KVS_FILE_HISTORY = 1,   /* it is deleted for its age, or with KVS_REKEY_DROP_HISTORY */

@@ -80,10 +80,10 @@ unguarded.ctl("restore", archive.where, "--tokens", status=1, says="kvsd token r
 check(not unguarded.tables(), "tables were restored before the refusal")
 unguarded.stop()
 new = Server(archive)
-until(lambda: len(archive.files("setup/*")) == 2, "the new cluster writes to the same archive")
 new.restore(archive.where, "--settings", token=OWN["operator"], status=None, says="admin")
 new.restore(archive.where, "--no-tables", status=2, says="--settings or --tokens")
 new.restore(WORK, "--tokens", status=2, says="is no archive")
+new.restore(archive.where, "--tokens", "--key-file", write("key", os.urandom(32).hex()), status=None, says="may be forged")
 new.restore(archive.where, "--settings", "--tokens", "--dry-run")
 check(new.is_new(), "a refused restore or a dry run has written something")
 
@@ -98,6 +98,7 @@ for token in made["shop"]["token"], "from-elsewhere":
 wire.expect(new.ask("GET", "/v1/tables", token=made["leaked"]["token"]), 401)
 
 # Later, and without tables: it is the old cluster's that are meant.
+until(lambda: len(archive.files("setup/*")) == 2, "the new cluster writes to the same archive")
 new.send("DELETE", "/v1/tokens/shop", status=204)
 new.send("PATCH", "/v1/configuration", {"default_partitions": 5})
 new.restore(archive.where, "--tokens", "--no-tables")

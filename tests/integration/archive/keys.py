@@ -90,6 +90,52 @@ def archives():
               name + " has another key")
 
 
+def doubts():
+    """The status never leaves out a key that the archive needs without saying so."""
+    def status(server):
+        return server.send("GET", "/v1/encryption")
+
+    def start(archive, *which):
+        server = Server(archive, late_after="1s")
+        server.stop()
+        server.sets += ("node.encryption.key_file=" + keys("doubts", *which),)
+        server.start()
+        server.send("POST", "/v1/tables", {"name": "orders", "partitions": 1}, 201)
+        server.archived("orders")
+        return server
+
+    archive = Folder("doubtful")
+    server = start(archive, FIRST)
+    one = first_id(server)
+    server.stop()
+    keys("doubts", SECOND, FIRST)
+    server.start()
+    both = {one, first_id(server)}
+    until(lambda: needs(server) == both and not status(server)["archive_unknown"], "the archive needs both keys")
+    server.stop()
+
+    os.rename(archive.where, archive.where + "~")
+    with open(archive.where, "w", encoding="ascii"):
+        server.start()
+        until(lambda: server.report().get("error"), "the archive is unusable")
+        check(status(server)["archive_unknown"], "the keys of an archive that cannot be read are known")
+        server.stop()
+    os.unlink(archive.where)
+    os.rename(archive.where + "~", archive.where)
+
+    progress, = archive.files("clusters/*")
+    successor = start(archive, OTHER, SECOND, FIRST)
+    until(lambda: needs(successor) == both | {first_id(successor)}, "the keys of a former cluster are named")
+    successor.ctl("archive", "status", archive.where, "--key-file", keys("other", OTHER), status=1, says="--cluster")
+    successor.stop()
+
+    os.truncate(f"{archive.where}/{progress}", 0)
+    server.start()
+    server.archived("orders")
+    check(status(server)["archive_unknown"], "the keys of the earlier files were forgotten in silence")
+    server.stop()
+
+
 def backups():
     server = Server()
     for name in "one", "two":
@@ -120,4 +166,5 @@ def backups():
 
 
 archives()
+doubts()
 backups()
