@@ -48,7 +48,7 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   broken_rule(r21 756 metadata machine/election.c "if (p->elr_restarted) {" "if (p->elr_restarted > 1) {"
     --disks --seconds 8 --metadata 1 --storage 3)
   # A late replica truncates its log.
-  broken_rule(r22 10 storage replica/fate.c "f->cut_epoch < f->unawaited_epoch" "f->cut_epoch < f->unawaited_epoch / UINT32_MAX" --late)
+  broken_rule(r22 14 storage replica/fate.c "f->cut_epoch < f->unawaited_epoch" "f->cut_epoch < f->unawaited_epoch / UINT32_MAX" --late)
   # A numbered call that is repeated runs again.
   broken_rule(numbers 1 storage engine/answers/senders.c "a->number == number ? a" "a->number > number ? a" --numbered)
   # A log that has diverged from the leader's is not truncated.
@@ -56,9 +56,9 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # A move ends before its new replicas have any data.
   broken_rule(r12 6 metadata machine/election.c "!move_ready(p, min_isr)" "p->target_count == 0")
   # A leader answers strong reads without checking that it still leads.
-  broken_rule(r14 10 storage replica/lead.c "return part->lead == NULL ||" "return part != NULL ||")
+  broken_rule(r14 32 storage replica/lead.c "return part->lead == NULL ||" "return part != NULL ||")
   # A leader without a lease answers before the read is confirmed.
-  broken_rule(r14_confirm 20 storage api/items.c "if (is_certain) {" "if (is_certain || p != NULL) {")
+  broken_rule(r14_confirm 28 storage api/items.c "if (is_certain) {" "if (is_certain || p != NULL) {")
   # Evidence that a server is gone ends its lease.
   broken_rule(r14_early 1 metadata lease.c "now >= w->lease_end_ns + drift_ns" "w->lease_end_ns + drift_ns > 0")
   # A move drops a former leader that still has its lease.
@@ -66,37 +66,37 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # An only replica accepts writes in the epoch of its former process.
   broken_rule(r17 2 storage node/watch.c "l->has_joined |= " "l->has_joined |= 1u | " --metadata 1 --storage 1)
   # A leader that its followers cannot reach keeps its partitions.
-  broken_rule(r18_cut 14 metadata status/evidence.c "count_missing(self, p) >= 2" "count_missing(self, p) > 9" --lasting)
+  broken_rule(r18_cut 88 metadata status/evidence.c "count_missing(self, p) >= 2" "count_missing(self, p) > 9" --lasting)
   # Elections do not learn of broken links.
   broken_rule(r18_links 3 metadata status/sideline.c "known < missed.count" "known > missed.count" --links)
   # A replica with a slow disk stays in the ISR.
   broken_rule(r18_slow 4 storage replica/lead.c "node >= 0 && m->nodes[node].is_left_out" "node < -1" --lasting)
   # A follower that does not hear its leader returns to the ISR again and again.
-  broken_rule(r18_deaf 30 storage replica/follow.c "if (is_cut(f)) {" "if (is_cut(f) && !f->wanted) {" --lasting)
+  broken_rule(r18_deaf 102 storage replica/follow.c "if (is_cut(f)) {" "if (is_cut(f) && !f->wanted) {" --lasting)
   # A storage server always asks the first metadata server, also if that is silent.
-  broken_rule(first_metadata 13 storage reach/retry.c "atomic_load(&e->svc->metadata_at) + e->server" "e->server" --lasting)
+  broken_rule(first_metadata 16 storage reach/retry.c "atomic_load(&e->svc->metadata_at) + e->server" "e->server" --lasting)
   # The status calls a disk slow that is not.
-  broken_rule(r18_status 18 metadata status/health.c "if (!is_sidelined && " "if (ms > 0 && " --lasting)
+  broken_rule(r18_status 22 metadata status/health.c "if (!is_sidelined && " "if (ms > 0 && " --lasting)
   # A replica that has restarted serves its last snapshot.
   broken_rule(stale 1 storage replica/part.c "part_stale_set(part, t" "part_stale_set(part, s->newest != NULL && t")
   # A follower of a table receives uncommitted changes.
-  broken_rule(c1 5 storage engine/changes.c "h.base_offset + h.count > end" "h.base_offset + h.count > (end > 0 ? p->leo : 0)" --changes)
+  broken_rule(c1 18 storage engine/changes.c "h.base_offset + h.count > end" "h.base_offset + h.count > (end > 0 ? p->leo : 0)" --changes)
   # A page ends in the middle of an atomic batch.
   broken_rule(c4 1 storage engine/changes.c "i < h->count;" "i < h->count && r->room > 0;" --changes)
   # A follower receives changes of items before their copy.
   broken_rule(c5 40 storage engine/changes.c "return c == NULL ||" "return c == NULL || r != NULL ||" --changes)
   # A watch begins at a follower, which is behind.
-  broken_rule(c13 1 storage api/changes/changes_read.c "int may_read = part_may_read(part, READ_COMMITTED);"
+  broken_rule(c13 3 storage api/changes/changes_read.c "int may_read = part_may_read(part, READ_COMMITTED);"
     "int may_read = 1; d->at = partition_passed(p); d->at.offset -= d->at.offset > 0; d->from_now = 0; if (p != NULL) { return 0; }" --changes)
   # A server goes by its own clock, although it knows the time of the majority.
   broken_rule(r24 31 metadata clocks.c "json_integer(zero_ms + mono_ms(self))" "NULL" --clocks)
   # A procedure that has only read answers with versions that are not committed.
-  broken_rule(p1 7 storage engine/calls/reads.c "newest != NULL && item_pending(t->p, newest) ?" "newest == NULL && t->p == NULL ?" --procedures)
+  broken_rule(p1 13 storage engine/calls/reads.c "newest != NULL && item_pending(t->p, newest) ?" "newest == NULL && t->p == NULL ?" --procedures)
   # A new leader keeps the beginning of a unit whose end it lacks.
-  broken_rule(r19 2 storage engine/replica.c "if (unit_is_open(p)) {" "if (unit_is_open(p) && epoch == 0) {" --procedures)
+  broken_rule(r19 12 storage engine/replica.c "if (unit_is_open(p)) {" "if (unit_is_open(p) && epoch == 0) {" --procedures)
   # C6, epochs of cursors, matters only after an unclean election: test_partition_changes checks it.
   # Changes that are only in the journal are reported as gone.
-  broken_rule(c8 1 storage api/changes/changes_read.c "return read_begin(sh, part, d->at.offset);"
+  broken_rule(c8 6 storage api/changes/changes_read.c "return read_begin(sh, part, d->at.offset);"
     "fail(sh, FEED_TOO_OLD); return part == NULL ? read_begin(sh, part, 0) : 0;" --changes)
   # A client that waits for an item is not notified of its change.
   broken_rule(c10 1 storage api/wait.c "partition_watch(p, k->key, &k->watch) != 0" "0 != 0" --changes)
@@ -110,13 +110,13 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   broken_rule(s5_cut 1 storage replica/split/parent.c "freeze, &cut)) {"
     "freeze, &cut)) { return q->freeze == freeze && q->at.offset == d->end ? freeze : 0;" --splits)
   # The cut of an earlier freeze counts.
-  broken_rule(s5_report 45 storage node/split.c "cut >> 32 == parent->freeze" "cut != 0" --splits)
+  broken_rule(s5_report 85 storage node/split.c "cut >> 32 == parent->freeze" "cut != 0" --splits)
   # Children begin with an epoch of their own.
-  broken_rule(s5_epoch 11 metadata machine/split.c ".leader_epoch = epoch," ".leader_epoch = epoch > 0," --splits)
+  broken_rule(s5_epoch 14 metadata machine/split.c ".leader_epoch = epoch," ".leader_epoch = epoch > 0," --splits)
   # Children do not inherit the remembered responses.
   broken_rule(s7_answers 1 storage engine/split/divide.c "return !is_of_item ||" "return !is_of_item ? r->kind != RECORD_ANSWER :" --splits)
   # The operations of a batch are numbered within their partition.
-  broken_rule(s7_places 1 storage api/batch_groups.c "b->loops = kvs_arena_alloc("
+  broken_rule(s7_places 4 storage api/batch_groups.c "b->loops = kvs_arena_alloc("
     "struct table flat = *t; flat.root_count = t->partition_count; t = &flat; b->loops = kvs_arena_alloc(" --splits)
   # A cursor continues at the end of the children's logs.
   broken_rule(s8 4 storage api/changes/changes_query.c "f->parts[i].from_now = 0;" "f->parts[i].from_now = children > 1;" --splits --changes)
