@@ -233,8 +233,8 @@ int nodes_use_map(const struct metadata *self, uint64_t version, enum unheard un
     return 1;
 }
 
-/* Whether the node leads a partition that it may yet hand over. A probation ends only after a record
- * of its leader is durable, so a node that leaves because of its disk must not wait for that. */
+/* Whether the node leads a partition that it may yet hand over. A probation ends only after
+ * a record of its leader is durable, so a node that leaves for its disk must not wait for that. */
 static int has_handovers(const struct meta_state *s, uint32_t slot, int for_disk)
 {
     uint32_t stuck = 0;
