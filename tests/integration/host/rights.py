@@ -41,13 +41,14 @@ NEEDS = {
         POST /v1/nodes/{id}/drain, POST /v1/nodes/{id}/undrain, POST /v1/nodes/{id}/snapshot,
         POST /v1/tables/{table}/partitions/{partition}/reassign, POST /v1/tables/{table}/elect-preferred,
         POST /v1/jobs/{id}/cancel, POST /v1/restore, PUT /v1/tables/{table}/procedures/{procedure},
+        GET /v1/tables/{table}/partitions/{partition}/log,
         POST /v1/cluster/balance, POST /v1/config/refresh, POST /v1/config/validate, POST /monitor""",
     "admin": """
         DELETE /v1/nodes/{id}, PATCH /v1/configuration, POST /v1/quorum/members, DELETE /v1/quorum/members/{id},
         POST /v1/tables/{table}/partitions/{partition}/elect-unclean, POST /v1/cluster/recover, POST /v1/quorum/transfer,
         POST /v1/cluster/rebuild, POST /v1/quorum/snapshot, GET /v1/tokens, POST /v1/tokens, PATCH /v1/tokens/{name},
         DELETE /v1/cluster/archives, DELETE /v1/tokens/{name}, POST /decrypt, POST /decrypt/{name}/{profiles},
-        POST /v1/encryption/rewrite""",
+        POST /v1/encryption/rewrite, POST /v1/tables/{table}/partitions/{partition}/release""",
 }
 NEEDS = {m.strip(): role for role, methods in NEEDS.items() for m in methods.split(",")}
 # Tokens for some tables have the same rights otherwise. These methods check the name in their body or parameter
