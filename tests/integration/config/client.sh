@@ -166,9 +166,9 @@ outages() {
 readme() {
     local line pid
     cd "$source_dir"
-    awk '/^## / { on = /from git/ } /^```/ { code = !code; next } on && code' README.md |
+    awk '/^## / { on = /Try it/ } /^```/ { code = !code; next } on && code' plugins/service/config/README.md |
         sed -e "s|/tmp/kvs-|$work/readme-|g" -e "s|build/bin|$build_dir/bin|g" >"$work/lines"
-    [ "$(wc -l <"$work/lines")" -ge 6 ] || fail "the section of README.md is not found"
+    [ "$(wc -l <"$work/lines")" -ge 6 ] || fail "the README of service-config has no section 'Try it'"
     : >"$work/out"
     while read -r line; do
         asked=$line
