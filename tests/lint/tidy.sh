@@ -65,7 +65,7 @@ ROOMS
 for room in plugins/service/config/model plugins/service/metadata/machine; do
     while IFS=: read -r file line name; do
         [ -e "$room/$name" ] || complain "$file:$line: this folder must not include files outside of it"
-    done < <(grep -noE '#include "[^"]*"' "$room"/*.[ch] | grep -v -e '"kvs/' -e '"table_settings.h"' | sed 's/#include "\(.*\)"/\1/')
+    done < <(grep -noE '#include "[^"]*"' "$room"/*.[ch] | grep -v -e '"kvs/' -e '"table_[a-z]*\.h"' | sed 's/#include "\(.*\)"/\1/')
 done
 
 # A service gets time, random numbers, sockets and files from the host.

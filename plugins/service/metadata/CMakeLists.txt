@@ -2,8 +2,9 @@
 include_directories(${CMAKE_CURRENT_SOURCE_DIR})
 kvs_plugin(KIND service NAME metadata LIBS kvs-encodings jansson PkgConfig::SODIUM
   SOURCES metadata.c propose.c lead.c monitor.c lease.c members.c reach.c guide.c map.c
-    tables.c replicas.c cluster.c tokens.c peers.c admin.c grow.c quorum.c join.c page.c
-    claim.c clocks.c setback.c rebuild.c warnings.c levels.c methods.c schemas.c
+    tables/tables.c tables/rename.c tables/warnings.c
+    replicas.c cluster.c tokens.c peers.c admin.c grow.c quorum.c join.c page.c
+    claim.c clocks.c setback.c rebuild.c levels.c methods.c schemas.c
     plan/advice.c plan/census.c plan/planner.c plan/steer.c plan/survey.c plan/upkeep.c
     plan/voters.c plan/zones.c
     split/estimate.c split/pilot.c split/request.c split/view.c
@@ -13,4 +14,4 @@ kvs_plugin(KIND service NAME metadata LIBS kvs-encodings jansson PkgConfig::SODI
     machine/election.c machine/fitness.c machine/placement.c machine/spread.c machine/moves.c machine/jobs.c
     machine/growth.c machine/trust.c machine/eras.c machine/origin.c machine/rebuild.c machine/guided.c
     machine/marks.c machine/split.c machine/standing.c machine/roster.c machine/kept.c
-    machine/save.c machine/load.c)
+    machine/rename.c machine/save.c machine/load.c)

@@ -222,9 +222,11 @@ static json_t *head_json(const struct metadata *self, int with_secret, uint64_t 
         (void)json_object_set_new(root, "cluster_secret", json_string(secret));
         history_save(s, root);
     }
-    /* A storage server would take a map without it for the end of the split. */
-    if (with_secret && s->split.table != 0 &&
-        json_object_set_new(root, "split", split_map(s)) != 0) {
+    /* A storage server would take a map without them for their end. */
+    if (with_secret &&
+        ((s->split.table != 0 && json_object_set_new(root, "split", split_map(s)) != 0) ||
+         (s->renaming.version != 0 &&
+          json_object_set_new(root, "renaming", renaming_json(s)) != 0))) {
         json_decref(root);
         return NULL;
     }

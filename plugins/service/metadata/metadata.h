@@ -256,6 +256,10 @@ struct metadata {
     uint64_t told_ns;
     struct planning planning;
     struct splitting splitting;
+    struct renaming_watch { /* since when this leader has seen a renaming */
+        uint64_t version, term, since_ns;
+        uint32_t is_proposing;
+    } renaming;
     struct joining joining;
     json_t *offers; /* R25: the last body of nodes.offer, by server; or NULL */
     struct clocks clocks;
@@ -543,6 +547,9 @@ json_t *partition_view(const struct metadata *self, struct kvs_request *req,
 /* tables.c */
 kvs_handler_fn tables_create, tables_list, tables_get, tables_alter, tables_drop;
 json_t *table_view(const struct meta_table *t);
+/* Goes on once the storage servers use the present map. Otherwise the next write of a client could
+ * get the former settings, or end up in a deleted table that had the same name. */
+void tables_await_nodes(struct metadata *self, struct kvs_request *req, metadata_fn *then);
 /* globs: see kvs_request.tables. */
 int table_is_in(const struct meta_table *t, const char *globs);
 /* The table named by the first parameter, or NULL after answering 404. */
@@ -557,6 +564,11 @@ int table_is_of_channels(const struct metadata *self, const struct meta_table *t
 json_t *warn_of_new_table(const struct metadata *self, const struct meta_table *t, json_t *view);
 json_t *warn_of_split(const struct metadata *self, const struct meta_table *t,
                       const struct estimate *e, json_t *view);
+/* rename.c */
+kvs_handler_fn tables_rename;
+void rename_tick(struct metadata *self, uint64_t now);
+/* N1: if a renaming is running, lets the request go on with `again` later, and returns 1. */
+int rename_is_awaited(struct metadata *self, struct kvs_request *req, metadata_fn *again);
 /* replicas.c */
 void tables_partitions(void *self, struct kvs_request *req);
 /* Asks the replicas of the table for their size. fn gets the bytes of memory of each partition; 0
@@ -628,7 +640,7 @@ int tokens_required(const struct metadata *self);
 json_t *tokens_export(const struct metadata *self);
 
 /* methods.c */
-#define METADATA_METHOD_COUNT 51
+#define METADATA_METHOD_COUNT 52
 extern const struct kvs_method METADATA_METHODS[METADATA_METHOD_COUNT];
 extern const struct kvs_schema METADATA_SCHEMAS[];
 

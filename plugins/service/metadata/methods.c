@@ -222,6 +222,12 @@ const struct kvs_method METADATA_METHODS[] = {
         KVS_ANSWERS(ALTER_ANSWER), .body_types = "application/json application/merge-patch+json",
         .body_schema = "TablePatch", .body_size_max = BODY_MAX,
         .summary = "Change the ttl, acks, replication, partitions, limits or indexes of a table"),
+    KVS_METHOD(
+        "tables.rename", POST, "/v1/tables/{table}/rename", OPERATOR, tables_rename,
+        .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE, KVS_PARAMS(TABLE_PARAM),
+        KVS_ANSWERS(TABLE_ANSWER), .body_types = "application/json", .body_schema = "TableName",
+        .body_size_max = BODY_MAX, .summary = "Rename a table, or let it replace another one",
+        .help = "Requests to the tables wait for a moment. The token must cover all the names."),
     KVS_METHOD("tables.drop", DELETE, "/v1/tables/{table}", OPERATOR, tables_drop,
                .flags = KVS_METHOD_WRITE, KVS_PARAMS(DROP_PARAMS), KVS_ANSWERS(DROPPED),
                .summary = "Delete a table and all its items"),

@@ -365,6 +365,7 @@ static void monitor_tick(void *arg)
         finish_moves(self, now);
         steer_tick(self, now);
         split_tick(self, now);
+        rename_tick(self, now);
         rebalance(self, now);
     }
     voters_refill(self);

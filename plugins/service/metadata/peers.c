@@ -332,6 +332,7 @@ static void heartbeat(struct metadata *self, struct kvs_request *req, const json
     levels_heard(self, slot, body);
     traffic_take(self, slot, json_object_get(body, "stats"));
     split_heard(self, slot, json_object_get(json_object_get(body, "stats"), "split"));
+    rename_tick(self, self->nodes[slot].heard_ns); /* the tables wait */
     clocks_heard(self, n->id, json_object_get(body, "stats"));
     if (!leaving || !shutdown_step(self, req, n, slot, flag_of(body, "for_disk"))) {
         heartbeat_reply(self, req, n, 0);

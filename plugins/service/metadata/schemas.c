@@ -32,7 +32,13 @@
 
 const struct kvs_schema METADATA_SCHEMAS[] = {
     {"Object", "object"},
-    {"TableSpec", "{partitions?: " SPEC ", " FIRST_EPOCH ", " ROOTS "}"},
+    {"TableSpec",
+     "{partitions?: " SPEC ", " FIRST_EPOCH ", " ROOTS
+     ", seed?: string (for restores: the `hash.seed` of the table that it will replace)}"},
+    {"TableName", "{name: string ..64, keep_as?: string ..64 (The name that a table gets if it has "
+                  "`name` now. Without it, "
+                  "`name` must be free.), id?: integer (Of the table. With it, a repeated request "
+                  "changes nothing.)}"},
     {"TablePatch",
      "{" ALTERABLE ", add_indexes?: " INDEXES
      ", drop_indexes?: [string], replication_factor?: integer 1..9 (A job adds or "
@@ -52,7 +58,8 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
               "often it was "
               "changed.), altered_at?: integer (Only in the map: when it was last changed.), "
               "formers?: [{id: integer, partitions: integer}] (Only in the map: what it was before "
-              "each split.), "
+              "each split.), rename_count?: integer, former_names?: [{name: string, until: "
+              "integer}] (The last eight, newest first.), "
               "partitions: " SPEC "}"},
     {"Tables", "{next?: string, tables: [Table]}"},
     {"Partitions", "{partitions: [Partition], usage?: [Usage]}"},

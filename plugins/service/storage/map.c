@@ -165,6 +165,16 @@ struct table *map_table_of_lineage(const struct map *m, uint32_t first_id)
     return t;
 }
 
+uint64_t table_named_until(const struct table *t, const char *name)
+{
+    for (uint32_t i = 0; i < FORMER_NAME_MAX && t->former_names[i].name[0] != '\0'; i++) {
+        if (strcmp(t->former_names[i].name, name) == 0) {
+            return t->former_names[i].until_ms;
+        }
+    }
+    return 0;
+}
+
 int map_node_index(const struct map *m, const char *id)
 {
     for (uint32_t i = 0; i < m->node_count; i++) {

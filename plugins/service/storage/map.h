@@ -14,6 +14,7 @@
 #include "kvs/levels.h"
 #include "kvs/service.h"
 #include "partition.h"
+#include "table_names.h"
 
 /* Maximum number of replicas of a partition, including those being added or removed. */
 #define STORAGE_FACTOR_MAX  9u /* a partition has more replicas only during a move */
@@ -81,6 +82,10 @@ struct table {
     struct former { /* S3: what it was before each split, the last one first */
         uint32_t id, partition_count;
     } formers[TABLE_FORMER_MAX];
+    /* N5: changes whenever it is renamed, and differs from that of all other tables. */
+    uint64_t naming;
+    uint64_t namesake_ms; /* N4: when another table last gave up its name; or 0 */
+    struct former_name former_names[FORMER_NAME_MAX]; /* an empty name ends the list */
     uint32_t successor_count; /* the partitions that a running split gives it; or 0 */
     uint32_t freeze;          /* S4: the leader epoch with which it was frozen; or 0 */
     uint32_t parent_id;       /* not 0: it is the successor of that table, and has no name yet */
@@ -96,6 +101,7 @@ struct map {
     uint32_t table_count, node_count;
     uint32_t left_out_count; /* of the nodes */
     uint32_t feature_level;
+    uint32_t has_frozen; /* a table is frozen, for a split or a renaming */
     /* All lower ids have been assigned: if one is missing from the map, its table was dropped. */
     uint32_t next_table_id;
     int me;                  /* index of this server in nodes; -1: it is not registered */
@@ -118,8 +124,15 @@ struct table *map_table_by_name(const struct map *m, struct kvs_slice name);
 struct table *map_table_by_id(const struct map *m, uint32_t id);
 /* S6: the table that began with this id, and may have a later one by now; NULL: it was dropped. */
 struct table *map_table_of_lineage(const struct map *m, uint32_t first_id);
+/* The Unix ms at which it last gave up this name; 0: it has not had it. */
+uint64_t table_named_until(const struct table *t, const char *name);
 /* The partition of the items with this partition key, or else this key. */
 uint32_t table_partition(const struct table *t, struct kvs_slice key);
+
+static inline int table_was_renamed(const struct table *t)
+{
+    return t->former_names[0].name[0] != '\0';
+}
 
 /* S1: how many partitions each of its first ones has become. */
 static inline uint32_t table_fanout(const struct table *t)

@@ -72,5 +72,6 @@
 /* An archive that exists already becomes encrypted. */
 #define KVS_LEVEL_ENCRYPTED_ARCHIVES 7u
 #define KVS_LEVEL_SETUP              7u /* cluster.setup, and tokens that are created from a hash */
+#define KVS_LEVEL_RENAMES            7u /* tables can be renamed (N1 to N6) */
 
 #endif

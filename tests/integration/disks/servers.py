@@ -81,12 +81,12 @@ class Server:
         copy(self.data, target)
         self.process.send_signal(signal.SIGCONT)
 
-    def ask(self, method, path, body=None):
+    def ask(self, method, path, body=None, headers=None):
         """Returns the status, which is 0 without a response, and the JSON of the response."""
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=20)
         try:
             connection.request(method, path, None if body is None else json.dumps(body),
-                               {} if body is None else {"Content-Type": "application/json"})
+                               (headers or {}) | ({} if body is None else {"Content-Type": "application/json"}))
             response = connection.getresponse()
             return response.status, json.loads(response.read() or "{}")
         except (OSError, http.client.HTTPException):

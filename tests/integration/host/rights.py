@@ -37,7 +37,7 @@ NEEDS = {
         PUT /v1/tables/{table}/items/{key}, DELETE /v1/tables/{table}/items/{key}, POST /v1/tables/{table}/batch,
         POST /v1/tables/{table}/procedures/{procedure}/run""",
     "operator": """
-        GET /v1/requests, POST /v1/tables, PATCH /v1/tables/{table}, DELETE /v1/tables/{table},
+        GET /v1/requests, POST /v1/tables, PATCH /v1/tables/{table}, DELETE /v1/tables/{table}, POST /v1/tables/{table}/rename,
         POST /v1/nodes/{id}/drain, POST /v1/nodes/{id}/undrain, POST /v1/nodes/{id}/snapshot,
         POST /v1/tables/{table}/partitions/{partition}/reassign, POST /v1/tables/{table}/elect-preferred,
         POST /v1/jobs/{id}/cancel, POST /v1/restore, PUT /v1/tables/{table}/procedures/{procedure},

@@ -69,6 +69,7 @@ EXAMPLES = {
     "procedures.read": ("?partition_key=bank", "-d 'alice bob'"),
     "tables.create": ("", """--json '{"name": "baskets", "ttl": "24h"}'"""),
     "tables.alter": ("", """--json '{"ttl": "7d"}'"""),
+    "tables.rename": ("", """--json '{"name": "notes-2", "keep_as": "notes"}'"""),
     "tables.restore": ("?table=notes-2", "--data-binary @notes.backup"),
     "backup.begin": ("", "--fail -o notes.backup"),
     "backup.page": ("?partition=0&cursor=$CURSOR", ""),
@@ -91,7 +92,7 @@ EXAMPLES = {
 # These examples need a second server, a job, tokens, a key or a plugin. Here they only have to be understood.
 NEED_MORE = ("cluster.re", "nodes.", "jobs.", "quorum.", "partitions.", "tokens.", "backup.page", "backup.stop", "host.login",
              "host.rewrite")
-RUN_LAST = ["tables.restore", "tables.drop"]
+RUN_LAST = ["tables.restore", "tables.rename", "tables.drop"]
 
 
 def methods(api: Json) -> list[Json]:

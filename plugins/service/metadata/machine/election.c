@@ -23,6 +23,18 @@ uint32_t epoch_after(const struct meta_work *w, uint32_t epoch)
     return epoch < least ? least : epoch + 1;
 }
 
+uint32_t table_highest_epoch(const struct meta_table *t)
+{
+    uint32_t highest = 0;
+
+    for (uint32_t i = 0; i < t->spec.partitions; i++) {
+        uint32_t epoch = t->partitions[i].leader_epoch;
+
+        highest = epoch > highest ? epoch : highest;
+    }
+    return highest;
+}
+
 void table_epochs_raise(struct meta_work *w, struct meta_table *t, uint32_t epoch)
 {
     for (uint32_t i = 0; i < t->spec.partitions; i++) {

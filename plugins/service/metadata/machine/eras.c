@@ -63,6 +63,7 @@ void history_leap(struct meta_work *w, uint64_t version, uint32_t next_table_id)
     s->history.count = 0;
     s->lost = (struct seen_map){0};
     split_abort(w, SPLIT_SET_BACK, ""); /* the table may have been written since its freeze */
+    s->renaming = (struct meta_renaming){0};
     for (uint32_t slot = 0; slot < s->node_count; slot++) {
         if (state_is_live(&s->nodes[slot])) {
             node_session_end(w, slot, &(struct evidence){.loss = LOSS_NONE});

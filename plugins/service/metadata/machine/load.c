@@ -605,6 +605,7 @@ static int load_rest(struct meta_state *s, const json_t *root)
     rc = rc != 0 ? rc : marks_load(s, root);
     rc = rc != 0 ? rc : load_jobs(s, json_object_get(root, "jobs"));
     rc = rc != 0 ? rc : split_load(s, root);
+    rc = rc != 0 ? rc : renaming_load(s, json_object_get(root, "renaming"));
     rc = rc != 0 ? rc : load_tokens(s, root);
     rc = rc != 0 ? rc : load_buf(&s->outages, json_object_get(root, "outages"));
     rc = rc != 0 ? rc : load_buf(&s->archives, json_object_get(root, "archives"));

@@ -76,6 +76,7 @@ int move_ready(const struct meta_partition *p, uint32_t min_isr);
  * change. Returns whether the partition differs from it. */
 int partition_settle(struct meta_work *w, struct meta_table *t, struct meta_partition *p,
                      const struct meta_partition *before);
+uint32_t table_highest_epoch(const struct meta_table *t);
 /* R17: lets all partitions of a table continue in an epoch above `epoch`. */
 void table_epochs_raise(struct meta_work *w, struct meta_table *t, uint32_t epoch);
 /* R6, R7: updates all partitions after a change of the table, because a new min ISR or policy may
@@ -190,8 +191,14 @@ void split_abort(struct meta_work *w, enum split_fault fault, const char *node);
 int split_step(struct meta_work *w);
 /* Reads what split_save has written; after the tables and the jobs. */
 int split_load(struct meta_state *s, const json_t *root);
-/* Reads first_id, roots, split_at and formers into a table that has its id and settings. */
+/* Reads what its splits and renamings have left into a table that has its id and settings. */
 int lineage_load(const json_t *o, struct meta_table *t);
+/* rename.c */
+int rename_begin(struct meta_work *w, const json_t *cmd);
+int rename_commit(struct meta_work *w, const json_t *cmd);
+int rename_abort(struct meta_work *w, const json_t *cmd);
+int renaming_load(struct meta_state *s, const json_t *o); /* o: from renaming_json, or NULL */
+int names_load(const json_t *o, struct meta_table *t);    /* what names_save has added */
 void table_remove(struct meta_state *s, uint32_t at); /* state.c; `at` is its index in s->tables */
 /* rebuild.c */
 int rebuild_await(struct meta_work *w, const json_t *cmd);

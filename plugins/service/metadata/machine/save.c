@@ -12,9 +12,11 @@
  *               "partitions":["<numbers>",..],
  *               "provisional_until":N,"min_isr_wanted":N,       each only if it is set
  *               "alter_count":N,"altered_at":N,"unsynced_until":N,        likewise
+ *               "rename_count":N,"former_names":[{"name","until"}],       likewise
  *               "first_id":N,"roots":N,"split_at":N,"formers":[..]}],     likewise
  *    "jobs":[[id,kind,state,created_at,finished_at,total,table,partition,begun,"node",[target],
  *             [left,lack_slot,lack_bytes]]],          the last only if it is guided
+ *    "renaming":{"version","sides":[{"table","name"}]},      only while one is running
  *    "marks":[{"id","mark":N}],                       only if there are any
  *    "level":N,                                       only from level 3 on
  *    "short_leases":true,                             only if it is set
@@ -170,12 +172,12 @@ static json_t *partition_json(const struct meta_partition *p)
 
 static json_t *table_json(const struct meta_table *t)
 {
-    json_t *parts = json_array();
+    json_t *parts = json_array(), *o;
 
     for (uint32_t i = 0; i < t->spec.partitions; i++) {
         (void)json_array_append_new(parts, partition_json(&t->partitions[i]));
     }
-    return json_pack(
+    o = json_pack(
         "{s:I, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, "
         "s:o*}",
         "id", (json_int_t)t->id, "name", t->name, "seed", hex64(t->seed), "created_at",
@@ -186,6 +188,7 @@ static json_t *table_json(const struct meta_table *t)
         unless_zero(t->altered_at), "unsynced_until", unless_zero(t->unsynced_until), "first_id",
         unless_zero(t->first_id), "roots", unless_zero(t->roots), "split_at",
         unless_zero(t->split_at), "formers", formers_json(t));
+    return names_save(t, o);
 }
 
 static json_t *settings_json(const struct meta_state *s)
@@ -312,6 +315,9 @@ char *state_save(const struct meta_state *s)
     history_save(s, root);
     marks_save(s, root);
     split_save(s, root);
+    if (s->renaming.version != 0) {
+        (void)json_object_set_new(root, "renaming", renaming_json(s));
+    }
     text_save(root, "outages", &s->outages);
     text_save(root, "lasting", &s->lasting);
     text_save(root, "archives", &s->archives);

@@ -11,8 +11,6 @@
 #include "state.h"
 #include "table_settings.h"
 
-#define NAME_FORM "at most 64 characters (a to z, 0 to 9, _ and -), starting with a letter"
-
 enum setting_kind { KIND_COUNT, KIND_WORD, KIND_TTL, KIND_PLUGIN };
 
 struct table_setting {
@@ -84,7 +82,7 @@ static int copy_text(char *dst, size_t size, const char *text)
     return 0;
 }
 
-static int spec_name_valid(const char *name)
+int spec_name_valid(const char *name)
 {
     size_t len = strlen(name);
 

@@ -95,18 +95,6 @@ static struct meta_job *job_of(const struct meta_state *s)
     return state_job_running(s, JOB_SPLIT, "");
 }
 
-static uint32_t highest_epoch(const struct meta_table *t)
-{
-    uint32_t highest = 0;
-
-    for (uint32_t i = 0; i < t->spec.partitions; i++) {
-        uint32_t epoch = t->partitions[i].leader_epoch;
-
-        highest = epoch > highest ? epoch : highest;
-    }
-    return highest;
-}
-
 /* Whether the command is for the running split, and finds the table as frozen as it assumes. */
 static int is_current(const struct meta_state *s, const json_t *cmd)
 {
@@ -144,7 +132,7 @@ static void children_place(struct meta_work *w, const struct meta_table *t, cons
 }
 
 /* S2: {"op":"split.begin","table":id,"partitions":n,"placement":[[slot..]..]?}: returns the job.
- * KVS_ECONFLICT: a table is being split, or this one is getting other numbers of replicas. */
+ * KVS_ECONFLICT: a table is being split, or this one is getting another name or factor. */
 int split_begin(struct meta_work *w, const json_t *cmd, uint64_t *ret_id)
 {
     struct meta_state *s = w->s;
@@ -163,7 +151,8 @@ int split_begin(struct meta_work *w, const json_t *cmd, uint64_t *ret_id)
     if (!state_may_split(t->spec.partitions, partitions) || t->spec.slots == SLOTS_WARN) {
         return KVS_EINVAL;
     }
-    if (s->split.table != 0 || state_growth_running(s, t->id) != NULL) {
+    if (s->split.table != 0 || state_growth_running(s, t->id) != NULL ||
+        state_is_renaming(s, t->id)) {
         return KVS_ECONFLICT;
     }
     if (t->spec.replication_factor > state_table_room(s, w->level) || state_active_nodes(s) == 0) {
@@ -271,7 +260,7 @@ int split_freeze(struct meta_work *w, const json_t *cmd)
         return KVS_ESTATE;
     }
     t = state_own(s, state_table_by_id(s, s->split.table));
-    table_epochs_raise(w, t, highest_epoch(t));
+    table_epochs_raise(w, t, table_highest_epoch(t));
     t->changed = s->version + 1;
     s->split.freeze = t->partitions[0].leader_epoch;
     s->split.percent = PERCENT_ALL - 1;
@@ -315,7 +304,7 @@ static struct meta_partition *children_make(const struct meta_work *w, const str
     struct meta_state *s = w->s;
     enum standing incomplete = w->level >= KVS_LEVEL_LEFT_OUT ? STANDING_LEFT_OUT : STANDING_BEHIND;
     struct meta_partition *children = state_must_alloc(s, s->split.partitions * sizeof *children);
-    uint32_t factor = s->split.partitions / t->spec.partitions, epoch = highest_epoch(t);
+    uint32_t factor = s->split.partitions / t->spec.partitions, epoch = table_highest_epoch(t);
 
     for (uint32_t i = 0; i < s->split.partitions; i++) {
         const struct meta_partition *parent = &t->partitions[i / factor];
@@ -480,5 +469,5 @@ int lineage_load(const json_t *o, struct meta_table *t)
     }
     t->first_id = (uint32_t)first_id;
     t->roots = (uint32_t)roots;
-    return formers_load(json_object_get(o, "formers"), t);
+    return names_load(o, t) != 0 ? KVS_ECORRUPT : formers_load(json_object_get(o, "formers"), t);
 }

@@ -18,6 +18,7 @@
  *   history.doubt history.accept                                                 eras.c
  *   rebuild.await rebuild.decline rebuild.piece rebuild.apply                    rebuild.c
  *   split.begin split.progress split.freeze split.thaw split.swap split.fail     split.c
+ *   rename.begin rename.commit rename.abort                                      rename.c
  *   isr.alter                                                                    alter.c
  *   leaders.prefer partition.recover                                             election.c
  *   node.drain node.undrain node.remove partition.reassign job.cancel            jobs.c
@@ -254,7 +255,8 @@ struct meta_table *state_table_by_id(const struct meta_state *s, uint64_t id)
 
 const struct meta_table *state_table_then(const struct meta_state *s, const struct meta_table *t)
 {
-    const struct meta_table *then = state_table(s, t->name);
+    const struct meta_table *then =
+        t->rename_count > 0 ? state_table_by_id(s, t->id) : state_table(s, t->name);
 
     /* R25: a rebuild may bring another table with the same name and id. */
     return then != NULL && then->id == t->id && then->seed == t->seed ? then : NULL;
@@ -493,11 +495,9 @@ static int table_alter(struct meta_work *w, const json_t *cmd)
 
 void table_remove(struct meta_state *s, uint32_t at)
 {
-    for (uint32_t i = 0; i < s->tables[at]->spec.partitions; i++) {
-        uint32_t epoch = s->tables[at]->partitions[i].leader_epoch;
+    uint32_t epoch = table_highest_epoch(s->tables[at]);
 
-        s->dropped_epoch = epoch > s->dropped_epoch ? epoch : s->dropped_epoch;
-    }
+    s->dropped_epoch = epoch > s->dropped_epoch ? epoch : s->dropped_epoch;
     table_unref(s->host, s->tables[at]);
     s->table_count--;
     memmove(&s->tables[at], &s->tables[at + 1],
@@ -609,6 +609,9 @@ static const struct meta_op {
     {"replicas.keep", KVS_LEVEL_LATE_REPLICAS, replicas_keep, NULL},
     {"replicas.release", KVS_LEVEL_LATE_REPLICAS, replicas_release, NULL},
     {"split.fail", KVS_LEVEL_SPLITS, split_fail, NULL},
+    {"rename.begin", KVS_LEVEL_RENAMES, rename_begin, NULL},
+    {"rename.commit", KVS_LEVEL_RENAMES, rename_commit, NULL},
+    {"rename.abort", KVS_LEVEL_RENAMES, rename_abort, NULL},
     {"rebuild.await", KVS_LEVEL_AWAITS_REBUILD, rebuild_await, NULL},
     {"rebuild.decline", KVS_LEVEL_AWAITS_REBUILD, rebuild_decline, NULL},
 };

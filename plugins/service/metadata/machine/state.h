@@ -32,6 +32,7 @@
 #include "kvs/plugin.h"
 #include "kvs/support.h"
 #include "standing.h"
+#include "table_names.h"
 #include "table_settings.h"
 
 #define META_NODE_MAX     1024u
@@ -280,6 +281,8 @@ struct meta_table {
     struct meta_former {
         uint32_t id, partitions; /* 0: the list has ended */
     } formers[META_FORMER_MAX];
+    uint32_t rename_count;
+    struct former_name former_names[FORMER_NAME_MAX]; /* N4; [rename_count] at most */
     struct meta_spec spec;
     struct meta_partition *partitions; /* [spec.partitions] */
     /* The members from here on are not part of the state. The live state and its copies share
@@ -317,6 +320,17 @@ struct meta_split {
     struct slots replicas[SPLIT_PARTITIONS_MAX];
 };
 
+#define RENAMING_SIDES 2u
+
+/* The renaming that is running (rename.c), or all 0. Its tables are frozen. */
+struct meta_renaming {
+    uint64_t version; /* the first one of the state that has it */
+    struct {
+        uint32_t table; /* id; 0 for the second one if no table gives way */
+        char name[KVS_TABLE_NAME_SIZE_MAX + 1];
+    } sides[RENAMING_SIDES];
+};
+
 struct meta_state {
     const struct kvs_host *host; /* used only for memory */
     uint64_t version;            /* incremented by every command that changes something */
@@ -350,6 +364,7 @@ struct meta_state {
     struct kvs_buf lasting;  /* current outages: a JSON object, by name; "": none */
     struct kvs_buf archives; /* expected archives: a JSON object, see archives.c; "": none */
     struct meta_split split;
+    struct meta_renaming renaming;
     struct history history;
     /* R23: a storage server has seen this map, which the state lacks. Until an operator accepts
      * that, most commands are rejected with KVS_EFAILED. All 0: there is none. */
@@ -515,6 +530,17 @@ int state_split_suffices(const struct meta_state *s, const uint8_t *is_marked);
 const struct meta_node *state_split_holdup(const struct meta_state *s);
 void split_save(const struct meta_state *s, json_t *root);
 
+/* ---- names (rename.c) ------------------------------------------------------------------------ */
+
+/* The table that has or has had this id, also before a split; or NULL. */
+const struct meta_table *state_table_of(const struct meta_state *s, uint64_t id);
+int state_is_renaming(const struct meta_state *s, uint32_t id);
+/* The table with this id if one of its partitions has no leader; otherwise NULL. */
+const struct meta_table *state_leaderless(const struct meta_state *s, uint32_t id);
+json_t *renaming_json(const struct meta_state *s); /* NULL: there is none, or no memory */
+/* Adds the former names of a table to its object, and returns that; NULL: out of memory. */
+json_t *names_save(const struct meta_table *t, json_t *take_o);
+
 /* ---- metadata that was set back (eras.c) ----------------------------------------------------- */
 
 static inline int state_is_set_back(const struct meta_state *s)
@@ -578,6 +604,9 @@ enum alter_status alter_check(const struct meta_state *s, uint32_t sender,
 
 #define SPEC_CREATE 0u
 #define SPEC_ALTER  1u
+
+#define NAME_FORM "at most 64 characters (a to z, 0 to 9, _ and -), starting with a letter"
+int spec_name_valid(const char *name);
 
 /* Reads a table body into *spec, which contains the defaults, or the current values for SPEC_ALTER.
  * Accepts everything that a released version accepted. Unknown members, wrong types and values out

@@ -114,9 +114,24 @@ static void compare_leaders(struct scribe *w, const struct meta_table *was,
     }
 }
 
-static int is_same_table(const struct meta_table *t, const struct meta_table *other)
+static void note_renamed(struct scribe *w, const struct meta_table *t, const struct meta_table *b)
 {
-    return other != NULL && state_first_id(t) == state_first_id(other);
+    char text[KVS_TABLE_NAME_SIZE_MAX + 32];
+
+    (void)snprintf(text, sizeof text, "was renamed from %s", b->name);
+    note(w, "info", t->name, text);
+}
+
+/* The same table in another state, where it may have had another name or id; or NULL. */
+static const struct meta_table *same_table(const struct meta_state *s, const struct meta_table *t)
+{
+    const struct meta_table *other = state_table(s, t->name);
+
+    if (other != NULL && state_first_id(other) == state_first_id(t)) {
+        return other;
+    }
+    other = state_table_of(s, state_first_id(t));
+    return other != NULL && other->seed == t->seed ? other : NULL;
 }
 
 static void compare_tables(struct scribe *w, const struct meta_state *was,
@@ -127,8 +142,9 @@ static void compare_tables(struct scribe *w, const struct meta_state *was,
         const struct meta_table *t = is->tables[i], *b = state_table_then(was, t);
 
         if (b == NULL) {
-            note(w, "info", t->name,
-                 is_same_table(t, state_table(was, t->name)) ? "was split" : "was created");
+            note(w, "info", t->name, same_table(was, t) != NULL ? "was split" : "was created");
+        } else if (b->rename_count != t->rename_count) {
+            note_renamed(w, t, b);
         } else if (b != t && t->changed != b->changed) {
             json_t *before = spec_json(&b->spec), *now = spec_json(&t->spec);
 
@@ -141,7 +157,7 @@ static void compare_tables(struct scribe *w, const struct meta_state *was,
         }
     }
     for (uint32_t i = 0; i < was->table_count; i++) {
-        if (!is_same_table(was->tables[i], state_table(is, was->tables[i]->name))) {
+        if (same_table(is, was->tables[i]) == NULL) {
             note(w, "info", was->tables[i]->name, "was deleted");
         }
     }

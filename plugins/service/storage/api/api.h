@@ -53,6 +53,12 @@ void admit_wake(struct loop *l);
 
 /* ---- items.c --------------------------------------------------------------------------------- */
 
+/* What decides the partition of an item. */
+static inline struct kvs_slice placing_key(const struct write_op *op)
+{
+    return op->partition_key.ptr != NULL ? op->partition_key : op->key;
+}
+
 /* Journals of format 1 contain this hash for each idempotency key. It recognizes repeats of those
  * requests. For a single write, the caller adds the content type to the hash. */
 uint64_t former_hash(const struct kvs_request *req);
@@ -101,6 +107,24 @@ int repeats_prepare(struct storage *s, struct kvs_request *req, const struct tab
 void answer_forgotten(struct storage *s, struct kvs_request *req); /* for CALL_IS_FORGOTTEN */
 void answer_crowded(struct storage *s, struct kvs_request *req);   /* for CALL_IS_CROWDED */
 
+/* ---- namesakes.c ----------------------------------------------------------------------------- */
+
+struct inquiry;
+
+/* N4: returns NULL unless a write with this idempotency key, which may be absent, has to be looked
+ * up in other tables first. The next three functions must then follow at once. */
+struct inquiry *inquiry_new(struct storage *s, struct kvs_request *req, const struct table *t,
+                            struct kvs_slice key);
+/* The request writes the item with this partition key, or else this key; or to this partition. */
+void inquiry_add_key(struct inquiry *q, struct kvs_slice key);
+void inquiry_add_place(struct inquiry *q, uint64_t partition, uint64_t of);
+/* Calls `then` with the table as it is by then, unless the request is answered or started again. */
+void inquiry_run(struct inquiry *q, void (*then)(void *arg, const struct table *t), void *arg);
+/* Answers a retry whose first attempt went to another table. */
+void answer_replaced(struct storage *s, struct kvs_request *req);
+enum { FIND_TABLE, FIND_NAMING, FIND_PARTITION, FIND_OF, FIND_MAP_VERSION };
+void answers_find(void *self, struct kvs_request *req);
+
 /* ---- cursor.c -------------------------------------------------------------------------------- */
 
 struct cursor {
@@ -146,7 +170,7 @@ kvs_handler_fn items_share, backup_begin, backup_page, backup_stop, tables_resto
 int changes_is_stream(const struct kvs_request *req); /* for items_changes */
 kvs_handler_fn procedures_run, procedures_read, procedures_prepare, storage_places;
 
-#define STORAGE_METHOD_COUNT 24u
+#define STORAGE_METHOD_COUNT 25u
 extern const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT];
 extern const struct kvs_schema STORAGE_SCHEMAS[];
 
@@ -268,6 +292,6 @@ enum { LOG_TABLE, LOG_PARTITION, LOG_NODE, LOG_FROM, LOG_VALUES, LOG_MAP_VERSION
 enum { STATUS_TABLE, STATUS_DIGEST };
 enum { BACKUP_TABLE, BACKUP_PARTITION, BACKUP_MAP_VERSION, BACKUP_CURSOR };
 enum { BACKUP_AT = BACKUP_CURSOR, BACKUP_DIGEST, BACKUP_YIELD, BACKUP_OF };
-enum { RESTORE_TABLE, RESTORE_REPLICAS, RESTORE_PARTITIONS };
+enum { RESTORE_TABLE, RESTORE_REPLICAS, RESTORE_PARTITIONS, RESTORE_SEED };
 
 #endif

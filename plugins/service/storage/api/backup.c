@@ -7,8 +7,8 @@
  * until the next one is requested, so a lost response can be repeated. The last page is empty.
  *
  * Writes never wait for a backup. It is aborted if it is not fetched as fast as the partition
- * changes, if no page is requested for a while, or if the partition gets another leader or is
- * rebuilt. The next page is then a 404, and the backup must start again.
+ * changes, if no page is requested for a while, or if the partition gets another leader, is rebuilt
+ * or renamed. The next page is then a 404, and the backup must start again.
  *
  * The lines use only the memory that items leave (account_spare). When that is short, a page is not
  * kept either, and the backup is aborted if its response is lost.
@@ -49,6 +49,7 @@ struct backup {
     size_t page_begin, page_end; /* of the current page in `lines` */
     uint64_t posted_bytes;       /* its part of storage.backup_bytes */
     uint64_t begun_ms;
+    uint64_t naming;        /* N5: its client does not find it under another name */
     uint32_t waiting_count; /* of the items in `next` */
     uint32_t yields;
     uint32_t is_collecting, is_page_gone;
@@ -314,7 +315,8 @@ static int must_wait(struct part *part, uint32_t yields)
     const struct backup *b = part->backup;
     uint64_t now_ms = kvs_now_ms(part->svc->host);
 
-    if (b != NULL && (b->ended || (b->yields && !yields && now_ms > b->begun_ms + YIELD_MS))) {
+    if (b != NULL && (b->ended || b->naming != part_table(part)->naming ||
+                      (b->yields && !yields && now_ms > b->begun_ms + YIELD_MS))) {
         backup_end(part);
     }
     if (!yields) {
@@ -353,6 +355,7 @@ static void begin_copy(struct route *r, const struct table *t, struct partition 
         return;
     }
     if (rc == 0) {
+        part->backup->naming = t->naming;
         answer_begun(r, part, offset);
     } else {
         answer_not_begun(r, part, rc, is_taken);

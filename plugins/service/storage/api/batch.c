@@ -29,7 +29,7 @@ static int comes_again(const struct group *g)
 }
 
 /* A forwarded request is not handed back once a part of it was executed. */
-static int waits_for_split(struct batch_request *b)
+static int waits_for_thaw(struct batch_request *b)
 {
     return (b->has_begun || !b->req->forwarded) && route_wait_frozen(b->svc, b->req, groups_again);
 }
@@ -46,7 +46,7 @@ static void finish(struct gather *gathered)
         b->has_begun |= g->is_cut && !comes_again(g);
     }
     b->req->state = b;
-    if (turned_back == 0 || !(waits_for_split(b) || route_wait(b->svc, b->req, groups_again))) {
+    if (turned_back == 0 || !(waits_for_thaw(b) || route_wait(b->svc, b->req, groups_again))) {
         batch_answer(b);
     }
 }
@@ -125,7 +125,16 @@ static int is_switching(const struct batch_request *b)
 {
     const struct table *t = map_table_by_id(loop_here(b->svc)->map, b->table_id);
 
-    return t == NULL || t->freeze != 0;
+    return t == NULL || t->limits.is_frozen;
+}
+
+/* Like part_here. N5: a table that was renamed has no partitions for this request. */
+static struct partition *part_for(const struct batch_request *b, uint32_t partition)
+{
+    const struct table *t;
+    struct partition *p = part_here(b->svc, b->table_id, partition, &t);
+
+    return p != NULL && t->naming == b->naming ? p : NULL;
 }
 
 /* Writes the next slice of a group. `work` limits its size. Returns 1 if there are more. */
@@ -133,8 +142,7 @@ static int group_write(struct group *g, uint32_t *work)
 {
     struct storage *svc = g->b->svc;
     struct slice *s = kvs_arena_xcalloc(&g->arena, sizeof *s);
-    const struct table *t;
-    struct partition *p = part_here(svc, g->b->table_id, g->partition, &t);
+    struct partition *p = part_for(g->b, g->partition);
     int rc;
 
     *s = (struct slice){g->wb, g};
@@ -168,8 +176,7 @@ static int group_write(struct group *g, uint32_t *work)
 /* Whether the task is run again when it is its turn at the partition. */
 static int must_wait(const struct batch_request *b, uint32_t partition, struct kvs_task *task)
 {
-    const struct table *t;
-    struct partition *p = part_here(b->svc, b->table_id, partition, &t);
+    struct partition *p = part_for(b, partition);
 
     return p != NULL && partition_defer(p, task);
 }
@@ -269,8 +276,7 @@ static void on_claimed(struct write_batch *wb, int rc)
 static void claim_arrives(struct kvs_task *task)
 {
     struct batch_request *b = KVS_CONTAINER_OF(task, struct batch_request, claim_task);
-    const struct table *t;
-    struct partition *p = part_here(b->svc, b->table_id, b->home, &t);
+    struct partition *p = part_for(b, b->home);
     int rc;
 
     if (must_wait(b, b->home, task)) {
@@ -406,6 +412,25 @@ static int place_groups(struct batch_request *b, const struct table *t)
     return 0;
 }
 
+/* N5: starts the request again with the table that has its name now, unless that would divide its
+ * writes among two tables. */
+static void leave_renamed(struct batch_request *b)
+{
+    uint32_t has_written = b->has_begun;
+
+    for (uint32_t i = 0; i < b->group_count; i++) {
+        const struct group *g = b->groups[i];
+
+        has_written |= !g->wb.reads && g->rc != KVS_EUNREACHABLE && g->rc != KVS_ECONFLICT;
+    }
+    if (has_written) {
+        batch_answer(b);
+    } else {
+        groups_fini(b);
+        items_batch(b->svc, b->req);
+    }
+}
+
 /* Sends the groups of a failed attempt again. Runs on the request's loop, after a newer map has
  * arrived. */
 static void groups_again(struct storage *s, struct kvs_request *req)
@@ -418,7 +443,11 @@ static void groups_again(struct storage *s, struct kvs_request *req)
         batch_answer(b);
         return;
     }
-    if (waits_for_split(b)) {
+    if (waits_for_thaw(b)) {
+        return;
+    }
+    if (t != NULL && t->naming != b->naming) {
+        leave_renamed(b);
         return;
     }
     for (uint32_t i = 0; i < b->group_count; i++) {
@@ -491,6 +520,43 @@ static void begin(struct batch_request *b, const struct table *t)
     }
 }
 
+static void sort_and_begin(void *arg, const struct table *t)
+{
+    struct batch_request *b = arg;
+    int rc;
+
+    if (t->id != b->table_id) {
+        items_batch(b->svc, b->req); /* it was split */
+        return;
+    }
+    identify(b);
+    rc = groups_make(b, t);
+    if (rc != 0) {
+        refuse(b, rc, "the shape does not match the operations");
+    } else {
+        begin(b, t);
+    }
+}
+
+/* N4. The server that sends a part of a batch has inquired for all of it. */
+static void inquire(struct batch_request *b, const struct table *t)
+{
+    struct kvs_request *req = b->req;
+    struct inquiry *q = inquiry_new(b->svc, req, t, kvs_arg(req, BATCH_IDEMPOTENCY_KEY));
+
+    if (q == NULL ||
+        (req->forwarded && req->param != NULL && req->param(req, NAMING_ARG, 0).ptr != NULL)) {
+        sort_and_begin(b, t);
+        return;
+    }
+    for (const struct operation *o = b->ops; o < b->ops + b->count; o++) {
+        if (o->wrong == NULL && o->op.kind != WRITE_GET) {
+            inquiry_add_key(q, placing_key(&o->op));
+        }
+    }
+    inquiry_run(q, sort_and_begin, b);
+}
+
 static void read_on(struct kvs_task *task);
 
 static void read_some(struct batch_request *b, const struct table *t)
@@ -500,18 +566,11 @@ static void read_some(struct batch_request *b, const struct table *t)
 
     if (rc == KVS_EBUSY) {
         batch_later(b, read_on);
-        return;
-    }
-    if (rc == 0) {
-        identify(b);
-        detail = "the shape does not match the operations";
-        rc = groups_make(b, t);
-    }
-    if (rc != 0) {
+    } else if (rc != 0) {
         refuse(b, rc, detail);
-        return;
+    } else {
+        inquire(b, t);
     }
-    begin(b, t);
 }
 
 /* Parses the next slice of the body. Finds the table again, because the map may have changed since
@@ -523,8 +582,8 @@ static void read_on(struct kvs_task *task)
 
     if (t == NULL && part_missing(b->svc, b->first_id) == KVS_ENOTFOUND) {
         refuse(b, KVS_ENOTFOUND, NULL);
-    } else if (t == NULL) {
-        items_batch(b->svc, b->req); /* it was split */
+    } else if (t == NULL || t->naming != b->naming) {
+        items_batch(b->svc, b->req); /* it was split or renamed */
     } else {
         read_some(b, t);
     }
@@ -544,6 +603,7 @@ void items_batch(void *self, struct kvs_request *req)
     b->req = req;
     b->table_id = t->id;
     b->first_id = t->first_id;
+    b->naming = t->naming;
     b->max_value_bytes = t->limits.max_value_bytes;
     b->ndjson = (uint32_t)text_is_media(req->content_type, NDJSON);
     b->atomic = req->args[BATCH_ATOMIC].u != 0;

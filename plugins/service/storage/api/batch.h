@@ -75,6 +75,7 @@ struct batch_request {
     struct kvs_slice shape;   /* of a group that another server has sent; see batch_groups.c */
     struct kvs_slice body;    /* of the request, without that */
     uint32_t first_id;        /* of the table */
+    uint64_t naming;          /* likewise */
     uint32_t has_begun;       /* a group was cut, so the request cannot start again elsewhere */
     struct batch_loop *loops; /* [loop_count] */
     uint32_t count, group_count, table_id, ndjson, atomic, acks;

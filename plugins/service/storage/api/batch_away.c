@@ -93,7 +93,7 @@ void group_send_away(struct group *g)
     struct kvs_call *call = &g->away.call;
     const struct kvs_request *req = g->b->req;
     struct kvs_call_arg *args =
-        kvs_arena_alloc(&g->arena, (KVS_ARRAY_COUNT(PASSED) + 3) * sizeof *args);
+        kvs_arena_alloc(&g->arena, (KVS_ARRAY_COUNT(PASSED) + 4) * sizeof *args);
     const char *hash = kvs_arena_printf(&g->arena, "%" PRIu64, g->b->hash);
     struct kvs_slice shape = shape_of(g);
     const char *shape_size = kvs_arena_printf(&g->arena, "%zu", shape.len);
@@ -117,6 +117,9 @@ void group_send_away(struct group *g)
     args[call->arg_count++] = (struct kvs_call_arg){BATCH_HASH_ARG, kvs_slice_str(hash)};
     if (shape.len > 0) {
         args[call->arg_count++] = (struct kvs_call_arg){BATCH_SHAPE_ARG, kvs_slice_str(shape_size)};
+    }
+    if (naming_tell(g->b->svc, g->b->naming, &g->away.naming) > 0) {
+        args[call->arg_count++] = g->away.naming.arg;
     }
     call->method = "items.batch";
     call->args = args;

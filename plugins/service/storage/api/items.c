@@ -293,14 +293,14 @@ static void claim_run(struct route *r, const struct table *t, struct partition *
 
 /* Sends the write to the item's partition. If another partition records the idempotency key, the
  * key is first claimed there, provided that this server leads both partitions. */
-static void write_go(struct write *w, const struct table *t)
+static void write_send(void *arg, const struct table *t)
 {
-    struct kvs_slice key = w->op.partition_key.ptr != NULL ? w->op.partition_key : w->op.key;
+    struct write *w = arg;
     struct storage *s = w->route.svc;
     const struct map *m = map_routing(loop_here(s));
     uint32_t home;
 
-    w->target = table_partition(t, key);
+    w->target = table_partition(t, placing_key(&w->op));
     home = w->wb.idempotency_key.ptr == NULL ? w->target : route_home(t, w->wb.idempotency_key);
     if (home != w->target && owner_of(m, t, home) == OWNER_HERE &&
         owner_of(m, t, w->target) == OWNER_HERE) {
@@ -309,6 +309,20 @@ static void write_go(struct write *w, const struct table *t)
     } else {
         w->route.run = write_run;
         route_partition(&w->route, t, w->target);
+    }
+}
+
+static void write_go(struct write *w, const struct table *t)
+{
+    struct storage *s = w->route.svc;
+    struct inquiry *q = inquiry_new(s, w->route.req, t, w->wb.idempotency_key);
+
+    if (q != NULL &&
+        owner_of(loop_here(s)->map, t, table_partition(t, placing_key(&w->op))) == OWNER_HERE) {
+        inquiry_add_key(q, placing_key(&w->op));
+        inquiry_run(q, write_send, w);
+    } else {
+        write_send(w, t);
     }
 }
 

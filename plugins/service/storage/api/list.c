@@ -372,7 +372,8 @@ static uint64_t mix(uint64_t hash, struct kvs_slice s)
 }
 
 /* Reads the cursor parameter. Returns 0, or KVS_EINVAL after answering the request. */
-static int take_cursor(struct storage *s, struct kvs_request *req, struct query *q, uint32_t arg)
+static int take_cursor(struct storage *s, struct kvs_request *req, const struct table *t,
+                       struct query *q, uint32_t arg)
 {
     struct kvs_slice text = kvs_arg(req, arg);
     struct cursor c;
@@ -386,6 +387,13 @@ static int take_cursor(struct storage *s, struct kvs_request *req, struct query 
         answer_unreadable(
             s, req, rc,
             "this is not a cursor of this cluster: use `next` of the previous response, unchanged");
+        return KVS_EINVAL;
+    }
+    if (c.table_id != q->first_id && table_was_renamed(t)) { /* N5 */
+        kvs_refuse(req, 410, "table_replaced",
+                   "the cursor belongs to a table that '%s' has replaced: start again without it",
+                   t->name);
+        kvs_complete(s->host, req);
         return KVS_EINVAL;
     }
     if (c.table_id != q->first_id || c.secondary_id != q->secondary_id || c.query != q->hash) {
@@ -443,6 +451,7 @@ void items_list(void *self, struct kvs_request *req)
     }
     q.table_id = t->id;
     q.first_id = t->first_id;
+    q.naming = t->naming;
     q.prefix = kvs_arg(req, LIST_PREFIX);
     q.low = kvs_arg(req, LIST_START);
     q.high = kvs_arg(req, LIST_END);
@@ -456,7 +465,7 @@ void items_list(void *self, struct kvs_request *req)
     q.read = versions_read(req, LIST_READ);
     q.ndjson = (uint32_t)accepts_ndjson(kvs_arg(req, LIST_ACCEPT));
     q.now_ms = kvs_now_ms(s->host);
-    if (take_partition(s, req, t, &q) == 0 && take_cursor(s, req, &q, LIST_CURSOR) == 0) {
+    if (take_partition(s, req, t, &q) == 0 && take_cursor(s, req, t, &q, LIST_CURSOR) == 0) {
         begin(s, req, t, &q);
     }
 }
@@ -570,6 +579,7 @@ void items_query(void *self, struct kvs_request *req)
     }
     q.table_id = t->id;
     q.first_id = t->first_id;
+    q.naming = t->naming;
     q.secondary_id = def->id;
     q.descending = req->args[QUERY_ORDER].u == ORDER_DESCENDING;
     q.hash = mix(mix(mix(mix(2 + q.descending, kvs_arg(req, QUERY_EQ)), kvs_arg(req, QUERY_FROM)),
@@ -582,7 +592,7 @@ void items_query(void *self, struct kvs_request *req)
     q.ndjson = (uint32_t)accepts_ndjson(kvs_arg(req, QUERY_ACCEPT));
     q.now_ms = kvs_now_ms(s->host);
     if (take_partition(s, req, t, &q) == 0 && take_bounds(s, req, def, &q) == 0 &&
-        take_cursor(s, req, &q, QUERY_CURSOR) == 0) {
+        take_cursor(s, req, t, &q, QUERY_CURSOR) == 0) {
         begin(s, req, t, &q);
     }
 }

@@ -8,6 +8,7 @@
 
 /* A list or an index query. Its slices point into the request. */
 struct query {
+    uint64_t naming;
     uint32_t table_id, first_id, secondary_id, descending, with_value, read, ndjson, single,
         partition;
     uint64_t limit, max_bytes, now_ms, hash;

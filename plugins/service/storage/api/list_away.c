@@ -120,6 +120,8 @@ int share_make_away(struct share *sh, const struct table *t, const struct map *m
     sh->away.answered = on_answer;
     sh->away.call.peer = away_peer(sh->list->req, &m->nodes[node]);
     sh->away.call.method = "items.share";
+    sh->away.call.args = &sh->away.naming.arg;
+    sh->away.call.arg_count = naming_tell(sh->list->svc, q->naming, &sh->away.naming);
     sh->away.call.body = kvs_buf_slice(b);
     sh->away.call.content_type = "application/octet-stream";
     return b->failed ? KVS_ENOMEM : 0;
@@ -216,9 +218,8 @@ void items_share(void *self, struct kvs_request *req)
         return;
     }
     t = loop->map == NULL ? NULL : map_table_by_id(loop->map, l->q.table_id);
-    if (t == NULL) {
-        /* The map of this server may be too old to have the table, so the other server should try
-         * again. */
+    if (t == NULL || naming_differs(req, t)) {
+        /* One of the two maps is too old, so the other server should try again. */
         share_refuse(s, req, SHARE_NOT_LEADER);
         return;
     }
@@ -233,6 +234,7 @@ void items_share(void *self, struct kvs_request *req)
     }
     l->q.only = only;
     l->q.first_id = t->first_id;
+    l->q.naming = t->naming;
     if (list_begin_away(l, t) != 0) {
         kvs_no_memory(req);
         kvs_complete(s->host, req);

@@ -209,7 +209,7 @@ int share_run(struct share *sh)
     size_t bytes, n;
     int more = 0;
 
-    if (t == NULL) {
+    if (t == NULL || t->naming != sh->list->q.naming) {
         sh->gone = part_missing(s, sh->list->q.first_id) == KVS_ENOTFOUND;
         sh->not_leader = !sh->gone;
         return 0;

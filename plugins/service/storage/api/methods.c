@@ -286,6 +286,8 @@ static const struct kvs_param RESTORE_PARAMS[] = {
               .help = "number of replicas of the new table; default: as in the backup"),
     KVS_QUERY("partitions", UINT, .min = 1, .max = KVS_PARTITION_COUNT_MAX,
               .help = "number of partitions of the new table; default: as in the backup"),
+    KVS_QUERY("seed", STR, .min = 1, .max = 20,
+              .help = "`hash.seed` of the table that the new one will replace"),
 };
 
 #define ITEM_HEADERS  "KVS-Partition KVS-Served-By KVS-Map-Version"
@@ -378,6 +380,19 @@ static const struct kvs_param SNAPSHOT_PARAMS[] = {
 
 static const struct kvs_answer STATUS_ANSWERS[] = {
     KVS_ANSWER(200, "application/json", NULL, NULL, "partitions of the table on this server"),
+};
+
+static const struct kvs_param FIND_PARAMS[] = {
+    KVS_QUERY("table", STR, .flags = KVS_PARAM_REQUIRED, .help = "name of the table"),
+    KVS_QUERY(NAMING_ARG, UINT, .flags = KVS_PARAM_REQUIRED, .help = "as the caller knows it"),
+    PARTITION_PARAM(KVS_PARAM_REQUIRED, "the partition to ask"),
+    KVS_QUERY("of", UINT, .flags = KVS_PARAM_REQUIRED, .help = "the number of partitions"),
+    MAP_VERSION,
+};
+
+static const struct kvs_answer FIND_ANSWERS[] = {
+    KVS_ANSWER(200, NULL, NULL, NULL, "it has"),
+    KVS_ANSWER(204, NULL, NULL, NULL, "it has not"),
 };
 
 const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT] = {
@@ -477,6 +492,10 @@ const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT] = {
                .body_types = "*",
                .summary =
                    "A follower's positions; the response has the records that follow (wire.h)"),
+    KVS_METHOD("answers.find", NONE, NULL, PEER, answers_find, .flags = KVS_METHOD_BODY_REQUIRED,
+               KVS_PARAMS(FIND_PARAMS), KVS_ANSWERS(FIND_ANSWERS), .body_types = "*",
+               .summary =
+                   "Find out whether a partition has executed a write with this idempotency key"),
     KVS_METHOD("storage.status", NONE, NULL, PEER, storage_status, KVS_PARAMS(STATUS_PARAMS),
                KVS_ANSWERS(STATUS_ANSWERS),
                .summary = "Get the state of a table's partitions on this server"),

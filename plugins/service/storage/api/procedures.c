@@ -16,7 +16,8 @@ struct call {
     struct wait_key *spare_keys; /* of former runs */
     struct kvs_buf key_bytes;    /* of wait.keys, newest last */
     uint64_t limit_ms;
-    struct kvs_task repetition; /* after a confirmation */
+    uint32_t table_id, partition; /* where it is to go */
+    struct kvs_task repetition;   /* after a confirmation */
     struct ticket ticket;
 };
 
@@ -288,10 +289,39 @@ static int partition_find(struct call *c, const struct table *t, uint32_t *ret)
     return 1;
 }
 
+static void call_send(void *arg, const struct table *t)
+{
+    struct call *c = arg;
+
+    if (t->id == c->table_id) {
+        route_partition(&c->wait.route, t, c->partition);
+    } else {
+        answer_no_leader(c->wait.route.svc, c->wait.route.req, "the table was split");
+    }
+}
+
+static void call_go(struct call *c, const struct table *t)
+{
+    struct storage *s = c->wait.route.svc;
+    struct inquiry *q = inquiry_new(s, c->wait.route.req, t, c->engine.wb.idempotency_key);
+    const struct kvs_arg *args = c->wait.route.req->args;
+
+    c->table_id = t->id;
+    if (q == NULL || owner_of(loop_here(s)->map, t, c->partition) != OWNER_HERE) {
+        call_send(c, t);
+        return;
+    }
+    if (c->engine.partition_key.ptr != NULL) {
+        inquiry_add_key(q, c->engine.partition_key);
+    } else {
+        inquiry_add_place(q, args[CALL_PARTITION].u, args[CALL_OF].u != 0 ? args[CALL_OF].u : 1);
+    }
+    inquiry_run(q, call_send, c);
+}
+
 static void call_begin(struct storage *s, struct kvs_request *req, uint32_t is_read_only)
 {
     const struct table *t = route_table_early(s, req, CALL_MAP_VERSION);
-    uint32_t partition;
     struct call *c;
 
     if (t == NULL) {
@@ -318,15 +348,15 @@ static void call_begin(struct storage *s, struct kvs_request *req, uint32_t is_r
     c->engine.is_read_only = is_read_only;
     c->engine.wait = on_wait;
     c->engine.ran = on_ran;
-    if (!partition_find(c, t, &partition) ||
-        (!is_read_only && !repeats_prepare(s, req, t, partition, &c->engine))) {
+    if (!partition_find(c, t, &c->partition) ||
+        (!is_read_only && !repeats_prepare(s, req, t, c->partition, &c->engine))) {
         return;
     }
     if (c->engine.is_outdated && !c->engine.number.is_repeated &&
         c->engine.wb.idempotency_key.ptr == NULL) {
         answer_layout_changed(s, req, t);
     } else {
-        route_partition(&c->wait.route, t, partition);
+        call_go(c, t);
     }
 }
 

@@ -63,7 +63,7 @@ static int number_read(struct storage *s, struct kvs_request *req, const struct 
         return 0;
     }
     if (table_id != t->first_id) { /* one of the two servers has an older map */
-        answer_no_leader(s, req, "another table has this name now");
+        answer_no_leader(s, req, RENAMED);
         return 0;
     }
     return 1;
@@ -85,6 +85,9 @@ static int number_take(struct storage *s, struct kvs_request *req, const struct 
         q->place = place;
         q->epoch = pl->leader_epoch;
         q->first_ns = req->start_ns;
+    } else if (q->place != place && table_was_renamed(t)) { /* N4 */
+        answer_replaced(s, req);
+        return 0;
     } else if (q->place != place) {
         kvs_effect_possible(req);
         kvs_refuse(req, 404, "table_not_found", "table '%s' was deleted meanwhile", t->name);

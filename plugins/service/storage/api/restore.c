@@ -226,6 +226,11 @@ static void make_table(struct load *l, struct kvs_slice line)
     }
     l->spec = definition_spec(table, l->name, l->req->args[RESTORE_PARTITIONS].u,
                               l->req->args[RESTORE_REPLICAS].u);
+    if (kvs_arg_given(l->req, RESTORE_SEED)) {
+        struct kvs_slice seed = kvs_arg(l->req, RESTORE_SEED);
+
+        (void)json_object_set_new(l->spec, "seed", json_stringn(seed.ptr, seed.len));
+    }
     /* R17. Backups of 0.2.0 have no epoch; the clock of the metadata service covers theirs. */
     (void)json_object_set_new(
         l->spec, "first_epoch",

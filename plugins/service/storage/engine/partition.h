@@ -73,6 +73,7 @@ struct table_limits {
     uint32_t has_plain_calls; /* procedures can run without a partition key */
     uint32_t slot_ranges;     /* with KVS_TXN_SLOTS, the number of partitions; otherwise 0 */
     uint32_t is_frozen;       /* S4: it serves nothing, and a leader writes only empty records */
+    uint32_t rename_count;
 };
 
 /* A link in a ring of watches (struct partition_watch), or the head of the ring. */
@@ -453,6 +454,8 @@ int partition_truncate(struct partition *p, uint64_t offset);
  * reading: the process may have been paused, and another replica may lead by now. For uncommitted
  * reads, it only has to be the leader. */
 int partition_may_read(const struct partition *p, uint32_t read);
+/* Whether a request with this idempotency key was executed here, and not only claimed it. */
+int partition_has_answered(struct partition *p, struct kvs_slice key);
 int partition_is_frozen(const struct partition *p); /* see table_limits */
 /* R14: whether a leader that may not read for lack of a lease can use partition_confirm. */
 int partition_may_confirm(const struct partition *p);

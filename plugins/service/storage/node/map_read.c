@@ -5,7 +5,7 @@
  * If "delta" is set, the JSON has only the tables that changed after version "since", and the ids
  * of all tables. If "sparse" is set, too, it has only their partitions that changed. The rest is
  * copied from the newest map of this server. While a table is split, every map has "split", with
- * the successor and its placements. */
+ * the successor and its placements; while one is renamed, "renaming". */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -110,6 +110,20 @@ static void read_formers(struct table *t, const json_t *list)
     }
 }
 
+static void read_names(struct table *t, const json_t *o)
+{
+    (void)snprintf(t->name, sizeof t->name, "%s", text_at(o, "name"));
+    t->limits.rename_count = (uint32_t)number_at(o, "rename_count");
+    t->naming = (uint64_t)t->first_id << 32 | t->limits.rename_count;
+    for (uint32_t i = 0; i < FORMER_NAME_MAX; i++) {
+        const json_t *former = json_array_get(json_object_get(o, "former_names"), i);
+        struct former_name *to = &t->former_names[i];
+
+        (void)snprintf(to->name, sizeof to->name, "%s", text_at(former, "name"));
+        to->until_ms = number_at(former, "until");
+    }
+}
+
 static struct table *read_table(struct storage *s, const json_t *o)
 {
     struct table *t = kvs_calloc(s->host, &storage_service, sizeof *t);
@@ -143,7 +157,7 @@ static struct table *read_table(struct storage *s, const json_t *o)
     }
     t->limits.has_plain_calls = t->partition_count == 1 || t->limits.slot_ranges > 0;
     t->limits.evicts = strcmp(text_at(o, "when_full"), "evict") == 0;
-    (void)snprintf(t->name, sizeof t->name, "%s", text_at(o, "name"));
+    read_names(t, o);
     (void)snprintf(t->index, sizeof t->index, "%s", text_at(o, "index"));
     (void)snprintf(t->compression, sizeof t->compression, "%s", text_at(o, "compression"));
     t->ordered = (uint32_t)index_ordered(s, t->index);
@@ -369,6 +383,7 @@ static struct table *table_copy(struct storage *s, const struct table *old,
     }
     *t = *old;
     t->successor_count = t->freeze = t->limits.is_frozen = 0; /* see split_read */
+    t->namesake_ms = 0;
     t->secondaries =
         kvs_calloc(s->host, &storage_service, (t->secondary_count + 1) * sizeof *t->secondaries);
     t->placements = kvs_calloc(s->host, &storage_service, n * sizeof *t->placements);
@@ -480,9 +495,38 @@ static int split_read(struct map *m, const json_t *split)
     m->successor->parent_id = t->id;
     t->successor_count = m->successor->partition_count;
     t->freeze = (uint32_t)number_at(split, "freeze");
-    t->limits.is_frozen = t->freeze != 0;
+    m->has_frozen = t->limits.is_frozen = t->freeze != 0;
     read_placements(m, json_object_get(split, "partitions"));
     return 0;
+}
+
+/* N1, N4: freezes the tables that are being renamed, and tells each if another one has had its
+ * name. */
+static void renaming_read(struct map *m, const json_t *renaming)
+{
+    const json_t *side;
+    size_t k;
+
+    json_array_foreach(json_object_get(renaming, "sides"), k, side)
+    {
+        struct table *t = map_table_by_id(m, (uint32_t)number_at(side, "table"));
+
+        if (t != NULL) {
+            m->has_frozen = t->limits.is_frozen = 1;
+        }
+    }
+    for (k = 0; k < m->table_count; k++) {
+        const struct table *t = m->tables[k];
+
+        for (uint32_t i = 0; i < FORMER_NAME_MAX && t->former_names[i].name[0] != '\0'; i++) {
+            struct table *heir = map_table_by_name(m, kvs_slice_str(t->former_names[i].name));
+
+            if (heir != NULL && heir->first_id != t->first_id &&
+                heir->namesake_ms < t->former_names[i].until_ms) {
+                heir->namesake_ms = t->former_names[i].until_ms;
+            }
+        }
+    }
 }
 
 static int sort_tables(struct map *m)
@@ -547,6 +591,7 @@ struct map *map_read(struct storage *s, struct kvs_slice text)
               read_tables(s, m, root) == 0 && sort_tables(m) == 0 &&
               split_read(m, json_object_get(root, "split")) == 0;
     if (is_read) {
+        renaming_read(m, json_object_get(root, "renaming"));
         read_placements(m, json_object_get(root, "partitions"));
     }
     if (!is_read || (json_is_true(json_object_get(root, "sparse")) && !is_placed(m))) {

@@ -163,11 +163,12 @@ static int settings_differ(const struct table *a, const struct table *b)
            a->limits.max_value_bytes != b->limits.max_value_bytes ||
            a->limits.max_items != b->limits.max_items ||
            a->limits.max_bytes != b->limits.max_bytes || a->limits.evicts != b->limits.evicts ||
-           a->limits.txn_flags != b->limits.txn_flags;
+           a->limits.txn_flags != b->limits.txn_flags || a->naming != b->naming ||
+           (a->freeze == 0 && a->limits.is_frozen > b->limits.is_frozen);
 }
 
-/* Whether a table was deleted or changed. The response to that waits until this server reports the
- * map. */
+/* Whether a table was deleted, changed or frozen for a renaming. That waits until this server
+ * reports the map. */
 static int is_awaited(const struct map *m, const struct map *former)
 {
     for (uint32_t i = 0; former != NULL && i < former->table_count; i++) {

@@ -32,6 +32,7 @@ struct route {
     struct storage *svc;
     struct kvs_request *req;
     uint32_t table_id, first_id, partition;
+    uint64_t naming;      /* N5: of the table, when the request first went to a partition */
     uint32_t any_replica; /* a replica may answer even if it is not the leader */
     /* Called on the loop of the partition. It may queue req->task, which does route_resume. */
     void (*run)(struct route *r, const struct table *t, struct partition *p);
@@ -41,6 +42,21 @@ struct route {
  * the methods that use route_table, so that the call cannot reach a newer table with the same
  * name. */
 #define TABLE_ID_ARG "id"
+
+/* N5: name of the argument with which a part of a request tells another server the naming of its
+ * table. */
+#define NAMING_ARG "naming"
+#define RENAMED    "the table was renamed, or another one has its name now"
+
+struct naming_arg {
+    struct kvs_call_arg arg;
+    char text[24];
+};
+
+/* Sets *ret. Returns how many arguments that is: 0 while no table can be renamed. */
+uint32_t naming_tell(const struct storage *s, uint64_t naming, struct naming_arg *ret);
+/* Whether the request names another naming than the table has here. */
+int naming_differs(struct kvs_request *req, const struct table *t);
 
 /* Finds the table that the first parameter names. Returns NULL if the request has been answered, or
  * if it waits for a newer map and will be started again. map_version is the index of the parameter
@@ -86,7 +102,7 @@ int route_again(struct storage *s, struct kvs_request *req);
 /* Like route_again, but continues with `then` on the request's loop. req->state is kept. */
 int route_wait(struct storage *s, struct kvs_request *req,
                void (*then)(struct storage *s, struct kvs_request *req));
-/* S6: like route_wait, if the table is frozen. That is repeated until the request is due. */
+/* S6, N1: like route_wait, if the table is frozen. That is repeated until the request is due. */
 int route_wait_frozen(struct storage *s, struct kvs_request *req,
                       void (*then)(struct storage *s, struct kvs_request *req));
 /* Starts the request again if possible, otherwise refuses it because there is no leader. */
@@ -163,6 +179,7 @@ void gather_here(struct gather *g, struct kvs_task *(*part_of)(struct gather *g,
  * `call`, and may set its timeout. */
 struct away {
     struct kvs_call call;
+    struct naming_arg naming;
     /* rc is 0 if call.reply is valid, KVS_EUNREACHABLE if the server did not respond or no longer
      * leads the partition, or KVS_ENOREPLICAS if too few replicas are in sync. */
     void (*answered)(struct away *a, int rc);

@@ -11,7 +11,10 @@
  * While the leader changes, not all servers have the same map: a request may reach a server that no
  * longer leads, or does not lead yet. Then the newest map is fetched, and the request is routed
  * again. This is repeated for about a second, and for long polls as long as they may wait.
- * While a split has frozen the table, the server that the client has called keeps the request. */
+ * While the table is frozen, the server that the client has called keeps the request. */
+#include <inttypes.h>
+#include <stdio.h>
+
 #include "../../cut_off.h"
 #include "reach/reach.h"
 #include "transaction.h"
@@ -35,7 +38,7 @@ struct parked {
 #define RESTARTS_FORWARDED 2u /* for a request that another server forwarded */
 #define RESTARTS_LONG_POLL 60u
 #define NOT_HERE           "this server no longer leads the partition"
-#define FROZEN             "the table is switching to more partitions"
+#define FROZEN             "the table is switching to more partitions or another name"
 
 #define TO(stage) (1u << (stage))
 #define ONWARD    (TO(ROUTE_AT_PARTITION) | TO(ROUTE_FORWARDED) | TO(ROUTE_PARKED))
@@ -146,9 +149,9 @@ int route_wait_frozen(struct storage *s, struct kvs_request *req,
 {
     const struct map *m = map_routing(loop_here(s));
     const struct table *t =
-        m == NULL || m->successor == NULL ? NULL : map_table_by_name(m, kvs_arg(req, 0));
+        m == NULL || !m->has_frozen ? NULL : map_table_by_name(m, kvs_arg(req, 0));
 
-    if (t == NULL || t->freeze == 0 || s->is_stopping || !may_wait(s, req)) {
+    if (t == NULL || !t->limits.is_frozen || s->is_stopping || !may_wait(s, req)) {
         return 0;
     }
     req->routing.restarts = RESTARTS_EAGER; /* it has all others left when the pause is over */
@@ -208,13 +211,38 @@ static void tell_map_version(struct kvs_request *req, uint32_t arg, const struct
     }
 }
 
-static int is_meant(struct kvs_request *req, const struct table *t)
+uint32_t naming_tell(const struct storage *s, uint64_t naming, struct naming_arg *ret)
 {
-    struct kvs_slice id =
-        req->param == NULL ? kvs_slice(NULL, 0) : req->param(req, TABLE_ID_ARG, 0);
+    (void)snprintf(ret->text, sizeof ret->text, "%" PRIu64, naming);
+    ret->arg = (struct kvs_call_arg){NAMING_ARG, kvs_slice_str(ret->text)};
+    return loop_here(s)->map->feature_level >= KVS_LEVEL_RENAMES;
+}
+
+static struct kvs_slice param_of(struct kvs_request *req, const char *name)
+{
+    return req->param == NULL ? kvs_slice(NULL, 0) : req->param(req, name, 0);
+}
+
+int naming_differs(struct kvs_request *req, const struct table *t)
+{
+    struct kvs_slice text = req->forwarded ? param_of(req, NAMING_ARG) : kvs_slice(NULL, 0);
+    uint64_t naming;
+
+    return text.ptr != NULL && (kvs_u64_parse(text, &naming) != 0 || naming != t->naming);
+}
+
+/* The ids between its first and its present one may be its own from before a split. */
+static int is_meant(struct kvs_request *req, const struct map *m, const struct table *t)
+{
+    struct kvs_slice id = param_of(req, TABLE_ID_ARG);
+    const struct table *owner;
     uint64_t n;
 
-    return id.ptr == NULL || (kvs_u64_parse(id, &n) == 0 && n >= t->first_id && n <= t->id);
+    if (id.ptr == NULL || kvs_u64_parse(id, &n) != 0 || n < t->first_id || n > t->id) {
+        return id.ptr == NULL;
+    }
+    owner = map_table_of_lineage(m, (uint32_t)n);
+    return owner == NULL || owner == t;
 }
 
 static const struct table *table_find(struct storage *s, struct kvs_request *req,
@@ -227,7 +255,7 @@ static const struct table *table_find(struct storage *s, struct kvs_request *req
         return NULL;
     }
     t = map_table_by_name(m, kvs_arg(req, 0));
-    t = t == NULL || is_meant(req, t) ? t : NULL;
+    t = t == NULL || is_meant(req, m, t) ? t : NULL;
     if (t == NULL && req->routing.stage == ROUTE_FIRST) {
         park(s, req, begin_anew);
         return NULL;
@@ -240,8 +268,8 @@ static const struct table *table_find(struct storage *s, struct kvs_request *req
                    t->refusal);
         kvs_complete(s->host, req);
         return NULL;
-    } else if (t->freeze != 0 && !req->forwarded) {
-        answer_no_leader(s, req, FROZEN);
+    } else if (req->forwarded ? naming_differs(req, t) : t->limits.is_frozen != 0) {
+        answer_no_leader(s, req, req->forwarded ? RENAMED : FROZEN);
         return NULL;
     } else {
         usage_charge(req, t);
@@ -301,6 +329,10 @@ static void arrive(struct kvs_task *task)
         }
         return;
     }
+    if (t->naming != r->naming) { /* N5 */
+        answer_no_leader(r->svc, req, RENAMED);
+        return;
+    }
     r->svc->loops[t->parts[r->partition]->loop].leisure.request_count++;
     task->run = arrive;
     if (!partition_defer(p, task)) {
@@ -320,6 +352,7 @@ void route_here(struct route *r, const struct table *t, uint32_t partition)
     uint32_t loop = loop_of(r->svc, t->id, partition);
 
     route_move(r->svc, r->req, ROUTE_AT_PARTITION);
+    r->naming = r->table_id == 0 ? t->naming : r->naming;
     r->table_id = t->id;
     r->first_id = t->first_id;
     r->partition = partition;

@@ -114,6 +114,7 @@ struct feed {
     struct storage *svc;
     struct kvs_request *req;
     uint32_t first_id, root_count, partition_count; /* of the table */
+    uint64_t naming;
     uint32_t table_id, values, is_away; /* is_away: the request comes from another server */
     uint64_t max_bytes, share_bytes, query, until_ns;
     struct kvs_slice prefix;

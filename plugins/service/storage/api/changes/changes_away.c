@@ -198,6 +198,8 @@ int feed_ask(struct feed_share *sh, uint64_t wait_ms)
     c->away.answered = on_answered;
     c->away.call.peer = c->peer.ptr;
     c->away.call.method = "changes.share";
+    c->away.call.args = &c->away.naming.arg;
+    c->away.call.arg_count = naming_tell(s, sh->feed->naming, &c->away.naming);
     c->away.call.body = kvs_buf_slice(&c->body);
     c->away.call.content_type = "application/octet-stream";
     c->away.call.timeout_ms = sh->feed->has_begun
@@ -294,7 +296,7 @@ static int take_request(struct feed *f, const struct table **ret_t)
         return KVS_EINVAL;
     }
     *ret_t = map_table_by_id(loop_here(f->svc)->map, f->table_id);
-    if (*ret_t == NULL) {
+    if (*ret_t == NULL || naming_differs(f->req, *ret_t)) {
         return KVS_ENOTFOUND;
     }
     return highest < (*ret_t)->partition_count ? 0 : KVS_EINVAL;
@@ -316,6 +318,7 @@ void changes_share(void *self, struct kvs_request *req)
     rc = take_request(f, &t);
     if (rc == 0) {
         f->first_id = t->first_id;
+        f->naming = t->naming;
         feed_begin(f, t);
     } else if (rc == KVS_ENOTFOUND) {
         answer_no_leader(s, req, "this server does not know the table");

@@ -281,7 +281,7 @@ static int take_after(struct feed *f, const struct table *t)
     if (rc == KVS_ENOTFOUND) {
         feed_gone(f, KVS_REASON_NEW_TABLE,
                   "the cursor belongs to another table, such as one of this name that was "
-                  "deleted, or restored from another cluster");
+                  "deleted or replaced, or restored from another cluster");
         kvs_complete(f->svc->host, req);
     } else if (rc == KVS_ESTATE) {
         feed_gone(f, KVS_REASON_TOO_OLD, "the table was split while its items were being copied");
@@ -342,6 +342,7 @@ void items_changes(void *self, struct kvs_request *req)
     f->req = req;
     f->table_id = t->id;
     f->first_id = t->first_id;
+    f->naming = t->naming;
     f->root_count = t->root_count;
     f->partition_count = t->partition_count;
     f->values = req->args[CHANGES_VALUES].u != 0;

@@ -116,9 +116,10 @@ static void fail_reading(struct feed_share *sh, int rc)
 static struct part *part_of(struct feed_share *sh, const struct feed_part *d)
 {
     const struct loop *l = &sh->feed->svc->loops[sh->loop];
+    const struct table *t = l->map == NULL ? NULL : map_table_by_id(l->map, sh->feed->table_id);
     struct part *part = part_find(l, sh->feed->table_id, d->partition);
 
-    if (l->map == NULL || map_table_by_id(l->map, sh->feed->table_id) == NULL) {
+    if (t == NULL || t->naming != sh->feed->naming) {
         fail(sh, part_missing(sh->feed->svc, sh->feed->first_id) == KVS_ENOTFOUND ? FEED_DROPPED
                                                                                   : FEED_MOVED);
     } else if (part == NULL || part->closed || part->waits || !part_may_read(part, READ_ANY)) {

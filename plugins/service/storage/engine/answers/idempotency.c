@@ -25,6 +25,13 @@ struct answer *answer_find(struct partition *p, struct kvs_slice key)
     return p->conf.index->get(p->answers, key);
 }
 
+int partition_has_answered(struct partition *p, struct kvs_slice key)
+{
+    const struct answer *a = answer_find(p, key);
+
+    return a != NULL && a->results_len > 0;
+}
+
 static uint64_t *account_of(struct partition *p, const struct answer *a)
 {
     return a->key_len > 0 ? &p->answer_bytes : &p->reply_bytes;

@@ -51,7 +51,7 @@ json_t *table_view(const struct meta_table *t)
         json_decref(o);
         return NULL;
     }
-    return o;
+    return names_save(t, o);
 }
 
 struct meta_table *tables_wanted(struct metadata *self, struct kvs_request *req)
@@ -233,6 +233,25 @@ static json_t *with_roots(json_t *command, json_int_t roots, const struct meta_s
     return command;
 }
 
+/* N4: removes `seed` from a body, since it is no setting either, or else draws one. Returns 0 after
+ * refusing the request. */
+static int take_seed(struct metadata *self, struct kvs_request *req, json_t *body,
+                     uint64_t *ret_seed)
+{
+    const json_t *v = json_object_get(body, "seed");
+
+    if (v == NULL) {
+        self->host->random(self->host->ctx, ret_seed, sizeof *ret_seed);
+    } else if (!json_is_string(v) ||
+               kvs_u64_parse(kvs_slice_str(json_string_value(v)), ret_seed) != 0) {
+        metadata_problem(self, req, 400, "invalid_body", 0,
+                         "'seed' must be the `hash.seed` of a table");
+        return 0;
+    }
+    (void)json_object_del(body, "seed");
+    return 1;
+}
+
 static metadata_fn create_on_view;
 static void create_planned(struct survey_plan *take_plan);
 
@@ -250,7 +269,8 @@ static void create(struct metadata *self, struct kvs_request *req, const struct 
     uint64_t seed;
     int rc;
 
-    if (body == NULL || !take_first_epoch(self, req, body, &epoch)) {
+    if (body == NULL || !take_first_epoch(self, req, body, &epoch) ||
+        !take_seed(self, req, body, &seed)) {
         json_decref(body);
         return;
     }
@@ -283,7 +303,6 @@ static void create(struct metadata *self, struct kvs_request *req, const struct 
         return;
     }
     spec_plain(body, &spec);
-    self->host->random(self->host->ctx, &seed, sizeof seed);
     req->state = kvs_arena_xstrdup(&req->arena, kvs_slice_str(name));
     command = json_pack("{s:s, s:i, s:o, s:o, s:o*}", "op", "table.create", "provisional",
                         is_provisional(self, body), "body", body, "seed",
@@ -311,6 +330,7 @@ static void create_on_view(struct metadata *self, struct kvs_request *req)
 struct awaited {
     uint64_t version, since_ns;
     metadata_fn *then;
+    void *state; /* of the request */
 };
 
 static void await_look(struct metadata *self, struct kvs_request *req)
@@ -320,6 +340,7 @@ static void await_look(struct metadata *self, struct kvs_request *req)
 
     if (!self->leading || self->draining || nodes_use_map(self, a->version, UNHEARD_DO_NOT) ||
         waited_ms >= AWAIT_MS) {
+        req->state = a->state;
         a->then(self, req);
     } else {
         metadata_wait(self, req, UINT64_MAX,
@@ -328,13 +349,11 @@ static void await_look(struct metadata *self, struct kvs_request *req)
     }
 }
 
-/* Goes on once the storage servers use the present map. Otherwise the next write of a client could
- * get the former settings, or end up in a deleted table that had the same name. */
-static void await_nodes(struct metadata *self, struct kvs_request *req, metadata_fn *then)
+void tables_await_nodes(struct metadata *self, struct kvs_request *req, metadata_fn *then)
 {
     struct awaited *a = kvs_arena_xcalloc(&req->arena, sizeof *a);
 
-    *a = (struct awaited){self->view->state.version, kvs_mono_ns(self->host), then};
+    *a = (struct awaited){self->view->state.version, kvs_mono_ns(self->host), then, req->state};
     req->state = a;
     await_look(self, req);
 }
@@ -350,7 +369,7 @@ static void reply_table(struct metadata *self, struct kvs_request *req)
 
 static void altered(struct metadata *self, struct kvs_request *req)
 {
-    await_nodes(self, req, reply_table);
+    tables_await_nodes(self, req, reply_table);
 }
 
 /* Like reply_table, with the job that changes the replication factor. It may have ended already. */
@@ -372,7 +391,7 @@ static void reply_table_and_job(struct metadata *self, struct kvs_request *req)
 
 static void replicated(struct metadata *self, struct kvs_request *req)
 {
-    await_nodes(self, req, reply_table_and_job);
+    tables_await_nodes(self, req, reply_table_and_job);
 }
 
 /* Moves the replication factor, and min ISR with it, from the body to *spec. Unless the body says
@@ -448,7 +467,8 @@ static void alter(struct metadata *self, struct kvs_request *req, int has_room)
 
 static void alter_on_view(struct metadata *self, struct kvs_request *req)
 {
-    const struct meta_table *t = tables_wanted(self, req);
+    const struct meta_table *t =
+        rename_is_awaited(self, req, alter_on_view) ? NULL : tables_wanted(self, req);
     json_t *body = t == NULL ? NULL : metadata_body(self, req);
 
     if (json_object_get(body, "partitions") != NULL) {
@@ -461,7 +481,9 @@ static void alter_on_view(struct metadata *self, struct kvs_request *req)
 
 static void alter_with_room(struct metadata *self, struct kvs_request *req)
 {
-    alter(self, req, 1);
+    if (!rename_is_awaited(self, req, alter_on_view)) {
+        alter(self, req, 1);
+    }
 }
 
 static void reply_dropped(struct metadata *self, struct kvs_request *req)
@@ -472,15 +494,25 @@ static void reply_dropped(struct metadata *self, struct kvs_request *req)
 
 static void dropped(struct metadata *self, struct kvs_request *req)
 {
-    await_nodes(self, req, reply_dropped);
+    tables_await_nodes(self, req, reply_dropped);
+}
+
+/* Tables do not know the ids between the splits of 0.6.0. */
+static int has_had_id(const struct meta_state *s, const struct meta_table *t, uint64_t id)
+{
+    const struct meta_table *owner = state_table_of(s, id);
+
+    return owner != NULL ? owner == t
+                         : id >= state_first_id(t) && id <= t->id && t->rename_count == 0;
 }
 
 static void drop_on_view(struct metadata *self, struct kvs_request *req)
 {
-    struct meta_table *t = tables_wanted(self, req);
+    struct meta_table *t =
+        rename_is_awaited(self, req, drop_on_view) ? NULL : tables_wanted(self, req);
 
     if (t != NULL && kvs_arg_given(req, ARG_ID) &&
-        (req->args[ARG_ID].u < state_first_id(t) || req->args[ARG_ID].u > t->id)) {
+        !has_had_id(&self->view->state, t, req->args[ARG_ID].u)) {
         metadata_problem(self, req, 404, "table_not_found", 0, "table '%s' has the id %" PRIu32,
                          t->name, t->id);
     } else if (t != NULL) {

@@ -1,0 +1,239 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Gives a table another name, which a second table may give up in the same step; see machine.h, and
+ * storage/renaming.md for the rules N1 to N6.
+ *
+ *             rename.begin            rename.commit
+ *   serving ----------------> frozen ---------------> serving under the new names
+ *           <----------------
+ *             rename.abort
+ *
+ * One renaming runs at a time. The last two commands name it by its version, so one that comes late
+ * has no effect on a later attempt. */
+#include <stdlib.h>
+
+#include "machine.h"
+
+const struct meta_table *state_table_of(const struct meta_state *s, uint64_t id)
+{
+    for (uint32_t k = 0; id != 0 && k < s->table_count; k++) {
+        const struct meta_table *t = s->tables[k];
+        int is_it = t->id == id || t->first_id == id;
+
+        for (uint32_t i = 0; i < META_FORMER_MAX; i++) {
+            is_it |= t->formers[i].id == id;
+        }
+        if (is_it) {
+            return t;
+        }
+    }
+    return NULL;
+}
+
+int state_is_renaming(const struct meta_state *s, uint32_t id)
+{
+    return id != 0 && (s->renaming.sides[0].table == id || s->renaming.sides[1].table == id);
+}
+
+const struct meta_table *state_leaderless(const struct meta_state *s, uint32_t id)
+{
+    const struct meta_table *t = state_table_by_id(s, id);
+
+    for (uint32_t i = 0; t != NULL && i < t->spec.partitions; i++) {
+        if (t->partitions[i].leader < 0) {
+            return t;
+        }
+    }
+    return NULL;
+}
+
+/* Reads [{"table":id,"name":".."}..], with one or two elements. */
+static int sides_read(const json_t *list, struct meta_renaming *ret)
+{
+    size_t count = json_array_size(list);
+
+    for (size_t i = 0; i < count && count <= RENAMING_SIDES; i++) {
+        const char *name = command_text(json_array_get(list, i), "name", KVS_TABLE_NAME_SIZE_MAX);
+        uint64_t id = 0;
+
+        if (command_u64(json_array_get(list, i), "table", UINT32_MAX, &id) != 0 || id == 0 ||
+            name == NULL || !spec_name_valid(name)) {
+            return KVS_EINVAL;
+        }
+        ret->sides[i].table = (uint32_t)id;
+        memcpy(ret->sides[i].name, name, strlen(name));
+    }
+    return ret->sides[0].table == 0 || ret->sides[0].table == ret->sides[1].table ||
+                   strcmp(ret->sides[0].name, ret->sides[1].name) == 0
+               ? KVS_EINVAL
+               : 0;
+}
+
+/* Whether the tables exist, and no third one has a name that they are to get. */
+static int sides_check(const struct meta_state *s, const struct meta_renaming *r)
+{
+    for (uint32_t i = 0; i < RENAMING_SIDES && r->sides[i].table != 0; i++) {
+        const struct meta_table *holder = state_table(s, r->sides[i].name);
+
+        if (state_table_by_id(s, r->sides[i].table) == NULL) {
+            return KVS_ENOTFOUND;
+        }
+        if (holder != NULL && holder->id != r->sides[1 - i].table) {
+            return KVS_EEXIST;
+        }
+        if (s->split.table == r->sides[i].table) {
+            return KVS_ECONFLICT;
+        }
+    }
+    return 0;
+}
+
+/* N1: {"op":"rename.begin","sides":[{"table":id,"name":".."}..]} */
+int rename_begin(struct meta_work *w, const json_t *cmd)
+{
+    struct meta_renaming wanted = {.version = w->s->version + 1};
+    int rc = sides_read(json_object_get(cmd, "sides"), &wanted);
+
+    rc = rc != 0 ? rc : w->s->renaming.version != 0 ? KVS_ECONFLICT : sides_check(w->s, &wanted);
+    if (rc == 0) {
+        w->s->renaming = wanted;
+    }
+    return rc;
+}
+
+static int is_current(const struct meta_state *s, const json_t *cmd)
+{
+    uint64_t version = 0;
+
+    return command_u64(cmd, "version", INT64_MAX, &version) == 0 && version != 0 &&
+           version == s->renaming.version;
+}
+
+/* {"op":"rename.abort","version":n} */
+int rename_abort(struct meta_work *w, const json_t *cmd)
+{
+    if (!is_current(w->s, cmd)) {
+        return KVS_ESTATE;
+    }
+    w->s->renaming = (struct meta_renaming){0};
+    return 0;
+}
+
+static void name_set(const struct meta_work *w, struct meta_table *t, const char *name)
+{
+    struct former_name *names = t->former_names;
+
+    memmove(names + 1, names, sizeof t->former_names - sizeof *names);
+    memcpy(names[0].name, t->name, sizeof t->name);
+    names[0].until_ms = w->now > names[1].until_ms ? w->now : names[1].until_ms;
+    memcpy(t->name, name, sizeof t->name);
+    t->rename_count++;
+}
+
+static int by_name(const void *a, const void *b)
+{
+    return strcmp((*(struct meta_table *const *)a)->name, (*(struct meta_table *const *)b)->name);
+}
+
+/* N2, N3: {"op":"rename.commit","version":n}. Every live node has frozen the tables. */
+int rename_commit(struct meta_work *w, const json_t *cmd)
+{
+    struct meta_state *s = w->s;
+    const struct meta_renaming r = s->renaming;
+    uint32_t count = r.sides[1].table != 0 ? 2 : 1, epoch;
+    struct meta_table *tables[RENAMING_SIDES];
+
+    if (!is_current(s, cmd) || state_leaderless(s, r.sides[0].table) != NULL ||
+        state_leaderless(s, r.sides[1].table) != NULL) {
+        return KVS_ESTATE;
+    }
+    s->renaming = (struct meta_renaming){0};
+    if (sides_check(s, &r) != 0) {
+        return 0;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        tables[i] = state_own(s, state_table_by_id(s, r.sides[i].table));
+        epoch = table_highest_epoch(tables[i]);
+        s->dropped_epoch = epoch > s->dropped_epoch ? epoch : s->dropped_epoch;
+    }
+    /* Each gets an epoch of its own, so that no version of one matches an item of the other. */
+    epoch = s->dropped_epoch;
+    for (uint32_t i = 0; i < count; i++) {
+        name_set(w, tables[i], r.sides[i].name);
+        table_epochs_raise(w, tables[i], epoch);
+        tables[i]->changed = s->version + 1;
+        epoch = table_highest_epoch(tables[i]);
+    }
+    qsort(s->tables, s->table_count, sizeof(struct meta_table *), by_name);
+    return 0;
+}
+
+/* ---- snapshots and maps ---------------------------------------------------------------------- */
+
+json_t *renaming_json(const struct meta_state *s)
+{
+    const struct meta_renaming *r = &s->renaming;
+    json_t *sides = r->version == 0 ? NULL : json_array();
+
+    for (uint32_t i = 0; i < RENAMING_SIDES && r->sides[i].table != 0; i++) {
+        if (json_array_append_new(sides,
+                                  json_pack("{s:I, s:s}", "table", (json_int_t)r->sides[i].table,
+                                            "name", r->sides[i].name)) != 0) {
+            json_decref(sides);
+            return NULL;
+        }
+    }
+    return sides == NULL
+               ? NULL
+               : json_pack("{s:I, s:o}", "version", (json_int_t)r->version, "sides", sides);
+}
+
+int renaming_load(struct meta_state *s, const json_t *o)
+{
+    return o == NULL || (command_u64(o, "version", s->version, &s->renaming.version) == 0 &&
+                         s->renaming.version != 0 &&
+                         sides_read(json_object_get(o, "sides"), &s->renaming) == 0)
+               ? 0
+               : KVS_ECORRUPT;
+}
+
+json_t *names_save(const struct meta_table *t, json_t *take_o)
+{
+    json_t *list = t->rename_count == 0 ? NULL : json_array();
+    int rc = 0;
+
+    for (uint32_t i = 0; i < FORMER_NAME_MAX && i < t->rename_count; i++) {
+        rc |= json_array_append_new(list,
+                                    json_pack("{s:s, s:I}", "name", t->former_names[i].name,
+                                              "until", (json_int_t)t->former_names[i].until_ms));
+    }
+    if (t->rename_count > 0) {
+        rc |= json_object_set_new(take_o, "former_names", list);
+        rc |= json_object_set_new(take_o, "rename_count", json_integer(t->rename_count));
+    }
+    if (rc != 0) {
+        json_decref(take_o);
+    }
+    return rc != 0 ? NULL : take_o;
+}
+
+int names_load(const json_t *o, struct meta_table *t)
+{
+    uint64_t count = 0;
+
+    if (command_u64(o, "rename_count", UINT32_MAX, &count) != 0) {
+        return KVS_ECORRUPT;
+    }
+    t->rename_count = (uint32_t)count;
+    for (uint32_t i = 0; i < FORMER_NAME_MAX && i < count; i++) {
+        const json_t *former = json_array_get(json_object_get(o, "former_names"), i);
+        const char *name = command_text(former, "name", KVS_TABLE_NAME_SIZE_MAX);
+
+        if (name == NULL || !spec_name_valid(name) ||
+            command_u64(former, "until", INT64_MAX, &t->former_names[i].until_ms) != 0) {
+            return KVS_ECORRUPT;
+        }
+        memcpy(t->former_names[i].name, name, strlen(name));
+    }
+    return 0;
+}

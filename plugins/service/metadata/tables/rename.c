@@ -1,0 +1,276 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * POST /v1/tables/{table}/rename, and the leader's part in it; storage/renaming.md has the rules,
+ * and machine/rename.c the commands. Everything runs on loop 0.
+ *
+ * The request only begins the renaming, and then waits for its end. Whichever member leads commits
+ * or aborts it, so the tables do not stay frozen if the request is lost. */
+#include <inttypes.h>
+
+#include "metadata.h"
+
+#define FROZEN_MS  5000u /* then the tables serve again, as they were */
+#define OUTCOME_MS 9000u /* a request waits so long for the end */
+
+enum { ARG_TABLE };
+
+/* What a request asks for. */
+struct wanted {
+    const char *name, *keep_as; /* keep_as: NULL unless it is given */
+    uint32_t id;                /* 0: whichever table has the name in the path */
+    uint32_t first_id, rename_count;
+    uint64_t since_ns;
+};
+
+/* ---- the leader ------------------------------------------------------------------------------ */
+
+static const struct meta_table *leaderless(const struct meta_state *s, uint32_t id, uint32_t other)
+{
+    const struct meta_table *t = state_leaderless(s, id);
+
+    return t != NULL ? t : state_leaderless(s, other);
+}
+
+void rename_tick(struct metadata *self, uint64_t now)
+{
+    const struct meta_state *s = &self->view->state;
+    const struct meta_renaming *r = &s->renaming;
+    struct renaming_watch *w = &self->renaming;
+    const char *op = NULL;
+
+    if (r->version == 0 || w->is_proposing || self->draining || state_is_set_back(s)) {
+        return;
+    }
+    if (w->version != r->version || w->term != self->leader_term) {
+        *w = (struct renaming_watch){r->version, self->leader_term, now, 0};
+    }
+    if (nodes_use_map(self, r->version, UNHEARD_DO_NOT) && /* N2 */
+        leaderless(s, r->sides[0].table, r->sides[1].table) == NULL) {
+        op = "rename.commit";
+    } else if (now - w->since_ns > FROZEN_MS * (uint64_t)NS_PER_MS) {
+        op = "rename.abort";
+    }
+    if (op != NULL) {
+        metadata_propose_own(self,
+                             json_pack("{s:s, s:I}", "op", op, "version", (json_int_t)r->version),
+                             &w->is_proposing);
+    }
+}
+
+/* ---- the outcome ----------------------------------------------------------------------------- */
+
+static void refuse_busy(struct metadata *self, struct kvs_request *req)
+{
+    kvs_postpone(req, 503, "busy", 1000, "a table is being renamed: try again");
+    metadata_complete(self, req);
+}
+
+int rename_is_awaited(struct metadata *self, struct kvs_request *req, metadata_fn *again)
+{
+    const struct meta_state *s = &self->view->state;
+
+    if (s->renaming.version == 0) {
+        return 0;
+    }
+    metadata_wait(self, req, s->version + 1, OUTCOME_MS, again, refuse_busy);
+    return 1;
+}
+
+static void reply(struct metadata *self, struct kvs_request *req)
+{
+    const struct wanted *w = req->state;
+    const struct meta_table *t = state_table_of(&self->view->state, w->first_id);
+
+    if (t == NULL) {
+        metadata_problem(self, req, 409, "conflict", 0, "the table was deleted in the meantime");
+        return;
+    }
+    metadata_reply(self, req, 200,
+                   w->keep_as != NULL ? table_view(t) : warn_of_new_table(self, t, table_view(t)));
+}
+
+static void refuse_unknown(struct metadata *self, struct kvs_request *req)
+{
+    kvs_problem(req,
+                &(struct kvs_problem){.status = 504,
+                                      .code = "outcome_unknown",
+                                      .retryable = 1,
+                                      .outcome = KVS_OUTCOME_UNKNOWN},
+                "the renaming has begun, but the quorum has not decided it yet: look at the list "
+                "of tables");
+    metadata_complete(self, req);
+}
+
+static void outcome_look(struct metadata *self, struct kvs_request *req)
+{
+    const struct meta_state *s = &self->view->state;
+    const struct wanted *w = req->state;
+    const struct meta_table *t = state_table_of(s, w->first_id);
+    uint64_t waited_ms = (kvs_mono_ns(self->host) - w->since_ns) / NS_PER_MS;
+
+    if (t != NULL && t->rename_count != w->rename_count) {
+        tables_await_nodes(self, req, reply);
+    } else if (t != NULL && state_is_renaming(s, t->id)) {
+        metadata_wait(self, req, s->version + 1, OUTCOME_MS - timing_at_most(waited_ms, OUTCOME_MS),
+                      outcome_look, refuse_unknown);
+    } else {
+        kvs_effect_none(req);
+        kvs_postpone(req, 503, "not_ready", 1000,
+                     "nothing was renamed: a server did not pause the table in time, or a table "
+                     "was created or deleted meanwhile. See kvsctl cluster status, and try again");
+        metadata_complete(self, req);
+    }
+}
+
+/* ---- the request ----------------------------------------------------------------------------- */
+
+/* Whether the Redis protocol could not use `t` in the place of `former`. */
+static int breaks_redis(const struct metadata *self, const struct meta_table *t,
+                        const struct meta_table *former)
+{
+    return t->spec.partitions > 1 &&
+           (table_is_of_channels(self, former) ||
+            (t->spec.slots != SLOTS_ON && redis_name_of(self, former) == NAME_OF_DATABASE &&
+             (former->spec.partitions == 1 || former->spec.slots == SLOTS_ON)));
+}
+
+/* Returns whether `t` can take the name of `former`, which may be NULL; otherwise it responds. */
+static int may_begin(struct metadata *self, struct kvs_request *req, const struct meta_table *t,
+                     const struct meta_table *former)
+{
+    const struct meta_state *s = &self->view->state;
+    const struct wanted *w = req->state;
+    const struct meta_table *third = w->keep_as == NULL ? NULL : state_table(s, w->keep_as);
+    const struct meta_table *down = leaderless(s, t->id, former == NULL ? 0 : former->id);
+
+    if (former != NULL && w->keep_as == NULL) {
+        metadata_problem(self, req, 409, "already_exists", 0,
+                         "table '%s' already exists: to replace it, give it another name with "
+                         "`keep_as`",
+                         w->name);
+    } else if (former != NULL && third != NULL && third != t) {
+        metadata_problem(self, req, 409, "already_exists", 0, "table '%s' already exists",
+                         w->keep_as);
+    } else if (s->split.table == t->id || (former != NULL && s->split.table == former->id)) {
+        metadata_problem(self, req, 409, "conflict", 0,
+                         "table '%s' is being split: wait for that, or cancel it",
+                         state_table_by_id(s, s->split.table)->name);
+    } else if (former != NULL && breaks_redis(self, t, former)) {
+        metadata_problem(self, req, 409, "conflict", 0,
+                         "the Redis protocol uses table '%s', and could not use '%s' with its %u "
+                         "partitions: restore it with one",
+                         former->name, t->name, t->spec.partitions);
+    } else if (down != NULL) {
+        metadata_problem(self, req, 409, "conflict", 0,
+                         "a partition of table '%s' has no leader, so a server that is cut off may "
+                         "still serve it: start its servers, or delete the table",
+                         down->name);
+    } else {
+        return levels_require(self, req, KVS_LEVEL_RENAMES);
+    }
+    return 0;
+}
+
+static void begin(struct metadata *self, struct kvs_request *req, const struct meta_table *t)
+{
+    struct wanted *w = req->state;
+    const struct meta_table *former = state_table(&self->view->state, w->name);
+
+    w->first_id = state_first_id(t);
+    w->rename_count = t->rename_count;
+    w->since_ns = kvs_mono_ns(self->host);
+    if (former == t) { /* the request was repeated */
+        tables_await_nodes(self, req, reply);
+    } else if (may_begin(self, req, t, former)) {
+        metadata_propose(
+            self, req,
+            former == NULL ? json_pack("{s:s, s:[{s:I, s:s}]}", "op", "rename.begin", "sides",
+                                       "table", (json_int_t)t->id, "name", w->name)
+                           : json_pack("{s:s, s:[{s:I, s:s}, {s:I, s:s}]}", "op", "rename.begin",
+                                       "sides", "table", (json_int_t)t->id, "name", w->name,
+                                       "table", (json_int_t)former->id, "name", w->keep_as),
+            kvs_arena_xprintf(&req->arena, "table '%s' or '%s'", t->name, w->name), outcome_look);
+    }
+}
+
+static const char *name_in(struct kvs_request *req, const json_t *body, const char *member)
+{
+    const json_t *v = json_object_get(body, member);
+
+    return json_is_string(v) && strlen(json_string_value(v)) == json_string_length(v)
+               ? kvs_arena_xstrdup(&req->arena, kvs_slice_str(json_string_value(v)))
+           : v == NULL || json_is_null(v) ? NULL
+                                          : "";
+}
+
+/* Returns NULL after responding. */
+static struct wanted *wanted_read(struct metadata *self, struct kvs_request *req)
+{
+    static const char *const MEMBERS[] = {"name", "keep_as", "id", NULL};
+    struct wanted *w = kvs_arena_xcalloc(&req->arena, sizeof *w);
+    json_t *body = metadata_body_of(self, req, MEMBERS);
+    json_int_t id =
+        json_object_get(body, "id") == NULL ? -1 : json_integer_value(json_object_get(body, "id"));
+
+    if (body == NULL) {
+        return NULL;
+    }
+    w->name = name_in(req, body, "name");
+    w->keep_as = name_in(req, body, "keep_as");
+    w->id = id > 0 && id <= UINT32_MAX ? (uint32_t)id : 0;
+    json_decref(body);
+    if (w->name == NULL || !spec_name_valid(w->name) ||
+        (w->keep_as != NULL && !spec_name_valid(w->keep_as))) {
+        metadata_problem(self, req, 400, "invalid_body", 0, "'%s' must be a name of " NAME_FORM,
+                         w->name == NULL || !spec_name_valid(w->name) ? "name" : "keep_as");
+    } else if (w->keep_as != NULL && strcmp(w->name, w->keep_as) == 0) {
+        metadata_problem(self, req, 400, "invalid_body", 0, "'keep_as' must differ from 'name'");
+    } else if (id != -1 && w->id == 0) {
+        metadata_problem(self, req, 400, "invalid_body", 0, "'id' must be the id of the table");
+    } else {
+        return w;
+    }
+    return NULL;
+}
+
+static void rename_on_view(struct metadata *self, struct kvs_request *req)
+{
+    const struct meta_state *s = &self->view->state;
+    struct wanted *w = rename_is_awaited(self, req, rename_on_view) ? NULL : wanted_read(self, req);
+    const struct meta_table *meant = w == NULL ? NULL : state_table_of(s, w->id), *t;
+
+    if (w == NULL) {
+        return;
+    }
+    req->state = w;
+    t = meant != NULL && strcmp(meant->name, w->name) == 0 ? meant : tables_wanted(self, req);
+    if (t != NULL && w->id != 0 && t != meant) {
+        metadata_problem(self, req, 404, "table_not_found", 0, "table '%s' has the id %" PRIu32,
+                         t->name, t->id);
+    } else if (t != NULL) {
+        begin(self, req, t);
+    }
+}
+
+/* The host has checked the name in the path. The others are checked here, because a forwarded
+ * request does not always tell the leader which tables its caller may use. */
+void tables_rename(void *self, struct kvs_request *req)
+{
+    const struct wanted *w = wanted_read(self, req);
+    const char *foreign;
+
+    if (w == NULL) {
+        return;
+    }
+    foreign = req->tables == NULL                                  ? NULL
+              : !kvs_table_in(req->tables, kvs_slice_str(w->name)) ? w->name
+              : w->keep_as != NULL && !kvs_table_in(req->tables, kvs_slice_str(w->keep_as))
+                  ? w->keep_as
+                  : NULL;
+    if (foreign != NULL) {
+        metadata_problem(self, req, 403, "forbidden", 0, "this token does not cover table '%s'",
+                         foreign);
+    } else {
+        metadata_serve(self, req, NEED_LEADER, rename_on_view);
+    }
+}
