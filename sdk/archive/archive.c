@@ -62,10 +62,40 @@ int archive_backup_parse(const char *name, struct archive_backup *ret)
 
 int series_precedes(const struct series *former, const struct series *s, const json_t *definition)
 {
-    uint64_t first_id = archive_number(definition, "first_id");
+    uint64_t first_id = archive_number(definition, "first_id"), unlisted = s->table_id;
+    const json_t *o;
+    size_t i;
 
-    return first_id != 0 && first_id <= former->table_id && former->table_id < s->table_id &&
-           strcmp(former->cluster, s->cluster) == 0 && strcmp(former->table, s->table) == 0;
+    if (strcmp(former->cluster, s->cluster) != 0 || !series_is_later(s, former)) {
+        return 0;
+    }
+    if (former->table_id == s->table_id) {
+        return archive_number(definition, "rename_count") > 0;
+    }
+    json_array_foreach(json_object_get(definition, "formers"), i, o)
+    {
+        unlisted = archive_number(o, "id");
+        if (unlisted == former->table_id) {
+            return 1;
+        }
+    }
+    /* The ids between the splits of 0.6.0 are not listed. */
+    return first_id == former->table_id ||
+           (first_id != 0 && first_id < former->table_id && former->table_id < unlisted &&
+            strcmp(former->table, s->table) == 0);
+}
+
+const char *archive_name_at(const json_t *definition, uint64_t at_ms)
+{
+    const char *name = archive_text(definition, "name");
+    const json_t *former;
+    size_t i;
+
+    json_array_foreach(json_object_get(definition, "former_names"), i, former)
+    {
+        name = at_ms < archive_number(former, "until") ? archive_text(former, "name") : name;
+    }
+    return name;
 }
 
 char *series_name(const struct series *s, char name[ARCHIVE_SERIES_SIZE])

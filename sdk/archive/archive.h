@@ -64,8 +64,11 @@ static inline int series_is_later(const struct series *s, const struct series *t
     return s->table_id != than->table_id ? s->table_id > than->table_id : s->number > than->number;
 }
 
-/* Whether `former` is of the same table as `s`, from before a split. `definition` is one of `s`. */
+/* Whether `former` is of the same table as `s`, from before a split or a renaming. `definition` is
+ * one of `s`. */
 int series_precedes(const struct series *former, const struct series *s, const json_t *definition);
+/* The name that the table with this definition had at a moment. */
+const char *archive_name_at(const json_t *definition, uint64_t at_ms);
 
 /* These write a name or path into their last argument, and return it. */
 char *series_name(const struct series *s, char name[ARCHIVE_SERIES_SIZE]);
@@ -117,7 +120,7 @@ int series_end(struct store *store, const struct series *s, uint64_t *next,
 
 /* ---- chain.c --------------------------------------------------------------------------------- */
 
-#define CHAIN_COUNT_MAX 9u /* a table can be split eight times */
+#define CHAIN_COUNT_MAX 9u /* for eight splits; after more renamings, it lacks the oldest */
 
 /* The part that one series has in a chain. */
 struct stretch {
@@ -126,17 +129,19 @@ struct stretch {
     size_t backup_count;
 };
 
-/* A series, after those from before splits that it continues without a gap. The changes lead from
- * any of the backups to the end. */
+/* A series, after those from before splits and renamings that it continues without a gap. The
+ * changes lead from any of the backups to the end. */
 struct chain {
     struct stretch stretches[CHAIN_COUNT_MAX]; /* [count], oldest first */
     size_t count;
     json_t *backups;    /* the names of the complete ones, oldest first */
     uint64_t joined_ms; /* the `until` at which the last series has taken over; or 0 */
+    json_t *definition; /* of the table when it did; or NULL */
 };
 
 /* Reads the chain that ends with a series, except for the `end` of that one. It has no table id
- * below lowest_id, which spares most tables a request. It needs chain_fini even if this fails. */
+ * below lowest_id, which spares most tables a request; 0 if it may have been renamed. It needs
+ * chain_fini even if this fails. */
 int chain_read(struct store *store, const struct series *s, uint32_t lowest_id, struct chain *c,
                struct kvs_error *err) KVS_MUST_CHECK;
 int chain_find_end(struct store *store, struct chain *c, struct kvs_error *err) KVS_MUST_CHECK;

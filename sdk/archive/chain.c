@@ -34,7 +34,7 @@ static int add_former(struct store *store, struct chain *c, struct kvs_error *er
     char path[STORE_NAME_SIZE];
     struct stretch former = {0};
     json_t *head = NULL;
-    int rc = s->number != 1 || c->count == CHAIN_COUNT_MAX
+    int rc = c->count == CHAIN_COUNT_MAX
                  ? KVS_ENOTFOUND
                  : archive_get(store, series_changes(s, 0, path), &head, NULL, err);
     const json_t *link = json_object_get(head, "former");
@@ -42,7 +42,10 @@ static int add_former(struct store *store, struct chain *c, struct kvs_error *er
     if (rc == 0 && series_parse(archive_text(link, "series"), &former.series) &&
         series_precedes(&former.series, s, json_object_get(head, "table"))) {
         former.end = archive_number(link, "next");
-        c->joined_ms = c->count == 1 ? archive_number(head, "until") : c->joined_ms;
+        if (c->count == 1) {
+            c->joined_ms = archive_number(head, "until");
+            c->definition = json_incref(json_object_get(head, "table"));
+        }
         memmove(c->stretches + 1, c->stretches, c->count++ * sizeof former);
         c->stretches[0] = former;
     } else if (rc == 0 || rc == KVS_ECORRUPT) {
@@ -67,13 +70,17 @@ int chain_read(struct store *store, const struct series *s, uint32_t lowest_id, 
         rc = c->stretches[0].series.table_id > lowest_id ? add_former(store, c, &why)
                                                          : KVS_ENOTFOUND;
     }
-    return rc == KVS_ENOTFOUND ? 0 : kvs_err(err, rc, "%s", why.msg);
+    /* The moments after its own backup do not need the key with which the series began. */
+    return rc == KVS_ENOTFOUND || (rc == KVS_ENOKEY && chain_backup_count(c) > 0 && lowest_id == 0)
+               ? 0
+               : kvs_err(err, rc, "%s", why.msg);
 }
 
 void chain_fini(struct chain *c)
 {
     json_decref(c->backups);
-    c->backups = NULL;
+    json_decref(c->definition);
+    c->backups = c->definition = NULL;
 }
 
 struct archive_backup chain_backup(const struct chain *c, size_t i)

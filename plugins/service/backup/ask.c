@@ -7,7 +7,7 @@
 #include "backup.h"
 #include "kvs/levels.h"
 
-#define ARGS_MAX 7u
+#define ARGS_MAX 8u
 
 /* ---- on the loop ----------------------------------------------------------------------------- */
 
@@ -128,7 +128,7 @@ int ask_leader(struct archiver *a, const struct table *t, uint32_t partition, co
         archive_text(json_array_get(partitions, t->first_partition + partition), "leader");
     struct kvs_call_arg all[ARGS_MAX] = {{"table", kvs_slice_str(t->series.table)}};
     uint64_t count = 1;
-    char of[12];
+    char of[12], id[12];
     int rc;
 
     a->ask.is_missing = 0;
@@ -140,6 +140,10 @@ int ask_leader(struct archiver *a, const struct table *t, uint32_t partition, co
         (strcmp(method, "items.changes") == 0 || strcmp(method, "backup.begin") == 0)) {
         (void)snprintf(of, sizeof of, "%" PRIu32, t->partition_count);
         all[count++] = (struct kvs_call_arg){"of", kvs_slice_str(of)};
+    }
+    if (archive_number(a->map, "feature_level") >= KVS_LEVEL_RENAMES) { /* N6 */
+        (void)snprintf(id, sizeof id, "%" PRIu32, first_id_of(t));
+        all[count++] = (struct kvs_call_arg){"id", kvs_slice_str(id)};
     }
     for (; args->name != NULL; args++) {
         KVS_ASSERT(a->host, count < ARGS_MAX);

@@ -116,7 +116,8 @@ static int check_listed(struct archiver *a, const struct table *t, const struct 
     int rc = check_span(a, t, c, i, err);
     struct chain left = {0};
 
-    if (rc == KVS_ENOTFOUND && chain_read(a->store, &t->series, first_id_of(t), &left, NULL) == 0 &&
+    if (rc == KVS_ENOTFOUND &&
+        chain_read(a->store, &t->series, lowest_id_of(t), &left, NULL) == 0 &&
         chain_backup(&left, 0).finished_ms > chain_backup(c, i).finished_ms) {
         rc = 0;
     }
@@ -183,7 +184,7 @@ int audit_table(struct archiver *a, struct table *t, struct kvs_error *err)
         return 0; /* nothing is promised, or the changes report why they fail */
     }
     rc = audit_mark(a, err);
-    rc = rc != 0 ? rc : chain_read(a->store, &t->series, first_id_of(t), &chain, err);
+    rc = rc != 0 ? rc : chain_read(a->store, &t->series, lowest_id_of(t), &chain, err);
     rc = rc != 0 ? rc : check_newest(a, t, &chain, err);
     rc = rc != 0 ? rc : check_older(a, t, &chain, err);
     chain_fini(&chain);

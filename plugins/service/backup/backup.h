@@ -176,6 +176,17 @@ static inline uint32_t first_id_of(const struct table *t)
     return id != 0 ? id : t->series.table_id;
 }
 
+static inline uint64_t rename_count_of(const json_t *definition)
+{
+    return archive_number(definition, "rename_count");
+}
+
+/* For chain_read. */
+static inline uint32_t lowest_id_of(const struct table *t)
+{
+    return rename_count_of(t->definition) > 0 ? 0 : first_id_of(t);
+}
+
 static inline int is_restorable(const struct table *t)
 {
     return t->oldest.finished_ms != 0 && t->oldest.finished_ms <= t->until_ms;

@@ -7,7 +7,8 @@
  * may end early for one of them. Pages are stored as they arrive, without being parsed.
  *
  * After a split, each partition continues from the last cursor of its parent (S8). So the new
- * series begins with the changes that the former one lacks, even after an outage of the archive. */
+ * series begins with the changes that the former one lacks, even after an outage of the archive.
+ * So it does after a renaming (N6), where the numbers of the series go on under the new name. */
 #include "backup.h"
 
 #define PAGE_BYTES      1048576u
@@ -99,7 +100,7 @@ static int find_former(const struct archiver *a, const struct table *t, struct s
 
     json_array_foreach(a->series, i, name)
     {
-        if (series_parse(json_string_value(name), &s) &&
+        if (series_parse(json_string_value(name), &s) && s.table_id != t->series.table_id &&
             series_precedes(&s, &t->series, t->definition) && series_is_later(&s, &former)) {
             former = s;
         }
@@ -124,7 +125,7 @@ static int tail_read(struct archiver *a, const struct table *t, const struct ser
     int rc;
 
     *tail = (struct tail){.progress = json_object_get(a->progress, series_name(s, name))};
-    rc = chain_read(a->store, s, first_id_of(t), &tail->chain, err);
+    rc = chain_read(a->store, s, lowest_id_of(t), &tail->chain, err);
     rc = rc != 0 ? rc : chain_find_end(a->store, &tail->chain, err);
     if (rc != 0) {
         return rc;
@@ -171,8 +172,8 @@ static json_t *joining_head(const struct table *t, const struct tail *former)
                      "next", (json_int_t)former->file_count);
 }
 
-/* Begins the empty series of a table where the one from before its split ends. If that one cannot
- * be continued, the series stays empty, and begins like any other. */
+/* Begins the empty series of a table where the one from before its split or renaming ends. If that
+ * one cannot be continued, the series stays empty, and begins like any other. */
 static int join(struct archiver *a, const struct table *t, const struct series *former,
                 struct kvs_error *err)
 {
@@ -190,6 +191,47 @@ static int join(struct archiver *a, const struct table *t, const struct series *
     return rc == KVS_ECONFLICT || rc == KVS_EEXIST ? 0 : rc;
 }
 
+/* If the latest series with the id of the table is from before its last renaming, begins the
+ * next. */
+static int follow_renaming(struct archiver *a, struct table *t, struct kvs_error *err)
+{
+    struct series s, last = {0};
+    struct tail tail;
+    uint64_t count;
+    json_t *name;
+    size_t i;
+    int rc;
+
+    json_array_foreach(a->series, i, name)
+    {
+        if (series_parse(json_string_value(name), &s) && s.table_id == t->series.table_id &&
+            strcmp(s.cluster, t->series.cluster) == 0 && s.number > last.number) {
+            last = s;
+        }
+    }
+    if (last.number < t->series.number) {
+        return 0;
+    }
+    rc = tail_read(a, t, &last, &tail, err);
+    count = tail.head != NULL ? rename_count_of(json_object_get(tail.head, "table"))
+            : is_same_table(&last, &t->series) ? rename_count_of(t->definition)
+                                               : 0;
+    t->history = tail.head != NULL ? archive_history(tail.head) : t->history;
+    tail_fini(&tail);
+    if (rc != 0 && rc != KVS_ECONFLICT) {
+        return rc;
+    }
+    if (count > rename_count_of(t->definition)) { /* another server has a newer map */
+        a->ask.is_missing = 1;
+        return kvs_err(err, KVS_EPEER, "the table was renamed");
+    }
+    if (count == rename_count_of(t->definition)) {
+        return 0;
+    }
+    t->series.number = last.number + 1;
+    return join(a, t, &last, err);
+}
+
 /* Returns KVS_ECONFLICT if the series cannot be continued. */
 static int load(struct archiver *a, struct table *t, struct kvs_error *err)
 {
@@ -197,6 +239,7 @@ static int load(struct archiver *a, struct table *t, struct kvs_error *err)
     struct series former;
     int rc = find_series(a, t, err);
 
+    rc = rc != 0 || rename_count_of(t->definition) == 0 ? rc : follow_renaming(a, t, err);
     rc = rc != 0 ? rc : tail_read(a, t, &t->series, &tail, err);
     if (rc == 0 && tail.file_count == 0 && t->series.number == 1 && find_former(a, t, &former)) {
         tail_fini(&tail);

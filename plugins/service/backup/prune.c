@@ -66,7 +66,7 @@ static int prune_current(struct archiver *a, struct table *t, uint64_t deadline_
     struct archive_backup kept = {0};
     const struct stretch *of = NULL;
     struct chain chain;
-    int rc = chain_read(a->store, &t->series, first_id_of(t), &chain, err), is_old = 0;
+    int rc = chain_read(a->store, &t->series, lowest_id_of(t), &chain, err), is_old = 0;
 
     /* The backups of two servers may overlap, so the oldest files may belong to any of them. */
     for (size_t i = chain_backup_count(&chain); i > 0 && rc == 0 && !is_old; i--) {
@@ -151,7 +151,7 @@ static int prune_series(struct archiver *a, const char *name, uint64_t deadline_
         s.table_id >= archive_number(a->map, "next_table_id")) {
         return 0;
     }
-    while (t != NULL && !is_same_table(&t->series, &s) &&
+    while (t != NULL && s.table_id != t->series.table_id &&
            !series_precedes(&s, &t->series, t->definition)) {
         t = t->next;
     }
@@ -160,7 +160,7 @@ static int prune_series(struct archiver *a, const char *name, uint64_t deadline_
                    ? prune_current(a, t, deadline_ns, err)
                    : 0;
     }
-    if (t != NULL && s.table_id != t->series.table_id) {
+    if (t != NULL && series_precedes(&s, &t->series, t->definition)) {
         rc = prune_current(a, t, deadline_ns, err); /* the status must give up its moments first */
     }
     return rc != 0 ? rc : prune_ended(a, &s, deadline_ns, err);

@@ -53,7 +53,8 @@ static struct table *table_take(const struct archiver *a, struct table **list,
     uint32_t count = (uint32_t)archive_number(definition, "partitions");
     struct table *t;
 
-    while (*list != NULL && (*list)->series.table_id != id) {
+    while (*list != NULL && ((*list)->series.table_id != id ||
+                             rename_count_of((*list)->definition) != rename_count_of(definition))) {
         list = &(*list)->next;
     }
     t = *list;

@@ -37,7 +37,8 @@ struct range {
     uint64_t from_ms, until_ms;             /* from_ms is 0 if it cannot be restored yet */
     uint64_t history;                       /* see README.md */
     uint64_t twice_from_ms, twice_until_ms; /* a clock was set back over these moments; or 0 */
-    uint64_t ended_ms; /* its table was deleted or split by then, but after until_ms; or 0 */
+    uint64_t
+        ended_ms; /* its table was deleted, split or renamed by then, but after until_ms; or 0 */
 };
 
 /* The number after that of the last file of changes in a surveyed series. */
@@ -78,6 +79,10 @@ enum outcome range_survey(struct archive *a, struct range *r);
 /* Finds the latest series of a table that has the moment; *ret_range is NULL if there is none. */
 enum outcome range_find(struct archive *a, const char *table, uint64_t at_ms,
                         const struct range **ret_range);
+/* The latest series with the same id: `r` itself, unless there was a gap or a renaming. */
+const struct range *range_successor(const struct archive *a, const struct range *r);
+/* The last definition of the table in a surveyed series. NULL if its file cannot be read. */
+const json_t *range_definition(struct archive *a, const struct range *r);
 int range_is_wanted(const struct archive *a, const struct range *r); /* --history names it */
 /* Asks the user to choose between the clusters of these two. */
 enum outcome two_clusters(struct archive *a, const struct range *one, const struct range *other);

@@ -10,7 +10,7 @@
  *   single.c    reads the single file that the API returns as the backup of a table
  *   level.c     finds data that the cluster is too old for
  *   write.c     writes the items of a backup to a table
- *   backup.c, restore.c  the commands
+ *   backup.c    the command; restore.h has the files of the other one
  *
  * archived.h describes the files that read an archive. */
 #ifndef CTL_BACKUP_H

@@ -170,19 +170,6 @@ static int find_progress(struct archive *a, const struct series *s, const json_t
     return rc;
 }
 
-/* Of the tables with this name. */
-static uint32_t lowest_id(const struct archive *a, const struct series *s)
-{
-    uint32_t id = s->table_id;
-
-    for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
-        if (r->series.table_id < id && strcmp(r->series.table, s->table) == 0) {
-            id = r->series.table_id;
-        }
-    }
-    return id;
-}
-
 enum outcome range_survey(struct archive *a, struct range *r)
 {
     char path[STORE_NAME_SIZE];
@@ -195,7 +182,7 @@ enum outcome range_survey(struct archive *a, struct range *r)
         return DONE;
     }
     rc = find_progress(a, &r->series, &progress, &err);
-    rc = rc != 0 ? rc : chain_read(a->store, &r->series, lowest_id(a, &r->series), &r->chain, &err);
+    rc = rc != 0 ? rc : chain_read(a->store, &r->series, 0, &r->chain, &err);
     rc = rc != 0 ? rc : chain_find_end(a->store, &r->chain, &err);
     if (rc == 0 && range_end(r) > u_of(progress, "next")) {
         rc = get_head(a, series_changes(&r->series, range_end(r) - 1, path), &head, &err);
@@ -227,6 +214,53 @@ enum outcome range_survey(struct archive *a, struct range *r)
 static int has_moment(const struct range *r, uint64_t at_ms)
 {
     return r->from_ms != 0 && (at_ms == LATEST || (r->from_ms <= at_ms && at_ms <= r->until_ms));
+}
+
+/* N6: a series begins a little before the renaming that it follows. */
+static int is_named(const struct range *r, const char *name, uint64_t at_ms)
+{
+    return strcmp(name, r->chain.definition == NULL
+                            ? r->series.table
+                            : archive_name_at(r->chain.definition,
+                                              at_ms == LATEST ? r->until_ms : at_ms)) == 0;
+}
+
+const struct range *range_successor(const struct archive *a, const struct range *r)
+{
+    const struct range *last = r;
+
+    for (const struct range *o = a->ranges; o < a->ranges + a->count; o++) {
+        if (o->series.table_id == r->series.table_id && o->series.number > last->series.number &&
+            strcmp(o->series.cluster, r->series.cluster) == 0) {
+            last = o;
+        }
+    }
+    return last;
+}
+
+/* Whether the series has this name, or follows one that has. */
+static int may_be_named(const struct archive *a, const struct range *r, const char *name)
+{
+    for (const struct range *o = a->ranges; r->series.number > 1 && o < a->ranges + a->count; o++) {
+        if (o->series.table_id == r->series.table_id && o->series.number < r->series.number &&
+            strcmp(o->series.cluster, r->series.cluster) == 0 &&
+            strcmp(o->series.table, name) == 0) {
+            return 1;
+        }
+    }
+    return strcmp(r->series.table, name) == 0;
+}
+
+const json_t *range_definition(struct archive *a, const struct range *r)
+{
+    char path[STORE_NAME_SIZE];
+    json_t *head = NULL;
+
+    if (archive_get(a->store, series_changes(&r->series, range_end(r) - 1, path), &head, NULL,
+                    NULL) == 0) {
+        (void)json_array_append_new(a->ctl->documents, head);
+    }
+    return json_object_get(head, "table");
 }
 
 enum outcome two_clusters(struct archive *a, const struct range *one, const struct range *other)
@@ -298,13 +332,13 @@ enum outcome range_find(struct archive *a, const char *table, uint64_t at_ms,
     const struct range *best = NULL;
 
     for (struct range *r = a->ranges; r < a->ranges + a->count; r++) {
-        if (strcmp(r->series.table, table) != 0) {
+        if (!may_be_named(a, r, table)) {
             continue;
         }
         if (range_survey(a, r) != DONE) {
             return a->ctl->outcome;
         }
-        if (!has_moment(r, at_ms)) {
+        if (!has_moment(r, at_ms) || !is_named(r, table, at_ms)) {
             continue;
         }
         if (best != NULL && strcmp(best->series.cluster, r->series.cluster) != 0) {
@@ -351,11 +385,44 @@ static void warn_of_later(struct archive *a, const struct range *best)
     }
 }
 
+/* N6: finds the moment among the series from before a table got this name, unless another table
+ * has had the name, too. The series of the name are surveyed. */
+static enum outcome follow_back(struct archive *a, const char *table, uint64_t at_ms,
+                                const struct range **ret_range)
+{
+    const struct range *named = NULL;
+    const json_t *definition;
+
+    for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
+        if (strcmp(r->series.table, table) == 0 && !range_is_void(r) &&
+            (named == NULL || series_is_later(&r->series, &named->series))) {
+            named = r;
+        }
+    }
+    definition = named == NULL ? NULL : range_definition(a, named);
+    for (struct range *r = a->ranges; has(definition, "former_names") && r < a->ranges + a->count;
+         r++) {
+        if (r != named && !series_precedes(&r->series, &named->series, definition)) {
+            if (strcmp(r->series.table, table) == 0) {
+                *ret_range = NULL;
+                break;
+            }
+        } else if (range_survey(a, r) != DONE) {
+            return a->ctl->outcome;
+        } else if (has_moment(r, at_ms) &&
+                   (*ret_range == NULL || r->until_ms > (*ret_range)->until_ms)) {
+            *ret_range = r;
+        }
+    }
+    return DONE;
+}
+
 const struct range *range_choose(struct archive *a, const char *table, uint64_t at_ms)
 {
     const struct range *r = NULL;
 
-    if (range_find(a, table, at_ms, &r) == DONE && r == NULL) {
+    if (range_find(a, table, at_ms, &r) == DONE && r == NULL &&
+        (at_ms == LATEST || follow_back(a, table, at_ms, &r) == DONE) && r == NULL) {
         (void)fail(a->ctl, REFUSED, "%s cannot be restored%s%s: %s", table,
                    at_ms == LATEST ? "" : " to ", at_ms == LATEST ? "" : moment_text(a->ctl, at_ms),
                    ranges_text(a, table));

@@ -1,60 +1,22 @@
 /* SPDX-License-Identifier: MIT
  *
- * kvsctl restore: restores tables of a backup or an archive into new or empty ones. All files are
- * checked before anything is written. Then the items are written with their expiry times, and read
- * back. */
+ * kvsctl restore: restores tables of a backup or an archive into new or empty ones; see restore.h.
+ * All files are checked before anything is written. Then the items are written with their expiry
+ * times, and read back. */
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <time.h>
 
-#include "backup/archived.h"
+#include "backup/restore.h"
 #include "cluster/cluster.h"
 #include "definition.h"
 #include "files/files.h"
 #include "kvs/levels.h"
-#include "redis_level.h"
 
 /* After writing, the table is compared with the backup, without the items that expire soon: within
  * this time, plus the time that writing took. */
 #define READ_BACK_MS 60000u
 #define OUTAGE_MS    60000u /* an archive that has responded once may fail for this long */
-
-struct target {
-    const json_t *saved; /* the table in the manifest; from an archive, only its name at first */
-    const struct range *range; /* its series in an archive, or NULL */
-    const char *from, *name;
-    struct file file;
-    struct sum sum;      /* of the file, once it is checked or unpacked */
-    const json_t *there; /* the table in the cluster; NULL until it exists */
-};
-
-struct restore {
-    struct ctl *ctl;
-    const char *folder, *id; /* id: see file_of_table */
-    struct file single;      /* the items of a backup that is one file; else its path is NULL */
-    struct target *targets;
-    size_t count;
-    uint64_t active; /* storage servers */
-    uint64_t level;  /* the feature level of the cluster */
-};
-
-/* The command that restores these tables, with the options of this one. */
-static const char *command_for(const struct restore *r, const struct target *t, size_t count)
-{
-    struct ctl *ctl = r->ctl;
-    const char *text = textf(ctl, "kvsctl restore %s", quoted(ctl, r->folder));
-
-    for (; count > 0; count--, t++) {
-        text = strcmp(t->from, t->name) == 0 ? textf(ctl, "%s %s", text, t->from)
-                                             : textf(ctl, "%s %s=%s", text, t->from, t->name);
-    }
-    for (const struct option_row *o = ctl->line.command->options; o->name != NULL; o++) {
-        if (o->value != NULL && option_set(ctl, o->name)) {
-            text = textf(ctl, "%s --%s %s", text, o->name, quoted(ctl, option_text(ctl, o->name)));
-        }
-    }
-    return option_set(ctl, "tokens") ? textf(ctl, "%s --tokens", text) : text;
-}
 
 /* ---- which tables ---------------------------------------------------------------------------- */
 
@@ -83,7 +45,7 @@ static enum outcome choose(struct restore *r, const json_t *tables)
         size_t len = strcspn(word, "=");
 
         *t = (struct target){.from = textf(ctl, "%.*s", (int)len, word)};
-        t->name = word[len] == '=' ? word + len + 1 : t->from;
+        t->name = t->wanted = word[len] == '=' ? word + len + 1 : t->from;
         t->saved = find_in(tables, "name", t->from);
         t->file =
             r->single.path != NULL ? r->single : file_of_table(ctl, r->folder, r->id, t->from);
@@ -100,173 +62,6 @@ static enum outcome choose(struct restore *r, const json_t *tables)
     return DONE;
 }
 
-/* ---- checks before writing ------------------------------------------------------------------- */
-
-static enum outcome check_files(struct restore *r)
-{
-    struct ctl *ctl = r->ctl;
-    size_t bad = 0;
-
-    for (size_t i = 0; i < r->count && !interrupted; i++) {
-        struct target *t = &r->targets[i];
-        struct sum should = manifest_sum(t->saved);
-        const char *wrong;
-
-        live(ctl, textf(ctl, "%s  checking the backup", t->from));
-        wrong = t->file.is_folded ? NULL : file_check(ctl, &t->file, &should, 0, &t->sum);
-        if (wrong != NULL && !interrupted) {
-            (void)fail(ctl, REFUSED, "%s cannot be restored: %s", t->from, wrong);
-            bad++;
-        }
-    }
-    live(ctl, "");
-    if (interrupted) {
-        return INTERRUPTED;
-    }
-    if (bad > 0) {
-        explain(ctl, textf(ctl, "Nothing was written.%s",
-                           bad == r->count
-                               ? ""
-                               : textf(ctl, " %s of this backup %s intact.",
-                                       plural(ctl, r->count - bad, "other table", "other tables"),
-                                       r->count - bad == 1 ? "is" : "are")));
-    }
-    return bad > 0 ? REFUSED : DONE;
-}
-
-static enum outcome check_empty(struct restore *r, const struct target *t)
-{
-    struct ctl *ctl = r->ctl;
-    const struct target other = {.from = t->from, .name = textf(ctl, "%s-restored", t->from)};
-    const json_t *partitions = partitions_await(ctl, t->name);
-    json_t *here = definition_indexes(t->there),
-           *saved = definition_indexes(json_object_get(t->saved, "definition"));
-    int same = json_equal(here, saved) || !has(t->saved, "definition"); /* not read yet */
-    uint64_t items, bytes;
-
-    json_decref(here);
-    json_decref(saved);
-    if (partitions == NULL) {
-        return ctl->outcome;
-    }
-    if (partitions_size(partitions, &items, &bytes) > 0 && items == 0) {
-        (void)fail(ctl, LATER,
-                   "%s may not be empty: a partition has no leader that responds. Delete the table "
-                   "first, or restore into a new one:",
-                   t->name);
-        return advise(ctl, "%s", command_for(r, &other, 1));
-    }
-    if (items > 0) {
-        (void)fail(ctl, REFUSED,
-                   "%s already has %s. Restore into a new or empty table, for example:", t->name,
-                   plural(ctl, items, "item", "items"));
-        return advise(ctl, "%s", command_for(r, &other, 1));
-    }
-    return same ? DONE
-                : fail(ctl, REFUSED, "%s is empty, but its indexes differ from those in the backup",
-                       t->name);
-}
-
-/* A database of Redis is found only in a table with one partition, or with slots. */
-static enum outcome check_partitions(struct restore *r, const struct target *t)
-{
-    const json_t *definition = json_object_get(t->saved, "definition");
-    struct ctl *ctl = r->ctl;
-    uint64_t count =
-        t->there != NULL ? u_of(t->there, "partitions") : option_number(ctl, "partitions", 1);
-
-    if (count == 1 || (u_of(definition, "partitions") != 1 && !has(definition, "slots")) ||
-        strcmp(s_of(t->there != NULL ? t->there : definition, "slots"), "on") == 0 ||
-        !is_for_redis(ctl, t->name)) {
-        return DONE;
-    }
-    return fail(ctl, REFUSED,
-                "%s would have %" PRIu64
-                " partitions, but a database of Redis needs exactly one, unless it has slots. %s",
-                t->name, count,
-                t->there != NULL ? "Delete the empty table, and restore it again"
-                                 : "Restore it without --partitions");
-}
-
-/* Refuses a table that the cluster would not create. With too few servers for its replicas, the
- * user gets a command that works. */
-static enum outcome check_new(struct restore *r, const struct target *t)
-{
-    struct ctl *ctl = r->ctl;
-    uint64_t active = r->active;
-    uint64_t partitions = option_number(ctl, "partitions", 1);
-    uint64_t replicas =
-        option_number(ctl, "replication-factor",
-                      u_of(json_object_get(t->saved, "definition"), "replication_factor"));
-
-    if (!is_table_name(t->name)) {
-        return fail(ctl, REFUSED,
-                    "'%s' is not a valid table name: use at most %u characters (a to z, 0 to 9, _ "
-                    "and -), starting with a letter",
-                    t->name, KVS_TABLE_NAME_SIZE_MAX);
-    }
-    if (partitions == 0 || partitions > KVS_PARTITION_COUNT_MAX) {
-        return fail(ctl, REFUSED, "--partitions must be from 1 to %u", KVS_PARTITION_COUNT_MAX);
-    }
-    if (replicas == 0 && option_set(ctl, "replication-factor")) {
-        return fail(ctl, REFUSED, "--replication-factor must be at least 1");
-    }
-    if (replicas > active) {
-        (void)fail(ctl, REFUSED, "%s needs %s, but %s active. To restore it with fewer:", t->name,
-                   plural(ctl, replicas, "replica", "replicas"),
-                   active == 1 ? "one server is" : textf(ctl, "%" PRIu64 " servers are", active));
-        return advise(ctl, "%s", again(ctl, textf(ctl, " --replication-factor %" PRIu64, active)));
-    }
-    return DONE;
-}
-
-static enum outcome check_targets(struct restore *r)
-{
-    const json_t *tables = json_object_get(ctl_get(r->ctl, "/v1/tables"), "tables");
-    const json_t *cluster = tables == NULL ? NULL : ctl_get(r->ctl, "/v1/cluster");
-    enum outcome how = cluster == NULL ? r->ctl->outcome : DONE;
-
-    r->active = u_of(json_object_get(cluster, "nodes"), "active");
-    r->level = u_of(cluster, "feature_level");
-    for (struct target *t = r->targets; t < r->targets + r->count && how == DONE; t++) {
-        t->there = find_in(tables, "name", t->name);
-        if (t->there != NULL) {
-            how = table_check(r->ctl, t->there);
-            how = how != DONE ? how : check_empty(r, t);
-        } else {
-            how = check_new(r, t);
-        }
-        how = how != DONE ? how : check_partitions(r, t);
-    }
-    return how;
-}
-
-static enum outcome check_level(struct restore *r, const struct target *t, uint32_t level)
-{
-    struct ctl *ctl = r->ctl;
-    enum outcome how = level_require(ctl, level, t->from);
-
-    if (how == REFUSED) {
-        explain(ctl, textf(ctl, "Nothing was written. Without upgrading, you can restore %s.",
-                           t->range != NULL ? "a moment before the upgrade with --at"
-                                            : "a backup from before the upgrade"));
-    }
-    return how;
-}
-
-static enum outcome check_encodings(struct restore *r)
-{
-    for (const struct target *t = r->targets; t < r->targets + r->count; t++) {
-        uint32_t level = r->level < REDIS_LEVEL_MAX ? file_level(&t->file) : 0;
-        enum outcome how = level > r->level ? check_level(r, t, level) : DONE;
-
-        if (how != DONE) {
-            return how;
-        }
-    }
-    return interrupted ? INTERRUPTED : DONE;
-}
-
 /* ---- the table ------------------------------------------------------------------------------- */
 
 static void advise_replicas(struct restore *r, const struct target *t, const json_t *spec)
@@ -276,7 +71,7 @@ static void advise_replicas(struct restore *r, const struct target *t, const jso
     if (u_of(spec, "replication_factor") == 1 && r->active > 1 &&
         !option_set(ctl, "replication-factor")) {
         tell(ctl, "%s gets one replica, as in the backup. For more:", t->name);
-        suggest(ctl, "kvsctl tables change %s --replication-factor %d", t->name,
+        suggest(ctl, "kvsctl tables change %s --replication-factor %d", t->wanted,
                 r->active < 3 ? 2 : 3);
     }
 }
@@ -403,12 +198,13 @@ static enum outcome make_table(struct restore *r, struct target *t)
                                 option_number(r->ctl, "replication-factor", 0));
 
     keep_roots(r, t, o);
+    (void)json_object_set(o, "seed", json_object_get(json_object_get(t->replaced, "hash"), "seed"));
     if (r->level >= KVS_LEVEL_PACKING && u_of(o, "partitions") == 1 && !has(o, "packing") &&
         file_predates_blocks(&t->file)) {
         (void)json_object_set_new(o, "packing", json_string("none"));
         tell(r->ctl,
              "%s keeps an item for each member of a list, as in 0.3.0. To save memory:", t->name);
-        suggest(r->ctl, "kvsctl tables change %s --packing blocks", t->name);
+        suggest(r->ctl, "kvsctl tables change %s --packing blocks", t->wanted);
     }
     advise_replicas(r, t, o);
     how = continue_versions(r, t, o);
@@ -466,16 +262,8 @@ static enum outcome verify(struct restore *r, const struct target *t, uint64_t t
 
 static void say_restored(struct ctl *ctl, const struct target *t, uint64_t took_ms)
 {
-    static const char *const MEMBERS[] = {"items", "as_of", "backup_at", "changes"};
-
-    if (!for_people(ctl)) {
-        json_t *o = json_pack("{s:s}", "name", t->name);
-
-        for (size_t i = 0; i < KVS_ARRAY_COUNT(MEMBERS); i++) {
-            (void)json_object_set(o, MEMBERS[i], json_object_get(t->saved, MEMBERS[i]));
-        }
-        put_new(ctl, o, "name");
-        return;
+    if (!for_people(ctl) && t->kept == NULL) {
+        put_new(ctl, restored_json(t, 0), "name");
     }
     tell(ctl, "restored %s: %s, %s", t->name, plural(ctl, u_of(t->saved, "items"), "item", "items"),
          span_text(ctl, took_ms / 100 * 100));
@@ -485,6 +273,21 @@ static void say_restored(struct ctl *ctl, const struct target *t, uint64_t took_
              plural(ctl, u_of(t->saved, "changes"), "change", "changes"));
     }
     tell(ctl, "verified: it matches the %s", t->range != NULL ? "archive" : "backup");
+}
+
+/* Says how to go on after `failed` could not be written. Copies for --replace have no name yet. */
+static void advise_again(struct restore *r, const struct target *failed, enum outcome how)
+{
+    const struct target *first = failed->kept != NULL ? r->targets : failed;
+    struct ctl *ctl = r->ctl;
+
+    explain(ctl, textf(ctl, "%s%s is incomplete%s. To start again:",
+                       how == INTERRUPTED ? "Stopped. " : "", failed->name,
+                       failed->kept != NULL ? ", and nothing was replaced" : ""));
+    for (const struct target *t = first; t <= failed; t++) {
+        advise(ctl, "kvsctl tables delete %s --confirm %s", t->name, t->name);
+    }
+    advise(ctl, "%s", command_for(r, first, (size_t)(r->targets + r->count - first)));
 }
 
 static enum outcome restore_table(struct restore *r, struct target *t)
@@ -515,10 +318,7 @@ static enum outcome restore_table(struct restore *r, struct target *t)
     }
     if (how != DONE) {
         live(ctl, "");
-        explain(ctl, textf(ctl, "%s%s is incomplete. To start again:",
-                           how == INTERRUPTED ? "Stopped. " : "", t->name));
-        advise(ctl, "kvsctl tables delete %s --confirm %s", t->name, t->name);
-        advise(ctl, "%s", command_for(r, t, (size_t)(r->targets + r->count - t)));
+        advise_again(r, t, how);
         return how;
     }
     say_restored(ctl, t, took_ms);
@@ -550,6 +350,7 @@ static enum outcome restore_all(struct restore *r)
 
     how = how == DONE ? check_files(r) : how;
     how = how == DONE ? check_encodings(r) : how;
+    how = how == DONE ? replace_announce(r) : how;
     for (size_t i = 0; i < r->count && how == DONE; i++) {
         if (r->targets[i].there != NULL) {
             warn_of_differences(r->ctl, &r->targets[i]);
@@ -564,7 +365,7 @@ static enum outcome restore_all(struct restore *r)
     for (size_t i = 0; i < r->count && how == DONE; i++) {
         how = restore_table(r, &r->targets[i]);
     }
-    return how;
+    return how == DONE ? replace_finish(r) : how;
 }
 
 static enum outcome from_backup(struct restore *r)
@@ -579,6 +380,7 @@ static enum outcome from_backup(struct restore *r)
     if (how == DONE && option_set(ctl, "at")) {
         return fail(ctl, MISUSED, "%s is a backup of one moment: --at needs an archive", r->folder);
     }
+    how = how == DONE ? replace_plan(r) : how;
     catch_interrupt();
     return how == DONE ? restore_all(r) : how;
 }
@@ -622,6 +424,7 @@ static enum outcome from_archive(struct restore *r, struct archive *a, uint64_t 
         t->range = range_choose(a, t->from, at_ms);
         how = t->range == NULL ? ctl->outcome : DONE;
     }
+    how = how == DONE ? replace_plan(r) : how;
     how = how == DONE ? check_targets(r) : how;
     if (how == DONE) {
         how = setup_read(a, r->count > 0 ? r->targets[0].range->series.cluster : NULL);
@@ -667,6 +470,9 @@ static enum outcome restore_run(struct ctl *ctl)
 static const struct option_row OPTIONS[] = {
     {"at", "MOMENT", "of an archive, as in 2026-03-02T14:02:00Z;\ndefault: the latest",
      OPTION_TEXT},
+    {"replace", NULL,
+     "restore beside each table, then take its name;\nthe former table is kept as TABLE-replaced",
+     OPTION_FLAG},
     {"dry-run", NULL, "check everything, write nothing", OPTION_FLAG},
     {"partitions", "N", "partitions of new tables; default: as in the backup", OPTION_NUMBER},
     {"replication-factor", "N", "replicas of new tables; default: as in the backup", OPTION_NUMBER},
@@ -679,11 +485,12 @@ static const struct option_row OPTIONS[] = {
 };
 
 const struct command RESTORE_COMMANDS[] = {
-    {"restore", NULL, "BACKUP [TABLE[=NEW]..]", "restore a backup into new or empty tables",
+    {"restore", NULL, "BACKUP [TABLE[=NEW]..]", "restore tables from a backup or an archive",
      OPTIONS,
      "kvsctl restore /srv/backup/monday\n"
      "kvsctl restore /srv/backup/monday orders=orders-old\n"
      "kvsctl restore /srv/backup/monday orders=wider --partitions 64\n"
+     "kvsctl restore /srv/backup/monday orders --replace\n"
      "kvsctl restore /srv/backup/monday --dry-run\n"
      "kvsctl restore s3://backups/shop orders=before --at 2026-03-02T14:02:00Z\n"
      "kvsctl restore s3://backups/shop --settings --tokens",

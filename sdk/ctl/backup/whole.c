@@ -16,31 +16,18 @@ static int is_of(const struct range *r, const struct candidate *c)
            !range_is_void(r);
 }
 
-/* The last definition of the table in a series. NULL if its file cannot be read, which makes the
- * callers assume the worst. */
-static const json_t *definition_of(struct archive *a, const struct range *r)
-{
-    char path[STORE_NAME_SIZE];
-    json_t *head = NULL;
-
-    if (archive_get(a->store, series_changes(&r->series, range_end(r) - 1, path), &head, NULL,
-                    NULL) == 0) {
-        (void)json_array_append_new(a->ctl->documents, head);
-    }
-    return json_object_get(head, "table");
-}
-
 /* ---- one table ------------------------------------------------------------------------------- */
 
 enum fate { FATE_RESTORED, FATE_ABSENT, FATE_MISSING };
 
-/* The latest series that has not ended. NULL: the table was deleted. */
+/* The latest series that has not ended. NULL: the table was deleted or renamed. */
 static const struct range *find_live(const struct archive *a, const struct candidate *c)
 {
     const struct range *live = NULL;
 
     for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
         if (is_of(r, c) && r->ended_ms == 0 &&
+            strcmp(range_successor(a, r)->series.table, c->table) == 0 &&
             (live == NULL || r->until_ms > live->until_ms ||
              (r->until_ms == live->until_ms && series_is_later(&r->series, &live->series)))) {
             live = r;
@@ -61,10 +48,20 @@ static enum fate fate_at_last(struct archive *a, const struct candidate *c)
         return FATE_RESTORED;
     }
     if (live->series.table_id != best->series.table_id &&
-        !series_precedes(&best->series, &live->series, definition_of(a, live))) {
+        !series_precedes(&best->series, &live->series, range_definition(a, live))) {
         return FATE_MISSING; /* `best` is of a deleted table with the same name */
     }
     return FATE_RESTORED;
+}
+
+/* Whether the table had the name of the series at the moment; in doubt, it had. */
+static int has_existed(struct archive *a, const struct range *r, uint64_t at_ms)
+{
+    const struct range *last = range_successor(a, r);
+    const json_t *definition = range_definition(a, last);
+
+    return definition == NULL || (u_of(definition, "created_at") <= at_ms &&
+                                  strcmp(archive_name_at(definition, at_ms), r->series.table) == 0);
 }
 
 static enum fate fate_at(struct archive *a, const struct candidate *c, uint64_t at_ms)
@@ -74,7 +71,7 @@ static enum fate fate_at(struct archive *a, const struct candidate *c, uint64_t 
     }
     for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
         if (is_of(r, c) && (at_ms <= r->until_ms || r->ended_ms == 0 || at_ms < r->ended_ms) &&
-            u_of(definition_of(a, r), "created_at") <= at_ms) {
+            has_existed(a, r, at_ms)) {
             return FATE_MISSING;
         }
     }

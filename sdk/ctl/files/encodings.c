@@ -16,7 +16,7 @@ uint32_t item_level(const struct kvs_op *op)
 }
 
 /* Waits only at a server that could have the level. */
-enum outcome level_require(struct ctl *ctl, uint32_t level, const char *subject)
+enum outcome level_demand(struct ctl *ctl, uint32_t level, const char *need)
 {
     uint64_t until = mono_us() + RISE_US;
     const json_t *cluster = ctl_get(ctl, "/v1/cluster");
@@ -29,7 +29,12 @@ enum outcome level_require(struct ctl *ctl, uint32_t level, const char *subject)
     if (cluster == NULL || u_of(cluster, "feature_level") >= level) {
         return cluster == NULL ? ctl->outcome : DONE;
     }
-    return fail(ctl, REFUSED,
-                "%s has data of Redis that only kvs 0.%u.0 or later can read: upgrade all servers",
-                subject, (unsigned)level);
+    return fail(ctl, REFUSED, "%s: upgrade all servers", need);
+}
+
+enum outcome level_require(struct ctl *ctl, uint32_t level, const char *subject)
+{
+    return level_demand(ctl, level,
+                        textf(ctl, "%s has data of Redis that only kvs 0.%u.0 or later can read",
+                              subject, (unsigned)level));
 }

@@ -68,5 +68,7 @@ const char *item_of_line(struct kvs_arena *arena, struct kvs_slice line, struct 
 uint32_t item_level(const struct kvs_op *op);
 /* Fails unless the cluster has that level, or soon reaches it. `subject` has the items. */
 enum outcome level_require(struct ctl *ctl, uint32_t level, const char *subject);
+/* The same for any feature; `need` says what needs the level. */
+enum outcome level_demand(struct ctl *ctl, uint32_t level, const char *need);
 
 #endif

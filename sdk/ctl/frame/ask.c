@@ -213,6 +213,14 @@ int is_table_name(const char *name)
            strlen(name) <= KVS_TABLE_NAME_SIZE_MAX;
 }
 
+enum outcome table_name_refuse(struct ctl *ctl, const char *name)
+{
+    return fail(ctl, REFUSED,
+                "'%s' is not a valid table name: use at most %u characters (a to z, 0 to 9, _ "
+                "and -), starting with a letter",
+                name, KVS_TABLE_NAME_SIZE_MAX);
+}
+
 enum outcome table_check(struct ctl *ctl, const json_t *table)
 {
     uint64_t partitions = u_of(table, "partitions");

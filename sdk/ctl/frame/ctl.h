@@ -250,6 +250,8 @@ json_t *ctl_peek(struct ctl *ctl, const char *server, const char *path, uint64_t
 /* Sends several requests at the same time. Returns 0 if one fails, after printing the reason. */
 int ctl_get_all(struct ctl *ctl, const char *const *paths, size_t count, json_t **ret_documents);
 int is_table_name(const char *name);
+enum outcome table_name_refuse(struct ctl *ctl,
+                               const char *name); /* says what a name consists of */
 /* Checks a table in a response, because kvsctl uses its name in file names and allocates memory for
  * its partitions. Returns DONE, or another outcome after printing the reason. */
 enum outcome table_check(struct ctl *ctl, const json_t *table);

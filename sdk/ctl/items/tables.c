@@ -445,6 +445,11 @@ static const struct option_row DELETE_OPTIONS[] = {
     {NULL, NULL, NULL, 0},
 };
 
+static const struct option_row RENAME_OPTIONS[] = {
+    {"keep-as", "NAME", "if NEW exists, it gets this name in the same step", OPTION_TEXT},
+    {NULL, NULL, NULL, 0},
+};
+
 const struct command TABLES_COMMANDS[] = {
     {"tables", "list", NULL, "list tables", NULL, "kvsctl tables\nkvsctl tables -o name", list_run,
      COMMAND_FIRST, NULL},
@@ -461,6 +466,10 @@ const struct command TABLES_COMMANDS[] = {
      "kvsctl tables change carts --partitions 16\n"
      "kvsctl tables change notes --add-index legs:number:/legs --drop-index color",
      change_run, 0, NULL},
+    {"tables", "rename", "TABLE NEW", "rename a table, or let it replace another", RENAME_OPTIONS,
+     "kvsctl tables rename notes memos\n"
+     "kvsctl tables rename notes-new notes --keep-as notes-old",
+     rename_run, 0, NULL},
     {"tables", "delete", "TABLE", "delete a table and all its items", DELETE_OPTIONS,
      "kvsctl tables delete notes\nkvsctl tables delete notes --confirm notes", delete_run, 0, NULL},
     {.noun = NULL},

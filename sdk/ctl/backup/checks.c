@@ -1,0 +1,188 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * What kvsctl restore checks before it writes anything; see restore.h. */
+#include "backup/restore.h"
+#include "cluster/cluster.h"
+#include "definition.h"
+#include "files/files.h"
+
+const char *command_for(const struct restore *r, const struct target *t, size_t count)
+{
+    struct ctl *ctl = r->ctl;
+    const char *text = textf(ctl, "kvsctl restore %s", quoted(ctl, r->folder));
+
+    for (; count > 0; count--, t++) {
+        text = strcmp(t->from, t->wanted) == 0 ? textf(ctl, "%s %s", text, t->from)
+                                               : textf(ctl, "%s %s=%s", text, t->from, t->wanted);
+    }
+    for (const struct option_row *o = ctl->line.command->options; o->name != NULL; o++) {
+        if (o->value != NULL && option_set(ctl, o->name)) {
+            text = textf(ctl, "%s --%s %s", text, o->name, quoted(ctl, option_text(ctl, o->name)));
+        }
+    }
+    text = option_set(ctl, "replace") ? textf(ctl, "%s --replace", text) : text;
+    return option_set(ctl, "tokens") ? textf(ctl, "%s --tokens", text) : text;
+}
+
+enum outcome check_files(struct restore *r)
+{
+    struct ctl *ctl = r->ctl;
+    size_t bad = 0;
+
+    for (size_t i = 0; i < r->count && !interrupted; i++) {
+        struct target *t = &r->targets[i];
+        struct sum should = manifest_sum(t->saved);
+        const char *wrong;
+
+        live(ctl, textf(ctl, "%s  checking the backup", t->from));
+        wrong = t->file.is_folded ? NULL : file_check(ctl, &t->file, &should, 0, &t->sum);
+        if (wrong != NULL && !interrupted) {
+            (void)fail(ctl, REFUSED, "%s cannot be restored: %s", t->from, wrong);
+            bad++;
+        }
+    }
+    live(ctl, "");
+    if (interrupted) {
+        return INTERRUPTED;
+    }
+    if (bad > 0) {
+        explain(ctl, textf(ctl, "Nothing was written.%s",
+                           bad == r->count
+                               ? ""
+                               : textf(ctl, " %s of this backup %s intact.",
+                                       plural(ctl, r->count - bad, "other table", "other tables"),
+                                       r->count - bad == 1 ? "is" : "are")));
+    }
+    return bad > 0 ? REFUSED : DONE;
+}
+
+static enum outcome check_empty(struct restore *r, const struct target *t)
+{
+    struct ctl *ctl = r->ctl;
+    const struct target other = {.from = t->from, .wanted = textf(ctl, "%s-restored", t->from)};
+    const json_t *partitions = partitions_await(ctl, t->name);
+    json_t *here = definition_indexes(t->there),
+           *saved = definition_indexes(json_object_get(t->saved, "definition"));
+    int same = json_equal(here, saved) || !has(t->saved, "definition"); /* not read yet */
+    uint64_t items, bytes;
+
+    json_decref(here);
+    json_decref(saved);
+    if (partitions == NULL) {
+        return ctl->outcome;
+    }
+    if (partitions_size(partitions, &items, &bytes) > 0 && items == 0) {
+        (void)fail(ctl, LATER,
+                   "%s may not be empty: a partition has no leader that responds. Delete the table "
+                   "first, or restore into a new one:",
+                   t->name);
+        return advise(ctl, "%s", command_for(r, &other, 1));
+    }
+    if (items > 0) {
+        (void)fail(ctl, REFUSED,
+                   "%s already has %s. Restore into a new table, or replace it:", t->name,
+                   plural(ctl, items, "item", "items"));
+        (void)advise(ctl, "%s", command_for(r, &other, 1));
+        return advise(ctl, "%s --replace", command_for(r, t, 1));
+    }
+    return same ? DONE
+                : fail(ctl, REFUSED, "%s is empty, but its indexes differ from those in the backup",
+                       t->name);
+}
+
+/* A database of Redis is found only in a table with one partition, or with slots. */
+static enum outcome check_partitions(struct restore *r, const struct target *t)
+{
+    const json_t *definition = json_object_get(t->saved, "definition");
+    struct ctl *ctl = r->ctl;
+    uint64_t count =
+        t->there != NULL ? u_of(t->there, "partitions") : option_number(ctl, "partitions", 1);
+
+    if (count == 1 || (u_of(definition, "partitions") != 1 && !has(definition, "slots")) ||
+        strcmp(s_of(t->there != NULL ? t->there : definition, "slots"), "on") == 0 ||
+        !is_for_redis(ctl, t->wanted)) {
+        return DONE;
+    }
+    return fail(ctl, REFUSED,
+                "%s would have %" PRIu64
+                " partitions, but a database of Redis needs exactly one, unless it has slots. %s",
+                t->wanted, count,
+                t->there != NULL ? "Delete the empty table, and restore it again"
+                                 : "Restore it without --partitions");
+}
+
+/* Refuses a table that the cluster would not create. With too few servers for its replicas, the
+ * user gets a command that works. */
+static enum outcome check_new(struct restore *r, const struct target *t)
+{
+    struct ctl *ctl = r->ctl;
+    uint64_t active = r->active;
+    uint64_t partitions = option_number(ctl, "partitions", 1);
+    uint64_t replicas =
+        option_number(ctl, "replication-factor",
+                      u_of(json_object_get(t->saved, "definition"), "replication_factor"));
+
+    if (!is_table_name(t->wanted)) {
+        return table_name_refuse(ctl, t->wanted);
+    }
+    if (partitions == 0 || partitions > KVS_PARTITION_COUNT_MAX) {
+        return fail(ctl, REFUSED, "--partitions must be from 1 to %u", KVS_PARTITION_COUNT_MAX);
+    }
+    if (replicas == 0 && option_set(ctl, "replication-factor")) {
+        return fail(ctl, REFUSED, "--replication-factor must be at least 1");
+    }
+    if (replicas > active) {
+        (void)fail(ctl, REFUSED, "%s needs %s, but %s active. To restore it with fewer:", t->wanted,
+                   plural(ctl, replicas, "replica", "replicas"),
+                   active == 1 ? "one server is" : textf(ctl, "%" PRIu64 " servers are", active));
+        return advise(ctl, "%s", again(ctl, textf(ctl, " --replication-factor %" PRIu64, active)));
+    }
+    return DONE;
+}
+
+enum outcome check_targets(struct restore *r)
+{
+    const json_t *tables = json_object_get(ctl_get(r->ctl, "/v1/tables"), "tables");
+    const json_t *cluster = tables == NULL ? NULL : ctl_get(r->ctl, "/v1/cluster");
+    enum outcome how = cluster == NULL ? r->ctl->outcome : DONE;
+
+    r->active = u_of(json_object_get(cluster, "nodes"), "active");
+    r->level = u_of(cluster, "feature_level");
+    for (struct target *t = r->targets; t < r->targets + r->count && how == DONE; t++) {
+        t->there = find_in(tables, "name", t->name);
+        if (t->there != NULL) {
+            how = table_check(r->ctl, t->there);
+            how = how != DONE ? how : check_empty(r, t);
+        } else {
+            how = check_new(r, t);
+        }
+        how = how != DONE ? how : check_partitions(r, t);
+    }
+    return how;
+}
+
+static enum outcome check_level(struct restore *r, const struct target *t, uint32_t level)
+{
+    struct ctl *ctl = r->ctl;
+    enum outcome how = level_require(ctl, level, t->from);
+
+    if (how == REFUSED) {
+        explain(ctl, textf(ctl, "Nothing was written. Without upgrading, you can restore %s.",
+                           t->range != NULL ? "a moment before the upgrade with --at"
+                                            : "a backup from before the upgrade"));
+    }
+    return how;
+}
+
+enum outcome check_encodings(struct restore *r)
+{
+    for (const struct target *t = r->targets; t < r->targets + r->count; t++) {
+        uint32_t level = r->level < REDIS_LEVEL_MAX ? file_level(&t->file) : 0;
+        enum outcome how = level > r->level ? check_level(r, t, level) : DONE;
+
+        if (how != DONE) {
+            return how;
+        }
+    }
+    return interrupted ? INTERRUPTED : DONE;
+}

@@ -1,0 +1,183 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * kvsctl restore --replace; see restore.h. All copies are complete before the first one gets its
+ * name, so the tables of a program change within a moment of each other. */
+#include "backup/restore.h"
+#include "files/files.h"
+#include "items/items.h"
+#include "kvs/levels.h"
+
+#define LINE_EXTRA_BYTES 60u /* by which a line of a backup exceeds its item in memory */
+#define USABLE_PERCENT   95u /* of memory_limit */
+
+static int is_taken(const struct restore *r, const json_t *tables, const char *name)
+{
+    int is_used = find_in(tables, "name", name) != NULL;
+
+    for (const struct target *t = r->targets; t < r->targets + r->count; t++) {
+        is_used |= strcmp(t->name, name) == 0 || strcmp(t->wanted, name) == 0 ||
+                   (t->kept != NULL && strcmp(t->kept, name) == 0);
+    }
+    return is_used;
+}
+
+/* NAME-WORD, or else NAME-WORD-2 and so on. */
+static const char *free_name(const struct restore *r, const json_t *tables, const char *name,
+                             const char *word)
+{
+    for (uint32_t n = 1;; n++) {
+        const char *end = n == 1 ? word : textf(r->ctl, "%s-%u", word, n);
+        const char *text =
+            textf(r->ctl, "%.*s-%s", (int)(KVS_TABLE_NAME_SIZE_MAX - 1 - strlen(end)), name, end);
+
+        if (!is_taken(r, tables, text)) {
+            return text;
+        }
+    }
+}
+
+enum outcome replace_plan(struct restore *r)
+{
+    struct ctl *ctl = r->ctl;
+    const json_t *tables;
+
+    if (!option_set(ctl, "replace") || r->count == 0) {
+        return DONE;
+    }
+    tables = json_object_get(ctl_get(ctl, "/v1/tables"), "tables");
+    if (tables == NULL ||
+        level_demand(ctl, KVS_LEVEL_RENAMES, "--replace needs kvs 0.7.0") != DONE) {
+        return ctl->outcome;
+    }
+    for (struct target *t = r->targets; t < r->targets + r->count; t++) {
+        t->replaced = find_in(tables, "name", t->wanted);
+        t->name = free_name(r, tables, t->wanted, "restoring");
+        t->kept = free_name(r, tables, t->wanted, "replaced");
+        if (has(t->replaced, "split")) {
+            (void)fail(ctl, REFUSED, "%s is being split. Wait for that, or cancel it:", t->wanted);
+            return advise(ctl, "kvsctl tables change %s --partitions %" PRIu64, t->wanted,
+                          u_of(t->replaced, "partitions"));
+        }
+    }
+    return DONE;
+}
+
+/* ---- the cost -------------------------------------------------------------------------------- */
+
+/* Of all replicas of the copy. */
+static uint64_t memory_needed(struct ctl *ctl, const struct target *t)
+{
+    uint64_t bytes = u_of(t->saved, "bytes"), extra = u_of(t->saved, "items") * LINE_EXTRA_BYTES;
+
+    return (bytes > 2 * extra ? bytes - extra : bytes / 2) *
+           option_number(ctl, "replication-factor",
+                         u_of(json_object_get(t->saved, "definition"), "replication_factor"));
+}
+
+/* Of all active servers, with what their caches would give up. UINT64_MAX: one has no limit. */
+static uint64_t memory_free(const json_t *nodes)
+{
+    uint64_t sum = 0;
+    const json_t *n;
+    size_t i;
+
+    json_array_foreach(nodes, i, n)
+    {
+        uint64_t room =
+            u_of(n, "memory_limit_bytes") / 100 * USABLE_PERCENT + u_of(n, "evictable_bytes");
+
+        if (strcmp(s_of(n, "state"), "active") != 0) {
+            continue;
+        }
+        if (u_of(n, "memory_limit_bytes") == 0) {
+            return UINT64_MAX;
+        }
+        sum += room > u_of(n, "memory_bytes") ? room - u_of(n, "memory_bytes") : 0;
+    }
+    return sum;
+}
+
+enum outcome replace_announce(struct restore *r)
+{
+    struct ctl *ctl = r->ctl;
+    uint64_t needed = 0, room;
+    const json_t *nodes;
+
+    if (!option_set(ctl, "replace")) {
+        return DONE;
+    }
+    for (const struct target *t = r->targets; t < r->targets + r->count; t++) {
+        needed += memory_needed(ctl, t);
+        if (t->replaced != NULL) {
+            tell(ctl, "%s serves while it is restored as %s, which needs about %s of memory.",
+                 t->wanted, t->name, bytes_text(ctl, memory_needed(ctl, t)));
+            tell(ctl,
+                 "The copy then gets its name. The later writes are given up, but stay in %s until "
+                 "you delete that.",
+                 t->kept);
+        }
+    }
+    nodes = json_object_get(ctl_get(ctl, "/v1/nodes"), "nodes");
+    room = memory_free(nodes);
+    if (nodes == NULL || needed <= room) {
+        return nodes == NULL ? ctl->outcome : DONE;
+    }
+    return fail(ctl, REFUSED,
+                "--replace needs about %s of memory for a second copy, but the servers have %s "
+                "free. Raise memory_limit, add servers, or delete the table before you restore it",
+                bytes_text(ctl, needed), bytes_text(ctl, room));
+}
+
+/* ---- the names ------------------------------------------------------------------------------- */
+
+json_t *restored_json(const struct target *t, int is_kept)
+{
+    static const char *const MEMBERS[] = {"items", "as_of", "backup_at", "changes"};
+    json_t *o = json_pack("{s:s, s:s*}", "name", t->wanted, "kept_as", is_kept ? t->kept : NULL);
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(MEMBERS); i++) {
+        (void)json_object_set(o, MEMBERS[i], json_object_get(t->saved, MEMBERS[i]));
+    }
+    return o;
+}
+
+static void say_replaced(struct restore *r, const struct target *t)
+{
+    struct ctl *ctl = r->ctl;
+    const json_t *tables =
+        json_object_get(ctl_peek(ctl, NULL, "/v1/tables", ctl->timeout_ms), "tables");
+    int is_kept = tables == NULL ? t->replaced != NULL : find_in(tables, "name", t->kept) != NULL;
+
+    if (!for_people(ctl)) {
+        put_new(ctl, restored_json(t, is_kept), "name");
+    } else if (is_kept) {
+        tell(ctl,
+             "replaced %s; the former table is now %s. To go back, or to delete it:", t->wanted,
+             t->kept);
+        suggest(ctl, "kvsctl tables rename %s %s --keep-as %s", t->kept, t->wanted,
+                free_name(r, tables, t->wanted, "restored"));
+        suggest(ctl, "kvsctl tables delete %s", t->kept);
+    } else {
+        tell(ctl, "renamed %s to %s", t->name, t->wanted);
+    }
+}
+
+enum outcome replace_finish(struct restore *r)
+{
+    struct ctl *ctl = r->ctl;
+    const struct target *end = r->targets + (option_set(ctl, "replace") ? r->count : 0);
+
+    for (const struct target *t = r->targets; t < end; t++) {
+        if (table_rename(ctl, t->there, t->wanted, t->kept) != NULL) {
+            say_replaced(r, t);
+            continue;
+        }
+        explain(ctl, "The restored data is complete. To give it its name:");
+        for (; t < end; t++) {
+            (void)advise(ctl, "kvsctl tables rename %s %s --keep-as %s", t->name, t->wanted,
+                         t->kept);
+        }
+        return ctl->outcome;
+    }
+    return DONE;
+}
