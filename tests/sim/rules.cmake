@@ -101,7 +101,7 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # A client that waits for an item is not notified of its change.
   broken_rule(c10 1 storage api/wait.c "partition_watch(p, k->key, &k->watch) != 0" "0 != 0" --changes)
   # A freeze raises no epoch.
-  broken_rule(s4_epoch 1 metadata machine/split.c "table_epochs_raise(w, t, highest_epoch(t));" "" --splits)
+  broken_rule(s4_epoch 1 metadata machine/split.c "table_epochs_raise(w, t, table_highest_epoch(t));" "" --splits)
   # A frozen table accepts writes.
   broken_rule(s4_writes 1 storage engine/write.c "if (!takes_writes(p)) {" "if (p->role != PARTITION_LEADER) {" --splits)
   # A frozen table serves reads.
@@ -120,4 +120,12 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
     "struct table flat = *t; flat.root_count = t->partition_count; t = &flat; b->loops = kvs_arena_alloc(" --splits)
   # A cursor continues at the end of the children's logs.
   broken_rule(s8 4 storage api/changes/changes_query.c "f->parts[i].from_now = 0;" "f->parts[i].from_now = children > 1;" --splits --changes)
+  # Names change before all servers have frozen the tables.
+  broken_rule(n2 1 metadata tables/rename.c "nodes_use_map(self, r->version," "nodes_use_map(self, 0," --renames)
+  # A table goes on with its own epochs under the new name.
+  broken_rule(n3 1 metadata machine/rename.c "table_epochs_raise(w, tables[i], epoch);" "" --renames)
+  # A retry runs again in the table that has the name now.
+  broken_rule(n4 1 storage api/namesakes.c "q->is_known |= rc == 0" "q->is_known |= rc > 0" --renames)
+  # A server answers the part of a request whose sender means the former table.
+  broken_rule(n5 1 storage reach/route.c "return text.ptr != NULL && (" "return text.len > 99 && (" --renames)
 endif()

@@ -28,6 +28,7 @@ struct proposal {
     uint64_t ready, late; /* when a majority has it; when the plugin stops waiting */
     uint64_t index;       /* of the log when it was agreed on */
     uint32_t is_agreed;
+    uint32_t voters; /* of a change of roles: a bit for each voter afterwards; otherwise 0 */
 };
 
 struct member {
@@ -41,6 +42,7 @@ struct member {
     uint64_t term, told_term; /* told_term: reported to its state machine */
     int leader, told_leader;  /* node, -1: none */
     uint32_t started, busy;
+    uint32_t voters;            /* as far as it knows */
     uint64_t alone_since;       /* since when it leads without a majority; 0: it has one */
     uint64_t behind_ms;         /* for how long its disk has held entries up */
     uint64_t current_at;        /* when it last knew all that was agreed; 0: never */
@@ -54,6 +56,7 @@ struct agreed {
     struct member *leader; /* of `term`; NULL: none. It may have been restarted since */
     /* When another leader is elected, unless this one has a majority by then; 0: it has one now. */
     uint64_t elect_at;
+    uint32_t voters;  /* a bit for each */
     uint32_t deposed; /* it is stepping down */
     struct kvs_slice snapshot;
     uint64_t snapshot_index;
@@ -201,6 +204,10 @@ static void agree(struct agreed *log, struct proposal *o)
     if (o->entry.len > 0) {
         append(log, o->entry);
     }
+    if (o->voters != 0) {
+        log->voters = o->voters;
+        seats_changed(log->world);
+    }
     o->index = log->count;
     o->is_agreed = 1;
 }
@@ -211,14 +218,24 @@ static int hear_each_other(const struct world *w, uint32_t a, uint32_t b)
            w->wire.cut[b][a] == 0;
 }
 
+static int votes(const struct world *w, uint32_t node)
+{
+    return (w->agreed->voters >> node & 1) != 0;
+}
+
+static int is_majority(const struct world *w, uint32_t n)
+{
+    return n > (uint32_t)__builtin_popcount(w->agreed->voters) / 2;
+}
+
 static int has_majority(const struct world *w, uint32_t node)
 {
     uint32_t n = 0;
 
     for (uint32_t i = 0; i < w->conf->metadata_count; i++) {
-        n += (uint32_t)hear_each_other(w, node, i);
+        n += votes(w, i) && hear_each_other(w, node, i);
     }
-    return n > w->conf->metadata_count / 2 && hear_each_other(w, node, node);
+    return is_majority(w, n) && votes(w, node) && hear_each_other(w, node, node);
 }
 
 /* Whether its disk is slow, and a majority of others can do without it. */
@@ -227,9 +244,9 @@ static int is_outrun(const struct world *w, uint32_t node)
     uint32_t n = 0;
 
     for (uint32_t i = 0; i < w->conf->metadata_count; i++) {
-        n += i != node && hear_each_other(w, node, i) && w->nodes[i].log_ms == 0;
+        n += i != node && votes(w, i) && hear_each_other(w, node, i) && w->nodes[i].log_ms == 0;
     }
-    return w->nodes[node].log_ms > 0 && n > w->conf->metadata_count / 2;
+    return w->nodes[node].log_ms > 0 && is_majority(w, n);
 }
 
 static int alive(const struct member *m)
@@ -253,6 +270,7 @@ static void commit(void *arg)
         }
     }
     m->known = log->count;
+    m->voters = log->voters;
     member_wake(m);
 }
 
@@ -262,6 +280,7 @@ struct news {
     struct member *member;
     uint64_t term, known;
     int leader;
+    uint32_t voters;
 };
 
 static void news_arrive(void *arg)
@@ -275,6 +294,7 @@ static void news_arrive(void *arg)
     m->term = w->term;
     m->current_at = m->log->world->now;
     m->leader = w->leader;
+    m->voters = w->voters;
     m->known = w->known > m->known ? w->known : m->known;
     member_wake(m);
 }
@@ -284,7 +304,7 @@ static void tell(struct agreed *log, struct member *m)
     struct world *w = log->world;
     struct news *news = world_alloc(sizeof *news);
 
-    *news = (struct news){m, log->term, log->count, (int)log->leader->node->index};
+    *news = (struct news){m, log->term, log->count, (int)log->leader->node->index, log->voters};
     world_after(w, world_random(w, world_random(w, 20) == 0 ? 500 * MS : 2 * MS), news_arrive,
                 news);
 }
@@ -313,6 +333,7 @@ static void elect(struct agreed *log)
         m->term = ++log->term;
         m->leader = (int)k;
         m->known = log->count;
+        m->voters = log->voters;
         m->alone_since = 0;
         member_wake(m);
         world_tell(w, "%s leads the metadata in term %llu", w->nodes[k].id,
@@ -397,6 +418,11 @@ struct node *agreed_leader(const struct world *w)
     return w->agreed->leader->node;
 }
 
+uint32_t agreed_voters(const struct world *w)
+{
+    return w->agreed->voters;
+}
+
 uint64_t agreed_term(const struct world *w)
 {
     return w->agreed->term;
@@ -413,7 +439,7 @@ static int bind_fsm(void *self, const struct kvs_fsm *fsm, struct kvs_error *err
     return 0;
 }
 
-static int submit(struct member *m, struct kvs_proposal *p, struct kvs_slice entry)
+static int submit(struct member *m, struct kvs_proposal *p, struct kvs_slice entry, uint32_t voters)
 {
     struct world *w = m->log->world;
     struct proposal *o, **end = &m->proposals;
@@ -429,12 +455,17 @@ static int submit(struct member *m, struct kvs_proposal *p, struct kvs_slice ent
         return 0;
     }
     while (*end != NULL) {
+        if (voters != 0 && (*end)->voters != 0) { /* one change at a time */
+            answer(m->node, p, KVS_EBUSY);
+            return 0;
+        }
         ready = entry.len > 0 && (*end)->ready > ready ? (*end)->ready : ready;
         end = &(*end)->next;
     }
     o = world_alloc(sizeof *o);
     *o = (struct proposal){.p = p,
                            .entry = entry,
+                           .voters = voters,
                            .ready = ready,
                            .late = w->now + (p->timeout_ms == 0 ? PROPOSE_MS : p->timeout_ms) * MS};
     *end = o;
@@ -447,12 +478,30 @@ static int propose(void *self, struct kvs_proposal *p)
     char *copy = world_alloc(p->entry.len);
 
     memcpy(copy, p->entry.ptr, p->entry.len);
-    return submit(self, p, kvs_slice(copy, p->entry.len));
+    return submit(self, p, kvs_slice(copy, p->entry.len), 0);
 }
 
 static int barrier(void *self, struct kvs_proposal *p)
 {
-    return submit(self, p, kvs_slice(NULL, 0));
+    return submit(self, p, kvs_slice(NULL, 0), 0);
+}
+
+static int promote(void *self, const char *id, const char *address, uint32_t role,
+                   struct kvs_proposal *p)
+{
+    struct member *m = self;
+
+    (void)address;
+    (void)role;
+    return submit(m, p, kvs_slice(NULL, 0), m->voters | 1u << world_node(m->log->world, id)->index);
+}
+
+static int demote(void *self, const char *id, struct kvs_proposal *p)
+{
+    struct member *m = self;
+
+    return submit(m, p, kvs_slice(NULL, 0),
+                  m->voters & ~(1u << world_node(m->log->world, id)->index));
 }
 
 static int refuse(void *self, struct kvs_proposal *p)
@@ -479,7 +528,7 @@ static void status(void *self, struct kvs_consensus_status *ret)
                    m->leader < 0 ? "" : w->nodes[m->leader].id);
     for (uint32_t i = 0; i < ret->member_count; i++) {
         (void)snprintf(ret->members[i].id, sizeof ret->members[i].id, "%s", w->nodes[i].id);
-        ret->members[i].role = KVS_ROLE_VOTER;
+        ret->members[i].role = (m->voters >> i & 1) != 0 ? KVS_ROLE_VOTER : KVS_ROLE_STANDBY;
         ret->members[i].online = (uint32_t)hear_each_other(w, m->node->index, i);
         ret->members[i].match_index = m->known;
     }
@@ -499,6 +548,8 @@ void agreed_attach(struct node *n)
                                                  .propose = propose,
                                                  .barrier = barrier,
                                                  .snapshot = refuse,
+                                                 .member_add = promote,
+                                                 .member_demote = demote,
                                                  .status = status,
                                                  .age_ms = age_ms};
     struct world *w = n->world;
@@ -507,9 +558,11 @@ void agreed_attach(struct node *n)
     if (w->agreed == NULL) {
         w->agreed = world_alloc(sizeof *w->agreed);
         w->agreed->world = w;
+        w->agreed->voters = (1u << (w->conf->metadata_count - (w->conf->standbys ? 2 : 0))) - 1;
         world_after(w, BEAT_MS * MS, beat, w->agreed);
     }
-    *m = (struct member){.node = n, .log = w->agreed, .leader = -1, .told_leader = -2};
+    *m = (struct member){
+        .node = n, .log = w->agreed, .leader = -1, .told_leader = -2, .voters = w->agreed->voters};
     n->member = m;
     if (n->host->queue_new(n->host->ctx, "consensus", 1, &m->queue, NULL) != 0) {
         world_fail(w, "no queue");

@@ -40,11 +40,6 @@ struct banks {
 
 static void ask(void *clerk);
 
-static uint32_t some_server(struct world *w)
-{
-    return w->conf->metadata_count + (uint32_t)world_random(w, w->conf->storage_count);
-}
-
 static void judge(struct clerk *c, struct kvs_slice reply)
 {
     struct bank *b = c->bank;
@@ -93,7 +88,7 @@ static void ask(void *clerk)
     c->is_busy = 1;
     c->told = c->bank->told;
     c->bank->possible += c->is_teller;
-    wire_ask(w, some_server(w), c->is_teller ? "procedures.run" : "procedures.read", c->params,
+    wire_ask(w, world_server(w), c->is_teller ? "procedures.run" : "procedures.read", c->params,
              c->is_teller ? "from to 1" : "from to", "text/plain", on_answer, c);
 }
 
@@ -122,7 +117,7 @@ void banks_open(struct world *w, const char *table, uint32_t count)
 
         (void)snprintf(name, 16, "bank%u", i);
         while (!*is_open) {
-            wire_ask(w, some_server(w), "items.put", params, CAPITAL, "text/plain", on_done,
+            wire_ask(w, world_server(w), "items.put", params, CAPITAL, "text/plain", on_done,
                      is_open);
             world_run(w, 500);
         }

@@ -7,6 +7,7 @@
  *   plugin.c      loads plugins with options as text
  *   wire.c        the network: delays, losses, and links cut in one direction
  *   agreed.c      replaces consensus: a log that all metadata servers agree on
+ *   seats.c       voters that are lost, and the standbys that take their seats
  *   trouble.c     what fails, and when: a list drawn before the run begins
  *   operator.c    actions of operators: tables, indexes, moves; entries of the same list
  *   lasting.c     faults that stay, in place of that list; the cluster must make progress
@@ -15,6 +16,7 @@
  *   keys.c        encryption keys that change, or are missing
  *   clocks.c      clocks that are wrong, and jump
  *   split.c       an operator who splits tables, and troubles at the worst moment
+ *   renames.c     an operator who exchanges the names of two tables, and their clients
  *   client.c      clients, and the history of the responses they received
  *   batch.c       clients that send many operations at once
  *   pass.c        reading whole tables, page by page
@@ -67,8 +69,10 @@ struct conf {
     uint32_t clocks;     /* a minority of the clocks jumps (clocks.c) */
     uint32_t keys;       /* storage servers encrypt their files (keys.c) */
     uint32_t splits;     /* tables are split (split.c) */
+    uint32_t renames;    /* two tables exchange their names (renames.c) */
     uint32_t zones;      /* the servers are in three zones */
     uint32_t repairs;    /* the replicas of a server that is down are soon rebuilt elsewhere */
+    uint32_t standbys;   /* with repairs: two of five metadata servers do not vote (seats.c) */
     uint32_t late;       /* with disks: a probation waits too briefly (late.c) */
     uint32_t numbered;   /* servers repeat numbered calls (numbers.c) */
     uint32_t mixed;      /* each seed draws its own modes */
@@ -143,6 +147,7 @@ struct world {
     struct counts *counts;
     struct shares *shares;
     struct numbers *numbers; /* only with conf.numbered */
+    struct renames *renames; /* only with conf.renames */
     struct late *late;       /* only with conf.late */
     uint32_t has_forked;     /* see late.c */
 };
@@ -164,6 +169,7 @@ void world_fail(const struct world *w, const char *fmt, ...) KVS_PRINTF(2, 3) KV
 void world_tell(const struct world *w, const char *fmt, ...) KVS_PRINTF(2, 3);
 void world_begin(struct world *w, const struct conf *conf, uint64_t seed);
 const struct node *world_node(const struct world *w, const char *id);
+uint32_t world_server(struct world *w); /* a random storage server */
 /* The number of replicas of a partition. */
 uint32_t world_factor(const struct world *w);
 
@@ -235,6 +241,13 @@ void agreed_depose(struct world *w);
 /* The member that was elected last, and its term. */
 struct node *agreed_leader(const struct world *w);
 uint64_t agreed_term(const struct world *w);
+uint32_t agreed_voters(const struct world *w); /* a bit for each node that votes */
+
+/* ---- seats.c --------------------------------------------------------------------------------- */
+
+void seats_changed(struct world *w); /* to be called when the voters have changed */
+/* Without other troubles: two voters are lost in turn, and return. */
+void seats_judge(struct world *w);
 
 /* ---- trouble.c ------------------------------------------------------------------------------- */
 
@@ -279,6 +292,8 @@ uint32_t trouble_draw(const struct conf *conf, uint64_t seed, struct trouble lis
 void trouble_print(const struct trouble *t, FILE *out);
 /* Begins one more trouble, which is not in the list. */
 void trouble_add(struct trouble t);
+/* Adds a random one within this time, if it ends within left_ms. n: its node; NULL: any. */
+void trouble_soon(struct world *w, const struct node *n, uint64_t within_ms, uint64_t left_ms);
 /* Schedules the troubles. */
 void trouble_begin(struct world *w);
 
@@ -367,6 +382,15 @@ void splits_agreed(struct world *w);
 /* Without troubles: begins one more split, which no client may notice. */
 void splits_calm(struct world *w);
 void splits_tell(const struct world *w); /* prints how many there were */
+
+/* ---- renames.c ------------------------------------------------------------------------------- */
+
+/* Exchanges names, beside the other troubles and for as long. */
+void renames_begin(struct world *w);
+/* To be called when an entry has changed the true metadata. */
+void renames_agreed(struct world *w);
+/* Without troubles: each write has taken effect at most once. */
+void renames_judge(struct world *w);
 
 /* ---- counts.c -------------------------------------------------------------------------------- */
 

@@ -47,11 +47,6 @@ struct counts {
     uint32_t has_answer;
 };
 
-static uint32_t some_server(struct world *w)
-{
-    return w->conf->metadata_count + (uint32_t)world_random(w, w->conf->storage_count);
-}
-
 static void sum_take(struct sent *b, uint32_t i, const json_t *result)
 {
     const char *text = json_string_value(json_object_get(result, "value"));
@@ -137,9 +132,9 @@ static void act(void *arg)
         return;
     }
     if (all->batch_count > 0 && world_random(w, 2) == 0) {
-        send(&all->batches[world_random(w, all->batch_count)], some_server(w));
+        send(&all->batches[world_random(w, all->batch_count)], world_server(w));
     } else {
-        send(batch_draw(all, 1 + (uint32_t)world_random(w, SMALL_MAX)), some_server(w));
+        send(batch_draw(all, 1 + (uint32_t)world_random(w, SMALL_MAX)), world_server(w));
     }
     world_after(w, world_random(w, THINK_MS * MS), act, all);
 }
@@ -197,7 +192,7 @@ void counts_judge(struct world *w)
             if (tries == 10) {
                 world_fail(w, "%s gets no result without any trouble", b->key);
             }
-            send(b, some_server(w));
+            send(b, world_server(w));
             while (b->under_way > 0) {
                 world_run(w, 5);
             }
@@ -209,7 +204,7 @@ void counts_judge(struct world *w)
 
         memcpy(params, (const char *[]){"table", "counts", "key", strdup(key)}, 4 * sizeof *params);
         for (all->has_answer = 0; !all->has_answer; world_run(w, 50)) {
-            wire_ask(w, some_server(w), "items.get", params, NULL, NULL, on_counter, all);
+            wire_ask(w, world_server(w), "items.get", params, NULL, NULL, on_counter, all);
         }
     }
 }

@@ -83,11 +83,6 @@ struct followers {
     uint32_t writes, busy; /* atomic batches */
 };
 
-static uint32_t some_server(struct world *w)
-{
-    return w->conf->metadata_count + (uint32_t)world_random(w, w->conf->storage_count);
-}
-
 static struct version_seen version_of(const char *text)
 {
     char *end;
@@ -205,7 +200,7 @@ static void write_together(void *arg)
 
     if (all->writes) {
         all->busy = 1;
-        wire_ask(all->world, some_server(all->world), "items.batch", PARAMS,
+        wire_ask(all->world, world_server(all->world), "items.batch", PARAMS,
                  "[{\"op\":\"put\",\"partition_key\":\"t\",\"key\":\"t0\",\"value\":\"\"},"
                  "{\"op\":\"put\",\"partition_key\":\"t\",\"key\":\"t1\",\"value\":\"\"},"
                  "{\"op\":\"put\",\"partition_key\":\"t\",\"key\":\"t2\",\"value\":\"\"}]",
@@ -472,7 +467,7 @@ static void ask(void *arg)
     params[n] = NULL;
     *x = (struct exchange){.world = w,
                            .from = CLIENT,
-                           .to = some_server(w),
+                           .to = world_server(w),
                            .method = lists ? "items.list" : "items.changes",
                            .params = params,
                            .timeout_ms = wait_ms + 10000,

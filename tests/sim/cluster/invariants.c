@@ -135,6 +135,7 @@ void watch_agreed(struct world *w, uint64_t index, struct kvs_slice entry)
         shares_after(w);
     }
     splits_agreed(w);
+    renames_agreed(w);
     late_agreed(w);
 }
 

@@ -34,8 +34,10 @@ static const char USAGE[] =
     "  --clocks       a minority of the clocks is wrong, and jumps\n"
     "  --keys         storage servers encrypt; keys change, and are missing at some starts\n"
     "  --splits       tables are split, and splits are canceled\n"
+    "  --renames      two tables exchange their names\n"
     "  --zones        the servers are in three zones\n"
     "  --repairs      the replicas of a server that is down are soon rebuilt elsewhere\n"
+    "  --standbys     the same with five metadata servers; two voters are lost in turn\n"
     "  --mixed        each seed draws its own modes, and prints them\n"
     "  --single       tables have one replica, and no disk is lost\n"
     "  --twice        run each seed two times: the digests must be equal\n"
@@ -88,6 +90,9 @@ static uint64_t run(uint64_t seed)
     }
     if (conf.numbered) {
         numbers_begin(w);
+    }
+    if (conf.renames) {
+        renames_begin(w);
     }
     if (conf.changes) {
         signals_begin(w);
@@ -144,6 +149,10 @@ static uint64_t run(uint64_t seed)
     if (conf.memory) {
         memory_judge(w);
     }
+    if (conf.standbys) {
+        seats_judge(w);
+        wait_healed(w, HEAL_MS);
+    }
     load_calm(w);
     wait_healed(w, HEAL_MS);
     if (conf.changes) {
@@ -159,6 +168,9 @@ static uint64_t run(uint64_t seed)
     if (conf.splits) {
         counts_judge(w);
         splits_tell(w);
+    }
+    if (conf.renames) {
+        renames_judge(w);
     }
     if (conf.keys) {
         keys_judge(w);
@@ -204,7 +216,8 @@ static void modes_draw(uint64_t seed)
                  {"interval", &conf.interval, 20},
                  {"numbered", &conf.numbered, 40},
                  {"late", &conf.late, 25},
-                 {"keys", &conf.keys, 30}};
+                 {"keys", &conf.keys, 30},
+                 {"renames", &conf.renames, 30}};
     struct world dice = {.rng = world_seed(seed, 9)};
 
     for (size_t i = 0; conf.mixed && i < KVS_ARRAY_COUNT(modes); i++) {
@@ -376,8 +389,10 @@ static const struct option OPTIONS[] = {
     FLAG("clocks", conf.clocks),
     FLAG("keys", conf.keys),
     FLAG("splits", conf.splits),
+    FLAG("renames", conf.renames),
     FLAG("zones", conf.zones),
     FLAG("repairs", conf.repairs),
+    FLAG("standbys", conf.standbys),
     FLAG("mixed", conf.mixed),
     FLAG("single", conf.single),
     FLAG("twice", twice),
@@ -425,10 +440,15 @@ int main(int argc, char **argv)
     }
     conf.lasting |= conf.links;
     conf.disks |= conf.late;
+    if (conf.standbys) {
+        conf.repairs = 1;
+        conf.metadata_count = 5;
+        conf.storage_count = NODE_MAX - conf.metadata_count;
+    }
     if (optind < argc || (conf.late && conf.storage_count < 3) || conf.metadata_count == 0 ||
         conf.storage_count == 0 || conf.metadata_count + conf.storage_count > NODE_MAX ||
-        (conf.lasting &&
-         (conf.storage_count < 3 || shrinks || conf.splits || conf.keys || conf.mixed))) {
+        (conf.lasting && (conf.storage_count < 3 || shrinks || conf.splits || conf.renames ||
+                          conf.keys || conf.mixed))) {
         return usage();
     }
     return shrinks ? shrink(first) : many(first, last);

@@ -25,11 +25,6 @@ struct pass {
 static void page_ask(void *arg);
 static void stone_put(void *arg);
 
-static uint32_t some_server(struct world *w)
-{
-    return w->conf->metadata_count + (uint32_t)world_random(w, w->conf->storage_count);
-}
-
 /* ---- a pass ---------------------------------------------------------------------------------- */
 
 static void pass_begin(struct pass *p)
@@ -103,7 +98,7 @@ static void page_ask(void *arg)
     p->params[3] = p->limit;
     p->params[4] = p->cursor[0] == '\0' ? NULL : "cursor";
     p->params[5] = p->cursor;
-    wire_ask(p->world, some_server(p->world), "items.list", p->params, NULL, NULL, on_page, p);
+    wire_ask(p->world, world_server(p->world), "items.list", p->params, NULL, NULL, on_page, p);
 }
 
 /* ---- permanent items ------------------------------------------------------------------------- */
@@ -129,8 +124,8 @@ static void stone_put(void *arg)
     p->params[1] = p->table;
     p->params[2] = "key";
     p->params[3] = p->key;
-    wire_ask(p->world, some_server(p->world), "items.put", p->params, "stays", "text/plain", on_put,
-             p);
+    wire_ask(p->world, world_server(p->world), "items.put", p->params, "stays", "text/plain",
+             on_put, p);
 }
 
 void passes_begin(struct world *w, const char *table)

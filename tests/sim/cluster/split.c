@@ -23,11 +23,6 @@ struct splits {
     const struct node *spared; /* by the last split. Its troubles hold up only the parents. */
 };
 
-static uint32_t some_server(struct world *w)
-{
-    return w->conf->metadata_count + (uint32_t)world_random(w, w->conf->storage_count);
-}
-
 static uint64_t left_ms(const struct splits *all)
 {
     return all->world->now < all->until ? (all->until - all->world->now) / MS : 0;
@@ -79,7 +74,7 @@ static void split_some(struct world *w, uint32_t count_max)
     uint32_t first = (uint32_t)world_random(w, truth->table_count);
     uint32_t factor = 2 + (world_random(w, 3) == 0);
 
-    w->splits->spared = world_random(w, 3) == 0 ? &w->nodes[some_server(w)] : NULL;
+    w->splits->spared = world_random(w, 3) == 0 ? &w->nodes[world_server(w)] : NULL;
 
     for (uint32_t i = 0; i < truth->table_count; i++) {
         const struct meta_table *t = truth->tables[(first + i) % truth->table_count];
@@ -148,7 +143,7 @@ static void probe(void *arg)
     struct splits *all = arg;
     struct world *w = all->world;
     const struct meta_state *truth = watch_truth(w);
-    const struct node *n = &w->nodes[some_server(w)];
+    const struct node *n = &w->nodes[world_server(w)];
 
     if (truth->split.freeze == 0) {
         return;
@@ -184,33 +179,10 @@ static void probe(void *arg)
  */
 static void batch_cut(struct world *w)
 {
-    uint32_t node = some_server(w);
+    uint32_t node = world_server(w);
 
     trouble_add((struct trouble){.world = w, .kind = TROUBLE_PAUSE, .node = node, .for_ms = 150});
     counts_send_large(w, node);
-}
-
-static void trouble_soon(struct splits *all, uint64_t within_ms)
-{
-    static const enum trouble_kind KINDS[] = {TROUBLE_POWER, TROUBLE_POWER_IO, TROUBLE_STOP,
-                                              TROUBLE_PAUSE, TROUBLE_SLOW,     TROUBLE_LINK,
-                                              TROUBLE_ALONE, TROUBLE_LEADER};
-    struct world *w = all->world;
-    struct trouble t = {.world = w,
-                        .at_ms = world_random(w, within_ms),
-                        .for_ms = 100 + world_random(w, 7000),
-                        .kind = KINDS[world_random(w, KVS_ARRAY_COUNT(KINDS))],
-                        .node = all->spared != NULL ? all->spared->index : some_server(w),
-                        .amount = 1 + (uint32_t)world_random(w, 60)};
-
-    t.other = (t.node + 1 + (uint32_t)world_random(w, w->node_count - 1)) % w->node_count;
-    t.amount *= t.kind == TROUBLE_SLOW ? 50 : 1;
-    if (w->conf->interval && t.kind <= TROUBLE_WIPE) {
-        t.node = w->conf->metadata_count; /* as in trouble.c */
-    }
-    if (t.at_ms + t.for_ms < left_ms(all)) {
-        trouble_add(t);
-    }
 }
 
 static void freeze_meet(struct splits *all)
@@ -224,7 +196,7 @@ static void freeze_meet(struct splits *all)
     } else if (what <= 2) {
         batch_cut(w);
     } else if (what <= 6) {
-        trouble_soon(all, what <= 4 ? 5 : 60);
+        trouble_soon(w, all->spared, what <= 4 ? 5 : 60, left_ms(all));
     }
 }
 
@@ -239,7 +211,7 @@ void splits_agreed(struct world *w)
     if (truth->split.successor != all->successor && truth->split.successor != 0) {
         all->begun++;
         if (world_random(w, 4) == 0) {
-            trouble_soon(all, 200);
+            trouble_soon(w, all->spared, 200, left_ms(all));
         }
     }
     if (truth->split.freeze != all->freeze && truth->split.freeze != 0) {
@@ -249,7 +221,7 @@ void splits_agreed(struct world *w)
     if (state_table_by_id(truth, all->successor) != NULL) {
         all->swapped++;
         if (world_random(w, 4) == 0) {
-            trouble_soon(all, 20);
+            trouble_soon(w, all->spared, 20, left_ms(all));
         }
     }
     all->successor = truth->split.successor;

@@ -269,6 +269,28 @@ void trouble_add(struct trouble t)
     world_after(t.world, t.at_ms * MS, begin, kept);
 }
 
+void trouble_soon(struct world *w, const struct node *n, uint64_t within_ms, uint64_t left_ms)
+{
+    static const enum trouble_kind SUDDEN[] = {TROUBLE_POWER, TROUBLE_POWER_IO, TROUBLE_STOP,
+                                               TROUBLE_PAUSE, TROUBLE_SLOW,     TROUBLE_LINK,
+                                               TROUBLE_ALONE, TROUBLE_LEADER};
+    struct trouble t = {.world = w,
+                        .at_ms = world_random(w, within_ms),
+                        .for_ms = 100 + world_random(w, 7000),
+                        .kind = SUDDEN[world_random(w, KVS_ARRAY_COUNT(SUDDEN))],
+                        .node = n != NULL ? n->index : world_server(w),
+                        .amount = 1 + (uint32_t)world_random(w, 60)};
+
+    t.other = (t.node + 1 + (uint32_t)world_random(w, w->node_count - 1)) % w->node_count;
+    t.amount *= t.kind == TROUBLE_SLOW ? 50 : 1;
+    if (w->conf->interval && t.kind <= TROUBLE_WIPE) {
+        t.node = w->conf->metadata_count; /* as in the list */
+    }
+    if (t.at_ms + t.for_ms < left_ms) {
+        trouble_add(t);
+    }
+}
+
 void trouble_begin(struct world *w)
 {
     struct trouble *list = world_alloc(TROUBLE_MAX * sizeof *list);

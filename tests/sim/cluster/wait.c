@@ -56,11 +56,6 @@ struct waits {
     uint64_t changes, answers;
 };
 
-static uint32_t some_server(struct world *w)
-{
-    return w->conf->metadata_count + (uint32_t)world_random(w, w->conf->storage_count);
-}
-
 /* ---- clients that change the items ----------------------------------------------------------- */
 
 static void change(void *arg);
@@ -102,7 +97,7 @@ static void change(void *arg)
     s->params[2] = "key";
     s->params[3] = s->key;
     s->params[4] = NULL;
-    wire_ask(w, some_server(w), s->deletes ? "items.delete" : "items.put", s->params,
+    wire_ask(w, world_server(w), s->deletes ? "items.delete" : "items.put", s->params,
              s->deletes ? NULL : "x", s->deletes ? NULL : "text/plain", on_changed, s);
 }
 
@@ -187,7 +182,7 @@ static void send(struct waiter *c, uint64_t wait_ms)
     g->params[7] = g->known;
     *x = (struct exchange){.world = w,
                            .from = CLIENT,
-                           .to = some_server(w),
+                           .to = world_server(w),
                            .method = "items.get",
                            .params = g->params,
                            .timeout_ms = wait_ms + 10000,

@@ -315,7 +315,8 @@ static void call_self(void *arg, struct kvs_call *call)
     call_send(n, n->index, call);
 }
 
-/* A child asks its parent within the process if they are on the same server. */
+/* A child asks its parent within the process if they are on the same server, and so does a write
+ * that looks for an earlier attempt. */
 static void call_here(void *node, struct kvs_call *call)
 {
     struct node *n = node;
@@ -334,4 +335,5 @@ void wire_attach(struct node *n)
     kvs_mock_on_call(n->mock, "quorum.clock", call_self, n);
     kvs_mock_on_call(n->mock, "replica.snapshot", call_here, n);
     kvs_mock_on_call(n->mock, "replica.divide", call_here, n);
+    kvs_mock_on_call(n->mock, "answers.find", call_here, n);
 }

@@ -187,6 +187,11 @@ const struct node *world_node(const struct world *w, const char *id)
     return &w->nodes[i];
 }
 
+uint32_t world_server(struct world *w)
+{
+    return w->conf->metadata_count + (uint32_t)world_random(w, w->conf->storage_count);
+}
+
 uint32_t world_factor(const struct world *w)
 {
     return w->conf->single ? 1 : w->conf->storage_count < 3 ? w->conf->storage_count : 3;
