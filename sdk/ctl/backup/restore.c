@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * kvsctl restore: restores tables of a backup or an archive into new or empty ones; see restore.h.
- * All files are checked before anything is written. Then the items are written with their expiry
- * times, and read back. */
+ * kvsctl restore: restores tables of a backup or an archive; see restore.h. All files are checked
+ * before anything is written. Then the items are written with their expiry times, and read back. */
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <time.h>
@@ -89,7 +88,7 @@ static void keep_roots(struct restore *r, const struct target *t, json_t *spec)
             textf(r->ctl,
                   "%s cannot keep its %" PRIu64 " first partitions, because %s. Consumers of its "
                   "changes that share partitions=0-%" PRIu64 " must share 0-%" PRIu64 " instead",
-                  t->name, roots,
+                  t->wanted, roots,
                   is_too_old ? "this cluster runs kvs older than 0.7.0" : "of --partitions",
                   roots - 1, partitions - 1));
     }

@@ -466,7 +466,7 @@ const struct command TABLES_COMMANDS[] = {
      "kvsctl tables change carts --partitions 16\n"
      "kvsctl tables change notes --add-index legs:number:/legs --drop-index color",
      change_run, 0, NULL},
-    {"tables", "rename", "TABLE NEW", "rename a table, or let it replace another", RENAME_OPTIONS,
+    {"tables", "rename", "TABLE NEW", "rename a table, or replace another", RENAME_OPTIONS,
      "kvsctl tables rename notes memos\n"
      "kvsctl tables rename notes-new notes --keep-as notes-old",
      rename_run, 0, NULL},

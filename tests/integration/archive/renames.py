@@ -104,7 +104,7 @@ def a_backup_is_the_way_back_from_a_split():
     server.ctl("backup", folder, "t")
     items = server.items("t")
     for kept in "t-replaced", "t-replaced-2":
-        server.ctl("restore", folder, "--replace", "--partitions", 1, "-o", "table", says=f"kvsctl tables delete {kept}\n")
+        server.ctl("restore", folder, "--replace", "--partitions", 1, "-o", "table", says=f"tables delete {kept}\n")
     check(server.tables()["t"]["partitions"] == 1 and server.items("t") == items, "it has one partition")
     server.ctl("restore", folder, "t=fresh", "--replace")
     check(sorted(server.tables()) == ["fresh", "t", "t-replaced", "t-replaced-2"], "a free name is just taken")

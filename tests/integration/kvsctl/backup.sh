@@ -147,7 +147,7 @@ says "line 3: 'ttl' is not supported here"
 ctl 2 backup all
 says 'choose a new folder'
 ctl 1 restore all orders
-says 'Restore into a new or empty table'
+says 'Restore into a new table, or replace it'
 create_table '{"name": "bare"}'
 ctl 1 restore all orders=bare
 says 'its indexes differ from those in the backup'
