@@ -531,6 +531,17 @@ void watch_forget(struct node *n)
 
 /* ---- at the end ------------------------------------------------------------------------------ */
 
+/* R12: a move waits while all its servers are sidelined, and wrong clocks outlast the troubles. */
+static int waits_for_clocks(const struct meta_node *nodes, const struct meta_partition *p)
+{
+    uint8_t i = 0;
+
+    while (i < p->target_count && (nodes[p->target[i]].drain & DRAIN_CLOCK) != 0) {
+        i++;
+    }
+    return i == p->target_count;
+}
+
 /* Checks invariants 7 and 10. */
 static const char *replicas_unhealed(const struct world *w, uint64_t stream,
                                      const struct meta_partition *p)
@@ -543,7 +554,7 @@ static const char *replicas_unhealed(const struct world *w, uint64_t stream,
     if (leader == NULL || partition_role(leader->partition) != PARTITION_LEADER) {
         return "has no leader";
     }
-    if (state_count_in(p, IN_ISR) < p->replica_count || p->target_count > 0) {
+    if (state_count_in(p, IN_ISR) < p->replica_count || !waits_for_clocks(nodes, p)) {
         return "has replicas that are not in sync";
     }
     for (uint32_t i = 0; i < p->replica_count; i++) {
