@@ -309,7 +309,8 @@ static void setup_on_view(struct metadata *self, struct kvs_request *req)
         }
     }
     metadata_reply(self, req, 200,
-                   json_pack("{s:o, s:o}", "settings", settings, "tokens", tokens_export(self)));
+                   json_pack("{s:o, s:o, s:I}", "settings", settings, "tokens", tokens_export(self),
+                             "rebuilt", (json_int_t)self->view->state.rebuilt));
 }
 
 /* The value of a setting after applying the body. */

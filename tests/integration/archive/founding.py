@@ -5,6 +5,7 @@
 import hashlib
 import json
 import os
+import shutil
 
 import world
 from world import WORK, Folder, check, now, until, wire
@@ -103,6 +104,30 @@ new.send("DELETE", "/v1/tokens/shop", status=204)
 new.send("PATCH", "/v1/configuration", {"default_partitions": 5})
 new.restore(archive.where, "--tokens", "--no-tables")
 check(new.tokens()["shop"] == tokens["shop"] and new.settings()["default_partitions"][0] == 5, "--tokens alone")
+
+# A rebuild loses the tokens, but not those in the archive. One that is then restored and deleted stays deleted.
+own = ("--tokens", "--no-tables", "--cluster", new.send("GET", "/v1/cluster")["cluster_id"])
+
+
+def archived_tokens():
+    return new.restore(archive.where, *own, "--dry-run", "-o", "table") + new.complaint
+
+
+new.send("POST", "/v1/tokens", {"name": "last", "role": "viewer"}, 201)
+until(lambda: "token last " in archived_tokens(), "the tokens are archived")
+new.stop()
+shutil.rmtree(new.work + "/data/consensus")
+new.ready = lambda: True  # not before the rebuild
+new.start()
+until(lambda: new.ask("POST", "/v1/cluster/rebuild", "{}", wire.JSON).status == 200, "the metadata is rebuilt")
+until(lambda: new.ask("POST", "/v1/tokens", '{"name": "since", "role": "viewer"}', wire.JSON).status == 201, "a new token")
+until(lambda: "token since " in archived_tokens(), "it is archived")
+new.restore(archive.where, *own)
+check({"last", "shop", "since"} <= set(new.tokens()), f"the tokens after a rebuild: {new.tokens()}")
+new.send("POST", "/v1/tokens", {"name": "later", "role": "viewer"}, 201)
+until(lambda: "token later " in archived_tokens(), "the restored tokens are archived")
+new.send("DELETE", "/v1/tokens/last", status=204)
+until(lambda: "token last " not in archived_tokens(), "the deletion is archived")
 new.stop()
 
 third = Server()
