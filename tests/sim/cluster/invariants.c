@@ -387,6 +387,19 @@ static void look(const struct node *n, const struct part *part)
     *seen = (struct seen){part->partition, hw, leads, part->leader_epoch, serves, is_trusted};
 }
 
+/* A child copies whichever history its parent has. */
+static int follows_fork(const struct world *w, const struct map *m, const struct table *t,
+                        uint32_t partition)
+{
+    for (uint32_t i = 0; t->parent_id != 0 && i < m->table_count; i++) {
+        if (m->tables[i]->id == t->parent_id) {
+            return late_has_forked(
+                w, kvs_stream(t->parent_id, child_parent(t, m->tables[i], partition)));
+        }
+    }
+    return late_has_forked(w, kvs_stream(t->id, partition));
+}
+
 void watch_step(struct node *n)
 {
     const struct storage *s = n->instances[n->instance_count - 1].self;
@@ -404,7 +417,7 @@ void watch_step(struct node *n)
                 const struct part *part = loop_of(s, t->id, p) == k ? t->parts[p] : NULL;
 
                 if (part != NULL && replica_on(n, part->stream) == part &&
-                    !late_has_forked(n->world, part->stream)) {
+                    !follows_fork(n->world, m, t, p)) {
                     look(n, part);
                 }
             }
