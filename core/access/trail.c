@@ -162,6 +162,9 @@ static void objects_find(struct kvs_request *req, struct kvs_audit_event *e)
         } else if (m->body_schema != NULL) {
             *((m->flags & KVS_METHOD_BODY_TABLE) != 0 ? &e->table : &e->name) = body_name(req);
         }
+    } else if (e->name.ptr == NULL && method_level(m) == KVS_AUDIT_CHANGES &&
+               m->body_schema != NULL) {
+        e->name = body_name(req); /* what a table is renamed to */
     }
 }
 

@@ -25,6 +25,9 @@ struct seen_map {
     json_int_t version, era, next_table_id;
     json_int_t table_created_at; /* of its newest table, in Unix ms */
     json_int_t split_id;         /* S5: of the table that was split last; 0: none was */
+    /* N5: of the table that was renamed last, its first id << 32 | its number of renamings; or
+     * 0. */
+    json_int_t naming;
 };
 
 /* Whether the state with this history and version is the one that was seen, or follows from it.
@@ -67,10 +70,13 @@ static inline void history_parse(const json_t *list, struct history *ret)
 /* The members in a list; NULL if nothing was seen. */
 static inline json_t *seen_map_json(const struct seen_map *seen)
 {
-    return seen->era == 0 ? NULL
-                          : json_pack("[I, I, I, I, o*]", seen->version, seen->era,
-                                      seen->next_table_id, seen->table_created_at,
-                                      seen->split_id == 0 ? NULL : json_integer(seen->split_id));
+    return seen->era == 0
+               ? NULL
+               : json_pack("[I, I, I, I, o*, o*]", seen->version, seen->era, seen->next_table_id,
+                           seen->table_created_at,
+                           (seen->split_id | seen->naming) == 0 ? NULL
+                                                                : json_integer(seen->split_id),
+                           seen->naming == 0 ? NULL : json_integer(seen->naming));
 }
 
 static inline struct seen_map seen_map_read(const json_t *list)
@@ -78,7 +84,7 @@ static inline struct seen_map seen_map_read(const json_t *list)
     struct seen_map seen = {
         json_integer_value(json_array_get(list, 0)), json_integer_value(json_array_get(list, 1)),
         json_integer_value(json_array_get(list, 2)), json_integer_value(json_array_get(list, 3)),
-        json_integer_value(json_array_get(list, 4))};
+        json_integer_value(json_array_get(list, 4)), json_integer_value(json_array_get(list, 5))};
     int is_valid = seen.era != 0 && seen.version > 0 && seen.version < (json_int_t)1 << 52 &&
                    seen.next_table_id >= 0 && seen.next_table_id <= INT32_MAX;
 

@@ -115,12 +115,14 @@ static void recover_on_leader(struct metadata *self, struct kvs_request *req)
     if (!state_is_set_back(&self->view->state)) {
         metadata_problem(self, req, 409, "conflict", 0,
                          "no storage server has seen newer metadata: there is nothing to recover");
-    } else if (state_lacks_swap(&self->view->state)) {
-        metadata_problem(
-            self, req, 409, "conflict", 0,
-            "a table was split later, and all its items would be deleted. Instead, stop "
-            "all servers, move only their folders 'consensus' away, start them, and "
-            "run: kvsctl cluster rebuild");
+    } else if (state_lacks_swap(&self->view->state) || state_lacks_renaming(&self->view->state)) {
+        metadata_problem(self, req, 409, "conflict", 0,
+                         "a table was %s. Instead, stop all servers, move only their folders "
+                         "'consensus' away, start them, and "
+                         "run: kvsctl cluster rebuild",
+                         state_lacks_swap(&self->view->state)
+                             ? "split later, and all its items would be deleted"
+                             : "renamed or replaced later, and that would be undone");
     } else if (!json_is_true(json_object_get(body, "accept_data_loss"))) {
         metadata_problem(
             self, req, 400, "invalid_body", 0,

@@ -165,6 +165,17 @@ struct table *map_table_of_lineage(const struct map *m, uint32_t first_id)
     return t;
 }
 
+int table_has_had_id(const struct map *m, const struct table *t, uint64_t id)
+{
+    const struct table *owner;
+
+    if (id < t->first_id || id > t->id) {
+        return 0;
+    }
+    owner = map_table_of_lineage(m, (uint32_t)id);
+    return owner == NULL || owner == t;
+}
+
 uint64_t table_named_until(const struct table *t, const char *name)
 {
     for (uint32_t i = 0; i < FORMER_NAME_MAX && t->former_names[i].name[0] != '\0'; i++) {

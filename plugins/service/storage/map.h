@@ -84,7 +84,8 @@ struct table {
     } formers[TABLE_FORMER_MAX];
     /* N5: changes whenever it is renamed, and differs from that of all other tables. */
     uint64_t naming;
-    uint64_t namesake_ms; /* N4: when another table last gave up its name; or 0 */
+    uint64_t recounted_ms; /* S9: when its name last got another number of partitions; or 0 */
+    uint64_t namesake_ms;  /* N4: when another table last gave up its name; or 0 */
     struct former_name former_names[FORMER_NAME_MAX]; /* an empty name ends the list */
     uint32_t successor_count; /* the partitions that a running split gives it; or 0 */
     uint32_t freeze;          /* S4: the leader epoch with which it was frozen; or 0 */
@@ -124,6 +125,8 @@ struct table *map_table_by_name(const struct map *m, struct kvs_slice name);
 struct table *map_table_by_id(const struct map *m, uint32_t id);
 /* S6: the table that began with this id, and may have a later one by now; NULL: it was dropped. */
 struct table *map_table_of_lineage(const struct map *m, uint32_t first_id);
+/* Whether this is its id, or may have been before a split. */
+int table_has_had_id(const struct map *m, const struct table *t, uint64_t id);
 /* The Unix ms at which it last gave up this name; 0: it has not had it. */
 uint64_t table_named_until(const struct table *t, const char *name);
 /* The partition of the items with this partition key, or else this key. */

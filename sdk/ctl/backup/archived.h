@@ -79,7 +79,7 @@ enum outcome range_survey(struct archive *a, struct range *r);
 /* Finds the latest series of a table that has the moment; *ret_range is NULL if there is none. */
 enum outcome range_find(struct archive *a, const char *table, uint64_t at_ms,
                         const struct range **ret_range);
-/* The latest series with the same id: `r` itself, unless there was a gap or a renaming. */
+/* The latest surveyed series of the same table, after its gaps, splits and renamings. */
 const struct range *range_successor(const struct archive *a, const struct range *r);
 /* The last definition of the table in a surveyed series. NULL if its file cannot be read. */
 const json_t *range_definition(struct archive *a, const struct range *r);

@@ -111,6 +111,14 @@ static enum outcome check_partitions(struct restore *r, const struct target *t)
                                  : "Restore it without --partitions");
 }
 
+uint64_t replicas_wanted(const struct ctl *ctl, const struct target *t)
+{
+    return option_number(
+        ctl, "replication-factor",
+        u_of(t->replaced != NULL ? t->replaced : json_object_get(t->saved, "definition"),
+             "replication_factor"));
+}
+
 /* Refuses a table that the cluster would not create. With too few servers for its replicas, the
  * user gets a command that works. */
 static enum outcome check_new(struct restore *r, const struct target *t)
@@ -118,9 +126,7 @@ static enum outcome check_new(struct restore *r, const struct target *t)
     struct ctl *ctl = r->ctl;
     uint64_t active = r->active;
     uint64_t partitions = option_number(ctl, "partitions", 1);
-    uint64_t replicas =
-        option_number(ctl, "replication-factor",
-                      u_of(json_object_get(t->saved, "definition"), "replication_factor"));
+    uint64_t replicas = replicas_wanted(ctl, t);
 
     if (!is_table_name(t->wanted)) {
         return table_name_refuse(ctl, t->wanted);

@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "backup/backup.h"
+#include "kvs/levels.h"
 
 #define PAGES_MAX      16u    /* requests in progress */
 #define PATIENCE_MS    60000u /* to wait for leaders, or for the end of another backup */
@@ -35,6 +36,7 @@ struct run {
     struct part *first, *last; /* first: the next one to be asked for a page */
     size_t open;
     int has_logged;
+    int knows_ids; /* the servers accept the id of the table */
     enum outcome how;
     struct progress progress;
 };
@@ -82,9 +84,14 @@ static void ask_part(struct part *p, const char *verb, uint64_t timeout_ms, kvs_
     len = snprintf(path, sizeof path, "/v1/tables/%s/backup?partition=%" PRIu64 "%s%s",
                    r->pull->tables[p->table].name, p->number,
                    p->cursor == NULL ? "" : "&cursor=", p->cursor == NULL ? "" : p->cursor);
-    if (p->cursor == NULL && has(definition, "roots")) { /* it was split */
-        (void)snprintf(path + len, sizeof path - (size_t)len, "&of=%" PRIu64,
-                       u_of(definition, "partitions"));
+    /* The table may be split or replaced meanwhile. Older servers do not know these parameters. */
+    if (p->cursor == NULL && (has(definition, "roots") || r->knows_ids)) {
+        len += snprintf(path + len, sizeof path - (size_t)len, "&of=%" PRIu64,
+                        u_of(definition, "partitions"));
+    }
+    if (p->cursor == NULL && r->knows_ids) {
+        (void)snprintf(path + len, sizeof path - (size_t)len, "&id=%" PRIu64,
+                       u_of(definition, "id"));
     }
     while (kvs_ask_start(r->pull->ctl->client, &ask, done, p) != 0) {
         (void)kvs_client_wait(r->pull->ctl->client, 10); /* too many requests in progress */
@@ -291,6 +298,8 @@ enum outcome pull_run(struct pull *pull)
 {
     struct run r = {.pull = pull, .how = DONE};
 
+    r.knows_ids = u_of(ctl_peek(pull->ctl, NULL, "/v1/cluster", pull->ctl->timeout_ms),
+                       "feature_level") >= KVS_LEVEL_RENAMES;
     for (size_t i = 0; i < pull->table_count; i++) {
         r.part_count += u_of(pull->tables[i].definition, "partitions");
         pull->tables[i].partitions = json_array();

@@ -225,17 +225,28 @@ static int is_named(const struct range *r, const char *name, uint64_t at_ms)
                                               at_ms == LATEST ? r->until_ms : at_ms)) == 0;
 }
 
+static int is_continued_by(const struct series *s, const struct range *later)
+{
+    int is_it = s->table_id == later->series.table_id;
+
+    for (size_t i = 0; i < later->chain.count; i++) {
+        is_it |= s->table_id == later->chain.stretches[i].series.table_id;
+    }
+    return is_it && series_is_later(&later->series, s) &&
+           strcmp(s->cluster, later->series.cluster) == 0;
+}
+
 const struct range *range_successor(const struct archive *a, const struct range *r)
 {
-    const struct range *last = r;
-
-    for (const struct range *o = a->ranges; o < a->ranges + a->count; o++) {
-        if (o->series.table_id == r->series.table_id && o->series.number > last->series.number &&
-            strcmp(o->series.cluster, r->series.cluster) == 0) {
-            last = o;
+    for (const struct range *o = a->ranges; o < a->ranges + a->count;) {
+        if (is_continued_by(&r->series, o)) {
+            r = o;
+            o = a->ranges;
+        } else {
+            o++;
         }
     }
-    return last;
+    return r;
 }
 
 /* Whether the series has this name, or follows one that has. */

@@ -67,7 +67,7 @@ static void advise_replicas(struct restore *r, const struct target *t, const jso
 {
     struct ctl *ctl = r->ctl;
 
-    if (u_of(spec, "replication_factor") == 1 && r->active > 1 &&
+    if (u_of(spec, "replication_factor") == 1 && r->active > 1 && t->replaced == NULL &&
         !option_set(ctl, "replication-factor")) {
         tell(ctl, "%s gets one replica, as in the backup. For more:", t->name);
         suggest(ctl, "kvsctl tables change %s --replication-factor %d", t->wanted,
@@ -194,10 +194,14 @@ static enum outcome make_table(struct restore *r, struct target *t)
     enum outcome how;
     const json_t *definition = json_object_get(t->saved, "definition");
     json_t *o = definition_spec(definition, t->name, option_number(r->ctl, "partitions", 0),
-                                option_number(r->ctl, "replication-factor", 0));
+                                replicas_wanted(r->ctl, t));
 
     keep_roots(r, t, o);
     (void)json_object_set(o, "seed", json_object_get(json_object_get(t->replaced, "hash"), "seed"));
+    if (u_of(o, "replication_factor") == u_of(t->replaced, "replication_factor")) {
+        (void)json_object_set(o, "min_in_sync_replicas",
+                              json_object_get(t->replaced, "min_in_sync_replicas"));
+    }
     if (r->level >= KVS_LEVEL_PACKING && u_of(o, "partitions") == 1 && !has(o, "packing") &&
         file_predates_blocks(&t->file)) {
         (void)json_object_set_new(o, "packing", json_string("none"));

@@ -38,6 +38,8 @@ struct restore {
 
 /* The command that restores these tables, with the options of this one. */
 const char *command_for(const struct restore *r, const struct target *t, size_t count);
+/* The replication factor of a new table. One that replaces another keeps that one's. */
+uint64_t replicas_wanted(const struct ctl *ctl, const struct target *t);
 /* Whether the cluster can take the tables. Sets `there`, `active` and `level`. */
 enum outcome check_targets(struct restore *r);
 enum outcome check_files(struct restore *r);

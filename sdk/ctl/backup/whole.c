@@ -57,11 +57,13 @@ static enum fate fate_at_last(struct archive *a, const struct candidate *c)
 /* Whether the table had the name of the series at the moment; in doubt, it had. */
 static int has_existed(struct archive *a, const struct range *r, uint64_t at_ms)
 {
-    const struct range *last = range_successor(a, r);
-    const json_t *definition = range_definition(a, last);
+    const json_t *own = range_definition(a, r),
+                 *last = at_ms <= r->until_ms ? own : range_definition(a, range_successor(a, r));
 
-    return definition == NULL || (u_of(definition, "created_at") <= at_ms &&
-                                  strcmp(archive_name_at(definition, at_ms), r->series.table) == 0);
+    return own == NULL ||
+           (u_of(own, "created_at") <= at_ms &&
+            strcmp(archive_name_at(own, at_ms), r->series.table) == 0 &&
+            (last == NULL || strcmp(archive_name_at(last, at_ms), r->series.table) == 0));
 }
 
 static enum fate fate_at(struct archive *a, const struct candidate *c, uint64_t at_ms)

@@ -54,6 +54,22 @@ def the_archive_follows_a_table():
         new.restores(archive, "v", moment, items)
 
 
+def all_tables_restore_after_a_split_and_many_names():
+    archive = Folder("many")
+    server, model = begin(archive)
+    first = model.change()
+    server.ctl("tables", "change", "t", "--partitions", 4)
+    for n in range(10):
+        server.archived(model.table)
+        server.ctl("tables", "rename", model.table, f"n{n}")
+        model.table = f"n{n}"
+    last = model.change()
+    server.archived("n9")
+    server.stop()
+    for options, name, moment in ((), "n9", last), (("--at", last), "n9", last), (("--at", first), "t", first):
+        check(restore_all(archive, *options) == {name: model.moments[moment]}, f"all tables with {options}")
+
+
 def a_replacement_and_its_undoing():
     archive = Folder("replaced")
     server, model = begin(archive)
@@ -64,7 +80,8 @@ def a_replacement_and_its_undoing():
     server.ctl("restore", archive.where, "t", "--at", good, status=1, says="--replace")
     server.ctl("restore", archive.where, "t", "--at", good, "--replace", "--dry-run", "-o", "table", says="of memory")
     check(list(server.tables()) == ["t"], "a dry run writes nothing")
-    said = json.loads(server.ctl("restore", archive.where, "t", "--at", good, "--replace"))
+    server.send("PATCH", "/v1/tables/t", {"max_items": 5000})
+    said = json.loads(server.ctl("restore", archive.where, "t", "--at", good, "--replace", says="These differ: max_items"))
     check((said["name"], said["kept_as"]) == ("t", "t-replaced"), f"it says {said}")
     check({name: server.items(name) for name in server.tables()} == {"t": model.moments[good], "t-replaced": model.items}, "the tables")
     model.items = dict(model.moments[good])
@@ -117,6 +134,7 @@ def a_backup_is_the_way_back_from_a_split():
 
 new = Server()
 the_archive_follows_a_table()
+all_tables_restore_after_a_split_and_many_names()
 a_replacement_and_its_undoing()
 former_series_are_pruned()
 a_backup_is_the_way_back_from_a_split()

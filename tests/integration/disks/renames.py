@@ -2,10 +2,11 @@
 """Tables that exchange their names on three servers.
 
     renames.py SOURCE_DIR BUILD_DIR [NAME..]"""
+import shutil
 import signal
 import threading
 
-from servers import Cluster, filled, run_tests, until
+from servers import Cluster, copy, filled, kvsctl, named, run_tests, until
 
 EXCHANGE = {"name": "t", "keep_as": "u"}
 
@@ -89,6 +90,41 @@ def paused_server():
         assert "was renamed from u" in str(said) and "deleted" not in str(said), said
 
 
+def other_layout():
+    """Who has counted the partitions of the former table neither saves a part of this one, nor writes twice."""
+    with Cluster(1) as c:
+        a, = filled(c, "t")
+        filled(c, "u", partitions=4)
+        former = a.must("GET", "/v1/tables/t")["id"]
+        batch = ("POST", "/v1/tables/t/batch", [{"op": "delete", "key": "x"}])
+        assert keyed(a, "K.split.0.0.0", *batch)[0] == 200
+        exchange(c)
+        assert [keyed(a, key + ".split.3.0.2", *batch)[0] for key in "KL"] == [410, 200]
+        for query, status in ("", 409), ("&of=1", 409), (f"&of=4&id={former}", 404), ("&of=4", 201):
+            assert a.ask("POST", "/v1/tables/t/backup?partition=0" + query)[0] == status, query
+
+
+def older_metadata():
+    """It would undo the exchange, so only a rebuild is allowed."""
+    with Cluster(1) as c:
+        a, = filled(c, "t", "u")
+        a.photograph(c.folder + "/older")
+        exchange(c)
+        c.write("t")
+        a.stop()
+        copy(c.folder + "/older/consensus", a.data + "/consensus")
+        a.start()
+        named(a, "cluster", "metadata_set_back")
+        status, said = a.ctl("cluster", "recover", "--accept-data-loss")
+        assert status != 0 and "cluster rebuild" in said, said
+        a.stop()
+        shutil.rmtree(a.data + "/consensus")
+        a.start()
+        named(a, "cluster", "metadata_lost")
+        kvsctl(a, "cluster", "rebuild")
+        c.wait_whole()
+
+
 def refusals():
     with Cluster(1) as c:
         a, = filled(c, "t", "u", "v")
@@ -108,4 +144,4 @@ def refusals():
         c.wait_whole()
 
 
-run_tests(retries, waits, paused_server, refusals)
+run_tests(retries, waits, paused_server, other_layout, older_metadata, refusals)

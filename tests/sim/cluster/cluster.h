@@ -284,7 +284,7 @@ struct trouble {
     enum trouble_kind kind;
     uint32_t node, other;
     uint32_t amount;  /* steps, file operations, or per mille */
-    uint32_t no_loss; /* no disk is lost in this run, so a single copy is enough */
+    uint32_t no_loss; /* no write is lost in this run, so a single copy is enough */
 };
 
 /* Draws the troubles of a seed, ordered by time, and returns their number. */

@@ -161,6 +161,11 @@ static void on_written(struct exchange *x, int rc)
     json_t *results = reply_of(x, rc), *result;
     size_t i;
 
+    if (x->world->conf->verbose > 1) {
+        world_tell(x->world, "%s, sent to %s in tenure %u: %u %.*s", write->key,
+                   x->world->nodes[x->to].id, a->tenure, x->status, (int)x->reply.len,
+                   x->reply.ptr);
+    }
     json_array_foreach(results, i, result)
     {
         if (status_of(result) >= 500) {

@@ -78,7 +78,7 @@ uint32_t trouble_draw(const struct conf *conf, uint64_t seed, struct trouble lis
         t.for_ms = 100 + world_random(&dice, KINDS[t.kind].for_ms_max + 1);
         t.for_ms = at_ms + t.for_ms > end_ms ? end_ms - at_ms : t.for_ms;
         t.amount = 1 + (uint32_t)world_random(&dice, KINDS[t.kind].amount_max + 1);
-        t.no_loss = disks == 2;
+        t.no_loss = disks == 2 && !conf->interval;
         if ((t.kind != TROUBLE_WIPE || disks == 1) &&
             (t.kind != TROUBLE_POWER_DISK || disks == 0) &&
             (!KINDS[t.kind].once || had[t.kind]++ == 0)) {

@@ -38,6 +38,13 @@ int history_doubt(struct meta_work *w, const json_t *cmd)
     return 0;
 }
 
+int state_lacks_renaming(const struct meta_state *s)
+{
+    const struct meta_table *t = state_table_of(s, (uint64_t)s->lost.naming >> 32);
+
+    return s->lost.naming != 0 && (t == NULL || t->rename_count < (uint32_t)s->lost.naming);
+}
+
 const struct meta_table *state_id_reused(const struct meta_state *s)
 {
     for (uint32_t i = 0; i < s->table_count; i++) {
@@ -87,7 +94,8 @@ int history_accept(struct meta_work *w, const json_t *cmd)
     struct meta_state *s = w->s;
 
     (void)cmd;
-    if (!state_is_set_back(s) || state_id_reused(s) != NULL || state_lacks_swap(s)) {
+    if (!state_is_set_back(s) || state_id_reused(s) != NULL || state_lacks_swap(s) ||
+        state_lacks_renaming(s)) {
         return KVS_ECONFLICT;
     }
     history_leap(w, (uint64_t)s->lost.version, (uint32_t)s->lost.next_table_id);

@@ -156,7 +156,7 @@ int rename_commit(struct meta_work *w, const json_t *cmd)
         epoch = table_highest_epoch(tables[i]);
         s->dropped_epoch = epoch > s->dropped_epoch ? epoch : s->dropped_epoch;
     }
-    /* Each gets an epoch of its own, so that no version of one matches an item of the other. */
+    /* Each gets an epoch of its own, so that their next versions differ. */
     epoch = s->dropped_epoch;
     for (uint32_t i = 0; i < count; i++) {
         name_set(w, tables[i], r.sides[i].name);

@@ -564,6 +564,9 @@ static inline int state_lacks_swap(const struct meta_state *s)
     return s->lost.split_id != 0 && state_table_by_id(s, (uint64_t)s->lost.split_id) == NULL;
 }
 
+/* Whether the storage servers have seen a renaming that this state lacks. */
+int state_lacks_renaming(const struct meta_state *s);
+
 /* A table that has got the id of one that was lost, or NULL. */
 const struct meta_table *state_id_reused(const struct meta_state *s);
 

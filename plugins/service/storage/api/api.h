@@ -109,6 +109,8 @@ void answer_crowded(struct storage *s, struct kvs_request *req);   /* for CALL_I
 
 /* ---- namesakes.c ----------------------------------------------------------------------------- */
 
+#define BATCH_KEY_TRIES 256u /* of the C client, for a key that hashes to its partition */
+
 struct inquiry;
 
 /* N4: returns NULL unless a write with this idempotency key, which may be absent, has to be looked
@@ -291,7 +293,7 @@ enum {
 enum { LOG_TABLE, LOG_PARTITION, LOG_NODE, LOG_FROM, LOG_VALUES, LOG_MAP_VERSION };
 enum { STATUS_TABLE, STATUS_DIGEST };
 enum { BACKUP_TABLE, BACKUP_PARTITION, BACKUP_MAP_VERSION, BACKUP_CURSOR };
-enum { BACKUP_AT = BACKUP_CURSOR, BACKUP_DIGEST, BACKUP_YIELD, BACKUP_OF };
+enum { BACKUP_AT = BACKUP_CURSOR, BACKUP_DIGEST, BACKUP_YIELD, BACKUP_OF, BACKUP_ID };
 enum { RESTORE_TABLE, RESTORE_REPLICAS, RESTORE_PARTITIONS, RESTORE_SEED };
 
 #endif

@@ -529,17 +529,23 @@ static void page(struct route *r, const struct table *t, struct partition *p)
 
 /* ---- handlers -------------------------------------------------------------------------------- */
 
-/* S9: a caller that has counted the partitions before a split would copy only some of them. */
+/* S9: a caller that has counted the partitions before a split or a replacement would copy only some
+ * of them. */
 static int answer_miscounted(struct storage *s, struct kvs_request *req, const struct table *t)
 {
-    if (kvs_arg_given(req, BACKUP_OF) || req->args[BACKUP_DIGEST].u != 0 || t->split_at_ms == 0 ||
-        kvs_now_ms(s->host) > t->split_at_ms + RECOUNT_MS) {
+    if (kvs_arg_given(req, BACKUP_ID) &&
+        !table_has_had_id(loop_here(s)->map, t, req->args[BACKUP_ID].u)) {
+        answer_other_table(s, req);
+        return 1;
+    }
+    if (kvs_arg_given(req, BACKUP_OF) || req->args[BACKUP_DIGEST].u != 0 || t->recounted_ms == 0 ||
+        kvs_now_ms(s->host) > t->recounted_ms + RECOUNT_MS) {
         return answer_other_layout(s, req, t, BACKUP_OF);
     }
     kvs_problem(
         req,
         &(struct kvs_problem){.status = 409, .code = "layout_changed", .limit = t->partition_count},
-        "table '%s' was just split: use kvsctl 0.6 or later, add of=%u, or wait ten minutes",
+        "table '%s' was just split or replaced: upgrade kvsctl, add of=%u, or wait ten minutes",
         t->name, t->partition_count);
     kvs_complete(s->host, req);
     return 1;

@@ -15,8 +15,6 @@
 #define SHAPE_OWN  2 /* it is in the body */
 #define SHAPE_DONE 4 /* the first slice of the group begins after this place */
 
-#define KEY_TRIES 256u
-
 /* ---- keys ------------------------------------------------------------------------------------ */
 
 /* The C client ends the key of a request with ".ROOT.NUMBER.TRY", with the first try that hashes to
@@ -41,7 +39,7 @@ static struct kvs_slice key_meant(struct kvs_request *req, const struct table *t
         return key;
     }
     meant.ptr = text = kvs_arena_xstrdup(&req->arena, key);
-    for (uint32_t i = 0; i < KEY_TRIES; i++) {
+    for (uint32_t i = 0; i < BATCH_KEY_TRIES; i++) {
         meant.len = key.len - 2 + (size_t)snprintf(text + key.len - 2, 3, "%x", i);
         if (kvs_hash_bucket(meant, t->seed, t->root_count) == root) {
             break;

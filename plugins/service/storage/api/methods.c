@@ -256,7 +256,9 @@ static const struct kvs_param BACKUP_PARAMS[] = {
                       "true for the roles viewer and writer"),
     KVS_QUERY("of", UINT, .min = 1, .max = KVS_PARTITION_COUNT_MAX,
               .help = "the number of partitions that the caller assumes; required for ten minutes "
-                      "after a split"),
+                      "after a split or a replacement has changed it"),
+    KVS_QUERY(TABLE_ID_ARG, UINT, .min = 1, .max = UINT32_MAX,
+              .help = "only the table with this id, not one that has replaced it"),
 };
 static const struct kvs_param BACKUP_PAGE_PARAMS[] = {
     TABLE,

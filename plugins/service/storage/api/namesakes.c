@@ -4,12 +4,14 @@
  * name whether they know that key; see api.h and ../renaming.md.
  *
  * Each question is a call of answers.find to this process, which routes it like any request. */
-#include <inttypes.h>
+#include <stdio.h>
 
 #include "api/api.h"
+#include "kvs/hashing.h"
 
 #define SKEW_MS 60000u /* the time of a renaming comes from another server */
 #define ASK_MS  10000u
+#define DIVIDED ".split." /* in the keys of the requests into which the C client divides a batch */
 
 struct namesake {
     struct namesake *next;
@@ -37,10 +39,12 @@ struct question {
 
 /* ---- asking ---------------------------------------------------------------------------------- */
 
+/* R24: until it has joined the cluster, a server may not know that its clock is ahead. */
 static int is_recent(const struct storage *s, uint64_t renamed_ms)
 {
     return renamed_ms != 0 &&
-           kvs_now_ms(s->host) < renamed_ms + s->conf->idempotency_window_ms + SKEW_MS;
+           (kvs_now_ms(s->host) < renamed_ms + s->conf->idempotency_window_ms + SKEW_MS ||
+            !loop_here(s)->has_joined);
 }
 
 struct inquiry *inquiry_new(struct storage *s, struct kvs_request *req, const struct table *t,
@@ -121,7 +125,29 @@ static struct kvs_slice number_of(struct kvs_request *req, uint64_t n)
     return kvs_slice_str(render_number(&req->arena, n));
 }
 
-static void ask(struct inquiry *q, const struct table *t, uint32_t partition)
+/* The C client derives the key of a request from the table's seed and roots, as key_meant in
+ * batch_groups.c describes. Returns that of the first request for this partition of `t`, which has
+ * run if any has; or the key of the inquiry, if that is of another form. */
+static struct kvs_slice first_key(const struct inquiry *q, const struct table *t,
+                                  uint32_t partition)
+{
+    const char *text = kvs_arena_xstrdup(&q->req->arena, q->key), *mark = strstr(text, DIVIDED);
+    uint32_t root = table_root(t, partition);
+    struct kvs_slice key = q->key;
+    size_t size = q->key.len + 32;
+    char *room = mark == NULL ? NULL : kvs_arena_xcalloc(&q->req->arena, size);
+
+    for (uint32_t i = 0; room != NULL && i < BATCH_KEY_TRIES; i++) {
+        key = kvs_slice(room, (size_t)snprintf(room, size, "%.*s" DIVIDED "%u.0.%x",
+                                               (int)(mark - text), text, root, i));
+        if (kvs_hash_bucket(key, t->seed, t->root_count) == root) {
+            break;
+        }
+    }
+    return key;
+}
+
+static void ask(struct inquiry *q, const struct table *t, uint32_t partition, struct kvs_slice key)
 {
     const struct storage *s = q->gather.svc;
     struct kvs_request *req = q->req;
@@ -131,7 +157,7 @@ static void ask(struct inquiry *q, const struct table *t, uint32_t partition)
         .call = {.method = "answers.find",
                  .args = one->args,
                  .arg_count = KVS_ARRAY_COUNT(one->args),
-                 .body = q->key,
+                 .body = key,
                  .content_type = "application/octet-stream",
                  .timeout_ms = route_timeout_ms(s, req, ASK_MS),
                  .cb = on_answer},
@@ -153,8 +179,13 @@ void inquiry_run(struct inquiry *q, void (*then)(void *arg, const struct table *
     gather_begin(&q->gather, q->gather.svc, 0, conclude);
     for (const struct namesake *n = q->namesakes; n != NULL; n = n->next) {
         for (uint32_t i = 0; i < n->table->partition_count; i++) {
+            struct kvs_slice first = n->is_asked[i] ? first_key(q, n->table, i) : q->key;
+
             if (n->is_asked[i]) {
-                ask(q, n->table, i);
+                ask(q, n->table, i, q->key);
+            }
+            if (kvs_slice_cmp(first, q->key) != 0) {
+                ask(q, n->table, i, first);
             }
         }
     }

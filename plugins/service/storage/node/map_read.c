@@ -137,7 +137,7 @@ static struct table *read_table(struct storage *s, const json_t *o)
     t->seed = strtoull(text_at(json_object_get(o, "hash"), "seed"), NULL, 0);
     t->first_id = (uint32_t)setting_at(o, "first_id", t->id);
     t->root_count = (uint32_t)setting_at(o, "roots", t->partition_count);
-    t->split_at_ms = t->limits.inherited_before_ms = number_at(o, "split_at");
+    t->recounted_ms = t->split_at_ms = t->limits.inherited_before_ms = number_at(o, "split_at");
     read_formers(t, json_object_get(o, "formers"));
     t->limits.seed = t->seed;
     t->ttl_ms = number_at(o, "ttl_ms");
@@ -384,6 +384,7 @@ static struct table *table_copy(struct storage *s, const struct table *old,
     *t = *old;
     t->successor_count = t->freeze = t->limits.is_frozen = 0; /* see split_read */
     t->namesake_ms = 0;
+    t->recounted_ms = t->split_at_ms;
     t->secondaries =
         kvs_calloc(s->host, &storage_service, (t->secondary_count + 1) * sizeof *t->secondaries);
     t->placements = kvs_calloc(s->host, &storage_service, n * sizeof *t->placements);
@@ -500,6 +501,14 @@ static int split_read(struct map *m, const json_t *split)
     return 0;
 }
 
+static void namesake_note(struct table *t, const struct table *former, uint64_t until_ms)
+{
+    t->namesake_ms = timing_at_least(t->namesake_ms, until_ms);
+    if (former->partition_count != t->partition_count) {
+        t->recounted_ms = timing_at_least(t->recounted_ms, until_ms);
+    }
+}
+
 /* N1, N4: freezes the tables that are being renamed, and tells each if another one has had its
  * name. */
 static void renaming_read(struct map *m, const json_t *renaming)
@@ -521,9 +530,8 @@ static void renaming_read(struct map *m, const json_t *renaming)
         for (uint32_t i = 0; i < FORMER_NAME_MAX && t->former_names[i].name[0] != '\0'; i++) {
             struct table *heir = map_table_by_name(m, kvs_slice_str(t->former_names[i].name));
 
-            if (heir != NULL && heir->first_id != t->first_id &&
-                heir->namesake_ms < t->former_names[i].until_ms) {
-                heir->namesake_ms = t->former_names[i].until_ms;
+            if (heir != NULL && heir->first_id != t->first_id) {
+                namesake_note(heir, t, t->former_names[i].until_ms);
             }
         }
     }

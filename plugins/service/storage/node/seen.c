@@ -7,7 +7,7 @@
 #include "node/node.h"
 
 #define SEEN_NAME "map"
-#define SEEN_SIZE 40u /* the last 8 bytes are there only if a table was split */
+#define SEEN_SIZE 48u /* the last two members are left out unless a table was split, or renamed */
 
 struct seen_note {
     struct kvs_work work;
@@ -35,6 +35,7 @@ int seen_recall(struct storage *s, const struct map *first, struct kvs_error *er
     s->seen.next_table_id = (json_int_t)kvs_read_u64(&in);
     s->seen.table_created_at = (json_int_t)kvs_read_u64(&in);
     s->seen.split_id = (json_int_t)kvs_read_u64(&in);
+    s->seen.naming = (json_int_t)kvs_read_u64(&in);
     return follows(s, first) ? 0
                              : kvs_err(err, KVS_ESTATE,
                                        "the metadata is older than what the storage servers have "
@@ -80,8 +81,11 @@ static void note_run(struct kvs_work *work)
     kvs_write_u64(&w, (uint64_t)n->seen.era);
     kvs_write_u64(&w, (uint64_t)n->seen.next_table_id);
     kvs_write_u64(&w, (uint64_t)n->seen.table_created_at);
-    if (n->seen.split_id != 0) {
+    if (n->seen.split_id != 0 || n->seen.naming != 0) {
         kvs_write_u64(&w, (uint64_t)n->seen.split_id);
+    }
+    if (n->seen.naming != 0) {
+        kvs_write_u64(&w, (uint64_t)n->seen.naming);
     }
     if ((uint64_t)n->seen.version == atomic_load(&s->seen_version) && /* else a newer one follows */
         (s->persistence->blob_put(s->persistence_self, SEEN_NAME, kvs_slice(bytes, kvs_written(&w)),
@@ -97,6 +101,7 @@ static void note_run(struct kvs_work *work)
 
 void seen_note(struct storage *s, struct map *m)
 {
+    uint64_t renamed_ms = 0;
     struct seen_note *n;
 
     if (m->history.count == 0 || s->stopped) {
@@ -105,10 +110,14 @@ void seen_note(struct storage *s, struct map *m)
     s->seen.version = (json_int_t)m->version;
     s->seen.era = m->history.eras[m->history.count - 1].id;
     s->seen.next_table_id = m->next_table_id;
-    s->seen.split_id = 0;
+    s->seen.split_id = s->seen.naming = 0;
     for (uint32_t i = 0; i < m->table_count; i++) {
         if (m->by_id[i]->first_id != m->by_id[i]->id && m->by_id[i] != m->successor) {
             s->seen.split_id = m->by_id[i]->id;
+        }
+        if (m->tables[i]->former_names[0].until_ms > renamed_ms) {
+            renamed_ms = m->tables[i]->former_names[0].until_ms;
+            s->seen.naming = (json_int_t)m->tables[i]->naming;
         }
         if ((json_int_t)m->tables[i]->created_at_ms > s->seen.table_created_at) {
             s->seen.table_created_at = (json_int_t)m->tables[i]->created_at_ms;

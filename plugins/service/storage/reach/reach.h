@@ -43,6 +43,9 @@ struct route {
  * name. */
 #define TABLE_ID_ARG "id"
 
+/* Responds that the table with the name is not the one with that id. */
+void answer_other_table(struct storage *s, struct kvs_request *req);
+
 /* N5: name of the argument with which a part of a request tells another server the naming of its
  * table. */
 #define NAMING_ARG "naming"

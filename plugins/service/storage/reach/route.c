@@ -231,18 +231,21 @@ int naming_differs(struct kvs_request *req, const struct table *t)
     return text.ptr != NULL && (kvs_u64_parse(text, &naming) != 0 || naming != t->naming);
 }
 
-/* The ids between its first and its present one may be its own from before a split. */
 static int is_meant(struct kvs_request *req, const struct map *m, const struct table *t)
 {
     struct kvs_slice id = param_of(req, TABLE_ID_ARG);
-    const struct table *owner;
     uint64_t n;
 
-    if (id.ptr == NULL || kvs_u64_parse(id, &n) != 0 || n < t->first_id || n > t->id) {
-        return id.ptr == NULL;
-    }
-    owner = map_table_of_lineage(m, (uint32_t)n);
-    return owner == NULL || owner == t;
+    return id.ptr == NULL || (kvs_u64_parse(id, &n) == 0 && table_has_had_id(m, t, n));
+}
+
+void answer_other_table(struct storage *s, struct kvs_request *req)
+{
+    struct kvs_slice name = kvs_arg(req, 0);
+
+    kvs_refuse(req, 404, "table_not_found", "another table has got the name '%.*s' meanwhile",
+               (int)name.len, name.ptr);
+    kvs_complete(s->host, req);
 }
 
 static const struct table *table_find(struct storage *s, struct kvs_request *req,
@@ -261,7 +264,10 @@ static const struct table *table_find(struct storage *s, struct kvs_request *req
         return NULL;
     }
     tell_map_version(req, map_version, m);
-    if (t == NULL) {
+    if (t == NULL && map_table_by_name(m, kvs_arg(req, 0)) != NULL &&
+        !atomic_load_explicit(&s->out_of_touch, memory_order_relaxed)) {
+        answer_other_table(s, req);
+    } else if (t == NULL) {
         no_table(s, req);
     } else if (t->refusal != NULL) {
         kvs_refuse(req, 501, "not_supported", "table '%s' is not served here: %s", t->name,
