@@ -9,6 +9,7 @@
 
 #define LINE_EXTRA_BYTES 60u /* by which a line of a backup exceeds its item in memory */
 #define USABLE_PERCENT   95u /* of memory_limit */
+#define SHRINK_PERCENT   90u /* of memory_limit, from where caches shrink */
 
 static int is_taken(const struct restore *r, const json_t *tables, const char *name)
 {
@@ -97,6 +98,35 @@ static uint64_t memory_free(const json_t *nodes)
     return sum;
 }
 
+/* It assumes that the copy is spread evenly. */
+static void warn_of_evictions(struct ctl *ctl, const json_t *nodes, uint64_t needed)
+{
+    uint64_t count = 0, most = 0;
+    const json_t *n;
+    size_t i;
+
+    json_array_foreach(nodes, i, n)
+    {
+        count += strcmp(s_of(n, "state"), "active") == 0;
+    }
+    json_array_foreach(nodes, i, n)
+    {
+        uint64_t room = u_of(n, "memory_limit_bytes") / 100 * SHRINK_PERCENT;
+        uint64_t sum = u_of(n, "memory_bytes") + needed / (count == 0 ? 1 : count);
+        uint64_t excess = room == 0 || sum < room ? 0 : sum - room;
+        uint64_t evicted =
+            excess < u_of(n, "evictable_bytes") ? excess : u_of(n, "evictable_bytes");
+
+        most = evicted > most && strcmp(s_of(n, "state"), "active") == 0 ? evicted : most;
+    }
+    if (most != 0) {
+        ctl_warn(ctl, textf(ctl,
+                            "caches will evict about %" PRIu64
+                            " MiB on a server, to make room for the second copy",
+                            (most >> 20) + 1));
+    }
+}
+
 enum outcome replace_announce(struct restore *r)
 {
     struct ctl *ctl = r->ctl;
@@ -120,6 +150,7 @@ enum outcome replace_announce(struct restore *r)
     nodes = json_object_get(ctl_get(ctl, "/v1/nodes"), "nodes");
     room = memory_free(nodes);
     if (nodes == NULL || needed <= room) {
+        warn_of_evictions(ctl, nodes, needed);
         return nodes == NULL ? ctl->outcome : DONE;
     }
     return fail(ctl, REFUSED,
