@@ -17,6 +17,8 @@ adapter_of "$name" || {
 }
 server_start
 export KVS_URL=$url
+python3 "$here/replaced.py" "$build_dir/bin/kvsctl" "$url" "${adapter[@]}" >"$work/said" 2>&1 ||
+    fail "$name: $(tail -n 20 "$work/said")"
 create_table '{"name": "t", "partitions": 4, "max_value_bytes": "4MiB",
     "indexes": [{"name": "customer", "type": "string", "path": "/customer"},
     {"name": "total", "type": "number", "path": "/total"}, {"name": "tag", "type": "string"}]}'

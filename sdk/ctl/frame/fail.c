@@ -403,7 +403,8 @@ static enum outcome in_doubt(struct ctl *ctl, const struct kvs_result *r)
 
     (void)fail(ctl, UNKNOWN, "UNKNOWN whether %s: %s", what,
                *r->detail == '\0' ? "no server responded in time" : r->detail);
-    if (*r->idempotency_key != '\0' && option_find(ctl->line.command, "idempotency-key") != NULL) {
+    if (*r->idempotency_key != '\0' && r->status != 410 && /* a retry would get that again */
+        option_find(ctl->line.command, "idempotency-key") != NULL) {
         explain(ctl, "To retry it without the risk that it takes effect twice:");
         advise(ctl, "%s",
                option_set(ctl, "idempotency-key")

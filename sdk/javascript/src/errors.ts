@@ -43,7 +43,7 @@ export class NotFound extends KvsError {}
  * version. */
 export class ConditionFailed extends KvsError {}
 /** Changes after this cursor are no longer kept: begin again with `{ after:
- * 'start' }`. */
+ * 'start' }`. With the code "table_replaced", begin the list or query again. */
 export class ChangesGone extends KvsError {}
 /** The lock could not be renewed in time, or its item was changed. */
 export class LockLost extends KvsError {}
@@ -57,7 +57,8 @@ export class StorageFull extends KvsError {}
 /** No server could handle the request in time. A write was not applied. */
 export class Unavailable extends KvsError {}
 /** The write may or may not have been applied. Repeat the same call with
- * `idempotencyKey: error.idempotencyKey`: it takes effect once. */
+ * `idempotencyKey: error.idempotencyKey`: it takes effect once. With the code
+ * "response_not_kept", read the data instead. */
 export class OutcomeUnknown extends KvsError {}
 /** The server failed or sent an invalid response. */
 export class ServerFailed extends KvsError {}

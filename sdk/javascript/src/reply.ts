@@ -181,7 +181,7 @@ export class Reply {
     let advice = ADVICE[code] ?? '';
     if (outcome === 'unknown') {
       Class = errors.OutcomeUnknown;
-      advice = REPEAT;
+      advice = status === 410 ? '' : REPEAT; // it would get 410 again
     } else if (problem.needs) {
       advice = `. This needs the role ${problem.needs}, but the token has the role ${problem.role}`;
     }

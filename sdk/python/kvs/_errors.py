@@ -58,7 +58,8 @@ class ConditionFailed(Error):
 
 
 class ChangesGone(Error):
-    """The changes after this cursor are gone: begin again with after="start"."""
+    """The changes after this cursor are gone: begin again with after="start". With
+    the code "table_replaced", begin the list or query again."""
 
 
 class LockLost(Error):
@@ -83,7 +84,8 @@ class Unavailable(Error):
 
 class OutcomeUnknown(Error):
     """The write may or may not have been applied. Repeat the same call with
-    `idempotency_key=error.idempotency_key`: it takes effect once."""
+    `idempotency_key=error.idempotency_key`: it takes effect once. With the code
+    "response_not_kept", read the data instead."""
 
 
 class ServerFailed(Error):

@@ -151,7 +151,7 @@ class Reply:
         advice = _ADVICE.get(self.code, "")
         if outcome == UNKNOWN:
             kind = _errors.OutcomeUnknown
-            advice = _REPEAT
+            advice = "" if self.status == 410 else _REPEAT  # it would get 410 again
         elif "needs" in self.problem:
             advice = (
                 f". This needs the role {self.problem['needs']}, "

@@ -23,7 +23,10 @@ public final class KvsException extends RuntimeException {
          * current version.
          */
         CONDITION_FAILED(412),
-        /** Changes after this cursor are no longer kept: begin again with after("start"). */
+        /**
+         * Changes after this cursor are no longer kept: begin again with after("start"). With the
+         * code "table_replaced", begin the list or query again.
+         */
         CHANGES_GONE(410),
         /** The lock could not be renewed in time, or its item was changed. */
         LOCK_LOST,
@@ -40,7 +43,8 @@ public final class KvsException extends RuntimeException {
         UNAVAILABLE(0, 421, 429, 502, 503, 504),
         /**
          * The write may or may not have been applied. Repeat the same call with
-         * idempotencyKey(e.idempotencyKey): it takes effect once.
+         * idempotencyKey(e.idempotencyKey): it takes effect once. With the code
+         * "response_not_kept", read the data instead.
          */
         OUTCOME_UNKNOWN,
         /** The server failed or sent an invalid response. */

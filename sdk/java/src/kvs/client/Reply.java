@@ -161,6 +161,8 @@ final class Reply {
         String advice = advice();
         if (outcome == Outcome.UNKNOWN) {
             reason = Reason.OUTCOME_UNKNOWN;
+        }
+        if (outcome == Outcome.UNKNOWN && status != 410) { // a repetition would get 410 again
             advice = ". It may have been applied: repeat it with idempotencyKey(e.idempotencyKey)";
         }
         String message = what + ": " + problem.getOrDefault("detail", code()) + advice;
