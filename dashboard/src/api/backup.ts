@@ -7,6 +7,8 @@ import type { Table } from './types.ts';
 
 export const RESTORE_MAX = 16 * 1024 ** 2; // maximum size of the file, in bytes
 
+const NAME_MAX = 64;
+const LINE_EXTRA = 60; // bytes by which a line of a backup exceeds its item in memory
 const POLYNOMIAL = 0x82f63b78; // CRC-32C, reflected
 const REMAINDERS = Uint32Array.from({ length: 256 }, (_, n) => {
   for (let bit = 0; bit < 8; bit++) {
@@ -66,4 +68,59 @@ export async function restore(file: Blob, table: string): Promise<string> {
   });
 
   return made.name;
+}
+
+export interface Replacement {
+  file: Blob;
+  table: Table; // that has the name now
+  copy: string; // the name of the backup while it is restored
+  kept: string; // the name of `table` afterwards
+  memory: number; // of all replicas of the copy, in bytes
+}
+
+/* NAME-WORD, or else NAME-WORD-2 and so on, as in kvsctl. */
+export function freeName(taken: string[], name: string, word: string, n = 1): string {
+  const end = n === 1 ? `-${word}` : `-${word}-${n}`;
+  const whole = name.slice(0, NAME_MAX - end.length) + end;
+
+  return taken.includes(whole) ? freeName(taken, name, word, n + 1) : whole;
+}
+
+/* The server judges whether the file is a backup. */
+function savedTable(content: Uint8Array): Partial<Table> {
+  try {
+    const head = content.subarray(0, content.indexOf(0x0a));
+
+    return JSON.parse(new TextDecoder().decode(head)).table ?? {};
+  } catch {
+    return {};
+  }
+}
+
+/* Returns null if no table has the name. An empty `name` means that in the backup. */
+export async function planReplacement(file: Blob, name: string): Promise<Replacement | null> {
+  const content = new Uint8Array(await file.arrayBuffer());
+  const saved = savedTable(content);
+  const { tables } = await callJson<{ tables: Table[] }>('GET', '/v1/tables');
+  const table = tables.find((t) => t.name === (name || saved.name));
+  const taken = tables.map((t) => t.name);
+  const each = Math.max(file.size - linesIn(content) * LINE_EXTRA, file.size / 2);
+
+  return table
+    ? {
+        file,
+        table,
+        copy: freeName(taken, table.name, 'restoring'),
+        kept: freeName(taken, table.name, 'replaced'),
+        memory: Math.ceil(each * (saved.replication_factor ?? table.replication_factor)),
+      }
+    : null;
+}
+
+/* With the same seed, clients divide a batch that they repeat as they did before. */
+export async function restoreBeside({ file, table, copy }: Replacement): Promise<Table> {
+  const query = `table=${copy}&seed=${table.hash!.seed}`;
+
+  await call('POST', `/v1/restore?${query}`, { body: file, long: true });
+  return callJson<Table>('GET', `/v1/tables/${copy}`);
 }

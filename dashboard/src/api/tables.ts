@@ -101,3 +101,10 @@ export async function findTable(name: string): Promise<Table | null> {
 
   return tables.find((table) => table.name === name) ?? null;
 }
+
+/* A table that has the new name becomes `keepAs`; if that is empty, the name must be free. With the
+ * id, a repeated request changes nothing. */
+export const rename = (table: Pick<Table, 'id' | 'name'>, name: string, keepAs: string) =>
+  callJson<Table>('POST', `/v1/tables/${table.name}/rename`, {
+    json: { name, id: table.id, keep_as: keepAs || undefined },
+  });

@@ -132,6 +132,7 @@ export interface Table {
   durability?: 'interval'; // absent: always
   split_above_bytes?: number;
   slots?: 'off' | 'warn' | 'on';
+  hash?: { seed: string };
   split?: Split;
   unclean_recovery: 'manual' | 'balanced' | 'proactive';
   indexes: Index[];

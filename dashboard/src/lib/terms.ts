@@ -19,6 +19,7 @@ const LABELS: Record<string, string> = {
   keys: 'Keys',
   value_bytes: 'Value size',
   rate: 'Target rate',
+  keep_as: 'If a table has that name, keep it as',
   count: 'Rows',
 };
 /* A name without quotes is replaced only if it cannot be an ordinary word. */

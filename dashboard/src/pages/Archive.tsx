@@ -76,14 +76,24 @@ function One({ server, to, late, forked, error, keep_ms, bytes, tables }: Report
 function Restore({ archives }: { archives: Report[] }) {
   const [to, table] =
     archives.flatMap((a) => a.tables.filter((t) => t.from).map((t) => [a.to, t] as const))[0] ?? [];
+  const at = table && `--at ${new Date(table.from!).toISOString()}`;
 
   return table ? (
-    <Command
-      title="Point-in-time recovery"
-      text={`kvsctl restore ${to} ${table.name}=${table.name}-before --at ${new Date(table.from!).toISOString()}`}
-    >
-      Run this where the archive can be read, with your table and time. It creates a new table.
-    </Command>
+    <>
+      <Command
+        title="Point-in-time recovery"
+        text={`kvsctl restore ${to} ${table.name}=${table.name}-before ${at}`}
+      >
+        Run this where the archive can be read, with your table and time. It creates a new table.
+      </Command>
+      <Command
+        title="Take a table back"
+        text={`kvsctl restore ${to} ${table.name} ${at} --replace`}
+      >
+        This replaces the table while programs use it, and keeps the former one as {table.name}
+        -replaced. Add <code>--dry-run</code> to see how much memory that needs.
+      </Command>
+    </>
   ) : null;
 }
 

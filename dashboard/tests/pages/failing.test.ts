@@ -39,7 +39,10 @@ test('the archive shows what can be restored, and is loud when it is late', asyn
   const { page, errors } = await stage.open('viewer', 'archive');
 
   await page.getByRole('row', { name: /orders.* ago/ }).waitFor();
-  expect(await page.locator('.command pre').textContent()).toContain(`kvsctl restore ${archive} `);
+  expect(await page.locator('.command pre').allTextContents()).toEqual([
+    expect.stringContaining(`kvsctl restore ${archive} `),
+    expect.stringMatching(/^kvsctl restore \S+ [^=]+ --at \S+ --replace$/),
+  ]);
   await page.getByText(/It keeps the last 14 d.*, and takes about \d/).waitFor();
   await page.goto(stage.address('tables'));
   await page.getByRole('link', { name: /^sessions cache, not archived 1 1 / }).waitFor();

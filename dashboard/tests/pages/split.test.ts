@@ -37,7 +37,9 @@ test('the page of the table offers nothing that a split forbids', async () => {
   const { page } = await stage.open('operator', 'tables?table=orders');
 
   await page.getByText('Its settings cannot change meanwhile').waitFor();
-  expect(await button(page, 'Change').or(button(page, 'Split')).count()).toBe(0);
+  expect(
+    await button(page, 'Change').or(button(page, 'Split')).or(button(page, 'Rename')).count(),
+  ).toBe(0);
 });
 
 test('the warnings of a dry run and of the split itself are shown', async () => {

@@ -84,7 +84,7 @@ test('a table is backed up to a file and restored under another name', async () 
   await page.getByLabel('Backup of a table').setInputFiles(file);
   await button(page, 'Restore').click();
   await page.getByText(/already exists/).waitFor();
-  await page.getByLabel('Name of the new table').fill('restored');
+  await page.getByLabel('Name of the table').fill('restored');
   await button(page, 'Restore').click();
   await page.getByRole('heading', { name: 'restored' }).waitFor();
   expect((await stage.ask<{ items: object[] }>('/v1/tables/restored/items')).items).toHaveLength(3);

@@ -17,6 +17,7 @@ import { go, href } from '../../lib/route.ts';
 import { BackupButton } from './Backup.tsx';
 import { Confirm } from '../Confirm.tsx';
 import { Icon } from '../Icon.tsx';
+import { RenameForm } from './RenameForm.tsx';
 import { splitCounts, SplitForm } from './SplitForm.tsx';
 import { TableCharts } from './TableCharts.tsx';
 import { DURABILITIES, RECOVERIES, SLOTS, TableForm, WAITS, WHEN_FULL } from './TableForm.tsx';
@@ -140,7 +141,7 @@ function Settings({ table }: { table: Table }) {
 }
 
 export function TableDetail({ table }: { table: Table }) {
-  const mode = useSignal<'' | 'change' | 'split' | 'delete'>('');
+  const mode = useSignal<'' | 'change' | 'split' | 'rename' | 'delete'>('');
   const done = () => (mode.value = '');
 
   return (
@@ -176,6 +177,11 @@ export function TableDetail({ table }: { table: Table }) {
                   Split
                 </button>
               )}
+              {!table.split && (
+                <button class="btn" onClick={() => (mode.value = 'rename')}>
+                  Rename
+                </button>
+              )}
               <button class="btn danger" onClick={() => (mode.value = 'delete')}>
                 <Icon name="bin" />
                 Delete
@@ -186,6 +192,7 @@ export function TableDetail({ table }: { table: Table }) {
       )}
       {mode.value === 'change' && <TableForm table={table} onDone={done} />}
       {mode.value === 'split' && <SplitForm table={table} onDone={done} />}
+      {mode.value === 'rename' && <RenameForm table={table} onDone={done} />}
       {mode.value === 'delete' && (
         <Confirm
           name={table.name}
