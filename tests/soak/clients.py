@@ -27,8 +27,9 @@ ENQUEUE = (
 
 
 @contextmanager
-def running(w: World, names: list[str]) -> Iterator[None]:
+def running(w: World, names: list[str], **more: Client) -> Iterator[None]:
     """Raises the first failure, be it of a client or of the step."""
+    chosen = {name: CLIENTS[name] for name in names} | more
     is_over, failures = threading.Event(), list[BaseException]()
 
     def run(name: str, operations: Client) -> None:
@@ -41,7 +42,7 @@ def running(w: World, names: list[str]) -> Iterator[None]:
             failures.append(Failure(f"{name}: {error}") if is_ours else error)
             w.patiently.is_over.set()
 
-    threads = [threading.Thread(target=run, args=(n, CLIENTS[n])) for n in names]
+    threads = [threading.Thread(target=run, args=pair) for pair in chosen.items()]
     for thread in threads:
         thread.start()
     try:

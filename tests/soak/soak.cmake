@@ -4,10 +4,13 @@ if(TARGET consensus-raft AND TARGET service-storage AND TARGET service-backup AN
     AND TARGET transport-grpc AND TARGET transport-resp AND NOT KVS_SANITIZE)
   # The steps are named, so that a new one does not shuffle them. They must not depend on a fast machine.
   string(JOIN "," steps fill_collection consume_stream grow grow crash split_table change_index stay_down edit_notes mend join remove
-    edit_backlog listen_to_changes compete_for_lock restore_database replace_lost_server crash_all)
+    edit_backlog listen_to_changes compete_for_lock restore_database replace_lost_server crash_all replace_table rename_table)
   add_test(NAME soak_minute COMMAND ${KVS_PYTHON} -B ${KVS_AREA_DIR}/soak.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR}
     --seed 1 --play ${steps} --patient --without-known)
   set_tests_properties(soak_minute PROPERTIES LABELS integration TIMEOUT 600 RESOURCE_LOCK cluster)
+  add_test(NAME soak_voters COMMAND ${KVS_PYTHON} -B ${KVS_AREA_DIR}/soak.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR}
+    --seed ${KVS_SEED} --play grow,grow,lose_two_voters --patient --without-known)
+  set_tests_properties(soak_voters PROPERTIES LABELS "integration;long" TIMEOUT 600 RESOURCE_LOCK cluster)
   # One operation of `packaging/dev promises` in one condition, which the commit chooses; and all of them.
   set(matrix ${KVS_PYTHON} -B ${KVS_AREA_DIR}/promises/matrix.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR} --seed ${KVS_SEED} --patient)
   add_test(NAME promises_commit COMMAND ${matrix} --one)

@@ -60,11 +60,14 @@ def pick(w: World, rng: Random) -> Server:
     return quorum_leader(w) if rng.random() < 0.3 else anyone
 
 
+def voters(w: World) -> set[str]:
+    return {m["id"] for m in w.get("quorum")["members"] if m["role"] == "voter"}
+
+
 def wait_for_voters(w: World) -> None:
     def has_three() -> None:
-        members = w.get("quorum")["members"]
-        voters = [member["id"] for member in members if member["role"] == "voter"]
-        soon(len(voters) >= 3, f"only {voters} vote")
+        found = voters(w)
+        soon(len(found) >= 3, f"only {sorted(found)} vote")
 
     w.patiently(has_three)
 
@@ -192,6 +195,36 @@ def repair_unattended(w: World, rng: Random) -> None:
     w.kvsctl("settings", "change", "--repair-after", "15m")
     take_out(w, server)
     server.close()
+
+
+def lose_voter(w: World, server: Server) -> None:
+    """Waits until the cluster has given its seat and its replicas to others."""
+
+    def is_replaced() -> None:
+        found = voters(w)
+        soon(len(found) == 3 and server.name not in found, f"{sorted(found)} vote")
+        soon(holds(w, server) == 0, f"{server.name} keeps replicas")
+
+    w.servers = [other for other in w.servers if other is not server]
+    server.kill()
+    w.patiently(is_replaced)
+
+
+@step(can_spare_one)
+def lose_two_voters(w: World, rng: Random) -> None:
+    """Two of the first three, permanently. The operator comes only after the second."""
+    while len(w.servers) < 5:
+        start_new(w, w.options.version)
+    replicate_all(w)
+    w.kvsctl("settings", "change", "--repair-after", "3s")
+    first = voters(w)
+    lost = rng.sample([server for server in w.servers if server.name in first], 2)
+    for server in lost:
+        lose_voter(w, server)
+    w.kvsctl("settings", "change", "--repair-after", "15m")
+    for server in lost:
+        take_out(w, server)
+        server.close()
 
 
 @step(all_well, lambda w: len(w.servers) == 3)
