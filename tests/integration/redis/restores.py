@@ -131,7 +131,7 @@ def other_partitions():
     cache("HELLO", 3)
     cache("CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "news")
     with working(fan_out, count, pipeline) as progress:
-        for partitions in (3, 1, 4, 2) * int(os.environ.get("ROUNDS", 1)):
+        for partitions in 3, 1, 4, 2:
             kvsctl("restore", work.name + "/monday", "redis-0", "--replace", "--partitions", partitions)
             kvsctl("tables", "delete", "redis-0-replaced", "--confirm", "redis-0-replaced")
             progress()

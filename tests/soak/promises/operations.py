@@ -6,13 +6,17 @@ import shutil
 import signal
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from random import Random
 from typing import Any
 
+import clients
 from archives import wait_for_archive
 from cells import Scene, operation
 from machines import Server
 from steps_faults import crash_all
-from steps_servers import holds, start_new, take_out, upgrade, wait_for_voters
+from steps_names import check_versions, new_versions, reading, rename, replace, undo
+from steps_servers import holds, lose_voter, start_new, take_out, upgrade
+from steps_servers import voters, wait_for_voters
 from steps_splits import RATE, count_of, split
 from steps_tables import delete, restore, set_factor
 from verdict import check, soon
@@ -103,6 +107,21 @@ def repair(w: World, s: Scene) -> Iterator[str]:
     yield from ()
 
 
+@operation("a new voter", server_count=4)
+def replace_voter(w: World, s: Scene) -> Iterator[str]:
+    before = voters(w)
+    server = s.rng.choice([other for other in s.others() if other.name in before])
+    w.kvsctl("settings", "change", "--repair-after", "3s")
+    lose_voter(w, server)
+    w.kvsctl("settings", "change", "--repair-after", "15m")
+    yield "a standby has the seat"
+    server.start()
+    w.wait_ready(server)
+    w.servers = [*w.servers, server]
+    w.wait_healthy()
+    check(server.name not in voters(w), f"{server.name} votes again")
+
+
 # Tables
 
 
@@ -181,7 +200,9 @@ def cancel_split(w: World, s: Scene) -> Iterator[str]:
     s.changed.clear()
 
 
-def replace_all(w: World, s: Scene, bring_back: Callable[[str], None]) -> Iterator[str]:
+def recreate_all(
+    w: World, s: Scene, bring_back: Callable[[str], None]
+) -> Iterator[str]:
     for name in names_of(s):
         table = w.tables[name]
         check(listen(w, s, "tables", "delete", name) != 0, "it deletes without asking")
@@ -194,7 +215,7 @@ def replace_all(w: World, s: Scene, bring_back: Callable[[str], None]) -> Iterat
 @operation("restore", is_of_tables=True)
 def restore_backup(w: World, s: Scene) -> Iterator[str]:
     w.kvsctl("backup", "monday", *names_of(s), *w.site.key_options())
-    return replace_all(w, s, lambda name: restore(w, "monday", name, name))
+    return recreate_all(w, s, lambda name: restore(w, "monday", name, name))
 
 
 @operation("restore over HTTP", is_of_tables=True)
@@ -205,7 +226,7 @@ def restore_over_http(w: World, s: Scene) -> Iterator[str]:
         request = f"POST /v1/restore?table={name}"
         w.links.http(s.anchor, request, backups[name], wait_s=w.patiently.seconds)
 
-    return replace_all(w, s, bring_back)
+    return recreate_all(w, s, bring_back)
 
 
 @operation("restore to a moment", is_of_tables=True)
@@ -219,7 +240,93 @@ def restore_moment(w: World, s: Scene) -> Iterator[str]:
         options = () if name == cache else ("--at", moment, *w.archive.options)
         restore(w, archives.get(name, "monday"), name, name, *options)
 
-    return replace_all(w, s, bring_back)
+    return recreate_all(w, s, bring_back)
+
+
+@contextmanager
+def exchanging(w: World, s: Scene) -> Iterator[None]:
+    """No reader misses anything meanwhile, and later versions are higher."""
+
+    def redis_reader(w: World, rng: Random) -> Iterator[None]:
+        while True:
+            check(w.redis(0, ("GET", "always")) == [b"1"], "a key is missing")
+            yield
+
+    versions = new_versions(w, s.subjects.table)
+    with reading(w, s.subjects.table, "history%2F0"):
+        with clients.running(w, [], redis_reader=redis_reader):
+            yield
+    check_versions(w, s.subjects.table, versions)
+
+
+def back_up(w: World, *names: str) -> None:
+    w.redis(0, ("SET", "always", 1))
+    w.kvsctl("backup", "monday", *names, *w.site.key_options())
+
+
+def replace_one(w: World, s: Scene, source: str, name: str, *options: object) -> None:
+    words = ("restore", source, name, *options, *w.site.key_options())
+    listen(w, s, *words, "--replace", "--dry-run")
+    replace(w, source, name, *options)
+
+
+def replace_all(w: World, s: Scene) -> None:
+    back_up(w, *names_of(s))
+    with exchanging(w, s):
+        for name in names_of(s):
+            replace_one(w, s, "monday", name)
+
+
+@operation("replace", is_of_tables=True)
+def replace_by_backup(w: World, s: Scene) -> Iterator[str]:
+    replace_all(w, s)
+    yield "the former tables are kept"
+
+
+@operation("replace to a moment", is_of_tables=True)
+def replace_by_moment(w: World, s: Scene) -> Iterator[str]:
+    """Caches are not archived."""
+    back_up(w, s.subjects.cache)
+    moment = now_ms()
+    with exchanging(w, s):
+        for name in names_of(s):
+            if name == s.subjects.cache:
+                replace_one(w, s, "monday", name)
+            else:
+                archive = wait_for_archive(w, name, moment)
+                replace_one(w, s, archive, name, "--at", moment, *w.archive.options)
+    yield from ()
+
+
+@operation("replace with fewer partitions", is_of_tables=True)
+def replace_by_smaller(w: World, s: Scene) -> Iterator[str]:
+    """The way back from a split."""
+    counts = {name: count_of(w, name) for name in (s.subjects.table, "redis-0")}
+    for name in counts:
+        split_some(w, s, name, 4)
+    yield "the tables are split"
+    back_up(w, *counts)
+    with exchanging(w, s):
+        for name, count in counts.items():
+            replace_one(w, s, "monday", name, "--partitions", count)
+
+
+@operation("undone replace", is_of_tables=True)
+def replace_and_undo(w: World, s: Scene) -> Iterator[str]:
+    replace_all(w, s)
+    with exchanging(w, s):
+        for name in names_of(s):
+            undo(w, name)
+    yield from ()
+
+
+@operation("rename and back", is_of_tables=True)
+def rename_and_back(w: World, s: Scene) -> Iterator[str]:
+    """A Redis client that waits may create its database again meanwhile."""
+    for name in names_of(s):
+        rename(w, name, f"{name}-away", f"{name}-unused")
+        rename(w, f"{name}-away", name, f"{name}-between")
+    yield from ()
 
 
 # The whole cluster

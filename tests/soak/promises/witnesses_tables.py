@@ -140,16 +140,27 @@ def lost_response(w: World, at: Place) -> Redeem:
         return [(answer.status, answer.etag, answer.body) for answer in answers]
 
     def settled(n: int, request: str, body: object) -> Answer:
-        answer = w.http(request, body, {"Idempotency-Key": f"{at.tag}-{n}"})
+        answer = w.http(request, body, {"Idempotency-Key": f"{at.tag}-{n}"}, also=[410])
         soon(b'"retryable":true' not in answer.body, "a part of a batch has failed")
         return answer
+
+    def versions() -> list[str]:
+        page = w.get(
+            f"tables/{at.tables.table}/items?prefix={at.tag}&values=false&limit=100"
+        )
+        return [item["version"] for item in page["items"]]
 
     first = send()
 
     def redeem() -> None:
-        again = [r for (r, _), a, b in zip(requests, first, send()) if a != b]
+        before, second = versions(), send()
+        pairs = zip(requests, first, second)
+        again = [r for (r, _), a, b in pairs if a != b and b[0] != 410]
         if again:
             raise Lost(f"{len(again)} have run again, such as {again[0]}", DELETED)
+        check(versions() == before, "a retry has written")
+        if second != first:
+            raise Ended("410")
 
     return redeem
 
