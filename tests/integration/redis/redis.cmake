@@ -9,7 +9,7 @@ if(TARGET transport-resp AND TARGET consensus-raft AND TARGET transport-rest)
   endif()
   kvs_scripts(slots/partitions.py slots/ahead.py slots/splits.py LABELS short threads)
   if(TARGET service-backup)
-    kvs_scripts(restores.py LABELS short threads)
+    kvs_scripts(faults/restores.py LABELS short threads)
   endif()
   if(NOT KVS_SANITIZE) # it measures the allocator
     kvs_scripts(restarts.py)

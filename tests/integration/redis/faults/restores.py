@@ -11,6 +11,7 @@ import tempfile
 import threading
 import time
 
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
 from world import PATIENT, Error, Server, check, tags, until
 
 ENQUEUE = "return redis.call('lpush', KEYS[1], redis.call('incr', KEYS[2]))"
