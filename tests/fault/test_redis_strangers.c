@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * Programs may write any number of items among those of procedure-redis. No walk past them may hold
- * up the event loop. */
+ * up the event loop, and neither may the parts of a deleted collection. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -26,6 +26,7 @@ struct world {
     void *self, *state;
     struct kvs_txn plain; /* the functions that count call these */
     uint64_t stretch;     /* steps of walks since the loop has had a chance to serve others */
+    uint64_t delete_count;
 };
 
 static struct world w;
@@ -137,12 +138,49 @@ static void test_strangers__among_the_scripts__let_the_loop_go_on(void **state)
     expect("EVAL 'return 1' 0", ":1\r\n");
 }
 
+static int del_counted(struct kvs_txn *txn, struct kvs_slice key)
+{
+    w.delete_count++;
+    return w.plain.del(txn, key);
+}
+
+/* Returns how many items it has deleted. */
+static uint64_t upkeep(uint32_t flags)
+{
+    struct kvs_txn *txn = txn_begin();
+
+    txn->flags |= flags;
+    txn->del = del_counted;
+    w.delete_count = 0;
+    (void)w.ops->upkeep(w.state, txn);
+    return w.delete_count;
+}
+
+/* The cleaner takes small steps beside clients, and large ones without. */
+static void test_garbage__beside_clients__goes_in_small_steps(void **state)
+{
+    uint64_t count, step;
+
+    (void)state;
+    expect("EVAL 'for i = 1, 2000 do redis.call(\"sadd\", KEYS[1], i) end' 1 s", "$-1\r\n");
+    expect("UNLINK s", ":1\r\n");
+    count = upkeep(0);
+    assert_in_range(count, 500, 512);
+    for (uint32_t n = 0; (step = upkeep(KVS_TXN_HAS_CLIENTS)) > 0; n++) {
+        assert_true(step <= 64 && n < 25);
+        count += step;
+    }
+    assert_int_equal(count, 2000 + 1); /* and the marker */
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_strangers__before_an_alarm__are_passed_in_steps,
                                         world_begin, world_end),
         cmocka_unit_test_setup_teardown(test_strangers__among_the_scripts__let_the_loop_go_on,
+                                        world_begin, world_end),
+        cmocka_unit_test_setup_teardown(test_garbage__beside_clients__goes_in_small_steps,
                                         world_begin, world_end),
     };
 

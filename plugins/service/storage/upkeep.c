@@ -9,7 +9,7 @@
 /* A full disk is reported for this long, unless a write succeeds. */
 #define FULL_TOLD_NS UINT64_C(60000000000)
 #define WORK_MAX     200u /* maximum number of items to delete or index at a time */
-#define LEISURE_MS   4u   /* several times as long as a slice, so most requests meet none */
+#define LEISURE_MS   1u   /* several times as long as a slice, so most requests meet none */
 #define CLIENTS_MIN  50u  /* requests between two upkeeps */
 /* In a loop with so many partitions, one in which nothing happens skips so many upkeeps. */
 #define REST_PARTS_MIN 256u
@@ -28,7 +28,7 @@ static void part_work(struct part *part, uint64_t now_ms)
     part->busy = kvs_clock_is_judged(host) &&
                  partition_expire(part->partition, now_ms, WORK_MAX) == WORK_MAX;
     part->busy |= partition_evict(part->partition, WORK_MAX) >= WORK_MAX;
-    chores = partition_upkeep(part->partition);
+    chores = partition_upkeep(part->partition, l->leisure.has_clients != 0);
     part->busy |= l->leisure.has_clients ? chores == KVS_UPKEEP_AT_ONCE : chores != KVS_UPKEEP_DONE;
     part->busy |= partition_forget(part->partition, l->forget_ms, WORK_MAX) == WORK_MAX;
     part->busy |= partition_pack(part->partition, WORK_MAX) != 0;

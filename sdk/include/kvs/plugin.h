@@ -57,7 +57,7 @@
  *   1.6  host->clock_latest_ms and ->memory_expect, kvs_txn.latest_ms.
  *        `erase` of persistence plugins. kvs_txn.abridged and .parts_can_follow.
  *        The kind `access`, host->audit* and ->first_level, kvs_request.certificate.
- *        kvs/encryption.h, host->keys, `rekey`. */
+ *        kvs/encryption.h, host->keys, `rekey`. KVS_TXN_HAS_CLIENTS. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 

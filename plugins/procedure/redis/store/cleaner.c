@@ -15,6 +15,7 @@
 #include "store.h"
 
 #define DELETES_MAX   512u   /* in one step */
+#define DELETES_FEW   64u    /* the same if it delays clients: it takes less time than a sync */
 #define SWEEP_COUNT   32u    /* markers that are checked in one step */
 #define NOTED_MAX     65536u /* the sweep finds the others */
 #define REMOVALS_MAX  64u    /* the same for removals */
@@ -245,6 +246,7 @@ static int delete_noted(struct cleaner *c, struct kvs_txn *txn, uint32_t budget)
 enum kvs_upkeep cleaner_step(struct database *db, struct kvs_txn *txn)
 {
     struct cleaner *c = db->cleaner;
+    uint32_t budget = (txn->flags & KVS_TXN_HAS_CLIENTS) != 0 ? DELETES_FEW : DELETES_MAX;
     int has_removed = remove_noted(db, txn), has_deleted;
 
     if (c->noted.len == 0) {
@@ -253,7 +255,7 @@ enum kvs_upkeep cleaner_step(struct database *db, struct kvs_txn *txn)
     if (c->noted.len == 0 && txn->now_ms - c->busy_ms > CREDIT_MS) {
         db->credit_bytes = 0;
     }
-    has_deleted = c->noted.len > 0 && delete_noted(c, txn, DELETES_MAX);
+    has_deleted = c->noted.len > 0 && delete_noted(c, txn, budget);
     /* Commands may wait for a removal. Where there was garbage, the sweep may find more. */
     return has_removed ? KVS_UPKEEP_AT_ONCE : has_deleted ? KVS_UPKEEP_AT_LEISURE : KVS_UPKEEP_DONE;
 }

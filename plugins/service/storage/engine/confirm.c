@@ -63,6 +63,7 @@ int partition_confirm(struct partition *p, void (*done)(void *arg, int rc), void
                                .done = done,
                                .arg = arg};
     STAILQ_INSERT_TAIL(&p->confirmations, c, next);
+    batch_hurry(p);
     return 0;
 }
 

@@ -85,8 +85,9 @@ int partition_run(struct partition *p, struct procedure_call *call);
  * calling it. */
 int partition_answer(struct partition *p, struct procedure_call *call);
 /* Gives each procedure that has state here a turn, or frees the state if this replica no longer
- * leads. Returns the most urgent of their wishes. */
-enum kvs_upkeep partition_upkeep(struct partition *p);
+ * leads. Returns the most urgent of their wishes. With `has_clients`, what they write at leisure
+ * waits for the next request or upkeep to reach the journal, so the caller must call again soon. */
+enum kvs_upkeep partition_upkeep(struct partition *p, int has_clients);
 /* S5: call these functions of all procedures. The first returns whether all have finished. */
 int partition_hand_over(struct partition *p, struct kvs_slice table);
 void partition_take_over(struct partition *p);

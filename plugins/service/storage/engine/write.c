@@ -306,6 +306,7 @@ int wait_or_answer(struct partition *p, struct write_batch *wb)
     }
     KVS_ASSERT(p->host, p->role == PARTITION_LEADER && p->hw < p->leo);
     KVS_ASSERT(p->host, wb->acks != 2 || !p->refuse_all); /* R2 */
+    batch_hurry(p);
     wb->last_offset = p->leo - 1;
     wb->epoch = p->conf.leader_epoch;
     wb->since_ns = kvs_mono_ns(p->host);

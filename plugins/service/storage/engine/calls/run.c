@@ -5,6 +5,7 @@
 #include "kvs/levels.h"
 #include "kvs/method.h"
 
+#define WAITING_MAX 512u   /* records of upkeep that wait for the batch of a client */
 #define BACKLOG_MAX 16384u /* with more uncommitted records, procedures get no upkeep */
 
 /* ---- calls ----------------------------------------------------------------------------------- */
@@ -175,7 +176,7 @@ int partition_answer(struct partition *p, struct procedure_call *call)
 
 /* ---- between calls --------------------------------------------------------------------------- */
 
-static int upkeep_one(struct partition *p, const struct procedure_state *s)
+static int upkeep_one(struct partition *p, const struct procedure_state *s, int has_clients)
 {
     struct kvs_arena arena;
     struct procedure_call call = {.wb = {.acks = 2, .arena = &arena}, .is_upkeep = 1};
@@ -187,6 +188,7 @@ static int upkeep_one(struct partition *p, const struct procedure_state *s)
         return 0;
     }
     transaction_begin(&t, p, &call);
+    t.txn.flags |= has_clients ? KVS_TXN_HAS_CLIENTS : 0;
     kvs_arena_init(&arena, p->host, NULL, 0);
     wish = s->ops->upkeep(s->state, &t.txn);
     kvs_arena_fini(&arena);
@@ -201,10 +203,13 @@ static int upkeep_one(struct partition *p, const struct procedure_state *s)
     return wish;
 }
 
-enum kvs_upkeep partition_upkeep(struct partition *p)
+enum kvs_upkeep partition_upkeep(struct partition *p, int has_clients)
 {
     enum kvs_upkeep next = KVS_UPKEEP_DONE;
+    int is_unawaited = p->open == NULL || p->open->may_wait;
+    uint64_t leo = p->leo;
 
+    batch_hurry(p);
     if (p->long_call != NULL) {
         return next;
     }
@@ -213,13 +218,17 @@ enum kvs_upkeep partition_upkeep(struct partition *p)
         return next;
     }
     for (struct procedure_state *s = p->procedures; s != NULL; s = s->next) {
-        int wish = upkeep_one(p, s);
+        int wish = upkeep_one(p, s, has_clients);
 
         if (wish == KVS_UPKEEP_DONE) {
             s->parts_leaving = 0;
         } else if (next != KVS_UPKEEP_AT_ONCE) {
             next = wish == KVS_UPKEEP_AT_LEISURE ? KVS_UPKEEP_AT_LEISURE : KVS_UPKEEP_AT_ONCE;
         }
+    }
+    if (has_clients && next == KVS_UPKEEP_AT_LEISURE && is_unawaited && p->leo > leo &&
+        p->open != NULL) {
+        p->open->may_wait = p->open->append.count < WAITING_MAX;
     }
     count_leaving(p);
     return next;
