@@ -50,9 +50,67 @@ static void window_close(struct conn *c)
     clearance_end(c);
 }
 
+static struct entry *entries_of(const struct ahead *a)
+{
+    return (struct entry *)(void *)a->entries.ptr;
+}
+
+/* NULL if the command is divided. */
+static struct share *share_at(const struct ahead *a, uint32_t i)
+{
+    const struct entry *e = &entries_of(a)[i];
+
+    return e->is_divided ? NULL : a->shares.all[e->share];
+}
+
+/* Collects the messages of a command whose client has left. Returns whether all of it has run. */
+static int entry_bequeath(const struct ahead *a, uint32_t i, struct kvs_buf *frame, int is_in_turn)
+{
+    const struct entry *e = &entries_of(a)[i];
+    const uint16_t *owners = (const uint16_t *)(const void *)a->owners.ptr;
+    uint8_t is_taken[REDIS_PARTITIONS_MAX] = {0};
+    int has_run = 1;
+
+    if (!e->is_divided) {
+        return held_collect(share_at(a, i), frame, is_in_turn);
+    }
+    for (uint32_t k = 1; k < e->row.argc; k += (uint32_t)COMMANDS[e->row.id].key_step) {
+        uint16_t owner = owners[e->share + k];
+
+        has_run &= is_taken[owner] || held_collect(a->shares.all[owner], frame, 0);
+        is_taken[owner] = 1;
+    }
+    return has_run;
+}
+
+/* Publishes what is held, in the order of the pipeline. No share is on its way. `after` is the call
+ * of earlier messages, or NULL. */
+static void ahead_bequeath(struct ahead *a, struct conn *c, struct call *after)
+{
+    struct call *last;
+    int is_in_turn = 1;
+
+    if (a->shares.is_in_doubt || !held_exist(&a->shares)) {
+        intent_close_kept(c, a->shares.is_in_doubt != 0);
+    }
+    if (!held_exist(&a->shares)) {
+        return;
+    }
+    last = call_new(c);
+    intent_frame(last, FRAME_PUBLISH, intent_unkeep(c));
+    for (uint32_t i = a->next; i < a->count; i++) {
+        is_in_turn &= entry_bequeath(a, i, &last->frame, is_in_turn);
+    }
+    if (after != NULL) {
+        after->heir = last;
+    } else {
+        call_send_last(last);
+    }
+}
+
 static void ahead_free(struct ahead *a, struct conn *c, struct call *publishing)
 {
-    held_bequeath(&a->shares, c, publishing);
+    ahead_bequeath(a, c, publishing);
     shares_fini(&a->shares, c);
     kvs_buf_fini(&a->entries);
     kvs_buf_fini(&a->owners);
@@ -62,10 +120,13 @@ static void ahead_free(struct ahead *a, struct conn *c, struct call *publishing)
 void ahead_end(struct conn *c, struct call *publishing)
 {
     struct ahead *a = c->ahead;
+    uint32_t next = a->next, count = a->count;
 
-    if (a->count > 0) {
+    if (count > 0) {
         window_close(c);
     }
+    a->next = next; /* for ahead_bequeath */
+    a->count = count;
     c->ahead = NULL;
     if (!shares_leave(&a->shares)) {
         ahead_free(a, c, publishing);
@@ -81,19 +142,6 @@ static int on_ended(struct shares *all, struct conn *c)
         all->is_in_doubt = 0;
     }
     return 0;
-}
-
-static struct entry *entries_of(const struct ahead *a)
-{
-    return (struct entry *)(void *)a->entries.ptr;
-}
-
-/* NULL if the command is divided. */
-static struct share *share_at(const struct ahead *a, uint32_t i)
-{
-    const struct entry *e = &entries_of(a)[i];
-
-    return e->is_divided ? NULL : a->shares.all[e->share];
 }
 
 /* A command that is put before the input moves it back. */
@@ -218,7 +266,9 @@ static int unit_scan(struct conn *c, struct unit *u)
         if (u->partition == ROUTE_ANY && s.count > 1 && goes_by_second_word(command)) {
             u->partition = route_key(c, argv[1]);
         } else if (u->partition == ROUTE_ANY) {
-            u->partition = (is_queued ? route_queued : route_alone)(c, command, rest.ptr, s.count);
+            u->partition = (is_queued || (flags_of(command) & MAY_PUBLISH) != 0
+                                ? route_queued
+                                : route_alone)(c, command, rest.ptr, s.count);
         }
         kvs_buf_append(entries,
                        &(struct entry){.row = {(uint32_t)u->end, command->id, s.count},
@@ -228,8 +278,10 @@ static int unit_scan(struct conn *c, struct unit *u)
         u->flags |= command->id == CMD_multi ? IS_MIXED : flags_of(command);
         is_queued ^= command->id == CMD_multi || command->id == CMD_exec;
     } while (is_queued);
-    /* A transaction that only publishes would do so even if its client left before its turn. */
-    if ((u->flags & (IS_MIXED | CHANNELS)) == (IS_MIXED | CHANNELS) && u->partition == ROUTE_ANY) {
+    /* A transaction or script without keys would publish even if its client left before its
+     * turn. */
+    if ((u->flags & MAY_PUBLISH) != 0 && (u->flags & (IS_MIXED | CHANNELS)) != CHANNELS &&
+        u->partition == ROUTE_ANY) {
         return 0;
     }
     u->flags |= (u->flags & CHANNELS) != 0 ? IS_MIXED : 0;

@@ -147,40 +147,19 @@ void release_end(struct release *r, const struct shares *all)
 
 /* ---- without their client -------------------------------------------------------------------- */
 
-/* A PUBLISH of its own is left out: earlier commands may never take effect. */
-static void messages_collect(struct share *s, struct kvs_buf *frame)
+int held_collect(struct share *s, struct kvs_buf *frame, int is_in_turn)
 {
-    frame->failed |= s->messages.failed | s->replies.failed;
-    while (!frame->failed && s->messages_at < s->messages.len) {
-        size_t at = s->replies_at;
+    size_t at = s->replies_at;
 
-        frame->failed |= share_take(s).len == 0;
-        for (struct message m; message_take(s, &m);) {
-            if (!m.has_gap || m.at > at) {
-                kvs_buf_append(frame, m.command.ptr, m.command.len);
-            }
+    frame->failed |= s->messages.failed | s->replies.failed;
+    if (frame->failed || at == s->replies.len) {
+        return 0;
+    }
+    frame->failed |= share_take(s).len == 0;
+    for (struct message m; message_take(s, &m);) {
+        if (is_in_turn || !m.has_gap || m.at > at) {
+            kvs_buf_append(frame, m.command.ptr, m.command.len);
         }
     }
-}
-
-void held_bequeath(struct shares *all, struct conn *c, struct call *after)
-{
-    struct call *last;
-
-    if (all->is_in_doubt || !held_exist(all)) {
-        intent_close_kept(c, all->is_in_doubt != 0);
-    }
-    if (!held_exist(all)) {
-        return;
-    }
-    last = call_new(c);
-    intent_frame(last, FRAME_PUBLISH, intent_unkeep(c));
-    for (uint32_t i = 0; i < all->count; i++) {
-        messages_collect(all->all[i], &last->frame);
-    }
-    if (after != NULL) {
-        after->heir = last;
-    } else {
-        call_send_last(last);
-    }
+    return 1;
 }

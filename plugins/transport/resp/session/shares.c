@@ -215,11 +215,17 @@ static void on_orphan_done(struct call *call, struct kvs_slice bytes, const char
 
 int shares_leave(struct shares *all)
 {
+    uint32_t flags = 0;
+
     all->open_count = 0;
+    for (uint32_t i = 0; i < all->count; i++) {
+        flags |= all->all[i]->flags;
+    }
     for (uint32_t i = 0; i < all->count; i++) {
         struct share *s = all->all[i];
 
-        if (s->call->state == CALL_SENT && (s->flags & MAY_PUBLISH) != 0) {
+        /* Whether a PUBLISH takes effect depends on the other shares, too. */
+        if (s->call->state == CALL_SENT && (flags & MAY_PUBLISH) != 0) {
             all->open_count++;
             s->call->done = on_orphan_done;
             call_doubt(s->call);

@@ -148,9 +148,10 @@ struct release {
 void release_begin(struct release *r, struct conn *c);
 void release_reply(struct release *r, struct share *s); /* its next one */
 void release_end(struct release *r, const struct shares *all);
-/* For a connection that has ended, when no share is on its way. `after` is the call of earlier
- * messages, or NULL. */
-void held_bequeath(struct shares *all, struct conn *c, struct call *after);
+/* For a connection that has ended: takes the next reply of the share, and adds its messages to the
+ * frame. A PUBLISH of its own is left out unless all earlier commands have run (`is_in_turn`).
+ * Returns 0 if there is no reply. */
+int held_collect(struct share *s, struct kvs_buf *frame, int is_in_turn);
 
 /* ---- ahead.c --------------------------------------------------------------------------------- */
 

@@ -123,6 +123,34 @@ def the_messages_of_a_client_that_leaves_follow():
     check(messages, "no script has run")
 
 
+def leave(commands, replies=0):
+    observer = connect(1)
+    before, client = int(observer.info("connected_clients")), connect(1)
+    client.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    client.sock.sendall(b"".join(map(encode, commands)))
+    for _ in range(replies):
+        client.read()
+    client.close()
+    until(lambda: int(observer.info("connected_clients")) <= before, "its connection is closed")
+
+
+def the_messages_of_a_client_that_leaves_keep_their_order():
+    subscriber, observer = listener(), connect(1)
+    for n in range(12):
+        keys, messages = [TAGS[i % 2] + b"order%d-%d" % (n, i) for i in range(8)], []
+        leave([("MSET", TAGS[0], 1, TAGS[1], 1), *(("EVALSHA", SHA, 1, key, "c") for key in keys), ("PUBLISH", "c", "last"), ("SET", keys[1], 2)], n % 2)
+        if observer("GET", keys[1]) == b"2" and observer("EXISTS", *keys) == 8:
+            until(lambda m=messages: m.extend(text for _, text in heard(subscriber)) or b"last" in m, "the PUBLISH between its writes")
+            check(messages[-9:] == [key + b"1" for key in keys] + [b"last"], f"the order is {messages}")
+
+
+def a_script_without_keys_announces_only_what_has_happened():
+    subscriber, observer = listener(), connect(1)
+    observer("SET", TAGS[3] + b"large", "x" * 1000000)
+    leave([("GET", TAGS[1]), *[("GET", TAGS[3] + b"large")] * 100, ("SET", TAGS[3] + b"job", 1), ("EVAL", "redis.call('publish', 'job', 1)", 0)], 3)
+    check([b"job", b"1"] not in heard(subscriber) or observer("EXISTS", TAGS[3] + b"job"), "the message has come without its write")
+
+
 def a_part_that_fails_affects_only_its_command():
     server.create("redis-4", partitions=8, slots="on", max_value_bytes=100)
     replies = connect(4).pipeline([("SET", TAGS[2], 1), ("MSET", TAGS[0], 1, TAGS[1], "x" * 101), ("PUBLISH", "c", 1), ("MGET", *TAGS[:3])])
@@ -154,7 +182,7 @@ server = Server(PATIENT)
 server.client().pipeline([("FUNCTION", "LOAD", LIBRARY), ("SCRIPT", "LOAD", PUBLISHER)])
 for case in (pipelines_act_like_single_commands, a_message_follows_the_earlier_writes, a_script_is_known_to_later_commands,
              a_replaced_function_is_fetched_again, the_messages_of_a_client_that_leaves_follow, a_part_that_fails_affects_only_its_command,
-             commands_count_once):
+             the_messages_of_a_client_that_leaves_keep_their_order, a_script_without_keys_announces_only_what_has_happened, commands_count_once):
     case()
 with tempfile.TemporaryDirectory() as work:
     a_token_may_cover_only_the_channels(work)
