@@ -410,7 +410,10 @@ static enum outcome follow_back(struct archive *a, const char *table, uint64_t a
             named = r;
         }
     }
-    definition = named == NULL ? NULL : range_definition(a, named);
+    if (named == NULL) {
+        return DONE;
+    }
+    definition = range_definition(a, named);
     for (struct range *r = a->ranges; has(definition, "former_names") && r < a->ranges + a->count;
          r++) {
         if (r != named && !series_precedes(&r->series, &named->series, definition)) {

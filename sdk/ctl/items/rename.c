@@ -24,12 +24,8 @@ enum outcome rename_run(struct ctl *ctl)
         level_demand(ctl, KVS_LEVEL_RENAMES, "renaming a table needs kvs 0.7.0") != DONE) {
         return ctl->outcome;
     }
-    for (int i = 0; i < 2; i++) {
-        const char *word = i == 0 ? name : keep_as;
-
-        if (word != NULL && !is_table_name(word)) {
-            return table_name_refuse(ctl, word);
-        }
+    if (!is_table_name(name) || (keep_as != NULL && !is_table_name(keep_as))) {
+        return table_name_refuse(ctl, is_table_name(name) ? keep_as : name);
     }
     if (strcmp(from, name) == 0) {
         return fail(ctl, MISUSED, "%s already has this name", from);
