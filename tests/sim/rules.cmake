@@ -121,7 +121,7 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # A cursor continues at the end of the children's logs.
   broken_rule(s8 4 storage api/changes/changes_query.c "f->parts[i].from_now = 0;" "f->parts[i].from_now = children > 1;" --splits --changes)
   # Names change before all servers have frozen the tables.
-  broken_rule(n2 1 metadata tables/rename.c "nodes_use_map(self, r->version," "nodes_use_map(self, 0," --renames)
+  broken_rule(n2 1 metadata tables/rename.c "nodes_use_map(self, version_needed(s)," "nodes_use_map(self, 0 * version_needed(s)," --renames)
   # A table goes on with its own epochs under the new name.
   broken_rule(n3 1 metadata machine/rename.c "table_epochs_raise(w, tables[i], epoch);" "" --renames)
   # A retry runs again in the table that has the name now.

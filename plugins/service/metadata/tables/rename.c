@@ -24,11 +24,24 @@ struct wanted {
 
 /* ---- the leader ------------------------------------------------------------------------------ */
 
-static const struct meta_table *leaderless(const struct meta_state *s, uint32_t id, uint32_t other)
+static const struct meta_table *unsettled(const struct meta_state *s, uint32_t id, uint32_t other)
 {
-    const struct meta_table *t = state_leaderless(s, id);
+    const struct meta_table *t = state_unsettled(s, id);
 
-    return t != NULL ? t : state_leaderless(s, other);
+    return t != NULL ? t : state_unsettled(s, other);
+}
+
+/* N2: the version from which the map has the freeze, and the present leaders of the tables. */
+static uint64_t version_needed(const struct meta_state *s)
+{
+    uint64_t version = s->renaming.version;
+
+    for (uint32_t i = 0; i < RENAMING_SIDES; i++) {
+        const struct meta_table *t = state_table_by_id(s, s->renaming.sides[i].table);
+
+        version = t == NULL ? version : timing_at_least(version, t->changed);
+    }
+    return version;
 }
 
 void rename_tick(struct metadata *self, uint64_t now)
@@ -44,8 +57,8 @@ void rename_tick(struct metadata *self, uint64_t now)
     if (w->version != r->version || w->term != self->leader_term) {
         *w = (struct renaming_watch){r->version, self->leader_term, now, 0};
     }
-    if (nodes_use_map(self, r->version, UNHEARD_DO_NOT) && /* N2 */
-        leaderless(s, r->sides[0].table, r->sides[1].table) == NULL) {
+    if (nodes_use_map(self, version_needed(s), UNHEARD_DO_NOT) &&
+        unsettled(s, r->sides[0].table, r->sides[1].table) == NULL) {
         op = "rename.commit";
     } else if (now - w->since_ns > FROZEN_MS * (uint64_t)NS_PER_MS) {
         op = "rename.abort";
@@ -141,7 +154,7 @@ static int may_begin(struct metadata *self, struct kvs_request *req, const struc
     const struct meta_state *s = &self->view->state;
     const struct wanted *w = req->state;
     const struct meta_table *third = w->keep_as == NULL ? NULL : state_table(s, w->keep_as);
-    const struct meta_table *down = leaderless(s, t->id, former == NULL ? 0 : former->id);
+    const struct meta_table *down = unsettled(s, t->id, former == NULL ? 0 : former->id);
 
     if (former != NULL && w->keep_as == NULL) {
         metadata_problem(self, req, 409, "already_exists", 0,
@@ -162,7 +175,8 @@ static int may_begin(struct metadata *self, struct kvs_request *req, const struc
                          former->name, t->name, t->spec.partitions);
     } else if (down != NULL) {
         metadata_problem(self, req, 409, "conflict", 0,
-                         "a partition of table '%s' has no leader, so a server that is cut off may "
+                         "a partition of table '%s' has no leader or too few replicas in sync, so "
+                         "a server that is cut off may "
                          "still serve it: start its servers, or delete the table",
                          down->name);
     } else {
