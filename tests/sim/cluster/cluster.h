@@ -343,8 +343,10 @@ void late_trusted(const struct node *n, const struct part *part, struct version 
 int late_has_forked(const struct world *w, uint64_t stream);
 /* Gives up what replicas keep apart, if none of it was committed. */
 void late_decide(struct world *w);
-/* If a partition has forked, judges what becomes of it, and ends the seed. */
+/* If a partition has forked and the troubles are over, judges what becomes of it, and ends the
+ * seed. world_run calls it, because a probation may end during any later wait. */
 void late_judge(struct world *w);
+void late_troubles_end(struct world *w);
 
 /* ---- keys.c ---------------------------------------------------------------------------------- */
 

@@ -24,7 +24,7 @@ struct late {
         struct version committed; /* the end of what was committed before, if the leader lacks it */
         struct slots awaited;
     } passed[PASSED_MAX];
-    uint32_t count, is_deciding;
+    uint32_t count, is_due, is_deciding;
     const char *status;
 };
 
@@ -220,9 +220,10 @@ void late_judge(struct world *w)
     static const char *const NONE[] = {NULL};
     struct late *l = w->late;
 
-    if (!w->has_forked) {
+    if (!w->has_forked || !l->is_due) {
         return;
     }
+    l->is_due = 0;
     w->wire.is_truthful = 1;
     world_run(w, SETTLE_MS);
     while (l->status == NULL) {
@@ -235,4 +236,12 @@ void late_judge(struct world *w)
         }
     }
     end("the operator has got its records back");
+}
+
+void late_troubles_end(struct world *w)
+{
+    if (w->late != NULL) {
+        w->late->is_due = 1;
+        late_judge(w);
+    }
 }

@@ -61,7 +61,6 @@ static void wait_healed(struct world *w, uint64_t ms)
 
     for (uint64_t t = 0; t < ms && why != NULL; t += 50) {
         world_run(w, 50);
-        late_judge(w);
         if (t == ms / 2) {
             disks_decide(w);
         }
@@ -123,7 +122,7 @@ static uint64_t run(uint64_t seed)
         trouble_begin(w);
         world_run(w, conf.seconds * 1000);
     }
-    late_judge(w);
+    late_troubles_end(w);
     load_end(w);
     if (conf.numbered) {
         numbers_end(w);

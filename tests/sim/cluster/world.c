@@ -175,6 +175,7 @@ void world_run(struct world *w, uint64_t ms)
             e.fn(e.arg);
         }
     } while (next <= until);
+    late_judge(w);
 }
 
 const struct node *world_node(const struct world *w, const char *id)
