@@ -394,6 +394,24 @@ CLUSTER = [
 ]
 
 # The limit of a table.
+RENAMES = [
+    Row("POST", "/v1/tables", 201, body={"name": "old", "partitions": 1}, headers=[JSON]),
+    Row("POST", "/v1/tables", 201, body={"name": "draft", "partitions": 2}, headers=[JSON]),
+    Row("PUT", "/v1/tables/old/items/a", 201, body="old"),
+    Row("PUT", "/v1/tables/draft/items/a", 201, body="draft"),
+    Row("POST", "/v1/tables/old/rename", 200, body={"name": "live"}, headers=[JSON], members={"name": "live"}),
+    get("/v1/tables/old", 404, "table_not_found"),
+    Row("POST", "/v1/tables/none/rename", 404, "table_not_found", {"name": "other"}, [JSON]),
+    Row("POST", "/v1/tables/draft/rename", 409, "already_exists", {"name": "live"}, [JSON]),
+    Row("POST", "/v1/tables/draft/rename", 400, "invalid_body", {"name": "Live"}, [JSON]),
+    Row("POST", "/v1/tables/draft/rename", 400, "invalid_body", {}, [JSON]),
+    Row("POST", "/v1/tables/draft/rename", 415, "unsupported_media", "live", [TEXT]),
+    Row("POST", "/v1/tables/draft/rename", 200, body={"name": "live", "keep_as": "former"}, headers=[JSON],
+        members={"name": "live", "partitions": 2}),
+    get("/v1/tables/live/items/a", raw=b"draft"),
+    get("/v1/tables/former/items/a", raw=b"old"),
+]
+
 FULL = [
     Row("POST", "/v1/tables", 201, body={"name": "full", "partitions": 1, "max_items": 2},
         headers=[JSON]),
@@ -458,7 +476,7 @@ def main():
     c = server.connect()
     document = openapi.Document(expect(c.ask("GET", "/openapi.json"), 200).json())
     count = 0
-    for row in TABLES + ITEMS + LISTS + BATCHES + CHANGES + BACKUPS + PROCEDURES + CLUSTER + FULL:
+    for row in TABLES + ITEMS + LISTS + BATCHES + CHANGES + BACKUPS + PROCEDURES + CLUSTER + RENAMES + FULL:
         row.run(c, document)
         count += 1
     map_stands_still(c, document)
