@@ -8,10 +8,13 @@
 
 #include <cmocka.h>
 
+#include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <uv.h>
 
 #include "host/host_private.h"
 
@@ -224,6 +227,38 @@ static void test_datadir__path_that_is_none__is_refused(void **state)
     assert_int_equal(reopened(data, "node-1", &err), 0);
 }
 
+static void *libuv_opens_and_closes(void *closed)
+{
+    uv_fs_t request;
+    int fd = uv_fs_open(NULL, &request, top, O_RDONLY, 0, NULL);
+
+    uv_fs_req_cleanup(&request);
+    (void)uv_fs_close(NULL, &request, fd, NULL);
+    uv_fs_req_cleanup(&request);
+    atomic_store_explicit((atomic_int *)closed, fd, memory_order_relaxed);
+    return NULL;
+}
+
+/* ThreadSanitizer judges this one; see core/sched/tsan.c. */
+static void test_fs__descriptor_that_libuv_closed__is_reused_without_a_race(void **state)
+{
+    struct kvs_error err;
+    struct kvs_file *file;
+    atomic_int closed = 0;
+    pthread_t other;
+
+    (void)state;
+    assert_int_equal(pthread_create(&other, NULL, libuv_opens_and_closes, &closed), 0);
+    while (atomic_load_explicit(&closed, memory_order_relaxed) == 0) {
+        (void)sched_yield();
+    }
+    assert_int_equal(fs->open(fs->ctx, "reused", KVS_FS_WRITE | KVS_FS_CREATE, &file, &err), 0);
+    assert_true(fcntl(closed, F_GETFD) >= 0);
+    fs->close(fs->ctx, file);
+    assert_int_equal(fs->remove(fs->ctx, "reused", &err), 0);
+    assert_int_equal(pthread_join(other, NULL), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -231,6 +266,7 @@ int main(void)
         cmocka_unit_test(test_fs__names__are_listed_by_bytes_renamed_and_removed),
         cmocka_unit_test(test_fs__failures__have_a_code_and_name_the_path),
         cmocka_unit_test(test_fs__small_file__is_replaced_whole),
+        cmocka_unit_test(test_fs__descriptor_that_libuv_closed__is_reused_without_a_race),
         cmocka_unit_test(test_datadir__foreign_or_newer__is_refused),
         cmocka_unit_test(test_datadir__path_that_is_none__is_refused),
     };
