@@ -35,16 +35,20 @@ int state_is_renaming(const struct meta_state *s, uint32_t id)
     return id != 0 && (s->renaming.sides[0].table == id || s->renaming.sides[1].table == id);
 }
 
-const struct meta_table *state_unsettled(const struct meta_state *s, uint32_t id)
+int32_t state_unsettled(const struct meta_table *t)
 {
-    const struct meta_table *t = state_table_by_id(s, id);
-
     for (uint32_t i = 0; t != NULL && i < t->spec.partitions; i++) {
         if (t->partitions[i].leader < 0 || state_count_in(&t->partitions[i], IN_ELR) > 0) {
-            return t;
+            return (int32_t)i;
         }
     }
-    return NULL;
+    return -1;
+}
+
+int state_sides_are_settled(const struct meta_state *s)
+{
+    return state_unsettled(state_table_by_id(s, s->renaming.sides[0].table)) < 0 &&
+           state_unsettled(state_table_by_id(s, s->renaming.sides[1].table)) < 0;
 }
 
 /* Reads [{"table":id,"name":".."}..], with one or two elements. */
@@ -143,8 +147,7 @@ int rename_commit(struct meta_work *w, const json_t *cmd)
     uint32_t count = r.sides[1].table != 0 ? 2 : 1, epoch;
     struct meta_table *tables[RENAMING_SIDES];
 
-    if (!is_current(s, cmd) || state_unsettled(s, r.sides[0].table) != NULL ||
-        state_unsettled(s, r.sides[1].table) != NULL) {
+    if (!is_current(s, cmd) || !state_sides_are_settled(s)) {
         return KVS_ESTATE;
     }
     s->renaming = (struct meta_renaming){0};

@@ -535,9 +535,10 @@ void split_save(const struct meta_state *s, json_t *root);
 /* The table that has or has had this id, also before a split; or NULL. */
 const struct meta_table *state_table_of(const struct meta_state *s, uint64_t id);
 int state_is_renaming(const struct meta_state *s, uint32_t id);
-/* N2: the table with this id if a partition has no leader, or an ELR; otherwise NULL. */
-const struct meta_table *state_unsettled(const struct meta_state *s, uint32_t id);
-json_t *renaming_json(const struct meta_state *s); /* NULL: there is none, or no memory */
+/* N2: the first partition that has no leader, or an ELR; -1 if there is none, or `t` is NULL. */
+int32_t state_unsettled(const struct meta_table *t);
+int state_sides_are_settled(const struct meta_state *s); /* the tables of the renaming have none */
+json_t *renaming_json(const struct meta_state *s);       /* NULL: there is none, or no memory */
 /* Adds the former names of a table to its object, and returns that; NULL: out of memory. */
 json_t *names_save(const struct meta_table *t, json_t *take_o);
 

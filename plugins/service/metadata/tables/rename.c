@@ -24,13 +24,6 @@ struct wanted {
 
 /* ---- the leader ------------------------------------------------------------------------------ */
 
-static const struct meta_table *unsettled(const struct meta_state *s, uint32_t id, uint32_t other)
-{
-    const struct meta_table *t = state_unsettled(s, id);
-
-    return t != NULL ? t : state_unsettled(s, other);
-}
-
 /* N2: the version from which the map has the freeze, and the present leaders of the tables. */
 static uint64_t version_needed(const struct meta_state *s)
 {
@@ -57,8 +50,7 @@ void rename_tick(struct metadata *self, uint64_t now)
     if (w->version != r->version || w->term != self->leader_term) {
         *w = (struct renaming_watch){r->version, self->leader_term, now, 0};
     }
-    if (nodes_use_map(self, version_needed(s), UNHEARD_DO_NOT) &&
-        unsettled(s, r->sides[0].table, r->sides[1].table) == NULL) {
+    if (nodes_use_map(self, version_needed(s), UNHEARD_DO_NOT) && state_sides_are_settled(s)) {
         op = "rename.commit";
     } else if (now - w->since_ns > FROZEN_MS * (uint64_t)NS_PER_MS) {
         op = "rename.abort";
@@ -154,7 +146,7 @@ static int may_begin(struct metadata *self, struct kvs_request *req, const struc
     const struct meta_state *s = &self->view->state;
     const struct wanted *w = req->state;
     const struct meta_table *third = w->keep_as == NULL ? NULL : state_table(s, w->keep_as);
-    const struct meta_table *down = unsettled(s, t->id, former == NULL ? 0 : former->id);
+    const struct meta_table *down = state_unsettled(t) >= 0 ? t : former;
 
     if (former != NULL && w->keep_as == NULL) {
         metadata_problem(self, req, 409, "already_exists", 0,
@@ -173,12 +165,12 @@ static int may_begin(struct metadata *self, struct kvs_request *req, const struc
                          "the Redis protocol uses table '%s', and could not use '%s' with its %u "
                          "partitions: restore it with one",
                          former->name, t->name, t->spec.partitions);
-    } else if (down != NULL) {
+    } else if (state_unsettled(down) >= 0) {
         metadata_problem(self, req, 409, "conflict", 0,
-                         "a partition of table '%s' has no leader or too few replicas in sync, so "
-                         "a server that is cut off may "
-                         "still serve it: start its servers, or delete the table",
-                         down->name);
+                         "partition %" PRId32 " of table '%s' has no leader or too few replicas in "
+                         "sync, so a server that is cut off may still serve it: start its "
+                         "servers, or delete the table",
+                         state_unsettled(down), down->name);
     } else {
         return levels_require(self, req, KVS_LEVEL_RENAMES);
     }
