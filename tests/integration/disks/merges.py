@@ -3,6 +3,7 @@
 """The writes that only a late server has are shown, and brought back beside newer ones.
 
     merges.py SOURCE_DIR BUILD_DIR [NAME..]"""
+import http.client
 import json
 import shutil
 
@@ -28,18 +29,26 @@ STATES = {**dict.fromkeys(["new", "changed", "deleted", "touched", None, "large"
 LARGE = 9 << 20  # twice as much as JSON within JSON
 
 
-def fork(c):
-    """Only the second server, which is then down, has the last writes. False: the metadata has noticed the setback of the first."""
-    a, late, behind = filled(c, "t", max_value_bytes=16 << 20)
-    a.must("PATCH", "/v1/configuration", {"late_replica_wait": "1s"})
-    behind.stop()
+def old_items(a):
     for key in "changed", "deleted", "both", "touched", "gone-since":
         until("a write", lambda k=key: 200 < a.ask("PUT", ITEM + k, "old")[0] < 300)
-    a.photograph(a.data + ".older")
+
+
+def last_items(a):
     for ops in LAST:
         a.must("POST", "/v1/tables/t/batch", ops)
     a.must("PUT", ITEM + "large", "\\" * (LARGE // 2))
     a.must("PUT", ITEM + "new", 1)
+
+
+def fork(c, write_old, write_last):
+    """Only the second server, which is then down, has the last writes. False: the metadata has noticed the setback of the first."""
+    a, late, behind = filled(c, "t", max_value_bytes=16 << 20)
+    a.must("PATCH", "/v1/configuration", {"late_replica_wait": "1s"})
+    behind.stop()
+    write_old(a)
+    a.photograph(a.data + ".older")
+    write_last(a)
     kill(a, late)
     copy(a.data + "/consensus", a.data + ".older/consensus")
     copy(a.data + ".older", a.data)
@@ -85,13 +94,47 @@ def merge(c):
     assert len(a.must("GET", ITEM + "large")) == LARGE // 2 and c.partition("t")["unclean_elections"] == 0
 
 
-def late_copy():
+def forked(write_old, write_last, go_on, *settings):
     for _ in range(8):
-        with Cluster(3) as c:
-            if fork(c):
-                merge(c)
+        with Cluster(3, *settings) as c:
+            if fork(c, write_old, write_last):
+                go_on(c)
                 return
     raise AssertionError("the setback is always noticed")
 
 
-run_tests(late_copy)
+def late_copy():
+    forked(old_items, last_items, merge)
+
+
+def redis(server, commands):
+    def attempt():
+        connection = http.client.HTTPConnection("127.0.0.1", server.port, timeout=20)
+        connection.request("POST", "/v1/tables/t/procedures/redis/run", commands)
+        response = connection.getresponse()
+        return response.status == 200 and response.read().decode().split()
+    return until("a reply to " + commands[:30], attempt)
+
+
+def expired_collection():
+    """The lost writes have added a member and extended the deadline. Without them, the leader has let the others expire."""
+    def old(a):
+        redis(a, "HSET cart " + " ".join(f"{n} v" for n in range(600)) + "\nEXPIRE cart 10")
+
+    def last(a):
+        assert redis(a, "HSET cart new v\nEXPIRE cart 3600") == [":1", ":1"]
+
+    def go_on(c):
+        a, late, _ = c.servers
+        until("it has expired", lambda: redis(a, "EXISTS cart") == [":0"] and not a.must("GET", "/v1/tables/t/items?prefix=%FF")["items"])
+        late.start()
+        until("it is noted", lambda: c.partition("t").get("diverged") == [late.name])
+        until("its log", lambda: a.ctl("partitions", "diff", "t/0")[0] == 0)
+        status, said = a.ctl("partitions", "merge", "t/0")
+        counts = int(redis(a, "HLEN cart")[0][1:]), int(redis(a, "HKEYS cart")[0][1:])
+        assert counts == ((601, 601) if status == 0 else (0, 0)), f"HLEN and HKEYS give {counts} after {said}"
+
+    forked(old, last, go_on, "plugins.procedure.redis={}")
+
+
+run_tests(late_copy, expired_collection)
