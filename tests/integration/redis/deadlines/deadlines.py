@@ -106,8 +106,9 @@ def later_leaders_reclaim_them() -> None:
     server.holds(0)
 
 
-def kvsctl(*words: str) -> None:
-    done = subprocess.run([sys.argv[2] + "/bin/kvsctl", *words, "--endpoint", f"http://127.0.0.1:{server.address[1]}"], capture_output=True, check=False)
+def kvsctl(*words: str, stdin=None, stdout=subprocess.PIPE) -> None:
+    done = subprocess.run([sys.argv[2] + "/bin/kvsctl", *words, "--endpoint", f"http://127.0.0.1:{server.address[1]}"],
+                          stdin=stdin, stdout=stdout, stderr=subprocess.PIPE, check=False)
     check(done.returncode == 0, f"{words[0]}: {done.stderr!r}")
 
 
@@ -120,6 +121,23 @@ def backups_keep_them() -> None:
     kvsctl("restore", server.work + "/backup", "redis-1=redis-2", "--partitions", "2")
     check(r.pipeline([["SELECT", 2], *(["HPEXPIRETIME", key, *some(0, 1, 2)] for key in keys)])[1:] == [[FAR, -1, -2]] * 4, "the deadlines")
     r.pipeline([*(["DEL", key] for key in keys), ["SELECT", 1], ["FLUSHDB"]])
+    server.holds(0)
+
+
+def a_spent_hash_is_not_brought_back_in_parts() -> None:
+    """All its fields have expired since the backup or export, and their items take many batches."""
+    count, export = 30_000, server.work + "/export"
+    end = int(r("TIME")[0]) + 8
+    for at in range(0, count, 1000):
+        r("HSETEX", "h", "EXAT", end, "FIELDS", 1000, *(word for n in range(at, at + 1000) for word in (n, "v")))
+    saved = server.ask("POST", "/v1/tables/redis-0/backup", "").body
+    with open(export, "wb") as file:
+        kvsctl("export", "redis-0", stdout=file)
+    server.holds(0)
+    check(server.ask("POST", "/v1/restore?table=redis-4", saved).status == 201, "the restore over HTTP")
+    until(lambda: not server.send("GET", "/v1/tables/redis-4/items?limit=1")["items"], "a restore over HTTP leaves no parts")
+    with open(export, "rb") as file:
+        kvsctl("import", "redis-0", stdin=file)
     server.holds(0)
 
 
@@ -148,7 +166,8 @@ def a_full_table_lets_them_expire() -> None:
 
 server = Server(PATIENT)
 for case in (commands_reply_as_in_valkey, no_command_sees_an_expired_field, nothing_stays_behind, a_hash_without_deadlines_keeps_its_form, clients_hear_of_it,
-             items_that_look_like_alarms_stay, later_leaders_reclaim_them, backups_keep_them, a_full_table_lets_them_expire):
+             items_that_look_like_alarms_stay, later_leaders_reclaim_them, backups_keep_them, a_spent_hash_is_not_brought_back_in_parts,
+             a_full_table_lets_them_expire):
     r = server.client()
     r.gives("OK", "FLUSHALL")
     case()
