@@ -190,7 +190,7 @@ export interface Joined extends Servers {
 }
 
 /* As in sdk/manual/cluster.md, but without TLS: each server has both roles and a dashboard. */
-export async function startJoined(ids: string[]): Promise<Joined> {
+export async function startJoined(ids: string[], more: string[] = []): Promise<Joined> {
   const net = `127.${random()}.${random()}`;
   const etc = mkdtempSync(join(tmpdir(), 'kvs-pages-'));
   const words = ['token', 'new', '--role', 'admin', '--file', join(etc, 'tokens')];
@@ -205,6 +205,7 @@ export async function startJoined(ids: string[]): Promise<Joined> {
       `plugins.consensus.raft.listen=${await freeAddress(`${net}.${i + 1}`)}`,
       'plugins.service.storage.memory_limit=64MiB',
       ...(i > 0 ? [`plugins.service.metadata.join=${all[0]!.url}`] : []),
+      ...more,
     ];
 
     all.push(await startKvsd(id, i > 0 ? 'join.yaml' : 'standalone.yaml', settings));
