@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: MIT
  *
  * A server whose key changes: the page says what is left to do, until nothing is. */
+import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import type { Encryption } from '../../src/api/encryption.ts';
-import { startKvsd } from './harness.ts';
+import { BIN, startKvsd } from './harness.ts';
 import { testLooks } from './look.ts';
 import { Stage } from './stage.ts';
 
@@ -25,6 +26,7 @@ const stage = new Stage(() =>
   startKvsd('standalone-1', 'standalone.yaml', [
     `node.encryption.key_file=${file}`,
     'node.reload_interval=1s',
+    `plugins.service.backup={to: ${folder}/archive, changes_every: 200ms}`,
   ]),
 );
 const eventually = (isSo: (status: Encryption) => unknown, path = '', method = 'GET') =>
@@ -35,6 +37,16 @@ const eventually = (isSo: (status: Encryption) => unknown, path = '', method = '
     .toBeTruthy();
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+test('the command for an encrypted archive works as printed', async () => {
+  await stage.ask('/v1/tables', 'POST', { name: 'carts', partitions: 1 });
+  const { page } = await stage.open('viewer', 'archive');
+  const command = await page.locator('.command pre', { hasText: 'carts-before' }).innerText();
+  const env = { PATH: BIN, HOME: folder, KVS_ENDPOINTS: stage.servers.url };
+  const run = spawnSync('/bin/sh', ['-c', command], { env, encoding: 'utf8' });
+
+  expect(run.status, `${command}: ${run.stderr}`).toBe(0);
+});
 
 test('a former key is shown until its files are rewritten', async () => {
   await stage.ask('/v1/tables', 'POST', { name: 'orders', partitions: 2 });
