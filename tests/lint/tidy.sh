@@ -116,4 +116,8 @@ grep -qx "  image: &image kvs:$version" deploy/compose.yaml || complain "deploy/
 grep -qx "  \"version\": \"$version\"," sdk/javascript/package.json || complain "sdk/javascript/package.json: not $version"
 grep -qx "version = \"$version\"" sdk/python/pyproject.toml || complain "sdk/python/pyproject.toml: not $version"
 
+# In CI a skipped test fails, and some tests mount disks or make namespaces, which a plain container forbids.
+grep -q 'options: --privileged' .github/workflows/test.yml ||
+    complain ".github/workflows/test.yml: its container needs 'options: --privileged'"
+
 exit $broken
