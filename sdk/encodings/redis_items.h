@@ -8,6 +8,7 @@
 
 #include "kvs/binary.h"
 #include "kvs/levels.h"
+#include "kvs/support.h"
 
 /* Keys of items that begin with the byte FF. The second byte says what they are. */
 #define RESERVED_PREFIX     "\377"
@@ -70,6 +71,35 @@ static inline int redis_key_is_shared(struct kvs_slice key)
 static inline int is_digest(struct kvs_slice key)
 {
     return key.len == LONG_KEY_SIZE && memcmp(key.ptr, LONG_PREFIX, strlen(LONG_PREFIX)) == 0;
+}
+
+/* Whether this item is the head of a collection that has a marker and entries. */
+static inline int head_has_parts(struct kvs_slice key, struct kvs_slice content_type,
+                                 struct kvs_slice value)
+{
+    struct kvs_reader r = kvs_read_begin(value);
+
+    if (content_type.len < strlen(HEAD_PREFIX) ||
+        memcmp(content_type.ptr, HEAD_PREFIX, strlen(HEAD_PREFIX)) != 0) {
+        return 0;
+    }
+    if (is_digest(key)) {
+        (void)kvs_read_sized(&r);
+    }
+    (void)kvs_read_u8(&r); /* the format */
+    return kvs_read_u8(&r) != HEAD_PACKED;
+}
+
+/* Whether the key in a line of a backup has this prefix. Only four of its digits are decoded. */
+static inline int line_has_key_prefix(struct kvs_slice line, const char prefix[PREFIX_SIZE])
+{
+    static const char KEY[] = "{\"key_base64\":\"";
+    size_t len = strlen(KEY);
+    char start[4];
+
+    return line.len > len + 4 && memcmp(line.ptr, KEY, len) == 0 &&
+           kvs_base64_decode(kvs_slice(line.ptr + len, 4), start, sizeof start, &len) == 0 &&
+           len >= PREFIX_SIZE && memcmp(start, prefix, PREFIX_SIZE) == 0;
 }
 
 /* The key of Redis for that of an item, unless that is a digest. */

@@ -11,16 +11,9 @@ static int has_text(struct kvs_slice line, const char *text)
     return line_find(line.ptr, line.ptr + line.len, text, strlen(text)) != NULL;
 }
 
-/* Only the first four digits of the key are decoded. */
 static int is_part_with(struct kvs_slice line, const char *prefix)
 {
-    static const char KEY[] = "{\"key_base64\":\"";
-    size_t len = strlen(KEY);
-    char start[4];
-
-    return line.len > len + 4 && memcmp(line.ptr, KEY, len) == 0 &&
-           kvs_base64_decode(kvs_slice(line.ptr + len, 4), start, sizeof start, &len) == 0 &&
-           len >= PREFIX_SIZE && memcmp(start, prefix, PREFIX_SIZE) == 0 &&
+    return line_has_key_prefix(line, prefix) &&
            has_text(line, ",\"content_type\":\"" KVS_PART_TYPE "\"");
 }
 

@@ -348,7 +348,7 @@ static enum outcome copy(struct import *im)
     if (how == DONE && source_fault(&im->source) != NULL) {
         how = fail(im->ctl, REFUSED, "standard input: %s", source_fault(&im->source));
     }
-    return how != DONE ? how : interrupted ? INTERRUPTED : DONE;
+    return how != DONE ? how : interrupted ? INTERRUPTED : parts_finish(&im->parts);
 }
 
 /* ---- the command ----------------------------------------------------------------------------- */

@@ -19,6 +19,7 @@ void parts_init(struct parts *p, struct ctl *ctl, const char *table)
     *p = (struct parts){.ctl = ctl, .table = table, .keys = json_object(), .ids = json_object()};
     need_memory(p->keys != NULL && p->ids != NULL);
     kvs_buf_init(&p->heads, &ctl_heap, &ctl_memory);
+    p->markers = p->heads;
 }
 
 void parts_fini(struct parts *p)
@@ -26,6 +27,7 @@ void parts_fini(struct parts *p)
     json_decref(p->keys);
     json_decref(p->ids);
     kvs_buf_fini(&p->heads);
+    kvs_buf_fini(&p->markers);
 }
 
 static void set_add(json_t *set, struct kvs_slice bytes)
@@ -57,16 +59,7 @@ static struct kvs_slice id_of(struct kvs_slice part_key)
 
 static int has_parts(const struct kvs_op *op)
 {
-    struct kvs_reader r = kvs_read_begin(op->value);
-
-    if (!begins(kvs_slice_str(op->content_type), kvs_slice_str(HEAD_PREFIX))) {
-        return 0;
-    }
-    if (is_digest(op->key)) {
-        (void)kvs_read_sized(&r);
-    }
-    (void)kvs_read_u8(&r); /* the format */
-    return kvs_read_u8(&r) != HEAD_PACKED;
+    return head_has_parts(op->key, kvs_slice_str(op->content_type), op->value);
 }
 
 static enum outcome list(struct parts *p, const struct kvs_query *query, item_fn take, void *arg)
@@ -290,6 +283,26 @@ static int depends_on_table(const struct kvs_op *op)
            ((op->flags & KVS_OP_IF_ABSENT) != 0 && has_parts(op));
 }
 
+static struct kvs_slice copy_of(struct parts *p, struct kvs_slice bytes)
+{
+    return bytes.ptr == NULL ? bytes
+                             : kvs_slice(kvs_arena_xstrdup(&p->ctl->arena, bytes), bytes.len);
+}
+
+static void marker_note(struct parts *p, const struct kvs_op *op)
+{
+    struct kvs_op again = {.kind = KVS_OP_PUT,
+                           .flags = KVS_OP_IF_ABSENT,
+                           .key = copy_of(p, op->key),
+                           .partition_key = copy_of(p, op->partition_key),
+                           .value = copy_of(p, op->value),
+                           .content_type = KVS_PART_TYPE,
+                           .ttl_ms = KVS_TTL_NONE,
+                           .acks = KVS_ACKS_ALL};
+
+    kvs_buf_append(&p->markers, &again, sizeof again);
+}
+
 static enum outcome decide(struct parts *p, const struct kvs_op *op, int exists)
 {
     if (has_parts(op)) {
@@ -302,6 +315,7 @@ static enum outcome decide(struct parts *p, const struct kvs_op *op, int exists)
         set_add(p->ids, id_of(op->key));
         return DONE;
     }
+    marker_note(p, op);
     return exists ? delete_entries(p, id_of(op->key)) : DONE;
 }
 
@@ -338,4 +352,22 @@ int parts_is_kept(const struct parts *p, const struct kvs_op *op)
     return (is_part(op->key, op->content_type, MARKER_PREFIX) ||
             is_part(op->key, op->content_type, ENTRY_PREFIX)) &&
            set_has(p->ids, id_of(op->key));
+}
+
+/* Most are refused, because they are there. Other refusals were reported the first time. */
+enum outcome parts_finish(struct parts *p)
+{
+    const struct kvs_op *ops = (const void *)p->markers.ptr;
+    size_t total = p->markers.len / sizeof *ops;
+    enum outcome how = DONE;
+
+    for (size_t at = 0; how == DONE && at < total; at += BATCH_COUNT) {
+        size_t count = total - at < BATCH_COUNT ? total - at : BATCH_COUNT;
+        struct kvs_result *r;
+
+        (void)kvs_batch_run(p->ctl->client, p->table, ops + at, count, 0, &r);
+        how = r->result_count < count ? fail_result(p->ctl, r) : DONE;
+        kvs_result_free(r);
+    }
+    return how;
 }

@@ -13,9 +13,10 @@
 struct parts {
     struct ctl *ctl;
     const char *table;
-    json_t *keys;         /* a set: keys of heads whose parts are exported, or not imported */
-    json_t *ids;          /* a set: the ids of those that are not imported */
-    struct kvs_buf heads; /* of struct head: those that were exported */
+    json_t *keys;           /* a set: keys of heads whose parts are exported, or not imported */
+    json_t *ids;            /* a set: the ids of those that are not imported */
+    struct kvs_buf heads;   /* of struct head: those that were exported */
+    struct kvs_buf markers; /* of struct kvs_op: those that were imported */
 };
 
 void parts_init(struct parts *p, struct ctl *ctl, const char *table);
@@ -38,5 +39,8 @@ enum outcome parts_verify(struct parts *p);
 enum outcome parts_prepare(struct parts *p, const struct kvs_op *ops, size_t count);
 /* Whether this is a part of a collection that --if-absent has left as it is. */
 int parts_is_kept(const struct parts *p, const struct kvs_op *op);
+/* Writes the markers again that are missing. A server deletes that of a collection that has
+ * expired, and without it would keep the entries that have come since. */
+enum outcome parts_finish(struct parts *p);
 
 #endif

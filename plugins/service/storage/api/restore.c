@@ -6,15 +6,20 @@
  * The first line creates the table; the others are written to it in batches. If anything fails, for
  * example because the backup is damaged or the client disconnects, the table is dropped again. The
  * limits of the table are set last: the backup may contain more than they allow, because they can
- * be lowered when a table already has items. */
+ * be lowered when a table already has items.
+ *
+ * The markers of Redis's collections are written after all other items. That of a collection that
+ * has expired is deleted with the entries that are there, so later ones would stay for ever. */
 #include <inttypes.h>
 
 #include "api/api.h"
 #include "definition.h"
+#include "redis_items.h"
 
-#define BATCH_LINES 5000u
-#define BATCH_BYTES (1u << 20)
-#define HEAD_MAX    (1u << 20)
+#define BATCH_LINES     5000u
+#define BATCH_BYTES     (1u << 20)
+#define HEAD_MAX        (1u << 20)
+#define MARKER_LINE_MAX (16u * KVS_KEY_SIZE_MAX)
 /* The longest value, with every byte escaped. */
 #define LINE_MAX      (6 * KVS_VALUE_SIZE_MAX + (1u << 20))
 #define TEXT_LINE_MAX (2 * (size_t)KVS_VALUE_SIZE_MAX) /* longer ones shrink in base64 */
@@ -28,6 +33,7 @@ struct load {
     struct kvs_call_arg args[4];
     struct kvs_request *req;
     struct kvs_buf in, batch; /* in: received, but not parsed yet */
+    struct kvs_buf markers;   /* their lines */
     json_t *spec;
     char *spec_text, *limits; /* JSON to create the new table, and to set its limits */
     char name[KVS_TABLE_NAME_SIZE_MAX + 1];
@@ -313,7 +319,7 @@ static int is_end(const char *at, size_t len)
 
 /* As text, a value of control characters can be too long to be forwarded to its leader. So a long
  * one is written in base64. The batch reports a line that is not JSON. */
-static void put_members(struct load *l, struct kvs_slice line)
+static void batch_add(struct load *l, struct kvs_slice line)
 {
     const char *copied = line.ptr + 1;
     struct kvs_json_reader r;
@@ -323,6 +329,7 @@ static void put_members(struct load *l, struct kvs_slice line)
     uint32_t n = 0;
     int rc;
 
+    kvs_buf_append_str(&l->batch, "{\"op\":\"put\",");
     kvs_arena_init(&arena, l->e.svc->host, NULL, 0);
     kvs_json_begin(&r, line, &arena);
     rc = line.len > TEXT_LINE_MAX ? kvs_json_read(&r, &v) : -1;
@@ -353,8 +360,11 @@ static const char *take_line(struct load *l, struct kvs_slice line)
     }
     l->crc = kvs_crc32c(l->crc, line.ptr, line.len);
     l->items++;
-    kvs_buf_append_str(&l->batch, "{\"op\":\"put\",");
-    put_members(l, line);
+    if (line.len < MARKER_LINE_MAX && line_has_key_prefix(line, MARKER_PREFIX)) {
+        kvs_buf_append(&l->markers, line.ptr, line.len);
+    } else {
+        batch_add(l, line);
+    }
     return NULL;
 }
 
@@ -367,6 +377,19 @@ static size_t line_len(const struct load *l, const char *at, size_t left)
     return eol != NULL ? (size_t)(eol + 1 - at) : !l->req->body_more && is_end(at, left) ? left : 0;
 }
 
+static void markers_take(struct load *l)
+{
+    size_t at = 0, len;
+
+    for (uint32_t n = 0; n < BATCH_LINES && l->batch.len < BATCH_BYTES && at < l->markers.len;
+         n++) {
+        len = line_len(l, l->markers.ptr + at, l->markers.len - at);
+        batch_add(l, kvs_slice(l->markers.ptr + at, len));
+        at += len;
+    }
+    kvs_buf_drop(&l->markers, at);
+}
+
 /* Moves as many complete lines into the batch as fit. Returns an error message, or NULL. */
 static const char *fill_batch(struct load *l)
 {
@@ -375,15 +398,21 @@ static const char *fill_batch(struct load *l)
 
     l->seen = 0;
     kvs_buf_clear(&l->batch);
-    for (uint32_t n = 0; n < BATCH_LINES && l->batch.len < BATCH_BYTES && wrong == NULL; n++) {
+    for (uint32_t n = 0; n < BATCH_LINES && l->batch.len < BATCH_BYTES && wrong == NULL;) {
+        size_t before = l->batch.len;
+
         len = line_len(l, l->in.ptr + at, l->in.len - at);
         if (len == 0) {
             break;
         }
         wrong = take_line(l, kvs_slice(l->in.ptr + at, len));
         at += len;
+        n += l->batch.len > before;
     }
     kvs_buf_drop(&l->in, at);
+    if (l->ended && l->batch.len == 0 && l->markers.len > 0 && !l->markers.failed) {
+        markers_take(l);
+    }
     return wrong;
 }
 
@@ -428,7 +457,7 @@ static void run(struct load *l)
 {
     const char *wrong = l->made ? fill_batch(l) : NULL;
 
-    if (l->in.failed || l->batch.failed) {
+    if (l->in.failed || l->batch.failed || l->markers.failed) {
         kvs_no_memory(l->req);
         give_up(l);
         return;
@@ -457,6 +486,7 @@ static void load_free(void *arg)
     free(l->limits);
     kvs_buf_fini(&l->in);
     kvs_buf_fini(&l->batch);
+    kvs_buf_fini(&l->markers);
 }
 
 void tables_restore(void *self, struct kvs_request *req)
@@ -471,6 +501,7 @@ void tables_restore(void *self, struct kvs_request *req)
     l->req = req;
     kvs_buf_init(&l->in, s->host, &load_memory);
     kvs_buf_init(&l->batch, s->host, &load_memory);
+    kvs_buf_init(&l->markers, s->host, &load_memory);
     req->state = l;
     req->response.body_free = load_free;
     req->response.body_arg = l;

@@ -124,12 +124,14 @@ def backups_keep_them() -> None:
     server.holds(0)
 
 
-def a_spent_hash_is_not_brought_back_in_parts() -> None:
-    """All its fields have expired since the backup or export, and their items take many batches."""
+def spent_collections_are_not_brought_back_in_parts() -> None:
+    """All fields of a hash have expired since the backup or export, and so has a set. Their items take many batches."""
     count, export = 30_000, server.work + "/export"
     end = int(r("TIME")[0]) + 8
     for at in range(0, count, 1000):
         r("HSETEX", "h", "EXAT", end, "FIELDS", 1000, *(word for n in range(at, at + 1000) for word in (n, "v")))
+        r("SADD", "s", *range(at, at + 1000))
+    r("EXPIREAT", "s", end)
     saved = server.ask("POST", "/v1/tables/redis-0/backup", "").body
     with open(export, "wb") as file:
         kvsctl("export", "redis-0", stdout=file)
@@ -166,7 +168,7 @@ def a_full_table_lets_them_expire() -> None:
 
 server = Server(PATIENT)
 for case in (commands_reply_as_in_valkey, no_command_sees_an_expired_field, nothing_stays_behind, a_hash_without_deadlines_keeps_its_form, clients_hear_of_it,
-             items_that_look_like_alarms_stay, later_leaders_reclaim_them, backups_keep_them, a_spent_hash_is_not_brought_back_in_parts,
+             items_that_look_like_alarms_stay, later_leaders_reclaim_them, backups_keep_them, spent_collections_are_not_brought_back_in_parts,
              a_full_table_lets_them_expire):
     r = server.client()
     r.gives("OK", "FLUSHALL")
