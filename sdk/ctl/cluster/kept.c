@@ -229,12 +229,40 @@ static int is_same(struct ctl *ctl, const struct kept_item *it)
                 : kvs_slice_eq(kept_bytes(ctl, it->change, "value"), it->now->item.value));
 }
 
-static enum kept_state state_of(const struct kept *k, const struct kept_item *it, int is_traced)
+/* A set of the keys of the heads whose markers are kept, and with them all their entries. The
+ * marker of an older collection counts as changed once its entries were deleted. */
+static json_t *whole_heads(const struct kept *k)
+{
+    json_t *set = json_object();
+
+    for (size_t i = 0; i < kept_count(k); i++) {
+        struct kvs_slice key = kept_bytes(k->ctl, kept_at(k, i)->change, "key");
+        struct kvs_slice head = kept_bytes(k->ctl, kept_at(k, i)->change, "value");
+
+        if (is_part(key) && key.ptr[1] == MARKER_PREFIX[1] && head.ptr != NULL) {
+            (void)number_in(set, head, i);
+        }
+    }
+    return set;
+}
+
+/* Whether the change builds on what the table had, which is lost if the item has expired. */
+static int is_partial(struct ctl *ctl, const json_t *change, const json_t *whole)
+{
+    struct kvs_slice key = kept_bytes(ctl, change, "key");
+
+    return kept_is_touch(change) || (head_has_parts(key, kept_bytes(ctl, change, "content_type"),
+                                                    kept_bytes(ctl, change, "value")) &&
+                                     json_object_getn(whole, key.ptr, key.len) == NULL);
+}
+
+static enum kept_state state_of(const struct kept *k, const struct kept_item *it,
+                                const json_t *whole, int is_traced)
 {
     if (is_same(k->ctl, it)) {
         return KEPT_SAME;
     }
-    if (it->was_changed || (it->now->code != 0 && kept_is_touch(it->change))) {
+    if (it->was_changed || (it->now->code != 0 && is_partial(k->ctl, it->change, whole))) {
         return KEPT_NEWER;
     }
     return it->now->code == 0 || is_traced || k->is_forced ? KEPT_MISSING : KEPT_UNSURE;
@@ -244,12 +272,13 @@ static enum kept_state state_of(const struct kept *k, const struct kept_item *it
 static void compare(struct kept *k, int is_traced)
 {
     uint8_t *is_blocked = kvs_arena_xcalloc(&k->ctl->arena, kept_count(k) + 1);
+    json_t *whole = whole_heads(k);
 
     ties_complete(k);
     for (size_t i = 0; i < kept_count(k); i++) {
         struct kept_item *it = kept_at(k, i);
 
-        it->state = state_of(k, it, is_traced);
+        it->state = state_of(k, it, whole, is_traced);
         is_blocked[it->tie] |= it->was_changed || it->state >= KEPT_NEWER;
     }
     for (size_t i = 0; i < kept_count(k); i++) {
@@ -258,6 +287,7 @@ static void compare(struct kept *k, int is_traced)
         it->state = it->state == KEPT_MISSING && is_blocked[it->tie] ? KEPT_TIED : it->state;
         k->counts[it->state]++;
     }
+    json_decref(whole);
 }
 
 static int has_absent(const struct kept *k)
