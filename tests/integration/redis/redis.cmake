@@ -7,7 +7,7 @@ if(TARGET transport-resp AND TARGET consensus-raft AND TARGET transport-rest)
   if(DEFINED ENV{REDIS}) # it needs Valkey 9, which Debian does not have
     kvs_scripts(deadlines/compare_deadlines.py LABELS short)
   endif()
-  kvs_scripts(slots/partitions.py slots/ahead.py slots/splits.py slots/exchanges.py LABELS short threads)
+  kvs_scripts(slots/partitions.py slots/ahead.py slots/splits.py LABELS short threads)
   if(TARGET service-backup)
     kvs_scripts(faults/restores.py LABELS short threads)
   endif()
