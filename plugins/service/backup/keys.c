@@ -64,19 +64,33 @@ void keys_expire(struct archiver *a, const struct series *s, uint64_t before_ms)
     }
 }
 
+/* The first backup whose series has no entry. Those before a split or renaming may have theirs. */
+static size_t first_unnoted(const struct archiver *a, const struct chain *c)
+{
+    char name[ARCHIVE_SERIES_SIZE];
+    size_t i = 0;
+
+    while (i < chain_backup_count(c) &&
+           json_object_get(a->progress, series_name(&chain_stretch(c, i)->series, name)) != NULL) {
+        i++;
+    }
+    return i;
+}
+
 int keys_recall(struct archiver *a, struct table *t, const struct chain *c, struct kvs_error *err)
 {
     char path[STORE_NAME_SIZE];
     struct archive_backup oldest;
+    size_t first = first_unnoted(a, c);
     json_t *head = NULL;
     int rc;
 
-    if (!a->store->is_encrypted || chain_backup_count(c) == 0) {
+    if (!a->store->is_encrypted || first == chain_backup_count(c)) {
         return 0;
     }
-    oldest = chain_backup(c, 0);
-    rc = archive_get(a->store, series_manifest(&chain_stretch(c, 0)->series, &oldest, path), &head,
-                     NULL, err);
+    oldest = chain_backup(c, first);
+    rc = archive_get(a->store, series_manifest(&chain_stretch(c, first)->series, &oldest, path),
+                     &head, NULL, err);
     t->has_lost_keys = rc != 0 || archive_key_of(head) != t->key_id;
     json_decref(head);
     return rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT || rc == KVS_ENOKEY ? 0 : rc;

@@ -136,6 +136,23 @@ def doubts():
     server.stop()
 
 
+def no_false_doubts():
+    """Nothing is lost when a table is split or renamed after a change of the key."""
+    archive = Folder("sure")
+    server = Server(archive)
+    server.send("POST", "/v1/tables", {"name": "t", "partitions": 2}, 201)
+    server.archived("t")
+    server.stop()
+    server.sets += ("node.encryption.key_file=" + keys("sure.keys", FIRST),)
+    server.start()
+    for name, words in ("t", ("change", "t", "--max-items", 99)), ("t", ("change", "t", "--partitions", 4)), ("u", ("rename", "t", "u")):
+        server.ctl("tables", *words)
+        for _ in range(2):
+            server.archived(name)
+        check(not server.send("GET", "/v1/encryption")["archive_unknown"], f"the keys are unknown after {words}")
+    server.stop()
+
+
 def backups():
     server = Server()
     for name in "one", "two":
@@ -168,3 +185,4 @@ def backups():
 archives()
 doubts()
 backups()
+no_false_doubts()
