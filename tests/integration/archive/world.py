@@ -84,7 +84,9 @@ class Server(wire.Server):
         return done.stdout
 
     def report(self):
-        return next(iter(self.send("GET", "/v1/cluster/archives")["archives"]), {"tables": []})
+        answer = self.ask("GET", "/v1/cluster/archives")
+        archives = [] if answer.status == 503 else wire.expect(answer, 200).json()["archives"]  # no leader yet
+        return next(iter(archives), {"tables": []})
 
     def range_of(self, table):
         return next((t for t in self.report()["tables"] if t["name"] == table), {})

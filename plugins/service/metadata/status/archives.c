@@ -269,11 +269,34 @@ static json_t *report_view(json_t *report, const char *globs)
     return view;
 }
 
+/* Only a leader gets reports. Returns whether it has responded that it lacks them. */
+static int refuse_unknown(struct metadata *self, struct kvs_request *req)
+{
+    json_t *expected = self->leading ? NULL : state_archives(&self->view->state);
+    const char *place = json_object_iter_key(json_object_iter(expected));
+    int is_unknown = place != NULL;
+
+    if (is_unknown) {
+        kvs_postpone(req, 503, "no_leader", 500,
+                     "the state of the archive is unknown while the metadata quorum has no leader. "
+                     "To read the archive itself: kvsctl archive status %s",
+                     place);
+        metadata_complete(self, req);
+    }
+    json_decref(expected);
+    return is_unknown;
+}
+
 static void list_on_view(struct metadata *self, struct kvs_request *req)
 {
-    json_t *archives = archives_current(self), *list = json_array(), *report;
+    json_t *archives, *list, *report;
     size_t i;
 
+    if (refuse_unknown(self, req)) {
+        return;
+    }
+    archives = archives_current(self);
+    list = json_array();
     json_array_foreach(archives, i, report)
     {
         (void)json_array_append_new(list, report_view(report, req->tables));
