@@ -9,7 +9,9 @@ permissions:
 jobs:
   check:
     runs-on: ubuntu-latest
-    container: debian:12
+    container:
+      image: debian:12
+      options: --privileged # tests mount disks and make namespaces
     timeout-minutes: 90
     strategy:
       fail-fast: false
