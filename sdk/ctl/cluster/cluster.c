@@ -308,7 +308,8 @@ static enum outcome rebuild_run(struct ctl *ctl)
               "was created after the loss: its servers move it to their folders set-aside-*");
     tell_each(ctl, json_object_get(result, "restart"),
               "has started with an empty disk: restart it");
-    tell(ctl, "set again: API tokens (kvsctl tokens create), drains, and moves that were running");
+    tell(ctl, "set again: API tokens (kvsctl restore ARCHIVE --no-tables --tokens, or kvsctl "
+              "tokens create), drains, and moves that were running");
     return DONE;
 }
 
