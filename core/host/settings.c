@@ -18,7 +18,7 @@ const struct kvs_opt kvs__node_opts[] = {
     {"id", KVS_OPT_STR, KVS_OPT_REQUIRED, NULL, 1, 63, AT(id), NULL,
      "Name of this server, unique in the cluster. It cannot be changed once the server has data."},
     {"rack", KVS_OPT_STR, 0, NULL, 0, 63, AT(rack), NULL,
-     "Location of the server; replicas of a partition are spread over racks."},
+     "The zone of the server; replicas of a partition are spread over zones."},
     {"data_dir", KVS_OPT_STR, KVS_OPT_REQUIRED, NULL, 1, 3000, AT(data_dir), NULL,
      "Data directory. Created if it does not exist; used by one kvsd at a time."},
     {"threads", KVS_OPT_STR, 0, "auto", 1, 8, AT(threads), NULL,
