@@ -103,7 +103,7 @@ export function spreadOf(values: [server: string, value: string][]): Spread[] {
 }
 
 /* Options that must be different on each server. */
-const OWN = /(^|[._])(listen|advertise|address|members|id|rack|data_dir)$/;
+const OWN = /(^|[._])(listen|advertise|address|members|join|id|rack|data_dir)$/;
 
 export const differs = (row: OptionRow) => row.spread.length > 1 && !OWN.test(row.name);
 

@@ -199,6 +199,7 @@ export interface Archive {
   to: string;
   late: boolean;
   forked?: boolean; // it has a second history
+  encrypted?: boolean;
   keep_ms?: number;
   bytes?: number;
   error?: string; // of the last attempt

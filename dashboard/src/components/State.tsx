@@ -56,7 +56,7 @@ export function Empty({
 const ADVICE: Record<string, { title: string; text: string; page?: string; act?: string }> = {
   no_leader: {
     title: 'There is no leader right now',
-    text: 'Another server takes over within seconds. If this persists, the overview says which servers are missing.',
+    text: 'Another server takes over within seconds, unless too many are down. The overview says which servers are missing.',
     page: '#overview',
     act: 'Show the overview',
   },

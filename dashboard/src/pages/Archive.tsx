@@ -73,28 +73,30 @@ function One({ server, to, late, forked, error, keep_ms, bytes, tables }: Report
   );
 }
 
+/* As printed, the commands destroy nothing. */
 function Restore({ archives }: { archives: Report[] }) {
-  const [to, table] =
-    archives.flatMap((a) => a.tables.filter((t) => t.from).map((t) => [a.to, t] as const))[0] ?? [];
-  const at = table && `--at ${new Date(table.from!).toISOString()}`;
+  const [archive, table] =
+    archives.flatMap((a) => a.tables.filter((t) => t.from).map((t) => [a, t] as const))[0] ?? [];
 
-  return table ? (
+  if (!archive || !table) {
+    return null;
+  }
+  const key = archive.encrypted ? ` --key-file "$KEY_FILE"` : '';
+  const command = (what: string) =>
+    `kvsctl restore ${archive.to} ${what} --at ${new Date(table.from!).toISOString()}${key}`;
+
+  return (
     <>
-      <Command
-        title="Point-in-time recovery"
-        text={`kvsctl restore ${to} ${table.name}=${table.name}-before ${at}`}
-      >
+      <Command title="Point-in-time recovery" text={command(`${table.name}=${table.name}-before`)}>
         Run this where the archive can be read, with your table and time. It creates a new table.
+        {key && ' The archive is encrypted: set KEY_FILE to a file with the keys of the servers.'}
       </Command>
-      <Command
-        title="Take a table back"
-        text={`kvsctl restore ${to} ${table.name} ${at} --replace`}
-      >
-        This replaces the table while programs use it, and keeps the former one as {table.name}
-        -replaced. Add <code>--dry-run</code> to see how much memory that needs.
+      <Command title="Take a table back" text={`${command(table.name)} --replace --dry-run`}>
+        This shows what would happen, and how much memory it needs. Without <code>--dry-run</code>,
+        it replaces the table while programs use it, and keeps the former one under another name.
       </Command>
     </>
-  ) : null;
+  );
 }
 
 export function Archive() {

@@ -130,15 +130,15 @@ test('without a metadata leader, only what the servers say themselves counts', (
   expect(verdict(c, responding(map, '', '')).text).toMatch(/^It is not known yet/);
   expect(verdict(c, responding(map, 's1', 's2 s3'))).toMatchObject({
     title: 's2 and s3 are down',
-    text: expect.stringMatching(
-      /^Reads and writes fail in table carts .* Writes fail in table orders/,
-    ),
+    text: expect.stringMatching(/^Reads and writes fail in all 2 tables/),
   });
   expect(causes(c, responding(map, 's1', 's2 s3')).map((r) => r.subject)).toEqual([
     's2 and s3',
-    'carts/0',
-    'orders/0',
+    '2 partitions',
   ]);
+  expect(verdict(c, responding(map, 's1 s3', 's2')).text).toMatch(
+    /^Reads and writes fail in table carts .* Writes fail in table orders/,
+  );
   expect(causes(c, responding(map, 's1', 's2'))[0]!.text).toContain(
     'On kvs-s2, run `sudo systemctl restart kvs@join`',
   );

@@ -78,9 +78,10 @@ enum job { JOB_CHANGES, JOB_COPY, JOB_PRUNE, JOB_AUDIT, JOB_SETUP, JOB_COUNT };
 
 /* The result of the last turn. */
 struct outcome {
-    uint64_t safe_ms;    /* the minimum of all tables */
-    uint64_t proven_ms;  /* the same, without the grace that tables get when they are first seen */
-    uint32_t is_forked;  /* another history was archived within late_after */
+    uint64_t safe_ms;   /* the minimum of all tables */
+    uint64_t proven_ms; /* the same, without the grace that tables get when they are first seen */
+    uint32_t is_forked; /* another history was archived within late_after */
+    uint32_t is_encrypted;
     uint64_t overdue_ms; /* when the first table will have missed a whole backup */
     uint64_t failures;   /* in that turn */
     uint64_t bytes;      /* of all series, when they were last measured; or 0 */

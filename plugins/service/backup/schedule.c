@@ -84,6 +84,7 @@ static void report(struct archiver *a)
         kvs_buf_append_str(b, ",\"current\":true");
     }
     kvs_buf_append_str(b, a->shown.is_forked ? ",\"forked\":true" : "");
+    kvs_buf_append_str(b, a->shown.is_encrypted ? ",\"encrypted\":true" : "");
     kvs_buf_printf(b, ",\"late\":%s,\"tables\":", a->is_late ? "true" : "false");
     kvs_buf_append_str(b, a->shown.tables == NULL ? "[]" : a->shown.tables);
     if (a->shown.error.code != 0) {

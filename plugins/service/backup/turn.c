@@ -450,6 +450,7 @@ static void sum_up(struct archiver *a)
 
     o->error.code = 0;
     o->is_forked = forked != NULL;
+    o->is_encrypted = a->store != NULL && a->store->is_encrypted;
     if (forked != NULL) {
         (void)kvs_err(&o->error, KVS_ECONFLICT,
                       "the archive has a second history of %s. If a copy of this cluster writes to "

@@ -158,7 +158,8 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "kind of the subject: server, table or setting.), subject: string, text: string}]}"},
     {"Archives",
      "{archives: [{server: string, to: string, late: boolean, forked?: boolean (It has a second "
-     "history; late is then true, too.), keep_ms?: integer, bytes?: integer (Its size when it was "
+     "history; late is then true, too.), encrypted?: boolean, keep_ms?: integer, bytes?: integer "
+     "(Its size when it was "
      "last measured.), error?: string (Why the last attempt "
      "failed.), tables: [{name: string, from?: integer (Missing until the first backup is "
      "complete.), until?: integer, backup_at?: integer}]}]}"},

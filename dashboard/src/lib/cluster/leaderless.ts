@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * What is true of a cluster whose metadata servers have no leader. Its map no longer changes: no
- * other replica takes over from a server that is down, and writes keep waiting for that server. */
+ * other replica takes over from a server that is down, and writes keep waiting for that server.
+ * Leases end, so a leader with followers serves only while one that is in sync confirms it. */
 import type { ClusterMap, Node, Responses } from '../../api/types.ts';
 
 export function nodeAsResponding(n: Node, responses: Responses): Node {
@@ -27,16 +28,15 @@ export function asResponding(map: ClusterMap, responses: Responses): ClusterMap 
     ...map,
     responses,
     nodes: map.nodes.map((n) => nodeAsResponding(n, responses)),
-    partitions: map.partitions.map((p) =>
-      p.isr.every(isUp)
-        ? p
-        : {
-            ...p,
-            leader: p.leader !== null && isUp(p.leader) ? p.leader : null,
-            isr: p.isr.filter(isUp),
-            awaited: waitsForAll.has(p.table) ? p.isr.length : 0,
-          },
-    ),
+    partitions: map.partitions.map((p) => {
+      const isr = p.isr.filter(isUp);
+      const isConfirmed = isr.length > 1 || p.replicas.length === 1;
+      const leader = p.leader !== null && isUp(p.leader) && isConfirmed ? p.leader : null;
+
+      return isr.length === p.isr.length
+        ? { ...p, leader }
+        : { ...p, leader, isr, awaited: waitsForAll.has(p.table) ? p.isr.length : 0 };
+    }),
   };
 }
 
