@@ -81,6 +81,8 @@ new.start()
 until(lambda: new.ask("POST", "/v1/cluster/rebuild", "{}", wire.JSON).status == 200, "the metadata is rebuilt")
 until(lambda: new.ask("POST", "/v1/tokens", '{"name": "since", "role": "viewer"}', wire.JSON).status == 201, "a new token")
 until(lambda: "token since " in archived_tokens(), "it is archived")
+new.restore(archive.where, "--no-tables", "--tokens", status=None)  # as in disks.md; it may ask for --cluster
+check("--cluster" in new.complaint or "last" in new.tokens(), "after a rebuild, it takes the tokens of the former cluster")
 new.restore(archive.where, *own)
 check({"last", "shop", "since"} <= set(new.tokens()), f"the tokens after a rebuild: {new.tokens()}")
 new.send("POST", "/v1/tokens", {"name": "later", "role": "viewer"}, 201)
