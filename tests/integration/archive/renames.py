@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: MIT
 """Tables that are renamed or replaced by a restore, and their archives.
 
-    renames.py SOURCE_DIR BUILD_DIR"""
+    renames.py SOURCE_DIR BUILD_DIR [NAME..]"""
 import json
 import os
+import sys
 
 from world import INDEXES, WORK, Folder, Model, Server, check, until, wire
 
@@ -132,10 +133,42 @@ def a_backup_is_the_way_back_from_a_split():
     check({t["hash"]["seed"] for name, t in server.tables().items() if name != "fresh"} == {seed}, "copies place their keys alike")
 
 
+def unseen_names_lose_no_moment():
+    """The table has the name u, and is then split and renamed again, all while the archive is unreachable."""
+    archive = Folder("unseen")
+    server, model = begin(archive)
+    server.send("POST", "/v1/tables", {"name": "bystander", "partitions": 1}, 201)
+    server.archived("bystander")
+    os.rename(archive.where, archive.where + ".away")
+    open(archive.where, "x").close()
+    names = {model.change(): "t"}
+    server.ctl("tables", "rename", "t", "u")
+    model.table = "u"
+    names[model.change()] = "u"
+    server.ctl("tables", "change", "u", "--partitions", 4)
+    server.ctl("tables", "rename", "u", "v")
+    server.stop()
+    os.remove(archive.where)
+    os.rename(archive.where + ".away", archive.where)
+    server.start()
+    server.archived("v")
+    server.archived("bystander")
+    server.stop()
+    for moment, name in reversed(names.items()):
+        new.restores(archive, "v", moment, model.moments[moment])
+        got = restore_all(archive, "--at", moment)
+        check(got == {name: model.moments[moment], "bystander": {}}, f"it succeeds with {list(got)}, without {name}")
+
+
 new = Server()
-the_archive_follows_a_table()
-all_tables_restore_after_a_split_and_many_names()
-a_replacement_and_its_undoing()
-former_series_are_pruned()
-a_backup_is_the_way_back_from_a_split()
+for case in (
+        the_archive_follows_a_table,
+        all_tables_restore_after_a_split_and_many_names,
+        a_replacement_and_its_undoing,
+        former_series_are_pruned,
+        a_backup_is_the_way_back_from_a_split,
+        unseen_names_lose_no_moment,
+):
+    if case.__name__ in (sys.argv[3:] or [case.__name__]):
+        case()
 new.stop()
