@@ -160,6 +160,18 @@ def unseen_names_lose_no_moment():
         check(got == {name: model.moments[moment], "bystander": {}}, f"it succeeds with {list(got)}, without {name}")
 
 
+def a_dry_run_advises_only_dry_runs():
+    """The manual verifies an archive like this."""
+    archive = Folder("dry")
+    server, model = begin(archive)
+    model.change()
+    server.archived("t")
+    said = server.ctl("restore", archive.where, "--dry-run", "-o", "table", status=None) + server.complaint
+    advice = [line for line in said.splitlines() if line.startswith("  kvsctl")]
+    check(all("--dry-run" in line for line in advice), f"it advises {advice}")
+    server.stop()
+
+
 new = Server()
 for case in (
         the_archive_follows_a_table,
@@ -168,6 +180,7 @@ for case in (
         former_series_are_pruned,
         a_backup_is_the_way_back_from_a_split,
         unseen_names_lose_no_moment,
+        a_dry_run_advises_only_dry_runs,
 ):
     if case.__name__ in (sys.argv[3:] or [case.__name__]):
         case()
