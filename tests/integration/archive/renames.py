@@ -6,7 +6,7 @@ import json
 import os
 import sys
 
-from world import INDEXES, WORK, Folder, Model, Server, check, until, wire
+from world import INDEXES, WORK, Folder, Model, Server, check, now, until, wire
 
 
 def begin(archive, name="t", **settings):
@@ -172,6 +172,20 @@ def a_dry_run_advises_only_dry_runs():
     server.stop()
 
 
+def the_status_keeps_the_moments_before_a_renaming():
+    archive = Folder("status")
+    server, model = begin(archive, every="1s")
+    first = model.change()
+    server.ctl("tables", "rename", "t", "u")
+    for _ in range(2):  # the cleanup after a renaming may hide it once
+        last = now()
+        until(lambda t=last: server.range_of("u").get("backup_at", 0) > t, "the table has a new backup")
+    server.archived("u")
+    new.restores(archive, "u", first, model.moments[first])
+    check(server.range_of("u")["from"] <= first, f"the status has {server.range_of('u')}, without {first}")
+    server.stop()
+
+
 new = Server()
 for case in (
         the_archive_follows_a_table,
@@ -181,6 +195,7 @@ for case in (
         a_backup_is_the_way_back_from_a_split,
         unseen_names_lose_no_moment,
         a_dry_run_advises_only_dry_runs,
+        the_status_keeps_the_moments_before_a_renaming,
 ):
     if case.__name__ in (sys.argv[3:] or [case.__name__]):
         case()
