@@ -186,6 +186,23 @@ def the_status_keeps_the_moments_before_a_renaming():
     server.stop()
 
 
+def the_status_promises_only_what_restores():
+    """Another table has had the name before."""
+    archive = Folder("reused")
+    server, model = begin(archive)
+    first = model.change()
+    server.send("POST", "/v1/tables", {"name": "u", "partitions": 1}, 201)
+    server.archived("u")
+    server.ctl("tables", "rename", "t", "u", "--keep-as", "old")
+    server.archived("u")
+    server.stop()
+    server.start()
+    server.archived("u")
+    if server.range_of("u")["from"] <= first:
+        new.restores(archive, "u", first, model.moments[first])
+    server.stop()
+
+
 new = Server()
 for case in (
         the_archive_follows_a_table,
@@ -196,6 +213,7 @@ for case in (
         unseen_names_lose_no_moment,
         a_dry_run_advises_only_dry_runs,
         the_status_keeps_the_moments_before_a_renaming,
+        the_status_promises_only_what_restores,
 ):
     if case.__name__ in (sys.argv[3:] or [case.__name__]):
         case()
