@@ -107,6 +107,12 @@ struct setup {
     uint64_t map_version, key_id;
 };
 
+/* A file with the settings and tokens of metadata that the present one does not follow from. */
+struct newer_setup {
+    uint64_t at_ms;    /* its `at` */
+    uint64_t found_ms; /* when this server first read it; 0: there is none */
+};
+
 struct archiver {
     const struct kvs_host *host;
     const struct backup_conf *conf;
@@ -149,6 +155,7 @@ struct archiver {
     json_t *to_prune;              /* names of series, or NULL */
     uint32_t has_pruned;
     struct setup setup;
+    struct newer_setup newer_setup;
     struct size size;
     uint64_t changes_due_ns, prune_due_ns, audit_due_ns, next_turn_ns;
     struct kvs_error errors[JOB_COUNT]; /* of the last attempt */

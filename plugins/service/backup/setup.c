@@ -7,7 +7,11 @@
  * folder with the others.
  *
  * Metadata that was rebuilt has no tokens. Those from before stay in the file as `lost` ones, for
- * `keep` or until a token with their name exists again. */
+ * `keep` or until a token with their name exists again.
+ *
+ * Metadata that was set back (R23) has older ones, and may be asked before a storage server has
+ * noticed that. So the file names the version and era that it is from. */
+#include "../history.h"
 #include "backup.h"
 #include "kvs/levels.h"
 
@@ -51,36 +55,76 @@ static int keep_lost(const struct archiver *a, json_t *head, const json_t *forme
     return rc | json_object_set_new(head, "lost_at", json_integer((json_int_t)lost_ms));
 }
 
-static int store_setup(struct archiver *a, const json_t *setup, struct kvs_error *err)
+/* Whether to leave the file as it is, because the metadata does not follow from the one that wrote
+ * it. If the storage servers were set back too, they never object. So the file is given up once all
+ * tables have been archived for late_after, and no other server has written it meanwhile. */
+static int must_keep(struct archiver *a, const json_t *file, const struct history *history,
+                     uint64_t version)
 {
-    json_t *head = json_deep_copy(setup), *former = NULL;
-    char path[STORE_NAME_SIZE];
-    int rc = 0;
+    const struct seen_map seen = {.version = (json_int_t)archive_number(file, "version"),
+                                  .era = (json_int_t)archive_number(file, "era")};
+    struct newer_setup *newer = &a->newer_setup;
 
-    (void)archive_setup(archive_text(a->map, "cluster_id"), path);
-    if (archive_number(setup, "rebuilt") != 0) {
-        rc = archive_get(a->store, path, &former, NULL, err);
-        rc = rc == 0 && keep_lost(a, head, former) != 0  ? no_memory(err)
-             : rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT ? 0
-                                                         : rc;
-        json_decref(former);
+    if (history_has(history, version, &seen)) {
+        *newer = (struct newer_setup){0};
+        return 0;
     }
-    if (rc == 0 &&
-        json_object_set_new(head, "at", json_integer((json_int_t)kvs_now_ms(a->host))) != 0) {
-        rc = no_memory(err);
+    if (newer->found_ms == 0 || newer->at_ms != archive_number(file, "at")) {
+        *newer = (struct newer_setup){archive_number(file, "at"), kvs_now_ms(a->host)};
+        KVS_LOG(a->host, KVS_LOG_INFO, "archived_setup_kept",
+                "to='%s' reason='its settings and tokens are from newer metadata'",
+                a->conf->store.where);
+    }
+    return a->outcome.proven_ms < newer->found_ms + a->conf->late_after_ms;
+}
+
+/* The head of the file that replaces `former`. Returns NULL if out of memory. */
+static json_t *head_new(const struct archiver *a, const json_t *reply,
+                        const struct history *history, const json_t *former)
+{
+    json_t *head = json_deep_copy(json_object_get(reply, "setup"));
+    json_int_t era = history->count == 0 ? 0 : history->eras[history->count - 1].id;
+    int rc = json_object_update_new(
+        head, json_pack("{s:I, s:I, s:I}", "at", (json_int_t)kvs_now_ms(a->host), "version",
+                        (json_int_t)archive_number(reply, "version"), "era", era));
+
+    if (rc == 0 && former != NULL && archive_number(head, "rebuilt") != 0) {
+        rc = keep_lost(a, head, former);
     }
     if (rc != 0) {
         json_decref(head);
+        return NULL;
+    }
+    return head;
+}
+
+/* `reply` is that of cluster.setup. */
+static int store_setup(struct archiver *a, const json_t *reply, int *ret_is_stored,
+                       struct kvs_error *err)
+{
+    char path[STORE_NAME_SIZE];
+    struct history history;
+    json_t *former = NULL;
+    int rc = archive_get(a->store, archive_setup(archive_text(a->map, "cluster_id"), path), &former,
+                         NULL, err);
+
+    if (rc != 0 && rc != KVS_ENOTFOUND && rc != KVS_ECORRUPT) {
         return rc;
     }
-    return archive_put(a->store, path, head, kvs_slice(NULL, 0), STORE_REPLACE, err);
+    history_parse(json_object_get(reply, "eras"), &history);
+    *ret_is_stored = !must_keep(a, former, &history, archive_number(reply, "version"));
+    rc = *ret_is_stored ? archive_put(a->store, path, head_new(a, reply, &history, former),
+                                      kvs_slice(NULL, 0), STORE_REPLACE, err)
+                        : 0;
+    json_decref(former);
+    return rc;
 }
 
 int setup_save(struct archiver *a, struct kvs_error *err)
 {
     uint64_t version = archive_number(a->map, "version");
-    json_t *setup;
-    int rc;
+    json_t *reply, *setup;
+    int rc, is_stored = 1;
 
     if (a->setup.key_id != a->store->key_id) {
         setup_forget(a);
@@ -94,15 +138,16 @@ int setup_save(struct archiver *a, struct kvs_error *err)
     if (rc != 0) {
         return rc;
     }
-    setup = json_loadb(a->ask.reply.ptr, a->ask.reply.len, 0, NULL);
-    if (setup == NULL) {
+    reply = json_loadb(a->ask.reply.ptr, a->ask.reply.len, 0, NULL);
+    if (reply == NULL) {
         return no_memory(err);
     }
-    rc = json_equal(setup, a->setup.stored) ? 0 : store_setup(a, setup, err);
+    setup = json_object_get(reply, "setup");
+    rc = json_equal(setup, a->setup.stored) ? 0 : store_setup(a, reply, &is_stored, err);
     setup_forget(a); /* a write that has failed may still have happened */
-    if (rc == 0) {
+    if (rc == 0 && is_stored) {
         a->setup = (struct setup){json_incref(setup), version, a->store->key_id};
     }
-    json_decref(setup);
+    json_decref(reply);
     return rc;
 }

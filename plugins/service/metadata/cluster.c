@@ -299,9 +299,15 @@ static void configuration_on_view(struct metadata *self, struct kvs_request *req
 
 static void setup_on_view(struct metadata *self, struct kvs_request *req)
 {
-    const uint64_t *values = self->view->state.settings;
-    json_t *settings = json_object();
+    const struct meta_state *s = &self->view->state;
+    const uint64_t *values = s->settings;
+    json_t *settings;
 
+    if (state_is_set_back(s)) {
+        setback_refuse(self, req);
+        return;
+    }
+    settings = json_object();
     for (int i = 0; i < SETTING_COUNT; i++) {
         if (values[i] != UINT64_MAX) {
             (void)json_object_set_new(settings, SETTINGS[i].name,
@@ -309,8 +315,9 @@ static void setup_on_view(struct metadata *self, struct kvs_request *req)
         }
     }
     metadata_reply(self, req, 200,
-                   json_pack("{s:o, s:o, s:I}", "settings", settings, "tokens", tokens_export(self),
-                             "rebuilt", (json_int_t)self->view->state.rebuilt));
+                   json_pack("{s:{s:o, s:o, s:I}, s:I, s:o*}", "setup", "settings", settings,
+                             "tokens", tokens_export(self), "rebuilt", (json_int_t)s->rebuilt,
+                             "version", (json_int_t)s->version, "eras", history_json(&s->history)));
 }
 
 /* The value of a setting after applying the body. */

@@ -5,13 +5,19 @@
 import shutil
 
 from guarded import Server
-from world import Folder, check, until, wire
+from world import Folder, check, now, until, wire
 
 TOKENS = "--no-tables", "--tokens"
 
 
 def archived_tokens():
     return server.restore(archive.where, *TOKENS, "--dry-run", "-o", "table", status=None) + server.complaint
+
+
+def set_back(folder, copy):
+    server.stop()
+    shutil.rmtree(folder)
+    shutil.copytree(copy, folder)
 
 
 def has_reason(code):
@@ -33,9 +39,7 @@ server.send("POST", "/v1/tables/t/rename", {"name": "u"})
 until(lambda: "token newer " in archived_tokens(), "the tokens are archived")
 server.archived("u")
 
-server.stop()
-shutil.rmtree(metadata)
-shutil.copytree(older, metadata)
+set_back(metadata, older)
 server.ready = lambda: True  # not before the rebuild
 server.start()
 until(lambda: has_reason("metadata_set_back"), "the setback is noticed")
@@ -50,4 +54,27 @@ until(lambda: server.ask("POST", "/v1/cluster/rebuild", "{}", wire.JSON).status 
 server.archived("u")
 server.restore(archive.where, *TOKENS)
 check(list(server.tokens()) == ["newer"], f"the tokens are {list(server.tokens())}")
+server.stop()
+
+# The whole server is set back, so only the archive can notice it.
+data, whole = server.work + "/data", server.work + "/whole"
+shutil.copytree(data, whole)
+server.start()
+until(lambda: server.ask("DELETE", "/v1/tokens/newer").status == 204, "a token is deleted")
+server.send("PATCH", "/v1/configuration", {"default_partitions": 3})
+server.send("POST", "/v1/tokens", {"name": "newest", "role": "writer"}, 201)
+until(lambda: "token newest " in archived_tokens(), "the tokens are archived")
+set_back(data, whole)
+server.start()
+until(lambda: server.ask("GET", "/v1/tables/u/items/k").status == 404, "the server serves")
+started = now()
+until(lambda: server.range_of("u").get("until", 0) > started, "the archiver has had a turn")
+said = server.restore(archive.where, *TOKENS, "--settings", "--dry-run", "-o", "table") + server.complaint
+check("token newest" in said and "token newer" not in said and "default_partitions" in said, f"the archive has {said}")
+
+# It stays in service, so the archive follows it after late_after.
+server.stop()
+server.sets += ("plugins.service.backup.late_after=1s",)
+server.start()
+until(lambda: "token newer " in archived_tokens(), "the archive follows the server")
 server.stop()
