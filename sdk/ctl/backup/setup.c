@@ -34,13 +34,37 @@ enum outcome setup_options_check(struct ctl *ctl, int is_archive)
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
-/* Finds the one cluster with a setup that --cluster allows. The cluster into which is restored may
- * write to the same archive; it is chosen only if there is no other. */
+/* Asks the user to choose between clusters. */
+static enum outcome several_clusters(struct archive *a, const json_t *ids, const char *own)
+{
+    struct ctl *ctl = a->ctl;
+
+    (void)fail(ctl, MISUSED,
+               "%s has the settings and tokens of several clusters. Choose one:", a->where);
+    for (size_t i = 0; i < json_array_size(ids); i++) {
+        const char *id = json_string_value(json_array_get(ids, i));
+
+        (void)advise(ctl, "%s  # %s",
+                     again(ctl, textf(ctl, " --cluster %s", quoted(ctl, shown(ctl, id)))),
+                     strcmp(id, own) == 0 ? "this cluster, as after a rebuild" : "another cluster");
+    }
+    return MISUSED;
+}
+
+static enum outcome no_setup(struct archive *a)
+{
+    return fail(a->ctl, MISSING,
+                "%s has no settings and tokens of that cluster; kvs archives them since 0.7.0",
+                a->where);
+}
+
+/* Finds the one cluster with a setup that --cluster allows. It never guesses: the tokens of a
+ * former cluster include those that its successor has deleted. */
 static enum outcome cluster_choose(struct archive *a, const char *own, const char **ret_cluster)
 {
     struct ctl *ctl = a->ctl;
     const char *prefix = option_set(ctl, "cluster") ? option_text(ctl, "cluster") : "";
-    json_t *names = NULL, *name;
+    json_t *names = NULL, *name, *ids;
     struct kvs_error err;
     int rc = store_list(a->store, ARCHIVE_SETUP, "", SIZE_MAX, &names, &err);
     size_t i;
@@ -48,24 +72,24 @@ static enum outcome cluster_choose(struct archive *a, const char *own, const cha
     if (rc != 0) {
         return archive_fail(a, rc, &err);
     }
+    ids = json_array();
     (void)json_array_append_new(ctl->documents, names);
-    *ret_cluster = own;
+    (void)json_array_append_new(ctl->documents, ids);
     json_array_foreach(names, i, name)
     {
         const char *file = json_string_value(name);
         const char *id = textf(ctl, "%.*s", (int)strcspn(file, "."), file);
         char path[STORE_NAME_SIZE];
 
-        if (strcmp(strchr(archive_setup(id, path), '/') + 1, file) != 0 || strcmp(id, own) == 0 ||
-            strncmp(id, prefix, strlen(prefix)) != 0) {
-            continue;
+        if (strcmp(strchr(archive_setup(id, path), '/') + 1, file) == 0 &&
+            strncmp(id, prefix, strlen(prefix)) == 0) {
+            (void)json_array_append_new(ids, json_string(id));
         }
-        if (*ret_cluster != own) {
-            return fail(ctl, MISUSED, "%s is of several clusters: add --cluster %s or --cluster %s",
-                        a->where, shown(ctl, *ret_cluster), shown(ctl, id));
-        }
-        *ret_cluster = id;
     }
+    if (json_array_size(ids) != 1) {
+        return json_array_size(ids) == 0 ? no_setup(a) : several_clusters(a, ids, own);
+    }
+    *ret_cluster = json_string_value(json_array_get(ids, 0));
     return DONE;
 }
 
@@ -130,9 +154,7 @@ enum outcome setup_read(struct archive *a, const char *cluster)
     }
     rc = setup_get(a, archive_setup(cluster, path), &head, &err);
     if (rc == KVS_ENOTFOUND) {
-        return fail(ctl, MISSING,
-                    "%s has no settings and tokens of that cluster; kvs archives them since 0.7.0",
-                    a->where);
+        return no_setup(a);
     }
     if (rc != 0) {
         return archive_fail(a, rc, &err);

@@ -30,7 +30,7 @@ old.send("DELETE", "/v1/tokens/leaked", status=204)
 until(lambda: now() > made["brief"]["expires_at"], "a token has expired")
 until(lambda: "leaked" not in old.restore(archive.where, "--tokens", "--no-tables", "--dry-run") + old.complaint, "the deletion is archived")
 old.archived("orders")
-tokens, settings = old.tokens(), old.settings()
+tokens, settings, old_id = old.tokens(), old.settings(), old.send("GET", "/v1/cluster")["cluster_id"]
 check("sha256" not in json.dumps(tokens), "the list of tokens has their hashes")
 old.stop()
 
@@ -57,11 +57,12 @@ for token in made["shop"]["token"], "from-elsewhere":
     until(lambda t=token: new.ask("GET", "/v1/tables/orders/items/k", token=t).status == 200, "a restored token works")
 wire.expect(new.ask("GET", "/v1/tables", token=made["leaked"]["token"]), 401)
 
-# Later, and without tables: it is the old cluster's that are meant.
+# Later, and without tables: either cluster may be meant.
 until(lambda: len(archive.files("setup/*")) == 2, "the new cluster writes to the same archive")
 new.send("DELETE", "/v1/tokens/shop", status=204)
 new.send("PATCH", "/v1/configuration", {"default_partitions": 5})
-new.restore(archive.where, "--tokens", "--no-tables")
+new.restore(archive.where, "--tokens", "--no-tables", status=2, says=f"--cluster {old_id}  # another")
+new.restore(archive.where, "--tokens", "--no-tables", "--cluster", old_id)
 check(new.tokens()["shop"] == tokens["shop"] and new.settings()["default_partitions"][0] == 5, "--tokens alone")
 
 # A rebuild loses the tokens, but not those in the archive. One that is then restored and deleted stays deleted.
@@ -81,8 +82,8 @@ new.start()
 until(lambda: new.ask("POST", "/v1/cluster/rebuild", "{}", wire.JSON).status == 200, "the metadata is rebuilt")
 until(lambda: new.ask("POST", "/v1/tokens", '{"name": "since", "role": "viewer"}', wire.JSON).status == 201, "a new token")
 until(lambda: "token since " in archived_tokens(), "it is archived")
-new.restore(archive.where, "--no-tables", "--tokens", status=None)  # as in disks.md; it may ask for --cluster
-check("--cluster" in new.complaint or "last" in new.tokens(), "after a rebuild, it takes the tokens of the former cluster")
+new.restore(archive.where, "--no-tables", "--tokens", status=2, says=f"--cluster {own[-1]}  # this cluster")  # as in disks.md
+check(list(new.tokens()) == ["since"], "after a rebuild, it takes the tokens of the former cluster")
 new.restore(archive.where, *own)
 check({"last", "shop", "since"} <= set(new.tokens()), f"the tokens after a rebuild: {new.tokens()}")
 new.send("POST", "/v1/tokens", {"name": "later", "role": "viewer"}, 201)
