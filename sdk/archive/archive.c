@@ -85,6 +85,26 @@ int series_precedes(const struct series *former, const struct series *s, const j
             strcmp(former->table, s->table) == 0);
 }
 
+int series_is_namesake(const struct series *other, const struct series *s, const json_t *definition)
+{
+    return strcmp(other->table, s->table) == 0 && strcmp(other->cluster, s->cluster) == 0 &&
+           other->table_id != s->table_id && !series_precedes(other, s, definition);
+}
+
+uint64_t archive_renamed_at(const json_t *definition)
+{
+    return archive_number(json_array_get(json_object_get(definition, "former_names"), 0), "until");
+}
+
+int archive_knows_name(const json_t *definition, uint64_t at_ms)
+{
+    const json_t *names = json_object_get(definition, "former_names");
+    size_t count = json_array_size(names);
+
+    return archive_number(definition, "rename_count") <= count ||
+           at_ms >= archive_number(json_array_get(names, count - 1), "until");
+}
+
 const char *archive_name_at(const json_t *definition, uint64_t at_ms)
 {
     const char *name = archive_text(definition, "name");

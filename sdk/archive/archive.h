@@ -67,8 +67,15 @@ static inline int series_is_later(const struct series *s, const struct series *t
 /* Whether `former` is of the same table as `s`, from before a split or a renaming. `definition` is
  * one of `s`. */
 int series_precedes(const struct series *former, const struct series *s, const json_t *definition);
-/* The name that the table with this definition had at a moment. */
+/* Whether `other` is of another table of the cluster that has had the name of `s`. N6: a restore by
+ * that name then finds the table of `s` only from archive_renamed_at on. */
+int series_is_namesake(const struct series *other, const struct series *s,
+                       const json_t *definition);
+/* When the table with this definition got its name; 0 if it was never renamed. */
+uint64_t archive_renamed_at(const json_t *definition);
+/* The name that it had at a moment; the oldest one listed, unless archive_knows_name. */
 const char *archive_name_at(const json_t *definition, uint64_t at_ms);
+int archive_knows_name(const json_t *definition, uint64_t at_ms);
 
 /* These write a name or path into their last argument, and return it. */
 char *series_name(const struct series *s, char name[ARCHIVE_SERIES_SIZE]);

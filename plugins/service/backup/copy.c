@@ -155,7 +155,7 @@ static int finish(struct archiver *a, struct table *t, struct kvs_error *err)
     struct chain chain = {0};
     int rc = audit_mark(a, err);
 
-    rc = rc != 0 ? rc : chain_read(a->store, &t->series, first_id_of(t), &chain, err);
+    rc = rc != 0 ? rc : chain_read(a->store, &t->series, lowest_id_of(t), &chain, err);
     if (rc == 0) {
         table_set_backups(t, &chain);
     }

@@ -405,12 +405,36 @@ static void run_jobs(struct archiver *a)
 
 /* ---- the result ------------------------------------------------------------------------------ */
 
-static json_t *table_status(const struct table *t)
+static int has_namesake(const struct archiver *a, const struct table *t)
+{
+    const char *name;
+    json_t *unused;
+    struct series s;
+
+    json_object_foreach(a->progress, name, unused)
+    {
+        if (series_parse(name, &s) && series_is_namesake(&s, &t->series, t->definition)) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* The first moment to which the table can be restored under its name; 0 without a backup. */
+static uint64_t first_moment(const struct archiver *a, const struct table *t)
+{
+    uint64_t from_ms = t->oldest.finished_ms, renamed_ms = archive_renamed_at(t->definition);
+
+    return from_ms != 0 && from_ms < renamed_ms && has_namesake(a, t) ? renamed_ms : from_ms;
+}
+
+static json_t *table_status(const struct archiver *a, const struct table *t)
 {
     json_t *o = json_pack("{s:s}", "name", t->series.table);
+    uint64_t from_ms = first_moment(a, t);
 
-    if (t->oldest.finished_ms != 0 && t->oldest.finished_ms <= t->saved_ms) {
-        (void)json_object_set_new(o, "from", json_integer((json_int_t)t->oldest.finished_ms));
+    if (from_ms != 0 && from_ms <= t->saved_ms) {
+        (void)json_object_set_new(o, "from", json_integer((json_int_t)from_ms));
         (void)json_object_set_new(o, "until", json_integer((json_int_t)t->saved_ms));
         (void)json_object_set_new(o, "backup_at", json_integer((json_int_t)t->newest.finished_ms));
     }
@@ -471,7 +495,7 @@ static void sum_up(struct archiver *a)
         o->proven_ms = proven_ms < o->proven_ms ? proven_ms : o->proven_ms;
         o->overdue_ms = overdue_ms < o->overdue_ms ? overdue_ms : o->overdue_ms;
         has_more |= (int)t->is_behind;
-        (void)json_array_append_new(tables, table_status(t));
+        (void)json_array_append_new(tables, table_status(a, t));
     }
     o->tables = json_dumps(tables, JSON_COMPACT);
     json_decref(tables);

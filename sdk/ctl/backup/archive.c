@@ -81,15 +81,16 @@ static enum outcome status_of_cluster(struct ctl *ctl)
 
 /* ---- as its files show it -------------------------------------------------------------------- */
 
-static json_t *range_json(const struct range *r)
+static json_t *range_json(const struct archive *a, const struct range *r)
 {
     json_t *o =
         json_pack("{s:s, s:s, s:b, s:I}", "name", r->series.table, "cluster", r->series.cluster,
                   "ended", r->ended_ms != 0, "history", (json_int_t)r->history);
     struct archive_backup newest = chain_backup(&r->chain, chain_backup_count(&r->chain) - 1);
+    uint64_t from_ms = range_named_from(a, r);
 
-    if (r->from_ms != 0) {
-        (void)json_object_update_new(o, json_pack("{s:I, s:I, s:I}", "from", (json_int_t)r->from_ms,
+    if (from_ms != 0) {
+        (void)json_object_update_new(o, json_pack("{s:I, s:I, s:I}", "from", (json_int_t)from_ms,
                                                   "until", (json_int_t)r->until_ms, "backup_at",
                                                   (json_int_t)newest.finished_ms));
     }
@@ -102,10 +103,10 @@ static enum outcome status_of_files(struct ctl *ctl, const char *where)
     enum outcome how = archive_open(ctl, where, &a);
     json_t *tables = json_array();
 
+    how = how == DONE ? ranges_survey(&a) : how;
     for (size_t i = 0; i < a.count && how == DONE; i++) {
-        how = range_survey(&a, &a.ranges[i]);
-        if (how == DONE && !range_is_void(&a.ranges[i])) {
-            (void)json_array_append_new(tables, range_json(&a.ranges[i]));
+        if (!range_is_void(&a.ranges[i])) {
+            (void)json_array_append_new(tables, range_json(&a, &a.ranges[i]));
         }
     }
     if (how == DONE && for_people(ctl)) {

@@ -39,6 +39,7 @@ struct range {
     uint64_t twice_from_ms, twice_until_ms; /* a clock was set back over these moments; or 0 */
     uint64_t
         ended_ms; /* its table was deleted, split or renamed by then, but after until_ms; or 0 */
+    const json_t *definition; /* once range_definition has read it */
 };
 
 /* The number after that of the last file of changes in a surveyed series. */
@@ -51,6 +52,11 @@ static inline uint64_t range_end(const struct range *r)
 static inline int range_is_void(const struct range *r)
 {
     return range_end(r) == 0 && chain_backup_count(&r->chain) == 0;
+}
+
+static inline int range_has_moment(const struct range *r, uint64_t at_ms)
+{
+    return r->from_ms != 0 && (at_ms == LATEST || (r->from_ms <= at_ms && at_ms <= r->until_ms));
 }
 
 #define AHEAD_COUNT 16u /* files that are fetched at the same time */
@@ -76,7 +82,13 @@ void archive_close(struct archive *a);
 enum outcome archive_fail(const struct archive *a, int rc, const struct kvs_error *err);
 /* Fills in everything but the series of a range. */
 enum outcome range_survey(struct archive *a, struct range *r);
-/* Finds the latest series of a table that has the moment; *ret_range is NULL if there is none. */
+enum outcome ranges_survey(struct archive *a); /* all of them */
+/* The name that the table of a surveyed series had at one of its moments. */
+const char *range_name_at(const struct range *r, uint64_t at_ms);
+/* The first moment of a surveyed series that a restore finds under the name of the series; or 0. */
+uint64_t range_named_from(const struct archive *a, const struct range *r);
+/* Finds the latest series that has the moment of the table with this name at that moment.
+ * *ret_range is NULL if there is none. */
 enum outcome range_find(struct archive *a, const char *table, uint64_t at_ms,
                         const struct range **ret_range);
 /* The latest surveyed series of the same table, after its gaps, splits and renamings. */
@@ -97,10 +109,10 @@ void range_texts(struct ctl *ctl, uint64_t from_ms, uint64_t until_ms, const cha
 
 /* ---- whole.c --------------------------------------------------------------------------------- */
 
-/* Returns a list with the `name` of each table. */
-const json_t *archive_names(struct archive *a);
-/* The same for the tables that existed at the moment and can be restored; the others are named.
- * Returns NULL after printing the reason. */
+/* Returns a list with the `name` of each table, or NULL after printing the reason. A name that no
+ * series has, but a table had at the moment, is sure to be listed only if the command needs it. */
+const json_t *archive_names(struct archive *a, uint64_t at_ms);
+/* The same for the tables that existed at the moment and can be restored; the others are named. */
 const json_t *whole_tables(struct archive *a, uint64_t at_ms);
 /* Fails if whole_tables has left out a table that existed. */
 enum outcome whole_conclude(struct archive *a);

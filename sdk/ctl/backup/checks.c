@@ -18,10 +18,11 @@ const char *command_for(const struct restore *r, const struct target *t, size_t 
     for (const struct option_row *o = ctl->line.command->options; o->name != NULL; o++) {
         if (o->value != NULL && option_set(ctl, o->name)) {
             text = textf(ctl, "%s --%s %s", text, o->name, quoted(ctl, option_text(ctl, o->name)));
+        } else if (option_set(ctl, o->name)) {
+            text = textf(ctl, "%s --%s", text, o->name);
         }
     }
-    text = option_set(ctl, "replace") ? textf(ctl, "%s --replace", text) : text;
-    return option_set(ctl, "tokens") ? textf(ctl, "%s --tokens", text) : text;
+    return text;
 }
 
 enum outcome check_files(struct restore *r)
@@ -56,7 +57,8 @@ enum outcome check_files(struct restore *r)
     return bad > 0 ? REFUSED : DONE;
 }
 
-static enum outcome check_empty(struct restore *r, const struct target *t)
+/* A dry run also verifies a backup on the cluster that it was taken from, which has the tables. */
+static enum outcome check_empty(struct restore *r, struct target *t)
 {
     struct ctl *ctl = r->ctl;
     const struct target other = {.from = t->from, .wanted = textf(ctl, "%s-restored", t->from)};
@@ -65,13 +67,19 @@ static enum outcome check_empty(struct restore *r, const struct target *t)
            *saved = definition_indexes(json_object_get(t->saved, "definition"));
     int same = json_equal(here, saved) || !has(t->saved, "definition"); /* not read yet */
     uint64_t items, bytes;
+    int is_unsure;
 
     json_decref(here);
     json_decref(saved);
     if (partitions == NULL) {
         return ctl->outcome;
     }
-    if (partitions_size(partitions, &items, &bytes) > 0 && items == 0) {
+    is_unsure = partitions_size(partitions, &items, &bytes) > 0 && items == 0;
+    t->is_occupied = is_unsure || items > 0 || !same;
+    if (option_set(ctl, "dry-run") && strcmp(t->from, t->name) == 0) {
+        return DONE;
+    }
+    if (is_unsure) {
         (void)fail(ctl, LATER,
                    "%s may not be empty: a partition has no leader that responds. Delete the table "
                    "first, or restore into a new one:",
@@ -162,7 +170,7 @@ enum outcome check_targets(struct restore *r)
         } else {
             how = check_new(r, t);
         }
-        how = how != DONE ? how : check_partitions(r, t);
+        how = how != DONE || t->is_occupied ? how : check_partitions(r, t);
     }
     return how;
 }

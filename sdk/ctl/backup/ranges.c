@@ -25,12 +25,13 @@ void range_texts(struct ctl *ctl, uint64_t from_ms, uint64_t until_ms, const cha
     ret_texts[1] = moment_text(ctl, until_ms / unit * unit);
 }
 
-static const char *range_text(struct ctl *ctl, const struct range *r)
+static const char *range_text(const struct archive *a, const struct range *r)
 {
+    uint64_t from_ms = range_named_from(a, r);
     const char *ends[2];
 
-    range_texts(ctl, r->from_ms, r->until_ms, ends);
-    return textf(ctl, "from %s to %s", ends[0], ends[1]);
+    range_texts(a->ctl, from_ms != 0 ? from_ms : r->from_ms, r->until_ms, ends);
+    return textf(a->ctl, "from %s to %s", ends[0], ends[1]);
 }
 
 /* ---- the archive ----------------------------------------------------------------------------- */
@@ -116,7 +117,7 @@ enum outcome archive_open(struct ctl *ctl, const char *where, struct archive *re
                       strncmp(r->series.cluster, cluster, strlen(cluster)) == 0;
     }
     json_decref(names);
-    return ret->count > 0 || *cluster == '\0'
+    return ret->count > 0 || *cluster == '\0' || option_set(ctl, "no-tables")
                ? DONE
                : fail(ctl, MISSING, "%s has no tables of a cluster '%s'", where, cluster);
 }
@@ -209,20 +210,44 @@ enum outcome range_survey(struct archive *a, struct range *r)
     return DONE;
 }
 
-/* ---- choosing -------------------------------------------------------------------------------- */
-
-static int has_moment(const struct range *r, uint64_t at_ms)
+enum outcome ranges_survey(struct archive *a)
 {
-    return r->from_ms != 0 && (at_ms == LATEST || (r->from_ms <= at_ms && at_ms <= r->until_ms));
+    enum outcome how = DONE;
+
+    for (size_t i = 0; i < a->count && how == DONE; i++) {
+        how = range_survey(a, &a->ranges[i]);
+    }
+    return how;
 }
 
-/* N6: a series begins a little before the renaming that it follows. */
-static int is_named(const struct range *r, const char *name, uint64_t at_ms)
+/* ---- choosing -------------------------------------------------------------------------------- */
+
+/* N6: a series begins before the renamings that it follows, by as long as the archive was late. */
+const char *range_name_at(const struct range *r, uint64_t at_ms)
 {
-    return strcmp(name, r->chain.definition == NULL
-                            ? r->series.table
-                            : archive_name_at(r->chain.definition,
-                                              at_ms == LATEST ? r->until_ms : at_ms)) == 0;
+    return r->chain.definition == NULL
+               ? r->series.table
+               : archive_name_at(r->chain.definition, at_ms == LATEST ? r->until_ms : at_ms);
+}
+
+static int has_namesake(const struct archive *a, const struct range *r, const json_t *definition)
+{
+    for (const struct range *o = a->ranges; o < a->ranges + a->count; o++) {
+        if (series_is_namesake(&o->series, &r->series, definition)) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+uint64_t range_named_from(const struct archive *a, const struct range *r)
+{
+    uint64_t renamed_ms = archive_renamed_at(r->chain.definition);
+
+    if (r->from_ms == 0 || r->from_ms >= renamed_ms || !has_namesake(a, r, r->chain.definition)) {
+        return r->from_ms;
+    }
+    return renamed_ms <= r->until_ms ? renamed_ms : 0;
 }
 
 static int is_continued_by(const struct series *s, const struct range *later)
@@ -267,11 +292,13 @@ const json_t *range_definition(struct archive *a, const struct range *r)
     char path[STORE_NAME_SIZE];
     json_t *head = NULL;
 
-    if (archive_get(a->store, series_changes(&r->series, range_end(r) - 1, path), &head, NULL,
+    if (r->definition == NULL &&
+        archive_get(a->store, series_changes(&r->series, range_end(r) - 1, path), &head, NULL,
                     NULL) == 0) {
         (void)json_array_append_new(a->ctl->documents, head);
+        a->ranges[r - a->ranges].definition = json_object_get(head, "table");
     }
-    return json_object_get(head, "table");
+    return r->definition;
 }
 
 enum outcome two_clusters(struct archive *a, const struct range *one, const struct range *other)
@@ -282,14 +309,14 @@ enum outcome two_clusters(struct archive *a, const struct range *one, const stru
     for (const struct range *r = one; r != NULL; r = r == one ? other : NULL) {
         (void)advise(ctl, "%s  # %s %s",
                      again(ctl, textf(ctl, " --cluster %.8s", r->series.cluster)), r->series.table,
-                     range_text(ctl, r));
+                     range_text(a, r));
     }
     return MISUSED;
 }
 
 static int is_rival(const struct range *one, const struct range *other, uint64_t at_ms)
 {
-    return strcmp(one->series.table, other->series.table) == 0 && has_moment(other, at_ms) &&
+    return strcmp(one->series.table, other->series.table) == 0 && range_has_moment(other, at_ms) &&
            one->series.table_id == other->series.table_id && one->history != other->history;
 }
 
@@ -302,7 +329,7 @@ static enum outcome check_history(struct archive *a, const struct range *best, u
     int is_contested = 0;
 
     for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
-        if (strcmp(r->series.table, best->series.table) == 0 && has_moment(r, at_ms) &&
+        if (strcmp(r->series.table, best->series.table) == 0 && range_has_moment(r, at_ms) &&
             r->series.table_id == best->series.table_id && r->history == best->history &&
             r->from_ms < from_ms) {
             from_ms = r->from_ms;
@@ -320,13 +347,13 @@ static enum outcome check_history(struct archive *a, const struct range *best, u
     for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
         if (is_contested && (r == best || is_rival(best, r, at_ms))) {
             (void)advise(ctl, "%s  # %s", again(ctl, textf(ctl, " --history %" PRIu64, r->history)),
-                         range_text(ctl, r));
+                         range_text(a, r));
         } else if (is_rival(best, r, at_ms)) {
             ctl_warn(a->ctl,
                      textf(ctl,
                            "%s has an earlier history, %s, with changes that the latest one "
                            "lacks. To restore that, add --history %" PRIu64,
-                           r->series.table, range_text(ctl, r), r->history));
+                           r->series.table, range_text(a, r), r->history));
         }
     }
     return is_contested ? MISUSED : DONE;
@@ -337,27 +364,32 @@ int range_is_wanted(const struct archive *a, const struct range *r)
     return r->history == option_number(a->ctl, "history", 0);
 }
 
-enum outcome range_find(struct archive *a, const char *table, uint64_t at_ms,
-                        const struct range **ret_range)
+static int is_better(const struct archive *a, const struct range *r, const struct range *than,
+                     uint64_t at_ms)
+{
+    int knows_name = archive_knows_name(r->chain.definition, at_ms);
+
+    if (knows_name != archive_knows_name(than->chain.definition, at_ms)) {
+        return knows_name;
+    }
+    return range_is_wanted(a, r) == range_is_wanted(a, than) ? r->until_ms > than->until_ms
+                                                             : range_is_wanted(a, r);
+}
+
+/* Like range_find, among the series that are surveyed. */
+static enum outcome find_surveyed(struct archive *a, const char *table, uint64_t at_ms,
+                                  const struct range **ret_range)
 {
     const struct range *best = NULL;
 
-    for (struct range *r = a->ranges; r < a->ranges + a->count; r++) {
-        if (!may_be_named(a, r, table)) {
-            continue;
-        }
-        if (range_survey(a, r) != DONE) {
-            return a->ctl->outcome;
-        }
-        if (!has_moment(r, at_ms) || !is_named(r, table, at_ms)) {
+    for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
+        if (!range_has_moment(r, at_ms) || strcmp(range_name_at(r, at_ms), table) != 0) {
             continue;
         }
         if (best != NULL && strcmp(best->series.cluster, r->series.cluster) != 0) {
             return two_clusters(a, best, r);
         }
-        if (best == NULL ||
-            (range_is_wanted(a, r) == range_is_wanted(a, best) ? r->until_ms > best->until_ms
-                                                               : range_is_wanted(a, r))) {
+        if (best == NULL || is_better(a, r, best, at_ms)) {
             best = r;
         }
     }
@@ -365,15 +397,32 @@ enum outcome range_find(struct archive *a, const char *table, uint64_t at_ms,
     return DONE;
 }
 
+enum outcome range_find(struct archive *a, const char *table, uint64_t at_ms,
+                        const struct range **ret_range)
+{
+    enum outcome how = DONE;
+
+    for (struct range *r = a->ranges; r < a->ranges + a->count && how == DONE; r++) {
+        how = may_be_named(a, r, table) ? range_survey(a, r) : DONE;
+    }
+    how = how == DONE ? find_surveyed(a, table, at_ms, ret_range) : how;
+    if (how != DONE || *ret_range != NULL || at_ms == LATEST) {
+        return how;
+    }
+    /* Any series may begin with names that the archive has not seen. */
+    how = ranges_survey(a);
+    return how == DONE ? find_surveyed(a, table, at_ms, ret_range) : how;
+}
+
 const char *ranges_text(const struct archive *a, const char *table)
 {
     const char *text = NULL;
 
     for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
-        if (strcmp(r->series.table, table) == 0 && r->from_ms != 0) {
+        if (strcmp(r->series.table, table) == 0 && range_named_from(a, r) != 0) {
             text = textf(a->ctl, "%s %s",
                          text == NULL ? "the archive has it" : textf(a->ctl, "%s, and", text),
-                         range_text(a->ctl, r));
+                         range_text(a, r));
         }
     }
     return text != NULL ? text : "the archive has no complete backup of it yet";
@@ -396,39 +445,59 @@ static void warn_of_later(struct archive *a, const struct range *best)
     }
 }
 
-/* N6: finds the moment among the series from before a table got this name, unless another table
- * has had the name, too. The series of the name are surveyed. */
-static enum outcome follow_back(struct archive *a, const char *table, uint64_t at_ms,
-                                const struct range **ret_range)
+/* The latest series of a cluster that has this name, or NULL. */
+static const struct range *last_named(const struct archive *a, const char *cluster,
+                                      const char *table)
 {
     const struct range *named = NULL;
-    const json_t *definition;
 
     for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
-        if (strcmp(r->series.table, table) == 0 && !range_is_void(r) &&
-            (named == NULL || series_is_later(&r->series, &named->series))) {
+        if (strcmp(r->series.table, table) == 0 && strcmp(r->series.cluster, cluster) == 0 &&
+            !range_is_void(r) && (named == NULL || series_is_later(&r->series, &named->series))) {
             named = r;
         }
     }
-    if (named == NULL) {
-        return DONE;
-    }
-    definition = range_definition(a, named);
-    for (struct range *r = a->ranges; has(definition, "former_names") && r < a->ranges + a->count;
-         r++) {
-        if (r != named && !series_precedes(&r->series, &named->series, definition)) {
-            if (strcmp(r->series.table, table) == 0) {
-                *ret_range = NULL;
-                break;
-            }
-        } else if (range_survey(a, r) != DONE) {
-            return a->ctl->outcome;
-        } else if (has_moment(r, at_ms) &&
-                   (*ret_range == NULL || r->until_ms > (*ret_range)->until_ms)) {
-            *ret_range = r;
+    return named;
+}
+
+/* N6: whether the table of a series gets this name later, and no other table has had it. */
+static int gets_name(struct archive *a, const struct range *r, const char *table)
+{
+    const struct range *named = last_named(a, r->series.cluster, table);
+    const json_t *definition = named == NULL ? NULL : range_definition(a, named);
+
+    return has(definition, "former_names") && !has_namesake(a, named, definition) &&
+           (r == named || series_precedes(&r->series, &named->series, definition));
+}
+
+/* Finds the moment among the series from before a table got this name. All are surveyed. */
+static enum outcome follow_back(struct archive *a, const char *table, uint64_t at_ms,
+                                const struct range **ret_range)
+{
+    const struct range *best = NULL;
+
+    for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
+        if (!range_has_moment(r, at_ms) || !gets_name(a, r, table)) {
+            continue;
         }
+        if (best != NULL && strcmp(best->series.cluster, r->series.cluster) != 0) {
+            return two_clusters(a, best, r);
+        }
+        best = best == NULL || is_better(a, r, best, at_ms) ? r : best;
     }
+    *ret_range = best;
     return DONE;
+}
+
+static void warn_of_name(struct archive *a, const struct range *r, const char *table,
+                         uint64_t at_ms)
+{
+    if (!archive_knows_name(r->chain.definition, at_ms) && strcmp(table, r->series.table) != 0) {
+        ctl_warn(a->ctl, textf(a->ctl,
+                               "%s may have had another name at that moment: the archive "
+                               "has missed too many renamings. Later it was named %s",
+                               table, r->series.table));
+    }
 }
 
 const struct range *range_choose(struct archive *a, const char *table, uint64_t at_ms)
@@ -440,6 +509,9 @@ const struct range *range_choose(struct archive *a, const char *table, uint64_t 
         (void)fail(a->ctl, REFUSED, "%s cannot be restored%s%s: %s", table,
                    at_ms == LATEST ? "" : " to ", at_ms == LATEST ? "" : moment_text(a->ctl, at_ms),
                    ranges_text(a, table));
+    }
+    if (r != NULL) {
+        warn_of_name(a, r, table, at_ms);
     }
     if (r == NULL || range_is_wanted(a, r)) {
         return r;

@@ -347,6 +347,26 @@ static void put_caches_last(struct restore *r)
     r->targets = sorted;
 }
 
+static void say_verified(struct restore *r)
+{
+    struct ctl *ctl = r->ctl;
+    const char *occupied = NULL;
+
+    for (const struct target *t = r->targets; t < r->targets + r->count; t++) {
+        if (t->is_occupied) {
+            occupied = occupied == NULL ? t->name : textf(ctl, "%s, %s", occupied, t->name);
+        }
+    }
+    if (occupied != NULL) {
+        ctl_warn(
+            ctl,
+            textf(ctl,
+                  "this cluster already has %s, so a real restore needs TABLE=NEW or --replace",
+                  occupied));
+    }
+    tell(ctl, "%s can be restored. Nothing was written.", plural(ctl, r->count, "table", "tables"));
+}
+
 static enum outcome restore_all(struct restore *r)
 {
     enum outcome how = check_targets(r);
@@ -355,13 +375,12 @@ static enum outcome restore_all(struct restore *r)
     how = how == DONE ? check_encodings(r) : how;
     how = how == DONE ? replace_announce(r) : how;
     for (size_t i = 0; i < r->count && how == DONE; i++) {
-        if (r->targets[i].there != NULL) {
+        if (r->targets[i].there != NULL && !r->targets[i].is_occupied) {
             warn_of_differences(r->ctl, &r->targets[i]);
         }
     }
     if (how == DONE && option_set(r->ctl, "dry-run")) {
-        tell(r->ctl, "%s can be restored. Nothing was written.",
-             plural(r->ctl, r->count, "table", "tables"));
+        say_verified(r);
         return DONE;
     }
     put_caches_last(r);
@@ -419,7 +438,7 @@ static enum outcome from_archive(struct restore *r, struct archive *a, uint64_t 
 
     if (!option_set(ctl, "no-tables")) {
         const json_t *tables =
-            ctl->line.word_count == 1 ? whole_tables(a, at_ms) : archive_names(a);
+            ctl->line.word_count == 1 ? whole_tables(a, at_ms) : archive_names(a, at_ms);
 
         how = tables == NULL ? ctl->outcome : choose(r, tables);
     }
@@ -479,7 +498,7 @@ static const struct option_row OPTIONS[] = {
     {"dry-run", NULL, "check everything, write nothing", OPTION_FLAG},
     {"partitions", "N", "partitions of new tables; default: as in the backup", OPTION_NUMBER},
     {"replication-factor", "N", "replicas of new tables; default: as in the backup", OPTION_NUMBER},
-    {"cluster", "ID", "if the archive has tables of several clusters", OPTION_TEXT},
+    {"cluster", "ID", "if several clusters have written to the archive", OPTION_TEXT},
     {"history", "N", "if copies of a cluster have written to the archive", OPTION_NUMBER},
     OPTIONS_SETUP,
     OPTIONS_KEYS,

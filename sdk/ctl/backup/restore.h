@@ -19,6 +19,7 @@ struct target {
     struct file file;
     struct sum sum;      /* of the file, once it is checked or unpacked */
     const json_t *there; /* the table in the cluster; NULL until it exists */
+    int is_occupied;     /* that table cannot take the items; only a dry run continues then */
     /* With --replace: the table that has the wanted name, or NULL, and the name that it gets. */
     const json_t *replaced;
     const char *kept;

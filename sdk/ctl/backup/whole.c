@@ -54,32 +54,6 @@ static enum fate fate_at_last(struct archive *a, const struct candidate *c)
     return FATE_RESTORED;
 }
 
-/* Whether the table had the name of the series at the moment; in doubt, it had. */
-static int has_existed(struct archive *a, const struct range *r, uint64_t at_ms)
-{
-    const json_t *own = range_definition(a, r),
-                 *last = at_ms <= r->until_ms ? own : range_definition(a, range_successor(a, r));
-
-    return own == NULL ||
-           (u_of(own, "created_at") <= at_ms &&
-            strcmp(archive_name_at(own, at_ms), r->series.table) == 0 &&
-            (last == NULL || strcmp(archive_name_at(last, at_ms), r->series.table) == 0));
-}
-
-static enum fate fate_at(struct archive *a, const struct candidate *c, uint64_t at_ms)
-{
-    if (c->best != NULL) {
-        return FATE_RESTORED;
-    }
-    for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
-        if (is_of(r, c) && (at_ms <= r->until_ms || r->ended_ms == 0 || at_ms < r->ended_ms) &&
-            has_existed(a, r, at_ms)) {
-            return FATE_MISSING;
-        }
-    }
-    return FATE_ABSENT;
-}
-
 static void note_missing(struct archive *a, const char *table, const char *why)
 {
     ctl_warn(a->ctl, textf(a->ctl, "%s is left out: %s", table, why));
@@ -88,9 +62,10 @@ static void note_missing(struct archive *a, const char *table, const char *why)
 
 static void judge(struct archive *a, const struct candidate *c, uint64_t at_ms, json_t *tables)
 {
-    enum fate fate = at_ms == LATEST ? fate_at_last(a, c) : fate_at(a, c, at_ms);
+    enum fate fate = c->best != NULL ? FATE_RESTORED : FATE_ABSENT;
     const struct range *r = a->ranges;
 
+    fate = at_ms == LATEST ? fate_at_last(a, c) : fate;
     while (r < a->ranges + a->count &&
            (strcmp(r->series.table, c->table) != 0 || range_is_void(r))) {
         r++;
@@ -101,8 +76,99 @@ static void judge(struct archive *a, const struct candidate *c, uint64_t at_ms, 
         note_missing(a, c->table,
                      c->best != NULL ? "it was created again, and has no complete backup yet"
                                      : ranges_text(a, c->table));
-    } else if (r < a->ranges + a->count) { /* otherwise only its name is left */
+    } else if (r < a->ranges + a->count && json_object_get(a->missing, c->table) == NULL) {
         ctl_warn(a->ctl, textf(a->ctl, "%s is left out: %s", c->table, ranges_text(a, c->table)));
+    }
+}
+
+/* ---- tables that lack the moment ------------------------------------------------------------- */
+
+/* The candidates of the cluster that is restored. */
+struct choice {
+    const struct candidate *all; /* [count] */
+    size_t count;
+    uint64_t at_ms;
+};
+
+static int is_same_table(struct archive *a, const struct range *one, const struct range *other)
+{
+    const struct range *later = series_is_later(&one->series, &other->series) ? one : other;
+    const struct range *earlier = later == one ? other : one;
+
+    return series_precedes(&earlier->series, &later->series, range_definition(a, later));
+}
+
+/* Whether the table of a series is restored, under any name. The first loop reads no files. */
+static int is_restored(struct archive *a, const struct choice *choice, const struct range *r)
+{
+    const struct candidate *end = choice->all + choice->count;
+
+    for (const struct candidate *c = choice->all; c < end; c++) {
+        if (c->best != NULL && c->best->series.table_id == r->series.table_id) {
+            return 1;
+        }
+    }
+    for (const struct candidate *c = choice->all; c < end; c++) {
+        if (c->best != NULL && is_same_table(a, c->best, r)) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* Whether a table that is restored is known to have had the name. */
+static int is_taken(const struct choice *choice, const char *name)
+{
+    for (const struct candidate *c = choice->all; c < choice->all + choice->count; c++) {
+        if (c->best != NULL && strcmp(c->table, name) == 0 &&
+            archive_knows_name(c->best->chain.definition, choice->at_ms)) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* Whether the table of a series existed at the moment; in doubt, it did. */
+static int has_existed(struct archive *a, const struct range *r, uint64_t at_ms)
+{
+    return range_has_moment(r, at_ms) ||
+           ((at_ms <= r->until_ms || r->ended_ms == 0 || at_ms < r->ended_ms) &&
+            u_of(range_definition(a, r), "created_at") <= at_ms);
+}
+
+/* Says which moments the archive has of a table, which may have got another name since. */
+static const char *moments_text(const struct archive *a, const char *name, const struct range *last)
+{
+    const char *text = ranges_text(a, last->series.table);
+
+    return strcmp(name, last->series.table) == 0
+               ? text
+               : textf(a->ctl, "it was renamed to %s later, and %s", last->series.table, text);
+}
+
+/* Notes the table of a series as missing if it existed at the moment, but is not restored. This
+ * goes by the table and not by its name, which the archive may never have seen. */
+static void check_restored(struct archive *a, const struct choice *choice, const struct range *r)
+{
+    const struct range *last = range_successor(a, r);
+    const json_t *definition;
+    const char *name;
+
+    if (!has_existed(a, r, choice->at_ms) || is_restored(a, choice, r)) {
+        return;
+    }
+    definition = range_definition(a, last);
+    name = definition == NULL ? r->series.table : archive_name_at(definition, choice->at_ms);
+    if (range_has_moment(r, choice->at_ms) || !archive_knows_name(definition, choice->at_ms)) {
+        name = last->series.table;
+    } else if (is_taken(choice, name)) {
+        return; /* it was deleted, and another table has got its name */
+    }
+    if (json_object_get(a->missing, name) == NULL) {
+        note_missing(a, name,
+                     range_has_moment(r, choice->at_ms)
+                         ? "the archive cannot tell its name at that moment"
+                         : moments_text(a, name, last));
     }
 }
 
@@ -143,15 +209,43 @@ static void find_lost(struct archive *a, const char *cluster, const json_t *tabl
     }
 }
 
-const json_t *archive_names(struct archive *a)
+static void add_name(json_t *tables, const char *name)
+{
+    if (find_in(tables, "name", name) == NULL) {
+        (void)json_array_append_new(tables, json_pack("{s:s}", "name", name));
+    }
+}
+
+/* Whether the command names tables, and all are in the list. */
+static int are_listed(struct ctl *ctl, const json_t *tables)
+{
+    for (size_t i = 1; i < ctl->line.word_count; i++) {
+        const char *word = ctl->line.words[i];
+
+        if (find_in(tables, "name", textf(ctl, "%.*s", (int)strcspn(word, "="), word)) == NULL) {
+            return 0;
+        }
+    }
+    return ctl->line.word_count > 1;
+}
+
+const json_t *archive_names(struct archive *a, uint64_t at_ms)
 {
     json_t *tables = json_array();
 
     (void)json_array_append_new(a->ctl->documents, tables);
     for (size_t i = 0; i < a->count; i++) {
-        if (i == 0 || strcmp(a->ranges[i].series.table, a->ranges[i - 1].series.table) != 0) {
-            (void)json_array_append_new(tables,
-                                        json_pack("{s:s}", "name", a->ranges[i].series.table));
+        add_name(tables, a->ranges[i].series.table);
+    }
+    if (at_ms == LATEST || are_listed(a->ctl, tables)) {
+        return tables;
+    }
+    if (ranges_survey(a) != DONE) {
+        return NULL;
+    }
+    for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
+        if (range_has_moment(r, at_ms)) {
+            add_name(tables, range_name_at(r, at_ms));
         }
     }
     return tables;
@@ -189,7 +283,7 @@ static enum outcome find_all(struct archive *a, struct candidate *all, size_t co
 const json_t *whole_tables(struct archive *a, uint64_t at_ms)
 {
     struct ctl *ctl = a->ctl;
-    const json_t *names = archive_names(a);
+    const json_t *names = archive_names(a, at_ms);
     size_t count = json_array_size(names);
     struct candidate *all = kvs_arena_alloc(&ctl->arena, (count + 1) * sizeof *all);
     json_t *tables = json_array();
@@ -199,12 +293,19 @@ const json_t *whole_tables(struct archive *a, uint64_t at_ms)
     for (size_t i = 0; i < count; i++) {
         all[i] = (struct candidate){.table = s_of(json_array_get(names, i), "name")};
     }
-    if (find_all(a, all, count, at_ms, &cluster) != DONE) {
+    if (names == NULL || find_all(a, all, count, at_ms, &cluster) != DONE) {
         return NULL;
     }
     for (struct candidate *c = all; c < all + count; c++) {
         c->best = c->best != NULL && strcmp(c->best->series.cluster, cluster) == 0 ? c->best : NULL;
         c->cluster = cluster;
+    }
+    for (const struct range *r = a->ranges; at_ms != LATEST && r < a->ranges + a->count; r++) {
+        if (strcmp(r->series.cluster, cluster) == 0 && !range_is_void(r)) {
+            check_restored(a, &(struct choice){all, count, at_ms}, r);
+        }
+    }
+    for (const struct candidate *c = all; c < all + count; c++) {
         judge(a, c, at_ms, tables);
     }
     if (json_array_size(tables) == 0) {

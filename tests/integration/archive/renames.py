@@ -2,6 +2,7 @@
 """Tables that are renamed or replaced by a restore, and their archives.
 
     renames.py SOURCE_DIR BUILD_DIR [NAME..]"""
+import contextlib
 import json
 import os
 import sys
@@ -16,8 +17,19 @@ def begin(archive, name="t", **settings):
     return server, Model(server, name)
 
 
-def restore_all(archive, *options):
-    new.ctl("restore", archive.where, *options)
+@contextlib.contextmanager
+def outage(server, archive):
+    os.rename(archive.where, archive.where + ".away")
+    open(archive.where, "x").close()
+    yield
+    server.stop()
+    os.remove(archive.where)
+    os.rename(archive.where + ".away", archive.where)
+    server.start()
+
+
+def restore_all(archive, *options, **expected):
+    new.ctl("restore", archive.where, *options, **expected)
     items = {name: new.items(name) for name in new.tables()}
     for name in items:
         new.send("DELETE", "/v1/tables/" + name, status=204)
@@ -37,17 +49,12 @@ def the_archive_follows_a_table():
     check(restore_all(archive) == {"u": model.items}, "all tables are the renamed one")
     check(restore_all(archive, "--at", first) == {"t": model.moments[first]}, "or the one of that moment")
     new.ctl("restore", archive.where, "t", "--at", second, status=1, says="cannot be restored")
-    os.rename(archive.where, archive.where + ".away")
-    open(archive.where, "x").close()
-    server.ctl("tables", "change", "u", "--partitions", 4)
-    model.change()
-    server.ctl("tables", "rename", "u", "v")
-    model.table = "v"
-    last = model.change()
-    server.stop()
-    os.remove(archive.where)
-    os.rename(archive.where + ".away", archive.where)
-    server.start()
+    with outage(server, archive):
+        server.ctl("tables", "change", "u", "--partitions", 4)
+        model.change()
+        server.ctl("tables", "rename", "u", "v")
+        model.table = "v"
+        last = model.change()
     until(lambda: server.range_of("v").get("backup_at", 0) > last, "the table has a new backup")
     server.archived("v")
     server.stop()
@@ -139,36 +146,59 @@ def unseen_names_lose_no_moment():
     server, model = begin(archive)
     server.send("POST", "/v1/tables", {"name": "bystander", "partitions": 1}, 201)
     server.archived("bystander")
-    os.rename(archive.where, archive.where + ".away")
-    open(archive.where, "x").close()
-    names = {model.change(): "t"}
-    server.ctl("tables", "rename", "t", "u")
-    model.table = "u"
-    names[model.change()] = "u"
-    server.ctl("tables", "change", "u", "--partitions", 4)
-    server.ctl("tables", "rename", "u", "v")
-    server.stop()
-    os.remove(archive.where)
-    os.rename(archive.where + ".away", archive.where)
-    server.start()
+    with outage(server, archive):
+        names = {model.change(): "t"}
+        server.ctl("tables", "rename", "t", "u")
+        model.table = "u"
+        names[model.change()] = "u"
+        server.ctl("tables", "change", "u", "--partitions", 4)
+        server.ctl("tables", "rename", "u", "v")
     server.archived("v")
     server.archived("bystander")
     server.stop()
     for moment, name in reversed(names.items()):
         new.restores(archive, "v", moment, model.moments[moment])
+        new.restores(archive, name, moment, model.moments[moment])
         got = restore_all(archive, "--at", moment)
         check(got == {name: model.moments[moment], "bystander": {}}, f"it succeeds with {list(got)}, without {name}")
 
 
-def a_dry_run_advises_only_dry_runs():
+def no_table_is_left_out_in_silence():
+    """In an outage, one table gets more names than it remembers, and another is created and renamed."""
+    archive = Folder("forgotten")
+    server, model = begin(archive)
+    with outage(server, archive):
+        first = model.change()
+        server.send("POST", "/v1/tables", {"name": "young", "partitions": 1}, 201)
+        second = model.change()
+        server.ctl("tables", "rename", "young", "grown")
+        for n in range(10):
+            server.ctl("tables", "rename", f"n{n - 1}" if n else "t", f"n{n}")
+    server.archived("n9")
+    server.archived("grown")
+    server.stop()
+    got = restore_all(archive, "--at", first, says="may have had another name")
+    check(list(got.values()) == [model.moments[first]], f"it restores {list(got)}")
+    got = restore_all(archive, "--at", second, status=1, says="young is left out: it was renamed to grown")
+    check(list(got.values()) == [model.moments[second]], f"it restores {list(got)}")
+
+
+def a_dry_run_verifies_beside_the_tables():
     """The manual verifies an archive like this."""
-    archive = Folder("dry")
+    archive, folder = Folder("dry"), WORK + "/dry-backup"
     server, model = begin(archive)
     model.change()
     server.archived("t")
-    said = server.ctl("restore", archive.where, "--dry-run", "-o", "table", status=None) + server.complaint
-    advice = [line for line in said.splitlines() if line.startswith("  kvsctl")]
-    check(all("--dry-run" in line for line in advice), f"it advises {advice}")
+    server.ctl("backup", folder)
+    server.ctl("restore", folder, "t=other")
+    server.archived("other")
+    for source in archive.where, folder:
+        server.ctl("restore", source, "--dry-run", says="t, so a real restore needs")
+        server.ctl("restore", source, "t=other", "--dry-run", "-o", "table", status=1)
+        advice = [line for line in server.complaint.splitlines() if line.startswith("  kvsctl")]
+        check(advice and all("--dry-run" in line for line in advice), f"it advises {advice}")
+    os.truncate(folder + "/t.ndjson", 10)
+    server.ctl("restore", folder, "--dry-run", status=1, says="is damaged")
     server.stop()
 
 
@@ -193,13 +223,15 @@ def the_status_promises_only_what_restores():
     first = model.change()
     server.send("POST", "/v1/tables", {"name": "u", "partitions": 1}, 201)
     server.archived("u")
-    server.ctl("tables", "rename", "t", "u", "--keep-as", "old")
+    with outage(server, archive):
+        model.change()
+        server.ctl("tables", "rename", "t", "u", "--keep-as", "old")
     server.archived("u")
-    server.stop()
-    server.start()
-    server.archived("u")
-    if server.range_of("u")["from"] <= first:
-        new.restores(archive, "u", first, model.moments[first])
+    server.archived("old")
+    new.restores(archive, "t", first, model.moments[first])
+    listed = max((r for r in new.ranges(archive) if r["name"] == "u"), key=lambda r: r["until"])
+    for promised in server.range_of("u"), listed:
+        new.restores(archive, "u", promised["from"], model.items)
     server.stop()
 
 
@@ -209,11 +241,12 @@ for case in (
         all_tables_restore_after_a_split_and_many_names,
         a_replacement_and_its_undoing,
         former_series_are_pruned,
-        a_backup_is_the_way_back_from_a_split,
         unseen_names_lose_no_moment,
-        a_dry_run_advises_only_dry_runs,
+        no_table_is_left_out_in_silence,
+        a_dry_run_verifies_beside_the_tables,
         the_status_keeps_the_moments_before_a_renaming,
         the_status_promises_only_what_restores,
+        a_backup_is_the_way_back_from_a_split,  # leaves its tables
 ):
     if case.__name__ in (sys.argv[3:] or [case.__name__]):
         case()
