@@ -5,7 +5,7 @@ export ASAN_OPTIONS=detect_leaks=1:strict_string_checks=1:detect_stack_use_after
 # With the default sizes, page faults take a fifth of the time.
 ASAN_OPTIONS+=:quarantine_size_mb=32:max_uar_stack_size_log=17
 export UBSAN_OPTIONS=print_stacktrace=1
-export TSAN_OPTIONS=halt_on_error=1:second_deadlock_stack=1
+export TSAN_OPTIONS=halt_on_error=1:second_deadlock_stack=1:suppressions=$PWD/tests/lint/tsan.supp
 # Up to GCC 13, both runtimes misread thread-local data of a plugin at one address in 256, and crash.
 ASAN_OPTIONS+=:intercept_tls_get_addr=0
 TSAN_OPTIONS+=:intercept_tls_get_addr=0

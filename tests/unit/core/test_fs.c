@@ -239,7 +239,7 @@ static void *libuv_opens_and_closes(void *closed)
     return NULL;
 }
 
-/* ThreadSanitizer judges this one; see core/sched/tsan.c. */
+/* ThreadSanitizer judges this one; see sdk/cmake/tsan.c. */
 static void test_fs__descriptor_that_libuv_closed__is_reused_without_a_race(void **state)
 {
     struct kvs_error err;

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
- * Linked only with ThreadSanitizer. libuv closes descriptors with syscall(SYS_close), which the
+ * In each program with ThreadSanitizer. libuv closes files with syscall(SYS_close), which the
  * sanitizer does not see: it would take the next file with that number for the former, and report a
  * race between their threads. This syscall() precedes that of the C library, and calls close().
  */
+#ifndef _GNU_SOURCE
 #define _GNU_SOURCE /* syscall, RTLD_NEXT */
+#endif
 #include <dlfcn.h>
 #include <stdarg.h>
 #include <stdatomic.h>
