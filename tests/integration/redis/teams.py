@@ -86,6 +86,19 @@ def shared_libraries_are_safe_from_http() -> None:
     admin.gives(b"blue", "FCALL", "owner", 0)
 
 
+def shared_libraries_are_safe_from_renaming() -> None:
+    """The token has what `kvsctl restore redis-0 --replace` asks for."""
+    def ask_as_home(verb: str, path: str, body: bytes | None = None, kind: str = "application/json") -> wire.Answer:
+        return server.ask(verb, path, body, [("Content-Type", kind), ("Authorization", "Bearer " + tokens["home"])])
+
+    load(admin, "former")
+    backup = ask_as_home("POST", "/v1/tables/redis-0/backup").body
+    load(admin, "shared")
+    if ask_as_home("POST", "/v1/restore?table=redis-0-restoring", backup, "application/x-ndjson").status == 201:
+        ask("home", "POST", "/v1/tables/redis-0-restoring/rename", {"name": "redis-0", "keep_as": "redis-0-replaced"})
+    login("all", 2).gives(b"shared", "FCALL", "owner", 0)
+
+
 def the_status_names_a_full_table() -> None:
     def is_named(name: str) -> bool:
         return any("redis-2 is full" in one["text"] for one in ask(name, "GET", "/v1/cluster").json()["suggestions"])
@@ -108,12 +121,14 @@ def the_former_way_shares_both() -> None:
 
 with tempfile.TemporaryDirectory() as work:
     tokens = {"admin": token("admin", "*"), "all": token("writer", "redis-*"), "blue": token("writer", "redis-0,redis-1,redis-channels"),
-              "red": token("writer", "redis-2,redis-channels"), "restorer": token("admin", "other-0,copy")}
+              "red": token("writer", "redis-2,redis-channels"), "restorer": token("admin", "other-0,copy"),
+              "home": token("operator", "redis-0,redis-0-*")}
     server = Server(PATIENT, f"node.access.tokens_file={work}/tokens")
     admin, blue, red = login("admin", 0), login("blue", 1), login("red", 2)
     admin.pipeline([["PUBLISH", "news", 1], ["DBSIZE"], ["SELECT", 1], ["DBSIZE"], ["SELECT", 2], ["DBSIZE"]])
     functions_are_separate()
     shared_libraries_are_safe_from_http()
+    shared_libraries_are_safe_from_renaming()
     notifications_are_separate()
     the_status_names_a_full_table()
     the_former_way_shares_both()
