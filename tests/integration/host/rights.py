@@ -55,6 +55,7 @@ NEEDS = {m.strip(): role for role, methods in NEEDS.items() for m in methods.spl
 # themselves.
 OF_A_TABLE = ("POST /v1/tables", "POST /v1/restore")
 SECRET = "the-servers-of-this-test-know-each-other"
+KEY, VAULT_TOKEN = os.urandom(32).hex(), "opens-the-vault"
 SAMPLES = {"table": "mine-1", "key": "k", "index": "i", "partition": "0", "id": "1", "application": "mine-1",
            "name": "mine-1", "profile": "p", "profiles": "p", "label": "main", "path": "hello.txt", "file": "mine-1-p.yml",
            "cursor": "c", "procedure": "p", "from": "1", "to": "2",
@@ -128,6 +129,8 @@ def look(kind, server, document, callers):
                         wrong.append(f"{kind}: {caller.name}: {verb_} {to}: {got} instead of {want or 'an answer'}")
                     if caller.tables and b"hidden" in answer.body.replace(to.encode(), b"") and not other:
                         wrong.append(f"{kind}: {caller.name}: {verb_} {to} reveals another table: {answer.body[:200]}")
+                    if any(secret.encode() in answer.body for secret in (SECRET, KEY, VAULT_TOKEN)):
+                        wrong.append(f"{kind}: {caller.name}: {verb_} {to} reveals a secret")
     return wrong, count
 
 
@@ -175,7 +178,8 @@ def main():
     admin = next(c for c in callers if c.name == "admin")
     access = (f"node.access.tokens_file={tokens}", f"node.access.cluster_secret_file={secret}")
     etc = sys.argv[1] + "/etc/"
-    servers = {"standalone": wire.Server(sys.argv, *access)}
+    vault = f"node.encryption.key_command=[/bin/sh, -c, 'echo {KEY}', --token={VAULT_TOKEN}]"
+    servers = {"standalone": wire.Server(sys.argv, *access, vault)}
     servers["config"] = wire.Server(sys.argv, *access, f"plugins.service.config.repository={files}",
                                     "plugins.service.config.backend=directory", config=etc + "config.yaml")
     servers["metadata"] = wire.Server(sys.argv, *access, "plugins.consensus.raft.members=[]",
