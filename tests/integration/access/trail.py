@@ -61,6 +61,14 @@ def hidden(server: Server) -> None:
     same([line["from"].rsplit(":", 1)[0] for line in lines_of("a")], ["192.0.2.1", "192.0.2.2", "[2001:db8::1]", "127.0.0.1", "127.0.0.1"], "addresses behind proxies")
 
 
+def misplaced() -> None:
+    """For the URL rediss://TOKEN@host, redis-cli sends the token as the password. Other clients send it as the user name."""
+    server = Server(*tls(), *with_tokens(), *audit("names"))
+    same([word(server.redis(), *words, WRITER, "") for words in (("AUTH",), ("HELLO", 3, "AUTH"))], ["WRONGPASS"] * 2, "a token as the name")
+    server.stop()
+    same([line["action"] for line in lines_of("names") if WRITER in json.dumps(line)], [], "lines with a valid token")
+
+
 def without_secret() -> None:
     """A client cannot pass for a server, nor name its own address."""
     server = Server(*tls(client_ca=path("ca.pem")), *audit("open"), certificate="server")
@@ -155,4 +163,5 @@ without_secret()
 stuck("refuse")
 stuck("drop")
 wrong_file()
+misplaced()
 print("trail: as expected")
