@@ -1,0 +1,50 @@
+# SPDX-License-Identifier: MIT
+"""The trail calls a Redis command refused if, and only if, its client has got NOPERM: each command, alone and in a transaction.
+
+    verdicts.py SOURCE_DIR BUILD_DIR"""
+import json
+import os
+
+from world import TOKENS, Server, path, same, tls, with_tokens
+import resp
+from wire import until
+
+LEFT_OUT = ("auth", "discard", "exec", "hello", "monitor", "multi", "quit", "reset")  # they change the connection, as subscriptions do
+MORE = [["config", "resetstat"], ["function", "flush"], ["script", "flush"], ["slowlog", "reset"]]
+
+
+def lines() -> list[dict[str, str]]:
+    with open(path("trail"), encoding="utf-8") as f:
+        return [json.loads(line) for line in f if line.endswith("\n")]
+
+
+def recorded() -> list[dict[str, str]]:
+    """The lines since the last call. A request over HTTP marks their end."""
+    mark = server.http("GET", "/v1/whoami", token=TOKENS["admin"]).header("KVS-Request-Id")
+    until(lambda: any(line.get("request") == mark for line in lines()), "the trail has the mark")
+    found = lines()
+    os.truncate(path("trail"), 0)
+    return found
+
+
+def is_refusal(reply: object) -> bool:
+    return any(map(is_refusal, reply)) if isinstance(reply, list) else isinstance(reply, resp.Error) and reply.startswith("NOPERM")
+
+
+server = Server(*tls(), *with_tokens(), f"plugins.access.audit={{file: {path('trail')}, record: reads}}")
+server.create("redis-0", "redis-channels")
+admin = server.redis(TOKENS["admin"])
+admin("SET", "kept", 1)  # or a flush would have nothing to write
+names = [name.decode() for name in admin("COMMAND", "LIST") if name.decode() not in LEFT_OUT and b"subscribe" not in name]
+commands = [[name, *["k"] * (abs(admin("COMMAND", "INFO", name)[0][1]) - 1)] for name in names]
+wrong = []
+for role in ("viewer", "writer"):
+    client = server.redis(TOKENS[role])
+    for some, before, after in ((commands, [], []), (MORE, [], []), (MORE, [["multi"]], [["exec"]])):
+        recorded()
+        refused = {words[0].upper() for words in some if is_refusal(client.pipeline([*before, words, *after]))}
+        told = {line["action"].split()[0] for line in recorded() if line["result"] == "refused"} - {"MULTI", "EXEC"}
+        wrong += [f"{name} of a {role}{' in a transaction' if before else ''}" for name in sorted(refused ^ told)]
+same(wrong, [], "commands whose line contradicts their reply")
+server.stop()
+print("verdicts: as expected")
