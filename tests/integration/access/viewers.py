@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""A viewer cannot choose the code that the scripts and functions of writers run.
+"""Neither a viewer's answer nor a stored item chooses the code that the scripts and functions of others run.
 
     viewers.py SOURCE_DIR BUILD_DIR
 
@@ -8,6 +8,7 @@ import hashlib
 
 from world import TOKENS, Server, same, tls, with_tokens, word
 import resp
+from wire import expect
 
 SCRIPT = "return redis.call('incr', KEYS[1])"
 LIBRARY = "#!lua name=lib\nredis.register_function('count', function(keys) return redis.call('incr', keys[1]) end)"
@@ -35,5 +36,10 @@ answer_with(WRITE % "KEYS", SCRIPT)
 answer_with(f"redis.register_function('count', function(keys) {WRITE % 'keys'} end)", LIBRARY)
 writer.pipeline([("EVAL", SCRIPT, 1, "a"), ("FCALL", "count", 1, "b")])
 same(writer("MGET", "a", "b"), [b"1", b"1"], "what a writer's script and function have written")
+
+sha = hashlib.sha1(b"return 1").hexdigest()
+expect(server.ask("PUT", f"/v1/tables/redis-1/items/%FFs{sha}", bytes(8) + b"return 2",
+                  (("Authorization", f"Bearer {TOKENS['writer']}"), ("Content-Type", "application/x.kvs-part"))), 201)
+same([writer("SCRIPT", "EXISTS", sha), word(writer, "EVALSHA", sha, 0), viewer("EVAL", "return 1", 0)], [[1], "ERR", 1], "a script under the hash of another")
 server.stop()
 print("viewers: as expected")

@@ -44,7 +44,7 @@ def a_script_from_elsewhere_may_publish():
 
 def another_table_cannot_forge_a_script():
     server.ask("PUT", "/v1/tables/redis-1/items/%FFs" + "1" * 40, b"\0" * 8 + b"return 1", [("Content-Type", "application/x.kvs-part")])
-    client(1).gives(1, "EVALSHA", "1" * 40, 0)
+    client(1).refuses("damaged", "EVALSHA", "1" * 40, 0)
     client(0).refuses("NOSCRIPT", "EVALSHA", "1" * 40, 0)
 
 

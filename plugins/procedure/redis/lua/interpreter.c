@@ -404,7 +404,16 @@ static int library_load(lua_State *lua, const struct job *job)
     return 1;
 }
 
-/* Pushes the compiled code, or replies with an error and returns 0. */
+/* All callers share the compiled code, but any of them can forge an answer, and writers an item. */
+static int sha_is_genuine(const struct script *s)
+{
+    char sha[SHA_LEN + 1];
+
+    sha_text(s->source, sha);
+    return memcmp(sha, s->sha, SHA_LEN) == 0;
+}
+
+/* Pushes the compiled code. Returns 0 if it has replied with an error, or the unit has failed. */
 static int code_push(lua_State *lua, const struct job *job)
 {
     const struct script *s = job->script;
@@ -413,6 +422,9 @@ static int code_push(lua_State *lua, const struct job *job)
     lua_getfield(lua, -1, s->sha);
     if (!lua_isnil(lua, -1)) {
         return 1;
+    }
+    if (!sha_is_genuine(s)) {
+        return call_check(job->it->call, FAILURE_DAMAGED);
     }
     if (++job->it->compiled_count > COMPILED_MAX) {
         compiled_clear(lua);

@@ -77,6 +77,7 @@ struct interpreter {
 struct script {
     char sha[SHA_LEN + 1];
     struct kvs_slice text;
+    struct kvs_slice source; /* the text with its shebang; `sha` claims to be its SHA-1 */
     uint32_t may_write;
     uint32_t key_count;
     uint32_t is_library;
@@ -112,7 +113,7 @@ void sha_text(struct kvs_slice bytes, char text[SHA_LEN + 1]);
 int scripts_are_enabled(struct call *c);
 int key_count_parse(struct call *c, uint32_t *ret);
 /* Reads a first line such as "#!lua flags=no-writes", and removes it but for its line break. That
- * of a library has a name instead of flags. */
+ * of a library has a name instead of flags. Sets s->source, so it precedes each compilation. */
 int shebang_parse(struct call *c, struct script *s);
 /* The number of scripts, libraries or functions. */
 uint64_t stored_count(struct call *c, const char *prefix);

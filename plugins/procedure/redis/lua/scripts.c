@@ -272,6 +272,7 @@ int shebang_parse(struct call *c, struct script *s)
     const char *end = memchr(s->text.ptr, '\n', s->text.len);
     struct kvs_slice line, word;
 
+    s->source = s->text;
     if (s->text.len < 2 || memcmp(s->text.ptr, "#!", 2) != 0) {
         return !s->is_library || refuse(c, "ERR Missing library metadata");
     }
