@@ -87,16 +87,15 @@ def shared_libraries_are_safe_from_http() -> None:
 
 
 def shared_libraries_are_safe_from_renaming() -> None:
-    """The token has what `kvsctl restore redis-0 --replace` asks for."""
-    def ask_as_home(verb: str, path: str, body: bytes | None = None, kind: str = "application/json") -> wire.Answer:
-        return server.ask(verb, path, body, [("Content-Type", kind), ("Authorization", "Bearer " + tokens["home"])])
+    """Storage guards them only while their table has the name of database 0."""
+    def rename(name: str, table: str, to: str, keep_as: str | None = None) -> int:
+        return ask(name, "POST", f"/v1/tables/{table}/rename", {"name": to, "keep_as": keep_as}).status
 
-    load(admin, "former")
-    backup = ask_as_home("POST", "/v1/tables/redis-0/backup").body
-    load(admin, "shared")
-    if ask_as_home("POST", "/v1/restore?table=redis-0-restoring", backup, "application/x-ndjson").status == 201:
-        ask("home", "POST", "/v1/tables/redis-0-restoring/rename", {"name": "redis-0", "keep_as": "redis-0-replaced"})
-    login("all", 2).gives(b"shared", "FCALL", "owner", 0)
+    for table in "redis-0-a", "redis-0-b":
+        wire.expect(ask("home", "POST", "/v1/tables", {"name": table, "partitions": 1}), 201)
+    ways = ("redis-0-a", "redis-0", "redis-0-c"), ("redis-0", "redis-0-c"), ("redis-0-a", "redis-0-b", "redis-0")
+    check([rename("home", *way) for way in ways] == [403] * 3, "a limited token gives or takes the name of database 0")
+    check([rename("keeper", *way) for way in (("redis-0-a", "redis-0"), ("redis-0", "redis-0-a"))] == [409] * 2, "a token for all databases is refused")
 
 
 def the_status_names_a_full_table() -> None:
@@ -122,7 +121,7 @@ def the_former_way_shares_both() -> None:
 with tempfile.TemporaryDirectory() as work:
     tokens = {"admin": token("admin", "*"), "all": token("writer", "redis-*"), "blue": token("writer", "redis-0,redis-1,redis-channels"),
               "red": token("writer", "redis-2,redis-channels"), "restorer": token("admin", "other-0,copy"),
-              "home": token("operator", "redis-0,redis-0-*")}
+              "home": token("operator", "redis-0,redis-0-*"), "keeper": token("operator", "redis-*")}
     server = Server(PATIENT, f"node.access.tokens_file={work}/tokens")
     admin, blue, red = login("admin", 0), login("blue", 1), login("red", 2)
     admin.pipeline([["PUBLISH", "news", 1], ["DBSIZE"], ["SELECT", 1], ["DBSIZE"], ["SELECT", 2], ["DBSIZE"]])

@@ -258,25 +258,47 @@ static void rename_on_view(struct metadata *self, struct kvs_request *req)
     }
 }
 
-/* The host has checked the name in the path. The others are checked here, because a forwarded
- * request does not always tell the leader which tables its caller may use. */
+/* Whether the name may be that of database 0, and `tables` lack other databases. Storage keeps such
+ * a token from changing the shared libraries by the same rule; see answer_not_shared. */
+static int lacks_databases(struct kvs_request *req, const char *name)
+{
+    size_t len = strlen(name);
+
+    return len > 0 && name[len - 1] == '0' &&
+           !kvs_table_in(req->tables, kvs_slice_str(kvs_arena_xprintf(&req->arena, "%.*s?",
+                                                                      (int)len - 1, name)));
+}
+
+/* Returns whether the caller may give or take this name, which may be NULL; otherwise it
+ * responds. */
+static int may_change(struct metadata *self, struct kvs_request *req, const char *name)
+{
+    if (req->tables == NULL || name == NULL) {
+        return 1;
+    }
+    if (!kvs_table_in(req->tables, kvs_slice_str(name))) {
+        metadata_problem(self, req, 403, "forbidden", 0, "this token does not cover table '%s'",
+                         name);
+    } else if (lacks_databases(req, name)) {
+        metadata_problem(self, req, 403, "forbidden", 0,
+                         "table '%s' may be database 0 of Redis, whose functions all databases "
+                         "share: renaming needs a token for '%.*s*'",
+                         name, (int)strlen(name) - 1, name);
+    } else {
+        return 1;
+    }
+    return 0;
+}
+
+/* The names are checked here, because a forwarded request does not always tell the leader which
+ * tables its caller may use. */
 void tables_rename(void *self, struct kvs_request *req)
 {
     const struct wanted *w = wanted_read(self, req);
-    const char *foreign;
 
-    if (w == NULL) {
-        return;
-    }
-    foreign = req->tables == NULL                                  ? NULL
-              : !kvs_table_in(req->tables, kvs_slice_str(w->name)) ? w->name
-              : w->keep_as != NULL && !kvs_table_in(req->tables, kvs_slice_str(w->keep_as))
-                  ? w->keep_as
-                  : NULL;
-    if (foreign != NULL) {
-        metadata_problem(self, req, 403, "forbidden", 0, "this token does not cover table '%s'",
-                         foreign);
-    } else {
+    if (w != NULL &&
+        may_change(self, req, kvs_arena_xstrdup(&req->arena, kvs_arg(req, ARG_TABLE))) &&
+        may_change(self, req, w->name) && may_change(self, req, w->keep_as)) {
         metadata_serve(self, req, NEED_LEADER, rename_on_view);
     }
 }
