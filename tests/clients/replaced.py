@@ -49,8 +49,8 @@ with tempfile.TemporaryDirectory() as folder, subprocess.Popen(
         assert "repeat it" not in error["detail"], error
     found = call(["get", "k"], ["list"], ["batch", *ADDS], ["add", "n", 5])
     assert found == ["saved", ["k"], [1] * len(ADDS), 5], found
-    kvsctl("tables", "rename", "t-replaced", "t", "--keep-as", "t-restored")
+    kvsctl("tables", "rename", "t_replaced", "t", "--keep-as", "t_restored")
     found = call(*WRITES, ["get", "k"], ["add", "n", 1])
     assert found == [*first, "old", 2], found
-    for name in "t", "t-restored":
+    for name in "t", "t_restored":
         kvsctl("tables", "delete", name, "--confirm", name)

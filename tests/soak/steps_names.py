@@ -30,21 +30,21 @@ def rename(w: World, old: str, new: str, keep_as: str) -> None:
 
 
 def replace(w: World, source: str, name: str, *options: object) -> None:
-    """The former table becomes NAME-replaced. An interrupted restore is begun again."""
+    """The former table becomes NAME_replaced. An interrupted restore is begun again."""
     former = id_of(w, name)
 
     def is_done() -> bool:
-        if w.has_table(f"{name}-restoring"):
-            delete(w, f"{name}-restoring")
+        if w.has_table(f"{name}_restoring"):
+            delete(w, f"{name}_restoring")
         return id_of(w, name) != former
 
     options += ("--replace", *w.site.key_options())
     w.kvsctl("restore", source, name, *options, is_done=is_done)
-    check(id_of(w, f"{name}-replaced") == former, f"the former {name} is not kept")
+    check(id_of(w, f"{name}_replaced") == former, f"the former {name} is not kept")
 
 
 def undo(w: World, name: str) -> None:
-    rename(w, f"{name}-replaced", name, f"{name}-restored")
+    rename(w, f"{name}_replaced", name, f"{name}_restored")
 
 
 def reading(w: World, table: str, key: str) -> AbstractContextManager[None]:
@@ -104,10 +104,10 @@ def replace_table(w: World, rng: Random) -> None:
             versions = new_versions(w, name)
             undo(w, name)
             check_versions(w, name, versions)
-            delete(w, f"{name}-restored")
+            delete(w, f"{name}_restored")
         else:
             w.tables[name] = then
-            delete(w, f"{name}-replaced")
+            delete(w, f"{name}_replaced")
 
 
 @step(all_well, notes)

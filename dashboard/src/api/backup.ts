@@ -78,9 +78,9 @@ export interface Replacement {
   memory: number; // of all replicas of the copy, in bytes
 }
 
-/* NAME-WORD, or else NAME-WORD-2 and so on, as in kvsctl. */
+/* NAME_WORD, or else NAME_WORD-2 and so on, as in kvsctl. */
 export function freeName(taken: string[], name: string, word: string, n = 1): string {
-  const end = n === 1 ? `-${word}` : `-${word}-${n}`;
+  const end = n === 1 ? `_${word}` : `_${word}-${n}`;
   const whole = name.slice(0, NAME_MAX - end.length) + end;
 
   return taken.includes(whole) ? freeName(taken, name, word, n + 1) : whole;

@@ -41,30 +41,30 @@ async function offerReplacement(name: string) {
 test('a table is replaced by its backup, and that is undone', async () => {
   const { page, errors } = await offerReplacement('orders');
 
-  await page.getByText(/needs about \d.* of memory.* stay in orders-replaced until/).waitFor();
+  await page.getByText(/needs about \d.* of memory.* stay in orders_replaced until/).waitFor();
   expect(await namesLike('orders')).toEqual(['orders']);
   await button(page, 'Replace the table').click();
   await heading(page, 'orders');
-  expect([await keysOf('orders'), await keysOf('orders-replaced')]).toEqual([['a'], ['a', 'b']]);
+  expect([await keysOf('orders'), await keysOf('orders_replaced')]).toEqual([['a'], ['a', 'b']]);
   expect((await ask<Table>('/v1/tables/orders')).hash).toEqual(
-    (await ask<Table>('/v1/tables/orders-replaced')).hash,
+    (await ask<Table>('/v1/tables/orders_replaced')).hash,
   );
 
-  await page.goto(stage.address('tables?table=orders-replaced'));
-  await heading(page, 'orders-replaced');
+  await page.goto(stage.address('tables?table=orders_replaced'));
+  await heading(page, 'orders_replaced');
   await button(page, 'Rename').click();
   await page.getByLabel('New name').fill('orders');
   await button(page, 'Rename the table').click();
   await page.getByText(/already exists/).waitFor();
-  await page.getByLabel('keep it as').fill('orders-restored');
+  await page.getByLabel('keep it as').fill('orders_restored');
   await button(page, 'Rename the table').click();
   await heading(page, 'orders');
-  expect([await keysOf('orders'), await keysOf('orders-restored')]).toEqual([['a', 'b'], ['a']]);
+  expect([await keysOf('orders'), await keysOf('orders_restored')]).toEqual([['a', 'b'], ['a']]);
   expect(errors).toEqual([]);
 });
 
 test('a replacement whose response is lost is repeated, and takes effect once', async () => {
-  await ask('/v1/tables', 'POST', { name: 'carts-replaced', partitions: 1 });
+  await ask('/v1/tables', 'POST', { name: 'carts_replaced', partitions: 1 });
   const { page } = await offerReplacement('carts');
 
   await page.route(/\/rename$/, (route) => route.fetch().then(() => route.abort()), { times: 1 });
@@ -72,8 +72,8 @@ test('a replacement whose response is lost is repeated, and takes effect once', 
   await page.getByText('The dashboard server is not responding').first().waitFor();
   await button(page, 'Replace the table').click();
   await heading(page, 'carts');
-  expect(await namesLike('carts')).toEqual(['carts', 'carts-replaced', 'carts-replaced-2']);
-  expect([await keysOf('carts'), await keysOf('carts-replaced-2')]).toEqual([['a'], ['a', 'b']]);
+  expect(await namesLike('carts')).toEqual(['carts', 'carts_replaced', 'carts_replaced-2']);
+  expect([await keysOf('carts'), await keysOf('carts_replaced-2')]).toEqual([['a'], ['a', 'b']]);
 });
 
 test('a table gets a free name, but not from a viewer', async () => {

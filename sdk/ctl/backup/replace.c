@@ -24,14 +24,15 @@ static int is_taken(const struct restore *r, const json_t *tables, const char *n
     return is_used;
 }
 
-/* NAME-WORD, or else NAME-WORD-2 and so on. */
+/* NAME_WORD, or else NAME_WORD-2 and so on. Rights go by name: with a hyphen, the usual pattern
+ * NAME-* would cover the copy, although it does not cover NAME. */
 static const char *free_name(const struct restore *r, const json_t *tables, const char *name,
                              const char *word)
 {
     for (uint32_t n = 1;; n++) {
         const char *end = n == 1 ? word : textf(r->ctl, "%s-%u", word, n);
         const char *text =
-            textf(r->ctl, "%.*s-%s", (int)(KVS_TABLE_NAME_SIZE_MAX - 1 - strlen(end)), name, end);
+            textf(r->ctl, "%.*s_%s", (int)(KVS_TABLE_NAME_SIZE_MAX - 1 - strlen(end)), name, end);
 
         if (!is_taken(r, tables, text)) {
             return text;
@@ -174,6 +175,27 @@ static void warn_of_evictions(struct ctl *ctl, const json_t *nodes, uint64_t nee
     }
 }
 
+/* Only an administrator can list tokens, and only those that the cluster keeps. */
+static void warn_of_tokens(struct ctl *ctl, const struct target *t)
+{
+    const json_t *tokens =
+        json_object_get(ctl_peek(ctl, NULL, "/v1/tokens", ctl->timeout_ms), "tokens");
+    const json_t *token;
+    size_t i;
+
+    json_array_foreach(tokens, i, token)
+    {
+        const char *covered = s_of(token, "tables");
+        const char *copy = kvs_table_in(covered, kvs_slice_str(t->kept)) ? t->kept : t->name;
+
+        if (kvs_table_in(covered, kvs_slice_str(copy)) &&
+            !kvs_table_in(covered, kvs_slice_str(t->wanted))) {
+            ctl_warn(ctl, textf(ctl, "the token %s does not cover %s, but can use its data in %s",
+                                s_of(token, "name"), t->wanted, copy));
+        }
+    }
+}
+
 enum outcome replace_announce(struct restore *r)
 {
     struct ctl *ctl = r->ctl;
@@ -191,6 +213,7 @@ enum outcome replace_announce(struct restore *r)
         if (t->replaced != NULL) {
             tell_plan(ctl, t, bytes * replicas_wanted(ctl, t));
         }
+        warn_of_tokens(ctl, t);
     }
     nodes = json_object_get(ctl_get(ctl, "/v1/nodes"), "nodes");
     room = memory_free(nodes, one);

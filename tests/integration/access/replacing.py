@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""`kvsctl restore --replace` shows a table to no token that could not read it, unless it warns of that token.
+"""`kvsctl restore --replace` does not show `orders` to a token for `orders-*`, and warns of a token to which it does.
 
     replacing.py SOURCE_DIR BUILD_DIR"""
 import os
@@ -23,10 +23,13 @@ def readable() -> list[str]:
 
 server = Server(*tls(), *with_tokens())
 server.create("orders", "orders-eu")
-token = expect(server.http("POST", "/v1/tokens", {"name": "regions", "role": "writer", "tables": "orders-*"}, TOKENS["admin"]), 201).json()["token"]
+token, _ = (expect(server.http("POST", "/v1/tokens", {"name": name, "role": "writer", "tables": tables}, TOKENS["admin"]), 201).json()["token"]
+            for name, tables in (("regions", "orders-*"), ("snakes", "orders_*")))
 until(lambda: readable() == ["orders-eu"], "the token is valid")
 kvsctl("backup", path("monday"), "orders")
-if "regions" not in kvsctl("restore", path("monday"), "orders", "--replace"):
-    same(readable(), ["orders-eu"], "the tables that a token for orders-* reads")
+for more in ["--dry-run"], []:
+    said = kvsctl("restore", path("monday"), "orders", "--replace", *more)
+    same([name for name in ("regions", "snakes") if name in said], ["snakes"], "the tokens of which it warns")
+same(readable(), ["orders-eu"], "the tables that a token for orders-* reads")
 server.stop()
 print("replacing: as expected")

@@ -82,16 +82,16 @@ def a_replacement_and_its_undoing():
     check(list(server.tables()) == ["t"], "a dry run writes nothing")
     server.send("PATCH", "/v1/tables/t", {"max_items": 5000})
     said = json.loads(server.ctl("restore", archive.where, "t", "--at", good, "--replace", says="These differ: max_items"))
-    check((said["name"], said["kept_as"]) == ("t", "t-replaced"), f"it says {said}")
-    check({name: server.items(name) for name in server.tables()} == {"t": model.moments[good], "t-replaced": model.items}, "the tables")
+    check((said["name"], said["kept_as"]) == ("t", "t_replaced"), f"it says {said}")
+    check({name: server.items(name) for name in server.tables()} == {"t": model.moments[good], "t_replaced": model.items}, "the tables")
     model.items = dict(model.moments[good])
     server.archived("t")
     restored = model.change()
     server.archived("t")
-    server.archived("t-replaced")
-    check(restore_all(archive) == {"t": model.items, "t-replaced": model.moments[spoiled]}, "the latest tables")
-    server.ctl("tables", "rename", "t-replaced", "t", status=1, says="--keep-as")
-    server.ctl("tables", "rename", "t-replaced", "t", "--keep-as", "t-restored")
+    server.archived("t_replaced")
+    check(restore_all(archive) == {"t": model.items, "t_replaced": model.moments[spoiled]}, "the latest tables")
+    server.ctl("tables", "rename", "t_replaced", "t", status=1, says="--keep-as")
+    server.ctl("tables", "rename", "t_replaced", "t", "--keep-as", "t_restored")
     model.items = dict(model.moments[spoiled])
     model.change()
     server.archived("t")
@@ -99,7 +99,7 @@ def a_replacement_and_its_undoing():
     for moment, items in model.moments.items():
         new.restores(archive, "t", moment, items)
     check(restore_all(archive, "--at", spoiled) == {"t": model.moments[spoiled]}, "the tables before")
-    check(restore_all(archive, "--at", restored) == {"t": model.moments[restored], "t-replaced": model.moments[spoiled]}, "and between")
+    check(restore_all(archive, "--at", restored) == {"t": model.moments[restored], "t_replaced": model.moments[spoiled]}, "and between")
 
 
 def former_series_are_pruned():
@@ -120,11 +120,11 @@ def a_backup_is_the_way_back_from_a_split():
     server.ctl("tables", "change", "t", "--partitions", 8)
     server.ctl("backup", folder, "t")
     items = server.items("t")
-    for kept in "t-replaced", "t-replaced-2":
+    for kept in "t_replaced", "t_replaced-2":
         server.ctl("restore", folder, "--replace", "--partitions", 1, "-o", "table", says=f"tables delete {kept}\n")
     check(server.tables()["t"]["partitions"] == 1 and server.items("t") == items, "it has one partition")
     server.ctl("restore", folder, "t=fresh", "--replace")
-    check(sorted(server.tables()) == ["fresh", "t", "t-replaced", "t-replaced-2"], "a free name is just taken")
+    check(sorted(server.tables()) == ["fresh", "t", "t_replaced", "t_replaced-2"], "a free name is just taken")
     saved = wire.expect(server.ask("POST", "/v1/tables/t/backup", ""), 200).body
     seed = server.tables()["t"]["hash"]["seed"]
     wire.expect(server.ask("POST", "/v1/restore?table=copy&seed=x", saved), 400)
