@@ -1,36 +1,42 @@
 # SPDX-License-Identifier: MIT
-"""A command that changes other databases first is in the trail, whenever its client leaves.
+"""A command that changes several databases in turn is in the trail, whenever its client leaves.
 
     leavers.py SOURCE_DIR BUILD_DIR"""
+import json
 import time
 
-from world import TOKENS, Server, path, same, tls, with_tokens
+from world import TOKENS, Server, path, tls, with_tokens
 from wire import until
 
 SETTING = "notify-keyspace-events"
 
 
-def line_count() -> int:
-    mark = server.http("GET", "/v1/tables/mark", token=TOKENS["writer"]).header("KVS-Request-Id")
+def reported(action: str, address: str) -> bool:
     with open(path("trail"), encoding="utf-8") as f:
-        lines: list[str] = []
-        until(lambda: lines.extend(f) or any(mark in line for line in lines), "the trail has the mark")
-    return sum('"who":"writer"' in line and "CONFIG SET" in line for line in lines)
+        lines = [json.loads(line) for line in f if line.endswith("\n")]
+    return any((line["action"], line["from"]) == (action, address) for line in lines)
 
 
 server = Server(*tls(), *with_tokens(), f"plugins.access.audit.file={path('trail')}")
 server.create("redis-0", "redis-1", "redis-2", "redis-channels")
-other, missing = server.redis(TOKENS["admin"]), []
+other, changers = server.redis(TOKENS["admin"]), []
 other("SELECT", 1)
-for pause_us in range(0, 3000, 250):  # a pause only chooses the moment; any moment must pass
-    other("CONFIG", "SET", SETTING, "")
-    before, leaver = line_count(), server.redis(TOKENS["writer"])
-    leaver.send("CONFIG", "SET", SETTING, "Kg")
-    time.sleep(pause_us / 1e6)
+for i, letter in enumerate("g$lshzxetmdn"):  # each has its own value, because its change may be late
+    leaver = server.redis(TOKENS["writer"])
+    address = f"127.0.0.1:{leaver.sock.getsockname()[1]}"
+    leaver.send("CONFIG", "SET", SETTING, letter)
+    time.sleep(i * 250e-6)  # this only chooses the moment; any moment must pass
     leaver.close()
-    line_count()
-    if other("CONFIG", "GET", SETTING)[1][0][1] and line_count() == before:
-        missing.append(pause_us)
-same(missing, [], "pauses after which the setting has changed without a line")
+    other("SET", "k", i)
+    if other("CONFIG", "GET", SETTING)[1][0][1] == letter.encode():
+        changers.append(address)
+until(lambda: all(reported("CONFIG SET", one) for one in changers), "each client that has changed the setting has a line")
+
+leaver = server.redis(TOKENS["writer"])
+address = f"127.0.0.1:{leaver.sock.getsockname()[1]}"
+leaver.send("FLUSHALL")
+until(lambda: any(other("EXISTS", "k") == 0 for _ in range(100)), "FLUSHALL has reached database 1")
+leaver.close()
+until(lambda: reported("FLUSHALL", address), "FLUSHALL has a line")
 server.stop()
-print("leavers: as expected")
+print(f"leavers: as expected, {len(changers)} have changed the setting")

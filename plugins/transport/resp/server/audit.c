@@ -3,7 +3,8 @@
  * Reports commands to the audit trail; see server.h and kvs/access.h.
  *
  * A command is reported when its result is known. If its client has left by then, a write is
- * reported when its call is freed, so that nobody escapes the trail by hanging up. */
+ * reported when its call is freed or its connection ends, so that nobody escapes the trail by
+ * hanging up. */
 #include <ctype.h>
 
 #include "server.h"
@@ -146,18 +147,28 @@ static size_t flushes_count(struct kvs_reader notes, size_t max)
     return count;
 }
 
+/* Whether the frame has left the command to the transport, which reports it when it has run. */
+static int runs_later(const struct call *call, const struct command *command,
+                      const struct output *o)
+{
+    return o == NULL ? command_is(command, LOCAL)
+                     : call->kind == FRAME_EXEC && command_is(command, AFTER_UNIT);
+}
+
 void audit_frame(const struct call *call, struct kvs_slice commands, const struct kvs_buf *rows,
                  const struct output *o)
 {
     const struct row *all = (const void *)rows->ptr;
     int was_held_back = call->status == 503 && audit_refuses(call->hub, commands);
 
-    /* Without an output, the transport executes its own commands, and reports them then. */
     for (size_t i = 0; i < rows->len / sizeof *all && all[i].at < commands.len; i++) {
+        if (runs_later(call, &COMMANDS[all[i].id], o)) {
+            continue;
+        }
         if (o != NULL) {
             command_report(call->conn, call, commands.ptr, all[i],
                            is_forbidden(call->conn, o->notes, all[i].id) ? 403 : 200);
-        } else if (!command_is(&COMMANDS[all[i].id], LOCAL) && !was_held_back) {
+        } else if (!was_held_back) {
             command_report(call->conn, call, commands.ptr, all[i], call->status);
         }
     }
@@ -193,6 +204,40 @@ void audit_orphan(const struct call *call)
     for (size_t at = 0; row_next(call->hub, commands, &at, &row);) {
         command_report(call->conn, call, commands.ptr, row, 499);
     }
+}
+
+static void question_report(const struct conn *c, struct kvs_slice command)
+{
+    const struct call *call = c->job->call;
+    const char *word;
+    struct row row;
+
+    if (row_next(c->hub, command, &(size_t){0}, &row) &&
+        level_of(command.ptr, row, &word) == KVS_AUDIT_CHANGES) {
+        command_report(c, call != NULL && call->database == c->database ? call : NULL, command.ptr,
+                       row, 499);
+    }
+}
+
+void audit_questions(const struct conn *c)
+{
+    struct kvs_reader answered = kvs_read_begin(kvs_buf_slice(&c->survey->answers));
+    struct kvs_reader open = kvs_read_begin(kvs_buf_slice(&c->survey->questions));
+
+    if (c->job->call != NULL && c->job->call->is_unreported) {
+        return; /* its frame has the command that asks */
+    }
+    while (answered.rest.len > 0 && !answered.failed) {
+        question_report(c, kvs_read_sized(&answered));
+        (void)kvs_read_sized(&answered); /* the replies */
+    }
+    (void)kvs_read_u8(&open); /* the audience; only the first question has been sent */
+    question_report(c, kvs_read_sized(&open));
+}
+
+void audit_flushall(const struct conn *c, uint32_t status)
+{
+    command_report(c, NULL, "", (struct row){0, CMD_flushall, 1}, status);
 }
 
 void audit_command(const struct conn *c, struct kvs_slice bytes, struct kvs_slice error)

@@ -85,6 +85,10 @@ void audit_frame(const struct call *call, struct kvs_slice commands, const struc
                  const struct output *o);
 /* Reports a command that the transport has answered, with its error reply if it has one. */
 void audit_command(const struct conn *c, struct kvs_slice bytes, struct kvs_slice error);
+/* For a connection that ends: reports the changes that its next unit has ordered from other
+ * partitions, such as SCRIPT FLUSH. */
+void audit_questions(const struct conn *c);
+void audit_flushall(const struct conn *c, uint32_t status);
 void audit_sign_in(const struct conn *c, const char *who, struct kvs_slice user, uint32_t status);
 
 /* ---- monitor.c ------------------------------------------------------------------------------- */

@@ -274,6 +274,9 @@ void job_end(struct conn *c)
     if (call == NULL) {
         return;
     }
+    if (job_was(c, &JOB_FLUSHALL) && call->state != CALL_IDLE) {
+        audit_flushall(c, 499);
+    }
     if (is_publishing) {
         call->done = call_last_done; /* the messages of committed units still follow */
     } else if (call->state == CALL_SENT && call->may_write) {
@@ -638,10 +641,13 @@ static int flushall_done(struct conn *c, const struct output *o, const char *err
     const struct call *call = c->job->call;
     int is_missing = error != NULL && (call->status == 404 || call->is_foreign);
     uint32_t next = call->is_outdated ? 0 : call->place.partition + (o->taken > 0);
+    struct kvs_slice reply = o->replies;
 
     if (error != NULL && !is_missing && !call->is_outdated) {
+        audit_flushall(c, call->status);
         error_take(c, error, command_refuse);
     } else if (o->replies.len > 0 && o->replies.ptr[0] == '-') {
+        audit_flushall(c, kvs_slice_eq_str(kvs_list_next(&reply, ' '), "-NOPERM") ? 403 : 200);
         kvs_buf_append(c->out.buf, o->replies.ptr, o->replies.len);
     } else if (!is_missing && next < layout_of(c->hub, call->database)->count) {
         flush(c, call->database, next);
@@ -650,6 +656,7 @@ static int flushall_done(struct conn *c, const struct output *o, const char *err
         flush(c, call->database + 1, 0);
         return 1;
     } else {
+        audit_flushall(c, 200);
         reply_ok(&c->out);
     }
     return 0;

@@ -255,6 +255,7 @@ static void parts_weigh(const struct conn *c, struct weight *w)
 
 static void parts_end(struct conn *c)
 {
+    audit_questions(c);
     blocked_end(c, BLOCKED_GONE);
     job_end(c);
     login_end(c);

@@ -380,15 +380,15 @@ static void answer_count(struct conn *c, const struct command *command, size_t a
     }
 }
 
-/* A command of a transaction is reported with its frame. */
+/* A queued command is reported when it has run, and FLUSHALL when its job ends. */
 static void answer_report(struct conn *c, const struct command *command, struct kvs_slice bytes,
                           size_t at, int was_queued)
 {
     const struct kvs_buf *b = c->out.buf;
     int is_error = b->len > at && b->ptr[at] == '-';
 
-    if (command != NULL && (is_error || !was_queued) &&
-        (!is_error || !audit_refuses(c->hub, bytes))) {
+    if (command != NULL &&
+        (is_error ? !audit_refuses(c->hub, bytes) : !was_queued && command->id != CMD_flushall)) {
         audit_command(c, bytes,
                       is_error ? kvs_slice(b->ptr + at + 1, b->len - at - 1) : kvs_slice("", 0));
     }
@@ -400,7 +400,8 @@ static void answer_first(struct conn *c, const struct command *command)
     struct kvs_slice small[ARGV_SMALL], bytes = {c->in.ptr + c->in_at, c->scanner.len};
     size_t at = c->out.buf->len;
     int was_executed, is_queued = command != NULL && multi_takes(c->multi, command);
-    uint32_t count = c->scanner.count, is_repeated = c->multi->is_sent | c->gaps.is_open;
+    uint32_t count = c->scanner.count, was_sent = c->multi->is_sent;
+    uint32_t is_repeated = was_sent | c->gaps.is_open;
     /* Of other commands, only the first arguments are needed, for a message. */
     uint32_t needed =
         count <= ARGV_SMALL || (command != NULL && is_local(command)) ? count : ARGV_SMALL;
@@ -418,7 +419,7 @@ static void answer_first(struct conn *c, const struct command *command)
     was_executed =
         answer(&(struct local){c, &c->out, command, argv, command == NULL ? needed : count}, bytes);
     answer_count(c, command, at, was_executed);
-    if (!is_repeated && kvs_audit_wants(host, KVS_AUDIT_CHANGES)) {
+    if (!was_sent && kvs_audit_wants(host, KVS_AUDIT_CHANGES)) {
         answer_report(c, command, bytes, at, is_queued);
     }
     if (!was_executed) {
