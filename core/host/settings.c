@@ -78,7 +78,8 @@ const struct kvs_opt kvs__node_opts[] = {
      "Encrypts the data directory and the archive. The file has one key per line, from `openssl "
      "rand -hex 32`. The first one encrypts, and all decrypt. Data cannot be recovered without its "
      "key."},
-    {"encryption.key_command", KVS_OPT_LIST, KVS_OPT_RELOAD, NULL, 0, 0, AT(key_command), NULL,
+    {"encryption.key_command", KVS_OPT_LIST, KVS_OPT_RELOAD | KVS_OPT_SECRET, NULL, 0, 0,
+     AT(key_command), NULL,
      "Instead of key_file: a program that prints the keys, and its arguments. It runs at the start "
      "and at each reload, for at most 30 seconds."},
     KVS_OPTS_END,
