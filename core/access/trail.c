@@ -4,6 +4,7 @@
 #include <sodium.h>
 
 #include "access/access.h"
+#include "base/credentials.h"
 
 #define MARK_SIZE (2 * KVS_CLUSTER_KEY_SIZE + 1)
 
@@ -28,8 +29,15 @@ void kvs__trail_review(void)
 void kvs__trail_add(void *unused, const struct kvs_audit_event *event)
 {
     const struct kvs__guard *g;
+    struct kvs_audit_event hidden;
 
     (void)unused;
+    if (kvs__credential_in(event->name).ptr != NULL) {
+        hidden = *event;
+        hidden.size = sizeof hidden;
+        hidden.name = kvs_slice_str("***");
+        event = &hidden;
+    }
     for (uint32_t i = 0; (g = kvs__guard(i)) != NULL; i++) {
         if (g->ops.audit != NULL &&
             __atomic_load_n(&g->audit_level, __ATOMIC_RELAXED) >= event->level) {
@@ -141,6 +149,17 @@ static struct kvs_slice body_name(struct kvs_request *req)
     return name;
 }
 
+/* The handler moves `real_key` to the place of the key, but a refused request does not reach it. */
+static struct kvs_slice key_of(struct kvs_request *req, uint32_t in_path)
+{
+    for (uint32_t i = 0; i < req->method->param_count; i++) {
+        if (strcmp(req->method->params[i].name, "real_key") == 0 && kvs_arg_given(req, i)) {
+            return kvs_arg(req, i);
+        }
+    }
+    return kvs_arg(req, in_path);
+}
+
 static void objects_find(struct kvs_request *req, struct kvs_audit_event *e)
 {
     const struct kvs_method *m = req->method;
@@ -149,7 +168,7 @@ static void objects_find(struct kvs_request *req, struct kvs_audit_event *e)
         if (strcmp(m->params[i].name, "table") == 0) {
             e->table = kvs_arg(req, i);
         } else if (strcmp(m->params[i].name, "key") == 0) {
-            e->key = kvs_arg(req, i);
+            e->key = key_of(req, i);
         } else if (e->name.ptr == NULL) {
             e->name = kvs_arg(req, i);
         }

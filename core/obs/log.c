@@ -12,6 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/credentials.h"
 #include "kvs/support.h"
 #include "obs/log.h"
 
@@ -410,7 +411,7 @@ void kvs__log_v(uint32_t level, const char *component, const char *event, const 
     if (vsnprintf(pairs, sizeof pairs, fmt, args) < 0) {
         pairs[0] = '\0';
     }
-    pairs[kvs_secrets_hide(pairs, strlen(pairs))] = '\0';
+    pairs[kvs__credentials_hide(pairs, kvs_secrets_hide(pairs, strlen(pairs)))] = '\0';
     (void)pthread_mutex_lock(&out_lock);
     if (lost > 0) {
         (void)snprintf(count, sizeof count, "lines=%" PRIu64, lost);

@@ -2,6 +2,7 @@
 """The audit trail has each request once, on the server that the client has called, and no silent gaps.
 
     trail.py SOURCE_DIR BUILD_DIR"""
+import base64
 import contextlib
 import json
 import os
@@ -63,9 +64,18 @@ def hidden(server: Server) -> None:
 
 def misplaced() -> None:
     """For the URL rediss://TOKEN@host, redis-cli sends the token as the password. Other clients send it as the user name."""
-    server = Server(*tls(), *with_tokens(), *audit("names"))
+    pages = ports.reserve()
+    server = Server(*tls(), *with_tokens(), *audit("names"), f"plugins.transport.rest.listen=[127.0.0.1:0, 127.0.0.1:{pages}/dashboard]")
     same([word(server.redis(), *words, WRITER, "") for words in (("AUTH",), ("HELLO", 3, "AUTH"))], ["WRONGPASS"] * 2, "a token as the name")
+    login = {"name": f"Bearer {WRITER}", "password": "p"}
+    server.http("POST", "/v1/login", login)
+    server.http("GET", "/v1/tables", headers=(("Authorization", "Basic " + base64.b64encode(f"{WRITER}:".encode()).decode()),))
+    server.address = ("127.0.0.1", pages)
+    expect(server.http("POST", "/session", login, headers=(("KVS-Dashboard", "1"),)), 401)
+    until(lambda: "login_refused" in server.log(), "the log has the dashboard's line")
+    check(WRITER not in server.log(), "the log has a token")
     server.stop()
+    same([line["action"] for line in lines_of("names") if line.get("name") == "***"], ["AUTH", "AUTH", "host.login", "dashboard.login"], "hidden names")
     same([line["action"] for line in lines_of("names") if WRITER in json.dumps(line)], [], "lines with a valid token")
 
 
@@ -95,7 +105,7 @@ def levels() -> None:
         server.http("PUT", "/v1/tables/orders/items/1", "a-value", WRITER)
         server.grpc("orders", VIEWER)
         server.grpc("payroll", WRITER)
-        server.http("GET", "/v1/tables/orders/items/2", token="kvs_wrong", headers=(("KVS-Route", "relayed"), ("KVS-Audited", "0" * 64)))
+        server.http("GET", "/v1/tables/orders/items/-?real_key=2", token="kvs_wrong", headers=(("KVS-Route", "relayed"), ("KVS-Audited", "0" * 64)))
         server.http("POST", "/v1/tokens", {"name": f"of-{name}", "role": "viewer"}, ADMIN)
         server.http("POST", "/v1/tables/orders/backup?partition=0", token=VIEWER)
         stranger, viewer, writer = server.redis(), server.redis(VIEWER), server.redis(WRITER)

@@ -274,12 +274,29 @@ static void test_log__reader_that_is_gone__harms_nobody(void **state)
     catch_end();
 }
 
+/* A token, pass or JWT is hidden wherever it is; long names that begin alike are not. */
+static void test_log__credentials__are_hidden(void **state)
+{
+    static const char HEX[] = "0123456789abcdef0123456789abcdef0123456789";
+    static const char NAME[] = "kvs_storage_replication_lag_of_the_slowest_seconds";
+
+    (void)state;
+    catch_begin();
+    kvs__log(KVS_LOG_INFO, "test.one", "login", "a=xkvs_%s b=kvsp_Z-%s c=eyJ%s.e30.c2ln d=%s", HEX,
+             HEX, HEX, NAME);
+    (void)caught();
+    catch_end();
+    assert_non_null(strstr(seen, " a=x*** b=*** c=*** d="));
+    assert_non_null(strstr(seen, NAME));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_log__pairs__become_members),
         cmocka_unit_test(test_log__random_bytes_of_any_length__stay_one_valid_line),
         cmocka_unit_test(test_log__human__holds_no_control_bytes_of_values),
+        cmocka_unit_test(test_log__credentials__are_hidden),
         cmocka_unit_test(test_log__levels__by_component_and_back),
         cmocka_unit_test(test_log__full_pipe__loses_lines_and_counts_them),
         cmocka_unit_test(test_log__reader_that_is_gone__harms_nobody),
