@@ -86,6 +86,18 @@ def shared_libraries_are_safe_from_http() -> None:
     admin.gives(b"blue", "FCALL", "owner", 0)
 
 
+def shared_libraries_are_safe_from_renaming() -> None:
+    """Storage guards them only while their table has the name of database 0."""
+    def rename(name: str, table: str, to: str, keep_as: str | None = None) -> int:
+        return ask(name, "POST", f"/v1/tables/{table}/rename", {"name": to, "keep_as": keep_as}).status
+
+    for table in "redis-0-a", "redis-0-b":
+        wire.expect(ask("home", "POST", "/v1/tables", {"name": table, "partitions": 1}), 201)
+    ways = ("redis-0-a", "redis-0", "redis-0-c"), ("redis-0", "redis-0-c"), ("redis-0-a", "redis-0-b", "redis-0")
+    check([rename("home", *way) for way in ways] == [403] * 3, "a limited token gives or takes the name of database 0")
+    check([rename("keeper", *way) for way in (("redis-0-a", "redis-0"), ("redis-0", "redis-0-a"))] == [409] * 2, "a token for all databases is refused")
+
+
 def the_status_names_a_full_table() -> None:
     def is_named(name: str) -> bool:
         return any("redis-2 is full" in one["text"] for one in ask(name, "GET", "/v1/cluster").json()["suggestions"])
@@ -108,12 +120,14 @@ def the_former_way_shares_both() -> None:
 
 with tempfile.TemporaryDirectory() as work:
     tokens = {"admin": token("admin", "*"), "all": token("writer", "redis-*"), "blue": token("writer", "redis-0,redis-1,redis-channels"),
-              "red": token("writer", "redis-2,redis-channels"), "restorer": token("admin", "other-0,copy")}
+              "red": token("writer", "redis-2,redis-channels"), "restorer": token("admin", "other-0,copy"),
+              "home": token("operator", "redis-0,redis-0-*"), "keeper": token("operator", "redis-*")}
     server = Server(PATIENT, f"node.access.tokens_file={work}/tokens")
     admin, blue, red = login("admin", 0), login("blue", 1), login("red", 2)
     admin.pipeline([["PUBLISH", "news", 1], ["DBSIZE"], ["SELECT", 1], ["DBSIZE"], ["SELECT", 2], ["DBSIZE"]])
     functions_are_separate()
     shared_libraries_are_safe_from_http()
+    shared_libraries_are_safe_from_renaming()
     notifications_are_separate()
     the_status_names_a_full_table()
     the_former_way_shares_both()
