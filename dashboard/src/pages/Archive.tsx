@@ -87,7 +87,7 @@ function Restore({ archives }: { archives: Report[] }) {
 
   return (
     <>
-      <Command title="Point-in-time recovery" text={command(`${table.name}=${table.name}-before`)}>
+      <Command title="Point-in-time recovery" text={command(`${table.name}=${table.name}_before`)}>
         Run this where the archive can be read, with your table and time. It creates a new table.
         {key && ' The archive is encrypted: set KEY_FILE to a file with the keys of the servers.'}
       </Command>

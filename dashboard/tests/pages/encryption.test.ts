@@ -41,7 +41,7 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 test('the command for an encrypted archive works as printed', async () => {
   await stage.ask('/v1/tables', 'POST', { name: 'carts', partitions: 1 });
   const { page } = await stage.open('viewer', 'archive');
-  const command = await page.locator('.command pre', { hasText: 'carts-before' }).innerText();
+  const command = await page.locator('.command pre', { hasText: 'carts_before' }).innerText();
   const env = { PATH: BIN, HOME: folder, KEY_FILE: file, KVS_ENDPOINTS: stage.servers.url };
   const run = spawnSync('/bin/sh', ['-c', command], { env, encoding: 'utf8' });
 

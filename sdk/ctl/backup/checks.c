@@ -61,7 +61,7 @@ enum outcome check_files(struct restore *r)
 static enum outcome check_empty(struct restore *r, struct target *t)
 {
     struct ctl *ctl = r->ctl;
-    const struct target other = {.from = t->from, .wanted = textf(ctl, "%s-restored", t->from)};
+    const struct target other = {.from = t->from, .wanted = textf(ctl, "%s_restored", t->from)};
     const json_t *partitions = partitions_await(ctl, t->name);
     json_t *here = definition_indexes(t->there),
            *saved = definition_indexes(json_object_get(t->saved, "definition"));

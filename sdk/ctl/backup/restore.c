@@ -493,7 +493,7 @@ static const struct option_row OPTIONS[] = {
     {"at", "MOMENT", "of an archive, as in 2026-03-02T14:02:00Z;\ndefault: the latest",
      OPTION_TEXT},
     {"replace", NULL,
-     "restore beside each table, then take its name;\nthe former table is kept as TABLE-replaced",
+     "restore beside each table, then take its name;\nthe former table is kept as TABLE_replaced",
      OPTION_FLAG},
     {"dry-run", NULL, "check everything, write nothing", OPTION_FLAG},
     {"partitions", "N", "partitions of new tables; default: as in the backup", OPTION_NUMBER},

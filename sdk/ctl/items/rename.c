@@ -33,7 +33,7 @@ enum outcome rename_run(struct ctl *ctl)
     former = ctl_peek(ctl, NULL, path_of(ctl, "/v1/tables/%s", name), ctl->timeout_ms);
     if (former != NULL && keep_as == NULL) {
         (void)fail(ctl, REFUSED, "%s already exists. To replace it, give it another name:", name);
-        return advise(ctl, "%s", again(ctl, textf(ctl, " --keep-as %.55s-replaced", name)));
+        return advise(ctl, "%s", again(ctl, textf(ctl, " --keep-as %.55s_replaced", name)));
     }
     table = table_rename(ctl, table, name, keep_as);
     table_warn(ctl, table);
