@@ -119,7 +119,12 @@ class Server:
         return response.status, {k.lower(): v for k, v in response.getheaders()}, text
 
     def want(self, status, method, path, body=None, headers=None):
+        """Repeats the request during an election, as the problem advises."""
+        end = time.monotonic() + WAIT_S
         got, head, answer = self.ask(method, path, body, headers)
+        while got == 503 != status and isinstance(answer, dict) and answer.get("code") == "no_leader" and time.monotonic() < end:
+            time.sleep(0.1)
+            got, head, answer = self.ask(method, path, body, headers)
         if got != status:
             fail(f"{method} {path}: {got}, not {status}: {answer}")
         return head, answer
