@@ -2,11 +2,12 @@
 """The data of the Redis protocol as items: over REST, after a restart or a restore, when it expires or is evicted."""
 import base64
 import hashlib
+import itertools
 import pathlib
 import subprocess
 import sys
 
-from world import PATIENT, Server, check, encode, wire
+from world import PATIENT, Server, check, encode, until, wire
 
 TABLE = "/v1/tables/redis-0"
 server = Server()
@@ -261,13 +262,74 @@ def scripts_keep_to_max_bytes():
     r.gives("OK", "EVAL", "return redis.call('set', 'active', redis.call('lpop', 'jobs'))", 0)
 
 
-def exports_keep_collections_whole():
-    def kvsctl(*words, text=b""):
-        done = subprocess.run([sys.argv[2] + "/bin/kvsctl", *words, "--endpoint", f"http://127.0.0.1:{server.address[1]}"],
-                              input=text, capture_output=True, check=False)
-        check(done.returncode == 0 and b"warning" not in done.stderr, f"{words}: {done.stderr}")
-        return done.stdout
+def kvsctl(*words, text=b""):
+    done = subprocess.run([sys.argv[2] + "/bin/kvsctl", *words, "--endpoint", f"http://127.0.0.1:{server.address[1]}"],
+                          input=text, capture_output=True, check=False)
+    check(done.returncode == 0 and b"warning" not in done.stderr, f"{words}: {done.stderr}")
+    return done.stdout
 
+
+def imports_leave_other_collections():
+    """The set has changed since the export, and the import does not write its key: it was renamed, or has expired in the file."""
+    def rename():
+        r.gives("OK", "RENAME", "cart", "order")
+        return "order"
+
+    def outlive():
+        r.gives(1, "PERSIST", "cart")
+        until(lambda: int(r("TIME")[0]) > end, "the deadline in the export has passed")
+        return "cart"
+
+    r.gives("OK", "SELECT", 9)
+    wrong = []
+    for change, flags in itertools.product((rename, outlive), (["--if-absent"], [])):
+        fill(r, "cart", 600)
+        end = int(r("TIME")[0]) + (4 if change is outlive else 3600)
+        r.gives(1, "EXPIREAT", "cart", end)
+        export = kvsctl("export", "redis-9")
+        key = change()
+        r.gives(1, "SADD", key, "later")
+        kvsctl("import", "redis-9", *flags, text=export)
+        counts = r("SCARD", key), len(r("SMEMBERS", key))
+        if counts != (601, 601):
+            wrong.append((change.__name__, flags, counts))
+        r.gives("OK", "FLUSHDB")
+    check(not wrong, f"SCARD and SMEMBERS after an import: {wrong}")
+
+
+def stopped_imports_leave_collections_whole():
+    """An import with --if-absent stops between the head of a set and its marker. It is continued as kvsctl advises, or repeated."""
+    r.gives("OK", "SELECT", 10)
+    fill(r, "cart", 600)
+    export = kvsctl("export", "redis-10")
+    head = export.splitlines(keepends=True)[0]
+    r.gives(1, "SADD", "cart", "later")
+    kvsctl("import", "redis-10", "--if-absent", text=head)
+    kvsctl("import", "redis-10", "--if-absent", "--skip", "1", text=export)
+    continued = r("SCARD", "cart"), len(r("SMEMBERS", "cart"))
+    r.gives(1, "DEL", "cart")
+    until(lambda: not kvsctl("export", "redis-10"), "the parts are gone")
+    kvsctl("import", "redis-10", "--if-absent", text=head)
+    kvsctl("import", "redis-10", "--if-absent", text=export)
+    repeated = r("SCARD", "cart"), len(r("SMEMBERS", "cart"))
+    check((continued, repeated) == ((601, 601), (600, 600)), f"SCARD and SMEMBERS give {continued} if continued, and {repeated} if repeated")
+
+
+def a_refused_import_leaves_a_collection():
+    """The table is full, so the import can delete entries, but write none."""
+    r.gives("OK", "SELECT", 13)
+    fill(r, "cart", 3000)
+    export = kvsctl("export", "redis-13")
+    r.gives("OK", "SET", "ballast", "x" * 900_000)
+    server.send("PATCH", "/v1/tables/redis-13", {"max_bytes": 500_000})
+    until(lambda: r("SET", "more", "x" * 1000) != "OK", "the table is full")
+    done = subprocess.run([sys.argv[2] + "/bin/kvsctl", "import", "redis-13", "--endpoint", f"http://127.0.0.1:{server.address[1]}"],
+                          input=export, capture_output=True, check=False)
+    counts = r("SCARD", "cart"), len(r("SMEMBERS", "cart"))
+    check(counts == (3000, 3000), f"SCARD and SMEMBERS give {counts} after {done.stderr[:200]}")
+
+
+def exports_keep_collections_whole():
     def resume(lines, expected=b""):
         path = pathlib.Path(server.work, "export")
         path.write_bytes(b"".join(lines))
@@ -327,6 +389,8 @@ for test in (strings_are_items, a_partition_key_shares_its_collection, the_forma
              long_keys_are_like_others, an_unknown_type_keeps_its_parts, a_later_format_of_frames_is_read,
              parts_follow_their_heads, newer_commands_work, abandoned_scans_displace_no_running_one,
              lists_make_room, all_survives_a_kill_and_a_restore, a_cache_evicts_collections_as_a_whole,
-             a_full_table_still_pops, scripts_keep_to_max_bytes, exports_keep_collections_whole):
-    test()
+             a_full_table_still_pops, scripts_keep_to_max_bytes, exports_keep_collections_whole, imports_leave_other_collections,
+             stopped_imports_leave_collections_whole, a_refused_import_leaves_a_collection):
+    if test.__name__ in (sys.argv[3:] or [test.__name__]):
+        test()
 server.stop()
