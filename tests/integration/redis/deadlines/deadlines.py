@@ -143,6 +143,25 @@ def spent_collections_are_not_brought_back_in_parts() -> None:
     server.holds(0)
 
 
+def a_field_expires_during_an_import() -> None:
+    """The table still has the exported hash. Its head comes early in the file, and its entries at the end."""
+    r("HSET", "h", *(word for n in range(600) for word in (n, "v")))
+    r("MSET", *(word for n in range(6000) for word in (f"k{n}", "v" * 100)))
+    r.gives([1], "HEXPIRE", "h", 5, "FIELDS", 1, 7)
+    command = [sys.argv[2] + "/bin/kvsctl", "--endpoint", f"http://127.0.0.1:{server.address[1]}"]
+    lines = subprocess.run([*command, "export", "redis-0"], capture_output=True, check=True).stdout.splitlines(keepends=True)
+    r("DEL", "k0")
+    with subprocess.Popen([*command, "import", "redis-0"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as importer:
+        importer.stdin.writelines(lines[:5900])
+        importer.stdin.flush()
+        until(lambda: r("EXISTS", "k0") and r("HEXISTS", "h", 7) == 0, "the field has expired")
+        until(lambda: not server.send("GET", "/v1/tables/redis-0/items?prefix=%FFa")["items"], "it is reclaimed")
+        importer.communicate(b"".join(lines[5900:]))
+    check(importer.returncode == 0, "the import")
+    found = r("HLEN", "h"), len(r("HKEYS", "h")), r("HTTL", "h", "FIELDS", 1, 7)
+    check(found == (599, 599, [-2]), f"HLEN, HKEYS and HTTL give {found}")
+
+
 def items_that_look_like_alarms_stay() -> None:
     paths = [f"/v1/tables/redis-0/items/%FFa{rest}" for rest in ("", "%00", "%80%80%01", "%80%80%03abcdefghijk", "%FF%FF%FF")]
     r("GET", "h")
@@ -169,7 +188,7 @@ def a_full_table_lets_them_expire() -> None:
 server = Server(PATIENT)
 for case in (commands_reply_as_in_valkey, no_command_sees_an_expired_field, nothing_stays_behind, a_hash_without_deadlines_keeps_its_form, clients_hear_of_it,
              items_that_look_like_alarms_stay, later_leaders_reclaim_them, backups_keep_them, spent_collections_are_not_brought_back_in_parts,
-             a_full_table_lets_them_expire):
+             a_full_table_lets_them_expire, a_field_expires_during_an_import):
     r = server.client()
     r.gives("OK", "FLUSHALL")
     case()
