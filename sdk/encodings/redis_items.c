@@ -26,3 +26,75 @@ size_t redis_key_store(struct kvs_slice name, char *room)
     gnutls_hash_deinit(hash, room + kvs_written(&w));
     return is_hashed ? LONG_KEY_SIZE : 0;
 }
+
+struct head_type {
+    const char *content_type;
+    uint32_t field_count, entries_per_member;
+};
+
+static const struct head_type *head_type_find(struct kvs_slice content_type)
+{
+    static const struct head_type TYPES[] = {{HEAD_PREFIX "hash", 0, 1},
+                                             {HEAD_PREFIX "set", 0, 1},
+                                             {HEAD_PREFIX "list", 3, 1},
+                                             {HEAD_PREFIX "zset", 0, 2},
+                                             {HEAD_PREFIX "stream", STREAM_FIELD_COUNT, 1},
+                                             {HEAD_PREFIX "pieces", 1, 1}};
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(TYPES); i++) {
+        if (kvs_slice_eq_str(content_type, TYPES[i].content_type)) {
+            return &TYPES[i];
+        }
+    }
+    return NULL;
+}
+
+static void varints_skip(struct kvs_reader *r, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        (void)kvs_read_varint(r);
+    }
+}
+
+/* Reads the figures of the blocks, and returns how many items hold so many entries. */
+static uint64_t items_with_blocks(struct kvs_reader *r, uint64_t entry_count)
+{
+    uint64_t block_count = kvs_read_varint(r), in_blocks = kvs_read_varint(r);
+
+    block_count += kvs_read_varint(r);
+    in_blocks += kvs_read_varint(r);
+    return block_count + (entry_count > in_blocks ? entry_count - in_blocks : 0);
+}
+
+int head_parts_read(struct kvs_slice key, struct kvs_slice content_type, struct kvs_slice value,
+                    struct head_parts *ret)
+{
+    const struct head_type *type = head_type_find(content_type);
+    struct kvs_reader r = kvs_read_begin(value);
+    uint8_t format, form;
+    uint64_t count;
+
+    if (is_digest(key)) {
+        (void)kvs_read_sized(&r);
+    }
+    format = kvs_read_u8(&r);
+    form = kvs_read_u8(&r);
+    if (type == NULL || (format != HEAD_FORMAT && format != HEAD_FORMAT_DEADLINES) ||
+        form == HEAD_PACKED || form > HEAD_WITH_SELECTION) {
+        return 0;
+    }
+    count = kvs_read_varint(&r) * type->entries_per_member;
+    varints_skip(&r, type->field_count);
+    if (format == HEAD_FORMAT_DEADLINES) {
+        count += 2 * kvs_read_varint(&r);
+        varints_skip(&r, 2);
+    }
+    ret->id_at = value.len - r.rest.len;
+    (void)kvs_read_bytes(&r, ENTRY_SPACE_AT - PREFIX_SIZE);
+    if (form == HEAD_WITH_BLOCKS) {
+        count = items_with_blocks(&r, count);
+    }
+    /* A removal goes on while the collection is read, so any number of items may be left. */
+    ret->item_count_min = form < HEAD_WITH_REMOVAL ? count : 0;
+    return !r.failed;
+}

@@ -90,6 +90,16 @@ static inline int head_has_parts(struct kvs_slice key, struct kvs_slice content_
     return kvs_read_u8(&r) != HEAD_PACKED;
 }
 
+/* What such a head says about its parts. */
+struct head_parts {
+    size_t id_at;            /* the offset of the id in the value */
+    uint64_t item_count_min; /* of entries and blocks; a stream has more for its groups */
+};
+
+/* Returns 0 if the head is damaged, or has a later format. */
+int head_parts_read(struct kvs_slice key, struct kvs_slice content_type, struct kvs_slice value,
+                    struct head_parts *ret);
+
 /* Whether the key in a line of a backup has this prefix. Only four of its digits are decoded. */
 static inline int line_has_key_prefix(struct kvs_slice line, const char prefix[PREFIX_SIZE])
 {

@@ -10,8 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "files/arrivals.h"
 #include "files/import.h"
-#include "files/parts.h"
 
 #define PIECE_LINES 2000u
 #define PIECE_BYTES (4u << 20)
@@ -21,7 +21,8 @@
 struct piece {
     struct kvs_arena arena; /* contains keys and values */
     struct kvs_op ops[PIECE_LINES];
-    uint64_t numbers[PIECE_LINES]; /* of the records */
+    uint64_t numbers[PIECE_LINES];       /* of the records */
+    struct arrival *owners[PIECE_LINES]; /* of entries of collections; otherwise NULL */
     size_t count, bytes;
     int has_single;           /* ops[count] follows, and is sent separately */
     struct kvs_slice entries; /* of that one; see struct item */
@@ -36,11 +37,12 @@ struct import {
     const char *table;
     uint64_t value_bytes_max;
     uint32_t flags;
-    uint32_t level; /* the cluster is known to have this feature level */
+    uint32_t level;        /* the cluster is known to have this feature level */
+    uint32_t level_needed; /* by the records so far */
     struct source source;
     struct reading reading;
     struct tally tally;
-    struct parts parts;
+    struct arrivals arrivals;
     uint64_t skip;  /* the records up to this number are skipped */
     uint64_t whole; /* all records up to this number were written, skipped or refused */
     struct piece pieces[2];
@@ -48,14 +50,55 @@ struct import {
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
-static void add_item(struct import *im, struct piece *p, const struct item *item)
+static int is_skipped(const struct import *im)
 {
-    p->ops[p->count] = item->op;
-    p->ops[p->count].flags = im->flags;
-    p->numbers[p->count] = im->reading.number;
-    p->entries = item->entries;
-    p->has_single = item->op.value.len > LARGE_BYTES || item->entries.ptr != NULL;
-    p->count += !p->has_single;
+    return im->reading.number <= im->skip;
+}
+
+static void add_item(struct import *im, struct piece *p, struct item *item)
+{
+    uint32_t level = item->op.ttl_ms == TTL_OVER ? 0 : item_level(&item->op);
+    struct arrival *owner;
+
+    im->level_needed = level > im->level_needed ? level : im->level_needed;
+    item->op.flags = im->flags;
+    if (arrivals_take(&im->arrivals, &item->op, im->reading.number, &owner)) {
+        return;
+    }
+    if (owner == NULL && is_skipped(im)) {
+        im->tally.passed++;
+    } else if (item->op.ttl_ms == TTL_OVER) {
+        im->tally.expired++;
+    } else {
+        p->ops[p->count] = item->op;
+        p->numbers[p->count] = im->reading.number;
+        p->owners[p->count] = owner;
+        p->entries = item->entries;
+        p->has_single = item->op.value.len > LARGE_BYTES || item->entries.ptr != NULL;
+        p->count += !p->has_single;
+    }
+}
+
+/* --skip does not apply to the large collections of Redis; see arrivals.h. */
+static void add_skipped(struct import *im, struct piece *p, const struct record *record)
+{
+    struct reading quiet = im->reading;
+    struct item item;
+
+    if (record->is_page) {
+        return;
+    }
+    quiet.warnings = NULL;
+    im->tally.read++;
+    if (im->tally.form != FORM_CSV && im->source.from == NULL && quiet.fields->key_count == 0 &&
+        record->wrong == NULL && arrivals_may_need(&im->arrivals, record->text)) {
+        p->bytes += record->text.len;
+        if (item_read(&quiet, record->text, &item) == NULL) {
+            add_item(im, p, &item);
+            return;
+        }
+    }
+    im->tally.passed++;
 }
 
 static void add_record(struct import *im, struct piece *p, const struct record *record)
@@ -63,20 +106,20 @@ static void add_record(struct import *im, struct piece *p, const struct record *
     struct reading *rd = &im->reading;
     struct tally *t = &im->tally;
     struct kvs_slice object = {NULL, 0};
-    const char *wrong = NULL;
+    const char *wrong;
     struct item item;
 
     rd->arena = &p->arena;
     rd->number = record->number;
-    if (record->number > im->skip) {
-        p->bytes += record->text.len;
-        wrong = source_object(&im->source, rd, record, &object);
+    if (is_skipped(im)) {
+        add_skipped(im, p, record);
+        return;
     }
+    p->bytes += record->text.len;
+    wrong = source_object(&im->source, rd, record, &object);
     if (wrong == NULL && object.ptr == NULL) {
-        int is_record = record->number <= im->skip ? !record->is_page : t->form == FORM_CSV;
-
-        t->read += (uint64_t)is_record;
-        t->passed += (uint64_t)is_record;
+        t->read += t->form == FORM_CSV;
+        t->passed += t->form == FORM_CSV;
         return;
     }
     t->read++;
@@ -86,8 +129,6 @@ static void add_record(struct import *im, struct piece *p, const struct record *
     }
     if (wrong != NULL) {
         remark_add(&t->refusals, record->number, wrong);
-    } else if (item.op.ttl_ms == TTL_OVER) {
-        t->expired++;
     } else {
         add_item(im, p, &item);
     }
@@ -127,6 +168,21 @@ static int fill(struct import *im, struct piece *p, const struct piece *before)
 
 /* ---- writing --------------------------------------------------------------------------------- */
 
+static void count_refused(struct import *im, const struct piece *p, size_t i, const char *why)
+{
+    remark_add(&im->tally.refusals, p->numbers[i], why);
+    if (p->owners[i] != NULL) {
+        arrival_lose_entry(p->owners[i]);
+    }
+}
+
+static void count_written(struct import *im, const struct piece *p, size_t i)
+{
+    if (p->owners[i] == NULL) {
+        tally_written(&im->tally, &p->ops[i], p->numbers[i]);
+    }
+}
+
 static enum outcome count_result(struct import *im, const struct piece *p, size_t i,
                                  const struct kvs_result *r)
 {
@@ -135,13 +191,13 @@ static enum outcome count_result(struct import *im, const struct piece *p, size_
     char text[300];
 
     if (what == CONDITION) {
-        t->there++;
+        t->there += p->owners[i] == NULL;
     } else if (what == REFUSED && r->status != 507) {
-        remark_add(&t->refusals, p->numbers[i], r->detail);
+        count_refused(im, p, i, r->detail);
     } else if (what != DONE) {
         return fail_result(im->ctl, r);
     } else {
-        tally_written(t, &p->ops[i], p->numbers[i]);
+        count_written(im, p, i);
     }
     if (what == DONE && r->not_indexed != NULL) {
         (void)snprintf(text, sizeof text,
@@ -161,14 +217,13 @@ static enum outcome count_result(struct import *im, const struct piece *p, size_
 static void count_unsent(struct import *im, const struct piece *p, size_t i)
 {
     const struct kvs_op *op = &p->ops[i];
-    struct tally *t = &im->tally;
 
     if (op->key.len == 0 || op->key.len > KVS_KEY_SIZE_MAX) {
-        remark_add(&t->refusals, p->numbers[i], "a key must have 1 to 1,024 bytes");
+        count_refused(im, p, i, "a key must have 1 to 1,024 bytes");
     } else if (im->value_bytes_max > 0 && op->value.len > im->value_bytes_max) {
-        remark_add(&t->refusals, p->numbers[i], "its value is larger than the table allows");
+        count_refused(im, p, i, "its value is larger than the table allows");
     } else {
-        tally_written(t, op, p->numbers[i]);
+        count_written(im, p, i);
     }
 }
 
@@ -250,32 +305,34 @@ static void on_done(void *arg, struct kvs_result *result)
     p->open = 0;
 }
 
-static enum outcome check_encodings(struct import *im, const struct piece *p)
+static enum outcome check_encodings(struct import *im)
 {
-    uint32_t known = im->level;
-
-    for (size_t i = 0; i < p->count + (size_t)p->has_single; i++) {
-        uint32_t level = item_level(&p->ops[i]);
-
-        im->level = level > im->level ? level : im->level; /* or the import ends */
+    if (im->level_needed <= im->level) {
+        return DONE;
     }
-    return im->level > known ? level_require(im->ctl, im->level, "the input") : DONE;
+    im->level = im->level_needed; /* or the import ends */
+    return level_require(im->ctl, im->level, "the input");
 }
 
-/* Keeps imported collections from mixing with those in the table; see parts.h. */
+/* Keeps imported collections from mixing with those in the table; see arrivals.h. */
 static enum outcome separate_collections(struct import *im, struct piece *p)
 {
     size_t count = p->count + (size_t)p->has_single, left = 0;
-    enum outcome how = im->tally.dry ? DONE : parts_prepare(&im->parts, p->ops, count);
+    enum outcome how = DONE;
+    int is_wanted = 1;
 
-    p->has_single = p->has_single && !parts_is_kept(&im->parts, &p->ops[p->count]);
-    for (size_t i = 0; i < count; i++) {
-        if (!parts_is_kept(&im->parts, &p->ops[i])) {
+    for (size_t i = 0; how == DONE && i < count; i++) {
+        is_wanted = 1;
+        if (p->owners[i] != NULL) {
+            how = arrivals_place(&im->arrivals, p->owners[i], &p->arena, &p->ops[i], &is_wanted);
+        }
+        if (is_wanted) {
             p->numbers[left] = p->numbers[i];
+            p->owners[left] = p->owners[i];
             p->ops[left++] = p->ops[i];
         }
     }
-    im->tally.there += count - left;
+    p->has_single = p->has_single && is_wanted;
     p->count = left - (size_t)p->has_single;
     return how;
 }
@@ -333,7 +390,7 @@ static enum outcome copy(struct import *im)
     for (size_t n = 0; how == DONE && more && !interrupted; n++) {
         struct piece *now = &pieces[n % 2];
 
-        how = check_encodings(im, now);
+        how = check_encodings(im);
         how = how != DONE ? how : separate_collections(im, now);
         if (how != DONE) {
             break;
@@ -348,7 +405,7 @@ static enum outcome copy(struct import *im)
     if (how == DONE && source_fault(&im->source) != NULL) {
         how = fail(im->ctl, REFUSED, "standard input: %s", source_fault(&im->source));
     }
-    return how != DONE ? how : interrupted ? INTERRUPTED : parts_finish(&im->parts);
+    return arrivals_end(&im->arrivals, how == DONE && interrupted ? INTERRUPTED : how);
 }
 
 /* ---- the command ----------------------------------------------------------------------------- */
@@ -400,7 +457,7 @@ static enum outcome import_run(struct ctl *ctl)
     im->reading = (struct reading){.indexes = json_object_get(table, "indexes"),
                                    .fields = &im->source.fields,
                                    .warnings = &im->tally.warnings};
-    parts_init(&im->parts, ctl, im->table);
+    arrivals_init(&im->arrivals, ctl, table, &im->tally);
     catch_interrupt();
     how = source_open(ctl, &im->source, &im->reading);
     how = finish(im, how == DONE ? copy(im) : how, begin);
@@ -409,7 +466,7 @@ static enum outcome import_run(struct ctl *ctl)
     }
     source_close(&im->source);
     tally_fini(&im->tally);
-    parts_fini(&im->parts);
+    arrivals_fini(&im->arrivals);
     free(im);
     return how;
 }

@@ -11,6 +11,7 @@
  *   items     lines.c, objects.c,       an object describes an item, or is its value
  *             times.c
  *   table     import.c                  writes them
+ *             arrivals.c                and the large collections of Redis, each as a whole
  *   report    tally.c                   read = imported + replaced + skipped + refused
  *
  * fields.c has the columns and members that options name. source.c reads ahead, before anything is

@@ -4,9 +4,7 @@
 #include "files/parts.h"
 
 #include "kvs/procedure.h"
-#include "redis_items.h"
 
-#define ID_SIZE     (ENTRY_SPACE_AT - PREFIX_SIZE)
 #define BATCH_COUNT 1000u
 
 struct head {
@@ -16,18 +14,15 @@ struct head {
 
 void parts_init(struct parts *p, struct ctl *ctl, const char *table)
 {
-    *p = (struct parts){.ctl = ctl, .table = table, .keys = json_object(), .ids = json_object()};
-    need_memory(p->keys != NULL && p->ids != NULL);
+    *p = (struct parts){.ctl = ctl, .table = table, .keys = json_object()};
+    need_memory(p->keys != NULL);
     kvs_buf_init(&p->heads, &ctl_heap, &ctl_memory);
-    p->markers = p->heads;
 }
 
 void parts_fini(struct parts *p)
 {
     json_decref(p->keys);
-    json_decref(p->ids);
     kvs_buf_fini(&p->heads);
-    kvs_buf_fini(&p->markers);
 }
 
 static void set_add(json_t *set, struct kvs_slice bytes)
@@ -45,8 +40,7 @@ static int begins(struct kvs_slice bytes, struct kvs_slice prefix)
     return bytes.len >= prefix.len && kvs_slice_eq(kvs_slice(bytes.ptr, prefix.len), prefix);
 }
 
-/* `prefix` is MARKER_PREFIX or ENTRY_PREFIX. */
-static int is_part(struct kvs_slice key, const char *content_type, const char *prefix)
+int is_part(struct kvs_slice key, const char *content_type, const char *prefix)
 {
     return key.len >= ENTRY_SPACE_AT && begins(key, kvs_slice_str(prefix)) &&
            kvs_slice_eq_str(kvs_slice_str(content_type), KVS_PART_TYPE);
@@ -54,7 +48,7 @@ static int is_part(struct kvs_slice key, const char *content_type, const char *p
 
 static struct kvs_slice id_of(struct kvs_slice part_key)
 {
-    return kvs_slice(part_key.ptr + PREFIX_SIZE, ID_SIZE);
+    return kvs_slice(part_key.ptr + PREFIX_SIZE, PART_ID_SIZE);
 }
 
 static int has_parts(const struct kvs_op *op)
@@ -88,7 +82,7 @@ static enum outcome list_entries(struct parts *p, struct kvs_slice id, struct kv
 {
     char prefix[ENTRY_SPACE_AT] = ENTRY_PREFIX;
 
-    memcpy(prefix + PREFIX_SIZE, id.ptr, ID_SIZE);
+    memcpy(prefix + PREFIX_SIZE, id.ptr, PART_ID_SIZE);
     query.prefix = kvs_slice(prefix, sizeof prefix);
     if (!begins(query.start, query.prefix)) {
         if (kvs_slice_cmp(query.start, query.prefix) > 0) {
@@ -146,7 +140,7 @@ static enum outcome select_marker(void *arg, const struct kvs_item *item)
         !(begins(item->value, s->prefix) || set_has(s->parts->keys, item->value))) {
         return DONE;
     }
-    kvs_buf_append(&s->ids, id_of(item->key).ptr, ID_SIZE);
+    kvs_buf_append(&s->ids, id_of(item->key).ptr, PART_ID_SIZE);
     return s->take(s->arg, item);
 }
 
@@ -164,9 +158,9 @@ enum outcome parts_select(struct parts *p, struct kvs_slice prefix, struct kvs_s
     kvs_buf_init(&s.ids, &ctl_heap, &ctl_memory);
     how = prefix.ptr[0] == RESERVED_PREFIX[0] ? DONE : list(p, &long_keys, select_long_key, &s);
     how = how != DONE ? how : list(p, &markers, select_marker, &s);
-    for (size_t at = 0; how == DONE && at < s.ids.len; at += ID_SIZE) {
-        how = list_entries(p, kvs_slice(s.ids.ptr + at, ID_SIZE), (struct kvs_query){.start = from},
-                           take, arg);
+    for (size_t at = 0; how == DONE && at < s.ids.len; at += PART_ID_SIZE) {
+        how = list_entries(p, kvs_slice(s.ids.ptr + at, PART_ID_SIZE),
+                           (struct kvs_query){.start = from}, take, arg);
     }
     kvs_buf_fini(&s.ids);
     return how;
@@ -277,97 +271,24 @@ static enum outcome delete_entries(struct parts *p, struct kvs_slice id)
     return how;
 }
 
-static int depends_on_table(const struct kvs_op *op)
+static enum outcome marker_see(void *arg, const struct kvs_item *item)
 {
-    return is_part(op->key, op->content_type, MARKER_PREFIX) ||
-           ((op->flags & KVS_OP_IF_ABSENT) != 0 && has_parts(op));
+    int *is_vacant = arg;
+
+    (void)item;
+    *is_vacant = 0;
+    return DONE;
 }
 
-static struct kvs_slice copy_of(struct parts *p, struct kvs_slice bytes)
+/* A listing finds the marker whatever its partition key is. */
+enum outcome parts_vacate(struct parts *p, struct kvs_slice id, int *ret_is_vacant)
 {
-    return bytes.ptr == NULL ? bytes
-                             : kvs_slice(kvs_arena_xstrdup(&p->ctl->arena, bytes), bytes.len);
-}
+    char key[ENTRY_SPACE_AT] = MARKER_PREFIX;
+    const struct kvs_query query = {.prefix = kvs_slice(key, sizeof key), .without_values = 1};
+    enum outcome how;
 
-static void marker_note(struct parts *p, const struct kvs_op *op)
-{
-    struct kvs_op again = {.kind = KVS_OP_PUT,
-                           .flags = KVS_OP_IF_ABSENT,
-                           .key = copy_of(p, op->key),
-                           .partition_key = copy_of(p, op->partition_key),
-                           .value = copy_of(p, op->value),
-                           .content_type = KVS_PART_TYPE,
-                           .ttl_ms = KVS_TTL_NONE,
-                           .acks = KVS_ACKS_ALL};
-
-    kvs_buf_append(&p->markers, &again, sizeof again);
-}
-
-static enum outcome decide(struct parts *p, const struct kvs_op *op, int exists)
-{
-    if (has_parts(op)) {
-        if (exists) {
-            set_add(p->keys, op->key);
-        }
-        return DONE;
-    }
-    if (set_has(p->keys, op->value)) {
-        set_add(p->ids, id_of(op->key));
-        return DONE;
-    }
-    marker_note(p, op);
-    return exists ? delete_entries(p, id_of(op->key)) : DONE;
-}
-
-enum outcome parts_prepare(struct parts *p, const struct kvs_op *ops, size_t count)
-{
-    struct kvs_result *r = NULL;
-    enum outcome how = DONE;
-    struct kvs_buf gets;
-
-    kvs_buf_init(&gets, &ctl_heap, &ctl_memory);
-    for (size_t i = 0; i < count; i++) {
-        if (depends_on_table(&ops[i])) {
-            struct kvs_op get = {
-                .kind = KVS_OP_GET, .key = ops[i].key, .partition_key = ops[i].partition_key};
-
-            kvs_buf_append(&gets, &get, sizeof get);
-        }
-    }
-    if (gets.len > 0) {
-        how = run(p, (const void *)gets.ptr, gets.len / sizeof *ops, &r);
-    }
-    for (size_t i = 0, at = 0; r != NULL && how == DONE && i < count; i++) {
-        if (depends_on_table(&ops[i])) {
-            how = decide(p, &ops[i], r->results[at++]->code == 0);
-        }
-    }
-    kvs_result_free(r);
-    kvs_buf_fini(&gets);
-    return how;
-}
-
-int parts_is_kept(const struct parts *p, const struct kvs_op *op)
-{
-    return (is_part(op->key, op->content_type, MARKER_PREFIX) ||
-            is_part(op->key, op->content_type, ENTRY_PREFIX)) &&
-           set_has(p->ids, id_of(op->key));
-}
-
-/* Most are refused, because they are there. Other refusals were reported the first time. */
-enum outcome parts_finish(struct parts *p)
-{
-    const struct kvs_op *ops = (const void *)p->markers.ptr;
-    size_t total = p->markers.len / sizeof *ops;
-    enum outcome how = DONE;
-
-    for (size_t at = 0; how == DONE && at < total; at += BATCH_COUNT) {
-        size_t count = total - at < BATCH_COUNT ? total - at : BATCH_COUNT;
-        struct kvs_result *r;
-
-        (void)kvs_batch_run(p->ctl->client, p->table, ops + at, count, 0, &r);
-        how = r->result_count < count ? fail_result(p->ctl, r) : DONE;
-        kvs_result_free(r);
-    }
-    return how;
+    memcpy(key + PREFIX_SIZE, id.ptr, PART_ID_SIZE);
+    *ret_is_vacant = 1;
+    how = list(p, &query, marker_see, ret_is_vacant);
+    return how == DONE && *ret_is_vacant ? delete_entries(p, id) : how;
 }

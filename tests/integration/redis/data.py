@@ -3,6 +3,7 @@
 import base64
 import hashlib
 import itertools
+import json
 import pathlib
 import subprocess
 import sys
@@ -262,71 +263,109 @@ def scripts_keep_to_max_bytes():
     r.gives("OK", "EVAL", "return redis.call('set', 'active', redis.call('lpop', 'jobs'))", 0)
 
 
-def kvsctl(*words, text=b""):
-    done = subprocess.run([sys.argv[2] + "/bin/kvsctl", *words, "--endpoint", f"http://127.0.0.1:{server.address[1]}"],
-                          input=text, capture_output=True, check=False)
-    check(done.returncode == 0 and b"warning" not in done.stderr, f"{words}: {done.stderr}")
+def command(*words):
+    return [sys.argv[2] + "/bin/kvsctl", *words, "--endpoint", f"http://127.0.0.1:{server.address[1]}"]
+
+
+def kvsctl(*words, text=b"", fails_with=None):
+    done = subprocess.run(command(*words), input=text, capture_output=True, check=False)
+    if fails_with is None:
+        check(done.returncode == 0 and b"warning" not in done.stderr, f"{words}: {done.stderr}")
+    else:
+        check(done.returncode != 0 and fails_with in done.stdout + done.stderr, f"{words}: {done}")
     return done.stdout
+
+
+def sizes(key):
+    return r("SCARD", key), len(r("SMEMBERS", key))
+
+
+def exported(table):
+    return kvsctl("export", table).splitlines(keepends=True)
 
 
 def imports_leave_other_collections():
     """The set has changed since the export, and the import does not write its key: it was renamed, or has expired in the file."""
-    def rename():
-        r.gives("OK", "RENAME", "cart", "order")
-        return "order"
-
-    def outlive():
-        r.gives(1, "PERSIST", "cart")
-        until(lambda: int(r("TIME")[0]) > end, "the deadline in the export has passed")
-        return "cart"
-
     r.gives("OK", "SELECT", 9)
-    wrong = []
-    for change, flags in itertools.product((rename, outlive), (["--if-absent"], [])):
+    for key, flags in itertools.product(("order", "cart"), (["--if-absent"], [])):
         fill(r, "cart", 600)
-        end = int(r("TIME")[0]) + (4 if change is outlive else 3600)
-        r.gives(1, "EXPIREAT", "cart", end)
+        r.gives(1, "EXPIREAT", "cart", 4000000000)
         export = kvsctl("export", "redis-9")
-        key = change()
+        if key == "order":
+            r.gives("OK", "RENAME", "cart", key)
+        else:
+            export = export.replace(b"4000000000000", b"1000000000000")
         r.gives(1, "SADD", key, "later")
-        kvsctl("import", "redis-9", *flags, text=export)
-        counts = r("SCARD", key), len(r("SMEMBERS", key))
-        if counts != (601, 601):
-            wrong.append((change.__name__, flags, counts))
+        subprocess.run(command("import", "redis-9", *flags), input=export, capture_output=True, check=True)
+        check(sizes(key) == (601, 601) and (key == "cart" or sizes("cart") == (600, 600)), f"{key}, {flags}: {sizes(key)}, {sizes('cart')}")
         r.gives("OK", "FLUSHDB")
-    check(not wrong, f"SCARD and SMEMBERS after an import: {wrong}")
 
 
 def stopped_imports_leave_collections_whole():
-    """An import with --if-absent stops between the head of a set and its marker. It is continued as kvsctl advises, or repeated."""
+    """An import is killed among the entries of a set. It is continued, or repeated, and nothing stays behind."""
     r.gives("OK", "SELECT", 10)
     fill(r, "cart", 600)
-    export = kvsctl("export", "redis-10")
-    head = export.splitlines(keepends=True)[0]
+    lines = exported("redis-10")
+    half = len(lines) // 2
     r.gives(1, "SADD", "cart", "later")
-    kvsctl("import", "redis-10", "--if-absent", text=head)
-    kvsctl("import", "redis-10", "--if-absent", "--skip", "1", text=export)
-    continued = r("SCARD", "cart"), len(r("SMEMBERS", "cart"))
+    kvsctl("import", "redis-10", "--if-absent", "--skip", "1", text=b"".join(lines))
+    check(sizes("cart") == (601, 601), f"a set that was kept has {sizes('cart')}")
+    for flags in (["--if-absent"], ["--if-absent", "--skip", str(half)], ["--skip", str(len(lines))]):
+        r.gives(1, "DEL", "cart")
+        until(lambda: not exported("redis-10"), "the parts are gone")
+        with subprocess.Popen(command("import", "redis-10"), stdin=subprocess.PIPE) as importer:
+            importer.stdin.writelines(lines[:half])
+            importer.stdin.flush()
+            until(lambda: len(exported("redis-10")) == half - 2, "the entries are written")
+            importer.kill()
+        r.gives(0, "EXISTS", "cart")
+        kvsctl("import", "redis-10", *flags, text=b"".join(lines))
+        check(sizes("cart") == (600, 600), f"{flags}: {sizes('cart')}")
     r.gives(1, "DEL", "cart")
-    until(lambda: not kvsctl("export", "redis-10"), "the parts are gone")
-    kvsctl("import", "redis-10", "--if-absent", text=head)
-    kvsctl("import", "redis-10", "--if-absent", text=export)
-    repeated = r("SCARD", "cart"), len(r("SMEMBERS", "cart"))
-    check((continued, repeated) == ((601, 601), (600, 600)), f"SCARD and SMEMBERS give {continued} if continued, and {repeated} if repeated")
+    until(lambda: not exported("redis-10"), "the parts are gone")
+
+
+def imports_take_only_whole_collections():
+    """Of each type, in any order of the lines. A file with only some of them changes nothing."""
+    def contents():
+        return [r(*words) for words in (["HGETALL", "h"], ["LRANGE", "l", 0, -1], ["ZRANGE", "z", 0, -1], ["XRANGE", "x", "-", "+"], ["GET", "p"])]
+
+    server.create("redis-14", partitions=1, split_above_bytes=16384)
+    r.gives("OK", "SELECT", 14)
+    pairs = [word for n in range(700) for word in (n, n)]
+    r.pipeline([["HSET", "h", *pairs], ["HEXPIREAT", "h", 4000000000, "FIELDS", 1, 7], ["RPUSH", "l", *pairs], ["LPOP", "l", 70], ["RPOP", "l", 3],
+                ["ZADD", "z", *pairs], ["ZPOPMIN", "z", 5], *[["XADD", "x", "*", "f", "v"]] * 300, ["XTRIM", "x", "MAXLEN", 290],
+                ["XGROUP", "CREATE", "x", "g", 0], ["SETRANGE", "p", 400_000, "a"], ["SETRANGE", "p", 5, "b"]])
+    before, lines = contents(), []
+
+    def is_still():
+        earlier, lines[:] = lines[:], exported("redis-14")
+        return earlier == lines
+    until(is_still, "the server has packed the collections")
+    kvsctl("import", "redis-14", text=b"".join(lines[:5]), fails_with=b"lacks parts")
+    kvsctl("import", "redis-14", text=b"".join(lines[:14]), fails_with=b"lacks parts")
+    parts = subprocess.run(command("import", "redis-14"), input=b"".join(lines[5:]), capture_output=True, check=True)
+    check(b"whose key is not in the input" in parts.stderr and contents() == before, f"after parts of the export: {parts}")
+    for text in (lines, lines[::-1]):
+        r.gives(1, "HSET", "h", "later", 1)
+        told = json.loads(kvsctl("import", "redis-14", "--output", "json", text=b"".join(text)))
+        check(told["read"] == told["imported"] == len(lines) and contents() == before, f"after the import: {told}")
+    kvsctl("import", "redis-14", text=b"".join(lines) + b'{"key": "h", "value": "the later line wins"}')
+    r.gives("string", "TYPE", "h")
+    r.gives("OK", "FLUSHDB")
+    until(lambda: not exported("redis-14"), "the parts are gone")
 
 
 def a_refused_import_leaves_a_collection():
-    """The table is full, so the import can delete entries, but write none."""
+    """The table is full, so the import could delete entries, but write none."""
     r.gives("OK", "SELECT", 13)
     fill(r, "cart", 3000)
     export = kvsctl("export", "redis-13")
     r.gives("OK", "SET", "ballast", "x" * 900_000)
     server.send("PATCH", "/v1/tables/redis-13", {"max_bytes": 500_000})
     until(lambda: r("SET", "more", "x" * 1000) != "OK", "the table is full")
-    done = subprocess.run([sys.argv[2] + "/bin/kvsctl", "import", "redis-13", "--endpoint", f"http://127.0.0.1:{server.address[1]}"],
-                          input=export, capture_output=True, check=False)
-    counts = r("SCARD", "cart"), len(r("SMEMBERS", "cart"))
-    check(counts == (3000, 3000), f"SCARD and SMEMBERS give {counts} after {done.stderr[:200]}")
+    kvsctl("import", "redis-13", text=export, fails_with=b"continue or repeat the import")
+    check(sizes("cart") == (3000, 3000), f"SCARD and SMEMBERS give {sizes('cart')}")
 
 
 def exports_keep_collections_whole():
@@ -390,7 +429,7 @@ for test in (strings_are_items, a_partition_key_shares_its_collection, the_forma
              parts_follow_their_heads, newer_commands_work, abandoned_scans_displace_no_running_one,
              lists_make_room, all_survives_a_kill_and_a_restore, a_cache_evicts_collections_as_a_whole,
              a_full_table_still_pops, scripts_keep_to_max_bytes, exports_keep_collections_whole, imports_leave_other_collections,
-             stopped_imports_leave_collections_whole, a_refused_import_leaves_a_collection):
+             stopped_imports_leave_collections_whole, imports_take_only_whole_collections, a_refused_import_leaves_a_collection):
     if test.__name__ in (sys.argv[3:] or [test.__name__]):
         test()
 server.stop()

@@ -158,8 +158,8 @@ def a_field_expires_during_an_import() -> None:
         until(lambda: not server.send("GET", "/v1/tables/redis-0/items?prefix=%FFa")["items"], "it is reclaimed")
         importer.communicate(b"".join(lines[5900:]))
     check(importer.returncode == 0, "the import")
-    found = r("HLEN", "h"), len(r("HKEYS", "h")), r("HTTL", "h", "FIELDS", 1, 7)
-    check(found == (599, 599, [-2]), f"HLEN, HKEYS and HTTL give {found}")
+    r.gives([-2], "HTTL", "h", "FIELDS", 1, 7)
+    until(lambda: (r("HLEN", "h"), len(r("HKEYS", "h"))) == (599, 599), "the field is gone again")
 
 
 def items_that_look_like_alarms_stay() -> None:

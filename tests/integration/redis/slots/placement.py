@@ -76,8 +76,9 @@ def exports_fit_any_number_of_partitions() -> None:
     client, keys = server.client(), [f"{kind}:{i}" for kind in ("kept", "other") for i in range(6)] + ["kept" * 300]
     server.create("redis-1", partitions=8, slots="on")
     client.pipeline([["SELECT", 1], ["CONFIG", "SET", "notify-keyspace-events", "Eg"]] + [["SADD", key, key, *range(200)] for key in keys])
-    for database, partitions, prefix in (2, 3, ""), (3, 1, ""), (4, 5, "kept"):
-        server.create(f"redis-{database}", partitions=partitions, slots="on")
+    for database, partitions, prefix in (2, 3, ""), (3, 1, ""), (4, 5, "kept"), (1, None, ""):
+        if partitions:  # the last import replaces the exported collections
+            server.create(f"redis-{database}", partitions=partitions, slots="on")
         kvsctl("import", f"redis-{database}", given=kvsctl("export", "redis-1", *(["--prefix", prefix] if prefix else [])))
         client.gives("OK", "SELECT", database)
         for key in keys:

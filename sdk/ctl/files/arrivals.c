@@ -1,0 +1,542 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * See arrivals.h. */
+#include "files/arrivals.h"
+
+#include "backup/backup.h"
+#include "kvs/hashing.h"
+#include "kvs/procedure.h"
+#include "redis_slots.h"
+
+#define WINDOW_COUNT 64u /* heads that are being written at a time */
+
+enum arrival_state {
+    ARRIVAL_OPEN,
+    ARRIVAL_WRITTEN,
+    ARRIVAL_KEPT, /* --if-absent leaves the key as it is */
+    ARRIVAL_EXPIRED,
+    ARRIVAL_REPLACED, /* by a later record with its key */
+    ARRIVAL_REFUSED,
+    ARRIVAL_HEADLESS,
+};
+
+struct arrival {
+    enum arrival_state state;
+    struct kvs_op head, marker, alarm; /* key.ptr is NULL until the input has had it */
+    struct head_parts told;            /* by the head */
+    char *head_id;                     /* in the value of the head */
+    char id[PART_ID_SIZE];             /* that of the input, until it is placed */
+    int is_placed;                     /* the table may have its entries, under `id` */
+    uint64_t number;                   /* of the record with the head, or else of the first one */
+    uint64_t record_count;             /* that the tally has yet to count */
+    uint64_t entry_count, lost_count;
+    struct kvs_result *result; /* of writing the head */
+    size_t *open_count;        /* of such writes */
+};
+
+void arrivals_init(struct arrivals *all, struct ctl *ctl, const json_t *table, struct tally *tally)
+{
+    *all = (struct arrivals){
+        .tally = tally, .by_id = json_object(), .by_key = json_object(), .used_ids = json_object()};
+    need_memory(all->by_id != NULL && all->by_key != NULL && all->used_ids != NULL);
+    all->has_slots =
+        strcmp(s_of(json_object_get(table, "hash"), "algorithm"), REDIS_SLOTS_HASH) == 0;
+    all->is_atomic = all->has_slots || u_of(table, "partitions") == 1;
+    parts_init(&all->parts, ctl, ctl->line.words[0]);
+    kvs_arena_init(&all->arena, &ctl_heap, NULL, 0);
+    kvs_buf_init(&all->list, &ctl_heap, &ctl_memory);
+}
+
+void arrivals_fini(struct arrivals *all)
+{
+    json_decref(all->by_id);
+    json_decref(all->by_key);
+    json_decref(all->used_ids);
+    kvs_buf_fini(&all->list);
+    kvs_arena_fini(&all->arena);
+    parts_fini(&all->parts);
+}
+
+static size_t count_of(const struct arrivals *all)
+{
+    return all->list.len / sizeof(void *);
+}
+
+static struct arrival *arrival_at(const struct arrivals *all, size_t index)
+{
+    void *const *list = (const void *)all->list.ptr;
+
+    return list[index];
+}
+
+static struct arrival *arrival_find(const struct arrivals *all, const json_t *map,
+                                    struct kvs_slice name)
+{
+    const json_t *index = json_object_getn(map, name.ptr, name.len);
+
+    return index == NULL ? NULL : arrival_at(all, (size_t)json_integer_value(index));
+}
+
+static void map_set(json_t *map, struct kvs_slice name, json_t *take_value)
+{
+    need_memory(json_object_setn_new_nocheck(map, name.ptr, name.len, take_value) == 0);
+}
+
+static int head_parts_of(const struct kvs_op *op, struct head_parts *ret)
+{
+    return head_parts_read(op->key, kvs_slice_str(op->content_type), op->value, ret);
+}
+
+/* An export names the key as the partition key of an item that has none. */
+static struct kvs_slice own_partition_key(const struct kvs_op *op)
+{
+    return kvs_slice_eq(op->partition_key, op->key) ? kvs_slice(NULL, 0) : op->partition_key;
+}
+
+/* ---- reading --------------------------------------------------------------------------------- */
+
+static struct arrival *arrival_add(struct arrivals *all, struct kvs_slice id, uint64_t number)
+{
+    struct arrival *a = kvs_arena_alloc(&all->arena, sizeof *a);
+    void *pointer = a;
+
+    *a = (struct arrival){.number = number};
+    memcpy(a->id, id.ptr, PART_ID_SIZE);
+    map_set(all->by_id, id, json_integer((json_int_t)count_of(all)));
+    kvs_buf_append(&all->list, &pointer, sizeof pointer);
+    return a;
+}
+
+static struct kvs_slice bytes_copy(struct kvs_arena *arena, struct kvs_slice bytes)
+{
+    return bytes.ptr == NULL ? bytes : kvs_slice(kvs_arena_strdup(arena, bytes), bytes.len);
+}
+
+static const char *const *index_copy(struct kvs_arena *arena, const char *const *index)
+{
+    const char **copy;
+    size_t count = 0;
+
+    while (index[count] != NULL) {
+        count++;
+    }
+    copy = kvs_arena_alloc(arena, (count + 1) * sizeof *copy);
+    for (size_t i = 0; i < count; i++) {
+        copy[i] = kvs_arena_strdup(arena, kvs_slice_str(index[i]));
+    }
+    copy[count] = NULL;
+    return copy;
+}
+
+/* Returns the copy of the value. */
+static char *op_hold(struct kvs_arena *arena, const struct kvs_op *op, struct kvs_op *ret)
+{
+    char *value = kvs_arena_strdup(arena, op->value);
+
+    *ret = *op;
+    ret->key = bytes_copy(arena, op->key);
+    ret->partition_key = bytes_copy(arena, own_partition_key(op));
+    ret->value.ptr = value;
+    ret->content_type = kvs_arena_strdup(arena, kvs_slice_str(op->content_type));
+    ret->index = op->index == NULL ? NULL : index_copy(arena, op->index);
+    ret->acks = KVS_ACKS_ALL;
+    return value;
+}
+
+static int has_text(struct kvs_slice all, const char *text)
+{
+    return all.len > 0 && line_find(all.ptr, all.ptr + all.len, text, strlen(text)) != NULL;
+}
+
+int arrivals_may_need(const struct arrivals *all, struct kvs_slice text)
+{
+    return count_of(all) > 0 || has_text(text, "x.redis-") || has_text(text, "x.kvs-part");
+}
+
+/* The collection that waits to be written as the item with this key, or NULL. */
+static struct arrival *waiting_at(const struct arrivals *all, struct kvs_slice key,
+                                  struct kvs_slice partition_key)
+{
+    struct arrival *a = arrival_find(all, all->by_key, key);
+
+    return a != NULL && a->state == ARRIVAL_OPEN &&
+                   kvs_slice_eq(a->head.partition_key, partition_key)
+               ? a
+               : NULL;
+}
+
+/* Of two records with the same key the later one wins, or with --if-absent the earlier one. Returns
+ * whether this one loses to a head that is held back. */
+static int rivalry_settle(struct arrivals *all, const struct kvs_op *op)
+{
+    struct arrival *earlier = waiting_at(all, op->key, own_partition_key(op));
+
+    if (earlier == NULL || op->ttl_ms == TTL_OVER) {
+        return 0;
+    }
+    if ((op->flags & KVS_OP_IF_ABSENT) != 0) {
+        return 1;
+    }
+    earlier->state = ARRIVAL_REPLACED;
+    return 0;
+}
+
+static void head_take(struct arrivals *all, const struct kvs_op *op, uint64_t number)
+{
+    struct head_parts told;
+    struct kvs_slice id;
+    struct arrival *a;
+
+    if (!head_parts_of(op, &told)) {
+        remark_add(&all->tally->refusals, number,
+                   "this collection of Redis is damaged, or needs a later kvsctl");
+        return;
+    }
+    id = kvs_slice(op->value.ptr + told.id_at, PART_ID_SIZE);
+    a = arrival_find(all, all->by_id, id);
+    if (a == NULL || a->head.key.ptr != NULL) {
+        a = arrival_add(all, id, number);
+    }
+    a->head_id = op_hold(&all->arena, op, &a->head) + told.id_at;
+    a->told = told;
+    a->number = number;
+    a->record_count++;
+    if (op->ttl_ms == TTL_OVER) {
+        a->state = ARRIVAL_EXPIRED;
+    } else if (rivalry_settle(all, op)) {
+        a->state = ARRIVAL_KEPT;
+    } else {
+        map_set(all->by_key, op->key, json_incref(json_object_getn(all->by_id, id.ptr, id.len)));
+    }
+}
+
+static struct arrival *part_take(struct arrivals *all, const struct kvs_op *op, uint64_t number)
+{
+    struct kvs_slice id = kvs_slice(op->key.ptr + PREFIX_SIZE, PART_ID_SIZE);
+    struct arrival *a = arrival_find(all, all->by_id, id);
+
+    a = a != NULL ? a : arrival_add(all, id, number);
+    a->record_count++;
+    return a;
+}
+
+/* Any other alarm is an ordinary item: the server deletes one too many, and adds a missing one. */
+static int alarm_take(struct arrivals *all, const struct kvs_op *op)
+{
+    struct arrival *a = waiting_at(all, op->value, own_partition_key(op));
+
+    if (a == NULL || a->alarm.key.ptr != NULL) {
+        return 0;
+    }
+    (void)op_hold(&all->arena, op, &a->alarm);
+    a->record_count++;
+    return 1;
+}
+
+int arrivals_take(struct arrivals *all, const struct kvs_op *op, uint64_t number,
+                  struct arrival **ret_owner)
+{
+    *ret_owner = NULL;
+    if (head_has_parts(op->key, kvs_slice_str(op->content_type), op->value)) {
+        head_take(all, op, number);
+        return 1;
+    }
+    if (op->ttl_ms == TTL_OVER) {
+        return 0;
+    }
+    if (is_part(op->key, op->content_type, ENTRY_PREFIX)) {
+        *ret_owner = part_take(all, op, number);
+        (*ret_owner)->entry_count++;
+        return 0;
+    }
+    if (is_part(op->key, op->content_type, MARKER_PREFIX)) {
+        (void)op_hold(&all->arena, op, &part_take(all, op, number)->marker);
+        return 1;
+    }
+    if (is_part(op->key, op->content_type, ALARM_PREFIX)) {
+        return alarm_take(all, op);
+    }
+    if (rivalry_settle(all, op)) {
+        all->tally->there++;
+        return 1;
+    }
+    return 0;
+}
+
+/* ---- entries --------------------------------------------------------------------------------- */
+
+/* Looks at what the table has under the key of the head. A head there may lack its marker. */
+static enum outcome key_inspect(struct arrivals *all, struct arrival *a)
+{
+    const struct kvs_op get = {
+        .kind = KVS_OP_GET, .key = a->head.key, .partition_key = a->head.partition_key};
+    struct kvs_result *r = ctl_item(all->parts.ctl, all->parts.table, &get);
+    enum outcome how = DONE;
+    struct head_parts told;
+
+    if (r->code != 0) {
+        how = strcmp(r->problem, "not_found") == 0 ? DONE : fail_result(all->parts.ctl, r);
+    } else if ((a->head.flags & KVS_OP_IF_ABSENT) != 0) {
+        a->state = ARRIVAL_KEPT;
+    } else if (head_parts_read(get.key, kvs_slice_str(r->item.content_type), r->item.value,
+                               &told)) {
+        map_set(all->used_ids, kvs_slice(r->item.value.ptr + told.id_at, PART_ID_SIZE),
+                json_null());
+    }
+    kvs_result_free(r);
+    return how;
+}
+
+/* Keeps the slot. The rest are digits, as in the ids that servers choose. */
+static void id_advance(char id[PART_ID_SIZE])
+{
+    uint64_t hash = kvs_hash64(kvs_slice(id, PART_ID_SIZE), 0);
+
+    for (size_t i = REDIS_SLOT_SIZE; i < PART_ID_SIZE; i++, hash >>= 7) {
+        id[i] = (char)(hash | 0x80);
+    }
+}
+
+static enum outcome id_choose(struct arrivals *all, struct arrival *a)
+{
+    struct kvs_slice id = kvs_slice(a->id, PART_ID_SIZE);
+
+    if (all->has_slots && a->head.key.ptr != NULL) {
+        redis_slot_put(a->id, redis_item_slot(a->head.key));
+    }
+    for (;; id_advance(a->id)) {
+        int is_vacant = 0;
+        enum outcome how = json_object_getn(all->used_ids, id.ptr, id.len) != NULL
+                               ? DONE
+                               : parts_vacate(&all->parts, id, &is_vacant);
+
+        if (how != DONE) {
+            return how;
+        }
+        if (is_vacant) {
+            map_set(all->used_ids, id, json_null());
+            a->is_placed = 1;
+            return DONE;
+        }
+    }
+}
+
+static enum outcome arrival_place(struct arrivals *all, struct arrival *a)
+{
+    enum outcome how;
+
+    if (a->state != ARRIVAL_OPEN || a->is_placed || all->tally->dry) {
+        return DONE;
+    }
+    how = a->head.key.ptr == NULL ? DONE : key_inspect(all, a);
+    return how == DONE && a->state == ARRIVAL_OPEN ? id_choose(all, a) : how;
+}
+
+static struct kvs_slice key_with_id(struct kvs_arena *arena, struct kvs_slice key, const char *id)
+{
+    char *copy = kvs_arena_strdup(arena, key);
+
+    memcpy(copy + PREFIX_SIZE, id, PART_ID_SIZE);
+    return kvs_slice(copy, key.len);
+}
+
+enum outcome arrivals_place(struct arrivals *all, struct arrival *owner, struct kvs_arena *arena,
+                            struct kvs_op *entry, int *ret_is_wanted)
+{
+    enum outcome how = arrival_place(all, owner);
+
+    entry->partition_key = own_partition_key(entry);
+    entry->key = key_with_id(arena, entry->key, owner->id);
+    *ret_is_wanted = owner->state == ARRIVAL_OPEN;
+    return how;
+}
+
+void arrival_lose_entry(struct arrival *a)
+{
+    a->record_count--;
+    a->lost_count++;
+}
+
+/* ---- heads ----------------------------------------------------------------------------------- */
+
+static void arrival_refuse(struct arrivals *all, struct arrival *a, const char *why)
+{
+    remark_add(&all->tally->refusals, a->number, why);
+    a->record_count--;
+    a->state = ARRIVAL_REFUSED;
+}
+
+/* Leaves a collection open only if its head can be written. */
+static enum outcome arrival_judge(struct arrivals *all, struct arrival *a)
+{
+    if (a->state != ARRIVAL_OPEN) {
+        return DONE;
+    }
+    if (a->head.key.ptr == NULL) {
+        a->state = ARRIVAL_HEADLESS;
+    } else if (a->lost_count > 0) {
+        arrival_refuse(all, a, "members of this collection of Redis were refused");
+    } else if (a->marker.key.ptr == NULL || a->entry_count < a->told.item_count_min) {
+        arrival_refuse(all, a,
+                       "the input lacks parts of this collection of Redis. Import the whole export "
+                       "at once, or export again while no program writes");
+    }
+    return arrival_place(all, a);
+}
+
+static void on_written(void *arg, struct kvs_result *result)
+{
+    struct arrival *a = arg;
+
+    a->result = result;
+    --*a->open_count;
+}
+
+static void head_start(struct arrivals *all, struct arrival *a, size_t *open_count)
+{
+    struct kvs_op ops[] = {a->head, a->marker, a->alarm};
+
+    memcpy(a->head_id, a->id, PART_ID_SIZE);
+    ops[1].key = key_with_id(&all->arena, a->marker.key, a->id);
+    ops[1].value = a->head.key;
+    ops[1].flags = ops[2].flags = 0;
+    a->open_count = open_count;
+    ++*open_count;
+    need_memory(kvs_batch_start(all->parts.ctl->client, all->parts.table, ops,
+                                a->alarm.key.ptr == NULL ? 2 : 3,
+                                all->is_atomic ? KVS_BATCH_ALL_OR_NONE : 0, on_written, a) == 0);
+}
+
+/* `how` is the outcome so far: only the first failure is reported. */
+static enum outcome head_settle(struct arrivals *all, struct arrival *a, enum outcome how)
+{
+    const struct kvs_result *r = a->result;
+    enum outcome what = outcome_of(r);
+
+    if (what == DONE) {
+        a->state = ARRIVAL_WRITTEN;
+    } else if (what == CONDITION) {
+        a->state = ARRIVAL_KEPT;
+    } else if (what == REFUSED && r->status != 507) {
+        arrival_refuse(all, a, r->detail);
+    } else if (how == DONE) {
+        how = fail_result(all->parts.ctl, r);
+    }
+    if (r->fate == KVS_FATE_UNKNOWN || !all->is_atomic) {
+        a->is_placed = 0; /* its entries may have a head, so they must stay */
+    }
+    kvs_result_free(a->result);
+    a->result = NULL;
+    return how;
+}
+
+static enum outcome window_write(struct arrivals *all, size_t from, size_t to)
+{
+    enum outcome how = DONE;
+    size_t open_count = 0;
+
+    for (size_t i = from; how == DONE && i < to; i++) {
+        struct arrival *a = arrival_at(all, i);
+
+        how = arrival_judge(all, a);
+        if (how != DONE || a->state != ARRIVAL_OPEN) {
+            continue;
+        }
+        if (all->tally->dry) {
+            a->state = ARRIVAL_WRITTEN;
+        } else {
+            head_start(all, a, &open_count);
+        }
+    }
+    ctl_wait(all->parts.ctl, &open_count);
+    for (size_t i = from; i < to; i++) {
+        how = arrival_at(all, i)->result == NULL ? how : head_settle(all, arrival_at(all, i), how);
+    }
+    return how;
+}
+
+/* ---- the end --------------------------------------------------------------------------------- */
+
+static void arrival_count(struct arrivals *all, const struct arrival *a)
+{
+    struct tally *t = all->tally;
+
+    switch (a->state) {
+    case ARRIVAL_WRITTEN:
+        tally_written(t, &a->head, a->number);
+        t->imported += a->record_count - 1;
+        break;
+    case ARRIVAL_KEPT:
+        t->there += a->record_count;
+        break;
+    case ARRIVAL_EXPIRED:
+        t->expired += a->record_count;
+        break;
+    case ARRIVAL_REPLACED:
+        t->replaced += a->record_count;
+        break;
+    case ARRIVAL_OPEN:
+    case ARRIVAL_REFUSED:
+    case ARRIVAL_HEADLESS:
+        t->passed += a->record_count;
+        break;
+    }
+    /* Beside heads, such parts are those of a deleted collection, which any export may have. */
+    if (a->state == ARRIVAL_HEADLESS && json_object_size(all->by_key) == 0) {
+        remark_add(&t->warnings, a->number,
+                   "it is a part of a collection of Redis whose key is not in the input, so it is "
+                   "skipped");
+    }
+}
+
+static enum outcome leftovers_delete(struct arrivals *all)
+{
+    enum outcome how = DONE;
+    int is_vacant;
+
+    for (size_t i = 0; how == DONE && i < count_of(all); i++) {
+        const struct arrival *a = arrival_at(all, i);
+
+        if (a->is_placed && a->state != ARRIVAL_WRITTEN) {
+            how = parts_vacate(&all->parts, kvs_slice(a->id, PART_ID_SIZE), &is_vacant);
+        }
+    }
+    return how;
+}
+
+static void stop_explain(struct arrivals *all, int has_leftovers)
+{
+    struct ctl *ctl = all->parts.ctl;
+
+    live(ctl, "");
+    explain(ctl, "Large collections of Redis take effect at the end, each as a whole. To get them, "
+                 "continue or repeat the import.");
+    if (has_leftovers) {
+        explain(ctl, "Until then, their members may take up room in the table.");
+    }
+}
+
+enum outcome arrivals_end(struct arrivals *all, enum outcome how)
+{
+    size_t count = count_of(all);
+    int is_clean = 0;
+
+    for (size_t at = 0; how == DONE && at < count; at += WINDOW_COUNT) {
+        how = interrupted
+                  ? INTERRUPTED
+                  : window_write(all, at, count - at < WINDOW_COUNT ? count : at + WINDOW_COUNT);
+    }
+    if (how == DONE || how == REFUSED) { /* the server answers, and the user waits */
+        enum outcome deleted = leftovers_delete(all);
+
+        is_clean = deleted == DONE;
+        how = how == DONE ? deleted : how;
+    }
+    for (size_t i = 0; i < count; i++) {
+        arrival_count(all, arrival_at(all, i));
+    }
+    if (how != DONE && count > 0 && !all->tally->dry) {
+        stop_explain(all, !is_clean);
+    }
+    return how;
+}

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Imports each large collection of Redis as a whole, or not at all; see parts.h.
+ *
+ * An import never touches the entries of a collection in the table. It writes those of the input
+ * under an id that has no marker, where no command and no cleaner sees them. Head, marker and alarm
+ * are held back, and written in one step after the input has ended, if no entry is missing. The
+ * collection that they replace is then garbage for the server's cleaner.
+ *
+ * Entries that get no head are deleted again. So --skip does not apply to these collections: a
+ * continued import writes them from their beginning. The ids that are tried follow from the input,
+ * so it also finds and deletes what a killed import has left. */
+#ifndef CTL_ARRIVALS_H
+#define CTL_ARRIVALS_H
+
+#include "files/import.h"
+#include "files/parts.h"
+
+struct arrival; /* one collection of the input */
+
+struct arrivals {
+    struct parts parts;
+    struct tally *tally;
+    int has_slots;          /* the table places items by the slots of Redis */
+    int is_atomic;          /* a head and its marker are in one partition */
+    struct kvs_arena arena; /* contains each arrival */
+    struct kvs_buf list;    /* of pointers to them */
+    json_t *by_id, *by_key; /* the position of the latest with this id in the input, or this head */
+    json_t *used_ids;       /* a set: those that are not vacant, even without a marker */
+};
+
+/* `table` is its description by the server. */
+void arrivals_init(struct arrivals *all, struct ctl *ctl, const json_t *table, struct tally *tally);
+void arrivals_fini(struct arrivals *all);
+
+/* Whether a record has to be passed to arrivals_take, even if --skip covers it. */
+int arrivals_may_need(const struct arrivals *all, struct kvs_slice text);
+/* Returns 1 if it holds the put back, or has counted it. Otherwise the put is the caller's, and
+ * `ret_owner` is NULL unless it is an entry. Entries are counted with their collection. */
+int arrivals_take(struct arrivals *all, const struct kvs_op *op, uint64_t number,
+                  struct arrival **ret_owner);
+/* Gives an entry the key under which it is to be written, if it is wanted. */
+enum outcome arrivals_place(struct arrivals *all, struct arrival *owner, struct kvs_arena *arena,
+                            struct kvs_op *entry, int *ret_is_wanted);
+/* The caller has counted one of its entries as refused. */
+void arrival_lose_entry(struct arrival *a);
+
+/* Called once, with the outcome so far. If that is DONE, it writes the heads. */
+enum outcome arrivals_end(struct arrivals *all, enum outcome how);
+
+#endif
