@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
  * See arrivals.h. */
+#define _GNU_SOURCE /* memmem */
 #include "files/arrivals.h"
 
-#include "backup/backup.h"
 #include "kvs/hashing.h"
 #include "kvs/procedure.h"
 #include "redis_slots.h"
@@ -41,7 +41,8 @@ void arrivals_init(struct arrivals *all, struct ctl *ctl, const json_t *table, s
     need_memory(all->by_id != NULL && all->by_key != NULL && all->used_ids != NULL);
     all->has_slots =
         strcmp(s_of(json_object_get(table, "hash"), "algorithm"), REDIS_SLOTS_HASH) == 0;
-    all->is_atomic = all->has_slots || u_of(table, "partitions") == 1;
+    all->is_ordered = strcmp(s_of(table, "index"), "hash") != 0;
+    all->scatters = !all->has_slots && u_of(table, "partitions") > 1;
     parts_init(&all->parts, ctl, ctl->line.words[0]);
     kvs_arena_init(&all->arena, &ctl_heap, NULL, 0);
     kvs_buf_init(&all->list, &ctl_heap, &ctl_memory);
@@ -145,7 +146,7 @@ static char *op_hold(struct kvs_arena *arena, const struct kvs_op *op, struct kv
 
 static int has_text(struct kvs_slice all, const char *text)
 {
-    return all.len > 0 && line_find(all.ptr, all.ptr + all.len, text, strlen(text)) != NULL;
+    return all.len > 0 && memmem(all.ptr, all.len, text, strlen(text)) != NULL;
 }
 
 int arrivals_may_need(const struct arrivals *all, struct kvs_slice text)
@@ -237,6 +238,9 @@ int arrivals_take(struct arrivals *all, const struct kvs_op *op, uint64_t number
                   struct arrival **ret_owner)
 {
     *ret_owner = NULL;
+    if (!all->is_ordered) {
+        return 0;
+    }
     if (head_has_parts(op->key, kvs_slice_str(op->content_type), op->value)) {
         head_take(all, op, number);
         return 1;
@@ -366,6 +370,12 @@ static void arrival_refuse(struct arrivals *all, struct arrival *a, const char *
     a->state = ARRIVAL_REFUSED;
 }
 
+static int shares_partition_key(const struct arrival *a)
+{
+    return kvs_slice_eq(a->marker.partition_key,
+                        a->head.partition_key.ptr == NULL ? a->head.key : a->head.partition_key);
+}
+
 /* Leaves a collection open only if its head can be written. */
 static enum outcome arrival_judge(struct arrivals *all, struct arrival *a)
 {
@@ -380,6 +390,10 @@ static enum outcome arrival_judge(struct arrivals *all, struct arrival *a)
         arrival_refuse(all, a,
                        "the input lacks parts of this collection of Redis. Import the whole export "
                        "at once, or export again while no program writes");
+    } else if (all->scatters && !shares_partition_key(a)) {
+        arrival_refuse(all, a,
+                       "the table would scatter this collection of Redis over its partitions. "
+                       "Import it into a table with slots, or with one partition");
     }
     return arrival_place(all, a);
 }
@@ -403,8 +417,8 @@ static void head_start(struct arrivals *all, struct arrival *a, size_t *open_cou
     a->open_count = open_count;
     ++*open_count;
     need_memory(kvs_batch_start(all->parts.ctl->client, all->parts.table, ops,
-                                a->alarm.key.ptr == NULL ? 2 : 3,
-                                all->is_atomic ? KVS_BATCH_ALL_OR_NONE : 0, on_written, a) == 0);
+                                a->alarm.key.ptr == NULL ? 2 : 3, KVS_BATCH_ALL_OR_NONE, on_written,
+                                a) == 0);
 }
 
 /* `how` is the outcome so far: only the first failure is reported. */
@@ -422,7 +436,7 @@ static enum outcome head_settle(struct arrivals *all, struct arrival *a, enum ou
     } else if (how == DONE) {
         how = fail_result(all->parts.ctl, r);
     }
-    if (r->fate == KVS_FATE_UNKNOWN || !all->is_atomic) {
+    if (r->fate == KVS_FATE_UNKNOWN) {
         a->is_placed = 0; /* its entries may have a head, so they must stay */
     }
     kvs_result_free(a->result);

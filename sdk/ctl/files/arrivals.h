@@ -21,8 +21,9 @@ struct arrival; /* one collection of the input */
 struct arrivals {
     struct parts parts;
     struct tally *tally;
+    int is_ordered;         /* otherwise Redis cannot use the table, and all items are ordinary */
     int has_slots;          /* the table places items by the slots of Redis */
-    int is_atomic;          /* a head and its marker are in one partition */
+    int scatters;           /* only a partition key holds a collection in one partition */
     struct kvs_arena arena; /* contains each arrival */
     struct kvs_buf list;    /* of pointers to them */
     json_t *by_id, *by_key; /* the position of the latest with this id in the input, or this head */

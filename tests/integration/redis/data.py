@@ -352,6 +352,11 @@ def imports_take_only_whole_collections():
         check(told["read"] == told["imported"] == len(lines) and contents() == before, f"after the import: {told}")
     kvsctl("import", "redis-14", text=b"".join(lines) + b'{"key": "h", "value": "the later line wins"}')
     r.gives("string", "TYPE", "h")
+    server.create("scattered", partitions=4)
+    kvsctl("import", "scattered", text=b"".join(lines), fails_with=b"would scatter")
+    check(b"x.kvs-part" not in kvsctl("export", "scattered"), "parts of refused collections are left")
+    server.create("unordered", partitions=1, index="hash")
+    kvsctl("import", "unordered", text=b"".join(lines))
     r.gives("OK", "FLUSHDB")
     until(lambda: not exported("redis-14"), "the parts are gone")
 
