@@ -17,7 +17,7 @@ enum arrival_state {
     ARRIVAL_EXPIRED,
     ARRIVAL_REPLACED, /* by a later record with its key */
     ARRIVAL_REFUSED,
-    ARRIVAL_HEADLESS,
+    ARRIVAL_FRAGMENT, /* it was written as one */
 };
 
 struct arrival {
@@ -26,9 +26,11 @@ struct arrival {
     struct head_parts told;            /* by the head */
     char *head_id;                     /* in the value of the head */
     char id[PART_ID_SIZE];             /* that of the input, until it is placed */
-    int is_placed;                     /* the table may have its entries, under `id` */
-    uint64_t number;                   /* of the record with the head, or else of the first one */
-    uint64_t record_count;             /* that the tally has yet to count */
+    char input_id[PART_ID_SIZE];
+    uint32_t flags;        /* of its puts */
+    int is_placed;         /* the table may have its entries, under `id` */
+    uint64_t number;       /* of the record with the head, or else of the first one */
+    uint64_t record_count; /* that the tally has yet to count */
     uint64_t entry_count, lost_count;
     struct kvs_result *result; /* of writing the head */
     size_t *open_count;        /* of such writes */
@@ -103,6 +105,7 @@ static struct arrival *arrival_add(struct arrivals *all, struct kvs_slice id, ui
 
     *a = (struct arrival){.number = number};
     memcpy(a->id, id.ptr, PART_ID_SIZE);
+    memcpy(a->input_id, id.ptr, PART_ID_SIZE);
     map_set(all->by_id, id, json_integer((json_int_t)count_of(all)));
     kvs_buf_append(&all->list, &pointer, sizeof pointer);
     return a;
@@ -182,18 +185,12 @@ static int rivalry_settle(struct arrivals *all, const struct kvs_op *op)
     return 0;
 }
 
-static void head_take(struct arrivals *all, const struct kvs_op *op, uint64_t number)
+static void head_take(struct arrivals *all, const struct kvs_op *op, struct head_parts told,
+                      uint64_t number)
 {
-    struct head_parts told;
-    struct kvs_slice id;
+    struct kvs_slice id = kvs_slice(op->value.ptr + told.id_at, PART_ID_SIZE);
     struct arrival *a;
 
-    if (!head_parts_of(op, &told)) {
-        remark_add(&all->tally->refusals, number,
-                   "this collection of Redis is damaged, or needs a later kvsctl");
-        return;
-    }
-    id = kvs_slice(op->value.ptr + told.id_at, PART_ID_SIZE);
     a = arrival_find(all, all->by_id, id);
     if (a == NULL || a->head.key.ptr != NULL) {
         a = arrival_add(all, id, number);
@@ -217,6 +214,7 @@ static struct arrival *part_take(struct arrivals *all, const struct kvs_op *op, 
     struct arrival *a = arrival_find(all, all->by_id, id);
 
     a = a != NULL ? a : arrival_add(all, id, number);
+    a->flags = op->flags;
     a->record_count++;
     return a;
 }
@@ -237,12 +235,14 @@ static int alarm_take(struct arrivals *all, const struct kvs_op *op)
 int arrivals_take(struct arrivals *all, const struct kvs_op *op, uint64_t number,
                   struct arrival **ret_owner)
 {
+    struct head_parts told;
+
     *ret_owner = NULL;
     if (!all->is_ordered) {
         return 0;
     }
-    if (head_has_parts(op->key, kvs_slice_str(op->content_type), op->value)) {
-        head_take(all, op, number);
+    if (head_parts_of(op, &told)) {
+        head_take(all, op, told, number);
         return 1;
     }
     if (op->ttl_ms == TTL_OVER) {
@@ -292,9 +292,9 @@ static enum outcome key_inspect(struct arrivals *all, struct arrival *a)
 }
 
 /* Keeps the slot. The rest are digits, as in the ids that servers choose. */
-static void id_advance(char id[PART_ID_SIZE])
+static void id_derive(char id[PART_ID_SIZE], struct kvs_slice from)
 {
-    uint64_t hash = kvs_hash64(kvs_slice(id, PART_ID_SIZE), 0);
+    uint64_t hash = kvs_hash64(from, 0);
 
     for (size_t i = REDIS_SLOT_SIZE; i < PART_ID_SIZE; i++, hash >>= 7) {
         id[i] = (char)(hash | 0x80);
@@ -308,7 +308,7 @@ static enum outcome id_choose(struct arrivals *all, struct arrival *a)
     if (all->has_slots && a->head.key.ptr != NULL) {
         redis_slot_put(a->id, redis_item_slot(a->head.key));
     }
-    for (;; id_advance(a->id)) {
+    for (;; id_derive(a->id, id)) {
         int is_vacant = 0;
         enum outcome how = json_object_getn(all->used_ids, id.ptr, id.len) != NULL
                                ? DONE
@@ -347,8 +347,12 @@ static struct kvs_slice key_with_id(struct kvs_arena *arena, struct kvs_slice ke
 enum outcome arrivals_place(struct arrivals *all, struct arrival *owner, struct kvs_arena *arena,
                             struct kvs_op *entry, int *ret_is_wanted)
 {
-    enum outcome how = arrival_place(all, owner);
+    enum outcome how;
 
+    if (owner->head.key.ptr == NULL && !owner->is_placed) {
+        id_derive(owner->id, entry->key); /* other fragments may be imported meanwhile */
+    }
+    how = arrival_place(all, owner);
     entry->partition_key = own_partition_key(entry);
     entry->key = key_with_id(arena, entry->key, owner->id);
     *ret_is_wanted = owner->state == ARRIVAL_OPEN;
@@ -376,24 +380,78 @@ static int shares_partition_key(const struct arrival *a)
                         a->head.partition_key.ptr == NULL ? a->head.key : a->head.partition_key);
 }
 
-/* Leaves a collection open only if its head can be written. */
+/* Writes the head, marker or alarm of a fragment, if the input has it. */
+static enum outcome held_write(struct arrivals *all, struct arrival *a, const struct kvs_op *op)
+{
+    struct kvs_result *r;
+    enum outcome how;
+
+    if (op->key.ptr == NULL || a->state != ARRIVAL_OPEN) {
+        return DONE;
+    }
+    r = ctl_item(all->parts.ctl, all->parts.table, op);
+    how = outcome_of(r);
+    if (how == CONDITION && op == &a->head) {
+        a->state = ARRIVAL_KEPT;
+    } else if (how == REFUSED && r->status != 507) {
+        arrival_refuse(all, a, r->detail);
+    }
+    how = how == DONE || how == CONDITION || a->state == ARRIVAL_REFUSED
+              ? DONE
+              : fail_result(all->parts.ctl, r);
+    kvs_result_free(r);
+    return how;
+}
+
+static enum outcome fragment_write(struct arrivals *all, struct arrival *a)
+{
+    const struct kvs_slice input_id = kvs_slice(a->input_id, PART_ID_SIZE);
+    struct kvs_slice key = a->head.key.ptr != NULL ? a->head.key : a->marker.value;
+    int is_in_place = a->is_placed && memcmp(a->id, a->input_id, PART_ID_SIZE) == 0;
+    enum owner owner = OWNER_NONE;
+    enum outcome how = key.ptr == NULL ? DONE : parts_owner(&all->parts, input_id, key, &owner);
+
+    if (how == DONE && owner == OWNER_OTHER) {
+        arrival_refuse(all, a,
+                       "this collection of Redis has been renamed in the table. Import the whole "
+                       "export at once");
+    }
+    how = how != DONE ? how : held_write(all, a, &a->head);
+    if (how != DONE || a->state != ARRIVAL_OPEN) {
+        return how;
+    }
+    if (a->head.key.ptr != NULL && owner == OWNER_KEY) {
+        how = parts_delete(&all->parts, input_id);
+    }
+    if (how == DONE && a->is_placed && !is_in_place) {
+        how = parts_copy(&all->parts, kvs_slice(a->id, PART_ID_SIZE), a->input_id, a->flags);
+    }
+    a->is_placed &= !is_in_place;
+    how = how != DONE ? how : held_write(all, a, &a->marker);
+    return how != DONE ? how : held_write(all, a, &a->alarm);
+}
+
+/* Leaves a collection open only if it is whole, and its head can be written. */
 static enum outcome arrival_judge(struct arrivals *all, struct arrival *a)
 {
+    int has_head = a->head.key.ptr != NULL, has_marker = a->marker.key.ptr != NULL;
+    enum outcome how;
+
     if (a->state != ARRIVAL_OPEN) {
         return DONE;
     }
-    if (a->head.key.ptr == NULL) {
-        a->state = ARRIVAL_HEADLESS;
+    if (a->lost_count > 0 && !has_head) {
+        a->state = ARRIVAL_REFUSED;
     } else if (a->lost_count > 0) {
         arrival_refuse(all, a, "members of this collection of Redis were refused");
-    } else if (a->marker.key.ptr == NULL || a->entry_count < a->told.item_count_min) {
-        arrival_refuse(all, a,
-                       "the input lacks parts of this collection of Redis. Import the whole export "
-                       "at once, or export again while no program writes");
-    } else if (all->scatters && !shares_partition_key(a)) {
+    } else if (has_head && has_marker && all->scatters && !shares_partition_key(a)) {
         arrival_refuse(all, a,
                        "the table would scatter this collection of Redis over its partitions. "
                        "Import it into a table with slots, or with one partition");
+    } else if (!has_head || !has_marker || a->entry_count < a->told.item_count_min) {
+        how = all->tally->dry ? DONE : fragment_write(all, a);
+        a->state = how == DONE && a->state == ARRIVAL_OPEN ? ARRIVAL_FRAGMENT : a->state;
+        return how;
     }
     return arrival_place(all, a);
 }
@@ -480,6 +538,9 @@ static void arrival_count(struct arrivals *all, const struct arrival *a)
         tally_written(t, &a->head, a->number);
         t->imported += a->record_count - 1;
         break;
+    case ARRIVAL_FRAGMENT:
+        t->imported += a->record_count;
+        break;
     case ARRIVAL_KEPT:
         t->there += a->record_count;
         break;
@@ -491,15 +552,15 @@ static void arrival_count(struct arrivals *all, const struct arrival *a)
         break;
     case ARRIVAL_OPEN:
     case ARRIVAL_REFUSED:
-    case ARRIVAL_HEADLESS:
         t->passed += a->record_count;
         break;
     }
-    /* Beside heads, such parts are those of a deleted collection, which any export may have. */
-    if (a->state == ARRIVAL_HEADLESS && json_object_size(all->by_key) == 0) {
-        remark_add(&t->warnings, a->number,
-                   "it is a part of a collection of Redis whose key is not in the input, so it is "
-                   "skipped");
+    /* Parts without a head may be those of a deleted collection, which any export may have. */
+    if (a->state == ARRIVAL_FRAGMENT && a->head.key.ptr != NULL) {
+        remark_add(
+            &t->warnings, a->number,
+            "the input lacks parts of this collection of Redis. Import the rest of the export "
+            "next, or export again while no program writes");
     }
 }
 

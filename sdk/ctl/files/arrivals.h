@@ -7,7 +7,11 @@
  * are held back, and written in one step after the input has ended, if no entry is missing. The
  * collection that they replace is then garbage for the server's cleaner.
  *
- * Entries that get no head are deleted again. So --skip does not apply to these collections: a
+ * The exception is a *fragment*: a collection of which the input has only some items, because an
+ * export was cut into several files. Those are written under the id of the input, where the others
+ * meet them. The head of a fragment replaces the former collection at once.
+ *
+ * Entries that are not written for good are deleted again. So --skip does not apply to these collections: a
  * continued import writes them from their beginning. The ids that are tried follow from the input,
  * so it also finds and deletes what a killed import has left. */
 #ifndef CTL_ARRIVALS_H

@@ -6,6 +6,7 @@
 #include "kvs/procedure.h"
 
 #define BATCH_COUNT 1000u
+#define BATCH_BYTES (4u << 20)
 
 struct head {
     struct kvs_op get;
@@ -93,7 +94,12 @@ static enum outcome list_entries(struct parts *p, struct kvs_slice id, struct kv
     return list(p, &query, take, arg);
 }
 
-/* Runs a batch in which an item may be missing. The caller frees the result. */
+static int is_failure(const struct kvs_result *r)
+{
+    return r->code != 0 && r->code != KVS_EPRECONDITION && strcmp(r->problem, "not_found") != 0;
+}
+
+/* Runs a batch in which an item may be missing, or a condition fail. The caller frees the result. */
 static enum outcome run(struct parts *p, const struct kvs_op *ops, size_t count,
                         struct kvs_result **ret)
 {
@@ -104,7 +110,7 @@ static enum outcome run(struct parts *p, const struct kvs_op *ops, size_t count,
     for (size_t i = 0; bad == NULL && i < count; i++) {
         const struct kvs_result *one = (*ret)->results[i];
 
-        bad = one->code != 0 && strcmp(one->problem, "not_found") != 0 ? one : NULL;
+        bad = is_failure(one) ? one : NULL;
     }
     return bad == NULL ? DONE : fail_result(p->ctl, bad);
 }
@@ -227,68 +233,113 @@ enum outcome parts_verify(struct parts *p)
 
 /* ---- import ---------------------------------------------------------------------------------- */
 
-struct deletes {
+/* Deletes the entries that are listed, or writes them under another id. */
+struct rewrite {
     struct parts *parts;
-    struct kvs_arena keys;
+    const char *to_id; /* NULL: they are deleted */
+    uint32_t flags;
+    struct kvs_arena arena;
     struct kvs_op ops[BATCH_COUNT];
-    size_t count;
+    size_t count, bytes;
 };
 
-static enum outcome deletes_send(struct deletes *d)
+static enum outcome rewrite_send(struct rewrite *w)
 {
     struct kvs_result *r = NULL;
-    enum outcome how = d->count == 0 ? DONE : run(d->parts, d->ops, d->count, &r);
+    enum outcome how = DONE;
 
+    if (w->count == 1) { /* it may be too large for a batch */
+        r = ctl_item(w->parts->ctl, w->parts->table, w->ops);
+        how = is_failure(r) ? fail_result(w->parts->ctl, r) : DONE;
+    } else if (w->count > 1) {
+        how = run(w->parts, w->ops, w->count, &r);
+    }
     kvs_result_free(r);
-    kvs_arena_fini(&d->keys);
-    kvs_arena_init(&d->keys, &ctl_heap, NULL, 0);
-    d->count = 0;
+    kvs_arena_fini(&w->arena);
+    kvs_arena_init(&w->arena, &ctl_heap, NULL, 0);
+    w->count = w->bytes = 0;
     return how;
 }
 
-static enum outcome deletes_add(void *arg, const struct kvs_item *item)
+static enum outcome rewrite_add(void *arg, const struct kvs_item *item)
 {
-    struct deletes *d = arg;
+    struct rewrite *w = arg;
+    enum outcome how = w->count == BATCH_COUNT || w->bytes + item->value.len > BATCH_BYTES
+                           ? rewrite_send(w)
+                           : DONE;
+    struct kvs_op *op = &w->ops[w->count++];
+    char *key = kvs_arena_strdup(&w->arena, item->key);
 
-    d->ops[d->count++] = (struct kvs_op){.kind = KVS_OP_DELETE,
-                                         .acks = KVS_ACKS_ALL,
-                                         .key = keep(&d->keys, item->key),
-                                         .partition_key = keep(&d->keys, item->partition_key)};
-    return d->count < BATCH_COUNT ? DONE : deletes_send(d);
+    *op = (struct kvs_op){
+        .kind = KVS_OP_DELETE, .acks = KVS_ACKS_ALL, .key = kvs_slice(key, item->key.len)};
+    if (!kvs_slice_eq(item->partition_key, item->key)) {
+        op->partition_key = keep(&w->arena, item->partition_key);
+    }
+    if (w->to_id != NULL) {
+        memcpy(key + PREFIX_SIZE, w->to_id, PART_ID_SIZE);
+        op->kind = KVS_OP_PUT;
+        op->flags = w->flags;
+        op->value = kvs_slice(kvs_arena_strdup(&w->arena, item->value), item->value.len);
+        op->content_type = KVS_PART_TYPE;
+        op->ttl_ms = KVS_TTL_NONE;
+        w->bytes += item->value.len;
+    }
+    return how;
 }
 
-static enum outcome delete_entries(struct parts *p, struct kvs_slice id)
+enum outcome parts_copy(struct parts *p, struct kvs_slice id, const char *to_id, uint32_t flags)
 {
-    struct deletes *d = kvs_calloc(&ctl_heap, &ctl_memory, sizeof *d);
+    struct rewrite *w = kvs_calloc(&ctl_heap, &ctl_memory, sizeof *w);
     enum outcome how;
 
-    d->parts = p;
-    kvs_arena_init(&d->keys, &ctl_heap, NULL, 0);
-    how = list_entries(p, id, (struct kvs_query){.without_values = 1}, deletes_add, d);
-    how = how != DONE ? how : deletes_send(d);
-    kvs_arena_fini(&d->keys);
-    kvs_free(&ctl_heap, &ctl_memory, d, sizeof *d);
+    w->parts = p;
+    w->to_id = to_id;
+    w->flags = flags;
+    kvs_arena_init(&w->arena, &ctl_heap, NULL, 0);
+    how = list_entries(p, id, (struct kvs_query){.without_values = to_id == NULL}, rewrite_add, w);
+    how = how != DONE ? how : rewrite_send(w);
+    kvs_arena_fini(&w->arena);
+    kvs_free(&ctl_heap, &ctl_memory, w, sizeof *w);
     return how;
 }
+
+enum outcome parts_delete(struct parts *p, struct kvs_slice id)
+{
+    return parts_copy(p, id, NULL, 0);
+}
+
+struct ownership {
+    struct kvs_slice key;
+    enum owner owner;
+};
 
 static enum outcome marker_see(void *arg, const struct kvs_item *item)
 {
-    int *is_vacant = arg;
+    struct ownership *o = arg;
 
-    (void)item;
-    *is_vacant = 0;
+    o->owner = kvs_slice_eq(item->value, o->key) ? OWNER_KEY : OWNER_OTHER;
     return DONE;
 }
 
 /* A listing finds the marker whatever its partition key is. */
-enum outcome parts_vacate(struct parts *p, struct kvs_slice id, int *ret_is_vacant)
+enum outcome parts_owner(struct parts *p, struct kvs_slice id, struct kvs_slice key,
+                         enum owner *ret)
 {
-    char key[ENTRY_SPACE_AT] = MARKER_PREFIX;
-    const struct kvs_query query = {.prefix = kvs_slice(key, sizeof key), .without_values = 1};
+    char marker[ENTRY_SPACE_AT] = MARKER_PREFIX;
+    struct ownership o = {key, OWNER_NONE};
     enum outcome how;
 
-    memcpy(key + PREFIX_SIZE, id.ptr, PART_ID_SIZE);
-    *ret_is_vacant = 1;
-    how = list(p, &query, marker_see, ret_is_vacant);
-    return how == DONE && *ret_is_vacant ? delete_entries(p, id) : how;
+    memcpy(marker + PREFIX_SIZE, id.ptr, PART_ID_SIZE);
+    how = list(p, &(struct kvs_query){.prefix = kvs_slice(marker, sizeof marker)}, marker_see, &o);
+    *ret = o.owner;
+    return how;
+}
+
+enum outcome parts_vacate(struct parts *p, struct kvs_slice id, int *ret_is_vacant)
+{
+    enum owner owner;
+    enum outcome how = parts_owner(p, id, kvs_slice("", 0), &owner);
+
+    *ret_is_vacant = owner == OWNER_NONE;
+    return how == DONE && *ret_is_vacant ? parts_delete(p, id) : how;
 }

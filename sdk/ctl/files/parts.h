@@ -38,6 +38,14 @@ void parts_note(struct parts *p, struct kvs_slice line);
 /* Warns if one of these heads has changed, since its entries may then be of another moment. */
 enum outcome parts_verify(struct parts *p);
 
+enum owner { OWNER_NONE, OWNER_KEY, OWNER_OTHER };
+
+/* Whether this id has a marker, and that names this key. */
+enum outcome parts_owner(struct parts *p, struct kvs_slice id, struct kvs_slice key,
+                         enum owner *ret);
+/* Writes the entries with this id under another one, with these KVS_OP_ flags. */
+enum outcome parts_copy(struct parts *p, struct kvs_slice id, const char *to_id, uint32_t flags);
+enum outcome parts_delete(struct parts *p, struct kvs_slice id);
 /* Deletes the entries with this id, unless it has a marker. */
 enum outcome parts_vacate(struct parts *p, struct kvs_slice id, int *ret_is_vacant);
 

@@ -12,12 +12,10 @@ export PATH=$build_dir/bin:$PATH HOME=$work
 unset XDG_CONFIG_HOME KVS_CONTEXT KVS_TOKEN
 cd "$work"
 
-# The heads of a list with blocks (level 4), and of one with a selection (level 6), and their markers.
+# The heads of a list with blocks (level 4), and of one with a selection (level 6).
 cat >lists.ndjson <<'JSON'
-{"key":"a","value_base64":"AQIAAAAAgICAgICAgIAAAAAAAAAAAA==","content_type":"application/x.redis-list"}
-{"key":"b","value_base64":"AQQAAAAAgYGBgYGBgYEAAAAAAAAAAA==","content_type":"application/x.redis-list"}
-{"key_base64":"/2OAgICAgICAgA==","value":"a","content_type":"application/x.kvs-part"}
-{"key_base64":"/2OBgYGBgYGBgQ==","value":"b","content_type":"application/x.kvs-part"}
+{"key":"a","value_base64":"AQJ/","content_type":"application/x.redis-list"}
+{"key":"b","value_base64":"AQR/","content_type":"application/x.redis-list"}
 JSON
 server_start
 create_table '{"name": "lists", "partitions": 1}'

@@ -325,8 +325,8 @@ def stopped_imports_leave_collections_whole():
     until(lambda: not exported("redis-10"), "the parts are gone")
 
 
-def imports_take_only_whole_collections():
-    """Of each type, in any order of the lines. A file with only some of them changes nothing."""
+def imports_take_collections_in_any_form():
+    """Of each type, in any order of the lines. An export may also be cut into several files."""
     def contents():
         return [r(*words) for words in (["HGETALL", "h"], ["LRANGE", "l", 0, -1], ["ZRANGE", "z", 0, -1], ["XRANGE", "x", "-", "+"], ["GET", "p"])]
 
@@ -342,10 +342,13 @@ def imports_take_only_whole_collections():
         earlier, lines[:] = lines[:], exported("redis-14")
         return earlier == lines
     until(is_still, "the server has packed the collections")
-    kvsctl("import", "redis-14", text=b"".join(lines[:5]), fails_with=b"lacks parts")
-    kvsctl("import", "redis-14", text=b"".join(lines[:14]), fails_with=b"lacks parts")
-    parts = subprocess.run(command("import", "redis-14"), input=b"".join(lines[5:]), capture_output=True, check=True)
-    check(b"whose key is not in the input" in parts.stderr and contents() == before, f"after parts of the export: {parts}")
+    for is_empty, size in itertools.product((True, False), (3, 14, len(lines) // 3)):
+        r("FLUSHDB") if is_empty else r("HSET", "h", "later", 1)
+        until(lambda e=is_empty: not e or not exported("redis-14"), "the parts are gone")
+        cuts = [0, size, 2 * size, len(lines) - 2, len(lines)]
+        said = [subprocess.run(command("import", "redis-14"), input=b"".join(lines[begin:end]), capture_output=True, check=True).stderr
+                for begin, end in itertools.pairwise(cuts)]
+        check(b"lacks parts" in said[0] and contents() == before, f"after an export that was cut at {cuts}: {said}")
     for text in (lines, lines[::-1]):
         r.gives(1, "HSET", "h", "later", 1)
         told = json.loads(kvsctl("import", "redis-14", "--output", "json", text=b"".join(text)))
@@ -434,7 +437,7 @@ for test in (strings_are_items, a_partition_key_shares_its_collection, the_forma
              parts_follow_their_heads, newer_commands_work, abandoned_scans_displace_no_running_one,
              lists_make_room, all_survives_a_kill_and_a_restore, a_cache_evicts_collections_as_a_whole,
              a_full_table_still_pops, scripts_keep_to_max_bytes, exports_keep_collections_whole, imports_leave_other_collections,
-             stopped_imports_leave_collections_whole, imports_take_only_whole_collections, a_refused_import_leaves_a_collection):
+             stopped_imports_leave_collections_whole, imports_take_collections_in_any_form, a_refused_import_leaves_a_collection):
     if test.__name__ in (sys.argv[3:] or [test.__name__]):
         test()
 server.stop()
