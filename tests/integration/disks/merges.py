@@ -137,4 +137,44 @@ def expired_collection():
     forked(old, last, go_on, "plugins.procedure.redis={}")
 
 
-run_tests(late_copy, expired_collection)
+def merge_as_advised(c):
+    a, late, _ = c.servers
+    late.start()
+    until("it is noted", lambda: c.partition("t").get("diverged") == [late.name])
+    until("its log", lambda: a.ctl("partitions", "diff", "t/0")[0] == 0)
+    status, said = a.ctl("partitions", "merge", "t/0")
+    return (status, said) if "several" not in said else a.ctl("partitions", "merge", "t/0", "--force")
+
+
+def collection_in_several_batches():
+    """The lost writes have built a set under a temporary name, and renamed it. It is too large for one atomic batch."""
+    count = 25_000
+
+    def last(a):
+        for at in range(0, count, 5000):
+            redis(a, "SADD draft " + " ".join(f"m{n}" for n in range(at, at + 5000)))
+        assert redis(a, "RENAME draft set") == ["+OK"]
+
+    def go_on(c):
+        status, said = merge_as_advised(c)
+        counts = int(redis(c.servers[0], "SCARD set")[0][1:]), int(redis(c.servers[0], "SMEMBERS set")[0][1:])
+        assert (status, counts) == (0, (count, count)), f"SCARD and SMEMBERS give {counts} after {said}"
+
+    forked(lambda a: redis(a, "SET old 1"), last, go_on, "plugins.procedure.redis={}")
+
+
+def collection_that_both_let_expire():
+    """The lost write has added a member, and left the deadline as it was."""
+    def go_on(c):
+        def parts():
+            return c.servers[0].must("GET", "/v1/tables/t/items?prefix=%FF")["items"]
+
+        until("it has expired", lambda: redis(c.servers[0], "EXISTS cart") == [":0"] and not parts())
+        _, said = merge_as_advised(c)
+        until(f"no entry is left after {said}", lambda: not parts())
+
+    forked(lambda a: redis(a, "HSET cart " + " ".join(f"{n} v" for n in range(600)) + "\nEXPIRE cart 10"),
+           lambda a: redis(a, "HSET cart new v"), go_on, "plugins.procedure.redis={}")
+
+
+run_tests(late_copy, expired_collection, collection_in_several_batches, collection_that_both_let_expire)
