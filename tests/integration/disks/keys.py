@@ -7,10 +7,11 @@ import glob
 import json
 import os
 import re
+import shutil
 import signal
 import subprocess
 
-from servers import RAFT, WAIT_S, Cluster, filled, kill, kvsctl, run_tests, until
+from servers import RAFT, WAIT_S, Cluster, filled, kill, kvsctl, named, run_tests, until
 
 SECRET = "zq7" + os.urandom(8).hex()  # a table's name, a key and a value
 NEVER = "node.reload_interval=0s"
@@ -151,6 +152,38 @@ def alone():
         assert "history_unavailable" not in s.log() and "figures" in history
 
 
+def set_aside():
+    """A folder that a rebuild has set aside has the only copy of a table. Its key is changed as the manual says."""
+    with Cluster(3, NEVER) as c:
+        a, b, empty = filled(c, "t")
+        kill(*c.servers)
+        shutil.rmtree(empty.data)
+        for s in a, b:
+            shutil.rmtree(s.data + "/consensus")
+        first, second = new_key(), new_key()
+        empty.set_keys(first)
+        empty.start(RAFT + f"members=[c@{empty.raft}]")
+        empty.must("POST", "/v1/tables", {"name": "other", "partitions": 1, "replication_factor": 1}, also=(409,))
+        empty.must("PUT", "/v1/tables/other/items/only", 1)
+        c.settings = [NEVER, RAFT + "members=[]", RAFT + "join=true", "plugins.service.metadata.join=" + empty.url]
+        for s in a, b:
+            s.set_keys(first)
+            s.start()
+        named(empty, "cluster", "metadata_lost")
+        kvsctl(empty, "cluster", "rebuild", "--accept-data-loss")
+        until("it is told", lambda: "restart this server" in str(empty.ask("GET", "/readyz")))
+        kill(empty)
+        empty.start()
+        c.wait_whole()
+        aside, = glob.glob(empty.data + "/set-aside-*")
+        first_id, = status(empty)["keys"]
+        for s in c.servers:
+            assert reload(s, second, first) is None
+        kvsctl(a, "encryption", "rewrite", "--drop-history")
+        said = a.ctl("encryption", "status", "-o", "table")[1]
+        assert first_id in said, f"{os.path.basename(aside)} needs key {first_id}, which may be removed once this does not list it: {said}"
+
+
 def settings():
     with Cluster(1) as c:
         s, = c.servers
@@ -170,4 +203,4 @@ def settings():
         assert "plugins.consensus.broken cannot encrypt its files" in check(command, *broken)
 
 
-run_tests(cluster, alone, settings)
+run_tests(cluster, alone, set_aside, settings)
