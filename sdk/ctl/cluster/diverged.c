@@ -250,7 +250,7 @@ static int by_tie(const void *a, const void *b)
     size_t first = x->state == KEPT_MISSING ? x->tie : SIZE_MAX;
     size_t second = y->state == KEPT_MISSING ? y->tie : SIZE_MAX;
 
-    return (first > second) - (first < second);
+    return first == second ? (int)x->turn - (int)y->turn : first > second ? 1 : -1;
 }
 
 static size_t size_of(const struct kept_item *it)

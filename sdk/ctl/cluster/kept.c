@@ -77,10 +77,15 @@ static size_t number_in(json_t *set, struct kvs_slice bytes, size_t fresh)
     return known != NULL ? (size_t)json_integer_value(known) : fresh;
 }
 
-static int is_part(struct kvs_slice key)
+static enum kept_turn turn_of(struct kvs_slice key)
 {
-    return key.len >= ENTRY_SPACE_AT && (memcmp(key.ptr, MARKER_PREFIX, PREFIX_SIZE) == 0 ||
-                                         memcmp(key.ptr, ENTRY_PREFIX, PREFIX_SIZE) == 0);
+    if (key.len < ENTRY_SPACE_AT || key.ptr[0] != RESERVED_PREFIX[0]) {
+        return TURN_OTHER;
+    }
+    return key.ptr[1] == ENTRY_PREFIX[1]    ? TURN_ENTRY
+           : key.ptr[1] == ALARM_PREFIX[1]  ? TURN_ALARM
+           : key.ptr[1] == MARKER_PREFIX[1] ? TURN_MARKER
+                                            : TURN_OTHER;
 }
 
 static void ties_complete(const struct kept *k)
@@ -93,7 +98,7 @@ static void ties_complete(const struct kept *k)
         struct kvs_slice group = kept_bytes(k->ctl, kept_at(k, i)->change, "partition_key");
 
         tie(k, i, number_in(firsts, group.ptr != NULL ? group : key, i));
-        has_parts |= is_part(key);
+        has_parts |= kept_at(k, i)->turn == TURN_ENTRY || kept_at(k, i)->turn == TURN_MARKER;
     }
     for (size_t i = 0; i < kept_count(k); i++) {
         kept_at(k, i)->tie = has_parts ? 0 : k->is_forced ? i : tie_of(k, i);
@@ -116,7 +121,10 @@ static size_t fold(struct kept *k, json_t *names, json_t *change, size_t last)
         return last;
     }
     if (i == kept_count(k)) {
-        kvs_buf_append(&k->all, &(struct kept_item){.change = change, .tie = i},
+        kvs_buf_append(&k->all,
+                       &(struct kept_item){.change = change,
+                                           .turn = turn_of(kept_bytes(k->ctl, change, "key")),
+                                           .tie = i},
                        sizeof(struct kept_item));
     } else if (kept_is_touch(change)) {
         (void)json_object_set(kept_at(k, i)->change, "expires_at",
@@ -236,14 +244,19 @@ static json_t *whole_heads(const struct kept *k)
     json_t *set = json_object();
 
     for (size_t i = 0; i < kept_count(k); i++) {
-        struct kvs_slice key = kept_bytes(k->ctl, kept_at(k, i)->change, "key");
         struct kvs_slice head = kept_bytes(k->ctl, kept_at(k, i)->change, "value");
 
-        if (is_part(key) && key.ptr[1] == MARKER_PREFIX[1] && head.ptr != NULL) {
+        if (kept_at(k, i)->turn == TURN_MARKER && head.ptr != NULL) {
             (void)number_in(set, head, i);
         }
     }
     return set;
+}
+
+static int is_large_head(struct ctl *ctl, const json_t *change)
+{
+    return head_has_parts(kept_bytes(ctl, change, "key"), kept_bytes(ctl, change, "content_type"),
+                          kept_bytes(ctl, change, "value"));
 }
 
 /* Whether the change builds on what the table had, which is lost if the item has expired. */
@@ -251,9 +264,8 @@ static int is_partial(struct ctl *ctl, const json_t *change, const json_t *whole
 {
     struct kvs_slice key = kept_bytes(ctl, change, "key");
 
-    return kept_is_touch(change) || (head_has_parts(key, kept_bytes(ctl, change, "content_type"),
-                                                    kept_bytes(ctl, change, "value")) &&
-                                     json_object_getn(whole, key.ptr, key.len) == NULL);
+    return kept_is_touch(change) ||
+           (is_large_head(ctl, change) && json_object_getn(whole, key.ptr, key.len) == NULL);
 }
 
 static enum kept_state state_of(const struct kept *k, const struct kept_item *it,
@@ -266,6 +278,59 @@ static enum kept_state state_of(const struct kept *k, const struct kept_item *it
         return KEPT_NEWER;
     }
     return it->now->code == 0 || is_traced || k->is_forced ? KEPT_MISSING : KEPT_UNSURE;
+}
+
+static struct kvs_slice id_of(const struct kept *k, const struct kept_item *part)
+{
+    return kvs_slice(kept_bytes(k->ctl, part->change, "key").ptr + PREFIX_SIZE,
+                     ENTRY_SPACE_AT - PREFIX_SIZE);
+}
+
+/* `marked` has 1 or 0 for each id of which it is known whether it has a marker. */
+static int has_marker(const struct kept *k, const struct kept_item *entry, json_t *marked)
+{
+    struct kvs_slice id = id_of(k, entry);
+    char key[ENTRY_SPACE_AT] = MARKER_PREFIX;
+    struct kvs_result *r;
+    size_t has;
+
+    if (json_object_getn(marked, id.ptr, id.len) != NULL) {
+        return number_in(marked, id, 0) != 0;
+    }
+    memcpy(key + PREFIX_SIZE, id.ptr, id.len);
+    r = ctl_item(
+        k->ctl, k->table,
+        &(struct kvs_op){.kind = KVS_OP_GET,
+                         .key = kvs_slice(key, sizeof key),
+                         .partition_key = kept_bytes(k->ctl, entry->change, "partition_key")});
+    has = number_in(marked, id, r->code == 0 || strcmp(r->problem, "not_found") != 0);
+    kvs_result_free(r);
+    return has != 0;
+}
+
+/* The entries of a collection that has expired in both copies would stay for ever. */
+static void expired_entries_drop(const struct kept *k)
+{
+    json_t *marked = json_object();
+    int has_expired = 0;
+
+    for (size_t i = 0; i < kept_count(k); i++) {
+        const struct kept_item *it = kept_at(k, i);
+
+        has_expired |=
+            it->state == KEPT_SAME && it->now->code != 0 && is_large_head(k->ctl, it->change);
+        if (it->turn == TURN_MARKER) {
+            (void)number_in(marked, id_of(k, it), 1);
+        }
+    }
+    for (size_t i = 0; has_expired && i < kept_count(k); i++) {
+        struct kept_item *it = kept_at(k, i);
+
+        if (it->state == KEPT_MISSING && it->turn == TURN_ENTRY && !has_marker(k, it, marked)) {
+            it->state = KEPT_SAME;
+        }
+    }
+    json_decref(marked);
 }
 
 /* An equal value is no proof of the same write: two transfers may leave one account alike. */
@@ -285,7 +350,10 @@ static void compare(struct kept *k, int is_traced)
         struct kept_item *it = kept_at(k, i);
 
         it->state = it->state == KEPT_MISSING && is_blocked[it->tie] ? KEPT_TIED : it->state;
-        k->counts[it->state]++;
+    }
+    expired_entries_drop(k);
+    for (size_t i = 0; i < kept_count(k); i++) {
+        k->counts[kept_at(k, i)->state]++;
     }
     json_decref(whole);
 }

@@ -20,10 +20,15 @@ enum kept_state {
     KEPT_STATES
 };
 
+/* The order in which tied items are written if they take several batches. A server deletes the
+ * entries of a marker that has no head, and the expired fields of a head that has an alarm. */
+enum kept_turn { TURN_ENTRY, TURN_OTHER, TURN_ALARM, TURN_MARKER };
+
 struct kept_item {
     json_t *change; /* the last one, as partitions.log returns it */
     struct kvs_result *now;
     enum kept_state state;
+    enum kept_turn turn;
     int was_changed; /* by the leader, also if to the same result */
     size_t tie;      /* the index of an item that stands for all that it is tied to */
 };
