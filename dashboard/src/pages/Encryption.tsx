@@ -41,7 +41,7 @@ function Remarks({ id, status }: ServerKeys) {
     status?.error && `${id} cannot check all files: ${status.error}`,
     status?.reload_error && `${id} did not reload its keys: ${status.reload_error}`,
     status?.set_aside.length &&
-      `${id} has set aside files that may be readable or under a former key. Delete them when the cluster is healthy: ${listed(status.set_aside)}`,
+      `${id} has set aside files that may be readable, or need a former key. Keep all former keys until you have saved what you want of these files, and deleted them: ${listed(status.set_aside)}`,
     status?.archive_keys.includes(null) && `The archive of ${id} has readable files`,
     status?.archive_unknown &&
       `${id} does not know all keys that its archive needs. Keep all former keys`,

@@ -135,9 +135,10 @@ static void put_remarks(struct ctl *ctl, const json_t *status)
         (void)printf("%s %s has no key: set node.encryption.key_file or key_command\n", mark, id);
     }
     if (json_array_size(aside) > 0) {
-        (void)printf("%s %s has set aside files that may be readable or under a former key. Delete "
-                     "them when the cluster is healthy: %s\n",
-                     mark, id, shown(ctl, list_text(ctl, aside, NULL, ", ")));
+        (void)printf(
+            "%s %s has set aside files that may be readable, or need a former key. Keep all former "
+            "keys until you have saved what you want of these files, and deleted them: %s\n",
+            mark, id, shown(ctl, list_text(ctl, aside, NULL, ", ")));
     }
     json_array_foreach(json_object_get(status, "archive_keys"), i, o)
     {

@@ -176,12 +176,11 @@ def set_aside():
         empty.start()
         c.wait_whole()
         aside, = glob.glob(empty.data + "/set-aside-*")
-        first_id, = status(empty)["keys"]
         for s in c.servers:
             assert reload(s, second, first) is None
         kvsctl(a, "encryption", "rewrite", "--drop-history")
         said = a.ctl("encryption", "status", "-o", "table")[1]
-        assert first_id in said, f"{os.path.basename(aside)} needs key {first_id}, which may be removed once this does not list it: {said}"
+        assert "Keep all former keys" in said and os.path.basename(aside) in said, said
 
 
 def settings():
