@@ -98,6 +98,19 @@ def shared_libraries_are_safe_from_renaming() -> None:
     check([rename("keeper", *way) for way in (("redis-0-a", "redis-0"), ("redis-0", "redis-0-a"))] == [409] * 2, "a token for all databases is refused")
 
 
+def shared_libraries_are_safe_in_a_copy() -> None:
+    """`restore --replace` keeps database 0 under another name, and the manual's way to undo that renames it back."""
+    def rename(table: str, to: str) -> None:
+        until(lambda: ask("admin", "POST", f"/v1/tables/{table}/rename", {"name": to}).status == 200, f"{table} is renamed")
+
+    load(admin, "shared")
+    code = ask("blue", "GET", "/v1/tables/redis-1/items/%FFLlib").body
+    rename("redis-0", "redis-0_replaced")
+    server.ask("PUT", "/v1/tables/redis-0_replaced/items/%FFllib", code, [("Content-Type", "application/x.kvs-part"), ("Authorization", "Bearer " + tokens["wide"])])
+    rename("redis-0_replaced", "redis-0")
+    admin.gives(b"shared", "FCALL", "owner", 0)
+
+
 def the_status_names_a_full_table() -> None:
     def is_named(name: str) -> bool:
         return any("redis-2 is full" in one["text"] for one in ask(name, "GET", "/v1/cluster").json()["suggestions"])
@@ -121,7 +134,7 @@ def the_former_way_shares_both() -> None:
 with tempfile.TemporaryDirectory() as work:
     tokens = {"admin": token("admin", "*"), "all": token("writer", "redis-*"), "blue": token("writer", "redis-0,redis-1,redis-channels"),
               "red": token("writer", "redis-2,redis-channels"), "restorer": token("admin", "other-0,copy"),
-              "home": token("operator", "redis-0,redis-0-*"), "keeper": token("operator", "redis-*")}
+              "home": token("operator", "redis-0,redis-0-*"), "keeper": token("operator", "redis-*"), "wide": token("writer", "redis-0*")}
     server = Server(PATIENT, f"node.access.tokens_file={work}/tokens")
     admin, blue, red = login("admin", 0), login("blue", 1), login("red", 2)
     admin.pipeline([["PUBLISH", "news", 1], ["DBSIZE"], ["SELECT", 1], ["DBSIZE"], ["SELECT", 2], ["DBSIZE"]])
@@ -130,5 +143,6 @@ with tempfile.TemporaryDirectory() as work:
     shared_libraries_are_safe_from_renaming()
     notifications_are_separate()
     the_status_names_a_full_table()
+    shared_libraries_are_safe_in_a_copy()
     the_former_way_shares_both()
     server.stop()
