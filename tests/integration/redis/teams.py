@@ -37,6 +37,17 @@ def functions_are_separate() -> None:
     check(owners == [b"blue", b"red", b"shared", b"shared"], f"each calls its own: {owners}")
 
 
+def monitors_see_no_foreign_functions() -> None:
+    monitor, seen = login("blue", 0), []
+    monitor.gives("OK", "MONITOR")
+    load(red, "a secret of red")
+    red("PUBLISH", "news", "the end")
+    while not seen or "the end" not in seen[-1]:
+        seen.append(monitor.read())
+    monitor.close()
+    check(not any("secret" in line for line in seen), f"a token without database 2 has seen {seen}")
+
+
 def heard_first(name: str) -> bytes:
     """Of the notification for a key of the red team, and a message that follows it."""
     listener, owner = login(name, 1), login("red", 2)
@@ -139,6 +150,7 @@ with tempfile.TemporaryDirectory() as work:
     admin, blue, red = login("admin", 0), login("blue", 1), login("red", 2)
     admin.pipeline([["PUBLISH", "news", 1], ["DBSIZE"], ["SELECT", 1], ["DBSIZE"], ["SELECT", 2], ["DBSIZE"]])
     functions_are_separate()
+    monitors_see_no_foreign_functions()
     shared_libraries_are_safe_from_http()
     shared_libraries_are_safe_from_renaming()
     notifications_are_separate()
