@@ -46,5 +46,13 @@ for role in ("viewer", "writer"):
         told = {line["action"].split()[0] for line in recorded() if line["result"] == "refused"} - {"MULTI", "EXEC"}
         wrong += [f"{name} of a {role}{' in a transaction' if before else ''}" for name in sorted(refused ^ told)]
 same(wrong, [], "commands whose line contradicts their reply")
+
+# The first command of each has taken effect. Neither its neighbour nor its own reply makes it a refused one.
+WRITE, DENY = "redis.call('set', 'kept', 2) ", "return redis.error_reply('NOPERM made up')"
+for some in ([["multi"], ["config", "set", "notify-keyspace-events", "Kg"], ["config", "resetstat"], ["exec"]], [["eval", WRITE, 0], ["eval", DENY, 0]], [["eval", WRITE + DENY, 0]]):
+    recorded()
+    client.pipeline(some)
+    wrong += [some] if next(line for line in recorded() if line["action"] != "MULTI")["result"] == "refused" else []
+same(wrong, [], "changes that the trail calls refused")
 server.stop()
 print("verdicts: as expected")
