@@ -79,6 +79,17 @@ def misplaced() -> None:
     same([line["action"] for line in lines_of("names") if WRITER in json.dumps(line)], [], "lines with a valid token")
 
 
+def disguised() -> None:
+    """Only a user name is hidden. Otherwise a caller could choose names that keep its changes out of the trail and the log."""
+    server, name = Server(*tls(), *with_tokens(), *audit("disguised")), "kvsp_" + "x" * 40
+    server.create("orders")
+    token = expect(server.http("POST", "/v1/tokens", {"name": name, "role": "admin"}, ADMIN), 201).json()["token"]
+    until(lambda: server.http("POST", "/v1/tables/orders/rename", {"name": f"orders-{name}"}, token).status == 200, "the table is renamed")
+    server.stop()
+    names = {line["action"]: line.get("name") for line in lines_of("disguised")}
+    same([names["tokens.create"], names["tables.rename"], f"who={name} " in server.log()], [name, f"orders-{name}", True], "the names, and the caller in the log")
+
+
 def without_secret() -> None:
     """A client cannot pass for a server, nor name its own address."""
     server = Server(*tls(client_ca=path("ca.pem")), *audit("open"), certificate="server")
@@ -174,4 +185,5 @@ stuck("refuse")
 stuck("drop")
 wrong_file()
 misplaced()
+disguised()
 print("trail: as expected")
