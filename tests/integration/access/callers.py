@@ -210,6 +210,16 @@ def dashboards() -> None:
               *(("ldap:ann", action, "refused") for action in ("users.list", "runs.start", "runs.stop"))], "the dashboard's trail")
 
 
+def runs() -> None:
+    """A guest learns nothing about other tables from what the dashboard's own users have run."""
+    operator, guest, headers = Browser(), Browser(), {"KVS-Dashboard": "1", "Content-Type": "application/json"}
+    subprocess.run([KVSD, "user", "new", "filler", "--role", "operator", "--file", os.path.join(a.work, "data", "users")], input=b"filler-secret\n", check=True, capture_output=True)
+    for browser, name in ((operator, "filler"), (guest, "ann")):
+        same(browser.open(f"{BOARD}/session", json.dumps({"name": name, "password": f"{name}-secret"}), headers)[0], 200, name)
+    same(operator.open(f"{BOARD}/mockdata", json.dumps({"table": "payroll", "count": 1}), headers)[0], 202, "mock data")
+    check("payroll" not in guest.open(f"{BOARD}/mockdata")[2], "a guest sees a table that its grant does not cover")
+
+
 def expiry(seconds: int = 2) -> None:
     end = time.time() + seconds
     token, fresh, ending, renewed = issuer.token(exp=end), issuer.token(), b.redis(), b.redis()
@@ -321,6 +331,6 @@ a, b = pair(*tls(client_ca=path("ca.pem"), client_certificate="optional"), *with
                    f"plugins.service.dashboard.url={BOARD}", "node.access.trusted_proxies=127.0.0.0/8",
                    f"plugins.access.audit={{file: {path('reads')}, record: reads}}"),
             second=(plugins(f"ldaps://127.0.0.1:{directory.port}"),))
-for step in (twins, command_line, browsers, expiry, rotation, reloads, strangers, lockouts, dashboards, outages):
+for step in (twins, command_line, browsers, runs, expiry, rotation, reloads, strangers, lockouts, dashboards, outages):
     step()
 print("callers: as expected")
