@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: MIT
  *
- * The names that a table has had: the member `former_names` of its definition. */
+ * The names that a table has had, which are the member `former_names` of its definition, and those
+ * under which it may hold the shared libraries of Redis. */
 #ifndef KVS_TABLE_NAMES_H
 #define KVS_TABLE_NAMES_H
 
+#include <string.h>
+
 #include "kvs/service.h"
+#include "kvs/support.h"
 
 #define FORMER_NAME_MAX 8u /* a table keeps so many, the last one first */
 
@@ -12,5 +16,53 @@ struct former_name {
     char name[KVS_TABLE_NAME_SIZE_MAX + 1];
     uint64_t until_ms; /* Unix time at which it got the next one */
 };
+
+/* Without the last suffix that `kvsctl restore` gives a copy, such as _replaced or _replaced-2. */
+static inline struct kvs_slice table_name_uncopied(struct kvs_slice name)
+{
+    static const char *const SUFFIXES[] = {"_replaced", "_restoring", "_restored"};
+    size_t end = name.len;
+
+    while (end > 0 && name.ptr[end - 1] >= '0' && name.ptr[end - 1] <= '9') {
+        end--;
+    }
+    end = end > 0 && end < name.len && name.ptr[end - 1] == '-' ? end - 1 : name.len;
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(SUFFIXES); i++) {
+        size_t len = strlen(SUFFIXES[i]);
+
+        if (end > len && memcmp(name.ptr + end - len, SUFFIXES[i], len) == 0) {
+            return kvs_slice(name.ptr, end - len);
+        }
+    }
+    return name;
+}
+
+/* The name of the database 0 that this table may be, or be a copy of; otherwise it is empty. Only
+ * the transports know the prefix of databases, so any name that ends in 0 counts. */
+static inline struct kvs_slice table_name_of_home(struct kvs_slice name)
+{
+    size_t len;
+
+    do {
+        len = name.len;
+        name = table_name_uncopied(name);
+    } while (name.len < len);
+    return kvs_slice(name.ptr, len > 0 && name.ptr[len - 1] == '0' ? len : 0);
+}
+
+/* Whether the table may hold the libraries of all databases, and these patterns lack some of them.
+ * No table has ? in its name, so only a pattern for all databases covers that. */
+static inline int table_is_shared_beyond(struct kvs_slice name, const char *tables)
+{
+    struct kvs_slice home = table_name_of_home(name);
+    char any[KVS_TABLE_NAME_SIZE_MAX];
+
+    if (tables == NULL || home.len == 0 || home.len > sizeof any) {
+        return 0;
+    }
+    memcpy(any, home.ptr, home.len);
+    any[home.len - 1] = '?';
+    return !kvs_table_in(tables, kvs_slice(any, home.len));
+}
 
 #endif

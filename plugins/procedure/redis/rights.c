@@ -3,6 +3,7 @@
  * Functions and channels are shared by all databases, so the host's check of one table does not
  * protect them. These rules do, in a cluster that has separate_databases; see redis.h. */
 #include "redis.h"
+#include "table_names.h"
 
 #define CHANNELS_SUFFIX "channels"
 #define NUMBER_AT       (sizeof "__keyspace@" - 1)
@@ -17,17 +18,17 @@ static int is_limited(const struct kvs_txn *txn, const char *tables)
     return tables != NULL && (txn->flags & KVS_TXN_SEPARATE) != 0;
 }
 
-/* Whether `tables` cover the name of this one, with its last `len` bytes replaced by a suffix. */
-static int covers_sibling(const struct kvs_txn *txn, const char *tables, size_t len,
+/* Whether `tables` cover this name, with its last `len` bytes replaced by a suffix. */
+static int covers_sibling(struct kvs_slice table, const char *tables, size_t len,
                           struct kvs_slice suffix)
 {
     char name[KVS_TABLE_NAME_SIZE_MAX];
-    size_t kept = txn->table.len - len;
+    size_t kept = table.len - len;
 
-    if (txn->table.len < len || kept + suffix.len > sizeof name) {
+    if (table.len < len || kept + suffix.len > sizeof name) {
         return 0;
     }
-    memcpy(name, txn->table.ptr, kept);
+    memcpy(name, table.ptr, kept);
     memcpy(name + kept, suffix.ptr, suffix.len);
     return kvs_table_in(tables, kvs_slice(name, kept + suffix.len));
 }
@@ -36,10 +37,12 @@ static int covers_sibling(const struct kvs_txn *txn, const char *tables, size_t 
 int has_own_libraries(const struct request *r)
 {
     const char *tables = caller_tables(r->txn);
+    struct kvs_slice home = table_name_of_home(r->txn->table);
     char text[NUMBER_TEXT_SIZE];
 
     return is_limited(r->txn, tables) &&
-           !covers_sibling(r->txn, tables, integer_text(r->database, text).len, kvs_slice_str("?"));
+           !covers_sibling(home.len > 0 ? home : r->txn->table, tables,
+                           integer_text(r->database, text).len, kvs_slice_str("?"));
 }
 
 int channel_is_foreign(const struct kvs_txn *txn, const char *tables, struct kvs_slice channel)
@@ -50,5 +53,6 @@ int channel_is_foreign(const struct kvs_txn *txn, const char *tables, struct kvs
         return 0;
     }
     channel = kvs_slice(channel.ptr + NUMBER_AT, channel.len - NUMBER_AT);
-    return !covers_sibling(txn, tables, strlen(CHANNELS_SUFFIX), kvs_list_next(&channel, '_'));
+    return !covers_sibling(txn->table, tables, strlen(CHANNELS_SUFFIX),
+                           kvs_list_next(&channel, '_'));
 }

@@ -6,6 +6,7 @@
 #include "kvs/procedure.h"
 #include "redis_level.h"
 #include "redis_slots.h"
+#include "table_names.h"
 
 /* Writes v in decimal so that the last digit is just before `end`. Returns the position of the
  * first digit. */
@@ -116,8 +117,7 @@ void answer_layout_changed(struct storage *s, struct kvs_request *req, const str
     kvs_complete(s->host, req);
 }
 
-/* Whether the table may be database 0, and the client lacks others. Only the transports know the
- * prefix of these names. No table has ? in its name, so only a pattern for all covers that. */
+/* Whether the table may be database 0 or a copy of it, and the client lacks other databases. */
 static int lacks_databases(struct kvs_request *req, const struct table *t)
 {
     struct kvs_slice caller =
@@ -125,16 +125,9 @@ static int lacks_databases(struct kvs_request *req, const struct table *t)
     const char *tables = req->tables != NULL || caller.ptr == NULL
                              ? req->tables
                              : kvs_arena_xstrdup(&req->arena, caller);
-    char other[KVS_TABLE_NAME_SIZE_MAX + 1];
-    size_t last = strlen(t->name) - 1;
 
-    if (tables == NULL || (t->partition_count != 1 && t->limits.slot_ranges == 0) ||
-        t->name[last] != '0') {
-        return 0;
-    }
-    memcpy(other, t->name, strlen(t->name) + 1);
-    other[last] = '?';
-    return !kvs_table_in(tables, kvs_slice(other, last + 1));
+    return (t->partition_count == 1 || t->limits.slot_ranges != 0) &&
+           table_is_shared_beyond(kvs_slice_str(t->name), tables);
 }
 
 int answer_not_shared(struct storage *s, struct kvs_request *req, const struct table *t,

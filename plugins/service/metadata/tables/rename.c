@@ -8,6 +8,7 @@
 #include <inttypes.h>
 
 #include "metadata.h"
+#include "table_names.h"
 
 #define FROZEN_MS  5000u /* then the tables serve again, as they were */
 #define OUTCOME_MS 9000u /* a request waits so long for the end */
@@ -258,17 +259,6 @@ static void rename_on_view(struct metadata *self, struct kvs_request *req)
     }
 }
 
-/* Whether the name may be that of database 0, and `tables` lack other databases. Storage keeps such
- * a token from changing the shared libraries by the same rule; see answer_not_shared. */
-static int lacks_databases(struct kvs_request *req, const char *name)
-{
-    size_t len = strlen(name);
-
-    return len > 0 && name[len - 1] == '0' &&
-           !kvs_table_in(req->tables, kvs_slice_str(kvs_arena_xprintf(&req->arena, "%.*s?",
-                                                                      (int)len - 1, name)));
-}
-
 /* Returns whether the caller may give or take this name, which may be NULL; otherwise it
  * responds. */
 static int may_change(struct metadata *self, struct kvs_request *req, const char *name)
@@ -279,11 +269,11 @@ static int may_change(struct metadata *self, struct kvs_request *req, const char
     if (!kvs_table_in(req->tables, kvs_slice_str(name))) {
         metadata_problem(self, req, 403, "forbidden", 0, "this token does not cover table '%s'",
                          name);
-    } else if (lacks_databases(req, name)) {
+    } else if (table_is_shared_beyond(kvs_slice_str(name), req->tables)) {
         metadata_problem(self, req, 403, "forbidden", 0,
                          "table '%s' may be database 0 of Redis, whose functions all databases "
                          "share: renaming needs a token for '%.*s*'",
-                         name, (int)strlen(name) - 1, name);
+                         name, (int)table_name_of_home(kvs_slice_str(name)).len - 1, name);
     } else {
         return 1;
     }
