@@ -38,14 +38,19 @@ def functions_are_separate() -> None:
 
 
 def monitors_see_no_foreign_functions() -> None:
-    monitor, seen = login("blue", 0), []
-    monitor.gives("OK", "MONITOR")
-    load(red, "a secret of red")
-    red("PUBLISH", "news", "the end")
-    while not seen or "the end" not in seen[-1]:
-        seen.append(monitor.read())
-    monitor.close()
-    check(not any("secret" in line for line in seen), f"a token without database 2 has seen {seen}")
+    """Nor the keys to whose notifications another team subscribes."""
+    for name, expected in ("blue", []), ("red", ["FUNCTION"]), ("all", ["FUNCTION", "SUBSCRIBE"]):
+        monitor, team, seen = login(name, 2 if name == "red" else 0), login("red", 2), []
+        monitor.gives("OK", "MONITOR")
+        load(team, f"a secret from {name}")
+        team("SUBSCRIBE", f"__keyspace@2__:secret from {name}")
+        team("SUBSCRIBE", f"the end for {name}")
+        while not seen or f"the end for {name}" not in seen[-1]:
+            seen.append(monitor.read())
+        monitor.close()
+        team("RESET")
+        team.close()
+        check([line.split('"')[1] for line in seen if f"secret from {name}" in line] == expected, f"{name} has seen {seen}")
 
 
 def heard_first(name: str) -> bytes:
@@ -98,7 +103,7 @@ def shared_libraries_are_safe_from_http() -> None:
 
 
 def shared_libraries_are_safe_from_renaming() -> None:
-    """Storage guards them only while their table has the name of database 0."""
+    """Storage guards them only while their table has the name of database 0, or of a copy."""
     def rename(name: str, table: str, to: str, keep_as: str | None = None) -> int:
         return ask(name, "POST", f"/v1/tables/{table}/rename", {"name": to, "keep_as": keep_as}).status
 
@@ -116,9 +121,14 @@ def shared_libraries_are_safe_in_a_copy() -> None:
 
     load(admin, "shared")
     code = ask("blue", "GET", "/v1/tables/redis-1/items/%FFLlib").body
-    rename("redis-0", "redis-0_replaced")
-    server.ask("PUT", "/v1/tables/redis-0_replaced/items/%FFllib", code, [("Content-Type", "application/x.kvs-part"), ("Authorization", "Bearer " + tokens["wide"])])
-    rename("redis-0_replaced", "redis-0")
+    wide, table = ("Authorization", "Bearer " + tokens["wide"]), "redis-0"
+    for copy in "redis-0_replaced", "redis-0_restoring-2", "redis-0_replaced_restored":
+        rename(table, copy)
+        table = copy
+        wire.expect(server.ask("PUT", f"/v1/tables/{copy}/items/%FFllib", code, [("Content-Type", "application/x.kvs-part"), wide]), 403)
+        wire.expect(server.ask("POST", f"/v1/tables/{copy}/procedures/redis/run", "FUNCTION FLUSH", [wide]), 200)
+        wire.expect(ask("wide", "POST", f"/v1/tables/{copy}/rename", {"name": "redis-0-d"}), 403)
+    rename(table, "redis-0")
     admin.gives(b"shared", "FCALL", "owner", 0)
 
 
@@ -145,7 +155,7 @@ def the_former_way_shares_both() -> None:
 with tempfile.TemporaryDirectory() as work:
     tokens = {"admin": token("admin", "*"), "all": token("writer", "redis-*"), "blue": token("writer", "redis-0,redis-1,redis-channels"),
               "red": token("writer", "redis-2,redis-channels"), "restorer": token("admin", "other-0,copy"),
-              "home": token("operator", "redis-0,redis-0-*"), "keeper": token("operator", "redis-*"), "wide": token("writer", "redis-0*")}
+              "home": token("operator", "redis-0,redis-0-*"), "keeper": token("operator", "redis-*"), "wide": token("operator", "redis-0*")}
     server = Server(PATIENT, f"node.access.tokens_file={work}/tokens")
     admin, blue, red = login("admin", 0), login("blue", 1), login("red", 2)
     admin.pipeline([["PUBLISH", "news", 1], ["DBSIZE"], ["SELECT", 1], ["DBSIZE"], ["SELECT", 2], ["DBSIZE"]])

@@ -8,6 +8,10 @@
 #include <inttypes.h>
 
 #include "server.h"
+#include "table_names.h"
+
+#define NOTIFICATIONS_DB (CHANNELS_DB - 1) /* the channels, but not for a limited token */
+#define NOTIFICATIONS    "__key"           /* so begin their channels, and patterns for them */
 
 enum right { RIGHT_UNKNOWN, RIGHT_GIVEN, RIGHT_REFUSED };
 
@@ -41,13 +45,31 @@ void monitor_end(struct conn *c)
     }
 }
 
+/* Whether the token of the connection lacks a pattern for all databases. */
+static int is_limited(struct conn *c)
+{
+    struct call home = {.hub = c->hub, .conn = c, .database = 0};
+    struct kvs_buf tables;
+    int lacks;
+
+    params_name_table(&home);
+    conn_buf_init(c, &tables);
+    token_tables(c, &tables);
+    kvs_buf_u8(&tables, 0);
+    lacks = tables.failed || table_is_shared_beyond(kvs_slice_str(home.table), tables.ptr);
+    kvs_buf_fini(&tables);
+    return lacks;
+}
+
 /* ---- at the monitors ------------------------------------------------------------------------- */
 
 /* Asks the host at most once in a sweep for each table. */
 static int may_see(struct conn *c, uint32_t database)
 {
-    size_t count = (size_t)c->hub->resp->conf->database_count + 1;
-    size_t i = database == CHANNELS_DB ? count - 1 : database;
+    size_t count = (size_t)c->hub->resp->conf->database_count + 2;
+    size_t i = database == CHANNELS_DB        ? count - 1
+               : database == NOTIFICATIONS_DB ? count - 2
+                                              : database;
     struct monitor *m = c->monitor;
 
     if (m->rights.len == 0 || m->checked_ms != c->hub->swept_ms) {
@@ -60,7 +82,10 @@ static int may_see(struct conn *c, uint32_t database)
         memset(m->rights.ptr, RIGHT_UNKNOWN, count);
     }
     if (m->rights.ptr[i] == RIGHT_UNKNOWN) {
-        m->rights.ptr[i] = token_may_read(c, database) ? RIGHT_GIVEN : RIGHT_REFUSED;
+        int may = database == NOTIFICATIONS_DB ? token_may_read(c, CHANNELS_DB) && !is_limited(c)
+                                               : token_may_read(c, database);
+
+        m->rights.ptr[i] = may ? RIGHT_GIVEN : RIGHT_REFUSED;
     }
     return m->rights.ptr[i] == RIGHT_GIVEN;
 }
@@ -128,6 +153,22 @@ static void word_put(struct kvs_buf *b, struct kvs_slice word)
     kvs_buf_u8(b, '"');
 }
 
+/* The database that a monitor must be able to read to see this command. */
+static uint32_t audience_of(struct conn *c, uint32_t database, const struct command *command,
+                            const struct kvs_slice *argv, uint32_t argc)
+{
+    if (!command_is(command, CHANNELS) && !command_is(command, SUBSCRIBES)) {
+        return command_is(command, AT_HOME) && !is_limited(c) ? 0 : database;
+    }
+    for (uint32_t i = 1; i < argc; i++) {
+        if (argv[i].len >= strlen(NOTIFICATIONS) &&
+            memcmp(argv[i].ptr, NOTIFICATIONS, strlen(NOTIFICATIONS)) == 0) {
+            return NOTIFICATIONS_DB;
+        }
+    }
+    return CHANNELS_DB;
+}
+
 static void command_show(struct conn *c, uint32_t database, const struct kvs_slice *argv,
                          uint32_t argc)
 {
@@ -150,10 +191,7 @@ static void command_show(struct conn *c, uint32_t database, const struct kvs_sli
     }
     kvs_buf_append_str(&line, "\r\n");
     if (line.ptr != NULL) {
-        int is_for_channels = command_is(command, CHANNELS) || command_is(command, SUBSCRIBES);
-
-        database = command_is(command, AT_HOME) ? 0 : database;
-        kvs_buf_u32(all, is_for_channels ? CHANNELS_DB : database);
+        kvs_buf_u32(all, audience_of(c, database, command, argv, argc));
         kvs_buf_sized(all, kvs_buf_slice(&line));
     }
     all->failed |= line.failed;
