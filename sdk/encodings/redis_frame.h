@@ -179,6 +179,9 @@ enum note_kind {
     NOTE_FLUSH = 21,      /* for the audit trail: a script has called FLUSHDB */
     /* With several partitions: the u32 offset of the reply of a script, whose messages follow. */
     NOTE_ORIGIN = 22,
+    /* For the audit trail: the u32 offset, among the commands of the frame, of one that has had no
+     * effect for lack of rights. A leader of 0.6 sends none. */
+    NOTE_DENIED = 23,
 };
 
 /* A number for the id or the address of a server; never 0. */

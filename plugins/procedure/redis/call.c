@@ -149,6 +149,17 @@ void note_add(struct request *r, enum note_kind kind, struct kvs_buf *take_body)
     r->out.is_over |= r->notes.len > REPLY_SIZE_MAX;
 }
 
+void denial_note(struct request *r)
+{
+    struct kvs_buf note;
+
+    if (r->unit.command_at != NULL) {
+        buf_init(&note, r->db);
+        kvs_buf_u32(&note, (uint32_t)(r->unit.command_at - r->commands_at));
+        note_add(r, NOTE_DENIED, &note);
+    }
+}
+
 void unknown_note(struct request *r, struct kvs_slice name)
 {
     struct kvs_buf note;
@@ -184,6 +195,15 @@ void refuse_subcommand(struct call *c)
 int refuse(struct call *c, const char *message)
 {
     reply_line(c->out, '-', kvs_slice_str(message));
+    return 0;
+}
+
+int refuse_or_deny(struct call *c, struct kvs_slice error)
+{
+    if (is_denial(error) && c->place != CALL_IN_SCRIPT) {
+        denial_note(c->request);
+    }
+    reply_line(c->out, '-', error);
     return 0;
 }
 

@@ -122,6 +122,9 @@ static void execute(struct request *r, const struct taken *t, const struct kvs_s
         size_t at = c.out->buf->len;
 
         r->command = c.command;
+        if (r->unit.need.kind != NOTE_ASK) {
+            r->unit.command_at = t->bytes.ptr;
+        }
         call_execute(&c);
         error_note(r, at);
         if (r->abridgement.into != NULL && is_alone) {
@@ -401,6 +404,7 @@ int pipeline_run(struct request *r, struct kvs_slice *commands)
     }
     window.next = window.count = 0;
     r->window = &window;
+    r->commands_at = commands->ptr;
     rc = units_run(r, commands, turn);
     r->window = NULL;
     r->db->output_size = commands->len > 0 && r->out.buf->len / turn == 1 ? r->out.buf->len : 0;

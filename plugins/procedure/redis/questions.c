@@ -82,8 +82,7 @@ int others_tell(struct call *c, enum audience whom, const struct kvs_slice *argv
     }
     while (answer_next(&answers, &a)) {
         if (a.kind == '-') {
-            reply_line(c->out, '-', a.text);
-            return 0;
+            return refuse_or_deny(c, a.text);
         }
     }
     return 1;

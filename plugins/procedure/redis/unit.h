@@ -75,6 +75,8 @@ struct unit {
     size_t reply_at;      /* in the output; the replies to MULTI and its commands come before */
     enum failure failure; /* the first one */
     enum unit_outcome outcome; /* a command may choose how it is kept; unit_end decides */
+    const char
+        *command_at; /* in the input: its last command, or the first that needs a clearance */
     struct need need;
     struct budget budget;
     struct drafts *drafts; /* see store/drafts.c */

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The trail calls a Redis command refused if, and only if, its client has got NOPERM: each command, alone and in a transaction.
+"""The trail calls a Redis command refused if, and only if, a check of rights has given its client NOPERM: each command, alone and in a transaction.
 
     verdicts.py SOURCE_DIR BUILD_DIR"""
 import json
@@ -52,7 +52,16 @@ WRITE, DENY = "redis.call('set', 'kept', 2) ", "return redis.error_reply('NOPERM
 for some in ([["multi"], ["config", "set", "notify-keyspace-events", "Kg"], ["config", "resetstat"], ["exec"]], [["eval", WRITE, 0], ["eval", DENY, 0]], [["eval", WRITE + DENY, 0]]):
     recorded()
     client.pipeline(some)
-    wrong += [some] if next(line for line in recorded() if line["action"] != "MULTI")["result"] == "refused" else []
+    wrong += [some] if next(line for line in recorded() if line["action"].startswith(("EVAL", "CONFIG")))["result"] == "refused" else []
 same(wrong, [], "changes that the trail calls refused")
+
+# Of commands with the same name, only the one that lacks the right is refused.
+viewer, READ = server.redis(TOKENS["viewer"]), ["eval", "return 1", 0]
+for caller, some, results in ((viewer, [READ, ["eval", WRITE, 0], READ], ["allowed", "refused", "allowed"]),
+                              (viewer, [READ, ["multi"], READ, ["eval", WRITE, 0], ["exec"]], ["allowed", "allowed", "refused"]),
+                              (client, [["multi"], ["config", "get", "save"], ["config", "resetstat"], ["exec"]], ["allowed", "refused"])):
+    recorded()
+    caller.pipeline(some)
+    same([line["result"] for line in recorded() if line["action"].startswith(("EVAL", "CONFIG"))], results, f"the results of {some}")
 server.stop()
 print("verdicts: as expected")

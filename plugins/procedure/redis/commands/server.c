@@ -269,7 +269,8 @@ static void config_resetstat(struct call *c)
     struct kvs_buf nothing;
 
     if (c->request->facts.len > 0 && fact_of(c, "kvs_is_admin", 0) == 0) {
-        (void)refuse(c, "NOPERM CONFIG RESETSTAT needs an administrator of all databases");
+        (void)refuse_or_deny(
+            c, kvs_slice_str("NOPERM CONFIG RESETSTAT needs an administrator of all databases"));
     } else if (call_check(c, (c->txn->flags & KVS_TXN_READ_ONLY) != 0 ? FAILURE_READ_ONLY : 0) &&
                question_ask(c, TELL_ALL, c->argv, c->argc, &answers)) {
         info_reset(c->request->db, c->txn);

@@ -173,7 +173,7 @@ static enum search library_search(struct call *c, struct kvs_slice *ret)
         return FUNCTION_MISSING;
     }
     if (a.kind == '-') {
-        reply_line(c->out, '-', a.text);
+        (void)refuse_or_deny(c, a.text);
         return FUNCTION_ENDED;
     }
     *ret = a.text;

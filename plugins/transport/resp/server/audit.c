@@ -116,18 +116,15 @@ static void command_report(const struct conn *c, const struct call *call, const 
     kvs_audit(c->hub->host, &e);
 }
 
-/* Whether the procedure has refused a command with this id for lack of rights. */
-static int is_forbidden(const struct conn *c, struct kvs_reader notes, uint32_t id)
+/* Whether the procedure has refused the command at this offset for lack of rights. Its reply does
+ * not tell: a script may write, and then return any error. */
+static int is_forbidden(struct kvs_reader notes, uint32_t at)
 {
     struct kvs_slice body;
     enum note_kind kind;
 
     while (notes.rest.len > 0 && note_next(&notes, &kind, &body)) {
-        struct kvs_reader r = kvs_read_begin(body);
-        struct kvs_slice name = kvs_read_sized(&r);
-
-        if (kind == NOTE_ERROR && kvs_slice_eq_str(kvs_list_next(&r.rest, ' '), "NOPERM") &&
-            command_find(&c->hub->resp->commands, name) == &COMMANDS[id]) {
+        if (kind == NOTE_DENIED && body.len >= sizeof at && kvs_get_u32(body.ptr) == at) {
             return 1;
         }
     }
@@ -167,7 +164,7 @@ void audit_frame(const struct call *call, struct kvs_slice commands, const struc
         }
         if (o != NULL) {
             command_report(call->conn, call, commands.ptr, all[i],
-                           is_forbidden(call->conn, o->notes, all[i].id) ? 403 : 200);
+                           is_forbidden(o->notes, all[i].at) ? 403 : 200);
         } else if (!was_held_back) {
             command_report(call->conn, call, commands.ptr, all[i], call->status);
         }
