@@ -341,15 +341,18 @@ static void reply(struct dashboard *d, struct kvs_request *req, uint32_t status,
     answer(d, req);
 }
 
-/* Responds with a list such as {"loadtests":[..]}. */
-static void serve_list(struct dashboard *d, struct kvs_request *req, uint32_t kind)
+/* Responds with a list such as {"loadtests":[..]}. That of a guest is empty: runs name tables, and
+ * only the cluster knows which of them its grant covers. */
+static void serve_list(struct dashboard *d, struct kvs_request *req, uint32_t kind,
+                       const struct user *user)
 {
     struct kvs_buf b;
 
     kvs_buf_init(&b, d->host, &dashboard_memory);
     kvs_buf_printf(&b, "{\"%s\":[", KINDS[kind].name);
     (void)pthread_mutex_lock(&d->runs->lock);
-    for (struct run *run = d->runs->newest[kind]; run != NULL; run = run->next) {
+    for (struct run *run = is_guest(user) ? NULL : d->runs->newest[kind]; run != NULL;
+         run = run->next) {
         kvs_buf_append_str(&b, run->text);
         kvs_buf_append(&b, ",", run->next != NULL);
     }
@@ -455,7 +458,8 @@ static void serve_start(struct dashboard *d, struct kvs_request *req, uint32_t k
     reply(d, req, 202, &b);
 }
 
-static void serve_one(struct dashboard *d, struct kvs_request *req, const struct place *p)
+static void serve_one(struct dashboard *d, struct kvs_request *req, const struct place *p,
+                      const struct user *user)
 {
     struct run **at, *gone = NULL;
     struct kvs_buf b;
@@ -465,7 +469,7 @@ static void serve_one(struct dashboard *d, struct kvs_request *req, const struct
     (void)pthread_mutex_lock(&d->runs->lock);
     for (at = &d->runs->newest[p->kind]; *at != NULL && (*at)->id != p->id; at = &(*at)->next) {
     }
-    found = *at != NULL;
+    found = *at != NULL && !is_guest(user);
     if (found) {
         kvs_buf_append_str(&b, (*at)->text);
         going = (int)(*at)->going;
@@ -499,12 +503,12 @@ void runs_serve(struct dashboard *d, struct kvs_request *req, const struct user 
     int read = req->verb == KVS_VERB_GET || req->verb == KVS_VERB_HEAD;
 
     if (p.all && read) {
-        serve_list(d, req, p.kind);
+        serve_list(d, req, p.kind, user);
     } else if (p.all && req->verb == KVS_VERB_POST) {
         serve_start(d, req, p.kind, user);
     } else if (!p.all &&
                (p.stop ? req->verb == KVS_VERB_POST : read || req->verb == KVS_VERB_DELETE)) {
-        serve_one(d, req, &p);
+        serve_one(d, req, &p, user);
     } else {
         kvs_response_header(req, "Allow",
                             p.all    ? "GET, HEAD, POST"

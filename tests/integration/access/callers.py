@@ -217,7 +217,8 @@ def runs() -> None:
     for browser, name in ((operator, "filler"), (guest, "ann")):
         same(browser.open(f"{BOARD}/session", json.dumps({"name": name, "password": f"{name}-secret"}), headers)[0], 200, name)
     same(operator.open(f"{BOARD}/mockdata", json.dumps({"table": "payroll", "count": 1}), headers)[0], 202, "mock data")
-    check("payroll" not in guest.open(f"{BOARD}/mockdata")[2], "a guest sees a table that its grant does not cover")
+    until(lambda: json.loads(operator.open(f"{BOARD}/mockdata/1")[2])["state"] != "running", "the run has ended")
+    same([json.loads(guest.open(f"{BOARD}/mockdata")[2]), guest.open(f"{BOARD}/mockdata/1")[0]], [{"mockdata": []}, 404], "the runs that a guest sees")
 
 
 def expiry(seconds: int = 2) -> None:
@@ -331,6 +332,6 @@ a, b = pair(*tls(client_ca=path("ca.pem"), client_certificate="optional"), *with
                    f"plugins.service.dashboard.url={BOARD}", "node.access.trusted_proxies=127.0.0.0/8",
                    f"plugins.access.audit={{file: {path('reads')}, record: reads}}"),
             second=(plugins(f"ldaps://127.0.0.1:{directory.port}"),))
-for step in (twins, command_line, browsers, runs, expiry, rotation, reloads, strangers, lockouts, dashboards, outages):
+for step in (twins, command_line, browsers, expiry, rotation, reloads, strangers, lockouts, dashboards, runs, outages):
     step()
 print("callers: as expected")
