@@ -26,13 +26,22 @@ void kvs__trail_review(void)
     __atomic_store_n(&kvs__trail_level, highest, __ATOMIC_RELAXED);
 }
 
+/* The name of what a request has made or changed is no credential, whatever its form. */
+static int may_name_credential(const struct kvs_audit_event *event)
+{
+    static const char *const SIGN_INS[] = {"AUTH", "host.login", "dashboard.login", NULL};
+
+    return event->status >= 400 || event->action == NULL ||
+           kvs_word_index(kvs_slice_str(event->action), SIGN_INS) >= 0;
+}
+
 void kvs__trail_add(void *unused, const struct kvs_audit_event *event)
 {
     const struct kvs__guard *g;
     struct kvs_audit_event hidden;
 
     (void)unused;
-    if (kvs__credential_in(event->name).ptr != NULL) {
+    if (kvs__credential_in(event->name).ptr != NULL && may_name_credential(event)) {
         hidden = *event;
         hidden.size = sizeof hidden;
         hidden.name = kvs_slice_str("***");
@@ -160,6 +169,17 @@ static struct kvs_slice key_of(struct kvs_request *req, uint32_t in_path)
     return kvs_arg(req, in_path);
 }
 
+/* The table that a request would have made. A restore names it in the query, if at all. */
+static struct kvs_slice table_wanted(struct kvs_request *req)
+{
+    for (uint32_t i = 0; i < req->method->param_count; i++) {
+        if (strcmp(req->method->params[i].name, "table") == 0 && kvs_arg_given(req, i)) {
+            return kvs_arg(req, i);
+        }
+    }
+    return req->method->body_schema != NULL ? body_name(req) : kvs_slice(NULL, 0);
+}
+
 static void objects_find(struct kvs_request *req, struct kvs_audit_event *e)
 {
     const struct kvs_method *m = req->method;
@@ -178,8 +198,10 @@ static void objects_find(struct kvs_request *req, struct kvs_audit_event *e)
 
         if (made.ptr != NULL) {
             e->table = made;
+        } else if ((m->flags & KVS_METHOD_BODY_TABLE) != 0) {
+            e->table = table_wanted(req);
         } else if (m->body_schema != NULL) {
-            *((m->flags & KVS_METHOD_BODY_TABLE) != 0 ? &e->table : &e->name) = body_name(req);
+            e->name = body_name(req);
         }
     } else if (e->name.ptr == NULL && method_level(m) == KVS_AUDIT_CHANGES &&
                m->body_schema != NULL) {

@@ -5,35 +5,38 @@
 
 #include <string.h>
 
-#define LEN_MIN   44u /* anything shorter is a name, however it begins */
-#define HIDDEN    "***"
-#define BASE64URL "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
+#define TOKEN_LEN_MIN  44u /* anything shorter is a name, however it begins */
+#define SIGNED_LEN_MIN (KVS_TABLE_NAME_SIZE_MAX + 1) /* of a pass or JWT; no name is so long */
+#define HIDDEN         "***"
+#define BASE64URL      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
 
 struct form {
     const char *prefix, *alphabet;
+    size_t len_min;
     int has_dot;
 };
 
-static const struct form FORMS[] = {
-    {"kvs_", "0123456789abcdef", 0}, {"kvsp_", BASE64URL, 0}, {"eyJ", BASE64URL ".", 1}};
+static const struct form FORMS[] = {{"kvs_", "0123456789abcdef", TOKEN_LEN_MIN, 0},
+                                    {"kvsp_", BASE64URL, SIGNED_LEN_MIN, 0},
+                                    {"eyJ", BASE64URL ".", SIGNED_LEN_MIN, 1}};
 
 /* The length of the credential with which the text begins, or 0. */
 static size_t form_match(const struct form *f, struct kvs_slice text)
 {
     size_t len = strlen(f->prefix);
 
-    if (text.len < LEN_MIN || memcmp(text.ptr, f->prefix, len) != 0) {
+    if (text.len < f->len_min || memcmp(text.ptr, f->prefix, len) != 0) {
         return 0;
     }
     while (len < text.len && text.ptr[len] != '\0' && strchr(f->alphabet, text.ptr[len]) != NULL) {
         len++;
     }
-    return len >= LEN_MIN && (!f->has_dot || memchr(text.ptr, '.', len) != NULL) ? len : 0;
+    return len >= f->len_min && (!f->has_dot || memchr(text.ptr, '.', len) != NULL) ? len : 0;
 }
 
 struct kvs_slice kvs__credential_in(struct kvs_slice text)
 {
-    for (size_t at = 0; at + LEN_MIN <= text.len; at++) {
+    for (size_t at = 0; at + TOKEN_LEN_MIN <= text.len; at++) {
         for (size_t i = 0; i < KVS_ARRAY_COUNT(FORMS); i++) {
             size_t len = form_match(&FORMS[i], kvs_slice(text.ptr + at, text.len - at));
 

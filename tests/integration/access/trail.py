@@ -80,14 +80,23 @@ def misplaced() -> None:
 
 
 def disguised() -> None:
-    """Only a user name is hidden. Otherwise a caller could choose names that keep its changes out of the trail and the log."""
-    server, name = Server(*tls(), *with_tokens(), *audit("disguised")), "kvsp_" + "x" * 40
+    """A caller cannot choose names that keep its changes out of the trail."""
+    server, name, table = Server(*tls(), *with_tokens(), *audit("disguised")), "kvsp_" + "x" * 58, "kvs_" + "a" * 40
     server.create("orders")
     token = expect(server.http("POST", "/v1/tokens", {"name": name, "role": "admin"}, ADMIN), 201).json()["token"]
-    until(lambda: server.http("POST", "/v1/tables/orders/rename", {"name": f"orders-{name}"}, token).status == 200, "the table is renamed")
+    until(lambda: server.http("POST", "/v1/tables/orders/rename", {"name": table}, token).status == 200, "the table is renamed")
     server.stop()
     names = {line["action"]: line.get("name") for line in lines_of("disguised")}
-    same([names["tokens.create"], names["tables.rename"], f"who={name} " in server.log()], [name, f"orders-{name}", True], "the names, and the caller in the log")
+    same([names["tokens.create"], names["tables.rename"], f"who={name} " in server.log()], [name, table, True], "the names, and the caller in the log")
+
+
+def failed_restores() -> None:
+    server = Server(*tls(), *with_tokens(), *audit("restores"))
+    server.create("orders")
+    expect(server.http("POST", "/v1/restore?table=first", {}, WRITER), 403)
+    expect(server.http("POST", "/v1/restore?table=second", {}, ADMIN), 400)
+    server.stop()
+    same([line.get("table") for line in lines_of("restores") if line["action"] == "tables.restore"], ["first", "second"], "the tables of failed restores")
 
 
 def without_secret() -> None:
@@ -186,4 +195,5 @@ stuck("drop")
 wrong_file()
 misplaced()
 disguised()
+failed_restores()
 print("trail: as expected")

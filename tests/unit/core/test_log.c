@@ -282,12 +282,14 @@ static void test_log__credentials__are_hidden(void **state)
 
     (void)state;
     catch_begin();
-    kvs__log(KVS_LOG_INFO, "test.one", "login", "a=xkvs_%s b=kvsp_Z-%s c=eyJ%s.e30.c2ln d=%s", HEX,
-             HEX, HEX, NAME);
+    kvs__log(KVS_LOG_INFO, "test.one", "login",
+             "a=xkvs_%s b=kvsp_Z-%s%s c=eyJ%s.e30.%s d=%s e=kvsp_%s%.17s", HEX, HEX, HEX, HEX, HEX,
+             NAME, HEX, HEX);
     (void)caught();
     catch_end();
     assert_non_null(strstr(seen, " a=x*** b=*** c=*** d="));
     assert_non_null(strstr(seen, NAME));
+    assert_non_null(strstr(seen, " e=kvsp_0123"));
 }
 
 int main(void)
