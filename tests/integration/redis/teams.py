@@ -37,6 +37,22 @@ def functions_are_separate() -> None:
     check(owners == [b"blue", b"red", b"shared", b"shared"], f"each calls its own: {owners}")
 
 
+def monitors_see_no_foreign_functions() -> None:
+    """Nor the keys to whose notifications another team subscribes."""
+    for name, expected in ("blue", []), ("red", ["FUNCTION"]), ("all", ["FUNCTION", "SUBSCRIBE"]):
+        monitor, team, seen = login(name, 2 if name == "red" else 0), login("red", 2), []
+        monitor.gives("OK", "MONITOR")
+        load(team, f"a secret from {name}")
+        team("SUBSCRIBE", f"__keyspace@2__:secret from {name}")
+        team("SUBSCRIBE", f"the end for {name}")
+        while not seen or f"the end for {name}" not in seen[-1]:
+            seen.append(monitor.read())
+        monitor.close()
+        team("RESET")
+        team.close()
+        check([line.split('"')[1] for line in seen if f"secret from {name}" in line] == expected, f"{name} has seen {seen}")
+
+
 def heard_first(name: str) -> bytes:
     """Of the notification for a key of the red team, and a message that follows it."""
     listener, owner = login(name, 1), login("red", 2)
@@ -87,7 +103,7 @@ def shared_libraries_are_safe_from_http() -> None:
 
 
 def shared_libraries_are_safe_from_renaming() -> None:
-    """Storage guards them only while their table has the name of database 0."""
+    """Storage guards them only while their table has the name of database 0, or of a copy."""
     def rename(name: str, table: str, to: str, keep_as: str | None = None) -> int:
         return ask(name, "POST", f"/v1/tables/{table}/rename", {"name": to, "keep_as": keep_as}).status
 
@@ -96,6 +112,24 @@ def shared_libraries_are_safe_from_renaming() -> None:
     ways = ("redis-0-a", "redis-0", "redis-0-c"), ("redis-0", "redis-0-c"), ("redis-0-a", "redis-0-b", "redis-0")
     check([rename("home", *way) for way in ways] == [403] * 3, "a limited token gives or takes the name of database 0")
     check([rename("keeper", *way) for way in (("redis-0-a", "redis-0"), ("redis-0", "redis-0-a"))] == [409] * 2, "a token for all databases is refused")
+
+
+def shared_libraries_are_safe_in_a_copy() -> None:
+    """`restore --replace` keeps database 0 under another name, and the manual's way to undo that renames it back."""
+    def rename(table: str, to: str) -> None:
+        until(lambda: ask("admin", "POST", f"/v1/tables/{table}/rename", {"name": to}).status == 200, f"{table} is renamed")
+
+    load(admin, "shared")
+    code = ask("blue", "GET", "/v1/tables/redis-1/items/%FFLlib").body
+    wide, table = ("Authorization", "Bearer " + tokens["wide"]), "redis-0"
+    for copy in "redis-0_replaced", "redis-0_restoring-2", "redis-0_replaced_restored":
+        rename(table, copy)
+        table = copy
+        wire.expect(server.ask("PUT", f"/v1/tables/{copy}/items/%FFllib", code, [("Content-Type", "application/x.kvs-part"), wide]), 403)
+        wire.expect(server.ask("POST", f"/v1/tables/{copy}/procedures/redis/run", "FUNCTION FLUSH", [wide]), 200)
+        wire.expect(ask("wide", "POST", f"/v1/tables/{copy}/rename", {"name": "redis-0-d"}), 403)
+    rename(table, "redis-0")
+    admin.gives(b"shared", "FCALL", "owner", 0)
 
 
 def the_status_names_a_full_table() -> None:
@@ -121,14 +155,16 @@ def the_former_way_shares_both() -> None:
 with tempfile.TemporaryDirectory() as work:
     tokens = {"admin": token("admin", "*"), "all": token("writer", "redis-*"), "blue": token("writer", "redis-0,redis-1,redis-channels"),
               "red": token("writer", "redis-2,redis-channels"), "restorer": token("admin", "other-0,copy"),
-              "home": token("operator", "redis-0,redis-0-*"), "keeper": token("operator", "redis-*")}
+              "home": token("operator", "redis-0,redis-0-*"), "keeper": token("operator", "redis-*"), "wide": token("operator", "redis-0*")}
     server = Server(PATIENT, f"node.access.tokens_file={work}/tokens")
     admin, blue, red = login("admin", 0), login("blue", 1), login("red", 2)
     admin.pipeline([["PUBLISH", "news", 1], ["DBSIZE"], ["SELECT", 1], ["DBSIZE"], ["SELECT", 2], ["DBSIZE"]])
     functions_are_separate()
+    monitors_see_no_foreign_functions()
     shared_libraries_are_safe_from_http()
     shared_libraries_are_safe_from_renaming()
     notifications_are_separate()
     the_status_names_a_full_table()
+    shared_libraries_are_safe_in_a_copy()
     the_former_way_shares_both()
     server.stop()
