@@ -79,6 +79,26 @@ def misplaced() -> None:
     same([line["action"] for line in lines_of("names") if WRITER in json.dumps(line)], [], "lines with a valid token")
 
 
+def disguised() -> None:
+    """A caller cannot choose names that keep its changes out of the trail."""
+    server, name, table = Server(*tls(), *with_tokens(), *audit("disguised")), "kvsp_" + "x" * 58, "kvs_" + "a" * 40
+    server.create("orders")
+    token = expect(server.http("POST", "/v1/tokens", {"name": name, "role": "admin"}, ADMIN), 201).json()["token"]
+    until(lambda: server.http("POST", "/v1/tables/orders/rename", {"name": table}, token).status == 200, "the table is renamed")
+    server.stop()
+    names = {line["action"]: line.get("name") for line in lines_of("disguised")}
+    same([names["tokens.create"], names["tables.rename"], f"who={name} " in server.log()], [name, table, True], "the names, and the caller in the log")
+
+
+def failed_restores() -> None:
+    server = Server(*tls(), *with_tokens(), *audit("restores"))
+    server.create("orders")
+    expect(server.http("POST", "/v1/restore?table=first", {}, WRITER), 403)
+    expect(server.http("POST", "/v1/restore?table=second", {}, ADMIN), 400)
+    server.stop()
+    same([line.get("table") for line in lines_of("restores") if line["action"] == "tables.restore"], ["first", "second"], "the tables of failed restores")
+
+
 def without_secret() -> None:
     """A client cannot pass for a server, nor name its own address."""
     server = Server(*tls(client_ca=path("ca.pem")), *audit("open"), certificate="server")
@@ -174,4 +194,6 @@ stuck("refuse")
 stuck("drop")
 wrong_file()
 misplaced()
+disguised()
+failed_restores()
 print("trail: as expected")
