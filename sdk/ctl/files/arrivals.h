@@ -11,9 +11,9 @@
  * export was cut into several files. Those are written under the id of the input, where the others
  * meet them. The head of a fragment replaces the former collection at once.
  *
- * Entries that are not written for good are deleted again. So --skip does not apply to these collections: a
- * continued import writes them from their beginning. The ids that are tried follow from the input,
- * so it also finds and deletes what a killed import has left. */
+ * Entries that are not written for good are deleted again. So --skip does not apply to these
+ * collections: a continued import writes them from their beginning. The ids that are tried follow
+ * from the input, so it also finds and deletes what a killed import has left. */
 #ifndef CTL_ARRIVALS_H
 #define CTL_ARRIVALS_H
 

@@ -99,7 +99,7 @@ static int is_failure(const struct kvs_result *r)
     return r->code != 0 && r->code != KVS_EPRECONDITION && strcmp(r->problem, "not_found") != 0;
 }
 
-/* Runs a batch in which an item may be missing, or a condition fail. The caller frees the result. */
+/* Runs a batch in which items may be missing, or conditions fail. The caller frees the result. */
 static enum outcome run(struct parts *p, const struct kvs_op *ops, size_t count,
                         struct kvs_result **ret)
 {
