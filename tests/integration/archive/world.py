@@ -85,7 +85,7 @@ class Server(wire.Server):
 
     def report(self):
         answer = self.ask("GET", "/v1/cluster/archives")
-        archives = [] if answer.status == 503 else wire.expect(answer, 200).json()["archives"]  # no leader yet
+        archives = [] if answer is not None and answer.status == 503 else wire.expect(answer, 200).json()["archives"]  # no leader yet
         return next(iter(archives), {"tables": []})
 
     def range_of(self, table):

@@ -19,7 +19,7 @@
 #define BATCH_LINES     5000u
 #define BATCH_BYTES     (1u << 20)
 #define HEAD_MAX        (1u << 20)
-#define MARKER_LINE_MAX (16u * KVS_KEY_SIZE_MAX)
+#define MARKER_LINE_MAX (16 * (size_t)KVS_KEY_SIZE_MAX)
 /* The longest value, with every byte escaped. */
 #define LINE_MAX      (6 * KVS_VALUE_SIZE_MAX + (1u << 20))
 #define TEXT_LINE_MAX (2 * (size_t)KVS_VALUE_SIZE_MAX) /* longer ones shrink in base64 */
