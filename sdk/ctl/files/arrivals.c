@@ -111,11 +111,6 @@ static struct arrival *arrival_add(struct arrivals *all, struct kvs_slice id, ui
     return a;
 }
 
-static struct kvs_slice bytes_copy(struct kvs_arena *arena, struct kvs_slice bytes)
-{
-    return bytes.ptr == NULL ? bytes : kvs_slice(kvs_arena_strdup(arena, bytes), bytes.len);
-}
-
 static const char *const *index_copy(struct kvs_arena *arena, const char *const *index)
 {
     const char **copy;

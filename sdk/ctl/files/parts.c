@@ -26,6 +26,11 @@ void parts_fini(struct parts *p)
     kvs_buf_fini(&p->heads);
 }
 
+struct kvs_slice bytes_copy(struct kvs_arena *arena, struct kvs_slice bytes)
+{
+    return bytes.ptr == NULL ? bytes : kvs_slice(kvs_arena_strdup(arena, bytes), bytes.len);
+}
+
 static void set_add(json_t *set, struct kvs_slice bytes)
 {
     need_memory(json_object_setn_new_nocheck(set, bytes.ptr, bytes.len, json_null()) == 0);
@@ -172,11 +177,6 @@ enum outcome parts_select(struct parts *p, struct kvs_slice prefix, struct kvs_s
     return how;
 }
 
-static struct kvs_slice keep(struct kvs_arena *arena, struct kvs_slice bytes)
-{
-    return bytes.ptr == NULL ? bytes : kvs_slice(kvs_arena_strdup(arena, bytes), bytes.len);
-}
-
 void parts_note(struct parts *p, struct kvs_slice line)
 {
     struct kvs_arena *lasting = &p->ctl->arena, arena;
@@ -185,9 +185,9 @@ void parts_note(struct parts *p, struct kvs_slice line)
     kvs_arena_init(&arena, &ctl_heap, NULL, 0);
     if (item_of_line(&arena, line, &op) == NULL && has_parts(&op)) {
         struct head h = {{.kind = KVS_OP_GET,
-                          .key = keep(lasting, op.key),
-                          .partition_key = keep(lasting, op.partition_key)},
-                         keep(lasting, member_of(line, "version", &arena).v.text).ptr};
+                          .key = bytes_copy(lasting, op.key),
+                          .partition_key = bytes_copy(lasting, op.partition_key)},
+                         bytes_copy(lasting, member_of(line, "version", &arena).v.text).ptr};
 
         kvs_buf_append(&p->heads, &h, sizeof h);
     }
@@ -273,7 +273,7 @@ static enum outcome rewrite_add(void *arg, const struct kvs_item *item)
     *op = (struct kvs_op){
         .kind = KVS_OP_DELETE, .acks = KVS_ACKS_ALL, .key = kvs_slice(key, item->key.len)};
     if (!kvs_slice_eq(item->partition_key, item->key)) {
-        op->partition_key = keep(&w->arena, item->partition_key);
+        op->partition_key = bytes_copy(&w->arena, item->partition_key);
     }
     if (w->to_id != NULL) {
         memcpy(key + PREFIX_SIZE, w->to_id, PART_ID_SIZE);
@@ -287,7 +287,8 @@ static enum outcome rewrite_add(void *arg, const struct kvs_item *item)
     return how;
 }
 
-enum outcome parts_copy(struct parts *p, struct kvs_slice id, const char *to_id, uint32_t flags)
+static enum outcome entries_rewrite(struct parts *p, struct kvs_slice id, const char *to_id,
+                                    uint32_t flags)
 {
     struct rewrite *w = kvs_calloc(&ctl_heap, &ctl_memory, sizeof *w);
     enum outcome how;
@@ -303,9 +304,14 @@ enum outcome parts_copy(struct parts *p, struct kvs_slice id, const char *to_id,
     return how;
 }
 
+enum outcome parts_copy(struct parts *p, struct kvs_slice id, const char *to_id, uint32_t flags)
+{
+    return entries_rewrite(p, id, to_id, flags);
+}
+
 enum outcome parts_delete(struct parts *p, struct kvs_slice id)
 {
-    return parts_copy(p, id, NULL, 0);
+    return entries_rewrite(p, id, NULL, 0);
 }
 
 struct ownership {

@@ -23,6 +23,9 @@ struct parts {
 void parts_init(struct parts *p, struct ctl *ctl, const char *table);
 void parts_fini(struct parts *p);
 
+/* A ptr that is NULL stays so. */
+struct kvs_slice bytes_copy(struct kvs_arena *arena, struct kvs_slice bytes);
+
 /* `prefix` is that of markers, entries or alarms. */
 int is_part(struct kvs_slice key, const char *content_type, const char *prefix);
 
