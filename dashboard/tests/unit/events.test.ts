@@ -59,6 +59,9 @@ test('several subjects are told in one sentence', () => {
   expect(told([event(1, 'a', 'joined the cluster'), event(2, 'b', 'joined the cluster')])).toEqual([
     'a and b joined the cluster',
   ]);
+  expect(told(['a', 'b'].map((name, i) => event(i, name, 'had its replicas rebuilt')))).toEqual([
+    'a and b had their replicas rebuilt',
+  ]);
 });
 
 test('a setting and a table that change together stay apart', () => {

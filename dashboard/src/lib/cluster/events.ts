@@ -13,6 +13,9 @@ const NAMES_MAX = 3;
 const KINDS: Record<string, string> = { table: 'Table', setting: 'Setting' };
 const PLURAL: Record<string, string> = { was: 'were', has: 'have', is: 'are' };
 
+const pluralOf = (text: string): string =>
+  text.replace(/^\w+/, (verb) => PLURAL[verb] ?? verb).replace(/\bits\b/, 'their');
+
 /* "Tables orders and users" "were created" */
 export function toldOf({ kind = '', subject, also, text }: Story): [who: string, what: string] {
   const label = KINDS[kind];
@@ -20,7 +23,7 @@ export function toldOf({ kind = '', subject, also, text }: Story): [who: string,
 
   return also.length === 0
     ? [label ? `${label} ${names}` : names, text]
-    : [label ? `${label}s ${names}` : names, text.replace(/^\w+/, (verb) => PLURAL[verb] ?? verb)];
+    : [label ? `${label}s ${names}` : names, pluralOf(text)];
 }
 
 const OF_OUTAGES = /^(has stopped sending|is (back|active)$|has (no |a |new )?leaders? for )/;
