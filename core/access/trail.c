@@ -140,22 +140,22 @@ static int is_reported(struct kvs_request *req, uint32_t level)
            !is_marked(req);
 }
 
-static struct kvs_slice body_name(struct kvs_request *req)
+static struct kvs_slice body_text(struct kvs_request *req, const char *wanted)
 {
     struct kvs_json_reader r;
     struct kvs_json_value v;
-    struct kvs_slice member, name = {NULL, 0};
+    struct kvs_slice member, text = {NULL, 0};
     uint32_t count = 0;
 
     kvs_json_begin(&r, req->body, &req->arena);
     if (req->body.len == 0 || kvs_json_read(&r, &v) != 0 || v.type != KVS_JSON_OBJECT) {
-        return name;
+        return text;
     }
     while (kvs_json_member(&r, &count, &member) > 0 && kvs_json_read(&r, &v) == 0 &&
            kvs_json_skip(&r, &v) == 0) {
-        name = v.type == KVS_JSON_STRING && kvs_slice_eq_str(member, "name") ? v.text : name;
+        text = v.type == KVS_JSON_STRING && kvs_slice_eq_str(member, wanted) ? v.text : text;
     }
-    return name;
+    return text;
 }
 
 /* The handler moves `real_key` to the place of the key, but a refused request does not reach it. */
@@ -177,7 +177,7 @@ static struct kvs_slice table_wanted(struct kvs_request *req)
             return kvs_arg(req, i);
         }
     }
-    return req->method->body_schema != NULL ? body_name(req) : kvs_slice(NULL, 0);
+    return req->method->body_schema != NULL ? body_text(req, "name") : kvs_slice(NULL, 0);
 }
 
 static void objects_find(struct kvs_request *req, struct kvs_audit_event *e)
@@ -201,11 +201,12 @@ static void objects_find(struct kvs_request *req, struct kvs_audit_event *e)
         } else if ((m->flags & KVS_METHOD_BODY_TABLE) != 0) {
             e->table = table_wanted(req);
         } else if (m->body_schema != NULL) {
-            e->name = body_name(req);
+            e->name = body_text(req, "name");
         }
     } else if (e->name.ptr == NULL && method_level(m) == KVS_AUDIT_CHANGES &&
                m->body_schema != NULL) {
-        e->name = body_name(req); /* what a table is renamed to */
+        e->name = body_text(req, "name"); /* what a table is renamed to */
+        e->keep_as = body_text(req, "keep_as");
     }
 }
 

@@ -146,6 +146,7 @@ static int event_put_locked(struct audit *a, const struct kvs_audit_event *e)
     bytes_put(b, "table", e->table);
     bytes_put(b, "key", a->conf->keys ? e->key : kvs_slice(NULL, 0));
     bytes_put(b, "name", e->name);
+    bytes_put(b, "keep_as", e->keep_as);
     kvs_buf_append_str(b, e->is_refused ? ",\"result\":\"refused\",\"status\":"
                                         : ",\"result\":\"allowed\",\"status\":");
     kvs_json_u64(b, e->status);

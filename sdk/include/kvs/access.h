@@ -120,7 +120,8 @@ struct kvs_audit_event {
     const char *action;  /* "items.put", "FLUSHALL" */
     const char *request; /* its id, or NULL */
     struct kvs_slice table, key;
-    struct kvs_slice name; /* of something else that it concerns: a token, a server, a user */
+    struct kvs_slice name;    /* of something else that it concerns: a token, a server, a user */
+    struct kvs_slice keep_as; /* what a renaming calls the table that had `name` */
 };
 
 /* Whether a trail records events of this level. */

@@ -90,6 +90,17 @@ def disguised() -> None:
     same([names["tokens.create"], names["tables.rename"], f"who={name} " in server.log()], [name, table, True], "the names, and the caller in the log")
 
 
+def exchanged() -> None:
+    """The trail tells where the data of a replaced table has gone."""
+    server = Server(*tls(), *with_tokens(), *audit("exchanged"))
+    server.create("orders")
+    server.create("new")
+    until(lambda: server.http("POST", "/v1/tables/new/rename", {"name": "orders", "keep_as": "old"}, ADMIN).status == 200, "the tables are renamed")
+    server.stop()
+    line = [line for line in lines_of("exchanged") if line["action"] == "tables.rename"][-1]
+    same([line["table"], line["name"], line.get("keep_as")], ["new", "orders", "old"], "the three names")
+
+
 def failed_restores() -> None:
     server = Server(*tls(), *with_tokens(), *audit("restores"))
     server.create("orders")
@@ -195,5 +206,6 @@ stuck("drop")
 wrong_file()
 misplaced()
 disguised()
+exchanged()
 failed_restores()
 print("trail: as expected")
