@@ -63,5 +63,17 @@ for caller, some, results in ((viewer, [READ, ["eval", WRITE, 0], READ], ["allow
     recorded()
     caller.pipeline(some)
     same([line["result"] for line in recorded() if line["action"].startswith(("EVAL", "CONFIG"))], results, f"the results of {some}")
+
+# A token without redis-channels may not publish, wherever the command stands in its pipeline.
+token = server.http("POST", "/v1/tokens", {"name": "team", "role": "writer", "tables": "redis-0"}, TOKENS["admin"]).json()["token"]
+until(lambda: server.http("GET", "/v1/whoami", token=token).status == 200, "the token is valid")
+team = server.redis(token)
+for before, after in (([], []), ([], [["set", "k", 1]]), ([["multi"]], [["exec"]]), ([["set", "k", 1]], []), ([["get", "k"]], [["get", "k"]])):
+    for name in "publish", "spublish":
+        recorded()
+        same(is_refusal(team.pipeline([*before, [name, "news", 1], *after])), True, f"whether {name} is refused")
+        results = [line["result"] for line in recorded() if line["action"] == name.upper()]
+        wrong += [] if results == ["refused"] else [f"{name} after {before}: {results}"]
+same(wrong, [], "refused messages that the trail does not call so")
 server.stop()
 print("verdicts: as expected")
