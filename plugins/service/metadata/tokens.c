@@ -16,9 +16,9 @@
  *   access.
  * - If the file of a server contains the same name, the cluster's token is not accepted there.
  * - When a token is deleted or expires, its waiting requests and unfinished responses end.
- * - A server that is cut off keeps the tokens it knows, as it keeps its map. It serves no strong
- *   reads once its lease has ended, and writes need the other replicas. To block a token there, add
- *   its name to the server's file.
+ * - A storage server without a lease asks the other ones for their tokens. One that reaches nobody
+ *   keeps those it knows, as it keeps its map. To block a token there, add its name to the server's
+ *   file.
  * - Until a starting server has received the cluster's tokens, it rejects unknown ones with 503
  *   instead of 401. The state of a starting metadata server may be old, so its tokens are used only
  *   once there is a leader.

@@ -285,6 +285,7 @@ struct storage {
     struct builds *builds;
     struct figures *figures;
     struct usages *usages;
+    struct tokens *tokens;
     struct pings *pings; /* NULL until the metadata leader first asks for them */
     struct drain *drain;
 

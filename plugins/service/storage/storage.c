@@ -300,6 +300,7 @@ static void storage_fini(void *self)
     json_decref(s->offer);
     (void)pthread_mutex_destroy(&s->map_file_lock);
     usage_fini(s);
+    tokens_fini(s);
     kvs_arena_fini(&s->states);
     /* Frees the queue if the service was never started. */
     s->host->queue_free(s->host->ctx, s->queue);

@@ -330,6 +330,7 @@ void upkeep_loop(void *arg)
         disk_look(s, kvs_mono_ns(s->host));
         contact_look(s, kvs_mono_ns(s->host));
         ping_look(s, kvs_mono_ns(s->host));
+        tokens_look(s, kvs_mono_ns(s->host));
     }
     if (l->index == 0) {
         figures_show(s, &memory);

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: MIT
 #
 # API tokens of the cluster: a token created at one server is accepted by all, also after a restart. A deleted one
-# is refused by all, except by a server that is cut off, until it is connected again.
+# is refused by all, also by a server that is cut off from the metadata service.
 #
 #   tokens.sh SOURCE_DIR BUILD_DIR
 set -euo pipefail
@@ -100,8 +100,8 @@ named() {
 }
 wait_for 30 "a slow request with its token" named
 
-# When it is deleted, waiting requests end and new ones are refused; at a server that is cut off, once it is
-# connected again.
+# When it is deleted, waiting requests end and new ones are refused. A server that is cut off from the metadata
+# service learns it from the other one.
 export KVS_TOKEN=$admin
 KVS_ENDPOINTS=$(node_url metadata-1) # the exit status of kvsctl
 export KVS_ENDPOINTS
@@ -113,14 +113,13 @@ asked "$shop" metadata-1 "/v1/metadata?after=1000000&wait=30s" >"$work/waits" &
 waits=$!
 net_cut_kind storage-2 metadata
 expect 204 "$other" metadata-2 /v1/tokens/shop -X DELETE
-for name in metadata-1 metadata-2 metadata-3 storage-1; do
+for name in metadata-1 metadata-2 metadata-3 storage-1 storage-2; do
     wait_for 30 "an end of the token at $name" is 401 "$shop" "$name" /v1/plugins
 done
 wait "$waits"
 [ "$(cat "$work/waits")" = 401 ] || fail "a long poll without a token got $(cat "$work/waits")"
-expect 200 "$shop" storage-2 /v1/plugins
+expect 200 "$other" storage-2 /v1/plugins
 net_heal
-wait_for 30 "an end of the token at storage-2" is 401 "$shop" storage-2 /v1/plugins
 expect 404 "$admin" metadata-2 /v1/tokens/shop -X DELETE
 "$build_dir/bin/kvsctl" tokens delete other-admin >/dev/null
 everywhere 401 "$other"

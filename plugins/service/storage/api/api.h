@@ -172,7 +172,7 @@ kvs_handler_fn items_share, backup_begin, backup_page, backup_stop, tables_resto
 int changes_is_stream(const struct kvs_request *req); /* for items_changes */
 kvs_handler_fn procedures_run, procedures_read, procedures_prepare, storage_places;
 
-#define STORAGE_METHOD_COUNT 25u
+#define STORAGE_METHOD_COUNT 26u
 extern const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT];
 extern const struct kvs_schema STORAGE_SCHEMAS[];
 

@@ -231,6 +231,11 @@ static const struct kvs_param PLACES_PARAMS[] = {
               .help = "name of the table"),
 };
 
+static const struct kvs_param TOKENS_PARAMS[] = {
+    KVS_QUERY("after", UINT, .flags = KVS_PARAM_REQUIRED, .max = INT64_MAX,
+              .help = "version of the tokens that the caller has"),
+};
+
 static const struct kvs_param STATUS_PARAMS[] = {
     KVS_QUERY("table", UINT, .flags = KVS_PARAM_REQUIRED, .help = "id of the table"),
     KVS_QUERY("digest", BOOL, .fallback = "false",
@@ -380,6 +385,10 @@ static const struct kvs_param SNAPSHOT_PARAMS[] = {
               .help = "write snapshots of all partitions; otherwise only report progress"),
 };
 
+static const struct kvs_answer TOKENS_ANSWERS[] = {
+    KVS_ANSWER(200, "application/json", NULL, NULL, "these members of the map, or none"),
+};
+
 static const struct kvs_answer STATUS_ANSWERS[] = {
     KVS_ANSWER(200, "application/json", NULL, NULL, "partitions of the table on this server"),
 };
@@ -504,6 +513,9 @@ const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT] = {
     KVS_METHOD("storage.places", NONE, NULL, PEER, storage_places, KVS_PARAMS(PLACES_PARAMS),
                KVS_ANSWERS(PLACES_ANSWERS),
                .summary = "Get the servers of a Redis database, by the map of this server"),
+    KVS_METHOD("storage.tokens", NONE, NULL, PEER, storage_tokens, KVS_PARAMS(TOKENS_PARAMS),
+               KVS_ANSWERS(TOKENS_ANSWERS),
+               .summary = "Get the hashes of the cluster's tokens, if this server has newer ones"),
     KVS_METHOD("storage.sizes", NONE, NULL, PEER, storage_sizes, KVS_PARAMS(SIZES_PARAMS),
                KVS_ANSWERS(STATUS_ANSWERS),
                .summary = "Get the memory of each replica on this server"),

@@ -335,13 +335,10 @@ static void read_secret(struct storage *s, const char *hex)
 
 /* Reads the API tokens of the cluster. A complete map without tokens comes from an older server and
  * means that there are none; a delta without them means that they have not changed. */
-static void read_tokens(const struct storage *s, const json_t *root)
+static void read_tokens(struct storage *s, const json_t *root)
 {
-    const json_t *text = json_object_get(root, "tokens");
-
-    if (text != NULL || !json_is_true(json_object_get(root, "delta"))) {
-        (void)kvs_tokens_set(s->host, number_at(root, "tokens_version"),
-                             kvs_slice_str(text_at(root, "tokens")));
+    if (json_object_get(root, "tokens") != NULL || !json_is_true(json_object_get(root, "delta"))) {
+        tokens_take(s, root);
     }
 }
 

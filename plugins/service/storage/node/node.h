@@ -207,6 +207,15 @@ json_t *contact_marked(const struct storage *s, enum mark_kind kind);
 void ping_look(struct storage *s, uint64_t now_ns); /* called like disk_look */
 uint64_t ping_us(const struct storage *s);          /* the shorter of two round trips; 0: unknown */
 
+/* ---- tokens.c -------------------------------------------------------------------------------- */
+
+void tokens_init(struct storage *s);
+void tokens_fini(struct storage *s);
+/* Passes the tokens of this map to the host, and keeps them for other servers. On loop 0. */
+void tokens_take(struct storage *s, const json_t *root);
+void tokens_look(struct storage *s, uint64_t now_ns); /* called like disk_look */
+void storage_tokens(void *self, struct kvs_request *req);
+
 /* ---- split.c --------------------------------------------------------------------------------- */
 
 /* The member "split" of a heartbeat; NULL: this server has no replica of a successor. On loop 0. */
@@ -241,6 +250,7 @@ static inline void states_init(struct storage *s)
     alter_init(s);
     indexes_init(s);
     usage_init(s);
+    tokens_init(s);
     snapshots_init(s);
 }
 
