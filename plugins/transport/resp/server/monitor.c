@@ -45,8 +45,7 @@ void monitor_end(struct conn *c)
     }
 }
 
-/* Whether the token of the connection lacks a pattern for all databases. */
-static int is_limited(struct conn *c)
+int lacks_databases(struct conn *c)
 {
     struct call home = {.hub = c->hub, .conn = c, .database = 0};
     struct kvs_buf tables;
@@ -59,6 +58,17 @@ static int is_limited(struct conn *c)
     lacks = tables.failed || table_is_shared_beyond(kvs_slice_str(home.table), tables.ptr);
     kvs_buf_fini(&tables);
     return lacks;
+}
+
+int names_notifications(const struct kvs_slice *argv, uint32_t argc)
+{
+    for (uint32_t i = 1; i < argc; i++) {
+        if (argv[i].len >= strlen(NOTIFICATIONS) &&
+            memcmp(argv[i].ptr, NOTIFICATIONS, strlen(NOTIFICATIONS)) == 0) {
+            return 1;
+        }
+    }
+    return 0;
 }
 
 /* ---- at the monitors ------------------------------------------------------------------------- */
@@ -82,8 +92,9 @@ static int may_see(struct conn *c, uint32_t database)
         memset(m->rights.ptr, RIGHT_UNKNOWN, count);
     }
     if (m->rights.ptr[i] == RIGHT_UNKNOWN) {
-        int may = database == NOTIFICATIONS_DB ? token_may_read(c, CHANNELS_DB) && !is_limited(c)
-                                               : token_may_read(c, database);
+        int may = database == NOTIFICATIONS_DB
+                      ? token_may_read(c, CHANNELS_DB) && !lacks_databases(c)
+                      : token_may_read(c, database);
 
         m->rights.ptr[i] = may ? RIGHT_GIVEN : RIGHT_REFUSED;
     }
@@ -158,15 +169,9 @@ static uint32_t audience_of(struct conn *c, uint32_t database, const struct comm
                             const struct kvs_slice *argv, uint32_t argc)
 {
     if (!command_is(command, CHANNELS) && !command_is(command, SUBSCRIBES)) {
-        return command_is(command, AT_HOME) && !is_limited(c) ? 0 : database;
+        return command_is(command, AT_HOME) && !lacks_databases(c) ? 0 : database;
     }
-    for (uint32_t i = 1; i < argc; i++) {
-        if (argv[i].len >= strlen(NOTIFICATIONS) &&
-            memcmp(argv[i].ptr, NOTIFICATIONS, strlen(NOTIFICATIONS)) == 0) {
-            return NOTIFICATIONS_DB;
-        }
-    }
-    return CHANNELS_DB;
+    return names_notifications(argv, argc) ? NOTIFICATIONS_DB : CHANNELS_DB;
 }
 
 static void command_show(struct conn *c, uint32_t database, const struct kvs_slice *argv,

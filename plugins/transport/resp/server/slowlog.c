@@ -22,6 +22,7 @@ struct word {
 struct slow {
     uint64_t at_ms, us;
     uint32_t argc, command_count;
+    int is_of_notifications;
     char table[KVS_TABLE_NAME_SIZE_MAX + 1], peer[ADDRESS_SIZE];
     struct word client, words[WORDS_MAX];
 };
@@ -95,6 +96,8 @@ void slowlog_add(const struct call *call, struct kvs_slice commands, uint32_t co
     s->us = ns / 1000;
     s->argc = argc;
     s->command_count = count;
+    s->is_of_notifications = call->database == CHANNELS_DB &&
+                             names_notifications(argv, argc < WORDS_MAX ? argc : WORDS_MAX);
     for (uint32_t i = 0; i < argc && i < WORDS_MAX; i++) {
         word_keep(&s->words[i], argv[i]);
     }
@@ -159,6 +162,7 @@ static int entry_before(struct slowlog *log, uint64_t *id, struct slow *ret)
 static uint64_t entries_visit(struct conn *c, uint64_t most, struct out *o)
 {
     uint64_t id = UINT64_MAX, count = 0;
+    int is_limited = lacks_databases(c);
     struct kvs_buf tables;
     struct slow s;
 
@@ -166,7 +170,8 @@ static uint64_t entries_visit(struct conn *c, uint64_t most, struct out *o)
     token_tables(c, &tables);
     kvs_buf_u8(&tables, 0);
     while (!tables.failed && count < most && entry_before(c->hub->resp->slowlog, &id, &s)) {
-        if (kvs_table_in(tables.ptr, kvs_slice_str(s.table))) {
+        if (kvs_table_in(tables.ptr, kvs_slice_str(s.table)) &&
+            !(s.is_of_notifications && is_limited)) {
             count++;
             if (o != NULL) {
                 reply_slow(o, id, &s);
