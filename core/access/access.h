@@ -275,7 +275,7 @@ int kvs__pass_read(const struct kvs__access *a, struct kvs_slice token, struct k
 extern uint32_t kvs__trail_level;
 void kvs__trail_review(void); /* asks the plugins for their levels again */
 void kvs__trail_add(void *unused, const struct kvs_audit_event *event);
-int kvs__trail_is_full(void *unused);
+int kvs__trail_is_full(void *unused, uint32_t level);
 
 static inline int kvs__trail_is_kept(void)
 {

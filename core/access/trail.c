@@ -55,13 +55,15 @@ void kvs__trail_add(void *unused, const struct kvs_audit_event *event)
     }
 }
 
-int kvs__trail_is_full(void *unused)
+int kvs__trail_is_full(void *unused, uint32_t level)
 {
     const struct kvs__guard *g;
 
     (void)unused;
     for (uint32_t i = 0; (g = kvs__guard(i)) != NULL; i++) {
-        if (g->ops.audit_is_full != NULL && g->ops.audit_is_full(g->self)) {
+        if (g->ops.audit_is_full != NULL &&
+            __atomic_load_n(&g->audit_level, __ATOMIC_RELAXED) >= level &&
+            g->ops.audit_is_full(g->self)) {
             return 1;
         }
     }
@@ -252,7 +254,9 @@ void kvs__trail_impostor(const struct kvs_request *req)
 
 int kvs__trail_refuses(struct kvs_request *req)
 {
-    if (!is_reported(req, method_level(req->method)) || !kvs__trail_is_full(NULL)) {
+    uint32_t level = method_level(req->method);
+
+    if (!is_reported(req, level) || !kvs__trail_is_full(NULL, level)) {
         return 0;
     }
     kvs_postpone(req, 503, "busy", 1000, KVS_AUDIT_FULL);

@@ -59,14 +59,16 @@ static void mock_audit(void *ctx, const struct kvs_audit_event *event)
     }
 }
 
-static int mock_audit_is_full(void *ctx)
+static int mock_audit_is_full(void *ctx, uint32_t level)
 {
     const struct kvs_mock *m = ctx;
 
     for (uint32_t n = 0; n < m->plugin_count; n++) {
         const struct kvs_access_ops *ops = trail_of(m, n);
 
-        if (ops != NULL && ops->audit_is_full != NULL && ops->audit_is_full(m->plugins[n].self)) {
+        if (ops != NULL && ops->audit_is_full != NULL &&
+            ops->audit_level(m->plugins[n].self) >= level &&
+            ops->audit_is_full(m->plugins[n].self)) {
             return 1;
         }
     }

@@ -134,7 +134,7 @@ static inline int kvs_audit_wants(const struct kvs_host *host, uint32_t level)
 /* Whether something of this level must not begin, because it could not be recorded. */
 static inline int kvs_audit_refuses(const struct kvs_host *host, uint32_t level)
 {
-    return kvs_audit_wants(host, level) && host->audit_is_full(host->ctx);
+    return kvs_audit_wants(host, level) && host->audit_is_full(host->ctx, level);
 }
 
 static inline void kvs_audit(const struct kvs_host *host, const struct kvs_audit_event *event)

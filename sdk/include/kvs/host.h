@@ -390,7 +390,7 @@ struct kvs_host {
      * Thread-safe. All three may be NULL. */
     const uint32_t *audit_level;
     void (*audit)(void *ctx, const struct kvs_audit_event *event);
-    int (*audit_is_full)(void *ctx);
+    int (*audit_is_full)(void *ctx, uint32_t level);
     /* The keys for encryption at rest; see kvs/encryption.h. May be NULL. */
     const struct kvs_keys *keys;
 };

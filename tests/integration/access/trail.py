@@ -164,10 +164,11 @@ def levels() -> None:
 
 
 def stuck(when_full: str) -> None:
-    """The trail is a pipe that is not read for a while."""
+    """The trail is a pipe that is not read for a while. That holds back nothing which only a second trail records."""
     os.mkfifo(path(when_full))
     reader = os.open(path(when_full), os.O_RDONLY | os.O_NONBLOCK)
-    server = Server(*tls(), *audit(when_full, record="writes", when_full=when_full, buffer_size="64KiB"))
+    server = Server(*tls(), *audit(when_full, record="writes", when_full=when_full, buffer_size="64KiB"),
+                    f"plugins.access.audit/reads.file={path(f'{when_full}-reads')}", "plugins.access.audit/reads.record=reads")
     server.create("orders", "redis-0")
     web, redis = server.connect(), server.redis()
     keys = [f"{i}-{'k' * 900}" for i in range(200)]

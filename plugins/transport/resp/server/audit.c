@@ -131,6 +131,13 @@ static int is_forbidden(struct kvs_reader notes, uint32_t at)
     return 0;
 }
 
+/* The message of a PUBLISH in a database's frame follows the commit, and is only refused then. */
+static int lacks_channels(const struct call *call, struct row row)
+{
+    return (row.id == CMD_publish || row.id == CMD_spublish) && call->database != CHANNELS_DB &&
+           !token_may_read(call->conn, CHANNELS_DB);
+}
+
 /* A script may flush in a loop, so this counts no more than `max`. */
 static size_t flushes_count(struct kvs_reader notes, size_t max)
 {
@@ -164,7 +171,8 @@ void audit_frame(const struct call *call, struct kvs_slice commands, const struc
         }
         if (o != NULL) {
             command_report(call->conn, call, commands.ptr, all[i],
-                           is_forbidden(o->notes, all[i].at) ? 403 : 200);
+                           is_forbidden(o->notes, all[i].at) || lacks_channels(call, all[i]) ? 403
+                                                                                             : 200);
         } else if (!was_held_back) {
             command_report(call->conn, call, commands.ptr, all[i], call->status);
         }
@@ -269,7 +277,7 @@ int audit_refuses(const struct hub *hub, struct kvs_slice commands)
     }
     for (size_t at = 0; row_next(hub, commands, &at, &row);) {
         if (row.id == CMD_auth || row.id == CMD_hello || may_flush(row.id) ||
-            kvs_audit_wants(hub->host, level_of(commands.ptr, row, &word))) {
+            kvs_audit_refuses(hub->host, level_of(commands.ptr, row, &word))) {
             return 1;
         }
     }
