@@ -177,4 +177,41 @@ def collection_that_both_let_expire():
            lambda a: redis(a, "HSET cart new v"), go_on, "plugins.procedure.redis={}")
 
 
-run_tests(late_copy, expired_collection, collection_in_several_batches, collection_that_both_let_expire)
+def collection_of_a_cache(is_evicted):
+    """The lost writes have filled a cache for a moment, and it has evicted a hash. The leader still has that hash."""
+    def parts(a):
+        return a.must("GET", "/v1/tables/t/items?prefix=%FF")["items"]
+
+    def old(a):
+        a.must("PATCH", "/v1/tables/t", {"max_items": 2000, "when_full": "evict"})
+        redis(a, "HSET cart " + " ".join(f"{n} v" for n in range(600)))
+
+    def last(a):
+        pages = []
+        while len(pages) < (10_000 if is_evicted else 100) and a.must("GET", "/v1/tables/t/items?prefix=cart")["items"]:
+            pages += [f"page{len(pages) + n}" for n in range(100)]
+            redis(a, "MSET " + " v ".join(pages[-100:]) + " v")
+        redis(a, "DEL " + " ".join(pages))
+        until("the cleaner is done", lambda: not is_evicted or not parts(a))
+
+    def go_on(c):
+        def counts():
+            return int(redis(c.servers[0], "HLEN cart")[0][1:]), int(redis(c.servers[0], "HKEYS cart")[0][1:])
+
+        assert counts() == (600, 600)
+        status, said = merge_as_advised(c)
+        assert status == 0 and counts() in ((600, 600), (0, 0)), f"HLEN and HKEYS give {counts()} after {said}"
+
+    forked(old, last, go_on, "plugins.procedure.redis={}")
+
+
+def collection_that_a_cache_has_kept():
+    collection_of_a_cache(False)
+
+
+def collection_that_a_cache_has_evicted():
+    collection_of_a_cache(True)
+
+
+run_tests(late_copy, expired_collection, collection_in_several_batches, collection_that_both_let_expire, collection_that_a_cache_has_kept,
+          collection_that_a_cache_has_evicted)

@@ -5,10 +5,11 @@ import hashlib
 import itertools
 import json
 import pathlib
+import signal
 import subprocess
 import sys
 
-from world import PATIENT, Server, check, encode, until, wire
+from world import PATIENT, Server, check, encode, tags, until, wire
 
 TABLE = "/v1/tables/redis-0"
 server = Server()
@@ -376,6 +377,96 @@ def a_refused_import_leaves_a_collection():
     check(sizes("cart") == (3000, 3000), f"SCARD and SMEMBERS give {sizes('cart')}")
 
 
+def imported(table, *files, flags=()):
+    """Imports one file after the other. Returns the exit code and the warnings of each."""
+    runs = [subprocess.run(command("import", table, *flags), input=b"".join(lines), capture_output=True, check=False) for lines in files]
+    return [(done.returncode, done.stderr) for done in runs]
+
+
+def fresh(**settings):
+    server.ask("DELETE", "/v1/tables/redis-15")
+    server.create("redis-15", **settings)
+    r.gives("OK", "SELECT", 15)
+
+
+def cut_exports_leave_other_collections():
+    """As imports_leave_other_collections, but the export has two files. The control has one."""
+    wrong = []
+    for count, way in itertools.product((1, 2), ("--if-absent", "renamed", "expired")):
+        fresh()
+        fill(r, "cart", 600)
+        r.gives(1, "EXPIREAT", "cart", 4000000000)
+        lines = [line.replace(b"4000000000000", b"1000000000000") if way == "expired" else line for line in exported("redis-15")]
+        key = "order" if way == "renamed" else "cart"
+        r.gives("OK", "RENAME", "cart", key)
+        r.gives(200, "SREM", key, *range(200))
+        said = imported("redis-15", *([lines] if count == 1 else [lines[:100], lines[100:]]), flags=[way] if way == "--if-absent" else [])
+        if sizes(key) != (400, 400):
+            wrong.append(f"{count} files, {way}: SCARD and SMEMBERS give {sizes(key)}, after {said}")
+    check(not wrong, "\n".join(wrong))
+
+
+def cut_exports_keep_consumer_groups():
+    """The cut lies behind the last message. The controls are a whole export, and a table without the stream."""
+    def groups():
+        return r("XPENDING", "jobs", "workers"), len(r("XPENDING", "jobs", "workers", "-", "+", 1000))
+
+    for is_cut, is_empty in (False, False), (True, True), (True, False):
+        fresh()
+        r.pipeline([*(["XADD", "jobs", f"{n}-1", "f", "v"] for n in range(1, 301)), ["XGROUP", "CREATE", "jobs", "workers", 0],
+                    ["XREADGROUP", "GROUP", "workers", "ann", "STREAMS", "jobs", ">"]])
+        before, lines = groups(), exported("redis-15")
+        if is_empty:
+            fresh()
+        said = imported("redis-15", *([lines[:len(lines) // 2], lines[len(lines) // 2:]] if is_cut else [lines]))
+        check(groups() == before, f"cut: {is_cut}, empty: {is_empty}: the pending jobs are {groups()}, not {before}, after {said}")
+
+
+def exports_after_a_stopped_import_are_sound():
+    """An import of an old export is stopped with Ctrl-C. A new, whole export of the table must give the set as it is. The control has no Ctrl-C."""
+    for is_stopped in (False, True):
+        fresh()
+        fill(r, "cart", 600)
+        old = exported("redis-15")
+        r.gives(300, "SREM", "cart", *range(300))
+        if is_stopped:
+            with subprocess.Popen(command("import", "redis-15"), stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as importer:
+                importer.stdin.writelines(old[:402])
+                importer.stdin.flush()
+                until(lambda: len(exported("redis-15")) == 302 + 400, "the entries are written")
+                importer.send_signal(signal.SIGINT)
+                importer.wait()
+        check(sizes("cart") == (300, 300), "a stopped import has changed the set")
+        kvsctl("import", "redis-15", text=kvsctl("export", "redis-15"))
+        check(sizes("cart") == (300, 300), f"stopped: {is_stopped}: SCARD and SMEMBERS give {sizes('cart')}")
+
+
+def cut_exports_follow_their_slots():
+    """A set was renamed in a database without slots, so its id has the slot of its former key. The import may be refused, but then
+    must leave the set in the table. The controls: one file, or no renaming."""
+    former, key = (tag + b"cart" for tag in tags(2))
+    for first, cut in (former, None), (key, 100), (former, 100), (former, 1):
+        fresh()
+        fill(r, first, 600)
+        r.gives("OK", "RENAME", first, key)
+        lines = exported("redis-15")
+        fresh(slots="on", partitions=2)
+        fill(r, key, 600)
+        said = imported("redis-15", *([lines[:cut], lines[cut:]] if cut else [lines]))
+        check(sizes(key) == (600, 600), f"{first}, cut at {cut}: SCARD and SMEMBERS give {sizes(key)}, after {said}")
+
+
+def cut_exports_come_in_any_order():
+    """Into an empty table, as with `xargs -P`. The control is the order of the export."""
+    for order in itertools.permutations(range(3)):
+        fresh()
+        fill(r, "cart", 600)
+        lines = exported("redis-15")
+        fresh()
+        said = imported("redis-15", *(lines[n * 201:(n + 1) * 201] for n in order))
+        check(sizes("cart") == (600, 600), f"files {order}: SCARD and SMEMBERS give {sizes('cart')}, after {said}")
+
+
 def exports_keep_collections_whole():
     def resume(lines, expected=b""):
         path = pathlib.Path(server.work, "export")
@@ -437,7 +528,9 @@ for test in (strings_are_items, a_partition_key_shares_its_collection, the_forma
              parts_follow_their_heads, newer_commands_work, abandoned_scans_displace_no_running_one,
              lists_make_room, all_survives_a_kill_and_a_restore, a_cache_evicts_collections_as_a_whole,
              a_full_table_still_pops, scripts_keep_to_max_bytes, exports_keep_collections_whole, imports_leave_other_collections,
-             stopped_imports_leave_collections_whole, imports_take_collections_in_any_form, a_refused_import_leaves_a_collection):
+             stopped_imports_leave_collections_whole, imports_take_collections_in_any_form, a_refused_import_leaves_a_collection,
+             cut_exports_leave_other_collections, cut_exports_keep_consumer_groups, exports_after_a_stopped_import_are_sound,
+             cut_exports_follow_their_slots, cut_exports_come_in_any_order):
     if test.__name__ in (sys.argv[3:] or [test.__name__]):
         test()
 server.stop()
