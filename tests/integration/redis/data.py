@@ -406,6 +406,17 @@ def cut_exports_leave_other_collections():
     check(not wrong, "\n".join(wrong))
 
 
+def garbage_of_an_export_leaves_a_collection():
+    """The export is of a copy in which the set was deleted: the cleaner was done (the control), or had yet to delete its parts."""
+    for is_cleaned in (True, False):
+        fresh()
+        fill(r, "cart", 600)
+        lines = [b'{"key": "other", "value": "1"}\n', *([] if is_cleaned else exported("redis-15")[1:])]
+        r.gives(200, "SREM", "cart", *range(200))
+        kvsctl("import", "redis-15", "--if-absent", text=b"".join(lines))
+        check(sizes("cart") == (400, 400), f"cleaned: {is_cleaned}: SCARD and SMEMBERS give {sizes('cart')}")
+
+
 def cut_exports_keep_consumer_groups():
     """The cut lies behind the last message. The controls are a whole export, and a table without the stream."""
     def groups():
@@ -530,7 +541,7 @@ for test in (strings_are_items, a_partition_key_shares_its_collection, the_forma
              a_full_table_still_pops, scripts_keep_to_max_bytes, exports_keep_collections_whole, imports_leave_other_collections,
              stopped_imports_leave_collections_whole, imports_take_collections_in_any_form, a_refused_import_leaves_a_collection,
              cut_exports_leave_other_collections, cut_exports_keep_consumer_groups, exports_after_a_stopped_import_are_sound,
-             cut_exports_follow_their_slots, cut_exports_come_in_any_order):
+             garbage_of_an_export_leaves_a_collection, cut_exports_follow_their_slots, cut_exports_come_in_any_order):
     if test.__name__ in (sys.argv[3:] or [test.__name__]):
         test()
 server.stop()
