@@ -14,6 +14,7 @@ static const struct {
     const char *name, *text;
 } STATES[KEPT_STATES] = {[KEPT_MISSING] = {"missing", "missing"},
                          [KEPT_SAME] = {"same", "already there"},
+                         [KEPT_NEEDLESS] = {"needless", "not needed"},
                          [KEPT_NEWER] = {"newer", "changed since"},
                          [KEPT_TIED] = {"tied", "missing, but tied to one that changed"},
                          [KEPT_UNSURE] = {"unsure", "missing, or deleted since"}};

@@ -5,7 +5,10 @@
 
 #include <stdlib.h>
 
+#include "kvs/procedure.h"
 #include "redis_items.h"
+
+#define ID_SIZE (ENTRY_SPACE_AT - PREFIX_SIZE)
 
 struct kvs_slice kept_bytes(struct ctl *ctl, const json_t *change, const char *name)
 {
@@ -88,6 +91,19 @@ static enum kept_turn turn_of(struct kvs_slice key)
                                             : TURN_OTHER;
 }
 
+/* A marker or an entry. Programs may have items of their own with such keys. */
+static int is_part(const struct kept *k, const struct kept_item *it)
+{
+    if (it->turn != TURN_ENTRY && it->turn != TURN_MARKER) {
+        return 0;
+    }
+    if (!is_kind(it->change, "delete")) {
+        return kvs_slice_eq_str(kept_bytes(k->ctl, it->change, "content_type"), KVS_PART_TYPE);
+    }
+    return it->now->code != 0 || (it->now->item.content_type != NULL &&
+                                  strcmp(it->now->item.content_type, KVS_PART_TYPE) == 0);
+}
+
 static void ties_complete(const struct kept *k)
 {
     json_t *firsts = json_object();
@@ -98,12 +114,182 @@ static void ties_complete(const struct kept *k)
         struct kvs_slice group = kept_bytes(k->ctl, kept_at(k, i)->change, "partition_key");
 
         tie(k, i, number_in(firsts, group.ptr != NULL ? group : key, i));
-        has_parts |= kept_at(k, i)->turn == TURN_ENTRY || kept_at(k, i)->turn == TURN_MARKER;
+        has_parts |= is_part(k, kept_at(k, i)) && kept_at(k, i)->state != KEPT_NEEDLESS;
     }
     for (size_t i = 0; i < kept_count(k); i++) {
         kept_at(k, i)->tie = has_parts ? 0 : k->is_forced ? i : tie_of(k, i);
     }
     json_decref(firsts);
+}
+
+/* ---- large collections ----------------------------------------------------------------------- */
+
+/* What is known about the collection with one id. */
+struct collection {
+    int was_written;      /* the kept writes have had a head with this id */
+    int lives;            /* their result has one */
+    int has_kept_marker;  /* their result has its marker, so they have created or renamed it */
+    uint64_t entry_count; /* of the entries in their result */
+    int was_looked_up, has_marker; /* in the table */
+    int is_held; /* the head that this marker names is in the table, and among the kept items */
+};
+
+/* The result is valid until the next call. */
+static struct collection *collection_of(struct kept *k, const char *id)
+{
+    size_t count = k->collections.len / sizeof(struct collection);
+    size_t i = number_in(k->ids, kvs_slice(id, ID_SIZE), count);
+
+    if (i == count) {
+        kvs_buf_append(&k->collections, &(struct collection){0}, sizeof(struct collection));
+        need_memory(!k->collections.failed);
+    }
+    return (struct collection *)(void *)k->collections.ptr + i;
+}
+
+/* NULL unless the change writes the head of a large collection. */
+static struct collection *collection_of_head(struct kept *k, const json_t *change,
+                                             struct head_parts *ret_parts)
+{
+    struct kvs_slice type = kept_bytes(k->ctl, change, "content_type"), value;
+
+    if (type.len < strlen(HEAD_PREFIX) || memcmp(type.ptr, HEAD_PREFIX, strlen(HEAD_PREFIX)) != 0) {
+        return NULL;
+    }
+    value = kept_bytes(k->ctl, change, "value");
+    return head_parts_read(kept_bytes(k->ctl, change, "key"), type, value, ret_parts)
+               ? collection_of(k, value.ptr + ret_parts->id_at)
+               : NULL;
+}
+
+static struct collection *collection_of_part(struct kept *k, const struct kept_item *part)
+{
+    return collection_of(k, kept_bytes(k->ctl, part->change, "key").ptr + PREFIX_SIZE);
+}
+
+/* Returns NULL after printing the reason if the table says neither what it has nor that it has
+ * nothing. */
+static struct kvs_result *item_get(const struct kept *k, struct kvs_slice key,
+                                   struct kvs_slice partition_key)
+{
+    struct kvs_result *r =
+        ctl_item(k->ctl, k->table,
+                 &(struct kvs_op){.kind = KVS_OP_GET, .key = key, .partition_key = partition_key});
+
+    if (r->code != 0 && strcmp(r->problem, "not_found") != 0) {
+        (void)fail_result(k->ctl, r);
+        kvs_result_free(r);
+        return NULL;
+    }
+    return r;
+}
+
+/* Tells an item from all others. A partition key that is the key is the same as none. */
+static struct kvs_slice place_of(struct kvs_buf *room, struct kvs_slice key,
+                                 struct kvs_slice partition_key)
+{
+    kvs_buf_clear(room);
+    kvs_buf_sized(room, key);
+    kvs_buf_sized(room, partition_key.len > 0 ? partition_key : key);
+    need_memory(!room->failed);
+    return kvs_buf_slice(room);
+}
+
+/* Asks the table's marker where the head is: the kept writes may not mention that, and a GET does
+ * not return the head of a string in pieces. `present` has the places of the kept items that the
+ * table has. An entry may have a partition key that its marker lacks. */
+static int marker_look_up(struct kept *k, const struct kept_item *part, const json_t *present,
+                          struct kvs_buf *room)
+{
+    struct kvs_slice group = kept_bytes(k->ctl, part->change, "partition_key");
+    struct collection *c = collection_of_part(k, part);
+    char key[ENTRY_SPACE_AT] = MARKER_PREFIX;
+    struct kvs_result *r;
+
+    memcpy(key + PREFIX_SIZE, kept_bytes(k->ctl, part->change, "key").ptr + PREFIX_SIZE, ID_SIZE);
+    r = item_get(k, kvs_slice(key, sizeof key), group);
+    if (r != NULL && r->code != 0 && group.len > 0) {
+        kvs_result_free(r);
+        group = kvs_slice(NULL, 0);
+        r = item_get(k, kvs_slice(key, sizeof key), group);
+    }
+    if (r == NULL) {
+        return 0;
+    }
+    c->was_looked_up = 1;
+    c->has_marker = r->code == 0;
+    if (c->has_marker) {
+        struct kvs_slice head = place_of(room, r->item.value, group);
+
+        c->is_held = json_object_getn(present, head.ptr, head.len) != NULL;
+    }
+    kvs_result_free(r);
+    return 1;
+}
+
+static int collections_read(struct kept *k)
+{
+    json_t *present = json_object();
+    struct head_parts parts;
+    struct kvs_buf room;
+    int is_read = 1;
+
+    kvs_buf_init(&room, &ctl_heap, &ctl_memory);
+    for (size_t i = 0; i < kept_count(k); i++) {
+        const struct kept_item *it = kept_at(k, i);
+        struct collection *c = collection_of_head(k, it->change, &parts);
+
+        if (c != NULL && !kept_is_gone(it->change)) {
+            c->lives = 1;
+        }
+        if (it->now->code == 0 && it->turn == TURN_OTHER) {
+            (void)number_in(present,
+                            place_of(&room, kept_bytes(k->ctl, it->change, "key"),
+                                     kept_bytes(k->ctl, it->change, "partition_key")),
+                            i);
+        }
+    }
+    for (size_t i = 0; is_read && i < kept_count(k); i++) {
+        const struct kept_item *it = kept_at(k, i);
+        struct collection *c = is_part(k, it) ? collection_of_part(k, it) : NULL;
+
+        if (c != NULL) {
+            c->has_kept_marker |= it->turn == TURN_MARKER && !kept_is_gone(it->change);
+            c->entry_count += it->turn == TURN_ENTRY && !kept_is_gone(it->change);
+            is_read = c->was_looked_up || marker_look_up(k, it, present, &room);
+        }
+    }
+    kvs_buf_fini(&room);
+    json_decref(present);
+    return is_read;
+}
+
+/* Whether this is a part whose head the merge does not write. Only a restore adds parts and leaves
+ * their head alone: these are wanted. */
+static int is_needless(struct kept *k, const struct kept_item *it)
+{
+    const struct collection *c = is_part(k, it) ? collection_of_part(k, it) : NULL;
+
+    return c != NULL && !c->is_held && !c->lives && (c->was_written || kept_is_gone(it->change));
+}
+
+/* Whether the change builds on what the table has no longer, as after an expiry or an eviction. */
+static int is_partial(struct kept *k, const struct kept_item *it, int is_traced)
+{
+    struct head_parts parts;
+    const struct collection *c = collection_of_head(k, it->change, &parts);
+
+    if (kept_is_gone(it->change)) {
+        return 0;
+    }
+    if (c == NULL || !c->has_kept_marker) {
+        return it->now->code != 0 && (kept_is_touch(it->change) ||
+                                      head_has_parts(kept_bytes(k->ctl, it->change, "key"),
+                                                     kept_bytes(k->ctl, it->change, "content_type"),
+                                                     kept_bytes(k->ctl, it->change, "value")));
+    }
+    /* Without a marker in the table it is new, or else the leader's log shows that one's delete. */
+    return c->has_marker ? !c->is_held : !is_traced && c->entry_count < parts.item_count_min;
 }
 
 /* ---- the log of the replica ------------------------------------------------------------------ */
@@ -112,11 +298,16 @@ static void ties_complete(const struct kept *k)
 static size_t fold(struct kept *k, json_t *names, json_t *change, size_t last)
 {
     char *name = name_of(change);
-    /* The leader expires items by itself. */
+    struct head_parts parts;
+    struct collection *c = collection_of_head(k, change, &parts);
+    /* The leader expires and evicts items by itself. */
     int matters = !is_kind(change, "expire") || json_object_get(names, name) != NULL;
     size_t i = matters ? number_in(names, kvs_slice_str(name), kept_count(k)) : last;
 
     free(name);
+    if (c != NULL) {
+        c->was_written = 1;
+    }
     if (!matters) {
         return last;
     }
@@ -173,13 +364,9 @@ static int items_get(const struct kept *k)
         const char *dash;
         uint64_t offset = 0;
 
-        it->now = ctl_item(
-            ctl, k->table,
-            &(struct kvs_op){.kind = KVS_OP_GET,
-                             .key = kept_bytes(ctl, it->change, "key"),
-                             .partition_key = kept_bytes(ctl, it->change, "partition_key")});
-        if (it->now->code != 0 && strcmp(it->now->problem, "not_found") != 0) {
-            (void)fail_result(ctl, it->now);
+        it->now = item_get(k, kept_bytes(ctl, it->change, "key"),
+                           kept_bytes(ctl, it->change, "partition_key"));
+        if (it->now == NULL) {
             return 0;
         }
         dash = it->now->code != 0 ? NULL : strchr(it->now->item.version, '-');
@@ -237,125 +424,41 @@ static int is_same(struct ctl *ctl, const struct kept_item *it)
                 : kvs_slice_eq(kept_bytes(ctl, it->change, "value"), it->now->item.value));
 }
 
-/* A set of the keys of the heads whose markers are kept, and with them all their entries. The
- * marker of an older collection counts as changed once its entries were deleted. */
-static json_t *whole_heads(const struct kept *k)
+static enum kept_state state_of(struct kept *k, const struct kept_item *it, int is_traced)
 {
-    json_t *set = json_object();
-
-    for (size_t i = 0; i < kept_count(k); i++) {
-        struct kvs_slice head = kept_bytes(k->ctl, kept_at(k, i)->change, "value");
-
-        if (kept_at(k, i)->turn == TURN_MARKER && head.ptr != NULL) {
-            (void)number_in(set, head, i);
-        }
+    if (is_needless(k, it)) {
+        return KEPT_NEEDLESS;
     }
-    return set;
-}
-
-static int is_large_head(struct ctl *ctl, const json_t *change)
-{
-    return head_has_parts(kept_bytes(ctl, change, "key"), kept_bytes(ctl, change, "content_type"),
-                          kept_bytes(ctl, change, "value"));
-}
-
-/* Whether the change builds on what the table had, which is lost if the item has expired. */
-static int is_partial(struct ctl *ctl, const json_t *change, const json_t *whole)
-{
-    struct kvs_slice key = kept_bytes(ctl, change, "key");
-
-    return kept_is_touch(change) ||
-           (is_large_head(ctl, change) && json_object_getn(whole, key.ptr, key.len) == NULL);
-}
-
-static enum kept_state state_of(const struct kept *k, const struct kept_item *it,
-                                const json_t *whole, int is_traced)
-{
     if (is_same(k->ctl, it)) {
         return KEPT_SAME;
     }
-    if (it->was_changed || (it->now->code != 0 && is_partial(k->ctl, it->change, whole))) {
+    if (it->was_changed || is_partial(k, it, is_traced)) {
         return KEPT_NEWER;
     }
     return it->now->code == 0 || is_traced || k->is_forced ? KEPT_MISSING : KEPT_UNSURE;
-}
-
-static struct kvs_slice id_of(const struct kept *k, const struct kept_item *part)
-{
-    return kvs_slice(kept_bytes(k->ctl, part->change, "key").ptr + PREFIX_SIZE,
-                     ENTRY_SPACE_AT - PREFIX_SIZE);
-}
-
-/* `marked` has 1 or 0 for each id of which it is known whether it has a marker. */
-static int has_marker(const struct kept *k, const struct kept_item *entry, json_t *marked)
-{
-    struct kvs_slice id = id_of(k, entry);
-    char key[ENTRY_SPACE_AT] = MARKER_PREFIX;
-    struct kvs_result *r;
-    size_t has;
-
-    if (json_object_getn(marked, id.ptr, id.len) != NULL) {
-        return number_in(marked, id, 0) != 0;
-    }
-    memcpy(key + PREFIX_SIZE, id.ptr, id.len);
-    r = ctl_item(
-        k->ctl, k->table,
-        &(struct kvs_op){.kind = KVS_OP_GET,
-                         .key = kvs_slice(key, sizeof key),
-                         .partition_key = kept_bytes(k->ctl, entry->change, "partition_key")});
-    has = number_in(marked, id, r->code == 0 || strcmp(r->problem, "not_found") != 0);
-    kvs_result_free(r);
-    return has != 0;
-}
-
-/* The entries of a collection that has expired in both copies would stay for ever. */
-static void expired_entries_drop(const struct kept *k)
-{
-    json_t *marked = json_object();
-    int has_expired = 0;
-
-    for (size_t i = 0; i < kept_count(k); i++) {
-        const struct kept_item *it = kept_at(k, i);
-
-        has_expired |=
-            it->state == KEPT_SAME && it->now->code != 0 && is_large_head(k->ctl, it->change);
-        if (it->turn == TURN_MARKER) {
-            (void)number_in(marked, id_of(k, it), 1);
-        }
-    }
-    for (size_t i = 0; has_expired && i < kept_count(k); i++) {
-        struct kept_item *it = kept_at(k, i);
-
-        if (it->state == KEPT_MISSING && it->turn == TURN_ENTRY && !has_marker(k, it, marked)) {
-            it->state = KEPT_SAME;
-        }
-    }
-    json_decref(marked);
 }
 
 /* An equal value is no proof of the same write: two transfers may leave one account alike. */
 static void compare(struct kept *k, int is_traced)
 {
     uint8_t *is_blocked = kvs_arena_xcalloc(&k->ctl->arena, kept_count(k) + 1);
-    json_t *whole = whole_heads(k);
 
+    for (size_t i = 0; i < kept_count(k); i++) {
+        kept_at(k, i)->state = state_of(k, kept_at(k, i), is_traced);
+    }
     ties_complete(k);
     for (size_t i = 0; i < kept_count(k); i++) {
-        struct kept_item *it = kept_at(k, i);
+        const struct kept_item *it = kept_at(k, i);
 
-        it->state = state_of(k, it, whole, is_traced);
-        is_blocked[it->tie] |= it->was_changed || it->state >= KEPT_NEWER;
+        is_blocked[it->tie] |=
+            it->state != KEPT_NEEDLESS && (it->was_changed || it->state >= KEPT_NEWER);
     }
     for (size_t i = 0; i < kept_count(k); i++) {
         struct kept_item *it = kept_at(k, i);
 
         it->state = it->state == KEPT_MISSING && is_blocked[it->tie] ? KEPT_TIED : it->state;
+        k->counts[it->state]++;
     }
-    expired_entries_drop(k);
-    for (size_t i = 0; i < kept_count(k); i++) {
-        k->counts[kept_at(k, i)->state]++;
-    }
-    json_decref(whole);
 }
 
 static int has_absent(const struct kept *k)
@@ -375,11 +478,15 @@ int kept_read(struct kept *k)
     int is_read;
 
     kvs_buf_init(&k->all, &ctl_heap, &ctl_memory);
+    kvs_buf_init(&k->collections, &ctl_heap, &ctl_memory);
+    k->ids = json_object();
     memset(k->counts, 0, sizeof k->counts);
-    is_read = changes_read(k, names) && items_get(k);
+    is_read = changes_read(k, names) && items_get(k) && collections_read(k);
     if (is_read) {
         compare(k, !has_absent(k) || absent_ones_trace(k, names));
     }
+    kvs_buf_fini(&k->collections);
+    json_decref(k->ids);
     json_decref(names);
     return is_read;
 }

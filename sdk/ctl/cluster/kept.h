@@ -5,7 +5,11 @@
  * Of each item, only the result of these writes matters. It is *missing* if the partition has not
  * changed the item since the copies parted. Items are *tied* if they were written together or have
  * the same partition key; all are if a large collection of Redis is among them. Tied items are
- * brought back together or not at all. */
+ * brought back together or not at all.
+ *
+ * The parts of such a collection change only together with its head. Otherwise they are *needless*:
+ * the table still uses its own, or its cleaner deletes them. And a head comes back only if the table
+ * still has the collection, or the kept writes have all of it. */
 #ifndef CTL_KEPT_H
 #define CTL_KEPT_H
 
@@ -13,10 +17,11 @@
 
 enum kept_state {
     KEPT_MISSING,
-    KEPT_SAME,   /* the table has this result */
-    KEPT_NEWER,  /* the table has changed the item otherwise */
-    KEPT_TIED,   /* it is missing, but the table has changed one that it is tied to */
-    KEPT_UNSURE, /* it is absent, and the leader no longer knows whether it has deleted it */
+    KEPT_SAME,     /* the table has this result */
+    KEPT_NEEDLESS, /* a part of a collection whose head is not written */
+    KEPT_NEWER,    /* the table has changed the item otherwise */
+    KEPT_TIED,     /* it is missing, but the table has changed one that it is tied to */
+    KEPT_UNSURE,   /* it is absent, and the leader no longer knows whether it has deleted it */
     KEPT_STATES
 };
 
@@ -41,6 +46,8 @@ struct kept {
     uint64_t fork;      /* the offset at which the copies have parted */
     struct kvs_buf all; /* of struct kept_item */
     uint64_t counts[KEPT_STATES];
+    struct kvs_buf collections; /* only during kept_read, like the next */
+    json_t *ids;                /* the index of each among them */
 };
 
 static inline size_t kept_count(const struct kept *k)
