@@ -4,6 +4,7 @@
 
     merges.py SOURCE_DIR BUILD_DIR [NAME..]"""
 import http.client
+import itertools
 import json
 import shutil
 
@@ -41,9 +42,13 @@ def last_items(a):
     a.must("PUT", ITEM + "new", 1)
 
 
-def fork(c, write_old, write_last):
+def fork(c, write_old, write_last, tables):
     """Only the second server, which is then down, has the last writes. False: the metadata has noticed the setback of the first."""
     a, late, behind = filled(c, "t", max_value_bytes=16 << 20)
+    for name, settings in tables:
+        a.must("POST", "/v1/tables", {"name": name, "partitions": 1, "replication_factor": 3} | settings, also=(409,))
+    for name, _ in tables:
+        until("its replicas", lambda t=name: c.count(t) == 0)
     a.must("PATCH", "/v1/configuration", {"late_replica_wait": "1s"})
     behind.stop()
     write_old(a)
@@ -94,10 +99,10 @@ def merge(c):
     assert len(a.must("GET", ITEM + "large")) == LARGE // 2 and c.partition("t")["unclean_elections"] == 0
 
 
-def forked(write_old, write_last, go_on, *settings):
+def forked(write_old, write_last, go_on, *settings, tables=()):
     for _ in range(8):
         with Cluster(3, *settings) as c:
-            if fork(c, write_old, write_last):
+            if fork(c, write_old, write_last, tables):
                 go_on(c)
                 return
     raise AssertionError("the setback is always noticed")
@@ -107,10 +112,10 @@ def late_copy():
     forked(old_items, last_items, merge)
 
 
-def redis(server, commands):
+def redis(server, commands, table="t", query=""):
     def attempt():
         connection = http.client.HTTPConnection("127.0.0.1", server.port, timeout=20)
-        connection.request("POST", "/v1/tables/t/procedures/redis/run", commands)
+        connection.request("POST", f"/v1/tables/{table}/procedures/redis/run{query}", commands)
         response = connection.getresponse()
         return response.status == 200 and response.read().decode().split()
     return until("a reply to " + commands[:30], attempt)
@@ -213,5 +218,123 @@ def collection_that_a_cache_has_evicted():
     collection_of_a_cache(True)
 
 
+# How a collection of each type is filled, changed and read. K is its key, R another one, and WHO the branch.
+TYPES = [("HSET K " + " ".join(f"f{n} v" for n in range(140)), "HSET K WHO v\nHDEL K f1", "HLEN K\nHGETALL K"),
+         ("RPUSH K " + " ".join(f"e{n}" for n in range(200)), "RPUSH K WHO\nLSET K 70 WHO", "LLEN K\nLRANGE K 0 -1"),
+         ("SADD K " + " ".join(f"m{n}" for n in range(140)), "SADD K WHO\nSREM K m1", "SCARD K\nSMEMBERS K"),
+         ("SETRANGE K 20000 " + "x" * 3000, "SETRANGE K 1 WHO\nAPPEND K z", "STRLEN K\nGET K")]
+DEEDS = {"none": "PING", "change": "CHANGE", "delete": "DEL K", "rename": "RENAME K R", "evict": "PING", "string": "SET K WHO", "flush": "FLUSHDB",
+         "extend": "EXPIRE K 9999", "renew": "DEL K\nFILL\nCHANGE", "drop": "CHANGE\nDEL K", "lapse": "CHANGE\nPEXPIRE K 1",
+         "fields": "HPEXPIRE K 1 FIELDS 1 f2\nHEXPIRE K 9999 FIELDS 1 f3", "clean": "PING"}
+
+
+class Pair:
+    """A table with one collection, to which the lost writes do one thing and the leader another. In one table, all would be tied."""
+
+    def __init__(self, number, lost, leader):
+        self.name, self.lost, self.leader, self.branches = f"{lost}-{leader}", lost, leader, {}
+        self.fill, self.change, self.read = TYPES[0 if lost == "fields" else number % len(TYPES)]
+        self.query = "" if lost in ("fields", "flush") else ["", "?partition_key=p", "?partition_key=K"][number % 3]
+
+    def run(self, a, commands, who=""):
+        commands = commands.replace("FILL", self.fill).replace("CHANGE", self.change).replace("WHO", who)
+        return redis(a, commands, self.name, self.query)
+
+    def items(self, a, prefix):
+        return a.must("GET", f"/v1/tables/{self.name}/items?prefix={prefix}")["items"]
+
+    def view(self, a):
+        read = self.read + "\nTYPE K\nEXPIRETIME K"
+        return self.run(a, read + "\n" + read.replace(" K", " R"))
+
+    def do(self, a, deed, who):
+        self.run(a, DEEDS[deed] + "\nSET WHO 1", who)
+        if deed == "evict":
+            pages = []
+            while self.items(a, "K"):
+                pages += [f"{who}{len(pages) + n}" for n in range(100)]
+                self.run(a, "MSET " + " v ".join(pages[-100:]) + " v")
+            self.run(a, "DEL " + " ".join(pages))
+        elif deed == "clean":  # what is merged of an eviction if the cleaner has only begun
+            entry = {name: value for name, value in self.items(a, "%FFm")[0].items() if "key" in name}
+            a.must("POST", f"/v1/tables/{self.name}/batch", [{"op": "delete"} | entry])
+
+    def settle(self, a):
+        """Returns what clients see once each marker has a head."""
+        def is_clean():
+            heads = [item for key in "KR" for item in self.items(a, key) if "x.redis-" in item.get("content_type", "")]
+            return len(self.items(a, "%FFc")) == len(heads) and (heads or not self.items(a, "%FFm"))
+        until(f"{self.name} has no garbage", lambda: self.query or is_clean())  # the cleaner sees no partition keys
+        return self.view(a)
+
+    def merge(self, a):
+        until("its log", lambda: a.ctl("partitions", "diff", self.name + "/0")[0] == 0)
+        status, said = a.ctl("partitions", "merge", self.name + "/0", "--force", "--accept-data-loss", "-o", "json")
+        assert status == 0, said
+        whose = ["leader"] if self.lost in ("evict", "clean") else ["lost"] if self.leader == "none" else ["lost", "leader"]
+        view = self.view(a)
+        assert view in [self.branches[who] for who in whose], f"{self.name}: {str(view)[:200]} after {said}"
+        assert len(whose) == 2 or json.loads(said)["given_up"] == 0, f"{self.name}: {said}"
+
+
+def collections_of_either_branch():
+    """Whatever each branch has done to a collection, it ends as one of them has it, and no part is left over."""
+    deeds = itertools.product(list(DEEDS)[1:], list(DEEDS)[:5])
+    pairs = [Pair(number, *both) for number, both in enumerate(deeds)]
+
+    def branch(a, who):
+        for pair in pairs:
+            pair.do(a, getattr(pair, who), who)
+        for pair in pairs:
+            pair.branches[who] = pair.settle(a)
+
+    def old(a):
+        for pair in pairs:
+            said = pair.run(a, "FILL")
+            assert pair.items(a, "%FFc"), f"{pair.name} is not large after {said}"
+
+    def last(a):
+        redis(a, "SET last 1")  # fork() looks at this table
+        branch(a, "lost")
+
+    def go_on(c):
+        a, late, _ = c.servers
+        branch(a, "leader")
+        late.start()
+        for pair in pairs:
+            until(pair.name + " is noted", lambda p=pair: c.partition(p.name).get("diverged") == [late.name])
+            pair.merge(a)
+        for pair in pairs:
+            pair.settle(a)
+
+    settings = {"max_items": 600, "when_full": "evict", "split_above_bytes": "16KiB"}
+    forked(old, last, go_on, "plugins.procedure.redis={}", tables=[(pair.name, settings) for pair in pairs])
+
+
+def garbage_of_both_branches():
+    """Both cleaners delete the same parts. That is no conflict, and the items of a program are no parts, whatever their keys."""
+    own = ["%FFm" + "12345678" + name for name in ("old", "new")]
+
+    def parts(a):
+        return [item for item in a.must("GET", "/v1/tables/t/items?prefix=%FF")["items"] if "kvs-part" in item.get("content_type", "")]
+
+    def old(a):
+        a.must("PUT", ITEM + own[0], 1)
+        redis(a, "SADD set " + " ".join(f"m{n}" for n in range(5000)))
+        redis(a, "DEL set")
+
+    def last(a):
+        until("the cleaner is done", lambda: not parts(a))
+        a.must("DELETE", ITEM + own[0])
+        a.must("PUT", ITEM + own[1], 1)
+
+    def go_on(c):
+        until("the cleaner is done", lambda: not parts(c.servers[0]))
+        status, said = merge_as_advised(c)
+        assert status == 0 and [c.servers[0].ask("GET", ITEM + key)[0] for key in own] == [404, 200], said
+
+    forked(old, last, go_on, "plugins.procedure.redis={}")
+
+
 run_tests(late_copy, expired_collection, collection_in_several_batches, collection_that_both_let_expire, collection_that_a_cache_has_kept,
-          collection_that_a_cache_has_evicted)
+          collection_that_a_cache_has_evicted, collections_of_either_branch, garbage_of_both_branches)
