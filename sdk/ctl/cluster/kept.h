@@ -8,8 +8,8 @@
  * brought back together or not at all.
  *
  * The parts of such a collection change only together with its head. Otherwise they are *needless*:
- * the table still uses its own, or its cleaner deletes them. And a head comes back only if the table
- * still has the collection, or the kept writes have all of it. */
+ * the table still uses its own, or its cleaner deletes them. And a head comes back only if the
+ * table still has the collection, or the kept writes have all of it. */
 #ifndef CTL_KEPT_H
 #define CTL_KEPT_H
 
