@@ -5,6 +5,9 @@
 
 #include <gnutls/crypto.h>
 
+#define RECORD_KINDS   "cgnop" /* the first bytes of their names; see format.md */
+#define NAME_WHOLE_MAX 512u    /* bytes of a name that is not cut in its key */
+
 size_t redis_key_store(struct kvs_slice name, char *room)
 {
     size_t escape_len = redis_key_is_escaped(name) ? PREFIX_SIZE : 0;
@@ -66,6 +69,19 @@ static uint64_t items_with_blocks(struct kvs_reader *r, uint64_t entry_count)
     return block_count + (entry_count > in_blocks ? entry_count - in_blocks : 0);
 }
 
+/* Reads on from those figures to the number of items that a removal has left so far. */
+static uint64_t items_with_removal(struct kvs_reader *r)
+{
+    for (int end = 0; end < 2; end++) {
+        (void)kvs_read_u8(r);
+        if (kvs_read_u8(r) != 0) {
+            (void)kvs_read_sized(r);
+        }
+    }
+    varints_skip(r, 3);
+    return kvs_read_varint(r);
+}
+
 int head_parts_read(struct kvs_slice key, struct kvs_slice content_type, struct kvs_slice value,
                     struct head_parts *ret)
 {
@@ -91,10 +107,50 @@ int head_parts_read(struct kvs_slice key, struct kvs_slice content_type, struct 
     }
     ret->id_at = value.len - r.rest.len;
     (void)kvs_read_bytes(&r, ENTRY_SPACE_AT - PREFIX_SIZE);
-    if (form == HEAD_WITH_BLOCKS) {
+    if (form >= HEAD_WITH_BLOCKS) {
         count = items_with_blocks(&r, count);
     }
-    /* A removal goes on while the collection is read, so any number of items may be left. */
-    ret->item_count_min = form < HEAD_WITH_REMOVAL ? count : 0;
+    if (form >= HEAD_WITH_REMOVAL) {
+        count = items_with_removal(&r);
+    }
+    ret->item_count = count;
+    ret->omits_groups = type->field_count == STREAM_FIELD_COUNT && form < HEAD_WITH_REMOVAL;
     return !r.failed;
+}
+
+void part_census_add(struct part_census *c, struct kvs_slice key, struct kvs_slice value)
+{
+    struct kvs_reader name = kvs_read_begin(key), r = kvs_read_begin(value);
+    uint8_t space, kind;
+
+    (void)kvs_read_bytes(&name, ENTRY_SPACE_AT);
+    space = kvs_read_u8(&name);
+    kind = kvs_read_u8(&name);
+    c->item_count++;
+    if (space != LOOSE_SPACES[1] || kind == 0 || strchr(RECORD_KINDS, kind) == NULL) {
+        return;
+    }
+    c->record_count++;
+    c->has_first_records |= kind <= GROUP_RECORD;
+    if (kind == 'n') {
+        c->has_number = 1;
+        c->record_count_told++;
+    } else if (kind == GROUP_RECORD) {
+        if (1 + name.rest.len > NAME_WHOLE_MAX) {
+            (void)kvs_read_sized(&r);
+        }
+        varints_skip(&r, 4);
+        c->record_count_told += 1 + 2 * kvs_read_varint(&r); /* the pending entries */
+        c->record_count_told += kvs_read_varint(&r);         /* the consumers */
+    }
+}
+
+int part_census_cmp(const struct part_census *c, const struct head_parts *head)
+{
+    uint64_t told = head->item_count + (head->omits_groups ? c->record_count_told : 0);
+
+    if (head->omits_groups && c->record_count > 0 && !c->has_number) {
+        return -1;
+    }
+    return (c->item_count > told) - (c->item_count < told);
 }

@@ -92,13 +92,29 @@ static inline int head_has_parts(struct kvs_slice key, struct kvs_slice content_
 
 /* What such a head says about its parts. */
 struct head_parts {
-    size_t id_at;            /* the offset of the id in the value */
-    uint64_t item_count_min; /* of entries and blocks; a stream has more for its groups */
+    size_t id_at;        /* the offset of the id in the value */
+    uint64_t item_count; /* of entries and blocks */
+    int omits_groups;    /* it is a stream, and the records of its groups are not among those */
 };
 
 /* Returns 0 if the head is damaged, or has a later format. */
 int head_parts_read(struct kvs_slice key, struct kvs_slice content_type, struct kvs_slice value,
                     struct head_parts *ret);
+
+/* Counts the items with ENTRY_PREFIX and one id. It begins as zeros. */
+struct part_census {
+    uint64_t item_count;
+    uint64_t record_count;      /* those of them that belong to consumer groups */
+    uint64_t record_count_told; /* by the groups, and by the record that numbers them */
+    int has_first_records;      /* of a consumer or a group: they sort before the others */
+    int has_number;
+};
+
+/* Only the values of streams are needed. */
+void part_census_add(struct part_census *c, struct kvs_slice key, struct kvs_slice value);
+/* Less than 0 if the collection lacks items, more if it has too many. Nothing tells that a stream
+ * lacks all records of its groups. */
+int part_census_cmp(const struct part_census *c, const struct head_parts *head);
 
 /* Whether the key in a line of a backup has this prefix. Only four of its digits are decoded. */
 static inline int line_has_key_prefix(struct kvs_slice line, const char prefix[PREFIX_SIZE])

@@ -4,11 +4,12 @@
 #define _GNU_SOURCE /* memmem */
 #include "files/arrivals.h"
 
-#include "kvs/hashing.h"
 #include "kvs/procedure.h"
 #include "redis_slots.h"
 
 #define WINDOW_COUNT 64u /* heads that are being written at a time */
+
+#define REMEDY "import all files of the export at once: cat FILES | kvsctl import TABLE"
 
 enum arrival_state {
     ARRIVAL_OPEN,
@@ -17,7 +18,8 @@ enum arrival_state {
     ARRIVAL_EXPIRED,
     ARRIVAL_REPLACED, /* by a later record with its key */
     ARRIVAL_REFUSED,
-    ARRIVAL_FRAGMENT, /* it was written as one */
+    ARRIVAL_JOINED, /* a fragment that was added to a collection in the table */
+    ARRIVAL_STRAY,  /* one that was left out */
 };
 
 struct arrival {
@@ -31,7 +33,8 @@ struct arrival {
     int is_placed;         /* the table may have its entries, under `id` */
     uint64_t number;       /* of the record with the head, or else of the first one */
     uint64_t record_count; /* that the tally has yet to count */
-    uint64_t entry_count, lost_count;
+    uint64_t lost_count;
+    struct part_census census; /* of its entries in the input */
     struct kvs_result *result; /* of writing the head */
     size_t *open_count;        /* of such writes */
 };
@@ -46,6 +49,7 @@ void arrivals_init(struct arrivals *all, struct ctl *ctl, const json_t *table, s
     all->is_ordered = strcmp(s_of(table, "index"), "hash") != 0;
     all->scatters = !all->has_slots && u_of(table, "partitions") > 1;
     parts_init(&all->parts, ctl, ctl->line.words[0]);
+    heirs_init(&all->heirs, &all->parts);
     kvs_arena_init(&all->arena, &ctl_heap, NULL, 0);
     kvs_buf_init(&all->list, &ctl_heap, &ctl_memory);
 }
@@ -57,6 +61,7 @@ void arrivals_fini(struct arrivals *all)
     json_decref(all->used_ids);
     kvs_buf_fini(&all->list);
     kvs_arena_fini(&all->arena);
+    heirs_fini(&all->heirs);
     parts_fini(&all->parts);
 }
 
@@ -78,11 +83,6 @@ static struct arrival *arrival_find(const struct arrivals *all, const json_t *ma
     const json_t *index = json_object_getn(map, name.ptr, name.len);
 
     return index == NULL ? NULL : arrival_at(all, (size_t)json_integer_value(index));
-}
-
-static void map_set(json_t *map, struct kvs_slice name, json_t *take_value)
-{
-    need_memory(json_object_setn_new_nocheck(map, name.ptr, name.len, take_value) == 0);
 }
 
 static int head_parts_of(const struct kvs_op *op, struct head_parts *ret)
@@ -245,7 +245,7 @@ int arrivals_take(struct arrivals *all, const struct kvs_op *op, uint64_t number
     }
     if (is_part(op->key, op->content_type, ENTRY_PREFIX)) {
         *ret_owner = part_take(all, op, number);
-        (*ret_owner)->entry_count++;
+        part_census_add(&(*ret_owner)->census, op->key, op->value);
         return 0;
     }
     if (is_part(op->key, op->content_type, MARKER_PREFIX)) {
@@ -286,24 +286,21 @@ static enum outcome key_inspect(struct arrivals *all, struct arrival *a)
     return how;
 }
 
-/* Keeps the slot. The rest are digits, as in the ids that servers choose. */
-static void id_derive(char id[PART_ID_SIZE], struct kvs_slice from)
-{
-    uint64_t hash = kvs_hash64(from, 0);
-
-    for (size_t i = REDIS_SLOT_SIZE; i < PART_ID_SIZE; i++, hash >>= 7) {
-        id[i] = (char)(hash | 0x80);
-    }
-}
-
 static enum outcome id_choose(struct arrivals *all, struct arrival *a)
 {
     struct kvs_slice id = kvs_slice(a->id, PART_ID_SIZE);
+    char first[PART_ID_SIZE];
+    const struct kvs_slice from = kvs_slice(first, sizeof first);
+    uint32_t n = 0;
 
+    memcpy(first, a->id, sizeof first);
     if (all->has_slots && a->head.key.ptr != NULL) {
         redis_slot_put(a->id, redis_item_slot(a->head.key));
     }
-    for (;; id_derive(a->id, id)) {
+    if (!kvs_slice_eq(id, from)) { /* in another slot, only a derived id tells where it is from */
+        id_derive(a->id, from, ++n);
+    }
+    for (;; id_derive(a->id, from, ++n)) {
         int is_vacant = 0;
         enum outcome how = json_object_getn(all->used_ids, id.ptr, id.len) != NULL
                                ? DONE
@@ -345,7 +342,7 @@ enum outcome arrivals_place(struct arrivals *all, struct arrival *owner, struct 
     enum outcome how;
 
     if (owner->head.key.ptr == NULL && !owner->is_placed) {
-        id_derive(owner->id, entry->key); /* other fragments may be imported meanwhile */
+        id_derive(owner->id, entry->key, 0); /* other fragments may be imported meanwhile */
     }
     how = arrival_place(all, owner);
     entry->partition_key = own_partition_key(entry);
@@ -369,68 +366,117 @@ static void arrival_refuse(struct arrivals *all, struct arrival *a, const char *
     a->state = ARRIVAL_REFUSED;
 }
 
-static int shares_partition_key(const struct arrival *a)
+/* Refuses a collection whose marker the table would part from the head under this key. */
+static void scattering_refuse(struct arrivals *all, struct arrival *a, struct kvs_slice place)
 {
-    return kvs_slice_eq(a->marker.partition_key,
-                        a->head.partition_key.ptr == NULL ? a->head.key : a->head.partition_key);
+    if (all->scatters && a->marker.key.ptr != NULL &&
+        !kvs_slice_eq(a->marker.partition_key, place)) {
+        arrival_refuse(all, a,
+                       "the table would scatter this collection of Redis over its partitions. "
+                       "Import it into a table with slots, or with one partition");
+    }
 }
 
-/* Writes the head, marker or alarm of a fragment, if the input has it. */
-static enum outcome held_write(struct arrivals *all, struct arrival *a, const struct kvs_op *op)
+static void lack_warn(struct arrivals *all, const struct arrival *a)
 {
+    remark_add(&all->tally->warnings, a->number,
+               "this collection of Redis lacks parts, or has wrong ones. If the export was cut, "
+               "import the next file now, or " REMEDY ". Otherwise export again while no program "
+               "writes");
+}
+
+static int is_awaited(const struct arrivals *all, const struct arrival *a, const struct heir *h)
+{
+    if (!h->is_found || json_object_getn(all->used_ids, h->id, PART_ID_SIZE) != NULL) {
+        return 0;
+    }
+    if (h->balance < 0 || a->census.item_count == 0) {
+        return 1;
+    }
+    /* A stream seems whole if the cut lies just before the records of its groups. */
+    return h->told.omits_groups && h->census.record_count == 0 && a->census.has_first_records &&
+           a->census.record_count == a->census.item_count;
+}
+
+static enum outcome fragment_marker_write(struct arrivals *all, struct arrival *a, const char *id)
+{
+    struct kvs_op put = a->marker;
     struct kvs_result *r;
     enum outcome how;
 
-    if (op->key.ptr == NULL || a->state != ARRIVAL_OPEN) {
-        return DONE;
-    }
-    r = ctl_item(all->parts.ctl, all->parts.table, op);
-    how = outcome_of(r);
-    if (how == CONDITION && op == &a->head) {
-        a->state = ARRIVAL_KEPT;
-    } else if (how == REFUSED && r->status != 507) {
-        arrival_refuse(all, a, r->detail);
-    }
-    how = how == DONE || how == CONDITION || a->state == ARRIVAL_REFUSED
-              ? DONE
-              : fail_result(all->parts.ctl, r);
+    put.key = key_with_id(&all->arena, put.key, id);
+    put.flags = 0;
+    r = ctl_item(all->parts.ctl, all->parts.table, &put);
+    how = outcome_of(r) == DONE ? DONE : fail_result(all->parts.ctl, r);
     kvs_result_free(r);
     return how;
 }
 
-static enum outcome fragment_write(struct arrivals *all, struct arrival *a)
+/* Adds a fragment to the heir to which this marker has led. */
+static enum outcome fragment_join(struct arrivals *all, struct arrival *a,
+                                  const struct kvs_op *marker, struct heir *h)
 {
-    const struct kvs_slice input_id = kvs_slice(a->input_id, PART_ID_SIZE);
-    struct kvs_slice key = a->head.key.ptr != NULL ? a->head.key : a->marker.value;
-    int is_in_place = a->is_placed && memcmp(a->id, a->input_id, PART_ID_SIZE) == 0;
-    enum owner owner = OWNER_NONE;
-    enum outcome how = key.ptr == NULL ? DONE : parts_owner(&all->parts, input_id, key, &owner);
+    enum outcome how;
 
-    if (how == DONE && owner == OWNER_OTHER) {
-        arrival_refuse(all, a,
-                       "this collection of Redis has been renamed in the table. Import the whole "
-                       "export at once");
+    scattering_refuse(all, a, marker->partition_key.ptr ? marker->partition_key : marker->value);
+    if (a->state != ARRIVAL_OPEN) {
+        return DONE;
     }
-    how = how != DONE ? how : held_write(all, a, &a->head);
-    if (how != DONE || a->state != ARRIVAL_OPEN) {
+    how = a->marker.key.ptr == NULL ? DONE : fragment_marker_write(all, a, h->id);
+    if (how == DONE && a->is_placed) {
+        how = parts_copy(&all->parts, kvs_slice(a->id, PART_ID_SIZE), h->id, a->flags);
+    }
+    if (how != DONE) {
         return how;
     }
-    if (a->head.key.ptr != NULL && owner == OWNER_KEY) {
-        how = parts_delete(&all->parts, input_id);
+    a->state = ARRIVAL_JOINED;
+    how = heir_inspect(&all->heirs, kvs_slice(a->input_id, PART_ID_SIZE), marker, h);
+    if (how == DONE && h->balance != 0) {
+        lack_warn(all, a);
     }
-    if (how == DONE && a->is_placed && !is_in_place) {
-        how = parts_copy(&all->parts, kvs_slice(a->id, PART_ID_SIZE), a->input_id, a->flags);
-    }
-    a->is_placed &= !is_in_place;
-    how = how != DONE ? how : held_write(all, a, &a->marker);
-    return how != DONE ? how : held_write(all, a, &a->alarm);
+    return how;
 }
 
-/* Leaves a collection open only if it is whole, and its head can be written. */
+/* Markers lie between heads and entries. So after a head, entries without one belong to nothing. */
+static int is_garbage(const struct arrivals *all, const struct arrival *a)
+{
+    return a->marker.key.ptr == NULL ? json_object_size(all->by_key) > 0
+                                     : arrival_find(all, all->by_key, a->marker.value) != NULL;
+}
+
+static enum outcome fragment_settle(struct arrivals *all, struct arrival *a)
+{
+    const struct kvs_slice id = kvs_slice(a->input_id, PART_ID_SIZE);
+    int has_marker = a->marker.key.ptr != NULL, is_there = 0;
+
+    for (uint32_t n = 0; n < (has_marker ? 1 : HEIR_COUNT_MAX); n++) {
+        const struct kvs_op *marker = &a->marker;
+        enum outcome how = has_marker ? DONE : heirs_marker(&all->heirs, id, n, &marker);
+        struct heir h = {0};
+
+        how = how != DONE || marker == NULL ? how : heir_inspect(&all->heirs, id, marker, &h);
+        if (how != DONE) {
+            return how;
+        }
+        if (marker != NULL && is_awaited(all, a, &h)) {
+            return fragment_join(all, a, marker, &h);
+        }
+        is_there |= h.is_found;
+    }
+    a->state = is_there && (a->flags & KVS_OP_IF_ABSENT) != 0 ? ARRIVAL_KEPT : ARRIVAL_STRAY;
+    if (a->state == ARRIVAL_STRAY && !is_garbage(all, a)) {
+        remark_add(&all->tally->warnings, a->number,
+                   "parts of a collection of Redis were skipped: the input lacks its head, and no "
+                   "collection in the table waits for them. That is right if it had been deleted "
+                   "or has expired, or if --if-absent keeps its key. Otherwise " REMEDY);
+    }
+    return DONE;
+}
+
+/* Leaves a collection open only if its head can be written. */
 static enum outcome arrival_judge(struct arrivals *all, struct arrival *a)
 {
-    int has_head = a->head.key.ptr != NULL, has_marker = a->marker.key.ptr != NULL;
-    enum outcome how;
+    int has_head = a->head.key.ptr != NULL;
 
     if (a->state != ARRIVAL_OPEN) {
         return DONE;
@@ -439,14 +485,12 @@ static enum outcome arrival_judge(struct arrivals *all, struct arrival *a)
         a->state = ARRIVAL_REFUSED;
     } else if (a->lost_count > 0) {
         arrival_refuse(all, a, "members of this collection of Redis were refused");
-    } else if (has_head && has_marker && all->scatters && !shares_partition_key(a)) {
-        arrival_refuse(all, a,
-                       "the table would scatter this collection of Redis over its partitions. "
-                       "Import it into a table with slots, or with one partition");
-    } else if (!has_head || !has_marker || a->entry_count < a->told.item_count_min) {
-        how = all->tally->dry ? DONE : fragment_write(all, a);
-        a->state = how == DONE && a->state == ARRIVAL_OPEN ? ARRIVAL_FRAGMENT : a->state;
-        return how;
+    } else if (has_head) {
+        scattering_refuse(all, a, a->head.partition_key.ptr ? a->head.partition_key : a->head.key);
+    } else if (all->tally->dry) {
+        a->state = ARRIVAL_JOINED;
+    } else {
+        return fragment_settle(all, a);
     }
     return arrival_place(all, a);
 }
@@ -461,17 +505,23 @@ static void on_written(void *arg, struct kvs_result *result)
 
 static void head_start(struct arrivals *all, struct arrival *a, size_t *open_count)
 {
-    struct kvs_op ops[] = {a->head, a->marker, a->alarm};
+    struct kvs_op ops[3] = {a->head};
+    size_t count = 1;
 
     memcpy(a->head_id, a->id, PART_ID_SIZE);
-    ops[1].key = key_with_id(&all->arena, a->marker.key, a->id);
-    ops[1].value = a->head.key;
+    if (a->marker.key.ptr != NULL) {
+        ops[count] = a->marker;
+        ops[count].key = key_with_id(&all->arena, a->marker.key, a->id);
+        ops[count++].value = a->head.key;
+    }
+    if (a->alarm.key.ptr != NULL) {
+        ops[count++] = a->alarm;
+    }
     ops[1].flags = ops[2].flags = 0;
     a->open_count = open_count;
     ++*open_count;
-    need_memory(kvs_batch_start(all->parts.ctl->client, all->parts.table, ops,
-                                a->alarm.key.ptr == NULL ? 2 : 3, KVS_BATCH_ALL_OR_NONE, on_written,
-                                a) == 0);
+    need_memory(kvs_batch_start(all->parts.ctl->client, all->parts.table, ops, count,
+                                KVS_BATCH_ALL_OR_NONE, on_written, a) == 0);
 }
 
 /* `how` is the outcome so far: only the first failure is reported. */
@@ -532,8 +582,11 @@ static void arrival_count(struct arrivals *all, const struct arrival *a)
     case ARRIVAL_WRITTEN:
         tally_written(t, &a->head, a->number);
         t->imported += a->record_count - 1;
+        if (a->marker.key.ptr == NULL || part_census_cmp(&a->census, &a->told) != 0) {
+            lack_warn(all, a);
+        }
         break;
-    case ARRIVAL_FRAGMENT:
+    case ARRIVAL_JOINED:
         t->imported += a->record_count;
         break;
     case ARRIVAL_KEPT:
@@ -547,15 +600,9 @@ static void arrival_count(struct arrivals *all, const struct arrival *a)
         break;
     case ARRIVAL_OPEN:
     case ARRIVAL_REFUSED:
+    case ARRIVAL_STRAY:
         t->passed += a->record_count;
         break;
-    }
-    /* Parts without a head may be those of a deleted collection, which any export may have. */
-    if (a->state == ARRIVAL_FRAGMENT && a->head.key.ptr != NULL) {
-        remark_add(
-            &t->warnings, a->number,
-            "the input lacks parts of this collection of Redis. Import the rest of the export "
-            "next, or export again while no program writes");
     }
 }
 

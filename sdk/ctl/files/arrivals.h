@@ -7,9 +7,11 @@
  * are held back, and written in one step after the input has ended, if no entry is missing. The
  * collection that they replace is then garbage for the server's cleaner.
  *
- * The exception is a *fragment*: a collection of which the input has only some items, because an
- * export was cut into several files. Those are written under the id of the input, where the others
- * meet them. The head of a fragment replaces the former collection at once.
+ * An export may have been cut into several files, which are imported in order. A head is then
+ * written in the same way, but with a warning. Parts that come without their head are a *fragment*.
+ * It is added only to a collection that stems from the same one (heirs.h) and still lacks parts, so
+ * never to a sound one. Otherwise it is left out, with a warning unless that is surely harmless:
+ * any export may have parts of deleted collections.
  *
  * Entries that are not written for good are deleted again. So --skip does not apply to these
  * collections: a continued import writes them from their beginning. The ids that are tried follow
@@ -17,13 +19,14 @@
 #ifndef CTL_ARRIVALS_H
 #define CTL_ARRIVALS_H
 
+#include "files/heirs.h"
 #include "files/import.h"
-#include "files/parts.h"
 
 struct arrival; /* one collection of the input */
 
 struct arrivals {
     struct parts parts;
+    struct heirs heirs;
     struct tally *tally;
     int is_ordered;         /* otherwise Redis cannot use the table, and all items are ordinary */
     int has_slots;          /* the table places items by the slots of Redis */

@@ -31,9 +31,9 @@ struct kvs_slice bytes_copy(struct kvs_arena *arena, struct kvs_slice bytes)
     return bytes.ptr == NULL ? bytes : kvs_slice(kvs_arena_strdup(arena, bytes), bytes.len);
 }
 
-static void set_add(json_t *set, struct kvs_slice bytes)
+void map_set(json_t *map, struct kvs_slice name, json_t *take_value)
 {
-    need_memory(json_object_setn_new_nocheck(set, bytes.ptr, bytes.len, json_null()) == 0);
+    need_memory(json_object_setn_new_nocheck(map, name.ptr, name.len, take_value) == 0);
 }
 
 static int set_has(const json_t *set, struct kvs_slice bytes)
@@ -62,7 +62,7 @@ static int has_parts(const struct kvs_op *op)
     return head_has_parts(op->key, kvs_slice_str(op->content_type), op->value);
 }
 
-static enum outcome list(struct parts *p, const struct kvs_query *query, item_fn take, void *arg)
+enum outcome parts_list(struct parts *p, const struct kvs_query *query, item_fn take, void *arg)
 {
     const struct kvs_item *item;
     struct kvs_iter *it;
@@ -96,7 +96,7 @@ static enum outcome list_entries(struct parts *p, struct kvs_slice id, struct kv
         }
         query.start = kvs_slice(NULL, 0);
     }
-    return list(p, &query, take, arg);
+    return parts_list(p, &query, take, arg);
 }
 
 static int is_failure(const struct kvs_result *r)
@@ -139,7 +139,7 @@ static enum outcome select_long_key(void *arg, const struct kvs_item *item)
     if (!is_digest(item->key) || name.len <= KVS_KEY_SIZE_MAX || !begins(name, s->prefix)) {
         return DONE;
     }
-    set_add(s->parts->keys, item->key);
+    map_set(s->parts->keys, item->key, json_null());
     return s->take(s->arg, item);
 }
 
@@ -167,8 +167,9 @@ enum outcome parts_select(struct parts *p, struct kvs_slice prefix, struct kvs_s
         return DONE; /* all parts have this prefix themselves */
     }
     kvs_buf_init(&s.ids, &ctl_heap, &ctl_memory);
-    how = prefix.ptr[0] == RESERVED_PREFIX[0] ? DONE : list(p, &long_keys, select_long_key, &s);
-    how = how != DONE ? how : list(p, &markers, select_marker, &s);
+    how =
+        prefix.ptr[0] == RESERVED_PREFIX[0] ? DONE : parts_list(p, &long_keys, select_long_key, &s);
+    how = how != DONE ? how : parts_list(p, &markers, select_marker, &s);
     for (size_t at = 0; how == DONE && at < s.ids.len; at += PART_ID_SIZE) {
         how = list_entries(p, kvs_slice(s.ids.ptr + at, PART_ID_SIZE),
                            (struct kvs_query){.start = from}, take, arg);
@@ -309,43 +310,36 @@ enum outcome parts_copy(struct parts *p, struct kvs_slice id, const char *to_id,
     return entries_rewrite(p, id, to_id, flags);
 }
 
-enum outcome parts_delete(struct parts *p, struct kvs_slice id)
+static enum outcome entry_count(void *arg, const struct kvs_item *item)
 {
-    return entries_rewrite(p, id, NULL, 0);
+    part_census_add(arg, item->key, item->value);
+    return DONE;
 }
 
-struct ownership {
-    struct kvs_slice key;
-    enum owner owner;
-};
+enum outcome parts_count(struct parts *p, struct kvs_slice id, int needs_values,
+                         struct part_census *c)
+{
+    return list_entries(p, id, (struct kvs_query){.without_values = !needs_values}, entry_count, c);
+}
 
 static enum outcome marker_see(void *arg, const struct kvs_item *item)
 {
-    struct ownership *o = arg;
+    int *is_vacant = arg;
 
-    o->owner = kvs_slice_eq(item->value, o->key) ? OWNER_KEY : OWNER_OTHER;
+    (void)item;
+    *is_vacant = 0;
     return DONE;
 }
 
 /* A listing finds the marker whatever its partition key is. */
-enum outcome parts_owner(struct parts *p, struct kvs_slice id, struct kvs_slice key,
-                         enum owner *ret)
+enum outcome parts_vacate(struct parts *p, struct kvs_slice id, int *ret_is_vacant)
 {
     char marker[ENTRY_SPACE_AT] = MARKER_PREFIX;
-    struct ownership o = {key, OWNER_NONE};
+    const struct kvs_query query = {.prefix = kvs_slice(marker, sizeof marker)};
     enum outcome how;
 
     memcpy(marker + PREFIX_SIZE, id.ptr, PART_ID_SIZE);
-    how = list(p, &(struct kvs_query){.prefix = kvs_slice(marker, sizeof marker)}, marker_see, &o);
-    *ret = o.owner;
-    return how;
-}
-
-enum outcome parts_vacate(struct parts *p, struct kvs_slice id, int *ret_is_vacant)
-{
-    enum owner owner;
-    enum outcome how = parts_owner(p, id, kvs_slice("", 0), &owner);
-
-    *ret_is_vacant = owner == OWNER_NONE;
-    return how == DONE && *ret_is_vacant ? parts_delete(p, id) : how;
+    *ret_is_vacant = 1;
+    how = parts_list(p, &query, marker_see, ret_is_vacant);
+    return how == DONE && *ret_is_vacant ? entries_rewrite(p, id, NULL, 0) : how;
 }

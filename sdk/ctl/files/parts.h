@@ -26,6 +26,8 @@ void parts_fini(struct parts *p);
 /* A ptr that is NULL stays so. */
 struct kvs_slice bytes_copy(struct kvs_arena *arena, struct kvs_slice bytes);
 
+void map_set(json_t *map, struct kvs_slice name, json_t *take_value);
+
 /* `prefix` is that of markers, entries or alarms. */
 int is_part(struct kvs_slice key, const char *content_type, const char *prefix);
 
@@ -41,14 +43,13 @@ void parts_note(struct parts *p, struct kvs_slice line);
 /* Warns if one of these heads has changed, since its entries may then be of another moment. */
 enum outcome parts_verify(struct parts *p);
 
-enum owner { OWNER_NONE, OWNER_KEY, OWNER_OTHER };
-
-/* Whether this id has a marker, and that names this key. */
-enum outcome parts_owner(struct parts *p, struct kvs_slice id, struct kvs_slice key,
-                         enum owner *ret);
+/* Lists the table. An outcome of `take` other than DONE ends that. */
+enum outcome parts_list(struct parts *p, const struct kvs_query *query, item_fn take, void *arg);
+/* Adds the entries with this id to a census. */
+enum outcome parts_count(struct parts *p, struct kvs_slice id, int needs_values,
+                         struct part_census *c);
 /* Writes the entries with this id under another one, with these KVS_OP_ flags. */
 enum outcome parts_copy(struct parts *p, struct kvs_slice id, const char *to_id, uint32_t flags);
-enum outcome parts_delete(struct parts *p, struct kvs_slice id);
 /* Deletes the entries with this id, unless it has a marker. */
 enum outcome parts_vacate(struct parts *p, struct kvs_slice id, int *ret_is_vacant);
 

@@ -5,6 +5,7 @@ import hashlib
 import itertools
 import json
 import pathlib
+import random
 import signal
 import subprocess
 import sys
@@ -468,14 +469,106 @@ def cut_exports_follow_their_slots():
 
 
 def cut_exports_come_in_any_order():
-    """Into an empty table, as with `xargs -P`. The control is the order of the export."""
+    """Into an empty table. In another order than that of the export, the set is whole, or an import names the remedy for what it skips."""
     for order in itertools.permutations(range(3)):
         fresh()
         fill(r, "cart", 600)
         lines = exported("redis-15")
         fresh()
         said = imported("redis-15", *(lines[n * 201:(n + 1) * 201] for n in order))
+        if order[0] != 0:
+            check(b"were skipped" in said[0][1] and b"cat FILES" in said[0][1], f"files {order}: {said}")
+            kvsctl("import", "redis-15", text=b"".join(lines))
         check(sizes("cart") == (600, 600), f"files {order}: SCARD and SMEMBERS give {sizes('cart')}, after {said}")
+
+
+def cut_exports_are_not_scattered():
+    """The cut lies between the head and the marker."""
+    fresh()
+    fill(r, "cart", 600)
+    lines = exported("redis-15")
+    fresh(partitions=4)
+    code, text = imported("redis-15", lines[:1], lines[1:])[1]
+    check(code != 0, f"the second file is accepted: {text}")
+
+
+def cut_exports_finish_a_removal():
+    """The head is that of a set from which the server has yet to remove 100 members."""
+    fresh(packing="none")
+    fill(r, "cart", 600)
+    head, *parts = exported("redis-15")
+    item = json.loads(head)
+    value = b"\1\3" + base64.b64decode(item["value_base64"])[2:] + bytes(8) + bytes([100, 0, 0]) + b"\xd8\4"
+    lines = [json.dumps({**item, "value_base64": base64.b64encode(value).decode()}).encode() + b"\n", *parts]
+    for files in [lines], [lines[:200], lines[200:590], lines[590:]]:
+        said = imported("redis-15", *files)
+        check(said[-1] == (0, b"") and sizes("cart") == (500, 500), f"SCARD and SMEMBERS give {sizes('cart')}, after {said}")
+
+
+def cut_exports_agree_with_a_model():
+    """Random collections, cuts and changes since the export. The model: a key of the export has its members from there, unless
+    --if-absent keeps it, and no other key changes. Only an import that warns may depart from it, and only with files out of order."""
+    def create(key, kind):
+        numbers = rng.sample(range(1, 1000), rng.randrange(140, 300))
+        pairs = [word for n in numbers for word in (n, n)]
+        messages = [["XADD", key, f"{n}-1", "f", n] for n in sorted(numbers)]
+        groups = [words for name in ("g", "G" * 600)[:rng.randint(1, 2)] for words in (
+            ["XGROUP", "CREATE", key, name, 0], ["XREADGROUP", "GROUP", name, "ann", "COUNT", rng.randint(1, 40), "STREAMS", key, ">"])]
+        r.pipeline({"set": [["SADD", key, *numbers]], "zset": [["ZADD", key, *pairs]], "list": [["RPUSH", key, *numbers], ["LPOP", key, 3]],
+                    "hash": [["HSET", key, *pairs], ["HEXPIREAT", key, 4000000000, "FIELDS", 1, numbers[0]]], "log": messages,
+                    "jobs": messages + groups, "pieces": [["SETRANGE", key, n * 1024, n] for n in (400, 1, *numbers[:5])]}[kind])
+
+    def content(key):
+        kind = r("TYPE", key)
+        if kind == "stream":
+            return r("XLEN", key), r("XRANGE", key, "-", "+"), [
+                (group, r("XPENDING", key, group[1]), [job[:2] for job in r("XPENDING", key, group[1], "-", "+", 1000, "ann")])
+                for group in r("XINFO", "GROUPS", key)]
+        size, *read = {"set": ["SCARD", "SMEMBERS", key], "zset": ["ZCARD", "ZRANGE", key, 0, -1], "list": ["LLEN", "LRANGE", key, 0, -1],
+                       "hash": ["HLEN", "HGETALL", key], "string": ["STRLEN", "GET", key]}[kind]
+        return r(size, key), r(*read)
+
+    def contents():
+        return {key: content(key) for key in r("KEYS", "*")}
+
+    def is_still():
+        earlier, lines[:] = lines[:], exported("redis-15")
+        return earlier == lines
+
+    def kind_of(line):
+        key = base64.b64decode(json.loads(line).get("key_base64", ""))
+        return key[:12 if key[10:11] == b"o" else 11]
+
+    shrink = {"set": ["SPOP", 9], "zset": ["ZPOPMIN", 9], "list": ["RPOP", 9], "hash": ["HSET", "new", 1], "log": ["XTRIM", "MAXLEN", 135],
+              "jobs": ["XACK", "g", *(f"{n}-1" for n in range(30))], "pieces": ["APPEND", "new"]}
+    for seed in range(24):
+        rng, lines = random.Random(seed), []
+        fresh(split_above_bytes=16384)
+        kinds = {b"k%d" % n: rng.choice([*shrink, "jobs"]) for n in range(rng.randint(1, 3))}
+        for key, kind in kinds.items():
+            create(key, kind)
+        until(is_still, "the server has packed the collections")
+        in_export = contents()
+        if rng.random() < 0.3:
+            fresh(**rng.choice([{}, {"slots": "on", "partitions": 2}]))
+        for key in sorted(contents()):
+            for words in rng.choice([[], [["DEL"]], [shrink[kinds[key]]], [shrink[kinds[key]], ["RENAME", key + b"'"]]]):
+                r(words[0], key, *words[1:])
+        flags, before = rng.choice([[], [], ["--if-absent"]]), contents()
+        model = {**in_export, **before} if flags else {**before, **in_export}
+        borders = [n for n in range(1, len(lines)) if kind_of(lines[n - 1]) != kind_of(lines[n])]
+        cuts = sorted({rng.choice(rng.choice([borders, range(1, len(lines))])) for _ in range(rng.randint(1, 4))})
+        files = [lines[begin:end] for begin, end in itertools.pairwise([0, *cuts, len(lines)])]
+        is_in_order = rng.random() < 0.75
+        said = imported("redis-15", *(files if is_in_order else rng.sample(files, len(files))), flags=flags)
+        story = f"seed {seed}: {kinds}, {flags}, cut at {cuts}: {said}"
+        check(all(code == 0 for code, _ in said), story)
+        check(all(content(key) == before[key] for key in before if flags or key not in in_export), f"a key that is kept has changed: {story}")
+        if not is_in_order and any(b"were skipped" in text for _, text in said):
+            kvsctl("import", "redis-15", text=b"".join(lines))
+            model = {**before, **in_export}
+        check(contents() == model, story)
+        check(not is_in_order or flags or not said[-1][1], f"the last file warns: {story}")
 
 
 def exports_keep_collections_whole():
@@ -541,7 +634,8 @@ for test in (strings_are_items, a_partition_key_shares_its_collection, the_forma
              a_full_table_still_pops, scripts_keep_to_max_bytes, exports_keep_collections_whole, imports_leave_other_collections,
              stopped_imports_leave_collections_whole, imports_take_collections_in_any_form, a_refused_import_leaves_a_collection,
              cut_exports_leave_other_collections, cut_exports_keep_consumer_groups, exports_after_a_stopped_import_are_sound,
-             garbage_of_an_export_leaves_a_collection, cut_exports_follow_their_slots, cut_exports_come_in_any_order):
+             garbage_of_an_export_leaves_a_collection, cut_exports_follow_their_slots, cut_exports_come_in_any_order,
+             cut_exports_are_not_scattered, cut_exports_finish_a_removal, cut_exports_agree_with_a_model):
     if test.__name__ in (sys.argv[3:] or [test.__name__]):
         test()
 server.stop()
