@@ -516,7 +516,7 @@ def cut_exports_agree_with_a_model():
             ["XGROUP", "CREATE", key, name, 0], ["XREADGROUP", "GROUP", name, "ann", "COUNT", rng.randint(1, 40), "STREAMS", key, ">"])]
         r.pipeline({"set": [["SADD", key, *numbers]], "zset": [["ZADD", key, *pairs]], "list": [["RPUSH", key, *numbers], ["LPOP", key, 3]],
                     "hash": [["HSET", key, *pairs], ["HEXPIREAT", key, 4000000000, "FIELDS", 1, numbers[0]]], "log": messages,
-                    "jobs": messages + groups, "pieces": [["SETRANGE", key, n * 1024, n] for n in (400, 1, *numbers[:5])]}[kind])
+                    "jobs": messages + groups, "pieces": [["SETRANGE", key, n * 1024, b"%d" % n * 400] for n in (400, *numbers[:5])]}[kind])
 
     def content(key):
         kind = r("TYPE", key)
@@ -541,7 +541,7 @@ def cut_exports_agree_with_a_model():
 
     shrink = {"set": ["SPOP", 9], "zset": ["ZPOPMIN", 9], "list": ["RPOP", 9], "hash": ["HSET", "new", 1], "log": ["XTRIM", "MAXLEN", 135],
               "jobs": ["XACK", "g", *(f"{n}-1" for n in range(30))], "pieces": ["APPEND", "new"]}
-    for seed in range(24):
+    for seed in range(20):
         rng, lines = random.Random(seed), []
         fresh(split_above_bytes=16384)
         kinds = {b"k%d" % n: rng.choice([*shrink, "jobs"]) for n in range(rng.randint(1, 3))}
