@@ -289,7 +289,7 @@ static int is_partial(struct kept *k, const struct kept_item *it, int is_traced)
                                                      kept_bytes(k->ctl, it->change, "value")));
     }
     /* Without a marker in the table it is new, or else the leader's log shows that one's delete. */
-    return c->has_marker ? !c->is_held : !is_traced && c->entry_count < parts.item_count_min;
+    return c->has_marker ? !c->is_held : !is_traced && c->entry_count < parts.item_count;
 }
 
 /* ---- the log of the replica ------------------------------------------------------------------ */
