@@ -126,6 +126,15 @@ def no_copy():
         assert not glob.glob(c.folder + "/*/set-aside*")
 
 
+def on_set_aside(c):
+    """A standalone server for the only folder that was set aside, with the id and the keys of its server."""
+    aside, = glob.glob(c.folder + "/*/set-aside-*")
+    alone = Cluster(1, "node.id=c", "node.data_dir=" + aside)
+    if os.path.exists(keys := os.path.dirname(aside) + ".keys"):
+        shutil.copy(keys, alone.servers[0].data + ".keys")
+    return alone
+
+
 def no_copy_and_absent():
     """One server is down, with a table that the others have not heard of. Another has lost its whole disk."""
     with Cluster(3) as c:
@@ -150,8 +159,7 @@ def no_copy_and_absent():
         late.start(RAFT + "members=[]", RAFT + "join=true", "plugins.service.metadata.join=" + a.url)
         later = c.items.pop("later")
         c.wait_whole()
-        aside, = glob.glob(late.data + "/set-aside-*")
-        with Cluster(1, "node.id=c", "node.data_dir=" + aside) as alone:
+        with on_set_aside(c) as alone:
             s, = alone.servers
             rebuild(s, "--accept-data-loss")
             s.must("PATCH", "/v1/tables/later", {"min_in_sync_replicas": 1})
@@ -215,8 +223,7 @@ def tables_slip_in():
             empty.start()
             c.wait_whole()
         assert "replica_lost" not in empty.log() and "event=recovery_failed" not in empty.log()
-        aside, = glob.glob(c.folder + "/*/set-aside-*")
-        with Cluster(1, "node.id=c", "node.data_dir=" + aside) as alone:
+        with on_set_aside(c) as alone:
             s, = alone.servers
             rebuild(s)
             alone.items = {"other": {"slipped": 1}}
