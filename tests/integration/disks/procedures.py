@@ -278,4 +278,5 @@ def no_copy_of_many():
         until("the table", lambda: c.serves(s, "t7"))
 
 
-run_tests(no_whole_copy, survivor, older_copy, no_copy, no_copy_and_absent, no_table_slips_in, tables_slip_in, wrong_disk, old_tables_stay, no_copy_of_many)
+reading_logs = () if os.environ.get("KVS_ENCRYPTED") else (no_table_slips_in,)
+run_tests(no_whole_copy, survivor, older_copy, no_copy, no_copy_and_absent, *reading_logs, tables_slip_in, wrong_disk, old_tables_stay, no_copy_of_many)
