@@ -504,6 +504,20 @@ static int demote(void *self, const char *id, struct kvs_proposal *p)
                   m->voters & ~(1u << world_node(m->log->world, id)->index));
 }
 
+/* The next election chooses the successor, which may be the same member. */
+static int transfer(void *self, const char *id, struct kvs_proposal *p)
+{
+    struct member *m = self;
+
+    (void)id;
+    p->loop = m->node->host->loop_current(m->node->host->ctx);
+    if (m->log->leader == m) {
+        agreed_depose(m->log->world);
+    }
+    answer(m->node, p, m->log->leader == m ? 0 : KVS_ENOTLEADER);
+    return 0;
+}
+
 static int refuse(void *self, struct kvs_proposal *p)
 {
     (void)self;
@@ -550,6 +564,7 @@ void agreed_attach(struct node *n)
                                                  .snapshot = refuse,
                                                  .member_add = promote,
                                                  .member_demote = demote,
+                                                 .transfer = transfer,
                                                  .status = status,
                                                  .age_ms = age_ms};
     struct world *w = n->world;
