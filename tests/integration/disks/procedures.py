@@ -240,6 +240,8 @@ def wrong_disk():
         os.rename(s.data + "/consensus", c.folder + "/consensus")
         copy(stranger.data, s.data)
         copy(c.folder + "/consensus", s.data + "/consensus")
+        if os.environ.get("KVS_ENCRYPTED"):  # otherwise it could not even read the disk
+            s.set_keys(*(Path(owner.data + ".keys").read_text(encoding="ascii").strip() for owner in (s, stranger)))
         s.start()
         until("a refusal", lambda: "by mistake" in " ".join(a.ctl("cluster", "rebuild", "--accept-data-loss")[1].split()))
         assert ("cluster", "metadata_lost") not in a.reasons()
