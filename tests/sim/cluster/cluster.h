@@ -141,6 +141,7 @@ struct world {
     struct crowd *crowd;     /* only with conf.memory */
     struct banks *banks;     /* only with conf.procedures */
     struct lasting *lasting; /* only with conf.lasting */
+    int has_broken_disk;     /* one has begun to return EIO, also for reads */
     struct disks *disks;     /* only with conf.disks */
     struct keys *keys;       /* only with conf.keys */
     struct splits *splits;   /* only with conf.splits, like the next two */

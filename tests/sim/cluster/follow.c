@@ -408,7 +408,7 @@ static void check_gone(const struct follower *f, const struct exchange *x)
         watch_gone(w, f->table, f->now.next, PARTITIONS);
     }
     if (w->splits != NULL && w->disks == NULL && strstr(problem.detail, "no longer kept") == NULL &&
-        !f->starts) {
+        !f->starts && !(w->has_broken_disk && strstr(problem.detail, "damaged") != NULL)) {
         world_fail(w, "a follower of %s was told: %s", f->table, problem.detail);
     }
 }

@@ -140,6 +140,7 @@ static void power_off(struct trouble *t, struct node *n)
     } else if (t->kind == TROUBLE_POWER_DISK) {
         kvs_mock_fail_io(n->mock, t->amount, 0, KVS_EIO);
         n->fuse = 1000;
+        t->world->has_broken_disk = 1;
     }
     world_after(t->world, t->for_ms * MS, power_back, t);
 }
