@@ -28,6 +28,8 @@ CHANGES: dict[str, object] = {
     "replicas": 5, "cpu": "1500m", "memory": "3Gi", "disk": "64Gi", "resources": {"limits": {"cpu": 2}},
     "settings": {"node": {"log": {"level": "warn"}}}, "awsRole": "arn:$", "join": True, "enabled": True,
     "tokens": [f"shop writer {'0' * 64} - *"], "clients": [],
+    "trustedProxies": ["10.1.0.0/16"], "tcpProxies": ["10.2.0.0/16"], "plugins": {"audit": {"file": "/dev/stdout"}},
+    "grants": ["viewer * oidc/k8s user *"], "serviceAccountIssuer": "https://issuer.example",
 }
 LAST = {"dashboard.replicas": 0, "networkPolicy.enabled": False}  # they remove what other values change
 REFUSED = r".*Override|.*\.(disk|storageClass)|metadata.replicas|tls.secret|access.existingSecret"
