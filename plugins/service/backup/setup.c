@@ -7,7 +7,8 @@
  * folder with the others.
  *
  * Metadata that was rebuilt has no tokens. Those from before stay in the file as `lost` ones, for
- * `keep` or until a token with their name exists again.
+ * `keep` or until a token with their name exists again. It may be restored and deleted between two
+ * turns, so the metadata also tells the names that it has revoked.
  *
  * Metadata that was set back (R23) has older ones, and may be asked before a storage server has
  * noticed that. So the file names the version and era that it is from. */
@@ -48,7 +49,7 @@ static int keep_lost(const struct archiver *a, json_t *head, const json_t *forme
     }
     json_array_foreach(json_object_get(former, is_first ? "tokens" : "lost"), i, token)
     {
-        if (!has_named(tokens, token)) {
+        if (!has_named(tokens, token) && !has_named(json_object_get(head, "revoked"), token)) {
             rc |= json_array_append(tokens, token) | json_array_append(lost, token);
         }
     }
@@ -95,6 +96,7 @@ static json_t *head_new(const struct archiver *a, const json_t *reply,
         json_decref(head);
         return NULL;
     }
+    (void)json_object_del(head, "revoked");
     return head;
 }
 

@@ -315,9 +315,10 @@ static void setup_on_view(struct metadata *self, struct kvs_request *req)
         }
     }
     metadata_reply(self, req, 200,
-                   json_pack("{s:{s:o, s:o, s:I}, s:I, s:o*}", "setup", "settings", settings,
-                             "tokens", tokens_export(self), "rebuilt", (json_int_t)s->rebuilt,
-                             "version", (json_int_t)s->version, "eras", history_json(&s->history)));
+                   json_pack("{s:{s:o, s:o, s:o, s:I}, s:I, s:o*}", "setup", "settings", settings,
+                             "tokens", tokens_export(self), "revoked", tokens_revoked(self),
+                             "rebuilt", (json_int_t)s->rebuilt, "version", (json_int_t)s->version,
+                             "eras", history_json(&s->history)));
 }
 
 /* The value of a setting after applying the body. */

@@ -638,6 +638,7 @@ void tokens_tell(struct metadata *self);
 int tokens_required(const struct metadata *self);
 /* The tokens with their hashes, as tokens.create takes them. */
 json_t *tokens_export(const struct metadata *self);
+json_t *tokens_revoked(const struct metadata *self); /* the names of those deleted last */
 
 /* methods.c */
 #define METADATA_METHOD_COUNT 52

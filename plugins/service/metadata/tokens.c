@@ -115,6 +115,17 @@ json_t *tokens_export(const struct metadata *self)
     return token_list(self, 1);
 }
 
+json_t *tokens_revoked(const struct metadata *self)
+{
+    struct kvs_slice left = kvs_buf_slice(&self->view->state.revoked), name;
+    json_t *list = json_array();
+
+    while (state_line_next(&left, &name)) {
+        (void)json_array_append_new(list, json_pack("{s:s%}", "name", name.ptr, name.len));
+    }
+    return list;
+}
+
 static void list_on_view(struct metadata *self, struct kvs_request *req)
 {
     metadata_reply(

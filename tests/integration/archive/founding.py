@@ -84,12 +84,19 @@ until(lambda: new.ask("POST", "/v1/tokens", '{"name": "since", "role": "viewer"}
 until(lambda: "token since " in archived_tokens(), "it is archived")
 new.restore(archive.where, "--no-tables", "--tokens", status=2, says=f"--cluster {own[-1]}  # this cluster")  # as in disks.md
 check(list(new.tokens()) == ["since"], "after a rebuild, it takes the tokens of the former cluster")
+new.stop()
+archiving, new.sets = new.sets, tuple(s for s in new.sets if ".backup." not in s)  # the archiver never sees the token restored
+new.start()
+until(lambda: new.ask("GET", "/v1/tokens").status == 200, "the server serves")
 new.restore(archive.where, *own)
 check({"last", "shop", "since"} <= set(new.tokens()), f"the tokens after a rebuild: {new.tokens()}")
-new.send("POST", "/v1/tokens", {"name": "later", "role": "viewer"}, 201)
-until(lambda: "token later " in archived_tokens(), "the restored tokens are archived")
 new.send("DELETE", "/v1/tokens/last", status=204)
-until(lambda: "token last " not in archived_tokens(), "the deletion is archived")
+new.stop()
+new.sets = archiving
+new.start()
+until(lambda: new.ask("POST", "/v1/tokens", '{"name": "later", "role": "viewer"}', wire.JSON).status == 201, "a new token")
+until(lambda: "token later " in archived_tokens(), "the restored tokens are archived")
+check("token last" not in archived_tokens(), f"a deleted token is in the archive: {archived_tokens()}")
 new.stop()
 
 third = Server()

@@ -122,6 +122,36 @@ static void test_state__tokens__survive_a_snapshot(void **state)
     kvs_mock_free(mock);
 }
 
+/* Members of older releases keep no names, and all members must have the same state. */
+static void test_state__deleted_tokens__leave_their_names(void **state)
+{
+    struct kvs_mock *mock = kvs_mock_new(&(struct kvs_mock_conf){.seed = 1});
+    static const char LAST[] = "token-3998\ntoken-3999\n";
+    struct meta_state s, copy;
+    char line[200], *text;
+
+    (void)state;
+    state_init(&s, kvs_mock_host(mock));
+    for (int i = 0; i < 4000; i++) {
+        s.level = i == 0 ? KVS_LEVEL_SETUP - 1 : KVS_LEVEL_SETUP;
+        (void)snprintf(line, sizeof line, "token-%d viewer " HASH " 2026-01-02 *\\n", i);
+        assert_int_equal(create(&s, line, 1), 0);
+        (void)snprintf(line, sizeof line, "\"name\":\"token-%d\"", i);
+        assert_int_equal(apply(&s, "token.delete", line, 1), 0);
+        assert_int_equal(s.revoked.len == 0, i == 0);
+    }
+    assert_int_equal(state_copy(&s, &copy), 0);
+    text = state_save(&copy);
+    state_fini(&copy);
+    assert_int_equal(state_load(&s, kvs_slice_str(text), NULL), 0);
+    assert_in_range(s.revoked.len, META_REVOKED_MAX - strlen(LAST), META_REVOKED_MAX);
+    assert_memory_equal(s.revoked.ptr, "token-", strlen("token-"));
+    assert_memory_equal(s.revoked.ptr + s.revoked.len - strlen(LAST), LAST, strlen(LAST));
+    free(text);
+    state_fini(&s);
+    kvs_mock_free(mock);
+}
+
 /* ---- the service ----------------------------------------------------------------------------- */
 
 /* The tokens last passed to the host of the first member. */
@@ -290,6 +320,7 @@ int main(void)
         cmocka_unit_test(test_state__bad_tokens__are_refused),
         cmocka_unit_test(test_state__expired_tokens__make_room),
         cmocka_unit_test(test_state__tokens__survive_a_snapshot),
+        cmocka_unit_test(test_state__deleted_tokens__leave_their_names),
         cmocka_unit_test(test_service__token__reaches_every_server),
         cmocka_unit_test(test_service__older_member__refuses_tokens),
         cmocka_unit_test(test_service__delta__has_changed_tokens),

@@ -5,7 +5,7 @@
  *
  *   {"op":"token.create","line":"shop writer <hash> 2026-01-02 orders-*\n"}
  *   {"op":"token.limit","name","rate":n}           0: unlimited
- *   {"op":"token.delete","name"}
+ *   {"op":"token.delete","name"}                   the name is kept, for archives
  *   {"op":"outages.note","began":{name: outage,..},"ended":{name: time,..}}
  *   {"op":"archives.expect","archives":{place: archive,..}}       replaces all of them
  *
@@ -22,6 +22,38 @@
 #define CRASHES_APART_MS 60000u /* closer ones are one outage, so that they displace no others */
 
 static const struct kvs_mem_tag TAG = {"metadata.state"};
+
+int state_line_next(struct kvs_slice *left, struct kvs_slice *ret_line)
+{
+    const char *end = left->len == 0 ? NULL : memchr(left->ptr, '\n', left->len);
+    size_t len = end == NULL ? 0 : (size_t)(end - left->ptr);
+
+    if (end == NULL) {
+        return 0;
+    }
+    *ret_line = kvs_slice(left->ptr, len);
+    *left = kvs_slice(end + 1, left->len - len - 1);
+    return 1;
+}
+
+/* The oldest lines are removed to stay within `max` bytes. */
+static void line_append(struct kvs_buf *lines, const char *text, size_t max)
+{
+    struct kvs_slice kept = kvs_buf_slice(lines), oldest;
+    struct kvs_buf all;
+
+    while (kept.len + strlen(text) >= max && state_line_next(&kept, &oldest)) {
+    }
+    kvs_buf_init(&all, lines->host, &TAG);
+    kvs_buf_append(&all, kept.ptr, kept.len);
+    kvs_buf_append_str(&all, text);
+    kvs_buf_append_str(&all, "\n");
+    KVS_ASSERT(lines->host, !all.failed);
+    kvs_buf_fini(lines);
+    *lines = all;
+}
+
+/* ---- tokens ---------------------------------------------------------------------------------- */
 
 /* Returns the tokens without the one of this name (if not NULL) and without those that expired more
  * than a day ago. */
@@ -122,45 +154,23 @@ int token_delete(struct meta_work *w, const json_t *cmd)
     const char *name = command_text(cmd, "name", KVS_CREDENTIAL_NAME_SIZE);
     struct kvs_credential one;
 
-    return name == NULL ||
-                   kvs_credential_find(kvs_buf_slice(&w->s->tokens), name, &one, NULL).ptr == NULL
-               ? KVS_ENOTFOUND
-               : tokens_replace(w->s, tokens_without(w, name));
+    if (name == NULL || kvs_credential_find(state_tokens(w->s), name, &one, NULL).ptr == NULL) {
+        return KVS_ENOTFOUND;
+    }
+    if (w->s->level >= KVS_LEVEL_SETUP) {
+        line_append(&w->s->revoked, name, META_REVOKED_MAX);
+    }
+    return tokens_replace(w->s, tokens_without(w, name));
 }
 
 /* ---- outages --------------------------------------------------------------------------------- */
 
-int state_line_next(struct kvs_slice *left, struct kvs_slice *ret_line)
-{
-    const char *end = left->len == 0 ? NULL : memchr(left->ptr, '\n', left->len);
-    size_t len = end == NULL ? 0 : (size_t)(end - left->ptr);
-
-    if (end == NULL) {
-        return 0;
-    }
-    *ret_line = kvs_slice(left->ptr, len);
-    *left = kvs_slice(end + 1, left->len - len - 1);
-    return 1;
-}
-
-/* Adds a past outage. The oldest ones are removed to make room. */
 static void outage_append(struct meta_state *s, const json_t *outage)
 {
     char *text = json_dumps(outage, JSON_COMPACT | JSON_SORT_KEYS);
-    size_t len = text == NULL ? META_OUTAGE_MAX : strlen(text);
-    struct kvs_slice kept = kvs_buf_slice(&s->outages), oldest;
-    struct kvs_buf all;
 
-    if (len < META_OUTAGE_MAX) {
-        while (kept.len + len >= META_OUTAGES_MAX && state_line_next(&kept, &oldest)) {
-        }
-        kvs_buf_init(&all, s->host, &TAG);
-        kvs_buf_append(&all, kept.ptr, kept.len);
-        kvs_buf_append(&all, text, len);
-        kvs_buf_append_str(&all, "\n");
-        KVS_ASSERT(s->host, !all.failed);
-        kvs_buf_fini(&s->outages);
-        s->outages = all;
+    if (text != NULL && strlen(text) < META_OUTAGE_MAX) {
+        line_append(&s->outages, text, META_OUTAGES_MAX);
     }
     free(text);
 }

@@ -607,6 +607,7 @@ static int load_rest(struct meta_state *s, const json_t *root)
     rc = rc != 0 ? rc : split_load(s, root);
     rc = rc != 0 ? rc : renaming_load(s, json_object_get(root, "renaming"));
     rc = rc != 0 ? rc : load_tokens(s, root);
+    rc = rc != 0 ? rc : load_buf(&s->revoked, json_object_get(root, "revoked"));
     rc = rc != 0 ? rc : load_buf(&s->outages, json_object_get(root, "outages"));
     rc = rc != 0 ? rc : load_buf(&s->archives, json_object_get(root, "archives"));
     return rc == 0 ? load_buf(&s->lasting, json_object_get(root, "lasting")) : rc;

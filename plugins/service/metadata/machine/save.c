@@ -23,6 +23,7 @@
  *    "former_leases":N,"former_leases_until":N,       both only if they are set
  *    "tokens":"<lines>","tokens_version":N,           both only if there has been a token
  *    "outages":"<lines>","lasting":"<object>",        each only if there are any
+ *    "revoked":"<lines>",                             likewise
  *    "eras":[..],"lost":[..],                         likewise; see ../../history.h
  *    "rebuilt":N,"interim_id":"..","plan":"<text>",   likewise; see rebuild.c
  *    "interim_tables":N,"offerers":"<lines>","declined":true,       likewise
@@ -318,6 +319,7 @@ char *state_save(const struct meta_state *s)
     if (s->renaming.version != 0) {
         (void)json_object_set_new(root, "renaming", renaming_json(s));
     }
+    text_save(root, "revoked", &s->revoked);
     text_save(root, "outages", &s->outages);
     text_save(root, "lasting", &s->lasting);
     text_save(root, "archives", &s->archives);

@@ -41,6 +41,7 @@ void state_init(struct meta_state *s, const struct kvs_host *host)
     s->next_table_id = 1;
     memset(s->settings, 0xff, sizeof s->settings);
     kvs_buf_init(&s->tokens, host, &TAG);
+    kvs_buf_init(&s->revoked, host, &TAG);
     kvs_buf_init(&s->outages, host, &TAG);
     kvs_buf_init(&s->lasting, host, &TAG);
     kvs_buf_init(&s->archives, host, &TAG);
@@ -74,6 +75,7 @@ void state_fini(struct meta_state *s)
     kvs_free(s->host, &TAG, s->nodes, s->node_cap * sizeof *s->nodes);
     kvs_free(s->host, &TAG, s->jobs, META_JOB_MAX * sizeof *s->jobs);
     kvs_buf_fini(&s->tokens);
+    kvs_buf_fini(&s->revoked);
     kvs_buf_fini(&s->outages);
     kvs_buf_fini(&s->lasting);
     kvs_buf_fini(&s->archives);
@@ -94,6 +96,7 @@ int state_copy(const struct meta_state *s, struct meta_state *dst)
     KVS_ASSERT(s->host, s->table_count <= s->table_cap);
     *dst = *s;
     buf_copy(s, &s->tokens, &dst->tokens);
+    buf_copy(s, &s->revoked, &dst->revoked);
     buf_copy(s, &s->outages, &dst->outages);
     buf_copy(s, &s->lasting, &dst->lasting);
     buf_copy(s, &s->archives, &dst->archives);
@@ -110,8 +113,9 @@ int state_copy(const struct meta_state *s, struct meta_state *dst)
     dst->node_cap = dst->nodes == NULL ? 0 : s->node_cap;
     dst->table_cap = dst->tables == NULL ? 0 : s->table_cap;
     if (dst->node_cap != s->node_cap || dst->table_cap != s->table_cap ||
-        (dst->jobs == NULL) != (s->jobs == NULL) || dst->tokens.failed || dst->outages.failed ||
-        dst->lasting.failed || dst->archives.failed || dst->offerers.failed || dst->plan.failed) {
+        (dst->jobs == NULL) != (s->jobs == NULL) || dst->tokens.failed || dst->revoked.failed ||
+        dst->outages.failed || dst->lasting.failed || dst->archives.failed ||
+        dst->offerers.failed || dst->plan.failed) {
         state_fini(dst);
         return KVS_ENOMEM;
     }

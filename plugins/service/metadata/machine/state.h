@@ -48,6 +48,7 @@
 /* In bytes: about 400 tokens. Each request is compared with all of them. */
 #define META_TOKENS_MAX  (64u << 10)
 #define META_TOKEN_MAX   1024u
+#define META_REVOKED_MAX (32u << 10) /* bytes: at least 500 names; older ones are forgotten */
 #define META_OUTAGES_MAX (64u << 10) /* bytes: about 500 outages; older ones are forgotten */
 #define META_OUTAGE_MAX  1024u
 #define META_PLAN_MAX    (64u << 20) /* R25: bytes; a partition takes about 50 */
@@ -360,6 +361,7 @@ struct meta_state {
     struct meta_job *jobs;   /* [META_JOB_MAX] by id; NULL until the first job */
     struct kvs_buf tokens;   /* API tokens, as lines of a tokens file; see tokens.c */
     uint64_t tokens_version; /* state version of their last change; 0: none */
+    struct kvs_buf revoked;  /* the names of deleted tokens, one per line, oldest first */
     struct kvs_buf outages;  /* past outages: lines of JSON, oldest first; see outages.c */
     struct kvs_buf lasting;  /* current outages: a JSON object, by name; "": none */
     struct kvs_buf archives; /* expected archives: a JSON object, see archives.c; "": none */
