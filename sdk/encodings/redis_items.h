@@ -26,6 +26,7 @@
 #define OWN_LIBRARY_PREFIX  "\377L"
 #define PREFIX_SIZE         2u
 #define ENTRY_SPACE_AT      10u /* after the prefix and the id of the collection */
+#define PART_ID_SIZE        (ENTRY_SPACE_AT - PREFIX_SIZE)
 #define LONG_KEY_SIZE       35u
 
 #define HEAD_PREFIX           "application/x.redis-" /* then the name of a type */

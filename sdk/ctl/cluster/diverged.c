@@ -286,7 +286,8 @@ static int would_tear(const struct kept *k)
     return 0;
 }
 
-/* A batch ends between tied items only if they do not fit into one. */
+/* A batch ends between tied items only if they do not fit into one; then after their entries, so
+ * that heads and markers stay together. */
 static enum outcome missing_write(const struct kept *k)
 {
     json_t *ops = json_array();
@@ -297,7 +298,8 @@ static enum outcome missing_write(const struct kept *k)
     for (size_t i = 0, end = 0; how == DONE && i < k->counts[KEPT_MISSING]; i++) {
         size_t size = size_of(kept_at(k, i)), bytes = size, count = 1;
 
-        if (i == end) {
+        if (i == end ||
+            (kept_at(k, i - 1)->turn == TURN_ENTRY && kept_at(k, i)->turn != TURN_ENTRY)) {
             end = tied_end(k, i, &bytes);
             count = end - i;
         }

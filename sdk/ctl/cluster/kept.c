@@ -8,8 +8,6 @@
 #include "kvs/procedure.h"
 #include "redis_items.h"
 
-#define ID_SIZE (ENTRY_SPACE_AT - PREFIX_SIZE)
-
 struct kvs_slice kept_bytes(struct ctl *ctl, const json_t *change, const char *name)
 {
     const json_t *text = json_object_get(change, name);
@@ -92,7 +90,7 @@ static enum kept_turn turn_of(struct kvs_slice key)
 }
 
 /* A marker or an entry. Programs may have items of their own with such keys. */
-static int is_part(const struct kept *k, const struct kept_item *it)
+static int changes_part(const struct kept *k, const struct kept_item *it)
 {
     if (it->turn != TURN_ENTRY && it->turn != TURN_MARKER) {
         return 0;
@@ -114,7 +112,7 @@ static void ties_complete(const struct kept *k)
         struct kvs_slice group = kept_bytes(k->ctl, kept_at(k, i)->change, "partition_key");
 
         tie(k, i, number_in(firsts, group.ptr != NULL ? group : key, i));
-        has_parts |= is_part(k, kept_at(k, i)) && kept_at(k, i)->state != KEPT_NEEDLESS;
+        has_parts |= changes_part(k, kept_at(k, i)) && kept_at(k, i)->state != KEPT_NEEDLESS;
     }
     for (size_t i = 0; i < kept_count(k); i++) {
         kept_at(k, i)->tie = has_parts ? 0 : k->is_forced ? i : tie_of(k, i);
@@ -138,7 +136,7 @@ struct collection {
 static struct collection *collection_of(struct kept *k, const char *id)
 {
     size_t count = k->collections.len / sizeof(struct collection);
-    size_t i = number_in(k->ids, kvs_slice(id, ID_SIZE), count);
+    size_t i = number_in(k->ids, kvs_slice(id, PART_ID_SIZE), count);
 
     if (i == count) {
         kvs_buf_append(&k->collections, &(struct collection){0}, sizeof(struct collection));
@@ -206,7 +204,8 @@ static int marker_look_up(struct kept *k, const struct kept_item *part, const js
     char key[ENTRY_SPACE_AT] = MARKER_PREFIX;
     struct kvs_result *r;
 
-    memcpy(key + PREFIX_SIZE, kept_bytes(k->ctl, part->change, "key").ptr + PREFIX_SIZE, ID_SIZE);
+    memcpy(key + PREFIX_SIZE, kept_bytes(k->ctl, part->change, "key").ptr + PREFIX_SIZE,
+           PART_ID_SIZE);
     r = item_get(k, kvs_slice(key, sizeof key), group);
     if (r != NULL && r->code != 0 && group.len > 0) {
         kvs_result_free(r);
@@ -251,7 +250,7 @@ static int collections_read(struct kept *k)
     }
     for (size_t i = 0; is_read && i < kept_count(k); i++) {
         const struct kept_item *it = kept_at(k, i);
-        struct collection *c = is_part(k, it) ? collection_of_part(k, it) : NULL;
+        struct collection *c = changes_part(k, it) ? collection_of_part(k, it) : NULL;
 
         if (c != NULL) {
             c->has_kept_marker |= it->turn == TURN_MARKER && !kept_is_gone(it->change);
@@ -268,7 +267,7 @@ static int collections_read(struct kept *k)
  * their head alone: these are wanted. */
 static int is_needless(struct kept *k, const struct kept_item *it)
 {
-    const struct collection *c = is_part(k, it) ? collection_of_part(k, it) : NULL;
+    const struct collection *c = changes_part(k, it) ? collection_of_part(k, it) : NULL;
 
     return c != NULL && !c->is_held && !c->lives && (c->was_written || kept_is_gone(it->change));
 }
@@ -438,20 +437,41 @@ static enum kept_state state_of(struct kept *k, const struct kept_item *it, int 
     return it->now->code == 0 || is_traced || k->is_forced ? KEPT_MISSING : KEPT_UNSURE;
 }
 
-/* An equal value is no proof of the same write: two transfers may leave one account alike. */
+/* The turn with which a forced merge goes on, if an earlier one has ended between two batches. */
+static enum kept_turn turn_reached(const struct kept *k)
+{
+    enum kept_turn turn = TURN_MARKER;
+
+    for (size_t i = 0; i < kept_count(k); i++) {
+        if (kept_at(k, i)->state == KEPT_MISSING && kept_at(k, i)->turn < turn) {
+            turn = kept_at(k, i)->turn;
+        }
+    }
+    return turn;
+}
+
+/* Whether the item keeps back those that it is tied to. An equal value is no proof of the same
+ * write: two transfers may leave one account alike, and two new members one head. */
+static int blocks(const struct kept *k, const struct kept_item *it, enum kept_turn reached)
+{
+    if (it->state == KEPT_SAME) {
+        return it->was_changed && !(k->is_forced && it->turn <= reached);
+    }
+    return it->state >= KEPT_NEWER;
+}
+
 static void compare(struct kept *k, int is_traced)
 {
     uint8_t *is_blocked = kvs_arena_xcalloc(&k->ctl->arena, kept_count(k) + 1);
+    enum kept_turn reached;
 
     for (size_t i = 0; i < kept_count(k); i++) {
         kept_at(k, i)->state = state_of(k, kept_at(k, i), is_traced);
     }
     ties_complete(k);
+    reached = turn_reached(k);
     for (size_t i = 0; i < kept_count(k); i++) {
-        const struct kept_item *it = kept_at(k, i);
-
-        is_blocked[it->tie] |=
-            it->state != KEPT_NEEDLESS && (it->was_changed || it->state >= KEPT_NEWER);
+        is_blocked[kept_at(k, i)->tie] |= (uint8_t)blocks(k, kept_at(k, i), reached);
     }
     for (size_t i = 0; i < kept_count(k); i++) {
         struct kept_item *it = kept_at(k, i);

@@ -11,8 +11,6 @@
 #include "files/files.h"
 #include "redis_items.h"
 
-#define PART_ID_SIZE (ENTRY_SPACE_AT - PREFIX_SIZE)
-
 struct parts {
     struct ctl *ctl;
     const char *table;

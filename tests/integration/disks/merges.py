@@ -152,20 +152,26 @@ def merge_as_advised(c):
 
 
 def collection_in_several_batches():
-    """The lost writes have built a set under a temporary name, and renamed it. It is too large for one atomic batch."""
+    """The lost writes have built a set under a temporary name, and renamed it. It is too large for one atomic batch.
+    The first merge ends between two batches, because the table is full."""
     count = 25_000
 
     def last(a):
         for at in range(0, count, 5000):
             redis(a, "SADD draft " + " ".join(f"m{n}" for n in range(at, at + 5000)))
-        assert redis(a, "RENAME draft set") == ["+OK"]
+        assert redis(a, "RENAME draft set\nSADD old new\nSREM old m1 m2") == ["+OK", ":1", ":2"]
 
     def go_on(c):
+        a = c.servers[0]
+        until("a limit", lambda: a.ask("PATCH", "/v1/tables/t", {"max_items": 15_000})[0] == 200)
         status, said = merge_as_advised(c)
-        counts = int(redis(c.servers[0], "SCARD set")[0][1:]), int(redis(c.servers[0], "SMEMBERS set")[0][1:])
-        assert (status, counts) == (0, (count, count)), f"SCARD and SMEMBERS give {counts} after {said}"
+        assert status != 0 and "could not be brought back" in said and redis(a, "EXISTS set") == [":0"], said
+        a.must("PATCH", "/v1/tables/t", {"max_items": 2 * count})
+        status, said = a.ctl("partitions", "merge", "t/0", "--force")
+        counts = [int(redis(a, f"{command} {key}")[0][1:]) for key in ("set", "old") for command in ("SCARD", "SMEMBERS")]
+        assert (status, counts) == (0, [count, count, 599, 599]), f"SCARD and SMEMBERS give {counts} after {said}"
 
-    forked(lambda a: redis(a, "SET old 1"), last, go_on, "plugins.procedure.redis={}")
+    forked(lambda a: redis(a, "SADD old " + " ".join(f"m{n}" for n in range(600))), last, go_on, "plugins.procedure.redis={}")
 
 
 def collection_that_both_let_expire():
