@@ -8,7 +8,6 @@
 #include <inttypes.h>
 
 #include "server.h"
-#include "table_names.h"
 
 #define NOTIFICATIONS_DB (CHANNELS_DB - 1) /* the channels, but not for a limited token */
 #define NOTIFICATIONS    "__key"           /* so begin their channels, and patterns for them */
@@ -43,21 +42,6 @@ void monitor_end(struct conn *c)
         (void)atomic_fetch_sub_explicit(&c->hub->monitor_count, 1, memory_order_relaxed);
         (void)atomic_fetch_sub_explicit(&c->hub->resp->monitor_count, 1, memory_order_relaxed);
     }
-}
-
-int lacks_databases(struct conn *c)
-{
-    struct call home = {.hub = c->hub, .conn = c, .database = 0};
-    struct kvs_buf tables;
-    int lacks;
-
-    params_name_table(&home);
-    conn_buf_init(c, &tables);
-    token_tables(c, &tables);
-    kvs_buf_u8(&tables, 0);
-    lacks = tables.failed || table_is_shared_beyond(kvs_slice_str(home.table), tables.ptr);
-    kvs_buf_fini(&tables);
-    return lacks;
 }
 
 int names_notifications(const struct kvs_slice *argv, uint32_t argc)

@@ -104,8 +104,6 @@ void monitor_begin(const struct local *l);
 void monitor_end(struct conn *c);
 /* Shows these commands of a connection to the monitors, if there are any. */
 void monitor_show(struct conn *c, uint32_t database, struct kvs_slice commands);
-/* Whether the token of the connection lacks a pattern for all databases. */
-int lacks_databases(struct conn *c);
 /* Whether a command for the channels may name keys, which such a token must not see. */
 int names_notifications(const struct kvs_slice *argv, uint32_t argc);
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "storage.h"
+#include "table_names.h"
 
 static int covers_all_databases(struct call *call)
 {
@@ -60,6 +61,21 @@ void token_tables(struct conn *c, struct kvs_buf *b)
     is_admitted = call_probe(&call, &remains) == 0;
     kvs_buf_append_str(b, call.req.tables != NULL ? call.req.tables : is_admitted ? "*" : "");
     remains_free(&remains);
+}
+
+int lacks_databases(struct conn *c)
+{
+    struct call home = {.hub = c->hub, .conn = c, .database = 0};
+    struct kvs_buf tables;
+    int lacks;
+
+    params_name_table(&home);
+    conn_buf_init(c, &tables);
+    token_tables(c, &tables);
+    kvs_buf_u8(&tables, 0);
+    lacks = tables.failed || table_is_shared_beyond(kvs_slice_str(home.table), tables.ptr);
+    kvs_buf_fini(&tables);
+    return lacks;
 }
 
 int token_may_read(struct conn *c, uint32_t database)

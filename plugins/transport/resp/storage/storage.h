@@ -160,6 +160,8 @@ struct identity {
 const char *token_refusal(struct conn *c, struct identity *ret);
 /* Appends the patterns of the tables that it covers, for kvs_table_in. */
 void token_tables(struct conn *c, struct kvs_buf *b);
+/* Whether it lacks a pattern for all databases. */
+int lacks_databases(struct conn *c);
 
 /* Whether the connection's token may read this table. */
 int token_may_read(struct conn *c, uint32_t database);
