@@ -27,12 +27,17 @@ LIMIT_MIB = 32
 MARK = b"lose this"
 
 
+class MissedError(Exception):
+    """The relay has seen no MARK. On a busy machine, a frame may have had its share of time before it comes to that."""
+
+
 class Relay:
     """Passes bytes on. If `instead` is set, it runs in place of the next output of a write that has the MARK."""
 
     def __init__(self, to: int) -> None:
         self.to, self.listener = to, socket.create_server(("127.0.0.1", 0))
         self.instead: Callable[[], object] | None = None
+        self.lost = b""  # the beginning of that output
         threading.Thread(target=self.accept, daemon=True).start()
 
     def accept(self) -> None:
@@ -53,7 +58,7 @@ class Relay:
                 if not is_response and b" HTTP/1.1\r\n" in data:
                     is_write.set() if b"/procedures.run " in data else is_write.clear()
                 if is_response and is_write.is_set() and MARK in data and self.instead:
-                    instead, self.instead = self.instead, None
+                    instead, self.instead, self.lost = self.instead, None, data
                     instead()
                     break
                 sink.sendall(data)
@@ -119,7 +124,8 @@ class Cluster:
         """The frame that executes commands[at] is repeated."""
         self.relay.instead = meanwhile
         replies = r.pipeline([*commands[:at + 1], ["ECHO", MARK], *commands[at + 1:]])
-        check(self.relay.instead is None, f"{commands!s:.300} was not repeated")
+        if self.relay.instead:
+            raise MissedError(f"{commands!s:.300} was not repeated")
         check(replies == [*wanted[:at + 1], MARK, *wanted[at + 1:]], f"{commands!s:.300}: {[str(reply)[:60] for reply in replies]}")
 
 
@@ -156,7 +162,7 @@ def pipelines(c: Cluster, is_mixed: bool) -> None:
         ([["MULTI"], ["GET", "page"], ["EXEC"]], ["OK", "QUEUED", [PAGE]]), ([["EVAL_RO", "return redis.call('get', 'page')", 0]], [PAGE])]
     for commands, replies in atomic:
         r("SET", "page", PAGE)
-        c.repeats(r, [["SET", "count", 1], *commands], ["OK", *replies], lambda: c.client(THIRD, 0)("DEL", "page"))
+        c.repeats(r, [["SET", "count", 1], *commands], ["OK", *replies], lambda: PAGE[:20] in c.relay.lost and c.client(THIRD, 0)("DEL", "page"))
 
 
 def split(c: Cluster) -> None:
@@ -222,13 +228,22 @@ def failover(c: Cluster) -> None:
     check(r.pipeline([["LLEN", "jobs"], ["GET", "count"]]) == [1, b"1"], "a command has not run once")
 
 
-for behind in [dict.fromkeys([name, "metadata"], sys.argv[3:]) for name in STORAGE] if sys.argv[3:] else [{}]:
-    with contextlib.ExitStack() as servers:
-        cluster = Cluster(servers, behind)
-        pipelines(cluster, bool(behind))
-        split(cluster)
-        window(cluster, bool(behind))
-        if not behind:
-            crowd(cluster)
-        failover(cluster)
+def run(behind: dict[str, Tree], retries: int = 4) -> None:
+    try:
+        with contextlib.ExitStack() as servers:
+            cluster = Cluster(servers, behind)
+            pipelines(cluster, bool(behind))
+            split(cluster)
+            window(cluster, bool(behind))
+            if not behind:
+                crowd(cluster)
+            failover(cluster)
+    except MissedError as missed:
+        check(retries > 0, str(missed))
+        print("again, because", missed)
+        run(behind, retries - 1)
+
+
+for old_ones in [dict.fromkeys([name, "metadata"], sys.argv[3:]) for name in STORAGE] if sys.argv[3:] else [{}]:
+    run(old_ones)
 print("replies: as expected")
