@@ -163,8 +163,8 @@ with tempfile.TemporaryDirectory() as work:
     monitors_see_no_foreign_functions()
     shared_libraries_are_safe_from_http()
     shared_libraries_are_safe_from_renaming()
+    shared_libraries_are_safe_in_a_copy()  # before notifications are on: a renaming disconnects their listeners, a little later
     notifications_are_separate()
     the_status_names_a_full_table()
-    shared_libraries_are_safe_in_a_copy()
     the_former_way_shares_both()
     server.stop()
