@@ -31,6 +31,7 @@ struct arrival {
     char input_id[PART_ID_SIZE];
     uint32_t flags;        /* of its puts */
     int is_placed;         /* the table may have its entries, under `id` */
+    int precedes_damage;   /* one of its parts is the last before a record that cannot be read */
     uint64_t number;       /* of the record with the head, or else of the first one */
     uint64_t record_count; /* that the tally has yet to count */
     uint64_t lost_count;
@@ -211,7 +212,16 @@ static struct arrival *part_take(struct arrivals *all, const struct kvs_op *op, 
     a = a != NULL ? a : arrival_add(all, id, number);
     a->flags = op->flags;
     a->record_count++;
+    all->latest = a;
     return a;
+}
+
+void arrivals_note_damage(struct arrivals *all)
+{
+    all->is_damaged = 1;
+    if (all->latest != NULL) {
+        all->latest->precedes_damage = 1;
+    }
 }
 
 /* Any other alarm is an ordinary item: the server deletes one too many, and adds a missing one. */
@@ -377,6 +387,18 @@ static void scattering_refuse(struct arrivals *all, struct arrival *a, struct kv
     }
 }
 
+static int lacks_parts(const struct arrival *a)
+{
+    return a->marker.key.ptr == NULL || part_census_cmp(&a->census, &a->told) != 0;
+}
+
+/* A stream seems whole if the input ends just before the records of its groups. */
+static int is_torn(const struct arrivals *all, const struct arrival *a)
+{
+    return all->is_damaged && (lacks_parts(a) || (a->precedes_damage && a->told.omits_groups &&
+                                                  a->census.record_count == 0));
+}
+
 static void lack_warn(struct arrivals *all, const struct arrival *a)
 {
     remark_add(&all->tally->warnings, a->number,
@@ -517,6 +539,7 @@ static void head_start(struct arrivals *all, struct arrival *a, size_t *open_cou
     if (a->alarm.key.ptr != NULL) {
         ops[count++] = a->alarm;
     }
+    ops[0].flags |= is_torn(all, a) ? KVS_OP_IF_ABSENT : 0;
     ops[1].flags = ops[2].flags = 0;
     a->open_count = open_count;
     ++*open_count;
@@ -532,8 +555,13 @@ static enum outcome head_settle(struct arrivals *all, struct arrival *a, enum ou
 
     if (what == DONE) {
         a->state = ARRIVAL_WRITTEN;
-    } else if (what == CONDITION) {
+    } else if (what == CONDITION && (a->head.flags & KVS_OP_IF_ABSENT) != 0) {
         a->state = ARRIVAL_KEPT;
+    } else if (what == CONDITION) {
+        arrival_refuse(all, a,
+                       "the damaged input lacks parts of this collection of Redis, so its key was "
+                       "left as it is. Import a sound export, or save what is there in an empty "
+                       "table");
     } else if (what == REFUSED && r->status != 507) {
         arrival_refuse(all, a, r->detail);
     } else if (how == DONE) {
@@ -582,7 +610,7 @@ static void arrival_count(struct arrivals *all, const struct arrival *a)
     case ARRIVAL_WRITTEN:
         tally_written(t, &a->head, a->number);
         t->imported += a->record_count - 1;
-        if (a->marker.key.ptr == NULL || part_census_cmp(&a->census, &a->told) != 0) {
+        if (lacks_parts(a) || is_torn(all, a)) {
             lack_warn(all, a);
         }
         break;

@@ -13,6 +13,9 @@
  * never to a sound one. Otherwise it is left out, with a warning unless that is surely harmless:
  * any export may have parts of deleted collections.
  *
+ * An input with a record that cannot be read was damaged or truncated, not cut. Its collections
+ * that lack parts are written only under a vacant key.
+ *
  * Entries that are not written for good are deleted again. So --skip does not apply to these
  * collections: a continued import writes them from their beginning. The ids that are tried follow
  * from the input, so it also finds and deletes what a killed import has left. */
@@ -35,6 +38,8 @@ struct arrivals {
     struct kvs_buf list;    /* of pointers to them */
     json_t *by_id, *by_key; /* the position of the latest with this id in the input, or this head */
     json_t *used_ids;       /* a set: those that are not vacant, even without a marker */
+    struct arrival *latest; /* the owner of the last part that was read; or NULL */
+    int is_damaged;
 };
 
 /* `table` is its description by the server. */
@@ -50,6 +55,8 @@ int arrivals_take(struct arrivals *all, const struct kvs_op *op, uint64_t number
 /* Gives an entry the key under which it is to be written, if it is wanted. */
 enum outcome arrivals_place(struct arrivals *all, struct arrival *owner, struct kvs_arena *arena,
                             struct kvs_op *entry, int *ret_is_wanted);
+/* A record cannot be read, and may have been a part. */
+void arrivals_note_damage(struct arrivals *all);
 /* The caller has counted one of its entries as refused. */
 void arrival_lose_entry(struct arrival *a);
 

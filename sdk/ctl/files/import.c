@@ -91,12 +91,13 @@ static void add_skipped(struct import *im, struct piece *p, const struct record 
     quiet.warnings = NULL;
     im->tally.read++;
     if (im->tally.form != FORM_CSV && im->source.from == NULL && quiet.fields->key_count == 0 &&
-        record->wrong == NULL && arrivals_may_need(&im->arrivals, record->text)) {
+        arrivals_may_need(&im->arrivals, record->text)) {
         p->bytes += record->text.len;
-        if (item_read(&quiet, record->text, &item) == NULL) {
+        if (record->wrong == NULL && item_read(&quiet, record->text, &item) == NULL) {
             add_item(im, p, &item);
             return;
         }
+        arrivals_note_damage(&im->arrivals);
     }
     im->tally.passed++;
 }
@@ -129,6 +130,7 @@ static void add_record(struct import *im, struct piece *p, const struct record *
     }
     if (wrong != NULL) {
         remark_add(&t->refusals, record->number, wrong);
+        arrivals_note_damage(&im->arrivals);
     } else {
         add_item(im, p, &item);
     }

@@ -434,6 +434,34 @@ def cut_exports_keep_consumer_groups():
         check(groups() == before, f"cut: {is_cut}, empty: {is_empty}: the pending jobs are {groups()}, not {before}, after {said}")
 
 
+def damaged_exports_replace_only_whole_collections():
+    """The file ends within a line, or has a damaged one. A collection that lacks parts for that is imported only under a vacant key."""
+    def contents():
+        return sizes("a"), sizes("b"), r("XLEN", "jobs"), r("XINFO", "GROUPS", "jobs")
+
+    def create(count):
+        fresh(packing="none")
+        for key in "ab":
+            fill(r, key, count)
+        r.pipeline([*(["XADD", "jobs", f"{n}-1", "f", "v"] for n in range(1, count + 1)), ["XGROUP", "CREATE", "jobs", "workers", 0]])
+        return contents()
+
+    old, lines, rng = create(200), exported("redis-15"), random.Random(0)
+    keys = [base64.b64decode(json.loads(line).get("key_base64", "")) for line in lines]
+    borders = [n for n in range(1, len(lines)) if keys[n - 1][:11] != keys[n][:11]]
+    for at, is_end in itertools.product([*borders, len(lines) - 1, *rng.sample(range(3, len(lines)), 3)], (True, False)):
+        file = [*lines[:at], lines[at][:rng.randrange(1, len(lines[at]) - 2)], *([] if is_end else [b"\n", *lines[at + 1:]])]
+        new = create(300)
+        [(code, text)] = imported("redis-15", file, flags=rng.choice([[], ["--skip", str(at + 1)]]))
+        a, b, *jobs = contents()
+        check({a, b} <= {old[0], new[0]} and tuple(jobs) in (old[2:], new[2:]), f"line {at}, the last: {is_end}: {contents()} after {text}")
+        check(is_end or sorted([a[0], b[0], jobs[0]]) == [200, 200, 300], f"line {at} concerns one collection: {contents()} after {text}")
+        check(code != 0 and b"was left as it is" in text, f"line {at}: {text}")
+    fresh()
+    imported("redis-15", [*lines[:-1], lines[-1][:9]])
+    r.gives(3, "DBSIZE")
+
+
 def exports_after_a_stopped_import_are_sound():
     """An import of an old export is stopped with Ctrl-C. A new, whole export of the table must give the set as it is. The control has no Ctrl-C."""
     for is_stopped in (False, True):
@@ -635,7 +663,8 @@ for test in (strings_are_items, a_partition_key_shares_its_collection, the_forma
              stopped_imports_leave_collections_whole, imports_take_collections_in_any_form, a_refused_import_leaves_a_collection,
              cut_exports_leave_other_collections, cut_exports_keep_consumer_groups, exports_after_a_stopped_import_are_sound,
              garbage_of_an_export_leaves_a_collection, cut_exports_follow_their_slots, cut_exports_come_in_any_order,
-             cut_exports_are_not_scattered, cut_exports_finish_a_removal, cut_exports_agree_with_a_model):
+             cut_exports_are_not_scattered, cut_exports_finish_a_removal, cut_exports_agree_with_a_model,
+             damaged_exports_replace_only_whole_collections):
     if test.__name__ in (sys.argv[3:] or [test.__name__]):
         test()
 server.stop()
