@@ -34,19 +34,26 @@
 
 static const struct kvs_mem_tag TAG = {"metadata.state"};
 
+static const size_t BUF_OFFSETS[] = {
+    offsetof(struct meta_state, tokens),   offsetof(struct meta_state, revoked),
+    offsetof(struct meta_state, outages),  offsetof(struct meta_state, lasting),
+    offsetof(struct meta_state, archives), offsetof(struct meta_state, offerers),
+    offsetof(struct meta_state, plan)};
+
+static struct kvs_buf *buf_at(struct meta_state *s, size_t i)
+{
+    return (struct kvs_buf *)(void *)((char *)s + BUF_OFFSETS[i]);
+}
+
 void state_init(struct meta_state *s, const struct kvs_host *host)
 {
     memset(s, 0, sizeof *s);
     s->host = host;
     s->next_table_id = 1;
     memset(s->settings, 0xff, sizeof s->settings);
-    kvs_buf_init(&s->tokens, host, &TAG);
-    kvs_buf_init(&s->revoked, host, &TAG);
-    kvs_buf_init(&s->outages, host, &TAG);
-    kvs_buf_init(&s->lasting, host, &TAG);
-    kvs_buf_init(&s->archives, host, &TAG);
-    kvs_buf_init(&s->offerers, host, &TAG);
-    kvs_buf_init(&s->plan, host, &TAG);
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(BUF_OFFSETS); i++) {
+        kvs_buf_init(buf_at(s, i), host, &TAG);
+    }
 }
 
 static void table_free(const struct kvs_host *host, struct meta_table *t)
@@ -74,34 +81,35 @@ void state_fini(struct meta_state *s)
     kvs_free(s->host, &TAG, s->tables, s->table_cap * sizeof(struct meta_table *));
     kvs_free(s->host, &TAG, s->nodes, s->node_cap * sizeof *s->nodes);
     kvs_free(s->host, &TAG, s->jobs, META_JOB_MAX * sizeof *s->jobs);
-    kvs_buf_fini(&s->tokens);
-    kvs_buf_fini(&s->revoked);
-    kvs_buf_fini(&s->outages);
-    kvs_buf_fini(&s->lasting);
-    kvs_buf_fini(&s->archives);
-    kvs_buf_fini(&s->offerers);
-    kvs_buf_fini(&s->plan);
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(BUF_OFFSETS); i++) {
+        kvs_buf_fini(buf_at(s, i));
+    }
     state_init(s, s->host);
 }
 
-static void buf_copy(const struct meta_state *s, const struct kvs_buf *from, struct kvs_buf *to)
+/* Gives a shallow copy its own buffers. Returns 0 if one lacks its content, for want of memory. */
+static int bufs_unshare(struct meta_state *s)
 {
-    kvs_buf_init(to, s->host, &TAG);
-    kvs_buf_append(to, from->ptr, from->len);
+    int is_whole = 1;
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(BUF_OFFSETS); i++) {
+        struct kvs_buf *b = buf_at(s, i), shared = *b;
+
+        kvs_buf_init(b, s->host, &TAG);
+        kvs_buf_append(b, shared.ptr, shared.len);
+        is_whole &= !b->failed;
+    }
+    return is_whole;
 }
 
 int state_copy(const struct meta_state *s, struct meta_state *dst)
 {
+    int has_bufs;
+
     KVS_ASSERT(s->host, s->node_count <= s->node_cap);
     KVS_ASSERT(s->host, s->table_count <= s->table_cap);
     *dst = *s;
-    buf_copy(s, &s->tokens, &dst->tokens);
-    buf_copy(s, &s->revoked, &dst->revoked);
-    buf_copy(s, &s->outages, &dst->outages);
-    buf_copy(s, &s->lasting, &dst->lasting);
-    buf_copy(s, &s->archives, &dst->archives);
-    buf_copy(s, &s->offerers, &dst->offerers);
-    buf_copy(s, &s->plan, &dst->plan);
+    has_bufs = bufs_unshare(dst);
     dst->node_cap = 0;
     dst->table_cap = 0;
     dst->table_count = 0;
@@ -113,9 +121,7 @@ int state_copy(const struct meta_state *s, struct meta_state *dst)
     dst->node_cap = dst->nodes == NULL ? 0 : s->node_cap;
     dst->table_cap = dst->tables == NULL ? 0 : s->table_cap;
     if (dst->node_cap != s->node_cap || dst->table_cap != s->table_cap ||
-        (dst->jobs == NULL) != (s->jobs == NULL) || dst->tokens.failed || dst->revoked.failed ||
-        dst->outages.failed || dst->lasting.failed || dst->archives.failed ||
-        dst->offerers.failed || dst->plan.failed) {
+        (dst->jobs == NULL) != (s->jobs == NULL) || !has_bufs) {
         state_fini(dst);
         return KVS_ENOMEM;
     }
