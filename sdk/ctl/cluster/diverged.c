@@ -287,7 +287,7 @@ static int would_tear(const struct kept *k)
 }
 
 /* A batch ends between tied items only if they do not fit into one; then after their entries, so
- * that heads and markers stay together. */
+ * that heads and markers stay together if all the rest fits into one. */
 static enum outcome missing_write(const struct kept *k)
 {
     json_t *ops = json_array();
