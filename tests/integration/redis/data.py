@@ -462,6 +462,19 @@ def damaged_exports_replace_only_whole_collections():
     r.gives(3, "DBSIZE")
 
 
+def damaged_exports_keep_the_groups_of_an_empty_stream():
+    """The file ends among the members of a set, which has the lower slot. The control is a stream that still has a message."""
+    cart, jobs = (tag + b"key" for tag in tags(2))
+    for length in (1, 0):
+        fresh(packing="none")
+        fill(r, cart, 200)
+        r.pipeline([*(["XADD", jobs, f"{n}-1", "f", "v"] for n in range(1, 201)), ["XGROUP", "CREATE", jobs, "workers", 0],
+                    ["XREADGROUP", "GROUP", "workers", "ann", "STREAMS", jobs, ">"], *(["XDEL", jobs, f"{n}-1"] for n in range(1 + length, 201))])
+        before, lines = r("XINFO", "GROUPS", jobs), exported("redis-15")
+        said = imported("redis-15", [*lines[:100], lines[100][:20]])
+        check(r("XINFO", "GROUPS", jobs) == before, f"{length} messages: the groups are {r('XINFO', 'GROUPS', jobs)}, after {said}")
+
+
 def exports_after_a_stopped_import_are_sound():
     """An import of an old export is stopped with Ctrl-C. A new, whole export of the table must give the set as it is. The control has no Ctrl-C."""
     for is_stopped in (False, True):
@@ -664,7 +677,7 @@ for test in (strings_are_items, a_partition_key_shares_its_collection, the_forma
              cut_exports_leave_other_collections, cut_exports_keep_consumer_groups, exports_after_a_stopped_import_are_sound,
              garbage_of_an_export_leaves_a_collection, cut_exports_follow_their_slots, cut_exports_come_in_any_order,
              cut_exports_are_not_scattered, cut_exports_finish_a_removal, cut_exports_agree_with_a_model,
-             damaged_exports_replace_only_whole_collections):
+             damaged_exports_replace_only_whole_collections, damaged_exports_keep_the_groups_of_an_empty_stream):
     if test.__name__ in (sys.argv[3:] or [test.__name__]):
         test()
 server.stop()
