@@ -174,6 +174,40 @@ def collection_in_several_batches():
     forked(lambda a: redis(a, "SADD old " + " ".join(f"m{n}" for n in range(600))), last, go_on, "plugins.procedure.redis={}")
 
 
+def renamed_collection_among_many_items(string_count):
+    """The lost writes have renamed a set, and then written strings. The first merge ends early, because the table is full."""
+    def last(a):
+        assert redis(a, "RENAME draft set") == ["+OK"]
+        for at in range(0, string_count, 3000):
+            redis(a, "MSET " + " ".join(f"s{n} v" for n in range(at, at + 3000)))
+
+    def go_on(c):
+        def counts():
+            return [int(redis(a, f"{command} set")[0][1:]) for command in ("SCARD", "SMEMBERS")]
+
+        def markers():
+            return [item["value"] for item in a.must("GET", "/v1/tables/t/items?prefix=%FFc")["items"]]
+
+        a = c.servers[0]
+        until("a limit", lambda: a.ask("PATCH", "/v1/tables/t", {"max_items": string_count - 1000})[0] == 200)
+        status, said = merge_as_advised(c)
+        assert status != 0 and "could not be brought back" in said, said
+        until("the cleaner is done", lambda: all(redis(a, "EXISTS " + key) == [":1"] for key in markers()))
+        a.must("PATCH", "/v1/tables/t", {"max_items": 2 * string_count})
+        status, said = a.ctl("partitions", "merge", "t/0", "--force")
+        assert (status, counts()) == (0, [600, 600]), f"SCARD and SMEMBERS give {counts()} after {said}"
+
+    forked(lambda a: redis(a, "SADD draft " + " ".join(f"m{n}" for n in range(600))), last, go_on, "plugins.procedure.redis={}")
+
+
+def renamed_collection_in_one_batch():
+    renamed_collection_among_many_items(3000)
+
+
+def renamed_collection_in_two_batches():
+    renamed_collection_among_many_items(12_000)
+
+
 def collection_that_both_let_expire():
     """The lost write has added a member, and left the deadline as it was."""
     def go_on(c):
@@ -343,4 +377,5 @@ def garbage_of_both_branches():
 
 
 run_tests(late_copy, expired_collection, collection_in_several_batches, collection_that_both_let_expire, collection_that_a_cache_has_kept,
-          collection_that_a_cache_has_evicted, collections_of_either_branch, garbage_of_both_branches)
+          collection_that_a_cache_has_evicted, collections_of_either_branch, garbage_of_both_branches,
+          renamed_collection_in_one_batch, renamed_collection_in_two_batches)
