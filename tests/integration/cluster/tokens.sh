@@ -123,4 +123,20 @@ net_heal
 expect 404 "$admin" metadata-2 /v1/tokens/shop -X DELETE
 "$build_dir/bin/kvsctl" tokens delete other-admin >/dev/null
 everywhere 401 "$other"
+
+# A deletion survives the leader that has confirmed it. After its restart, that one does not fall back to older tokens.
+last=$(create last viewer)
+everywhere 200 "$last"
+leader=$(quorum_leader)
+expect 204 "$admin" "$leader" /v1/tokens/last -X DELETE
+node_kill "$leader"
+wait_for 30 "an end of the token without the leader" is 401 "$last" storage-1 /v1/plugins
+node_start "$leader"
+stays_deleted() {
+    status=$(asked "$last" "$leader" /v1/plugins)
+    [ "$status" != 200 ] || fail "$leader accepts a deleted token after its restart"
+    [ "$status" = 401 ]
+}
+wait_for 60 "the tokens at $leader" stays_deleted
+everywhere 401 "$last"
 echo "tokens: every server knows them, and forgets them"
