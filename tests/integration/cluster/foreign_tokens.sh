@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: MIT
 #
 # A storage server without the metadata service asks the other servers for newer tokens. It ignores those of another
-# cluster that has the same secret, and by now the address of one of them.
+# cluster that has the same secret, and by now the address of one of them, or that of the metadata service.
 #
 #   foreign_tokens.sh SOURCE_DIR BUILD_DIR
 set -euo pipefail
@@ -59,4 +59,23 @@ wait_for 60 "the other cluster at the address of storage-2" is 200 "$foreign" st
 wait_for 60 "further questions for tokens" was_asked $(($(questions) + 2))
 is 401 "$foreign" storage-1 || fail "storage-1 accepts a token of another cluster"
 is 200 "$own" storage-1 || fail "storage-1 has forgotten the tokens of its cluster"
+
+# It starts while the other cluster has the address of its metadata service, and goes on once its own is back. The
+# control is a start with its own.
+for first in metadata-1 standalone-1; do
+    for name in "${!node_pid[@]}"; do
+        node_kill "$name"
+    done
+    node_set[standalone-1]="--set plugins.transport.rest.listen=$(node_address metadata-1):9200"
+    node_start "$first"
+    node_start storage-1
+    if [ "$first" = standalone-1 ]; then
+        wait_for 60 "storage-1 to refuse the other cluster" node_explains storage-1 'belongs to cluster'
+        node_kill standalone-1
+        node_start metadata-1
+    fi
+    wait_ready storage-1
+    is 401 "$foreign" storage-1 || fail "after a start with $first, storage-1 accepts a token of another cluster"
+    is 200 "$own" storage-1 || fail "after a start with $first, storage-1 refuses a token of its cluster"
+done
 echo "foreign_tokens: those of another cluster are ignored"
