@@ -475,6 +475,17 @@ def damaged_exports_keep_the_groups_of_an_empty_stream():
         check(r("XINFO", "GROUPS", jobs) == before, f"{length} messages: the groups are {r('XINFO', 'GROUPS', jobs)}, after {said}")
 
 
+def whole_streams_are_imported_beside_a_refused_item():
+    """Two items follow the export, and the second is no damaged part. The control has a set instead of the stream."""
+    for size, add in ("SCARD", ["SADD", "k"]), ("XLEN", ["XADD", "k", "*", "f"]):
+        fresh()
+        r.pipeline([[*add, n] for n in range(300)])
+        lines = [*exported("redis-15"), b'{"key": "a", "value": "1"}\n', b'{"key": "b", "value": "1", "ttl": 5}\n']
+        r(*add, "later")
+        said = imported("redis-15", lines)
+        check(r(size, "k") == 300, f"{size} gives {r(size, 'k')}, after {said}")
+
+
 def exports_after_a_stopped_import_are_sound():
     """An import of an old export is stopped with Ctrl-C. A new, whole export of the table must give the set as it is. The control has no Ctrl-C."""
     for is_stopped in (False, True):
@@ -677,7 +688,8 @@ for test in (strings_are_items, a_partition_key_shares_its_collection, the_forma
              cut_exports_leave_other_collections, cut_exports_keep_consumer_groups, exports_after_a_stopped_import_are_sound,
              garbage_of_an_export_leaves_a_collection, cut_exports_follow_their_slots, cut_exports_come_in_any_order,
              cut_exports_are_not_scattered, cut_exports_finish_a_removal, cut_exports_agree_with_a_model,
-             damaged_exports_replace_only_whole_collections, damaged_exports_keep_the_groups_of_an_empty_stream):
+             damaged_exports_replace_only_whole_collections, damaged_exports_keep_the_groups_of_an_empty_stream,
+             whole_streams_are_imported_beside_a_refused_item):
     if test.__name__ in (sys.argv[3:] or [test.__name__]):
         test()
 server.stop()
