@@ -139,4 +139,16 @@ stays_deleted() {
 }
 wait_for 60 "the tokens at $leader" stays_deleted
 everywhere 401 "$last"
+
+# A metadata server that has lost the quorum learns it from the storage servers.
+wait_quorum
+late=$(create late admin)
+everywhere 200 "$late"
+leader=$(quorum_leader)
+follower=$(names_of metadata | grep -vx "$leader" | tail -n 1)
+net_cut_kind "$follower" metadata
+expect 204 "$admin" "$leader" /v1/tokens/late -X DELETE
+for name in storage-1 storage-2 "$follower"; do
+    wait_for 30 "an end of the token at $name" is 401 "$late" "$name" /v1/plugins
+done
 echo "tokens: every server knows them, and forgets them"
