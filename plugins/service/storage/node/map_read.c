@@ -560,11 +560,16 @@ static int is_placed(const struct map *m)
     return 1;
 }
 
+static int is_first(const struct storage *s)
+{
+    return s->newest == NULL && s->session->state != SESSION_RECOVERING;
+}
+
 /* Whether this is the map of another cluster, or of metadata that was rebuilt since this server
  * started. Such a map must not be used: local tables that are missing from it would be deleted. */
 static int foreign(const struct storage *s, const json_t *root)
 {
-    if (s->newest == NULL && s->session->state != SESSION_RECOVERING) {
+    if (is_first(s)) {
         return 0;
     }
     return strcmp(text_at(root, "cluster_id"), s->cluster_id) != 0 ||
@@ -594,7 +599,8 @@ struct map *map_read(struct storage *s, struct kvs_slice text)
     is_read = m->head != NULL && !seen_rules_out(s, m) &&
               read_nodes(s, m, json_object_get(root, "nodes")) == 0 &&
               read_tables(s, m, root) == 0 && sort_tables(m) == 0 &&
-              split_read(m, json_object_get(root, "split")) == 0;
+              split_read(m, json_object_get(root, "split")) == 0 &&
+              (!is_first(s) || tokens_hold(s, root) == 0);
     if (is_read) {
         renaming_read(m, json_object_get(root, "renaming"));
         read_placements(m, json_object_get(root, "partitions"));
@@ -606,13 +612,14 @@ struct map *map_read(struct storage *s, struct kvs_slice text)
     }
     read_settings(m, json_object_get(root, "settings"));
     newer_encodings(m, root);
-    read_tokens(s, root);
     if (s->session->state != SESSION_RECOVERING) { /* otherwise it is a guide */
         usage_attach(s, m);
     }
-    if (s->newest == NULL && s->session->state != SESSION_RECOVERING) {
+    if (is_first(s)) {
         read_secret(s, text_at(root, "cluster_secret"));
         (void)snprintf(s->cluster_id, sizeof s->cluster_id, "%s", text_at(root, "cluster_id"));
+    } else {
+        read_tokens(s, root);
     }
     json_decref(root);
     return m;

@@ -213,7 +213,9 @@ void tokens_init(struct storage *s);
 void tokens_fini(struct storage *s);
 /* Passes the tokens of this map to the host, and keeps them for other servers. On loop 0. */
 void tokens_take(struct storage *s, const json_t *root);
-void tokens_look(struct storage *s, uint64_t now_ns); /* called like disk_look */
+int tokens_hold(struct storage *s, const json_t *root); /* instead, for the first map */
+void tokens_admit(struct storage *s);                   /* takes the held ones */
+void tokens_look(struct storage *s, uint64_t now_ns);   /* called like disk_look */
 void storage_tokens(void *self, struct kvs_request *req);
 
 /* ---- split.c --------------------------------------------------------------------------------- */

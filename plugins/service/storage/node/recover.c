@@ -293,6 +293,7 @@ static void recover_failed(struct recovery *v)
     } else if (v->rc == KVS_ENOSPC && !v->reading) { /* the first start on a full disk: try again */
         retry_after(s, ROOM_MS);
     } else {
+        tokens_admit(s); /* for the operator; it serves no data */
         session_move(s, SESSION_UNUSABLE);
     }
 }
@@ -314,6 +315,7 @@ static void recover_done(struct kvs_work *work)
                 r->snapshot_count, r->batch_count, r->record_count, r->byte_count >> 20,
                 r->torn_bytes, r->clean_shutdown ? "true" : "false",
                 (kvs_mono_ns(s->host) - v->begin_ns) / 1000000u);
+        tokens_admit(s);
         v->done(s, v->map);
     }
     kvs_free(s->host, &storage_service, v, sizeof *v);

@@ -4,26 +4,22 @@
  *
  * They come with the map. A server that has lost the metadata service still forwards requests, and
  * the leaders trust it. So while it has no lease, it asks the other servers in turn for newer
- * tokens. If none of them has any, as when the quorum is down, it keeps those that it knows. */
-#include <inttypes.h>
-#include <stdio.h>
+ * tokens. If none of them has any, as when the quorum is down, it keeps those that it knows.
+ *
+ * Tokens cannot be taken back. So those of the first map are held until the recovery has shown that
+ * it is neither the map of another cluster, nor older than one that this server has seen. */
 #include <stdlib.h>
 
+#include "../../token_question.h"
 #include "node/session.h"
-
-#define ASK_EVERY_NS UINT64_C(500000000)
-#define ASK_MS       1000u
 
 enum { ARG_AFTER };
 
 struct tokens {
-    struct kvs_call call; /* must be first; cb is NULL if there is none */
+    struct token_question question;
     struct storage *svc;
-    struct kvs_call_arg arg;
-    char after[24], peer[128];
-    uint64_t asked_ns;
-    uint32_t ask_count;
     json_t *known; /* the members cluster_id, tokens_version and tokens of a map; or NULL */
+    json_t *held;  /* the same of the first map */
 };
 
 void tokens_init(struct storage *s)
@@ -35,23 +31,24 @@ void tokens_init(struct storage *s)
 void tokens_fini(struct storage *s)
 {
     json_decref(s->tokens->known);
+    json_decref(s->tokens->held);
 }
 
-static uint64_t version_of(const json_t *root)
+static json_t *tokens_of(const json_t *root)
 {
-    return (uint64_t)json_integer_value(json_object_get(root, "tokens_version"));
+    return json_pack("{s:O*, s:O*, s:O*}", "tokens", json_object_get(root, "tokens"),
+                     "tokens_version", json_object_get(root, "tokens_version"), "cluster_id",
+                     json_object_get(root, "cluster_id"));
 }
 
 void tokens_take(struct storage *s, const json_t *root)
 {
-    json_t *text = json_object_get(root, "tokens");
-    int rc = kvs_tokens_set(s->host, version_of(root),
+    const json_t *text = json_object_get(root, "tokens");
+    uint64_t version = tokens_version_of(root);
+    int rc = kvs_tokens_set(s->host, version,
                             kvs_slice_str(json_is_string(text) ? json_string_value(text) : ""));
-    json_t *newer = rc != 0 || version_of(root) <= version_of(s->tokens->known)
-                        ? NULL
-                        : json_pack("{s:O, s:O, s:O}", "tokens", text, "tokens_version",
-                                    json_object_get(root, "tokens_version"), "cluster_id",
-                                    json_object_get(root, "cluster_id"));
+    json_t *newer =
+        rc != 0 || version <= tokens_version_of(s->tokens->known) ? NULL : tokens_of(root);
 
     if (newer != NULL) {
         json_decref(s->tokens->known);
@@ -59,19 +56,26 @@ void tokens_take(struct storage *s, const json_t *root)
     }
 }
 
+int tokens_hold(struct storage *s, const json_t *root)
+{
+    json_decref(s->tokens->held);
+    s->tokens->held = tokens_of(root);
+    return s->tokens->held == NULL ? KVS_ENOMEM : 0;
+}
+
+void tokens_admit(struct storage *s)
+{
+    tokens_take(s, s->tokens->held);
+}
+
 /* ---- asking ---------------------------------------------------------------------------------- */
 
 static void on_answer(struct kvs_call *call, int rc)
 {
-    struct tokens *t = (struct tokens *)call;
-    json_t *root = rc != 0 || call->status != 200 || t->svc->stopped
-                       ? NULL
-                       : json_loadb(call->reply.ptr, call->reply.len, 0, NULL);
+    struct tokens *t = KVS_CONTAINER_OF(call, struct tokens, question.call);
+    json_t *root = token_answer_read(&t->question, rc, t->svc->cluster_id);
 
-    call->cb = NULL;
-    /* The versions of another cluster, which may have the address by now, do not compare. */
-    if (json_is_string(json_object_get(root, "tokens")) &&
-        json_equal(json_object_get(root, "cluster_id"), json_object_get(t->known, "cluster_id"))) {
+    if (root != NULL && !t->svc->stopped) {
         tokens_take(t->svc, root);
     }
     json_decref(root);
@@ -80,31 +84,19 @@ static void on_answer(struct kvs_call *call, int rc)
 void tokens_look(struct storage *s, uint64_t now_ns)
 {
     const struct map *m = s->newest;
-    struct tokens *t = s->tokens;
+    struct token_question *q = &s->tokens->question;
+    const char *peer;
     uint32_t place;
 
-    if (t->known == NULL || t->call.cb != NULL || s->stopped || m->node_count == 0 ||
+    if (s->tokens->known == NULL || s->stopped || m->node_count == 0 ||
         now_ns < atomic_load_explicit(&s->lease_until_ns, memory_order_relaxed) ||
-        now_ns - t->asked_ns < ASK_EVERY_NS) {
+        !token_question_is_due(q, now_ns)) {
         return;
     }
-    place = t->ask_count % m->node_count;
-    (void)snprintf(t->peer, sizeof t->peer, "%s",
-                   node_way(&m->nodes[place], t->ask_count++ / m->node_count));
-    if ((int)place == m->me || t->peer[0] == '\0') {
-        return;
-    }
-    (void)snprintf(t->after, sizeof t->after, "%" PRIu64, version_of(t->known));
-    t->arg = (struct kvs_call_arg){"after", kvs_slice_str(t->after)};
-    t->asked_ns = now_ns;
-    t->call = (struct kvs_call){.peer = t->peer,
-                                .method = "storage.tokens",
-                                .args = &t->arg,
-                                .arg_count = 1,
-                                .timeout_ms = ASK_MS,
-                                .cb = on_answer};
-    if (s->host->call(s->host->ctx, &t->call, NULL) != 0) {
-        t->call.cb = NULL;
+    place = q->count % m->node_count;
+    peer = node_way(&m->nodes[place], q->count++ / m->node_count);
+    if ((int)place != m->me && peer[0] != '\0') {
+        token_question_send(q, s->host, peer, tokens_version_of(s->tokens->known), on_answer);
     }
 }
 
@@ -114,7 +106,7 @@ static void answer(struct kvs_task *task)
 {
     struct kvs_request *req = KVS_CONTAINER_OF(task, struct kvs_request, task);
     struct storage *s = req->service;
-    char *text = version_of(s->tokens->known) > req->args[ARG_AFTER].u
+    char *text = tokens_version_of(s->tokens->known) > req->args[ARG_AFTER].u
                      ? json_dumps(s->tokens->known, JSON_COMPACT)
                      : NULL;
 
