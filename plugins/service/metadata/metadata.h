@@ -37,6 +37,7 @@
 
 #include "../clocks.h"
 #include "../timing.h"
+#include "../token_question.h"
 #include "kvs/consensus.h"
 #include "kvs/service.h"
 #include "kvs/support.h"
@@ -268,6 +269,8 @@ struct metadata {
     uint64_t candidate_ns;
     struct kvs_metric_ref *metrics[7];
     uint32_t tokens_told; /* the host has the cluster's tokens */
+    struct token_question token_question;
+    uint64_t tokens_heard; /* the version of the newest ones that a storage server has sent */
     pthread_mutex_t guide_lock;
     char guide_url[128]; /* guarded by: guide_lock; address of a storage server, or "" */
 };
@@ -635,6 +638,8 @@ kvs_handler_fn tokens_list, tokens_create, tokens_change, tokens_delete;
 /* Passes the cluster's tokens to the host. Called after each change of the view or of this server's
  * role. */
 void tokens_tell(struct metadata *self);
+/* Asks a storage server for newer ones, unless this member knows that it is up to date. */
+void tokens_ask(struct metadata *self, uint64_t now);
 int tokens_required(const struct metadata *self);
 /* The tokens with their hashes, as tokens.create takes them. */
 json_t *tokens_export(const struct metadata *self);

@@ -352,6 +352,7 @@ static void monitor_tick(void *arg)
         if (look_if_due(self, now) && !self->draining) {
             reach_ask(self); /* a new leader must know which addresses have worked */
             claim_lost(self);
+            tokens_ask(self, now);
         }
         return;
     }

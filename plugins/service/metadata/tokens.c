@@ -16,9 +16,9 @@
  *   access.
  * - If the file of a server contains the same name, the cluster's token is not accepted there.
  * - When a token is deleted or expires, its waiting requests and unfinished responses end.
- * - A storage server without a lease asks the other ones for their tokens. One that reaches nobody
- *   keeps those it knows, as it keeps its map. To block a token there, add its name to the server's
- *   file.
+ * - A storage server without a lease, and a metadata server without a leader, ask the storage
+ *   servers for their tokens. One that reaches nobody keeps those it knows, as it keeps its map. To
+ *   block a token there, add its name to the server's file.
  * - Until a starting server has received the cluster's tokens, it rejects unknown ones with 503
  *   instead of 401. The state of a starting metadata server may be old, so its tokens are used only
  *   once there is a leader.
@@ -74,6 +74,50 @@ void tokens_tell(struct metadata *self)
     }
     if (self->tokens_told) {
         (void)tokens_pass(self);
+    }
+}
+
+static void on_answer(struct kvs_call *call, int rc)
+{
+    struct metadata *self = KVS_CONTAINER_OF(call, struct metadata, token_question.call);
+    json_t *root = token_answer_read(&self->token_question, rc, self->view->state.cluster_id);
+    const char *text = json_string_value(json_object_get(root, "tokens"));
+
+    if (root != NULL && !self->draining &&
+        kvs_tokens_set(self->host, tokens_version_of(root), kvs_slice_str(text)) == 0) {
+        self->tokens_heard = tokens_version_of(root);
+    }
+    json_decref(root);
+}
+
+/* A standby holds no elections, so it does not notice that its leader is gone. */
+static int follows_leader(const struct metadata *self)
+{
+    struct kvs_consensus_status st = metadata_quorum(self);
+    const struct kvs_member *me = quorum_member(&st, st.id);
+
+    return st.leader_id[0] != '\0' && me != NULL && me->role == KVS_ROLE_VOTER;
+}
+
+void tokens_ask(struct metadata *self, uint64_t now)
+{
+    const struct meta_state *s = &self->view->state;
+    struct token_question *q = &self->token_question;
+    uint64_t known =
+        s->tokens_version > self->tokens_heard ? s->tokens_version : self->tokens_heard;
+
+    if (!self->tokens_told || s->tokens_version == 0 || !token_question_is_due(q, now) ||
+        follows_leader(self)) {
+        return;
+    }
+    for (uint32_t i = 0; i < s->node_count; i++) {
+        const struct meta_node *n = &s->nodes[q->count++ % s->node_count];
+        const char *url = endpoint_http(n->endpoints, n->endpoint_count);
+
+        if (n->state != NODE_REMOVED && url != NULL && strcmp(n->id, self->host->node_id) != 0) {
+            token_question_send(q, self->host, url, known, on_answer);
+            return;
+        }
     }
 }
 
