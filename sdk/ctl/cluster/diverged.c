@@ -286,8 +286,24 @@ static int would_tear(const struct kept *k)
     return 0;
 }
 
-/* A batch ends between tied items only if they do not fit into one; then after their entries, so
- * that heads and markers stay together if all the rest fits into one. */
+/* The server deletes a renamed collection if its heads are written without its marker. */
+static int would_lose_renamed(const struct kept *k)
+{
+    size_t count = 0, bytes = 0;
+    int has_renamed = 0;
+
+    for (size_t i = 0; i < k->counts[KEPT_MISSING]; i++) {
+        const struct kept_item *it = kept_at(k, i);
+
+        count += it->turn >= TURN_HEAD;
+        bytes += it->turn >= TURN_HEAD ? size_of(it) : 0;
+        has_renamed |= it->turn == TURN_MARKER && it->now->code == 0 && !kept_is_gone(it->change);
+    }
+    return has_renamed && (count > BATCH_COUNT || bytes > BATCH_BYTES);
+}
+
+/* A batch ends between tied items only if they do not fit into one; then after their entries, or
+ * before their heads, so that heads and markers stay together. */
 static enum outcome missing_write(const struct kept *k)
 {
     json_t *ops = json_array();
@@ -298,8 +314,8 @@ static enum outcome missing_write(const struct kept *k)
     for (size_t i = 0, end = 0; how == DONE && i < k->counts[KEPT_MISSING]; i++) {
         size_t size = size_of(kept_at(k, i)), bytes = size, count = 1;
 
-        if (i == end ||
-            (kept_at(k, i - 1)->turn == TURN_ENTRY && kept_at(k, i)->turn != TURN_ENTRY)) {
+        if (i == end || (kept_at(k, i - 1)->turn < TURN_HEAD &&
+                         kept_at(k, i)->turn != kept_at(k, i - 1)->turn)) {
             end = tied_end(k, i, &bytes);
             count = end - i;
         }
@@ -353,6 +369,12 @@ static enum outcome merge_one(struct kept *k, uint64_t *merged, uint64_t *given_
     }
     if (kept_count(k) > 0) {
         qsort(kept_at(k, 0), kept_count(k), sizeof(struct kept_item), by_tie);
+    }
+    if (would_lose_renamed(k)) {
+        (void)fail(ctl, REFUSED,
+                   "these changes rename a large collection of Redis, and concern too many others "
+                   "for one atomic batch. Nothing was changed. To get them as JSON:");
+        return advise(ctl, "kvsctl partitions diff %s -o json", ctl->line.words[0]);
     }
     if (!k->is_forced && would_tear(k)) {
         (void)fail(ctl, MISUSED,

@@ -219,8 +219,12 @@ static int marker_look_up(struct kept *k, const struct kept_item *part, const js
     c->has_marker = r->code == 0;
     if (c->has_marker) {
         struct kvs_slice head = place_of(room, r->item.value, group);
+        const json_t *index = json_object_getn(present, head.ptr, head.len);
 
-        c->is_held = json_object_getn(present, head.ptr, head.len) != NULL;
+        c->is_held = index != NULL;
+        if (c->is_held) {
+            kept_at(k, (size_t)json_integer_value(index))->turn = TURN_HEAD;
+        }
     }
     kvs_result_free(r);
     return 1;
@@ -235,17 +239,18 @@ static int collections_read(struct kept *k)
 
     kvs_buf_init(&room, &ctl_heap, &ctl_memory);
     for (size_t i = 0; i < kept_count(k); i++) {
-        const struct kept_item *it = kept_at(k, i);
+        struct kept_item *it = kept_at(k, i);
         struct collection *c = collection_of_head(k, it->change, &parts);
 
-        if (c != NULL && !kept_is_gone(it->change)) {
-            c->lives = 1;
-        }
         if (it->now->code == 0 && it->turn == TURN_OTHER) {
             (void)number_in(present,
                             place_of(&room, kept_bytes(k->ctl, it->change, "key"),
                                      kept_bytes(k->ctl, it->change, "partition_key")),
                             i);
+        }
+        if (c != NULL && !kept_is_gone(it->change)) {
+            c->lives = 1;
+            it->turn = TURN_HEAD;
         }
     }
     for (size_t i = 0; is_read && i < kept_count(k); i++) {

@@ -26,8 +26,9 @@ enum kept_state {
 };
 
 /* The order in which tied items are written if they take several batches. A server deletes the
- * entries of a marker that has no head, and the expired fields of a head that has an alarm. */
-enum kept_turn { TURN_ENTRY, TURN_OTHER, TURN_ALARM, TURN_MARKER };
+ * entries of a marker that has no head, and the expired fields of a head that has an alarm.
+ * TURN_HEAD is for the keys at which a large collection is, or will be. */
+enum kept_turn { TURN_ENTRY, TURN_OTHER, TURN_HEAD, TURN_ALARM, TURN_MARKER };
 
 struct kept_item {
     json_t *change; /* the last one, as partitions.log returns it */

@@ -174,8 +174,10 @@ def collection_in_several_batches():
     forked(lambda a: redis(a, "SADD old " + " ".join(f"m{n}" for n in range(600))), last, go_on, "plugins.procedure.redis={}")
 
 
-def renamed_collection_among_many_items(string_count):
+def renamed_collection_in_two_batches():
     """The lost writes have renamed a set, and then written strings. The first merge ends early, because the table is full."""
+    string_count = 12_000
+
     def last(a):
         assert redis(a, "RENAME draft set") == ["+OK"]
         for at in range(0, string_count, 3000):
@@ -200,12 +202,22 @@ def renamed_collection_among_many_items(string_count):
     forked(lambda a: redis(a, "SADD draft " + " ".join(f"m{n}" for n in range(600))), last, go_on, "plugins.procedure.redis={}")
 
 
-def renamed_collection_in_one_batch():
-    renamed_collection_among_many_items(3000)
+def renamed_collection_among_too_many_others():
+    """Their heads and markers do not fit into one batch."""
+    def last(a):
+        assert redis(a, "RENAME draft set") == ["+OK"]
+        for at in range(0, 5000, 500):
+            redis(a, "".join(f"HSET h{n} f {'v' * 1024}\n" for n in range(at, at + 500)))
 
+    def go_on(c):
+        a, late, _ = c.servers
+        late.start()
+        until("it is noted", lambda: c.partition("t").get("diverged") == [late.name])
+        until("its log", lambda: a.ask("GET", f"/v1/tables/t/partitions/0/log?values=false&node={late.name}")[0] == 200)
+        status, said = a.ctl("partitions", "merge", "t/0", "--force")
+        assert status != 0 and "Nothing was changed" in said and redis(a, "SMEMBERS draft")[0] == "*600", said
 
-def renamed_collection_in_two_batches():
-    renamed_collection_among_many_items(12_000)
+    forked(lambda a: redis(a, "SADD draft " + " ".join(f"m{n}" for n in range(600))), last, go_on, "plugins.procedure.redis={}")
 
 
 def collection_that_both_let_expire():
@@ -378,4 +390,4 @@ def garbage_of_both_branches():
 
 run_tests(late_copy, expired_collection, collection_in_several_batches, collection_that_both_let_expire, collection_that_a_cache_has_kept,
           collection_that_a_cache_has_evicted, collections_of_either_branch, garbage_of_both_branches,
-          renamed_collection_in_one_batch, renamed_collection_in_two_batches)
+          renamed_collection_in_two_batches, renamed_collection_among_too_many_others)
