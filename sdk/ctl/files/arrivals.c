@@ -216,8 +216,12 @@ static struct arrival *part_take(struct arrivals *all, const struct kvs_op *op, 
     return a;
 }
 
-void arrivals_note_damage(struct arrivals *all)
+void arrivals_note_unread(struct arrivals *all, const struct record *record)
 {
+    if (record->wrong == NULL && json_kind(record->text) >= 0 &&
+        !has_text(record->text, "x.kvs-part")) {
+        return;
+    }
     all->is_damaged = 1;
     if (all->latest != NULL) {
         all->latest->precedes_damage = 1;
@@ -242,7 +246,7 @@ int arrivals_take(struct arrivals *all, const struct kvs_op *op, uint64_t number
 {
     struct head_parts told;
 
-    *ret_owner = NULL;
+    *ret_owner = all->latest = NULL;
     if (!all->is_ordered) {
         return 0;
     }
@@ -274,8 +278,15 @@ int arrivals_take(struct arrivals *all, const struct kvs_op *op, uint64_t number
 
 /* ---- entries --------------------------------------------------------------------------------- */
 
+static void arrival_refuse(struct arrivals *all, struct arrival *a, const char *why)
+{
+    remark_add(&all->tally->refusals, a->number, why);
+    a->record_count--;
+    a->state = ARRIVAL_REFUSED;
+}
+
 /* Looks at what the table has under the key of the head. A head there may lack its marker. */
-static enum outcome key_inspect(struct arrivals *all, struct arrival *a)
+static enum outcome key_inspect(struct arrivals *all, struct arrival *a, int may_replace)
 {
     const struct kvs_op get = {
         .kind = KVS_OP_GET, .key = a->head.key, .partition_key = a->head.partition_key};
@@ -287,6 +298,10 @@ static enum outcome key_inspect(struct arrivals *all, struct arrival *a)
         how = strcmp(r->problem, "not_found") == 0 ? DONE : fail_result(all->parts.ctl, r);
     } else if ((a->head.flags & KVS_OP_IF_ABSENT) != 0) {
         a->state = ARRIVAL_KEPT;
+    } else if (!may_replace) {
+        arrival_refuse(all, a,
+                       "the damaged input lacks parts of this collection of Redis, so its key was "
+                       "left as it is. Import a sound export, or this one into an empty table");
     } else if (head_parts_read(get.key, kvs_slice_str(r->item.content_type), r->item.value,
                                &told)) {
         map_set(all->used_ids, kvs_slice(r->item.value.ptr + told.id_at, PART_ID_SIZE),
@@ -334,7 +349,7 @@ static enum outcome arrival_place(struct arrivals *all, struct arrival *a)
     if (a->state != ARRIVAL_OPEN || a->is_placed || all->tally->dry) {
         return DONE;
     }
-    how = a->head.key.ptr == NULL ? DONE : key_inspect(all, a);
+    how = a->head.key.ptr == NULL ? DONE : key_inspect(all, a, 1);
     return how == DONE && a->state == ARRIVAL_OPEN ? id_choose(all, a) : how;
 }
 
@@ -369,13 +384,6 @@ void arrival_lose_entry(struct arrival *a)
 
 /* ---- heads ----------------------------------------------------------------------------------- */
 
-static void arrival_refuse(struct arrivals *all, struct arrival *a, const char *why)
-{
-    remark_add(&all->tally->refusals, a->number, why);
-    a->record_count--;
-    a->state = ARRIVAL_REFUSED;
-}
-
 /* Refuses a collection whose marker the table would part from the head under this key. */
 static void scattering_refuse(struct arrivals *all, struct arrival *a, struct kvs_slice place)
 {
@@ -395,8 +403,10 @@ static int lacks_parts(const struct arrival *a)
 /* A stream seems whole if the input ends just before the records of its groups. */
 static int is_torn(const struct arrivals *all, const struct arrival *a)
 {
-    return all->is_damaged && (lacks_parts(a) || (a->precedes_damage && a->told.omits_groups &&
-                                                  a->census.record_count == 0));
+    int may_lack_groups = a->told.omits_groups && a->census.record_count == 0 &&
+                          (a->precedes_damage || a->census.item_count == 0);
+
+    return all->is_damaged && (lacks_parts(a) || may_lack_groups);
 }
 
 static void lack_warn(struct arrivals *all, const struct arrival *a)
@@ -499,9 +509,11 @@ static enum outcome fragment_settle(struct arrivals *all, struct arrival *a)
 static enum outcome arrival_judge(struct arrivals *all, struct arrival *a)
 {
     int has_head = a->head.key.ptr != NULL;
+    enum outcome how =
+        a->state == ARRIVAL_OPEN && has_head && is_torn(all, a) ? key_inspect(all, a, 0) : DONE;
 
-    if (a->state != ARRIVAL_OPEN) {
-        return DONE;
+    if (how != DONE || a->state != ARRIVAL_OPEN) {
+        return how;
     }
     if (a->lost_count > 0 && !has_head) {
         a->state = ARRIVAL_REFUSED;
@@ -539,7 +551,6 @@ static void head_start(struct arrivals *all, struct arrival *a, size_t *open_cou
     if (a->alarm.key.ptr != NULL) {
         ops[count++] = a->alarm;
     }
-    ops[0].flags |= is_torn(all, a) ? KVS_OP_IF_ABSENT : 0;
     ops[1].flags = ops[2].flags = 0;
     a->open_count = open_count;
     ++*open_count;
@@ -555,13 +566,8 @@ static enum outcome head_settle(struct arrivals *all, struct arrival *a, enum ou
 
     if (what == DONE) {
         a->state = ARRIVAL_WRITTEN;
-    } else if (what == CONDITION && (a->head.flags & KVS_OP_IF_ABSENT) != 0) {
-        a->state = ARRIVAL_KEPT;
     } else if (what == CONDITION) {
-        arrival_refuse(all, a,
-                       "the damaged input lacks parts of this collection of Redis, so its key was "
-                       "left as it is. Import a sound export, or save what is there in an empty "
-                       "table");
+        a->state = ARRIVAL_KEPT;
     } else if (what == REFUSED && r->status != 507) {
         arrival_refuse(all, a, r->detail);
     } else if (how == DONE) {

@@ -38,7 +38,7 @@ struct arrivals {
     struct kvs_buf list;    /* of pointers to them */
     json_t *by_id, *by_key; /* the position of the latest with this id in the input, or this head */
     json_t *used_ids;       /* a set: those that are not vacant, even without a marker */
-    struct arrival *latest; /* the owner of the last part that was read; or NULL */
+    struct arrival *latest; /* the owner of the last record, if that was a part; or NULL */
     int is_damaged;
 };
 
@@ -55,8 +55,8 @@ int arrivals_take(struct arrivals *all, const struct kvs_op *op, uint64_t number
 /* Gives an entry the key under which it is to be written, if it is wanted. */
 enum outcome arrivals_place(struct arrivals *all, struct arrival *owner, struct kvs_arena *arena,
                             struct kvs_op *entry, int *ret_is_wanted);
-/* A record cannot be read, and may have been a part. */
-void arrivals_note_damage(struct arrivals *all);
+/* This record is no item. It may have been a part. */
+void arrivals_note_unread(struct arrivals *all, const struct record *record);
 /* The caller has counted one of its entries as refused. */
 void arrival_lose_entry(struct arrival *a);
 

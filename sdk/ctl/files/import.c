@@ -97,7 +97,7 @@ static void add_skipped(struct import *im, struct piece *p, const struct record 
             add_item(im, p, &item);
             return;
         }
-        arrivals_note_damage(&im->arrivals);
+        arrivals_note_unread(&im->arrivals, record);
     }
     im->tally.passed++;
 }
@@ -130,7 +130,7 @@ static void add_record(struct import *im, struct piece *p, const struct record *
     }
     if (wrong != NULL) {
         remark_add(&t->refusals, record->number, wrong);
-        arrivals_note_damage(&im->arrivals);
+        arrivals_note_unread(&im->arrivals, record);
     } else {
         add_item(im, p, &item);
     }

@@ -452,6 +452,7 @@ def damaged_exports_replace_only_whole_collections():
     for at, is_end in itertools.product([*borders, len(lines) - 1, *rng.sample(range(3, len(lines)), 3)], (True, False)):
         file = [*lines[:at], lines[at][:rng.randrange(1, len(lines[at]) - 2)], *([] if is_end else [b"\n", *lines[at + 1:]])]
         new = create(300)
+        check(b"was left as it is" in imported("redis-15", file, flags=["--dry-run"])[0][1], f"line {at}: the dry run foresees no refusal")
         [(code, text)] = imported("redis-15", file, flags=rng.choice([[], ["--skip", str(at + 1)]]))
         a, b, *jobs = contents()
         check({a, b} <= {old[0], new[0]} and tuple(jobs) in (old[2:], new[2:]), f"line {at}, the last: {is_end}: {contents()} after {text}")
