@@ -305,7 +305,7 @@ int kvs_path_has_items(struct kvs_slice path)
 {
     static const char *const THEIRS[] = {"items",  "batch",   "indexes",
                                          "backup", "changes", "procedures"};
-    static const char TABLES[] = "/v1/tables/";
+    static const char TABLES[] = "/v1/tables/", PARTITIONS[] = "/partitions/", LOG[] = "/log";
     size_t at = sizeof TABLES - 1;
 
     if (path.len < at || memcmp(path.ptr, TABLES, at) != 0) {
@@ -313,6 +313,11 @@ int kvs_path_has_items(struct kvs_slice path)
     }
     while (at < path.len && path.ptr[at] != '/') {
         at++;
+    }
+    if (path.len - at > sizeof PARTITIONS &&
+        memcmp(path.ptr + at, PARTITIONS, sizeof PARTITIONS - 1) == 0) {
+        return kvs_slice_eq_str(kvs_slice(path.ptr + path.len - (sizeof LOG - 1), sizeof LOG - 1),
+                                LOG);
     }
     for (size_t i = 0; i < KVS_ARRAY_COUNT(THEIRS) && at < path.len; i++) {
         struct kvs_slice rest = {path.ptr + at + 1, path.len - at - 1};

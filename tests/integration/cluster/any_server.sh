@@ -48,6 +48,7 @@ same "$items/a%2F..%20b" --head
 same "$items/empty"
 same "$items?prefix=a"
 same /v1/tables/t
+expect 200 GET "$metadata/v1/tables/t/partitions/0/log?from=0"
 expect 200 GET "$metadata$items/empty"
 contains text/x-empty
 for url in "$storage" "$metadata"; do

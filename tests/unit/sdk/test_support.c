@@ -409,12 +409,21 @@ static void test_yaml__without_memory__has_no_text(void **state)
 
 static void test_path__of_items__is_known(void **state)
 {
-    static const char *const THEIRS[] = {
-        "/v1/restore",          "/v1/tables/t/items",           "/v1/tables/t/items/a/b",
-        "/v1/tables/t/batch",   "/v1/tables/t/backup",          "/v1/tables/t/indexes/n/items",
-        "/v1/tables/t/changes", "/v1/tables/t/procedures/p/run"};
-    static const char *const OTHERS[] = {"/v1/tables", "/v1/tables/items", "/v1/tables/t/itemsx",
-                                         "/v1/tables/t/partitions", ""};
+    static const char *const THEIRS[] = {"/v1/restore",
+                                         "/v1/tables/t/items",
+                                         "/v1/tables/t/items/a/b",
+                                         "/v1/tables/t/batch",
+                                         "/v1/tables/t/backup",
+                                         "/v1/tables/t/indexes/n/items",
+                                         "/v1/tables/t/changes",
+                                         "/v1/tables/t/procedures/p/run",
+                                         "/v1/tables/t/partitions/0/log"};
+    static const char *const OTHERS[] = {"/v1/tables",
+                                         "/v1/tables/items",
+                                         "/v1/tables/t/itemsx",
+                                         "/v1/tables/t/partitions",
+                                         "/v1/tables/t/partitions/0/release",
+                                         ""};
 
     (void)state;
     for (size_t i = 0; i < KVS_ARRAY_COUNT(THEIRS); i++) {
