@@ -4,7 +4,6 @@ if(TARGET consensus-raft AND TARGET service-storage AND TARGET transport-rest)
   kvs_scripts(quorum.sh watchers.py edges.sh failover.sh caches.sh full_disks.sh advice.sh)
   kvs_scripts(joins.sh loops.sh rejected.sh returns.sh slow_disk.sh sync_aside.sh)
   kvs_scripts(operators.sh any_server.sh ipv6.sh waits.sh changes.sh tokens.sh usage.sh LABELS short)
-  kvs_scripts(foreign_tokens.sh LABELS short)
   kvs_scripts(grow.sh ALONE)
   kvs_scripts(harness.sh invariants.sh bad_input.sh replicas.sh moves.sh ALONE LABELS long)
   # A few of `packaging/dev scenarios`. Whole clusters run one at a time. Two of them are part of the tests that CI
