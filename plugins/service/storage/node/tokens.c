@@ -18,37 +18,38 @@ enum { ARG_AFTER };
 struct tokens {
     struct token_question question;
     struct storage *svc;
-    json_t *known; /* the members cluster_id, tokens_version and tokens of a map; or NULL */
-    json_t *held;  /* the same of the first map */
+    json_t *known;       /* the members cluster_id, tokens_version and tokens of a map; or NULL */
+    struct kvs_buf held; /* the tokens of the first map */
+    uint64_t held_version;
 };
 
 void tokens_init(struct storage *s)
 {
     s->tokens = kvs_arena_xcalloc(&s->states, sizeof *s->tokens);
     s->tokens->svc = s;
+    kvs_buf_init(&s->tokens->held, s->host, &storage_service);
 }
 
 void tokens_fini(struct storage *s)
 {
     json_decref(s->tokens->known);
-    json_decref(s->tokens->held);
+    kvs_buf_fini(&s->tokens->held);
 }
 
-static json_t *tokens_of(const json_t *root)
+static const char *text_of(const json_t *root)
 {
-    return json_pack("{s:O*, s:O*, s:O*}", "tokens", json_object_get(root, "tokens"),
-                     "tokens_version", json_object_get(root, "tokens_version"), "cluster_id",
-                     json_object_get(root, "cluster_id"));
+    const char *text = json_string_value(json_object_get(root, "tokens"));
+
+    return text == NULL ? "" : text;
 }
 
-void tokens_take(struct storage *s, const json_t *root)
+static void tokens_set(struct storage *s, uint64_t version, const char *text)
 {
-    const json_t *text = json_object_get(root, "tokens");
-    uint64_t version = tokens_version_of(root);
-    int rc = kvs_tokens_set(s->host, version,
-                            kvs_slice_str(json_is_string(text) ? json_string_value(text) : ""));
-    json_t *newer =
-        rc != 0 || version <= tokens_version_of(s->tokens->known) ? NULL : tokens_of(root);
+    int rc = kvs_tokens_set(s->host, version, kvs_slice_str(text));
+    json_t *newer = rc != 0 || version <= tokens_version_of(s->tokens->known)
+                        ? NULL
+                        : json_pack("{s:s, s:I, s:s}", "tokens", text, "tokens_version",
+                                    (json_int_t)version, "cluster_id", s->cluster_id);
 
     if (newer != NULL) {
         json_decref(s->tokens->known);
@@ -56,16 +57,25 @@ void tokens_take(struct storage *s, const json_t *root)
     }
 }
 
+void tokens_take(struct storage *s, const json_t *root)
+{
+    tokens_set(s, tokens_version_of(root), text_of(root));
+}
+
 int tokens_hold(struct storage *s, const json_t *root)
 {
-    json_decref(s->tokens->held);
-    s->tokens->held = tokens_of(root);
-    return s->tokens->held == NULL ? KVS_ENOMEM : 0;
+    struct tokens *t = s->tokens;
+
+    kvs_buf_fini(&t->held);
+    kvs_buf_append(&t->held, text_of(root), strlen(text_of(root)) + 1);
+    t->held_version = tokens_version_of(root);
+    return t->held.failed ? KVS_ENOMEM : 0;
 }
 
 void tokens_admit(struct storage *s)
 {
-    tokens_take(s, s->tokens->held);
+    tokens_set(s, s->tokens->held_version, s->tokens->held.ptr);
+    kvs_buf_fini(&s->tokens->held);
 }
 
 /* ---- asking ---------------------------------------------------------------------------------- */
