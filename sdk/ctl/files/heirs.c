@@ -142,12 +142,13 @@ enum outcome heir_inspect(struct heirs *all, struct kvs_slice id, const struct k
     enum outcome how = head_find(all, s);
 
     for (uint32_t i = 0; how == DONE && ret->is_found && i < COUNT_TRIES_MAX; i++) {
-        struct heir before = *ret;
+        const struct heir before = *ret;
+        struct part_census census = {0};
 
         how = parts_count(all->parts, kvs_slice(before.id, PART_ID_SIZE), before.told.omits_groups,
-                          &before.census);
+                          &census);
         how = how != DONE ? how : head_find(all, s);
-        ret->census = before.census;
+        ret->census = census;
         if (ret->is_found && ret->told.item_count == before.told.item_count) {
             ret->balance = part_census_cmp(&ret->census, &ret->told);
             break;

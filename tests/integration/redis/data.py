@@ -553,7 +553,7 @@ def cut_exports_finish_a_removal():
     item = json.loads(head)
     value = b"\1\3" + base64.b64decode(item["value_base64"])[2:] + bytes(8) + bytes([100, 0, 0]) + b"\xd8\4"
     lines = [json.dumps({**item, "value_base64": base64.b64encode(value).decode()}).encode() + b"\n", *parts]
-    for files in [lines], [lines[:200], lines[200:590], lines[590:]]:
+    for files in [lines], *[[lines[:200], lines[200:590], lines[590:]]] * 10:  # the server removes them while the import counts
         said = imported("redis-15", *files)
         check(said[-1] == (0, b"") and sizes("cart") == (500, 500), f"SCARD and SMEMBERS give {sizes('cart')}, after {said}")
 
