@@ -18,8 +18,8 @@ static uint32_t instance_n;
 
 static const uint32_t KIND_RANK[KVS_KIND_COUNT] = {
     [KVS_KIND_ACCESS] = 1,      [KVS_KIND_COMPRESSION] = 2, [KVS_KIND_INDEX] = 3,
-    [KVS_KIND_PERSISTENCE] = 4, [KVS_KIND_CONSENSUS] = 5,   [KVS_KIND_PROCEDURE] = 6,
-    [KVS_KIND_SERVICE] = 7,     [KVS_KIND_TRANSPORT] = 8,
+    [KVS_KIND_PERSISTENCE] = 4, [KVS_KIND_CONSENSUS] = 5,   [KVS_KIND_COMMAND] = 6,
+    [KVS_KIND_PROCEDURE] = 7,   [KVS_KIND_SERVICE] = 8,     [KVS_KIND_TRANSPORT] = 9,
 };
 
 struct kvs__instance *kvs__instance(uint32_t i)

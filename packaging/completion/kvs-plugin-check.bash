@@ -11,7 +11,7 @@ _kvs_plugin_check() {
     case $before in
         -k | --kind)
             mapfile -t COMPREPLY < <(
-                compgen -W 'transport compression persistence index consensus service procedure access' -- "$word"
+                compgen -W 'transport compression persistence index consensus service procedure access command' -- "$word"
             )
             return
             ;;

@@ -9,7 +9,7 @@ include_guard(GLOBAL)
 
 function(kvs_plugin)
   cmake_parse_arguments(P "NO_INSTALL" "KIND;NAME;OUTPUT_DIRECTORY" "SOURCES;LIBS" ${ARGN})
-  set(kinds transport compression persistence index consensus service procedure access)
+  set(kinds transport compression persistence index consensus service procedure access command)
   if(NOT P_KIND IN_LIST kinds)
     message(FATAL_ERROR "kvs_plugin: KIND '${P_KIND}' is none of ${kinds}")
   endif()

@@ -5,8 +5,8 @@
 #include "kvs/transport.h"
 
 const char *const kvs_kind_names[KVS_KIND_COUNT + 1] = {
-    "",          "transport", "compression", "persistence", "index",
-    "consensus", "service",   "procedure",   "access",      NULL};
+    "",        "transport", "compression", "persistence", "index", "consensus",
+    "service", "procedure", "access",      "command",     NULL};
 
 int kvs_find(const struct kvs_host *host, uint32_t kind, const char *name, const void **ret_ops,
              void **ret_self, struct kvs_error *err)

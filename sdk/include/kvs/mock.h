@@ -204,6 +204,27 @@ struct kvs_procedure_ops;
 void kvs_mock_partition_observe(struct kvs_mock_partition *p, const struct kvs_procedure_ops *ops,
                                 void *state);
 
+/* A test of commands (kvs/command.h), which plays the built-in ones. It needs no fake host. */
+struct kvs_command_ops;
+struct kvs_buf;
+struct kvs_mock_command {
+    const struct kvs_command_ops *ops;
+    void *self;
+    /* Returns the reply to a `call`, such as ":1\r\n". It is copied. */
+    struct kvs_slice (*answer)(void *arg, const struct kvs_slice *argv, uint32_t argc);
+    void *arg;
+    uint32_t protocol; /* 0 means 2 */
+    uint32_t reserved;
+    uint64_t now_ms;
+    /* If not 0: `call`, `spend` and `alloc` fail from their nth use, or after so many steps. */
+    uint64_t fail_at, step_max;
+    uint64_t use_count, step_count; /* of the last run */
+};
+/* Runs a command and appends its reply. Returns 0, KVS_ENOTFOUND for an unknown name, KVS_EINVAL for
+ * a wrong arity, KVS_ECANCELED if it was made to fail, or KVS_ECORRUPT unless it wrote one value. */
+int kvs_mock_command_run(struct kvs_mock_command *test, const struct kvs_slice *argv, uint32_t argc,
+                         struct kvs_buf *reply);
+
 #ifdef __cplusplus
 }
 #endif

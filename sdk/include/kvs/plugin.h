@@ -61,7 +61,7 @@
  *   1.7  kvs_request.restrictions and .reason, kvs_txn.caller_restrictions, KVS_REQUEST_LAST and
  *        _RENEWAL, kvs_identity.lacks_groups, kvs_audit_event.reason.
  *        kvs_procedure_ops.layout and kvs_txn.choose_id. KVS_WATCH_NEWCOMER, KVS_REQUEST_OWN.
- *        host->checkup and ->finding, kvs_key_is_stored, KVS_FILE_AWAITED. */
+ *        host->checkup and ->finding, kvs_key_is_stored, KVS_FILE_AWAITED. The kind `command`. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 
@@ -93,7 +93,8 @@ enum kvs_kind {
     KVS_KIND_SERVICE = 6,
     KVS_KIND_PROCEDURE = 7, /* since 1.2 */
     KVS_KIND_ACCESS = 8,    /* since 1.6 */
-    KVS_KIND_COUNT = 9,
+    KVS_KIND_COMMAND = 9,   /* since 1.7 */
+    KVS_KIND_COUNT = 10,
 };
 
 /* Since 1.4, for every kind: the plugin keeps nothing in thread-local variables from one callback

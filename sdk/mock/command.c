@@ -1,0 +1,119 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Runs a command of a plugin; see kvs_mock_command_run. */
+#include "kvs/command.h"
+
+#include <stdlib.h>
+
+#include "kvs/mock.h"
+
+#define ALLOC_SIZE_MAX ((size_t)4 << 30)
+
+/* Each has its own allocation, so that a sanitizer sees its end. */
+struct block {
+    struct block *next;
+    _Alignas(16) char bytes[];
+};
+
+struct run {
+    struct kvs_command_call call;
+    struct kvs_mock_command *test;
+    struct block *blocks;
+    int has_failed;
+};
+
+static struct run *run_use(struct kvs_command_call *c)
+{
+    struct run *r = KVS_CONTAINER_OF(c, struct run, call);
+
+    r->has_failed |= ++r->test->use_count == r->test->fail_at;
+    return r;
+}
+
+static void *block_add(struct run *r, size_t size)
+{
+    struct block *b = r->has_failed || size > ALLOC_SIZE_MAX ? NULL : malloc(sizeof *b + size);
+
+    if (b == NULL) {
+        r->has_failed = 1;
+        return NULL;
+    }
+    b->next = r->blocks;
+    r->blocks = b;
+    return b->bytes;
+}
+
+static int run_call(struct kvs_command_call *c, const struct kvs_slice *argv, uint32_t argc,
+                    struct kvs_slice *ret_reply)
+{
+    struct run *r = run_use(c);
+    struct kvs_slice reply;
+    char *copy;
+
+    if (r->has_failed) {
+        return 0;
+    }
+    reply = r->test->answer(r->test->arg, argv, argc);
+    copy = block_add(r, reply.len);
+    if (copy != NULL) {
+        *ret_reply = kvs_slice(memcpy(copy, reply.ptr, reply.len), reply.len);
+    }
+    return copy != NULL;
+}
+
+static int run_spend(struct kvs_command_call *c, uint64_t steps)
+{
+    struct run *r = run_use(c);
+
+    r->test->step_count += steps;
+    r->has_failed |= (r->test->step_max != 0 && r->test->step_count > r->test->step_max) ||
+                     c->reply->len > KVS_COMMAND_REPLY_SIZE_MAX;
+    return !r->has_failed;
+}
+
+static void *run_alloc(struct kvs_command_call *c, size_t size)
+{
+    return block_add(run_use(c), size);
+}
+
+static const struct kvs_command *row_find(const struct kvs_command_ops *ops,
+                                          const struct kvs_command_call *c)
+{
+    for (uint32_t i = 0; i < ops->command_count; i++) {
+        if (kvs_command_arg_is(c, 0, kvs_command_at(ops, i)->name)) {
+            return kvs_command_at(ops, i);
+        }
+    }
+    return NULL;
+}
+
+int kvs_mock_command_run(struct kvs_mock_command *test, const struct kvs_slice *argv, uint32_t argc,
+                         struct kvs_buf *reply)
+{
+    struct run r = {{sizeof r.call, argc, test->protocol == 3 ? 3 : 2, 0, argv, test->now_ms, reply,
+                     run_call, run_spend, run_alloc},
+                    .test = test};
+    const struct kvs_command *row = row_find(test->ops, &r.call);
+    size_t at = reply->len;
+    struct kvs_slice rest;
+    struct kvs_resp value;
+
+    test->use_count = test->step_count = 0;
+    if (row == NULL) {
+        return KVS_ENOTFOUND;
+    }
+    if (row->arity < 0 ? argc < (uint32_t)-row->arity : argc != (uint32_t)row->arity) {
+        return KVS_EINVAL;
+    }
+    row->run(test->self, &r.call);
+    for (struct block *next; r.blocks != NULL; r.blocks = next) {
+        next = r.blocks->next;
+        free(r.blocks);
+    }
+    if (r.has_failed || reply->failed || reply->len > KVS_COMMAND_REPLY_SIZE_MAX) {
+        reply->len = at;
+        return KVS_ECANCELED;
+    }
+    rest = reply->len > at ? kvs_slice(reply->ptr + at, reply->len - at) : kvs_slice("", 0);
+    return kvs_resp_next(&rest, r.call.protocol, &value) && rest.len == 0 ? 0 : KVS_ECORRUPT;
+}
