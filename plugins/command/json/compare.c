@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Compares values; see text.h. */
+#include <stdlib.h>
+
+#include "text.h"
+
+#define WORK_PER_NUMBER 64u
+
+double number_value(struct job *j, struct kvs_slice number)
+{
+    char small[64];
+    char *text = number.len < sizeof small ? small : job_alloc(j, number.len + 1);
+
+    if (text == NULL || !job_work(j, WORK_PER_NUMBER + number.len)) {
+        return 0;
+    }
+    memcpy(text, number.ptr, number.len);
+    text[number.len] = '\0';
+    return strtod(text, NULL);
+}
+
+int number_is_integer(struct kvs_slice number)
+{
+    int64_t with_sign;
+    uint64_t without;
+
+    return kvs_i64_parse(number, &with_sign) == 0 || kvs_u64_parse(number, &without) == 0;
+}
+
+static enum order order_of(int difference)
+{
+    return difference < 0 ? LESS : difference > 0 ? GREATER : EQUAL;
+}
+
+static int has_only_digits(struct kvs_slice number)
+{
+    size_t i = 1; /* past a sign */
+
+    while (i < number.len && number.ptr[i] >= '0' && number.ptr[i] <= '9') {
+        i++;
+    }
+    return i == number.len;
+}
+
+/* Integers of any size are compared exactly, since they are often ids. */
+static int numbers_compare(struct job *j, struct kvs_slice a, struct kvs_slice b)
+{
+    int is_negative = a.ptr[0] == '-';
+    double x, y;
+
+    if (is_negative == (b.ptr[0] == '-') && has_only_digits(a) && has_only_digits(b)) {
+        int difference = a.len == b.len ? kvs_slice_cmp(a, b) : (int)a.len - (int)b.len;
+
+        return is_negative ? -difference : difference;
+    }
+    x = number_value(j, a);
+    y = number_value(j, b);
+    return (x > y) - (x < y);
+}
+
+enum order scalars_compare(struct job *j, struct kvs_slice a, struct kvs_slice b)
+{
+    job_work(j, a.len + b.len);
+    switch (type_of(a)) {
+    case TYPE_NUMBER:
+        return order_of(numbers_compare(j, a, b));
+    case TYPE_STRING:
+        return order_of(kvs_slice_cmp(string_decode(j, a), string_decode(j, b)));
+    default:
+        return order_of(kvs_slice_cmp(a, b));
+    }
+}
+
+static int arrays_equal(struct job *j, struct kvs_slice a, struct kvs_slice b)
+{
+    struct cursor x = cursor_of(a), y = cursor_of(b);
+
+    while (cursor_next(j, &x)) {
+        if (!cursor_next(j, &y) || !values_equal(j, x.member.value, y.member.value)) {
+            return 0;
+        }
+    }
+    return !cursor_next(j, &y);
+}
+
+static int objects_equal(struct job *j, struct kvs_slice a, struct kvs_slice b)
+{
+    struct map m;
+
+    if (children_count(j, a) != children_count(j, b) || !map_load(j, &m, a, 1)) {
+        return 0;
+    }
+    for (struct cursor c = cursor_of(b); cursor_next(j, &c);) {
+        const struct member *other = map_at(j, &m, c.member.name);
+
+        if (other == NULL || other->value.ptr == NULL ||
+            !values_equal(j, other->value, c.member.value)) {
+            return 0;
+        }
+    }
+    return 1;
+}
+
+int values_equal(struct job *j, struct kvs_slice a, struct kvs_slice b)
+{
+    if (type_of(a) != type_of(b)) {
+        return 0;
+    }
+    switch (type_of(a)) {
+    case TYPE_NUMBER:
+        return scalars_compare(j, a, b) == EQUAL;
+    case TYPE_ARRAY:
+        return arrays_equal(j, a, b);
+    case TYPE_OBJECT:
+        return objects_equal(j, a, b);
+    default:
+        return job_work(j, a.len) && kvs_slice_eq(a, b);
+    }
+}

@@ -1,0 +1,188 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Loads, edits and stores documents, and visits the matches of a path; see json.h. */
+#include "json.h"
+
+int document_load(struct job *j, struct kvs_slice key, struct document *ret)
+{
+    const struct kvs_slice words[] = {LITERAL("GET"), key};
+    struct parsed stored = {0};
+    struct kvs_resp reply;
+
+    if (!job_call(j, words, KVS_ARRAY_COUNT(words), &reply)) {
+        return 0;
+    }
+    if (reply.type != KVS_RESP_NULL &&
+        !text_parse(j, reply.text, "WRONGTYPE the key holds a string that is not JSON", &stored)) {
+        return 0;
+    }
+    *ret = (struct document){.job = j, .key = key, .root = stored.value};
+    return 1;
+}
+
+static void document_store(const struct document *d)
+{
+    const struct kvs_slice words[] = {LITERAL("SET"), d->key, d->root, LITERAL("KEEPTTL")};
+    struct kvs_resp reply;
+
+    job_call(d->job, words, KVS_ARRAY_COUNT(words), &reply);
+}
+
+/* ---- edits ----------------------------------------------------------------------------------- */
+
+/* The rank of an edit is the offset of its part, then the size. Its text is ABSENT to remove. */
+void document_replace(struct document *d, struct kvs_slice part, struct kvs_slice text)
+{
+    ranked_add(d->job, &d->edits, (uint64_t)(part.ptr - d->root.ptr) << 32 | part.len, text);
+}
+
+void document_remove(struct document *d, struct kvs_slice part)
+{
+    document_replace(d, part, ABSENT);
+}
+
+int64_t document_apply(struct document *d)
+{
+    struct job *j = d->job;
+    const struct ranked *edits = ranked_sort(j, &d->edits);
+    size_t count = d->edits.size / sizeof *edits;
+    const char *at = d->root.ptr;
+    struct list out = {0};
+    int64_t applied = 0;
+
+    if (count == 0 || !list_grow(j, &out, d->root.len + edits[0].text.len)) {
+        return 0;
+    }
+    for (size_t i = 0; i < count && out.size <= DOCUMENT_SIZE_MAX && job_work(j, 0); i++) {
+        struct kvs_slice part = {d->root.ptr + (edits[i].rank >> 32), (uint32_t)edits[i].rank};
+
+        if (part.ptr < at) {
+            continue;
+        }
+        list_append(j, &out, between(at, part.ptr));
+        at = end_of(part);
+        applied++;
+        if (edits[i].text.ptr != NULL) {
+            list_append(j, &out, edits[i].text);
+        } else if (out.size > 0 && end_of(list_text(&out))[-1] == ',') {
+            out.size--;
+        } else {
+            at += *at == ',';
+        }
+    }
+    list_append(j, &out, between(at, end_of(d->root)));
+    d->root = list_text(&out);
+    d->edits.size = 0;
+    d->is_changed = 1;
+    return out.size > DOCUMENT_SIZE_MAX ? job_refuse(j, TOO_LARGE) : applied;
+}
+
+void document_save(struct document *d)
+{
+    document_apply(d);
+    if (d->is_changed) {
+        document_store(d);
+    }
+}
+
+/* ---- visits ---------------------------------------------------------------------------------- */
+
+struct kvs_slice path_argument(const struct job *j, uint32_t index)
+{
+    return index < j->call->argc ? j->call->argv[index] : LITERAL(".");
+}
+
+static int has_type(const struct visit *v, size_t index)
+{
+    return v->type == TYPE_ANY || type_of(v->matches.all[index].value) == v->type;
+}
+
+static int match_choose(struct visit *v)
+{
+    static const char *const ERRORS[] = {
+        [TYPE_BOOLEAN] = "WRONGTYPE the value at the path is not a boolean",
+        [TYPE_NUMBER] = "WRONGTYPE the value at the path is not a number",
+        [TYPE_STRING] = "WRONGTYPE the value at the path is not a string",
+        [TYPE_ARRAY] = NOT_AN_ARRAY,
+        [TYPE_OBJECT] = "WRONGTYPE the value at the path is not an object"};
+
+    v->chosen = SIZE_MAX;
+    for (size_t i = 0; i < v->matches.count && job_work(v->job, 0); i++) {
+        if (!has_type(v, i)) {
+            continue;
+        }
+        v->chosen = i;
+        if (v->flags & CHOOSES_FILLED ? inside(v->matches.all[i].value).len > 0
+                                      : !(v->flags & CHOOSES_LAST)) {
+            break;
+        }
+    }
+    return v->chosen != SIZE_MAX || job_refuse(v->job, ERRORS[v->type]);
+}
+
+static int missing_reply(struct visit *v, uint32_t null_flag, const char *error)
+{
+    if (!(v->flags & null_flag)) {
+        return job_refuse(v->job, error);
+    }
+    kvs_resp_null(v->job->call);
+    return 0;
+}
+
+int visit_begin(struct job *j, struct visit *v, struct kvs_slice key, struct kvs_slice path)
+{
+    enum purpose purpose = v->flags & CHANGES ? TO_CHANGE : TO_READ;
+    int is_strict = (v->flags & CHANGES) && !(v->flags & IGNORES_FAULTS);
+
+    v->job = j;
+    if (!path_parse(j, path, &v->path) || !document_load(j, key, &v->document)) {
+        return 0;
+    }
+    if (v->document.root.ptr == NULL) {
+        return missing_reply(v, NULL_WITHOUT_KEY, "NONEXISTENT the key does not exist");
+    }
+    if (!path_select(j, &v->path, v->document.root, purpose, &v->matches)) {
+        return 0;
+    }
+    if (v->matches.fault != NULL && (is_strict || v->path.is_legacy)) {
+        return job_refuse(j, v->matches.fault);
+    }
+    if (!v->path.is_legacy || (v->flags & CHOOSES_NONE)) {
+        return 1;
+    }
+    return v->matches.count > 0 ? match_choose(v)
+                                : missing_reply(v, NULL_WITHOUT_PATH, NO_SUCH_PATH);
+}
+
+void visit_end(struct visit *v)
+{
+    struct kvs_command_call *c = v->job->call;
+
+    if (!v->path.is_legacy) {
+        kvs_resp_array(c, v->matches.count);
+    }
+    for (size_t i = 0; i < v->matches.count && job_work(v->job, 0); i++) {
+        int is_silent = v->path.is_legacy && i != v->chosen;
+        size_t reply_len = c->reply->len;
+
+        if (is_silent && !(v->flags & CHANGES)) {
+            continue;
+        }
+        if (has_type(v, i) || (v->flags & VISITS_ALL)) {
+            v->each(v, &v->matches.all[i]);
+        } else {
+            kvs_resp_null(c);
+        }
+        if (is_silent) {
+            c->reply->len = reply_len;
+        }
+    }
+    document_save(&v->document);
+}
+
+void visit_run(struct job *j, struct visit v)
+{
+    if (visit_begin(j, &v, j->call->argv[1], path_argument(j, 2))) {
+        visit_end(&v);
+    }
+}

@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * A job is one run of a command: its limits, its memory and its first error.
+ *
+ * A job that has stopped stays so. Its cursors end, its allocations fail and it stores nothing, so
+ * callers need to check only where they would otherwise use a missing result. */
+#ifndef JSON_JOB_H
+#define JSON_JOB_H
+
+#include "kvs/command.h"
+
+#define DEPTH_MAX          128u /* arrays and objects within each other */
+#define DOCUMENT_SIZE_MAX  KVS_VALUE_SIZE_MAX
+#define JOB_MEMORY_MAX     (256u << 20)
+#define WORK_PER_VALUE     24u /* work is counted in bytes of text */
+#define WORK_BETWEEN_LOOKS (32u << 10)
+
+#define LITERAL(text) ((struct kvs_slice){(text), sizeof(text) - 1})
+#define ABSENT        ((struct kvs_slice){NULL, 0})
+
+#define SYNTAX_ERROR  "SYNTAXERR syntax error"
+#define NO_SUCH_PATH  "NONEXISTENT the path does not exist"
+#define NOT_AN_ARRAY  "WRONGTYPE the value at the path is not an array"
+#define OUT_OF_BOUNDS "OUTOFBOUNDARIES the array index is out of range"
+#define TOO_DEEP      "LIMIT a document can have at most 128 levels"
+#define TOO_LARGE     "LIMIT a document can have at most 16 MiB"
+
+struct job {
+    struct kvs_command_call *call;
+    size_t reply_at;   /* where its reply begins */
+    size_t work;       /* not yet reported to the host */
+    size_t held_bytes; /* allocations, and replies of built-in commands */
+    int has_stopped;
+    const char *error; /* its reply; NULL if the host has stopped it */
+};
+
+/* Runs a command that has at most so many words; 0 means any number. */
+void job_run(struct kvs_command_call *c, void (*command)(struct job *j), uint32_t argc_max);
+
+/* All functions that take a job return 0 or NULL if it has stopped. */
+static inline int job_refuse(struct job *j, const char *error)
+{
+    if (!j->has_stopped) {
+        j->has_stopped = 1;
+        j->error = error;
+    }
+    return 0;
+}
+
+void job_refuse_arity(struct job *j);
+/* For invalid input: `what` is "JSON" or "path". */
+void job_refuse_at(struct job *j, const char *what, size_t offset, const char *reason);
+void job_report(struct job *j);
+
+static inline int job_work(struct job *j, size_t bytes)
+{
+    j->work += bytes + WORK_PER_VALUE;
+    if (KVS_UNLIKELY(j->work >= WORK_BETWEEN_LOOKS)) {
+        job_report(j);
+    }
+    return !j->has_stopped;
+}
+
+void *job_alloc(struct job *j, size_t size);
+void *job_alloc_zeroed(struct job *j, size_t size);
+/* Executes a built-in command, whose error stops the job. */
+int job_call(struct job *j, const struct kvs_slice *argv, uint32_t argc, struct kvs_resp *ret);
+/* Leaves *value as it is if the command has no such argument. */
+int job_integer(struct job *j, uint32_t index, int64_t *value);
+
+/* Growing text, or a growing array, in the memory of the job. It starts as zero. */
+struct list {
+    void *ptr;
+    size_t size, capacity; /* bytes */
+};
+
+int list_grow(struct job *j, struct list *l, size_t size);
+
+/* Adds at least one byte, for the caller to fill. */
+static inline void *list_extend(struct job *j, struct list *l, size_t size)
+{
+    if (size > l->capacity - l->size && !list_grow(j, l, size)) {
+        return NULL;
+    }
+    l->size += size;
+    return (char *)l->ptr + (l->size - size);
+}
+
+void list_append(struct job *j, struct list *l, struct kvs_slice bytes);
+
+static inline struct kvs_slice list_text(const struct list *l)
+{
+    return kvs_slice(l->size == 0 ? "" : l->ptr, l->size);
+}
+
+struct ranked {
+    uint64_t rank;
+    struct kvs_slice text;
+};
+
+void ranked_add(struct job *j, struct list *l, uint64_t rank, struct kvs_slice text);
+/* Sorts such a list. Those of equal rank keep their order. */
+const struct ranked *ranked_sort(struct job *j, struct list *l);
+
+#endif

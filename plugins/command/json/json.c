@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The JSON commands of the Redis protocol; see README.md. */
+#include "json.h"
+
+#define RUN(name, function, arity, argc_max, ...)                                                  \
+    static void run_##name(void *self, struct kvs_command_call *c)                                 \
+    {                                                                                              \
+        (void)self;                                                                                \
+        job_run(c, function, argc_max);                                                            \
+    }
+COMMANDS(RUN)
+
+#define ROW(name, function, arity, argc_max, first_key, last_key, key_step, effect)                \
+    {"json." #name, arity, first_key, last_key, key_step, KVS_COMMAND_##effect, run_##name},
+static const struct kvs_command ROWS[] = {COMMANDS(ROW)};
+
+static const struct kvs_command_ops ops = {
+    KVS_COMMANDS(ROWS),
+    .example = "JSON.SET doc $ '{\"name\":\"Ada\",\"n\":1,\"on\":true,\"list\":[1,2]}'\n"
+               "JSON.MSET doc $.a 1 doc $.b 2\n"
+               "JSON.MERGE doc $ '{\"c\":{\"d\":1.5}}'\n"
+               "JSON.GET doc INDENT ' ' $..d '$.list[?(@>1)]'\n"
+               "JSON.MGET doc $.name\n"
+               "JSON.TYPE doc $.*\n"
+               "JSON.RESP doc\n"
+               "JSON.OBJKEYS doc\n"
+               "JSON.OBJLEN doc\n"
+               "JSON.DEBUG FIELDS doc\n"
+               "JSON.NUMINCRBY doc $.n 2\n"
+               "JSON.NUMMULTBY doc $.n 0.5\n"
+               "JSON.TOGGLE doc $.on\n"
+               "JSON.STRAPPEND doc $.name '\" L.\"'\n"
+               "JSON.STRLEN doc $.name\n"
+               "JSON.ARRAPPEND doc $.list 3 4\n"
+               "JSON.ARRINSERT doc $.list 0 0\n"
+               "JSON.ARRINDEX doc $.list 3\n"
+               "JSON.ARRLEN doc $.list\n"
+               "JSON.ARRPOP doc $.list\n"
+               "JSON.ARRTRIM doc $.list 1 2\n"
+               "JSON.CLEAR doc $.list\n"
+               "JSON.FORGET doc $.a\n"
+               "JSON.DEL doc\n",
+};
+
+KVS_PLUGIN(.kind = KVS_KIND_COMMAND, .caps = KVS_CAP_ANY_THREAD, .name = "json", .version = "1.0.0",
+           .summary = "JSON documents for Redis clients: JSON.SET, JSON.GET and others",
+           .ops = &ops, KVS_STATELESS);

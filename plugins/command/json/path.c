@@ -1,0 +1,365 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Parses a path as a whole, so that its validity does not depend on a document.
+ *
+ *   path     ["$"] steps | "."
+ *   step     ["."] (name | "*" | "[" selector "]") | ".."
+ *   selector "*" | string {"," string} | index {"," index} | slice | "?" any
+ *   slice    [index] ":" [index] [":" [index]]
+ *   any      all {"||" all}
+ *   all      factor {"&&" factor}
+ *   factor   "!" factor | "(" any ")" | operand [comparison operand]
+ *   operand  "@" steps | "$" steps | string | number | "true" | "false" | "null" */
+#include "path.h"
+
+#define INDEX_MAX ((int64_t)1 << 40) /* beyond any array, and far from an overflow */
+
+struct parser {
+    struct job *job;
+    const char *begin, *at, *end;
+    uint32_t step_count, nesting;
+    int has_descent;
+};
+
+static int steps_parse(struct parser *p, struct step **link);
+static struct condition *group_parse(struct parser *p, int is_any);
+
+/* ---- tokens ---------------------------------------------------------------------------------- */
+
+static int refuse(struct parser *p, const char *reason)
+{
+    job_refuse_at(p->job, "path", (size_t)(p->at - p->begin), reason);
+    return 0;
+}
+
+static char peek(const struct parser *p)
+{
+    return p->at < p->end ? *p->at : '\0';
+}
+
+static inline int take(struct parser *p, const char *token)
+{
+    size_t len = strlen(token);
+
+    if ((size_t)(p->end - p->at) < len || memcmp(p->at, token, len) != 0) {
+        return 0;
+    }
+    p->at += len;
+    return 1;
+}
+
+static void spaces_skip(struct parser *p)
+{
+    while (peek(p) == ' ') {
+        p->at++;
+    }
+}
+
+static int take_spaced(struct parser *p, const char *token)
+{
+    int is_there;
+
+    spaces_skip(p);
+    is_there = take(p, token);
+    spaces_skip(p);
+    return is_there;
+}
+
+static int is_in_name(char c)
+{
+    static const uint8_t ENDS[256] = {
+        [0] = 1,   ['.'] = 1, ['['] = 1,  [']'] = 1, ['('] = 1, [')'] = 1, ['<'] = 1, ['>'] = 1,
+        ['='] = 1, ['!'] = 1, ['\''] = 1, ['"'] = 1, [' '] = 1, ['|'] = 1, ['&'] = 1};
+
+    return !ENDS[(unsigned char)c];
+}
+
+static int is_quote(char c)
+{
+    return c == '"' || c == '\'';
+}
+
+static int name_encode(struct parser *p, struct kvs_slice bytes, struct kvs_slice *ret)
+{
+    struct list string = {0};
+
+    if (!kvs_utf8_valid(bytes)) {
+        return refuse(p, "the name is not UTF-8");
+    }
+    string_encode(p->job, &string, bytes);
+    *ret = list_text(&string);
+    return !p->job->has_stopped;
+}
+
+/* Returns the size of the escape of JSON with which the text begins, or 0. */
+static size_t escape_decode(struct kvs_slice text, char bytes[4], size_t *ret_len)
+{
+    static const uint8_t SIZES[] = {2, 6, 12};
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(SIZES) && SIZES[i] <= text.len; i++) {
+        if (kvs_json_unescape(kvs_slice(text.ptr, SIZES[i]), bytes, 4, ret_len) == 0) {
+            return SIZES[i];
+        }
+    }
+    return 0;
+}
+
+/* Within single quotes, a backslash that begins no escape is an ordinary character. */
+static int string_parse(struct parser *p, struct kvs_slice *ret)
+{
+    struct list decoded = {0};
+    char quote = peek(p);
+
+    if (!is_quote(quote)) {
+        return refuse(p, "expected a name in quotes");
+    }
+    for (p->at++; p->at < p->end && *p->at != quote;) {
+        char bytes[4] = {*p->at};
+        size_t len = 1, used = 1;
+
+        if (take(p, "\\'")) {
+            list_append(p->job, &decoded, LITERAL("'"));
+            continue;
+        }
+        if (*p->at == '\\') {
+            used = escape_decode(between(p->at, p->end), bytes, &len);
+        }
+        if (used == 0 && quote == '"') {
+            return refuse(p, "invalid escape");
+        }
+        list_append(p->job, &decoded, used == 0 ? LITERAL("\\") : kvs_slice(bytes, len));
+        p->at += used == 0 ? 1 : used;
+    }
+    if (p->at == p->end) {
+        return refuse(p, "the string is not terminated");
+    }
+    p->at++;
+    return name_encode(p, list_text(&decoded), ret);
+}
+
+static int index_parse(struct parser *p, int64_t *ret)
+{
+    int is_negative = !take(p, "+") && take(p, "-");
+    const char *from = p->at;
+    int64_t index = 0;
+
+    for (; peek(p) >= '0' && peek(p) <= '9'; p->at++) {
+        index = index < INDEX_MAX ? index * 10 + (*p->at - '0') : index;
+    }
+    *ret = is_negative ? -index : index;
+    return p->at > from || refuse(p, "expected an array index");
+}
+
+/* ---- filters --------------------------------------------------------------------------------- */
+
+static int operand_parse(struct parser *p, struct operand *o)
+{
+    const char *from = p->at;
+    struct kvs_json_reader reader;
+    struct kvs_json_value literal;
+
+    if (take(p, "@") || take(p, "$")) {
+        o->kind = *from == '@' ? OPERAND_CURRENT : OPERAND_ROOT;
+        return (peek(p) != '.' && peek(p) != '[') || steps_parse(p, &o->steps);
+    }
+    if (is_quote(peek(p))) {
+        return string_parse(p, &o->value);
+    }
+    kvs_json_begin(&reader, between(from, p->end), NULL);
+    if (peek(p) <= ' ' || kvs_json_read(&reader, &literal) != 0 || literal.type > KVS_JSON_NUMBER) {
+        return refuse(p, "expected @, $, a string, a number, true, false or null");
+    }
+    p->at = reader.at;
+    o->value = between(from, p->at);
+    return 1;
+}
+
+static int comparison_parse(struct parser *p, struct condition *c)
+{
+    static const struct {
+        const char *token;
+        uint32_t orders;
+    } OPERATORS[] = {{"==", EQUAL},        {"!=", LESS | GREATER},
+                     {"<=", LESS | EQUAL}, {">=", GREATER | EQUAL},
+                     {"<", LESS},          {">", GREATER}};
+
+    if (!operand_parse(p, &c->left)) {
+        return 0;
+    }
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(OPERATORS); i++) {
+        if (take_spaced(p, OPERATORS[i].token)) {
+            c->kind = CONDITION_COMPARES;
+            c->orders = OPERATORS[i].orders;
+            return operand_parse(p, &c->right);
+        }
+    }
+    if (take(p, "=~")) {
+        return refuse(p, "regular expressions are not supported");
+    }
+    c->kind = CONDITION_EXISTS;
+    return c->left.steps != NULL || refuse(p, "expected a comparison");
+}
+
+static struct condition *factor_parse(struct parser *p)
+{
+    struct condition *c = job_alloc_zeroed(p->job, sizeof *c);
+
+    if (c == NULL || p->nesting > PATH_NESTING_MAX) {
+        job_refuse(p->job, "LIMIT a filter can have at most 32 levels");
+        return NULL;
+    }
+    p->nesting++;
+    c->place = (uint32_t)(p->at - p->begin);
+    if (take_spaced(p, "!")) {
+        c->kind = CONDITION_NOT;
+        c->first = factor_parse(p);
+    } else if (take_spaced(p, "(")) {
+        c = group_parse(p, 1);
+        if (!take_spaced(p, ")")) {
+            refuse(p, "expected ')'");
+        }
+    } else {
+        comparison_parse(p, c);
+    }
+    p->nesting--;
+    return p->job->has_stopped ? NULL : c;
+}
+
+static struct condition *group_parse(struct parser *p, int is_any)
+{
+    struct condition *first = NULL, **link = &first, *group;
+
+    do {
+        *link = is_any ? group_parse(p, 0) : factor_parse(p);
+        if (*link == NULL) {
+            return NULL;
+        }
+        link = &(*link)->next;
+    } while (take_spaced(p, is_any ? "||" : "&&"));
+    if (first->next == NULL) {
+        return first;
+    }
+    group = job_alloc(p->job, sizeof *group);
+    if (group != NULL) {
+        *group = (struct condition){.first = first, .kind = is_any ? CONDITION_ANY : CONDITION_ALL};
+    }
+    return group;
+}
+
+/* ---- steps ----------------------------------------------------------------------------------- */
+
+/* After the first colon. */
+static int slice_parse(struct parser *p, struct step *s)
+{
+    *s = (struct step){.kind = STEP_SLICE, .start = s->choice.index, .end = INDEX_MAX, .stride = 1};
+    if (peek(p) != ':' && peek(p) != ']' && !index_parse(p, &s->end)) {
+        return 0;
+    }
+    if (take_spaced(p, ":") && peek(p) != ']' && !index_parse(p, &s->stride)) {
+        return 0;
+    }
+    return s->stride != 0 || refuse(p, "the step of a slice cannot be 0");
+}
+
+static int choices_parse(struct parser *p, struct step *s)
+{
+    s->kind = is_quote(peek(p)) ? STEP_NAMES : STEP_INDEXES;
+    for (struct choice *c = &s->choice; c != NULL; c = c->next) {
+        if (!(s->kind == STEP_NAMES ? string_parse(p, &c->name) : index_parse(p, &c->index))) {
+            return 0;
+        }
+        if (s->kind == STEP_INDEXES && c == &s->choice && take_spaced(p, ":")) {
+            return slice_parse(p, s);
+        }
+        if (!take_spaced(p, ",")) {
+            return 1;
+        }
+        c->next = job_alloc_zeroed(p->job, sizeof *c);
+    }
+    return 0;
+}
+
+static int selector_parse(struct parser *p, struct step *s)
+{
+    if (take_spaced(p, "*")) {
+        s->kind = STEP_ALL;
+        return 1;
+    }
+    if (take_spaced(p, "?")) {
+        s->kind = STEP_FILTER;
+        s->filter = group_parse(p, 1);
+        return s->filter != NULL;
+    }
+    return take_spaced(p, ":") ? slice_parse(p, s) : choices_parse(p, s);
+}
+
+static int step_parse(struct parser *p, struct step *s)
+{
+    const char *from;
+
+    if (take(p, "..")) {
+        s->kind = STEP_DESCENT;
+        p->has_descent |= p->nesting == 0;
+        return peek(p) != '.' || refuse(p, "too many dots");
+    }
+    take(p, ".");
+    if (take(p, "[")) {
+        return selector_parse(p, s) && (take_spaced(p, "]") || refuse(p, "expected ']'"));
+    }
+    if (take(p, "*")) {
+        s->kind = STEP_ALL;
+        return 1;
+    }
+    for (from = p->at; is_in_name(peek(p));) {
+        p->at++;
+    }
+    s->kind = STEP_NAMES;
+    return p->at > from ? name_encode(p, between(from, p->at), &s->choice.name)
+                        : refuse(p, "expected a name");
+}
+
+static int steps_parse(struct parser *p, struct step **link)
+{
+    uint32_t outer_count = p->step_count;
+
+    while (peek(p) == '.' || peek(p) == '[' || is_in_name(peek(p))) {
+        struct step *s = job_alloc_zeroed(p->job, sizeof *s);
+
+        if (++p->step_count > PATH_STEPS_MAX) {
+            return job_refuse(p->job, "LIMIT a path can have at most 256 steps");
+        }
+        if (s == NULL || !step_parse(p, s)) {
+            return 0;
+        }
+        /* A filter replaces a wildcard before it: [*][?(..)] means [?(..)]. */
+        if (*link != NULL && ((*link)->kind != STEP_ALL || s->kind != STEP_FILTER)) {
+            link = &(*link)->next;
+        }
+        *link = s;
+    }
+    p->step_count = outer_count;
+    return 1;
+}
+
+int path_parse(struct job *j, struct kvs_slice text, struct path *ret)
+{
+    struct parser p = {.job = j, .begin = text.ptr, .at = text.ptr};
+
+    *ret = (struct path){.is_legacy = 1};
+    if (text.len > PATH_SIZE_MAX) {
+        return job_refuse(j, "LIMIT a path can have at most 128 KiB");
+    }
+    if (text.len == 0) {
+        return refuse(&p, "it is empty");
+    }
+    if (kvs_slice_eq(text, LITERAL("."))) {
+        return job_work(j, 0);
+    }
+    p.end = end_of(text);
+    ret->is_legacy = !take(&p, "$");
+    if (!job_work(j, text.len) || !steps_parse(&p, &ret->steps)) {
+        return 0;
+    }
+    ret->has_descent = p.has_descent;
+    return p.at == p.end || refuse(&p, "unexpected character; write such names as ['a name']");
+}

@@ -1,0 +1,318 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Finds the values that a path matches; see path.h. */
+#include "path.h"
+
+struct walk {
+    struct job *job;
+    struct kvs_slice root;
+    enum purpose purpose;
+    int has_branched, finds_vacancies;
+    struct list *found; /* struct match; a filter borrows its end for the values of operands */
+    struct matches result;
+};
+
+static void walk_on(struct walk *w, const struct step *s, struct match at);
+
+static size_t found_count(const struct walk *w)
+{
+    return w->found->size / sizeof(struct match);
+}
+
+static void found_add(struct walk *w, struct match m)
+{
+    struct match *added = list_extend(w->job, w->found, sizeof m);
+
+    if (added != NULL) {
+        *added = m;
+    }
+}
+
+static struct kvs_slice found_value(const struct walk *w, size_t index)
+{
+    return ((const struct match *)w->found->ptr)[index].value;
+}
+
+static void fault_note(struct walk *w, const char *fault)
+{
+    if (!w->has_branched) {
+        w->result.fault = fault;
+    }
+}
+
+static struct match child_of(struct match parent, struct member m)
+{
+    return (struct match){.value = m.value,
+                          .name_size = m.name.len == 0 ? 0 : (uint32_t)m.name.len + 1,
+                          .depth = (uint16_t)(parent.depth + 1)};
+}
+
+/* ---- filters --------------------------------------------------------------------------------- */
+
+/* Adds its values to `found`. A path from the root has at most one, and is followed only once. */
+static void operand_find(struct walk *w, struct operand *o, struct kvs_slice current)
+{
+    struct walk inner = {.job = w->job, .root = w->root, .found = w->found};
+    size_t first = found_count(w);
+
+    if (o->kind == OPERAND_CURRENT) {
+        walk_on(&inner, o->steps, (struct match){.value = current});
+        return;
+    }
+    if (o->kind == OPERAND_ROOT && o->root != w->root.ptr) {
+        walk_on(&inner, o->steps, (struct match){.value = w->root});
+        o->root = w->root.ptr;
+        o->value = found_count(w) == first + 1 ? found_value(w, first) : ABSENT;
+        w->found->size = first * sizeof(struct match);
+    }
+    if (o->value.ptr != NULL) {
+        found_add(w, (struct match){.value = o->value});
+    }
+}
+
+static int comparison_holds(struct job *j, struct kvs_slice a, uint32_t orders, struct kvs_slice b)
+{
+    if (type_of(a) != type_of(b)) {
+        return 0;
+    }
+    if (orders == EQUAL || orders == (LESS | GREATER)) {
+        return values_equal(j, a, b) == (orders == EQUAL);
+    }
+    return !is_container(a) && type_of(a) != TYPE_NULL && (scalars_compare(j, a, b) & orders) != 0;
+}
+
+static int operands_test(struct walk *w, struct condition *c, struct kvs_slice current)
+{
+    size_t first = found_count(w), middle;
+    int holds;
+
+    operand_find(w, &c->left, current);
+    middle = found_count(w);
+    holds = c->kind == CONDITION_EXISTS && middle > first;
+    if (c->kind == CONDITION_COMPARES) {
+        operand_find(w, &c->right, current);
+    }
+    for (size_t a = first; a < middle && !holds && job_work(w->job, 0); a++) {
+        for (size_t b = middle; b < found_count(w) && !holds && job_work(w->job, 0); b++) {
+            holds = comparison_holds(w->job, found_value(w, a), c->orders, found_value(w, b));
+        }
+    }
+    w->found->size = first * sizeof(struct match);
+    return holds;
+}
+
+/* Returns the place of the first alternative that holds, or 0. */
+static uint32_t condition_test(struct walk *w, struct condition *c, struct kvs_slice current)
+{
+    uint32_t place = 0;
+
+    if (!job_work(w->job, 0)) {
+        return 0;
+    }
+    switch (c->kind) {
+    case CONDITION_ANY:
+        for (c = c->first; c != NULL && place == 0; c = c->next) {
+            place = condition_test(w, c, current);
+        }
+        return place;
+    case CONDITION_ALL:
+        place = condition_test(w, c->first, current);
+        for (c = c->first->next; c != NULL && place != 0; c = c->next) {
+            place = condition_test(w, c, current) != 0 ? place : 0;
+        }
+        return place;
+    case CONDITION_NOT:
+        return condition_test(w, c->first, current) == 0 ? c->place : 0;
+    default:
+        return operands_test(w, c, current) ? c->place : 0;
+    }
+}
+
+/* As in Valkey, a filter tests the elements of an array, but any other value itself; and the
+ * elements come in the order of the alternatives that they satisfy. */
+static void filter_walk(struct walk *w, const struct step *s, struct match at)
+{
+    struct list passed = {0};
+    const struct ranked *sorted;
+
+    w->has_branched |= type_of(at.value) != TYPE_OBJECT;
+    if (type_of(at.value) != TYPE_ARRAY) {
+        if (condition_test(w, s->filter, at.value) != 0) {
+            walk_on(w, s->next, at);
+        }
+        return;
+    }
+    for (struct cursor c = cursor_of(at.value); cursor_next(w->job, &c);) {
+        uint32_t place = condition_test(w, s->filter, c.member.value);
+
+        if (place != 0) {
+            ranked_add(w->job, &passed, place, c.member.value);
+        }
+    }
+    sorted = ranked_sort(w->job, &passed);
+    for (size_t i = 0; i < passed.size / sizeof *sorted && !w->job->has_stopped; i++) {
+        walk_on(w, s->next, child_of(at, (struct member){.value = sorted[i].text}));
+    }
+}
+
+/* ---- other steps ----------------------------------------------------------------------------- */
+
+static int member_walk(struct walk *w, const struct step *s, struct match at, struct kvs_slice name)
+{
+    for (struct cursor c = cursor_of(at.value); cursor_next(w->job, &c);) {
+        if (kvs_slice_eq(c.member.name, name)) {
+            walk_on(w, s->next, child_of(at, c.member));
+            return 1;
+        }
+    }
+    return 0;
+}
+
+static void names_walk(struct walk *w, const struct step *s, struct match at)
+{
+    if (type_of(at.value) != TYPE_OBJECT) {
+        if (w->purpose >= TO_DELETE) {
+            fault_note(w, "ERROR the path names a member of a value that is not an object");
+        }
+    } else if (s->choice.next != NULL) {
+        w->has_branched = 1;
+        for (const struct choice *c = &s->choice; c != NULL && job_work(w->job, 0); c = c->next) {
+            member_walk(w, s, at, c->name);
+        }
+    } else if (!member_walk(w, s, at, s->choice.name) && w->purpose == TO_SET) {
+        if (s->next != NULL) {
+            fault_note(w, NO_SUCH_PATH);
+        } else if (w->finds_vacancies) {
+            at.is_vacant = 1;
+            w->result.vacant_name = s->choice.name;
+            found_add(w, at);
+        }
+    }
+}
+
+static void indexes_walk(struct walk *w, const struct step *s, struct match at)
+{
+    w->has_branched |= s->choice.next != NULL;
+    for (const struct choice *c = &s->choice; c != NULL && job_work(w->job, 0); c = c->next) {
+        int64_t index = c->index + (c->index < 0 ? children_count(w->job, at.value) : 0);
+        struct member element = {0};
+
+        if (element_find(w->job, at.value, index, &element.value)) {
+            walk_on(w, s->next, child_of(at, element));
+        } else {
+            fault_note(w, OUT_OF_BOUNDS);
+        }
+    }
+}
+
+static void slice_walk(struct walk *w, const struct step *s, struct match at)
+{
+    int64_t count = children_count(w->job, at.value);
+    int64_t start = index_clamp(s->start, count), end = index_clamp(s->end, count);
+    struct cursor c = cursor_of(at.value);
+    struct list backwards = {0};
+    const struct match *m;
+
+    w->has_branched = 1;
+    for (int64_t i = 0; (s->stride > 0 ? i < end : i <= start) && cursor_next(w->job, &c); i++) {
+        struct match element = child_of(at, c.member);
+
+        if ((i - start) % s->stride != 0) {
+            continue;
+        }
+        if (s->stride > 0 && i >= start) {
+            walk_on(w, s->next, element);
+        } else if (s->stride < 0 && i > end) {
+            list_append(w->job, &backwards, kvs_slice(&element, sizeof element));
+        }
+    }
+    m = backwards.ptr;
+    for (size_t i = backwards.size / sizeof *m; i > 0 && !w->job->has_stopped; i--) {
+        walk_on(w, s->next, m[i - 1]);
+    }
+}
+
+static void children_walk(struct walk *w, const struct step *next, struct match at)
+{
+    w->has_branched = 1;
+    for (struct cursor c = cursor_of(at.value); cursor_next(w->job, &c);) {
+        walk_on(w, next, child_of(at, c.member));
+    }
+}
+
+static void walk_on(struct walk *w, const struct step *s, struct match at)
+{
+    if (!job_work(w->job, 0)) {
+        return;
+    }
+    if (s == NULL) {
+        found_add(w, at);
+        return;
+    }
+    switch (s->kind) {
+    case STEP_NAMES:
+        names_walk(w, s, at);
+        break;
+    case STEP_INDEXES:
+    case STEP_SLICE:
+        if (type_of(at.value) != TYPE_ARRAY) {
+            fault_note(w, NOT_AN_ARRAY);
+        } else if (s->kind == STEP_SLICE) {
+            slice_walk(w, s, at);
+        } else {
+            indexes_walk(w, s, at);
+        }
+        break;
+    case STEP_ALL:
+        if (!is_container(at.value)) {
+            fault_note(w, "ERR a wildcard needs an array or an object");
+        }
+        children_walk(w, s->next, at);
+        break;
+    case STEP_DESCENT:
+        if (is_container(at.value)) {
+            w->has_branched = 1;
+            walk_on(w, s->next, at);
+            children_walk(w, s, at);
+        }
+        break;
+    case STEP_FILTER:
+        filter_walk(w, s, at);
+        break;
+    }
+}
+
+/* A value is known by the offset of its first byte, and a vacancy by that of its last. */
+static void repeats_drop(struct job *j, struct kvs_slice root, struct matches *m)
+{
+    uint8_t *seen = job_alloc_zeroed(j, root.len / 8 + 1);
+    size_t kept = 0;
+
+    for (size_t i = 0; seen != NULL && i < m->count && job_work(j, 0); i++) {
+        struct kvs_slice value = m->all[i].value;
+        size_t offset = (size_t)(value.ptr - root.ptr) + (m->all[i].is_vacant ? value.len - 1 : 0);
+        uint8_t bit = (uint8_t)(1u << offset % 8);
+
+        if ((seen[offset / 8] & bit) == 0) {
+            seen[offset / 8] |= bit;
+            m->all[kept++] = m->all[i];
+        }
+    }
+    m->count = kept;
+}
+
+int path_select(struct job *j, const struct path *path, struct kvs_slice root, enum purpose purpose,
+                struct matches *ret)
+{
+    struct list found = {0};
+    struct walk w = {j, root, purpose, .finds_vacancies = !path->has_descent, .found = &found};
+
+    walk_on(&w, path->steps, (struct match){.value = root});
+    *ret = w.result;
+    ret->all = found.ptr;
+    ret->count = found_count(&w);
+    if (ret->count > 1 && (purpose != TO_READ || path->has_descent)) {
+        repeats_drop(j, root, ret);
+    }
+    return !j->has_stopped;
+}

@@ -1,0 +1,277 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Commands that set, merge, clear and delete values. */
+#include "json.h"
+
+enum mode { ALWAYS, IF_MISSING, IF_PRESENT, MERGING };
+
+static struct kvs_slice with_name(const struct match *m)
+{
+    return between(m->value.ptr - m->name_size, end_of(m->value));
+}
+
+/* Appends the result of a merge patch (RFC 7396). The target may be ABSENT. */
+static void patch_apply(struct job *j, struct list *out, struct kvs_slice target,
+                        struct kvs_slice patch)
+{
+    struct map changes;
+
+    if (type_of(patch) != TYPE_OBJECT) {
+        list_append(j, out, patch);
+        return;
+    }
+    if (target.ptr == NULL || type_of(target) != TYPE_OBJECT) {
+        target = LITERAL("{}");
+    }
+    if (!map_load(j, &changes, patch, children_count(j, target))) {
+        return;
+    }
+    list_append(j, out, LITERAL("{"));
+    for (struct cursor c = cursor_of(target); cursor_next(j, &c);) {
+        struct member *change = map_at(j, &changes, c.member.name);
+
+        if (change == NULL) {
+            return;
+        }
+        if (change->value.ptr == NULL) {
+            member_begin(j, out, c.member.name);
+            list_append(j, out, c.member.value);
+        } else if (type_of(change->value) != TYPE_NULL) {
+            member_begin(j, out, c.member.name);
+            patch_apply(j, out, c.member.value, change->value);
+        }
+        change->value = ABSENT;
+    }
+    for (uint32_t i = 0; i < changes.count && job_work(j, 0); i++) {
+        struct member added = changes.members[i];
+
+        if (added.value.ptr != NULL && type_of(added.value) != TYPE_NULL) {
+            member_begin(j, out, added.name);
+            patch_apply(j, out, ABSENT, added.value);
+        }
+    }
+    list_append(j, out, LITERAL("}"));
+}
+
+static struct kvs_slice value_make(struct job *j, enum mode mode, struct kvs_slice old,
+                                   struct kvs_slice given)
+{
+    struct list out = {0};
+
+    if (mode != MERGING) {
+        return given;
+    }
+    patch_apply(j, &out, old, given);
+    return list_text(&out);
+}
+
+static void member_add(struct document *d, struct kvs_slice object, struct member m)
+{
+    struct kvs_slice end = {end_of(object) - 1, 0};
+
+    if (inside(object).len > 0) {
+        document_replace(d, end, LITERAL(","));
+    }
+    document_replace(d, end, m.name);
+    document_replace(d, end, LITERAL(":"));
+    document_replace(d, end, m.value);
+}
+
+static void matches_set(struct document *d, const struct matches *found, struct parsed given,
+                        enum mode mode)
+{
+    int deletes = mode == MERGING && type_of(given.value) == TYPE_NULL;
+    struct job *j = d->job;
+
+    for (size_t i = 0; i < found->count && job_work(j, 0); i++) {
+        const struct match *m = &found->all[i];
+
+        if (given.depth + m->depth + m->is_vacant > DEPTH_MAX) {
+            job_refuse(j, TOO_DEEP);
+        } else if (m->is_vacant) {
+            if (!deletes) {
+                member_add(
+                    d, m->value,
+                    (struct member){found->vacant_name, value_make(j, mode, ABSENT, given.value)});
+            }
+        } else if (deletes && m->name_size > 0) {
+            document_remove(d, with_name(m));
+        } else {
+            document_replace(d, m->value, value_make(j, mode, m->value, given.value));
+        }
+    }
+}
+
+static int mode_allows(enum mode mode, int is_missing)
+{
+    return mode != (is_missing ? IF_PRESENT : IF_MISSING);
+}
+
+/* Changes d->root, but stores nothing. Returns 0 if the mode does not allow it. */
+static int document_set(struct document *d, const struct path *path, struct kvs_slice text,
+                        enum mode mode)
+{
+    struct job *j = d->job;
+    struct matches found;
+    struct parsed given;
+
+    if (path->steps == NULL) {
+        if (!mode_allows(mode, d->root.ptr == NULL) || !text_parse(j, text, NULL, &given)) {
+            return 0;
+        }
+        d->root = value_make(j, mode, d->root, given.value);
+        d->is_changed = 1;
+        return d->root.len <= DOCUMENT_SIZE_MAX || job_refuse(j, TOO_LARGE);
+    }
+    if (d->root.ptr == NULL) {
+        return job_refuse(j, "SYNTAXERR the key does not exist; create it with the path $");
+    }
+    if (!path_select(j, path, d->root, TO_SET, &found) || found.fault != NULL) {
+        return job_refuse(j, found.fault);
+    }
+    for (size_t i = 0; i < found.count && job_work(j, 0); i++) {
+        if (!mode_allows(mode, found.all[i].is_vacant)) {
+            return 0;
+        }
+    }
+    if (text_parse(j, text, NULL, &given)) {
+        matches_set(d, &found, given, mode);
+        document_apply(d);
+    }
+    return !j->has_stopped;
+}
+
+static void set_run(struct job *j, enum mode mode)
+{
+    const struct kvs_slice *argv = j->call->argv;
+    struct document d;
+    struct path path;
+
+    if (path_parse(j, argv[2], &path) && document_load(j, argv[1], &d) &&
+        document_set(&d, &path, argv[3], mode)) {
+        document_save(&d);
+        kvs_resp_status(j->call, "OK");
+    } else {
+        kvs_resp_null(j->call);
+    }
+}
+
+void cmd_set(struct job *j)
+{
+    if (j->call->argc == 4) {
+        set_run(j, ALWAYS);
+    } else if (kvs_command_arg_is(j->call, 4, "nx")) {
+        set_run(j, IF_MISSING);
+    } else if (kvs_command_arg_is(j->call, 4, "xx")) {
+        set_run(j, IF_PRESENT);
+    } else {
+        job_refuse(j, SYNTAX_ERROR);
+    }
+}
+
+void cmd_merge(struct job *j)
+{
+    set_run(j, MERGING);
+}
+
+/* An error reply undoes nothing, so all documents are finished before the first is stored. */
+void cmd_mset(struct job *j)
+{
+    const struct kvs_command_call *c = j->call;
+    struct document *documents;
+    struct map keys;
+
+    if (c->argc % 3 != 1) {
+        job_refuse_arity(j);
+        return;
+    }
+    documents = job_alloc_zeroed(j, c->argc / 3 * sizeof *documents);
+    if (documents == NULL || !map_init(j, &keys, c->argc / 3)) {
+        return;
+    }
+    for (uint32_t i = 1; i < c->argc; i += 3) {
+        const struct member *key = map_at(j, &keys, c->argv[i]);
+        struct document *d = key == NULL ? NULL : &documents[key - keys.members];
+        struct path path;
+
+        if (d == NULL || !path_parse(j, c->argv[i + 1], &path) ||
+            (d->job == NULL && !document_load(j, c->argv[i], d)) ||
+            !document_set(d, &path, c->argv[i + 2], ALWAYS)) {
+            return;
+        }
+    }
+    for (uint32_t i = 0; i < keys.count && job_work(j, 0); i++) {
+        document_save(&documents[i]);
+    }
+    kvs_resp_status(j->call, "OK");
+}
+
+/* ---- JSON.DEL and JSON.CLEAR ----------------------------------------------------------------- */
+
+static int64_t matches_delete(struct document *d, const struct path *path)
+{
+    const struct kvs_slice words[] = {LITERAL("DEL"), d->key};
+    struct kvs_resp reply;
+    struct matches found;
+    int64_t count = 0;
+
+    if (path->steps == NULL) {
+        return job_call(d->job, words, KVS_ARRAY_COUNT(words), &reply);
+    }
+    if (!path_select(d->job, path, d->root, TO_DELETE, &found) || found.fault != NULL) {
+        return job_refuse(d->job, found.fault);
+    }
+    for (size_t i = 0; i < found.count && job_work(d->job, 0); i++) {
+        if (found.all[i].depth > 0) {
+            document_remove(d, with_name(&found.all[i]));
+            count++;
+        }
+    }
+    document_save(d);
+    return count;
+}
+
+void cmd_del(struct job *j)
+{
+    struct document d;
+    struct path path;
+
+    if (path_parse(j, path_argument(j, 2), &path) && document_load(j, j->call->argv[1], &d)) {
+        kvs_resp_integer(j->call, d.root.ptr == NULL ? 0 : matches_delete(&d, &path));
+    }
+}
+
+static struct kvs_slice value_cleared(struct job *j, struct kvs_slice value)
+{
+    static const char *const EMPTY[] = {[TYPE_NULL] = "null",
+                                        [TYPE_BOOLEAN] = "false",
+                                        [TYPE_STRING] = "\"\"",
+                                        [TYPE_ARRAY] = "[]",
+                                        [TYPE_OBJECT] = "{}"};
+
+    if (type_of(value) != TYPE_NUMBER) {
+        return kvs_slice_str(EMPTY[type_of(value)]);
+    }
+    if (number_value(j, value) == 0) {
+        return value;
+    }
+    return number_is_integer(value) ? LITERAL("0") : LITERAL("0.0");
+}
+
+void cmd_clear(struct job *j)
+{
+    struct visit v = {TYPE_ANY, .flags = CHANGES | CHOOSES_NONE};
+
+    if (!visit_begin(j, &v, j->call->argv[1], path_argument(j, 2))) {
+        return;
+    }
+    for (size_t i = 0; i < v.matches.count && job_work(j, 0); i++) {
+        struct kvs_slice value = v.matches.all[i].value, cleared = value_cleared(j, value);
+
+        if (!kvs_slice_eq(value, cleared)) {
+            document_replace(&v.document, value, cleared);
+        }
+    }
+    kvs_resp_integer(j->call, document_apply(&v.document));
+    document_save(&v.document);
+}
