@@ -143,7 +143,7 @@ extern const struct kvs_plugin stand_in_consensus;
 
 extern const struct check_case check_compression_cases[], check_index_cases[],
     check_persistence_cases[], check_service_cases[], check_transport_cases[],
-    check_consensus_cases[], check_procedure_cases[], check_access_cases[];
+    check_consensus_cases[], check_procedure_cases[], check_access_cases[], check_command_cases[];
 
 void check_methods(void);
 void check_schemas(void);

@@ -6,6 +6,7 @@
 
 #include "check.h"
 #include "kvs/access.h"
+#include "kvs/command.h"
 #include "kvs/compression.h"
 #include "kvs/consensus.h"
 #include "kvs/index.h"
@@ -185,6 +186,8 @@ static const struct ops_rule OPS_RULES[KVS_KIND_COUNT] = {
                              AT(kvs_consensus_ops, member_remove), AT(kvs_consensus_ops, transfer),
                              AT(kvs_consensus_ops, status)}},
     [KVS_KIND_SERVICE] = {sizeof(struct kvs_service_ops), {{0}}},
+    [KVS_KIND_COMMAND] = {sizeof(struct kvs_command_ops),
+                          {AT(kvs_command_ops, commands), AT(kvs_command_ops, example)}},
     [KVS_KIND_ACCESS] = {sizeof(struct kvs_access_ops), {{0}}},
     [KVS_KIND_PROCEDURE] = {sizeof(struct kvs_procedure_ops),
                             {AT(kvs_procedure_ops, content_type), AT(kvs_procedure_ops, example),

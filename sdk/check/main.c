@@ -50,6 +50,7 @@ static const struct check_case *const SUITES[KVS_KIND_COUNT] = {
     [KVS_KIND_SERVICE] = check_service_cases,
     [KVS_KIND_PROCEDURE] = check_procedure_cases,
     [KVS_KIND_ACCESS] = check_access_cases,
+    [KVS_KIND_COMMAND] = check_command_cases,
 };
 
 static error_t parse(int key, char *arg, struct argp_state *state)

@@ -19,35 +19,40 @@ const char RESTRICTION_COMMANDS[] =
     "client|capa,client|getname,client|getredir,client|id,client|info,client|kill,client|list,"
     "client|no-evict,client|no-touch,client|reply,client|setinfo,client|setname,client|tracking,"
     "client|trackinginfo,client|unblock,cluster,cluster|info,cluster|keyslot,cluster|myid,"
-    "cluster|nodes,cluster|shards,cluster|slots,command,command|count,command|docs,"
-    "command|getkeys,command|info,command|list,config,config|get,config|resetstat,config|set,"
-    "copy,dbsize,decr,decrby,del,delifeq,dump,echo,eval,eval_ro,evalsha,evalsha_ro,exists,"
-    "expire,expireat,expiretime,fcall,fcall_ro,flushall,flushdb,function,"
+    "cluster|myshardid,cluster|nodes,cluster|shards,cluster|slots,command,command|count,"
+    "command|docs,command|getkeys,command|info,command|list,config,config|get,config|resetstat,"
+    "config|set,copy,dbsize,decr,decrby,del,delex,delifeq,digest,dump,echo,eval,eval_ro,evalsha,"
+    "evalsha_ro,exists,expire,expireat,expiretime,fcall,fcall_ro,flushall,flushdb,function,"
     "function|delete,function|dump,function|flush,function|list,function|load,function|restore,"
     "function|stats,geoadd,geodist,geohash,geopos,georadius,georadius_ro,georadiusbymember,"
     "georadiusbymember_ro,geosearch,geosearchstore,get,getbit,getdel,getex,getrange,getset,hdel,"
-    "hexists,hexpire,hexpireat,hexpiretime,hget,hgetall,hgetdel,hgetex,hincrby,hincrbyfloat,"
-    "hkeys,hlen,hmget,hmset,hpersist,hpexpire,hpexpireat,hpexpiretime,hpttl,hrandfield,hscan,"
-    "hset,hsetex,hsetnx,hstrlen,httl,hvals,incr,incrby,incrbyfloat,info,keys,lastsave,latency,"
+    "hexists,hexpire,hexpireat,hexpiretime,hget,hgetall,hgetdel,hgetex,hincrby,hincrbyfloat,hkeys,"
+    "hlen,hmget,hmset,hpersist,hpexpire,hpexpireat,hpexpiretime,hpttl,hrandfield,hscan,hset,"
+    "hsetex,hsetnx,hstrlen,httl,hvals,incr,incrby,incrbyfloat,info,keys,lastsave,latency,"
     "latency|history,latency|latest,latency|reset,lcs,lindex,linsert,llen,lmove,lmpop,lpop,lpos,"
-    "lpush,lpushx,lrange,lrem,lset,ltrim,memory,memory|usage,mget,module,module|list,"
-    "monitor,mset,msetex,msetnx,object,object|encoding,object|idletime,object|refcount,"
-    "persist,pexpire,pexpireat,pexpiretime,pfadd,pfcount,pfmerge,ping,psetex,psubscribe,"
-    "pttl,publish,pubsub,pubsub|channels,pubsub|numpat,pubsub|numsub,pubsub|shardchannels,"
-    "pubsub|shardnumsub,punsubscribe,randomkey,readonly,readwrite,rename,renamenx,"
-    "restore,role,rpop,rpoplpush,rpush,rpushx,sadd,save,scan,scard,script,script|exists,"
-    "script|flush,script|load,script|show,sdiff,sdiffstore,select,set,setbit,setex,setnx,"
-    "setrange,sinter,sintercard,sinterstore,sismember,slowlog,slowlog|get,"
-    "slowlog|len,slowlog|reset,smembers,smismember,smove,sort,sort_ro,spop,spublish,srandmember,"
-    "srem,sscan,ssubscribe,strlen,subscribe,substr,sunion,sunionstore,sunsubscribe,"
-    "time,touch,ttl,type,unlink,unsubscribe,unwatch,wait,waitaof,watch,xack,xadd,xautoclaim,"
-    "xclaim,xdel,xgroup,xgroup|create,xgroup|createconsumer,xgroup|delconsumer,xgroup|destroy,"
-    "xgroup|setid,xinfo,xinfo|consumers,xinfo|groups,xinfo|stream,xlen,xpending,xrange,xread,"
-    "xreadgroup,xrevrange,xsetid,xtrim,zadd,zcard,zcount,zdiff,zdiffstore,zincrby,zinter,"
-    "zintercard,zinterstore,zlexcount,zmpop,zmscore,zpopmax,zpopmin,zrandmember,zrange,"
-    "zrangebylex,zrangebyscore,zrangestore,zrank,zrem,zremrangebylex,zremrangebyrank,"
-    "zremrangebyscore,zrevrange,zrevrangebylex,zrevrangebyscore,zrevrank,zscan,zscore,zunion,"
-    "zunionstore";
+    "lpush,lpushx,lrange,lrem,lset,ltrim,memory,memory|usage,mget,module,module|list,monitor,mset,"
+    "msetex,msetnx,object,object|encoding,object|idletime,object|refcount,persist,pexpire,"
+    "pexpireat,pexpiretime,pfadd,pfcount,pfmerge,ping,psetex,psubscribe,pttl,publish,pubsub,"
+    "pubsub|channels,pubsub|numpat,pubsub|numsub,pubsub|shardchannels,pubsub|shardnumsub,"
+    "punsubscribe,randomkey,readonly,readwrite,rename,renamenx,restore,role,rpop,rpoplpush,rpush,"
+    "rpushx,sadd,save,scan,scard,script,script|exists,script|flush,script|load,script|show,sdiff,"
+    "sdiffstore,select,set,setbit,setex,setnx,setrange,sinter,sintercard,sinterstore,sismember,"
+    "slowlog,slowlog|get,slowlog|len,slowlog|reset,smembers,smismember,smove,sort,sort_ro,spop,"
+    "spublish,srandmember,srem,sscan,ssubscribe,strlen,subscribe,substr,sunion,sunionstore,"
+    "sunsubscribe,time,touch,ttl,type,unlink,unsubscribe,unwatch,wait,waitaof,watch,xack,xackdel,"
+    "xadd,xautoclaim,xclaim,xdel,xdelex,xgroup,xgroup|create,xgroup|createconsumer,"
+    "xgroup|delconsumer,xgroup|destroy,xgroup|setid,xinfo,xinfo|consumers,xinfo|groups,"
+    "xinfo|stream,xlen,xpending,xrange,xread,xreadgroup,xrevrange,xsetid,xtrim,zadd,zcard,zcount,"
+    "zdiff,zdiffstore,zincrby,zinter,zintercard,zinterstore,zlexcount,zmpop,zmscore,zpopmax,"
+    "zpopmin,zrandmember,zrange,zrangebylex,zrangebyscore,zrangestore,zrank,zrem,zremrangebylex,"
+    "zremrangebyrank,zremrangebyscore,zrevrange,zrevrangebylex,zrevrangebyscore,zrevrank,zscan,"
+    "zscore,zunion,zunionstore";
+
+const char RESTRICTION_JSON_COMMANDS[] =
+    "json.arrappend,json.arrindex,json.arrinsert,json.arrlen,json.arrpop,json.arrtrim,json.clear,"
+    "json.debug,json.del,json.forget,json.get,json.merge,json.mget,json.mset,json.numincrby,"
+    "json.nummultby,json.objkeys,json.objlen,json.resp,json.set,json.strappend,json.strlen,"
+    "json.toggle,json.type";
 
 #define ADMIN                                                                                      \
     "bgrewriteaof,bgsave,client|kill,client|list,client|no-evict,client|unblock,config,lastsave,"  \
@@ -59,6 +64,7 @@ static const struct {
 } CATEGORIES[] = {
     {"@admin", ADMIN},
     {"@dangerous", ADMIN ",flushall,flushdb,info,keys,restore,sort,sort_ro"},
+    {"@json", RESTRICTION_JSON_COMMANDS},
     {"@pubsub", "psubscribe,publish,pubsub,punsubscribe,spublish,ssubscribe,subscribe,sunsubscribe,"
                 "unsubscribe"},
     {"@scripting", "eval,eval_ro,evalsha,evalsha_ro,fcall,fcall_ro,function,script"},
@@ -262,6 +268,20 @@ static int is_list(struct kvs_slice list)
            list.ptr[list.len - 1] != ',' && memmem(list.ptr, list.len, ",,", 2) == NULL;
 }
 
+/* Whether it may be the command of a plugin, which this process need not have. A slip such as
+ * config.set is not. */
+static int may_be_added(struct kvs_slice name)
+{
+    struct kvs_slice command = kvs_list_next(&name, '|'), rest = command;
+    struct kvs_slice family = kvs_list_next(&rest, '.');
+
+    if (is_same(family, kvs_slice_str("json"))) {
+        return is_among(command, RESTRICTION_JSON_COMMANDS);
+    }
+    return family.len > 0 && rest.len > 0 && !has_any(command, "*?[@;") && !has_any(name, "*?[;") &&
+           !has_any(kvs_slice(family.ptr, 1), "+-") && !is_among(family, RESTRICTION_COMMANDS);
+}
+
 int restrictions_check(struct restrictions r, struct kvs_error *err)
 {
     if (r.deny.ptr != NULL && !is_list(r.deny)) {
@@ -272,10 +292,10 @@ int restrictions_check(struct restrictions r, struct kvs_error *err)
         struct kvs_slice name = kvs_list_next(&r.deny, ',');
 
         if (!is_among(name, RESTRICTION_COMMANDS) && !is_among(name, MISSING) &&
-            name_expand(name).ptr == name.ptr) {
+            !may_be_added(name) && name_expand(name).ptr == name.ptr) {
             return kvs_err(err, KVS_EINVAL,
                            "deny: '%.*s' is not a command that can be denied, nor @admin, "
-                           "@dangerous, @pubsub or @scripting",
+                           "@dangerous, @json, @pubsub or @scripting",
                            name.len < 100 ? (int)name.len : 0, name.ptr);
         }
     }

@@ -29,6 +29,7 @@
 /* What can be denied, so that a misspelled name is an error: all commands except those for signing
  * in and transactions. They are separated by commas, and subcommands follow their command. */
 extern const char RESTRICTION_COMMANDS[];
+extern const char RESTRICTION_JSON_COMMANDS[]; /* of other plugins, any name with a dot passes */
 
 struct restrictions {
     struct kvs_slice deny, channels; /* the lists; ptr is NULL if there is none */

@@ -58,6 +58,9 @@ static const char *row_fault(const struct kvs_command *row)
         return "it must declare a key; for one after the name, first_key, last_key and key_step "
                "are 1";
     }
+    if (row->first_key > KVS_COMMAND_FIRST_KEY_MAX) {
+        return "first_key is at most 15";
+    }
     if (row->last_key < 0 ? abs(row->arity) + row->last_key < row->first_key
                           : row->arity > 0 && row->last_key >= row->arity) {
         return "its arity leaves no room for its keys";

@@ -16,7 +16,7 @@ import subprocess
 import sys
 import tempfile
 
-MAY_GROW = re.compile(r"kvs_(host|fs|keys|plugin|request|txn|identity|audit_event|client_conf|result|\w+_ops) size|KVS_(KIND_COUNT|ABI_MINOR|FEATURE_LEVEL)")
+MAY_GROW = re.compile(r"kvs_(host|fs|keys|plugin|request|txn|command|command_call|identity|audit_event|client_conf|result|\w+_ops) size|KVS_(KIND_COUNT|ABI_MINOR|FEATURE_LEVEL)")
 NUMBER = re.compile(r"(?:[ ()<*+|-]|U?INT\d+_(?:C|MAX)|0x[0-9a-fA-F]+\w*|\d\w*)+")
 
 

@@ -25,3 +25,13 @@ target_link_options(service-unbound PRIVATE -Wl,-z,undefs)
 add_test(NAME check_service_deaf_drained COMMAND bash ${PROJECT_SOURCE_DIR}/tests/lib/must_fail.sh
   "goes on waiting after the drain" $<TARGET_FILE:kvs-plugin-check> $<TARGET_FILE:service-deaf>)
 set_tests_properties(check_service_deaf_drained PROPERTIES LABELS contract TIMEOUT 300)
+
+if(TARGET procedure-redis)
+  broken_plugin(command broken "it goes on after call, spend or alloc has failed")
+  foreach(defect "reply;is not one value of RESP2" "call;it calls 'FLUSHDB', which plugins cannot use")
+    list(POP_FRONT defect name)
+    add_test(NAME check_command_broken_${name} COMMAND bash ${PROJECT_SOURCE_DIR}/tests/lib/must_fail.sh
+      ${defect} $<TARGET_FILE:kvs-plugin-check> $<TARGET_FILE:command-broken>)
+    set_tests_properties(check_command_broken_${name} PROPERTIES LABELS contract TIMEOUT 300)
+  endforeach()
+endif()

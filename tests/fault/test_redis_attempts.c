@@ -42,7 +42,7 @@ static const char WRITES[] =
     "zrangestore n z 0 -1|zrem z a|zremrangebylex z - +|zremrangebyrank z 0 0|"
     "zremrangebyscore z 0 9|zunionstore n 1 z|xadd x 2 f 1|xautoclaim x g d 0 0|"
     "xclaim x g d 0 1|xdel x 1|xgroup DESTROY x g|xreadgroup GROUP g d STREAMS x >|"
-    "xsetid x 9|xtrim x MAXLEN 0|"
+    "delex s IFNE x|xdelex x DELREF IDS 1 1|xackdel x g ACKED IDS 1 1|xsetid x 9|xtrim x MAXLEN 0|"
     "restore n 0 \"\\x02\\x01\\x01\\x61\\x09\\x00\\xb2\\x64\\xb8\\xb2\\x10\\x54\\x79\\xdc\"|"
     "sort l ALPHA STORE n|geoadd n 1 1 a|georadius z 0 0 30000 km STORE n|"
     "georadiusbymember z a 1 m STORE n|geosearchstore n z FROMMEMBER a BYRADIUS 1 m";

@@ -3,7 +3,7 @@ if(NOT LUA_FOUND)
   return()
 endif()
 
-add_library(redis-protocol STATIC protocol/commands.c protocol/denials.c protocol/help.c protocol/keys.c protocol/read.c protocol/write.c)
+add_library(redis-protocol STATIC protocol/commands.c protocol/denials.c protocol/help.c protocol/index.c protocol/keys.c protocol/read.c protocol/write.c)
 target_include_directories(redis-protocol PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(redis-protocol PUBLIC kvs::sdk kvs-encodings PRIVATE kvs-flags)
 
@@ -16,7 +16,7 @@ kvs_plugin(KIND procedure NAME redis
     commands/hashes.c commands/keys.c commands/lists.c commands/ranges.c commands/scan.c commands/server.c
     commands/sets.c commands/sort.c commands/streams/streams.c commands/strings.c commands/zsets.c
     commands/streams/consumers.c commands/streams/groups.c commands/hyperloglog.c commands/streams/xinfo.c commands/streams/xread.c
-    questions.c relocate.c rights.c slots.c commands/geo.c commands/geosearch.c commands/info.c store/drafts.c store/stamps.c store/uses.c lua/functions.c lua/register.c
+    plugins.c commands/streams/deletes.c questions.c relocate.c rights.c slots.c commands/geo.c commands/geosearch.c commands/info.c store/drafts.c store/stamps.c store/uses.c lua/functions.c lua/register.c
     commands/intents.c commands/changes.c commands/notifications.c commands/outbox.c commands/tracking.c
     lua/calls.c lua/interpreter.c lua/msgpack.c lua/patterns.c lua/sandbox.c lua/scripts.c lua/struct.c
     commands/dumps/dump.c commands/dumps/restore.c commands/dumps/streams.c lua/json.c lua/random.c

@@ -38,7 +38,8 @@ static int has_only_read(const struct call *c)
 {
     const struct request *r = c->request;
 
-    return (c->command->flags & (RUNS_SCRIPT | COMMITS | CHANNELS)) == 0 &&
+    return ((c->command->flags & (RUNS_SCRIPT | COMMITS | CHANNELS)) == 0 ||
+            call_has(c, ONLY_FIRST_KEY)) &&
            (!command_is(c->command, FREES) || c->command->first_key > 0) && !r->unit.has_written &&
            !r->unit.is_series && !has_drafts(r) && r->notes.len == r->unit.start.notes_len &&
            r->effects.len == r->unit.start.effects_len;

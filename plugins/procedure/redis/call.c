@@ -13,19 +13,24 @@
 
 #define ARENA_SIZE      4096u
 #define BOOKED_STEP     16384u /* the arena is booked whenever it passes a multiple of this */
-#define FLOAT_TEXT_SIZE 5120u  /* enough for any long double with 17 decimals */
+#define LEEWAY_SIZE     ((size_t)4 * KVS_VALUE_SIZE_MAX)
+#define FLOAT_TEXT_SIZE 5120u /* enough for any long double with 17 decimals */
 
 #define ROW(name, arity, flags, first, last, step, function, variant) {function, variant},
-static const struct {
+__extension__ static const struct {
     void (*function)(struct call *c);
     uint32_t variant;
-} ROWS[] = {PROCEDURE_COMMANDS(ROW)};
+} ROWS[] = {[COMMAND_COUNT... COMMAND_COUNT_MAX - 1] = {cmd_plugin, ONLY_FIRST_KEY},
+            [0] = PROCEDURE_COMMANDS(ROW)};
 
-/* Books what a command builds, and returns whether it fits. One that frees memory always does. */
+/* Books what a command builds, and returns whether it fits. One that frees memory always does,
+ * but that of a plugin only up to LEEWAY_SIZE. */
 static int memory_hold(const struct call *c, size_t size)
 {
     return c->allocated < SMALL_PART_SIZE || !KVS_HAS(c->txn, hold) || c->txn->hold == NULL ||
-           c->txn->hold(c->txn, size) || (command_is(c->command, FREES) && !call_adds(c));
+           c->txn->hold(c->txn, size) ||
+           (command_is(c->command, FREES) && !call_adds(c) &&
+            (size < LEEWAY_SIZE || !command_is(c->command, FROM_PLUGIN)));
 }
 
 void call_execute(struct call *c)
@@ -44,7 +49,8 @@ void call_execute(struct call *c)
         drafts_yield(c);
     }
     ROWS[c->command->id].function(c);
-    if (has_drafts(c->request) && c->place == CALL_ALONE && c->command->first_key == 0) {
+    if (has_drafts(c->request) && c->place == CALL_ALONE &&
+        (c->command->first_key == 0 || command_is(c->command, FROM_PLUGIN))) {
         drafts_write(c->request); /* a script does not begin a series; see series_extend */
     }
     if (KVS_UNLIKELY(c->request->changes.len > 0)) {
@@ -65,7 +71,9 @@ int call_has_time(struct call *c)
 {
     struct request *r = c->request;
     uint64_t used_ns = call_clock(c), ns = r->db->redis->conf->command_timeout_ms * 1000000;
-    uint64_t *penalty_ends_ns = &r->db->penalty_ends_ns[c->command->id], now_ns;
+    const struct command *blamed =
+        c->place == CALL_IN_SCRIPT && r->command != NULL ? r->command : c->command;
+    uint64_t *penalty_ends_ns = &r->db->penalty_ends_ns[blamed->id], now_ns;
 
     r->unit.budget.steps = 0;
     if (r->unit.failure != 0 || r->unit.budget.script_deadline_ns != 0) {

@@ -2,6 +2,7 @@
  *
  * The error replies of units that are refused; see unit.h. */
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "store/store.h"
 
@@ -38,6 +39,23 @@ enum failure failure_of_write(int rc)
     default:
         return FAILURE_MEMORY;
     }
+}
+
+void unit_vfail(struct request *r, const char *fmt, va_list args)
+{
+    if (r->unit.failure == FAILURE_NONE) {
+        r->unit.failure = FAILURE_WORDED;
+        (void)vsnprintf(r->db->unit_texts.error, sizeof r->db->unit_texts.error, fmt, args);
+    }
+}
+
+void unit_fail(struct request *r, const char *fmt, ...)
+{
+    va_list args;
+
+    va_start(args, fmt);
+    unit_vfail(r, fmt, args);
+    va_end(args);
 }
 
 static void reply_full(struct request *r)
@@ -97,8 +115,8 @@ void reply_failure(struct request *r)
         reply_error(&r->out, "ERR the reply would exceed %u MiB, so nothing was done: ask for less",
                     REPLY_SIZE_MAX >> 20);
         break;
-    case FAILURE_CROSS_SLOT:
-        reply_line(&r->out, '-', kvs_slice_str(r->db->slot_texts.error));
+    case FAILURE_WORDED:
+        reply_line(&r->out, '-', kvs_slice_str(r->db->unit_texts.error));
         break;
     case FAILURE_PUBLISH_REFUSED:
         reply_line(&r->out, '-', r->clearance.rest);

@@ -97,6 +97,24 @@ static int belongs(const struct request *r, const struct command *command, int i
            (is_alone || !command_is(command, NO_MULTI));
 }
 
+/* If a transport has sent it, that has a plugin or a version which this server lacks. */
+static void unknown_refuse(const struct call *c)
+{
+    struct request *r = c->request;
+
+    if (r->kind == 0) {
+        reply_unknown_command(c->out, c->argv, c->argc);
+        return;
+    }
+    r->command = NULL;
+    unit_fail(r,
+              "%s unknown command '%.*s' on the server '%s', which leads this database. Load the "
+              "same plugins on all servers; kvsctl status names what is missing",
+              c->place == CALL_ALONE ? "ERR" : "EXECABORT Transaction discarded because of:",
+              (int)(c->argv[0].len < KEY_SHOWN_MAX ? c->argv[0].len : KEY_SHOWN_MAX),
+              c->argv[0].ptr, r->db->host->node_id);
+}
+
 static void execute(struct request *r, const struct taken *t, const struct kvs_slice *argv,
                     int is_alone)
 {
@@ -109,7 +127,7 @@ static void execute(struct request *r, const struct taken *t, const struct kvs_s
                      .place = is_alone ? CALL_ALONE : CALL_IN_UNIT};
 
     if (c.command == NULL) {
-        reply_unknown_command(c.out, argv, argc);
+        unknown_refuse(&c);
     } else if (!command_takes(c.command, argc)) {
         reply_wrong_arity(c.out, c.command->name);
     } else if (r->kind == FRAME_EXEC && command_is(c.command, AFTER_UNIT)) {

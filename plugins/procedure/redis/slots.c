@@ -5,8 +5,6 @@
  * Its first key sets the slot of a unit. Any other slot makes it fail, even if both are in this
  * partition: so what works with one number of partitions works with all. With `slots: warn`, the
  * unit is only reported. Tools that name the partition themselves may use all of its keys. */
-#include <stdio.h>
-
 #include "store/store.h"
 
 #define ADVICE                                                                                     \
@@ -15,16 +13,14 @@
 /* The unit is refused with this text, or only reported. Returns whether it may go on. */
 KVS_PRINTF(2, 3) static int slot_leave(struct request *r, const char *fmt, ...)
 {
-    struct slot_texts *texts = &r->db->slot_texts;
     va_list args;
 
     if (r->unit.crossing == NULL) {
         r->unit.crossing = r->command != NULL ? r->command : &COMMANDS[CMD_exec];
     }
-    if ((r->txn->flags & KVS_TXN_SLOTS) != 0 && r->unit.failure == FAILURE_NONE) {
-        r->unit.failure = FAILURE_CROSS_SLOT;
+    if ((r->txn->flags & KVS_TXN_SLOTS) != 0) {
         va_start(args, fmt);
-        (void)vsnprintf(texts->error, sizeof texts->error, fmt, args);
+        unit_vfail(r, fmt, args);
         va_end(args);
     }
     return r->unit.failure == FAILURE_NONE;
@@ -46,7 +42,7 @@ static int partition_admit(struct request *r, uint32_t slot, struct kvs_slice ke
 
 int slot_admit(struct request *r, uint32_t slot, struct kvs_slice key)
 {
-    struct slot_texts *texts = &r->db->slot_texts;
+    struct unit_texts *texts = &r->db->unit_texts;
 
     if (r->bound == BOUND_PARTITION) {
         return partition_admit(r, slot, key);
@@ -95,7 +91,8 @@ int prefix_admit(struct call *c, struct kvs_slice prefix)
 static int has_only_key(const struct call *c)
 {
     return c->place == CALL_ALONE && c->command->first_key > 0 &&
-           c->command->first_key == c->command->last_key && !keys_move(c->command);
+           c->command->first_key == c->command->last_key && !keys_move(c->command) &&
+           !command_is(c->command, RUNS_SCRIPT);
 }
 
 int slots_admit(struct call *c)

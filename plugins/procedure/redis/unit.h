@@ -6,6 +6,8 @@
 #ifndef REDIS_UNIT_H
 #define REDIS_UNIT_H
 
+#include <stdarg.h>
+
 #include "redis_frame.h"
 
 struct request;
@@ -30,7 +32,7 @@ enum failure {
     FAILURE_COMMAND_TIME,
     FAILURE_SCRIPT_TIME,
     FAILURE_SCRIPT_MEMORY,
-    FAILURE_CROSS_SLOT,
+    FAILURE_WORDED,  /* see unit_fail */
     FAILURE_REMOVAL, /* these two have no reply; see store/removals.c */
     FAILURE_OWN_REMOVAL,
     FAILURE_COUNT
@@ -103,6 +105,9 @@ void units_finish(struct request *r, int rc);
 /* ---- failure.c ------------------------------------------------------------------------------- */
 
 enum failure failure_of_write(int rc); /* for a code of put, del or touch other than 0 */
+/* Refuses the unit with this error, unless it has failed already. */
+void unit_fail(struct request *r, const char *fmt, ...) KVS_PRINTF(2, 3);
+void unit_vfail(struct request *r, const char *fmt, va_list args) KVS_PRINTF(2, 0);
 void reply_failure(struct request *r);
 
 #endif

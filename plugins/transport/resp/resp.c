@@ -16,6 +16,8 @@ const struct kvs_mem_tag resp_memory = {"transport.resp"};
 
 static const char *const CLUSTER_COMMANDS[] = {"none", "slots", "all", "shards", NULL};
 
+const char *const REDIS_VERSIONS[] = {REDIS_VERSION, "7.2.0", "7.4.0", NULL};
+
 static const char *const DURABILITIES[] = {"always", "interval", NULL};
 
 static const struct kvs_opt options[] = {
@@ -42,6 +44,9 @@ static const struct kvs_opt options[] = {
      "replicas. shards: the true leader of each slot; DBSIZE, KEYS, SCAN and keyspace "
      "notifications then cover only the partitions that the server leads. none: nothing, for "
      "clients that try CLUSTER SLOTS first."},
+    {"redis_version", KVS_OPT_ENUM, 0, REDIS_VERSION, 0, 0, AT(redis_version), REDIS_VERSIONS,
+     "The version that HELLO and INFO report. The client cache of redis-py needs 7.4.0. The "
+     "commands are the same with each."},
     {"connections_max", KVS_OPT_INT, 0, "20000", 1, 1000000, AT(connections_max), NULL,
      "Maximum number of open connections; further ones are refused."},
     {"buffers_size_max", KVS_OPT_BYTES, 0, "1GiB", 1 << 20, INT64_MAX, AT(buffers_size_max), NULL,
@@ -210,7 +215,7 @@ static int resp_init(const struct kvs_host *host, const void *conf, void **ret_s
 {
     struct resp *r = kvs_xcalloc(host, &resp_memory, sizeof *r);
     uint64_t first_id;
-    int rc = 0;
+    int rc;
 
     r->host = host;
     r->conf = conf;
@@ -224,7 +229,7 @@ static int resp_init(const struct kvs_host *host, const void *conf, void **ret_s
      * in CLIENT KILL or as the target of its invalidations. Some keep ids in 32 bits. */
     host->random(host->ctx, &first_id, sizeof first_id);
     atomic_init(&r->last_id, first_id % ID_STARTS * ID_STRIDE);
-    command_index_init(&r->commands);
+    rc = command_index_init(&r->commands, host, err);
     metrics_begin(r);
     for (; r->hub_count < host->loop_count && r->hub_count < HUB_MAX; r->hub_count++) {
         struct hub *hub = r->hubs[r->hub_count] = kvs_xcalloc(host, &resp_memory, sizeof *hub);
@@ -235,7 +240,7 @@ static int resp_init(const struct kvs_host *host, const void *conf, void **ret_s
         TAILQ_INIT(&hub->rounds.turns);
         numbers_init(hub);
     }
-    if (r->files.certificate[0] != '\0') {
+    if (rc == 0 && r->files.certificate[0] != '\0') {
         kvs_tls_store_init(&r->tls, host, "resp", &r->files);
         rc = kvs_tls_store_load(&r->tls, err);
     }

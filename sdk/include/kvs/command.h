@@ -22,6 +22,7 @@ extern "C" {
 #endif
 
 #define KVS_COMMAND_NAME_SIZE_MAX  31u
+#define KVS_COMMAND_FIRST_KEY_MAX  15
 #define KVS_COMMAND_COUNT_MAX      256u /* of all plugins of a server together */
 #define KVS_COMMAND_REPLY_SIZE_MAX (64u << 20)
 #define KVS_COMMAND_STEP_SIZE      512u /* to parse or copy so many bytes is a step for `spend` */
@@ -48,7 +49,7 @@ struct kvs_command_call {
     /* Executes a built-in command with the rights of the client. Its reply, which may be an error,
      * is in version 2 of RESP, and valid until `run` returns. Allowed are the commands of scripts,
      * except FLUSHDB and those of channels. They never block. Keys must be in the slot of the
-     * declared ones. */
+     * declared ones. A call that is not allowed fails. */
     int (*call)(struct kvs_command_call *c, const struct kvs_slice *argv, uint32_t argc,
                 struct kvs_slice *ret_reply);
     /* Every loop that input can make long calls this, at least once per millisecond. A step is

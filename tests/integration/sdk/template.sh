@@ -117,7 +117,19 @@ in_cpp() {
     echo "ok: a plugin in C++"
 }
 
+# The manual shows the template of a command, and how to build it.
+with_command() {
+    local page=$source_dir/sdk/manual/commands.md
+    [ -e "$build_dir/lib/kvs/plugins/procedure-redis.so" ] || return 0
+    block() { awk -v start='```'"$1" '/^```/ { inside = $0 == start; next } inside' "$page"; }
+    diff <(block c) <(sed -n '/^#include/,$p' "$KVS/share/kvs/template/command/rate.c") || fail "commands.md differs from rate.c"
+    (cd "$work" && bash -euc "$(block sh)") >"$work/rate.log" 2>&1 ||
+        { cat "$work/rate.log" >&2 && fail "building as commands.md says failed"; }
+    echo "ok: a command"
+}
+
 install_moved
+with_command
 build_by_readme "With CMake" packaged
 build_by_readme "With pkg-config and cc" plain
 consumer

@@ -36,13 +36,14 @@ struct rule {
 #define ZSET(command, kind, event)    [CMD_##command] = {RULE_##kind, NOTIFY_ZSET, event}
 #define STREAM(command, kind, event)  [CMD_##command] = {RULE_##kind, NOTIFY_STREAM, event}
 
-static const struct rule RULES[COMMAND_COUNT] = {
+static const struct rule RULES[COMMAND_COUNT_MAX] = {
     GENERIC(copy, WRITES, "copy_to"),  GENERIC(del, WRITES, NULL),
     GENERIC(delifeq, WRITES, NULL),    GENERIC(expire, EXPIRES, NULL),
     GENERIC(expireat, EXPIRES, NULL),  GENERIC(getdel, WRITES, NULL),
     GENERIC(getex, EXPIRES, NULL),     GENERIC(persist, EXPIRES, NULL),
     GENERIC(pexpire, EXPIRES, NULL),   GENERIC(pexpireat, EXPIRES, NULL),
     GENERIC(restore, WRITES, NULL),    GENERIC(unlink, WRITES, NULL),
+    GENERIC(delex, WRITES, NULL),
 
     STRING(append, WRITES, NULL),      STRING(bitfield, WRITES, "setbit"),
     STRING(bitop, WRITES, "set"),      STRING(decr, WRITES, "incrby"),
@@ -84,9 +85,8 @@ static const struct rule RULES[COMMAND_COUNT] = {
     ZSET(geoadd, WRITES, "zadd"),      ZSET(georadius, WRITES, "georadiusstore"),
     ZSET(geosearchstore, WRITES, NULL), ZSET(georadiusbymember, WRITES, "georadiusstore"),
 
-    STREAM(xadd, WRITES, NULL),        STREAM(xdel, WRITES, NULL),
+    STREAM(xadd, WRITES, NULL),        STREAM(xtrim, WRITES, NULL),
     STREAM(xgroup, WRITES, NULL),      STREAM(xsetid, WRITES, NULL),
-    STREAM(xtrim, WRITES, NULL),
 };
 /* clang-format on */
 

@@ -1,6 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
  * Commands for strings. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
 #include "commands.h"
 
 #define LCS_CELLS_MAX (128u << 20) /* the product of the lengths, as in Redis */
@@ -84,14 +90,89 @@ void cmd_getrange(struct call *c)
     reply_bulk(c->out, len == 0 ? kvs_slice("", 0) : string_range(&s, first, len));
 }
 
+/* ---- comparisons ----------------------------------------------------------------------------- */
+
+#define DIGEST_LEN 16u
+
+enum { IF_DIFFERENT = 1, BY_DIGEST = 2 };
+static const char *const COMPARISONS[] = {"ifeq", "ifne", "ifdeq", "ifdne", NULL}; /* by these */
+
+static const char *digest_of(struct call *c, struct kvs_slice bytes, char text[DIGEST_LEN + 1])
+{
+    (void)call_spend(c, bytes.len / STEP_SIZE);
+    (void)snprintf(text, DIGEST_LEN + 1, "%016" PRIx64,
+                   (uint64_t)XXH3_64bits(bytes.ptr, bytes.len));
+    return text;
+}
+
+/* Whether the comparison at argument i, which its operand follows, holds for a string or a missing
+ * key. Returns -1 if it has replied with an error. */
+static int comparison_holds(struct call *c, uint32_t i, const struct value *v)
+{
+    int how = arg_among(c, i, COMPARISONS), is_equal;
+    char digest[DIGEST_LEN + 1];
+
+    if (how < 0) {
+        return refuse(c, "ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE") - 1;
+    }
+    if (v->type == TYPE_NONE || (how & BY_DIGEST) == 0) {
+        is_equal = v->type != TYPE_NONE && kvs_slice_eq(v->item.value, c->argv[i + 1]);
+    } else if (c->argv[i + 1].len == DIGEST_LEN) {
+        is_equal = arg_is(c, i + 1, digest_of(c, v->item.value, digest));
+    } else {
+        return refuse(c, "ERR must be exactly 16 hexadecimal characters") - 1;
+    }
+    return is_equal != (how & IF_DIFFERENT);
+}
+
+void cmd_digest(struct call *c)
+{
+    char digest[DIGEST_LEN + 1];
+    struct value v;
+
+    if (!value_open(c, c->argv[1], TYPE_STRING, &v)) {
+        return;
+    }
+    if (v.type == TYPE_NONE) {
+        reply_null(c->out);
+    } else {
+        reply_text(c->out, digest_of(c, v.item.value, digest));
+    }
+}
+
+void cmd_delex(struct call *c)
+{
+    struct value v;
+    int holds;
+
+    if (c->argc == 2) {
+        cmd_del(c);
+        return;
+    }
+    (void)value_find(c, c->argv[1], &v);
+    value_join(c, &v);
+    if (c->argc != 4) {
+        reply_wrong_arity(c->out, c->command->name);
+    } else if (v.type == TYPE_NONE) {
+        reply_int(c->out, 0);
+    } else if (v.type != TYPE_STRING) {
+        (void)refuse(c, "ERR Key should be of string type if conditions are specified");
+    } else if ((holds = comparison_holds(c, 2, &v)) >= 0) {
+        if (holds) {
+            value_delete(c, v.item.key);
+        }
+        reply_int(c->out, holds);
+    }
+}
+
 /* ---- SET and its relatives ------------------------------------------------------------------- */
 
 struct set_options {
-    enum { ALWAYS, IF_MISSING, IF_PRESENT, IF_EQUAL } when;
+    enum { ALWAYS, IF_MISSING, IF_PRESENT, IF_COMPARED } when;
     enum { EXPIRY_UNSAID, EXPIRY_KEPT, EXPIRY_REMOVED, EXPIRY_GIVEN } expiry;
     uint32_t returns_old;
     uint32_t time_at, time_how; /* for EXPIRY_GIVEN: the argument, and TIME_* */
-    uint32_t equal_at;          /* for IF_EQUAL: the argument */
+    uint32_t comparison_at;     /* for IF_COMPARED: the argument */
 };
 
 /* Reads the option at *i. Returns 0 if it is unknown or contradicts another one. */
@@ -118,9 +199,9 @@ static int set_option(const struct call *c, uint32_t *i, struct set_options *o)
         o->when = arg_is(c, *i, "nx") ? IF_MISSING : IF_PRESENT;
         return old.when == ALWAYS || old.when == o->when;
     }
-    if (call_is(c, CMD_set) && arg_is(c, *i, "ifeq")) {
-        o->when = IF_EQUAL;
-        o->equal_at = ++*i;
+    if (call_is(c, CMD_set) && arg_among(c, *i, COMPARISONS) >= 0) {
+        o->when = IF_COMPARED;
+        o->comparison_at = (*i)++;
         return *i < c->argc && old.when == ALWAYS;
     }
     o->returns_old = 1;
@@ -144,11 +225,10 @@ static int deadline_of(struct call *c, const struct set_options *o, int64_t *ret
     return o->expiry != EXPIRY_GIVEN || arg_deadline(c, o->time_at, o->time_how, 0, ret_ms);
 }
 
-static int condition_holds(const struct call *c, const struct set_options *o,
-                           const struct value *old)
+static int condition_holds(struct call *c, const struct set_options *o, const struct value *old)
 {
-    if (o->when == IF_EQUAL) {
-        return old->type != TYPE_NONE && kvs_slice_eq(old->item.value, c->argv[o->equal_at]);
+    if (o->when == IF_COMPARED) {
+        return comparison_holds(c, o->comparison_at, old);
     }
     return o->when == ALWAYS || (o->when == IF_MISSING) == (old->type == TYPE_NONE);
 }
@@ -166,13 +246,16 @@ void cmd_set(struct call *c)
     if (o.when != IF_MISSING || o.returns_old) {
         draft_write_named(c->request, c->argv[1]);
     }
-    if ((o.returns_old || o.when == IF_EQUAL) && !value_open(c, c->argv[1], TYPE_STRING, &old)) {
+    if ((o.returns_old || o.when == IF_COMPARED) && !value_open(c, c->argv[1], TYPE_STRING, &old)) {
         return;
     }
     if (old.type == TYPE_NONE && (o.when != ALWAYS || o.expiry == EXPIRY_KEPT)) {
         (void)value_find(c, c->argv[1], &old);
     }
     applies = condition_holds(c, &o, &old);
+    if (applies < 0) {
+        return;
+    }
     if (applies) {
         string_set(c, c->argv[1], c->argv[2],
                    o.expiry == EXPIRY_KEPT ? old.item.expires_at_ms : (uint64_t)at_ms);

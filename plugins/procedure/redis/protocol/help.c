@@ -5,7 +5,7 @@
 
 /* The lines of each reply. */
 /* NOLINTBEGIN(bugprone-suspicious-missing-comma): each row is one text */
-static const char *const HELP[COMMAND_COUNT] = {
+static const char *const HELP[COMMAND_COUNT_MAX] = {
     [CMD_acl] = "ACL <subcommand> is one of:\n"
                 "WHOAMI\n",
     [CMD_client] = "CLIENT <subcommand> is one of:\n"
@@ -29,6 +29,7 @@ static const char *const HELP[COMMAND_COUNT] = {
                     "INFO\n"
                     "KEYSLOT <key>\n"
                     "MYID\n"
+                    "MYSHARDID\n"
                     "NODES\n"
                     "SHARDS\n"
                     "SLOTS\n",

@@ -5,7 +5,7 @@
 
 struct counted_keys keys_counted(const struct command *c)
 {
-    static const struct counted_keys ROWS[COMMAND_COUNT] = {
+    static const struct counted_keys ROWS[COMMAND_COUNT_MAX] = {
         [CMD_blmpop] = {2, 1},      [CMD_bzmpop] = {2, 1},     [CMD_eval] = {2, 1},
         [CMD_eval_ro] = {2, 1},     [CMD_evalsha] = {2, 1},    [CMD_evalsha_ro] = {2, 1},
         [CMD_fcall] = {2, 1},       [CMD_fcall_ro] = {2, 1},   [CMD_lmpop] = {1, 1},
@@ -61,9 +61,9 @@ void key_indexes_begin(struct keys *keys, const struct command *c, const struct 
     uint32_t first = counted.count_at + 1u;
 
     *keys = (struct keys){0};
-    if (c->first_key > 0 && end <= argc) {
-        keys->fixed =
-            (struct key_run){(uint32_t)c->first_key, (uint32_t)end, (uint32_t)c->key_step};
+    if (c->first_key > 0) {
+        keys->fixed = (struct key_run){(uint32_t)c->first_key, end < argc ? (uint32_t)end : argc,
+                                       (uint32_t)c->key_step};
     }
     if (reads_streams(c)) {
         keys->moving = streams_find(argv, argc);

@@ -305,8 +305,8 @@ void look_plugins(struct look *l)
 /* The plugins that clients expect on every storage server: one has them, or a table uses them. */
 static json_t *plugins_shared(const struct metadata *self)
 {
-    static const char *const STARTS[] = {PROCEDURE, "index.", "compression.", "access.",
-                                         "transport.resp"};
+    static const char *const STARTS[] = {PROCEDURE, "index.",   "compression.",
+                                         "access.", "command.", "transport.resp"};
     const struct meta_state *s = &self->view->state;
     json_t *plugins = json_object();
     uint32_t used = 0;

@@ -37,6 +37,7 @@
 #define BUFFERS_FULL "OOM the buffers of this server are full: see buffers_size_max"
 
 extern const struct kvs_mem_tag resp_memory;
+extern const char *const REDIS_VERSIONS[];
 
 enum cluster_commands { CLUSTER_NONE, CLUSTER_SLOTS, CLUSTER_ALL, CLUSTER_SHARDS };
 
@@ -46,6 +47,7 @@ struct resp_conf {
     uint32_t syncs_later; /* tables.durability is interval */
     uint64_t split_above_bytes;
     uint32_t cluster_commands; /* enum cluster_commands */
+    uint32_t redis_version;    /* among REDIS_VERSIONS */
     int64_t database_count, connections_max;
     uint64_t buffers_size_max, retry_timeout_ms, drain_timeout_ms;
     struct kvs_tls_files tls;
@@ -72,7 +74,7 @@ struct stats {
     _Atomic uint64_t errors[ERROR_CODE_COUNT];
     struct {
         _Atomic uint64_t calls, ns, rejected, failed;
-    } commands[COMMAND_COUNT];
+    } commands[COMMAND_COUNT_MAX];
 };
 
 static inline void counter_add(_Atomic uint64_t *counter, uint64_t n)

@@ -72,9 +72,10 @@ static void server_write(const struct conn *c, struct kvs_buf *b)
     (void)uname(&system);
     kvs_buf_printf(
         b,
-        "# Server\r\nredis_version:" REDIS_VERSION "\r\nredis_git_sha1:00000000\r\n"
+        "# Server\r\nredis_version:%s\r\nredis_git_sha1:00000000\r\n"
         "redis_git_dirty:0\r\nredis_build_id:%x\r\nredis_mode:%s\r\n"
         "os:%s %s %s\r\narch_bits:64\r\nmultiplexing_api:epoll\r\nprocess_id:%ld\r\nrun_id:",
+        REDIS_VERSIONS[r->conf->redis_version],
         kvs_crc32c(0, r->host->version, strlen(r->host->version)), server_mode(c), system.sysname,
         system.release, system.machine, (long)getpid());
     for (size_t i = 0; i < sizeof r->run_id; i++) {

@@ -19,7 +19,7 @@ static const char *const *administration_of(uint32_t id)
                              *const FUNCTION[] = {"load", "delete", "flush", "restore", NULL},
                              *const CLIENT[] = {"kill", "unblock", NULL},
                              *const RESET[] = {"reset", NULL};
-    static const char *const *const WORDS[COMMAND_COUNT] = {
+    static const char *const *const WORDS[COMMAND_COUNT_MAX] = {
         [CMD_config] = CONFIG, [CMD_script] = SCRIPT, [CMD_function] = FUNCTION,
         [CMD_client] = CLIENT, [CMD_slowlog] = RESET, [CMD_latency] = RESET};
 
@@ -30,14 +30,15 @@ static const char *const *administration_of(uint32_t id)
  * administers. */
 static uint32_t level_of(const char *commands, struct row row, const char **ret_word)
 {
-    const char *const *word = administration_of(row.id);
+    const char *const *word = administration_of(row.command->id);
     struct kvs_slice argv[2];
 
     if (KVS_LIKELY(word == NULL) || row.argc < 2) {
-        return row.id == CMD_flushdb || row.id == CMD_flushall || row.id == CMD_monitor
+        return row.command->id == CMD_flushdb || row.command->id == CMD_flushall ||
+                       row.command->id == CMD_monitor
                    ? KVS_AUDIT_CHANGES
-               : command_is(&COMMANDS[row.id], FREES) ? KVS_AUDIT_WRITES
-                                                      : KVS_AUDIT_READS;
+               : command_is(row.command, FREES) ? KVS_AUDIT_WRITES
+                                                : KVS_AUDIT_READS;
     }
     command_split(commands + row.at, 2, argv);
     while (*word != NULL && !is_word(argv[1], *word)) {
@@ -48,9 +49,9 @@ static uint32_t level_of(const char *commands, struct row row, const char **ret_
 }
 
 /* Only the output of such a command tells whether it has called FLUSHDB. */
-static int may_flush(uint32_t id)
+static int may_flush(const struct command *c)
 {
-    return command_is(&COMMANDS[id], RUNS_SCRIPT) && command_is(&COMMANDS[id], FREES);
+    return command_is(c, RUNS_SCRIPT | FREES) && !command_is(c, FROM_PLUGIN);
 }
 
 static size_t capitals_put(char *to, const char *word)
@@ -95,13 +96,14 @@ static void result_report(const struct conn *c, const struct call *call, const c
     char action[ACTION_SIZE];
     size_t len;
 
-    if (is_refusal(status) || (is_in_doubt(call, status) && may_flush(row.id))) {
+    if (is_refusal(status) || (is_in_doubt(call, status) && may_flush(row.command))) {
         level = KVS_AUDIT_CHANGES;
     }
-    if (!kvs_audit_wants(c->hub->host, level) || row.id == CMD_auth || row.id == CMD_hello) {
+    if (!kvs_audit_wants(c->hub->host, level) || row.command->id == CMD_auth ||
+        row.command->id == CMD_hello) {
         return;
     }
-    len = capitals_put(action, COMMANDS[row.id].name);
+    len = capitals_put(action, row.command->name);
     if (word != NULL) {
         action[len] = ' ';
         (void)capitals_put(action + len + 1, word);
@@ -143,8 +145,8 @@ static struct kvs_slice denial_find(struct kvs_reader notes, uint32_t at)
 /* The message of a PUBLISH in a database's frame follows the commit, and is only refused then. */
 static int lacks_channels(const struct call *call, struct row row)
 {
-    return (row.id == CMD_publish || row.id == CMD_spublish) && call->database != CHANNELS_DB &&
-           !token_may_read(call->conn, CHANNELS_DB);
+    return (row.command->id == CMD_publish || row.command->id == CMD_spublish) &&
+           call->database != CHANNELS_DB && !token_may_read(call->conn, CHANNELS_DB);
 }
 
 /* A script may flush in a loop, so this counts no more than `max`. */
@@ -175,7 +177,7 @@ void audit_frame(const struct call *call, struct kvs_slice commands, const struc
     int was_held_back = call->status == 503 && audit_refuses(call->hub, commands);
 
     for (size_t i = 0; i < rows->len / sizeof *all && all[i].at < commands.len; i++) {
-        if (runs_later(call, &COMMANDS[all[i].id], o)) {
+        if (runs_later(call, all[i].command, o)) {
             continue;
         }
         if (o != NULL) {
@@ -191,7 +193,8 @@ void audit_frame(const struct call *call, struct kvs_slice commands, const struc
         }
     }
     for (size_t n = o == NULL ? 0 : flushes_count(o->notes, rows->len / sizeof *all); n > 0; n--) {
-        command_report(call->conn, call, commands.ptr, (struct row){0, CMD_flushdb, 1}, 200);
+        command_report(call->conn, call, commands.ptr, (struct row){&COMMANDS[CMD_flushdb], 0, 1},
+                       200);
     }
 }
 
@@ -209,7 +212,7 @@ static int row_next(const struct hub *hub, struct kvs_slice commands, size_t *at
     }
     command_split(commands.ptr + *at, 1, &name);
     command = command_find(&hub->resp->commands, name);
-    *ret = (struct row){(uint32_t)*at, command == NULL ? CMD_ping : command->id, s.count};
+    *ret = (struct row){command == NULL ? &COMMANDS[CMD_ping] : command, (uint32_t)*at, s.count};
     *at += s.len;
     return 1;
 }
@@ -255,7 +258,7 @@ void audit_questions(const struct conn *c)
 
 void audit_flushall(const struct conn *c, uint32_t status)
 {
-    command_report(c, NULL, "", (struct row){0, CMD_flushall, 1}, status);
+    command_report(c, NULL, "", (struct row){&COMMANDS[CMD_flushall], 0, 1}, status);
 }
 
 void audit_command(const struct conn *c, struct kvs_slice bytes, struct kvs_slice error)
@@ -293,7 +296,7 @@ int audit_refuses(const struct hub *hub, struct kvs_slice commands)
         return 0;
     }
     for (size_t at = 0; row_next(hub, commands, &at, &row);) {
-        if (row.id == CMD_auth || row.id == CMD_hello || may_flush(row.id) ||
+        if (row.command->id == CMD_auth || row.command->id == CMD_hello || may_flush(row.command) ||
             kvs_audit_refuses(hub->host, level_of(commands.ptr, row, &word))) {
             return 1;
         }

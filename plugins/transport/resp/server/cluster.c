@@ -283,6 +283,11 @@ static void cluster_info(struct out *o, const struct view *v)
     text_reply(o, &b);
 }
 
+static void cluster_myshardid(struct out *o, const struct view *v)
+{
+    reply_text(o, v->nodes[0].primary->id);
+}
+
 static void cluster_myid(struct out *o, const struct view *v)
 {
     reply_text(o, v->nodes[0].id);
@@ -376,11 +381,9 @@ void about_cluster(const struct local *l)
     static const struct {
         const char *name;
         view_fn *reply;
-    } VIEWS[] = {{"slots", cluster_slots},
-                 {"shards", cluster_shards},
-                 {"nodes", cluster_nodes},
-                 {"info", cluster_info},
-                 {"myid", cluster_myid}};
+    } VIEWS[] = {{"slots", cluster_slots}, {"shards", cluster_shards},
+                 {"nodes", cluster_nodes}, {"info", cluster_info},
+                 {"myid", cluster_myid},   {"myshardid", cluster_myshardid}};
     uint32_t allowed = l->conn->hub->resp->conf->cluster_commands;
 
     if (allowed == CLUSTER_NONE || (allowed == CLUSTER_SLOTS && local_is(l, 1, "nodes"))) {

@@ -9,8 +9,7 @@
 /* The commands that take constant or logarithmic time, by the measure of Redis. */
 static const char *const FAST =
     "append,asking,auth,bitfield_ro,bzpopmax,bzpopmin,dbsize,decr,decrby,delifeq,discard,echo,"
-    "exists,"
-    "expire,"
+    "delex,digest,exists,expire,"
     "expireat,expiretime,get,getbit,getdel,getex,getset,hdel,hello,hexists,hget,hgetdel,hincrby,"
     "hexpire,hexpireat,hexpiretime,hgetex,hpersist,hpexpire,hpexpireat,hpexpiretime,hpttl,hsetex,"
     "httl,"
@@ -19,7 +18,7 @@ static const char *const FAST =
     "readonly,readwrite,renamenx,reset,role,rpop,rpush,rpushx,sadd,scard,select,setnx,sismember,"
     "smismember,smove,spop,spublish,srem,strlen,time,touch,ttl,type,unlink,unwatch,watch,xack,xadd,"
     "xautoclaim,xclaim,xdel,xlen,xsetid,zadd,zcard,zcount,zincrby,zlexcount,zmscore,zpopmax,"
-    "zpopmin,"
+    "xackdel,xdelex,zpopmin,"
     "zrank,zrem,zrevrank,zscore";
 
 /* The category of each command that reads or writes keys. */
@@ -33,7 +32,7 @@ static const char *const FAST =
 #define IN_GEO(...)             IN("@geo", __VA_ARGS__)
 #define IN_STREAM(...)          IN("@stream", __VA_ARGS__)
 /* clang-format off */
-static const char *const FAMILIES[COMMAND_COUNT] = {
+static const char *const FAMILIES[COMMAND_COUNT_MAX] = {
     KEY_COMMANDS(IN_KEYSPACE) STRING_COMMANDS(IN_STRING) HASH_COMMANDS(IN_HASH) SET_COMMANDS(IN_SET)
     LIST_COMMANDS(IN_LIST) SORTED_SET_COMMANDS(IN_SORTED_SET) STREAM_COMMANDS(IN_STREAM)
     GEO_COMMANDS(IN_GEO) [CMD_flushall] = "@keyspace"};
@@ -46,8 +45,8 @@ struct traits {
 static struct traits traits_of(const struct command *c)
 {
     struct kvs_slice name = kvs_slice_str(c->name);
-    int has_data = FAMILIES[c->id] != NULL;
-    struct traits t = {.is_script = kvs_table_in("eval*,fcall*", name),
+    int has_data = FAMILIES[c->id] != NULL || command_is(c, FROM_PLUGIN);
+    struct traits t = {.is_script = !has_data && command_is(c, RUNS_SCRIPT),
                        .is_pubsub = command_is(c, CHANNELS) || command_is(c, SUBSCRIBES),
                        .is_fast = kvs_table_in(FAST, name)};
 
@@ -101,10 +100,11 @@ static void reply_categories(struct out *o, const struct command *c, struct trai
 {
     const char *const names[] = {name_if(t.writes, "@write"),
                                  name_if(t.reads && !t.is_script, "@read"),
-                                 kvs_table_in("*bit*", kvs_slice_str(c->name)) ? "@bitmap"
-                                 : strncmp(c->name, "pf", 2) == 0              ? "@hyperloglog"
-                                 : sorts(c)                                    ? "@list"
-                                                                               : FAMILIES[c->id],
+                                 command_is(c, FROM_PLUGIN)                      ? NULL
+                                 : kvs_table_in("*bit*", kvs_slice_str(c->name)) ? "@bitmap"
+                                 : strncmp(c->name, "pf", 2) == 0                ? "@hyperloglog"
+                                 : sorts(c)                                      ? "@list"
+                                                                                 : FAMILIES[c->id],
                                  name_if(sorts(c), "@set"),
                                  name_if(sorts(c), "@sortedset"),
                                  name_if(t.is_pubsub, "@pubsub"),
@@ -235,6 +235,7 @@ static void command_getkeys(const struct local *l)
 
 void about_command(const struct local *l)
 {
+    const struct command_index *index = &l->conn->hub->resp->commands;
     int is_info = local_is(l, 1, "info"), is_list = local_is(l, 1, "list") && l->argc == 2;
 
     if (is_info && l->argc - 2 > NAMES_MAX) {
@@ -242,17 +243,18 @@ void about_command(const struct local *l)
     } else if (is_info && l->argc > 2) {
         reply_array(l->out, l->argc - 2);
         for (uint32_t i = 2; i < l->argc; i++) {
-            command_describe(l->out, command_find(&l->conn->hub->resp->commands, l->argv[i]));
+            command_describe(l->out, command_find(index, l->argv[i]));
         }
     } else if (l->argc == 1 || is_info || is_list) {
-        reply_array(l->out, COMMAND_COUNT);
-        for (const struct command *c = COMMANDS; c < COMMANDS + COMMAND_COUNT; c++) {
-            is_list ? reply_text(l->out, c->name) : command_describe(l->out, c);
+        reply_array(l->out, index->count);
+        for (uint32_t i = 0; i < index->count; i++) {
+            is_list ? reply_text(l->out, index->all[i]->name)
+                    : command_describe(l->out, index->all[i]);
         }
     } else if (local_is(l, 1, "getkeys") && l->argc > 2) {
         command_getkeys(l);
     } else if (local_is(l, 1, "count")) {
-        reply_int(l->out, COMMAND_COUNT);
+        reply_int(l->out, index->count);
     } else if (local_is(l, 1, "docs")) {
         reply_head(l->out, AS_MAP, 0);
     } else {

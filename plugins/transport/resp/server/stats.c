@@ -61,7 +61,7 @@ void stats_reset(struct resp *r)
     for (uint32_t i = 0; i < ERROR_CODE_COUNT; i++) {
         reset(r, &to->errors[i], &s->errors[i]);
     }
-    for (uint32_t id = 0; id < COMMAND_COUNT; id++) {
+    for (uint32_t id = 0; id < COMMAND_COUNT + r->commands.added_count; id++) {
         reset(r, &to->commands[id].calls, &s->commands[id].calls);
         reset(r, &to->commands[id].ns, &s->commands[id].ns);
         reset(r, &to->commands[id].rejected, &s->commands[id].rejected);
@@ -86,7 +86,7 @@ uint32_t stats_commands(struct conn *c, const struct kvs_buf *rows, size_t len, 
     uint32_t count = 0;
 
     for (; count < rows->len / sizeof *all && all[count].at < len; count++) {
-        stats_command(c, &COMMANDS[all[count].id], ns_each);
+        stats_command(c, all[count].command, ns_each);
     }
     c->hub->host->metric_add(c->hub->host->ctx, c->hub->resp->executed, count);
     return count;
@@ -159,7 +159,8 @@ void stats_write(const struct resp *r, struct kvs_buf *b)
 
     totals_write(r, b);
     kvs_buf_append_str(b, "# Commandstats\r\n");
-    for (uint32_t id = 0; id < COMMAND_COUNT; id++) {
+    for (uint32_t i = 0; i < r->commands.count; i++) {
+        uint32_t id = r->commands.all[i]->id;
         uint64_t calls = sum_of(r, &s->commands[id].calls);
         uint64_t rejected = sum_of(r, &s->commands[id].rejected);
         uint64_t us = calls == 0 ? 0 : sum_of(r, &s->commands[id].ns) / 1000;
@@ -168,7 +169,7 @@ void stats_write(const struct resp *r, struct kvs_buf *b)
             kvs_buf_printf(b,
                            "cmdstat_%s:calls=%" PRIu64 ",usec=%" PRIu64 ",usec_per_call=%.2f,"
                            "rejected_calls=%" PRIu64 ",failed_calls=%" PRIu64 "\r\n",
-                           COMMANDS[id].name, calls, us,
+                           r->commands.all[i]->name, calls, us,
                            calls == 0 ? 0 : (double)us / (double)calls, rejected,
                            sum_of(r, &s->commands[id].failed));
         }

@@ -4,8 +4,6 @@
  * requests. See server.h. */
 #include "server.h"
 
-#define KEY_AT_MAX 3u /* the first key of a script */
-
 struct traffic {
     struct kvs_commands told; /* must be first */
     const char *commands;
@@ -14,13 +12,13 @@ struct traffic {
 
 struct kvs_slice row_key(const char *commands, struct row row)
 {
-    const struct command *command = &COMMANDS[row.id];
+    const struct command *command = row.command;
     uint32_t count_at = command->first_key > 0 ? 0 : keys_counted(command).count_at;
     uint32_t at = count_at > 0 ? count_at + 1 : (uint32_t)command->first_key;
-    struct kvs_slice argv[KEY_AT_MAX + 1];
+    struct kvs_slice argv[KVS_COMMAND_FIRST_KEY_MAX + 1];
     int64_t count;
 
-    if (at > 0 && at < row.argc && at <= KEY_AT_MAX && !command_is(command, CHANNELS) &&
+    if (at > 0 && at < row.argc && !command_is(command, CHANNELS) &&
         !command_is(command, SUBSCRIBES)) {
         command_split(commands + row.at, at + 1, argv);
         if (count_at == 0 || (integer_parse(argv[count_at], &count) && count > 0)) {
@@ -33,15 +31,13 @@ struct kvs_slice row_key(const char *commands, struct row row)
 static const char *describe(const struct kvs_commands *all, uint32_t index,
                             struct kvs_slice *ret_key)
 {
-#define NAME(name, ...) "redis." #name,
-    static const char *const NAMES[] = {PROCEDURE_COMMANDS(NAME) CONNECTION_COMMANDS(NAME)};
     const struct traffic *t = (const struct traffic *)all;
     struct kvs_slice key = row_key(t->commands, t->rows[index]);
 
     if (key.ptr != NULL) {
         *ret_key = key;
     }
-    return NAMES[t->rows[index].id];
+    return command_method(t->rows[index].command);
 }
 
 /* Other errors are the client's own, like a status 4xx. */
@@ -83,7 +79,7 @@ void stats_frame(struct call *call, struct kvs_slice commands, const struct kvs_
         return;
     }
     for (size_t i = 0; i < rows->len / sizeof *t.rows && t.rows[i].at < commands.len; i++) {
-        t.told.counts[command_is(&COMMANDS[t.rows[i].id], FREES)]++;
+        t.told.counts[command_is(t.rows[i].command, FREES)]++;
     }
     if (o != NULL) {
         failures_count(c, o->notes, &t.told);

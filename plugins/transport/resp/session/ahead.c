@@ -74,7 +74,7 @@ static int entry_bequeath(const struct ahead *a, uint32_t i, struct kvs_buf *fra
     if (!e->is_divided) {
         return held_collect(share_at(a, i), frame, is_in_turn);
     }
-    for (uint32_t k = 1; k < e->row.argc; k += (uint32_t)COMMANDS[e->row.id].key_step) {
+    for (uint32_t k = 1; k < e->row.argc; k += (uint32_t)e->row.command->key_step) {
         uint16_t owner = owners[e->share + k];
 
         has_run &= is_taken[owner] || held_collect(a->shares.all[owner], frame, 0);
@@ -162,7 +162,7 @@ static const char *bytes_of(const struct conn *c, const struct entry *e)
 
 static struct division division_of(const struct conn *c, const struct entry *e)
 {
-    return (struct division){&COMMANDS[e->row.id], bytes_of(c, e), e->len, e->row.argc,
+    return (struct division){e->row.command, bytes_of(c, e), e->len, e->row.argc,
                              (uint16_t *)(void *)c->ahead->owners.ptr + e->share};
 }
 
@@ -270,10 +270,10 @@ static int unit_scan(struct conn *c, struct unit *u)
                                 ? route_queued
                                 : route_alone)(c, command, rest.ptr, s.count);
         }
-        kvs_buf_append(entries,
-                       &(struct entry){.row = {(uint32_t)u->end, command->id, s.count},
-                                       .len = (uint32_t)s.len},
-                       sizeof(struct entry));
+        kvs_buf_append(
+            entries,
+            &(struct entry){.row = {command, (uint32_t)u->end, s.count}, .len = (uint32_t)s.len},
+            sizeof(struct entry));
         u->end += s.len;
         u->flags |= command->id == CMD_multi ? IS_MIXED : flags_of(command);
         is_queued ^= command->id == CMD_multi || command->id == CMD_exec;
@@ -350,7 +350,7 @@ static void window_send(struct conn *c)
         if (s == NULL) {
             division_offer(division_of(c, e), &a->shares, c, 1);
         } else if (share_wants(s)) {
-            share_row(s, &COMMANDS[e->row.id], e->row.argc);
+            share_row(s, e->row.command, e->row.argc);
             kvs_buf_append(&s->call->frame, bytes_of(c, e), e->len);
         }
     }
@@ -431,7 +431,7 @@ static void replies_take(struct conn *c)
     do {
         const struct entry *e = &entries_of(a)[a->next];
 
-        c->last = &COMMANDS[e->row.id];
+        c->last = e->row.command;
         if (e->is_divided) {
             parts_take(c);
         } else {

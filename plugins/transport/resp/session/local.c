@@ -110,7 +110,7 @@ static void hello(const struct local *l)
     reply_text(o, "server");
     reply_text(o, "redis");
     reply_text(o, "version");
-    reply_text(o, REDIS_VERSION);
+    reply_text(o, REDIS_VERSIONS[l->conn->hub->resp->conf->redis_version]);
     reply_text(o, "proto");
     reply_int(o, protocol);
     reply_text(o, "id");
@@ -265,13 +265,26 @@ static void function(const struct local *l)
     }
 }
 
+/* The plugins that add commands stand for modules. */
 static void module(const struct local *l)
 {
-    if (local_is(l, 1, "list") && l->argc == 2) {
-        reply_array(l->out, 0);
-    } else {
+    const struct kvs_host *host = l->conn->hub->host;
+    size_t at = l->out->buf->len;
+    uint32_t count = 0;
+    const char *name;
+
+    if (!local_is(l, 1, "list") || l->argc != 2) {
         local_unknown(l);
+        return;
     }
+    for (; host->each(host->ctx, KVS_KIND_COMMAND, count, &name, NULL, NULL) == 0; count++) {
+        reply_head(l->out, AS_MAP, 2);
+        reply_text(l->out, "name");
+        reply_text(l->out, name);
+        reply_text(l->out, "ver");
+        reply_int(l->out, 1);
+    }
+    reply_head_at(l->out, at, AS_ARRAY, count);
 }
 
 /* The journal gets each write as it happens, so saving has begun for all of them. */

@@ -52,7 +52,7 @@ uint32_t route_queued(struct conn *c, const struct command *command, const char 
                       uint32_t argc)
 {
     uint32_t first = (uint32_t)command->first_key;
-    struct kvs_slice argv[WORDS_SMALL];
+    struct kvs_slice argv[KVS_COMMAND_FIRST_KEY_MAX + 1];
 
     if (command_has_channels(command) || first >= argc) {
         return ROUTE_ANY;

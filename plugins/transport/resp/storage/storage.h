@@ -225,14 +225,15 @@ struct job_kind {
 
 /* A command of a frame. */
 struct row {
+    const struct command *command;
     uint32_t at; /* among the bytes of the commands */
-    uint32_t id, argc;
+    uint32_t argc;
 };
 
 static inline void row_add(struct kvs_buf *rows, size_t at, const struct command *command,
                            uint32_t argc)
 {
-    kvs_buf_append(rows, &(struct row){(uint32_t)at, command->id, argc}, sizeof(struct row));
+    kvs_buf_append(rows, &(struct row){command, (uint32_t)at, argc}, sizeof(struct row));
 }
 
 /* What a BUSY connection does. */

@@ -6,7 +6,7 @@ import re
 # $i counts the repetitions, $m is a member in the middle, and $n its number.
 CASES = """
 GET k$n; SET k$n v; SETNX new$i v; SETEX k$n 900 v; PSETEX k$n 900000 v; GETSET k$n v; GETEX k$n EX 900; GETDEL k$i; MGET k$n k$i
-MSET k$n v k$i v; MSETEX 1 k$n v EX 900; MSETNX a$i v b$i v; INCR n; DECR n; INCRBY n 2; DECRBY n 2; INCRBYFLOAT f 1.5; DELIFEQ k$n v
+MSET k$n v k$i v; MSETEX 1 k$n v EX 900; MSETNX a$i v b$i v; INCR n; DECR n; INCRBY n 2; DECRBY n 2; INCRBYFLOAT f 1.5; DELIFEQ k$n v; DELEX k$n IFEQ v; DIGEST k$n
 STRLEN text; GETRANGE text 10 20; SUBSTR text 10 20; GETBIT text 99; BITCOUNT text 10 20; BITPOS text 1; BITFIELD_RO text GET u8 64
 SETBIT text $i 1; SETRANGE text $i z; APPEND text z; BITFIELD text INCRBY u8 64 1
 EXISTS zset; TYPE zset; TOUCH zset; TTL zset; PTTL zset; EXPIRETIME zset; PEXPIRETIME zset; OBJECT ENCODING zset; DBSIZE; RANDOMKEY
@@ -34,7 +34,7 @@ LMOVE list list LEFT RIGHT; BLMOVE list list LEFT RIGHT 1
 XADD stream * f v; XLEN stream; XRANGE stream $n + COUNT 3; XREVRANGE stream $n - COUNT 3; XREAD COUNT 3 STREAMS stream $n
 XINFO STREAM stream; XINFO GROUPS stream; XINFO CONSUMERS stream g; XPENDING stream g; XPENDING stream g $n + 3; XGROUP CREATE stream h$i $n
 XREADGROUP GROUP h$i c COUNT 3 STREAMS stream >; XREADGROUP GROUP g c COUNT 3 STREAMS stream $n; XCLAIM stream g d 0 $n-1
-XAUTOCLAIM stream g d 0 $n COUNT 3; XACK stream g $n-1; XDEL stream $n-1; XTRIM stream MINID $j; XSETID stream 900000000000$i-1
+XAUTOCLAIM stream g d 0 $n COUNT 3; XACK stream g $n-1; XDEL stream $n-1; XACKDEL stream g ACKED IDS 1 $n-1; XDELEX stream DELREF IDS 1 $n-1; XTRIM stream MINID $j; XSETID stream 900000000000$i-1
 GEOADD places 1.$i 1 x$i; GEOPOS places $m; GEOHASH places $m; GEODIST places $m x$i; GEOSEARCH places FROMLONLAT 1 1 BYRADIUS 1 km
 GEOSEARCHSTORE out places FROMLONLAT 1 1 BYRADIUS 1 km; GEORADIUS places 1 1 1 km; GEORADIUS_RO places 1 1 1 km
 GEORADIUSBYMEMBER places x0 1 km; GEORADIUSBYMEMBER_RO places x0 1 km

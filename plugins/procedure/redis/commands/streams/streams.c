@@ -390,61 +390,6 @@ void cmd_xadd(struct call *c)
     }
 }
 
-/* Finds the entries that XDEL names, sorted and each once. Returns their number. */
-static uint64_t doomed_find(struct collection *k, struct sorted **ret)
-{
-    struct call *c = k->call;
-    struct kvs_slice *names = call_alloc(c, c->argc * sizeof *names), value;
-    uint64_t count = 0, different = 0;
-    char room[ID_NAME_SIZE];
-    struct id id;
-
-    *ret = call_alloc(c, c->argc * sizeof **ret);
-    if (names == NULL || *ret == NULL) {
-        return 0;
-    }
-    for (uint32_t i = 2; i < c->argc && call_spend(c, 1); i++) {
-        if (id_parse(c->argv[i], 0, &id) && stream_get(k, id, &value)) {
-            names[i] = call_copy(c, id_name(id, room));
-            (*ret)[count++] = (struct sorted){id.ms, &names[i]};
-        }
-    }
-    count = names_sort(c, *ret, count) ? count : 0;
-    for (uint64_t i = 0; i < count; i++) {
-        if (i == 0 || !kvs_slice_eq(*(*ret)[i].name, *(*ret)[different - 1].name)) {
-            (*ret)[different++] = (*ret)[i];
-        }
-    }
-    return different;
-}
-
-void cmd_xdel(struct call *c)
-{
-    struct sorted *doomed;
-    struct collection k;
-    uint64_t count;
-    struct id id;
-
-    if (!stream_open(c, 1, &k)) {
-        return;
-    }
-    for (uint32_t i = 2; k.exists && i < c->argc; i++) {
-        if (!arg_id(c, i, &id)) {
-            return;
-        }
-    }
-    count = doomed_find(&k, &doomed);
-    if (count > 0) {
-        id = id_named(*doomed[count - 1].name);
-        field_id_set(&k, DELETED,
-                     id_compare(id, field_id(&k, DELETED)) > 0 ? id : field_id(&k, DELETED));
-        entries_delete(&k, doomed, count);
-        k.count -= count;
-        collection_save(&k);
-    }
-    reply_count(c->out, count);
-}
-
 static int setid_option(struct call *c, uint32_t i, struct id last, int64_t *added,
                         struct id *deleted)
 {

@@ -3,6 +3,7 @@
  * Streams and their consumer groups.
  *
  *   streams.c    entries: XADD, XRANGE, trimming
+ *   deletes.c    XDEL, XDELEX, XACKDEL
  *   xread.c      XREAD
  *   groups.c     the records of groups; XGROUP
  *   consumers.c  XREADGROUP, XACK, XPENDING, XCLAIM, XAUTOCLAIM

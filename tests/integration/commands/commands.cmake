@@ -1,0 +1,9 @@
+# SPDX-License-Identifier: MIT
+# Commands from plugins, and those that kvs has from Redis 8.
+if(TARGET transport-resp AND TARGET consensus-raft AND TARGET transport-rest)
+  kvs_plugin(KIND command NAME rate SOURCES ${PROJECT_SOURCE_DIR}/sdk/template/command/rate.c NO_INSTALL
+    OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests/commands)
+  kvs_plugin(KIND command NAME probe SOURCES ${KVS_AREA_DIR}/probe.c NO_INSTALL
+    OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests/commands)
+  kvs_plugin_check(KIND command NAME rate)
+endif()
