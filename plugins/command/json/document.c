@@ -25,6 +25,7 @@ static void document_store(const struct document *d)
     const struct kvs_slice words[] = {LITERAL("SET"), d->key, d->root, LITERAL("KEEPTTL")};
     struct kvs_resp reply;
 
+    d->job->call->writes_json = 1;
     job_call(d->job, words, KVS_ARRAY_COUNT(words), &reply);
 }
 

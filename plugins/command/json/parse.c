@@ -136,7 +136,7 @@ static size_t byte_encode(char byte, char *to)
     to[1] = 'u';
     to[2] = to[3] = '0';
     to[4] = (char)('0' + code / 16);
-    to[5] = "0123456789abcdef"[code % 16];
+    to[5] = "0123456789ABCDEF"[code % 16];
     return ESCAPE_SIZE_MAX;
 }
 

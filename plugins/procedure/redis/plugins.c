@@ -137,7 +137,9 @@ static int run_call(struct kvs_command_call *told, const struct kvs_slice *argv,
     buf_init(out.buf, c->request->db);
     reply->next = run->replies;
     run->replies = reply;
+    c->request->writes_json = told->writes_json;
     call_execute(&inner);
+    c->request->writes_json = 0;
     c->out->is_over |= out.is_over;
     *ret_reply = kvs_buf_slice(out.buf);
     return call_check(c, out.buf->failed ? FAILURE_MEMORY : 0) && call_hold(c, out.buf->cap) &&

@@ -41,7 +41,9 @@ struct kvs_command_call {
     uint32_t size;
     uint32_t argc;
     uint32_t protocol; /* of the reply: 2 or 3 */
-    uint32_t reserved;
+    /* The command may set this. SET then keeps the content type of an item, or else gives it
+     * application/json, which clients of HTTP and gRPC see. */
+    uint32_t writes_json;
     const struct kvs_slice *argv; /* [argc]; the first is the name, in any case */
     uint64_t now_ms;              /* Unix time; no key expires while the command runs */
     struct kvs_buf *reply;        /* append exactly one RESP value; it may begin with others */

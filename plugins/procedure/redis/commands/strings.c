@@ -233,6 +233,21 @@ static int condition_holds(struct call *c, const struct set_options *o, const st
     return o->when == ALWAYS || (o->when == IF_MISSING) == (old->type == TYPE_NONE);
 }
 
+/* SET for a plugin that writes JSON. `old` may not have been looked up yet. */
+static void document_set(struct call *c, struct value *old, uint64_t expires_at_ms)
+{
+    struct kvs_txn_item item = {item_key(c, c->argv[1]), c->argv[2],
+                                kvs_slice_str("application/json"), expires_at_ms};
+
+    if (old->type == TYPE_NONE) {
+        (void)value_find(c, c->argv[1], old);
+    }
+    if (old->type == TYPE_STRING && old->item.content_type.len > 0) {
+        item.content_type = old->item.content_type;
+    }
+    value_write(c, &item);
+}
+
 void cmd_set(struct call *c)
 {
     struct set_options o;
@@ -256,9 +271,13 @@ void cmd_set(struct call *c)
     if (applies < 0) {
         return;
     }
-    if (applies) {
-        string_set(c, c->argv[1], c->argv[2],
-                   o.expiry == EXPIRY_KEPT ? old.item.expires_at_ms : (uint64_t)at_ms);
+    if (o.expiry == EXPIRY_KEPT) {
+        at_ms = (int64_t)old.item.expires_at_ms;
+    }
+    if (applies && KVS_UNLIKELY(c->request->writes_json)) {
+        document_set(c, &old, (uint64_t)at_ms);
+    } else if (applies) {
+        string_set(c, c->argv[1], c->argv[2], (uint64_t)at_ms);
     }
     if (o.returns_old) {
         reply_string(c, &old);
