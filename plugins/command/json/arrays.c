@@ -95,14 +95,20 @@ struct range {
     struct parsed wanted; /* by JSON.ARRINDEX */
 };
 
-/* Negative indexes count from the end, as in Redis. Valkey would empty the array for `0 -1`. */
+/* Only in Redis does a negative bound count from the end. */
+static int64_t bound_of(const struct job *j, int64_t index, int64_t count)
+{
+    return index < 0 && j->dialect == VALKEY ? -1 : index_clamp(index, count);
+}
+
 static void array_trim(struct visit *v, const struct match *m)
 {
     const struct range *r = v->arg;
-    int64_t count = children_count(v->job, m->value), start = index_clamp(r->start, count);
-    int64_t stop = r->stop >= count ? count - 1 : index_clamp(r->stop, count);
+    int64_t count = children_count(v->job, m->value), start = bound_of(v->job, r->start, count);
+    int64_t stop = r->stop >= count ? count - 1 : bound_of(v->job, r->stop, count);
     struct kvs_slice all = inside(m->value), first, last;
 
+    start = start < 0 ? 0 : start;
     if (start > stop || !element_find(v->job, m->value, start, &first) ||
         !element_find(v->job, m->value, stop, &last)) {
         if (count > 0) {
@@ -129,14 +135,23 @@ void cmd_arrtrim(struct job *j)
     }
 }
 
+/* Redis does not find 3.0 when it looks for 3. */
+static int is_wanted(struct job *j, struct kvs_slice value, struct kvs_slice wanted)
+{
+    return values_equal(j, value, wanted) &&
+           (j->dialect == VALKEY || number_is_integer(value) == number_is_integer(wanted));
+}
+
 static void array_search(struct visit *v, const struct match *m)
 {
     const struct range *r = v->arg;
-    int64_t stop = r->stop == 0 || r->stop == -1 ? INT64_MAX : r->stop;
+    int is_open = r->stop == 0 || (r->stop == -1 && v->job->dialect == VALKEY);
+    int64_t count = children_count(v->job, m->value), start = bound_of(v->job, r->start, count);
+    int64_t stop = is_open ? count : bound_of(v->job, r->stop, count);
     struct cursor c = cursor_of(m->value);
 
     for (int64_t i = 0; i < stop && cursor_next(v->job, &c); i++) {
-        if (i >= r->start && values_equal(v->job, c.member.value, r->wanted.value)) {
+        if (i >= start && is_wanted(v->job, c.member.value, r->wanted.value)) {
             kvs_resp_integer(v->job->call, i);
             return;
         }

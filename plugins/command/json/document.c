@@ -130,22 +130,41 @@ static int missing_reply(struct visit *v, uint32_t null_flag, const char *error)
     return 0;
 }
 
+/* The flags of a command describe Valkey. */
+static uint32_t flags_adapt(const struct visit *v)
+{
+    int is_redis = v->job->dialect == REDIS;
+    uint32_t flags = v->flags;
+
+    if ((flags & MEASURES) && (!is_redis || v->path.is_legacy)) {
+        flags |= NULL_WITHOUT_KEY;
+    }
+    if (!(flags & CHANGES)) {
+        flags |= IGNORES_FAULTS;
+    }
+    if (is_redis) {
+        flags &= ~(uint32_t)(CHOOSES_FILLED | VISITS_ALL);
+        flags |= flags & CHANGES ? CHOOSES_LAST : 0;
+    }
+    return flags;
+}
+
 int visit_begin(struct job *j, struct visit *v, struct kvs_slice key, struct kvs_slice path)
 {
     enum purpose purpose = v->flags & CHANGES ? TO_CHANGE : TO_READ;
-    int is_strict = (v->flags & CHANGES) && !(v->flags & IGNORES_FAULTS);
 
     v->job = j;
     if (!path_parse(j, path, &v->path) || !document_load(j, key, &v->document)) {
         return 0;
     }
+    v->flags = flags_adapt(v);
     if (v->document.root.ptr == NULL) {
         return missing_reply(v, NULL_WITHOUT_KEY, "NONEXISTENT the key does not exist");
     }
     if (!path_select(j, &v->path, v->document.root, purpose, &v->matches)) {
         return 0;
     }
-    if (v->matches.fault != NULL && (is_strict || v->path.is_legacy)) {
+    if (v->matches.fault != NULL && (!(v->flags & IGNORES_FAULTS) || v->path.is_legacy)) {
         return job_refuse(j, v->matches.fault);
     }
     if (!v->path.is_legacy || (v->flags & CHOOSES_NONE)) {

@@ -7,9 +7,10 @@
 
 #define LIST_SIZE_MIN 128u
 
-void job_run(struct kvs_command_call *c, void (*command)(struct job *j), uint32_t argc_max)
+void job_run(const struct settings *settings, struct kvs_command_call *c,
+             void (*command)(struct job *j), uint32_t argc_max)
 {
-    struct job j = {.call = c, .reply_at = c->reply->len};
+    struct job j = {.call = c, .dialect = settings->dialect, .reply_at = c->reply->len};
 
     if (argc_max != 0 && c->argc > argc_max) {
         job_refuse_arity(&j);

@@ -12,7 +12,8 @@
 #define DEPTH_MAX          128u /* arrays and objects within each other */
 #define DOCUMENT_SIZE_MAX  KVS_VALUE_SIZE_MAX
 #define JOB_MEMORY_MAX     (256u << 20)
-#define WORK_PER_VALUE     24u /* work is counted in bytes of text */
+#define WORK_PER_VALUE     24u   /* work is counted in bytes of text */
+#define WORK_PER_DOUBLE    1024u /* to print one */
 #define WORK_BETWEEN_LOOKS (32u << 10)
 
 #define LITERAL(text) ((struct kvs_slice){(text), sizeof(text) - 1})
@@ -25,8 +26,16 @@
 #define TOO_DEEP      "LIMIT a document can have at most 128 levels"
 #define TOO_LARGE     "LIMIT a document can have at most 16 MiB"
 
+/* Whose replies to give where RedisJSON and valkey-json differ; the manual's json.md lists that. */
+enum dialect { REDIS, VALKEY };
+
+struct settings {
+    uint32_t dialect;
+};
+
 struct job {
     struct kvs_command_call *call;
+    enum dialect dialect;
     size_t reply_at;   /* where its reply begins */
     size_t work;       /* not yet reported to the host */
     size_t held_bytes; /* allocations, and replies of built-in commands */
@@ -35,7 +44,8 @@ struct job {
 };
 
 /* Runs a command that has at most so many words; 0 means any number. */
-void job_run(struct kvs_command_call *c, void (*command)(struct job *j), uint32_t argc_max);
+void job_run(const struct settings *settings, struct kvs_command_call *c,
+             void (*command)(struct job *j), uint32_t argc_max);
 
 /* All functions that take a job return 0 or NULL if it has stopped. */
 static inline int job_refuse(struct job *j, const char *error)
@@ -45,6 +55,12 @@ static inline int job_refuse(struct job *j, const char *error)
         j->error = error;
     }
     return 0;
+}
+
+/* Only Redis gives some replies another shape in version 3 of the protocol. */
+static inline int job_has_resp3_shapes(const struct job *j)
+{
+    return j->dialect == REDIS && j->call->protocol == 3;
 }
 
 void job_refuse_arity(struct job *j);

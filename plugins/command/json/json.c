@@ -6,8 +6,7 @@
 #define RUN(name, function, arity, argc_max, ...)                                                  \
     static void run_##name(void *self, struct kvs_command_call *c)                                 \
     {                                                                                              \
-        (void)self;                                                                                \
-        job_run(c, function, argc_max);                                                            \
+        job_run(self, c, function, argc_max);                                                      \
     }
 COMMANDS(RUN)
 
@@ -43,6 +42,14 @@ static const struct kvs_command_ops ops = {
                "JSON.DEL doc\n",
 };
 
+static const char *const DIALECTS[] = {[REDIS] = "redis", [VALKEY] = "valkey", NULL};
+
+static const struct kvs_opt options[] = {
+    {"dialect", KVS_OPT_ENUM, 0, "redis", 0, 0, offsetof(struct settings, dialect), DIALECTS,
+     "Whose JSON commands to follow where Redis and Valkey differ. Use the same on all servers."},
+    KVS_OPTS_END,
+};
+
 KVS_PLUGIN(.kind = KVS_KIND_COMMAND, .caps = KVS_CAP_ANY_THREAD, .name = "json", .version = "1.0.0",
            .summary = "JSON documents for Redis clients: JSON.SET, JSON.GET and others",
-           .ops = &ops, KVS_STATELESS);
+           .opts = options, .conf_size = sizeof(struct settings), .ops = &ops, KVS_STATELESS);

@@ -48,6 +48,7 @@ enum {
     CHOOSES_FILLED = 32,   /* the first that is not empty, if there is one */
     CHOOSES_NONE = 64,     /* so a legacy path need not match */
     VISITS_ALL = 128,      /* whatever their type */
+    MEASURES = 256,        /* NULL_WITHOUT_KEY, but in Redis only for a legacy path */
 };
 
 /* The path in this argument; without one, the root. */
@@ -58,6 +59,9 @@ int visit_begin(struct job *j, struct visit *v, struct kvs_slice key, struct kvs
 void visit_end(struct visit *v);
 /* Both, for the words: key [path] */
 void visit_run(struct job *j, struct visit v);
+
+/* As the nearest type of RESP. */
+void scalar_reply(struct job *j, struct kvs_slice value);
 
 /* Name, function, arity, most words (0: any number), first key, last key, step, effect. */
 #define COMMANDS(X)                                                                                \

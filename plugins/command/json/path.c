@@ -331,8 +331,9 @@ static int steps_parse(struct parser *p, struct step **link)
         if (s == NULL || !step_parse(p, s)) {
             return 0;
         }
-        /* A filter replaces a wildcard before it: [*][?(..)] means [?(..)]. */
-        if (*link != NULL && ((*link)->kind != STEP_ALL || s->kind != STEP_FILTER)) {
+        /* In Valkey, a filter replaces a wildcard before it: [*][?(..)] means [?(..)]. */
+        if (*link != NULL &&
+            ((*link)->kind != STEP_ALL || s->kind != STEP_FILTER || p->job->dialect != VALKEY)) {
             link = &(*link)->next;
         }
         *link = s;

@@ -61,7 +61,7 @@ enum purpose { TO_READ, TO_CHANGE, TO_DELETE, TO_SET };
 struct matches {
     struct match *all;
     size_t count;
-    const char *fault;            /* an error, if the path does not fit before it branches */
+    const char *fault;            /* Valkey's error, if the path fails before it branches */
     struct kvs_slice vacant_name; /* only TO_SET finds vacancies */
 };
 

@@ -10,12 +10,14 @@ static void count_reply(struct visit *v, const struct match *m)
 
 void cmd_arrlen(struct job *j)
 {
-    visit_run(j, (struct visit){TYPE_ARRAY, NULL_WITHOUT_KEY, .each = count_reply});
+    visit_run(j, (struct visit){TYPE_ARRAY, MEASURES, .each = count_reply});
 }
 
 void cmd_objlen(struct job *j)
 {
-    visit_run(j, (struct visit){TYPE_OBJECT, NULL_WITHOUT_KEY, .each = count_reply});
+    uint32_t flags = j->dialect == REDIS ? MEASURES | NULL_WITHOUT_PATH : MEASURES;
+
+    visit_run(j, (struct visit){TYPE_OBJECT, flags, .each = count_reply});
 }
 
 static void length_reply(struct visit *v, const struct match *m)
@@ -25,7 +27,7 @@ static void length_reply(struct visit *v, const struct match *m)
 
 void cmd_strlen(struct job *j)
 {
-    visit_run(j, (struct visit){TYPE_STRING, NULL_WITHOUT_KEY, .each = length_reply});
+    visit_run(j, (struct visit){TYPE_STRING, MEASURES, .each = length_reply});
 }
 
 static void names_reply(struct visit *v, const struct match *m)
@@ -40,7 +42,7 @@ static void names_reply(struct visit *v, const struct match *m)
 
 void cmd_objkeys(struct job *j)
 {
-    uint32_t flags = NULL_WITHOUT_KEY | NULL_WITHOUT_PATH | CHOOSES_FILLED | VISITS_ALL;
+    uint32_t flags = MEASURES | NULL_WITHOUT_PATH | CHOOSES_FILLED | VISITS_ALL;
 
     visit_run(j, (struct visit){TYPE_OBJECT, flags, .each = names_reply});
 }
@@ -57,13 +59,16 @@ static void type_reply(struct visit *v, const struct match *m)
 
 void cmd_type(struct job *j)
 {
+    if (job_has_resp3_shapes(j)) {
+        kvs_resp_array(j->call, 1);
+    }
     visit_run(j,
               (struct visit){TYPE_ANY, NULL_WITHOUT_KEY | NULL_WITHOUT_PATH, .each = type_reply});
 }
 
 /* ---- JSON.RESP ------------------------------------------------------------------------------- */
 
-static void scalar_convert(struct job *j, struct kvs_slice value)
+void scalar_reply(struct job *j, struct kvs_slice value)
 {
     int64_t integer;
 
@@ -75,6 +80,8 @@ static void scalar_convert(struct job *j, struct kvs_slice value)
         kvs_resp_string(j->call, string_decode(j, value));
     } else if (kvs_i64_parse(value, &integer) == 0) {
         kvs_resp_integer(j->call, integer);
+    } else if (job_has_resp3_shapes(j) && job_work(j, WORK_PER_DOUBLE)) {
+        kvs_resp_double(j->call, number_value(j, value));
     } else if (job_work(j, value.len)) {
         kvs_resp_string(j->call, value);
     }
@@ -84,21 +91,25 @@ static void scalar_convert(struct job *j, struct kvs_slice value)
 static void value_convert(struct job *j, struct kvs_slice value, uint32_t depth)
 {
     struct cursor c = cursor_of(value);
+    int has_pairs = c.has_names && j->dialect == VALKEY;
+    uint64_t width = c.has_names && !has_pairs ? 2 : 1;
 
     if (!is_container(value)) {
-        scalar_convert(j, value);
+        scalar_reply(j, value);
         return;
     }
-    depth += c.has_names ? 2 : 1;
+    depth += has_pairs ? 2 : 1;
     if (depth > KVS_RESP_DEPTH_MAX) {
         job_refuse(j, "LIMIT the reply would be nested too deeply");
     }
-    kvs_resp_array(j->call, (uint64_t)children_count(j, value) + 1);
+    kvs_resp_array(j->call, (uint64_t)children_count(j, value) * width + 1);
     kvs_resp_status(j->call, c.has_names ? "{" : "[");
     while (cursor_next(j, &c)) {
-        if (c.has_names) {
+        if (has_pairs) {
             kvs_resp_array(j->call, 2);
-            scalar_convert(j, c.member.name);
+        }
+        if (c.has_names) {
+            scalar_reply(j, c.member.name);
         }
         value_convert(j, c.member.value, depth);
     }

@@ -9,9 +9,8 @@
 
 #include "json.h"
 
-#define NUMBER_SIZE     32u
-#define WORK_PER_RESULT 1024u
-#define NOT_A_NUMBER    "WRONGTYPE the argument is not a number"
+#define NUMBER_SIZE  32u
+#define NOT_A_NUMBER "WRONGTYPE the argument is not a number"
 
 /* With as few digits as give the same value, and so that it does not become an integer. */
 static int double_print(double number, char *text)
@@ -31,7 +30,7 @@ static struct kvs_slice result_compute(struct job *j, struct kvs_slice a, struct
     char *text = job_alloc(j, NUMBER_SIZE);
     int64_t x, y, integer;
 
-    if (text == NULL || !job_work(j, WORK_PER_RESULT)) {
+    if (text == NULL || !job_work(j, WORK_PER_DOUBLE)) {
         return a;
     }
     if (kvs_i64_parse(a, &x) != 0 || kvs_i64_parse(b, &y) != 0 ||
@@ -45,8 +44,8 @@ static struct kvs_slice result_compute(struct job *j, struct kvs_slice a, struct
             return a;
         }
         integer = result >= -0x1p63 && result < 0x1p63 ? (int64_t)result : 0;
-        if (!multiplies ||
-            (double)integer != result) { /* in Valkey, a whole product is an integer */
+        /* In Valkey, a whole product is an integer. */
+        if (!multiplies || j->dialect != VALKEY || (double)integer != result) {
             return kvs_slice(text, (size_t)double_print(result, text));
         }
     }
@@ -80,7 +79,14 @@ static void numbers_change(struct job *j, int multiplies)
         list_append(j, &results, result);
     }
     list_append(j, &results, LITERAL("]"));
-    kvs_resp_string(j->call, v.path.is_legacy ? last : list_text(&results));
+    if (!job_has_resp3_shapes(j)) {
+        kvs_resp_string(j->call, v.path.is_legacy ? last : list_text(&results));
+    } else if (!j->has_stopped) {
+        kvs_resp_array(j->call, v.matches.count);
+        for (struct cursor c = cursor_of(list_text(&results)); cursor_next(j, &c);) {
+            scalar_reply(j, c.member.value);
+        }
+    }
     document_save(&v.document);
 }
 

@@ -35,7 +35,7 @@ static struct kvs_slice found_value(const struct walk *w, size_t index)
 
 static void fault_note(struct walk *w, const char *fault)
 {
-    if (!w->has_branched) {
+    if (!w->has_branched && w->job->dialect == VALKEY) {
         w->result.fault = fault;
     }
 }
@@ -83,6 +83,9 @@ static int comparison_holds(struct job *j, struct kvs_slice a, uint32_t orders, 
 
 static int operands_test(struct walk *w, struct condition *c, struct kvs_slice current)
 {
+    /* In Redis, != also holds for a value that is missing or has another type. */
+    int negates = w->job->dialect == REDIS && c->orders == (LESS | GREATER);
+    uint32_t orders = negates ? EQUAL : c->orders;
     size_t first = found_count(w), middle;
     int holds;
 
@@ -94,11 +97,11 @@ static int operands_test(struct walk *w, struct condition *c, struct kvs_slice c
     }
     for (size_t a = first; a < middle && !holds && job_work(w->job, 0); a++) {
         for (size_t b = middle; b < found_count(w) && !holds && job_work(w->job, 0); b++) {
-            holds = comparison_holds(w->job, found_value(w, a), c->orders, found_value(w, b));
+            holds = comparison_holds(w->job, found_value(w, a), orders, found_value(w, b));
         }
     }
     w->found->size = first * sizeof(struct match);
-    return holds;
+    return holds != negates;
 }
 
 /* Returns the place of the first alternative that holds, or 0. */
@@ -128,9 +131,9 @@ static uint32_t condition_test(struct walk *w, struct condition *c, struct kvs_s
     }
 }
 
-/* As in Valkey, a filter tests the elements of an array, but any other value itself; and the
+/* In Valkey, a filter tests the elements of an array, but any other value itself; and the
  * elements come in the order of the alternatives that they satisfy. */
-static void filter_walk(struct walk *w, const struct step *s, struct match at)
+static void valkey_filter_walk(struct walk *w, const struct step *s, struct match at)
 {
     struct list passed = {0};
     const struct ranked *sorted;
@@ -152,6 +155,20 @@ static void filter_walk(struct walk *w, const struct step *s, struct match at)
     sorted = ranked_sort(w->job, &passed);
     for (size_t i = 0; i < passed.size / sizeof *sorted && !w->job->has_stopped; i++) {
         walk_on(w, s->next, child_of(at, (struct member){.value = sorted[i].text}));
+    }
+}
+
+static void filter_walk(struct walk *w, const struct step *s, struct match at)
+{
+    if (w->job->dialect == VALKEY || !is_container(at.value)) {
+        valkey_filter_walk(w, s, at);
+        return;
+    }
+    w->has_branched = 1;
+    for (struct cursor c = cursor_of(at.value); cursor_next(w->job, &c);) {
+        if (condition_test(w, s->filter, c.member.value) != 0) {
+            walk_on(w, s->next, child_of(at, c.member));
+        }
     }
 }
 
@@ -199,6 +216,8 @@ static void indexes_walk(struct walk *w, const struct step *s, struct match at)
 
         if (element_find(w->job, at.value, index, &element.value)) {
             walk_on(w, s->next, child_of(at, element));
+        } else if (w->purpose == TO_SET && !w->has_branched) {
+            w->result.fault = OUT_OF_BOUNDS; /* also in Redis */
         } else {
             fault_note(w, OUT_OF_BOUNDS);
         }

@@ -107,7 +107,7 @@ static int mode_allows(enum mode mode, int is_missing)
     return mode != (is_missing ? IF_PRESENT : IF_MISSING);
 }
 
-/* Changes d->root, but stores nothing. Returns 0 if the mode does not allow it. */
+/* Changes d->root, but stores nothing. Returns 0 if the reply is not OK. */
 static int document_set(struct document *d, const struct path *path, struct kvs_slice text,
                         enum mode mode)
 {
@@ -138,7 +138,7 @@ static int document_set(struct document *d, const struct path *path, struct kvs_
         matches_set(d, &found, given, mode);
         document_apply(d);
     }
-    return !j->has_stopped;
+    return !j->has_stopped && (found.count > 0 || j->dialect == VALKEY);
 }
 
 static void set_run(struct job *j, enum mode mode)
@@ -197,6 +197,7 @@ void cmd_mset(struct job *j)
         if (d == NULL || !path_parse(j, c->argv[i + 1], &path) ||
             (d->job == NULL && !document_load(j, c->argv[i], d)) ||
             !document_set(d, &path, c->argv[i + 2], ALWAYS)) {
+            job_refuse(j, NO_SUCH_PATH); /* unless it has stopped already */
             return;
         }
     }
@@ -213,7 +214,7 @@ static int64_t matches_delete(struct document *d, const struct path *path)
     const struct kvs_slice words[] = {LITERAL("DEL"), d->key};
     struct kvs_resp reply;
     struct matches found;
-    int64_t count = 0;
+    int64_t count = 0, outermost_count;
 
     if (path->steps == NULL) {
         return job_call(d->job, words, KVS_ARRAY_COUNT(words), &reply);
@@ -227,8 +228,9 @@ static int64_t matches_delete(struct document *d, const struct path *path)
             count++;
         }
     }
+    outermost_count = document_apply(d);
     document_save(d);
-    return count;
+    return d->job->dialect == REDIS ? outermost_count : count;
 }
 
 void cmd_del(struct job *j)
@@ -250,12 +252,13 @@ static struct kvs_slice value_cleared(struct job *j, struct kvs_slice value)
                                         [TYPE_OBJECT] = "{}"};
 
     if (type_of(value) != TYPE_NUMBER) {
-        return kvs_slice_str(EMPTY[type_of(value)]);
+        return is_container(value) || j->dialect == VALKEY ? kvs_slice_str(EMPTY[type_of(value)])
+                                                           : value;
     }
     if (number_value(j, value) == 0) {
         return value;
     }
-    return number_is_integer(value) ? LITERAL("0") : LITERAL("0.0");
+    return j->dialect == REDIS || number_is_integer(value) ? LITERAL("0") : LITERAL("0.0");
 }
 
 void cmd_clear(struct job *j)
