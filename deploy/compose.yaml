@@ -26,6 +26,7 @@ x-member: &member
     - "--set=plugins.transport.rest.listen=['*:9200', '*:9207/dashboard']"
     - --set=plugins.transport.resp.listen=*:6379
     - --set=plugins.procedure.redis={}
+    - --set=plugins.command.json={}
     - --set=plugins.transport.grpc.listen=*:9300
     - --set=plugins.consensus.raft.listen=*:9310
     - --set=plugins.consensus.raft.members=[kvs-1@kvs-1:9310, kvs-2@kvs-2:9310, kvs-3@kvs-3:9310]
@@ -41,6 +42,7 @@ services:
       - "--set=plugins.transport.rest.listen=['*:9200', '*:9207/dashboard']"
       - --set=plugins.transport.resp.listen=*:6379
       - --set=plugins.procedure.redis={}
+      - --set=plugins.command.json={}
     ports: ["127.0.0.1:9200:9200", "127.0.0.1:9207:9207", "127.0.0.1:${KVS_REDIS_PORT:-9209}:6379"]
     volumes: ["kvs:/var/lib/kvs"]
 

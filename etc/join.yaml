@@ -26,8 +26,9 @@ plugins:
       #tls: {certificate: /etc/kvs/server.pem, key: /etc/kvs/server.key, peer_ca: /etc/kvs/ca.pem}
     grpc:
       listen: ${KVS_IP:-127.0.0.1}:0
-    #resp: {listen: 127.0.0.1:6379}   # the Redis protocol: install kvs-redis, and uncomment the next line, too
+    #resp: {listen: 127.0.0.1:6379}   # the Redis protocol: install kvs-redis, and uncomment the next two lines, too
   #procedure: {redis: {}}
+  #command: {json: {}}
   compression:
     lz4: {}
     zlib: {level: 6}

@@ -28,8 +28,9 @@ plugins:
       #tls: {certificate: /etc/kvs/server.pem, key: /etc/kvs/server.key, client_ca: /etc/kvs/clients.pem}
     grpc:                             # the same API over gRPC, also used by the client library: see sdk/proto
       listen: 127.0.0.1:0             # a free port: other clients need a fixed one, such as 127.0.0.1:9300
-    #resp: {listen: 127.0.0.1:6379}   # the Redis protocol: install kvs-redis, and uncomment the next line, too
+    #resp: {listen: 127.0.0.1:6379}   # the Redis protocol: install kvs-redis, and uncomment the next two lines, too
   #procedure: {redis: {}}
+  #command: {json: {}}
   compression:
     lz4: {}
     zlib: {level: 6}

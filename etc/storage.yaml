@@ -29,8 +29,9 @@ plugins:
       listen: 127.0.0.1:0               # port 0 selects a free one
       #advertise: grpc://kvs-1.example.org:9301  # with tls: grpcs://
       #tls: {certificate: /etc/kvs/server.pem, key: /etc/kvs/server.key, peer_ca: /etc/kvs/ca.pem}
-    #resp: {listen: 127.0.0.1:6379}   # the Redis protocol: install kvs-redis, and uncomment the next line, too
+    #resp: {listen: 127.0.0.1:6379}   # the Redis protocol: install kvs-redis, and uncomment the next two lines, too
   #procedure: {redis: {}}
+  #command: {json: {}}
   compression:
     lz4: {}
     zlib: {level: 6}

@@ -88,7 +88,8 @@ cluster_start() { # NODE
             args=(-c etc/storage.yaml "${args[@]}"
                 --set "plugins.service.storage.metadata=$(cluster_list metadata $CLUSTER_METADATA cluster_address)")
             ! cluster_has_redis ||
-                args+=(--set "plugins.transport.resp.listen=127.0.0.1:${cluster_redis[$node]}" --set 'plugins.procedure.redis={}')
+                args+=(--set "plugins.transport.resp.listen=127.0.0.1:${cluster_redis[$node]}" --set 'plugins.procedure.redis={}'
+                    --set 'plugins.command.json={}')
             [ -z "$cluster_transport" ] ||
                 args+=(--set "plugins.service.storage.replication.transport=$cluster_transport")
             ;;

@@ -86,6 +86,10 @@ plugins:
       {{- end }}
   procedure:
     redis: {}
+      {{- if ne (toString .Values.redis.json) "false" }}
+  command:
+    json: {}
+      {{- end }}
     {{- end }}
   service:
     storage:
