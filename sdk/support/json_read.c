@@ -2,6 +2,9 @@
  *
  * Reads JSON without building a tree; see kvs/support.h. */
 #include <string.h>
+#ifdef __SSE2__
+#include <emmintrin.h>
+#endif
 
 #include "kvs/method.h"
 #include "kvs/support.h"
@@ -14,22 +17,41 @@ static uint8_t class_of(unsigned char c)
     return c == '"' ? QUOTE : c == '\\' ? ESCAPE : c < 0x20 ? CONTROL : c >= 0x80 ? HIGH : PLAIN;
 }
 
-#define EACH_BYTE(b) (0x0101010101010101ull * (b))
-#define IS_ZERO(w)   (((w)-EACH_BYTE(1)) & ~(w)&EACH_BYTE(0x80u))
+#ifdef __SSE2__
+#define BLOCK_SIZE 16
 
-/* Skips bytes that have no special meaning, eight at a time. */
-static const char *skip_plain(const char *p, const char *end)
+/* The number of bytes without a special meaning with which a block begins. */
+static inline int plain_count(const char *p)
 {
-    while (end - p >= 8) {
-        uint64_t w;
+    __m128i bytes = _mm_loadu_si128((const void *)p);
+    __m128i marks = _mm_cmplt_epi8(bytes, _mm_set1_epi8(' ')); /* HIGH ones are negative */
 
-        memcpy(&w, p, 8);
-        if ((((w - EACH_BYTE(0x20u)) & ~w) | w | IS_ZERO(w ^ EACH_BYTE(0x22u)) |
-             IS_ZERO(w ^ EACH_BYTE(0x5cu))) &
-            EACH_BYTE(0x80u)) {
-            break;
-        }
-        p += 8;
+    marks = _mm_or_si128(marks, _mm_cmpeq_epi8(bytes, _mm_set1_epi8('"')));
+    marks = _mm_or_si128(marks, _mm_cmpeq_epi8(bytes, _mm_set1_epi8('\\')));
+    return __builtin_ctz((unsigned)_mm_movemask_epi8(marks) | 1u << BLOCK_SIZE);
+}
+#else
+#define BLOCK_SIZE   8
+#define EACH_BYTE(b) (0x0101010101010101ull * (b))
+#define IS_ZERO(w)   (((w)-EACH_BYTE(1)) & ~(w))
+
+/* A borrow can only mark bytes after the first special one. */
+static inline int plain_count(const char *p)
+{
+    uint64_t w = kvs_get_u64(p);
+    uint64_t marks =
+        (w - EACH_BYTE(0x20u)) | w | IS_ZERO(w ^ EACH_BYTE(0x22u)) | IS_ZERO(w ^ EACH_BYTE(0x5cu));
+
+    marks &= EACH_BYTE(0x80u);
+    return marks == 0 ? BLOCK_SIZE : __builtin_ctzll(marks) / 8;
+}
+#endif
+
+/* Skips bytes that have no special meaning, except near the end. */
+static inline const char *skip_plain(const char *p, const char *end)
+{
+    for (int n = BLOCK_SIZE; n == BLOCK_SIZE && end - p >= BLOCK_SIZE; p += n) {
+        n = plain_count(p);
     }
     return p;
 }
@@ -44,10 +66,13 @@ static int wrong(struct kvs_json_reader *r, const char *what)
     return -1;
 }
 
-static void skip_space(struct kvs_json_reader *r)
+static inline void skip_space(struct kvs_json_reader *r)
 {
     const char *p = r->at;
 
+    if (KVS_LIKELY(p<r->end && * p> ' ')) {
+        return;
+    }
     while (p < r->end && (*p == ' ' || *p == '\n' || *p == '\t' || *p == '\r')) {
         p++;
     }
@@ -178,13 +203,14 @@ int kvs_json_unescape(struct kvs_slice raw, char *buf, size_t size, size_t *ret_
                                                                             : 0;
 }
 
-/* Reads a string, whose opening quote was already read. */
-static int read_string(struct kvs_json_reader *r, struct kvs_slice *ret)
+/* Reads a string that is plain up to p. */
+static __attribute__((noinline)) int string_rest(struct kvs_json_reader *r, const char *p,
+                                                 struct kvs_slice *ret)
 {
-    const char *from = r->at, *p = from;
+    const char *from = r->at;
     int escapes = 0, high = 0;
 
-    for (p = skip_plain(p, r->end); p < r->end; p++) {
+    for (; p < r->end; p++) {
         uint8_t c = class_of((unsigned char)*p);
 
         if (KVS_LIKELY(c == PLAIN)) {
@@ -212,6 +238,19 @@ static int read_string(struct kvs_json_reader *r, struct kvs_slice *ret)
     if (escapes && string_slow(r, from, p, ret) != 0) {
         return -1;
     }
+    r->at = p + 1;
+    return 0;
+}
+
+/* Reads a string, whose opening quote was already read. */
+static inline int read_string(struct kvs_json_reader *r, struct kvs_slice *ret)
+{
+    const char *p = skip_plain(r->at, r->end);
+
+    if (KVS_UNLIKELY(p == r->end || *p != '"')) {
+        return string_rest(r, p, ret);
+    }
+    *ret = kvs_slice(r->at, (size_t)(p - r->at));
     r->at = p + 1;
     return 0;
 }
@@ -309,7 +348,7 @@ int kvs_json_read(struct kvs_json_reader *r, struct kvs_json_value *v)
 }
 
 /* Returns 1 if another element follows, 0 at the end of the array or object, or -1. */
-static int next(struct kvs_json_reader *r, uint32_t *count, char close)
+static inline int next(struct kvs_json_reader *r, uint32_t *count, char close)
 {
     skip_space(r);
     if (r->wrong != NULL || r->at >= r->end) {

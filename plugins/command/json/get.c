@@ -133,13 +133,14 @@ static size_t arguments_parse(struct printer *p, struct wanted *all)
     size_t count = 0;
 
     for (uint32_t i = 2; i < c->argc && job_work(p->job, 0); i++) {
-        struct kvs_slice *option = option_find(p, i);
+        int is_word = c->argv[i].len > 0 && c->argv[i].ptr[0] >= 'A';
+        struct kvs_slice *option = is_word ? option_find(p, i) : NULL;
 
         if (option != NULL && i + 1 == c->argc) {
             job_refuse(p->job, SYNTAX_ERROR);
         } else if (option != NULL) {
             *option = c->argv[++i];
-        } else if (!kvs_command_arg_is(c, i, "noescape")) {
+        } else if (!is_word || !kvs_command_arg_is(c, i, "noescape")) {
             all[count].text = c->argv[i];
             path_parse(p->job, c->argv[i], &all[count++].path);
         }

@@ -12,6 +12,7 @@
 #define DEPTH_MAX          128u /* arrays and objects within each other */
 #define DOCUMENT_SIZE_MAX  KVS_VALUE_SIZE_MAX
 #define JOB_MEMORY_MAX     (256u << 20)
+#define SPAN_COUNT         16u
 #define WORK_PER_VALUE     24u   /* work is counted in bytes of text */
 #define WORK_PER_DOUBLE    1024u /* to print one */
 #define WORK_BETWEEN_LOOKS (32u << 10)
@@ -41,6 +42,8 @@ struct job {
     size_t held_bytes; /* allocations, and replies of built-in commands */
     int has_stopped;
     const char *error; /* its reply; NULL if the host has stopped it */
+    /* Large arrays and objects that the parser has seen, so that cursors need not scan them. */
+    struct kvs_slice spans[SPAN_COUNT];
 };
 
 /* Runs a command that has at most so many words; 0 means any number. */

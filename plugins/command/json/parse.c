@@ -59,42 +59,67 @@ static inline int value_check(struct check *k, uint32_t depth)
         [KVS_JSON_STRING] = 2, [KVS_JSON_ARRAY] = 2, [KVS_JSON_OBJECT] = 2};
     struct kvs_json_value v;
 
-    if (kvs_json_read(&k->reader, &v) != 0) {
+    if (kvs_json_read(&k->reader, &v) != 0 ||
+        (k->reader.at - k->reported > STRETCH_SIZE && !check_report(k))) {
         return 0;
     }
     k->size += SIZES[v.type] + v.text.len;
     return v.type < KVS_JSON_ARRAY || container_check(k, v.type == KVS_JSON_OBJECT, depth + 1);
 }
 
-static int container_check(struct check *k, int is_object, uint32_t depth)
+/* Returns their number. */
+static uint32_t members_check(struct check *k, uint32_t depth)
 {
     size_t outer_size = k->hashes.size;
+    uint64_t seen = 0, seen_twice = 0; /* a bit for each hash, which is enough for small objects */
     uint32_t count = 0;
     struct kvs_slice name;
+
+    while (kvs_json_member(&k->reader, &count, &name) > 0) {
+        uint64_t *hash = list_extend(k->job, &k->hashes, sizeof *hash), bit;
+
+        if (hash == NULL) {
+            return 0;
+        }
+        *hash = name_hash(name);
+        bit = (uint64_t)1 << (*hash >> 58);
+        seen_twice |= seen & bit;
+        seen |= bit;
+        k->size += name.len + strlen("\"\":");
+        if (!value_check(k, depth)) {
+            return 0;
+        }
+    }
+    if (seen_twice != 0 && k->reader.wrong == NULL) {
+        hashes_compare(k, count);
+    }
+    k->hashes.size = outer_size;
+    return count;
+}
+
+static int container_check(struct check *k, int is_object, uint32_t depth)
+{
+    const char *from = k->reader.at - 1;
+    struct kvs_slice *span = span_at(k->job, from);
+    uint32_t count = 0;
 
     if (depth > DEPTH_MAX) {
         return job_refuse(k->job, TOO_DEEP);
     }
     k->depth = depth > k->depth ? depth : k->depth;
-    while ((is_object ? kvs_json_member(&k->reader, &count, &name)
-                      : kvs_json_element(&k->reader, &count)) > 0) {
-        uint64_t *hash = is_object ? list_extend(k->job, &k->hashes, sizeof *hash) : NULL;
-
-        if (hash != NULL) {
-            *hash = name_hash(name);
-            k->size += name.len + strlen("\"\":");
-        }
-        if (!value_check(k, depth) ||
-            (k->reader.at - k->reported > STRETCH_SIZE && !check_report(k))) {
+    if (is_object) {
+        count = members_check(k, depth);
+    }
+    while (!is_object && kvs_json_element(&k->reader, &count) > 0) {
+        if (!value_check(k, depth)) {
             return 0;
         }
     }
-    if (count > 1 && is_object && k->reader.wrong == NULL && !k->job->has_stopped) {
-        hashes_compare(k, count);
-    }
     k->size += count > 0 ? count - 1 : 0;
-    k->hashes.size = outer_size;
-    return k->reader.wrong == NULL;
+    if (depth > 1 && (size_t)(k->reader.at - from) > span->len) {
+        *span = between(from, k->reader.at);
+    }
+    return k->reader.wrong == NULL && !k->job->has_stopped;
 }
 
 static int text_check(struct job *j, struct kvs_slice text, const char *error, struct check *k)

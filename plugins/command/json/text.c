@@ -49,7 +49,9 @@ static const char *value_skip(struct job *j, const char *p, const char *end)
         return string_skip(j, p, end);
     }
     if (*p == '[' || *p == '{') {
-        return container_skip(j, p, end);
+        const struct kvs_slice *span = span_at(j, p);
+
+        return span->ptr == p ? end_of(*span) : container_skip(j, p, end);
     }
     p = memchr(p, ',', (size_t)(end - p));
     return p == NULL ? end : p;

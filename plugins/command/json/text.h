@@ -59,6 +59,12 @@ static inline int64_t index_clamp(int64_t index, int64_t count)
     return index < 0 ? 0 : index > count ? count : index;
 }
 
+/* Where the span that begins at p is, if the job has it. */
+static inline struct kvs_slice *span_at(struct job *j, const char *p)
+{
+    return &j->spans[(uintptr_t)p % SPAN_COUNT];
+}
+
 /* ---- parse.c --------------------------------------------------------------------------------- */
 
 struct parsed {
