@@ -85,8 +85,10 @@ int redis_item_is_misplaced(struct kvs_slice key, struct kvs_slice content_type,
         return 0;
     }
     if (key.len == ENTRY_SPACE_AT && memcmp(key.ptr, MARKER_PREFIX, PREFIX_SIZE) == 0) {
-        return redis_item_partition(key, partition_count) !=
-               redis_item_partition(value, partition_count);
+        /* One that names no head only waits for the cleaner. */
+        return !kvs_slice_eq_str(value, KEYS_END) &&
+               redis_item_partition(key, partition_count) !=
+                   redis_item_partition(value, partition_count);
     }
     return kvs_slice_eq_str(key, NOTIFY_KEY);
 }

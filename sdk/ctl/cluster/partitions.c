@@ -461,6 +461,7 @@ static void say_losses(struct ctl *ctl, const char *table, const json_t *partiti
     {
         const json_t *loss = json_object_get(r, "snapshot_loss");
         const json_t *keys = json_object_get(loss, "incomplete_keys");
+        size_t named = json_array_size(keys);
 
         if (has(r, "items")) {
             (void)fprintf(stderr, "%s/%" PRIu64 " on %s has %s%s\n", table, u_of(partition, "id"),
@@ -470,8 +471,8 @@ static void say_losses(struct ctl *ctl, const char *table, const json_t *partiti
         if (u_of(loss, "incomplete") > 0) {
             (void)fprintf(stderr, "  %s would be removed for lack of parts: %s%s\n",
                           plural(ctl, u_of(loss, "incomplete"), "collection", "collections"),
-                          list_text(ctl, keys, NULL, ", "),
-                          u_of(loss, "incomplete") > json_array_size(keys) ? ", .." : "");
+                          named > 0 ? list_text(ctl, keys, NULL, ", ") : "their names are lost",
+                          named > 0 && u_of(loss, "incomplete") > named ? ", .." : "");
         }
     }
 }

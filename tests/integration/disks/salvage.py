@@ -111,8 +111,8 @@ def replicas():
         assert read(a, "t") == left
 
 
-def collections():
-    """A collection of Redis is whole or gone."""
+def collections(place=0.5, filler=0):
+    """A collection of Redis is whole, or gone and counted."""
     port = reserve()
     with Cluster(1, WAL + "keep_size=0", f"plugins.transport.resp.listen=127.0.0.1:{port}", "plugins.procedure.redis={}") as c:
         s, = c.servers
@@ -123,17 +123,23 @@ def collections():
         keys = {f"{command}:{i}": command for i in range(12) for command in kinds}
         for key, command in keys.items():
             assert client(command, key, *kinds[command][1]) == len(fields)
+        client.pipeline([("SET", f"z{i}", DICE.randbytes(1000)) for i in range(filler)])  # between heads and markers
         table, = (t["name"] for t in s.must("GET", "/v1/tables")["tables"])
         s.snapshot()
         s.stop()
-        spoil(s, 0.5)
+        spoil(s, place)
         s.start()
         said = until("the names", lambda: "would be removed" in (text := s.ctl("partitions", "recover", table)[1]) and text)
         kvsctl(s, "partitions", "recover", table, "--accept-data-loss")
         client = resp.Client(("127.0.0.1", port), 30, None)
         gone = {key for key in keys if not client("EXISTS", key)}
-        assert 0 < len(gone) < len(keys) / 2 and any(key in said for key in gone), (gone, said)
-        assert client("DBSIZE") == len(keys) - len(gone)
+        told = int(re.search(r"(\d+) collection", said)[1])
+        assert 0 < len(gone) < len(keys) / 2 if place == 0.5 else len(gone) == len(keys), gone
+        if place == 0.5 or filler:
+            assert told == len(gone) and any(key in said for key in gone), said
+        else:  # of some, nothing is left
+            assert len(gone) / 2 < told <= len(gone) and "names are lost" in said, said
+        assert client("DBSIZE") == len(keys) - len(gone) + len(client("KEYS", "z*"))
         for key, command in keys.items():
             if key in gone:
                 assert client(command, key, *kinds[command][1]) == len(fields)
@@ -141,4 +147,9 @@ def collections():
             assert client("COPY", key, "copy", "REPLACE") == 1 and client("DUMP", "copy")
 
 
-run_tests(alone, replicas, collections)
+def heads():
+    collections(0.002)
+    collections(0.002, filler=1500)
+
+
+run_tests(alone, replicas, collections, heads)

@@ -3,7 +3,8 @@
  * Removes the collections that have lost entries with a damaged snapshot; see store.h.
  *
  * Only their heads are removed here. The cleaner deletes the entries later, and finds them by their
- * markers. So every id that has entries gets its marker back. */
+ * markers. So every id that has entries gets its marker back. Those that have lost their
+ * head are reported, too. */
 #include "store.h"
 
 #define ID_KEY_SIZE (PREFIX_SIZE + ID_SIZE)
@@ -50,19 +51,25 @@ static int is_whole(struct kvs_remains *r, const struct collection *k)
                 (has_removal(k) ? k->removal.part_count : collection_items(k)));
 }
 
+static int find(struct kvs_remains *r, struct kvs_slice key, struct kvs_txn_item *ret)
+{
+    return r->seek(r, key, 0, ret) && kvs_slice_eq(ret->key, key);
+}
+
 static int marker_restore(struct kvs_remains *r, const char *id, struct kvs_slice head_key)
 {
     char room[ID_KEY_SIZE];
     struct kvs_slice key = key_join(room, MARKER_PREFIX, kvs_slice(id, ID_SIZE));
     struct kvs_txn_item found;
 
-    if (r->seek(r, key, 0, &found) && kvs_slice_eq(found.key, key)) {
-        return 0;
-    }
-    return r->put(r, &(struct kvs_txn_item){key, head_key, kvs_slice_str(KVS_PART_TYPE), 0});
+    return find(r, key, &found)
+               ? 0
+               : r->put(r, &(struct kvs_txn_item){key, head_key, kvs_slice_str(KVS_PART_TYPE), 0});
 }
 
-static int heads_mend(struct kvs_remains *r)
+enum pass { RESTORE_MARKERS, REMOVE_INCOMPLETE };
+
+static int heads_visit(struct kvs_remains *r, enum pass pass)
 {
     char room[KVS_KEY_SIZE_MAX], name[KVS_KEY_SIZE_MAX];
     struct kvs_slice key = {"", 0};
@@ -79,14 +86,39 @@ static int heads_mend(struct kvs_remains *r)
         }
         len = redis_key(item.key).len < sizeof name ? redis_key(item.key).len : sizeof name;
         memcpy(name, redis_key(item.key).ptr, len);
-        rc = marker_restore(r, k.id, key);
-        rc = rc != 0 || is_whole(r, &k) ? rc : r->remove(r, key, kvs_slice(name, len));
+        if (pass == RESTORE_MARKERS) {
+            rc = marker_restore(r, k.id, key);
+        } else if (!is_whole(r, &k)) {
+            rc = r->remove(r, key, kvs_slice(name, len));
+        }
     }
     return rc;
 }
 
-/* Entries that have lost both head and marker get one that names no head. */
-static int orphans_mark(struct kvs_remains *r)
+/* Reports the collection with this id if its head is lost. If its marker is, too, it has no name,
+ * and gets a marker that names no head. */
+static int orphan_report(struct kvs_remains *r, const char *id)
+{
+    const struct kvs_slice unnamed = {NULL, 0};
+    struct kvs_slice head = kvs_slice_str(KEYS_END);
+    char room[KVS_KEY_SIZE_MAX];
+    struct kvs_txn_item item;
+
+    if (!find(r, key_join(room, MARKER_PREFIX, kvs_slice(id, ID_SIZE)), &item)) {
+        int rc = marker_restore(r, id, head);
+
+        return rc != 0 ? rc : r->remove(r, head, unnamed);
+    }
+    if (item.value.len == 0 || item.value.len > sizeof room || !is_redis_key(item.value)) {
+        return 0;
+    }
+    head = kvs_slice(memcpy(room, item.value.ptr, item.value.len), item.value.len);
+    return find(r, head, &item) || !r->may_lack(r, head)
+               ? 0
+               : r->remove(r, head, is_digest(head) ? unnamed : redis_key(head));
+}
+
+static int orphans_report(struct kvs_remains *r)
 {
     char after[ID_KEY_SIZE + 1];
     struct kvs_slice key = kvs_slice_str(ENTRY_PREFIX);
@@ -100,15 +132,16 @@ static int orphans_mark(struct kvs_remains *r)
         memcpy(after, item.key.ptr, ID_KEY_SIZE);
         after[ID_KEY_SIZE] = '\xff';
         key = kvs_slice(after, sizeof after);
-        rc = marker_restore(r, after + PREFIX_SIZE, kvs_slice_str(KEYS_END));
+        rc = orphan_report(r, after + PREFIX_SIZE);
     }
     return rc;
 }
 
 int store_mend(void *self, struct kvs_remains *remains)
 {
-    int rc = heads_mend(remains);
+    int rc = heads_visit(remains, RESTORE_MARKERS);
 
     (void)self;
-    return rc != 0 ? rc : orphans_mark(remains);
+    rc = rc != 0 ? rc : orphans_report(remains);
+    return rc != 0 ? rc : heads_visit(remains, REMOVE_INCOMPLETE);
 }

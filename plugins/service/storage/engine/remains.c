@@ -180,7 +180,7 @@ static int remains_remove(struct kvs_remains *told, struct kvs_slice key, struct
     struct kvs_buf *b = &r->loss.removed;
     char copy[KVS_KEY_SIZE_MAX]; /* `key` may belong to the item */
 
-    if (b->len < NAMED_BYTES_MAX) {
+    if (name.ptr != NULL && b->len < NAMED_BYTES_MAX) {
         kvs_buf_append_str(b, b->len == 0 ? "\"" : ",\"");
         for (size_t i = 0; i < name.len && i < KVS_KEY_SIZE_MAX; i++) {
             uint8_t c = (uint8_t)name.ptr[i];

@@ -38,7 +38,7 @@ int partition_skip_lost(struct partition *p, uint32_t epoch);
 struct loss {
     uint64_t bytes;         /* of the snapshot; KVS_GAP_ALL: all of it */
     uint64_t item_count;    /* roughly; 0: unknown, or none */
-    uint64_t removed_count; /* items that lacked parts */
+    uint64_t removed_count; /* large keys that lacked parts, or their head */
     struct kvs_buf removed; /* the names of the first of them, as JSON strings with commas */
 };
 
