@@ -109,7 +109,7 @@ static void unknown_refuse(const struct call *c)
     r->command = NULL;
     unit_fail(r,
               "%s unknown command '%.*s' on the server '%s', which leads this database. Load the "
-              "same plugins on all servers; kvsctl status names what is missing",
+              "same plugins on all servers; kvsctl cluster status names what is missing",
               c->place == CALL_ALONE ? "ERR" : "EXECABORT Transaction discarded because of:",
               (int)(c->argv[0].len < KEY_SHOWN_MAX ? c->argv[0].len : KEY_SHOWN_MAX),
               c->argv[0].ptr, r->db->host->node_id);

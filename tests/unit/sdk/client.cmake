@@ -15,3 +15,6 @@ set_target_properties(test_ctl PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINAR
 target_link_libraries(test_ctl PRIVATE kvsctl-objects kvs-flags cmocka)
 add_test(NAME test_ctl COMMAND test_ctl)
 set_tests_properties(test_ctl PROPERTIES LABELS unit TIMEOUT 60)
+if(TARGET redis-protocol)
+  kvs_test(NAME test_command LABEL unit SOURCES ${KVS_AREA_DIR}/test_command.c LINK redis-protocol)
+endif()
