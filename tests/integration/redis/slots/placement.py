@@ -63,6 +63,7 @@ def scattered_data_is_refused() -> None:
     for key, value in (marker, tags(8)[3]), (b"\xffn", b"setting"):
         check("one partition" in json.loads(wire.expect(put("eight", key, value, PART), 409).body)["detail"], f"{key!r} is refused")
     check(put("eight", marker, tags(8)[0], PART).status < 300, "a marker beside its head is accepted")
+    check(put("eight", b"\xffc" + digits(9000) + b"\x80" * 6, b"\xff\x02", PART).status < 300, "so is one whose head was lost")
 
 
 def kvsctl(*words: str, given: bytes = b"") -> bytes:
