@@ -46,17 +46,24 @@ static const char *string_of(char *text, struct kvs_slice word)
     return p;
 }
 
-/* What follows the tables, as a string. A rate at the end is left out, since that may change
- * without ending the token's requests. */
+/* Makes a string of the restrictions that follow the tables. Other options are left out, since they
+ * may change without ending the token's requests. */
 static const char *options_of(char *text, const struct kvs_credential *c, const char *end)
 {
-    char *options = text + (c->tables.ptr + c->tables.len + 1 - text), *last;
+    char *options = text + (c->tables.ptr + c->tables.len + 1 - text), *to = options;
+    size_t len;
 
     options[end - options - (end[-1] == '\n')] = '\0';
-    last = strstr(options, " rate=");
-    if (last != NULL && strpbrk(last + 1, BLANKS) == NULL) {
-        *last = '\0';
+    for (const char *word = options; *word != '\0' && *word != '#'; word += len > 0 ? len : 1) {
+        len = strcspn(word, BLANKS);
+        if (restrictions_exist(restrictions_read(kvs_slice(word, len)))) {
+            if (to > options) {
+                *to++ = ' ';
+            }
+            to = (char *)memmove(to, word, len) + len;
+        }
     }
+    *to = '\0';
     return options;
 }
 

@@ -223,6 +223,30 @@ int restrictions_allow_channel(const char *text, struct kvs_slice name, int is_p
     return !is_limited;
 }
 
+int restrictions_keep_subscriptions(const char *text, const char *former)
+{
+    static const char *const COMMANDS[] = {"subscribe", "psubscribe", "ssubscribe"};
+    struct kvs_slice rest = kvs_slice_str(former == NULL ? "" : former), none = {"", 0}, list;
+    int keeps = 1;
+
+    if (text == NULL) {
+        return 1;
+    }
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(COMMANDS); i++) {
+        keeps &= !restrictions_deny(text, COMMANDS[i], none) ||
+                 restrictions_deny(rest.ptr, COMMANDS[i], none);
+    }
+    if (restrictions_read(rest).channels.ptr == NULL) {
+        return keeps && restrictions_allow_channel(text, kvs_slice_str("*"), 1);
+    }
+    while ((list = value_next(&rest, RESTRICTION_CHANNELS)).ptr != NULL) {
+        while (list.len > 0) {
+            keeps &= restrictions_allow_channel(text, kvs_list_next(&list, ','), 1);
+        }
+    }
+    return keeps;
+}
+
 /* ---- other ways into a database -------------------------------------------------------------- */
 
 int restrictions_cover(struct kvs_slice table, struct kvs_slice prefixes)

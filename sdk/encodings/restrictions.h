@@ -56,6 +56,8 @@ void restrictions_invert_hash(unsigned char *hash, size_t size);
 int restrictions_deny(const char *text, const char *command, struct kvs_slice next);
 /* A pattern is allowed only if all channels that it can match are. */
 int restrictions_allow_channel(const char *text, struct kvs_slice name, int is_pattern);
+/* Whether they allow each subscription that the former ones did. NULL stands for none. */
+int restrictions_keep_subscriptions(const char *text, const char *former);
 
 #define RESTRICTIONS_BARRED                                                                        \
     "a caller with deny= can use Redis databases only through Redis commands"

@@ -7,7 +7,16 @@ from pathlib import Path
 
 import pytest
 import resp
-from company import ADMIN, Provider, await_line, configure, kvsd, settled, whoami
+from company import (
+    ADMIN,
+    Provider,
+    await_line,
+    configure,
+    kvsd,
+    lines_of,
+    settled,
+    whoami,
+)
 from wire import until
 from world import Server, pair, path, tls, with_tokens, word
 
@@ -270,6 +279,9 @@ def test_every_command_can_be_denied_and_older_servers_lack_the_hash(
     client = cluster[0].redis(token)
     for name, arity, *_ in cluster[0].redis(ADMIN)("COMMAND", "INFO", *names):
         assert word(client, name, *["1"] * (abs(arity) - 1)) == "NOPERM", name
+    who = whoami(cluster[0], token)["name"]
+    for name in names:
+        await_line(cluster[0], who=who, action=name.upper(), result="refused")
 
 
 def test_grants_add_up_table_by_table(server: Server) -> None:
@@ -368,3 +380,48 @@ def test_new_restrictions_reach_open_connections(server: Server) -> None:
     with pytest.raises(ConnectionError):
         assert subscriber.read() is None
     path("tokens", before)
+
+
+@pytest.mark.parametrize(
+    "rights, stays",
+    [
+        ("expires=2099-01-01T00:00:00Z deny=keys channels=a:*,b", True),
+        ("channels=c,b,a* rate=9999 deny=scan", True),
+        ("deny=keys", True),
+        ("deny=keys channels=a:1*,b", False),
+        ("deny=subscribe channels=a:*,b", False),
+    ],
+)
+def test_subscribers_renew_tokens(server: Server, rights: str, stays: bool) -> None:
+    before = Path(path("tokens")).read_text()
+    tokens = ["kvs_" + os.urandom(21).hex() for _ in range(2)]
+    old, new = (
+        f"{t[:9]} writer {hashlib.sha256(t.encode()).hexdigest()} - *" for t in tokens
+    )
+    for end in 2090, 2091:
+        lines = f"{old} expires={end}-01-01T00:00:00Z deny=keys channels=a:*,b\n"
+        path("tokens", f"{before}{lines}{new} {rights}\n")
+        server.reload()
+        if end % 2 == 0:
+            client = server.redis(tokens[0])
+            client.pipeline([("HELLO", 3), ("SUBSCRIBE", "a:2")])
+        server.redis(ADMIN)("PUBLISH", "a:2", "x")
+        assert client.read()[-1] == b"x"
+    assert client("AUTH", tokens[1]) == "OK"
+    server.redis(ADMIN)("PUBLISH", "a:2", "y")
+    path("tokens", before)
+    assert bool(client.file.read(1)) == stays
+
+
+def test_a_frame_for_another_layout_leaves_no_line(cluster: Cluster) -> None:
+    a, token = cluster[0], create(cluster)
+    spec = {"name": "redis-7", "partitions": 4, "slots": "on", "replication_factor": 1}
+    settled(a, "POST", "/v1/tables", spec, token=ADMIN)
+    client, other = a.redis(token), a.redis(token)
+    assert [client("SELECT", 7), client("FLUSHDB")] == ["OK", "OK"]
+    assert other("CLIENT", "KILL", "ID", client("CLIENT", "ID")) == 1
+    other("CONFIG", "RESETSTAT")
+    await_line(a, who=(who := whoami(a, token)["name"]), action="CONFIG")
+    lines = lines_of(Path(a.work, "data", "audit.jsonl"))
+    flushes = [x for x in lines if (x.get("who"), x.get("action")) == (who, "FLUSHDB")]
+    assert {x["status"] for x in flushes} == {200}

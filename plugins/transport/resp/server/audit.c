@@ -7,7 +7,7 @@
  * hanging up. */
 #include <ctype.h>
 
-#include "server.h"
+#include "session/session.h"
 
 #define ACTION_SIZE 48u
 
@@ -149,6 +149,21 @@ static int lacks_channels(const struct call *call, struct row row)
            call->database != CHANNELS_DB && !token_may_read(call->conn, CHANNELS_DB);
 }
 
+/* The replies of a subscriber come through its line, without notes. */
+static int is_denied_subscription(struct conn *c, const char *commands, struct row row)
+{
+    struct words w;
+    int is_denied;
+
+    if (!command_is(row.command, SUBSCRIBES) || !c->was_restricted ||
+        !words_init(&w, c, commands + row.at, row.argc)) {
+        return 0;
+    }
+    is_denied = token_denial(c, CHANNELS_DB, row.command, w.argv, row.argc) != DENIAL_NONE;
+    words_fini(&w, c);
+    return is_denied;
+}
+
 /* A script may flush in a loop, so this counts no more than `max`. */
 static size_t flushes_count(struct kvs_reader notes, size_t max)
 {
@@ -185,6 +200,9 @@ void audit_frame(const struct call *call, struct kvs_slice commands, const struc
 
             if (denial.ptr == NULL && lacks_channels(call, all[i])) {
                 denial = kvs_slice_str("this token does not cover the table of the channels");
+            } else if (denial.ptr == NULL &&
+                       is_denied_subscription(call->conn, commands.ptr, all[i])) {
+                denial = kvs_slice_str("this caller has no permissions for the command or channel");
             }
             result_report(call->conn, call, commands.ptr, all[i], denial.ptr != NULL ? 403 : 200,
                           denial);

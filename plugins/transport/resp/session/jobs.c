@@ -469,6 +469,7 @@ static void error_take(struct conn *c, const char *error,
 
     need_used(c, 1);
     intent_end(call);
+    call->is_unreported &= !is_repeated;
     refuse(c, error, is_repeated);
     c->tracking->is_excepted &= (uint32_t)is_repeated;
     tracking_replied(c, is_in_doubt);
@@ -572,6 +573,7 @@ static int exec_done(struct conn *c, const struct output *o, const char *error)
         return 0;
     }
     if (need_is_open(c)) {
+        c->job->call->is_unreported = 0;
         session_insert(c, kvs_slice_str(EXEC));
     } else {
         uint64_t ns = job_time(c->job->call, kvs_buf_slice(&c->multi->queued), c->multi->count);

@@ -191,6 +191,7 @@ static void on_done(struct call *call, struct kvs_slice bytes, const char *error
 
     if (call->is_outdated || (error != NULL && call_needs_unmixing(call))) {
         s->is_returned = 1;
+        call->is_unreported = 0;
     } else if (error != NULL) {
         error_take(s, error);
     } else if (!output_take(s, bytes)) {

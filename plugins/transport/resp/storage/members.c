@@ -2,6 +2,7 @@
  *
  * The members that a line has on one loop; see lines.h. */
 #include "lines.h"
+#include "restrictions.h"
 
 #define LOST_PER_TURN 256u
 
@@ -106,7 +107,7 @@ static int may_stay(const struct member *m, const struct permit *next)
     if (m->database != CHANNELS_DB) {
         return m->line->tables == NULL;
     }
-    return (restrictions == NULL || texts_equal(restrictions, m->permit->call->req.restrictions)) &&
+    return restrictions_keep_subscriptions(restrictions, m->permit->call->req.restrictions) &&
            (!m->hears_keys || tables_cover(next->tables, m->line->tables));
 }
 
