@@ -58,7 +58,7 @@ done <<'ROOMS'
 core host api access conf sched obs base
 plugins/service/storage api reach node replica engine . memory
 plugins/transport/resp session server waiting storage conn
-sdk/ctl redis sizing backup items files cluster whole config bench frame
+sdk/ctl redis documents sizing backup items files cluster whole config bench frame
 ROOMS
 
 # Folders that only include their own files, public headers, and the list of a table's members.

@@ -3,11 +3,14 @@
  * kvsctl redis check: what would not work in kvs, judging by the commands that a server has
  * counted, its settings and its keys; see move.h. */
 #include <ctype.h>
+#include <strings.h>
 
 #include "redis/move.h"
 #include "redis_slots.h"
 
-#define SLOW_US 1000000
+#define SLOW_US        1000000
+#define NOTIFY_LETTERS "Ag$lshzxetdnKEm" /* that kvs accepts */
+#define JSON_DEPTH_MAX 128u              /* of command-json */
 
 /* Of operators, replicas and monitoring, which programs do not need. */
 static const char *const OF_OPERATORS[] = {"acl",
@@ -110,6 +113,8 @@ struct checker {
     struct sizer *sizer;
     uint64_t memory_bytes;
     int has_rewriters, has_scripters, has_listers;
+    int lacks_json, has_json_calls;
+    uint64_t unusable_count;    /* of documents */
     uint64_t long_tagged_count; /* of keys */
     uint64_t advised_db;        /* the last one that needs pieces, plus 1 */
 };
@@ -131,9 +136,15 @@ static void on_begin(struct sink *s, const struct key *key)
 
 static void on_part(struct sink *s, enum part part, const struct kvs_slice *words, size_t count)
 {
-    struct sink *sizer = &((struct checker *)s)->sizer->sink;
+    struct checker *c = (struct checker *)s;
+    struct document d;
 
-    sizer->part(sizer, part, words, count);
+    if (c->key.kind == KIND_DOCUMENT &&
+        (!document_inspect(words[0], &d) || d.depth > JSON_DEPTH_MAX)) {
+        move_note(c->move, &c->move->key, "is too deep for the JSON commands of kvs, or not UTF-8");
+        c->unusable_count++;
+    }
+    c->sizer->sink.part(&c->sizer->sink, part, words, count);
 }
 
 static void on_lose(struct sink *s, enum loss loss)
@@ -203,7 +214,10 @@ static void check_commands(struct checker *c)
         c->has_rewriters |= kvs_word_index(name, REWRITERS) >= 0;
         c->has_scripters |= kvs_word_index(name, SCRIPTERS) >= 0;
         c->has_listers |= kvs_word_index(name, LISTERS) >= 0;
-        if (!kvs_has(m, name)) {
+        if (c->lacks_json && name.len > strlen("json.") &&
+            strncasecmp(name.ptr, "json.", strlen("json.")) == 0) {
+            c->has_json_calls = 1;
+        } else if (!kvs_has(m, name)) {
             struct kvs_slice sub = name, parent = kvs_list_next(&sub, '|');
             int is_operators = kvs_word_index(name, OF_OPERATORS) >= 0 ||
                                kvs_word_index(parent, OF_OPERATORS) >= 0;
@@ -216,6 +230,35 @@ static void check_commands(struct checker *c)
                 is_operators ? c->of_operators : c->lacking,
                 json_pack("{s:s, s:I}", "command", text, "calls", (json_int_t)calls));
         }
+    }
+}
+
+/* Adds the classes under which kvs sends the same events. Like Valkey, it counts `hexpired` as an
+ * expiry, where Redis counts it as an event of a hash. */
+static void check_notifications(struct checker *c, struct kvs_slice info)
+{
+    struct move *m = c->move;
+    struct reply r = side_ask(m->source, DB_PROBE, "CONFIG GET notify-keyspace-events", NULL);
+    const char *given = key_text(m->ctl, reply_at(r, 1).text), *kept = "", *lacking = "";
+
+    if (*given == '\0') {
+        return;
+    }
+    for (const char *letter = given; *letter != '\0'; letter++) {
+        const char **list = strchr(NOTIFY_LETTERS, *letter) != NULL ? &kept : &lacking;
+
+        *list = textf(m->ctl, "%s%c", *list, *letter);
+    }
+    if (strchr(given, 'h') != NULL && strpbrk(given, "Ax") == NULL &&
+        m->source->has_field_deadlines && info_value(info, "valkey_version").len == 0) {
+        kept = textf(m->ctl, "%sx", kept);
+    }
+    note(c, textf(m->ctl,
+                  "it sends keyspace notifications, and settings are not copied. Send this to kvs: "
+                  "CONFIG SET notify-keyspace-events %s",
+                  *kept == '\0' ? "\"\"" : kept));
+    if (*lacking != '\0') {
+        note(c, textf(m->ctl, "kvs lacks the notifications with the flags '%s'", lacking));
     }
 }
 
@@ -255,14 +298,7 @@ static void check_settings(struct checker *c, struct kvs_slice info)
                    side_table(m->target, db, table),
                    has_table ? "" : " --partitions 1 --max-value-bytes 16MiB", limit));
     }
-    /* This advice comes second, because following it creates a table. */
-    r = side_ask(m->source, DB_PROBE, "CONFIG GET notify-keyspace-events", NULL);
-    if (reply_at(r, 1).text.len > 0) {
-        note(c, textf(m->ctl,
-                      "it sends keyspace notifications, and settings are not copied. Send this to "
-                      "kvs: CONFIG SET notify-keyspace-events %s",
-                      key_text(m->ctl, reply_at(r, 1).text)));
-    }
+    check_notifications(c, info); /* second, because following its advice creates a table */
     for (r = side_ask(m->source, DB_PROBE, "SLOWLOG GET 128", NULL);
          r.type == '*' && r.text.len > 0;) {
         struct reply entry = reply_next(&r.text);
@@ -274,6 +310,19 @@ static void check_settings(struct checker *c, struct kvs_slice info)
                           span_text(m->ctl, (uint64_t)reply_at(entry, 2).number / 1000)));
             break;
         }
+    }
+}
+
+static void check_documents(struct checker *c)
+{
+    struct move *m = c->move;
+
+    if (c->lacks_json && (c->has_json_calls || m->has_documents)) {
+        note(c, "it uses JSON, whose commands are a plugin in kvs: " JSON_PLUGIN_ADVICE);
+    }
+    if (c->unusable_count > 0) {
+        note(c, textf(m->ctl, "%s can be copied, but then read only with GET",
+                      plural(m->ctl, c->unusable_count, "JSON document", "JSON documents")));
     }
 }
 
@@ -373,11 +422,13 @@ enum outcome check_redis_run(struct ctl *ctl)
     json_t *o;
 
     move_probe(m);
+    c.lacks_json = !side_has_json(m->target);
     check_commands(&c);
     if (is_fine(&m->trouble)) {
         check_settings(&c, info);
         acl_check(m, c.notes);
         check_keys(&c, info);
+        check_documents(&c);
     }
     if (m->source->is_cluster_node) {
         check_slots(&c);

@@ -262,6 +262,21 @@ static void check_sides(struct move *m)
     }
 }
 
+/* On the way back, only the user knows which strings are documents. */
+static void check_json_target(struct move *m)
+{
+    int has_json = side_has_json(m->target);
+
+    if (!has_json && option_set(m->ctl, "as-json")) {
+        trouble_set(&m->trouble, REFUSED,
+                    "%s lacks JSON.SET. Load its module for JSON, or leave out --as-json",
+                    m->target->label);
+    } else if (has_json && !option_set(m->ctl, "as-json") && !m->target->is_other_kvs &&
+               is_fine(&m->trouble)) {
+        move_note(m, NULL, "JSON documents arrive as strings, unless --as-json names their keys");
+    }
+}
+
 static void make_plan(struct move *m, FILE *file, const char *path)
 {
     m->is_survey = m->is_silent = 1;
@@ -308,6 +323,10 @@ static void carry_out(struct move *m, FILE *file, const char *path)
         trouble_set(&m->trouble, REFUSED, "%s has evicted keys during the copy: raise %s",
                     m->target->label, m->target->kind->memory_setting);
     }
+    if (m->has_documents && !side_has_json(m->target)) {
+        move_note(m, NULL,
+                  "kvs has the JSON documents, but not their commands: " JSON_PLUGIN_ADVICE);
+    }
     if (option_set(m->ctl, "follow")) {
         follow_conclude(m);
     }
@@ -319,6 +338,9 @@ static void side_write(struct move *m, const char *path)
     struct sizer *sizer = NULL;
 
     check_sides(m);
+    if (m->target->kind == &SERVER_SIDE) {
+        check_json_target(m);
+    }
     if (is_fine(&m->trouble) && m->target->kind == &KVS_SIDE &&
         !option_set(m->ctl, "no-estimate")) {
         sizer = sizer_new(m);
@@ -393,6 +415,9 @@ static enum outcome copy_run(struct ctl *ctl)
     if (option_set(ctl, "follow") && !is_address(other)) {
         return fail(ctl, MISUSED, "--follow needs a server, as in redis://old:6379");
     }
+    if (to == NULL && option_set(ctl, "as-json")) {
+        return fail(ctl, MISUSED, "--as-json needs --to: a copy into kvs takes JSON keys anyway");
+    }
     if (to != NULL && strcmp(to, "-") == 0) {
         return fail(ctl, MISUSED, "--to needs the name of a file: it cannot write to a pipe");
     }
@@ -434,6 +459,8 @@ static const struct option_row COPY_OPTIONS[] = {
     {"format", FORMAT_REDIS "|" FORMAT_VALKEY,
      "write a file for that server or a later one,\nwith the deadlines of hash fields",
      OPTION_CHOICE},
+    {"as-json", "PATTERN", "with --to: these strings become JSON keys;\nmay be repeated",
+     OPTION_TEXT},
     {"new-streams", NULL, "write a file for Valkey 9.1, Redis 8.8 or later", OPTION_FLAG},
     {"lose", "WHAT,..",
      "go on without what the target cannot keep:\ngroups, field-deadlines, producers, functions,\n"

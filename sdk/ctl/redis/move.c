@@ -5,6 +5,7 @@
 #include "redis/rdb_file.h"
 
 #define COMMAND_SLACK_BYTES (512u << 10) /* a request fits this besides the largest member */
+#define LOADED_DEPTH_MAX    127u         /* of a document that every module loads from a file */
 
 const char *const LOSS_NAMES[LOSS_COUNT + 1] = {
     "groups", "field-deadlines", "producers", "functions", "modules", "large", "databases", NULL};
@@ -14,7 +15,7 @@ static const char *const LOSS_TEXTS[LOSS_COUNT] = {
     "has fields with deadlines",
     "has idempotent producers",
     "has functions",
-    "has the type of a module, or an unknown one",
+    "is a JSON document in an unknown encoding (copy it from its server instead)",
     "has a member above 16 MiB, or a string above 512 MiB",
     "is in a database above the setting `databases` (see --db)"};
 
@@ -43,9 +44,9 @@ static int byte_matches(const unsigned char **p, unsigned char c)
     return is_found != is_negated;
 }
 
-static int pattern_matches(const struct move *m, struct kvs_slice name)
+static int pattern_matches(const char *pattern, struct kvs_slice name)
 {
-    const unsigned char *p = (const unsigned char *)m->pattern, *after_star = NULL;
+    const unsigned char *p = (const unsigned char *)pattern, *after_star = NULL;
     size_t i = 0, again = 0;
 
     while (p != NULL && (i < name.len || *p != '\0')) {
@@ -93,7 +94,40 @@ int move_matches(const struct move *m, struct kvs_slice name)
 {
     struct kvs_slice own = without_aside(name);
 
-    return (own.len == name.len || m->lists_asides) && pattern_matches(m, own);
+    return (own.len == name.len || m->lists_asides) && pattern_matches(m->pattern, own);
+}
+
+int move_matches_as_json(const struct move *m, struct kvs_slice name)
+{
+    const char *pattern;
+
+    for (size_t at = 0; (pattern = option_next(m->ctl, "as-json", &at)) != NULL;) {
+        if (pattern_matches(pattern, name)) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* A server judges each document itself, but would refuse a whole file because of one. */
+int move_makes_document(struct move *m, const struct key *key, struct kvs_slice text)
+{
+    struct document d;
+
+    if (is_long_string(key) || !move_matches_as_json(m, key->name)) {
+        return 0;
+    }
+    if (!document_inspect(text, &d)) {
+        move_note(m, key, "is not JSON, so it stays a string");
+        return 0;
+    }
+    if (m->target == NULL && (d.depth > LOADED_DEPTH_MAX || d.has_huge_number)) {
+        move_warn(m, key,
+                  "stays a string: it is too deep, or has too large a number, for a server to load "
+                  "it as JSON");
+        return 0;
+    }
+    return 1;
 }
 
 struct route *move_route(struct move *m, uint32_t db)
@@ -196,16 +230,34 @@ void move_say(struct move *m, const char *line)
     }
 }
 
+static void loss_describe(struct kvs_buf *b, const struct key *key, enum loss loss)
+{
+    if (loss == LOSS_MODULES && strcmp(key->type, DOCUMENT_TYPE) != 0) {
+        kvs_buf_append_str(b, "has the type '");
+        key_append(b, kvs_slice_str(key->type));
+        kvs_buf_append_str(b, "' of a module or a later version");
+    } else if (loss == LOSS_LARGE && key->kind == KIND_DOCUMENT) {
+        kvs_buf_append_str(b, "is a JSON document above 16 MiB, or too deep");
+    } else {
+        kvs_buf_append_str(b, LOSS_TEXTS[loss]);
+    }
+}
+
 void move_lose(struct move *m, const struct key *key, enum loss loss)
 {
     const char *target = m->target == NULL ? "the file" : m->target->label;
+    struct kvs_buf what;
     char text[400];
 
     if (m->is_silent) {
         m->tally.losses[loss]++;
         return;
     }
-    (void)snprintf(text, sizeof text, "%s, which %s cannot keep", LOSS_TEXTS[loss], target);
+    buf_begin(&what);
+    loss_describe(&what, key, loss);
+    (void)snprintf(text, sizeof text, "%.*s, which %s cannot keep", (int)what.len, what.ptr,
+                   target);
+    kvs_buf_fini(&what);
     /* A key that is followed comes again with each change. */
     m->tally.losses[loss] += print_once(m, "warning", key, text) || m->follower == NULL;
     if (!m->is_survey && (m->allowed & 1u << loss) == 0) {
@@ -333,7 +385,10 @@ static void gate_begin(struct sink *gate, const struct key *key)
         gate_lose(gate, is_library ? LOSS_FUNCTIONS : LOSS_MODULES);
     } else if (key->kind == KIND_STRING && key->size > STRING_BYTES_MAX) {
         gate_lose(gate, LOSS_LARGE);
+    } else if (is_long_string(key) && move_matches_as_json(m, key->name)) {
+        move_note(m, key, "is above 16 MiB, so it stays a string");
     }
+    m->has_documents |= key->kind == KIND_DOCUMENT && m->state == KEY_OPEN;
     if (m->sink != NULL && (m->state == KEY_OPEN ||
                             (route != NULL && m->state != KEY_IGNORED && m->follower != NULL))) {
         passed.db = route == NULL ? 0 : route->to;

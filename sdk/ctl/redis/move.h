@@ -17,6 +17,7 @@
 #ifndef CTL_REDIS_MOVE_H
 #define CTL_REDIS_MOVE_H
 
+#include "documents/documents.h"
 #include "redis/side.h"
 #include "sizing/sizing.h"
 
@@ -64,6 +65,7 @@ struct move {
     int is_sampling; /* only the first members of each collection are read, and no strings */
     struct tally tally;
     int has_announced, has_written;
+    int has_documents;      /* one has passed the gate */
     int lists_asides;       /* keys with ASIDE_SUFFIX match too */
     size_t listed_size_min; /* read_names leaves out shorter names */
     uint64_t evictions;     /* of the source, before those that the target does not reflect */
@@ -102,6 +104,13 @@ static inline int move_lacks(const struct move *m, enum loss loss)
     return (m->lacking & 1u << loss) != 0;
 }
 
+#define JSON_PLUGIN_ADVICE "add `plugins.command.json: {}` to the settings of each storage server"
+
+static inline int side_has_json(struct side *s)
+{
+    return side_knows(s, "JSON.SET");
+}
+
 /* The values of --format, for a file with the deadlines of fields. */
 #define FORMAT_REDIS  "redis-7.4"
 #define FORMAT_VALKEY "valkey-9.1"
@@ -111,6 +120,9 @@ int has_new_streams(struct ctl *ctl); /* see rdb_is_disputed */
 void aside_name(struct kvs_buf *to, struct kvs_slice name, int keeps_slot);
 struct kvs_slice without_aside(struct kvs_slice name);
 int move_matches(const struct move *m, struct kvs_slice name);
+int move_matches_as_json(const struct move *m, struct kvs_slice name);
+/* Whether --as-json turns this string into a document. If it matches and cannot, says why. */
+int move_makes_document(struct move *m, const struct key *key, struct kvs_slice text);
 /* Counts and prints a loss. Ends the work unless it is allowed. */
 void move_lose(struct move *m, const struct key *key, enum loss loss);
 /* Takes the key in the gate back from the sink, uncounted, so that it can begin again. */

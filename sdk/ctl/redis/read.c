@@ -28,6 +28,7 @@ static const struct {
     [KIND_HASH] = {"hash", "HLEN ?", "HSCAN ? ? COUNT ?", "HGETALL ?"},
     [KIND_ZSET] = {"zset", "ZCARD ?", "ZSCAN ? ? COUNT ?", "ZRANGE ? 0 -1 WITHSCORES"},
     [KIND_STREAM] = {"stream", "XLEN ?", "XRANGE ? ? + COUNT ?", "XINFO STREAM ? FULL COUNT 0"},
+    [KIND_DOCUMENT] = {DOCUMENT_TYPE, NULL, "JSON.GET ?", "JSON.GET ?"},
     [KIND_OTHER] = {"", NULL, NULL, NULL},
 };
 
@@ -61,6 +62,11 @@ static struct position first_position(const struct reader *r, const struct key *
 static int is_scanned(const struct key *key)
 {
     return key->kind == KIND_SET || key->kind == KIND_HASH || key->kind == KIND_ZSET;
+}
+
+static int is_one_text(const struct key *key)
+{
+    return key->kind == KIND_STRING || key->kind == KIND_DOCUMENT;
 }
 
 static int has_pages(const struct reader *r, const struct key *key)
@@ -253,6 +259,9 @@ static void read_heads(struct reader *r, struct key *keys, size_t count)
                !kvs_slice_eq_str(type.text, KINDS[k->kind].type)) {
             k->kind++;
         }
+        if (k->kind == KIND_OTHER) {
+            (void)snprintf(k->type, sizeof k->type, "%.*s", (int)type.text.len, type.text.ptr);
+        }
         if (KINDS[k->kind].size != NULL) {
             commands_add(&r->commands, KINDS[k->kind].size, &k->name);
         }
@@ -265,7 +274,9 @@ static void read_heads(struct reader *r, struct key *keys, size_t count)
     }
     replies = side_run(r->side, keys->db, RUN_READ, &r->commands);
     for (struct key *k = keys; k < keys + count; k++) {
-        int64_t size = KINDS[k->kind].size == NULL ? 0 : reply_next(&replies).number, usage;
+        int64_t size =
+            KINDS[k->kind].size == NULL ? k->kind == KIND_DOCUMENT : reply_next(&replies).number;
+        int64_t usage;
 
         k->size = size > 0 ? (uint64_t)size : 0;
         usage = has_usage(r, k) ? reply_next(&replies).number : 0; /* 0 if it is refused */
@@ -284,14 +295,30 @@ static void key_begin(struct reader *r, const struct key *key)
     r->sink->begin(r->sink, key);
 }
 
+/* Begins a string or a document, and passes on all of its text. */
+static void text_take(struct reader *r, const struct key *key, struct kvs_slice text)
+{
+    struct key taken = *key;
+
+    if (r->sink == &r->move->gate && move_makes_document(r->move, key, text)) {
+        taken.kind = KIND_DOCUMENT;
+    }
+    key_begin(r, &taken);
+    r->sink->part(r->sink, PART_MEMBER, &text, 1);
+}
+
 /* Passes on the key, but not its end. */
 static void read_value(struct reader *r, const struct key *key, struct reply page)
 {
+    if (is_one_text(key) && has_pages(r, key) && page.type == '$') {
+        text_take(r, key, page.text);
+        return;
+    }
     key_begin(r, key);
-    if (has_pages(r, key) && key->kind != KIND_STRING) {
+    if (has_pages(r, key) && !is_one_text(key)) {
         read_collection(r, key, page);
-    } else if (has_pages(r, key) && is_value(r, page, key)) {
-        r->sink->part(r->sink, PART_MEMBER, &page.text, 1);
+    } else if (has_pages(r, key)) {
+        (void)is_value(r, page, key); /* it is an error */
     } else if (is_long_string(key) && !r->move->is_sampling) {
         read_long_string(r, key);
     }
@@ -360,14 +387,16 @@ static int read_at_once(struct reader *r, struct key *key)
     replies = side_run(r->side, key->db, RUN_AT_ONCE, &r->commands);
     all = start_take(r, key, 1, &replies);
     if (all.type == '-' && key->kind != KIND_NONE) {
-        r->is_torn = reply_says(all, "WRONGTYPE") || reply_says(all, "no such key");
+        r->is_torn = says_key_has_changed(all);
         return 0;
+    }
+    if (is_one_text(key)) {
+        text_take(r, key, all.text);
+        return 1;
     }
     key_begin(r, key);
     r->is_one_reply = 1;
-    if (key->kind == KIND_STRING) {
-        r->sink->part(r->sink, PART_MEMBER, &all.text, 1);
-    } else if (key->kind == KIND_STREAM) {
+    if (key->kind == KIND_STREAM) {
         stream_take_whole(r, all);
     } else if (key->kind != KIND_NONE) {
         (void)members_take(r, key, all, &(struct position){"0", 1});

@@ -21,11 +21,17 @@ struct reader {
     uint64_t state_digest; /* of a stream: its last ID and its groups */
 };
 
+static inline int says_key_has_changed(struct reply reply)
+{
+    return reply_says(reply, "WRONGTYPE") || reply_says(reply, "no such key") ||
+           reply_says(reply, "wrong Redis type"); /* RedisJSON */
+}
+
 /* Returns whether the reply is no error. An error ends the work, unless the key has just
  * changed. */
 static inline int is_value(struct reader *r, struct reply reply, const struct key *key)
 {
-    if (reply_says(reply, "WRONGTYPE") || reply_says(reply, "no such key")) {
+    if (says_key_has_changed(reply)) {
         r->is_torn = 1;
     } else if (reply.type == '-' && !reply_says(reply, "NOGROUP")) {
         side_refused(r->side, reply, "read", key);

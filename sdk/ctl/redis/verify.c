@@ -17,6 +17,7 @@ struct digest {
     /* Of the fields that expire: their first deadline, the sum of their digests, and that of each
      * digest times its deadline. Clocks may differ, but the distances between deadlines do not. */
     uint64_t first_ms, timed, weighted;
+    uint64_t document; /* of a text that may be compared as JSON, and is valid; otherwise 0 */
     enum kind kind;
     int is_outline;
 };
@@ -27,6 +28,7 @@ struct digester {
     struct sink sink; /* must be first */
     const struct comparison *comparison;
     struct digest *at;
+    const struct digest *original; /* of the same key in the source; NULL while that is read */
     struct key key;
     struct kvs_buf ids; /* of the entries of that stream, in their order */
     uint64_t group;     /* digest of its name */
@@ -90,12 +92,24 @@ static void deadline_add(struct digester *d, struct kvs_slice field, uint64_t ms
     at->weighted += weight * ms;
 }
 
+static int may_be_document(const struct digester *d)
+{
+    return d->key.kind == KIND_DOCUMENT ||
+           (d->key.kind == KIND_STRING && !is_long_string(&d->key) &&
+            (d->original != NULL ? d->original->kind == KIND_DOCUMENT
+                                 : move_matches_as_json(d->comparison->move, d->key.name)));
+}
+
 /* Where the order is not defined, digests are added up. */
 static void on_part(struct sink *s, enum part part, const struct kvs_slice *words, size_t count)
 {
     struct digester *d = (struct digester *)s;
     struct digest *at = d->at;
+    struct document document;
 
+    if (may_be_document(d) && document_inspect(words[0], &document)) {
+        at->document = document.digest;
+    }
     if (part == PART_MEMBER && at->kind == KIND_STREAM && !d->comparison->is_sample) {
         struct id id = id_of(words[0]);
 
@@ -143,14 +157,21 @@ static void on_lose(struct sink *s, enum loss loss)
 
 static int on_end(struct sink *s)
 {
-    ((struct digester *)s)->at++;
+    struct digester *d = (struct digester *)s;
+
+    d->at++;
+    d->original = d->original == NULL ? NULL : d->original + 1;
     return 1;
 }
 
 static void read_digests(const struct comparison *c, struct side *s, uint32_t db,
-                         const struct kvs_slice *names, size_t count, struct digest *ret)
+                         const struct kvs_slice *names, size_t count,
+                         const struct digest *originals, struct digest *ret)
 {
-    struct digester d = {.sink = {on_begin, on_part, on_lose, on_end}, .comparison = c, .at = ret};
+    struct digester d = {.sink = {on_begin, on_part, on_lose, on_end},
+                         .comparison = c,
+                         .at = ret,
+                         .original = originals};
 
     memset(ret, 0, count * sizeof *ret);
     buf_begin(&d.ids);
@@ -172,6 +193,19 @@ static int deadlines_differ(const struct digest *a, const struct digest *b, uint
            a->weighted - a->timed * a->first_ms != b->weighted - b->timed * b->first_ms;
 }
 
+static enum kind kind_in_kvs(const struct digest *d)
+{
+    return d->kind == KIND_DOCUMENT ? KIND_STRING : d->kind;
+}
+
+static int values_differ(const struct digest *a, const struct digest *b)
+{
+    if (a->document != 0 && b->document != 0) {
+        return a->document != b->document;
+    }
+    return a->is_outline || b->is_outline ? a->size != b->size : a->value != b->value;
+}
+
 /* Returns what differs, or NULL. */
 static const char *difference(const struct comparison *c, const struct digest *a,
                               const struct digest *b)
@@ -186,7 +220,7 @@ static const char *difference(const struct comparison *c, const struct digest *a
         b->expires_ms < now_ms() + (uint64_t)m->target->clock_ms + DEADLINE_SLACK_MS) {
         return NULL; /* it has expired */
     }
-    if (a->kind != b->kind) {
+    if (kind_in_kvs(a) != kind_in_kvs(b)) {
         int may_be_lost = (a->kind == KIND_NONE && c->has_evicted) ||
                           (b->kind == KIND_NONE && c->is_sample &&
                            m->tally.losses[LOSS_MODULES] + m->tally.losses[LOSS_LARGE] > 0);
@@ -196,7 +230,7 @@ static const char *difference(const struct comparison *c, const struct digest *a
                : b->kind == KIND_NONE ? "is missing in the copy"
                                       : "has another type";
     }
-    if (a->is_outline || b->is_outline ? a->size != b->size : a->value != b->value) {
+    if (values_differ(a, b)) {
         return "has another value";
     }
     if (a->kind != KIND_NONE && distance(a->expires_ms, b->expires_ms) > slack_ms) {
@@ -237,8 +271,8 @@ static void compare(void *comparison, uint32_t db, const struct kvs_slice *names
     const struct route *route = move_route(m, db);
     char text[ID_SIZE];
 
-    read_digests(c, m->source, db, names, count, a);
-    read_digests(c, m->target, route == NULL ? db : route->to, names, count, b);
+    read_digests(c, m->source, db, names, count, NULL, a);
+    read_digests(c, m->target, route == NULL ? db : route->to, names, count, a, b);
     c->has_evicted = c->has_evicted || (c->is_sample && move_has_evicted(m));
     for (size_t i = 0; i < count && is_fine(&m->trouble); i++) {
         const char *what = difference(c, &a[i], &b[i]);

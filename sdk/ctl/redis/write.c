@@ -127,6 +127,10 @@ static void judge(struct writer *w, struct reply command, struct reply reply, in
                reply_says(reply, "NOGROUP") ||
                (is_group && reply_says(reply, "requires the key"))) {
         return;
+    } else if (kvs_slice_eq_str(name, "JSON.SET")) {
+        move_warn(w->move, &key,
+                  textf(w->move->ctl, "stays a string, because JSON.SET has refused it: %s",
+                        key_text(w->move->ctl, reply.text)));
     } else if ((is_group || is_library) && reply_says(reply, "ERR")) {
         if (is_library) {
             move_warn(w->move, &key,
@@ -406,7 +410,10 @@ static void on_begin(struct sink *s, const struct key *key)
     set_unclaimed(w, key, 0);
     w->key = *key;
     w->length = 0;
-    if (key->kind != KIND_STRING && key->kind != KIND_LIBRARY) {
+    if (key->kind == KIND_DOCUMENT && w->side->kind == &KVS_SIDE) {
+        w->key.kind = KIND_STRING;
+    }
+    if (w->key.kind != KIND_STRING && key->kind != KIND_LIBRARY) {
         commands_add(&w->draft, w->side->kind->delete_form, &key->name);
     }
 }
@@ -492,6 +499,9 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
         put_of_stream(w, part, words);
     } else if (w->key.kind == KIND_STRING) {
         set_string(w, words[0]);
+    } else if (w->key.kind == KIND_DOCUMENT) { /* one that the module refuses must not be lost */
+        commands_add(&w->draft, "JSON.SET ? . ?", WORDS(w->key.name, words[0]));
+        commands_add(&w->draft, "SET ? ? NX", WORDS(w->key.name, words[0]));
     } else if (w->key.kind == KIND_LIBRARY) {
         w->side->kind->create(w->side, w->db);
         commands_add(&w->draft, "FUNCTION LOAD REPLACE ?", words);

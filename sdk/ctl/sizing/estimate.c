@@ -121,7 +121,7 @@ void demand_add(struct demand *d, const struct member_sample *s)
 
     d->item_count++;
     d->bytes += s->key.name.len;
-    if (s->count == 0 || s->key.kind == KIND_STRING) {
+    if (s->count == 0 || s->key.kind == KIND_STRING || s->key.kind == KIND_DOCUMENT) {
         d->bytes += s->count == 0 ? s->key.size : s->bytes;
         return;
     }

@@ -3,7 +3,7 @@
  * Values in RDB, the format in which Redis and Valkey write snapshots and the replies of DUMP.
  *
  *   input.c    lengths, strings, and the entries of listpacks and ziplists
- *   read.c     values;  stream.c  streams
+ *   read.c     values;  stream.c  streams;  modules.c  JSON documents
  *   write.c    writes values in their plain encodings
  *   payload.c  DUMP and RESTORE, for procedure-redis. Whole files are in sdk/ctl/redis
  *
@@ -56,6 +56,9 @@ enum rdb_code {
     RDB_DATABASE = 254,
     RDB_END = 255,
 };
+
+/* What precedes each value that a module has saved. */
+enum rdb_tag { TAG_END, TAG_SIGNED, TAG_UNSIGNED, TAG_FLOAT, TAG_DOUBLE, TAG_STRING };
 
 uint64_t rdb_crc(uint64_t crc, const void *bytes, size_t len);
 
@@ -119,8 +122,9 @@ struct rdb {
     int is_valkey, is_in_key, is_stopped;
     int is_base; /* the file belongs to an append-only log, and lacks the changes after it */
     int lacks_checksum;
-    uint64_t earliest_ms; /* of the deadlines in the current hash */
-    struct id top;        /* of the last entry of the current stream */
+    uint64_t earliest_ms;    /* of the deadlines in the current hash */
+    uint64_t module_version; /* of the current value of a module */
+    struct id top;           /* of the last entry of the current stream */
     struct kvs_buf name, first, second, packed, words;
     /* Why the reading has ended early, or "". After that, all reads return zeros. */
     char wrong[240];
@@ -179,5 +183,8 @@ int64_t rdb_signed(uint64_t bits, unsigned bit_count);
 struct kvs_slice signed_word(int64_t n, char text[ID_SIZE]);
 
 void rdb_read_stream(struct rdb *r, unsigned level);
+/* Sets the type of the key, and its kind if rdb_read_document can read what follows. */
+void rdb_read_module_id(struct rdb *r, struct key *key);
+void rdb_read_document(struct rdb *r);
 
 #endif

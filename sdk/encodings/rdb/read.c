@@ -135,21 +135,6 @@ static void read_intset(struct rdb *r)
     }
 }
 
-void rdb_skip_module(struct rdb *r)
-{
-    for (uint64_t tag = rdb_length(r); tag != 0 && rdb_is_ok(r); tag = rdb_length(r)) {
-        if (tag <= 2) {
-            (void)rdb_length(r);
-        } else if (tag <= 4) {
-            (void)rdb_fixed(r, tag == 3 ? 4 : 8);
-        } else if (tag == 5) {
-            (void)rdb_string(r, &r->first);
-        } else {
-            rdb_damaged(r, "the data of a module");
-        }
-    }
-}
-
 static void read_members(struct rdb *r, uint32_t code)
 {
     for (uint64_t n = rdb_length(r); n > 0 && rdb_is_ok(r); n--) {
@@ -233,7 +218,6 @@ static void read_value(struct rdb *r, uint32_t code)
         rdb_read_stream(r, t->detail);
         break;
     case FORM_MODULE:
-        rdb_skip_lengths(r, 1);
         rdb_skip_module(r);
         break;
     default:
@@ -246,15 +230,20 @@ void rdb_read_key(struct rdb *r, uint32_t code, struct key *key)
     struct kvs_slice text =
         r->file != NULL || code == RDB_LIBRARY ? rdb_string(r, &r->name) : kvs_slice("", 0);
 
+    key->kind = code == RDB_LIBRARY ? KIND_LIBRARY : TYPES[code].kind;
+    if (code == RDB_MODULE) {
+        rdb_read_module_id(r, key);
+    }
     if (!rdb_is_ok(r)) {
         return;
     }
-    key->kind = code == RDB_LIBRARY ? KIND_LIBRARY : TYPES[code].kind;
     key->name = code == RDB_LIBRARY ? library_title(text) : text;
     r->sink->begin(r->sink, key);
     r->is_in_key = 1;
     if (code == RDB_LIBRARY) {
         rdb_part(r, PART_MEMBER, &text, 1);
+    } else if (key->kind == KIND_DOCUMENT) {
+        rdb_read_document(r);
     } else {
         read_value(r, code);
     }

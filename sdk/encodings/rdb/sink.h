@@ -15,8 +15,9 @@ enum kind {
     KIND_HASH,
     KIND_ZSET,
     KIND_STREAM,
-    KIND_OTHER,   /* of a module, or of a later version */
-    KIND_LIBRARY, /* not a key, but a library of functions; its only member is the code */
+    KIND_DOCUMENT, /* of a module for JSON; its only member is the text */
+    KIND_OTHER,    /* of another module, or of a later version */
+    KIND_LIBRARY,  /* not a key, but a library of functions; its only member is the code */
 };
 
 struct key {
@@ -28,9 +29,14 @@ struct key {
     uint64_t member_bytes;  /* only from a server: the size that a member probably has */
     int may_have_deadlines; /* a hash whose fields may; a reader of RDB does not set it */
     int is_outline;         /* it comes without its members, to save time */
+    char type[16];          /* of KIND_OTHER: as TYPE names it */
 };
 
 #define STRING_BYTES_MAX (512u << 20)
+
+#define DOCUMENT_TYPE      "ReJSON-RL"
+#define DOCUMENT_BYTES_MAX KVS_VALUE_SIZE_MAX
+#define DOCUMENT_DEPTH_MAX 512u /* of one that is decoded */
 
 /* A server's string above the size of an item comes as several members, which follow each other. */
 static inline int is_long_string(const struct key *key)

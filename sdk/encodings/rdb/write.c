@@ -6,7 +6,8 @@
 
 #define NODE_ENTRIES       100u
 #define NODE_BYTES         4096u
-#define REDIS_DEADLINE_MAX ((UINT64_C(1) << 46) - 1) /* of a field */
+#define REDIS_DEADLINE_MAX ((UINT64_C(1) << 46) - 1)    /* of a field */
+#define DOCUMENT_ID        UINT64_C(0x45e25238df912c03) /* version 3; see modules.c */
 
 /* A pending entry as its consumer lists it, or the consumer itself. */
 struct owned {
@@ -309,7 +310,8 @@ static void put_of_group(struct rdb_writer *w, enum part part, const struct kvs_
 
 static int has_count(const struct key *key)
 {
-    return is_long_string(key) || (key->kind != KIND_STRING && key->kind != KIND_LIBRARY);
+    return is_long_string(key) ||
+           (key->kind != KIND_STRING && key->kind != KIND_DOCUMENT && key->kind != KIND_LIBRARY);
 }
 
 /* The type of the current key if it is written with deadlines; otherwise 0. */
@@ -335,8 +337,9 @@ static void put_field(struct rdb_writer *w, const struct kvs_slice *words, size_
 void rdb_write_begin(struct rdb_writer *w, const struct key *key)
 {
     static const uint8_t CODES[] = {
-        [KIND_LIST] = RDB_LIST, [KIND_SET] = RDB_SET,         [KIND_HASH] = RDB_HASH,
-        [KIND_ZSET] = RDB_ZSET, [KIND_STREAM] = RDB_STREAM_1, [KIND_LIBRARY] = RDB_LIBRARY};
+        [KIND_LIST] = RDB_LIST,      [KIND_SET] = RDB_SET,         [KIND_HASH] = RDB_HASH,
+        [KIND_ZSET] = RDB_ZSET,      [KIND_STREAM] = RDB_STREAM_1, [KIND_DOCUMENT] = RDB_MODULE,
+        [KIND_LIBRARY] = RDB_LIBRARY};
 
     w->key = *key;
     w->count = w->length = 0;
@@ -394,6 +397,12 @@ void rdb_write_part(struct rdb_writer *w, enum part part, const struct kvs_slice
         put_of_group(w, part, words, count);
     } else if (w->key.kind == KIND_STREAM) {
         put_entry(w, words, count);
+    } else if (w->key.kind == KIND_DOCUMENT) {
+        rdb_put_length(&w->out, DOCUMENT_ID);
+        rdb_put_length(&w->out, TAG_STRING);
+        put_string(&w->out, words[0]);
+        rdb_put_length(&w->out, TAG_END);
+        w->count++;
     } else if (is_long_string(&w->key)) {
         kvs_buf_append(&w->out, words[0].ptr, words[0].len);
         w->count += words[0].len;

@@ -125,6 +125,22 @@ def following():
     followed(redis, kvs, [redis.url], lambda: redis.c("SWAPDB", 0, 11), lambda: redis.c("FLUSHDB"), lambda: restart(redis))
 
 
+def advised_notifications():
+    """Redis sends `hexpired` with the flag h. One before 7.4 passes for a later one by the name of a command."""
+    redis = Redis()
+    if "unknown command" in redis.c("HPEXPIRETIME"):
+        redis = Redis("--rename-command", "HSTRLEN", "HPEXPIRETIME")
+    for flags in "Eh", "Ehoc", "Ex" if b"valkey_version" in redis.c("INFO") else "EhocS":  # it keeps the last that it knows
+        redis.c("CONFIG", "SET", "notify-keyspace-events", flags)
+    advice = next(note for note in kvs.ctl("check", redis.url, status=8)["notes"] if "Send this" in note)
+    c, listener = connect(kvs.port), connect(kvs.port)
+    check(c(*advice.split("kvs: ")[1].split()) == "OK", advice)
+    listener("SUBSCRIBE", "__keyevent@0__:hexpired")
+    c.pipeline([("HSET", "brief", "a", 1), ("HPEXPIRE", "brief", 1, "FIELDS", 1, "a")])
+    check(listener.read()[2] == b"brief", "hexpired")
+    c("CONFIG", "SET", "notify-keyspace-events", "")
+
+
 def crashes():
     """kvs is killed within large keys, so batches with an unknown outcome are sent again."""
     redis = Redis()
@@ -198,7 +214,7 @@ def subcommands():
 
 
 kvs = Kvs()
-for case in (both_ways, access, tokens, following, crashes, unfit_targets, checks, users, subcommands):
+for case in (both_ways, access, tokens, following, crashes, unfit_targets, advised_notifications, checks, users, subcommands):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         case()
 kvs.stop()

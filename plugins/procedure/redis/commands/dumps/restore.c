@@ -124,13 +124,13 @@ static void on_lose(struct sink *s, enum loss loss)
     struct reader *r = (struct reader *)s;
 
     (void)call_check(r->call, loss == LOSS_LARGE ? FAILURE_VALUE_SIZE : 0);
-    r->lost = loss == LOSS_MODULES ? BAD_PAYLOAD ": kvs has no modules"
+    r->lost = loss == LOSS_MODULES ? BAD_PAYLOAD ": kvs cannot read this value of a module"
                                    : BAD_PAYLOAD ": this stream uses features of Redis 8";
 }
 
 static void on_begin(struct sink *s, const struct key *key)
 {
-    ((struct reader *)s)->to->kind = key->kind;
+    ((struct reader *)s)->to->kind = key->kind == KIND_DOCUMENT ? KIND_STRING : key->kind;
     if (key->kind == KIND_OTHER) {
         on_lose(s, LOSS_MODULES);
     }

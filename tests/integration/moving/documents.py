@@ -1,0 +1,161 @@
+# SPDX-License-Identifier: MIT
+"""JSON keys, in both directions. Without a module for JSON, json_mock.c stands in.
+
+    [REDIS=PROGRAM JSON_MODULE=PATH] documents.py SOURCE_DIR BUILD_DIR"""
+import json
+import os
+import pathlib
+import random
+import signal
+import subprocess
+import sys
+
+import document_forms as forms
+from relays import relay
+from samples import FAR
+from world import WORK, Kvs, Redis, check, same, until
+
+MODULE = ("--loadmodule", os.environ.get("JSON_MODULE", os.path.abspath(sys.argv[2] + "/tests/json_mock.so")))
+FILE, JSON = pathlib.Path(WORK, "documents.rdb"), "ReJSON-RL"
+chance = random.Random(1)
+DOCUMENTS = {b"doc:%d" % i: v for i, v in enumerate([*forms.SCALARS, *(forms.document(chance) for _ in range(60))])}
+TEXTS = {key: forms.text(v) for key, v in DOCUMENTS.items()}
+
+
+def texts(server, keys):
+    """In one spelling, which keeps the order of members and the types of numbers."""
+    replies = server.c.pipeline([("GET" if server is kvs else "JSON.GET", key) for key in keys])
+    return {key: forms.text(json.loads(r)) if isinstance(r, bytes) else r for key, r in zip(keys, replies)}
+
+
+def fill():
+    redis.c.pipeline([("FLUSHALL",), *(("JSON.SET", key, ".", text) for key, text in TEXTS.items()), ("PEXPIREAT", "doc:1", FAR)])
+
+
+def arrived(server, what):
+    same(texts(server, TEXTS), TEXTS, what)
+    check([server.c("PEXPIRETIME", key) for key in ("doc:0", "doc:1")] == [-1, FAR], "the expiry times " + what)
+
+
+def all_encodings():
+    rows = [(v, form) for v in DOCUMENTS.values() for form in forms.forms(v)] + forms.typed_arrays()
+    expected = {b"%d" % i: forms.text(v) for i, (v, _) in enumerate(rows)}
+    values = dict(zip(expected, (form for _, form in rows)))
+    FILE.write_bytes(forms.file(values, FAR))
+    kvs.ctl("copy", FILE, "--replace")
+    same(texts(kvs, expected), expected, "from a file")
+    check(kvs.c("PEXPIRETIME", 0) == FAR, "the expiry time")
+    kvs.c.pipeline([("FLUSHDB",), *(("RESTORE", key, 0, forms.payload(form)) for key, form in values.items())])
+    same(texts(kvs, expected), expected, "by RESTORE")
+    for form in forms.forms({"a": [1.5, "b", None, -300]}):
+        cut = kvs.c.pipeline([("RESTORE", "cut", 0, forms.payload(form[:end])) for end in range(len(form))])
+        check(all(r.startswith("ERR") for r in cut), f"payloads that end early: {cut}")
+
+
+def what_cannot_be_kept():
+    lost = {b"filter": forms.module(4, forms.number(1), "MBbloom--"), b"later": forms.module(5, forms.string(b"1")),
+            b"tag": forms.module(4, forms.string(b"\xc2\x41\1")), b"deep": forms.module(4, forms.string(b"\x81" * 600 + b"\1"))}
+    for key, form in lost.items():
+        check(kvs.c("RESTORE", key, 0, forms.payload(form)).startswith("ERR"), f"RESTORE of {key}")
+    lost.update({b"large:%d" % i: form for i, form in enumerate(forms.forms(["\1" * (3 << 20), 1]))})
+    FILE.write_bytes(forms.file({**lost, b"kept": forms.forms(1)[0]}, FAR))
+    kvs.ctl("copy", FILE, "--replace", status=1, says=["--lose modules,large", "type 'MBbloom--'", "unknown encoding", "document above 16 MiB"])
+    check(kvs.ctl("copy", FILE, "--replace", "--lose", "all")["refused"] == len(lost) and kvs.c("KEYS", "*") == [b"kept"], kvs.said)
+    redis.c.pipeline([("FLUSHALL",), *(("JSON.SET", key, ".", forms.text("x" * ((16 << 20) - less))) for key, less in (("fits", 2), ("large", 1)))])
+    found = kvs.ctl("check", redis.url, status=8, says=["'large' in database 0 is a JSON document above", "--lose large"])
+    check(16 << 20 < found["memory_bytes"] < 17 << 20, kvs.said)
+    kvs.ctl("copy", redis.url, "--replace", "--lose", "large")
+    check(kvs.c("KEYS", "*") == [b"fits"], kvs.said)
+
+
+def from_a_server():
+    fill()
+    found = kvs.ctl("check", redis.url, status=8, says="plugins.command.json")
+    check(not found["lacking"] and 1 < found["memory_bytes"] / sum(map(len, TEXTS.values())) < 1.2, kvs.said)
+    redis.c("SAVE")
+    for source in redis.url, redis.dump:
+        kvs.ctl("copy", source, "--replace", says="plugins.command.json")
+        arrived(kvs, "from " + source)
+    kvs.c.pipeline([("FLUSHDB",), *(("RESTORE", key, FAR if key == b"doc:1" else 0, redis.c("DUMP", key), "ABSTTL") for key in TEXTS)])
+    arrived(kvs, "by DUMP")
+    with relay(redis.port, rb"JSON\.GET", 1, lambda _: redis.c.pipeline([("DEL", "doc:2"), ("SET", "doc:3", "plain")])) as port:
+        kvs.ctl("copy", f"redis://127.0.0.1:{port}", "--replace", "--no-estimate", "--match", "doc:[23]")
+    check(kvs.c("MGET", "doc:2", "doc:3") == [None, b"plain"], "documents that are replaced while they are read")
+
+
+def altered(v):
+    if not v or not isinstance(v, (dict, list)):
+        return chance.choice([other for other in (*forms.SCALARS, [], {}) if forms.text(other) != forms.text(v)])
+    copy, at = v.copy(), chance.choice(list(v) if isinstance(v, dict) else range(len(v)))
+    copy[at] = altered(v[at])
+    return copy
+
+
+def comparing():
+    equal = [("[100,0,0.1,1e3]", "[1E+2,-0.0,0.10000000000000001,1000.00]"), ('"/"', r'"\/"')]
+    equal += [(forms.text(v), json.dumps(v, indent=1, sort_keys=True)) for v in DOCUMENTS.values()]
+    unequal = [("[1,2]", "[2,1]"), ("[[1],2]", "[[1,2]]"), ('{"a":1,"b":2}', '{"a":2,"b":1}'), ('{"a":"b"}', '{"b":"a"}'), ("1", '"1"'),
+               (2**53, 2**53 + 1), (0.3, 0.1 + 0.2), ("[]", "{}"), ("[1]", "[1"), ("1", "1 1"), ("1", "")]
+    unequal += [(forms.text(v), forms.text(altered(v))) for v in DOCUMENTS.values()]
+    redis.c.pipeline([("FLUSHALL",), ("SET", "string", "[1]"), *(("JSON.SET", i, ".", a) for i, (a, _) in enumerate(unequal + equal))])
+    kvs.c.pipeline([("FLUSHDB",), ("SET", "string", "[ 1]"), *(("SET", i, b) for i, (_, b) in enumerate(unequal + equal))])
+    found = {row["key"] for row in kvs.ctl("verify", redis.url, "--all", status=8)["keys"]}
+    check(found == {"string", *map(str, range(len(unequal)))}, kvs.said)
+
+
+def the_way_back():
+    fill()
+    kvs.ctl("copy", redis.url, "--replace")
+    strings = {"doc:text": b"{fox", "doc:empty": b"", "doc:bytes": b'"\xff"', "doc:deep": b"[" * 200 + b"]" * 200, "other": b"{}"}
+    kvs.c.pipeline([("RPUSH", "doc:list", 1), ("SET", "also", " [ 1 ] "), *(("SET", *pair, "PXAT", FAR) for pair in strings.items())])
+    kvs.ctl("copy", "--to", redis.url, "--replace", says="unless --as-json")
+    option, says = ("--as-json", "doc:*", "--as-json", "also"), ["'doc:text' in database 0 is not JSON", "'doc:deep' in database 0 stays a string"]
+    kvs.ctl("copy", "--to", redis.url, "--merge", *option, says=says)
+    kvs.ctl("verify", redis.url)
+    kvs.c("MSET", "doc:huge", "1e999", "doc:zero", "0e999")
+    kvs.ctl("copy", "--to", FILE, "--replace", *option, says=[*says, "doc:huge", "doc:zero"])
+    for server in redis, Redis(*MODULE, dump=FILE):
+        arrived(server, "on the way back")
+        check([server.c("TYPE", key) for key in ("also", "doc:list")] == [JSON, "list"], "the types")
+        same({key: (server.c("GET", key), server.c("PEXPIRETIME", key)) for key in strings}, {k: (v, FAR) for k, v in strings.items()}, "strings")
+    plain = Redis()
+    plain.c("SET", "stays", 1)
+    kvs.ctl("copy", "--to", plain.url, "--replace", *option, status=1, says="lacks JSON.SET")
+    check(plain.c("KEYS", "*") == [b"stays"], "the target has changed")
+    kvs.ctl("copy", redis.url, *option, status=2, says="needs --to")
+
+
+def followed(source, target, words, changes):
+    with subprocess.Popen(kvs.words("copy", *words, "--follow", "--replace"), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                          stderr=subprocess.STDOUT) as copy:
+        try:
+            for name, *rest in changes:
+                source.c(name, "doc:new", *rest)
+                until(lambda: texts(target, ["doc:new"]) == texts(source, ["doc:new"]), f"it follows {name}")
+        finally:
+            copy.send_signal(signal.SIGUSR1)
+        said = copy.communicate()[0].decode()
+    check(copy.returncode == 0 and "Start the programs" in said, said)
+    arrived(target, "after following")
+
+
+def following():
+    fill()
+    changes = [("JSON.SET", ".", "1"), ("DEL",), ("JSON.SET", ".", '{"a":[1],"b":true,"n":1,"s":""}')]
+    if "JSON_MODULE" in os.environ:
+        changes += [("JSON.ARRAPPEND", ".a", 2, 3), ("JSON.ARRINSERT", ".a", 0, 4), ("JSON.ARRPOP", ".a"), ("JSON.ARRTRIM", ".a", 0, 0),
+                    ("JSON.CLEAR", ".a"), ("JSON.TOGGLE", ".b"), ("JSON.NUMINCRBY", ".n", 0.1), ("JSON.NUMMULTBY", ".n", 3),
+                    ("JSON.STRAPPEND", ".s", '"x"'), ("JSON.MSET", ".m", 1), ("JSON.DEL", ".a"), ("JSON.DEL",)]
+    followed(redis, kvs, [redis.url], changes)
+    followed(kvs, redis, ["--to", redis.url, "--as-json", "doc:*"], [("SET", "2"), ("DEL",), ("SET", '{ "a": 1e2 }')])
+
+
+kvs, redis = Kvs(), Redis(*MODULE)
+all_encodings()
+from_a_server()
+comparing()
+the_way_back()
+following()
+what_cannot_be_kept()
+kvs.stop()
+print("documents arrive exactly")
