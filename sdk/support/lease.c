@@ -5,6 +5,8 @@
  *   CHECK the table -> TAKE the item -> RENEW it, until it is no longer ours -> CHECK
  *                        '- it exists -> AWAIT its end -> CHECK
  *
+ * A shutdown waits for the write that is on its way, and then tries once to RELEASE the item.
+ *
  * There is one call at a time. A write that fails is repeated with the same idempotency key, and
  * counts from its first attempt. A grant that comes late is announced only after a renewal. */
 #include "kvs/lease.h"
@@ -21,13 +23,14 @@
 #define TTL_MIN_MS   1000u
 #define TTL_MAX_MS   86400000u
 #define RETRY_MS     250u
+#define RELEASE_MS   1000u
 #define AWAIT        "30s"
 #define AWAIT_MAX_MS 40000u
 #define VERSION_SIZE 48u
 
 static const struct kvs_mem_tag lease_memory = {"leases"};
 
-enum step { STEP_CHECK, STEP_TAKE, STEP_AWAIT, STEP_RENEW };
+enum step { STEP_CHECK, STEP_TAKE, STEP_AWAIT, STEP_RENEW, STEP_RELEASE };
 
 struct kvs_contender {
     struct kvs_call call; /* must be first */
@@ -38,7 +41,10 @@ struct kvs_contender {
     enum step step;
     struct kvs_timer *pause, *expiry; /* the latter runs between on_gained and on_lost */
     uint64_t sent_ms, valid_ms;
-    int is_calling, is_stopped;
+    int is_calling, is_leaving, is_stopped;
+    struct kvs_timer *patience; /* runs until on_released is called */
+    void (*on_released)(void *arg);
+    void *released_arg;
     uint32_t logged;                                 /* checksum of the last problem */
     uint64_t idempotency_key[2];                     /* of the step */
     char version[VERSION_SIZE], fence[VERSION_SIZE]; /* without a fence, it renews no more */
@@ -145,9 +151,21 @@ static struct kvs_slice member_of(struct kvs_slice json, const char *wanted)
     return kvs_slice("", 0);
 }
 
-static void on_written(struct kvs_contender *c, struct kvs_slice results)
+/* Returns whether the write has succeeded. */
+static int version_take(struct kvs_contender *c, struct kvs_slice results)
 {
     struct kvs_slice status = member_of(results, "status"), version = member_of(results, "version");
+
+    if (version.len == 0 || status.len == 0 || status.ptr[0] != '2') {
+        return 0;
+    }
+    (void)snprintf(c->version, sizeof c->version, "%.*s", (int)version.len, version.ptr);
+    return 1;
+}
+
+static void on_written(struct kvs_contender *c, struct kvs_slice results)
+{
+    struct kvs_slice status = member_of(results, "status");
     char text[256], *dash;
 
     if (kvs_slice_eq_str(status, "412") || kvs_slice_eq_str(status, "404")) {
@@ -155,12 +173,11 @@ static void on_written(struct kvs_contender *c, struct kvs_slice results)
         step_begin(c, STEP_AWAIT, 0);
         return;
     }
-    if (version.len == 0 || status.len == 0 || status.ptr[0] != '2') {
+    if (!version_take(c, results)) {
         (void)snprintf(text, sizeof text, "%.*s", (int)results.len, results.ptr);
         step_repeat(c, text);
         return;
     }
-    (void)snprintf(c->version, sizeof c->version, "%.*s", (int)version.len, version.ptr);
     if (c->step == STEP_TAKE) {
         unsigned long long epoch = strtoull(c->version, &dash, 10);
 
@@ -168,6 +185,24 @@ static void on_written(struct kvs_contender *c, struct kvs_slice results)
                        *dash == '-' ? strtoull(dash + 1, NULL, 10) : 0);
     }
     hold(c);
+}
+
+static void on_left(void *arg)
+{
+    struct kvs_contender *c = arg;
+
+    c->patience = NULL;
+    c->on_released(c->released_arg);
+}
+
+static void leave(struct kvs_contender *c, int may_have_item)
+{
+    if (may_have_item) {
+        step_begin(c, STEP_RELEASE, 0);
+    } else if (c->patience != NULL) {
+        c->host->timer_stop(c->host->ctx, c->patience);
+        on_left(c);
+    }
 }
 
 static void contender_free(struct kvs_contender *c)
@@ -184,6 +219,11 @@ static void on_reply(struct kvs_call *call, int rc)
     c->is_calling = 0;
     if (c->is_stopped) {
         contender_free(c);
+    } else if (c->is_leaving) {
+        int has_written = (c->step == STEP_TAKE || c->step == STEP_RENEW) && rc == 0 &&
+                          version_take(c, call->reply);
+
+        leave(c, has_written || c->step == STEP_RENEW);
     } else if (rc != 0) {
         step_repeat(c, rc == KVS_ENOTFOUND ? "load service-storage on this server"
                                            : kvs_code_text(rc));
@@ -214,13 +254,17 @@ static void write_prepare(struct kvs_contender *c)
 {
     struct kvs_buf *b = &c->body;
 
-    kvs_buf_printf(b, "[{\"ttl\":\"%" PRIu64 "ms\",\"key\":", c->conf.ttl_ms);
-    kvs_json_str(b, kvs_slice_str(c->conf.key));
+    kvs_buf_append_str(b, "[{");
+    kvs_json_text(b, "key", c->conf.key);
+    if (c->step != STEP_RELEASE) {
+        kvs_buf_printf(b, ",\"ttl\":\"%" PRIu64 "ms\"", c->conf.ttl_ms);
+    }
     if (c->step == STEP_TAKE) {
         kvs_buf_append_str(b, ",\"op\":\"put\",\"if_absent\":true,\"value\":");
         kvs_json_str(b, kvs_slice_str(c->host->node_id));
     } else {
-        kvs_buf_printf(b, ",\"op\":\"touch\",\"if_version\":\"%s\"", c->version);
+        kvs_json_text(b, "op", c->step == STEP_RELEASE ? "delete" : "touch");
+        kvs_json_text(b, "if_version", c->version);
     }
     kvs_buf_append_str(b, "}]");
     c->call.method = "items.batch";
@@ -295,13 +339,33 @@ int kvs_lease_start(const struct kvs_host *host, const struct kvs_lease_conf *co
     return 0;
 }
 
-/* Storage has drained by now, so the item is left to expire. */
+static void on_release(void *arg)
+{
+    struct kvs_contender *c = arg;
+
+    lose(c);
+    kvs_timer_end(c->host, &c->pause);
+    c->is_leaving = 1;
+    c->patience = c->host->timer_start(c->host->ctx, RELEASE_MS, 0, on_left, c);
+    if (!c->is_calling || c->step == STEP_AWAIT) {
+        leave(c, c->step == STEP_RENEW);
+    }
+}
+
+void kvs_lease_release(struct kvs_contender *contender, void (*done)(void *arg), void *arg)
+{
+    contender->on_released = done;
+    contender->released_arg = arg;
+    contender->host->run_on(contender->host->ctx, 0, on_release, contender);
+}
+
 static void on_stop(void *arg)
 {
     struct kvs_contender *c = arg;
 
     lose(c);
     kvs_timer_end(c->host, &c->pause);
+    leave(c, 0);
     c->is_stopped = 1;
     if (c->is_calling) {
         c->host->call_cancel(c->host->ctx, &c->call);

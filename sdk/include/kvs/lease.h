@@ -20,7 +20,7 @@ extern "C" {
 
 struct kvs_lease_conf {
     const char *table, *key; /* valid until kvs_lease_stop has returned */
-    /* After the holder has stopped or died, another server takes over in about this time. From a
+    /* After the holder has died, another server takes over in about this time. From a
      * second to a day; 0: 15 seconds. */
     uint64_t ttl_ms;
     /* These two alternate, on loop 0. The fence is valid until on_lost; compared as text, it is
@@ -35,6 +35,9 @@ struct kvs_contender;
 /* For a plugin's `start`. Returns 0, or KVS_EINVAL. */
 int kvs_lease_start(const struct kvs_host *host, const struct kvs_lease_conf *conf,
                     struct kvs_contender **ret_contender, struct kvs_error *err);
+/* For its `drain`: stops competing, and lets another server take over at once. A holder gets on_lost
+ * first. Calls done(arg) within a second; if storage has not responded, the lease expires. */
+void kvs_lease_release(struct kvs_contender *contender, void (*done)(void *arg), void *arg);
 /* For its `stop`. A holder gets on_lost first. Accepts NULL. */
 void kvs_lease_stop(struct kvs_contender *take_contender);
 /* Ask before each step of the task: after a pause, that may come before on_lost. Only on loop 0. */

@@ -28,8 +28,12 @@ def plugin(source, build, tmp_path_factory):
 
 @pytest.fixture
 def cluster(source, build, plugin):
-    settings = f"node.plugin_dir={plugin.parent}", "plugins.service.report.ttl=3s"
-    return lambda count: Cluster(count, *settings, folders=(str(source), str(build)))
+    return lambda count, ttl="3s": Cluster(
+        count,
+        f"node.plugin_dir={plugin.parent}",
+        f"plugins.service.report.ttl={ttl}",
+        folders=(str(source), str(build)),
+    )
 
 
 def reports(c):
@@ -59,6 +63,15 @@ def test_another_server_takes_over(cluster):
         next_holder(c, fence)
         seen = set(reports(c))
         assert len(dict(seen)) == len(seen), "two servers had one fence"
+
+
+def test_a_holder_that_stops_hands_over(cluster):
+    with cluster(3, ttl="1h") as c:
+        c.create("leases")
+        fence, holder = next_holder(c, "")
+        until("all are in sync", lambda: len(c.partition("leases")["isr"]) == 3)
+        holder.stop()
+        next_holder(c, fence)
 
 
 def test_the_log_says_why_nobody_holds_it(cluster):

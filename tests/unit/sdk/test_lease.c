@@ -27,7 +27,7 @@ static struct world {
     struct kvs_contender *contenders[COUNT], **holder;
     struct exchange exchanges[COUNT];
     uint64_t expires_ms;
-    uint32_t version, delay_ms, lost_percent, gains;
+    uint32_t version, delay_ms, lost_percent, gains, releases;
     char fence[48];
 } w;
 
@@ -60,7 +60,8 @@ static void write_apply(struct exchange *x)
         return;
     }
     assert_true(exists || w.holder == NULL);
-    w.expires_ms = now_ms() + TTL_MS;
+    w.expires_ms = strstr(body, "delete") != NULL ? 0 : now_ms() + TTL_MS;
+    assert_true(w.expires_ms != 0 || w.holder == NULL);
     (void)snprintf(x->reply, sizeof x->reply, "[{\"status\":200,\"version\":\"1-%u\"}]",
                    ++w.version);
 }
@@ -119,8 +120,13 @@ static void on_lost(void *arg)
     w.holder = NULL;
 }
 
-/* Two bad minutes, and a good one. Returns how often the lease was gained. */
-static uint32_t play(uint64_t seed, uint32_t delay_ms, uint32_t lost_percent)
+static void on_released(void *arg)
+{
+    assert_ptr_not_equal(w.holder, arg);
+    w.releases++;
+}
+
+static void world_begin(uint64_t seed, uint32_t delay_ms, uint32_t lost_percent)
 {
     w = (struct world){.delay_ms = delay_ms, .lost_percent = lost_percent};
     w.mock = kvs_mock_new(&(struct kvs_mock_conf){.seed = seed});
@@ -133,18 +139,29 @@ static uint32_t play(uint64_t seed, uint32_t delay_ms, uint32_t lost_percent)
 
         assert_int_equal(kvs_lease_start(w.host, &conf, c, NULL), 0);
     }
-    kvs_mock_fail_alloc(w.mock, 1 + below(100), 1);
-    (void)kvs_mock_run(w.mock, 120000);
-    w.delay_ms = 100;
-    w.lost_percent = 0;
-    (void)kvs_mock_run(w.mock, 60000);
-    assert_non_null(w.holder);
+}
+
+static void world_end(void)
+{
     for (uint32_t i = 0; i < COUNT; i++) {
         kvs_lease_stop(w.contenders[i]);
     }
     assert_null(w.holder);
     (void)kvs_mock_run(w.mock, TTL_MS);
     kvs_mock_free(w.mock);
+}
+
+/* Two bad minutes, and a good one. Returns how often the lease was gained. */
+static uint32_t play(uint64_t seed, uint32_t delay_ms, uint32_t lost_percent)
+{
+    world_begin(seed, delay_ms, lost_percent);
+    kvs_mock_fail_alloc(w.mock, 1 + below(100), 1);
+    (void)kvs_mock_run(w.mock, 120000);
+    w.delay_ms = 100;
+    w.lost_percent = 0;
+    (void)kvs_mock_run(w.mock, 60000);
+    assert_non_null(w.holder);
+    world_end();
     return w.gains;
 }
 
@@ -167,11 +184,65 @@ static void test_holders_never_overlap(void **state)
     assert_true(gains > 200);
 }
 
+/* At any moment. If storage is slow or loses requests, it still ends. */
+static void test_a_release_frees_the_item(void **state)
+{
+    (void)state;
+    for (uint32_t seed = 1; seed <= 300; seed++) {
+        int is_bad = seed % 3 == 0;
+
+        world_begin(seed, is_bad ? 1400 : 200, is_bad ? 30 : 0);
+        (void)kvs_mock_run(w.mock, below(TTL_MS));
+        for (uint32_t i = 0; i < COUNT; i++) {
+            kvs_lease_release(w.contenders[i], on_released, &w.contenders[i]);
+            (void)kvs_mock_run(w.mock, 1001);
+            assert_int_equal(w.releases, i + 1);
+        }
+        assert_true(w.holder == NULL && (is_bad || w.expires_ms == 0));
+        world_end();
+        assert_int_equal(w.releases, COUNT);
+    }
+}
+
+static void test_a_start_needs_all_members_and_a_ttl_in_range(void **state)
+{
+    static const struct {
+        struct kvs_lease_conf conf;
+        const char *refusal;
+    } ROWS[] = {
+        {{NULL, "k", 0, on_gained, on_lost, NULL}, "a table"},
+        {{"t", NULL, 0, on_gained, on_lost, NULL}, "a key"},
+        {{"t", "k", 0, NULL, on_lost, NULL}, "on_gained"},
+        {{"t", "k", 0, on_gained, NULL, NULL}, "on_lost"},
+        {{"t", "k", 999, on_gained, on_lost, NULL}, "ttl"},
+        {{"t", "k", 86400001, on_gained, on_lost, NULL}, "ttl"},
+        {{"t", "k", 0, on_gained, on_lost, NULL}, NULL},
+        {{"t", "k", 1000, on_gained, on_lost, NULL}, NULL},
+        {{"t", "k", 86400000, on_gained, on_lost, NULL}, NULL},
+    };
+
+    (void)state;
+    world_begin(1, 1, 0);
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(ROWS); i++) {
+        struct kvs_contender *c = NULL;
+        struct kvs_error err = {0};
+        int rc = kvs_lease_start(w.host, &ROWS[i].conf, &c, &err);
+
+        assert_int_equal(rc, ROWS[i].refusal == NULL ? 0 : KVS_EINVAL);
+        assert_true(ROWS[i].refusal == NULL ||
+                    (c == NULL && strstr(err.msg, ROWS[i].refusal) != NULL));
+        kvs_lease_stop(c);
+    }
+    world_end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_holder_outlasts_lost_responses),
         cmocka_unit_test(test_holders_never_overlap),
+        cmocka_unit_test(test_a_release_frees_the_item),
+        cmocka_unit_test(test_a_start_needs_all_members_and_a_ttl_in_range),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
