@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
  * See sizing.h. */
+#include <stdlib.h>
+
 #include "sizing/sizing.h"
 
-#define PEEK_MS          5000u
-#define REPLICAS_DEFAULT 3u
+#define PEEK_MS 5000u
 
 void room_begin(struct room *r, struct ctl *ctl, size_t table_count_max)
 {
@@ -12,6 +13,42 @@ void room_begin(struct room *r, struct ctl *ctl, size_t table_count_max)
         .ctl = ctl,
         .nodes = json_object_get(ctl_peek(ctl, NULL, "/v1/nodes", PEEK_MS), "nodes"),
         .demands = kvs_arena_calloc(&ctl->arena, (table_count_max + 1) * sizeof *r->demands)};
+}
+
+/* The dry run of an empty restore says where a new table would go. */
+static const json_t *servers_ask(struct room *r, const char *table)
+{
+    struct ctl *ctl = r->ctl;
+    json_t *body = json_pack("{s:{s:i, s:n}, s:O*}", "table", "partitions", 1, "replication_factor",
+                             "planned", r->planned);
+    char *text = json_dumps(body, JSON_COMPACT);
+    const struct kvs_ask ask = {.verb = "POST",
+                                .path = path_of(ctl, "/v1/tables/%s/restores?dry_run=true", table),
+                                .body = kvs_slice_str(text),
+                                .flags = KVS_ASK_REPEATABLE,
+                                .timeout_ms = PEEK_MS};
+    struct kvs_result *result = NULL;
+    json_t *plan = kvs_ask_run(ctl->client, &ask, &result) == 0
+                       ? json_loadb(result->body.ptr, result->body.len, 0, NULL)
+                       : NULL;
+    json_t *planned = json_object_get(plan, "servers"), *names = json_object(), *server;
+    size_t i;
+
+    json_array_foreach(planned, i, server)
+    {
+        const char *name = s_of(server, "name");
+
+        if (u_of(server, "replicas") > u_of(find_in(r->planned, "name", name), "replicas")) {
+            (void)json_object_set_new(names, name, json_true());
+        }
+    }
+    r->planned = planned != NULL ? planned : r->planned;
+    (void)json_array_append_new(ctl->documents, names);
+    (void)json_array_append_new(ctl->documents, plan);
+    kvs_result_free(result);
+    free(text);
+    json_decref(body);
+    return names;
 }
 
 struct demand *room_demand(struct room *r, const char *table)
@@ -26,8 +63,9 @@ struct demand *room_demand(struct room *r, const char *table)
         d->partitions = json_object_get(
             ctl_peek(ctl, NULL, path_of(ctl, "/v1/tables/%s/partitions", table), PEEK_MS),
             "partitions");
-    } else if (r->cluster == NULL) {
-        r->cluster = ctl_peek(ctl, NULL, "/v1/cluster", PEEK_MS);
+    } else {
+        d->servers = servers_ask(r, table);
+        r->cluster = r->cluster != NULL ? r->cluster : ctl_peek(ctl, NULL, "/v1/cluster", PEEK_MS);
     }
     packing =
         d->definition != NULL ? s_of(d->definition, "packing") : s_of(r->cluster, "redis_packing");
@@ -41,16 +79,14 @@ static int is_active(const json_t *node)
     return strcmp(s_of(node, "state"), "active") == 0;
 }
 
-/* What a server can take, and what it gets for the tables that exist. */
+/* What a server can take, and what it gets. */
 struct share {
-    const json_t *node;
     double room_bytes, bytes;
 };
 
 static struct share share_of(const struct room *r, const json_t *node)
 {
-    struct share s = {node,
-                      (double)u_of(node, "memory_limit_bytes") -
+    struct share s = {(double)u_of(node, "memory_limit_bytes") -
                           (double)u_of(node, "memory_bytes") +
                           (double)u_of(node, "evictable_bytes"),
                       0};
@@ -59,6 +95,7 @@ static struct share share_of(const struct room *r, const json_t *node)
     size_t i;
 
     for (const struct demand *d = r->demands; d < r->demands + r->count; d++) {
+        s.bytes += has(d->servers, s_of(node, "id")) ? (double)demand_memory(d) : 0;
         json_array_foreach(d->partitions, i, partition)
         {
             const json_t *replica =
@@ -78,42 +115,22 @@ static struct share share_of(const struct room *r, const json_t *node)
     return s;
 }
 
-static int by_spare_room(const void *left, const void *right)
-{
-    const struct share *a = left, *b = right;
-    double more = (a->room_bytes - a->bytes) - (b->room_bytes - b->bytes);
-
-    return (more < 0) - (more > 0);
-}
-
-/* A new table is taken to get the servers with the most room. */
 static const char *server_shortage(const struct room *r, double scale)
 {
     struct ctl *ctl = r->ctl;
-    struct share *all =
-        kvs_arena_calloc(&ctl->arena, (json_array_size(r->nodes) + 1) * sizeof *all);
-    size_t count = 0, i;
     const json_t *node;
+    size_t i;
 
     json_array_foreach(r->nodes, i, node)
     {
-        if (is_active(node)) {
-            all[count++] = share_of(r, node);
-        }
-    }
-    for (const struct demand *d = r->demands; d < r->demands + r->count; d++) {
-        qsort(all, count, sizeof *all, by_spare_room);
-        for (i = 0; d->definition == NULL && i < count && i < REPLICAS_DEFAULT; i++) {
-            all[i].bytes += (double)demand_memory(d);
-        }
-    }
-    for (const struct share *s = all; s < all + count; s++) {
-        if (s->bytes * scale > s->room_bytes) {
+        struct share s = share_of(r, node);
+
+        if (is_active(node) && s.bytes * scale > s.room_bytes) {
             return textf(ctl,
                          "the keys need about %s on %s, where the memory_limit of %s leaves %s",
-                         bytes_text(ctl, (uint64_t)s->bytes), shown(ctl, s_of(s->node, "id")),
-                         bytes_text(ctl, u_of(s->node, "memory_limit_bytes")),
-                         bytes_text(ctl, (uint64_t)s->room_bytes));
+                         bytes_text(ctl, (uint64_t)s.bytes), shown(ctl, s_of(node, "id")),
+                         bytes_text(ctl, u_of(node, "memory_limit_bytes")),
+                         bytes_text(ctl, (uint64_t)s.room_bytes));
         }
     }
     return NULL;

@@ -16,6 +16,7 @@
 struct demand {
     const char *table;
     const json_t *definition, *partitions; /* NULL if it does not exist yet */
+    const json_t *servers; /* otherwise: an object with the names of those that would get it */
     int has_blocks, has_leaves;
     uint64_t item_count, bytes; /* of keys and values */
 };
@@ -40,10 +41,11 @@ uint64_t demand_memory(const struct demand *d); /* of one replica */
 
 /* ---- room.c ---------------------------------------------------------------------------------- */
 
-/* What a token may not read counts as unlimited. */
+/* What a token may not ask counts as unlimited. */
 struct room {
     struct ctl *ctl;
     const json_t *cluster, *nodes;
+    json_t *planned; /* what each server gets of the new tables so far */
     struct demand *demands;
     size_t count;
     int keeps_keys; /* otherwise what the tables have now is taken to be replaced */

@@ -27,6 +27,7 @@ struct census {
     uint64_t *bytes; /* the memory of one replica of each partition */
     /* By slot. limit 0: it has none. needed: what it uses when its caches have given way. */
     uint64_t limit[META_NODE_MAX], needed[META_NODE_MAX];
+    uint64_t planned[META_NODE_MAX]; /* replicas that earlier dry runs have given it */
 };
 
 /* Copies the state into a zeroed census. Call census_fini also after KVS_ENOMEM. */

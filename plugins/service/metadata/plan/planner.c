@@ -575,6 +575,9 @@ static void seats_take(struct planner *pl)
 
     (void)zones_number(pl->s, pl->zones);
     census_needs(c, pl->s, pl->needs);
+    for (uint32_t i = 0; i < pl->s->node_count; i++) {
+        pl->loads[i] += (double)c->planned[i] * base;
+    }
     for (uint32_t k = 0; k < pl->s->table_count; k++) {
         for (uint32_t i = c->first[k]; i < c->first[k + 1]; i++) {
             pl->seats[i] =

@@ -69,6 +69,7 @@ static void planned_count(struct survey_plan *v, int sign)
 {
     for (uint32_t i = 0; v->wish.planned != NULL && i < v->census.state.node_count; i++) {
         v->census.needed[i] += (uint64_t)sign * v->wish.planned->portions[i].bytes;
+        v->census.planned[i] = v->wish.planned->portions[i].replicas;
     }
 }
 
