@@ -213,6 +213,13 @@ static inline void frame_head(struct kvs_buf *b, enum frame_kind kind, uint32_t 
     kvs_buf_sized(b, context);
 }
 
+/* Whether the input of a call rewrites items without changing what clients see. */
+static inline int frame_rearranges(struct kvs_slice input)
+{
+    return input.len > 2 && input.ptr[0] == 0 &&
+           (input.ptr[2] == FRAME_PACK || input.ptr[2] == FRAME_RELOCATE);
+}
+
 /* The parts of a frame's output. */
 struct output {
     struct kvs_slice replies;

@@ -386,7 +386,8 @@ static enum outcome ask_to_choose(const struct kept *k)
                                plural(ctl, k->counts[s], "item", "items")));
         }
     }
-    if (!k->is_forced && k->counts[KEPT_TIED] + k->counts[KEPT_UNSURE] > 0) {
+    if (!k->is_forced && k->counts[KEPT_TIED] + k->counts[KEPT_UNSURE] > 0 &&
+        !(k->has_parts && k->counts[KEPT_NEWER] > 0)) {
         explain(ctl, "--force also brings back the missing ones among these.");
     }
     explain(ctl, textf(ctl, "To give them up, and bring back the other %" PRIu64 ":",

@@ -85,20 +85,20 @@ static int changes_part(const struct kept *k, const struct kept_item *it)
                                   strcmp(it->now->item.content_type, KVS_PART_TYPE) == 0);
 }
 
-static void ties_complete(const struct kept *k)
+static void ties_complete(struct kept *k)
 {
     json_t *firsts = json_object();
-    int has_parts = 0;
 
+    k->has_parts = 0;
     for (size_t i = 0; i < kept_count(k); i++) {
         struct kvs_slice key = kept_bytes(k->ctl, kept_at(k, i)->change, "key");
         struct kvs_slice group = kept_bytes(k->ctl, kept_at(k, i)->change, "partition_key");
 
         tie(k, i, number_in(firsts, group.ptr != NULL ? group : key, i));
-        has_parts |= kept_at(k, i)->is_part && kept_at(k, i)->state != KEPT_NEEDLESS;
+        k->has_parts |= kept_at(k, i)->is_part && kept_at(k, i)->state != KEPT_NEEDLESS;
     }
     for (size_t i = 0; i < kept_count(k); i++) {
-        kept_at(k, i)->tie = has_parts ? 0 : k->is_forced ? i : tie_of(k, i);
+        kept_at(k, i)->tie = k->has_parts ? 0 : k->is_forced ? i : tie_of(k, i);
     }
     json_decref(firsts);
 }

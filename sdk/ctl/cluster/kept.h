@@ -75,6 +75,7 @@ struct kept {
     struct layouts layouts;
     struct kvs_buf keys; /* of struct kept_key; the first is empty, and stands for none */
     json_t *ids;         /* the index of each among them */
+    int has_parts;       /* so all items are tied */
     int is_repeated;     /* one of them `is_merged` */
 };
 

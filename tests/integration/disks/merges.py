@@ -372,6 +372,10 @@ def collections_of_either_branch():
     def go_on(c):
         a, late, _ = c.servers
         branch(a, "leader")
+        for pair in pairs:  # upkeep is no reason to give up a write
+            if pair.leader == "none":
+                a.must("PATCH", f"/v1/tables/{pair.name}", {"packing": "leaves"})
+                until("a refusal", lambda p=pair: "partitions merge" in a.ctl("redis", "pack", p.name)[1])
         late.start()
         for pair in pairs:
             until(pair.name + " is noted", lambda p=pair: c.partition(p.name).get("diverged") == [late.name])

@@ -224,6 +224,26 @@ static int call_recall(struct call *c, struct partition *p)
     return 1;
 }
 
+/* R22: the writes that a replica keeps can be merged only into items that have not changed since.
+ * So upkeep that rewrites them has to wait. Returns 1 after responding. */
+static int answer_if_kept(struct call *c, const struct table *t)
+{
+    const struct route *r = &c->wait.route;
+
+    if (t->placements[r->partition].kept_count == 0 || c->engine.task != NULL ||
+        !kvs_slice_eq_str(kvs_arg(r->req, CALL_PROCEDURE), "redis") ||
+        !frame_rearranges(c->engine.input)) {
+        return 0;
+    }
+    admit_end(r->svc, &c->ticket);
+    kvs_refuse(r->req, 409, "conflict",
+               "a replica may keep writes that its leader lacks, and rearranging the keys would "
+               "lose them. First run: kvsctl partitions merge %s/%u",
+               t->name, r->partition);
+    kvs_complete(r->svc->host, r->req);
+    return 1;
+}
+
 static void call_run(struct route *r, const struct table *t, struct partition *p)
 {
     struct call *c = (struct call *)r;
@@ -233,6 +253,9 @@ static void call_run(struct route *r, const struct table *t, struct partition *p
     /* A leader that is cut off would let the call wait for changes that happen elsewhere. */
     if (kvs_wait_ms(r->req) > 0 && !part_in_touch(t->parts[r->partition])) {
         answer_unread(s, r->req, partition_too_few(p), why_not_led(r, UNCONFIRMED));
+        return;
+    }
+    if (answer_if_kept(c, t)) {
         return;
     }
     if (c->engine.task == NULL) {
