@@ -17,6 +17,7 @@
 
 #define LINE_BEGIN "{\"key"
 #define READER_MS  2000 /* to wait for a reader after a failure */
+#define PEEK_MS    5000u
 #define HELD_BYTES (1u << 20)
 
 /* ---- lines ----------------------------------------------------------------------------------- */
@@ -85,6 +86,46 @@ static void place_note(struct exporter *e, struct kvs_slice key, struct kvs_slic
     kvs_buf_append(&e->key, key.ptr, key.len);
     kvs_buf_clear(&e->partition_key);
     kvs_buf_append(&e->partition_key, partition_key.ptr, partition_key.len);
+}
+
+/* ---- tables that are replaced ---------------------------------------------------------------- */
+
+static const json_t *definition_peek(const struct exporter *e)
+{
+    return e->ctl->client == NULL
+               ? NULL
+               : ctl_peek(e->ctl, NULL, path_of(e->ctl, "/v1/tables/%s", e->table), PEEK_MS);
+}
+
+static uint64_t lasting_id(const json_t *table)
+{
+    return u_of(table, has(table, "first_id") ? "first_id" : "id");
+}
+
+enum outcome export_check_table(struct exporter *e)
+{
+    const json_t *now = e->definition == NULL ? NULL : definition_peek(e);
+
+    e->is_replaced = now != NULL && lasting_id(now) != lasting_id(e->definition);
+    return !e->is_replaced ? DONE
+                           : fail(e->ctl, REFUSED,
+                                  "%s was replaced during the export. Export it again", e->table);
+}
+
+/* Whether the table has got its name after the last write to the file. */
+static int is_newer_than(const json_t *table, FILE *file)
+{
+    uint64_t named_ms = u_of(table, "created_at");
+    const json_t *former;
+    struct stat st;
+    size_t i;
+
+    json_array_foreach(json_object_get(table, "former_names"), i, former)
+    {
+        named_ms = u_of(former, "until") > named_ms ? u_of(former, "until") : named_ms;
+    }
+    return fstat(fileno(file), &st) == 0 &&
+           named_ms > (uint64_t)st.st_mtim.tv_sec * 1000 + (uint64_t)st.st_mtim.tv_nsec / 1000000;
 }
 
 /* ---- continuing an export -------------------------------------------------------------------- */
@@ -175,6 +216,10 @@ static enum outcome resume(struct exporter *e)
     free(last);
     if (!ok) {
         return fail(ctl, MISUSED, "%s cannot be continued: its last line is not an item", e->file);
+    }
+    if (e->before > 0 && is_newer_than(e->definition, e->to)) {
+        return fail(ctl, REFUSED, "%s cannot be continued: the table %s is newer. Export it again",
+                    e->file, e->table);
     }
     place_note(e, op.key, op.partition_key);
     return DONE;
@@ -385,7 +430,11 @@ static enum outcome write_all(struct exporter *e)
         alias = alias_after(&e->layouts, alias);
         how = alias == NULL ? DONE : list(e, kvs_slice_str(alias));
     }
-    how = how == DONE && e->needs_copy ? export_copy(e) : how;
+    if (how == DONE) {
+        how = e->needs_copy ? export_copy(e) : e->prefix.len > 0 ? export_check_table(e) : DONE;
+    } else if (how != INTERRUPTED && how != LATER) {
+        (void)export_check_table(e); /* decides whether it may be continued */
+    }
     if (how != DONE && e->kept_bytes < 0 && !isatty(fileno(e->to))) {
         failure_mark(e->to);
     }
@@ -426,6 +475,7 @@ static enum outcome export_run(struct ctl *ctl)
     kvs_arena_init(&e.held.arena, &ctl_heap, NULL, 0);
     kvs_buf_init(&e.key, &ctl_heap, &ctl_memory);
     e.partition_key = e.tagged = e.key;
+    e.definition = definition_peek(&e);
     how = e.file == NULL ? DONE : resume(&e);
     if (how == DONE) {
         catch_interrupt();
@@ -436,7 +486,7 @@ static enum outcome export_run(struct ctl *ctl)
         }
         if (how == DONE) {
             say_exported(&e, begin);
-        } else if (how != MISSING && e.before + e.count > 0) {
+        } else if (how != MISSING && !e.is_replaced && e.before + e.count > 0) {
             how = stopped(&e, how);
         }
     }

@@ -34,12 +34,16 @@ struct exporter {
     struct kvs_buf tagged;             /* room for a line */
     struct layouts layouts;
     struct held held;
-    int needs_copy;
+    const json_t *definition; /* at the start; NULL: the metadata has not responded */
+    int needs_copy, is_replaced;
     struct progress progress;
 };
 
 /* Whether the output already has the item with this name. */
 int export_has(const struct exporter *e, struct kvs_slice key, struct kvs_slice partition_key);
+/* Fails if the name belongs to another table than at the start. A cursor notices that only within
+ * its own list or copy. */
+enum outcome export_check_table(struct exporter *e);
 /* Writes a line, with `tag` at the end of its version. */
 enum outcome export_write(struct exporter *e, struct kvs_slice line, const char *tag);
 /* The version in a line, as servers write it. */

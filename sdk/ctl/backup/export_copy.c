@@ -357,6 +357,7 @@ static enum outcome attempt_run(struct exporter *e, uint32_t number)
     how = how != DONE ? how : heads_sort(&c);
     parts_note(&c);
     spool_fini(&c.heads);
+    how = how != DONE ? how : export_check_table(e);
     how = how != DONE ? how : lines_write(&c);
     kvs_buf_fini(&c.line);
     kvs_buf_fini(&c.spooled);

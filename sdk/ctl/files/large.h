@@ -75,8 +75,9 @@ struct large {
     struct ctl *ctl;
     struct layouts layouts;
     struct tally *tally;
-    int is_used;  /* the table is ordered; otherwise all items are ordinary */
-    int scatters; /* only a partition key holds items in one partition */
+    int is_used;          /* the table is ordered; otherwise all items are ordinary */
+    int scatters;         /* only a partition key holds items in one partition */
+    uint32_t slot_ranges; /* its partitions, if it has slots; otherwise 0 */
     int if_absent, takes_incomplete;
     uint64_t value_bytes_max;
     struct spool spool;

@@ -6,6 +6,7 @@
 
 #include "files/large.h"
 #include "kvs/hashing.h"
+#include "redis_slots.h"
 
 void large_init(struct large *all, struct ctl *ctl, const json_t *table, struct tally *tally)
 {
@@ -16,6 +17,7 @@ void large_init(struct large *all, struct ctl *ctl, const json_t *table, struct 
     all->tally = tally;
     all->is_used = strcmp(s_of(table, "index"), "hash") != 0;
     all->scatters = u_of(table, "partitions") > 1 && strcmp(slots, "on") != 0;
+    all->slot_ranges = strcmp(slots, "on") == 0 ? (uint32_t)u_of(table, "partitions") : 0;
     all->if_absent = option_set(ctl, "if-absent");
     all->takes_incomplete = option_set(ctl, "incomplete");
     all->value_bytes_max = u_of(table, "max_value_bytes");
@@ -173,6 +175,13 @@ int large_take_part(struct large *all, const struct item *item, uint64_t number,
     all->is_unsorted |= kvs_slice_cmp(op->key, kvs_buf_slice(&all->last_key)) < 0;
     buf_set(&all->last_key, op->key);
     if (item_is_transient(op->key, type)) {
+        all->tally->passed++;
+        return 1;
+    }
+    if (kvs_slice_eq_str(op->key, NOTIFY_KEY) &&
+        redis_item_is_misplaced(op->key, type, op->value, all->slot_ranges)) {
+        ctl_warn(all->ctl, "the export is of a database without slots, so its notifications are "
+                           "left out. Turn them on with CONFIG SET notify-keyspace-events");
         all->tally->passed++;
         return 1;
     }

@@ -101,6 +101,26 @@ def test_every_copy_is_lost(trip):
     trip.judge(True)
 
 
+@pytest.mark.parametrize("words", [[], ["--prefix", "k{"]], ids=["all", "prefix"])
+def test_the_table_is_replaced(trip, words, tmp_path):
+    """No file may have keys of both, not even by --resume."""
+    stage, source, file = trip.stage, trip.source, tmp_path / "export"
+    source.redis("SET", "a", 1)
+    stage.run("backup", tmp_path / "b", source.name)
+    file.write_bytes(source.export()[0])
+
+    def replace(_):
+        stage.relay.lock.release()
+        stage.run("restore", tmp_path / "b", "--replace")
+        stage.relay.lock.acquire()
+
+    with stage.relay.acting(b" /v1/tables/", replace, [trip.rng.randrange(3, 6)]):
+        done = source.run("export", *words, status=1)
+    assert done.stdout.endswith(b'{"key') and b"was replaced" in done.stderr
+    assert b"is newer" in source.run("export", "--resume", file, status=1).stderr
+    stage.http("DELETE", f"/v1/tables/{source.name}_replaced")
+
+
 def test_the_export_is_resumed(trip, tmp_path):
     text, file = b"".join(trip.source.export()), tmp_path / "export"
     file.write_bytes(text[: trip.rng.randrange(len(text))])
@@ -118,6 +138,17 @@ def test_the_export_is_interrupted(trip):
     assert export.returncode == 130 and text.endswith(b'{"key')
     trip.load([text], status=1)
     trip.judge(False)
+
+
+def test_the_source_has_notifications(stage, rng):
+    """Without slots, that setting is one item, which several partitions cannot share."""
+    source, target = stage.table(), stage.table(4)
+    Writer(source, rng).fill(KINDS[:-1])
+    source.redis("CONFIG", "SET", "notify-keyspace-events", "Ex")
+    lines = source.export()
+    source.redis("CONFIG", "SET", "notify-keyspace-events", "")
+    assert "notify-keyspace-events" in target.load(lines)
+    assert contents(target) == contents(source)
 
 
 def test_lines_come_in_any_order(trip):
