@@ -47,6 +47,7 @@ static char texts[KVS__FINDING_COUNT][TEXT_SIZE]; /* "": not found; guarded by: 
 static struct told {
     const void *by; /* NULL: the entry is free */
     struct kvs_finding finding;
+    uint64_t until_ms;
     char text[TEXT_SIZE];
 } told[TOLD_MAX]; /* guarded by: lock */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
@@ -91,6 +92,10 @@ void kvs__finding_of_plugin(void *ctx, const struct kvs_finding *finding)
     (void)pthread_mutex_lock(&lock);
     for (struct told *t = told; t < told + TOLD_MAX; t++) {
         if (t->by == NULL || (t->by == ctx && strcmp(t->finding.name, finding->name) == 0)) {
+            t->until_ms = finding->text[0] == '\0' ? finding->from_ms : UINT64_MAX;
+            if (t->by != NULL && finding->text[0] == '\0' && finding->from_ms != 0) {
+                break; /* the former text holds until then */
+            }
             t->by = ctx;
             t->finding = *finding;
             t->finding.text = t->text;
@@ -116,6 +121,16 @@ void kvs__plugin_files_check(void)
     kvs__finding_clear(KVS__PLUGIN_GONE);
 }
 
+static uint32_t token_digest(const struct kvs__token *t)
+{
+    const char *tables = t->tables == NULL ? "*" : t->tables;
+    uint32_t sum = kvs_crc32c(t->role, t->hash, KVS__TOKEN_HASH_SIZE);
+
+    sum = kvs_crc32c(sum ^ t->expires_s, tables, strlen(tables) + 1);
+    return t->restrictions == NULL ? sum
+                                   : kvs_crc32c(sum, t->restrictions, strlen(t->restrictions));
+}
+
 /* A number that is the same on servers whose files let the same callers in. */
 static uint32_t callers_digest(void)
 {
@@ -124,11 +139,7 @@ static uint32_t callers_digest(void)
     uint32_t sum = 0;
 
     for (uint32_t i = 0; i < tokens->count; i++) {
-        const struct kvs__token *t = &tokens->list[i];
-
-        sum += kvs_crc32c(t->role, t->hash, KVS__TOKEN_HASH_SIZE);
-        sum +=
-            t->restrictions == NULL ? 0 : kvs_crc32c(0, t->restrictions, strlen(t->restrictions));
+        sum += token_digest(&tokens->list[i]);
     }
     for (uint64_t i = 0; i < grants->count; i++) {
         sum = kvs_crc32c(sum, grants->items[i], strlen(grants->items[i]));
@@ -170,7 +181,7 @@ static void put_findings(struct kvs_buf *out)
                                                .is_fault = (uint32_t)KINDS[i].is_fault});
     }
     for (const struct told *t = told; t < told + TOLD_MAX && t->by != NULL; t++) {
-        if (!is_repeated(t)) {
+        if (!is_repeated(t) && (uint64_t)time(NULL) < t->until_ms / 1000) {
             put_finding(out, &t->finding);
         }
     }

@@ -126,9 +126,10 @@ int kvs_tls_files_check(const struct kvs_tls_files *files, struct kvs_error *err
     return rc;
 }
 
-/* When the first or the last certificate of a file expires, in Unix seconds; 0 if that is
- * unknown. */
-static int64_t expiry_of(const char *path, int wants_last)
+/* The first or the last such time among the certificates of a file, in Unix seconds; 0 if that is
+ * unknown. With `issued`, only its issuers count. */
+static int64_t time_in(const char *path, time_t (*time_of)(gnutls_x509_crt_t), int wants_last,
+                       gnutls_x509_crt_t issued)
 {
     gnutls_datum_t text = {0};
     gnutls_x509_crt_t *list = NULL;
@@ -140,7 +141,9 @@ static int64_t expiry_of(const char *path, int wants_last)
     }
     if (gnutls_x509_crt_list_import2(&list, &count, &text, GNUTLS_X509_FMT_PEM, 0) >= 0) {
         for (unsigned i = 0; i < count; i++) {
-            int64_t at = gnutls_x509_crt_get_expiration_time(list[i]);
+            int64_t at = issued == NULL || gnutls_x509_crt_check_issuer(issued, list[i])
+                             ? time_of(list[i])
+                             : 0;
 
             if (at > 0 && (found == 0 || (at > found) == wants_last)) {
                 found = at;
@@ -152,6 +155,11 @@ static int64_t expiry_of(const char *path, int wants_last)
     gnutls_memset(text.data, 0, text.size); /* the key may be in the same file */
     gnutls_free(text.data);
     return found;
+}
+
+static int64_t expiry_of(const char *path, int wants_last)
+{
+    return time_in(path, gnutls_x509_crt_get_expiration_time, wants_last, NULL);
 }
 
 /* A chain needs all its certificates. Of authorities one is enough: while they are replaced, the
@@ -188,6 +196,14 @@ static void host_of(const char *address, char ret[HOST_SIZE])
     }
 }
 
+static void chain_free(gnutls_x509_crt_t *chain, unsigned count)
+{
+    while (count > 0) {
+        gnutls_x509_crt_deinit(chain[--count]);
+    }
+    gnutls_free(chain);
+}
+
 /* Why a peer with the same peer_ca would refuse this server; or NULL. */
 static const char *peers_objection(const struct kvs_tls_store *store,
                                    const struct kvs_tls_credentials *c)
@@ -211,14 +227,64 @@ static const char *peers_objection(const struct kvs_tls_store *store,
     } else if (name[0] != '\0' && !gnutls_x509_crt_check_hostname(chain[0], name)) {
         why = "does not name its address";
     }
-    while (count > 0) {
-        gnutls_x509_crt_deinit(chain[--count]);
-    }
-    gnutls_free(chain);
+    chain_free(chain, count);
     return why;
 }
 
-/* Open connections hide both faults until the next restart. */
+/* That of this server's own issuer, if peer_ca has it: a newer CA beside that does not help. */
+static int64_t peer_ca_expiry(const char *path, const struct kvs_tls_credentials *c)
+{
+    gnutls_x509_crt_t *chain;
+    unsigned count;
+    int64_t at = 0;
+
+    if (gnutls_certificate_get_x509_crt(c->client, 0, &chain, &count) >= 0) {
+        at = time_in(path, gnutls_x509_crt_get_expiration_time, 1, chain[count - 1]);
+        chain_free(chain, count);
+    }
+    return at != 0 ? at : expiry_of(path, 1);
+}
+
+static void tell_ca_expiry(const struct kvs_tls_store *store, const struct kvs_tls_credentials *c)
+{
+    const struct kvs_tls_files *files = store->files;
+    int64_t peers = peer_ca_expiry(files->peer_ca, c), clients = expiry_of(files->client_ca, 1);
+    int is_peers = peers != 0 && (clients == 0 || peers <= clients);
+    char text[512] = "";
+
+    if (peers != 0 || clients != 0) {
+        (void)snprintf(text, sizeof text, "has a CA certificate that has expired: '%s'",
+                       is_peers ? files->peer_ca : files->client_ca);
+    }
+    store->host->finding(
+        store->host->ctx,
+        &(struct kvs_finding){.name = "ca_expired",
+                              .advice = "renew it before any server restarts",
+                              .text = text,
+                              .from_ms = (uint64_t)(is_peers ? peers : clients) * 1000,
+                              .is_fault = 1});
+}
+
+static void tell_if_early(const struct kvs_host *host, const char *path)
+{
+    uint64_t valid_ms =
+        (uint64_t)time_in(path, gnutls_x509_crt_get_activation_time, 1, NULL) * 1000;
+    char text[512];
+    struct kvs_finding f = {.name = "certificate_early",
+                            .advice = "check the clocks, and restart no server until it is valid",
+                            .text = text,
+                            .is_fault = 1};
+
+    if (valid_ms > kvs_now_ms(host)) {
+        (void)snprintf(text, sizeof text, "has a certificate that is not valid yet: '%s'", path);
+        host->finding(host->ctx, &f);
+        f.from_ms = valid_ms;
+    }
+    f.text = "";
+    host->finding(host->ctx, &f);
+}
+
+/* Open connections hide these faults until the next restart. */
 static void tell_findings(const struct kvs_tls_store *store, const struct kvs_tls_credentials *c)
 {
     const struct kvs_host *host = store->host;
@@ -229,6 +295,8 @@ static void tell_findings(const struct kvs_tls_store *store, const struct kvs_tl
     if (!KVS_HAS(host, finding) || host->finding == NULL || at <= 0) {
         return;
     }
+    tell_ca_expiry(store, c);
+    tell_if_early(host, path);
     why = peers_objection(store, c);
     if (why != NULL) {
         (void)snprintf(text, sizeof text, "has a certificate that %s: '%s'", why, path);

@@ -7,6 +7,7 @@
  * tick. The ledger keeps the number of those lines for the next start. */
 #include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -54,7 +55,7 @@ struct audit {
     size_t mark_len; /* of the first line, until that is written, if it tells of a crash */
     struct kvs_buf taken;
     size_t written;
-    uint32_t has_failed;
+    uint32_t has_failed, is_closed; /* as the status says */
 };
 
 static const struct kvs_mem_tag memory = {"audit"};
@@ -252,12 +253,14 @@ static int taken_sync(struct audit *a, size_t from, int reason)
 
 static void failure_show(struct audit *a, int reason)
 {
+    uint32_t is_closed = reason != 0 && a->file.fd < 0;
     char text[512] = "";
 
-    if ((reason != 0) == a->has_failed) {
+    if ((reason != 0) == a->has_failed && is_closed == a->is_closed) {
         return;
     }
     a->has_failed = reason != 0;
+    a->is_closed = is_closed;
     if (reason != 0) {
         const char *error = reason == EAGAIN ? "nothing reads the pipe"
                             : reason == FILE_YIELDS
@@ -266,17 +269,21 @@ static void failure_show(struct audit *a, int reason)
 
         KVS_LOG(a->host, KVS_LOG_ERROR, "write_failed", "file='%s' error='%s' effect='retrying'",
                 a->file.path, error);
-        (void)snprintf(text, sizeof text, "cannot write its audit trail '%.300s': %s", a->file.path,
+        (void)snprintf(text, sizeof text, "%s its audit trail '%.300s': %s",
+                       is_closed ? "could not restart: cannot open" : "cannot write", a->file.path,
                        error);
     } else {
         KVS_LOG(a->host, KVS_LOG_INFO, "write_resumed", "file='%s'", a->file.path);
     }
     if (a->host->finding != NULL) {
-        a->host->finding(
-            a->host->ctx,
-            &(struct kvs_finding){.name = "trail_failing",
-                                  .text = text,
-                                  .advice = "if its disk is full, move its files to another one"});
+        a->host->finding(a->host->ctx,
+                         &(struct kvs_finding){
+                             .name = "trail_failing",
+                             .text = text,
+                             .is_fault = is_closed,
+                             .advice = is_closed
+                                           ? "check its folder before the server stops"
+                                           : "if its disk is full, move its files to another one"});
     }
 }
 
@@ -438,6 +445,24 @@ static void audit_fini(void *self)
     kvs_free(a->host, &memory, a, sizeof *a);
 }
 
+/* A missing folder passes if it could be created: it may be the data directory. */
+static int audit_check(const void *conf, struct kvs_error *err)
+{
+    const char *file = ((const struct audit_conf *)conf)->file;
+    char path[PATH_MAX];
+
+    (void)snprintf(path, sizeof path, "%s", file);
+    while (path[0] == '/' && access(path, W_OK) != 0) {
+        char *slash = strrchr(path, '/');
+
+        if (errno != ENOENT) {
+            return kvs_err_os(err, errno, "file: cannot open '%s'", file);
+        }
+        slash[slash == path] = '\0';
+    }
+    return 0;
+}
+
 static int audit_init(const struct kvs_host *host, const void *conf, void **ret_self,
                       struct kvs_error *err)
 {
@@ -524,5 +549,6 @@ static const struct kvs_access_ops OPS = {.size = sizeof OPS,
 
 KVS_PLUGIN(.kind = KVS_KIND_ACCESS, .caps = KVS_CAP_ANY_THREAD, .name = "audit", .version = "1.0.0",
            .summary = "an audit trail: one line of JSON for each request", .opts = OPTS,
-           .conf_size = sizeof(struct audit_conf), .ops = &OPS, .init = audit_init,
-           .start = audit_start, .stop = audit_stop, .fini = audit_fini, .reload = audit_reload);
+           .conf_size = sizeof(struct audit_conf), .ops = &OPS, .check = audit_check,
+           .init = audit_init, .start = audit_start, .stop = audit_stop, .fini = audit_fini,
+           .reload = audit_reload);

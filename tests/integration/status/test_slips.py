@@ -5,6 +5,7 @@ import secrets
 import shutil
 import signal
 import subprocess
+import time
 
 from asking import healthy, reason, suggestion
 from servers import filled, until
@@ -89,6 +90,16 @@ def test_certificates(cluster, tmp_path):
         shell(f"openssl req -new {request} | openssl x509 -req {signing}")
         os.rename(tmp_path / "new", tmp_path / name)
 
+    def postdate(seconds):
+        begin = time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + seconds))
+        (tmp_path / "conf").write_text("[own]\ndatabase=index\nserial=n\n[any]\nCN=supplied\n")
+        shell("openssl req -new -key key -subj /CN=early -out request; : > index")
+        shell(
+            "openssl ca -batch -config conf -name own -policy any -selfsign -keyfile key"
+            f" -md sha256 -rand_serial -startdate {begin} -days 1 -notext -outdir ."
+            " -in request -out new && mv new certificate"
+        )
+
     def shell(line):
         subprocess.run(line, shell=True, check=True, cwd=tmp_path)
 
@@ -103,5 +114,58 @@ def test_certificates(cluster, tmp_path):
     issue("peer_ca", "127.0.0.1", 1)
     suggestion(s, "certificate_differs", "trust")
     healthy(s)
+    issue("peer_ca", "127.0.0.1", 0)
+    reason(s, "ca_expired", "peer_ca")
+    issue("peer_ca", "127.0.0.1", 1)
+    healthy(s)
+    postdate(3600)
+    reason(s, "certificate_early")
+    postdate(2)
+    healthy(s)
     issue("certificate", "127.0.0.1", 0)
     reason(s, "certificate_expired")
+
+
+def test_tokens_files_that_differ(cluster, build, tmp_path):
+    c, file = cluster(2, QUICK), tmp_path / "a"
+
+    def issue(*words):
+        words = build / "bin/kvsd", "token", "new", "--file", file, *words
+        return subprocess.check_output(words, text=True).strip()
+
+    def differs():
+        status, body = s.ask("GET", "/v1/cluster", headers=admin)
+        return "tokens_differ" in str(body) if status == 200 else None
+
+    admin = {"Authorization": "Bearer " + issue("--name=root", "--role=admin")}
+    issue("--name=shop", "--role=writer", "--tables=orders")
+    shutil.copy(file, tmp_path / "b")
+    (tmp_path / "secret").write_text(secrets.token_hex(32))
+    for s in c.servers:
+        s.start(
+            f"node.access.tokens_file={tmp_path / s.name}",
+            f"node.access.cluster_secret_file={tmp_path}/secret",
+        )
+    same = file.read_text()
+    for other in "*", "orders expires=2090-01-01T00:00:00Z":
+        until("they agree", lambda: differs() is False)
+        file.write_text(same.replace("orders", other))
+        until("a suggestion", differs)
+        file.write_text(same)
+
+
+def test_folder_of_the_trail(cluster, source, tmp_path):
+    c, folder = cluster(1, QUICK), tmp_path / "trail"
+    (s,), c.source = c.servers, str(tmp_path)
+    settings = shutil.copytree(source / "etc", tmp_path / "etc") / "standalone.yaml"
+    audit = f"\nplugins:\n  access: {{audit: {{file: {folder}/lines}}}}\n"
+    settings.write_text(settings.read_text().replace("\nplugins:\n", audit))
+    folder.mkdir()
+    s.start()
+    healthy(s)
+    folder.rename(tmp_path / "away")
+    reason(s, "trail_failing", "could not restart")
+    folder.mkdir()
+    healthy(s)
+    settings.write_text(settings.read_text().replace("/lines", "/lines/below/file"))
+    reason(s, "settings_invalid", "cannot open")

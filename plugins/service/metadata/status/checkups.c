@@ -220,7 +220,10 @@ void checkups_suggest(json_t *list, const struct metadata *self)
         suggest(list, "unchecked",
                 json_sprintf("it is unknown whether %s%s could restart", unheard,
                              unheard_count > 1 ? " and others" : ""),
-                "advice", json_string("finish the upgrade; servers tell that since kvs 0.8.0"));
+                "advice",
+                json_string(self->view->state.level >= KVS_LEVEL_PROCEDURES
+                                ? "check its log: it does not reach the metadata leader"
+                                : "finish the upgrade; servers tell that since kvs 0.8.0"));
     }
     for (i = 0; i < KVS_ARRAY_COUNT(DIFFERENCES); i++) {
         suggest_difference(list, servers, &DIFFERENCES[i]);
