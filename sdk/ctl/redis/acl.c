@@ -72,6 +72,12 @@ static void commands_init(struct user *u)
             need_memory(json_object_set_new(u->allowed, name, json_false()) == 0);
         }
     }
+    for (struct kvs_slice names =
+             kvs_slice_str(side_has_json(u->move->source) ? RESTRICTION_JSON_COMMANDS : "");
+         names.len > 0;) {
+        need_memory(json_object_set_new(u->allowed, text_of(ctl, kvs_list_next(&names, ',')),
+                                        json_false()) == 0);
+    }
 }
 
 static void commands_apply(struct user *u, const char *rule)
@@ -80,7 +86,8 @@ static void commands_apply(struct user *u, const char *rule)
     const char *name, *list = textf(u->move->ctl, RESTRICTION_DENY "%s", rule + 1);
     json_t *value;
 
-    list = rule[1] == '@' && !is_all ? category_list(u, rule + 2) : list;
+    list = rule[1] == '@' && !is_all && strcmp(rule + 1, "@json") != 0 ? category_list(u, rule + 2)
+                                                                       : list;
     json_object_foreach(u->allowed, name, value)
     {
         if (is_all || list_has(list, name)) {
@@ -120,12 +127,10 @@ static const char *denials_text(const struct user *u, const char *implied, const
 
     json_object_foreach(u->allowed, name, value)
     {
-        const char *const wider[] = {"@dangerous",
-                                     "@admin",
-                                     "@pubsub",
-                                     "@scripting",
-                                     text_of(ctl, kvs_slice(name, strcspn(name, "|"))),
-                                     name};
+        const char *const wider[] = {
+            "@dangerous", "@admin", "@pubsub",
+            "@scripting", "@json",  text_of(ctl, kvs_slice(name, strcspn(name, "|"))),
+            name};
         int is_named = json_is_true(value) || list_has(implied, name) ||
                        (only != NULL && !list_has(only, name)) ||
                        list_has(textf(ctl, RESTRICTION_DENY "%s", list), name);
@@ -166,6 +171,13 @@ static void rule_apply(struct user *u, const char *rule)
     }
 }
 
+static int lacks_commands_for_json(const struct user *u)
+{
+    return (allows_any(u, RESTRICTION_DENY "@json") && !allows_any(u, RESTRICTION_DENY "get")) ||
+           (allows_any(u, RESTRICTION_DENY "json.set") && !allows_any(u, RESTRICTION_DENY "set")) ||
+           (allows_any(u, RESTRICTION_DENY "json.del") && !allows_any(u, RESTRICTION_DENY "del"));
+}
+
 /* Returns NULL for a default user that may do everything. */
 static const char *advice_text(struct user *u, const char *name)
 {
@@ -189,6 +201,10 @@ static const char *advice_text(struct user *u, const char *name)
     }
     if (u->channels[0] != '\0' && allows_any(u, RESTRICTION_DENY "monitor,slowlog|get")) {
         list_add(ctl, &u->lost, " and ", "MONITOR or SLOWLOG GET with only some channels");
+    }
+    if (lacks_commands_for_json(u)) {
+        list_add(ctl, &u->lost, " and ",
+                 "JSON commands without the GET, SET and DEL that they call");
     }
     if (!u->has_keys) {
         list_add(ctl, &u->lost, " and ", "that it has no keys");

@@ -150,12 +150,20 @@ def following():
     followed(kvs, redis, ["--to", redis.url, "--as-json", "doc:*"], [("SET", "2"), ("DEL",), ("SET", '{ "a": 1e2 }')])
 
 
+def users():
+    rows = [("-json.set", "json.set", "all rules carry over"), ("-set", "set", "JSON commands without")]
+    for rule, denied, says in rows + [("-@json", "@json", "all rules carry over")] * ("JSON_MODULE" in os.environ):
+        redis.c("ACL", "SETUSER", "web", "reset", "on", "~*", "&*", "+@all", rule)
+        kvs.ctl("check", redis.url, status=8, says=[f"--deny '{denied}'", says])
+
+
 kvs, redis = Kvs(), Redis(*MODULE)
 all_encodings()
 from_a_server()
 comparing()
 the_way_back()
 following()
+users()
 what_cannot_be_kept()
 kvs.stop()
 print("documents arrive exactly")
