@@ -8,7 +8,9 @@
 #include "kvs/support.h"
 #include "redis_items.h"
 
-#define LIBRARY_START "{\"key_base64\":\"/2" /* begins LIBRARY_PREFIX, and few others */
+/* How LIBRARY_PREFIX, MARKER_PREFIX and NOTIFY_KEY begin in a line. */
+#define SPECIAL_START "{\"key_base64\":\"/2"
+#define SPECIAL_NEXT  "wxyzMNOP4"
 #define EXPIRES       ",\"expires_at\":"
 
 enum { MEMBER_KEY, MEMBER_PARTITION_KEY, MEMBER_VALUE, MEMBER_TYPE, MEMBER_VERSION, MEMBERS };
@@ -79,15 +81,45 @@ void inventory_add_library(struct inventory *v, const json_t *item)
                               json_integer(kvs_crc32c(0, value.ptr, value.len)));
 }
 
+static struct kvs_slice bytes_of(const json_t *item, const char *member, const char *coded,
+                                 char room[KVS_KEY_SIZE_MAX])
+{
+    size_t len = 0;
+
+    if (json_object_get(item, coded) == NULL) {
+        return text_of(item, member);
+    }
+    return kvs_base64_decode(text_of(item, coded), room, KVS_KEY_SIZE_MAX, &len) == 0
+               ? kvs_slice(room, len)
+               : kvs_slice("", 0);
+}
+
+static void scattering_add(struct inventory *v, const json_t *item)
+{
+    char rooms[2][KVS_KEY_SIZE_MAX];
+    struct kvs_slice key = bytes_of(item, "key", "key_base64", rooms[0]);
+    struct kvs_slice value = bytes_of(item, "value", "value_base64", rooms[1]);
+    struct kvs_slice type = text_of(item, "content_type");
+
+    if (kvs_slice_eq(text_of(item, "key_base64"), text_of(item, "partition_key_base64")) &&
+        redis_item_is_misplaced(key, type, value, REDIS_SLOT_COUNT)) {
+        for (uint32_t count = 2; count <= REDIS_PARTITIONS_MAX; count++) {
+            v->is_scattered[count] =
+                v->is_scattered[count] || redis_item_is_misplaced(key, type, value, count);
+        }
+    }
+}
+
 static void line_add(struct inventory *v, const char *at, const char *end, uint64_t now_ms)
 {
     uint64_t sizes[MEMBERS];
 
-    if (begins(at, end, LIBRARY_START) && at + strlen(LIBRARY_START) < end &&
-        at[strlen(LIBRARY_START)] >= 'w') {
+    if (begins(at, end, SPECIAL_START) && at + strlen(SPECIAL_START) < end &&
+        strchr(SPECIAL_NEXT, at[strlen(SPECIAL_START)]) != NULL) {
         json_t *item = json_loadb(at, (size_t)(end - at), JSON_ALLOW_NUL, NULL);
 
         inventory_add_library(v, item);
+        scattering_add(v, item);
         json_decref(item);
     }
     for (size_t i = 0; i < MEMBERS; i++) {
@@ -111,8 +143,16 @@ void inventory_add(struct inventory *v, struct kvs_slice lines, uint64_t now_ms)
 
 json_t *inventory_json(const struct inventory *v)
 {
-    return json_pack("{s:I, s:I, s:O*}", "items", (json_int_t)v->items, "bytes",
-                     (json_int_t)v->bytes, "libraries", v->libraries);
+    json_t *counts = NULL;
+
+    for (uint32_t count = 2; count <= REDIS_PARTITIONS_MAX; count++) {
+        if (v->is_scattered[count]) {
+            counts = counts != NULL ? counts : json_array();
+            (void)json_array_append_new(counts, json_integer(count));
+        }
+    }
+    return json_pack("{s:I, s:I, s:O*, s:o*}", "items", (json_int_t)v->items, "bytes",
+                     (json_int_t)v->bytes, "libraries", v->libraries, "scattered_by", counts);
 }
 
 void inventory_fini(struct inventory *v)

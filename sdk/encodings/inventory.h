@@ -7,12 +7,13 @@
 
 #include <jansson.h>
 
-#include "kvs/base.h"
+#include "redis_slots.h"
 
 /* Zeroed, it is empty. */
 struct inventory {
     uint64_t items, bytes; /* of keys and values; without items that have expired */
     json_t *libraries;     /* a checksum for each shared library of Redis, by name; or NULL */
+    uint8_t is_scattered[REDIS_PARTITIONS_MAX + 1]; /* by the number of partitions with slots */
 };
 
 /* Adds whole lines of a backup. */

@@ -69,7 +69,9 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "integer (What is certain, and cannot be evicted.), least_disk_bytes?: integer}"},
     {"RestoreSpec",
      "{table: object (Its definition in the backup.), content?: {items: integer, bytes: integer, "
-     "libraries?: object} (The items that have not expired, and the bytes of their keys and "
+     "libraries?: object, scattered_by?: [integer] (Numbers of partitions with slots that would "
+     "part a large key from its members.)} (The items that have not expired, and the bytes of "
+     "their keys and "
      "values. Without it, room is not checked in advance.), "
      "leader_epoch?: integer (The highest in the backup.), existing?: 'fill'|'replace'|'refuse' "
      "(What to do if a table has the name. Default: fill, for which it must be empty.), "

@@ -185,6 +185,38 @@ def test_missing_replicas_are_suggested(cluster):
     assert command.endswith("few --replication-factor 3")
 
 
+def test_a_placeholder_does_not_decide_the_replicas(cluster):
+    """Unlike the same table, whose operator has chosen fewer."""
+    c = cluster(3)
+    for s in c.servers:
+        s.start()
+    filled(c, "orders", "reduced")
+    kvsctl(s, "backup", c.folder + "/backup")
+    kvsctl(s, "tables", "change", "reduced", "--replication-factor", "2")
+    s.must("DELETE", ORDERS, also=[404])
+    c.create("orders", replication_factor=1)
+    kvsctl(s, "restore", c.folder + "/backup", "--replace")
+    for name, factor in ("orders", 3), ("reduced", 2):
+        assert s.must("GET", f"/v1/tables/{name}")["replication_factor"] == factor
+
+
+def test_dry_runs_spread_new_tables(cluster):
+    """kvsctl redis copy relies on it."""
+    c = cluster(3)
+    for s in c.servers:
+        s.start()
+    filled(c, "orders")
+
+    def servers():
+        body = {"table": {"partitions": 1, "replication_factor": 1}, "planned": []}
+        for name in "xyz":
+            path = f"/v1/tables/{name}/restores?dry_run=true"
+            body["planned"] = s.must("POST", path, body)["servers"]
+        return body["planned"]
+
+    until("each server gets one", lambda: len(servers()) == 3)
+
+
 def test_replace_is_meant_anew_after_a_failure(s):
     filled(s.cluster, "orders", "orders_replaced", partitions=1)
     kvsctl(s, "backup", s.backup)
@@ -219,3 +251,7 @@ def test_renamed_collection_is_not_scattered(s):
     file = post(s, "/v1/tables/redis-0/backup")[1]
     status, said = post(s, "/v1/restore?table=redis-1&partitions=8", file)
     assert status == 409 and b"scatter" in said and "redis-1" not in names(s)
+    kvsctl(s, "backup", s.backup, "redis-0")
+    words = "restore", s.backup, "redis-0=redis-1", "--dry-run", "--partitions"
+    status, said = s.ctl(*words, "64")
+    assert status == 1 and "scatter" in said and s.ctl(*words, "1")[0] == 0

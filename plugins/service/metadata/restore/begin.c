@@ -157,7 +157,7 @@ static void create(struct metadata *self, struct kvs_request *req)
 
     /* A table that is replaced has the replicas that its operator wants. */
     if (is_within(factor, 0, META_REPLICA_MAX) &&
-        (b->existing != EXISTING_REPLACE || b->factor != 0 ||
+        (b->existing != EXISTING_REPLACE || b->factor != 0 || judge_holder_is_unrelated(b) ||
          factor > state_active_nodes(&self->view->state))) {
         r.factor = (uint64_t)factor;
     }
@@ -237,7 +237,8 @@ static void surveyed(struct survey_plan *take_plan)
         metadata_failed(b->self, b->req, take_plan->rc);
     } else if (!judge_definition(b)) {
         /* refused */
-    } else if (take_plan->wish.counted != (b->holder == NULL ? 0 : b->holder->id)) {
+    } else if (take_plan->wish.counted != (b->holder == NULL ? 0 : b->holder->id) ||
+               take_plan->wish.draft.factor != b->table.spec.replication_factor) {
         survey(b);
     } else {
         conclude(b, take_plan);

@@ -40,12 +40,39 @@ static int fills_holder(const struct beginning *b)
     return b->holder != NULL && b->existing == EXISTING_FILL;
 }
 
-/* An empty table keeps its definition, and one that is replaced its replicas. */
+/* A table keeps its seed through splits and restores. */
+int judge_holder_is_unrelated(const struct beginning *b)
+{
+    const char *text =
+        json_string_value(json_object_get(json_object_get(b->saved, "hash"), "seed"));
+    uint64_t seed;
+
+    return b->holder != NULL && b->holder->restore.stage == RESTORE_NONE && text != NULL &&
+           kvs_u64_parse(kvs_slice_str(text), &seed) == 0 && seed != b->holder->seed;
+}
+
+/* A table that is replaced keeps its replicas. But a client may have created it on the first server
+ * of a new cluster, and that must not cost the backup its own. Returns 0 for those. */
+static uint64_t factor_choose(const struct beginning *b)
+{
+    const struct meta_state *s = &b->self->view->state;
+    uint64_t room = timing_at_most(state_active_nodes(s), state_table_room(s, s->level));
+
+    if (b->factor != 0 || b->holder == NULL) {
+        return (uint64_t)b->factor;
+    }
+    if (fills_holder(b) || !judge_holder_is_unrelated(b)) {
+        return b->holder->spec.replication_factor;
+    }
+    return timing_at_least(b->holder->spec.replication_factor,
+                           timing_at_most(number_of(b->saved, "replication_factor"), room));
+}
+
+/* An empty table keeps its definition. */
 static json_t *spec_derive(const struct beginning *b)
 {
     const struct meta_spec *former = b->holder == NULL ? NULL : &b->holder->spec;
-    uint64_t factor =
-        b->factor == 0 && former != NULL ? former->replication_factor : (uint64_t)b->factor;
+    uint64_t factor = factor_choose(b);
     json_t *from = fills_holder(b) ? table_view(b->holder) : json_incref(b->saved);
     json_t *spec = fills_holder(b)
                        ? definition_spec(from, b->table.name, 0, 0)
@@ -69,6 +96,21 @@ static int breaks_redis(const struct beginning *b)
            (number_of(b->saved, "partitions") == 1 || json_object_get(b->saved, "slots") != NULL) &&
            redis_is_served(&b->self->view->state) &&
            redis_name_of(b->self, &b->table) != NAME_ORDINARY;
+}
+
+static int is_scattered(const struct beginning *b)
+{
+    const json_t *count;
+    size_t i;
+
+    json_array_foreach(json_object_get(b->content, "scattered_by"), i, count)
+    {
+        if (b->table.spec.slots == SLOTS_ON &&
+            json_integer_value(count) == b->table.spec.partitions) {
+            return 1;
+        }
+    }
+    return 0;
 }
 
 /* N4: with the same seed, clients divide a batch that they repeat as they did before. */
@@ -193,6 +235,14 @@ int judge_holder(struct beginning *b, const struct survey_plan *v)
                          b->table.name, b->table.spec.partitions,
                          fills_holder(b) ? "Delete the empty table, and restore it again"
                                          : "Restore it without --partitions");
+        return 0;
+    }
+    if (is_scattered(b)) {
+        metadata_problem(
+            b->self, b->req, 409, "conflict", 0,
+            "the backup has data of Redis that was written without slots, which %s would scatter "
+            "over its %u partitions. Restore it with one partition, and then split the table",
+            b->table.name, b->table.spec.partitions);
         return 0;
     }
     return b->holder == NULL || rename_may_take(b->self, b->req, &b->table, b->holder);

@@ -48,6 +48,7 @@ kvs_handler_fn restores_begin, restores_get, restores_finish, restores_cancel;
 /* judge.c. The first three return 0 after responding. */
 int judge_definition(struct beginning *b); /* sets `holder`, `spec` and `table` */
 int judge_holder(struct beginning *b, const struct survey_plan *v);
+int judge_holder_is_unrelated(const struct beginning *b);         /* to the table of the backup */
 int judge_room(struct beginning *b, const struct survey_plan *v); /* sets `estimate` */
 uint64_t judge_memory(const struct beginning *b);                 /* of one replica */
 /* NAME_WORD, or else NAME_WORD-2 and so on. */
