@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "api/api.h"
-#include "redis_places.h"
+#include "redis_frame.h"
 #include "transaction.h"
 
 static const struct kvs_mem_tag output_memory = {"storage.procedures"};
@@ -224,6 +224,26 @@ static int call_recall(struct call *c, struct partition *p)
     return 1;
 }
 
+/* R22: the writes that a replica keeps can be merged only into items that have not changed since.
+ * So upkeep that rewrites them has to wait. Returns 1 after responding. */
+static int answer_if_kept(struct call *c, const struct table *t)
+{
+    const struct route *r = &c->wait.route;
+
+    if (t->placements[r->partition].kept_count == 0 || c->engine.task != NULL ||
+        !kvs_slice_eq_str(kvs_arg(r->req, CALL_PROCEDURE), "redis") ||
+        !frame_rearranges(c->engine.input)) {
+        return 0;
+    }
+    admit_end(r->svc, &c->ticket);
+    kvs_refuse(r->req, 409, "conflict",
+               "a replica may keep writes that its leader lacks, and rearranging the keys would "
+               "lose them. First run: kvsctl partitions merge %s/%u",
+               t->name, r->partition);
+    kvs_complete(r->svc->host, r->req);
+    return 1;
+}
+
 static void call_run(struct route *r, const struct table *t, struct partition *p)
 {
     struct call *c = (struct call *)r;
@@ -233,6 +253,9 @@ static void call_run(struct route *r, const struct table *t, struct partition *p
     /* A leader that is cut off would let the call wait for changes that happen elsewhere. */
     if (kvs_wait_ms(r->req) > 0 && !part_in_touch(t->parts[r->partition])) {
         answer_unread(s, r->req, partition_too_few(p), why_not_led(r, UNCONFIRMED));
+        return;
+    }
+    if (answer_if_kept(c, t)) {
         return;
     }
     if (c->engine.task == NULL) {
@@ -478,63 +501,4 @@ void procedures_prepare(void *self, struct kvs_request *req)
         return;
     }
     retried_run(&prep->creation);
-}
-
-/* ---- where a database is --------------------------------------------------------------------- */
-
-static void roles_put(struct kvs_buf *b, const struct table *t, int node)
-{
-    int is_database = t != NULL && (t->partition_count == 1 || t->limits.slot_ranges > 0);
-    uint32_t count = is_database ? t->partition_count : 0;
-
-    kvs_buf_varint(b, count);
-    for (uint32_t i = 0; i < count; i++) {
-        const struct placement *pl = &t->placements[i];
-
-        kvs_buf_u8(b, pl->leader == node        ? PLACE_LEADER
-                      : placement_has(pl, node) ? PLACE_REPLICA
-                                                : PLACE_NONE);
-    }
-}
-
-/* See redis_places.h. It asks no other server, because clients need it most while one has
- * failed. */
-void storage_places(void *self, struct kvs_request *req)
-{
-    struct storage *s = self;
-    const struct map *m = map_routing(loop_here(s));
-    struct kvs_buf b;
-
-    kvs_buf_init(&b, s->host, &storage_service);
-    for (uint32_t i = 0; m != NULL && i < m->node_count; i++) {
-        const struct map_node *n = &m->nodes[i];
-
-        if (n->active && n->redis[0] != '\0') {
-            kvs_buf_sized(&b, kvs_slice_str(n->id));
-            kvs_buf_sized(&b, kvs_slice_str(n->redis));
-            roles_put(&b, map_table_by_name(m, kvs_arg(req, 0)), (int)i);
-        }
-    }
-    kvs_respond_buf(req, 200, "application/octet-stream", &b);
-    kvs_complete(s->host, req);
-}
-
-void storage_table(void *self, struct kvs_request *req)
-{
-    struct storage *s = self;
-    struct kvs_slice name = kvs_arg(req, 0);
-    const struct table *t;
-
-    if (answer_without_map(s, req)) {
-        return;
-    }
-    t = map_table_by_name(map_routing(loop_here(s)), name);
-    if (t == NULL) {
-        kvs_refuse(req, 404, "table_not_found", "no such table: run `kvsctl tables create %.*s`",
-                   (int)name.len, name.ptr);
-    } else {
-        kvs_respond(req, 200, "application/json",
-                    kvs_slice_str(kvs_arena_xstrdup(&req->arena, kvs_slice_str(t->definition))));
-    }
-    kvs_complete(s->host, req);
 }
