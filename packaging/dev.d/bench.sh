@@ -66,6 +66,13 @@ bench_slots() {
     bench_publish slots build/bench-slots.md
 }
 
+bench_json() {
+    build_profiled --target core/all plugins/all
+    printf '| what | kvs | valkey-json | ratio |\n|---|---|---|---|\n' >build/bench-json.md
+    BUILD=$PWD/build-profiled bash tests/bench/json/run.sh | tee -a build/bench-json.md
+    bench_publish json build/bench-json.md
+}
+
 bench_paced() {
     build_profiled --target core/all plugins/all load load_paced
     BUILD=$PWD/build-profiled bash tests/bench/paced/run.sh | tee build/bench-paced.md
@@ -110,7 +117,7 @@ verb_bench() {
     mkdir -p build # for the tables
     bench_valkey
     bench_etcd
-    [ $# -gt 0 ] || set -- release speed loops redis paced slots server servers split
+    [ $# -gt 0 ] || set -- release speed loops redis paced slots ${JSON_MODULE:+json} server servers split
     for name in "$@"; do
         case $name in
             speed) bench_versus speed speed replicas; continue ;;
@@ -118,6 +125,7 @@ verb_bench() {
             loops) bench_loops; continue ;;
             redis) bench_versus redis redis; continue ;;
             paced) bench_paced; continue ;;
+            json) bench_json; continue ;;
             slots) bench_slots; continue ;;
             split) bench_split; continue ;;
             cluster) scripts=(cluster failover catchup) ;;

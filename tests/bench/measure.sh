@@ -30,7 +30,7 @@ run_library() { load=$BUILD/tests/load_client run_load "$@"; }
 # keeps the result in the same form; without TEST, the options end with a command
 run_redis() {
     redis-benchmark -h 127.0.0.1 -p "$redis_port" -c 64 -d 100 -r 100000 -n "$3" ${2:+-t "$2"} --csv "${@:4}" |
-        tail -n 1 | awk -F '","' '{ printf "%.0f %.0f %.0f 0 %.0f 0 0 0\n", $2, $5 * 1000, $7 * 1000, $8 * 1000 }' \
+        tail -n 1 | awk -F '","' '{ printf "%.0f %.0f %.0f 0 %.0f 0 0 0\n", $(NF - 6), $(NF - 3) * 1000, $(NF - 1) * 1000, $NF * 1000 }' \
             >>"$work/$1.runs"
 }
 

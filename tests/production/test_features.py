@@ -102,6 +102,16 @@ def test_a_redis_database_with_64_partitions(c):
     assert c.redis(0, ("EVAL", script, 1, "key:7")) == [b"key:7"]
 
 
+def test_json_documents_are_indexed(c):
+    index = {"name": "total", "type": "number", "path": "/total"}
+    c.create("redis-7", partitions=4, slots="on", indexes=[index])
+    c.redis(7, *(("JSON.SET", f"order:{n}", "$", '{"total": 1}') for n in range(20)))
+    c.redis(7, ("JSON.MERGE", "order:3", "$", '{"total": 2}'))
+    assert c.redis(7, ("JSON.GET", "order:3", "$.total")) == [b"[2]"]
+    [item] = c.get("tables/redis-7/indexes/total/items?eq=2")["items"]
+    assert (item["key"], item["content_type"]) == ("order:3", "application/json")
+
+
 def test_the_archive_is_restored_with_the_key(c):
     c.create("ledger", partitions=2)
     items = c.fill("ledger")

@@ -26,7 +26,8 @@ from resp import Client, Error, encode
 
 SCALE = float(sys.argv[3]) if sys.argv[3:] else 1
 KEYS, CONNECTIONS, PIPELINE, WAIT_S = 50_000, 32, 64, 120
-RESP = "plugins.transport.resp={listen: '127.0.0.1:0', retry_timeout: 2m}", "plugins.procedure.redis.scripts.timeout=1m"
+RESP = ("plugins.transport.resp={listen: '127.0.0.1:0', retry_timeout: 2m}", "plugins.procedure.redis.scripts.timeout=1m",
+        "plugins.command.json={}")
 # How often each is sent in a pipeline, and alone. # is a random number, and $ a value.
 COMMANDS = {"SET k# $": 8, "GET k#": 16, "SET e# $ EX 900": 2, "SET e# $ PX 50": 1, "INCR n#": 2, "MGET k# k# k# k#": 1, "MSET k# $ k# $": 1,
             "EXISTS k#": 1, "EXPIRE k# 900": 1, "DEL k#": 1, "HSET h # $": 3, "HGET h #": 4, "HSET o# name $ visits 1": 2, "HGETALL o#": 2,
@@ -36,6 +37,8 @@ COMMANDS = {"SET k# $": 8, "GET k#": 16, "SET e# $ EX 900": 2, "SET e# $ PX 50":
 # Their time follows the size of their data, which is that of cases.py.
 LARGE = """HGETALL hash; SMEMBERS set; SUNION set few; ZUNIONSTORE out 2 zset few; SORT list ALPHA; COPY hash copy REPLACE; DUMP zset; KEYS k1*
 BITCOUNT text; BITOP AND out text text; BITOP OR out text text; BITOP XOR out text text; BITOP NOT out text; PFADD sketch $i; PFCOUNT sketch"""
+JSON = ("GET", "GET $", "GET $.status", "GET .id", "GET $.lines[?(@.price>2)].sku", "GET $..title", 'SET $.status "sent"', "NUMINCRBY $.id 1",
+        "ARRAPPEND $.tags 1", 'MERGE $ {"note":"call"}', "DEL $.lines[0]")
 chance = random.Random(1)
 
 
@@ -101,6 +104,15 @@ def redis_others(server: Server, database: int) -> None:
     redis_check(client.pipeline([cases.words_of(case, size, i) for case in cases.listed(LARGE) for i in range(scaled(10))]))
     for case in cases.listed(cases.CASES):
         client.pipeline([cases.words_of(case, size, i) for i in range(times)])  # some run out of members
+    client.close()
+
+
+def json_load(server: Server, database: int) -> None:
+    client = redis_client(server, database)
+    for i in range(scaled(1000)):
+        lines = [{"sku": f"S{n}", "title": value()[:5 + 7 * n], "price": n + 0.5, "gift": n < 2} for n in range(1 + i % 12)]
+        text = json.dumps({"id": i, "lines": lines, "status": "paid", "tags": ["tea"], "note": None}, separators=(",", ":") if i % 4 else None)
+        redis_check(client.pipeline([["JSON.SET", "order", "$", text], *(["JSON." + name, "order", *rest] for name, *rest in map(str.split, JSON))]))
     client.close()
 
 
@@ -173,6 +185,7 @@ def standalone(folder: str) -> None:
         server.snapshot()
         redis_load(server, 1, 2_000)
         redis_others(server, 2)
+        json_load(server, 2)
         http_load(server, 5_000)
         library_load(server)
         stop(server)

@@ -48,9 +48,12 @@ test('replies are printed as in redis-cli, and long ones are cut', () => {
 });
 
 test('the console knows every command for keys, and where its first key is', () => {
-  const path = '../../../plugins/procedure/redis/protocol/commands.h';
-  const header = readFileSync(new URL(path, import.meta.url), 'utf8');
-  const rows = (text: string) => [...text.matchAll(/^ +X\((\w+), -?\d+, [^,]+, (\d)/gm)];
+  const read = (path: string) =>
+    readFileSync(new URL(`../../../plugins/${path}`, import.meta.url), 'utf8');
+  const header =
+    read('command/json/json.h').replace(/ X\((\w+), \w+,/g, ' X(json.$1,') +
+    read('procedure/redis/protocol/commands.h');
+  const rows = (text: string) => [...text.matchAll(/^ +X\(([\w.]+), -?\d+, [^,]+, (\d)/gm)];
 
   for (const [, name, first] of rows(header.split('#define CHANNEL_COMMANDS')[0]!)) {
     expect(SYNTAX.has(name!.toUpperCase()), name).toBe(true);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * The commands that the console completes, with their main arguments. A test compares them with
- * plugins/procedure/redis/protocol/commands.h. */
+ * plugins/procedure/redis/protocol/commands.h and plugins/command/json/json.h. */
 import { textOf, type Word } from './resp.ts';
 
 /* Commands with the same arguments share a row. */
@@ -103,6 +103,20 @@ const ROWS: [names: string, args: string][] = [
   ['XCLAIM XAUTOCLAIM', 'key group consumer idle-milliseconds id'],
   ['XGROUP', 'CREATE|SETID|DESTROY key group [id|$]'],
   ['XINFO', 'STREAM|GROUPS|CONSUMERS key [group]'],
+  ['JSON.SET', 'key path json [NX|XX]'],
+  ['JSON.MSET', 'key path json [key path json …]'],
+  ['JSON.MERGE JSON.STRAPPEND', 'key path json'],
+  ['JSON.GET', 'key [INDENT text] [NEWLINE text] [SPACE text] [path …]'],
+  ['JSON.MGET', 'key [key …] path'],
+  ['JSON.DEL JSON.FORGET JSON.CLEAR JSON.TOGGLE JSON.TYPE JSON.RESP', 'key [path]'],
+  ['JSON.ARRLEN JSON.OBJKEYS JSON.OBJLEN JSON.STRLEN', 'key [path]'],
+  ['JSON.NUMINCRBY JSON.NUMMULTBY', 'key path number'],
+  ['JSON.ARRAPPEND', 'key path json [json …]'],
+  ['JSON.ARRINSERT', 'key path index json [json …]'],
+  ['JSON.ARRINDEX', 'key path json [start [stop]]'],
+  ['JSON.ARRPOP', 'key [path [index]]'],
+  ['JSON.ARRTRIM', 'key path start stop'],
+  ['JSON.DEBUG', 'MEMORY|FIELDS|DEPTH key [path]'],
   ['EVAL EVAL_RO', 'script count key [key …] [argument …]'],
   ['EVALSHA EVALSHA_RO', 'sha1 count key [key …] [argument …]'],
   ['FCALL FCALL_RO', 'function count key [key …] [argument …]'],

@@ -1,0 +1,4 @@
+# SPDX-License-Identifier: MIT
+if(TARGET command-json)
+  kvs_test(NAME test_json_work LABEL unit SOURCES ${KVS_AREA_DIR}/test_json_work.c LINK command-json-objects kvs-mock)
+endif()
