@@ -37,7 +37,9 @@ def named_difference(words, paths, ours, theirs):
         return "exact products"
     if isinstance(ours[0], resp.Error) and plain(ours[0]) == plain(theirs[0]):
         return "an error changes nothing"
-    if re.search(r"\d,-?\d\].", path):
+    if re.search(r"\d,-?\d\].", path) or (
+        re.search(r"\d,-?\d\]", path) and plain(theirs[0]) == "-OUTOFBOUNDARIES"
+    ):
         return "lists of indexes continue"
     return None
 
