@@ -182,7 +182,7 @@ static void check_commands(struct checker *c)
         c->has_listers |= kvs_word_index(name, LISTERS) >= 0;
         if (c->lacks_json && name.len > strlen("json.") &&
             strncasecmp(name.ptr, "json.", strlen("json.")) == 0) {
-            c->has_json_calls = 1;
+            c->has_json_calls |= calls > info_number(value, "failed_calls"); /* as probes do */
         } else if (!kvs_has(m, name)) {
             struct kvs_slice sub = name, parent = kvs_list_next(&sub, '|');
             int is_operators = kvs_word_index(name, OF_OPERATORS) >= 0 ||
@@ -218,6 +218,10 @@ static void check_notifications(struct checker *c, struct kvs_slice info)
     if (strchr(given, 'h') != NULL && strpbrk(given, "Ax") == NULL &&
         m->source->has_field_deadlines && info_value(info, "valkey_version").len == 0) {
         kept = textf(m->ctl, "%sx", kept);
+    }
+    if (strpbrk(given, "Ad") != NULL && side_has_json(m->source)) {
+        note(c,
+             "kvs reports a change of a JSON document as `set` or `del`, with the flags $ and g");
     }
     note(c, textf(m->ctl,
                   "it sends keyspace notifications, and settings are not copied. Send this to kvs: "

@@ -10,11 +10,13 @@
  * Commands whose outcome is unknown are sent again, behind a fence (watch.c). Each key begins with
  * SET or DEL, so only its later pieces need care: a list is first cut back to its earlier length,
  * and a stream refuses the entries that it already has. */
+#include "rdb/payload.h"
 #include "redis/move.h"
 
 #define BATCH_BYTES   (1u << 20)
 #define BATCH_MEMBERS 2000u
-#define BATCH_SHARES  8u /* with several partitions, a batch has up to so many times the members */
+#define BATCH_SHARES  8u  /* with several partitions, a batch has up to so many times the members */
+#define PAYLOAD_BYTES 32u /* of RESTORE, besides the text of a document */
 #define TRIES_MAX     5
 #define ASIDE_SECONDS "600"
 
@@ -37,6 +39,7 @@ struct writer {
      * That is a loss only if it is their last copy: they may have changed while they were read. */
     json_t *unclaimed;
     struct kvs_buf unclaimed_name;
+    enum { RESTORE_UNTRIED, RESTORE_WORKS, RESTORE_FAILS } restore; /* of documents, in kvs */
     /* The current key. */
     struct key key;
     struct commands draft; /* what was not sent yet, under its own name */
@@ -410,10 +413,7 @@ static void on_begin(struct sink *s, const struct key *key)
     set_unclaimed(w, key, 0);
     w->key = *key;
     w->length = 0;
-    if (key->kind == KIND_DOCUMENT && w->side->kind == &KVS_SIDE) {
-        w->key.kind = KIND_STRING;
-    }
-    if (w->key.kind != KIND_STRING && key->kind != KIND_LIBRARY) {
+    if (key->kind != KIND_STRING && key->kind != KIND_LIBRARY) {
         commands_add(&w->draft, w->side->kind->delete_form, &key->name);
     }
 }
@@ -448,6 +448,51 @@ static void put_piece(struct writer *w, struct kvs_slice bytes)
         w->length += piece.len;
         bytes = kvs_slice(bytes.ptr + piece.len, bytes.len - piece.len);
     }
+}
+
+static void restore_add(struct commands *to, const char *form, struct kvs_slice name,
+                        struct kvs_slice text)
+{
+    struct sink *s = payload_writer_new(&(struct rdb_user){.host = &ctl_heap, .tag = &ctl_memory});
+    struct kvs_buf payload;
+
+    s->begin(s, &(struct key){.kind = KIND_DOCUMENT});
+    s->part(s, PART_MEMBER, &text, 1);
+    (void)s->end(s); /* it has its member */
+    payload = payload_writer_end(s);
+    commands_add(to, form, WORDS(name, kvs_buf_slice(&payload)));
+    kvs_buf_fini(&payload);
+}
+
+/* Only RESTORE gives a document its content type, with or without the plugin. An older server or
+ * a limited token refuses it. The key of the attempt has expired, so nothing is written. */
+static int may_restore(struct writer *w, struct kvs_slice text)
+{
+    struct kvs_slice name = kvs_slice_str(ASIDE_SUFFIX);
+    struct side *s = w->side;
+
+    if (w->restore == RESTORE_UNTRIED && is_fine(s->trouble)) {
+        commands_clear(&s->one);
+        kvs_buf_clear(&s->output);
+        restore_add(&s->one, "RESTORE ? 1 ? ABSTTL", name, kvs_slice_str("null"));
+        if (side_call(s, side_place(s, w->db, name), RUN_REPEATABLE, kvs_buf_slice(&s->one.bytes),
+                      &s->output) &&
+            is_fine(s->trouble)) {
+            w->restore = has_prefix(kvs_buf_slice(&s->output), "+") ? RESTORE_WORKS : RESTORE_FAILS;
+        }
+    }
+    return w->restore == RESTORE_WORKS &&
+           w->key.name.len + text.len + PAYLOAD_BYTES <= KVS_VALUE_SIZE_MAX;
+}
+
+static void put_document(struct writer *w, struct kvs_slice text)
+{
+    if (w->side->kind == &KVS_SIDE) {
+        restore_add(&w->draft, "RESTORE ? 0 ? REPLACE", w->key.name, text);
+        return;
+    }
+    commands_add(&w->draft, "JSON.SET ? . ?", WORDS(w->key.name, text));
+    commands_add(&w->draft, "SET ? ? NX", WORDS(w->key.name, text)); /* if the module refuses it */
 }
 
 static void put_of_stream(struct writer *w, enum part part, const struct kvs_slice *words)
@@ -489,6 +534,9 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
         commands_add(&w->draft, w->side->kind->delete_form, &w->key.name);
         return;
     }
+    if (w->key.kind == KIND_DOCUMENT && w->side->kind == &KVS_SIDE && !may_restore(w, words[0])) {
+        w->key.kind = KIND_STRING;
+    }
     if (is_long_string(&w->key) ||
         (w->key.kind == KIND_STRING && w->key.name.len + words[0].len > KVS_VALUE_SIZE_MAX)) {
         put_piece(w, words[0]);
@@ -499,9 +547,8 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
         put_of_stream(w, part, words);
     } else if (w->key.kind == KIND_STRING) {
         set_string(w, words[0]);
-    } else if (w->key.kind == KIND_DOCUMENT) { /* one that the module refuses must not be lost */
-        commands_add(&w->draft, "JSON.SET ? . ?", WORDS(w->key.name, words[0]));
-        commands_add(&w->draft, "SET ? ? NX", WORDS(w->key.name, words[0]));
+    } else if (w->key.kind == KIND_DOCUMENT) {
+        put_document(w, words[0]);
     } else if (w->key.kind == KIND_LIBRARY) {
         w->side->kind->create(w->side, w->db);
         commands_add(&w->draft, "FUNCTION LOAD REPLACE ?", words);

@@ -35,6 +35,8 @@ def fill():
 def arrived(server, what):
     same(texts(server, TEXTS), TEXTS, what)
     check([server.c("PEXPIRETIME", key) for key in ("doc:0", "doc:1")] == [-1, FAR], "the expiry times " + what)
+    if server is kvs:
+        check(kvs.ask("GET", "/v1/tables/redis-0/items?prefix=doc:1").json()["items"][0]["content_type"] == "application/json", "the type " + what)
 
 
 def all_encodings():
@@ -78,6 +80,11 @@ def from_a_server():
         arrived(kvs, "from " + source)
     kvs.c.pipeline([("FLUSHDB",), *(("RESTORE", key, FAR if key == b"doc:1" else 0, redis.c("DUMP", key), "ABSTTL") for key in TEXTS)])
     arrived(kvs, "by DUMP")
+    kvs.create("redis-5", partitions=4, slots="on")
+    redis.c("JSON.SET", "long" * 500, ".", "[]")
+    kvs.ctl("copy", redis.url, "--db", "0=5")
+    kvs.ctl("verify", redis.url, "--db", "0=5")
+    kvs.ctl("copy", Redis().url, "--db", "0=5", "--replace")
     with relay(redis.port, rb"JSON\.GET", 1, lambda _: redis.c.pipeline([("DEL", "doc:2"), ("SET", "doc:3", "plain")])) as port:
         kvs.ctl("copy", f"redis://127.0.0.1:{port}", "--replace", "--no-estimate", "--match", "doc:[23]")
     check(kvs.c("MGET", "doc:2", "doc:3") == [None, b"plain"], "documents that are replaced while they are read")

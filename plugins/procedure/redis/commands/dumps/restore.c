@@ -130,7 +130,7 @@ static void on_lose(struct sink *s, enum loss loss)
 
 static void on_begin(struct sink *s, const struct key *key)
 {
-    ((struct reader *)s)->to->kind = key->kind == KIND_DOCUMENT ? KIND_STRING : key->kind;
+    ((struct reader *)s)->to->kind = key->kind;
     if (key->kind == KIND_OTHER) {
         on_lose(s, LOSS_MODULES);
     }
@@ -344,9 +344,11 @@ void cmd_restore(struct call *c)
     }
     if (expires_at_ms != 0 && expires_at_ms <= c->txn->now_ms) {
         value_delete(c, v.item.key);
-    } else if (all.kind == KIND_STRING) {
-        string_restore(c, (struct kvs_txn_item){v.item.key, all.members[0].name, kvs_slice("", 0),
-                                                expires_at_ms});
+    } else if (all.kind == KIND_STRING || all.kind == KIND_DOCUMENT) {
+        struct kvs_slice type = kvs_slice_str(all.kind == KIND_DOCUMENT ? "application/json" : "");
+
+        string_restore(c,
+                       (struct kvs_txn_item){v.item.key, all.members[0].name, type, expires_at_ms});
     } else {
         collection_restore(c, v.item.key, expires_at_ms, &all);
     }
