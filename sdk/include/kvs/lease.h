@@ -35,8 +35,8 @@ struct kvs_contender;
 /* For a plugin's `start`. Returns 0, or KVS_EINVAL. */
 int kvs_lease_start(const struct kvs_host *host, const struct kvs_lease_conf *conf,
                     struct kvs_contender **ret_contender, struct kvs_error *err);
-/* For its `drain`: stops competing, and lets another server take over at once. A holder gets on_lost
- * first. Calls done(arg) within a second; if storage has not responded, the lease expires. */
+/* For its `drain`: stops competing, and lets another server take over at once. A holder gets
+ * on_lost first. Calls done(arg) within a second; if storage is slower, the lease expires. */
 void kvs_lease_release(struct kvs_contender *contender, void (*done)(void *arg), void *arg);
 /* For its `stop`. A holder gets on_lost first. Accepts NULL. */
 void kvs_lease_stop(struct kvs_contender *take_contender);

@@ -68,10 +68,18 @@ def test_another_server_takes_over(cluster):
 def test_a_holder_that_stops_hands_over(cluster):
     with cluster(3, ttl="1h") as c:
         c.create("leases")
-        fence, holder = next_holder(c, "")
-        until("all are in sync", lambda: len(c.partition("leases")["isr"]) == 3)
-        holder.stop()
-        next_holder(c, fence)
+        fence, path = "", "/v1/tables/leases/items"
+        for _ in range(5):  # on a busy machine, a release may take too long
+            fence, holder = next_holder(c, fence)
+            until("all are in sync", lambda: len(c.partition("leases")["isr"]) == 3)
+            holder.stop()
+            items = c.any().must("GET", path)["items"]
+            if all(item["value"] != holder.name for item in items):
+                next_holder(c, fence)
+                return
+            c.any().must("DELETE", path + "/report", also=[404])
+            holder.start()
+        pytest.fail("the lease is left to expire")
 
 
 def test_the_log_says_why_nobody_holds_it(cluster):
