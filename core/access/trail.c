@@ -208,9 +208,9 @@ static void objects_find(struct kvs_request *req, struct kvs_audit_event *e)
         } else if (m->body_schema != NULL) {
             e->name = body_text(req, "name");
         }
-    } else if (e->name.ptr == NULL && method_level(m) == KVS_AUDIT_CHANGES &&
+    } else if (e->table.ptr != NULL && method_level(m) == KVS_AUDIT_CHANGES &&
                m->body_schema != NULL) {
-        e->name = body_text(req, "name"); /* what a table is renamed to */
+        e->name = e->name.ptr != NULL ? e->name : body_text(req, "name"); /* of a renamed table */
         e->keep_as = body_text(req, "keep_as");
     }
 }

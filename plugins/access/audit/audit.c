@@ -37,7 +37,8 @@ struct audit {
     struct kvs_queue *queue;
     struct kvs_timer *timer;
     struct kvs_work work;
-    uint32_t is_refusing; /* atomic */
+    uint32_t is_refusing;   /* atomic */
+    uint32_t shows_refusal; /* only on loop 0 */
 
     pthread_mutex_t lock; /* guards the next block */
     const struct audit_conf *conf;
@@ -357,13 +358,39 @@ static void unlock_and_write(struct audit *a, int is_due)
     }
 }
 
+/* A balancer should avoid a server that refuses writes. With `changes`, it still serves items. */
+static void refusal_show(struct audit *a, uint32_t record)
+{
+    static const char TEXT[] = "refuses requests, because its audit trail cannot be written";
+    uint32_t is_refusing = __atomic_load_n(&a->is_refusing, __ATOMIC_RELAXED);
+    const struct kvs_host *host = a->host;
+
+    if (is_refusing == a->shows_refusal) {
+        return;
+    }
+    a->shows_refusal = is_refusing;
+    host->ready_set(host->ctx, "trail",
+                    !is_refusing || KVS_AUDIT_CHANGES + record < KVS_AUDIT_WRITES,
+                    is_refusing ? TEXT : "");
+    if (host->finding != NULL) {
+        host->finding(host->ctx, &(struct kvs_finding){
+                                     .name = "trail_refusing",
+                                     .text = is_refusing ? TEXT : "",
+                                     .advice = "make room for its file, or set when_full to drop",
+                                     .is_fault = 1});
+    }
+}
+
 static void on_tick(void *arg)
 {
     struct audit *a = arg;
+    uint32_t record;
 
     (void)pthread_mutex_lock(&a->lock);
+    record = a->conf->record;
     unlock_and_write(a, a->unwritten > 0 || a->lost > 0 || a->must_reopen ||
                             ++a->tick_count % LOOK_TICKS == 0);
+    refusal_show(a, record);
 }
 
 /* ---- lines that a shutdown or a crash loses -------------------------------------------------- */

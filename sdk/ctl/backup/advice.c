@@ -116,11 +116,15 @@ const char *free_name(const struct restore *r, const json_t *tables, const char 
     }
 }
 
-/* Only an administrator can list tokens, and only those that the cluster keeps. */
+/* Only an administrator can list tokens, and only those that the cluster keeps. For others, the
+ * attempt would be a refusal in the audit trail. */
 void warn_of_tokens(struct ctl *ctl, const struct target *t)
 {
+    const char *role = s_of(ctl_peek(ctl, NULL, "/v1/whoami", ctl->timeout_ms), "role");
     const json_t *tokens =
-        json_object_get(ctl_peek(ctl, NULL, "/v1/tokens", ctl->timeout_ms), "tokens");
+        strcmp(role, "operator") == 0
+            ? NULL
+            : json_object_get(ctl_peek(ctl, NULL, "/v1/tokens", ctl->timeout_ms), "tokens");
     const json_t *token;
     size_t i;
 

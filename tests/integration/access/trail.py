@@ -96,7 +96,10 @@ def exchanged() -> None:
     server.create("orders")
     server.create("new")
     until(lambda: server.http("POST", "/v1/tables/new/rename", {"name": "orders", "keep_as": "old"}, ADMIN).status == 200, "the tables are renamed")
+    restore = server.http("POST", "/v1/tables/orders/restores", {"table": {"partitions": 1}, "existing": "replace"}, ADMIN).json()["id"]
+    server.http("POST", f"/v1/tables/orders/restores/{restore}", {"keep_as": "older"}, ADMIN)
     server.stop()
+    same([line.get("keep_as") for line in lines_of("exchanged") if line["action"] == "restores.finish"], ["older"], "of a restore")
     line = [line for line in lines_of("exchanged") if line["action"] == "tables.rename"][-1]
     same([line["table"], line["name"], line.get("keep_as")], ["new", "orders", "old"], "the three names")
 
@@ -176,6 +179,9 @@ def stuck(when_full: str) -> None:
     same(set(statuses), {201, 503} if when_full == "refuse" else {201}, "the statuses of writes")
     expect(web.ask("GET", "/v1/tables/orders/items/k"), 200)
     same([word(redis, *words) for words in (("GET", "k"), ("SET", "k", "v"), ("FLUSHALL",))], ["ok", *["ERR" if when_full == "refuse" else "ok"] * 2], "Redis")
+    if when_full == "refuse":
+        until(lambda: "trail_refusing" in str(web.ask("GET", "/v1/cluster").json()["reasons"]), "the status says so")
+    expect(web.ask("GET", "/readyz"), 503 if when_full == "refuse" else 200)
     written = {key for key, status in zip(keys, statuses, strict=True) if status == 201}
     text = bytearray()
 
@@ -190,6 +196,7 @@ def stuck(when_full: str) -> None:
 
     until(is_complete, "each write is in the trail, or counted as lost")
     until(lambda: word(redis, "SET", "k", "v") == "ok", "writes are accepted again")
+    until(lambda: web.ask("GET", "/readyz").status == 200, "it is ready")
     server.stop()
 
 

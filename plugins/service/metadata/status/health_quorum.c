@@ -119,7 +119,8 @@ void look_members(struct look *l)
         look_add(
             l, "bad", "cluster", "no_quorum",
             "has no metadata leader: most metadata servers are down, or cannot reach each other",
-            "check their logs and start them");
+            "check their logs and start them. If this server was removed from the cluster, ask "
+            "another one");
     }
     for (uint32_t i = 0; i < st.member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
         const char *id = st.members[i].id;
