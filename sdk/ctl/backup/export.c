@@ -128,6 +128,34 @@ static int is_newer_than(const json_t *table, FILE *file)
            named_ms > (uint64_t)st.st_mtim.tv_sec * 1000 + (uint64_t)st.st_mtim.tv_nsec / 1000000;
 }
 
+/* Empties the line if it is that of this item. */
+static enum outcome line_cross_out(void *line, const struct kvs_item *item)
+{
+    struct kvs_slice *wanted = line;
+
+    wanted->len = bytes_begin(*wanted, item->json) ? 0 : wanted->len;
+    return DONE;
+}
+
+/* Clocks may differ, and tables are renamed. So a table that seems newer than the file passes if
+ * it has the last item of that, with its version. */
+static enum outcome file_check_table(struct exporter *e, struct kvs_slice key,
+                                     struct kvs_slice line)
+{
+    const struct kvs_query query = query_of_key(key);
+    enum outcome how;
+
+    if (!is_newer_than(e->definition, e->to)) {
+        return DONE;
+    }
+    how = items_each(e->ctl, e->table, &query, line_cross_out, &line);
+    return how != DONE || line.len == 0
+               ? how
+               : fail(e->ctl, REFUSED,
+                      "%s cannot be continued: the table %s is newer. Export it again", e->file,
+                      e->table);
+}
+
 /* ---- continuing an export -------------------------------------------------------------------- */
 
 /* Sets e->kept_bytes to the position of the first head in the file, if it has one: the parts that
@@ -201,6 +229,7 @@ static enum outcome resume(struct exporter *e)
     char *last = NULL;
     size_t len = 0;
     struct kvs_op op = {.kind = KVS_OP_PUT};
+    enum outcome how;
     int ok;
 
     e->to = fopen(e->file, "r+e");
@@ -213,16 +242,13 @@ static enum outcome resume(struct exporter *e)
     e->kept_bytes = read_lines(e, &last, &len);
     ok = last == NULL ? is_begun(e->to)
                       : item_of_line(&ctl->arena, kvs_slice(last, len), &op) == NULL;
+    how = ok && last != NULL ? file_check_table(e, op.key, kvs_slice(last, len)) : DONE;
     free(last);
     if (!ok) {
         return fail(ctl, MISUSED, "%s cannot be continued: its last line is not an item", e->file);
     }
-    if (e->before > 0 && is_newer_than(e->definition, e->to)) {
-        return fail(ctl, REFUSED, "%s cannot be continued: the table %s is newer. Export it again",
-                    e->file, e->table);
-    }
     place_note(e, op.key, op.partition_key);
-    return DONE;
+    return how;
 }
 
 /* Cuts off the rest of the file. That waits until there is something to take its place. */

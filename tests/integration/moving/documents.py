@@ -157,6 +157,21 @@ def following():
     followed(kvs, redis, ["--to", redis.url, "--as-json", "doc:*"], [("SET", "2"), ("DEL",), ("SET", '{ "a": 1e2 }')])
 
 
+def with_the_plugin():
+    other = Kvs("plugins.command.json={}")
+    fill()
+    other.ctl("check", redis.url)
+    other.ctl("copy", redis.url)
+    check("note" not in other.said, other.said)
+    arrived(other, "for JSON.GET")
+    redis.c("JSON.SET", "bytes", ".", b'"\xff"')
+    other.ctl("check", redis.url, status=8, says="only with GET")
+    other.ctl("copy", redis.url, "--replace")
+    other.ctl("verify", redis.url)
+    check(not isinstance(other.c("JSON.GET", "bytes"), bytes), "kvs takes what check warns of")
+    other.stop()
+
+
 def users():
     rows = [("-json.set", "json.set", "all rules carry over"), ("-set", "set", "JSON commands without")]
     for rule, denied, says in rows + [("-@json", "@json", "all rules carry over")] * ("JSON_MODULE" in os.environ):
@@ -170,6 +185,7 @@ from_a_server()
 comparing()
 the_way_back()
 following()
+with_the_plugin()
 users()
 what_cannot_be_kept()
 kvs.stop()

@@ -5,6 +5,7 @@ The judge: each key is in a state that one of the tables has had; after a comple
 in one of the source. The check finds nothing, and FLUSHDB leaves nothing."""
 import itertools
 import json
+import os
 import re
 import signal
 from concurrent.futures import ThreadPoolExecutor
@@ -128,6 +129,21 @@ def test_the_export_is_resumed(trip, tmp_path):
     trip.source.run("export", "--resume", file)
     assert not trip.load([file.read_bytes()])
     trip.judge(True)
+
+
+def test_a_split_or_a_slow_clock_is_no_replacement(stage, tmp_path):
+    table, file = stage.table(slots="on"), tmp_path / "export"
+    table.redis.pipeline([("SET", key, 1) for key in "ab"])
+    file.write_bytes(table.export()[0])
+    os.utime(file, (1, 1))
+    table.run("export", "--resume", file)
+    written = table.http("GET")["created_at"] / 1000 + 0.002
+    os.utime(file, (written, written))
+    table.redis("DEL", "b")
+    table.http("PATCH", "", {"max_items": 100})
+    table.http("PATCH", "", {"partitions": 2})
+    wire.until(lambda: table.http("GET")["partitions"] == 2, "it is split")
+    table.run("export", "--resume", file)
 
 
 def test_the_export_is_interrupted(trip):
