@@ -92,7 +92,9 @@ def test_certificates(cluster, tmp_path):
 
     def postdate(seconds):
         begin = time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + seconds))
-        (tmp_path / "conf").write_text("[own]\ndatabase=index\nserial=n\n[any]\nCN=supplied\n")
+        (tmp_path / "conf").write_text(
+            "[own]\ndatabase=index\nserial=n\n[any]\nCN=supplied\n"
+        )
         shell("openssl req -new -key key -subj /CN=early -out request; : > index")
         shell(
             "openssl ca -batch -config conf -name own -policy any -selfsign -keyfile key"
