@@ -7,7 +7,6 @@
  * tick. The ledger keeps the number of those lines for the next start. */
 #include <errno.h>
 #include <inttypes.h>
-#include <limits.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -472,24 +471,6 @@ static void audit_fini(void *self)
     kvs_free(a->host, &memory, a, sizeof *a);
 }
 
-/* A missing folder passes if it could be created: it may be the data directory. */
-static int audit_check(const void *conf, struct kvs_error *err)
-{
-    const char *file = ((const struct audit_conf *)conf)->file;
-    char path[PATH_MAX];
-
-    (void)snprintf(path, sizeof path, "%s", file);
-    while (path[0] == '/' && access(path, W_OK) != 0) {
-        char *slash = strrchr(path, '/');
-
-        if (errno != ENOENT) {
-            return kvs_err_os(err, errno, "file: cannot open '%s'", file);
-        }
-        slash[slash == path] = '\0';
-    }
-    return 0;
-}
-
 static int audit_init(const struct kvs_host *host, const void *conf, void **ret_self,
                       struct kvs_error *err)
 {
@@ -576,6 +557,5 @@ static const struct kvs_access_ops OPS = {.size = sizeof OPS,
 
 KVS_PLUGIN(.kind = KVS_KIND_ACCESS, .caps = KVS_CAP_ANY_THREAD, .name = "audit", .version = "1.0.0",
            .summary = "an audit trail: one line of JSON for each request", .opts = OPTS,
-           .conf_size = sizeof(struct audit_conf), .ops = &OPS, .check = audit_check,
-           .init = audit_init, .start = audit_start, .stop = audit_stop, .fini = audit_fini,
-           .reload = audit_reload);
+           .conf_size = sizeof(struct audit_conf), .ops = &OPS, .init = audit_init,
+           .start = audit_start, .stop = audit_stop, .fini = audit_fini, .reload = audit_reload);

@@ -198,7 +198,7 @@ struct kvs_fs {
 struct kvs_finding {
     const char *name, *advice; /* constants; the status has the name as `code` */
     const char *text;          /* follows the id of the server; it is copied. "": none any more */
-    uint64_t from_ms;          /* the Unix time from which it holds; or 0 */
+    uint64_t from_ms;          /* the Unix time from which that text holds, also ""; or 0 */
     uint32_t is_fault;         /* it degrades the cluster; otherwise it is a suggestion */
     uint32_t reserved;
 };

@@ -220,8 +220,8 @@ struct kvs_mock_command {
     uint64_t fail_at, step_max;
     uint64_t use_count, step_count; /* of the last run */
 };
-/* Runs a command and appends its reply. Returns 0, KVS_ENOTFOUND for an unknown name, KVS_EINVAL for
- * a wrong arity, KVS_ECANCELED if it was made to fail, or KVS_ECORRUPT unless it wrote one value. */
+/* Runs a command and appends its reply. Returns 0; KVS_ENOTFOUND or KVS_EINVAL for a wrong name or
+ * arity; KVS_ECANCELED if it was made to fail; or KVS_ECORRUPT unless it wrote one value. */
 int kvs_mock_command_run(struct kvs_mock_command *test, const struct kvs_slice *argv, uint32_t argc,
                          struct kvs_buf *reply);
 

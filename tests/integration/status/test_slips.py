@@ -169,5 +169,3 @@ def test_folder_of_the_trail(cluster, source, tmp_path):
     reason(s, "trail_failing", "could not restart")
     folder.mkdir()
     healthy(s)
-    settings.write_text(settings.read_text().replace("/lines", "/lines/below/file"))
-    reason(s, "settings_invalid", "cannot open")

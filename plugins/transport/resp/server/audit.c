@@ -7,7 +7,7 @@
  * hanging up. */
 #include <ctype.h>
 
-#include "session/session.h"
+#include "server.h"
 
 #define ACTION_SIZE 48u
 
@@ -152,15 +152,16 @@ static int lacks_channels(const struct call *call, struct row row)
 /* The replies of a subscriber come through its line, without notes. */
 static int is_denied_subscription(struct conn *c, const char *commands, struct row row)
 {
-    struct words w;
+    struct kvs_slice *argv;
     int is_denied;
 
     if (!command_is(row.command, SUBSCRIBES) || !c->was_restricted ||
-        !words_init(&w, c, commands + row.at, row.argc)) {
+        (argv = kvs_alloc(c->hub->host, &resp_memory, row.argc * sizeof *argv)) == NULL) {
         return 0;
     }
-    is_denied = token_denial(c, CHANNELS_DB, row.command, w.argv, row.argc) != DENIAL_NONE;
-    words_fini(&w, c);
+    command_split(commands + row.at, row.argc, argv);
+    is_denied = token_denial(c, CHANNELS_DB, row.command, argv, row.argc) != DENIAL_NONE;
+    kvs_free(c->hub->host, &resp_memory, argv, row.argc * sizeof *argv);
     return is_denied;
 }
 
