@@ -23,14 +23,18 @@ __extension__ static const struct {
 } ROWS[] = {[COMMAND_COUNT... COMMAND_COUNT_MAX - 1] = {cmd_plugin, ONLY_FIRST_KEY},
             [0] = PROCEDURE_COMMANDS(ROW)};
 
-/* Books what a command builds, and returns whether it fits. One that frees memory always does,
- * but that of a plugin only up to LEEWAY_SIZE. */
+/* Whether it must work although the memory is full. A plugin copies even what it only reads. */
+static int has_leeway(const struct call *c, size_t size)
+{
+    return !call_adds(c) && (command_is(c->command, FROM_PLUGIN) ? size < LEEWAY_SIZE
+                                                                 : command_is(c->command, FREES));
+}
+
+/* Books what a command builds, and returns whether it fits. */
 static int memory_hold(const struct call *c, size_t size)
 {
     return c->allocated < SMALL_PART_SIZE || !KVS_HAS(c->txn, hold) || c->txn->hold == NULL ||
-           c->txn->hold(c->txn, size) ||
-           (command_is(c->command, FREES) && !call_adds(c) &&
-            (size < LEEWAY_SIZE || !command_is(c->command, FROM_PLUGIN)));
+           c->txn->hold(c->txn, size) || has_leeway(c, size);
 }
 
 void call_execute(struct call *c)

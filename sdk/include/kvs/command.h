@@ -127,7 +127,8 @@ struct kvs_resp {
     struct kvs_slice text;
 };
 
-/* Removes the first value. Returns 0 unless there is a whole one, valid in this version. */
+/* Removes the first value. Returns 0 unless there is a whole one, valid in this version.
+ * Of RESP3, this and the reply of a command can have only nulls, doubles, maps and sets. */
 int kvs_resp_next(struct kvs_slice *values, uint32_t protocol, struct kvs_resp *ret);
 
 /* Like `call`, but it reads the reply. If that is an error, it appends it to c->reply and also

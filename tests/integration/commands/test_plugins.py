@@ -89,23 +89,36 @@ def test_others_see_its_writes(cluster, r):
     )
     for client in watcher, cache, worker:
         client("SELECT", r.number)
-    ask(r, "CONFIG SET notify-keyspace-events K$")
-    listener("SUBSCRIBE", f"__keyspace@{r.number}__:a")
     watcher("WATCH", "a")
     for line in "HELLO 3", "CLIENT TRACKING ON", "PROBE.READ a GET a":
         ask(cache, line)
     worker.send("BLPOP", "{a}l", 0)
-    ask(r, "PROBE.ADD a SET a 1 ; RPUSH {a}l job")
+    ask(r, "CONFIG SET notify-keyspace-events K$m")
+    listener("SUBSCRIBE", f"__keyspace@{r.number}__:a")
+    ask(r, "PROBE.ADD a GET a ; SET a 1 ; RPUSH {a}l job")
     assert watcher.pipeline([["MULTI"], ["EXEC"]])[1] is None
     assert cache.read() == [b"invalidate", [b"a"]]
     assert listener.read()[2] == b"set" and worker.read()[1] == b"job"
+    r("CONFIG", "SET", "notify-keyspace-events", "")
 
 
 def test_a_full_table_lets_it_free(cluster):
     r = database(cluster, max_items=1)
     r("SET", "a", 12)
     assert refused(ask(r, "RATE.TAKE b 1 9000"), "OOM")
+    assert refused(ask(r, "PROBE.ADD a EXPIRE a 900 ; SET b 1"), "OOM")
+    lines = "MULTI", "EXPIRE a 900", "PROBE.ADD b SET b 1", "EXEC"
+    assert refused([ask(r, line) for line in lines][-1], "OOM")
     assert ask(r, "PROBE.FREE a SET a 1 ; GETDEL a") == b"1"
+
+
+def test_a_full_server_lets_it_read(source, build):
+    limit = "plugins.service.storage.memory_limit=32MiB"
+    with cluster_of(source, build, 1, PLUGINS, limit) as c:
+        r = connect(c.servers[0].resp_port)
+        assert r("SET", "a", "x" * 4_000_000) == "OK"
+        assert any(refused(r("SET", n, "x" * 200_000), "OOM") for n in range(400))
+        assert len(ask(r, "PROBE.READ a GET a ; GET a ; GET a")) == 4_000_000
 
 
 def test_the_server_describes_it(cluster):
@@ -115,6 +128,7 @@ def test_the_server_describes_it(cluster):
     names = ask(r, "COMMAND LIST")
     assert b"rate.take" in names and len(set(names)) == ask(r, "COMMAND COUNT")
     assert {module[1] for module in ask(r, "MODULE LIST")} >= {b"rate", b"probe"}
+    assert b"module:name=rate,ver=1" in ask(r, "INFO modules")
     ask(r, "CONFIG RESETSTAT")
     ask(r, "RATE.TAKE a 1 900000")
     assert b"cmdstat_rate.take:calls=1," in ask(r, "INFO commandstats")

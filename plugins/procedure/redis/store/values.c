@@ -48,6 +48,14 @@ int item_peek(struct kvs_txn *txn, struct kvs_slice key, struct kvs_txn_item *re
     return 1;
 }
 
+static int is_read_for_client(const struct call *c)
+{
+    const struct command *outer = c->place == CALL_IN_SCRIPT ? c->request->command : NULL;
+
+    return !command_is(c->command, FREES) &&
+           (outer == NULL || !command_is(outer, FROM_PLUGIN | FREES));
+}
+
 int value_find(struct call *c, struct kvs_slice key, struct value *ret)
 {
     /* A command that adds data would otherwise count as a miss of the cache. */
@@ -68,7 +76,7 @@ int value_find(struct call *c, struct kvs_slice key, struct value *ret)
     }
     is_found = is_found && !(has_deadlines(&ret->item) && is_spent(&ret->item, c->txn->now_ms));
     if (KVS_UNLIKELY(c->request->tracker != NULL || c->request->db->notifies != 0) &&
-        !command_is(c->command, FREES)) {
+        is_read_for_client(c)) {
         changes_read(c, redis_key(key), is_found);
     }
     if (!is_found) {
@@ -107,8 +115,9 @@ static uint32_t put_flags(const struct call *c, const struct kvs_txn_item *item)
     }
     /* As in Redis, a script that has begun to write may go on. Otherwise workers could not finish
      * their jobs while the memory is full. A full table lets an INCR pass that needs no further
-     * byte, but that is how producers begin. */
-    if (c->place == CALL_IN_SCRIPT && c->request->unit.has_written) {
+     * byte, but that is how producers begin. The command of a plugin has no such leeway. */
+    if (c->place == CALL_IN_SCRIPT && c->request->unit.budget.script_deadline_ns != 0 &&
+        c->request->unit.has_written) {
         int was_full = c->txn->max_bytes != 0 && c->txn->used_bytes >= c->txn->max_bytes;
 
         return was_full && c->request->unit.only_adds ? KVS_PUT_REFILLS : KVS_PUT_OVERDRAWS;

@@ -104,6 +104,7 @@ void about_server(const struct conn *c, struct kvs_buf *b)
 {
     const struct resp *r = c->hub->resp;
     struct rusage own = {0}, children = {0};
+    const char *name;
 
     server_write(c, b);
     kvs_buf_printf(b,
@@ -118,6 +119,11 @@ void about_server(const struct conn *c, struct kvs_buf *b)
     seconds_write(b, "user", own.ru_utime);
     seconds_write(b, "sys_children", children.ru_stime);
     seconds_write(b, "user_children", children.ru_utime);
+    kvs_buf_append_str(b, "# Modules\r\n");
+    for (uint32_t i = 0; r->host->each(r->host->ctx, KVS_KIND_COMMAND, i, &name, NULL, NULL) == 0;
+         i++) {
+        kvs_buf_printf(b, "module:name=%s,ver=1\r\n", name);
+    }
     stats_write(r, b);
     kvs_buf_printf(b, "db%u", c->database);
 }
