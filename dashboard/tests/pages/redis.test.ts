@@ -19,6 +19,7 @@ const FAR = '4000000000123'; // in the year 2096
 const stage = new Stage(() =>
   startKvsd('standalone-1', 'standalone.yaml', [
     'plugins.procedure.redis={}',
+    'plugins.command.json={}',
     'plugins.transport.resp.listen=127.0.0.1:0',
   ]),
 );
@@ -71,6 +72,18 @@ describe.each(DATABASES)('with $partitions partitions', ({ name }) => {
     await until(true, async () => (await output.innerText()) !== '…');
     return output.innerText();
   }
+
+  test('a viewer sees a JSON document, and reads it in the console', async () => {
+    redis(name, `JSON.SET order $ '{"total":7}'`);
+    const item = await stage.open('viewer', `${ITEMS}&key=order`);
+
+    await item.page.locator('.facts').getByText('JSON').waitFor();
+    const { page } = await stage.open('viewer', `console?table=${name}`);
+
+    expect(await type(page, 'JSON.GET order $.total')).toBe('"[7]"');
+    expect(await type(page, 'JSON.DEL order')).toContain('(error)');
+    expect(redis(name, 'DEL order')).toBe('1');
+  });
 
   test('keys are found in a tree, and by a pattern', async () => {
     const { page, errors } = await stage.open('viewer', ITEMS);
