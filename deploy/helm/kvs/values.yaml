@@ -64,7 +64,7 @@ storage:
 # The Redis protocol, on port 6379 of the service NAME-redis. The password is a token. It uses TLS if `tls.secret` is set.
 redis:
   enabled: false
-  json: true # JSON.SET and the other JSON commands; false for an image before 0.8
+  json: true # JSON.SET and the other JSON commands, unless `image.tag` names a version before 0.8
 
 # The web interface of the cluster, with a login: 0 or 1.
 dashboard:

@@ -71,7 +71,9 @@ class Cluster:
         )
         join = f"plugins.service.storage.metadata=[{self.metadata.url[7:]}]"
         self.servers = {
-            name: Server(source, build, f"node.id={name}", join, role="storage", dialect="valkey")
+            name: Server(
+                source, build, f"node.id={name}", join, role="storage", dialect="valkey"
+            )
             for name in ("a", "b", "c")
         }
         http = self.metadata.http

@@ -86,7 +86,7 @@ plugins:
       {{- end }}
   procedure:
     redis: {}
-      {{- if ne (toString .Values.redis.json) "false" }}
+      {{- if not (or (eq (toString .Values.redis.json) "false") (regexMatch "^v?0[.][0-7]([^0-9]|$)" (toString .Values.image.tag))) }}
   command:
     json: {}
       {{- end }}
