@@ -177,14 +177,18 @@ void cmd_mget(struct job *j)
 {
     struct kvs_command_call *c = j->call;
     struct printer p = {.job = j};
-    struct document d;
     struct path path;
 
     if (!path_parse(j, c->argv[c->argc - 1], &path)) {
         return;
     }
     kvs_resp_array(c, c->argc - 2);
-    for (uint32_t i = 1; i < c->argc - 1 && document_load(j, c->argv[i], &d); i++) {
+    for (uint32_t i = 1; i < c->argc - 1; i++) {
+        struct document d = {.root = ABSENT};
+
+        if (!document_load(j, c->argv[i], &d) && (j->dialect == VALKEY || !job_forgive_type(j))) {
+            return;
+        }
         p.out.size = 0;
         if (d.root.ptr != NULL && path_print(&p, &path, d.root, 0) && !j->has_stopped) {
             kvs_resp_string(c, list_text(&p.out));

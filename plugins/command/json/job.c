@@ -32,6 +32,15 @@ static int refuse_with(struct job *j, struct kvs_slice error)
     return job_refuse(j, error.len == 0 ? NULL : error.ptr);
 }
 
+int job_forgive_type(struct job *j)
+{
+    if (j->error != NULL && strncmp(j->error, "WRONGTYPE", strlen("WRONGTYPE")) == 0) {
+        j->error = NULL;
+        j->has_stopped = 0;
+    }
+    return !j->has_stopped;
+}
+
 void job_refuse_arity(struct job *j)
 {
     char name[KVS_COMMAND_NAME_SIZE_MAX + 1] = "";

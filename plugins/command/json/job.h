@@ -2,7 +2,7 @@
  *
  * A job is one run of a command: its limits, its memory and its first error.
  *
- * A job that has stopped stays so. Its cursors end, its allocations fail and it stores nothing, so
+ * Once a job has stopped, its cursors end, its allocations fail and it stores nothing, so
  * callers need to check only where they would otherwise use a missing result. */
 #ifndef JSON_JOB_H
 #define JSON_JOB_H
@@ -66,6 +66,8 @@ static inline int job_has_resp3_shapes(const struct job *j)
     return j->dialect == REDIS && j->call->protocol == 3;
 }
 
+/* Continues after WRONGTYPE from loading a document, which leaves nothing half done. */
+int job_forgive_type(struct job *j);
 void job_refuse_arity(struct job *j);
 /* For invalid input: `what` is "JSON" or "path". */
 void job_refuse_at(struct job *j, const char *what, size_t offset, const char *reason);

@@ -364,3 +364,13 @@ int path_parse(struct job *j, struct kvs_slice text, struct path *ret)
     ret->has_descent = p.has_descent;
     return p.at == p.end || refuse(&p, "unexpected character; write such names as ['a name']");
 }
+
+int path_is_plain(const struct path *path)
+{
+    for (const struct step *s = path->steps; s != NULL; s = s->next) {
+        if ((s->kind != STEP_NAMES && s->kind != STEP_INDEXES) || s->choice.next != NULL) {
+            return 0;
+        }
+    }
+    return 1;
+}

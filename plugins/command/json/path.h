@@ -48,6 +48,9 @@ struct path {
 
 int path_parse(struct job *j, struct kvs_slice text, struct path *ret);
 
+/* Whether it has only single names and indexes. */
+int path_is_plain(const struct path *path);
+
 struct match {
     struct kvs_slice value;
     uint32_t name_size; /* of the name and colon before it; 0 unless it is a member */

@@ -324,8 +324,9 @@ int path_select(struct job *j, const struct path *path, struct kvs_slice root, e
                 struct matches *ret)
 {
     struct list found = {0};
-    struct walk w = {j, root, purpose, .finds_vacancies = !path->has_descent, .found = &found};
+    struct walk w = {j, root, purpose, .found = &found};
 
+    w.finds_vacancies = j->dialect == VALKEY ? !path->has_descent : path_is_plain(path);
     walk_on(&w, path->steps, (struct match){.value = root});
     *ret = w.result;
     ret->all = found.ptr;

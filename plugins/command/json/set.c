@@ -129,6 +129,10 @@ static int document_set(struct document *d, const struct path *path, struct kvs_
     if (!path_select(j, path, d->root, TO_SET, &found) || found.fault != NULL) {
         return job_refuse(j, found.fault);
     }
+    if (found.count == 0 && j->dialect == REDIS && mode != IF_PRESENT && !path_is_plain(path)) {
+        return job_refuse(j, "NONEXISTENT the path matches nothing; only one of single names and "
+                             "indexes can add a member");
+    }
     for (size_t i = 0; i < found.count && job_work(j, 0); i++) {
         if (!mode_allows(mode, found.all[i].is_vacant)) {
             return 0;

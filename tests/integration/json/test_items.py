@@ -27,6 +27,8 @@ def test_other_values_stay_as_they_are(db, write):
     for line in "GET k", "GET k a", "SET k $ 1", "DEL k", "MSET new $ 1 k $ 1":
         assert db(*f"JSON.{line}".split()).startswith("WRONGTYPE")
     assert (db("DUMP", "k"), db("DBSIZE")) == (before, 1)
+    db("JSON.SET", "new", "$", 1)
+    assert db("JSON.MGET", "k", "new", "$") == [None, b"[1]"]
 
 
 def test_http_and_the_change_feed_see_json(server, db):

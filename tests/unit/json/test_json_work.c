@@ -16,7 +16,7 @@ static const char *const LINES[] = {
     "JSON.RESP\tk",
     "JSON.OBJKEYS\tk\t$..*",
     "JSON.DEBUG\tFIELDS\tk",
-    "JSON.SET\tk\t$.list[*].new\t{ \"a\":1, \"\\u0061\":2 }",
+    "JSON.SET\tk\t$.list[*].n\t{ \"a\":1, \"\\u0061\":2 }",
     "JSON.MERGE\tk\t$.list[*]\t{\"n\":null,\"o\":{\"a\":1}}",
     "JSON.MSET\tk\t$.a\t1\tk\t$..n\t2",
     "JSON.DEL\tk\t$..*",
