@@ -21,7 +21,8 @@ def table(stage):
 
 
 def test_a_failed_export_fails_the_import(stage, table):
-    table.load([stage.run("export", "missing", status=3).stdout], status=1)
+    table.load([*table.export(), b'{"key'], status=1)  # as test_roads.py sees it end
+    assert stage.run("export", "missing", status=3).stdout == b""
 
 
 def test_an_incomplete_key_is_added_on_request(table):
