@@ -8,6 +8,20 @@
 #include "redis/move.h"
 #include "restrictions.h"
 
+/* The commands that came after the ACL did, each with the older ones whose work it can do. */
+static const char KIN[] =
+    "blmove=brpoplpush blmpop=blpop,brpop bzmpop=bzpopmax,bzpopmin copy=dump,restore "
+    "delex=del,get delifeq=del,get digest=get eval_ro=eval evalsha_ro=evalsha expiretime=ttl "
+    "fcall=eval fcall_ro=eval function=eval geosearch=georadius_ro geosearchstore=georadius "
+    "getdel=get,del getex=get,expire hexpire=hdel hexpireat=hdel hexpiretime=hexists "
+    "hgetdel=hget,hdel hgetex=hget,hdel hpersist=hset hpexpire=hdel hpexpireat=hdel "
+    "hpexpiretime=hexists hpttl=hexists hrandfield=hgetall hsetex=hset,hdel httl=hexists lcs=get "
+    "lmove=rpoplpush lmpop=lpop,rpop lpos=lrange msetex=mset,setex pexpiretime=pttl "
+    "script|show=script|load sintercard=sinter smismember=sismember sort_ro=sort spublish=publish "
+    "ssubscribe=subscribe xackdel=xack,xdel xautoclaim=xclaim xdelex=xdel zdiff=zrange "
+    "zdiffstore=zunionstore zinter=zrange zintercard=zcard zmpop=zpopmax,zpopmin zmscore=zscore "
+    "zrandmember=zrange zrangestore=zunionstore zunion=zrange";
+
 struct user {
     struct move *move;
     json_t *categories; /* what ACL CAT has returned, as deny=LIST; shared by all users */
@@ -103,18 +117,47 @@ static void commands_apply(struct user *u, const char *rule)
     }
 }
 
-static int allows_any(const struct user *u, const char *list)
+static int has_any(const struct user *u, const char *list, int is_allowed)
 {
     const char *name;
     json_t *value;
 
     json_object_foreach(u->allowed, name, value)
     {
-        if (json_is_true(value) && list_has(list, name)) {
+        if (json_is_true(value) == is_allowed && list_has(list, name)) {
             return 1;
         }
     }
     return 0;
+}
+
+static int allows_any(const struct user *u, const char *list)
+{
+    return has_any(u, list, 1);
+}
+
+/* No rule covers a command that the server lacks, so it is denied if one of its kin is. That is
+ * needless for the kin of `implied`. */
+static void kin_deny(struct user *u, const char *implied)
+{
+    struct ctl *ctl = u->move->ctl;
+
+    for (struct kvs_slice rows = kvs_slice_str(KIN); rows.len > 0;) {
+        struct kvs_slice kin = kvs_list_next(&rows, ' ');
+        const char *name = text_of(ctl, kvs_list_next(&kin, '='));
+        const char *own = textf(ctl, RESTRICTION_DENY "%s", name);
+        int is_denied = 0, is_implied = 0;
+
+        while (kin.len > 0) {
+            const char *older = text_of(ctl, kvs_list_next(&kin, ','));
+
+            is_denied |= json_object_get(u->allowed, older) == json_false();
+            is_implied |= list_has(implied, older);
+        }
+        if (is_denied && !is_implied && !has_any(u, own, 0) && !has_any(u, own, 1)) {
+            need_memory(json_object_set_new(u->allowed, name, json_false()) == 0);
+        }
+    }
 }
 
 /* Names each denied command by the widest name that denies nothing else. `implied` need none.
@@ -190,6 +233,7 @@ static const char *advice_text(struct user *u, const char *name)
         commands_apply(u, "-@pubsub");
     }
     is_writer = allows_any(u, writes);
+    kin_deny(u, is_writer ? "" : writes);
     deny = denials_text(u, is_writer ? "" : writes, NULL);
     if (strlen(tables) + strlen(deny) + strlen(u->channels) > RESTRICTIONS_SIZE_MAX) {
         list_add(ctl, &u->lost, " and ", "its list of commands, which leaves too many to deny");

@@ -205,6 +205,19 @@ def users() -> None:
     kvs.ctl("check", redis.url)
 
 
+def newer_commands() -> None:
+    """Each command that only kvs has is denied together with some category."""
+    redis, denied = Redis(), {}
+    for category in "string", "hash", "list", "set", "sortedset", "stream", "keyspace":
+        redis.c("ACL", "SETUSER", "web", "reset", "on", "~*", "&*", "+@all", "-@" + category)
+        (note,) = kvs.ctl("check", redis.url, status=8, says="all rules carry over")["notes"]
+        denied[category] = set(note.split("'")[-2].split(","))
+    ours, theirs = ({row[0].decode() for row in connect(s.port)("COMMAND")} for s in (kvs, redis))
+    left = ours.difference(theirs, {"waitaof"}, *denied.values())
+    check("delex" in ours and not left, f"acl.c has no kin for {left}")
+    check({"delex", "digest"} < denied["string"] and "xdelex" in denied["stream"], denied)
+
+
 def subcommands():
     """kvsctl cannot ask for these, so its list must follow the manual."""
     with open(sys.argv[1] + "/sdk/manual/redis-reference.md", encoding="utf-8") as manual, open(sys.argv[1] + "/sdk/ctl/redis/check.c", encoding="utf-8") as f:
@@ -214,7 +227,7 @@ def subcommands():
 
 
 kvs = Kvs()
-for case in (both_ways, access, tokens, following, crashes, unfit_targets, advised_notifications, checks, users, subcommands):
+for case in (both_ways, access, tokens, following, crashes, unfit_targets, advised_notifications, checks, users, newer_commands, subcommands):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         case()
 kvs.stop()
