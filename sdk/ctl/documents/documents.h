@@ -8,7 +8,8 @@
 
 struct document {
     /* The same for texts that differ only in white space, escapes, the order of members and the
-     * spelling of numbers. Integers count with all their digits, other numbers as doubles. */
+     * spelling of numbers. Integers count with all their digits, other numbers as doubles. Of
+     * members with the same name, only the last counts. */
     uint64_t digest;
     size_t depth;        /* of arrays and objects */
     int has_huge_number; /* it is written with more than the range of a double */

@@ -13,11 +13,18 @@
 struct level {
     uint32_t type, count;
     uint64_t digest, name;
+    size_t members_at; /* where its own begin in inspection.members */
+};
+
+struct member {
+    uint64_t name, value; /* digests */
+    uint32_t position;
 };
 
 struct inspection {
     struct kvs_json_reader reader;
-    char *scratch; /* has room for the whole text */
+    char *scratch;          /* has room for the whole text */
+    struct kvs_buf members; /* struct member, of the objects that have not ended */
     struct document found;
 };
 
@@ -67,11 +74,47 @@ static uint64_t scalar_digest(struct inspection *n, struct kvs_json_value v)
     return v.type == KVS_JSON_NUMBER ? number_digest(n, v.text) : 0;
 }
 
-static void level_add(struct level *l, uint32_t type, uint64_t digest)
+static void level_add(struct inspection *n, struct level *l, uint32_t type, uint64_t digest)
 {
-    digest = pair_digest(type, digest);
-    l->digest = l->type == KVS_JSON_OBJECT ? l->digest + pair_digest(l->name, digest)
-                                           : pair_digest(l->digest, digest);
+    struct member m = {l->name, pair_digest(type, digest), l->count};
+
+    if (l->type == KVS_JSON_OBJECT) {
+        kvs_buf_append(&n->members, &m, sizeof m);
+        need_memory(!n->members.failed);
+    } else {
+        l->digest = pair_digest(l->digest, m.value);
+    }
+}
+
+static int member_compare(const void *left, const void *right)
+{
+    const struct member *a = left, *b = right;
+
+    if (a->name != b->name) {
+        return a->name < b->name ? -1 : 1;
+    }
+    return (a->position > b->position) - (a->position < b->position);
+}
+
+/* Returns its digest. */
+static uint64_t level_end(struct inspection *n, const struct level *l)
+{
+    size_t count = (n->members.len - l->members_at) / sizeof(struct member);
+    struct member *members;
+    uint64_t sum = 0;
+
+    if (count == 0) {
+        return l->digest;
+    }
+    members = (void *)(n->members.ptr + l->members_at);
+    qsort(members, count, sizeof *members, member_compare);
+    for (size_t i = 0; i < count; i++) {
+        if (i + 1 == count || members[i + 1].name != members[i].name) {
+            sum += pair_digest(members[i].name, members[i].value);
+        }
+    }
+    n->members.len = l->members_at;
+    return sum;
 }
 
 /* Returns whether a value follows. */
@@ -101,15 +144,15 @@ static int walk(struct inspection *n)
             return 0;
         }
         if (v.type != KVS_JSON_ARRAY && v.type != KVS_JSON_OBJECT) {
-            level_add(&levels[depth], v.type, scalar_digest(n, v));
+            level_add(n, &levels[depth], v.type, scalar_digest(n, v));
         } else if (depth == DOCUMENT_DEPTH_MAX) {
             return 0;
         } else {
-            levels[++depth] = (struct level){.type = v.type};
+            levels[++depth] = (struct level){.type = v.type, .members_at = n->members.len};
             n->found.depth = depth > n->found.depth ? depth : n->found.depth;
         }
         for (; depth > 0 && !level_advance(n, &levels[depth]); depth--) {
-            level_add(&levels[depth - 1], levels[depth].type, levels[depth].digest);
+            level_add(n, &levels[depth - 1], levels[depth].type, level_end(n, &levels[depth]));
         }
     } while (depth > 0);
     n->found.digest = levels[0].digest;
@@ -122,7 +165,9 @@ int document_inspect(struct kvs_slice text, struct document *ret)
     int is_json;
 
     kvs_json_begin(&n.reader, text, NULL);
+    kvs_buf_init(&n.members, &ctl_heap, &ctl_memory);
     is_json = walk(&n);
+    kvs_buf_fini(&n.members);
     kvs_free(&ctl_heap, &ctl_memory, n.scratch, text.len + 1);
     *ret = n.found;
     return is_json;
