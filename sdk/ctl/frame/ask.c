@@ -257,18 +257,18 @@ const char *cluster_name(struct ctl *ctl)
     return ctl->cluster;
 }
 
-static const json_t *redis_options_at(struct ctl *ctl, const char *server)
+static const json_t *plugin_options_at(struct ctl *ctl, const char *server, const char *name)
 {
     const json_t *plugins =
         json_object_get(ctl_peek(ctl, server, "/v1/plugins", OPTIONS_MS), "plugins");
 
-    return json_object_get(find_in(plugins, "name", "resp"), "options");
+    return json_object_get(find_in(plugins, "name", name), "options");
 }
 
 /* Asks the storage servers too, because kvsctl may be talking to a metadata server. */
-const json_t *redis_options(struct ctl *ctl)
+const json_t *plugin_options(struct ctl *ctl, const char *name)
 {
-    const json_t *options = redis_options_at(ctl, NULL);
+    const json_t *options = plugin_options_at(ctl, NULL, name);
     const json_t *nodes =
         options != NULL ? NULL
                         : json_object_get(ctl_peek(ctl, NULL, "/v1/nodes", OPTIONS_MS), "nodes");
@@ -277,7 +277,7 @@ const json_t *redis_options(struct ctl *ctl)
         const json_t *node = json_array_get(nodes, i);
 
         options = strcmp(s_of(node, "state"), "active") == 0
-                      ? redis_options_at(ctl, s_of(node, "id"))
+                      ? plugin_options_at(ctl, s_of(node, "id"), name)
                       : NULL;
     }
     return options;
@@ -285,7 +285,7 @@ const json_t *redis_options(struct ctl *ctl)
 
 int is_for_redis(struct ctl *ctl, const char *name)
 {
-    const json_t *options = redis_options(ctl);
+    const json_t *options = plugin_options(ctl, "resp");
     const char *prefix = s_of(find_in(options, "name", "table_prefix"), "value");
 
     return options != NULL && table_serves(kvs_slice_str(name), kvs_slice_str(prefix)).len > 0;

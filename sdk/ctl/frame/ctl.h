@@ -268,8 +268,8 @@ struct kvs_result *ctl_item(struct ctl *ctl, const char *table, const struct kvs
 void ctl_wait(struct ctl *ctl, const size_t *open);
 /* The name to print for the cluster: its own, that of the context, or that of its only server. */
 const char *cluster_name(struct ctl *ctl);
-/* The settings of transport-resp, as in GET /v1/plugins. Returns NULL if no server has it. */
-const json_t *redis_options(struct ctl *ctl);
+/* The settings of a plugin, as in GET /v1/plugins. Returns NULL if no server has it. */
+const json_t *plugin_options(struct ctl *ctl, const char *name);
 /* Whether the Redis protocol is on, and uses a table of this name. */
 int is_for_redis(struct ctl *ctl, const char *name);
 

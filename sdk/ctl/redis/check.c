@@ -79,7 +79,7 @@ struct checker {
     struct sizer *sizer;
     uint64_t memory_bytes;
     int has_rewriters, has_scripters, has_listers;
-    int lacks_json, has_json_calls;
+    int lacks_json, has_json_calls, is_valkey_json;
     uint64_t unusable_count;    /* of documents */
     uint64_t long_tagged_count; /* of keys */
     uint64_t advised_db;        /* the last one that needs pieces, plus 1 */
@@ -160,6 +160,18 @@ static int kvs_has(struct move *m, struct kvs_slice name)
     return !reply_says(r, "unknown command") && !kvs_slice_eq_str(sub, "help");
 }
 
+static int is_json_command(struct kvs_slice name)
+{
+    return name.len > strlen("json.") && strncasecmp(name.ptr, "json.", strlen("json.")) == 0;
+}
+
+/* Whether its JSON commands, if any, are those of valkey-json. A service may hide its modules. */
+static int is_valkey_json(const char *info)
+{
+    return strstr(info, "module:name=json,") != NULL ||
+           (strstr(info, "module:name=ReJSON,") == NULL && strstr(info, "valkey_version:") != NULL);
+}
+
 static void check_commands(struct checker *c)
 {
     struct move *m = c->move;
@@ -180,10 +192,10 @@ static void check_commands(struct checker *c)
         c->has_rewriters |= kvs_word_index(name, REWRITERS) >= 0;
         c->has_scripters |= kvs_word_index(name, SCRIPTERS) >= 0;
         c->has_listers |= kvs_word_index(name, LISTERS) >= 0;
-        if (c->lacks_json && name.len > strlen("json.") &&
-            strncasecmp(name.ptr, "json.", strlen("json.")) == 0) {
+        if (is_json_command(name)) {
             c->has_json_calls |= calls > info_number(value, "failed_calls"); /* as probes do */
-        } else if (!kvs_has(m, name)) {
+        }
+        if (!(c->lacks_json && is_json_command(name)) && !kvs_has(m, name)) {
             struct kvs_slice sub = name, parent = kvs_list_next(&sub, '|');
             int is_operators = kvs_word_index(name, OF_OPERATORS) >= 0 ||
                                kvs_word_index(parent, OF_OPERATORS) >= 0;
@@ -200,7 +212,8 @@ static void check_commands(struct checker *c)
 }
 
 /* Adds the classes under which kvs sends the same events. Like Valkey, it counts `hexpired` as an
- * expiry, where Redis counts it as an event of a hash. */
+ * expiry, where Redis counts it as an event of a hash. RedisJSON uses the class d, and
+ * valkey-json g. */
 static void check_notifications(struct checker *c, struct kvs_slice info)
 {
     struct move *m = c->move;
@@ -219,7 +232,9 @@ static void check_notifications(struct checker *c, struct kvs_slice info)
         m->source->has_field_deadlines && info_value(info, "valkey_version").len == 0) {
         kept = textf(m->ctl, "%sx", kept);
     }
-    if (strpbrk(given, "Ad") != NULL && side_has_json(m->source)) {
+    if (strpbrk(given, c->is_valkey_json ? "Ag" : "Ad") != NULL && side_has_json(m->source)) {
+        kept = textf(m->ctl, "%s%s%s", kept, strpbrk(given, "Ag") == NULL ? "g" : "",
+                     strpbrk(given, "A$") == NULL ? "$" : "");
         note(c,
              "kvs reports a change of a JSON document as `set` or `del`, with the flags $ and g");
     }
@@ -283,12 +298,29 @@ static void check_settings(struct checker *c, struct kvs_slice info)
     }
 }
 
+static void check_dialect(struct checker *c)
+{
+    struct ctl *ctl = c->move->ctl;
+    const char *dialect = s_of(find_in(plugin_options(ctl, "json"), "name", "dialect"), "value");
+
+    if ((strcmp(dialect, "valkey") == 0) != c->is_valkey_json) {
+        note(c, textf(ctl,
+                      "some JSON commands differ between Redis and Valkey. For those of this "
+                      "server, give each storage server `plugins.command.json: {dialect: %s}`",
+                      c->is_valkey_json ? "valkey" : "redis"));
+    }
+}
+
 static void check_documents(struct checker *c)
 {
     struct move *m = c->move;
+    int uses_json = c->has_json_calls || m->has_documents;
 
-    if (c->lacks_json && (c->has_json_calls || m->has_documents)) {
+    if (uses_json && c->lacks_json) {
         note(c, "it uses JSON, whose commands are a plugin in kvs: " JSON_PLUGIN_ADVICE);
+    }
+    if (uses_json && !m->source->is_other_kvs) {
+        check_dialect(c);
     }
     if (c->unusable_count > 0) {
         note(c, textf(m->ctl, "%s can be copied, but then read only with GET",
@@ -393,6 +425,7 @@ enum outcome check_redis_run(struct ctl *ctl)
 
     move_probe(m);
     c.lacks_json = !side_has_json(m->target);
+    c.is_valkey_json = is_valkey_json(info.ptr);
     check_commands(&c);
     if (is_fine(&m->trouble)) {
         check_settings(&c, info);

@@ -11,6 +11,7 @@
 #include "redis/rdb_file.h"
 
 #define PIPE_WAIT_MS 200
+#define STRING_NOTE  "holds JSON, but arrives as a plain string, like all that --as-json leaves out"
 
 static struct counts counts_of(struct move *m, struct side *s)
 {
@@ -29,6 +30,7 @@ static int read_once(struct move *m, const char *subject)
 
     move_progress(m, subject);
     read_all(m);
+    move_note_unused_patterns(m);
     after = counts_of(m, m->source).records; /* a snapshot of a server resets it */
     return after != before && after > 0 && is_fine(&m->trouble);
 }
@@ -192,6 +194,7 @@ static void file_write(struct move *m, const char *path)
     if (exists && fchown(fd, st.st_uid, st.st_gid) == 0) { /* its server must still read it */
         (void)fchmod(fd, st.st_mode & 0777);
     }
+    m->string_note = STRING_NOTE;
     m->sink = rdb_file_new(fd, has_new_streams(m->ctl), deadlines_code_of(m->ctl));
     move_probe(m);
     if (read_once(m, path)) {
@@ -274,6 +277,8 @@ static void check_json_target(struct move *m)
     } else if (has_json && !option_set(m->ctl, "as-json") && !m->target->is_other_kvs &&
                is_fine(&m->trouble)) {
         move_note(m, NULL, "JSON documents arrive as strings, unless --as-json names their keys");
+    } else if (has_json) {
+        m->string_note = STRING_NOTE;
     }
 }
 
@@ -470,10 +475,17 @@ static const struct option_row COPY_OPTIONS[] = {
     {NULL, NULL, NULL, 0},
 };
 
-static const struct option_row READ_OPTIONS[] = {OPTIONS_OF_KEYS, {NULL, NULL, NULL, 0}};
+static const struct option_row VERIFY_OPTIONS[] = {
+    {"as-json", "PATTERN", "these documents must be JSON keys there;\nmay be repeated",
+     OPTION_TEXT},
+    OPTIONS_OF_KEYS,
+    {NULL, NULL, NULL, 0},
+};
+
+static const struct option_row CHECK_OPTIONS[] = {OPTIONS_OF_KEYS, {NULL, NULL, NULL, 0}};
 
 const struct command REDIS_COMMANDS[] = {
-    {"redis", "check", "URL", "find what would not work in kvs", READ_OPTIONS,
+    {"redis", "check", "URL", "find what would not work in kvs", CHECK_OPTIONS,
      "kvsctl redis check redis://old:6379\nREDISCLI_AUTH=.. kvsctl redis check "
      "rediss://reader@old:6379",
      check_redis_run, 0, NULL},
@@ -481,7 +493,7 @@ const struct command REDIS_COMMANDS[] = {
      "kvsctl redis copy redis://old:6379 --follow\nkvsctl redis copy dump.rdb --db 0=3\n"
      "kvsctl redis copy --to redis://old:6379 --follow --replace\nkvsctl redis copy --to dump.rdb",
      copy_run, 0, NULL},
-    {"redis", "verify", "URL", "compare all keys with those in kvs", READ_OPTIONS,
+    {"redis", "verify", "URL", "compare all keys with those in kvs", VERIFY_OPTIONS,
      "kvsctl redis verify redis://old:6379", verify_run, 0, NULL},
     {"redis", "pack", "TABLE", "convert older collections to leaves", NULL,
      "kvsctl tables change redis-0 --packing leaves\nkvsctl redis pack redis-0", pack_run, 0, NULL},

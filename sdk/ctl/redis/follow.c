@@ -383,6 +383,7 @@ void follow(struct move *m)
         sweep(&f);
     }
     if (f.has_copied) {
+        move_note_unused_patterns(m);
         follow_until_switch(&f);
         complete_switch(&f);
     }

@@ -109,18 +109,55 @@ int move_matches_as_json(const struct move *m, struct kvs_slice name)
     return 0;
 }
 
+void move_see_string(struct move *m, const struct key *key, struct kvs_slice text)
+{
+    struct document d;
+
+    if (m->string_note != NULL && !m->is_silent && key->kind == KIND_STRING &&
+        (has_prefix(text, "{") || has_prefix(text, "[")) && document_inspect(text, &d)) {
+        move_note(m, key, m->string_note);
+        m->string_note = NULL;
+    }
+}
+
+void move_see_document(struct move *m, const struct key *key)
+{
+    const char *pattern;
+
+    for (size_t at = 0; (pattern = option_next(m->ctl, "as-json", &at)) != NULL;) {
+        if (pattern_matches(pattern, key->name)) {
+            need_memory(json_object_set_new_nocheck(m->used_patterns, pattern, json_null()) == 0);
+        }
+    }
+}
+
+void move_note_unused_patterns(struct move *m)
+{
+    const char *pattern;
+
+    for (size_t at = 0; (pattern = option_next(m->ctl, "as-json", &at)) != NULL;) {
+        if (json_object_get(m->used_patterns, pattern) == NULL && is_fine(&m->trouble)) {
+            move_note(
+                m, NULL,
+                textf(m->ctl, "--as-json '%s' matches no JSON document", shown(m->ctl, pattern)));
+        }
+    }
+}
+
 /* A server judges each document itself, but would refuse a whole file because of one. */
 int move_makes_document(struct move *m, const struct key *key, struct kvs_slice text)
 {
     struct document d;
 
     if (is_long_string(key) || !move_matches_as_json(m, key->name)) {
+        move_see_string(m, key, text);
         return 0;
     }
     if (!document_inspect(text, &d)) {
         move_note(m, key, "is not JSON, so it stays a string");
         return 0;
     }
+    move_see_document(m, key);
     if (m->target == NULL && (d.depth > LOADED_DEPTH_MAX || d.has_huge_number)) {
         move_warn(m, key,
                   "stays a string: it is too deep, or has too large a number, for a server to load "
@@ -532,6 +569,7 @@ struct move *move_open(struct ctl *ctl, const char *source, const char *target)
     m->gate = (struct sink){gate_begin, gate_part, gate_lose, gate_end};
     m->trouble.ctl = m->ctl = ctl;
     m->named = json_object();
+    m->used_patterns = json_object();
     m->pattern = option_text(ctl, "match");
     m->rate = option_number(ctl, "rate", 0);
     for (size_t at = 0; (text = option_next(ctl, "db", &at)) != NULL;) {
@@ -572,5 +610,6 @@ enum outcome move_close(struct move *m)
     side_close(m->source);
     side_close(m->target);
     json_decref(m->named);
+    json_decref(m->used_patterns);
     return trouble_tell(&m->trouble);
 }

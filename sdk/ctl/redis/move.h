@@ -65,10 +65,12 @@ struct move {
     int is_sampling; /* only the first members of each collection are read, and no strings */
     struct tally tally;
     int has_announced, has_written;
-    int has_documents;      /* one has passed the gate */
-    int lists_asides;       /* keys with ASIDE_SUFFIX match too */
-    size_t listed_size_min; /* read_names leaves out shorter names */
-    uint64_t evictions;     /* of the source, before those that the target does not reflect */
+    int has_documents;       /* one has passed the gate */
+    const char *string_note; /* for the first JSON that --as-json leaves out; or NULL */
+    json_t *used_patterns;   /* an object: those of --as-json that have matched a document */
+    int lists_asides;        /* keys with ASIDE_SUFFIX match too */
+    size_t listed_size_min;  /* read_names leaves out shorter names */
+    uint64_t evictions;      /* of the source, before those that the target does not reflect */
     struct progress progress;
     uint64_t rate;             /* keys per second, or 0 */
     size_t unpaced_count;      /* keys of a file since move_keep_rate */
@@ -123,6 +125,10 @@ int move_matches(const struct move *m, struct kvs_slice name);
 int move_matches_as_json(const struct move *m, struct kvs_slice name);
 /* Whether --as-json turns this string into a document. If it matches and cannot, says why. */
 int move_makes_document(struct move *m, const struct key *key, struct kvs_slice text);
+/* These show slips in --as-json. The first prints string_note, if the text calls for it. */
+void move_see_string(struct move *m, const struct key *key, struct kvs_slice text);
+void move_see_document(struct move *m, const struct key *key);
+void move_note_unused_patterns(struct move *m);
 /* Counts and prints a loss. Ends the work unless it is allowed. */
 void move_lose(struct move *m, const struct key *key, enum loss loss);
 /* Takes the key in the gate back from the sink, uncounted, so that it can begin again. */

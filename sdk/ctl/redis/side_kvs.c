@@ -220,7 +220,7 @@ static void list_tables(struct side *s)
 
 static void open_kvs(struct side *s, const char *url)
 {
-    const json_t *options = is_fine(s->trouble) ? redis_options(s->trouble->ctl) : NULL;
+    const json_t *options = is_fine(s->trouble) ? plugin_options(s->trouble->ctl, "resp") : NULL;
     uint64_t limit = u_of(find_in(options, "name", "databases"), "value");
 
     (void)url;

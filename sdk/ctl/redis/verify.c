@@ -96,7 +96,7 @@ static int may_be_document(const struct digester *d)
 {
     return d->key.kind == KIND_DOCUMENT ||
            (d->key.kind == KIND_STRING && !is_long_string(&d->key) &&
-            (d->original != NULL ? d->original->kind == KIND_DOCUMENT
+            (d->original != NULL ? d->original->document != 0
                                  : move_matches_as_json(d->comparison->move, d->key.name)));
 }
 
@@ -109,6 +109,9 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
 
     if (may_be_document(d) && document_inspect(words[0], &document)) {
         at->document = document.digest;
+        move_see_document(d->comparison->move, &d->key);
+    } else if (at->kind == KIND_STRING && d->original == NULL) {
+        move_see_string(d->comparison->move, &d->key, words[0]);
     }
     if (part == PART_MEMBER && at->kind == KIND_STREAM && !d->comparison->is_sample) {
         struct id id = id_of(words[0]);
@@ -229,6 +232,9 @@ static const char *difference(const struct comparison *c, const struct digest *a
                : a->kind == KIND_NONE ? "is only in the copy"
                : b->kind == KIND_NONE ? "is missing in the copy"
                                       : "has another type";
+    }
+    if (!c->is_sample && !m->source->is_other_kvs && a->kind == KIND_STRING && a->document != 0) {
+        return "is only a string, although --as-json names it";
     }
     if (values_differ(a, b)) {
         return "has another value";
@@ -414,7 +420,12 @@ enum outcome verify_run(struct ctl *ctl)
         (void)move_route(m, m->target->databases[i].number);
     }
     move_probe(m);
+    if (!m->source->is_other_kvs && side_has_json(m->source)) {
+        m->string_note = "holds JSON, but as a plain string. After a copy with --to, name the keys "
+                         "that must be JSON with --as-json";
+    }
     compare_all(&c, UINT64_MAX);
+    move_note_unused_patterns(m);
     how = move_close(m);
     if (how == DONE && !for_people(ctl)) {
         put_new(ctl,

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """JSON keys, in both directions. Without a module for JSON, json_mock.c stands in.
 
-    [REDIS=PROGRAM JSON_MODULE=PATH] documents.py SOURCE_DIR BUILD_DIR"""
+    [REDIS=PROGRAM JSON_MODULE=PATH] documents.py SOURCE_DIR BUILD_DIR [CASE..]"""
 import json
 import os
 import pathlib
@@ -13,9 +13,10 @@ import sys
 import document_forms as forms
 from relays import relay
 from samples import FAR
-from world import WORK, Kvs, Redis, check, same, until
+from world import WORK, Kvs, Redis, check, connect, same, until
 
-MODULE = ("--loadmodule", os.environ.get("JSON_MODULE", os.path.abspath(sys.argv[2] + "/tests/json_mock.so")))
+MOCK = os.path.abspath(sys.argv[2] + "/tests/json_mock.so")
+MODULE = ("--loadmodule", os.environ.get("JSON_MODULE", MOCK))
 FILE, JSON = pathlib.Path(WORK, "documents.rdb"), "ReJSON-RL"
 chance = random.Random(1)
 DOCUMENTS = {b"doc:%d" % i: v for i, v in enumerate([*forms.SCALARS, *(forms.document(chance) for _ in range(60))])}
@@ -98,11 +99,22 @@ def altered(v):
     return copy
 
 
+def repeated(v):
+    """A text in which each name comes twice, first with another value."""
+    if isinstance(v, dict):
+        members = [(k, json.dumps(altered(x))) for k, x in v.items()]
+        members += [(k, repeated(x)) for k, x in v.items()]
+        return "{%s}" % ",".join(f"{json.dumps(k)}:{x}" for k, x in members)
+    return "[%s]" % ",".join(map(repeated, v)) if isinstance(v, list) else json.dumps(v)
+
+
 def comparing():
     equal = [("[100,0,0.1,1e3]", "[1E+2,-0.0,0.10000000000000001,1000.00]"), ('"/"', r'"\/"')]
     equal += [(forms.text(v), json.dumps(v, indent=1, sort_keys=True)) for v in DOCUMENTS.values()]
+    equal += [(forms.text(v), repeated(v)) for v in DOCUMENTS.values()]
     unequal = [("[1,2]", "[2,1]"), ("[[1],2]", "[[1,2]]"), ('{"a":1,"b":2}', '{"a":2,"b":1}'), ('{"a":"b"}', '{"b":"a"}'), ("1", '"1"'),
                (2**53, 2**53 + 1), (0.3, 0.1 + 0.2), ("[]", "{}"), ("[1]", "[1"), ("1", "1 1"), ("1", "")]
+    unequal += [('{"a":1,"a":2}', '{"a":2,"a":1}')]
     unequal += [(forms.text(v), forms.text(altered(v))) for v in DOCUMENTS.values()]
     redis.c.pipeline([("FLUSHALL",), ("SET", "string", "[1]"), *(("JSON.SET", i, ".", a) for i, (a, _) in enumerate(unequal + equal))])
     kvs.c.pipeline([("FLUSHDB",), ("SET", "string", "[ 1]"), *(("SET", i, b) for i, (_, b) in enumerate(unequal + equal))])
@@ -132,6 +144,24 @@ def the_way_back():
     kvs.ctl("copy", redis.url, *option, status=2, says="needs --to")
 
 
+def forgotten_documents():
+    fill()
+    kvs.ctl("copy", redis.url, "--replace")
+    slip, right = ("--as-json", "docs:*"), ("--as-json", "doc:*", "--as-json", "doc:1")
+    says = ["'docs:*' matches no", "holds JSON"]
+    for target in FILE, redis.url:
+        kvs.ctl("copy", "--to", target, "--replace", says="--as-json")
+        kvs.ctl("copy", "--to", target, "--replace", *slip, says=says)
+        check(kvs.said.count("note:") == 2, kvs.said)
+    kvs.ctl("verify", redis.url, says=says[1])
+    kvs.ctl("verify", redis.url, *slip, says=says)
+    found = kvs.ctl("verify", redis.url, *right, status=8, says="is only a string")
+    check(found["different"] == len(TEXTS), kvs.said)
+    for words in ("copy", "--replace", "--to"), ("verify",):
+        kvs.ctl(*words, redis.url, *right)
+        check("note" not in kvs.said, kvs.said)
+
+
 def followed(source, target, words, changes):
     with subprocess.Popen(kvs.words("copy", *words, "--follow", "--replace"), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                           stderr=subprocess.STDOUT) as copy:
@@ -144,6 +174,7 @@ def followed(source, target, words, changes):
         said = copy.communicate()[0].decode()
     check(copy.returncode == 0 and "Start the programs" in said, said)
     arrived(target, "after following")
+    return said
 
 
 def following():
@@ -154,11 +185,14 @@ def following():
                     ("JSON.CLEAR", ".a"), ("JSON.TOGGLE", ".b"), ("JSON.NUMINCRBY", ".n", 0.1), ("JSON.NUMMULTBY", ".n", 3),
                     ("JSON.STRAPPEND", ".s", '"x"'), ("JSON.MSET", ".m", 1), ("JSON.DEL", ".a"), ("JSON.DEL",)]
     followed(redis, kvs, [redis.url], changes)
-    followed(kvs, redis, ["--to", redis.url, "--as-json", "doc:*"], [("SET", "2"), ("DEL",), ("SET", '{ "a": 1e2 }')])
+    words = ["--to", redis.url, "--as-json", "doc:*", "--as-json", "slip"]
+    said = followed(kvs, redis, words, [("SET", "2"), ("DEL",), ("SET", '{ "a": 1, "a": 1e2 }')])
+    check("'slip' matches no" in said, said)
 
 
 def with_the_plugin():
-    other = Kvs("plugins.command.json={}")
+    dialect = "valkey" if b"name=json," in redis.c("INFO") else "redis"
+    other = Kvs("plugins.command.json.dialect=" + dialect)
     fill()
     other.ctl("check", redis.url)
     other.ctl("copy", redis.url)
@@ -172,6 +206,37 @@ def with_the_plugin():
     other.stop()
 
 
+def to_another_kvs():
+    other = Kvs("plugins.command.json={}")
+    url = f"redis://127.0.0.1:{other.port}"
+    kvs.c.pipeline([("FLUSHDB",), ("SET", "doc", "[ 1 ]")])
+    kvs.ctl("copy", "--to", url, says="holds JSON")
+    kvs.ctl("copy", "--to", url, "--merge", "--as-json", "*")
+    kvs.ctl("verify", url, "--as-json", "*")
+    (item,) = other.ask("GET", "/v1/tables/redis-0/items").json()["items"]
+    check(item["content_type"] == "application/json", item)
+    other.stop()
+
+
+def advised_settings():
+    modules = {"redis": ("ReJSON", "Kd"), "valkey": ("json", "Kg")}
+    for dialect in modules:
+        other = Kvs("plugins.command.json.dialect=" + dialect)
+        for wanted, (name, flags) in modules.items():
+            source = Redis("--loadmodule", MOCK, name)
+            other.ctl("check", source.url)
+            source.c("JSON.SET", "doc", ".", 1)
+            source.c("CONFIG", "SET", "notify-keyspace-events", flags)
+            notes = other.ctl("check", source.url, status=8, says="as `set` or `del`")["notes"]
+            check((f"dialect: {wanted}" in other.said) == (wanted != dialect), other.said)
+            other.c(*next(n for n in notes if "Send this" in n).split("kvs: ")[1].split())
+            listener = connect(other.port)
+            listener("SUBSCRIBE", "__keyspace@0__:doc")
+            other.c.pipeline([("JSON.SET", "doc", ".", 1), ("JSON.DEL", "doc")])
+            check([listener.read()[2] for _ in range(2)] == [b"set", b"del"], "the events")
+        other.stop()
+
+
 def users():
     rows = [("-json.set", "json.set", "all rules carry over"), ("-set", "set", "JSON commands without")]
     for rule, denied, says in rows + [("-@json", "@json", "all rules carry over")] * ("JSON_MODULE" in os.environ):
@@ -180,13 +245,9 @@ def users():
 
 
 kvs, redis = Kvs(), Redis(*MODULE)
-all_encodings()
-from_a_server()
-comparing()
-the_way_back()
-following()
-with_the_plugin()
-users()
-what_cannot_be_kept()
+for case in (all_encodings, from_a_server, comparing, the_way_back, forgotten_documents, following,
+             with_the_plugin, to_another_kvs, advised_settings, users, what_cannot_be_kept):
+    if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
+        case()
 kvs.stop()
 print("documents arrive exactly")

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * A module for Redis that stands in for those for JSON. It has their type, and JSON.SET and
- * JSON.GET of whole documents. It parses nothing, but refuses a text that begins too deep. */
+ * JSON.GET of whole documents. It parses nothing, but refuses a text that begins too deep.
+ * An argument gives it another name. */
 #include <stdint.h>
 #include <string.h>
 
@@ -84,11 +85,9 @@ int RedisModule_OnLoad(void *ctx, void **argv, int argc)
 {
     int (*find)(const char *name, void *ret_function);
 
-    (void)argv;
-    (void)argc;
     memcpy((void *)&find, ctx, sizeof find);
     FUNCTIONS(FIND)
-    SetModuleAttribs(ctx, "json-mock", 1, 1);
+    SetModuleAttribs(ctx, argc > 0 ? StringPtrLen(argv[0], NULL) : "ReJSON", 1, 1);
     type = CreateDataType(ctx, "ReJSON-RL", 3,
                           &(struct type_methods){1, text_load, SaveString, .free = text_free});
     return CreateCommand(ctx, "JSON.GET", get_or_set, "readonly", 1, 1, 1) |
