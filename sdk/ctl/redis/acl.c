@@ -20,7 +20,8 @@ static const char KIN[] =
     "script|show=script|load sintercard=sinter smismember=sismember sort_ro=sort spublish=publish "
     "ssubscribe=subscribe xackdel=xack,xdel xautoclaim=xclaim xdelex=xdel zdiff=zrange "
     "zdiffstore=zunionstore zinter=zrange zintercard=zcard zmpop=zpopmax,zpopmin zmscore=zscore "
-    "zrandmember=zrange zrangestore=zunionstore zunion=zrange";
+    "zrandmember=zrange zrangestore=zunionstore zunion=zrange "
+    "json.merge=json.set json.mset=json.set";
 
 struct user {
     struct move *move;
@@ -89,8 +90,11 @@ static void commands_init(struct user *u)
     for (struct kvs_slice names =
              kvs_slice_str(side_has_json(u->move->source) ? RESTRICTION_JSON_COMMANDS : "");
          names.len > 0;) {
-        need_memory(json_object_set_new(u->allowed, text_of(ctl, kvs_list_next(&names, ',')),
-                                        json_false()) == 0);
+        const char *name = text_of(ctl, kvs_list_next(&names, ','));
+
+        if (strstr(KIN, textf(ctl, "%s=", name)) == NULL || side_knows(u->move->source, name)) {
+            need_memory(json_object_set_new(u->allowed, name, json_false()) == 0);
+        }
     }
 }
 

@@ -425,7 +425,7 @@ enum outcome check_redis_run(struct ctl *ctl)
 
     move_probe(m);
     c.lacks_json = !side_has_json(m->target);
-    c.is_valkey_json = is_valkey_json(info.ptr);
+    c.is_valkey_json = info.ptr != NULL && is_valkey_json(info.ptr);
     check_commands(&c);
     if (is_fine(&m->trouble)) {
         check_settings(&c, info);

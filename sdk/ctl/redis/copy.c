@@ -448,7 +448,7 @@ static enum outcome copy_run(struct ctl *ctl)
     } else if (m->has_written) {
         explain(ctl,
                 textf(ctl,
-                      "The target has only a part of the keys. Do not use it; copy again with %s.",
+                      "The target may lack keys or changes. Do not use it; copy again with %s.",
                       option_set(ctl, "merge") ? "--merge" : "--replace"));
     }
     return how;

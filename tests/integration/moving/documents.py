@@ -238,7 +238,8 @@ def advised_settings():
 
 
 def users():
-    rows = [("-json.set", "json.set", "all rules carry over"), ("-set", "set", "JSON commands without")]
+    setters = ["json.set", *(name for name in ("json.merge", "json.mset") if "unknown" in redis.c(name))]
+    rows = [("-json.set", ",".join(setters), "all rules carry over"), ("-set", "set", "JSON commands without")]
     for rule, denied, says in rows + [("-@json", "@json", "all rules carry over")] * ("JSON_MODULE" in os.environ):
         redis.c("ACL", "SETUSER", "web", "reset", "on", "~*", "&*", "+@all", rule)
         kvs.ctl("check", redis.url, status=8, says=[f"--deny '{denied}'", says])
