@@ -17,6 +17,7 @@
 
 #include "raft_private.h"
 
+#define QUIET_ATTEMPTS      8u /* without a warning, while the address is unknown */
 #define RESOLVE_PATIENCE_NS 500000000u
 
 static struct raft_link *link_of(uv_getaddrinfo_t *req)
@@ -79,6 +80,23 @@ static void link_push(struct raft_link *l, struct raft_out *out)
 
 /* ---- up and down ----------------------------------------------------------------------------- */
 
+/* A member that began as a single voter tells its address only when it connects. */
+static int link_lacks_address(const struct raft_link *l)
+{
+    return strstr(l->address, "@localhost:0") != NULL;
+}
+
+static int link_awaits_address(const struct raft_link *l)
+{
+    return link_lacks_address(l) && l->reached.ss_family == AF_UNSPEC &&
+           l->attempts < QUIET_ATTEMPTS;
+}
+
+static const char *link_name(const struct raft_link *l)
+{
+    return link_lacks_address(l) ? l->peer : l->address;
+}
+
 void raft_link_up(struct raft_link *l, const struct raft_hello *peer)
 {
     l->state = LINK_UP;
@@ -88,7 +106,7 @@ void raft_link_up(struct raft_link *l, const struct raft_hello *peer)
     l->instance = peer->instance;
     l->level = peer->level;
     l->why[0] = l->told[0] = '\0';
-    KVS_LOG(l->self->host, KVS_LOG_INFO, "peer_connected", "peer='%s'", l->address);
+    KVS_LOG(l->self->host, KVS_LOG_INFO, "peer_connected", "peer='%s'", link_name(l));
     l->reported.seen_index = UINT64_MAX;
     raft_link_report(l); /* rule 24: before any message about votes */
     while (l->pending != NULL) {
@@ -111,10 +129,10 @@ void raft_link_down(struct raft_link *l, uint32_t refused, const char *fmt, ...)
     va_start(args, fmt);
     (void)vsnprintf(l->why, sizeof l->why, fmt, args);
     va_end(args);
-    if (strcmp(l->why, l->told) != 0) {
+    if (strcmp(l->why, l->told) != 0 && (refused != 0 || !link_awaits_address(l))) {
         (void)snprintf(l->told, sizeof l->told, "%s", l->why);
         KVS_LOG(host, KVS_LOG_WARN, refused != 0 ? "peer_refused_us" : "peer_unreachable",
-                "peer='%s' error='%s' retrying=true", l->address, l->why);
+                "peer='%s' error='%s' retrying=true", link_name(l), l->why);
     }
     if (l->conn != NULL) {
         struct raft_conn *c = l->conn;

@@ -41,7 +41,10 @@ static void tell_why(struct metadata *self, const char *why)
     (void)snprintf(j->why, sizeof j->why, "%s", why);
     self->host->ready_set(self->host->ctx, "join", why[0] == '\0', why);
     if (why[0] != '\0') {
-        KVS_LOG(self->host, KVS_LOG_WARN, "not_joined", "why='%s'", why);
+        KVS_LOG(self->host, KVS_LOG_WARN, "not_joined", "why='%s' retrying=%s", why,
+                j->ended ? "false" : "true");
+    } else { /* at the same level, so that whoever saw that warning sees its end */
+        KVS_LOG(self->host, KVS_LOG_WARN, "joined", "attempts=%u", j->tries);
     }
 }
 

@@ -42,6 +42,7 @@ first_server_must_listen() {
     node_signal standalone-1 HUP
     wait_ready standalone-2
     wait_for 60 "one voter of two servers" quorum_is 'standby voter'
+    wait_for 60 "the log to take its warning back" grep -q event=joined "$work/standalone-2/log"
     crash standalone-2
 }
 
@@ -130,6 +131,7 @@ to_four
 load_wait 100
 back_to_three
 load_end
+! grep 'event=peer_.*localhost:0' "$work"/standalone-*/log || fail "the log names a false address"
 ask storage /v1/tables/t/items/old -X PUT -d second -H "If-Match: $tag" || fail "the version has changed"
 says '.changes[0].value == "second"' storage "/v1/tables/t/changes?prefix=old&wait=30s&after=$cursor" ||
     fail "the cursor has not survived"
