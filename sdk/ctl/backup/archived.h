@@ -96,8 +96,8 @@ const struct range *range_successor(const struct archive *a, const struct range 
 /* The last definition of the table in a surveyed series. NULL if its file cannot be read. */
 const json_t *range_definition(struct archive *a, const struct range *r);
 int range_is_wanted(const struct archive *a, const struct range *r); /* --history names it */
-/* Asks the user to choose between the clusters of these two. */
-enum outcome two_clusters(struct archive *a, const struct range *one, const struct range *other);
+/* Asks the user to choose between the clusters of the surveyed series. */
+enum outcome clusters_offer(struct archive *a);
 /* Says which moments the archive has of a surveyed table. */
 const char *ranges_text(const struct archive *a, const char *table);
 /* Returns the series that has this moment of a table, or NULL after printing the reason. */

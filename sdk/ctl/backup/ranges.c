@@ -316,16 +316,46 @@ const json_t *range_definition(struct archive *a, const struct range *r)
     return r->definition;
 }
 
-enum outcome two_clusters(struct archive *a, const struct range *one, const struct range *other)
+static void cluster_offer(struct archive *a, const char *cluster, const char *label)
 {
     struct ctl *ctl = a->ctl;
+    const struct range *latest = NULL;
+    json_t *names = json_object();
+
+    for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
+        if (strcmp(r->series.cluster, cluster) == 0) {
+            (void)json_object_set_new(names, r->series.table, json_null());
+            if (r->from_ms != 0 && (latest == NULL || r->until_ms > latest->until_ms)) {
+                latest = r;
+            }
+        }
+    }
+    if (latest != NULL) {
+        (void)advise(ctl, "%s  # %s%s; %s %s", again(ctl, textf(ctl, " --cluster %.8s", cluster)),
+                     label, plural(ctl, json_object_size(names), "table", "tables"),
+                     latest->series.table, range_text(a, latest));
+    }
+    json_decref(names);
+}
+
+/* The present cluster comes last, because after a loss it is the wrong choice. */
+enum outcome clusters_offer(struct archive *a)
+{
+    struct ctl *ctl = a->ctl;
+    const char *own = ctl->client == NULL
+                          ? ""
+                          : s_of(ctl_peek(ctl, NULL, "/v1/cluster", ctl->timeout_ms), "cluster_id");
+    json_t *offered = json_object();
 
     (void)fail(ctl, MISUSED, "%s has tables of several clusters. Choose one:", a->where);
-    for (const struct range *r = one; r != NULL; r = r == one ? other : NULL) {
-        (void)advise(ctl, "%s  # %s %s",
-                     again(ctl, textf(ctl, " --cluster %.8s", r->series.cluster)), r->series.table,
-                     range_text(a, r));
+    for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
+        if (strcmp(r->series.cluster, own) != 0 && !has(offered, r->series.cluster)) {
+            (void)json_object_set_new(offered, r->series.cluster, json_true());
+            cluster_offer(a, r->series.cluster, "");
+        }
     }
+    cluster_offer(a, own, "this cluster: ");
+    json_decref(offered);
     return MISUSED;
 }
 
@@ -402,7 +432,7 @@ static enum outcome find_surveyed(struct archive *a, const char *table, uint64_t
             continue;
         }
         if (best != NULL && strcmp(best->series.cluster, r->series.cluster) != 0) {
-            return two_clusters(a, best, r);
+            return clusters_offer(a);
         }
         if (best == NULL || is_better(a, r, best, at_ms)) {
             best = r;
@@ -496,7 +526,7 @@ static enum outcome follow_back(struct archive *a, const char *table, uint64_t a
             continue;
         }
         if (best != NULL && strcmp(best->series.cluster, r->series.cluster) != 0) {
-            return two_clusters(a, best, r);
+            return clusters_offer(a);
         }
         best = best == NULL || is_better(a, r, best, at_ms) ? r : best;
     }

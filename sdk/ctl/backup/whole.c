@@ -272,7 +272,7 @@ static enum outcome find_all(struct archive *a, struct candidate *all, size_t co
         }
         first = first != NULL ? first : c->best;
         if (strcmp(first->series.cluster, c->cluster) != 0) {
-            return two_clusters(a, first, c->best);
+            return clusters_offer(a);
         }
     }
     first = first != NULL ? first : any;

@@ -73,6 +73,19 @@ static uint64_t servers_of(const json_t *map, const json_t *quorum)
     return count;
 }
 
+static void say_empty(struct ctl *ctl)
+{
+    const json_t *all = ctl_peek(ctl, NULL, "/v1/cluster/archives", ctl->timeout_ms);
+    const char *archive = s_of(json_array_get(json_object_get(all, "archives"), 0), "to");
+
+    (void)printf("%s is healthy and empty. Create a table:\n", cluster_name(ctl));
+    suggest(ctl, "kvsctl tables create notes");
+    if (*archive != '\0') {
+        (void)printf("If it replaces a lost cluster, restore the tables instead:\n");
+        suggest(ctl, "kvsctl restore %s", quoted(ctl, shown(ctl, archive)));
+    }
+}
+
 static void say_well(struct ctl *ctl, const json_t *cluster, const json_t *map,
                      const json_t *quorum)
 {
@@ -84,8 +97,7 @@ static void say_well(struct ctl *ctl, const json_t *cluster, const json_t *map,
     const json_t *p;
 
     if (u_of(json_object_get(cluster, "tables"), "total") == 0) {
-        (void)printf("%s is healthy and empty. Create a table:\n", name);
-        suggest(ctl, "kvsctl tables create notes");
+        say_empty(ctl);
         return;
     }
     json_array_foreach(json_object_get(map, "partitions"), i, p)
