@@ -449,6 +449,7 @@ static enum outcome check_run(struct ctl *ctl)
 
 static const struct option_row OPTIONS[] = {
     {"keys", NULL, "find torn keys and parts without an owner instead", OPTION_FLAG},
+    {"accept-data-loss", NULL, "repair although a replica keeps other writes", OPTION_FLAG},
     {"repair", "FILE", "save these to a new file, and repair them", OPTION_TEXT},
     {"confirm", "TABLE", "confirm that no import or restore writes to it", OPTION_TEXT},
     {NULL, NULL, NULL, 0},

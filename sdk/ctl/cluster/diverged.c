@@ -386,9 +386,9 @@ static enum outcome ask_to_choose(const struct kept *k)
                                plural(ctl, k->counts[s], "item", "items")));
         }
     }
-    if (!k->is_forced && k->counts[KEPT_TIED] + k->counts[KEPT_UNSURE] > 0 &&
-        !(k->has_parts && k->counts[KEPT_NEWER] > 0)) {
-        explain(ctl, "--force also brings back the missing ones among these.");
+    if (!k->is_forced && k->counts[KEPT_TIED] + k->counts[KEPT_UNSURE] > 0) {
+        explain(ctl, textf(ctl, "--force also brings back the missing ones among these%s.",
+                           k->has_parts ? ", except those of a large key that has changed" : ""));
     }
     explain(ctl, textf(ctl, "To give them up, and bring back the other %" PRIu64 ":",
                        k->counts[KEPT_MISSING]));

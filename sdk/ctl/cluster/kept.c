@@ -85,6 +85,19 @@ static int changes_part(const struct kept *k, const struct kept_item *it)
                                   strcmp(it->now->item.content_type, KVS_PART_TYPE) == 0);
 }
 
+/* Ties the items of each large key, and the one at which the table has its head. */
+static void keys_tie(const struct kept *k)
+{
+    for (size_t i = 0; i < kept_count(k); i++) {
+        struct kept_key *c = kept_key_of(k, kept_at(k, i));
+
+        if (kept_at(k, i)->key != 0) {
+            c->anchor = c->anchor == SIZE_MAX ? i : c->anchor;
+            tie(k, i, c->anchor);
+        }
+    }
+}
+
 static void ties_complete(struct kept *k)
 {
     json_t *firsts = json_object();
@@ -97,8 +110,12 @@ static void ties_complete(struct kept *k)
         tie(k, i, number_in(firsts, group.ptr != NULL ? group : key, i));
         k->has_parts |= kept_at(k, i)->is_part && kept_at(k, i)->state != KEPT_NEEDLESS;
     }
+    for (size_t i = 0; k->is_forced && i < kept_count(k); i++) {
+        kept_at(k, i)->tie = i;
+    }
+    keys_tie(k);
     for (size_t i = 0; i < kept_count(k); i++) {
-        kept_at(k, i)->tie = k->has_parts ? 0 : k->is_forced ? i : tie_of(k, i);
+        kept_at(k, i)->tie = tie_of(k, i);
     }
     json_decref(firsts);
 }
@@ -114,7 +131,8 @@ static struct kept_key *key_join(struct kept *k, struct kept_item *it, const str
 
     it->key = number_in(k->ids, id_key(l->part_prefix, id, room), count);
     if (it->key == count) {
-        const struct kept_key key = {.layout = l, .id = id, .changes = json_object()};
+        const struct kept_key key = {
+            .layout = l, .id = id, .changes = json_object(), .anchor = SIZE_MAX};
 
         need_memory(json_array_append_new(k->ctl->documents, key.changes) == 0);
         kvs_buf_append(&k->keys, &key, sizeof key);
@@ -203,7 +221,8 @@ static int marker_look_up(struct kept *k, const struct kept_item *part, const js
         c->scope = own_scope(key, group);
         c->is_held = index != NULL;
         if (c->is_held) {
-            kept_at(k, (size_t)json_integer_value(index))->turn = TURN_HEAD;
+            c->anchor = (size_t)json_integer_value(index);
+            kept_at(k, c->anchor)->turn = TURN_HEAD;
         }
     }
     kvs_result_free(r);
@@ -489,6 +508,7 @@ static void compare(struct kept *k, int is_traced)
 
         it->state = it->state == KEPT_MISSING && is_blocked[it->tie] ? KEPT_TIED : it->state;
         k->counts[it->state]++;
+        it->tie = k->has_parts ? 0 : it->tie; /* turn_reached needs one order for all */
     }
 }
 

@@ -4,7 +4,7 @@
  *
  * Of each item, only the result of these writes matters. It is *missing* if the partition has not
  * changed the item since the copies parted. Items are *tied* if they were written together or have
- * the same partition key; all are if a large key is among them. Tied items are
+ * the same partition key, or belong to the same large key. Tied items are
  * brought back together or not at all.
  *
  * The parts of such a key change only together with its head. Otherwise they are *needless*:
@@ -42,7 +42,8 @@ struct kept_key {
     uint64_t part_count; /* in their result */
     int was_looked_up, has_marker;      /* in the table */
     struct kvs_slice scope, kept_scope; /* the partition keys of these two markers */
-    int is_held; /* the head that the table's marker names exists, and is among the kept items */
+    int is_held;   /* the head that the table's marker names exists, and is among the kept items */
+    size_t anchor; /* the index of that item, or else of any of its own; SIZE_MAX at first */
     int is_aside,
         is_merged; /* its parts are not written in place; an earlier merge has loaded it */
 };
@@ -75,7 +76,7 @@ struct kept {
     struct layouts layouts;
     struct kvs_buf keys; /* of struct kept_key; the first is empty, and stands for none */
     json_t *ids;         /* the index of each among them */
-    int has_parts;       /* so all items are tied */
+    int has_parts;       /* so all that come back are written as if they were tied */
     int is_repeated;     /* one of them `is_merged` */
 };
 

@@ -256,6 +256,29 @@ static enum outcome finding_repair(struct ctl *ctl, json_t *f)
     return how;
 }
 
+/* What a replica keeps of a key can be merged only until that key changes. The server cannot refuse
+ * this, because a merge repairs, too. */
+static enum outcome kept_writes_check(const struct inspection *in)
+{
+    struct ctl *ctl = in->ctl;
+    const char *table = in->layouts.table;
+    const json_t *all = ctl_get(ctl, path_of(ctl, "/v1/tables/%s/partitions", table)), *f;
+    size_t i;
+
+    json_array_foreach(in->findings, i, f)
+    {
+        const json_t *p = json_array_get(json_object_get(all, "partitions"), u_of(f, "partition"));
+
+        if (json_array_size(json_object_get(p, "diverged")) > 0 || has(p, "late")) {
+            (void)fail(ctl, REFUSED,
+                       "a replica may keep writes to these keys that its leader lacks. To give "
+                       "those up, add --accept-data-loss; otherwise first run:");
+            return advise(ctl, "kvsctl partitions merge %s/%" PRIu64, table, u_of(f, "partition"));
+        }
+    }
+    return all == NULL ? ctl->outcome : DONE;
+}
+
 static enum outcome findings_repair(struct inspection *in, const char *path)
 {
     struct ctl *ctl = in->ctl;
@@ -309,7 +332,9 @@ enum outcome large_keys_check(struct ctl *ctl)
         findings_print(&in);
     }
     if (json_array_size(in.findings) > 0) {
-        how = path != NULL ? findings_repair(&in, path) : TROUBLE;
+        how = path != NULL ? DONE : TROUBLE;
+        how = how != DONE || option_set(ctl, "accept-data-loss") ? how : kept_writes_check(&in);
+        how = how != DONE ? how : findings_repair(&in, path);
     }
     table = s_of(json_array_get(in.findings, 0), "table");
     if (!for_people(ctl)) {

@@ -301,7 +301,7 @@ DEEDS = {"none": "PING", "change": "CHANGE", "delete": "DEL K", "rename": "RENAM
 
 
 class Pair:
-    """A table with one collection, to which the lost writes do one thing and the leader another. In one table, all would be tied."""
+    """A table with one collection, to which the lost writes do one thing and the leader another."""
 
     def __init__(self, number, lost, leader):
         self.name, self.lost, self.leader, self.branches = f"{lost}-{leader}", lost, leader, {}
@@ -345,6 +345,8 @@ class Pair:
         assert status == 0, said
         whose = ["leader"] if self.lost in ("evict", "clean") else ["lost"] if self.leader == "none" else ["lost", "leader"]
         view = self.view(a)
+        if "evict" not in (self.lost, self.leader):
+            assert self.run(a, "EXISTS lost") == [":1"], f"{self.name}: an unrelated key is lost"
         assert view in [self.branches[who] for who in whose], f"{self.name}: {str(view)[:200]} after {said}"
         assert len(whose) == 2 or json.loads(said)["given_up"] == 0, f"{self.name}: {said}"
 
@@ -387,6 +389,49 @@ def collections_of_either_branch():
     forked(old, last, go_on, "plugins.procedure.redis={}", tables=[(pair.name, settings) for pair in pairs])
 
 
+def collections_side_by_side():
+    """The same in one table: a conflict costs only its own collection. A repair causes none."""
+    deeds = ["none", "change", "delete", "rename", "string", "renew", "drop", "extend"]
+    rows = list(itertools.product(TYPES[:3], deeds[1:], deeds))
+    views = {}
+
+    def run(a, n, commands, who=""):
+        fill, change, _ = rows[n][0]
+        commands = commands.replace("FILL", fill).replace("CHANGE", change).replace("WHO", who)
+        return redis(a, commands.replace(" K", f" k{n}").replace(" R", f" r{n}"))
+
+    def view(a, n):
+        read = rows[n][0][2] + "\nEXPIRETIME K\n"
+        return run(a, n, read + read.replace(" K", " R"))
+
+    def branch(a, who, column):
+        for n, row in enumerate(rows):
+            run(a, n, DEEDS[row[column]], who)
+            views[n, who] = view(a, n)
+
+    def old(a):
+        redis(a, TYPES[0][0])
+        part = a.must("GET", "/v1/tables/t/items?prefix=%FFm")["items"][0]
+        a.must("POST", "/v1/tables/t/batch", [{"op": "delete", "key_base64": part["key_base64"]}])
+        for n in range(len(rows)):
+            run(a, n, "FILL")
+
+    def go_on(c):
+        a = c.servers[0]
+        repair = "check", "t", "--keys", "--repair", a.data + ".saved", "--confirm", "t"
+        branch(a, "leader", 2)
+        assert "partitions merge t/0" in a.ctl(*repair)[1]
+        assert "--force" in merge_as_advised(c)[1]
+        assert "partitions merge t/0" in a.ctl(*repair)[1]
+        kvsctl(a, "partitions", "merge", "t/0", "--force", "--accept-data-loss")
+        for n, (_, lost, leader) in enumerate(rows):
+            whose = ["lost"] if leader == "none" else ["lost", "leader"]
+            assert view(a, n) in [views[n, who] for who in whose], (n, lost, leader)
+        kvsctl(a, *repair)
+
+    forked(old, lambda a: branch(a, "lost", 1), go_on, "plugins.procedure.redis={}")
+
+
 def garbage_of_both_branches():
     """Both cleaners delete the same parts. That is no conflict, and the items of a program are no parts, whatever their keys."""
     own = ["%FFm" + "12345678" + name for name in ("old", "new")]
@@ -414,4 +459,4 @@ def garbage_of_both_branches():
 
 run_tests(late_copy, expired_collection, collection_in_several_batches, collection_that_both_let_expire, collection_that_a_cache_has_kept,
           collection_that_a_cache_has_evicted, collections_of_either_branch, garbage_of_both_branches,
-          renamed_collection_in_two_batches, renamed_collection_among_many_others)
+          renamed_collection_in_two_batches, renamed_collection_among_many_others, collections_side_by_side)
