@@ -136,6 +136,58 @@ static int on_end(struct sink *s)
     return 1;
 }
 
+/* `names` are JSON keys of the target. */
+static void documents_protect_page(struct move *m, const struct route *route,
+                                   struct kvs_slice names)
+{
+    struct commands types = {0};
+    struct kvs_slice questions, replies;
+
+    buf_begin(&types.bytes);
+    while (names.len > 0) {
+        struct kvs_slice name = reply_next(&names).text;
+
+        if (move_matches(m, name) && !move_matches_as_json(m, name)) {
+            commands_add(&types, "TYPE ?", &name);
+        }
+    }
+    questions = kvs_buf_slice(&types.bytes);
+    replies = types.count == 0 ? questions : side_run(m->source, route->from, RUN_READ, &types);
+    while (replies.len > 0 && is_fine(&m->trouble)) {
+        struct kvs_slice name = reply_at(reply_next(&questions), 1).text;
+
+        if (kvs_slice_eq_str(reply_next(&replies).text, "string")) {
+            trouble_set(&m->trouble, REFUSED,
+                        "the JSON key '%.200s' in database %" PRIu32 " of %s would become a plain "
+                        "string. Name all such keys with --as-json PATTERN, or delete them there",
+                        key_text(m->ctl, name), route->to, m->target->label);
+        }
+    }
+    kvs_buf_fini(&types.bytes);
+}
+
+/* Ends the work if a string would replace a JSON key, which its programs could then not read. */
+static void documents_protect(struct move *m, const struct route *route)
+{
+    char cursor[ID_SIZE] = "0";
+
+    if (m->target->kind != &SERVER_SIDE || m->target->is_other_kvs ||
+        !side_may_have(m->source, route->from) || !side_has_json(m->target)) {
+        return;
+    }
+    do {
+        struct reply r = side_ask(m->target, route->to, "SCAN ? COUNT 480 TYPE " DOCUMENT_TYPE,
+                                  WORDS(kvs_slice_str(cursor)));
+        struct kvs_slice next = reply_at(r, 0).text;
+
+        if (r.type != '*') { /* a copy does not need the right to scan */
+            return;
+        }
+        (void)snprintf(cursor, sizeof cursor, "%.*s", (int)next.len, next.ptr);
+        documents_protect_page(m, route, reply_at(r, 1).text);
+    } while (strcmp(cursor, "0") != 0 && is_fine(&m->trouble));
+}
+
 /* ---- databases ------------------------------------------------------------------------------- */
 
 /* The number of chosen keys in a database of the target. */
@@ -224,6 +276,9 @@ int plan_begin(struct move *m)
                         " of %s has %s. To delete them first, add --replace; to keep those "
                         "that the source lacks, --merge",
                         r->to, m->target->label, plural(m->ctl, count, "key", "keys"));
+        }
+        if (count > 0 && m->source != NULL) {
+            documents_protect(m, r);
         }
         if (r->is_merged && m->source != NULL) {
             read_names(m, m->source, r->from, ask_for, p);

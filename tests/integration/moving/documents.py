@@ -127,6 +127,10 @@ def the_way_back():
     kvs.ctl("copy", redis.url, "--replace")
     strings = {"doc:text": b"{fox", "doc:empty": b"", "doc:bytes": b'"\xff"', "doc:deep": b"[" * 200 + b"]" * 200, "other": b"{}"}
     kvs.c.pipeline([("RPUSH", "doc:list", 1), ("SET", "also", " [ 1 ] "), *(("SET", *pair, "PXAT", FAR) for pair in strings.items())])
+    for words in ["--replace"], ["--merge"], ["--replace", "--follow", "--as-json", "doc:1*"]:
+        kvs.ctl("copy", "--to", redis.url, *words, status=1, says="would become a plain string")
+    arrived(redis, "after a refusal")
+    redis.c.pipeline([("FLUSHALL",), ("JSON.SET", "former", ".", 1)])
     kvs.ctl("copy", "--to", redis.url, "--replace", says="unless --as-json")
     option, says = ("--as-json", "doc:*", "--as-json", "also"), ["'doc:text' in database 0 is not JSON", "'doc:deep' in database 0 stays a string"]
     kvs.ctl("copy", "--to", redis.url, "--merge", *option, says=says)
@@ -147,6 +151,7 @@ def the_way_back():
 def forgotten_documents():
     fill()
     kvs.ctl("copy", redis.url, "--replace")
+    redis.c("FLUSHALL")
     slip, right = ("--as-json", "docs:*"), ("--as-json", "doc:*", "--as-json", "doc:1")
     says = ["'docs:*' matches no", "holds JSON"]
     for target in FILE, redis.url:
