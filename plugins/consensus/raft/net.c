@@ -20,14 +20,18 @@ void raft_net_complain(struct raft_plugin *self, const char *event, const char *
 {
     struct raft_net *net = &self->net;
     uint64_t now_ns = kvs_mono_ns(self->host);
+    struct raft_complaint *oldest = net->told;
     char line[LINK_WHY_SIZE];
 
     (void)snprintf(line, sizeof line, "%.40s %.60s %.150s", event, peer, text);
-    if (strcmp(line, net->told) == 0 && now_ns - net->told_ns < COMPLAIN_AGAIN_NS) {
-        return;
+    for (struct raft_complaint *c = net->told; c < net->told + KVS_ARRAY_COUNT(net->told); c++) {
+        if (strcmp(line, c->line) == 0 && now_ns - c->at_ns < COMPLAIN_AGAIN_NS) {
+            return;
+        }
+        oldest = c->at_ns < oldest->at_ns ? c : oldest;
     }
-    (void)snprintf(net->told, sizeof net->told, "%s", line);
-    net->told_ns = now_ns;
+    (void)snprintf(oldest->line, sizeof oldest->line, "%s", line);
+    oldest->at_ns = now_ns;
     KVS_LOG(self->host, KVS_LOG_WARN, event, "peer='%s' error='%s'", peer, text);
 }
 

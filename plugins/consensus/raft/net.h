@@ -120,9 +120,11 @@ struct raft_net {
     struct raft_link *links;
     raft_io_recv_cb recv; /* callback into the library */
     int (*io_start)(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, raft_io_recv_cb recv);
-    /* told: the last complaint that was logged; refusal: the last refusal by a peer */
-    char told[LINK_WHY_SIZE], refusal[LINK_WHY_SIZE];
-    uint64_t told_ns;
+    char refusal[LINK_WHY_SIZE]; /* the last one by a peer */
+    struct raft_complaint {
+        char line[LINK_WHY_SIZE];
+        uint64_t at_ns;
+    } told[KVS_CONSENSUS_MEMBER_MAX]; /* the last ones that were logged */
     uint8_t read_buf[NET_READ_SIZE], plain_buf[NET_PLAIN_SIZE];
 };
 

@@ -114,6 +114,10 @@ METADATA_HANDLER(quorum_claim, NEED_NOTHING, claim_arrives);
 
 const char *claim_advice(struct metadata *self)
 {
+    if (self->view == NULL || self->view->state.cluster_id[0] == '\0') {
+        return "stop it, remove it from that quorum, move its data directory away (only the folder "
+               "'consensus', if its items have survived), and let it join";
+    }
     return rebuild_need(self) != REBUILD_NOT_NEEDED
                ? "stop it, remove it from that quorum, move only the folder 'consensus' out of its "
                  "data directory, and let it join"

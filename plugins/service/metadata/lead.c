@@ -231,7 +231,10 @@ static void hop_arrives(struct kvs_task *task)
     if (hop->need >= NEED_WATCH && !self->leading) {
         to_leader(self, req, hop);
     } else if (self->view == NULL || self->view->state.cluster_id[0] == '\0') {
-        metadata_problem(self, req, 503, "not_ready", 1, "the metadata quorum has no leader yet");
+        metadata_problem(self, req, 503, "not_ready", 1, "%s%s",
+                         self->is_claimed ? "this server has lost the data of its cluster: " : "",
+                         self->is_claimed ? claim_advice(self)
+                                          : "the metadata quorum has no leader yet");
     } else if (hop->need != NEED_VIEW && hop->need != NEED_LEADER) {
         read_fresh(self, req, hop);
     } else {

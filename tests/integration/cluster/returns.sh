@@ -41,6 +41,7 @@ node_kill standalone-1
 node_wipe standalone-1
 node_start standalone-1
 wait_for 60 "the advice" node_explains standalone-1 'kvsctl quorum remove standalone-1'
+wait_for 60 "the next step" prints 'and let it join' standalone-1 cluster status --timeout 2s
 
 node_stop standalone-1
 node_wipe standalone-1
