@@ -189,6 +189,7 @@ static const struct kvs__access *read_anew(struct kvs__conf *fresh,
     if (!kvs__conf_unreadable(fresh)) {
         kvs__settings_read(fresh, ret_node, &threads);
         (void)served_read(fresh, &served);
+        (void)kvs__loader_dirs(&ret_node->plugin_dir); /* where the next start will look */
         kvs__plugins_each(fresh, prepare);
         kvs__keys_check(fresh, ret_node, 0);
         access = kvs__instances_access(fresh, &ret_node->access);

@@ -120,6 +120,24 @@ def test_plugin_that_was_uninstalled(cluster, build, tmp_path):
     reason(s, "plugin_gone", plugin)
 
 
+def test_plugin_in_a_folder_that_only_the_next_start_uses(cluster, tmp_path):
+    c = cluster(1, QUICK)
+    (tmp_path / "etc/conf.d").mkdir(parents=True)
+    shutil.copy(c.source + "/etc/standalone.yaml", tmp_path / "etc")
+    c.source = str(tmp_path)
+    (s,) = c.servers
+    s.start()
+    healthy(s)
+    (tmp_path / "etc/conf.d/a.yaml").write_text(
+        "plugins: {procedure: {redis: {}}, command: {rate: {}}}"
+    )
+    reason(s, "settings_invalid", "command-rate.so")
+    (tmp_path / "etc/conf.d/b.yaml").write_text(
+        f"node: {{plugin_dir: '{c.build}/tests/commands'}}"
+    )
+    healthy(s)
+
+
 def test_follower_with_invalid_settings(cluster, tmp_path):
     c = cluster(3, QUICK)
     for s in c.servers:
