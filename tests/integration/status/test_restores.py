@@ -191,11 +191,15 @@ def test_a_placeholder_does_not_decide_the_replicas(cluster):
     for s in c.servers:
         s.start()
     filled(c, "orders", "reduced")
+    filled(c, "strict", min_in_sync_replicas=3)
     kvsctl(s, "backup", c.folder + "/backup")
     kvsctl(s, "tables", "change", "reduced", "--replication-factor", "2")
     s.must("DELETE", ORDERS, also=[404])
     c.create("orders", replication_factor=1)
+    s.must("DELETE", "/v1/tables/strict", also=[404])
+    c.create("strict", replication_factor=3)
     kvsctl(s, "restore", c.folder + "/backup", "--replace")
+    assert s.must("GET", "/v1/tables/strict")["min_in_sync_replicas"] == 3
     for name, factor in ("orders", 3), ("reduced", 2):
         assert s.must("GET", f"/v1/tables/{name}")["replication_factor"] == factor
 

@@ -68,6 +68,19 @@ static uint64_t factor_choose(const struct beginning *b)
                            timing_at_most(number_of(b->saved, "replication_factor"), room));
 }
 
+/* The same for the minimum, if the number of replicas stays. */
+static json_int_t min_isr_choose(const struct beginning *b)
+{
+    const struct meta_spec *former = &b->holder->spec;
+
+    if (fills_holder(b) || !judge_holder_is_unrelated(b) ||
+        former->replication_factor < number_of(b->saved, "replication_factor")) {
+        return former->min_isr;
+    }
+    return (json_int_t)timing_at_least(former->min_isr,
+                                       number_of(b->saved, "min_in_sync_replicas"));
+}
+
 /* An empty table keeps its definition. */
 static json_t *spec_derive(const struct beginning *b)
 {
@@ -83,7 +96,7 @@ static json_t *spec_derive(const struct beginning *b)
         (void)json_object_set_new(spec, "replication_factor", json_integer(1)); /* not read yet */
     }
     if (former != NULL && factor == former->replication_factor) {
-        (void)json_object_set_new(spec, "min_in_sync_replicas", json_integer(former->min_isr));
+        (void)json_object_set_new(spec, "min_in_sync_replicas", json_integer(min_isr_choose(b)));
     }
     json_decref(from);
     return spec;
