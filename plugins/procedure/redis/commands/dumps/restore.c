@@ -124,7 +124,7 @@ static void on_lose(struct sink *s, enum loss loss)
     struct reader *r = (struct reader *)s;
 
     (void)call_check(r->call, loss == LOSS_LARGE ? FAILURE_VALUE_SIZE : 0);
-    r->lost = loss == LOSS_MODULES ? BAD_PAYLOAD ": kvs cannot read this value of a module"
+    r->lost = loss == LOSS_MODULES ? BAD_PAYLOAD ": kvs has no modules, except for valid JSON"
                                    : BAD_PAYLOAD ": this stream uses features of Redis 8";
 }
 
