@@ -462,7 +462,8 @@ static enum outcome write_all(struct exporter *e)
         (void)export_check_table(e); /* decides whether it may be continued */
     }
     /* Scripts rely on it that a table which does not exist has no output. */
-    if (how != DONE && (how != MISSING || e->count > 0) && e->kept_bytes < 0 && !isatty(fileno(e->to))) {
+    if (how != DONE && (how != MISSING || e->count > 0) && e->kept_bytes < 0 &&
+        !isatty(fileno(e->to))) {
         failure_mark(e->to);
     }
     return how != DONE ? how : file_trim(e);
