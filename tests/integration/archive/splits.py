@@ -161,14 +161,20 @@ def only_deleted_tables_are_left_out() -> None:
     until(lambda: all(r["ended"] for r in new.ranges(archive) if r["name"] == "t"), "the archive knows of the deletion")
     check(list(restore_all(archive, says="t is left out")) == ["u"], "a table that was split and deleted stays away")
 
-    folder = series(server, archive, "t", server.tables()["u"]["id"] + 2)
-    prevent_backups(folder)
-    server.send("POST", "/v1/tables", {"name": "t", "partitions": 1, "indexes": INDEXES}, 201)
-    Model(server, "t").change()
-    moment = now()
-    until(lambda: os.path.exists(folder + "/changes/0000000000.lz4"), "the archive knows of the new table")
-    server.archived("u")
-    server.stop()
+    for distance in range(2, 7):
+        folder = series(server, archive, "t", server.tables()["u"]["id"] + distance)
+        prevent_backups(folder)
+        server.send("POST", "/v1/tables", {"name": "t", "partitions": 1, "indexes": INDEXES}, 201)
+        Model(server, "t").change()
+        moment = now()
+        until(lambda: os.path.exists(folder + "/changes/0000000000.lz4"), "the archive knows of the new table")
+        server.archived("u")
+        server.stop()
+        if os.path.isfile(folder + "/items"):
+            break
+        server.start()  # a cleanup has removed the obstacle before its table existed
+        server.send("DELETE", "/v1/tables/t", status=204)
+        until(lambda: all(r["ended"] for r in new.ranges(archive) if r["name"] == "t"), "the archive knows of the deletion")
     for options in [], ["--at", moment]:
         check(list(restore_all(archive, *options, status=1, says="incomplete: t ")) == ["u"], "the others are restored")
     restore_all(archive, "--dry-run", status=1, says="incomplete: t ")
