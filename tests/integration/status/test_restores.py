@@ -53,6 +53,7 @@ def post(s, path, data=b""):
 
 
 def send(s, line):
+    until("it listens", lambda: "event=ready" in s.log())  # HTTP may be earlier
     with socket.create_connection(("127.0.0.1", s.resp), 60) as link:
         link.sendall(line.encode() + b"\r\n")
         return link.makefile("rb")
