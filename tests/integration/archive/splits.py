@@ -2,6 +2,7 @@
 """Archives and backups of a table that is split.
 
     splits.py SOURCE_DIR BUILD_DIR"""
+import glob
 import os
 import shutil
 
@@ -170,9 +171,9 @@ def only_deleted_tables_are_left_out() -> None:
         until(lambda: os.path.exists(folder + "/changes/0000000000.lz4"), "the archive knows of the new table")
         server.archived("u")
         server.stop()
-        if os.path.isfile(folder + "/items"):
+        if not glob.glob(folder + "/backups/*"):
             break
-        server.start()  # a cleanup has removed the obstacle before its table existed
+        server.start()  # the table was backed up while it was empty, which needs no file of items
         server.send("DELETE", "/v1/tables/t", status=204)
         until(lambda: all(r["ended"] for r in new.ranges(archive) if r["name"] == "t"), "the archive knows of the deletion")
     for options in [], ["--at", moment]:
