@@ -36,8 +36,8 @@ struct audit {
     struct kvs_queue *queue;
     struct kvs_timer *timer;
     struct kvs_work work;
-    uint32_t is_refusing;   /* atomic */
-    uint32_t shows_refusal; /* only on loop 0 */
+    uint32_t is_refusing; /* atomic */
+    uint32_t shown_level; /* of the requests that it refuses, or 0; only on loop 0 */
 
     pthread_mutex_t lock; /* guards the next block */
     const struct audit_conf *conf;
@@ -362,15 +362,14 @@ static void refusal_show(struct audit *a, uint32_t record)
 {
     static const char TEXT[] = "refuses requests, because its audit trail cannot be written";
     uint32_t is_refusing = __atomic_load_n(&a->is_refusing, __ATOMIC_RELAXED);
+    uint32_t level = is_refusing ? KVS_AUDIT_CHANGES + record : 0;
     const struct kvs_host *host = a->host;
 
-    if (is_refusing == a->shows_refusal) {
+    if (level == a->shown_level) {
         return;
     }
-    a->shows_refusal = is_refusing;
-    host->ready_set(host->ctx, "trail",
-                    !is_refusing || KVS_AUDIT_CHANGES + record < KVS_AUDIT_WRITES,
-                    is_refusing ? TEXT : "");
+    a->shown_level = level;
+    host->ready_set(host->ctx, "trail", level < KVS_AUDIT_WRITES, is_refusing ? TEXT : "");
     if (host->finding != NULL) {
         host->finding(host->ctx, &(struct kvs_finding){
                                      .name = "trail_refusing",
