@@ -201,6 +201,25 @@ static void put_plugins(struct kvs_buf *out, const char *start, int only_dropped
     kvs_buf_append_str(out, "]");
 }
 
+/* The options on which it depends what a Redis command does, and in which table. */
+static void put_shared(struct kvs_buf *out)
+{
+    kvs_buf_append_str(out, ",\"shared\":{");
+    for (uint32_t n = 0; n < kvs__instance_count(); n++) {
+        const struct kvs__instance *i = kvs__instance(n);
+
+        for (const struct kvs_opt *o = i->plugin->opts; o != NULL && o->type != KVS_OPT_END; o++) {
+            if (i->plugin->kind == KVS_KIND_COMMAND ||
+                (i->plugin->kind == KVS_KIND_TRANSPORT && strcmp(o->name, "table_prefix") == 0)) {
+                kvs_json_comma(out);
+                kvs_buf_printf(out, "\"%s.%s\":", i->conf_path, o->name);
+                kvs__conf_opt_json(out, o, i->conf);
+            }
+        }
+    }
+    kvs_buf_append_str(out, "}");
+}
+
 void kvs__checkup(void *ctx, struct kvs_buf *out)
 {
     (void)ctx;
@@ -210,6 +229,7 @@ void kvs__checkup(void *ctx, struct kvs_buf *out)
     if (kvs__access_now()->has_tokens) {
         kvs_buf_printf(out, ",\"callers\":%u", callers_digest());
     }
+    put_shared(out);
     put_findings(out);
     kvs_buf_append_str(out, "}");
 }

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Servers of one cluster that have different plugins."""
 import ports
+import pytest
 from asking import healthy, reason, suggestion
 from servers import filled, kvsctl, until
 
@@ -79,3 +80,21 @@ def test_refused_calls_degrade(cluster):
         lambda: call(a, "transfer") and ("a", "plugin_missing") in a.reasons(),
     )
     assert "plugins.procedure.transfer" in reason(a, "plugin_missing")["advice"]
+
+
+@pytest.mark.parametrize(
+    "name", ["plugins.command.json.dialect", "plugins.transport.resp.table_prefix"]
+)
+def test_setting_that_changes_commands(cluster, name):
+    c = cluster(3)
+    a, b, _ = c.servers
+    for s in c.servers:
+        s.settings += [f"plugins.transport.resp.listen=127.0.0.1:{ports.reserve()}"]
+        s.settings += ["plugins.procedure.redis={}", "plugins.command.json={}"]
+        s.start(*[name + "=valkey"] * (s is b))
+    suggestion(a, "settings_differ", f"b has another {name} than")
+    healthy(a)
+    b.stop()
+    b.start()
+    healthy(b)
+    until("all agree", lambda: "_differ" not in str(a.must("GET", "/v1/cluster")))

@@ -137,41 +137,66 @@ void look_checkups(struct look *l)
     }
 }
 
-static int lacks_key(const json_t *one, const json_t *other)
+/* These return how one server differs from the other, or NULL. */
+
+static const char *lacks_key(const json_t *one, const json_t *other)
 {
     return json_array_size(json_object_get(one, "keys")) == 0 &&
-           json_array_size(json_object_get(other, "keys")) > 0;
+                   json_array_size(json_object_get(other, "keys")) > 0
+               ? "key for its disk"
+               : NULL;
 }
 
-static int lacks_tokens(const json_t *one, const json_t *other)
+static const char *lacks_tokens(const json_t *one, const json_t *other)
 {
-    return json_object_get(one, "callers") == NULL && json_object_get(other, "callers") != NULL;
+    return json_object_get(one, "callers") == NULL && json_object_get(other, "callers") != NULL
+               ? "tokens"
+               : NULL;
 }
 
-static int has_other_tokens(const json_t *one, const json_t *other)
+static int both_differ(const json_t *one, const json_t *other, const char *name)
 {
-    const json_t *own = json_object_get(one, "callers"),
-                 *theirs = json_object_get(other, "callers");
+    const json_t *own = json_object_get(one, name), *theirs = json_object_get(other, name);
 
     return own != NULL && theirs != NULL && !json_equal(own, theirs);
 }
 
+static const char *has_other_tokens(const json_t *one, const json_t *other)
+{
+    return both_differ(one, other, "callers") ? "tokens file or other grants" : NULL;
+}
+
+static const char *has_other_setting(const json_t *one, const json_t *other)
+{
+    json_t *shared = json_object_get(one, "shared"), *unused;
+    const char *name;
+
+    json_object_foreach(shared, name, unused)
+    {
+        if (both_differ(shared, json_object_get(other, "shared"), name)) {
+            return name;
+        }
+    }
+    return NULL;
+}
+
 static const struct difference {
-    int (*is_between)(const json_t *one, const json_t *other);
-    const char *code, *text, *advice;
+    const char *(*between)(const json_t *one, const json_t *other);
+    const char *code, *before, *after, *advice;
 } DIFFERENCES[] = {
-    {lacks_key, "not_encrypted", "has no key for its disk, unlike",
-     "set node.encryption there, too"},
-    {lacks_tokens, "no_tokens", "requires no tokens, unlike",
+    {lacks_key, "not_encrypted", "has no", ", unlike", "set node.encryption there, too"},
+    {lacks_tokens, "no_tokens", "requires no", ", unlike",
      "set node.access.tokens_file there, too"},
-    {has_other_tokens, "tokens_differ", "has another tokens file or other grants than",
+    {has_other_tokens, "tokens_differ", "has another", " than",
      "give all servers the same, so that callers can use any of them"},
+    {has_other_setting, "settings_differ", "has another", " than",
+     "give all servers the same, or else the result of a Redis command depends on the server"},
 };
 
 /* Names the server that differs from most others. */
 static void suggest_difference(json_t *list, json_t *servers, const struct difference *d)
 {
-    const char *id, *other_id, *odd = NULL, *usual = NULL;
+    const char *id, *other_id, *odd = NULL, *usual = NULL, *what = NULL;
     json_t *one, *other;
     uint32_t most = 0;
 
@@ -181,16 +206,19 @@ static void suggest_difference(json_t *list, json_t *servers, const struct diffe
 
         json_object_foreach(json_is_object(one) ? servers : NULL, other_id, other)
         {
-            if (d->is_between(one, other) && ++count > most) {
+            const char *found = d->between(one, other);
+
+            if (found != NULL && ++count > most) {
                 most = count;
                 odd = id;
                 usual = other_id;
+                what = found;
             }
         }
     }
     if (odd != NULL) {
-        suggest(list, d->code, json_sprintf("%s %s %s", odd, d->text, usual), "advice",
-                json_string(d->advice));
+        suggest(list, d->code, json_sprintf("%s %s %s%s %s", odd, d->before, what, d->after, usual),
+                "advice", json_string(d->advice));
     }
 }
 
