@@ -301,11 +301,18 @@ int kvs_word_index(struct kvs_slice word, const char *const *words)
     return -1;
 }
 
+static int ends_with(struct kvs_slice text, const char *end)
+{
+    size_t len = strlen(end);
+
+    return text.len >= len && memcmp(text.ptr + text.len - len, end, len) == 0;
+}
+
 int kvs_path_has_items(struct kvs_slice path)
 {
     static const char *const THEIRS[] = {"items",   "batch",      "indexes", "backup",
                                          "changes", "procedures", "keys"};
-    static const char TABLES[] = "/v1/tables/", PARTITIONS[] = "/partitions/", LOG[] = "/log";
+    static const char TABLES[] = "/v1/tables/", PARTITIONS[] = "/partitions/";
     size_t at = sizeof TABLES - 1;
 
     if (path.len < at || memcmp(path.ptr, TABLES, at) != 0) {
@@ -316,8 +323,7 @@ int kvs_path_has_items(struct kvs_slice path)
     }
     if (path.len - at > sizeof PARTITIONS &&
         memcmp(path.ptr + at, PARTITIONS, sizeof PARTITIONS - 1) == 0) {
-        return kvs_slice_eq_str(kvs_slice(path.ptr + path.len - (sizeof LOG - 1), sizeof LOG - 1),
-                                LOG);
+        return ends_with(path, "/log") || ends_with(path, "/kept");
     }
     for (size_t i = 0; i < KVS_ARRAY_COUNT(THEIRS) && at < path.len; i++) {
         struct kvs_slice rest = {path.ptr + at + 1, path.len - at - 1};

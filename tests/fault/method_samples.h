@@ -70,6 +70,7 @@ static const struct sample SAMPLES[] = {
     {"backup.page", 200, {"table", "u", "partition", "0", "cursor", "$cursor"}, NULL},
     {"backup.stop", 204, {"table", "u", "partition", "0", "cursor", "$cursor"}, NULL},
     {"tables.restore", 201, {"table", "new", "replication_factor", "1", "seed", "1"}, "$backup"},
+    {"partitions.kept", 404, {"table", "u", "partition", "0", "node", "none"}, NULL},
     {"partitions.log", 200, {"table", "u", "partition", "0", "from", "0"}, NULL},
     {"items.share", 200, {NULL}, "$list_share"},
     {"changes.share", 200, {NULL}, "$changes_share"},

@@ -137,23 +137,32 @@ static enum outcome line_cross_out(void *line, const struct kvs_item *item)
     return DONE;
 }
 
-/* Clocks may differ, and tables are renamed. So a table that seems newer than the file passes if
- * it has the last item of that, with its version. */
+/* Clocks may differ, tables are renamed, and files are copied. So the only proof is that the table
+ * has the last item of the file, with its version. */
 static enum outcome file_check_table(struct exporter *e, struct kvs_slice key,
                                      struct kvs_slice line)
 {
     const struct kvs_query query = query_of_key(key);
+    int is_newer = is_newer_than(e->definition, e->to);
     enum outcome how;
 
-    if (!is_newer_than(e->definition, e->to)) {
+    if (!is_newer && (e->keeper != NULL || e->definition == NULL)) {
         return DONE;
     }
     how = items_each(e->ctl, e->table, &query, line_cross_out, &line);
-    return how != DONE || line.len == 0
-               ? how
-               : fail(e->ctl, REFUSED,
-                      "%s cannot be continued: the table %s is newer. Export it again", e->file,
-                      e->table);
+    if (how != DONE || line.len == 0) {
+        return how;
+    }
+    if (is_newer) {
+        return fail(e->ctl, REFUSED,
+                    "%s cannot be continued: the table %s is newer. Export it again", e->file,
+                    e->table);
+    }
+    ctl_warn(e->ctl, textf(e->ctl,
+                           "the last item of %s has changed. If %s was restored or created again "
+                           "since that export began, the file mixes two tables: export it again",
+                           e->file, e->table));
+    return DONE;
 }
 
 /* ---- continuing an export -------------------------------------------------------------------- */
@@ -445,12 +454,13 @@ static void failure_mark(FILE *to)
 
 static enum outcome write_all(struct exporter *e)
 {
-    uint64_t total = e->ctl->err_tty ? items_of(e->ctl, e->table) : 0;
+    uint64_t total = e->ctl->err_tty && e->keeper == NULL ? items_of(e->ctl, e->table) : 0;
     const char *alias = e->prefix.len > 0 ? "" : NULL;
     enum outcome how;
 
     progress_begin(&e->progress, e->table, "items", total > e->before ? total - e->before : total);
-    how = list(e, e->prefix);
+    e->needs_copy = e->keeper != NULL;
+    how = e->needs_copy ? layouts_read(&e->layouts) : list(e, e->prefix);
     how = how == DONE && alias != NULL ? layouts_read(&e->layouts) : how;
     while (how == DONE && !e->needs_copy && alias != NULL) {
         alias = alias_after(&e->layouts, alias);
@@ -493,6 +503,7 @@ static enum outcome export_run(struct ctl *ctl)
     struct exporter e = {.ctl = ctl,
                          .table = ctl->line.words[0],
                          .file = option_text(ctl, "resume"),
+                         .keeper = option_text(ctl, "kept-by"),
                          .to = stdout,
                          .kept_bytes = -1,
                          .prefix = kvs_slice_str(option_text(ctl, "prefix"))};
@@ -531,6 +542,9 @@ static enum outcome export_run(struct ctl *ctl)
 static const struct option_row OPTIONS[] = {
     {"resume", "FILE", "continue after the last complete line of FILE", OPTION_TEXT},
     {"prefix", "KEY", "only keys that start with this", OPTION_TEXT},
+    {"kept-by", "SERVER",
+     "only the partitions in which it keeps writes\nthat the leader lacks, as it has them",
+     OPTION_TEXT},
     {NULL, NULL, NULL, 0},
 };
 

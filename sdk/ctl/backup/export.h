@@ -7,7 +7,9 @@
  * in temporary space (export_copy.c). A copy that is lost is started again.
  *
  * A server walks its whole partition for a copy. So with a prefix, lists are tried first.
- * They also stand in if copies keep failing, as on a busy server that is full. */
+ * They also stand in if copies keep failing, as on a busy server that is full.
+ *
+ * With --kept-by, diverged replicas are the copy (export_kept.c). */
 #ifndef CTL_EXPORT_H
 #define CTL_EXPORT_H
 
@@ -26,6 +28,7 @@ struct held {
 struct exporter {
     struct ctl *ctl;
     const char *table, *file; /* file: the one to continue, or NULL */
+    const char *keeper;       /* --kept-by, or NULL */
     struct kvs_slice prefix;
     FILE *to;
     off_t kept_bytes;       /* of that file, until the rest is cut off; otherwise -1 */
@@ -63,5 +66,9 @@ static inline int export_selects(const struct exporter *e, const struct describe
 /* Selected keys may be stored under other ones. Returns the next prefix of those, or NULL. */
 const char *alias_after(const struct layouts *all, const char *last);
 enum outcome export_copy(struct exporter *e);
+
+typedef enum outcome (*lines_fn)(void *arg, size_t table,
+                                 struct kvs_slice lines); /* as pull.take */
+enum outcome export_read_kept(const struct exporter *e, lines_fn take, void *arg);
 
 #endif

@@ -340,7 +340,7 @@ static enum outcome copy_pull(struct copy *c, int may_restart)
 
 static int may_list(const struct exporter *e)
 {
-    return e->prefix.len == 0 || e->prefix.ptr[0] != HEADS_END[0];
+    return e->keeper == NULL && (e->prefix.len == 0 || e->prefix.ptr[0] != HEADS_END[0]);
 }
 
 static enum outcome attempt_run(struct exporter *e, uint32_t number)
@@ -353,7 +353,9 @@ static enum outcome attempt_run(struct exporter *e, uint32_t number)
     spool_init(&c.heads);
     kvs_buf_init(&c.line, &ctl_heap, &ctl_memory);
     c.spooled = c.line;
-    how = c.is_listed ? selection_list(&c) : copy_pull(&c, number < COPIES_MAX);
+    how = e->keeper != NULL ? export_read_kept(e, page_sort, &c)
+          : c.is_listed     ? selection_list(&c)
+                            : copy_pull(&c, number < COPIES_MAX);
     how = how != DONE ? how : heads_sort(&c);
     parts_note(&c);
     spool_fini(&c.heads);

@@ -73,6 +73,13 @@ def fork(c, write_old, write_last, tables):
     return True
 
 
+def kept_lines(c, *words):
+    a, late, _ = c.servers
+    status, lines = a.ctl("export", "t", "--kept-by", late.name, *words)
+    assert status == 0, lines[-500:]
+    return lines
+
+
 def merge(c):
     a, late, _ = c.servers
     named(a, "t/0", "replica_late")
@@ -100,6 +107,11 @@ def merge(c):
         s.start()
     kvsctl(a, "cluster", "rebuild")
     until("its log", lambda: "partitions merge t/0" in a.ctl("partitions", "diff", "t/0", "-o", "table")[1])
+    kept = {item.get("key"): item.get("value") for item in map(json.loads, kept_lines(c).splitlines())}
+    assert STATES.keys() - kept.keys() == {"deleted"} and (kept["both"], len(kept["large"])) == ("1", LARGE + 2)
+    assert "not known to keep" in a.ctl("export", "t", "--kept-by", a.name)[1]
+    assert a.ask("GET", f"/v1/tables/t/partitions/0/kept?node={a.name}")[0] == 409
+    assert a.ask("GET", f"/v1/tables/t/partitions/0/kept?node={late.name}&cursor=x")[0] == 400
     status, said = a.ctl("partitions", "merge", "t/0")
     assert status == 2 and "cannot know" in said and a.ask("GET", ITEM + "new")[0] == 404
     assert json.loads(a.ctl("partitions", "merge", "t/0", "--accept-data-loss", "-o", "json")[1]) == {
@@ -395,14 +407,14 @@ def collections_side_by_side():
     rows = list(itertools.product(TYPES[:3], deeds[1:], deeds))
     views = {}
 
-    def run(a, n, commands, who=""):
+    def run(a, n, commands, who="", table="t"):
         fill, change, _ = rows[n][0]
         commands = commands.replace("FILL", fill).replace("CHANGE", change).replace("WHO", who)
-        return redis(a, commands.replace(" K", f" k{n}").replace(" R", f" r{n}"))
+        return redis(a, commands.replace(" K", f" k{n}").replace(" R", f" r{n}"), table)
 
-    def view(a, n):
+    def view(a, n, table="t"):
         read = rows[n][0][2] + "\nEXPIRETIME K\n"
-        return run(a, n, read + read.replace(" K", " R"))
+        return run(a, n, read + read.replace(" K", " R"), table=table)
 
     def branch(a, who, column):
         for n, row in enumerate(rows):
@@ -423,13 +435,38 @@ def collections_side_by_side():
         assert "partitions merge t/0" in a.ctl(*repair)[1]
         assert "--force" in merge_as_advised(c)[1]
         assert "partitions merge t/0" in a.ctl(*repair)[1]
+        kvsctl(a, "tables", "create", "saved", "--partitions", "1")
+        for prefix in "kr":
+            assert a.ctl("import", "saved", lines=kept_lines(c, "--prefix", prefix))[0] == 0
         kvsctl(a, "partitions", "merge", "t/0", "--force", "--accept-data-loss")
         for n, (_, lost, leader) in enumerate(rows):
+            assert view(a, n, "saved") == views[n, "lost"], (n, lost, leader)
             whose = ["lost"] if leader == "none" else ["lost", "leader"]
             assert view(a, n) in [views[n, who] for who in whose], (n, lost, leader)
         kvsctl(a, *repair)
 
     forked(old, lambda a: branch(a, "lost", 1), go_on, "plugins.procedure.redis={}")
+
+
+def stream_that_a_worker_polls():
+    """The poll changes the stream, although it finds nothing. The kept job comes back through a file."""
+    poll = "XREADGROUP GROUP g w STREAMS jobs >"
+
+    def old(a):
+        for _ in range(150):
+            redis(a, "XADD jobs * f v")
+        redis(a, "XGROUP CREATE jobs g $")
+
+    def go_on(c):
+        a = c.servers[0]
+        assert redis(a, poll) == ["*-1"]
+        assert "kvsctl export t --kept-by b" in merge_as_advised(c)[1]
+        lines = kept_lines(c, "--prefix", "jobs")
+        kvsctl(a, "partitions", "merge", "t/0", "--accept-data-loss")
+        assert a.ctl("import", "t", lines=lines)[0] == 0
+        assert "kept" in redis(a, poll) and redis(a, "XLEN jobs") == [":151"]
+
+    forked(old, lambda a: redis(a, "XADD jobs * f kept"), go_on, "plugins.procedure.redis={}")
 
 
 def garbage_of_both_branches():
@@ -459,4 +496,4 @@ def garbage_of_both_branches():
 
 run_tests(late_copy, expired_collection, collection_in_several_batches, collection_that_both_let_expire, collection_that_a_cache_has_kept,
           collection_that_a_cache_has_evicted, collections_of_either_branch, garbage_of_both_branches,
-          renamed_collection_in_two_batches, renamed_collection_among_many_others, collections_side_by_side)
+          renamed_collection_in_two_batches, renamed_collection_among_many_others, collections_side_by_side, stream_that_a_worker_polls)

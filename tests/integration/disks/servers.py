@@ -106,9 +106,9 @@ class Server:
             return [answer] if 200 <= status < 300 or status in also else None
         return until(f"{method} {path} on {self.name}", attempt)[0]
 
-    def ctl(self, *words):
+    def ctl(self, *words, lines=""):
         done = subprocess.run([self.cluster.build + "/bin/kvsctl", *words, "--endpoint", self.url], check=False,
-                              stdin=subprocess.DEVNULL, capture_output=True, text=True)
+                              input=lines, capture_output=True, text=True)
         return done.returncode, done.stdout + done.stderr
 
     def reasons(self):

@@ -42,7 +42,8 @@ NEEDS = {
         POST /v1/nodes/{id}/drain, POST /v1/nodes/{id}/undrain, POST /v1/nodes/{id}/snapshot,
         POST /v1/tables/{table}/partitions/{partition}/reassign, POST /v1/tables/{table}/elect-preferred,
         POST /v1/jobs/{id}/cancel, POST /v1/restore, PUT /v1/tables/{table}/procedures/{procedure},
-        GET /v1/tables/{table}/partitions/{partition}/log, POST /v1/tables/{table}/keys/repair,
+        GET /v1/tables/{table}/partitions/{partition}/log, GET /v1/tables/{table}/partitions/{partition}/kept,
+        POST /v1/tables/{table}/keys/repair,
         POST /v1/tables/{table}/restores, GET /v1/tables/{table}/restores/{restore},
         POST /v1/tables/{table}/restores/{restore}, DELETE /v1/tables/{table}/restores/{restore},
         POST /v1/cluster/balance, POST /v1/config/refresh, POST /v1/config/validate, POST /monitor""",
@@ -61,7 +62,7 @@ SECRET = "the-servers-of-this-test-know-each-other"
 KEY, VAULT_TOKEN = os.urandom(32).hex(), "opens-the-vault"
 SAMPLES = {"table": "mine-1", "restore": "99", "key": "k", "index": "i", "partition": "0", "id": "1", "application": "mine-1",
            "name": "mine-1", "profile": "p", "profiles": "p", "label": "main", "path": "hello.txt", "file": "mine-1-p.yml",
-           "cursor": "c", "procedure": "p", "from": "1", "to": "2",
+           "cursor": "c", "node": "n", "procedure": "p", "from": "1", "to": "2",
            "with": "oidc", "redirect_uri": "r", "nonce": "n", "state": "s", "challenge": "c"}
 
 

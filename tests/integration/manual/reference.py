@@ -83,6 +83,7 @@ EXAMPLES = {
     "configuration.set": ("", """--json '{"default_partitions": 16}'"""),
     "tokens.create": ("", """--json '{"name": "shop", "role": "writer"}'"""),
     "tokens.change": ("", """--json '{"rate": 5000}'"""),
+    "partitions.kept": ("?node=kvs-2", ""),
     "partitions.log": ("?node=kvs-2", ""),
     "partitions.reassign": ("", """--json '{"replicas": ["kvs-2"]}'"""),
     "cluster.rebuild": ("", "--json '{}'"),

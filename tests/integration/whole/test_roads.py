@@ -119,6 +119,8 @@ def test_the_table_is_replaced(trip, words, tmp_path):
         done = source.run("export", *words, status=1)
     assert done.stdout.endswith(b'{"key') and b"was replaced" in done.stderr
     assert b"is newer" in source.run("export", "--resume", file, status=1).stderr
+    os.utime(file, (4e9, 4e9))  # a copy of the file no longer shows its age
+    assert b"mixes two tables" in source.run("export", "--resume", file).stderr
     stage.http("DELETE", f"/v1/tables/{source.name}_replaced")
 
 

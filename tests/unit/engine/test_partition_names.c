@@ -149,6 +149,27 @@ static void test_partition__expiry_of_one__leaves_the_others(void **state)
     world_close(&w);
 }
 
+static void test_cursor__reading_whole__ends_where_the_disk_does(void **state)
+{
+    struct write_op ops[] = {op_put("a", "new"), op_of(WRITE_DELETE, "b")};
+    struct partition_cursor c;
+    struct request r;
+    struct world w;
+
+    (void)state;
+    world_open(&w, 1, 0, 0);
+    (void)world_do(&w, op_put("b", "old"));
+    assert_int_equal(world_submit(&w, &r, ops, KVS_ARRAY_COUNT(ops), 1, 1), 0);
+    assert_true(world_has(&w, "a", READ_UNCOMMITTED, "new"));
+    partition_seek(w.p, kvs_slice(NULL, 0), READ_WHOLE, world_now(&w), &c);
+    assert_true(c.valid && kvs_slice_eq_str(c.item.value, "old"));
+    world_settle(&w);
+    partition_seek(w.p, kvs_slice(NULL, 0), READ_WHOLE, world_now(&w), &c);
+    assert_true(c.valid && kvs_slice_eq_str(c.item.value, "new"));
+    request_fini(&r);
+    world_close(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -156,6 +177,7 @@ int main(void)
         cmocka_unit_test(test_name__longest_keys__fit),
         cmocka_unit_test(test_partition__one_key_under_many_partition_keys__is_many_items),
         cmocka_unit_test(test_partition__expiry_of_one__leaves_the_others),
+        cmocka_unit_test(test_cursor__reading_whole__ends_where_the_disk_does),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

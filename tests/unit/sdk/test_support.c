@@ -417,6 +417,7 @@ static void test_path__of_items__is_known(void **state)
                                          "/v1/tables/t/indexes/n/items",
                                          "/v1/tables/t/changes",
                                          "/v1/tables/t/procedures/p/run",
+                                         "/v1/tables/t/partitions/0/kept",
                                          "/v1/tables/t/partitions/0/log"};
     static const char *const OTHERS[] = {"/v1/tables",
                                          "/v1/tables/items",

@@ -174,13 +174,14 @@ int backup_work(struct part *part, uint64_t now_ms);
 kvs_handler_fn items_put, items_get, items_delete, items_list, items_query, items_batch,
     storage_status, storage_sizes, items_changes, changes_share;
 
-kvs_handler_fn items_share, backup_begin, backup_page, backup_stop, tables_restore, partitions_log;
+kvs_handler_fn items_share, backup_begin, backup_page, backup_stop, tables_restore;
+kvs_handler_fn partitions_log, partitions_kept;
 int changes_is_stream(const struct kvs_request *req); /* for items_changes */
 kvs_handler_fn procedures_run, procedures_read, procedures_prepare, storage_places, storage_table;
 kvs_handler_fn large_keys_layouts, large_keys_describe, large_keys_load, large_keys_check,
     large_keys_repair;
 
-#define STORAGE_METHOD_COUNT 32u
+#define STORAGE_METHOD_COUNT 33u
 extern const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT];
 extern const struct kvs_schema STORAGE_SCHEMAS[];
 
@@ -300,6 +301,7 @@ enum {
     CALL_WAIT = CALL_ACKS
 };
 enum { LOG_TABLE, LOG_PARTITION, LOG_NODE, LOG_FROM, LOG_VALUES, LOG_MAP_VERSION };
+enum { KEPT_TABLE, KEPT_PARTITION, KEPT_NODE, KEPT_CURSOR, KEPT_MAP_VERSION };
 enum { STATUS_TABLE, STATUS_DIGEST };
 enum { BACKUP_TABLE, BACKUP_PARTITION, BACKUP_MAP_VERSION, BACKUP_CURSOR };
 enum {
@@ -322,5 +324,9 @@ enum {
     RESTORE_DRY_RUN,
     RESTORE_SOURCE
 };
+
+/* changes/log.c. Sends a request to the replica on the server with this id. */
+void route_replica(struct route *r, const struct table *t, uint32_t partition, struct kvs_slice id);
+void answer_not_apart(const struct route *r);
 
 #endif

@@ -314,6 +314,15 @@ static const struct kvs_param LOG_PARAMS[] = {
     MAP_VERSION,
 };
 
+static const struct kvs_param KEPT_PARAMS[] = {
+    TABLE,
+    KVS_PATH("partition", UINT, .max = UINT32_MAX, .help = "number of the partition"),
+    KVS_QUERY("node", STR, .flags = KVS_PARAM_REQUIRED, .min = 1, .max = NODE_ID_SIZE - 1,
+              .help = "the server whose replica is read"),
+    KVS_QUERY("cursor", STR, .min = 1, .max = 8192, .help = "KVS-Next of the previous page"),
+    MAP_VERSION,
+};
+
 static const struct kvs_param RESTORE_PARAMS[] = {
     KVS_QUERY("table", STR, .min = 1, .max = KVS_TABLE_NAME_SIZE_MAX,
               .help = "name of the new table; default: the name in the backup"),
@@ -373,6 +382,10 @@ static const struct kvs_answer LOG_ANSWERS[] = {
                "a page; the last page has no `next`"),
     KVS_ANSWER(410, "application/problem+json", "Problem", "KVS-Map-Version",
                "these changes are no longer kept"),
+};
+static const struct kvs_answer KEPT_ANSWERS[] = {
+    KVS_ANSWER(200, "application/x-ndjson", NULL, "KVS-Next KVS-Map-Version",
+               "one item per line; the last page has no KVS-Next"),
 };
 static const struct kvs_answer CALL_ANSWERS[] = {
     KVS_ANSWER(200, "*", NULL, CALL_HEADERS, "the output of the procedure"),
@@ -568,6 +581,10 @@ const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT] = {
                KVS_ANSWERS(LOG_ANSWERS), .summary = "Read the changes in the log of one replica",
                .help =
                    "Shows the writes that a diverged replica keeps, and that its leader lacks."),
+    KVS_METHOD("partitions.kept", GET, "/v1/tables/{table}/partitions/{partition}/kept", OPERATOR,
+               partitions_kept, .flags = KVS_METHOD_AUDITED, KVS_PARAMS(KEPT_PARAMS),
+               KVS_ANSWERS(KEPT_ANSWERS), .summary = "List the items of a diverged replica",
+               .help = "They include the writes that its leader lacks. 409 for any other replica."),
     KVS_METHOD("items.share", NONE, NULL, PEER, items_share, .flags = KVS_METHOD_BODY_REQUIRED,
                KVS_ANSWERS(FETCH_ANSWERS), .body_types = "*",
                .summary = "This server's part of a list or query (list_away.c)"),

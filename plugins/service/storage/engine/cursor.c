@@ -15,6 +15,14 @@ static void step(struct partition_cursor *c)
     }
 }
 
+static struct item *version_whole(const struct partition *p, struct item *v)
+{
+    while (v != NULL && item_pending(p, v) && v->offset >= partition_whole_end(p)) {
+        v = version_older(p, v);
+    }
+    return v;
+}
+
 /* The version of the current entry that the reader may see, or NULL. */
 static const struct item *behind(struct partition_cursor *c)
 {
@@ -26,7 +34,8 @@ static const struct item *behind(struct partition_cursor *c)
         newest = c->p->conf.index->get(
             c->p->index, kvs_slice(e->key + e->prefix_len, (size_t)e->len - e->prefix_len));
     }
-    it = version_visible(c->p, newest, c->read);
+    it = version_visible(c->p, c->read == READ_WHOLE ? version_whole(c->p, newest) : newest,
+                         c->read);
     if (it == NULL || item_expired(it, c->now_ms)) {
         c->undecided = c->read == READ_COMMITTED && version_undecided(c->p, newest, c->now_ms);
         return NULL;

@@ -450,6 +450,7 @@ int partition_truncate(struct partition *p, uint64_t offset);
 
 #define READ_COMMITTED   0u
 #define READ_UNCOMMITTED 1u
+#define READ_WHOLE       3u /* only for cursors: as of partition_whole_end */
 
 /* Whether this replica may return what it has read at this level (R11, R14). Call this after
  * reading: the process may have been paused, and another replica may lead by now. For uncommitted

@@ -2,7 +2,7 @@
  *
  * partitions.log: the changes in the log of one replica, page by page; see api.h.
  *
- * R22: a replica that keeps records apart serves nothing else, so this is how an operator sees
+ * R22: a replica that keeps records apart serves no clients, so this is how an operator sees
  * them. It also returns those that it does not know to be committed. */
 #include <inttypes.h>
 
@@ -97,6 +97,13 @@ static void on_read(struct kvs_journal_read *read, int rc)
     kvs_complete(r->svc->host, r->req);
 }
 
+void answer_not_apart(const struct route *r)
+{
+    kvs_refuse(r->req, 409, "conflict",
+               "this replica keeps no changes apart, or has not heard from its leader yet");
+    kvs_complete(r->svc->host, r->req);
+}
+
 static void page_begin(struct route *r, const struct table *t, struct partition *p)
 {
     struct log_page *pg = (struct log_page *)r;
@@ -104,9 +111,7 @@ static void page_begin(struct route *r, const struct table *t, struct partition 
     int is_apart = part->health == HEALTH_DIVERGED, rc = 0;
 
     if (!is_apart && !kvs_arg_given(r->req, LOG_FROM)) {
-        kvs_refuse(r->req, 409, "conflict",
-                   "this replica keeps no changes apart, or has not heard from its leader yet");
-        kvs_complete(r->svc->host, r->req);
+        answer_not_apart(r);
         return;
     }
     if (!is_apart && !part_may_read(part, r->any_replica ? READ_ANY : READ_COMMITTED)) {
@@ -125,33 +130,38 @@ static void page_begin(struct route *r, const struct table *t, struct partition 
     }
 }
 
+void route_replica(struct route *r, const struct table *t, uint32_t partition, struct kvs_slice id)
+{
+    const struct map *m = map_routing(loop_here(r->svc));
+    int node = map_node_index(m, kvs_arena_xstrdup(&r->req->arena, id));
+
+    r->any_replica = 1;
+    if (node < 0 || !placement_has(&t->placements[partition], node)) {
+        kvs_refuse(r->req, 404, "node_not_found", "that server has no replica of %s/%u", t->name,
+                   partition);
+        kvs_complete(r->svc->host, r->req);
+    } else if (node == m->me) {
+        route_here(r, t, partition);
+    } else if (!route_away(r->svc, r->req, &m->nodes[node])) {
+        answer_no_leader(r->svc, r->req, "the server of that replica cannot be reached");
+    }
+}
+
 void partitions_log(void *self, struct kvs_request *req)
 {
     struct storage *s = self;
     const struct table *t = route_table(s, req, LOG_MAP_VERSION);
-    const struct map *m = t == NULL ? NULL : map_routing(loop_here(s));
     uint32_t partition = (uint32_t)req->args[LOG_PARTITION].u;
     struct log_page *pg;
-    int node;
 
     if (t == NULL || answer_no_partition(s, req, t, partition)) {
         return;
     }
     pg = kvs_arena_xcalloc(&req->arena, sizeof *pg);
     pg->route = (struct route){.svc = s, .req = req, .run = page_begin};
-    if (!kvs_arg_given(req, LOG_NODE)) {
+    if (kvs_arg_given(req, LOG_NODE)) {
+        route_replica(&pg->route, t, partition, kvs_arg(req, LOG_NODE));
+    } else {
         route_partition(&pg->route, t, partition);
-        return;
-    }
-    pg->route.any_replica = 1;
-    node = map_node_index(m, kvs_arena_xstrdup(&req->arena, kvs_arg(req, LOG_NODE)));
-    if (node < 0 || !placement_has(&t->placements[partition], node)) {
-        kvs_refuse(req, 404, "node_not_found", "that server has no replica of %s/%u", t->name,
-                   partition);
-        kvs_complete(s->host, req);
-    } else if (node == m->me) {
-        route_here(&pg->route, t, partition);
-    } else if (!route_away(s, req, &m->nodes[node])) {
-        answer_no_leader(s, req, "the server of that replica cannot be reached");
     }
 }
