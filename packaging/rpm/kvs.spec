@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 #
-# Creates the same packages as packaging/debian, with the names that are usual in Fedora.
+# Creates packages like those of packaging/debian, with the names that are usual in Fedora. They lack the
+# Redis plugins, which link Lua's cjson and bitop as the libraries that Debian makes of them.
 # `packaging/dev package --rpm` sets the version, and creates a source RPM with the built pages of
 # the dashboard. Build it on the target system: rpmbuild --rebuild kvs-VERSION-1.src.rpm
 # The programs are profile-guided, unless you add: --without pgo
