@@ -6,10 +6,12 @@ import os
 import re
 import shutil
 import socket
+import time
 
 import pytest
-from download import Download
+from download import Download, patiently
 from namespaces import isolate
+from verdict import soon
 
 KVSCTL = "KVS_ENDPOINTS=http://127.0.0.1:9200 bin/kvsctl"
 
@@ -156,3 +158,47 @@ def test_a_member_without_its_data_founds_no_cluster(kvs):
     assert kvs.run("cat data/node_id") == name
     kvs.edit("cluster_name:", "join: 127.0.0.3:9200, cluster_name:")
     assert "127.0.0.3" in kvs.run("./start --print-config | grep metadata.join")
+
+
+@pytest.mark.parametrize("is_cluster", [False, True])
+def test_the_archive_brings_back_what_all_servers_have_lost(kvs, tmp_path, is_cluster):
+    usual, folder = "/mnt/backups/kvs", str(tmp_path / "archive")
+    status, restore = (line.replace(usual, folder) for line in kvs.readme("BACKUPS"))
+    opening, *joins = (line.rstrip(" &") for line in kvs.readme("A CLUSTER"))
+    starts = ["./start", *joins * is_cluster]
+    voters = "bin/kvsctl quorum list | grep -o '\"voter\"' | wc -l"
+    kvs.environment["KVS_ENDPOINTS"] = "http://127.0.0.1:9200"
+    kvs.edit(f"#backup: {{to: {usual}", f"backup: {{to: {folder}")
+    kvs.require_tokens()
+    if is_cluster:
+        kvs.run(opening)
+    for command in starts:
+        kvs.start(command)
+    kvs.expect(voters, str(len(starts)))
+    kvs.expect("bin/kvsctl cluster status", "healthy")
+    kvs.expect("REDISCLI_AUTH=$KVS_TOKEN redis-cli -h 127.0.0.1 -p 6379 set a 1", "OK")
+    token = json.loads(kvs.run("bin/kvsctl tokens create shop --role writer -o json"))
+    redis = f"REDISCLI_AUTH={token['token']} redis-cli -h 127.0.0.1 -p 6379"
+    kvs.run("bin/kvsctl settings change --late-replica-wait 77s")
+    kvs.expect(f"{redis} json.set cart . '[1]'", "OK")
+    written_ms = time.time() * 1000
+
+    def is_archived():
+        moments = re.findall(r'"until":(\d+)', said := kvs.run(status))
+        soon(any(int(until) > written_ms for until in moments), said)
+
+    patiently(is_archived)
+    for text in "shop", "late_replica_wait":
+        kvs.expect(f"grep -rq {text} {folder}", "")
+    kvs.stop()
+    kvs.run("rm -r data*")
+    for command in starts:
+        kvs.start(command.split(" --join")[0])
+    kvs.expect(voters, str(len(starts)))
+    kvs.expect("bin/kvsctl cluster status", "healthy")
+    lost = re.search(r"redis-0 .* (\w+)", kvs.run(f"{status} -o table"))[1]
+    kvs.run(restore.replace(" ID ", f" {lost} "))
+    kvs.expect(f"{redis} json.get cart", "[1]")
+    kvs.expect("bin/kvsctl settings list", '"77s"')
+    kvs.expect("bin/kvsctl tables list", f'"replication_factor":{len(starts)}')
+    kvs.expect("bin/kvsctl cluster status", "healthy")

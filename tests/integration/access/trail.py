@@ -166,6 +166,26 @@ def levels() -> None:
     same([line["name"] for line in lines_of("a")], ["of-a"], "the new file after a shutdown")
 
 
+def reloaded_while_refusing() -> None:
+    def record(level: str) -> None:
+        with open(f"{sys.argv[1]}/etc/standalone.yaml", encoding="utf-8") as f:
+            path("levels/levels.yaml", f.read().replace("\nplugins:\n", f"\nplugins:\n  access: {{audit: {{record: {level}}}}}\n"))
+
+    os.mkdir(path("levels"))
+    record("changes")
+    server = Server(*tls(), *audit("levels", file="/dev/full", when_full="refuse", buffer_size="64KiB"), config="levels")
+    web = server.connect()
+    check(any(web.ask("DELETE", "/v1/tables/none").status == 503 for _ in range(2000)), "the trail fills")
+    until(lambda: "trail_refusing" in str(web.ask("GET", "/v1/cluster").json()["reasons"]), "the status says so")
+    record("writes")
+    server.reload()
+    until(lambda: not server.ready(), "it leaves the balancer")
+    record("changes")
+    server.reload()
+    until(server.ready, "it returns")
+    server.stop()
+
+
 def stuck(when_full: str) -> None:
     """The trail is a pipe that is not read for a while. That holds back nothing which only a second trail records."""
     os.mkfifo(path(when_full))
@@ -211,6 +231,7 @@ levels()
 without_secret()
 stuck("refuse")
 stuck("drop")
+reloaded_while_refusing()
 wrong_file()
 misplaced()
 disguised()
