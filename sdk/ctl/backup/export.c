@@ -88,6 +88,61 @@ static void place_note(struct exporter *e, struct kvs_slice key, struct kvs_slic
     kvs_buf_append(&e->partition_key, partition_key.ptr, partition_key.len);
 }
 
+/* ---- the selection --------------------------------------------------------------------------- */
+
+int export_wants(const struct exporter *e, struct kvs_slice key)
+{
+    if (e->keys == NULL) {
+        return bytes_begin(key, e->prefix);
+    }
+    return json_object_getn(e->keys, key.ptr, key.len) != NULL &&
+           json_object_setn_new_nocheck(e->keys, key.ptr, key.len, json_true()) == 0;
+}
+
+static void absent_keys_warn(const struct exporter *e)
+{
+    const json_t *was_met;
+    const char *key;
+
+    json_object_foreach(e->before == 0 ? e->keys : NULL, key, was_met)
+    {
+        if (!json_is_true(was_met)) {
+            ctl_warn(e->ctl, textf(e->ctl, "the key '%s' was not found",
+                                   key_text(e->ctl, kvs_slice_str(key))));
+        }
+    }
+}
+
+static enum outcome selection_read(struct exporter *e)
+{
+    const char *key;
+
+    if (e->keeper != NULL &&
+        e->file != NULL) { /* a merge may have ended a copy that the file has */
+        return fail(e->ctl, MISUSED, "--kept-by cannot be resumed: export into a new file");
+    }
+    if (!option_set(e->ctl, "key")) {
+        e->prefix = kvs_slice_str(option_text(e->ctl, "prefix"));
+        return DONE;
+    }
+    if (option_set(e->ctl, "prefix")) {
+        return fail(e->ctl, MISUSED, "use either --key or --prefix");
+    }
+    e->prefix = kvs_slice_str(option_text(e->ctl, "key"));
+    e->keys = json_object();
+    need_memory(json_array_append_new(e->ctl->documents, e->keys) == 0);
+    for (size_t at = 0; (key = option_next(e->ctl, "key", &at)) != NULL;) {
+        if (*key == '\0') {
+            return fail(e->ctl, MISUSED, "--key must not be empty");
+        }
+        need_memory(json_object_set_new_nocheck(e->keys, key, json_false()) == 0);
+        while (e->prefix.len > KVS_KEY_SIZE_MAX || !bytes_begin(kvs_slice_str(key), e->prefix)) {
+            e->prefix.len--;
+        }
+    }
+    return DONE;
+}
+
 /* ---- tables that are replaced ---------------------------------------------------------------- */
 
 static const json_t *definition_peek(const struct exporter *e)
@@ -146,7 +201,7 @@ static enum outcome file_check_table(struct exporter *e, struct kvs_slice key,
     int is_newer = is_newer_than(e->definition, e->to);
     enum outcome how;
 
-    if (!is_newer && (e->keeper != NULL || e->definition == NULL)) {
+    if (!is_newer && e->definition == NULL) {
         return DONE;
     }
     how = items_each(e->ctl, e->table, &query, line_cross_out, &line);
@@ -291,7 +346,8 @@ static enum outcome stopped(const struct exporter *e, enum outcome how)
     struct stat st;
 
     live(ctl, "");
-    if (e->file == NULL && (fstat(STDOUT_FILENO, &st) != 0 || !S_ISREG(st.st_mode))) {
+    if (e->keeper != NULL ||
+        (e->file == NULL && (fstat(STDOUT_FILENO, &st) != 0 || !S_ISREG(st.st_mode)))) {
         explain(ctl, textf(ctl, "Stopped after %s.", plural(ctl, e->count, "item", "items")));
         return how;
     }
@@ -394,7 +450,7 @@ static enum outcome listed_take(struct exporter *e, const struct kvs_item *item)
         item_is_transient(plain.key, plain.content_type)) {
         return e->layouts.how;
     }
-    if (l == NULL && e->held.count == 0 && bytes_begin(item->key, e->prefix)) {
+    if (l == NULL && e->held.count == 0 && export_wants(e, item->key)) {
         return listed_write(e, &plain, item->partition_key, item->json);
     }
     return held_add(&e->held, item, l) ? DONE : held_write(e);
@@ -505,11 +561,13 @@ static enum outcome export_run(struct ctl *ctl)
                          .file = option_text(ctl, "resume"),
                          .keeper = option_text(ctl, "kept-by"),
                          .to = stdout,
-                         .kept_bytes = -1,
-                         .prefix = kvs_slice_str(option_text(ctl, "prefix"))};
+                         .kept_bytes = -1};
     uint64_t begin = mono_us();
-    enum outcome how;
+    enum outcome how = selection_read(&e);
 
+    if (how != DONE) {
+        return how;
+    }
     e.layouts = (struct layouts){.ctl = ctl, .table = e.table};
     kvs_arena_init(&e.held.arena, &ctl_heap, NULL, 0);
     kvs_buf_init(&e.key, &ctl_heap, &ctl_memory);
@@ -525,6 +583,7 @@ static enum outcome export_run(struct ctl *ctl)
         }
         if (how == DONE) {
             say_exported(&e, begin);
+            absent_keys_warn(&e);
         } else if (how != MISSING && !e.is_replaced && e.before + e.count > 0) {
             how = stopped(&e, how);
         }
@@ -542,6 +601,7 @@ static enum outcome export_run(struct ctl *ctl)
 static const struct option_row OPTIONS[] = {
     {"resume", "FILE", "continue after the last complete line of FILE", OPTION_TEXT},
     {"prefix", "KEY", "only keys that start with this", OPTION_TEXT},
+    {"key", "KEY", "only this key; may be repeated", OPTION_TEXT},
     {"kept-by", "SERVER",
      "only the partitions in which it keeps writes\nthat the leader lacks, as it has them",
      OPTION_TEXT},

@@ -30,6 +30,7 @@ struct exporter {
     const char *table, *file; /* file: the one to continue, or NULL */
     const char *keeper;       /* --kept-by, or NULL */
     struct kvs_slice prefix;
+    json_t *keys; /* whether each --key was met, or NULL; `prefix` is what they have in common */
     FILE *to;
     off_t kept_bytes;       /* of that file, until the rest is cut off; otherwise -1 */
     uint64_t before, count; /* before: lines in the existing file; count: lines written */
@@ -58,9 +59,11 @@ void held_clear(struct held *h);
 /* For a line of an export or a backup. Returns 0 if it is not an item. */
 int item_parse(struct kvs_arena *arena, struct kvs_slice line, struct kvs_item *ret);
 
+int export_wants(const struct exporter *e, struct kvs_slice key);
+
 static inline int export_selects(const struct exporter *e, const struct described *d)
 {
-    return bytes_begin(d->item.key, e->prefix) || bytes_begin(d->told.name, e->prefix);
+    return export_wants(e, d->item.key) || (d->layout != NULL && export_wants(e, d->told.name));
 }
 
 /* Selected keys may be stored under other ones. Returns the next prefix of those, or NULL. */

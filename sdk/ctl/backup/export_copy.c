@@ -114,7 +114,7 @@ static void item_sort(struct copy *c, const struct kvs_item *item)
     enum item_role role;
     const struct kvs_layout *l = layout_find(&e->layouts, item->key, type, &role);
     int is_tagged = role == ITEM_MARKER || role == ITEM_PART;
-    int is_selected = bytes_begin(item->key, e->prefix);
+    int is_selected = export_wants(e, item->key);
 
     if (export_has(e, item->key, item->partition_key) || item_is_transient(item->key, type)) {
         return;
@@ -308,7 +308,7 @@ static enum outcome lines_write(struct copy *c)
             how = export_write(c->e, line, "");
         } else if (*sum.version != '\0' && bytes_begin(r.key, name)) {
             how = export_write(c->e, line, tag);
-        } else if (bytes_begin(r.key, c->e->prefix)) {
+        } else if (export_wants(c->e, r.key)) {
             how = export_write(c->e, line, TAG_NO_HEAD);
         }
     }

@@ -3,12 +3,12 @@
  * Reads the diverged replicas that one server has of a table; see export.h. */
 #include "backup/export.h"
 
-static int is_kept_by(const json_t *partition, const char *node)
+static int is_among(const json_t *partition, const char *list, const char *node)
 {
     const json_t *id;
     size_t i;
 
-    json_array_foreach(json_object_get(partition, "diverged"), i, id)
+    json_array_foreach(json_object_get(partition, list), i, id)
     {
         if (kvs_slice_eq_str(kvs_slice_str(json_string_value(id)), node)) {
             return 1;
@@ -51,9 +51,14 @@ enum outcome export_read_kept(const struct exporter *e, lines_fn take, void *arg
     }
     json_array_foreach(json_object_get(all, "partitions"), i, p)
     {
-        if (how == DONE && is_kept_by(p, e->keeper)) {
+        if (how == DONE && is_among(p, "diverged", e->keeper)) {
             count++;
             how = replica_read(e, i, take, arg);
+        } else if (how == DONE && is_among(p, "late", e->keeper)) {
+            how = fail(ctl, LATER,
+                       "%s has not said yet what it keeps of %s/%zu. Start it if it is down, and "
+                       "try again",
+                       e->keeper, e->table, i);
         }
     }
     return how != DONE || count > 0

@@ -52,10 +52,18 @@ static json_t *begin(struct ctl *ctl, struct kept *k)
     return p;
 }
 
-static const char *export_command(const struct kept *k)
+/* A table with a hash index cannot be exported. It has no large keys either. */
+static void export_advise(const struct kept *k)
 {
-    return textf(k->ctl, "kvsctl export %s --kept-by %s", quoted(k->ctl, k->table),
-                 quoted(k->ctl, k->node));
+    struct ctl *ctl = k->ctl;
+    const json_t *table = ctl_peek(ctl, NULL, path_of(ctl, "/v1/tables/%s", k->table), 1000);
+
+    if (strcmp(s_of(table, "index"), "hash") != 0) {
+        explain(ctl, textf(ctl,
+                           "`kvsctl export %s --kept-by %s` saves its copy, with whole keys that "
+                           "you can import.",
+                           quoted(ctl, k->table), quoted(ctl, k->node)));
+    }
 }
 
 /* Like kept_read, with the ways out if that fails. */
@@ -78,8 +86,8 @@ static int read_from(struct kept *k, const json_t *p, const json_t *node)
     }
     kept_fini(k);
     if (ctl->outcome == REFUSED) {
-        explain(ctl, textf(ctl, "Its items still have these writes; `%s` saves them.",
-                           export_command(k)));
+        explain(ctl, "Its items still have these writes.");
+        export_advise(k);
         explain(ctl, "To continue with its copy, export the table for the newer ones, and then:");
         (void)advise(ctl, "kvsctl partitions recover %s --from %s --accept-data-loss",
                      ctl->line.words[0], k->node);
@@ -397,8 +405,7 @@ static enum outcome ask_to_choose(const struct kept *k)
         explain(ctl, textf(ctl, "--force also brings back the missing ones among these%s.",
                            k->has_parts ? ", except those of a large key that has changed" : ""));
     }
-    explain(ctl, textf(ctl, "`%s` saves its copy, with whole keys that you can import.",
-                       export_command(k)));
+    export_advise(k);
     explain(ctl, textf(ctl, "To give them up, and bring back the other %" PRIu64 ":",
                        k->counts[KEPT_MISSING]));
     return advise(ctl, "%s", again(ctl, " --accept-data-loss"));

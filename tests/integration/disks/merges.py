@@ -109,6 +109,7 @@ def merge(c):
     until("its log", lambda: "partitions merge t/0" in a.ctl("partitions", "diff", "t/0", "-o", "table")[1])
     kept = {item.get("key"): item.get("value") for item in map(json.loads, kept_lines(c).splitlines())}
     assert STATES.keys() - kept.keys() == {"deleted"} and (kept["both"], len(kept["large"])) == ("1", LARGE + 2)
+    assert "cannot be resumed" in a.ctl("export", "t", "--kept-by", late.name, "--resume", a.data + ".file")[1]
     assert "not known to keep" in a.ctl("export", "t", "--kept-by", a.name)[1]
     assert a.ask("GET", f"/v1/tables/t/partitions/0/kept?node={a.name}")[0] == 409
     assert a.ask("GET", f"/v1/tables/t/partitions/0/kept?node={late.name}&cursor=x")[0] == 400
@@ -455,16 +456,17 @@ def stream_that_a_worker_polls():
     def old(a):
         for _ in range(150):
             redis(a, "XADD jobs * f v")
-        redis(a, "XGROUP CREATE jobs g $")
+        redis(a, "XGROUP CREATE jobs g $\nSET jobs:done 1")
 
     def go_on(c):
         a = c.servers[0]
-        assert redis(a, poll) == ["*-1"]
+        assert redis(a, poll + "\nINCR jobs:done") == ["*-1", ":2"]
+        assert "Start it" in a.ctl("export", "t", "--kept-by", "b")[1]
         assert "kvsctl export t --kept-by b" in merge_as_advised(c)[1]
-        lines = kept_lines(c, "--prefix", "jobs")
+        lines = kept_lines(c, "--key", "jobs")
         kvsctl(a, "partitions", "merge", "t/0", "--accept-data-loss")
         assert a.ctl("import", "t", lines=lines)[0] == 0
-        assert "kept" in redis(a, poll) and redis(a, "XLEN jobs") == [":151"]
+        assert "kept" in redis(a, poll) and redis(a, "XLEN jobs\nINCR jobs:done") == [":151", ":3"]
 
     forked(old, lambda a: redis(a, "XADD jobs * f kept"), go_on, "plugins.procedure.redis={}")
 
