@@ -14,6 +14,7 @@ from examples import GROWING, PATIENT, ROWS, SIZE_OF, Client, Data, Error, Row, 
 CONTAINER, LIMIT = 128 << 20, 96 << 20
 BALLAST = os.urandom(250_000)
 REPEATS = 24  # of a command that adds, unless it is refused before
+REMOVED_MAX = 15_000  # each member rewrites a leaf, which takes 1 KiB of the 16 MiB that a removal may use
 SHAPES = [Data(count=30_000, size=900, times=1_000), Data(count=200_000, size=24, times=20_000)]
 
 
@@ -39,6 +40,9 @@ def run(r: Client, data: Data, row: Row) -> str:
         add_ballast(r, 2 * LIMIT)
     for count in range(REPEATS if row.kind == "adds" else 1):
         before, reply = contents(r), r(*data.command(row))
+        if isinstance(reply, Error) and row.words[0] == "ZREM" and data.times > REMOVED_MAX:
+            check("memory_limit" in reply and contents(r) == before, f"{row}: {reply}")
+            reply = r(*data.command(row)[:2 + REMOVED_MAX])
         if isinstance(reply, Error):
             check("memory_limit" in reply and row.kind == "adds", f"{row}: {reply}")
             check(contents(r) == before, f"{row} was refused, but has changed something")
