@@ -165,6 +165,13 @@ def join_without_something(w: World, rng: Random) -> None:
         server.configure("cluster", settings)
     else:
         next(files.glob(f"{lack}*.yaml")).unlink()
+    if w.options.is_patient:  # these settings must not bring the plugin back
+        patient = json.loads((files / "patient.yaml").read_text())
+        if lack == "procedure":
+            del patient["plugins"]["procedure"]
+        elif lack == "archive":
+            del patient["plugins"]["service"]["backup"]
+        server.configure("patient", patient)
     server.start()
     w.wait_ready(server)
     first = w.get("tables/redis-0/partitions")["partitions"][0]["replicas"][0]
