@@ -129,8 +129,15 @@ static void put_numbered(struct kvs_buf *b, const struct meta_state *s, const st
  * where storage servers find its changes from before a split. */
 static json_t *dated_view(const struct meta_table *t)
 {
-    json_t *o = names_save(t, table_view(t));
+    json_t *o = table_view(t);
+    int hides_copy = t->rename_count > 0 && json_object_get(o, "former_names") == NULL;
 
+    o = names_save(t, o);
+    if (hides_copy && json_object_set_new(json_array_get(json_object_get(o, "former_names"), 0),
+                                          "hidden", json_true()) != 0) {
+        json_decref(o);
+        return NULL;
+    }
     if (t->alter_count > 0) {
         (void)json_object_set_new(o, "alter_count", json_integer((json_int_t)t->alter_count));
         (void)json_object_set_new(o, "altered_at", json_integer((json_int_t)t->altered_at));

@@ -53,6 +53,20 @@ def retries():
         assert keyed(a, "new", *writes["batch"])[0] == 200
 
 
+def cursor_from_before_a_restore():
+    """Only a replacement gives 410, also once the former table is gone."""
+    with Cluster(1) as c:
+        a = filled(c, "t", replication_factor=1)[0]
+        path = "/v1/tables/t/items?limit=1&cursor=" + a.must("GET", "/v1/tables/t/items?limit=1")["next"]
+        kvsctl(a, "backup", a.data + ".backup", "t")
+        a.must("DELETE", "/v1/tables/t")
+        kvsctl(a, "restore", a.data + ".backup")
+        until("it is of another table", lambda: a.ask("GET", path)[0] == 400)
+        kvsctl(a, "restore", a.data + ".backup", "--replace")
+        a.must("DELETE", "/v1/tables/t_replaced")
+        until("its table is replaced", lambda: a.ask("GET", path)[0] == 410)
+
+
 def waits():
     """A request that waits goes on with the table that has the name."""
     with Cluster(3) as c:
@@ -144,4 +158,4 @@ def refusals():
         c.wait_whole()
 
 
-run_tests(retries, waits, paused_server, other_layout, older_metadata, refusals)
+run_tests(retries, cursor_from_before_a_restore, waits, paused_server, other_layout, older_metadata, refusals)

@@ -119,7 +119,10 @@ static void read_names(struct table *t, const json_t *o)
         const json_t *former = json_array_get(json_object_get(o, "former_names"), i);
         struct former_name *to = &t->former_names[i];
 
-        (void)snprintf(to->name, sizeof to->name, "%s", text_at(former, "name"));
+        /* To clients, a restored table that has replaced none was never renamed. */
+        (void)snprintf(to->name, sizeof to->name, "%s",
+                       json_is_true(json_object_get(former, "hidden")) ? ""
+                                                                       : text_at(former, "name"));
         to->until_ms = number_at(former, "until");
     }
 }
