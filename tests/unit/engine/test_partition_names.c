@@ -153,7 +153,7 @@ static void test_cursor__reading_whole__ends_where_the_disk_does(void **state)
 {
     struct write_op ops[] = {op_put("a", "new"), op_of(WRITE_DELETE, "b")};
     struct partition_cursor c;
-    struct request r;
+    struct request r = {0};
     struct world w;
 
     (void)state;
