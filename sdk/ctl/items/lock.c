@@ -116,6 +116,25 @@ static pid_t parent_of(pid_t pid)
     return end == NULL || strncmp(end, ") Z ", 4) == 0 ? 0 : (pid_t)strtol(end + 3, NULL, 10);
 }
 
+/* Whether a process descends from this one. If an ancestor ends during the walk, its children get
+ * another parent, so the walk begins again. */
+static int is_descendant(pid_t pid)
+{
+    pid_t below = pid, at = parent_of(pid);
+
+    while (at > 1 && at != getpid()) {
+        pid_t above = parent_of(at);
+
+        if (above == 0 && parent_of(below) != at) {
+            at = pid;
+            above = parent_of(pid);
+        }
+        below = at;
+        at = above;
+    }
+    return at == getpid();
+}
+
 /* Sends a signal to all descendants of this process, or to those in a process group if `group` is
  * not 0. Returns their number. */
 static int signal_all(int signal, pid_t group)
@@ -125,12 +144,9 @@ static int signal_all(int signal, pid_t group)
     int count = 0;
 
     while (dir != NULL && (e = readdir(dir)) != NULL) {
-        pid_t pid = (pid_t)strtol(e->d_name, NULL, 10), at = pid;
+        pid_t pid = (pid_t)strtol(e->d_name, NULL, 10);
 
-        while (at > 1 && at != getpid()) {
-            at = parent_of(at);
-        }
-        if (at == getpid() && pid != at && (group == 0 || getpgid(pid) == group) &&
+        if (pid > 1 && is_descendant(pid) && (group == 0 || getpgid(pid) == group) &&
             kill(pid, signal) == 0) {
             count++;
         }

@@ -92,6 +92,27 @@ for how in HUP KILL guard; do
     ! work_runs || fail "after $how, the work of the command still runs"
 done
 
+# SIGTERM reaches every process, also those whose parents it is ending at that moment.
+# shellcheck disable=SC2016
+echo 'echo $$ >>chain; [ $1 = 0 ] || sh link.sh $(($1 - 1)) & exec sleep 600' >link.sh
+chain_runs() { sed 's|.*|/proc/&/status|' chain | xargs grep -qs '^State:.[^Z]'; }
+for _ in $(seq 10); do
+    : >chain
+    kvsctl lock jobs chain -- sh link.sh 49 >said 2>&1 &
+    holder=$!
+    until [ "$(wc -l <chain)" = 50 ]; do sleep 0.05; done
+    kill -TERM "$holder"
+    for _ in $(seq 600); do
+        chain_runs || break
+        sleep 0.05
+    done
+    if chain_runs; then
+        kill -KILL "$holder"
+        fail "SIGTERM did not reach all processes of the command"
+    fi
+    wait "$holder" || true
+done
+
 # The command leaves a process behind: it ends before the lock is released.
 # shellcheck disable=SC2016
 status_is 7 kvsctl lock jobs left -- sh -c 'sleep 600 & echo $! >state; exit 7'
