@@ -152,6 +152,14 @@ def test_only_the_named_keys(stage, count):
     assert said == b"warning: the key 'c' was not found\n"
 
 
+@pytest.mark.parametrize("words", [["--key", ""], ["--key", "a", "--prefix", "a"]])
+def test_an_unclear_choice_of_keys_is_refused(stage, words):
+    table = stage.table()
+    table.redis("SET", "a", 1)
+    done = table.run("export", *words, status=2)
+    assert b"--key" in done.stderr and not done.stdout
+
+
 def test_a_split_or_a_slow_clock_is_no_replacement(stage, tmp_path):
     table, file = stage.table(slots="on"), tmp_path / "export"
     table.redis.pipeline([("SET", key, 1) for key in "ab"])
