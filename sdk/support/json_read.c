@@ -397,10 +397,10 @@ int kvs_json_member(struct kvs_json_reader *r, uint32_t *count, struct kvs_slice
     return 1;
 }
 
-int kvs_json_skip(struct kvs_json_reader *r, const struct kvs_json_value *v)
+static int skip(struct kvs_json_reader *r, const struct kvs_json_value *v, uint32_t depth_max)
 {
-    uint32_t counts[KVS_JSON_DEPTH_MAX], depth = 0;
-    uint8_t is_object[KVS_JSON_DEPTH_MAX];
+    uint8_t is_object[KVS_JSON_DOCUMENT_DEPTH_MAX];
+    uint32_t depth = 0, count = 0; /* all that matters of the count is whether it is 0 */
     struct kvs_json_value inner = *v;
     struct kvs_slice name;
 
@@ -408,24 +408,35 @@ int kvs_json_skip(struct kvs_json_reader *r, const struct kvs_json_value *v)
         int more;
 
         if (inner.type == KVS_JSON_OBJECT || inner.type == KVS_JSON_ARRAY) {
-            if (depth == KVS_JSON_DEPTH_MAX) {
+            if (depth == depth_max) {
                 return wrong(r, "nested too deeply");
             }
-            is_object[depth] = inner.type == KVS_JSON_OBJECT;
-            counts[depth++] = 0;
+            is_object[depth++] = inner.type == KVS_JSON_OBJECT;
+            count = 0;
         }
         do {
             if (depth == 0) {
                 return 0;
             }
-            more = is_object[depth - 1] ? kvs_json_member(r, &counts[depth - 1], &name)
-                                        : kvs_json_element(r, &counts[depth - 1]);
+            more = is_object[depth - 1] ? kvs_json_member(r, &count, &name)
+                                        : kvs_json_element(r, &count);
+            count = 1;
             depth -= more == 0;
         } while (more == 0);
         if (more < 0 || kvs_json_read(r, &inner) != 0) {
             return -1;
         }
     }
+}
+
+int kvs_json_skip(struct kvs_json_reader *r, const struct kvs_json_value *v)
+{
+    return skip(r, v, KVS_JSON_DEPTH_MAX);
+}
+
+int kvs_json_skip_document(struct kvs_json_reader *r, const struct kvs_json_value *v)
+{
+    return skip(r, v, KVS_JSON_DOCUMENT_DEPTH_MAX);
 }
 
 int kvs_json_end(struct kvs_json_reader *r)

@@ -9,8 +9,6 @@
 
 #include "files/import.h"
 
-#define DEPTH_MAX 64u
-
 static void put(struct kvs_buf *b, struct kvs_slice text)
 {
     kvs_buf_append(b, text.ptr, text.len);
@@ -25,7 +23,7 @@ static int each_plain(struct kvs_buf *b, struct kvs_slice text, uint32_t depth, 
     struct kvs_json_value v, ignored;
     struct kvs_slice name;
     uint32_t n = 0;
-    int ok = depth < DEPTH_MAX;
+    int ok = depth <= KVS_JSON_DOCUMENT_DEPTH_MAX;
 
     kvs_json_begin(&r, text, NULL);
     ok = ok && kvs_json_read(&r, &v) == 0;

@@ -104,8 +104,7 @@ struct scan {
     int cell;       /* CSV: enum cell_state */
     int in_text, escaped;
     uint32_t depth;
-    uint64_t objects; /* a bit for each open bracket, the innermost last; 1: a brace */
-    char last;        /* the last character outside of strings, except white space */
+    char last; /* the last character outside of strings, except white space */
 };
 
 /* Splits the input into records. */
@@ -116,6 +115,8 @@ struct splitter {
     enum form form;
     uint64_t done; /* lines, or for JSON records, that were returned completely */
     struct scan scan;
+    /* JSON: whether the open bracket at each depth of the scan is a brace */
+    uint8_t is_object[1 + KVS_JSON_DOCUMENT_DEPTH_MAX];
     size_t line_left; /* lines: the rest of a line that has several objects */
     /* CSV */
     int is_column;  /* the input has no separators */

@@ -22,7 +22,7 @@ struct kvs_slice json_piece(struct kvs_json_reader *r, struct kvs_json_value *re
         r->at++;
     }
     begin = r->at;
-    return kvs_json_read(r, ret_v) == 0 && kvs_json_skip(r, ret_v) == 0
+    return kvs_json_read(r, ret_v) == 0 && kvs_json_skip_document(r, ret_v) == 0
                ? kvs_slice(begin, (size_t)(r->at - begin))
                : kvs_slice(NULL, 0);
 }

@@ -58,7 +58,8 @@ static int skip_between(struct splitter *s)
         }
         advance(s, 1);
     }
-    s->scan = (struct scan){.depth = 1, .objects = 1, .last = ']'};
+    s->scan = (struct scan){.depth = 1, .last = ']'};
+    s->is_object[1] = 1;
     return 1;
 }
 
@@ -83,7 +84,8 @@ static int is_page_head(const struct splitter *s, struct kvs_slice head)
 static enum found take_sign(struct splitter *s, struct kvs_slice text, char c)
 {
     struct scan *at = &s->scan;
-    int in_object = (at->objects & 1) != 0;
+    int is_known = at->depth < sizeof s->is_object;
+    int in_object = is_known && s->is_object[at->depth];
 
     if (at->depth == 0 && at->seen > 0 &&
         (c == ',' || c == ']' || c == '}' || (is_break(c) && !s->in_map))) {
@@ -96,13 +98,13 @@ static enum found take_sign(struct splitter *s, struct kvs_slice text, char c)
         if (at->seen > 0 && at->last != ':' && at->last != '[' && (at->last != ',' || in_object)) {
             return FOUND_DAMAGE;
         }
-        at->depth++;
-        at->objects = at->objects << 1 | (c == '{');
+        if (++at->depth < sizeof s->is_object) {
+            s->is_object[at->depth] = c == '{';
+        }
     } else if (c == '}' || c == ']') {
-        if (at->depth == 0 || (at->depth <= KVS_JSON_DEPTH_MAX && in_object != (c == '}'))) {
+        if (at->depth == 0 || (is_known && in_object != (c == '}'))) {
             return FOUND_DAMAGE;
         }
-        at->objects >>= 1;
         if (--at->depth == 0) {
             at->seen++;
             return FOUND_END;

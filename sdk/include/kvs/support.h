@@ -120,7 +120,8 @@ int kvs_base64_decode(struct kvs_slice text, void *dst, size_t dst_size, size_t 
  *
  * After an error all functions fail. r.wrong describes the first error, and kvs_json_place() says
  * where it is. Duplicate members are not an error. */
-#define KVS_JSON_DEPTH_MAX 64u /* maximum depth of values that are skipped */
+#define KVS_JSON_DEPTH_MAX          64u   /* maximum depth of values that are skipped */
+#define KVS_JSON_DOCUMENT_DEPTH_MAX 1024u /* the same for kvs_json_skip_document */
 
 enum kvs_json_type {
     KVS_JSON_NULL = 0,
@@ -156,6 +157,8 @@ int kvs_json_element(struct kvs_json_reader *r, uint32_t *count);
 int kvs_json_member(struct kvs_json_reader *r, uint32_t *count, struct kvs_slice *ret_name);
 /* Skips the rest of a value that was read. Returns 0 or -1. */
 int kvs_json_skip(struct kvs_json_reader *r, const struct kvs_json_value *v);
+/* The same for a user's document, which may be deeper than a request or response. Since 1.7. */
+int kvs_json_skip_document(struct kvs_json_reader *r, const struct kvs_json_value *v);
 /* Returns 0 if only white space follows, otherwise -1. */
 int kvs_json_end(struct kvs_json_reader *r);
 /* Decodes a string returned by a reader without an arena. Returns KVS_ETOOBIG if it is longer than

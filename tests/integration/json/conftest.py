@@ -3,6 +3,7 @@
 
     test_replies.py  the replies in replies.txt, and the limits
     test_items.py    documents as keys and as items, and the page of the manual
+    test_import.py   kvsctl import of documents that are deep, or have long keys
     test_compare.py  random commands beside a judge, also through failovers and a split
 
 With --module=PATH, the judge is valkey-json in the server that REDIS names. Otherwise

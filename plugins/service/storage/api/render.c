@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "api/api.h"
+#include "redis_items.h"
 
 /* Parses a version such as "12-345", with or without quotes. */
 int version_parse(struct kvs_slice text, struct version *ret)
@@ -87,6 +88,7 @@ int not_json(const struct write_op *op, char buf[NOT_JSON_SIZE])
     struct kvs_slice rest = op->content_type;
     struct kvs_slice type = rest.len == 0 ? rest : kvs_list_next(&rest, ';');
     struct kvs_slice end = type.len < 5 ? type : kvs_slice(type.ptr + type.len - 5, 5);
+    struct kvs_reader value = kvs_read_begin(op->value);
     struct kvs_json_reader r;
     struct kvs_json_value v;
     uint64_t line, column;
@@ -94,8 +96,12 @@ int not_json(const struct write_op *op, char buf[NOT_JSON_SIZE])
     if (op->kind != WRITE_PUT || (!text_is(end, "/json") && !text_is(end, "+json"))) {
         return 0;
     }
-    kvs_json_begin(&r, op->value, NULL);
-    if (kvs_json_read(&r, &v) == 0 && kvs_json_skip(&r, &v) == 0 && kvs_json_end(&r) == 0) {
+    if (is_digest(op->key)) {
+        (void)kvs_read_sized(&value); /* the long key */
+    }
+    kvs_json_begin(&r, value.failed ? op->value : value.rest, NULL);
+    if (kvs_json_read(&r, &v) == 0 && kvs_json_skip_document(&r, &v) == 0 &&
+        kvs_json_end(&r) == 0) {
         return 0;
     }
     kvs_json_place(&r, &line, &column);
