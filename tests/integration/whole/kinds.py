@@ -118,7 +118,8 @@ class Writer:
         tails = self.rng.choices([b"", b"\xff\0", b"w" * 600], [95, 4, 1], k=count)
         names = [b"%08d" % next(serial) + tail for tail in tails]
         if kind == "notebook":
-            self.do(before)
+            if before:  # a step of its own, which an export may see
+                self.do(before, key)
             notebook(self.table, key, *names)
             self.do([], key)
         else:
