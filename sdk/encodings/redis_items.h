@@ -137,6 +137,12 @@ static inline struct kvs_slice redis_key(struct kvs_slice key)
                : key;
 }
 
+/* The same for any key: one that Redis cannot have escaped stays as it is. */
+static inline struct kvs_slice redis_name(struct kvs_slice key)
+{
+    return is_redis_key(key) && redis_key_is_escaped(redis_key(key)) ? redis_key(key) : key;
+}
+
 /* The key of the item for a key of Redis. `room` takes the result, which has at most
  * KVS_KEY_SIZE_MAX bytes, and LONG_KEY_SIZE for a long key. Returns its length; 0 if out of
  * memory. */

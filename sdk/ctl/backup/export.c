@@ -88,61 +88,6 @@ static void place_note(struct exporter *e, struct kvs_slice key, struct kvs_slic
     kvs_buf_append(&e->partition_key, partition_key.ptr, partition_key.len);
 }
 
-/* ---- the selection --------------------------------------------------------------------------- */
-
-int export_wants(const struct exporter *e, struct kvs_slice key)
-{
-    if (e->keys == NULL) {
-        return bytes_begin(key, e->prefix);
-    }
-    return json_object_getn(e->keys, key.ptr, key.len) != NULL &&
-           json_object_setn_new_nocheck(e->keys, key.ptr, key.len, json_true()) == 0;
-}
-
-static void absent_keys_warn(const struct exporter *e)
-{
-    const json_t *was_met;
-    const char *key;
-
-    json_object_foreach(e->before == 0 ? e->keys : NULL, key, was_met)
-    {
-        if (!json_is_true(was_met)) {
-            ctl_warn(e->ctl, textf(e->ctl, "the key '%s' was not found",
-                                   key_text(e->ctl, kvs_slice_str(key))));
-        }
-    }
-}
-
-static enum outcome selection_read(struct exporter *e)
-{
-    const char *key;
-
-    if (e->keeper != NULL &&
-        e->file != NULL) { /* a merge may have ended a copy that the file has */
-        return fail(e->ctl, MISUSED, "--kept-by cannot be resumed: export into a new file");
-    }
-    if (!option_set(e->ctl, "key")) {
-        e->prefix = kvs_slice_str(option_text(e->ctl, "prefix"));
-        return DONE;
-    }
-    if (option_set(e->ctl, "prefix")) {
-        return fail(e->ctl, MISUSED, "use either --key or --prefix");
-    }
-    e->prefix = kvs_slice_str(option_text(e->ctl, "key"));
-    e->keys = json_object();
-    need_memory(json_array_append_new(e->ctl->documents, e->keys) == 0);
-    for (size_t at = 0; (key = option_next(e->ctl, "key", &at)) != NULL;) {
-        if (*key == '\0') {
-            return fail(e->ctl, MISUSED, "--key must not be empty");
-        }
-        need_memory(json_object_set_new_nocheck(e->keys, key, json_false()) == 0);
-        while (e->prefix.len > KVS_KEY_SIZE_MAX || !bytes_begin(kvs_slice_str(key), e->prefix)) {
-            e->prefix.len--;
-        }
-    }
-    return DONE;
-}
-
 /* ---- tables that are replaced ---------------------------------------------------------------- */
 
 static const json_t *definition_peek(const struct exporter *e)
@@ -456,15 +401,14 @@ static enum outcome listed_take(struct exporter *e, const struct kvs_item *item)
     return held_add(&e->held, item, l) ? DONE : held_write(e);
 }
 
-static enum outcome list(struct exporter *e, struct kvs_slice prefix)
+static enum outcome list(struct exporter *e, struct kvs_query q)
 {
-    struct kvs_query q = {.prefix = prefix};
     const struct kvs_item *item;
     struct kvs_iter *it;
     enum outcome how = DONE;
     int rc = 0;
 
-    if (kvs_slice_cmp(kvs_buf_slice(&e->key), prefix) > 0) {
+    if (q.end.len == 0 && kvs_slice_cmp(kvs_buf_slice(&e->key), q.prefix) > 0) {
         q.start = bytes_copy(&e->ctl->arena, kvs_buf_slice(&e->key));
     }
     need_memory(kvs_iter_begin(e->ctl->client, e->table, &q, &it) == 0);
@@ -479,19 +423,6 @@ static enum outcome list(struct exporter *e, struct kvs_slice prefix)
     }
     kvs_iter_end(it);
     return how != DONE ? how : held_write(e);
-}
-
-const char *alias_after(const struct layouts *all, const char *last)
-{
-    const char *next = NULL;
-
-    for (const struct kvs_layout *l = all->all; l < all->all + all->count; l++) {
-        if (l->alias_prefix != NULL && strcmp(l->alias_prefix, last) > 0 &&
-            (next == NULL || strcmp(l->alias_prefix, next) < 0)) {
-            next = l->alias_prefix;
-        }
-    }
-    return next;
 }
 
 /* A signal may have ended the wait for a full pipe. It is enlarged, so as not to wait again. */
@@ -511,19 +442,16 @@ static void failure_mark(FILE *to)
 static enum outcome write_all(struct exporter *e)
 {
     uint64_t total = e->ctl->err_tty && e->keeper == NULL ? items_of(e->ctl, e->table) : 0;
-    const char *alias = e->prefix.len > 0 ? "" : NULL;
     enum outcome how;
 
     progress_begin(&e->progress, e->table, "items", total > e->before ? total - e->before : total);
     e->needs_copy = e->keeper != NULL;
-    how = e->needs_copy ? layouts_read(&e->layouts) : list(e, e->prefix);
-    how = how == DONE && alias != NULL ? layouts_read(&e->layouts) : how;
-    while (how == DONE && !e->needs_copy && alias != NULL) {
-        alias = alias_after(&e->layouts, alias);
-        how = alias == NULL ? DONE : list(e, kvs_slice_str(alias));
+    how = selection_locate(e);
+    for (size_t i = 0; how == DONE && !e->needs_copy && i < e->range_count; i++) {
+        how = list(e, e->ranges[i]);
     }
     if (how == DONE) {
-        how = e->needs_copy ? export_copy(e) : e->prefix.len > 0 ? export_check_table(e) : DONE;
+        how = e->needs_copy ? export_copy(e) : is_partial(e) ? export_check_table(e) : DONE;
     } else if (how != INTERRUPTED && how != LATER) {
         (void)export_check_table(e); /* decides whether it may be continued */
     }
@@ -567,6 +495,9 @@ static enum outcome export_run(struct ctl *ctl)
 
     if (how != DONE) {
         return how;
+    }
+    if (e.keeper != NULL && e.file != NULL) { /* a merge may have ended a copy that the file has */
+        return fail(ctl, MISUSED, "--kept-by cannot be resumed: export into a new file");
     }
     e.layouts = (struct layouts){.ctl = ctl, .table = e.table};
     kvs_arena_init(&e.held.arena, &ctl_heap, NULL, 0);

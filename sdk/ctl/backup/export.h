@@ -6,8 +6,9 @@
  * later, and must be of the same moment. So it takes the rest from a backup's copy, which it sorts
  * in temporary space (export_copy.c). A copy that is lost is started again.
  *
- * A server walks its whole partition for a copy. So with a prefix, lists are tried first.
- * They also stand in if copies keep failing, as on a busy server that is full.
+ * A server walks its whole partition for a copy. So with a selection of keys (export_selection.c),
+ * lists are tried first. They also stand in if copies keep failing, as on a busy server that is
+ * full.
  *
  * With --kept-by, diverged replicas are the copy (export_kept.c). */
 #ifndef CTL_EXPORT_H
@@ -31,6 +32,8 @@ struct exporter {
     const char *keeper;       /* --kept-by, or NULL */
     struct kvs_slice prefix;
     json_t *keys; /* whether each --key was met, or NULL; `prefix` is what they have in common */
+    struct kvs_query *ranges; /* those that may hold selected keys, in ascending order */
+    size_t range_count;
     FILE *to;
     off_t kept_bytes;       /* of that file, until the rest is cut off; otherwise -1 */
     uint64_t before, count; /* before: lines in the existing file; count: lines written */
@@ -59,15 +62,23 @@ void held_clear(struct held *h);
 /* For a line of an export or a backup. Returns 0 if it is not an item. */
 int item_parse(struct kvs_arena *arena, struct kvs_slice line, struct kvs_item *ret);
 
+/* Reads --key and --prefix. */
+enum outcome selection_read(struct exporter *e);
+/* Sets e->ranges. They include those in which procedures store keys under other ones. */
+enum outcome selection_locate(struct exporter *e);
 int export_wants(const struct exporter *e, struct kvs_slice key);
+void absent_keys_warn(const struct exporter *e);
+
+static inline int is_partial(const struct exporter *e)
+{
+    return e->keys != NULL || e->prefix.len > 0;
+}
 
 static inline int export_selects(const struct exporter *e, const struct described *d)
 {
     return export_wants(e, d->item.key) || (d->layout != NULL && export_wants(e, d->told.name));
 }
 
-/* Selected keys may be stored under other ones. Returns the next prefix of those, or NULL. */
-const char *alias_after(const struct layouts *all, const char *last);
 enum outcome export_copy(struct exporter *e);
 
 typedef enum outcome (*lines_fn)(void *arg, size_t table,

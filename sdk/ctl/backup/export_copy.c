@@ -172,12 +172,11 @@ static enum outcome range_list(const struct copy *c, struct kvs_slice prefix, it
 
 static enum outcome selection_list(struct copy *c)
 {
-    const struct layouts *all = &c->e->layouts;
-    enum outcome how = range_list(c, c->e->prefix, listed_sort, c);
+    const struct exporter *e = c->e;
+    enum outcome how = DONE;
 
-    for (const char *alias = "";
-         how == DONE && c->e->prefix.len > 0 && (alias = alias_after(all, alias)) != NULL;) {
-        how = range_list(c, kvs_slice_str(alias), listed_sort, c);
+    for (size_t i = 0; how == DONE && i < e->range_count; i++) {
+        how = items_each(e->ctl, e->table, &e->ranges[i], listed_sort, c);
     }
     return how;
 }
@@ -369,7 +368,7 @@ static enum outcome attempt_run(struct exporter *e, uint32_t number)
 
 enum outcome export_copy(struct exporter *e)
 {
-    for (uint32_t n = e->prefix.len > 0 && may_list(e) ? 0 : 1;; n++) {
+    for (uint32_t n = is_partial(e) && may_list(e) ? 0 : 1;; n++) {
         enum outcome how = attempt_run(e, n);
 
         if (how != CONDITION || n == COPIES_MAX) {

@@ -12,9 +12,7 @@ static int describe(void *self, const struct kvs_txn_item *item, struct kvs_head
     struct head_parts told;
 
     (void)self;
-    if (is_digest(item->key) && name.len > KVS_KEY_SIZE_MAX) {
-        ret->name = name;
-    }
+    ret->name = redis_name(is_digest(item->key) && name.len > KVS_KEY_SIZE_MAX ? name : item->key);
     if (!head_parts_read(item->key, item->content_type, item->value, &told)) {
         return 0;
     }
@@ -30,5 +28,5 @@ const struct kvs_layout FORMER_LAYOUT = {.size = sizeof FORMER_LAYOUT,
                                          .marker_prefix = MARKER_PREFIX,
                                          .part_prefix = ENTRY_PREFIX,
                                          .derived_prefix = ALARM_PREFIX,
-                                         .alias_prefix = LONG_PREFIX,
+                                         .alias_prefix = ESCAPED_PREFIX,
                                          .describe = describe};

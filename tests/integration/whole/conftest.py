@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: MIT
 """Large keys leave and arrive whole: those of Redis, and those of procedure-notebook.
 
-    stage.py       a server, its tables, and a relay that can disturb kvsctl
-    kinds.py       makes, changes and reads keys of every type
-    test_roads.py  random keys on each road, with each disturbance
-    test_files.py  particular exports and imports
-    test_check.py  kvsctl check --keys, and its repair
-    test_sizes.py  memory and traffic with much data
+    stage.py           a server, its tables, and a relay that can disturb kvsctl
+    kinds.py           makes, changes and reads keys of every type
+    test_roads.py      random keys on each road, with each disturbance
+    test_selection.py  exports of random keys and prefixes
+    test_files.py      particular exports and imports
+    test_check.py      kvsctl check --keys, and its repair
+    test_sizes.py      memory and traffic with much data
 """
 import random
 

@@ -133,33 +133,6 @@ def test_the_export_is_resumed(trip, tmp_path):
     trip.judge(True)
 
 
-@pytest.mark.parametrize("count", [1, 2, 5])
-def test_only_the_named_keys(stage, count):
-    names = ["a", "ab", "abc", "b", "a" * 2000, "a" * 2001]
-    source = stage.table()
-    for size in 1, 300:
-        for name in names:
-            source.redis("SADD", name, *range(size))
-        source.redis("SET", "abd", 1)
-        for at in range(len(names)):
-            wanted, target = (names * 2)[at : at + count], stage.table()
-            lines = source.export(*[word for k in wanted for word in ("--key", k)])
-            assert not target.load(lines)
-            assert [target.redis("SCARD", k) for k in wanted] == [size] * count
-            assert target.redis("DBSIZE") == count
-            target.check()
-    said = source.run("export", "--key", "a", "--key", "c").stderr
-    assert said == b"warning: the key 'c' was not found\n"
-
-
-@pytest.mark.parametrize("words", [["--key", ""], ["--key", "a", "--prefix", "a"]])
-def test_an_unclear_choice_of_keys_is_refused(stage, words):
-    table = stage.table()
-    table.redis("SET", "a", 1)
-    done = table.run("export", *words, status=2)
-    assert b"--key" in done.stderr and not done.stdout
-
-
 def test_a_split_or_a_slow_clock_is_no_replacement(stage, tmp_path):
     table, file = stage.table(slots="on"), tmp_path / "export"
     table.redis.pipeline([("SET", key, 1) for key in "ab"])

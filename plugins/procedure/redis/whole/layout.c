@@ -23,7 +23,7 @@ static int redis_describe(void *self, const struct kvs_txn_item *stored, struct 
     struct collection k;
 
     (void)self;
-    ret->name = item.key;
+    ret->name = redis_name(item.key);
     if (!is_collection(type_of(&item))) {
         return 0;
     }
@@ -139,7 +139,7 @@ const struct kvs_layout redis_layout = {
     .marker_prefix = MARKER_PREFIX,
     .part_prefix = ENTRY_PREFIX,
     .derived_prefix = ALARM_PREFIX,
-    .alias_prefix = LONG_PREFIX,
+    .alias_prefix = ESCAPED_PREFIX,
     .describe = redis_describe,
     .verify = redis_verify,
     .install = redis_install,
