@@ -99,11 +99,23 @@ static enum outcome lock_take(struct ctl *ctl, struct kvs_lease **ret_lease)
 
 /* ---- ending the command ---------------------------------------------------------------------- */
 
-/* Returns the parent of a process, or 0 if the process has ended. */
+/* Returns a field of /proc/PID/stat after the second, the name, which may contain anything. */
+static const char *stat_field(const char *text, int number)
+{
+    const char *at = strrchr(text, ')');
+
+    for (int n = 2; at != NULL && n < number; n++) {
+        at = strchr(at + 1, ' ');
+    }
+    return at == NULL ? "" : at + 1;
+}
+
+/* Returns the parent of a process, or 0 if the process has ended. One whose first thread has left
+ * is shown as a zombie, although the others run. */
 static pid_t parent_of(pid_t pid)
 {
+    enum { STATE = 3, PARENT = 4, THREAD_COUNT = 20 };
     char path[32], text[512] = "";
-    const char *end;
     FILE *f;
 
     (void)snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
@@ -112,8 +124,10 @@ static pid_t parent_of(pid_t pid)
         (void)fread(text, 1, sizeof text - 1, f);
         (void)fclose(f);
     }
-    end = strrchr(text, ')'); /* "4711 (name) S 4700 ..": the name may contain anything */
-    return end == NULL || strncmp(end, ") Z ", 4) == 0 ? 0 : (pid_t)strtol(end + 3, NULL, 10);
+    if (*stat_field(text, STATE) == 'Z' && strtol(stat_field(text, THREAD_COUNT), NULL, 10) <= 1) {
+        return 0;
+    }
+    return (pid_t)strtol(stat_field(text, PARENT), NULL, 10);
 }
 
 /* Whether a process descends from this one. If an ancestor ends during the walk, its children get
@@ -280,6 +294,9 @@ static uint64_t watch_over(struct held *h)
     if ((in_trouble || interrupted) && !h->is_ending) {
         h->is_ending = 1;
         (void)signal_all(SIGTERM, 0);
+        if (!in_trouble) { /* a paused process could not end, and would hold the lock for ever */
+            (void)signal_all(SIGCONT, 0);
+        }
     }
     if (h->kill_us != 0 && now >= h->kill_us) {
         (void)signal_all(SIGKILL, 0);

@@ -113,6 +113,34 @@ for _ in $(seq 10); do
     wait "$holder" || true
 done
 
+# SIGTERM ends a paused process, and one whose first thread has left.
+echo 'import ctypes, os, threading, time
+def work():
+    while "zombie" not in open("/proc/self/status").read():
+        time.sleep(0.01)
+    print(os.getpid(), flush=True)
+    time.sleep(600)
+threading.Thread(target=work).start()
+ctypes.CDLL(None).pthread_exit(0)' >headless.py
+threads_run() { grep -qs '^State:.[^Z]' "/proc/$(cat state)"/task/*/status; }
+# shellcheck disable=SC2016
+for work in 'python3 headless.py >state; true' 'sleep 600 & kill -STOP $!; echo $! >state; wait'; do
+    rm state
+    kvsctl lock jobs odd -- sh -c "$work" >said 2>&1 &
+    holder=$!
+    until [ -s state ]; do sleep 0.05; done
+    kill -TERM "$holder"
+    for _ in $(seq 600); do
+        threads_run || break
+        sleep 0.05
+    done
+    if threads_run; then
+        kill -KILL "$(cat state)"
+        fail "SIGTERM did not end: $work"
+    fi
+    wait "$holder" || true
+done
+
 # The command leaves a process behind: it ends before the lock is released.
 # shellcheck disable=SC2016
 status_is 7 kvsctl lock jobs left -- sh -c 'sleep 600 & echo $! >state; exit 7'
