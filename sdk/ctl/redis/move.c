@@ -154,7 +154,9 @@ int move_makes_document(struct move *m, const struct key *key, struct kvs_slice 
         return 0;
     }
     if (!document_inspect(text, &d)) {
-        move_note(m, key, "is not JSON, so it stays a string");
+        move_note(m, key,
+                  d.depth > LOADED_DEPTH_MAX ? "is nested too deeply, so it stays a string"
+                                             : "is not JSON, so it stays a string");
         return 0;
     }
     move_see_document(m, key);

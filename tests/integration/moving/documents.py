@@ -126,6 +126,7 @@ def the_way_back():
     fill()
     kvs.ctl("copy", redis.url, "--replace")
     strings = {"doc:text": b"{fox", "doc:empty": b"", "doc:bytes": b'"\xff"', "doc:deep": b"[" * 200 + b"]" * 200, "other": b"{}"}
+    strings["doc:deeper"] = b"[" * 600 + b"]" * 600
     kvs.c.pipeline([("RPUSH", "doc:list", 1), ("SET", "also", " [ 1 ] "), *(("SET", *pair, "PXAT", FAR) for pair in strings.items())])
     for words in ["--replace"], ["--merge"], ["--replace", "--follow", "--as-json", "doc:1*"]:
         kvs.ctl("copy", "--to", redis.url, *words, status=1, says="would become a plain string")
@@ -133,6 +134,7 @@ def the_way_back():
     redis.c.pipeline([("FLUSHALL",), ("JSON.SET", "former", ".", 1)])
     kvs.ctl("copy", "--to", redis.url, "--replace", says="unless --as-json")
     option, says = ("--as-json", "doc:*", "--as-json", "also"), ["'doc:text' in database 0 is not JSON", "'doc:deep' in database 0 stays a string"]
+    says.append("'doc:deeper' in database 0 is nested too deeply")
     kvs.ctl("copy", "--to", redis.url, "--merge", *option, says=says)
     kvs.ctl("verify", redis.url)
     kvs.c("MSET", "doc:huge", "1e999", "doc:zero", "0e999")
