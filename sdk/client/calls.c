@@ -173,12 +173,13 @@ static void refuse(struct call *call, int code, const char *detail)
 }
 
 /* The last attempt often has too little time, so an earlier one tells more about the cause. */
-static void add_refusal(struct call *call)
+static void add_cause(struct call *call, int timed_out)
 {
     const struct kvs_result *r = &call->record->r;
+    const char *cause = call->refusal == NULL && timed_out ? call->breakdown : call->refusal;
 
-    if (call->refusal != NULL) {
-        record_fail(call->record, r->code, "%s. Before that: %s", r->detail, call->refusal);
+    if (cause != NULL) {
+        record_fail(call->record, r->code, "%s. Before that: %s", r->detail, cause);
     }
 }
 
@@ -249,7 +250,7 @@ static void try_now(struct call *call, int has_waited)
         call->record->r.problem = "no_answer";
         refuse(call, call->retry.doubt ? KVS_ETIMEDOUT : KVS_EUNREACHABLE,
                "no server responded in time");
-        add_refusal(call);
+        add_cause(call, 1);
         return;
     }
     if (!has_waited && wait_for_map(call, now)) {
@@ -418,7 +419,7 @@ static void conclude(struct call *call, int rc)
     if (f->end != TRY_ANSWERED) {
         r->problem = "no_answer";
         record_fail(call->record, r->code, "%s: %s", r->endpoint, call->why);
-        add_refusal(call);
+        add_cause(call, call->timed_out);
     } else if (rc != 0 && *r->detail == '\0') {
         r->problem = "bad_answer";
         record_fail(call->record, rc, "%s: the response is malformed", r->endpoint);
@@ -471,6 +472,9 @@ static void note_end(struct call *call, uint64_t now)
     }
     if (!server_is_avoided(s, now)) {
         queue_dismiss(s);
+    }
+    if (!call->timed_out) {
+        call->breakdown = kvs_arena_printf(&call->record->arena, "%s: %s", s->url, call->why);
     }
     server_failed(s, call->timed_out && !call->sent, now);
     if (call->timed_out && call->sent) { /* a NAT may have forgotten the idle connections, too */

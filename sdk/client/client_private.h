@@ -184,6 +184,7 @@ struct call {
     int headed;           /* all headers have arrived */
     int too_big, no_memory;
     const char *refusal;       /* the detail of the last 5xx; or NULL */
+    const char *breakdown;     /* server and reason of the last failed connection; or NULL */
     char why[CURL_ERROR_SIZE]; /* the reason if there was no response */
 
     /* For a call that consists of other calls: starts these instead of an attempt. call_finish is

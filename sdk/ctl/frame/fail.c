@@ -333,7 +333,7 @@ enum outcome outcome_of(const struct kvs_result *r)
  * when a client uses http. */
 static void ask_for_tls(struct ctl *ctl, const char *url, const char *why)
 {
-    if (strncmp(url, "http://", 7) == 0 &&
+    if (strstr(url, "http://") != NULL &&
         (strstr(why, "Empty reply") != NULL || strstr(why, "cut off") != NULL)) {
         explain(ctl, "Does it need https?");
     }
