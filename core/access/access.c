@@ -489,7 +489,7 @@ static int check_table(struct kvs_request *req, const struct who *who)
     if (who->tables == NULL) {
         return 0;
     }
-    owner = kvs__rights_owner(req);
+    owner = kvs__request_scope(req);
     if (owner != NULL ? kvs_table_in(who->tables, owner->text)
                       : m->access <= KVS_ACCESS_VIEWER || (m->flags & KVS_METHOD_BODY_TABLE) != 0) {
         return 0;

@@ -5,12 +5,14 @@
  * who changed what, plugins.c knows the plugins of the kind `access`, trail.c reports to
  * them, identity.c asks them who is calling, grants.c and rights.c say what those may do, and
  * pass.c signs it. proxies.c finds a caller's address. guesses.c limits wrong passwords, and
- * renewals.c repeated ones. */
+ * renewals.c repeated ones. objects.c says what a request concerns. */
 #ifndef KVS_CORE_ACCESS_H
 #define KVS_CORE_ACCESS_H
 
+#include "access/frozen.h"
 #include "conf/conf.h"
 #include "kvs/access.h"
+#include "restrictions.h"
 
 #define KVS__TOKEN_HASH_SIZE  32u /* SHA-256 */
 #define KVS__SECRET_COUNT_MAX 4u
@@ -68,8 +70,8 @@ struct kvs__access {
     uint64_t grant_count, pass_time_ms;
     struct kvs__network *proxies; /* [proxy_count] */
     uint64_t proxy_count;
-    const char *table_prefix; /* of Redis databases; NULL if no transport here has one */
-    const char *old_plugin;   /* one that would ignore them, or NULL */
+    const char *rules_setting; /* see restriction_rules.option */
+    const char *old_plugin;    /* one that would ignore restrictions, or NULL */
 };
 
 /* The settings in the section node.access. */
@@ -79,6 +81,7 @@ struct kvs__access_conf {
     uint32_t insecure, open_metrics;
     struct kvs_str_list grants, trusted_proxies, tcp_proxies;
     uint64_t pass_time_ms;
+    uint32_t has_peers; /* no setting: the data directory belongs to a cluster of several */
 };
 
 /* The file next to the tokens file in which `kvsd token require` leaves a secret. The servers of a
@@ -103,9 +106,9 @@ struct kvs__access_plugin {
 const struct kvs__access *kvs__access_load(struct kvs__conf *c, const struct kvs__access_conf *conf,
                                            const struct kvs__access_plugin *plugins,
                                            uint32_t count);
-/* Reports in c if these settings would cut this server off from its cluster; see lacks_secret. That
- * is an error for --check and for a reload, but a server that starts with them only warns. */
+/* Reports in c if these settings would cut this server off from its cluster; see lacks_secret. */
 void kvs__access_need_secret(struct kvs__conf *c, const struct kvs__access *access);
+const char *kvs__access_secret_advice(const struct kvs__access *access);
 /* Ends the tokens in effect that are no longer in their file, and changes nothing else. For a
  * reload that is refused: no error elsewhere may keep a deleted token alive. c owns the new
  * data. */
@@ -285,14 +288,26 @@ void kvs__caller_make(const struct kvs__access *a, struct kvs_arena *arena, cons
 /* Says why it has no grant. */
 const char *kvs__caller_refusal(const struct kvs__caller *c, struct kvs_arena *arena);
 
-/* rights.c. The parameter with the table or application of a request, or NULL. */
-const struct kvs_arg *kvs__rights_owner(const struct kvs_request *req);
-/* Gives a caller with several grants the rights that they add up to for this request. Without a
- * request, those are its highest role and the tables for which it has that. */
+/* objects.c. The parameter that the caller's tables must cover, or NULL. */
+const struct kvs_arg *kvs__request_scope(const struct kvs_request *req);
+/* The table and the key that a request names; ptr is NULL if there is none. */
+struct kvs_slice kvs__request_table(const struct kvs_request *req);
+struct kvs_slice kvs__request_key(const struct kvs_request *req);
+/* Returns KVS_EINVAL if the method declares a scope that the host would not check. */
+int kvs__scope_check(const struct kvs_method *m, struct kvs_error *err);
+
+/* rights.c. Gives a caller with several grants the rights that they add up to for this request.
+ * Without a request, those are its highest role and the tables for which it has that. */
 void kvs__rights_add(const struct kvs__access *a, const struct kvs_request *req,
                      struct kvs_arena *arena, struct kvs__caller *c);
 /* Returns why a caller with restrictions must not make the request, or NULL. */
 const char *kvs__rights_refusal(const struct kvs__access *a, struct kvs_request *req);
+/* Whether the caller must not see the keys for which others have called this method. */
+int kvs__rights_hide_keys(const struct kvs_request *req, const char *method);
+/* Both are for restrictions that users write, and return 0 or KVS_EINVAL. */
+int kvs__rights_check(struct restrictions r, struct kvs_error *err);
+int kvs__rights_check_text(const char *text, struct kvs_error *err);
+const char *kvs__rights_option(void); /* the name of the rules_setting, or "" */
 
 /* identity.c. Asks the plugins whose token or certificate this is. Returns what `verify` does. */
 int kvs__identity_find(const struct kvs__access *a, const struct kvs_proof *proof,

@@ -69,10 +69,10 @@ static void put_body(struct kvs_buf *b, struct kvs_request *req)
                                  : v.type >= KVS_JSON_ARRAY ? kvs_slice_str("..")
                                                             : v.text;
 
-        if (names_table && kvs_slice_eq_str(name, "name")) {
+        if (names_table && kvs_slice_eq_str(name, KVS__MEMBER_NAME)) {
             put_pair(b, "", kvs_slice_str("table"), value);
         } else {
-            put_pair(b, kvs_slice_eq_str(name, "id") ? "" : "set.", name, value);
+            put_pair(b, kvs_slice_eq_str(name, KVS__MEMBER_ID) ? "" : "set.", name, value);
         }
         if (kvs_json_skip(&r, &v) != 0) {
             return;
@@ -82,7 +82,7 @@ static void put_body(struct kvs_buf *b, struct kvs_request *req)
 
 struct kvs_slice kvs__audit_table_made(const struct kvs_response *r)
 {
-    static const char TABLES[] = "/v1/tables/";
+    static const char TABLES[] = KVS__TABLES_LOCATION;
 
     for (uint32_t i = 0; i < r->header_count; i++) {
         const char *value = r->headers[i].value;
@@ -111,7 +111,7 @@ void kvs__audit(struct kvs_request *req)
     for (uint32_t i = 0; i < m->param_count; i++) {
         if (m->params[i].place != KVS_IN_HEADER && kvs_arg_given(req, i)) {
             put_pair(&what, "", kvs_slice_str(m->params[i].name), kvs_arg(req, i));
-            has_table |= strcmp(m->params[i].name, "table") == 0;
+            has_table |= (kvs__param_flags(&m->params[i]) & KVS_PARAM_TABLE) != 0;
         }
     }
     if (m->body_schema != NULL && req->body.len > 0) {

@@ -15,7 +15,6 @@
 #include "access/access.h"
 #include "kvs/transport.h"
 #include "obs/log.h"
-#include "restrictions.h"
 
 #define RESTRICTIONS_ABI_MINOR 7u
 
@@ -23,7 +22,7 @@
 #define SECRET_LEN_MAX 512u
 #define PEER           "Peer "
 #define NO_SECRET                                                                                  \
-    "servers that require tokens refuse each other unless they share a secret. Create it once "    \
+    " refuse each other unless they share a secret. Create it once "                               \
     "with `openssl rand -hex 32 >FILE`, copy it to all servers, and set "                          \
     "node.access.cluster_secret_file"
 
@@ -73,8 +72,7 @@ static void read_tokens(struct kvs__conf *c, const char *path, struct kvs__acces
         complain(c, "access.tokens_file", err.msg);
     }
     for (const struct kvs__token *t = a->tokens.list; t < a->tokens.list + a->tokens.count; t++) {
-        if (t->restrictions != NULL &&
-            restrictions_check_text(kvs_slice_str(t->restrictions), &err) != 0) {
+        if (t->restrictions != NULL && kvs__rights_check_text(t->restrictions, &err) != 0) {
             (void)kvs_err_wrap(&err, "token '%s'", t->name);
             complain(c, "access.tokens_file", err.msg);
         }
@@ -265,22 +263,46 @@ int kvs__access_is_loopback(const char *listen)
     return n < sizeof host && inet_pton(AF_INET, host, &v4) == 1 && ntohl(v4.s_addr) >> 24 == 127;
 }
 
-/* The value of an instance's option by name; NULL if it has no such option. */
-static const void *option(const struct kvs__access_plugin *i, const char *name, uint32_t type)
+/* An instance's option by name, or NULL. */
+static const struct kvs_opt *option_named(const struct kvs__access_plugin *i, const char *name)
 {
     for (const struct kvs_opt *o = i->plugin->opts; o != NULL && o->type != KVS_OPT_END; o++) {
-        if (o->type == type && strcmp(o->name, name) == 0) {
-            return (const char *)i->conf + o->offset;
+        if (strcmp(o->name, name) == 0) {
+            return o;
         }
     }
     return NULL;
 }
 
-/* The values of an option that is a list or a single string; empty if there is no such option. */
-static struct kvs_str_list texts(const struct kvs__access_plugin *i, const char *name)
+/* Its next option with this flag after `o`, or the first if that is NULL. NULL after the last. */
+static const struct kvs_opt *option_next(const struct kvs__access_plugin *i,
+                                         const struct kvs_opt *o, uint32_t flag)
 {
-    const struct kvs_str_list *list = option(i, name, KVS_OPT_LIST);
-    const char *const *text = option(i, name, KVS_OPT_STR);
+    for (o = o == NULL ? i->plugin->opts : o + 1; o != NULL && o->type != KVS_OPT_END; o++) {
+        if ((kvs__option_flags(i->plugin, o) & flag) != 0) {
+            return o;
+        }
+    }
+    return NULL;
+}
+
+/* NULL if there is no such option, or it has another type. */
+static const void *value_of(const struct kvs__access_plugin *i, const struct kvs_opt *o,
+                            uint32_t type)
+{
+    return o != NULL && o->type == type ? (const char *)i->conf + o->offset : NULL;
+}
+
+static const void *option(const struct kvs__access_plugin *i, const char *name, uint32_t type)
+{
+    return value_of(i, option_named(i, name), type);
+}
+
+/* The values of an option that is a list or a single string; empty if there is no such option. */
+static struct kvs_str_list texts(const struct kvs__access_plugin *i, const struct kvs_opt *o)
+{
+    const struct kvs_str_list *list = value_of(i, o, KVS_OPT_LIST);
+    const char *const *text = value_of(i, o, KVS_OPT_STR);
 
     return list != NULL
                ? *list
@@ -318,7 +340,7 @@ static int is_everywhere(const char *listen)
     return found;
 }
 
-/* Whether servers call each other over this transport. That of Redis is only for clients. */
+/* Whether servers call each other over this transport. Some are only for clients. */
 static int is_for_servers(const struct kvs_plugin *plugin)
 {
     const struct kvs_transport_ops *ops = plugin->ops;
@@ -326,22 +348,23 @@ static int is_for_servers(const struct kvs_plugin *plugin)
     return plugin->kind != KVS_KIND_TRANSPORT || (KVS_HAS(ops, call) && ops->call != NULL);
 }
 
-/* Checks the addresses of a transport. Returns whether clients on other machines can connect
+/* Checks the addresses in an option. Returns whether clients on other machines can connect
  * without a certificate. */
 static int check_listeners(struct kvs__conf *c, struct kvs__access *a,
-                           const struct kvs__access_plugin *i)
+                           const struct kvs__access_plugin *i, const struct kvs_opt *o)
 {
-    const struct kvs_str_list listen = texts(i, "listen");
-    const struct kvs_str_list *advertise = option(i, "advertise", KVS_OPT_LIST);
-    const uint32_t *is_optional = option(i, "tls.client_certificate", KVS_OPT_ENUM);
-    int tls = texts(i, "tls.certificate").count > 0;
-    int known = texts(i, "tls.client_ca").count > 0 && (is_optional == NULL || !*is_optional);
-    const struct kvs__node *at = listen.count == 0 ? NULL : kvs__conf_opt_node(i->node, "listen");
+    const struct kvs_str_list listen = texts(i, o);
+    const struct kvs_str_list *advertise = option(i, KVS__OPTION_ADVERTISE, KVS_OPT_LIST);
+    const uint32_t *is_optional = option(i, KVS__OPTION_CLIENT_CERTIFICATE, KVS_OPT_ENUM);
+    int tls = texts(i, option_named(i, KVS__OPTION_CERTIFICATE)).count > 0;
+    int known = texts(i, option_named(i, KVS__OPTION_CLIENT_CA)).count > 0 &&
+                (is_optional == NULL || !*is_optional);
+    const struct kvs__node *at = listen.count == 0 ? NULL : kvs__conf_opt_node(i->node, o->name);
     char path[120];
     int reached = 0, told = advertise == NULL || advertise->count > 0 || !is_for_servers(i->plugin);
 
     at = at != NULL && at->kind == KVS__NODE_LIST ? at->child : at;
-    (void)snprintf(path, sizeof path, "%s.listen", i->conf_path);
+    (void)snprintf(path, sizeof path, "%s.%s", i->conf_path, o->name);
     for (uint64_t k = 0; k < listen.count; k++) {
         if (!kvs__access_is_loopback(listen.items[k]) && !is_for_probes(listen.items[k])) {
             int login = is_for_one_service(listen.items[k]);
@@ -371,20 +394,39 @@ static int check_listeners(struct kvs__conf *c, struct kvs__access *a,
 /* Checks that members of a consensus group do not connect without protection. They use addresses of
  * their own and authenticate with the cluster's secret. */
 static void check_members(struct kvs__conf *c, const struct kvs__access *a,
-                          const struct kvs__access_plugin *i)
+                          const struct kvs__access_plugin *i, const struct kvs_opt *o)
 {
-    const struct kvs_str_list listen = texts(i, "listen");
+    const struct kvs_str_list listen = texts(i, o);
+    uint64_t k = 0;
     char path[120];
 
-    if (listen.count == 0 || kvs__access_is_loopback(listen.items[0]) || a->insecure ||
-        a->secret_count > 0) {
+    while (k < listen.count && kvs__access_is_loopback(listen.items[k])) {
+        k++;
+    }
+    if (k == listen.count || a->insecure || a->secret_count > 0) {
         return;
     }
-    (void)snprintf(path, sizeof path, "%s.listen", i->conf_path);
-    kvs__conf_error(c, kvs__conf_opt_node(i->node, "listen"), 0, path,
+    (void)snprintf(path, sizeof path, "%s.%s", i->conf_path, o->name);
+    kvs__conf_error(c, kvs__conf_opt_node(i->node, o->name), 0, path,
                     "other machines can reach '%.100s': set node.access.cluster_secret_file, or "
                     "node.access.insecure: true",
-                    listen.items[0]);
+                    listen.items[k]);
+}
+
+/* Returns what check_listeners does. The name `listen` alone is checked only for two kinds. */
+static int check_addresses(struct kvs__conf *c, struct kvs__access *a,
+                           const struct kvs__access_plugin *i)
+{
+    int strangers = 0;
+
+    for (const struct kvs_opt *o = NULL; (o = option_next(i, o, KVS_OPT_LISTENS)) != NULL;) {
+        if (i->plugin->kind == KVS_KIND_CONSENSUS) {
+            check_members(c, a, i, o);
+        } else if (i->plugin->kind == KVS_KIND_TRANSPORT || (o->flags & KVS_OPT_LISTENS) != 0) {
+            strangers |= check_listeners(c, a, i, o);
+        }
+    }
+    return strangers;
 }
 
 /* ---- other servers --------------------------------------------------------------------------- */
@@ -399,12 +441,16 @@ static int has_peers(const struct kvs__access_plugin *plugins, uint32_t count)
         const struct kvs__access_plugin *i = &plugins[n];
         int is_consensus = i->plugin->kind == KVS_KIND_CONSENSUS;
 
-        if (texts(i, "metadata").count > 0 || texts(i, "join").count > 0 ||
-            (is_consensus && texts(i, "members").count > 1)) {
+        for (const struct kvs_opt *o = NULL; (o = option_next(i, o, KVS_OPT_PEERS)) != NULL;) {
+            if (texts(i, o).count > 0) {
+                return 1;
+            }
+        }
+        if (is_consensus && texts(i, option_named(i, KVS__OPTION_MEMBERS)).count > 1) {
             return 1;
         }
         has_consensus |= is_consensus;
-        has_user |= option(i, "metadata", KVS_OPT_LIST) != NULL;
+        has_user |= option(i, KVS__OPTION_METADATA, KVS_OPT_LIST) != NULL;
     }
     return has_consensus && !has_user;
 }
@@ -412,12 +458,15 @@ static int has_peers(const struct kvs__access_plugin *plugins, uint32_t count)
 /* Whether only this machine can reach the addresses that servers use. */
 static int is_local(const struct kvs__access_plugin *plugins, uint32_t count)
 {
-    for (uint32_t n = 0; n < count; n++) {
-        const struct kvs_str_list listen = texts(&plugins[n], "listen");
+    for (const struct kvs__access_plugin *i = plugins; i < plugins + count; i++) {
+        for (const struct kvs_opt *o = NULL; (o = option_next(i, o, KVS_OPT_LISTENS)) != NULL;) {
+            const struct kvs_str_list listen = texts(i, o);
 
-        for (uint64_t k = 0; k < listen.count; k++) {
-            if (!kvs__access_is_loopback(listen.items[k]) && !is_for_one_service(listen.items[k])) {
-                return 0;
+            for (uint64_t k = 0; k < listen.count; k++) {
+                if (!kvs__access_is_loopback(listen.items[k]) &&
+                    !is_for_one_service(listen.items[k])) {
+                    return 0;
+                }
             }
         }
     }
@@ -440,11 +489,11 @@ static void read_local_secret(struct kvs__conf *c, const char *tokens_file, stru
 /* Notes what a plugin means for callers with restrictions. */
 static void note_plugin(struct kvs__access *a, const struct kvs__access_plugin *i)
 {
-    const char *const *prefix = option(i, "table_prefix", KVS_OPT_STR);
+    const char *const *setting = option(i, kvs__rights_option(), KVS_OPT_STR);
     uint32_t kind = i->plugin->kind;
 
-    if (kind == KVS_KIND_TRANSPORT && prefix != NULL) {
-        a->table_prefix = *prefix;
+    if (kind == KVS_KIND_TRANSPORT && setting != NULL) {
+        a->rules_setting = *setting;
     }
     if ((kind == KVS_KIND_SERVICE || kind == KVS_KIND_PROCEDURE) &&
         i->plugin->abi_minor < RESTRICTIONS_ABI_MINOR) {
@@ -474,11 +523,8 @@ const struct kvs__access *kvs__access_load(struct kvs__conf *c, const struct kvs
     }
     for (uint32_t i = 0; i < count; i++) {
         note_plugin(a, &plugins[i]);
-        if (plugins[i].plugin->kind == KVS_KIND_TRANSPORT) {
-            strangers |= check_listeners(c, a, &plugins[i]);
-        } else if (plugins[i].plugin->kind == KVS_KIND_CONSENSUS) {
-            check_members(c, a, &plugins[i]);
-        } else if (plugins[i].plugin->kind == KVS_KIND_ACCESS) {
+        strangers |= check_addresses(c, a, &plugins[i]);
+        if (plugins[i].plugin->kind == KVS_KIND_ACCESS) {
             check_guard(c, a, &plugins[i]);
         }
     }
@@ -487,16 +533,23 @@ const struct kvs__access *kvs__access_load(struct kvs__conf *c, const struct kvs
         a->peers_open = !a->has_tokens && !strangers;
         if (!a->peers_open) {
             make_secret(c, a);
-            a->lacks_secret = a->has_tokens && has_peers(plugins, count);
+            a->lacks_secret = conf->has_peers || (a->has_tokens && has_peers(plugins, count));
         }
     }
     return a;
 }
 
+const char *kvs__access_secret_advice(const struct kvs__access *a)
+{
+    return a->has_tokens ? "servers that require tokens" NO_SECRET
+                         : "servers that other machines can reach" NO_SECRET;
+}
+
 void kvs__access_need_secret(struct kvs__conf *c, const struct kvs__access *a)
 {
     if (a->lacks_secret && kvs__conf_errors(c) == 0) {
-        complain(c, "access.tokens_file", NO_SECRET);
+        complain(c, a->has_tokens ? "access.tokens_file" : "access.insecure",
+                 kvs__access_secret_advice(a));
     }
 }
 
@@ -504,7 +557,8 @@ void kvs__access_warn(const struct kvs__access *a)
 {
     kvs__tokens_warn(&a->tokens);
     if (a->lacks_secret) {
-        KVS__LOG(KVS_LOG_WARN, "host", "no_cluster_secret", "reason='" NO_SECRET "'");
+        KVS__LOG(KVS_LOG_WARN, "host", "no_cluster_secret", "reason='%s'",
+                 kvs__access_secret_advice(a));
     }
     if (a->insecure) {
         KVS__LOG(KVS_LOG_WARN, "host", "insecure",

@@ -7,7 +7,6 @@
  * The search ends with the first line that matches and has no plus. Releases before 0.8.0 refuse
  * settings with any of the optional parts. */
 #include "access/access.h"
-#include "restrictions.h"
 
 #define SHOWN_SIZE_MAX 600u /* of the groups in a refusal */
 
@@ -58,7 +57,7 @@ int kvs__grant_read(const char *text, char *words, struct kvs__grant *ret, struc
     if (kvs_role_parse(kvs_slice_str(role + ret->is_open), &ret->role) != 0) {
         return kvs_err(err, KVS_EINVAL, "'%.40s' is not viewer, writer, operator or admin", role);
     }
-    return restrictions == NULL ? 0 : restrictions_check_text(kvs_slice_str(restrictions), err);
+    return restrictions == NULL ? 0 : kvs__rights_check_text(restrictions, err);
 }
 
 /* Only `*` is special, because the names of a directory contain backslashes and brackets. */

@@ -4,8 +4,8 @@
  *
  * A visitor is an address together with the client that it claims to forward, or else with the name
  * that it tries. Visitors can lie about both, so their address has a limit, too. That would lock
- * out all clients of a listed proxy that does not name them, as on the Redis protocol. There, each
- * name has a count instead. */
+ * out all clients of a listed proxy that does not name them, as on a protocol without headers.
+ * There, each name has a count instead. */
 #include <ctype.h>
 #include <pthread.h>
 #include <sodium.h>

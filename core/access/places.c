@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "access/frozen.h"
 #include "base/mem.h"
 #include "conf/conf.h"
 
@@ -33,13 +34,13 @@ static void places_read(const char *settings, const char *data, struct places *r
     int is_ours = getenv(DATA_VARIABLE) == NULL && setenv(DATA_VARIABLE, data, 0) == 0;
     struct kvs__conf *c = kvs__conf_load(settings, NULL, 0);
     const struct kvs__node *root = c == NULL ? NULL : kvs__conf_root(c);
-    const struct kvs__node *dashboard =
-        kvs__node_get(kvs__node_get(kvs__node_get(root, "plugins"), "service"), "dashboard");
+    const struct kvs__node *service =
+        kvs__node_get(kvs__node_get(kvs__node_get(root, "plugins"), "service"), KVS__USERS_SERVICE);
 
     setting_copy(root, "node.data_dir", ret->data);
     setting_copy(root, "node.access.tokens_file", ret->tokens);
-    setting_copy(dashboard, "users_file", ret->users);
-    if (dashboard != NULL && ret->users[0] == '\0' && ret->data[0] != '\0') {
+    setting_copy(service, KVS__USERS_OPTION, ret->users);
+    if (service != NULL && ret->users[0] == '\0' && ret->data[0] != '\0') {
         (void)snprintf(ret->users, sizeof ret->users, "%.4000s/users", ret->data);
     }
     kvs__conf_free(c);
@@ -150,7 +151,7 @@ int kvs__place_check_users(const struct download *d, const char *path, int is_na
     if (!is_read && (list.len > 0 || !is_named)) {
         (void)fprintf(stderr,
                       "kvsd user new: warning: no server of this installation reads %s until you "
-                      "name it in plugins.service.dashboard.users_file\n%.*s",
+                      "name it in " KVS__USERS_SETTING "\n%.*s",
                       path, (int)list.len, list.len == 0 ? "" : list.ptr);
     }
     kvs_buf_fini(&list);

@@ -13,7 +13,6 @@
 #include "access/access.h"
 #include "base/mem.h"
 #include "obs/log.h"
-#include "restrictions.h"
 #include "sched/sched.h"
 
 #define BLANKS " \t\r\n"

@@ -29,10 +29,8 @@ void kvs__trail_review(void)
 /* The name of what a request has made or changed is no credential, whatever its form. */
 static int may_name_credential(const struct kvs_audit_event *event)
 {
-    static const char *const SIGN_INS[] = {"AUTH", "host.login", "dashboard.login", NULL};
-
-    return event->status >= 400 || event->action == NULL ||
-           kvs_word_index(kvs_slice_str(event->action), SIGN_INS) >= 0;
+    return event->status >= 400 || event->action == NULL || event->is_sign_in ||
+           kvs__action_signs_in(event->action);
 }
 
 void kvs__trail_add(void *unused, const struct kvs_audit_event *event)
@@ -42,9 +40,11 @@ void kvs__trail_add(void *unused, const struct kvs_audit_event *event)
 
     (void)unused;
     memcpy(&whole, event,
-           KVS_HAS(event, reason) ? sizeof whole : offsetof(struct kvs_audit_event, reason));
+           KVS_HAS(event, is_sign_in) ? sizeof whole
+           : KVS_HAS(event, reason)   ? offsetof(struct kvs_audit_event, is_sign_in)
+                                      : offsetof(struct kvs_audit_event, reason));
     whole.size = sizeof whole;
-    if (kvs__credential_in(event->name).ptr != NULL && may_name_credential(event)) {
+    if (kvs__credential_in(event->name).ptr != NULL && may_name_credential(&whole)) {
         whole.name = kvs_slice_str("***");
     }
     if (whole.reason.len > 0 && kvs__credential_in(whole.reason).ptr != NULL) {
@@ -163,38 +163,27 @@ static struct kvs_slice body_text(struct kvs_request *req, const char *wanted)
     return text;
 }
 
-/* The handler moves `real_key` to the place of the key, but a refused request does not reach it. */
-static struct kvs_slice key_of(struct kvs_request *req, uint32_t in_path)
-{
-    for (uint32_t i = 0; i < req->method->param_count; i++) {
-        if (strcmp(req->method->params[i].name, "real_key") == 0 && kvs_arg_given(req, i)) {
-            return kvs_arg(req, i);
-        }
-    }
-    return kvs_arg(req, in_path);
-}
-
 /* The table that a request would have made. A restore names it in the query, if at all. */
 static struct kvs_slice table_wanted(struct kvs_request *req)
 {
     for (uint32_t i = 0; i < req->method->param_count; i++) {
-        if (strcmp(req->method->params[i].name, "table") == 0 && kvs_arg_given(req, i)) {
+        if ((kvs__param_flags(&req->method->params[i]) & KVS_PARAM_TABLE) != 0 &&
+            kvs_arg_given(req, i)) {
             return kvs_arg(req, i);
         }
     }
-    return req->method->body_schema != NULL ? body_text(req, "name") : kvs_slice(NULL, 0);
+    return req->method->body_schema != NULL ? body_text(req, KVS__MEMBER_NAME) : kvs_slice(NULL, 0);
 }
 
 static void objects_find(struct kvs_request *req, struct kvs_audit_event *e)
 {
     const struct kvs_method *m = req->method;
 
+    e->table = kvs__request_table(req);
+    e->key = kvs__request_key(req);
     for (uint32_t i = 0; i < m->param_count && m->params[i].place == KVS_IN_PATH; i++) {
-        if (strcmp(m->params[i].name, "table") == 0) {
-            e->table = kvs_arg(req, i);
-        } else if (strcmp(m->params[i].name, "key") == 0) {
-            e->key = key_of(req, i);
-        } else if (e->name.ptr == NULL) {
+        if (e->name.ptr == NULL &&
+            (kvs__param_flags(&m->params[i]) & (KVS_PARAM_TABLE | KVS_PARAM_KEY)) == 0) {
             e->name = kvs_arg(req, i);
         }
     }
@@ -206,12 +195,13 @@ static void objects_find(struct kvs_request *req, struct kvs_audit_event *e)
         } else if ((m->flags & KVS_METHOD_BODY_TABLE) != 0) {
             e->table = table_wanted(req);
         } else if (m->body_schema != NULL) {
-            e->name = body_text(req, "name");
+            e->name = body_text(req, KVS__MEMBER_NAME);
         }
     } else if (e->table.ptr != NULL && method_level(m) == KVS_AUDIT_CHANGES &&
                m->body_schema != NULL) {
-        e->name = e->name.ptr != NULL ? e->name : body_text(req, "name"); /* of a renamed table */
-        e->keep_as = body_text(req, "keep_as");
+        /* The names of a renaming. */
+        e->name = e->name.ptr != NULL ? e->name : body_text(req, KVS__MEMBER_NAME);
+        e->keep_as = body_text(req, KVS__MEMBER_KEEP_AS);
     }
 }
 
@@ -257,6 +247,7 @@ void kvs__trail_request(struct kvs_request *req)
             e.from =
                 kvs_arena_xstrdup(&req->arena, browser); /* a dashboard in this process says so */
         }
+        e.is_sign_in = (req->method->flags & KVS_METHOD_SIGNS_IN) != 0;
         objects_find(req, &e);
         kvs__trail_add(NULL, &e);
     }

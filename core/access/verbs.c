@@ -23,7 +23,6 @@
 #include "access/places.h"
 #include "base/mem.h"
 #include "kvs/files.h"
-#include "restrictions.h"
 
 #define PASSWORD_LEN_MIN 8u
 #define PASSWORD_SIZE    1024u
@@ -500,9 +499,7 @@ static const struct argp_option TOKEN_OPTIONS[] = {
 static const struct argp_option USER_OPTIONS[] = {
     {"role", 'r', "ROLE", 0, "viewer, writer, operator or admin", 0},
     {"file", 'f', "FILE", 0,
-     "the file in plugins.service.dashboard.users_file; default: " KVS_CONFIG_DIR
-     "/users" OR_DOWNLOAD,
-     0},
+     "the file in " KVS__USERS_SETTING "; default: " KVS_CONFIG_DIR "/users" OR_DOWNLOAD, 0},
     {0},
 };
 
@@ -540,7 +537,7 @@ static void list_take(const struct argp_state *state, struct kvs_slice *list, co
         argp_error(state, "give --deny and --channels once each, with commas between the names");
     }
     *list = kvs_slice_str(arg);
-    if (restrictions_check(c->restrictions, &err) != 0) {
+    if (kvs__rights_check(c->restrictions, &err) != 0) {
         argp_error(state, "--%s", err.msg);
     }
 }

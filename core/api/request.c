@@ -333,14 +333,16 @@ static void take_target(struct kvs_request *req, const char *method)
     req->target = kvs_slice_str(kvs_arena_xstrdup(&req->arena, kvs_slice_str(target)));
 }
 
-/* A call that shows a pass has only the rights of that pass. */
+/* A call that shows a pass has only the rights of that pass. One that shows a token has to ask for
+ * that with KVS-As-Client, since plugins may send their own token with every call. */
 static void take_pass(struct kvs_request *req)
 {
     static const char START[] = "Bearer " KVS__PASS_PREFIX;
     struct kvs_slice given = req->header(req, "Authorization", 0);
 
     if (given.len >= sizeof START &&
-        (given.ptr == NULL || strncmp(given.ptr, START, sizeof START - 1) == 0)) {
+        (given.ptr == NULL || strncmp(given.ptr, START, sizeof START - 1) == 0 ||
+         req->header(req, "KVS-As-Client", 0).len > 0)) {
         req->access = KVS_ACCESS_NONE;
         req->flags = 0;
     }

@@ -199,6 +199,9 @@ int kvs__router_add(const struct kvs_service_ops *ops, void *self, struct kvs_er
             return kvs_err(err, KVS_ETOOMANY, "method '%s': too many methods or parameters",
                            m->name);
         }
+        if (kvs__scope_check(m, err) != 0) {
+            return KVS_EINVAL;
+        }
         r = route_new(m);
         r->self = self;
         metrics_make(r);

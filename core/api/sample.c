@@ -9,7 +9,6 @@
 #include "api/requests.h"
 #include "api/sample.h"
 #include "base/mem.h"
-#include "restrictions.h"
 #include "sched/sched.h"
 
 #define SLOW_COUNT  64u
@@ -49,8 +48,18 @@ static _Thread_local uint64_t commands_skipped, gap_random; /* before the next s
 
 /* ---- recording ------------------------------------------------------------------------------- */
 
+static void key_keep(struct sampled *s, struct kvs_slice key)
+{
+    s->key_len = (uint32_t)(key.len < KEY_SIZE ? key.len : KEY_SIZE);
+    if (key.len > 0) {
+        memcpy(s->key, key.ptr, s->key_len);
+    }
+}
+
 static void fill(struct sampled *s, const struct kvs_request *req, uint64_t duration_ns)
 {
+    struct kvs_slice table = kvs__request_table(req);
+
     *s = (struct sampled){.at_ms = kvs__now_ms(),
                           .duration_ns = duration_ns,
                           .method = req->method->name,
@@ -58,20 +67,10 @@ static void fill(struct sampled *s, const struct kvs_request *req, uint64_t dura
     if (req->caller != NULL) {
         memcpy(s->caller, req->caller, strnlen(req->caller, sizeof s->caller - 1));
     }
-    for (uint32_t i = 0; i < req->method->param_count; i++) {
-        const struct kvs_param *p = &req->method->params[i];
-        struct kvs_slice text = req->args[i].text;
-
-        if (p->place != KVS_IN_PATH || text.ptr == NULL) {
-            continue;
-        }
-        if (strcmp(p->name, "table") == 0 && text.len < sizeof s->table) {
-            memcpy(s->table, text.ptr, text.len);
-        } else if (strcmp(p->name, "key") == 0) {
-            s->key_len = (uint32_t)(text.len < KEY_SIZE ? text.len : KEY_SIZE);
-            memcpy(s->key, text.ptr, s->key_len);
-        }
+    if (table.ptr != NULL && table.len < sizeof s->table) {
+        memcpy(s->table, table.ptr, table.len);
     }
+    key_keep(s, kvs__request_key(req));
 }
 
 static struct sampled *fastest_of(struct slowest *all)
@@ -147,8 +146,7 @@ static void command_keep(const struct kvs_commands *all, uint32_t index, int slo
 
     fill(&s, all->req, all->duration_ns);
     s.method = all->describe(all, index, &key);
-    s.key_len = (uint32_t)(key.len < KEY_SIZE ? key.len : KEY_SIZE);
-    memcpy(s.key, key.ptr, s.key_len);
+    key_keep(&s, key);
     keep(&s, slow, !slow);
 }
 
@@ -290,19 +288,10 @@ static void copy_take(struct copy *c)
     qsort(c->slow, c->slow_count, sizeof *c->slow, by_duration);
 }
 
-static int may_list_redis_keys(const struct kvs_request *req)
+static void keys_hide(const struct kvs_request *req, struct sampled *all, uint32_t count)
 {
-    return !KVS_HAS(req, restrictions) || req->restrictions == NULL ||
-           (!restrictions_deny(req->restrictions, "keys", kvs_slice_str("")) &&
-            !restrictions_deny(req->restrictions, "slowlog", kvs_slice_str("get")));
-}
-
-static void redis_keys_hide(struct sampled *all, uint32_t count)
-{
-    static const char PREFIX[] = "redis.";
-
     for (uint32_t i = 0; i < count; i++) {
-        if (strncmp(all[i].method, PREFIX, sizeof PREFIX - 1) == 0) {
+        if (kvs__rights_hide_keys(req, all[i].method)) {
             all[i].key_len = 0;
         }
     }
@@ -321,10 +310,8 @@ static void handle_requests(void *self, struct kvs_request *req)
         return;
     }
     copy_take(c);
-    if (!may_list_redis_keys(req)) {
-        redis_keys_hide(c->slow, c->slow_count);
-        redis_keys_hide(c->ring, c->ring_count);
-    }
+    keys_hide(req, c->slow, c->slow_count);
+    keys_hide(req, c->ring, c->ring_count);
     for (uint32_t i = 0; i < c->ring_count; i++) {
         since = c->ring[i].at_ms < since ? c->ring[i].at_ms : since;
     }

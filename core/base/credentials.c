@@ -8,30 +8,34 @@
 #define TOKEN_LEN_MIN  44u /* anything shorter is a name, however it begins */
 #define SIGNED_LEN_MIN (KVS_TABLE_NAME_SIZE_MAX + 1) /* of a pass or JWT; no name is so long */
 #define HIDDEN         "***"
-#define BASE64URL      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
+#define CAPITALS       "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+#define BASE64URL      CAPITALS "abcdefghijklmnopqrstuvwxyz0123456789-_"
 
 struct form {
     const char *prefix, *alphabet;
     size_t len_min;
-    int has_dot;
+    const char *marks; /* one of these tells it from the name of a table; NULL: none is needed */
 };
 
-static const struct form FORMS[] = {{"kvs_", "0123456789abcdef", TOKEN_LEN_MIN, 0},
-                                    {"kvsp_", BASE64URL, SIGNED_LEN_MIN, 0},
-                                    {"eyJ", BASE64URL ".", SIGNED_LEN_MIN, 1}};
+static const struct form FORMS[] = {{"kvs_", BASE64URL, TOKEN_LEN_MIN, CAPITALS},
+                                    {"kvs_", "0123456789abcdef", TOKEN_LEN_MIN, NULL},
+                                    {"kvsp_", BASE64URL, SIGNED_LEN_MIN, NULL},
+                                    {"eyJ", BASE64URL ".", SIGNED_LEN_MIN, "."}};
 
 /* The length of the credential with which the text begins, or 0. */
 static size_t form_match(const struct form *f, struct kvs_slice text)
 {
     size_t len = strlen(f->prefix);
+    int is_marked = f->marks == NULL;
 
     if (text.len < f->len_min || memcmp(text.ptr, f->prefix, len) != 0) {
         return 0;
     }
     while (len < text.len && text.ptr[len] != '\0' && strchr(f->alphabet, text.ptr[len]) != NULL) {
+        is_marked = is_marked || strchr(f->marks, text.ptr[len]) != NULL;
         len++;
     }
-    return len >= f->len_min && (!f->has_dot || memchr(text.ptr, '.', len) != NULL) ? len : 0;
+    return len >= f->len_min && is_marked ? len : 0;
 }
 
 struct kvs_slice kvs__credential_in(struct kvs_slice text)

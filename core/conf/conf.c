@@ -57,6 +57,18 @@ void *kvs__conf_alloc(struct kvs__conf *c, size_t size)
     return (char *)b + 16;
 }
 
+void kvs__conf_release(struct kvs__conf *c, void *memory)
+{
+    struct block **at = &c->blocks, *b;
+
+    while ((char *)*at + 16 != memory) {
+        at = &(*at)->next;
+    }
+    b = *at;
+    *at = b->next;
+    free(b);
+}
+
 char *kvs__conf_strdup(struct kvs__conf *c, const char *text, size_t len)
 {
     char *copy = kvs__conf_alloc(c, len + 1);

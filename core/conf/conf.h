@@ -126,6 +126,7 @@ void kvs__conf_help(FILE *to, const struct kvs_opt *opts);
 
 /* Allocates zeroed memory. Ends the process if out of memory. */
 void *kvs__conf_alloc(struct kvs__conf *c, size_t size);
+void kvs__conf_release(struct kvs__conf *c, void *memory); /* frees it before c ends */
 char *kvs__conf_strdup(struct kvs__conf *c, const char *text, size_t len);
 /* Reads a text file of at most KVS__CONF_FILE_SIZE_MAX bytes (see kvs_text_read) and adds a NUL. If
  * ptr is NULL, err says why. */

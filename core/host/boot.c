@@ -8,6 +8,7 @@
  *   stop    transports drain -> services drain -> pending requests end -> stop -> loops end ->
  *           fini; a second signal is only logged, since stopping has its own time limit */
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <pthread.h>
@@ -23,11 +24,13 @@
 #include "base/mem.h"
 #include "base/notify.h"
 #include "base/pages.h"
+#include "host/candidate.h"
+#include "host/facts.h"
 #include "host/history.h"
-#include "host/host_private.h"
 #include "obs/log.h"
 #include "obs/metrics.h"
 #include "obs/panic.h"
+#include "reserve.h"
 #include "sched/sched.h"
 
 #define LISTEN_GRACE_MS 1000u /* write endpoints.json after this time, even if not ready */
@@ -170,6 +173,20 @@ static void raise_open_files(void)
     }
 }
 
+/* The lowest free descriptor tells about how many the server uses itself. */
+static void clients_max_log(void)
+{
+    uint64_t end = kvs_descriptors_end(KVS_FOR_CLIENTS), all = kvs_descriptors_end(KVS_FOR_SERVER);
+    int fd = fcntl(event_fd, F_DUPFD_CLOEXEC, 0);
+
+    KVS__LOG(KVS_LOG_INFO, "host", "descriptors",
+             "limit=%" PRIu64 " reserved=%" PRIu64 " clients_max=%" PRIu64, all, all - end,
+             (uint64_t)fd < end ? end - (uint64_t)fd : 0);
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+}
+
 static const struct kvs_service_ops *const OWN_SERVICES[] = {
     &kvs__builtin_ops, &kvs__history_ops, &kvs__login_ops, &kvs__sample_ops, &kvs__rekey_ops};
 
@@ -223,6 +240,7 @@ static int start_services(const struct kvs__node_conf *node, struct kvs_error *e
         kvs__keys_verify(node, err) != 0 || kvs__instances_start(err) != 0) {
         return KVS_EFAILED;
     }
+    clients_max_log();
     return kvs__served_follow(keep_served, on_served, err);
 }
 
@@ -326,8 +344,9 @@ static void run(const struct kvs__run_args *args, struct kvs__conf *c, struct kv
 
     for (;;) {
         struct signalfd_siginfo info;
-        int ready = kvs__ready(NULL);
+        int ready = kvs__ready(NULL, 0);
 
+        kvs__facts_save();
         if (ready && !was_ready) {
             kvs__pages_keep();
             announce(node, "ready", !announced);
@@ -487,26 +506,34 @@ static void free_rest(void)
 
 int kvs__run(const struct kvs__run_args *args)
 {
-    const struct kvs__access *access = NULL;
+    struct kvs__candidate k;
     struct kvs__node_conf node;
-    struct kvs__conf *c = NULL;
+    struct kvs__conf *c;
     struct kvs_error err = {0};
-    uint32_t threads = 1;
-    int rc = kvs__settings_load(args, 0, &c, &node, &threads, &access);
+    int rc;
 
+    kvs__candidate_judge(args, KVS__TO_START, &k);
+    c = k.c;
+    node = k.node;
+    rc = kvs__candidate_errors_print(&k);
     if (rc != 0) {
         kvs__conf_free(c);
         return rc;
     }
+    kvs__instances_adopt(&k);
     kvs__panic_install();
     kvs__settings_show(c, &node);
     kvs__log_format_set((enum kvs__log_format)node.log_format);
     kvs__log_levels_apply(&node);
-    kvs__access_warn(access);
-    kvs__access_apply(access);
-    rc = start(&node, threads, &err);
+    kvs__access_warn(k.access);
+    kvs__access_apply(k.access);
+    kvs__candidate_publish(&k, k.verdict != KVS_VERDICT_REFUSED);
+    rc = k.verdict == KVS_VERDICT_REFUSED ? kvs_err(&err, KVS_EINVAL, "%s", k.objections->text)
+                                          : start(&node, k.threads, &err);
     if (rc == 0) {
+        kvs__facts_prune();
         run(args, c, &node);
+        kvs__facts_save();
     } else {
         kvs__log(KVS_LOG_ERROR, "host", "start_failed", "error='%s'", err.msg);
     }

@@ -24,6 +24,15 @@ static void handle_healthz(void *self, struct kvs_request *req)
     kvs__request_complete(req);
 }
 
+/* A front has no parameters, only the headers themselves. */
+static int wants_refill(struct kvs_request *req)
+{
+    if (req->method->param_count > 0) {
+        return kvs_arg_given(req, 0);
+    }
+    return req->header != NULL && req->header(req, "KVS-Ready", 0).ptr != NULL;
+}
+
 static void handle_readyz(void *self, struct kvs_request *req)
 {
     struct kvs_buf b;
@@ -31,7 +40,7 @@ static void handle_readyz(void *self, struct kvs_request *req)
 
     (void)self;
     kvs_buf_init(&b, kvs__mem_host(), &kvs__mem_core);
-    ready = kvs__ready(&b);
+    ready = kvs__ready(&b, wants_refill(req));
     answer(req, ready ? 200 : 503, "application/json", &b);
 }
 
@@ -69,7 +78,7 @@ static void handle_metrics(void *self, struct kvs_request *req)
                    "restart; /readyz names them.\n"
                    "# TYPE kvs_restart_needed gauge\n"
                    "kvs_restart_needed %u\n",
-                   kvs__requests_in_flight(), kvs__ready(NULL), kvs__restart_needed(NULL));
+                   kvs__requests_in_flight(), kvs__ready(NULL, 0), kvs__restart_needed(NULL));
     answer(req, 200, "text/plain; version=0.0.4; charset=utf-8", &b);
 }
 
@@ -164,6 +173,12 @@ static void handle_plugins(void *self, struct kvs_request *req)
 
 #define JSON "application/json"
 
+static const char *const READY_KINDS[] = {"refilled", NULL};
+/* A header, because servers before 0.9.0 refuse an unknown query. */
+static const struct kvs_param READY_PARAMS[] = {
+    KVS_HEADER("KVS-Ready", ENUM, .choices = READY_KINDS,
+               .help = "also fail from a start until the server's replicas have caught up")};
+
 static const struct kvs_answer HEALTH_ANSWERS[] = {
     KVS_ANSWER(200, JSON, "Health", NULL, "The process is running.")};
 static const struct kvs_answer READY_ANSWERS[] = {
@@ -181,7 +196,8 @@ static const struct kvs_answer PLUGINS_ANSWERS[] = {
 static const struct kvs_method METHODS[] = {
     KVS_METHOD("host.health", GET, "/healthz", NONE, handle_healthz, KVS_ANSWERS(HEALTH_ANSWERS),
                .summary = "Check whether the process is alive"),
-    KVS_METHOD("host.ready", GET, "/readyz", NONE, handle_readyz, KVS_ANSWERS(READY_ANSWERS),
+    KVS_METHOD("host.ready", GET, "/readyz", NONE, handle_readyz, KVS_PARAMS(READY_PARAMS),
+               KVS_ANSWERS(READY_ANSWERS),
                .summary = "Check whether the server is ready, and if not, why"),
     KVS_METHOD("host.metrics", GET, "/metrics", NONE, handle_metrics, KVS_ANSWERS(METRICS_ANSWERS),
                .summary = "Metrics"),

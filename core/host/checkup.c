@@ -11,6 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "host/facts.h"
 #include "host/host_private.h"
 #include "kvs/batch.h"
 
@@ -25,6 +26,7 @@ static const struct {
     [KVS__SETTINGS_INVALID] =
         {"settings_invalid", 1,
          "correct that before it stops. Its log has all errors after a reload"},
+    [KVS__SETTINGS_DOUBTFUL] = {"settings_doubtful", 0, "correct it, unless that is intended"},
     [KVS__PLUGIN_GONE] = {"plugin_gone", 1, "install it again, or remove it from the settings"},
     [KVS__DATA_GONE] =
         {"data_gone", 1,
@@ -201,7 +203,7 @@ static void put_plugins(struct kvs_buf *out, const char *start, int only_dropped
     kvs_buf_append_str(out, "]");
 }
 
-/* The options on which it depends what a Redis command does, and in which table. */
+/* The options in which all servers must agree. */
 static void put_shared(struct kvs_buf *out)
 {
     kvs_buf_append_str(out, ",\"shared\":{");
@@ -209,8 +211,7 @@ static void put_shared(struct kvs_buf *out)
         const struct kvs__instance *i = kvs__instance(n);
 
         for (const struct kvs_opt *o = i->plugin->opts; o != NULL && o->type != KVS_OPT_END; o++) {
-            if (i->plugin->kind == KVS_KIND_COMMAND ||
-                (i->plugin->kind == KVS_KIND_TRANSPORT && strcmp(o->name, "table_prefix") == 0)) {
+            if ((kvs__option_flags(i->plugin, o) & KVS_OPT_SHARED) != 0) {
                 kvs_json_comma(out);
                 kvs_buf_printf(out, "\"%s.%s\":", i->conf_path, o->name);
                 kvs__conf_opt_json(out, o, i->conf);
@@ -222,12 +223,17 @@ static void put_shared(struct kvs_buf *out)
 
 void kvs__checkup(void *ctx, struct kvs_buf *out)
 {
+    char users[KVS_FACT_SIZE];
+
     (void)ctx;
     put_plugins(out, "{\"plugins\":[", 0);
     put_plugins(out, ",\"dropped\":[", 1);
     kvs__keys_json(out);
     if (kvs__access_now()->has_tokens) {
         kvs_buf_printf(out, ",\"callers\":%u", callers_digest());
+    }
+    if (kvs__fact_get(NULL, KVS__USERS_FACT, users)) {
+        kvs_json_text(out, "users", users);
     }
     put_shared(out);
     put_findings(out);

@@ -17,7 +17,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "host/host_private.h"
+#include "host/candidate.h"
 #include "obs/log.h"
 
 #define SETTING          "plugin_releases"
@@ -89,8 +89,9 @@ static enum kvs__layout layout_of_path(const char *path)
 
 /* Applies an item of the setting, such as "service.hello=f57b77b". Once a plugin is rebuilt, its
  * item has no effect. */
-static void name_release(struct kvs__conf *c, const char *item)
+static void name_release(struct kvs__candidate *k, const char *item)
 {
+    struct kvs__conf *c = k->c;
     const struct kvs__node *at =
         kvs__conf_opt_node(kvs__node_get(kvs__conf_root(c), "node"), SETTING);
     struct kvs_slice rest = kvs_slice_str(item), component = kvs_list_next(&rest, '=');
@@ -101,8 +102,8 @@ static void name_release(struct kvs__conf *c, const char *item)
                         item);
         return;
     }
-    for (uint32_t n = 0; n < kvs__instance_count(); n++) {
-        struct kvs__instance *i = kvs__instance(n);
+    for (uint32_t n = 0; n < k->count; n++) {
+        struct kvs__instance *i = k->instances[n];
 
         if (i->layout == KVS__LAYOUT_UNKNOWN && kvs_slice_eq_str(component, i->component)) {
             i->layout = release == 0 ? KVS__LAYOUT_FIRST : KVS__LAYOUT_TODAY;
@@ -110,22 +111,24 @@ static void name_release(struct kvs__conf *c, const char *item)
     }
 }
 
-void kvs__layouts_find(struct kvs__conf *c, const struct kvs_str_list *releases)
+void kvs__layouts_find(struct kvs__candidate *k)
 {
-    for (uint32_t n = 0; n < kvs__instance_count(); n++) {
-        kvs__instance(n)->layout = kvs__layout_of_ops(kvs__instance(n)->plugin);
+    const struct kvs_str_list *releases = &k->node.plugin_releases;
+
+    for (uint32_t n = 0; n < k->count; n++) {
+        k->instances[n]->layout = kvs__layout_of_ops(k->instances[n]->plugin);
     }
-    for (uint64_t k = 0; k < releases->count; k++) {
-        name_release(c, releases->items[k]);
+    for (uint64_t n = 0; n < releases->count; n++) {
+        name_release(k, releases->items[n]);
     }
-    for (uint32_t n = 0; n < kvs__instance_count(); n++) {
-        struct kvs__instance *i = kvs__instance(n);
+    for (uint32_t n = 0; n < k->count; n++) {
+        struct kvs__instance *i = k->instances[n];
 
         if (i->layout == KVS__LAYOUT_UNKNOWN) {
             i->layout = layout_of_path(i->path);
         }
         if (i->layout == KVS__LAYOUT_UNKNOWN && i->plugin->kind != KVS_KIND_COMPRESSION) {
-            kvs__conf_error(c, i->node, 1, i->conf_path,
+            kvs__conf_error(k->c, i->node, 1, i->conf_path,
                             "was built for one of the two releases of kvs 0.1.0, which differ. "
                             "Rebuild it, or add %s=f57b77b or %s=ba76ec6 to node." SETTING,
                             i->component, i->component);

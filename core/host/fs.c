@@ -5,8 +5,9 @@
  *
  *   <data_dir>/lock     locked with flock while kvsd runs
  *   <data_dir>/tokens-required  the path of the tokens file, if the server has ever had one
+ *   <data_dir>/facts    see facts.h
  *   <data_dir>/first-format  after an upgrade: the number in "format" before the first one
- *   <data_dir>/format   "kvs 8": the KVS_FEATURE_LEVEL of the newest kvsd that has opened it, which
+ *   <data_dir>/format   "kvs 9": the KVS_FEATURE_LEVEL of the newest kvsd that has opened it, which
  *                       is raised before anything else is written. Higher numbers are refused. The
  *                       next line names the oldest release that can read it
  *   <data_dir>/node_id  the server that owns the data; it must match node.id */
@@ -17,6 +18,7 @@
 #include <limits.h>
 #include <linux/fs.h>
 #include <linux/magic.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <sys/file.h>
 #include <sys/ioctl.h>
@@ -31,7 +33,7 @@
 
 /* The first two releases wrote 1; 0.2.0 and 0.3.0 wrote 2. All refuse higher numbers. */
 #define FORMAT      ((int)KVS_FEATURE_LEVEL)
-#define FORMAT_READ "0.8.0" /* the oldest release that can read this format */
+#define FORMAT_READ "0.9.0" /* the oldest release that can read this format */
 #define IOV_AT_ONCE 512u
 
 struct kvs_file {
@@ -246,6 +248,19 @@ static int fs_mkdir(void *ctx, const char *path, struct kvs_error *err)
                : kvs_err_os(err, errno, "cannot create directory '%s'", path);
 }
 
+/* Without a free descriptor, the directory is synced with its whole file system. Its caller has
+ * just renamed a file, and could neither undo that nor try again. */
+static int dir_sync_unopened(const char *path, int why, struct kvs_error *err)
+{
+    struct stat dir, root;
+
+    if ((why != EMFILE && why != ENFILE) || fstatat(root_fd, path, &dir, AT_EMPTY_PATH) != 0 ||
+        fstat(root_fd, &root) != 0 || dir.st_dev != root.st_dev) {
+        return kvs_err_os(err, why, "cannot open directory '%s'", path);
+    }
+    return syncfs(root_fd) == 0 ? 0 : kvs_err_os(err, errno, "cannot sync directory '%s'", path);
+}
+
 static int fs_sync_dir(void *ctx, const char *path, struct kvs_error *err)
 {
     int fd = openat(root_fd, path[0] == '\0' ? "." : path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -253,7 +268,7 @@ static int fs_sync_dir(void *ctx, const char *path, struct kvs_error *err)
 
     (void)ctx;
     if (fd < 0) {
-        return kvs_err_os(err, errno, "cannot open directory '%s'", path);
+        return dir_sync_unopened(path, errno, err);
     }
     if (fsync(fd) != 0) {
         rc = kvs_err_os(err, errno, "cannot sync directory '%s'", path);
@@ -333,23 +348,46 @@ static int make_dirs(const char *path, struct kvs_error *err)
 }
 
 /* Reads a small file into buf; length 0 if it does not exist. */
-static int small_read(const char *name, char *buf, size_t size, struct kvs_error *err)
+static int small_read_at(int dir_fd, const char *dir, const char *name, char *buf, size_t size,
+                         struct kvs_error *err)
 {
-    int fd = openat(root_fd, name, O_RDONLY | O_CLOEXEC);
+    int fd = openat(dir_fd, name, O_RDONLY | O_CLOEXEC);
     ssize_t n;
 
     buf[0] = '\0';
     if (fd < 0) {
-        return errno == ENOENT ? 0 : kvs_err_os(err, errno, "cannot open '%s/%s'", root_path, name);
+        return errno == ENOENT ? 0 : kvs_err_os(err, errno, "cannot open '%s/%s'", dir, name);
     }
     n = read(fd, buf, size - 1);
     (void)close(fd);
     if (n < 0) {
-        return kvs_err_os(err, errno, "cannot read '%s/%s' (if it is damaged, delete it)",
-                          root_path, name);
+        return kvs_err_os(err, errno, "cannot read '%s/%s' (if it is damaged, delete it)", dir,
+                          name);
     }
     buf[n] = '\0';
     return 0;
+}
+
+static int small_read(const char *name, char *buf, size_t size, struct kvs_error *err)
+{
+    return small_read_at(root_fd, root_path, name, buf, size, err);
+}
+
+int kvs__datadir_jot(const char *name, struct kvs_slice text, struct kvs_error *err)
+{
+    struct kvs_file *file = NULL;
+    char tmp[128];
+    int rc;
+
+    (void)snprintf(tmp, sizeof tmp, "%s.tmp", name);
+    (void)unlinkat(root_fd, tmp, 0);
+    rc = fs_open(NULL, tmp, KVS_FS_WRITE | KVS_FS_CREATE, &file, err);
+    if (file == NULL) {
+        return rc;
+    }
+    rc = fs_write(NULL, file, 0, &text, 1, err);
+    fs_close(NULL, file);
+    return rc != 0 ? rc : fs_rename(NULL, tmp, name, err);
 }
 
 int kvs__datadir_put(const char *name, struct kvs_slice text, struct kvs_error *err)
@@ -452,12 +490,14 @@ uint32_t kvs__datadir_first_level(void)
     return first_format;
 }
 
-static int identify(const char *node_id, struct kvs_error *err)
+/* Checks the format and the owner of a directory. */
+static int identity_read(int dir_fd, const char *dir, const char *node_id, long *ret_format,
+                         int *ret_has_id, struct kvs_error *err)
 {
     char text[256], *needs;
     long format = 0;
     char *end = text;
-    int rc = small_read("format", text, sizeof text, err);
+    int rc = small_read_at(dir_fd, dir, "format", text, sizeof text, err);
 
     if (rc != 0) {
         return rc;
@@ -470,7 +510,7 @@ static int identify(const char *node_id, struct kvs_error *err)
             return kvs_err(err, KVS_EFORMAT,
                            "'%s/format' contains '%.*s': this is not a kvs data directory. If it "
                            "is one, and no newer version has used it, delete that file",
-                           root_path, (int)strcspn(text, "\n"), text);
+                           dir, (int)strcspn(text, "\n"), text);
         }
     }
     if (format > FORMAT) {
@@ -479,9 +519,9 @@ static int identify(const char *node_id, struct kvs_error *err)
             err, KVS_EFORMAT,
             "data directory '%s' was written by a newer version of kvs. This is " KVS_VERSION
             ": install %.32s or later. Nothing was changed",
-            root_path, needs[0] == '\0' ? "the version that wrote it" : needs);
+            dir, needs[0] == '\0' ? "the version that wrote it" : needs);
     }
-    rc = small_read("node_id", text, sizeof text, err);
+    rc = small_read_at(dir_fd, dir, "node_id", text, sizeof text, err);
     if (rc != 0) {
         return rc;
     }
@@ -490,9 +530,54 @@ static int identify(const char *node_id, struct kvs_error *err)
         return kvs_err(err, KVS_ECONFLICT,
                        "data directory '%s' belongs to node '%.64s', but node.id is '%.64s'. If "
                        "its file 'node_id' is damaged, delete that",
-                       root_path, text, node_id);
+                       dir, text, node_id);
     }
-    if (text[0] == '\0') {
+    *ret_format = format;
+    *ret_has_id = text[0] != '\0';
+    return 0;
+}
+
+/* Trying the lock could make a start fail, so this goes by the process that the file names. */
+static int is_in_use(int dir_fd)
+{
+    char text[32];
+    long pid = small_read_at(dir_fd, "", "lock", text, sizeof text, NULL) == 0
+                   ? strtol(text, NULL, 10)
+                   : 0;
+
+    return pid > 0 && pid != getpid() && (kill((pid_t)pid, 0) == 0 || errno == EPERM);
+}
+
+void kvs__datadir_look(const char *path, const char *node_id, struct kvs__datadir_look *ret)
+{
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC), rc;
+    struct kvs_error err = {0};
+    long format;
+
+    *ret = (struct kvs__datadir_look){0};
+    if (fd < 0) {
+        if (errno == ENOTDIR) {
+            ret->has_data = 1; /* something is there */
+            (void)kvs_err_os(&ret->refusal, ENOTDIR, "cannot open '%s'", path);
+        }
+        return;
+    }
+    rc = identity_read(fd, path, node_id, &format, &ret->has_data, &err);
+    if (rc == KVS_EFORMAT || rc == KVS_ECONFLICT) {
+        ret->has_data = 1;
+        ret->refusal = err;
+    }
+    ret->is_in_use = is_in_use(fd);
+    (void)close(fd);
+}
+
+static int identify(const char *node_id, struct kvs_error *err)
+{
+    char text[256];
+    long format = 0;
+    int has_id = 0, rc = identity_read(root_fd, root_path, node_id, &format, &has_id, err);
+
+    if (rc == 0 && !has_id) {
         (void)snprintf(text, sizeof text, "%s\n", node_id);
         rc = kvs__datadir_put("node_id", kvs_slice_str(text), err);
     }

@@ -13,7 +13,8 @@
  *   keys.c       node.encryption; rekey.c: which files are under which key, /v1/encryption
  *   checkup.c    what would keep the server from restarting
  *   ready.c      readiness conditions
- *   settings.c   settings of the server; loads the whole configuration
+ *   settings.c   settings of the server
+ *   candidate.c  reads and judges a whole configuration, with review.c and facts.c
  *   verbs.c      --check, --print-config, --list-plugins, --help-plugin
  *   reload.c     SIGHUP, and files that change
  *   boot.c       start, signals, stop */
@@ -48,11 +49,6 @@ extern const struct kvs_opt kvs__node_opts[];
 
 /* Reads the section `node` of the settings. Problems are reported in c. */
 void kvs__settings_read(struct kvs__conf *c, struct kvs__node_conf *node, uint32_t *ret_threads);
-/* Loads everything: settings, plugins and their options. Returns 0, or the exit status after
- * printing all errors. */
-int kvs__settings_load(const struct kvs__run_args *args, int is_check, struct kvs__conf **ret_c,
-                       struct kvs__node_conf *node, uint32_t *ret_threads,
-                       const struct kvs__access **ret_access);
 void kvs__log_levels_apply(const struct kvs__node_conf *node);
 /* The settings in effect, for display: values and their origins. */
 struct kvs__settings {
@@ -112,9 +108,7 @@ struct kvs__instance {
     char conf_path[80];               /* "plugins.persistence.wal" */
     _Atomic(struct kvs__node *) node; /* loops read these two while SIGHUP replaces them */
     _Atomic(void *) conf;             /* the filled option structure */
-    struct kvs__node *fresh_node;     /* new node, only while SIGHUP is handled */
-    void *fresh_conf;
-    _Atomic int is_dropped; /* the settings no longer have it */
+    _Atomic int is_dropped;           /* the settings no longer have it */
     void *self;
     /* enum kvs__instance_state. Other threads read it while instances start. */
     _Atomic uint32_t state;
@@ -127,8 +121,7 @@ struct kvs__instance {
 /* All instances in start order, [kvs__instance_count()]. */
 struct kvs__instance *kvs__instance(uint32_t i);
 uint32_t kvs__instance_count(void);
-/* Loads all configured plugins, and fills and checks their options. Problems are reported in c. */
-void kvs__instances_load(struct kvs__conf *c);
+struct kvs__instance *kvs__instance_find(const char *component); /* or NULL */
 /* Initialize and start all instances. If one fails, the caller must still call kvs__instances_stop
  * and kvs__instances_fini. */
 int kvs__instances_init(struct kvs_error *err);
@@ -137,32 +130,21 @@ int kvs__instances_start(struct kvs_error *err);
 void kvs__instance_end_waits(struct kvs__instance *i, enum kvs_waits_stage stage);
 void kvs__instances_stop(void);
 void kvs__instances_fini(void);
-/* Calls fn for each plugin in the settings. Unknown sections and kinds are reported in c. */
-void kvs__plugins_each(struct kvs__conf *c,
-                       void (*fn)(struct kvs__conf *c, const char *kind, struct kvs__node *node));
-/* Loads one plugin and its options, without adding it to the instances above. Problems are reported
- * in c. Returns NULL if the plugin cannot be loaded. */
-struct kvs__instance *kvs__instance_open(struct kvs__conf *c, const char *kind,
-                                         struct kvs__node *node);
-/* Checks that c configures the plugins that instance i requires. node has the settings of i. */
-void kvs__instance_check_needs(struct kvs__conf *c, const struct kvs__instance *i,
-                               struct kvs__node *node);
-/* Fills and checks a new option structure for i from a node of c. Problems are reported in c. */
-void *kvs__instance_fill(struct kvs__conf *c, const struct kvs__instance *i,
-                         struct kvs__node *node);
+/* Messages of plugins may begin with the name of an option, as in "segment_size: ..". Returns the
+ * length of that name, or 0 if there is none. */
+size_t kvs__option_named(const struct kvs__instance *i, const char *msg);
 const char *kvs__instance_state_name(enum kvs__instance_state state);
 
-/* Calls kvs__access_load with the settings of all instances. */
+/* Calls kvs__access_load with the settings of these instances. */
 const struct kvs__access *kvs__instances_access(struct kvs__conf *c,
-                                                const struct kvs__access_conf *conf);
+                                                const struct kvs__access_conf *conf,
+                                                struct kvs__instance *const *list, uint32_t count);
 
 void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
                      const char *data_dir);
 /* What a plugin's descriptor, and the bytes of its file, tell about the table that it expects. */
 enum kvs__layout kvs__layout_of_ops(const struct kvs_plugin *p);
 enum kvs__layout kvs__layout_of_file(struct kvs_slice file);
-/* Sets the layout of all instances. releases: node.plugin_releases. Problems are reported in c. */
-void kvs__layouts_find(struct kvs__conf *c, const struct kvs_str_list *releases);
 /* Converts a host table to the layout of the first release. */
 void kvs__table_former(struct kvs_host *host);
 /* The host table for the instance's plugin. */
@@ -175,10 +157,18 @@ const struct kvs_host *kvs__table_of(struct kvs__instance *i);
  * KVS_EACCES or KVS_EIO. ret_path is absolute and static. */
 int kvs__datadir_open(const char *path, const char *node_id, const char **ret_path,
                       struct kvs_error *err);
+/* What kvs__datadir_open would find. All 0 if the directory cannot be read. */
+struct kvs__datadir_look {
+    int has_data, is_in_use;
+    struct kvs_error refusal;
+};
+void kvs__datadir_look(const char *path, const char *node_id, struct kvs__datadir_look *ret);
 void kvs__datadir_close(void);
 uint32_t kvs__datadir_first_level(void); /* see host->first_level */
 /* Writes a small file atomically (write, fsync, rename). */
 int kvs__datadir_put(const char *name, struct kvs_slice text, struct kvs_error *err);
+/* The same without fsync, so a power failure may damage the file. */
+int kvs__datadir_jot(const char *name, struct kvs_slice text, struct kvs_error *err);
 void kvs__datadir_remove(const char *name); /* does nothing if there is no such file */
 void kvs__datadir_check(void);              /* notes whether it is still in its place */
 /* Records that the server requires tokens, or warns if it did and no longer does. */
@@ -189,9 +179,6 @@ extern const struct kvs_fs kvs__fs;
 
 struct key_list;
 
-/* Checks node.encryption against the plugins. With `reads`, also the key file. Problems are
- * reported in c. */
-void kvs__keys_check(struct kvs__conf *c, const struct kvs__node_conf *node, int reads);
 /* Reads the keys, or runs the command. After that, kvs__keys is valid until kvs__keys_close. */
 int kvs__keys_open(const struct kvs__node_conf *node, struct kvs_error *err);
 /* Between init and start. Returns KVS_ENOKEY if a file is under another key. */
@@ -229,6 +216,7 @@ void kvs__rekey_review(void);
 
 enum kvs__finding {
     KVS__SETTINGS_INVALID,
+    KVS__SETTINGS_DOUBTFUL,
     KVS__PLUGIN_GONE,
     KVS__DATA_GONE,
     KVS__TOKENS_DROPPED,
@@ -259,8 +247,9 @@ void kvs__logins_stop(void);
 
 void kvs__ready_set(const char *who, const char *condition, uint32_t ok, const char *reason);
 /* Returns 1 if all conditions are true. Appends {"ready":..,"conditions":[..],..} to b unless it is
- * NULL. */
-int kvs__ready(struct kvs_buf *b);
+ * NULL. with_refill: those of host->refilling_set count, too. */
+int kvs__ready(struct kvs_buf *b, int with_refill);
+void kvs__refilling_set(void *ctx, const char *reason);
 void kvs__ready_fini(void);
 extern void (*kvs__ready_changed)(void); /* called after each change, on any thread */
 

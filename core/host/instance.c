@@ -9,7 +9,7 @@
  * reverse order. */
 #include <stdlib.h>
 
-#include "host/host_private.h"
+#include "host/candidate.h"
 #include "obs/log.h"
 #include "obs/panic.h"
 
@@ -30,6 +30,16 @@ struct kvs__instance *kvs__instance(uint32_t i)
 uint32_t kvs__instance_count(void)
 {
     return instance_n;
+}
+
+struct kvs__instance *kvs__instance_find(const char *component)
+{
+    for (uint32_t n = 0; n < instance_n; n++) {
+        if (strcmp(instances[n]->component, component) == 0) {
+            return instances[n];
+        }
+    }
+    return NULL;
 }
 
 const char *kvs__instance_state_name(enum kvs__instance_state state)
@@ -60,20 +70,18 @@ static void state_set(struct kvs__instance *i, enum kvs__instance_state to)
 
 /* ---- loading --------------------------------------------------------------------------------- */
 
-static void insert_in_order(struct kvs__instance *i)
+static void insert_in_order(struct kvs__candidate *k, struct kvs__instance *i)
 {
-    uint32_t at = instance_n++;
+    uint32_t at = k->count++;
 
-    while (at > 0 && KIND_RANK[instances[at - 1]->plugin->kind] > KIND_RANK[i->plugin->kind]) {
-        instances[at] = instances[at - 1];
+    while (at > 0 && KIND_RANK[k->instances[at - 1]->plugin->kind] > KIND_RANK[i->plugin->kind]) {
+        k->instances[at] = k->instances[at - 1];
         at--;
     }
-    instances[at] = i;
+    k->instances[at] = i;
 }
 
-/* Messages of plugins may begin with the name of an option, as in "segment_size: ..". Returns the
- * length of that name, or 0 if there is none. */
-static size_t option_named(const struct kvs__instance *i, const char *msg)
+size_t kvs__option_named(const struct kvs__instance *i, const char *msg)
 {
     size_t n = strcspn(msg, ":");
 
@@ -89,7 +97,7 @@ static size_t option_named(const struct kvs__instance *i, const char *msg)
 static void complain_check(struct kvs__conf *c, const struct kvs__instance *i,
                            const struct kvs__node *node, const struct kvs_error *err)
 {
-    size_t n = option_named(i, err->msg);
+    size_t n = kvs__option_named(i, err->msg);
     char option[128], path[256];
     const struct kvs__node *at;
 
@@ -110,14 +118,15 @@ static void name_instance(const struct kvs__instance *i, const char *doing, stru
 {
     struct kvs_error said = *err;
 
-    if (option_named(i, said.msg) > 0) {
+    if (kvs__option_named(i, said.msg) > 0) {
         (void)kvs_err(err, said.code, "%s.%s", i->conf_path, said.msg);
     } else {
         (void)kvs_err_wrap(err, "%s%s", doing, i->component);
     }
 }
 
-void *kvs__instance_fill(struct kvs__conf *c, const struct kvs__instance *i, struct kvs__node *node)
+static void *options_fill(struct kvs__conf *c, const struct kvs__instance *i,
+                          struct kvs__node *node)
 {
     void *conf = kvs__conf_alloc(c, i->plugin->conf_size + 1);
     uint32_t errors = kvs__conf_errors(c);
@@ -149,44 +158,35 @@ static int plugin_open(struct kvs__instance *i, const char *kind, struct kvs_err
     return kvs__loader_open(kind, name, &i->plugin, &i->path, err);
 }
 
-struct kvs__instance *kvs__instance_open(struct kvs__conf *c, const char *kind,
-                                         struct kvs__node *node)
+static void load_one(struct kvs__candidate *k, const char *kind, struct kvs__node *node)
 {
+    struct kvs__conf *c = k->c;
     struct kvs__instance *i = kvs__conf_alloc(c, sizeof *i);
     struct kvs_error err = {0};
+    int rc;
 
     (void)snprintf(i->conf_path, sizeof i->conf_path, "plugins.%s.%.40s", kind, node->key);
     (void)snprintf(i->component, sizeof i->component, "%s.%.40s", kind, node->key);
     i->node = node;
     i->name = node->key;
-    if (plugin_open(i, kind, &err) != 0) {
+    rc = plugin_open(i, kind, &err);
+    if (rc == KVS_ENOTFOUND && kvs__conf_is_part(c)) { /* the server that it is for may have it */
+        kvs__object(k, KVS_VERDICT_DOUBTFUL, node,
+                    "%s: is not checked, because this machine lacks the plugin", i->conf_path);
+    } else if (rc != 0) {
         kvs__conf_error(c, node, 1, i->conf_path, "%s", err.msg);
-        return NULL;
-    }
-    i->conf = kvs__instance_fill(c, i, node);
-    return i;
-}
-
-static void load_one(struct kvs__conf *c, const char *kind, struct kvs__node *node)
-{
-    struct kvs__instance *i = kvs__instance_open(c, kind, node);
-
-    if (i == NULL) {
-        return;
-    }
-    if (instance_n == KVS__INSTANCE_MAX) {
+    } else if (k->count == KVS__INSTANCE_MAX) {
         kvs__conf_error(c, node, 1, i->conf_path, "at most %u plugins are allowed",
                         KVS__INSTANCE_MAX);
-        return;
+    } else {
+        i->conf = options_fill(c, i, node);
+        insert_in_order(k, i);
     }
-    insert_in_order(i);
-    state_set(i, KVS__CHECKED);
 }
 
 /* Checks the settings rather than the loaded plugins. Otherwise a plugin that cannot be loaded
  * would also be reported as missing. */
-void kvs__instance_check_needs(struct kvs__conf *c, const struct kvs__instance *i,
-                               struct kvs__node *node)
+static void check_needs(struct kvs__conf *c, const struct kvs__instance *i, struct kvs__node *node)
 {
     const struct kvs__node *plugins = kvs__node_get(kvs__conf_root(c), "plugins");
 
@@ -216,9 +216,9 @@ static void check_sections(struct kvs__conf *c)
     }
 }
 
-void kvs__plugins_each(struct kvs__conf *c,
-                       void (*fn)(struct kvs__conf *c, const char *kind, struct kvs__node *node))
+static void load_all(struct kvs__candidate *k)
 {
+    struct kvs__conf *c = k->c;
     struct kvs__node *plugins = kvs__node_get(kvs__conf_root(c), "plugins");
     char guess[KVS_GUESS_SIZE];
 
@@ -238,7 +238,7 @@ void kvs__plugins_each(struct kvs__conf *c,
                             kvs_guess(name, kvs_kind_names + 1, guess));
         } else if (kind->kind == KVS__NODE_MAP) {
             for (struct kvs__node *p = kind->child; p != NULL; p = p->next) {
-                fn(c, kind->key, p);
+                load_one(k, kind->key, p);
             }
         } else if (kind->kind != KVS__NODE_NULL) {
             kvs__conf_error(c, kind, 0, "plugins", "%s: expected a map of plugin names: {name: {}}",
@@ -247,26 +247,34 @@ void kvs__plugins_each(struct kvs__conf *c,
     }
 }
 
-void kvs__instances_load(struct kvs__conf *c)
+void kvs__instances_load(struct kvs__candidate *k)
 {
-    instance_n = 0;
-    kvs__plugins_each(c, load_one);
-    for (uint32_t i = 0; i < instance_n && !kvs__conf_is_part(c); i++) {
-        kvs__instance_check_needs(c, instances[i], instances[i]->node);
+    load_all(k);
+    for (uint32_t n = 0; n < k->count && !kvs__conf_is_part(k->c); n++) {
+        check_needs(k->c, k->instances[n], k->instances[n]->node);
+    }
+}
+
+void kvs__instances_adopt(const struct kvs__candidate *k)
+{
+    for (instance_n = 0; instance_n < k->count; instance_n++) {
+        instances[instance_n] = k->instances[instance_n];
+        state_set(instances[instance_n], KVS__CHECKED);
     }
 }
 
 const struct kvs__access *kvs__instances_access(struct kvs__conf *c,
-                                                const struct kvs__access_conf *conf)
+                                                const struct kvs__access_conf *conf,
+                                                struct kvs__instance *const *list, uint32_t count)
 {
-    struct kvs__access_plugin plugins[KVS__INSTANCE_MAX];
+    struct kvs__access_plugin plugins[KVS__INSTANCE_MAX] = {0};
 
-    for (uint32_t n = 0; n < instance_n; n++) {
-        const struct kvs__instance *i = instances[n];
+    for (uint32_t n = 0; n < count; n++) {
+        const struct kvs__instance *i = list[n];
 
         plugins[n] = (struct kvs__access_plugin){i->plugin, i->conf, i->node, i->conf_path};
     }
-    return kvs__access_load(c, conf, plugins, instance_n);
+    return kvs__access_load(c, conf, plugins, count);
 }
 
 /* ---- lifecycle ------------------------------------------------------------------------------- */

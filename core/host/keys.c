@@ -18,9 +18,12 @@
 #include <sys/stat.h>
 
 #include "encryption/keyring.h"
-#include "host/host_private.h"
+#include "host/candidate.h"
+#include "host/facts.h"
 #include "kvs/persistence.h"
 #include "obs/log.h"
+
+#define FACT_KEY "key" /* the id of the one that encrypts */
 
 static struct keyring *ring;
 /* All guarded by: lock. The lists have no secrets. */
@@ -48,8 +51,22 @@ static int must_encrypt(const struct kvs_plugin *p)
            (p->kind == KVS_KIND_PERSISTENCE && (p->caps & KVS_PERSISTENCE_CAP_DURABLE) != 0);
 }
 
-void kvs__keys_check(struct kvs__conf *c, const struct kvs__node_conf *node, int reads)
+static void check_last_key(struct kvs__candidate *k, const struct key_list *list)
 {
+    char id[KVS_FACT_SIZE];
+
+    if (k->purpose == KVS__TO_CHECK && kvs__fact_get("host", FACT_KEY, id) &&
+        !key_list_has(list, strtoull(id, NULL, 16))) {
+        kvs__object(k, KVS_VERDICT_BLOCKED, NULL,
+                    "node.encryption: lacks key %.16s, which its data is under", id);
+    }
+}
+
+void kvs__keys_check(struct kvs__candidate *k)
+{
+    struct kvs__conf *c = k->c;
+    const struct kvs__node_conf *node = &k->node;
+    int reads = k->purpose == KVS__TO_CHECK && !kvs__conf_is_part(c);
     int has_command = node->key_command.count > 0;
     const char *path = has_command ? "node.encryption.key_command" : "node.encryption.key_file";
     const struct kvs__node *at =
@@ -58,6 +75,7 @@ void kvs__keys_check(struct kvs__conf *c, const struct kvs__node_conf *node, int
     struct kvs_error err = {0};
 
     if (!has_command && !has_file(node)) {
+        check_last_key(k, &list);
         return;
     }
     if (has_command && has_file(node)) {
@@ -68,10 +86,12 @@ void kvs__keys_check(struct kvs__conf *c, const struct kvs__node_conf *node, int
                         "server's own file");
     } else if (!has_command && reads && key_list_read(&list, node->key_file, &err) != 0) {
         kvs__conf_error(c, at, 0, path, "%s", err.msg);
+    } else if (!has_command) {
+        check_last_key(k, &list);
     }
     key_list_clear(&list);
-    for (uint32_t n = 0; n < kvs__instance_count(); n++) {
-        const struct kvs__instance *i = kvs__instance(n);
+    for (uint32_t n = 0; n < k->count; n++) {
+        const struct kvs__instance *i = k->instances[n];
 
         if (must_encrypt(i->plugin) && (!KVS_HAS(i->plugin, rekey) || i->plugin->rekey == NULL)) {
             kvs__conf_error(c, at, 0, path,
@@ -128,8 +148,11 @@ struct key_list kvs__keys_stored(void)
 
 static void tell(const struct key_list *list)
 {
-    KVS__LOG(KVS_LOG_INFO, "host", "encrypting", "key=%016" PRIx64 " other_keys=%u", list->ids[0],
-             list->count - 1);
+    char id[17];
+
+    (void)snprintf(id, sizeof id, "%016" PRIx64, list->ids[0]);
+    kvs__fact_set("host", FACT_KEY, id);
+    KVS__LOG(KVS_LOG_INFO, "host", "encrypting", "key=%s other_keys=%u", id, list->count - 1);
 }
 
 int kvs__keys_open(const struct kvs__node_conf *node, struct kvs_error *err)
@@ -198,6 +221,8 @@ int kvs__keys_verify(const struct kvs__node_conf *node, struct kvs_error *err)
     }
     if (now.count > 0) {
         tell(&now);
+    } else {
+        kvs__fact_set("host", FACT_KEY, "");
     }
     warn_of_exposure(node);
     return 0;

@@ -11,7 +11,6 @@
 #include "base/mem.h"
 #include "host/host_private.h"
 #include "obs/log.h"
-#include "restrictions.h"
 
 #define QUEUE_COUNT 4u
 #define WAITING_MAX 256u /* for each queue */
@@ -514,8 +513,9 @@ static const struct kvs_method METHODS[] = {
     KVS_METHOD("host.login_url", GET, "/v1/login/url", NONE, handle_url, KVS_PARAMS(URL_PARAMS),
                KVS_ANSWERS(URL_ANSWERS), .summary = "Get the address at which a browser signs in"),
     KVS_METHOD("host.login", POST, "/v1/login", NONE, handle_login,
-               .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_AUDITED, .body_types = JSON,
-               .body_schema = "Login", .body_size_max = 8192, KVS_ANSWERS(LOGIN_ANSWERS),
+               .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_AUDITED | KVS_METHOD_SIGNS_IN,
+               .body_types = JSON, .body_schema = "Login", .body_size_max = 8192,
+               KVS_ANSWERS(LOGIN_ANSWERS),
                .summary = "Exchange a password or an authorization code for a pass",
                .help = "A pass is a bearer token that all servers of the cluster accept for "
                        "node.access.pass_time."),

@@ -11,7 +11,7 @@ struct condition {
     struct condition *next;
     char name[96];
     char reason[256];
-    uint32_t ok;
+    uint32_t ok, is_refill; /* is_refill: it counts only for those who ask for it */
 };
 
 static struct condition *conditions; /* guarded by: lock */
@@ -62,18 +62,39 @@ void kvs__ready_set(const char *who, const char *condition, uint32_t ok, const c
     }
 }
 
-int kvs__ready(struct kvs_buf *b)
+void kvs__refilling_set(void *ctx, const char *reason)
+{
+    const struct kvs__instance *i = ctx;
+    struct condition *c;
+    char name[96];
+
+    (void)snprintf(name, sizeof name, "%s.refilled", i->component);
+    (void)pthread_mutex_lock(&lock);
+    c = find_locked(name);
+    if (c != NULL) {
+        c->is_refill = 1;
+        c->ok = reason[0] == '\0';
+        (void)snprintf(c->reason, sizeof c->reason, "%s", reason);
+    }
+    (void)pthread_mutex_unlock(&lock);
+}
+
+int kvs__ready(struct kvs_buf *b, int with_refill)
 {
     int ready = 1;
 
     (void)pthread_mutex_lock(&lock);
     for (const struct condition *c = conditions; c != NULL; c = c->next) {
-        ready = ready && c->ok;
+        ready = ready && (c->ok || (c->is_refill && !with_refill));
     }
     if (b != NULL) {
         kvs_buf_printf(b, "{\"ready\":%s,\"conditions\":[", ready ? "true" : "false");
         for (const struct condition *c = conditions; c != NULL; c = c->next) {
-            kvs_buf_append_str(b, c == conditions ? "{" : ",{");
+            if (c->is_refill && !with_refill) {
+                continue;
+            }
+            kvs_json_comma(b);
+            kvs_buf_append_str(b, "{");
             kvs_json_text(b, "name", c->name);
             kvs_buf_printf(b, ",\"ok\":%s", c->ok ? "true" : "false");
             if (!c->ok) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * SIGHUP: reads the settings again. They are first checked completely, as at startup; if there is
+ * SIGHUP: reads the settings again. They are first judged as for a start (candidate.h); if there is
  * any error, nothing changes, except that deleted tokens end. Then options marked RELOAD are
  * applied plugin by plugin. Options that need a restart keep their values and are listed in the
  * log, in /readyz and as a metric, until they are changed back or the server restarts. */
@@ -8,7 +8,7 @@
 
 #include "base/mem.h"
 #include "base/pages.h"
-#include "host/host_private.h"
+#include "host/candidate.h"
 #include "obs/log.h"
 
 #define NEEDED_SIZE 2000u
@@ -23,6 +23,7 @@ struct needed {
 static struct needed needed; /* guarded by: lock */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct needed found; /* filled while SIGHUP is handled */
+static int has_errors;      /* the settings had some when they were last read */
 
 static void needs_restart(const char *path, const char *option, const char *change)
 {
@@ -89,148 +90,70 @@ static uint32_t keep_fixed(const char *path, const struct kvs_opt *opts, const v
     return changed;
 }
 
-static struct kvs__instance *find(const char *kind, const char *name)
-{
-    for (uint32_t n = 0; n < kvs__instance_count(); n++) {
-        struct kvs__instance *i = kvs__instance(n);
-
-        if (strcmp(kvs_kind_names[i->plugin->kind], kind) == 0 && strcmp(i->name, name) == 0) {
-            return i;
-        }
-    }
-    return NULL;
-}
-
-static void prepare(struct kvs__conf *fresh, const char *kind, struct kvs__node *node)
-{
-    struct kvs__instance *i = find(kind, node->key);
-
-    if (i != NULL) {
-        i->fresh_node = node;
-        i->fresh_conf = kvs__instance_fill(fresh, i, node);
-    } else {
-        /* A new plugin is loaded at the next start. Open it only to report errors in its
-         * settings. */
-        i = kvs__instance_open(fresh, kind, node);
-    }
-    if (i != NULL) {
-        kvs__instance_check_needs(fresh, i, node);
-    }
-}
-
-static void name_added(struct kvs__conf *fresh, const char *kind, struct kvs__node *node)
-{
-    char path[80];
-
-    (void)fresh;
-    if (find(kind, node->key) == NULL) {
-        (void)snprintf(path, sizeof path, "plugins.%s.%s", kind, node->key);
-        needs_restart(path, "", "added");
-    }
-}
-
-static void reload_one(struct kvs__instance *i)
+/* `fresh` has its new settings, or is NULL. */
+static void reload_one(struct kvs__instance *i, const struct kvs__instance *fresh)
 {
     const struct kvs_plugin *p = i->plugin;
     struct kvs_error err = {0};
     uint32_t changed;
 
-    if (i->fresh_conf == NULL) {
-        needs_restart(i->conf_path, "", "removed");
+    if (fresh == NULL || fresh->plugin != p) { /* another file may have other options */
+        needs_restart(i->conf_path, "", fresh == NULL ? "removed" : "replaced");
         return;
     }
-    changed = keep_fixed(i->conf_path, p->opts, i->conf, i->fresh_conf);
+    changed = keep_fixed(i->conf_path, p->opts, i->conf, fresh->conf);
     if (!KVS_HAS(p, reload) || p->reload == NULL || i->state != KVS__STARTED) {
         return;
     }
     /* Call it even if no option changed: certificates on disk may have been renewed. */
-    if (p->reload(i->self, i->fresh_conf, &err) != 0) {
+    if (p->reload(i->self, fresh->conf, &err) != 0) {
         KVS__LOG(KVS_LOG_ERROR, "host", "reload_failed", "plugin=%s error='%s'", i->component,
                  err.msg);
         kvs__finding_set(KVS__RELOAD_FAILED, "has not reloaded %s: %s", i->component, err.msg);
         return;
     }
-    i->conf = i->fresh_conf;
-    i->node = i->fresh_node;
+    i->conf = fresh->conf;
+    i->node = fresh->node;
     KVS__LOG(KVS_LOG_INFO, "host", "reloaded", "plugin=%s options_changed=%u", i->component,
              changed);
 }
 
-/* Reads the section config_server. Problems are reported in c. Returns 0 if there is no such
- * section, or no config server is in use. */
-static int served_read(struct kvs__conf *c, struct kvs__served_conf *ret)
+static const struct kvs__instance *successor(const struct kvs__candidate *k, uint32_t n)
 {
-    const struct kvs__node *section = kvs__node_get(kvs__conf_root(c), "config_server");
-
-    memset(ret, 0, sizeof *ret);
-    if (section != NULL) {
-        kvs__conf_apply(c, section, "config_server", kvs__served_opts, ret);
-    }
-    return section != NULL && kvs__served_now() != NULL;
+    return kvs__candidate_find(k, kvs_slice_str(kvs__instance(n)->component));
 }
 
-/* Reads the settings as a start would, and notes whether that would fail. If they are valid, it
- * fills *ret_node and fresh_conf of the plugins that stay; otherwise it returns NULL. */
-static const struct kvs__access *read_anew(struct kvs__conf *fresh,
-                                           const struct kvs__node_conf *node,
-                                           struct kvs__node_conf *ret_node)
+/* Judges the files, and tells the status. */
+static void judge(const struct kvs__run_args *args, enum kvs__purpose purpose,
+                  struct kvs__candidate *ret)
 {
-    const struct kvs__access *access = NULL;
-    struct kvs__served_conf served;
-    uint32_t threads;
-    char error[400];
-
-    if (fresh == NULL) {
-        return NULL;
+    kvs__candidate_judge(args, purpose, ret);
+    kvs__candidate_publish(ret, purpose == KVS__TO_RELOAD);
+    has_errors = kvs__conf_errors(ret->c) > 0;
+    for (uint32_t n = 0; !has_errors && n < kvs__instance_count(); n++) {
+        kvs__instance(n)->is_dropped = successor(ret, n) == NULL;
     }
-    for (uint32_t n = 0; n < kvs__instance_count(); n++) {
-        kvs__instance(n)->fresh_conf = NULL;
-    }
-    if (!kvs__conf_unreadable(fresh)) {
-        kvs__settings_read(fresh, ret_node, &threads);
-        (void)served_read(fresh, &served);
-        (void)kvs__loader_dirs(&ret_node->plugin_dir); /* where the next start will look */
-        kvs__plugins_each(fresh, prepare);
-        kvs__keys_check(fresh, ret_node, 0);
-        access = kvs__instances_access(fresh, &ret_node->access);
-    }
-    if (access == NULL || kvs__conf_errors(fresh) > 0) {
-        kvs__conf_error_first(fresh, error, sizeof error);
-        kvs__finding_set(KVS__SETTINGS_INVALID, "could not restart: %s", error);
-        return NULL;
-    }
-    for (uint32_t n = 0; n < kvs__instance_count(); n++) {
-        kvs__instance(n)->is_dropped = kvs__instance(n)->fresh_conf == NULL;
-    }
-    if (strcmp(ret_node->id, node->id) != 0 && strcmp(ret_node->data_dir, node->data_dir) == 0) {
-        kvs__finding_set(KVS__SETTINGS_INVALID,
-                         "could not restart: node.id is now '%s', but its data belongs to '%s'",
-                         ret_node->id, node->id);
-    } else {
-        kvs__finding_clear(KVS__SETTINGS_INVALID);
-    }
-    return access;
 }
 
 /* Checks the files without applying them. */
 static void examine(const struct kvs__run_args *args, const struct kvs__node_conf *node)
 {
-    struct kvs__conf *fresh = kvs__served_load(args->conf_path, args->sets, args->set_count);
-    struct kvs__node_conf fresh_node;
+    struct kvs__candidate k;
 
-    kvs__keys_examine(read_anew(fresh, node, &fresh_node) != NULL ? &fresh_node : node);
+    judge(args, KVS__TO_EXAMINE, &k);
+    kvs__keys_examine(has_errors ? node : &k.node);
     kvs__finding_set(KVS__RELOAD_FAILED, NOT_READ);
-    kvs__conf_free(fresh);
+    kvs__conf_free(k.c);
 }
 
-/* A fault may end although no watched file changes: a plugin is installed, or a vault is back.
- * Returns whether settings that were invalid have become valid. */
+/* The verdict may change although no watched file does: a plugin is installed, a vault is back, a
+ * port is taken, or a server joins. Returns whether the last error has gone. */
 static int faults_review(const struct kvs__run_args *args, const struct kvs__node_conf *node,
                          uint64_t now_ms)
 {
     static uint64_t reviewed_ms;
-    struct kvs__node_conf fresh_node;
-    struct kvs__conf *fresh;
+    int had_errors = has_errors;
+    struct kvs__candidate k;
 
     if (now_ms - reviewed_ms < EXAMINE_MS) {
         return 0;
@@ -239,13 +162,12 @@ static int faults_review(const struct kvs__run_args *args, const struct kvs__nod
     if (kvs__finding_stands(KVS__KEYS_UNREADABLE)) {
         kvs__keys_retry(node);
     }
-    if (!kvs__finding_stands(KVS__SETTINGS_INVALID)) {
-        return 0;
+    if (kvs__finding_stands(KVS__SETTINGS_INVALID) || kvs__finding_stands(KVS__SETTINGS_DOUBTFUL) ||
+        kvs__finding_stands(KVS__RESTART_NEEDED) || kvs__finding_stands(KVS__RELOAD_FAILED)) {
+        judge(args, KVS__TO_EXAMINE, &k);
+        kvs__conf_free(k.c);
     }
-    fresh = kvs__served_load(args->conf_path, args->sets, args->set_count);
-    (void)read_anew(fresh, node, &fresh_node);
-    kvs__conf_free(fresh);
-    return !kvs__finding_stands(KVS__SETTINGS_INVALID);
+    return had_errors && !has_errors;
 }
 
 int kvs__reload_is_due(const struct kvs__run_args *args, const struct kvs__node_conf *node)
@@ -286,26 +208,57 @@ static void needed_publish(void)
     }
 }
 
+/* The running plugins keep their addresses, so node.access has to protect these, too. Returns NULL
+ * after adding an error. */
+static const struct kvs__access *access_for_running(struct kvs__candidate *k)
+{
+    struct kvs__instance *running[KVS__INSTANCE_MAX] = {0};
+    const struct kvs__access *access;
+    char why[400];
+
+    for (uint32_t n = 0; n < kvs__instance_count(); n++) {
+        running[n] = kvs__instance(n);
+    }
+    access = kvs__instances_access(k->c, &k->node.access, running, kvs__instance_count());
+    if (!kvs__access_lacks_secret()) {
+        kvs__access_need_secret(k->c, access);
+    }
+    if (kvs__conf_errors(k->c) == 0) {
+        return access;
+    }
+    kvs__conf_error_first(k->c, why, sizeof why);
+    kvs__finding_set(KVS__RELOAD_FAILED, "cannot apply its settings while it runs: %s", why);
+    return NULL;
+}
+
+static void reload_plugins(const struct kvs__candidate *k)
+{
+    for (uint32_t n = 0; n < kvs__instance_count(); n++) {
+        reload_one(kvs__instance(n), successor(k, n));
+    }
+    for (uint32_t n = 0; n < k->count; n++) {
+        if (kvs__instance_find(k->instances[n]->component) == NULL) {
+            needs_restart(k->instances[n]->conf_path, "", "added");
+        }
+        kvs__conf_release(k->c, k->instances[n]);
+    }
+}
+
 void kvs__reload(const struct kvs__run_args *args, struct kvs__conf *c, struct kvs__node_conf *node)
 {
-    struct kvs__conf *fresh = kvs__served_load(args->conf_path, args->sets, args->set_count);
     const struct kvs__access *access;
-    struct kvs__node_conf fresh_node;
-    struct kvs__served_conf served;
+    struct kvs__candidate k;
+    struct kvs__conf *fresh;
     uint32_t changed;
 
     KVS__LOG(KVS_LOG_INFO, "host", "reloading", "file='%s'", args->conf_path);
     (void)kvs__pages_limit_changed(); /* this reload applies it */
-    access = read_anew(fresh, node, &fresh_node);
+    judge(args, KVS__TO_RELOAD, &k);
+    fresh = k.c;
     kvs__finding_clear(KVS__RELOAD_FAILED);
-    if (access != NULL && access->lacks_secret && !kvs__access_lacks_secret()) {
-        kvs__access_need_secret(fresh, access);
-        kvs__finding_set(KVS__RELOAD_FAILED, "lacks node.access.cluster_secret_file");
-    }
-    if (access == NULL || kvs__conf_errors(fresh) > 0) {
-        if (fresh != NULL) {
-            kvs__conf_errors_print(fresh, stderr);
-        }
+    access = has_errors ? NULL : access_for_running(&k);
+    if (access == NULL) {
+        kvs__conf_errors_print(fresh, stderr);
         KVS__LOG(KVS_LOG_ERROR, "host", "reload_refused",
                  "reason='the configuration has errors; nothing changed'");
         kvs__conf_free(fresh);
@@ -314,22 +267,19 @@ void kvs__reload(const struct kvs__run_args *args, struct kvs__conf *c, struct k
         return;
     }
     memset(&found, 0, sizeof found);
-    changed = keep_fixed("node", kvs__node_opts, node, &fresh_node);
-    if (served_read(fresh, &served)) {
-        (void)keep_fixed("config_server", kvs__served_opts, kvs__served_now(), &served);
+    changed = keep_fixed("node", kvs__node_opts, node, &k.node);
+    if (k.served.application != NULL && kvs__served_now() != NULL) {
+        (void)keep_fixed("config_server", kvs__served_opts, kvs__served_now(), &k.served);
     }
-    *node = fresh_node;
+    *node = k.node;
     kvs__settings_show(fresh, node);
     kvs__log_levels_apply(node);
     kvs__tokens_warn(&access->tokens);
     kvs__datadir_note_tokens(node->access.tokens_file);
     kvs__access_apply(access);
     kvs__keys_reload(node);
-    for (uint32_t n = 0; n < kvs__instance_count(); n++) {
-        reload_one(kvs__instance(n));
-    }
+    reload_plugins(&k);
     kvs__trail_review();
-    kvs__plugins_each(fresh, name_added);
     needed_publish();
     /* The new tree now belongs to c, because instances and `node` point into it. */
     kvs__conf_adopt(c, fresh);

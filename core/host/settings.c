@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Reads the settings of the server, and loads all settings including those of plugins. */
+ * Reads the settings of the server: the section `node`. */
 #include <stdatomic.h>
 #include <stdlib.h>
 
@@ -204,38 +204,4 @@ void kvs__settings_show(struct kvs__conf *c, const struct kvs__node_conf *node)
 const struct kvs__settings *kvs__settings_now(void)
 {
     return atomic_load_explicit(&shown, memory_order_acquire);
-}
-
-int kvs__settings_load(const struct kvs__run_args *args, int is_check, struct kvs__conf **ret_c,
-                       struct kvs__node_conf *node, uint32_t *ret_threads,
-                       const struct kvs__access **ret_access)
-{
-    struct kvs__conf *c = args->is_part
-                              ? kvs__conf_load_part(args->conf_path)
-                              : kvs__served_load(args->conf_path, args->sets, args->set_count);
-
-    if (c == NULL) {
-        (void)fputs("kvsd: out of memory\n", stderr);
-        return 1;
-    }
-    /* If a file cannot be parsed, further errors would only distract. */
-    if (!kvs__conf_unreadable(c)) {
-        kvs__settings_read(c, node, ret_threads);
-        (void)kvs__loader_dirs(&node->plugin_dir);
-        kvs__instances_load(c);
-        kvs__layouts_find(c, &node->plugin_releases);
-        kvs__keys_check(c, node, is_check && !args->is_part);
-        *ret_access = args->is_part ? NULL : kvs__instances_access(c, &node->access);
-        if (*ret_access != NULL && is_check) {
-            kvs__access_need_secret(c, *ret_access);
-        }
-    }
-    *ret_c = c;
-    if (kvs__conf_errors(c) == 0) {
-        return 0;
-    }
-    kvs__conf_errors_print(c, stderr);
-    (void)fprintf(stderr, "kvsd: %u error%s in the configuration\n", kvs__conf_errors(c),
-                  kvs__conf_errors(c) == 1 ? "" : "s");
-    return 2;
 }

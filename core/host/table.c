@@ -8,6 +8,7 @@
 #include "base/groups.h"
 #include "base/mem.h"
 #include "base/pages.h"
+#include "host/facts.h"
 #include "host/host_private.h"
 #include "obs/log.h"
 #include "obs/metrics.h"
@@ -209,6 +210,13 @@ static void table_ready_set(void *ctx, const char *condition, uint32_t ok, const
     const struct kvs__instance *i = ctx;
 
     kvs__ready_set(i->component, condition, ok, reason);
+}
+
+static void table_remember(void *ctx, const char *name, const char *value)
+{
+    const struct kvs__instance *i = ctx;
+
+    kvs__fact_set(i->component, name, value);
 }
 
 static int table_route(void *ctx, struct kvs_request *req)
@@ -422,6 +430,8 @@ void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
         .keys = kvs__keys(),
         .checkup = kvs__checkup,
         .finding = kvs__finding_of_plugin,
+        .remember = table_remember,
+        .refilling_set = kvs__refilling_set,
         .first_level = kvs__datadir_first_level(),
     };
 }

@@ -4,16 +4,17 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "host/host_private.h"
+#include "host/candidate.h"
 
-static void print_config(struct kvs__conf *c, const struct kvs__node_conf *node)
+static void print_config(const struct kvs__candidate *k)
 {
     struct kvs_buf b;
 
     kvs_buf_init(&b, kvs__mem_host(), &kvs__mem_core);
-    kvs__conf_print(&b, kvs__node_get(kvs__conf_root(c), "node"), "node", kvs__node_opts, node);
-    for (uint32_t i = 0; i < kvs__instance_count(); i++) {
-        const struct kvs__instance *in = kvs__instance(i);
+    kvs__conf_print(&b, kvs__node_get(kvs__conf_root(k->c), "node"), "node", kvs__node_opts,
+                    &k->node);
+    for (uint32_t i = 0; i < k->count; i++) {
+        const struct kvs__instance *in = k->instances[i];
 
         if (in->plugin->opts == NULL || in->plugin->opts->type == KVS_OPT_END) {
             kvs_buf_printf(&b, "%s: {}\n", in->conf_path);
@@ -26,18 +27,27 @@ static void print_config(struct kvs__conf *c, const struct kvs__node_conf *node)
 
 int kvs__check(const struct kvs__run_args *args, int print)
 {
-    struct kvs__node_conf node;
-    const struct kvs__access *access;
-    struct kvs__conf *c = NULL;
-    uint32_t threads;
-    int rc = kvs__settings_load(args, !print, &c, &node, &threads, &access);
+    char origin[KVS__CONF_ORIGIN_SIZE];
+    struct kvs__candidate k;
+    int rc;
 
-    if (rc == 0 && print) {
-        print_config(c, &node);
-    } else if (rc == 0) {
-        (void)printf("%s: ok, %u plugins\n", args->conf_path, kvs__instance_count());
+    kvs__candidate_judge(args, print ? KVS__TO_PRINT : KVS__TO_CHECK, &k);
+    for (const struct kvs__objection *o = k.objections; o != NULL; o = o->next) {
+        if (o->verdict > KVS_VERDICT_DOUBTFUL) {
+            kvs__conf_error(k.c, o->at, 0, "", "%s", o->text);
+        } else {
+            (void)fprintf(stderr, "%s: warning: %s\n",
+                          o->at == NULL ? args->conf_path : kvs__conf_origin(o->at, origin),
+                          o->text);
+        }
     }
-    kvs__conf_free(c);
+    rc = kvs__candidate_errors_print(&k);
+    if (rc == 0 && print) {
+        print_config(&k);
+    } else if (rc == 0) {
+        (void)printf("%s: ok, %u plugins\n", args->conf_path, k.count);
+    }
+    kvs__conf_free(k.c);
     return rc;
 }
 

@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Reads and judges a whole configuration; see candidate.h. */
+#include "host/candidate.h"
+
+#include <stdlib.h>
+
+#include "host/facts.h"
+#include "obs/log.h"
+
+static void data_look(struct kvs__candidate *k)
+{
+    if (k->node.data_dir == NULL || k->node.id == NULL) {
+        return;
+    }
+    kvs__datadir_look(k->node.data_dir, k->node.id, &k->data);
+    if (k->purpose < KVS__TO_EXAMINE) { /* later, the running plugins keep them up to date */
+        kvs__facts_read(k->node.data_dir);
+    }
+    k->node.access.has_peers = (uint32_t)kvs__fact_get(NULL, KVS_FACT_PEERS, NULL);
+}
+
+static void read_all(struct kvs__candidate *k)
+{
+    const struct kvs__node *served = kvs__node_get(kvs__conf_root(k->c), "config_server");
+    int is_whole = !kvs__conf_is_part(k->c), is_reviewed = is_whole && k->purpose != KVS__TO_PRINT;
+
+    kvs__settings_read(k->c, &k->node, &k->threads);
+    if (served != NULL && k->purpose >= KVS__TO_EXAMINE) { /* a start has read it to fetch them */
+        kvs__conf_apply(k->c, served, "config_server", kvs__served_opts, &k->served);
+    }
+    if (is_reviewed) {
+        data_look(k);
+    }
+    (void)kvs__loader_dirs(&k->node.plugin_dir);
+    kvs__instances_load(k);
+    kvs__layouts_find(k);
+    kvs__keys_check(k);
+    if (is_whole) {
+        k->access = kvs__instances_access(k->c, &k->node.access, k->instances, k->count);
+    }
+    if (is_reviewed && kvs__conf_errors(k->c) == 0) {
+        kvs__review(k);
+    }
+}
+
+void kvs__candidate_judge(const struct kvs__run_args *args, enum kvs__purpose purpose,
+                          struct kvs__candidate *ret)
+{
+    *ret = (struct kvs__candidate){.purpose = purpose, .threads = 1};
+    ret->c = args->is_part ? kvs__conf_load_part(args->conf_path)
+                           : kvs__served_load(args->conf_path, args->sets, args->set_count);
+    if (ret->c == NULL) {
+        (void)fputs("kvsd: out of memory while reading the settings\n", stderr);
+        exit(1);
+    }
+    /* If a file cannot be parsed, further errors would only distract. */
+    if (!kvs__conf_unreadable(ret->c)) {
+        read_all(ret);
+    }
+    if (kvs__conf_errors(ret->c) > 0) {
+        ret->verdict = KVS_VERDICT_REFUSED;
+    } else if (ret->objections != NULL) {
+        ret->verdict = ret->objections->verdict;
+    }
+}
+
+struct kvs__instance *kvs__candidate_find(const struct kvs__candidate *k,
+                                          struct kvs_slice component)
+{
+    for (uint32_t n = 0; n < k->count; n++) {
+        if (kvs_slice_eq_str(component, k->instances[n]->component)) {
+            return k->instances[n];
+        }
+    }
+    return NULL;
+}
+
+int kvs__candidate_errors_print(const struct kvs__candidate *k)
+{
+    uint32_t count = kvs__conf_errors(k->c);
+
+    if (count == 0) {
+        return 0;
+    }
+    kvs__conf_errors_print(k->c, stderr);
+    (void)fprintf(stderr, "kvsd: %u error%s in the configuration%s\n", count, count == 1 ? "" : "s",
+                  k->verdict < KVS_VERDICT_BLOCKED ? ": the server would start, but could not serve"
+                                                   : "");
+    return 2;
+}
+
+void kvs__candidate_publish(const struct kvs__candidate *k, int logs)
+{
+    char why[400] = "";
+
+    if (kvs__conf_errors(k->c) > 0) {
+        kvs__conf_error_first(k->c, why, sizeof why);
+    } else if (k->objections != NULL) {
+        (void)snprintf(why, sizeof why, "%.399s", k->objections->text);
+    }
+    if (k->verdict > KVS_VERDICT_DOUBTFUL) {
+        kvs__finding_set(KVS__SETTINGS_INVALID, "could not restart%s: %s",
+                         k->verdict < KVS_VERDICT_BLOCKED ? " and serve" : "", why);
+    } else {
+        kvs__finding_clear(KVS__SETTINGS_INVALID);
+    }
+    if (k->verdict == KVS_VERDICT_DOUBTFUL) {
+        kvs__finding_set(KVS__SETTINGS_DOUBTFUL, "has a doubtful setting: %s", why);
+    } else {
+        kvs__finding_clear(KVS__SETTINGS_DOUBTFUL);
+    }
+    for (const struct kvs__objection *o = k->objections; logs && o != NULL; o = o->next) {
+        kvs__log(KVS_LOG_WARN, "host",
+                 o->verdict == KVS_VERDICT_DOUBTFUL ? "settings_doubtful" : "settings_invalid",
+                 "reason='%s'", o->text);
+    }
+}
