@@ -108,8 +108,12 @@ void store_close(struct store *s)
 
 int store_get(struct store *s, const char *name, struct kvs_buf *out, struct kvs_error *err)
 {
+    int rc;
+
     kvs_buf_clear(out);
-    return s->ops->get(s, name, out, err);
+    rc = s->ops->get(s, name, out, err);
+    s->read_bytes = out->len;
+    return rc;
 }
 
 int store_put(struct store *s, const char *name, struct kvs_slice bytes, enum store_mode mode,

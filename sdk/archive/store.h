@@ -35,6 +35,7 @@ struct store {
     /* S3: requests that fail or time out are repeated for this long. 0: only a few times, for a
      * caller that tries again by itself. */
     uint64_t patience_ms;
+    uint64_t read_bytes; /* by the last store_get */
     /* For archive.c. The owner sets the keys, which are the host's at first, and the id of the one
      * for new files, or 0. */
     const struct kvs_keys *keys;

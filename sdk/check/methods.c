@@ -71,7 +71,7 @@ static void param_sane(const struct kvs_method *m, const struct kvs_param *p)
     CHECK(p->type >= KVS_PARAM_BYTES && p->type <= KVS_PARAM_TTL,
           "%s: parameter '%s': unknown type %u", m->name, p->name, p->type);
     CHECK((p->flags & ~(KVS_PARAM_REQUIRED | KVS_PARAM_REPEAT | KVS_PARAM_REST | KVS_PARAM_LIST |
-                        KVS_PARAM_WAIT)) == 0,
+                        KVS_PARAM_WAIT | KVS_PARAM_SCOPE | KVS_PARAM_TABLE | KVS_PARAM_KEY)) == 0,
           "%s: parameter '%s': unknown flags", m->name, p->name);
     CHECK(p->type == KVS_PARAM_DURATION || (p->flags & KVS_PARAM_WAIT) == 0,
           "%s: parameter '%s' says how long to wait, but is not a duration", m->name, p->name);
@@ -84,6 +84,8 @@ static void param_sane(const struct kvs_method *m, const struct kvs_param *p)
           "%s: path parameter '%s' has a default or repeats", m->name, p->name);
     CHECK(p->place == KVS_IN_PATH || (p->flags & KVS_PARAM_REST) == 0,
           "%s: parameter '%s' takes the rest of a path, but is not in it", m->name, p->name);
+    CHECK(p->place == KVS_IN_PATH || (p->flags & (KVS_PARAM_SCOPE | KVS_PARAM_TABLE)) == 0,
+          "%s: parameter '%s' is the table or scope, but is not in the path", m->name, p->name);
     CHECK((p->flags & KVS_PARAM_REQUIRED) == 0 || p->fallback == NULL,
           "%s: parameter '%s' is required and has a default", m->name, p->name);
     if (p->fallback != NULL) {

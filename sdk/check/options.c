@@ -124,8 +124,13 @@ static void option_sane(const struct kvs_opt *o, uint64_t conf_size)
           o->name == NULL ? "" : o->name);
     CHECK(o->type <= KVS_OPT_LIST, "option '%s': unknown type %u", o->name, o->type);
     CHECK((o->flags & ~(KVS_OPT_REQUIRED | KVS_OPT_SECRET | KVS_OPT_RELOAD | KVS_OPT_COMMAS |
-                        KVS_OPT_MAP)) == 0,
+                        KVS_OPT_MAP | KVS_OPT_SHARED | KVS_OPT_LISTENS | KVS_OPT_PEERS)) == 0,
           "option '%s': unknown flags", o->name);
+    CHECK(o->type == KVS_OPT_STR || o->type == KVS_OPT_LIST ||
+              (o->flags & (KVS_OPT_LISTENS | KVS_OPT_PEERS)) == 0,
+          "option '%s' has addresses, but is neither a string nor a list", o->name);
+    CHECK((o->flags & KVS_OPT_SHARED) == 0 || (o->flags & KVS_OPT_SECRET) == 0,
+          "option '%s': servers cannot compare a secret", o->name);
     CHECK(o->help != NULL && o->help[0] != '\0', "option '%s': has no help", o->name);
     CHECK(o->offset <= conf_size && size <= conf_size - o->offset,
           "option '%s': its field lies outside of conf_size", o->name);

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 # libkvs-client.so for programs, and its objects for unit tests, which need internal functions.
-file(GLOB sources CONFIGURE_DEPENDS *.c)
+file(GLOB sources CONFIGURE_DEPENDS *.c wire/*.c)
 add_library(kvs-client-objects OBJECT ${sources})
 set_target_properties(kvs-client-objects PROPERTIES C_VISIBILITY_PRESET default)
 target_include_directories(kvs-client-objects PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})

@@ -371,7 +371,7 @@ static void look_at_problem(struct call *call)
     int rc;
 
     answer_problem(call->record, kvs_buf_slice(&call->record->body), f, &leader);
-    if (f->status >= 500) {
+    if (f->status >= 500 || f->status == 429) {
         call->refusal = call->record->r.detail;
     }
     if (is_misdirected(call)) {

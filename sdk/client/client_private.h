@@ -131,6 +131,13 @@ enum call_flag {
     CALL_ALONE = 32,   /* must not use a shared connection (link) */
 };
 
+/* Which addresses of a name an attempt uses. */
+enum addresses {
+    ADDRESSES_READY,   /* those that are not known to be unready */
+    ADDRESSES_SKIPPED, /* the same, and it has skipped one */
+    ADDRESSES_ALL,     /* because the others have failed */
+};
+
 struct call {
     struct call *next, **at; /* links in one of the client's lists */
     struct kvs_client *client;
@@ -178,6 +185,7 @@ struct call {
     /* There was no response in time; silent_before: the same for the previous attempt. */
     int timed_out, silent_before;
     int sent; /* a server may have received the request */
+    enum addresses addresses;
     struct facts facts;
     uint64_t map_version; /* version of the map in the response; 0: none */
     int placed;           /* the response names a partition, so it comes from a storage server */
@@ -390,6 +398,11 @@ struct wire {
     struct kvs_buf request; /* the last request that was written */
     char in[32768];         /* for received bytes */
 };
+
+/* Whether the attempt must not connect to this address of its server. */
+int address_skip(struct call *call, const struct curl_sockaddr *address);
+/* Learns from `facts` of a transfer of libcurl. Returns whether to repeat it at once. */
+int address_try_another(struct call *call);
 
 uint64_t wire_now_ns(void);
 uint64_t wire_now_ms(void);

@@ -8,9 +8,11 @@
 #include "kvs/client.h"
 #include "kvs/support.h"
 
-#define MAP_SERVERS_MAX 4096u
-#define MAP_URL_SIZE    256u
-#define MAP_ID_SIZE     128u
+#define MAP_SERVERS_MAX  4096u
+#define MAP_URL_SIZE     256u
+#define MAP_ID_SIZE      128u
+#define MAP_ADDRESS_SIZE 46u
+#define MAP_UNREADY_MAX  8u
 
 enum server_kind {
     SERVER_METADATA = 1, /* provides the map and the methods for the cluster */
@@ -37,6 +39,8 @@ struct server {
     struct plain *plain;    /* the connections of plain.c to this server */
     struct link *link;      /* shared connection of mux.c, or NULL */
     uint64_t link_after_ms; /* no other shared connection is opened before this time */
+    char unready[MAP_UNREADY_MAX][MAP_ADDRESS_SIZE]; /* addresses that addresses.c skips */
+    uint32_t unready_count;
 };
 
 struct table {

@@ -5,6 +5,7 @@
 #include "inventory.h"
 
 #include "kvs/batch.h"
+#include "kvs/hashing.h"
 #include "kvs/support.h"
 #include "redis_items.h"
 
@@ -110,9 +111,31 @@ static void scattering_add(struct inventory *v, const json_t *item)
     }
 }
 
+/* Of the item whose partition key is the member from `at` to `end`. */
+static uint32_t partition_of(const struct inventory *v, const char *at, const char *end)
+{
+    const char *colon = find(at, end, ':');
+    char room[KVS_KEY_SIZE_MAX + 1];
+    struct kvs_slice key;
+    size_t len = 0;
+
+    if (v->count == 1 || colon - at < 2 || end - colon < 3 || v->roots == 0 ||
+        v->count % v->roots != 0) {
+        return 0;
+    }
+    key = kvs_slice(colon + 2, (size_t)(end - colon) - 3);
+    if ((colon[-2] == '4' ? kvs_base64_decode(key, room, sizeof room, &len)
+                          : kvs_json_unescape(key, room, sizeof room, &len)) == 0) {
+        key = kvs_slice(room, len);
+    }
+    return v->has_slots ? redis_item_partition(key, v->count)
+                        : kvs_hash_bucket2(key, v->seed, v->roots, v->count);
+}
+
 static void line_add(struct inventory *v, const char *at, const char *end, uint64_t now_ms)
 {
     uint64_t sizes[MEMBERS];
+    const char *ends[MEMBERS];
 
     if (begins(at, end, SPECIAL_START) && at + strlen(SPECIAL_START) < end &&
         strchr(SPECIAL_NEXT, at[strlen(SPECIAL_START)]) != NULL) {
@@ -124,10 +147,19 @@ static void line_add(struct inventory *v, const char *at, const char *end, uint6
     }
     for (size_t i = 0; i < MEMBERS; i++) {
         sizes[i] = member_pass(&at, end);
+        ends[i] = at;
     }
-    if (!has_expired(at, end, now_ms)) {
-        v->items++;
-        v->bytes += sizes[MEMBER_KEY] + sizes[MEMBER_VALUE];
+    if (has_expired(at, end, now_ms)) {
+        return;
+    }
+    v->items++;
+    v->bytes += sizes[MEMBER_KEY] + sizes[MEMBER_VALUE];
+    if (v->count > 0) {
+        struct inventory_size *size =
+            &v->sizes[partition_of(v, ends[MEMBER_KEY], ends[MEMBER_PARTITION_KEY])];
+
+        size->items++;
+        size->bytes += sizes[MEMBER_KEY] + sizes[MEMBER_VALUE];
     }
 }
 
@@ -153,6 +185,17 @@ json_t *inventory_json(const struct inventory *v)
     }
     return json_pack("{s:I, s:I, s:O*, s:o*}", "items", (json_int_t)v->items, "bytes",
                      (json_int_t)v->bytes, "libraries", v->libraries, "scattered_by", counts);
+}
+
+json_t *inventory_sizes(const struct inventory *v)
+{
+    json_t *list = json_array();
+
+    for (uint32_t i = 0; i < v->count; i++) {
+        (void)json_array_append_new(list, json_pack("[I, I]", (json_int_t)v->sizes[i].items,
+                                                    (json_int_t)v->sizes[i].bytes));
+    }
+    return list;
 }
 
 void inventory_fini(struct inventory *v)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * The sizes of leaves, in which small members of Redis collections share an item. procedure-redis
- * writes them (store/leaves/leaves.h); storage and kvsctl estimate what they save. */
+ * writes them (store/leaves/leaves.h); kvsctl estimates what they save. */
 #ifndef REDIS_LEAVES_H
 #define REDIS_LEAVES_H
 

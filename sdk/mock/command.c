@@ -91,7 +91,7 @@ int kvs_mock_command_run(struct kvs_mock_command *test, const struct kvs_slice *
                          struct kvs_buf *reply)
 {
     struct run r = {{sizeof r.call, argc, test->protocol == 3 ? 3 : 2, 0, argv, test->now_ms, reply,
-                     run_call, run_spend, run_alloc},
+                     run_call, run_spend, run_alloc, NULL, NULL, NULL},
                     .test = test};
     const struct kvs_command *row = row_find(test->ops, &r.call);
     size_t at = reply->len;

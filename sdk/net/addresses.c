@@ -12,6 +12,7 @@
 #include <net/if.h>
 #include <netdb.h>
 #include <netinet/in.h>
+#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -21,6 +22,7 @@
 #include "kvs/support.h"
 
 #define BACKLOG           65535 /* the system lowers it to net.core.somaxconn */
+#define CONNECT_MS        1000
 #define HOST_SIZE         256u
 #define ADVERTISE_LEN_MAX 120u /* the metadata map has no room for longer addresses */
 
@@ -329,6 +331,54 @@ static int bind_one(const struct addrinfo *info, int dual, int shared, int *ret_
     }
     *ret_fd = fd;
     return 0;
+}
+
+int kvs_listen_try(const char *address, struct kvs_error *err)
+{
+    struct addrinfo *info = NULL;
+    int dual = 0, fd = -1, rc = resolve(address, &(struct kvs_str_list){0}, &info, &dual, err);
+
+    if (rc == 0) {
+        rc = bind_one(info, dual, 0, &fd, err);
+        freeaddrinfo(info);
+    }
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return rc;
+}
+
+static int accepts(const struct addrinfo *info)
+{
+    struct pollfd p = {socket(info->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0),
+                       POLLOUT, 0};
+    int does = p.fd >= 0 &&
+               (connect(p.fd, info->ai_addr, info->ai_addrlen) == 0 || errno == EINPROGRESS) &&
+               poll(&p, 1, CONNECT_MS) == 1 && (p.revents & POLLERR) == 0;
+
+    if (p.fd >= 0) {
+        (void)close(p.fd);
+    }
+    return does;
+}
+
+int kvs_address_accepts(const char *address)
+{
+    const char *scheme = strstr(address, "://"), *port = NULL;
+    struct addrinfo *all = NULL;
+    char host[HOST_SIZE];
+    int does = 0;
+
+    if (split(scheme == NULL ? address : scheme + 3, host, &port, NULL) != 0) {
+        return 1;
+    }
+    if (getaddrinfo(host, port, &(struct addrinfo){.ai_socktype = SOCK_STREAM}, &all) == 0) {
+        for (const struct addrinfo *info = all; info != NULL && !does; info = info->ai_next) {
+            does = accepts(info);
+        }
+        freeaddrinfo(all);
+    }
+    return does;
 }
 
 int kvs_listen_open(const char *address, const struct kvs_str_list *all, uint16_t *port,

@@ -11,6 +11,8 @@
 
 #include "kvs/net.h"
 #include "kvs/support.h"
+#include "refusals.h"
+#include "reserve.h"
 
 #define ACCEPTS_PER_TURN 16u
 #define ACCEPTS_AT_CLOSE 1024u
@@ -32,6 +34,7 @@ struct acceptor {
     int fd;
     struct kvs_watch *watch;
     struct kvs_timer *rest;
+    struct kvs_refusals refusals;
 };
 
 struct kvs_listeners {
@@ -40,12 +43,13 @@ struct kvs_listeners {
     struct acceptor *acceptors;
     _Atomic uint32_t url_count; /* its release publishes a URL to url_at */
     char urls[URLS_MAX][KVS_URL_SIZE];
+    char ports[KVS_FACT_SIZE];
 };
 
 /* ---- on a loop ------------------------------------------------------------------------------- */
 
 /* Returns 0, or the errno that has ended it early. */
-static int accept_some(const struct acceptor *a, uint32_t count)
+static int accept_some(struct acceptor *a, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
         struct sockaddr_storage at;
@@ -55,6 +59,11 @@ static int accept_some(const struct acceptor *a, uint32_t count)
 
         if (fd < 0) {
             return errno;
+        }
+        if (kvs_descriptor_use(fd) == KVS_FOR_SERVER) {
+            kvs_refused_for_reserve(&a->refusals, a->host);
+            (void)close(fd);
+            continue;
         }
         kvs_address_text((const struct sockaddr *)&at, len, peer, sizeof peer);
         a->accept(a->arg, a->loop, fd, peer);
@@ -79,6 +88,7 @@ static void on_ready(void *arg, uint32_t events)
     (void)events;
     if (error == EMFILE || error == ENFILE || error == ENOBUFS || error == ENOMEM) {
         KVS_LOG(host, KVS_LOG_WARN, "accept_failed", "error='%s' next='retrying'", strerror(error));
+        kvs_refused_by_system(&a->refusals, host, error);
         host->watch_modify(host->ctx, a->watch, 0); /* or it would keep waking the loop */
         a->rest = host->timer_start(host->ctx, REST_MS, 0, on_rested, a);
     }
@@ -126,6 +136,7 @@ struct kvs_listeners *kvs_listeners_new(const struct kvs_host *host,
     all->host = host;
     all->listen = listen;
     all->advertise = advertise;
+    kvs_reach_remember(host, listen, advertise->count > 0 ? advertise->items[0] : "");
     return all;
 }
 
@@ -151,6 +162,7 @@ int kvs_listeners_open(struct kvs_listeners *all, const struct kvs_listener *lis
     uint32_t n = atomic_load_explicit(&all->url_count, memory_order_relaxed);
     char address[ADDRESS_SIZE] = "";
     char *url = listener->ret_url;
+    size_t len = strlen(all->ports);
     uint16_t port = 0;
 
     for (uint32_t loop = 0; loop < all->host->loop_count; loop++) {
@@ -163,6 +175,8 @@ int kvs_listeners_open(struct kvs_listeners *all, const struct kvs_listener *lis
             return rc;
         }
     }
+    (void)snprintf(all->ports + len, sizeof all->ports - len, "%s%u", len > 0 ? " " : "", port);
+    kvs_remember(all->host, KVS_FACT_PORTS, all->ports);
     if (url == NULL && n < URLS_MAX) {
         url = all->urls[n++];
     }

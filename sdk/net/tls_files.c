@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
  * Loads the TLS files of a transport; see kvs/tls.h. */
+#include "kvs/support.h"
 #include "kvs/tls.h"
+#include "tickets.h"
 
 #include <errno.h>
 #include <gnutls/x509.h>
@@ -284,6 +286,25 @@ static void tell_if_early(const struct kvs_host *host, const char *path)
     host->finding(host->ctx, &f);
 }
 
+/* From the last tenth of its lifetime until it has expired. */
+static void tell_ageing(const struct kvs_host *host, const char *path, int64_t expiry_s)
+{
+    int64_t valid_s = time_in(path, gnutls_x509_crt_get_activation_time, 1, NULL);
+    char text[512], when[32];
+    struct kvs_finding f = {
+        .name = "certificate_expires",
+        .advice = "renew it; with kvsctl setup, bundle and apply this machine again",
+        .text = text,
+        .from_ms = (uint64_t)(expiry_s - (valid_s > 0 ? expiry_s - valid_s : 0) / 10) * 1000};
+
+    (void)snprintf(text, sizeof text, "has a certificate that expires at %s: '%s'",
+                   kvs_time_text((uint64_t)expiry_s, when), path);
+    host->finding(host->ctx, &f);
+    f.text = "";
+    f.from_ms = (uint64_t)expiry_s * 1000;
+    host->finding(host->ctx, &f);
+}
+
 /* Open connections hide these faults until the next restart. */
 static void tell_findings(const struct kvs_tls_store *store, const struct kvs_tls_credentials *c)
 {
@@ -297,6 +318,7 @@ static void tell_findings(const struct kvs_tls_store *store, const struct kvs_tl
     }
     tell_ca_expiry(store, c);
     tell_if_early(host, path);
+    tell_ageing(host, path, at);
     why = peers_objection(store, c);
     if (why != NULL) {
         (void)snprintf(text, sizeof text, "has a certificate that %s: '%s'", why, path);
@@ -352,7 +374,8 @@ static uint32_t trust_mark_of(const struct kvs_tls_credentials *c)
 
 int kvs_tls_store_load(struct kvs_tls_store *store, struct kvs_error *err)
 {
-    struct kvs_tls_credentials loaded = {0}, *kept, *former;
+    struct kvs_tls_credentials loaded = {0}, *former;
+    struct kvs_tls_kept *kept;
     int rc;
 
     kvs_reload_on_change(store->host, store->files->certificate);
@@ -369,11 +392,11 @@ int kvs_tls_store_load(struct kvs_tls_store *store, struct kvs_error *err)
     loaded.trust_mark = trust_mark_of(&loaded);
     tell_findings(store, &loaded);
     kept = kvs_xcalloc(store->host, &TAG, sizeof *kept);
-    *kept = loaded;
+    *kept = (struct kvs_tls_kept){loaded, store, kvs_now_ms(store->host)};
     (void)pthread_mutex_lock(&store->lock);
     former = store->current;
-    store->current = kept;
-    __atomic_store_n(&store->trust_mark, kept->trust_mark, __ATOMIC_RELAXED);
+    store->current = &kept->credentials;
+    __atomic_store_n(&store->trust_mark, loaded.trust_mark, __ATOMIC_RELAXED);
     (void)pthread_mutex_unlock(&store->lock);
     kvs_tls_store_unref(store, former);
     show_expiry(store, "certificate", store->files->certificate);
@@ -398,7 +421,7 @@ void kvs_tls_store_unref(struct kvs_tls_store *store, struct kvs_tls_credentials
     /* The last holder sees everything that the others have done. */
     if (c != NULL && __atomic_fetch_sub(&c->holders, 1, __ATOMIC_ACQ_REL) == 1) {
         unload(c);
-        kvs_free(store->host, &TAG, c, sizeof *c);
+        kvs_free(store->host, &TAG, c, sizeof(struct kvs_tls_kept));
     }
 }
 
@@ -406,4 +429,71 @@ void kvs_tls_store_fini(struct kvs_tls_store *store)
 {
     kvs_tls_store_unref(store, store->current);
     (void)pthread_mutex_destroy(&store->lock);
+}
+
+/* ---- review ---------------------------------------------------------------------------------- */
+
+#define FACT_TLS "tls"
+#define FACT_CA  "peer_ca" /* the file in effect, which the other servers are taken to share */
+#define TLS_OFF  "off"
+#define TLS_FITS "on"
+
+/* TLS_OFF, TLS_FITS, or what another server with the same settings would object to. */
+static const char *standing(const struct kvs_tls_files *files, const struct kvs_str_list *advertise)
+{
+    const char *url = advertise->count > 0 ? advertise->items[0] : "", *why = NULL;
+    struct kvs_tls_files trusting = *files;
+    const struct kvs_tls_store store = {.files = &trusting, .address = url};
+    struct kvs_tls_credentials c = {0};
+
+    if (url[0] != '\0' && (strstr(url, "s://") != NULL) != (files->certificate[0] != '\0')) {
+        return "does not fit the scheme of `advertise`";
+    }
+    if (files->certificate[0] == '\0') {
+        return TLS_OFF;
+    }
+    if (load(files, &c, NULL) == 0) {
+        if (files->peer_ca[0] == '\0' && files->client_ca[0] == '\0') {
+            (void)gnutls_certificate_set_x509_system_trust(c.client);
+        }
+        trusting.peer_ca = "the default";
+        why = peers_objection(&store, &c);
+    }
+    unload(&c);
+    return why == NULL ? TLS_FITS : why;
+}
+
+void kvs_tls_remember(const struct kvs_host *host, const struct kvs_tls_files *files,
+                      const struct kvs_str_list *advertise)
+{
+    if (host->remember != NULL) {
+        kvs_remember(host, FACT_TLS, standing(files, advertise));
+        kvs_remember(host, FACT_CA, files->peer_ca);
+    }
+}
+
+void kvs_tls_review(const struct kvs_review *r, uint32_t verdict, const struct kvs_tls_files *files,
+                    const struct kvs_str_list *advertise)
+{
+    const char *was = r->recall(r->ctx, FACT_TLS), *is;
+    int was_on = strcmp(was, TLS_FITS) == 0;
+    struct kvs_tls_files theirs = *files;
+
+    if (!was_on && strcmp(was, TLS_OFF) != 0) {
+        return;
+    }
+    is = standing(files, advertise);
+    theirs.peer_ca = r->recall(r->ctx, FACT_CA);
+    if (was_on && strcmp(is, was) == 0 && strcmp(theirs.peer_ca, files->peer_ca) != 0 &&
+        strcmp(standing(&theirs, advertise), was) != 0) {
+        is = "the present peer_ca does not trust";
+    }
+    if (was_on != (files->certificate[0] != '\0')) {
+        r->object(
+            r->ctx, verdict,
+            "tls.certificate: the other servers %s. To change that, restart all of them together",
+            was_on ? "use TLS" : "do not use TLS");
+    } else if (strcmp(is, was) != 0) {
+        r->object(r->ctx, verdict, "tls.certificate: other servers would refuse one that %s", is);
+    }
 }

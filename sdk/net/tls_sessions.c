@@ -3,14 +3,18 @@
  * The TLS of one connection; see kvs/tls.h. */
 #include <errno.h>
 #include <gnutls/x509.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 
 #include "kvs/access.h"
 #include "kvs/net.h"
-#include "kvs/tls.h"
+#include "tickets.h"
 
-#define TICKET_LIFE_S   3600
+#define TICKET_COUNT    2u
 #define CHECK_PERIOD_NS 200000000u
 #define CHECK_COUNT_MAX 64u /* in a period, since each verifies signatures */
+
+enum unsent { UNSENT_NOTHING, UNSENT_RECORD, UNSENT_TICKETS }; /* of kvs_tls.has_unsent */
 
 /* ---- certificates of clients ----------------------------------------------------------------- */
 
@@ -113,6 +117,12 @@ static int demands_certificate(const struct kvs_tls *tls)
 
 /* ---- the handshake --------------------------------------------------------------------------- */
 
+static int has_tickets(const struct kvs_tls_store *store, const struct kvs_tls_credentials *c)
+{
+    return store->files->client_ca[0] == '\0' &&
+           (int64_t)(store->host->now_ms(store->host->ctx) / 1000) < c->expiry_s;
+}
+
 int kvs_tls_serve(gnutls_session_t session, const struct kvs_tls_store *store,
                   const struct kvs_tls_credentials *c)
 {
@@ -120,9 +130,8 @@ int kvs_tls_serve(gnutls_session_t session, const struct kvs_tls_store *store,
 
     if (store->files->client_ca[0] != '\0') {
         gnutls_certificate_server_set_request(session, GNUTLS_CERT_REQUEST);
-    } else if ((int64_t)(store->host->now_ms(store->host->ctx) / 1000) < c->expiry_s) {
-        gnutls_db_set_cache_expiration(session, TICKET_LIFE_S);
-        rc |= gnutls_session_ticket_enable_server(session, &c->ticket_key);
+    } else if (has_tickets(store, c)) {
+        rc |= kvs_tls_tickets_enable(session, c);
     }
     return rc == 0 ? 0 : KVS_ENOMEM;
 }
@@ -132,7 +141,8 @@ int kvs_tls_open(struct kvs_tls *tls, struct kvs_tls_store *store, uint32_t side
     gnutls_session_t session;
     int rc;
 
-    if (gnutls_init(&session, side | GNUTLS_NONBLOCK | GNUTLS_NO_SIGNAL) < 0) {
+    if (gnutls_init(&session,
+                    side | GNUTLS_NONBLOCK | GNUTLS_NO_SIGNAL | GNUTLS_NO_AUTO_SEND_TICKET) < 0) {
         return KVS_ENOMEM;
     }
     *tls = (struct kvs_tls){
@@ -184,6 +194,13 @@ int kvs_tls_handshake(struct kvs_tls *tls, const char *peer, uint32_t *ret_event
         *ret_why = gnutls_strerror(rc);
         return KVS_EACCES;
     }
+    if (tls->side == GNUTLS_SERVER && has_tickets(tls->store, tls->credentials) &&
+        gnutls_protocol_get_version(tls->session) == GNUTLS_TLS1_3) {
+        tls->has_unsent = UNSENT_TICKETS;
+        /* Nothing else acknowledges this message, and a client may hold its request until then. */
+        (void)setsockopt(gnutls_transport_get_int(tls->session), IPPROTO_TCP, TCP_QUICKACK,
+                         &(int){1}, sizeof(int));
+    }
     return 0;
 }
 
@@ -217,12 +234,34 @@ ssize_t kvs_tls_recv(struct kvs_tls *tls, void *buf, size_t size)
     return outcome(gnutls_record_recv(tls->session, buf, size));
 }
 
-ssize_t kvs_tls_send(struct kvs_tls *tls, const void *buf, size_t len)
+static ssize_t record_send(struct kvs_tls *tls, const void *buf, size_t len)
 {
     /* A call without data sends what GnuTLS has kept, and returns its length. */
-    ssize_t n = tls->has_unsent ? gnutls_record_send(tls->session, NULL, 0)
-                                : gnutls_record_send(tls->session, buf, len);
+    ssize_t n = tls->has_unsent == UNSENT_RECORD ? gnutls_record_send(tls->session, NULL, 0)
+                                                 : gnutls_record_send(tls->session, buf, len);
 
-    tls->has_unsent = (uint32_t)must_wait(n);
+    tls->has_unsent = must_wait(n) ? UNSENT_RECORD : UNSENT_NOTHING;
+    return n;
+}
+
+static void cork_set(const struct kvs_tls *tls, int is_on)
+{
+    (void)setsockopt(gnutls_transport_get_int(tls->session), IPPROTO_TCP, TCP_CORK, &is_on,
+                     sizeof is_on);
+}
+
+/* Tickets leave in one packet with the first reply. A client that only sends would not read earlier
+ * ones, so its close would reset the connection, and discard its requests. */
+ssize_t kvs_tls_send(struct kvs_tls *tls, const void *buf, size_t len)
+{
+    ssize_t n;
+
+    if (tls->has_unsent != UNSENT_TICKETS) {
+        return outcome(record_send(tls, buf, len));
+    }
+    cork_set(tls, 1);
+    n = gnutls_session_ticket_send(tls->session, TICKET_COUNT, 0);
+    n = n < 0 ? n : record_send(tls, buf, len);
+    cork_set(tls, 0);
     return outcome(n);
 }

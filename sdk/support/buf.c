@@ -72,15 +72,20 @@ int kvs_buf_grow(struct kvs_buf *b, size_t n)
 
 void kvs_buf_printf(struct kvs_buf *b, const char *fmt, ...)
 {
+    size_t room = b->failed || b->cap < b->len ? 0 : b->cap - b->len;
     va_list args;
     char *at;
     int n;
 
     va_start(args, fmt);
-    n = vsnprintf(NULL, 0, fmt, args);
+    n = vsnprintf(room > 0 ? b->ptr + b->len : NULL, room, fmt, args);
     va_end(args);
     if (n < 0) {
         b->failed = 1;
+        return;
+    }
+    if ((size_t)n < room) {
+        b->len += (size_t)n;
         return;
     }
     at = kvs_buf_reserve(b, (size_t)n + 1);

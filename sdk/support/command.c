@@ -101,6 +101,40 @@ int kvs_command_do(struct kvs_command_call *c, const struct kvs_slice *argv, uin
     return ret == NULL || kvs_resp_next(&reply, 2, ret);
 }
 
+int kvs_command_get(struct kvs_command_call *c, struct kvs_slice key,
+                    struct kvs_command_string *ret)
+{
+    const struct kvs_slice words[] = {kvs_slice_str("GET"), key};
+    struct kvs_slice reply;
+    struct kvs_resp value;
+
+    *ret = (struct kvs_command_string){0};
+    if (KVS_HAS(c, get) && c->get != NULL) {
+        return c->get(c, key, ret);
+    }
+    if (!c->call(c, words, KVS_ARRAY_COUNT(words), &reply) || !kvs_resp_next(&reply, 2, &value)) {
+        return 0;
+    }
+    if (value.type != KVS_RESP_NULL) {
+        *(value.type == KVS_RESP_ERROR ? &ret->error : &ret->bytes) = value.text;
+    }
+    return 1;
+}
+
+int kvs_command_set(struct kvs_command_call *c, struct kvs_slice key, struct kvs_slice bytes)
+{
+    return KVS_HAS(c, set) && c->set != NULL
+               ? c->set(c, key, bytes)
+               : KVS_DO(c, NULL, kvs_slice_str("SET"), key, bytes, kvs_slice_str("KEEPTTL"));
+}
+
+void kvs_command_approve(struct kvs_command_call *c, struct kvs_slice key)
+{
+    if (KVS_HAS(c, approve) && c->approve != NULL) {
+        c->approve(c, key);
+    }
+}
+
 int kvs_command_arg_is(const struct kvs_command_call *c, uint32_t index, const char *word)
 {
     return index < c->argc && c->argv[index].len == strlen(word) &&

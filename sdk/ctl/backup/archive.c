@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
  * kvsctl archive status: the moments to which tables can be restored, as the cluster reports them
- * or as the files of an archive show them. kvsctl archive forget. */
+ * or as the files of an archive show them. kvsctl archive backup and forget. */
 #include "backup/archived.h"
+#include "files/files.h"
+#include "kvs/levels.h"
+
+#define WISH_US 10000000u /* it is repeated, in case the leader has changed */
 
 static void put_tables(struct ctl *ctl, const json_t *tables)
 {
@@ -15,7 +19,7 @@ static void put_tables(struct ctl *ctl, const json_t *tables)
     {
         has_histories |= u_of(o, "history") > 1;
     }
-    table_begin(&t, ctl, "TABLE|FROM|UNTIL|>AGE|CLUSTER|>HISTORY");
+    table_begin(&t, ctl, "TABLE|FROM|UNTIL|>AGE|CLUSTER|>HISTORY|VERIFIED|>TO READ");
     json_array_foreach(tables, i, o)
     {
         uint64_t until_ms = u_of(o, "until"), now = now_ms();
@@ -28,7 +32,10 @@ static void put_tables(struct ctl *ctl, const json_t *tables)
                   has(o, "from") ? span_text(ctl, now > until_ms ? (now - until_ms) / 100 * 100 : 0)
                                  : NULL,
                   has(o, "cluster") ? textf(ctl, "%.8s", s_of(o, "cluster")) : NULL,
-                  has_histories ? textf(ctl, "%" PRIu64, u_of(o, "history")) : NULL);
+                  has_histories ? textf(ctl, "%" PRIu64, u_of(o, "history")) : NULL,
+                  has(o, "verified_at") ? moment_text(ctl, u_of(o, "verified_at") / 1000 * 1000)
+                                        : NULL,
+                  has(o, "restore_bytes") ? bytes_text(ctl, u_of(o, "restore_bytes")) : NULL);
     }
     table_print_below(&t);
 }
@@ -68,7 +75,9 @@ static enum outcome status_of_cluster(struct ctl *ctl)
     }
     json_array_foreach(reports, i, o)
     {
-        how = json_is_true(json_object_get(o, "late")) || has(o, "error") ? TROUBLE : how;
+        how = json_is_true(json_object_get(o, "late")) || has(o, "error") || has(o, "incomplete")
+                  ? TROUBLE
+                  : how;
         if (for_people(ctl)) {
             (void)fputs(i == 0 ? "" : "\n", stdout);
             put_report(ctl, o);
@@ -129,6 +138,88 @@ static enum outcome status_run(struct ctl *ctl)
     return session_open(ctl) == DONE ? status_of_cluster(ctl) : ctl->outcome;
 }
 
+/* How the archives are doing with a backup that was asked for. */
+struct wish {
+    const json_t *done; /* the table in a report, if all that have it are done */
+    const char *error;  /* why one is not, or NULL */
+    int is_archived;
+};
+
+static struct wish wish_look(struct ctl *ctl, const char *table, uint64_t after_ms)
+{
+    const json_t *reports = json_object_get(
+                     ctl_peek(ctl, NULL, "/v1/cluster/archives", ctl->timeout_ms), "archives"),
+                 *report;
+    struct wish w = {.error = reports == NULL ? "the cluster does not respond" : NULL};
+    int waits = 0;
+    size_t i;
+
+    json_array_foreach(reports, i, report)
+    {
+        const json_t *t = find_in(json_object_get(report, "tables"), "name", table);
+
+        w.is_archived |= t != NULL;
+        if (u_of(t, "backup_began_at") > after_ms && u_of(t, "until") >= u_of(t, "backup_at")) {
+            w.done = t;
+        } else {
+            waits |= t != NULL;
+            if (has(t, "failing") ||
+                (has(report, "error") && json_array_size(json_object_get(report, "tables")) == 0)) {
+                w.error =
+                    has(report, "error") ? s_of(report, "error") : "the archive cannot take it";
+            }
+        }
+    }
+    w.done = waits ? NULL : w.done;
+    return w;
+}
+
+static enum outcome backup_await(struct ctl *ctl, const char *table)
+{
+    const char *path = path_of(ctl, "/v1/tables/%s/archive", table);
+    const json_t *asked = ctl_send(ctl, "POST", path, NULL);
+    uint64_t after_ms = u_of(asked, "after"), asked_us = mono_us(), fine_us = asked_us;
+    size_t document_count = json_array_size(ctl->documents);
+
+    while (asked != NULL) {
+        struct wish w = wish_look(ctl, table, after_ms);
+
+        live(ctl, w.done != NULL ? "" : textf(ctl, "%s  waiting for its backup", table));
+        if (w.done != NULL) {
+            tell(ctl, "the archive has a backup of %s from %s", table,
+                 moment_text(ctl, u_of(w.done, "backup_at")));
+            if (!for_people(ctl)) {
+                put_one(ctl, w.done, "name");
+            }
+            return DONE;
+        }
+        fine_us = w.is_archived && w.error == NULL ? mono_us() : fine_us;
+        if (!pause_before(fine_us + ctl->timeout_ms * 1000)) {
+            return w.error != NULL
+                       ? fail(ctl, TROUBLE, "%s has no new backup yet: %s", table, w.error)
+                       : fail(ctl, REFUSED,
+                              "no server archives %s: check plugins.service.backup.tables", table);
+        }
+        while (json_array_remove(ctl->documents, document_count) == 0) { /* this may take hours */
+        }
+        if (mono_us() > asked_us + WISH_US) {
+            asked = ctl_send(ctl, "POST", textf(ctl, "%s?after=%" PRIu64, path, after_ms), NULL);
+            asked_us = mono_us();
+        }
+    }
+    return ctl->outcome;
+}
+
+static enum outcome backup_run(struct ctl *ctl)
+{
+    enum outcome how = level_demand(ctl, KVS_LEVEL_CLAIMS, "backups on request need kvs 0.9.0");
+
+    for (size_t i = 0; i < ctl->line.word_count && how == DONE; i++) {
+        how = backup_await(ctl, ctl->line.words[i]);
+    }
+    return how;
+}
+
 static enum outcome forget_run(struct ctl *ctl)
 {
     ctl->act = "the archives were forgotten";
@@ -151,6 +242,8 @@ const struct command ARCHIVE_COMMANDS[] = {
      "kvsctl archive status /srv/archive\n"
      "kvsctl archive status s3://backups/shop --s3-endpoint https://s3.example.org",
      status_run, COMMAND_FIRST | COMMAND_LOCAL, NULL},
+    {"archive", "backup", "TABLE..", "have the archive take a backup now, and wait for it", NULL,
+     "kvsctl archive backup orders", backup_run, 0, NULL},
     {"archive", "forget", "", "stop expecting an archive that no server writes", NULL,
      "kvsctl archive forget", forget_run, 0, NULL},
     {.noun = NULL},

@@ -10,7 +10,7 @@
  *   unpack.c   reads a backup and the changes up to a moment
  *   ahead.c    fetches the files of changes before they are needed
  *   fold.c     reduces them to the last state of each item
- *   archive.c  kvsctl archive status and forget */
+ *   archive.c  kvsctl archive status, backup and forget */
 #ifndef CTL_ARCHIVED_H
 #define CTL_ARCHIVED_H
 
@@ -68,10 +68,15 @@ struct archive {
     struct store *twins[AHEAD_COUNT]; /* for ahead.c; NULL until they are needed */
     struct range *ranges;             /* [count], sorted by table */
     size_t count;
-    json_t *progress;    /* by cluster: `series` of its file */
-    json_t *missing;     /* as names of members: the tables that whole_tables had to leave out */
-    const json_t *setup; /* the head of the file that setup_read has read, or NULL */
-    struct file folded;  /* the temporary file; fd is -1 until it is needed */
+    json_t *progress;       /* by cluster: `series` of its file */
+    json_t *missing;        /* as names of members: the tables that had to be left out */
+    const json_t *setup;    /* the head of the file that setup_read has read, or NULL */
+    struct file folded;     /* the temporary file; fd is -1 until it is needed */
+    uint64_t scratch_bytes; /* the most that temporary files have taken */
+    /* After a failure of range_unpack: a file of that table is missing or damaged, and the latest
+     * moment that does not need it, or 0. */
+    int is_damaged;
+    uint64_t intact_ms;
 };
 
 int is_archive(struct ctl *ctl, const char *where);
@@ -171,6 +176,7 @@ struct fold;
 int scratch_open(struct ctl *ctl, struct file *file);
 struct fold *fold_new(struct ctl *ctl); /* NULL after printing the reason */
 void fold_free(struct fold *f);
+uint64_t fold_peak_bytes(const struct fold *f); /* on disk, together with the result */
 /* The steps that follow were written under this definition of the table. */
 void fold_define(struct fold *f, const json_t *definition);
 /* Adds a step. Those of an item must come in their order. */

@@ -10,7 +10,7 @@
  *   single.c    reads the single file that the API returns as the backup of a table
  *   level.c     finds data that the cluster is too old for
  *   write.c     writes the items of a backup to a table
- *   backup.c    the command; restore.h has the files of the other one
+ *   backup.c    the command; ../restore has the files of the other one
  *
  * archived.h describes the files that read an archive, and export.h those of kvsctl export. */
 #ifndef CTL_BACKUP_H
@@ -61,6 +61,7 @@ struct pull {
     int is_at_rest;          /* nobody writes, so the copies need not start at the same time */
     uint64_t allowed_ms;     /* otherwise, how far apart they may start; 0: the default */
     struct kvs_slice prefix; /* needs KVS_LEVEL_LARGE_KEYS; see the method backup.begin */
+    int is_exact;            /* longer keys are not needed; older servers send them anyway */
     int may_restart;         /* the caller starts again if a copy is lost, so that is not printed */
     int is_lost;             /* out: this has happened */
     uint64_t as_of_ms;       /* out: the time of the copy */
@@ -99,6 +100,7 @@ struct file {
     const char *path;
     int fd;              /* -1: the path is opened whenever it is read */
     uint64_t begin, end; /* only these bytes */
+    int is_packed;       /* the content of each envelope is a block of LZ4, after its size */
     int is_folded;       /* made from an archive, so it lacks the entries of indexes with a path */
     /* NULL: not encrypted. Otherwise it is a series of envelopes, each tied to the label and to its
      * offset; `begin` and `end` are between two of them. */
@@ -171,6 +173,11 @@ int later_rounds_add(const struct layouts *layouts, const struct file *file, uin
                      struct sum *sum);
 
 /* ---- write.c --------------------------------------------------------------------------------- */
+
+/* Whether a request has failed as it does during a failover. */
+int may_pass(const struct kvs_result *r);
+/* Pauses before another attempt. Returns 0 instead after that time, or after Ctrl-C. */
+int pause_before(uint64_t until_us);
 
 /* Writes the lines of one round from a file to a table. `saved` is their entry in the manifest.
  * The first round counts the lines of each in `counts`, for the later ones. With the id of a

@@ -329,6 +329,18 @@ static enum outcome not_listed(struct exporter *e, const struct kvs_result *r)
     return advise(ctl, "kvsctl backup FOLDER %s", quoted(ctl, e->table));
 }
 
+static struct kvs_slice line_tagged(struct exporter *e, struct kvs_slice line, const char *tag)
+{
+    struct kvs_slice version = line_version(line);
+    size_t at = (size_t)(version.ptr - line.ptr) + version.len;
+
+    kvs_buf_clear(&e->tagged);
+    kvs_buf_append(&e->tagged, line.ptr, at);
+    kvs_buf_append_str(&e->tagged, at < line.len ? tag : "");
+    kvs_buf_append(&e->tagged, line.ptr + at, line.len - at);
+    return kvs_buf_slice(&e->tagged);
+}
+
 enum outcome export_write(struct exporter *e, struct kvs_slice line, const char *tag)
 {
     struct ctl *ctl = e->ctl;
@@ -336,16 +348,7 @@ enum outcome export_write(struct exporter *e, struct kvs_slice line, const char 
     if (file_trim(e) != DONE) {
         return REFUSED;
     }
-    if (*tag != '\0') {
-        struct kvs_slice version = line_version(line);
-        size_t at = (size_t)(version.ptr - line.ptr) + version.len;
-
-        kvs_buf_clear(&e->tagged);
-        kvs_buf_append(&e->tagged, line.ptr, at);
-        kvs_buf_append_str(&e->tagged, at < line.len ? tag : "");
-        kvs_buf_append(&e->tagged, line.ptr + at, line.len - at);
-        line = kvs_buf_slice(&e->tagged);
-    }
+    line = *tag == '\0' ? line : line_tagged(e, line, tag);
     if (!put_json_line(e->to, e->to == stdout && ctl->out_tty, line)) {
         end_if_unread(fileno(e->to));
         return interrupted ? INTERRUPTED
@@ -356,35 +359,101 @@ enum outcome export_write(struct exporter *e, struct kvs_slice line, const char 
     return DONE;
 }
 
-/* A list that reaches parts has met no head. */
+/* ---- large keys, one by one ------------------------------------------------------------------ */
+
+/* Writes the waiting parts that sort before this key; all of them if it is empty. */
+static enum outcome parts_write(struct exporter *e, struct kvs_slice key)
+{
+    enum outcome how = DONE;
+
+    while (how == DONE && (e->has_next_part || sorter_next(&e->parts, &e->next_part))) {
+        e->has_next_part = key.len > 0 && kvs_slice_cmp(e->next_part.key, key) >= 0;
+        if (e->has_next_part) {
+            return DONE;
+        }
+        how = interrupted ? INTERRUPTED : export_write(e, e->next_part.value, "");
+    }
+    how = how != DONE ? how : spool_outcome(e->ctl, &e->parts.spool);
+    sorter_fini(&e->parts);
+    sorter_init(&e->parts);
+    return how;
+}
+
+enum outcome export_write_part(struct exporter *e, struct sorted_record part, const char *tag)
+{
+    if (!e->is_by_key) {
+        return export_write(e, part.value, tag);
+    }
+    part.value = line_tagged(e, part.value, tag);
+    sorter_add(&e->parts, part);
+    return spool_is_crowded(&e->parts.spool) ? parts_write(e, kvs_slice(NULL, 0)) : DONE;
+}
+
+/* Of a key that fails, the head is written: an import then names it, and --resume returns to it. */
+static enum outcome key_write(struct exporter *e, size_t index)
+{
+    const struct described *d = &e->held.items[index];
+    const struct kvs_item head = {.key = d->item.key,
+                                  .partition_key = e->held.partition_keys[index],
+                                  .content_type = d->item.content_type.ptr,
+                                  .json = e->held.lines[index]};
+    enum outcome how = export_key(e, &head);
+
+    if (how != CONDITION) {
+        return how;
+    }
+    e->failed_count++;
+    ctl_warn(e->ctl, textf(e->ctl, "the key '%s' changes faster than it can be read",
+                           key_text(e->ctl, d->told.name)));
+    return export_write(e, head.json, "");
+}
+
+/* ---- the list -------------------------------------------------------------------------------- */
+
+/* A list that reaches parts has met no head, unless it goes by key. */
 static enum outcome listed_write(struct exporter *e, const struct kvs_txn_item *item,
                                  struct kvs_slice partition_key, struct kvs_slice line)
 {
+    enum outcome how = DONE;
     enum item_role role;
 
     (void)layout_find(&e->layouts, item->key, item->content_type, &role);
     place_note(e, item->key, partition_key);
-    return export_write(e, line, role == ITEM_MARKER || role == ITEM_PART ? TAG_NO_HEAD : "");
+    if (role == ITEM_MARKER || role == ITEM_PART) {
+        return e->is_by_key ? DONE : export_write(e, line, TAG_NO_HEAD);
+    }
+    if (e->is_by_key && kvs_slice_cmp(item->key, kvs_slice_str(HEADS_END)) >= 0) {
+        how = parts_write(e, item->key);
+    }
+    return how != DONE ? how : export_write(e, line, "");
 }
 
-/* Writes the held lines, up to the first head. */
+/* Writes the held lines, up to a head that needs a copy. */
 static enum outcome held_write(struct exporter *e)
 {
     struct held *h = &e->held;
     enum outcome how = layouts_describe(&e->layouts, h->items, h->count, &h->arena);
 
     for (size_t i = 0; how == DONE && !e->needs_copy && i < h->count; i++) {
-        if (export_selects(e, &h->items[i])) {
-            e->needs_copy = h->items[i].verdict > 0;
-            how = e->needs_copy
-                      ? DONE
-                      : listed_write(e, &h->items[i].item, h->partition_keys[i], h->lines[i]);
+        if (!export_selects(e, &h->items[i])) {
+            continue;
         }
+        if (h->items[i].verdict <= 0) {
+            how = listed_write(e, &h->items[i].item, h->partition_keys[i], h->lines[i]);
+        } else if (e->is_by_key) {
+            how = key_write(e, i);
+        } else {
+            e->needs_copy = 1;
+        }
+    }
+    if (e->is_by_key && h->count > 0) {
+        place_note(e, h->items[h->count - 1].item.key, h->partition_keys[h->count - 1]);
     }
     held_clear(h);
     return how;
 }
 
+/* Returns CONDITION if the list has to end for now: the copy of a key may replace the client. */
 static enum outcome listed_take(struct exporter *e, const struct kvs_item *item)
 {
     const struct kvs_txn_item plain = {item->key,
@@ -398,10 +467,10 @@ static enum outcome listed_take(struct exporter *e, const struct kvs_item *item)
     if (l == NULL && e->held.count == 0 && export_wants(e, item->key)) {
         return listed_write(e, &plain, item->partition_key, item->json);
     }
-    return held_add(&e->held, item, l) ? DONE : held_write(e);
+    return held_add(&e->held, item, l) ? DONE : e->is_by_key ? CONDITION : held_write(e);
 }
 
-static enum outcome list(struct exporter *e, struct kvs_query q)
+static enum outcome list(struct exporter *e, struct kvs_query q, int *ret_is_over)
 {
     const struct kvs_item *item;
     struct kvs_iter *it;
@@ -416,14 +485,53 @@ static enum outcome list(struct exporter *e, struct kvs_query q)
            item != NULL) {
         how = listed_take(e, item);
     }
+    *ret_is_over = how != CONDITION || interrupted;
     if (interrupted) {
         how = INTERRUPTED;
     } else if (rc != 0) {
         how = not_listed(e, kvs_iter_result(it));
     }
     kvs_iter_end(it);
-    return how != DONE ? how : held_write(e);
+    return how != DONE && *ret_is_over ? how : held_write(e);
 }
+
+static enum outcome ranges_list(struct exporter *e)
+{
+    enum outcome how = DONE;
+    int is_over = 0;
+
+    for (size_t i = 0; how == DONE && !e->needs_copy && i < e->range_count; i += (size_t)is_over) {
+        how = list(e, e->ranges[i], &is_over);
+    }
+    if (how != DONE && how != INTERRUPTED && how != LATER) {
+        (void)export_check_table(e); /* decides whether it may be continued */
+    }
+    return how;
+}
+
+static enum outcome rest_write(struct exporter *e)
+{
+    enum outcome how = export_copy(e);
+
+    if (how != CONDITION) {
+        return how;
+    }
+    e->needs_copy = 0;
+    e->is_by_key = 1;
+    sorter_init(&e->parts);
+    how = export_check_table(e);
+    how = how != DONE ? how : ranges_list(e);
+    how = how != DONE ? how : export_check_table(e);
+    how = how != DONE ? how : parts_write(e, kvs_slice(NULL, 0));
+    sorter_fini(&e->parts);
+    return how != DONE || e->failed_count == 0
+               ? how
+               : fail(e->ctl, LATER,
+                      "the export lacks %s, and has all others. Try again when programs write less",
+                      plural(e->ctl, e->failed_count, "key", "keys"));
+}
+
+/* ---- the command ----------------------------------------------------------------------------- */
 
 /* A signal may have ended the wait for a full pipe. It is enlarged, so as not to wait again. */
 static void failure_mark(FILE *to)
@@ -447,13 +555,9 @@ static enum outcome write_all(struct exporter *e)
     progress_begin(&e->progress, e->table, "items", total > e->before ? total - e->before : total);
     e->needs_copy = e->keeper != NULL;
     how = selection_locate(e);
-    for (size_t i = 0; how == DONE && !e->needs_copy && i < e->range_count; i++) {
-        how = list(e, e->ranges[i]);
-    }
+    how = how != DONE ? how : ranges_list(e);
     if (how == DONE) {
-        how = e->needs_copy ? export_copy(e) : is_partial(e) ? export_check_table(e) : DONE;
-    } else if (how != INTERRUPTED && how != LATER) {
-        (void)export_check_table(e); /* decides whether it may be continued */
+        how = e->needs_copy ? rest_write(e) : is_partial(e) ? export_check_table(e) : DONE;
     }
     /* Scripts rely on it that a table which does not exist has no output. */
     if (how != DONE && (how != MISSING || e->count > 0) && e->kept_bytes < 0 &&
@@ -501,6 +605,7 @@ static enum outcome export_run(struct ctl *ctl)
     }
     e.layouts = (struct layouts){.ctl = ctl, .table = e.table};
     kvs_arena_init(&e.held.arena, &ctl_heap, NULL, 0);
+    kvs_arena_init(&e.heads.arena, &ctl_heap, NULL, 0);
     kvs_buf_init(&e.key, &ctl_heap, &ctl_memory);
     e.partition_key = e.tagged = e.key;
     e.definition = definition_peek(&e);
@@ -523,6 +628,7 @@ static enum outcome export_run(struct ctl *ctl)
         (void)fclose(e.to);
     }
     kvs_arena_fini(&e.held.arena);
+    kvs_arena_fini(&e.heads.arena);
     kvs_buf_fini(&e.key);
     kvs_buf_fini(&e.partition_key);
     kvs_buf_fini(&e.tagged);

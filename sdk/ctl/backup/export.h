@@ -4,16 +4,18 @@
  *
  * It lists the items (export.c) until it meets the head of a large key. The parts of that come much
  * later, and must be of the same moment. So it takes the rest from a backup's copy, which it sorts
- * in temporary space (export_copy.c). A copy that is lost is started again.
+ * in temporary space (export_copy.c). A server walks its whole partition for a copy, so with a
+ * selection of keys (export_selection.c), lists are tried first.
  *
- * A server walks its whole partition for a copy. So with a selection of keys (export_selection.c),
- * lists are tried first. They also stand in if copies keep failing, as on a busy server that is
- * full.
+ * If temporary space is short, or copies are lost, as on a busy server that is full, it continues
+ * *by key*: the list goes on, and each large key is read alone. Then only parts wait for their
+ * place in the order, and they are written earlier if even they do not fit.
  *
  * With --kept-by, diverged replicas are the copy (export_kept.c). */
 #ifndef CTL_EXPORT_H
 #define CTL_EXPORT_H
 
+#include "whole/spool.h"
 #include "whole/whole.h"
 
 #define HELD_MAX 2000u
@@ -40,9 +42,14 @@ struct exporter {
     struct kvs_buf key, partition_key; /* of the last line that does not come from the copy */
     struct kvs_buf tagged;             /* room for a line */
     struct layouts layouts;
-    struct held held;
+    struct held held, heads;  /* those of the list, and those of export_copy.c */
     const json_t *definition; /* at the start; NULL: the metadata has not responded */
     int needs_copy, is_replaced;
+    /* For an export by key. */
+    int is_by_key, has_next_part;
+    struct sorter parts;            /* their lines, with tags */
+    struct sorted_record next_part; /* read from these, but not written yet */
+    uint64_t failed_count;
     struct progress progress;
 };
 
@@ -53,6 +60,8 @@ int export_has(const struct exporter *e, struct kvs_slice key, struct kvs_slice 
 enum outcome export_check_table(struct exporter *e);
 /* Writes a line, with `tag` at the end of its version. */
 enum outcome export_write(struct exporter *e, struct kvs_slice line, const char *tag);
+/* The same for the line of a marker or a part, which may have to wait. */
+enum outcome export_write_part(struct exporter *e, struct sorted_record part, const char *tag);
 /* The version in a line, as servers write it. */
 struct kvs_slice line_version(struct kvs_slice line);
 
@@ -79,7 +88,10 @@ static inline int export_selects(const struct exporter *e, const struct describe
     return export_wants(e, d->item.key) || (d->layout != NULL && export_wants(e, d->told.name));
 }
 
+/* Write the rest of the table, and one large key. Both return CONDITION, and have written nothing,
+ * if they cannot get their items as of one moment. */
 enum outcome export_copy(struct exporter *e);
+enum outcome export_key(struct exporter *e, const struct kvs_item *head);
 
 typedef enum outcome (*lines_fn)(void *arg, size_t table,
                                  struct kvs_slice lines); /* as pull.take */

@@ -5,27 +5,24 @@
  * Markers and parts get a tag (whole.h). What that says is sorted with the lines, as *notes* that
  * come just before them: records without a tie, whose value is a number of parts and perhaps the
  * version of the head. */
-#include <time.h>
-
 #include "backup/backup.h"
 #include "backup/export.h"
-#include "whole/spool.h"
 
-#define COPIES_MAX   10u
-#define LISTS_EVERY  3u    /* attempts */
-#define ROUNDS_MAX   20u   /* of listing the keys again that have changed meanwhile */
+#define COPIES_MAX   2u    /* of the table, or of one key */
+#define ROUNDS_FIRST 3u    /* of listing a key that keeps changing, before its first copy */
+#define ROUNDS_MAX   20u   /* and after that */
 #define LISTED_MAX   1000u /* large keys; more are read faster from a copy */
 #define VERSION_SIZE 48u
 
 struct copy {
     struct exporter *e;
+    const struct kvs_item *only; /* the head of the one key that is wanted, or NULL */
     struct sorter sorter;
     struct spool heads; /* lines that have to be described, each after its u32 length */
     struct spool parts; /* likewise, those of the key that is being listed */
     struct kvs_buf line, spooled;
     int is_listed; /* the items come from lists. The outcome CONDITION calls for a copy instead */
-    int prefers_copy; /* to lists that take long */
-    uint32_t listed_count;
+    uint32_t listed_count, rounds_max;
     /* The last parts that have come with one id, and have no note yet. */
     const struct kvs_layout *layout;
     char id[KVS_ID_SIZE_MAX];
@@ -119,6 +116,11 @@ static void item_sort(struct copy *c, const struct kvs_item *item)
     if (export_has(e, item->key, item->partition_key) || item_is_transient(item->key, type)) {
         return;
     }
+    if (c->only != NULL && !is_tagged &&
+        !(kvs_slice_eq(item->key, c->only->key) &&
+          kvs_slice_eq(item->partition_key, c->only->partition_key))) {
+        return;
+    }
     if (role == ITEM_PART) {
         part_count(c, l, layout_id(l, item->key));
     }
@@ -127,6 +129,20 @@ static void item_sort(struct copy *c, const struct kvs_item *item)
     } else if (is_tagged || is_selected) {
         line_add(c, (struct sorted_record){item->key, item->partition_key, item->json}, is_tagged);
     }
+}
+
+/* Returns CONDITION if the export should continue by key, which needs less space. */
+static enum outcome space_check(struct copy *c)
+{
+    enum outcome how;
+
+    if (c->only == NULL && c->e->keeper == NULL &&
+        (spool_is_crowded(&c->heads) || spool_is_crowded(&c->sorter.spool))) {
+        c->e->is_by_key = 1;
+        return CONDITION;
+    }
+    how = spool_outcome(c->e->ctl, &c->heads);
+    return how != DONE ? how : spool_outcome(c->e->ctl, &c->sorter.spool);
 }
 
 static enum outcome page_sort(void *arg, size_t table, struct kvs_slice lines)
@@ -147,8 +163,7 @@ static enum outcome page_sort(void *arg, size_t table, struct kvs_slice lines)
         }
     }
     kvs_arena_fini(&arena);
-    how = how != DONE ? how : spool_outcome(c->e->ctl, &c->heads);
-    return how != DONE ? how : spool_outcome(c->e->ctl, &c->sorter.spool);
+    return how != DONE ? how : space_check(c);
 }
 
 /* Parts are listed with their head. */
@@ -161,7 +176,7 @@ static enum outcome listed_sort(void *copy, const struct kvs_item *item)
     if (role != ITEM_MARKER && role != ITEM_PART) {
         item_sort(c, item);
     }
-    return DONE;
+    return space_check(c);
 }
 
 static enum outcome range_list(const struct copy *c, struct kvs_slice prefix, item_fn take,
@@ -175,6 +190,9 @@ static enum outcome selection_list(struct copy *c)
     const struct exporter *e = c->e;
     enum outcome how = DONE;
 
+    if (c->only != NULL) {
+        return listed_sort(c, c->only);
+    }
     for (size_t i = 0; how == DONE && i < e->range_count; i++) {
         how = items_each(e->ctl, e->table, &e->ranges[i], listed_sort, c);
     }
@@ -191,7 +209,7 @@ struct comparison {
 static enum outcome head_compare(void *arg, const struct kvs_item *item)
 {
     struct comparison *with = arg;
-    const struct held *h = &with->c->e->held;
+    const struct held *h = &with->c->e->heads;
 
     if (kvs_slice_eq(h->lines[with->index], item->json)) {
         with->is_same = 1;
@@ -201,12 +219,25 @@ static enum outcome head_compare(void *arg, const struct kvs_item *item)
     return DONE;
 }
 
+/* The list of an export by key may have passed the new name. */
+static enum outcome rename_warn(void *copy, const struct kvs_item *marker)
+{
+    const struct copy *c = copy;
+    struct ctl *ctl = c->e->ctl;
+
+    if (!kvs_slice_eq(marker->value, c->only->key)) {
+        ctl_warn(ctl, textf(ctl, "the key '%s' was renamed to '%s', so the export may lack it",
+                            key_text(ctl, c->only->key), key_text(ctl, marker->value)));
+    }
+    return DONE;
+}
+
 /* They are of the moment of their head if that is still the same afterwards. */
 static enum outcome parts_list(struct copy *c, const struct described *d, struct comparison *with)
 {
     const char *const prefixes[] = {d->layout->marker_prefix, d->layout->part_prefix};
     const struct kvs_query head = query_of_key(d->item.key);
-    enum outcome how = c->prefers_copy && c->listed_count++ >= LISTED_MAX ? CONDITION : DONE;
+    enum outcome how = c->listed_count++ >= LISTED_MAX ? CONDITION : DONE;
     char room[ID_KEY_MAX];
 
     spool_init(&c->parts);
@@ -214,18 +245,21 @@ static enum outcome parts_list(struct copy *c, const struct described *d, struct
         how = range_list(c, id_key(prefixes[i], d->told.id, room), line_spool, &c->parts);
     }
     how = how != DONE ? how : items_each(c->e->ctl, c->e->table, &head, head_compare, with);
+    if (how == DONE && !with->is_same && c->only != NULL) {
+        how = range_list(c, id_key(prefixes[0], d->told.id, room), rename_warn, c);
+    }
     for (uint64_t at = 0; how == DONE && with->is_same && at < spool_size(&c->parts) &&
                           line_unspool(c, &c->parts, &at);) {
         how = page_sort(c, 0, kvs_buf_slice(&c->spooled));
     }
     how = how != DONE ? how : spool_outcome(c->e->ctl, &c->parts);
     spool_fini(&c->parts);
-    return how == DONE && !with->is_same && c->prefers_copy ? CONDITION : how;
+    return how == DONE && !with->is_same && c->only == NULL ? CONDITION : how;
 }
 
 static enum outcome held_sort(struct copy *c)
 {
-    struct held *h = &c->e->held;
+    struct held *h = &c->e->heads;
     enum outcome how = layouts_describe(&c->e->layouts, h->items, h->count, &h->arena);
 
     for (size_t i = 0; how == DONE && i < h->count; i++) {
@@ -257,9 +291,9 @@ static enum outcome round_sort(struct copy *c, uint64_t *at)
         struct kvs_item item;
         enum item_role role;
 
-        if (item_parse(&e->held.arena, kvs_buf_slice(&c->spooled), &item) &&
+        if (item_parse(&e->heads.arena, kvs_buf_slice(&c->spooled), &item) &&
             !held_add(
-                &e->held, &item,
+                &e->heads, &item,
                 layout_find(&e->layouts, item.key, kvs_slice_str(item.content_type), &role))) {
             how = interrupted ? INTERRUPTED : held_sort(c);
         }
@@ -275,7 +309,7 @@ static enum outcome heads_sort(struct copy *c)
     uint64_t at = 0;
 
     for (uint32_t round = 0; how == DONE && at < spool_size(&c->heads); round++) {
-        how = round < ROUNDS_MAX ? round_sort(c, &at) : CONDITION;
+        how = round == 0 || round < c->rounds_max ? round_sort(c, &at) : CONDITION;
     }
     return how;
 }
@@ -306,8 +340,8 @@ static enum outcome lines_write(struct copy *c)
         } else if (r.value.ptr[0] == 0) {
             how = export_write(c->e, line, "");
         } else if (*sum.version != '\0' && bytes_begin(r.key, name)) {
-            how = export_write(c->e, line, tag);
-        } else if (export_wants(c->e, r.key)) {
+            how = export_write_part(c->e, (struct sorted_record){r.key, r.tie, line}, tag);
+        } else if (c->only == NULL && export_wants(c->e, r.key)) {
             how = export_write(c->e, line, TAG_NO_HEAD);
         }
     }
@@ -316,25 +350,29 @@ static enum outcome lines_write(struct copy *c)
 }
 
 /* Returns CONDITION if the copy was lost, and may be started again. */
-static enum outcome copy_pull(struct copy *c, int may_restart)
+static enum outcome copy_pull(struct copy *c)
 {
     const struct exporter *e = c->e;
     struct ctl *ctl = e->ctl;
+    const struct kvs_slice prefix = c->only != NULL ? c->only->key : e->prefix;
     struct pull_table table = {e->table,
                                .definition = ctl_get(ctl, path_of(ctl, "/v1/tables/%s", e->table))};
     struct pull pull = {.ctl = ctl,
                         .tables = &table,
                         .table_count = 1,
                         .subject = e->table,
-                        .prefix = e->layouts.has_methods ? e->prefix : kvs_slice(NULL, 0),
+                        .prefix = e->layouts.has_methods ? prefix : kvs_slice(NULL, 0),
+                        .is_exact = c->only != NULL,
                         .is_at_rest = 1, /* a key lies in one partition */
-                        .may_restart = may_restart,
+                        .may_restart = 1,
                         .take = page_sort,
                         .arg = c};
     enum outcome how = table.definition == NULL ? ctl->outcome : table_check(ctl, table.definition);
 
     how = how != DONE ? how : pull_run(&pull);
-    return pull.is_lost ? CONDITION : how;
+    how = pull.is_lost ? CONDITION : how;
+    return how == CONDITION && ctl->client == NULL && session_open(ctl) != DONE ? ctl->outcome
+                                                                                : how;
 }
 
 static int may_list(const struct exporter *e)
@@ -342,10 +380,10 @@ static int may_list(const struct exporter *e)
     return e->keeper == NULL && (e->prefix.len == 0 || e->prefix.ptr[0] != HEADS_END[0]);
 }
 
-static enum outcome attempt_run(struct exporter *e, uint32_t number)
+/* The caller has set what is to be read, and how. */
+static enum outcome attempt_run(struct copy c)
 {
-    struct copy c = {
-        .e = e, .is_listed = number % LISTS_EVERY == 0 && may_list(e), .prefers_copy = number == 0};
+    struct exporter *e = c.e;
     enum outcome how;
 
     sorter_init(&c.sorter);
@@ -354,30 +392,36 @@ static enum outcome attempt_run(struct exporter *e, uint32_t number)
     c.spooled = c.line;
     how = e->keeper != NULL ? export_read_kept(e, page_sort, &c)
           : c.is_listed     ? selection_list(&c)
-                            : copy_pull(&c, number < COPIES_MAX);
+                            : copy_pull(&c);
     how = how != DONE ? how : heads_sort(&c);
     parts_note(&c);
     spool_fini(&c.heads);
-    how = how != DONE ? how : export_check_table(e);
+    how = how != DONE || c.only != NULL ? how : export_check_table(e);
     how = how != DONE ? how : lines_write(&c);
     kvs_buf_fini(&c.line);
     kvs_buf_fini(&c.spooled);
     sorter_fini(&c.sorter);
-    return how;
+    return how == CONDITION && interrupted ? INTERRUPTED : how;
 }
 
 enum outcome export_copy(struct exporter *e)
 {
-    for (uint32_t n = is_partial(e) && may_list(e) ? 0 : 1;; n++) {
-        enum outcome how = attempt_run(e, n);
+    enum outcome how =
+        is_partial(e) && may_list(e) ? attempt_run((struct copy){e, .is_listed = 1}) : CONDITION;
 
-        if (how != CONDITION || n == COPIES_MAX) {
-            return how;
-        }
-        (void)nanosleep(&(struct timespec){.tv_sec = n / 2}, NULL);
-        how = e->ctl->client == NULL ? session_open(e->ctl) : DONE;
-        if (how != DONE || interrupted) {
-            return interrupted ? INTERRUPTED : how;
-        }
+    for (uint32_t n = 0; how == CONDITION && !e->is_by_key && n < COPIES_MAX; n++) {
+        how = attempt_run((struct copy){.e = e});
     }
+    return how;
+}
+
+enum outcome export_key(struct exporter *e, const struct kvs_item *head)
+{
+    enum outcome how = CONDITION;
+
+    for (uint32_t n = 0; how == CONDITION && n < 2 * COPIES_MAX; n++) {
+        how = attempt_run((struct copy){e, head, .is_listed = n % 2 == 0,
+                                        .rounds_max = n == 0 ? ROUNDS_FIRST : ROUNDS_MAX});
+    }
+    return how;
 }

@@ -4,6 +4,7 @@
 #define _GNU_SOURCE /* memrchr */
 #include <errno.h>
 #include <fcntl.h>
+#include <lz4.h>
 #include <unistd.h>
 
 #include "backup/backup.h"
@@ -42,21 +43,38 @@ static int write_all(struct file *file, struct kvs_slice bytes)
     return 0;
 }
 
+static struct kvs_slice pack(struct kvs_slice piece, struct kvs_buf *room)
+{
+    int size = (int)piece.len, most = LZ4_compressBound(size);
+    char *to = kvs_buf_reserve(room, sizeof size + (size_t)most);
+
+    need_memory(to != NULL);
+    memcpy(to, &size, sizeof size);
+    return kvs_slice(to, sizeof size +
+                             (size_t)LZ4_compress_default(piece.ptr, to + sizeof size, size, most));
+}
+
 int file_append(struct file *file, struct kvs_slice bytes, size_t piece_bytes)
 {
     char label[LABEL_SIZE];
-    struct kvs_buf envelopes;
+    struct kvs_buf envelopes, block;
     int e = 0;
 
     if (file->keys == NULL) {
         return write_all(file, bytes);
     }
     kvs_buf_init(&envelopes, &ctl_heap, &ctl_memory);
+    block = envelopes;
+    if (file->is_packed && piece_bytes > FILE_PIECE_BYTES / 2) { /* a block may be larger */
+        piece_bytes = FILE_PIECE_BYTES / 2;
+    }
     for (size_t at = 0, len; at < bytes.len && e == 0; at += len) {
         len = bytes.len - at < piece_bytes ? bytes.len - at : piece_bytes;
         if (kvs_encrypt(file->keys, kvs_key_first(file->keys),
                         label_at(file, file->end + envelopes.len, label),
-                        kvs_slice(bytes.ptr + at, len), &envelopes, NULL) != 0) {
+                        file->is_packed ? pack(kvs_slice(bytes.ptr + at, len), &block)
+                                        : kvs_slice(bytes.ptr + at, len),
+                        &envelopes, NULL) != 0) {
             e = ENOMEM;
         } else if (envelopes.len >= FILE_PIECE_BYTES / 4 || at + len == bytes.len) {
             e = write_all(file, kvs_buf_slice(&envelopes));
@@ -64,6 +82,7 @@ int file_append(struct file *file, struct kvs_slice bytes, size_t piece_bytes)
         }
     }
     kvs_buf_fini(&envelopes);
+    kvs_buf_fini(&block);
     return e;
 }
 
@@ -84,10 +103,24 @@ static int read_some(struct file *file, size_t size, struct kvs_buf *to)
     return 0;
 }
 
+/* The block is one that this process has packed: nobody else has its key. */
+static int unpack(const struct kvs_buf *block, struct kvs_buf *to)
+{
+    int size;
+
+    memcpy(&size, block->ptr, sizeof size);
+    if (LZ4_decompress_safe(block->ptr + sizeof size, kvs_buf_reserve(to, (size_t)size),
+                            (int)(block->len - sizeof size), size) != size) {
+        return EBADMSG;
+    }
+    to->len += (size_t)size;
+    return 0;
+}
+
 int file_next(struct file *file, struct kvs_buf *to)
 {
     char label[LABEL_SIZE];
-    struct kvs_buf envelope;
+    struct kvs_buf envelope, block;
     uint64_t at = file->begin;
     size_t size = KVS_ENVELOPE_HEAD_SIZE;
     int e = 0;
@@ -96,6 +129,7 @@ int file_next(struct file *file, struct kvs_buf *to)
         return read_some(file, FILE_PIECE_BYTES, to);
     }
     kvs_buf_init(&envelope, &ctl_heap, &ctl_memory);
+    block = envelope;
     while (e == 0 && envelope.len < size && size <= FILE_PIECE_BYTES + KVS_ENVELOPE_OVERHEAD &&
            file->begin < file->end) {
         e = read_some(file, size - envelope.len, &envelope);
@@ -103,10 +137,12 @@ int file_next(struct file *file, struct kvs_buf *to)
                                                      : kvs_envelope_size(kvs_buf_slice(&envelope));
     }
     if (e == 0 && envelope.len > 0 &&
-        kvs_decrypt(file->keys, file->path, label_at(file, at, label), kvs_buf_slice(&envelope), to,
-                    NULL) != 0) {
+        kvs_decrypt(file->keys, file->path, label_at(file, at, label), kvs_buf_slice(&envelope),
+                    file->is_packed ? &block : to, NULL) != 0) {
         e = EBADMSG; /* the manifest has the same key */
     }
+    e = e == 0 && block.len > 0 ? unpack(&block, to) : e;
+    kvs_buf_fini(&block);
     kvs_buf_fini(&envelope);
     return e;
 }

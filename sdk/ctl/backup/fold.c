@@ -7,7 +7,9 @@
  * item decides. They are sorted in runs that fit into memory, which are written to a temporary file
  * and then merged; that takes a thousandth of their size. The items come out nearly in the order of
  * an ordered index, in which a server stores them with a quarter less work than in a random one. */
+#define _GNU_SOURCE /* fallocate */
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -15,7 +17,8 @@
 #include "files/files.h"
 
 #define RUN_BYTES    (15u << 20)
-#define WINDOW_BYTES (8u << 10) /* read from a run at a time */
+#define WINDOW_BYTES (8u << 10)   /* read from a run at a time */
+#define FREED_BYTES  (256u << 10) /* of a run that has been read, at a time */
 #define OUT_BYTES    (1u << 20)
 
 /* The head of a step. Its texts follow: the line up to its deadline, and its indexes. */
@@ -29,6 +32,7 @@ struct record {
 /* A sorted part of the temporary file. Later runs have newer steps. */
 struct run {
     uint64_t at, end;      /* of what is not in the window yet */
+    uint64_t kept;         /* from here on, it still takes space */
     struct kvs_buf window; /* from `taken` on it has the next step, at least with its name */
     size_t taken;
     struct kvs_slice name; /* of the next step; ptr is NULL at the end */
@@ -44,7 +48,7 @@ struct fold {
     struct kvs_buf out;  /* not written yet */
     /* Used by fold_finish. */
     const json_t *indexes; /* of the restored table */
-    uint64_t now_ms;
+    uint64_t now_ms, freed_bytes, peak_bytes;
     struct kvs_buf name; /* of the item whose steps are being taken */
     int is_decided, is_touched;
     uint64_t touched_until_ms;
@@ -99,6 +103,7 @@ int scratch_open(struct ctl *ctl, struct file *file)
     }
     (void)unlink(path);
     file->keys = keys_for_scratch(ctl);
+    file->is_packed = 1;
     file->label = strrchr(path, '/');
     return 1;
 }
@@ -175,7 +180,8 @@ static int by_name(const void *a_, const void *b_)
 static enum outcome write_run(struct fold *f)
 {
     const char **sorted = calloc(f->step_count + 1, sizeof *sorted), *at = f->steps.ptr;
-    struct run run = {.at = f->spool.end};
+    struct run run = {.at = f->spool.end,
+                      .kept = (f->spool.end + FREED_BYTES - 1) / FREED_BYTES * FREED_BYTES};
     struct kvs_slice decided = {0};
     enum outcome how = DONE;
 
@@ -264,6 +270,12 @@ static enum outcome run_read(struct fold *f, struct run *run, size_t size)
         e = rest.begin < rest.end ? file_next(&rest, w) : EIO;
     }
     run->at = rest.begin;
+    for (; run->kept + FREED_BYTES <= run->at; run->kept += FREED_BYTES) {
+        if (fallocate(f->spool.fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)run->kept,
+                      FREED_BYTES) == 0) {
+            f->freed_bytes += FREED_BYTES;
+        }
+    }
     return e == 0 ? DONE : scratch_failed(f->ctl, e);
 }
 
@@ -377,8 +389,19 @@ static void take_step(struct fold *f, const char *step)
 
 static enum outcome flush(struct fold *f, struct file *out, struct sum *sum)
 {
+    enum outcome how;
+    uint64_t bytes;
+
     sum_add(sum, kvs_buf_slice(&f->out), 0);
-    return append(f->ctl, out, &f->out, FILE_PIECE_BYTES / 4);
+    how = append(f->ctl, out, &f->out, FILE_PIECE_BYTES / 4);
+    bytes = out->end + f->spool.end - f->freed_bytes;
+    f->peak_bytes = bytes > f->peak_bytes ? bytes : f->peak_bytes;
+    return how;
+}
+
+uint64_t fold_peak_bytes(const struct fold *f)
+{
+    return f->peak_bytes;
 }
 
 static enum outcome merge(struct fold *f, struct run **heap, size_t count, struct file *out,
@@ -416,6 +439,7 @@ enum outcome fold_finish(struct fold *f, const json_t *definition, struct file *
     kvs_buf_fini(&f->steps);
     f->indexes = json_object_get(definition, "indexes");
     f->now_ms = now_ms();
+    f->peak_bytes = out->end + f->spool.end;
     for (size_t i = 0; i < count; i++) {
         heap[i] = &runs[i];
     }

@@ -19,6 +19,7 @@
 /* By default, all leaders must start within this time, plus 1 ms for each partition. */
 #define MOMENT_MS   1000u
 #define PAUSE_S_MAX 8u
+#define LEVEL_EXACT 9u /* the feature level from which backup.begin has `exact` */
 
 struct part {
     struct run *run;
@@ -37,6 +38,7 @@ struct run {
     size_t open;
     int has_logged;
     int knows_ids; /* the servers accept the id of the table */
+    int is_exact;
     enum outcome how;
     struct progress progress;
 };
@@ -63,7 +65,8 @@ static void broken(struct part *p, const struct kvs_result *result)
     if (r->how != DONE || interrupted) {
         return;
     }
-    if (r->pull->may_restart && (is_lost || strcmp(result->problem, "layout_changed") == 0)) {
+    if (r->pull->may_restart && (is_lost || strcmp(result->problem, "layout_changed") == 0 ||
+                                 (r->pull->tables[p->table].restore != 0 && may_pass(result)))) {
         r->pull->is_lost = 1;
         r->how = LATER;
     } else if (r->pull->tables[p->table].restore != 0 &&
@@ -101,8 +104,8 @@ static void ask_part(struct part *p, const char *verb, uint64_t timeout_ms, kvs_
                         u_of(definition, "partitions"));
     }
     if (p->cursor == NULL && r->pull->prefix.len > 0) {
-        len += snprintf(path + len, sizeof path - (size_t)len, "&prefix=%s",
-                        encoded(r->pull->ctl, r->pull->prefix));
+        len += snprintf(path + len, sizeof path - (size_t)len, "%s&prefix=%s",
+                        r->is_exact ? "&exact=true" : "", encoded(r->pull->ctl, r->pull->prefix));
     }
     if (p->cursor == NULL && r->knows_ids) {
         (void)snprintf(path + len, sizeof path - (size_t)len, "&id=%" PRIu64,
@@ -316,9 +319,11 @@ static void ask_pages(struct run *r)
 enum outcome pull_run(struct pull *pull)
 {
     struct run r = {.pull = pull, .how = DONE};
+    uint64_t level =
+        u_of(ctl_peek(pull->ctl, NULL, "/v1/cluster", pull->ctl->timeout_ms), "feature_level");
 
-    r.knows_ids = u_of(ctl_peek(pull->ctl, NULL, "/v1/cluster", pull->ctl->timeout_ms),
-                       "feature_level") >= KVS_LEVEL_RENAMES;
+    r.knows_ids = level >= KVS_LEVEL_RENAMES;
+    r.is_exact = pull->is_exact && level >= LEVEL_EXACT;
     for (size_t i = 0; i < pull->table_count; i++) {
         r.part_count += u_of(pull->tables[i].definition, "partitions");
         pull->tables[i].partitions = json_array();

@@ -219,6 +219,7 @@ enum outcome setup_restore_tokens(struct archive *a)
     struct ctl *ctl = a->ctl;
     json_t *tokens = wanted(a, "tokens"), *token;
     const json_t *there = tokens == NULL ? NULL : ctl_get(ctl, "/v1/tokens");
+    const char *failed = NULL;
     size_t i;
 
     if (there == NULL) {
@@ -240,9 +241,13 @@ enum outcome setup_restore_tokens(struct archive *a)
                    ctl_send(ctl, "POST", "/v1/tokens", json_incref(token)) != NULL) {
             say(a, "token", name,
                 textf(ctl, "%s of %s", s_of(token, "role"), s_of(token, "tables")));
+        } else if (interrupted || ctl_peek(ctl, NULL, "/v1/tokens", ctl->timeout_ms) == NULL) {
+            return ctl->outcome; /* that is not about this token */
         } else {
-            return ctl->outcome;
+            failed = failed == NULL ? name : textf(ctl, "%s, %s", failed, name);
         }
     }
-    return DONE;
+    return failed == NULL ? DONE
+                          : fail(ctl, ctl->outcome,
+                                 "these tokens were not restored, unlike the others: %s", failed);
 }

@@ -455,6 +455,9 @@ static const json_t *finish(struct unpack *u, struct file *ret_file, struct sum 
     if (fold_finish(u->fold, u->definition, &a->folded, &sum) != DONE) {
         return NULL;
     }
+    if (fold_peak_bytes(u->fold) > a->scratch_bytes) {
+        a->scratch_bytes = fold_peak_bytes(u->fold);
+    }
     file.begin = file.end;
     file.end = a->folded.end;
     *ret_file = file;
@@ -484,6 +487,37 @@ static void warn_of_clock(const struct unpack *u)
     }
 }
 
+/* It may need an earlier backup, or the series before a gap. Returns 0 if there is none. */
+static uint64_t moment_before_damage(const struct unpack *u)
+{
+    const struct range *r = u->range;
+    uint64_t ms = u->until_ms;
+    char path[STORE_NAME_SIZE];
+    struct kvs_error ignored;
+    json_t *head = NULL;
+
+    if (ms == 0 && u->backup.first > 0 &&
+        archive_get(u->a->store, series_changes(&u->stretch->series, u->backup.first - 1, path),
+                    &head, NULL, &ignored) == 0) {
+        ms = u_of(head, "until");
+    }
+    json_decref(head);
+    if (ms >= r->from_ms) {
+        return ms;
+    }
+    ms = 0;
+    for (struct range *former = u->a->ranges; former < u->a->ranges + u->a->count; former++) {
+        if (former->series.table_id == r->series.table_id &&
+            former->series.number < r->series.number &&
+            strcmp(former->series.cluster, r->series.cluster) == 0 &&
+            range_survey(u->a, former) == DONE && former->history == r->history &&
+            former->from_ms != 0 && former->until_ms < r->from_ms && former->until_ms > ms) {
+            ms = former->until_ms;
+        }
+    }
+    return ms;
+}
+
 static void report(const struct unpack *u, int rc)
 {
     struct ctl *ctl = u->a->ctl;
@@ -494,10 +528,8 @@ static void report(const struct unpack *u, int rc)
     }
     (void)fail(ctl, REFUSED, "%s cannot be restored from %s: %s", u->range->series.table,
                u->a->where, u->err.msg);
-    if (u->until_ms >= u->backup.finished_ms) {
-        explain(ctl, "The latest moment that does not need this file:");
-        (void)advise(ctl, "%s", again(ctl, textf(ctl, " --at %s", moment_text(ctl, u->until_ms))));
-    }
+    u->a->is_damaged = 1;
+    u->a->intact_ms = moment_before_damage(u);
 }
 
 const json_t *range_unpack(struct archive *a, const struct range *r, uint64_t at_ms,
@@ -508,6 +540,8 @@ const json_t *range_unpack(struct archive *a, const struct range *r, uint64_t at
     const json_t *saved = NULL;
     int rc;
 
+    a->is_damaged = 0;
+    a->intact_ms = 0;
     if (a->folded.fd < 0 && !scratch_open(ctl, &a->folded)) {
         return NULL;
     }

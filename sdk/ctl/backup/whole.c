@@ -317,6 +317,20 @@ const json_t *whole_tables(struct archive *a, uint64_t at_ms)
     return tables;
 }
 
+static const char *status_command(const struct archive *a)
+{
+    static const struct option_row ACCESS[] = {OPTIONS_KEYS, OPTIONS_S3};
+    const char *text = textf(a->ctl, "kvsctl archive status %s", quoted(a->ctl, a->where));
+
+    for (const struct option_row *o = ACCESS; o < ACCESS + KVS_ARRAY_COUNT(ACCESS); o++) {
+        if (option_set(a->ctl, o->name)) {
+            text = textf(a->ctl, "%s --%s %s", text, o->name,
+                         quoted(a->ctl, option_text(a->ctl, o->name)));
+        }
+    }
+    return text;
+}
+
 enum outcome whole_conclude(struct archive *a)
 {
     struct ctl *ctl = a->ctl;
@@ -335,5 +349,5 @@ enum outcome whole_conclude(struct archive *a)
         "the restore is incomplete: %s cannot be restored, unlike the other tables. Look for "
         "another moment, and restore %s by name:",
         names, json_object_size(a->missing) == 1 ? "it" : "them");
-    return advise(ctl, "kvsctl archive status %s", quoted(ctl, a->where));
+    return advise(ctl, "%s", status_command(a));
 }

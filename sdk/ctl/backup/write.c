@@ -3,12 +3,14 @@
  * Writes the lines of a backup to a table, in batches; see backup.h. Whatever the table's `acks`,
  * each write waits for its commit: otherwise it could not be read back yet, and could be lost. */
 #include <errno.h>
+#include <time.h>
 
 #include "backup/backup.h"
 #include "files/files.h"
 
 #define PIECE_LINES 2000u
 #define PIECE_BYTES (4u << 20)
+#define PART_BYTES  (32u << 10)
 #define PIECES      4u /* requests in progress */
 /* Longer lines are written without a batch, because a batch can have at most 16 MiB. */
 #define LARGE_BYTES (8u << 20)
@@ -17,6 +19,9 @@
 struct piece {
     struct kvs_buf body;
     size_t lines, open;
+    /* A server needs room for a whole batch, even if a repetition only overwrites its items. So
+     * after a refusal, it goes in parts, of which this is the size of the first; or 0. */
+    size_t part_bytes;
     struct kvs_result *result;
 };
 
@@ -34,6 +39,18 @@ struct writing {
     enum outcome how;
 };
 
+int may_pass(const struct kvs_result *r)
+{
+    return (outcome_of(r) == LATER || outcome_of(r) == UNKNOWN) && r->code != KVS_EACCES &&
+           r->status != 507;
+}
+
+int pause_before(uint64_t until_us)
+{
+    return mono_us() < until_us && !interrupted &&
+           nanosleep(&(struct timespec){.tv_nsec = 200000000}, NULL) == 0;
+}
+
 static void on_written(void *arg, struct kvs_result *result)
 {
     struct piece *p = arg;
@@ -44,12 +61,12 @@ static void on_written(void *arg, struct kvs_result *result)
 
 static void send_piece(struct writing *w, struct piece *p)
 {
-    const struct kvs_ask ask = {.verb = "POST",
-                                .path = w->path,
-                                .body = kvs_buf_slice(&p->body),
-                                .content_type = "application/x-ndjson",
-                                .flags =
-                                    KVS_ASK_REPEATABLE}; /* repeating the same items is harmless */
+    const struct kvs_ask ask = {
+        .verb = "POST",
+        .path = w->path,
+        .body = kvs_slice(p->body.ptr, p->part_bytes > 0 ? p->part_bytes : p->body.len),
+        .content_type = "application/x-ndjson",
+        .flags = KVS_ASK_REPEATABLE}; /* repeating the same items is harmless */
 
     need_memory(kvs_ask_start(w->ctl->client, &ask, on_written, p) == 0);
     p->open = 1;
@@ -68,10 +85,23 @@ static json_t *refusal(const struct kvs_result *r)
     return at >= end ? NULL : json_loadb(at, (size_t)(end - at), JSON_DISABLE_EOF_CHECK, NULL);
 }
 
+/* Goes on to the first part or the next. Returns whether there is one. */
+static int part_next(struct piece *p)
+{
+    const char *eol;
+
+    kvs_buf_drop(&p->body, p->part_bytes);
+    eol = p->body.len > PART_BYTES
+              ? memchr(p->body.ptr + PART_BYTES, '\n', p->body.len - PART_BYTES)
+              : NULL;
+    p->part_bytes = eol == NULL ? p->body.len : (size_t)(eol + 1 - p->body.ptr);
+    return p->part_bytes > 0;
+}
+
 /* Waits until a piece is written. Sends it again if a partition could not accept its items yet. */
 static void settle_piece(struct writing *w, struct piece *p)
 {
-    uint64_t until = mono_us() + PATIENCE_US;
+    uint64_t until = 0;
     int repeat = 1;
 
     while (repeat && w->how == DONE) {
@@ -88,15 +118,22 @@ static void settle_piece(struct writing *w, struct piece *p)
         }
         o = p->result->code != 0 ? NULL : refusal(p->result);
         status = u_of(o, "status");
+        until = until != 0 ? until : mono_us() + PATIENCE_US;
         if (*w->copy != '\0' &&
             (p->result->code == KVS_ENOTFOUND ||
              strcmp(s_of(json_object_get(o, "problem"), "code"), "table_not_found") == 0)) {
             w->how = MISSING;
+        } else if (((*w->copy != '\0' && may_pass(p->result)) || status == 429 || status == 503 ||
+                    status == 504) &&
+                   pause_before(until)) {
+            repeat = 1;
+        } else if (p->part_bytes == 0
+                       ? *w->copy != '\0' && (status == 507 || p->result->status == 507)
+                       : o == NULL && p->result->code == 0) {
+            repeat = part_next(p);
+            w->progress.done += repeat ? 0 : p->lines;
         } else if (p->result->code != 0) {
             w->how = fail_result(w->ctl, p->result);
-        } else if (o != NULL && (status == 429 || status == 503 || status == 504) &&
-                   mono_us() < until && !interrupted) {
-            repeat = 1;
         } else if (o != NULL) {
             w->how = fail(w->ctl, status >= 500 ? LATER : REFUSED, "an item was refused: %s",
                           s_of(json_object_get(o, "problem"), "detail"));
@@ -107,12 +144,11 @@ static void settle_piece(struct writing *w, struct piece *p)
         kvs_result_free(p->result);
         p->result = NULL;
         if (repeat) {
-            (void)kvs_client_wait(w->ctl->client, 200);
             send_piece(w, p);
         }
     }
     kvs_buf_clear(&p->body);
-    p->lines = 0;
+    p->lines = p->part_bytes = 0;
 }
 
 /* Sends the piece that was filled, and waits until the next one is free. */
@@ -243,8 +279,15 @@ static enum outcome put_large(struct writing *w, const struct kvs_op *op,
         .headers = headers,
         .flags = KVS_ASK_REPEATABLE};
     struct kvs_result *r;
-    enum outcome how = kvs_ask_run(ctl->client, &ask, &r) == 0 ? DONE : fail_result(ctl, r);
+    uint64_t until = mono_us() + PATIENCE_US;
+    enum outcome how;
 
+    while (kvs_ask_run(ctl->client, &ask, &r) != 0 && may_pass(r) && pause_before(until)) {
+        kvs_result_free(r);
+    }
+    how = r->code == 0                                   ? DONE
+          : *w->copy != '\0' && r->code == KVS_ENOTFOUND ? MISSING
+                                                         : fail_result(ctl, r);
     kvs_result_free(r);
     return how;
 }

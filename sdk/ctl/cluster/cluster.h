@@ -76,6 +76,8 @@ json_t *partition_get(struct ctl *ctl, const char *word, const char **ret_table,
 enum outcome diverged_diff(struct ctl *ctl);
 enum outcome diverged_merge(struct ctl *ctl);
 
+enum outcome can_stop_run(struct ctl *ctl); /* can_stop.c */
+
 /* kvsctl check --keys (items/torn.c). */
 enum outcome large_keys_check(struct ctl *ctl);
 

@@ -246,7 +246,7 @@ enum outcome kept_sweep(const struct kept *k)
         if ((all[i].is_aside || all[i].is_merged) && all[i].scope.ptr != NULL) {
             how = key_repair(k->ctl, k->table, textf(k->ctl, "partition=%" PRIu64, k->partition),
                              id_key(all[i].layout->part_prefix, all[i].id, room), all[i].scope,
-                             &state);
+                             &state, NULL);
         }
     }
     return how;

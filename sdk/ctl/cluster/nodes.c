@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * kvsctl nodes: the storage servers. */
+#include <unistd.h>
+
 #include "cluster/cluster.h"
 
 static const char *memory(struct ctl *ctl, const json_t *n)
@@ -158,7 +160,32 @@ static enum outcome show_run(struct ctl *ctl)
 
 /* ---- drain, undrain, remove ------------------------------------------------------------------ */
 
-#define QUORUM_MS 2000u
+#define QUORUM_MS   2000u
+#define CONFLICT_US 30000000u
+#define PAUSE_US    200000u
+
+/* Like ctl_send, but outwaits a passing conflict, such as a move of an automatic balance. */
+static const json_t *send_patiently(struct ctl *ctl, const char *verb, const char *path)
+{
+    uint64_t end = mono_us() + (option_set(ctl, "no-wait") ? 0 : CONFLICT_US);
+
+    for (;;) {
+        struct kvs_result *r = ctl_run(ctl, &(struct kvs_ask){.verb = verb, .path = path});
+        json_t *body = json_loadb(r->body.ptr, r->body.len, 0, NULL);
+        int waits =
+            r->status == 409 && json_is_true(json_object_get(body, "retryable")) && mono_us() < end;
+        const json_t *answer;
+
+        live(ctl, waits ? "waiting for another job" : "");
+        answer = waits ? NULL : ctl_document(ctl, r);
+        json_decref(body);
+        kvs_result_free(r);
+        if (!waits) {
+            return answer;
+        }
+        (void)usleep(PAUSE_US);
+    }
+}
 
 static enum outcome act(struct ctl *ctl, const char *verb, const char *fmt, const char *done)
 {
@@ -166,7 +193,7 @@ static enum outcome act(struct ctl *ctl, const char *verb, const char *fmt, cons
     const json_t *job;
 
     ctl->act = textf(ctl, "%s was %s", id, done);
-    job = ctl_send(ctl, verb, path_of(ctl, fmt, id), NULL);
+    job = send_patiently(ctl, verb, path_of(ctl, fmt, id));
     return job == NULL ? ctl->outcome : job_follow(ctl, job, id, textf(ctl, "%s %s", done, id));
 }
 
@@ -304,11 +331,22 @@ static const struct option_row REMOVE_OPTIONS[] = {
     {NULL, NULL, NULL, 0},
 };
 
+static const struct option_row STOP_OPTIONS[] = {
+    {"wait", NULL,
+     "wait for a yes; then they count as stopping for a\nminute, or until they have restarted",
+     OPTION_FLAG},
+    {NULL, NULL, NULL, 0},
+};
+
 const struct command NODES_COMMANDS[] = {
     {"nodes", "list", NULL, "list storage servers", NULL,
      "kvsctl nodes\nwatch kvsctl nodes -o table", list_run, COMMAND_FIRST, NULL},
     {"nodes", "show", "SERVER", "show a server and the tables on it", NULL,
      "kvsctl nodes show storage-2", show_run, 0, NULL},
+    {"nodes", "can-stop", "SERVER..", "check whether servers can stop; exit 8 if not", STOP_OPTIONS,
+     "kvsctl nodes can-stop storage-2 metadata-2\nkvsctl nodes can-stop storage-2 --wait && "
+     "systemctl restart kvs@storage",
+     can_stop_run, 0, NULL},
     {"nodes", "drain", "SERVER", "move leadership to other servers", JOB_OPTIONS,
      "kvsctl nodes drain storage-6", drain_run, 0, NULL},
     {"nodes", "undrain", "SERVER", "let a drained server lead again", NULL,

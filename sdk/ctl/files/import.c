@@ -431,6 +431,8 @@ static enum outcome copy(struct import *im)
         start(im, now);
         more = fill(im, &pieces[(n + 1) % 2], now);
         how = settle(im, now);
+        /* A skipped line may yet replace a large key, and would not be written again. */
+        how = how != DONE || !more || now->last < im->skip ? how : large_relieve(&im->large);
         bar.done = bar.total == 0 ? im->whole : now->read_to;
         bar.counted = im->whole;
         progress_show(im->ctl, &bar);

@@ -13,6 +13,8 @@
  * Two exports of a key have the same id, so parts name the version of their head: their *origin*.
  * Those of exports before 0.8 do not, and are judged by their number and their place in the file.
  *
+ * If temporary space is short, the keys that are certainly complete are installed before the end.
+ *
  * --skip does not apply to large keys: an import that was stopped has not sent them. */
 #ifndef CTL_LARGE_H
 #define CTL_LARGE_H
@@ -81,9 +83,10 @@ struct large {
     int if_absent, takes_incomplete;
     uint64_t value_bytes_max;
     struct spool spool;
-    struct sorter bundles; /* by id and number */
-    struct keyset winners; /* for the keys of heads: the number of the record that counts */
-    struct bundle open;    /* the last one, if its kind is not 0 */
+    uint64_t carried_bytes; /* what large_relieve has had to leave in it */
+    struct sorter bundles;  /* by id and number */
+    struct keyset winners;  /* for the keys of heads: the number of the record that counts */
+    struct bundle open;     /* the last one, if its kind is not 0 */
     struct kvs_buf open_name, open_scope; /* the name stays when it is closed */
     /* Of the input so far. */
     struct kvs_buf first_key, last_key;
@@ -114,6 +117,8 @@ void large_close_bundle(struct large *all);
 
 /* ---- large_settle.c -------------------------------------------------------------------------- */
 
+/* Installs the complete keys if the spool is crowded. All earlier records must be written. */
+enum outcome large_relieve(struct large *all);
 /* Called once, with the outcome so far. If that is DONE, it installs the keys. */
 enum outcome large_end(struct large *all, enum outcome how);
 

@@ -4,7 +4,7 @@
 #define _GNU_SOURCE /* memmem */
 #include <endian.h>
 
-#include "files/large.h"
+#include "files/large_settle.h"
 #include "kvs/hashing.h"
 #include "redis_slots.h"
 
@@ -70,18 +70,35 @@ static void sized_spool(struct spool *s, struct kvs_slice bytes)
     spool_append(s, bytes.ptr, bytes.len);
 }
 
-static void bundle_add(struct large *all, struct kvs_slice name, const struct bundle *b)
+static void bundle_add(struct sorter *to, struct kvs_slice name, const struct bundle *b)
 {
     uint64_t order = htobe64(b->number);
 
-    sorter_add(&all->bundles, (struct sorted_record){name, kvs_slice(&order, sizeof order),
-                                                     kvs_slice(b, sizeof *b)});
+    sorter_add(
+        to, (struct sorted_record){name, kvs_slice(&order, sizeof order), kvs_slice(b, sizeof *b)});
+}
+
+void remainder_add(struct remainder *to, struct large *all, const struct group *g)
+{
+    struct kvs_buf bytes;
+
+    kvs_buf_init(&bytes, &ctl_heap, &ctl_memory);
+    for (size_t i = 0; i < group_count(g); i++) {
+        struct bundle b = *group_at(g, i);
+
+        kvs_buf_clear(&bytes);
+        (void)spool_read(&all->spool, b.at, b.len, &bytes); /* see settlement_outcome */
+        b.at = spool_size(&to->spool);
+        spool_append(&to->spool, bytes.ptr, bytes.len);
+        bundle_add(&to->bundles, group_name(g), &b);
+    }
+    kvs_buf_fini(&bytes);
 }
 
 void large_close_bundle(struct large *all)
 {
     if (all->open.kind != 0) {
-        bundle_add(all, kvs_buf_slice(&all->open_name), &all->open);
+        bundle_add(&all->bundles, kvs_buf_slice(&all->open_name), &all->open);
     }
     all->open.kind = 0;
 }
@@ -215,7 +232,7 @@ static void head_spool(struct large *all, const struct kvs_op *op, const struct 
     sized_spool(&all->spool, d->item.value);
     varint_spool(&all->spool, d->item.expires_at_ms);
     b.len = (uint32_t)(spool_size(&all->spool) - b.at);
-    bundle_add(all, id_key(d->layout->part_prefix, d->told.id, room), &b);
+    bundle_add(&all->bundles, id_key(d->layout->part_prefix, d->told.id, room), &b);
     if (op->index != NULL && op->index[0] != NULL) {
         remark_add(&all->tally->warnings, b.number, "a large key cannot be given index entries");
     }

@@ -268,7 +268,7 @@ static enum outcome waited_settle(struct candidate *c, enum load_state state, co
                    "large keys were joined from files that do not name their export. They are "
                    "right if all files are from the same one");
     }
-    return c->is_unparked ? DONE : candidate_unpark(c);
+    return c->is_unparked || c->load.lacks_room ? DONE : candidate_unpark(c);
 }
 
 static enum outcome on_loaded(struct load *l, enum load_state state, const char *detail,
@@ -286,7 +286,8 @@ static enum outcome on_loaded(struct load *l, enum load_state state, const char 
         how = (c->has_waited ? waited_settle : fresh_settle)(c, state, detail);
         how = how == DONE && state == LOAD_INSTALLED && c->may_continue ? receipt_park(c) : how;
     }
-    c->s->has_lost |= c->is_unparked && detail == NULL;
+    c->s->has_lost |= c->is_unparked && (detail == NULL || l->lacks_room);
+    c->s->lacks_room |= l->lacks_room;
     candidate_free(c);
     return how;
 }
@@ -496,6 +497,24 @@ static enum outcome garbage_settle(struct settlement *s)
     return how;
 }
 
+/* Whether it has one head, its marker, and as many parts as their export has counted. */
+static int group_is_complete(const struct group *g)
+{
+    uint64_t counts[BUNDLE_HEAD + 1] = {0}, total_plus_one = 0;
+
+    for (size_t i = 0; i < group_count(g); i++) {
+        const struct bundle *b = group_at(g, i);
+
+        if (b->origin != group_at(g, 0)->origin) {
+            return 0;
+        }
+        counts[b->kind] += b->kind == BUNDLE_PARTS ? b->count : 1;
+        total_plus_one = b->kind == BUNDLE_MARKER ? b->total_plus_one : total_plus_one;
+    }
+    return counts[BUNDLE_HEAD] == 1 && counts[BUNDLE_MARKER] == 1 &&
+           counts[BUNDLE_PARTS] + 1 == total_plus_one;
+}
+
 static enum outcome input_settle(struct settlement *s)
 {
     struct sorted_record r;
@@ -510,9 +529,13 @@ static enum outcome input_settle(struct settlement *s)
             kvs_buf_append(&g.bundles, r.value.ptr, r.value.len);
         }
         how = settlement_outcome(s, DONE);
-        how = how != DONE ? how : heads_settle(s, &g, 0);
-        how = how != DONE ? how : heads_settle(s, &g, 1);
-        how = how != DONE ? how : headless_settle(s, &g);
+        if (s->remainder != NULL && !group_is_complete(&g)) {
+            remainder_add(s->remainder, s->all, &g);
+        } else {
+            how = how != DONE ? how : heads_settle(s, &g, 0);
+            how = how != DONE ? how : heads_settle(s, &g, 1);
+            how = how != DONE ? how : headless_settle(s, &g);
+        }
         kvs_buf_fini(&g.bundles);
     }
     return how != DONE ? how : garbage_settle(s);
@@ -539,6 +562,16 @@ static void waiting_warn(const struct settlement *s)
                          "before %s, or add what has come with --incomplete: %s%s",
                          plural(ctl, s->lacking_count, "large key lacks", "large keys lack"), until,
                          s->names, s->lacking_count > NAMED_MAX ? ", .." : ""));
+    }
+    if (s->lacks_room && s->has_waiting) {
+        remark_add(warnings, 0,
+                   "parts that wait for other files take room. --incomplete with an empty input "
+                   "ends their wait");
+    }
+    if (s->lacks_room) {
+        remark_add(warnings, 0,
+                   s->has_lost ? "once there is room, import all files of the export again"
+                               : "once there is room, continue or repeat the import");
     }
     if (s->lacks_untagged) {
         remark_add(warnings, 0,
@@ -568,17 +601,16 @@ static void failure_explain(const struct settlement *s, enum outcome how)
     }
 }
 
-enum outcome large_end(struct large *all, enum outcome how)
+static enum outcome settle(struct large *all, struct remainder *remainder, enum outcome how)
 {
-    struct settlement s = {.all = all,
-                           .loader = {.ctl = all->ctl, .table = all->layouts.table},
-                           .until_ms = now_ms() + WAITING_MS,
-                           .names = ""};
+    struct settlement s = {
+        .all = all,
+        .loader = {.ctl = all->ctl, .table = all->layouts.table, .tries_alone = 1},
+        .remainder = remainder,
+        .until_ms = now_ms() + WAITING_MS,
+        .names = ""};
     int is_dry = all->tally->dry;
 
-    if (spool_size(&all->spool) == 0 && !(all->takes_incomplete && all->is_used)) {
-        return how;
-    }
     large_close_bundle(all);
     need_memory(getentropy(&s.random, sizeof s.random) == 0);
     sorter_init(&s.visits);
@@ -590,8 +622,36 @@ enum outcome large_end(struct large *all, enum outcome how)
     sorter_fini(&s.visits);
     sorter_fini(&s.garbage);
     waiting_warn(&s);
-    if (how != DONE && !is_dry) {
+    if (how != DONE && !is_dry && remainder == NULL) {
         failure_explain(&s, how);
     }
     return how;
+}
+
+/* What is left is copied each time, so the spool has to double first. */
+enum outcome large_relieve(struct large *all)
+{
+    struct remainder left;
+    enum outcome how;
+
+    if (!spool_is_crowded(&all->spool) || spool_size(&all->spool) < 2 * all->carried_bytes ||
+        all->open.origin == 0) {
+        return DONE;
+    }
+    spool_init(&left.spool);
+    sorter_init(&left.bundles);
+    how = settle(all, &left, DONE);
+    spool_fini(&all->spool);
+    sorter_fini(&all->bundles);
+    all->spool = left.spool;
+    all->bundles = left.bundles;
+    all->carried_bytes = spool_size(&all->spool);
+    return how;
+}
+
+enum outcome large_end(struct large *all, enum outcome how)
+{
+    int has_work = spool_size(&all->spool) > 0 || (all->takes_incomplete && all->is_used);
+
+    return has_work ? settle(all, NULL, how) : how;
 }

@@ -15,15 +15,23 @@ struct visit {
     uint64_t has_installed, origin; /* from the input, so what waits of it is obsolete */
 };
 
+/* The bundles that need more of the input. */
+struct remainder {
+    struct spool spool;
+    struct sorter bundles;
+};
+
 struct settlement {
     struct large *all;
     struct loader loader;
+    struct remainder *remainder; /* NULL once the input has ended */
     struct sorter visits;
     struct sorter garbage; /* the bundles of groups that seem to be of deleted keys */
     int has_gaps;          /* lines are missing from within the input */
     struct progress progress;
     int has_waiting;    /* the table had bundles before */
     int lacks_untagged; /* a key of an older export lacks parts */
+    int lacks_room;     /* a key was refused for that reason */
     int has_lost;       /* a load has failed whose bundles no longer wait */
     uint64_t random, lacking_count, headless_count, until_ms;
     const char *names; /* of the first keys that lack parts */
@@ -57,6 +65,8 @@ enum outcome candidate_unpark(const struct candidate *c);
 enum outcome candidate_load(struct candidate *take_c, int may_salvage);
 enum outcome settlement_outcome(const struct settlement *s, enum outcome how);
 
+/* In large_collect.c: copies the bundles of a group. */
+void remainder_add(struct remainder *to, struct large *all, const struct group *g);
 /* In large_join.c: makes the visits. */
 enum outcome waiting_settle(struct settlement *s);
 

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
  * Whether an older cluster can take the tables of a restore; see restore.h. */
-#include "backup/restore.h"
 #include "cluster/cluster.h"
 #include "definition.h"
 #include "files/files.h"
 #include "former/restore.h"
 #include "kvs/levels.h"
+#include "restore/restore.h"
 
 /* A dry run also verifies a backup on the cluster that it was taken from, which has the tables. */
 static enum outcome check_empty(struct restore *r, struct target *t)

@@ -2,13 +2,13 @@
  *
  * --replace in a cluster of 0.7; see restore.h. All copies are complete before the first one gets
  * its name, so the tables of a program change within a moment of each other. */
-#include "backup/restore.h"
 #include "cluster/cluster.h"
 #include "definition.h"
 #include "files/files.h"
 #include "former/restore.h"
 #include "items/items.h"
 #include "kvs/levels.h"
+#include "restore/restore.h"
 
 #define LINE_EXTRA_BYTES 60u /* by which a line of a backup exceeds its item in memory */
 #define USABLE_PERCENT   95u /* of memory_limit */

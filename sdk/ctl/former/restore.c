@@ -3,12 +3,12 @@
  * Creates a table in an older cluster, and writes its items in rounds; see restore.h. */
 #include <time.h>
 
-#include "backup/restore.h"
 #include "cluster/cluster.h"
 #include "definition.h"
 #include "files/files.h"
 #include "former/restore.h"
 #include "kvs/levels.h"
+#include "restore/restore.h"
 
 /* S9: consumers of a table that was split still share it by its roots. */
 static void keep_roots(struct restore *r, const struct target *t, json_t *spec)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * A cluster below KVS_LEVEL_RESTORES knows no restores, so kvsctl judges them itself, and fills
- * ordinary tables; see ../backup/restore.h.
+ * ordinary tables; see ../restore/restore.h.
  *
  *   checks.c   what is checked before anything is written
  *   restore.c  creates and fills a table
@@ -9,7 +9,7 @@
 #ifndef CTL_FORMER_RESTORE_H
 #define CTL_FORMER_RESTORE_H
 
-#include "backup/restore.h"
+#include "restore/restore.h"
 
 /* The replication factor of a new table. One that replaces another keeps that one's. */
 uint64_t replicas_wanted(const struct ctl *ctl, const struct target *t);

@@ -100,6 +100,11 @@ static json_t *document(struct ctl *ctl, const struct kvs_result *r, parse_fn pa
     return o;
 }
 
+json_t *ctl_document(struct ctl *ctl, const struct kvs_result *r)
+{
+    return document(ctl, r, parse);
+}
+
 struct kvs_result *ctl_run(struct ctl *ctl, const struct kvs_ask *ask)
 {
     size_t open = 1;

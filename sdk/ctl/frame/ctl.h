@@ -251,6 +251,8 @@ json_t *ctl_send_at(struct ctl *ctl, const char *server, const char *verb, const
                     json_t *take_body);
 /* Sends a request and prints nothing. The caller must free the result, which is never NULL. */
 struct kvs_result *ctl_run(struct ctl *ctl, const struct kvs_ask *ask);
+/* What ctl_send would return for this result. */
+json_t *ctl_document(struct ctl *ctl, const struct kvs_result *r);
 /* Like ctl_get, but prints nothing if it fails. `server` is the same as for ctl_send_at. */
 json_t *ctl_peek(struct ctl *ctl, const char *server, const char *path, uint64_t timeout_ms);
 /* Sends several requests at the same time. Returns 0 if one fails, after printing the reason. */

@@ -19,11 +19,13 @@ struct inspection {
     struct ctl *ctl;
     json_t *findings; /* as the servers report them, with `table`, `partition` and `of` */
     uint64_t key_count, torn_count, stray_count, waiting_count;
+    int has_gaps; /* a server has refused to check a partition */
     struct progress progress;
     /* For a repair. */
     struct layouts layouts;
     FILE *file;
-    json_t *saved; /* a set of ids */
+    json_t *saved, *spared; /* sets of ids */
+    uint64_t refused_count;
 };
 
 static int is_torn(const json_t *finding)
@@ -96,6 +98,8 @@ static enum outcome tables_inspect(struct inspection *in)
         how = table_check(ctl, table);
         for (uint64_t p = 0; how == DONE && p < u_of(table, "partitions"); p++) {
             how = partition_inspect(in, table, p);
+            in->has_gaps |= how == REFUSED;
+            how = how == REFUSED ? DONE : how;
         }
     }
     live(ctl, "");
@@ -241,17 +245,68 @@ static enum outcome findings_save(struct inspection *in, const char *path)
 
 /* ---- repairing ------------------------------------------------------------------------------- */
 
+/* A finding that the server refuses to repair gets a `refusal`, and stops no other. */
 static enum outcome finding_repair(struct ctl *ctl, json_t *f)
 {
-    const char *state;
+    const char *state, *refusal = NULL;
     enum outcome how = key_repair(
         ctl, s_of(f, "table"),
         textf(ctl, "partition=%" PRIu64 "&of=%" PRIu64, u_of(f, "partition"), u_of(f, "of")),
-        bytes_of(&ctl->arena, f, "key"), bytes_of(&ctl->arena, f, "partition_key"), &state);
+        bytes_of(&ctl->arena, f, "key"), bytes_of(&ctl->arena, f, "partition_key"), &state,
+        &refusal);
 
     (void)json_object_set_new(f, "state", json_string(state));
+    if (refusal != NULL) {
+        need_memory(json_object_set_new(f, "refusal", json_string_nocheck(refusal)) == 0);
+        return DONE;
+    }
+    (void)json_object_del(f, "refusal");
     if (how != DONE) {
         explain(ctl, textf(ctl, "The repair has stopped here: %s", finding_text(ctl, f)));
+    }
+    return how;
+}
+
+/* Whether these stray parts have the id of a key that is still torn, and may take them back. */
+static int is_spared(const struct inspection *in, const json_t *stray)
+{
+    struct kvs_slice id = bytes_of(&in->ctl->arena, stray, "id");
+
+    return id.ptr != NULL && json_object_getn(in->spared, id.ptr, id.len) != NULL;
+}
+
+/* Repairs the torn keys, or the stray parts. What is refused gets its next attempts last. */
+static enum outcome kind_repair(struct inspection *in, int torn)
+{
+    struct ctl *ctl = in->ctl;
+    struct patience patience = {0};
+    enum outcome how = DONE;
+
+    for (size_t i = 0; how == DONE && i < json_array_size(in->findings); i++) {
+        json_t *f = json_array_get(in->findings, i);
+
+        how = is_torn(f) == torn && !is_spared(in, f) ? finding_repair(ctl, f) : DONE;
+    }
+    for (size_t i = 0; how == DONE && i < json_array_size(in->findings); i++) {
+        json_t *f = json_array_get(in->findings, i);
+        struct kvs_slice id;
+
+        if (is_torn(f) != torn || !has(f, "refusal")) {
+            continue;
+        }
+        while (how == DONE && has(f, "refusal") && room_await(&patience, 0)) {
+            how = finding_repair(ctl, f);
+        }
+        if (!has(f, "refusal")) {
+            patience = (struct patience){0};
+            continue;
+        }
+        in->refused_count++;
+        ctl_warn(ctl, textf(ctl, "%s. It was not repaired: %s", finding_text(ctl, f),
+                            s_of(f, "refusal")));
+        id = bytes_of(&ctl->arena, f, "id");
+        need_memory(id.ptr == NULL ||
+                    json_object_setn_new_nocheck(in->spared, id.ptr, id.len, json_null()) == 0);
     }
     return how;
 }
@@ -297,13 +352,18 @@ static enum outcome findings_repair(struct inspection *in, const char *path)
     how = how != DONE ? how : layouts_read(&in->layouts);
     how = how != DONE ? how : findings_save(in, path);
     ctl->act = "it was repaired";
-    for (int torn = 1; torn >= 0; torn--) { /* a torn key may take stray parts back */
-        for (size_t i = 0; how == DONE && i < json_array_size(in->findings); i++) {
-            json_t *f = json_array_get(in->findings, i);
+    in->spared = json_object();
+    need_memory(json_array_append_new(ctl->documents, in->spared) == 0);
+    how = how != DONE ? how : kind_repair(in, 1); /* a torn key may take stray parts back */
+    how = how != DONE ? how : kind_repair(in, 0);
+    for (size_t i = 0; i < json_array_size(in->findings); i++) {
+        const json_t *f = json_array_get(in->findings, i);
 
-            how = is_torn(f) == torn ? finding_repair(ctl, f) : DONE;
-            removed_count += torn && strcmp(s_of(f, "state"), "removed") == 0;
-        }
+        removed_count += is_torn(f) && strcmp(s_of(f, "state"), "removed") == 0;
+    }
+    if (how == DONE && in->refused_count > 0) {
+        return fail(ctl, REFUSED, "%s not repaired; the others are. %s has all as they were",
+                    plural(ctl, in->refused_count, "key is", "keys are"), path);
     }
     if (how == DONE) {
         tell(ctl, "repaired %s, and deleted %s and %s; %s has them as they were",
@@ -325,8 +385,8 @@ enum outcome large_keys_check(struct ctl *ctl)
         return fail(ctl, MISUSED, "--repair needs --keys, and the name of one table");
     }
     how = tables_inspect(&in);
-    if (how != DONE) {
-        return how;
+    if (how != DONE || (in.has_gaps && json_array_size(in.findings) == 0)) {
+        return how != DONE ? how : REFUSED;
     }
     if (for_people(ctl)) {
         findings_print(&in);
@@ -348,5 +408,5 @@ enum outcome large_keys_check(struct ctl *ctl)
                      "or keep what is left:\n");
         suggest(ctl, "kvsctl check %s --keys --repair %s-saved.ndjson", table, table);
     }
-    return how;
+    return in.has_gaps ? REFUSED : how;
 }

@@ -6,7 +6,7 @@
  * The rules are applied in their order to the commands of kvs. The server itself says which
  * commands a category has. */
 #include "redis/move.h"
-#include "restrictions.h"
+#include "redis_restrictions.h"
 
 /* The commands that came after the ACL did, each with the older ones whose work it can do. */
 static const char KIN[] =
@@ -50,7 +50,7 @@ static int list_has(const char *list, const char *name)
     char command[32];
 
     (void)snprintf(command, sizeof command, "%.*s", (int)parent.len, parent.ptr);
-    return restrictions_deny(list, command, sub);
+    return restrictions_deny(list, deniable_named(command), sub);
 }
 
 static const char *category_list(struct user *u, const char *name)
@@ -75,8 +75,11 @@ static void commands_init(struct user *u)
 {
     struct ctl *ctl = u->move->ctl;
     const char *known = textf(ctl, "%s,%s,", category_list(u, "fast"), category_list(u, "slow"));
+    struct kvs_buf ours;
 
-    for (struct kvs_slice names = kvs_slice_str(RESTRICTION_COMMANDS); names.len > 0;) {
+    kvs_buf_init(&ours, &ctl_heap, &ctl_memory);
+    deniable_list(&ours);
+    for (struct kvs_slice names = kvs_arena_keep(&ctl->arena, &ours); names.len > 0;) {
         const char *name = text_of(ctl, kvs_list_next(&names, ','));
         int is_parent =
             strncmp(names.ptr, name, strlen(name)) == 0 && names.ptr[strlen(name)] == '|';

@@ -162,6 +162,8 @@ typedef void (*names_fn)(void *arg, uint32_t db, const struct kvs_slice *names, 
 void count_names(void *sum, uint32_t db, const struct kvs_slice *names, size_t count);
 /* Lists the keys of a database that match, each once. */
 void read_names(struct move *m, struct side *s, uint32_t db, names_fn take, void *arg);
+/* For a reply to TYPE. In kvs, a document is a string, whatever it is called. */
+int is_string_type(const struct side *side, struct kvs_slice type);
 /* Lists those of the target that the source lacks. `take` gets the database of the source. */
 void read_extra_names(struct move *m, const struct route *route, names_fn take, void *arg);
 void read_libraries(struct move *m);

@@ -155,8 +155,9 @@ static void documents_protect_page(struct move *m, const struct route *route,
     replies = types.count == 0 ? questions : side_run(m->source, route->from, RUN_READ, &types);
     while (replies.len > 0 && is_fine(&m->trouble)) {
         struct kvs_slice name = reply_at(reply_next(&questions), 1).text;
+        struct kvs_slice type = reply_next(&replies).text;
 
-        if (kvs_slice_eq_str(reply_next(&replies).text, "string")) {
+        if (is_string_type(m->source, type)) {
             trouble_set(&m->trouble, REFUSED,
                         "the JSON key '%.200s' in database %" PRIu32 " of %s would become a plain "
                         "string. Name all such keys with --as-json PATTERN, or delete them there",

@@ -241,6 +241,12 @@ static int has_encoding(const struct reader *r, const struct key *key)
     return key->kind == KIND_HASH && r->side->has_field_deadlines;
 }
 
+int is_string_type(const struct side *side, struct kvs_slice type)
+{
+    return kvs_slice_eq_str(type, "string") || (kvs_slice_eq_str(type, DOCUMENT_TYPE) &&
+                                                (side->kind == &KVS_SIDE || side->is_other_kvs));
+}
+
 static void read_heads(struct reader *r, struct key *keys, size_t count)
 {
     struct kvs_slice replies;
@@ -254,13 +260,13 @@ static void read_heads(struct reader *r, struct key *keys, size_t count)
     for (struct key *k = keys; k < keys + count; k++) {
         struct reply type = reply_next(&replies);
 
+        (void)snprintf(k->type, sizeof k->type, "%.*s", (int)type.text.len,
+                       type.text.len > 0 ? type.text.ptr : "");
+        type.text = is_string_type(r->side, type.text) ? kvs_slice_str("string") : type.text;
         k->kind = KIND_NONE;
         while (is_value(r, type, k) && k->kind < KIND_OTHER &&
                !kvs_slice_eq_str(type.text, KINDS[k->kind].type)) {
             k->kind++;
-        }
-        if (k->kind == KIND_OTHER) {
-            (void)snprintf(k->type, sizeof k->type, "%.*s", (int)type.text.len, type.text.ptr);
         }
         if (KINDS[k->kind].size != NULL) {
             commands_add(&r->commands, KINDS[k->kind].size, &k->name);
@@ -295,12 +301,20 @@ static void key_begin(struct reader *r, const struct key *key)
     r->sink->begin(r->sink, key);
 }
 
+/* Whether it is a string that another kvs calls a document, and that this one takes as such. */
+static int stays_document(const struct reader *r, const struct key *key, struct kvs_slice text)
+{
+    return r->side->is_other_kvs && strcmp(key->type, DOCUMENT_TYPE) == 0 &&
+           document_inspect(text, &(struct document){0});
+}
+
 /* Begins a string or a document, and passes on all of its text. */
 static void text_take(struct reader *r, const struct key *key, struct kvs_slice text)
 {
     struct key taken = *key;
 
-    if (r->sink == &r->move->gate && move_makes_document(r->move, key, text)) {
+    if (r->sink == &r->move->gate &&
+        (stays_document(r, key, text) || move_makes_document(r->move, key, text))) {
         taken.kind = KIND_DOCUMENT;
     }
     key_begin(r, &taken);

@@ -3,15 +3,16 @@
  * See sizing.h. It follows format.md of procedure-redis. */
 #include <xxhash.h>
 
+#include "item_cost.h"
 #include "redis_leaves.h"
 #include "sizing/sizing.h"
 
-#define ITEM_BYTES         46u /* what kvs needs for an item, besides its key and value */
 #define PART_BYTES         16u /* the key of a part, besides its name */
 #define ORDINAL_BYTES      6u  /* a position, score or deadline makes that so much longer */
 #define HEAD_MEMBERS       128u
 #define HEAD_BYTES         1024u
 #define BLOCK_MEMBERS      64u /* of a list or stream share an item, if that saves a quarter */
+#define PADDED_MEMBERS     16u /* so do as few at the end of a new list */
 #define BLOCK_BYTES        (48u << 10)
 #define PACKED_BYTES       4u /* of a member in a block, besides its value */
 #define SCORE_BYTES        8u
@@ -82,13 +83,18 @@ static void parts_add(struct demand *d, uint64_t count, uint64_t bytes)
 
 static void sequence_add(struct demand *d, const struct member_sample *s, uint64_t count)
 {
-    uint64_t each = s->bytes / s->count + 1, loose = each + ITEM_BYTES + PART_BYTES + ORDINAL_BYTES;
+    uint64_t each = s->bytes / s->count + 1, loose = each + ITEM_COST + PART_BYTES + ORDINAL_BYTES;
     uint64_t repeated = s->count > 1 ? s->repeated_bytes / (s->count - 1) : 0;
     uint64_t block = BLOCK_MEMBERS * ((each > repeated ? each - repeated : 0) + PACKED_BYTES);
 
     if (d->has_blocks && each * BLOCK_MEMBERS <= BLOCK_BYTES &&
         loose + block <= BLOCK_MEMBERS * loose / 4 * 3) {
         parts_add(d, count / BLOCK_MEMBERS, count / BLOCK_MEMBERS * (each + block));
+        if (d->has_padding && s->key.kind == KIND_LIST && count > BLOCK_MEMBERS &&
+            count % BLOCK_MEMBERS >= PADDED_MEMBERS) {
+            parts_add(d, 1, count % BLOCK_MEMBERS * each + (uint64_t)BLOCK_MEMBERS * PACKED_BYTES);
+            return;
+        }
         count %= BLOCK_MEMBERS;
     }
     parts_add(d, count, count * (each + ORDINAL_BYTES));
@@ -145,5 +151,5 @@ void demand_limit(struct demand *d, uint64_t source_bytes)
 
 uint64_t demand_memory(const struct demand *d)
 {
-    return d->item_count * ITEM_BYTES + d->bytes;
+    return d->item_count * ITEM_COST + d->bytes;
 }

@@ -71,7 +71,7 @@ static enum outcome response_take(struct ctl *ctl, struct kvs_result *take_r, js
     return how == DONE && *ret == NULL ? not_understood(ctl) : how;
 }
 
-static enum outcome post(struct ctl *ctl, struct kvs_ask ask, json_t **ret)
+static struct kvs_result *post(struct ctl *ctl, struct kvs_ask ask)
 {
     struct kvs_result *r;
 
@@ -80,18 +80,23 @@ static enum outcome post(struct ctl *ctl, struct kvs_ask ask, json_t **ret)
     ask.flags = KVS_ASK_REPEATABLE;
     ask.try_timeout_ms = ask.timeout_ms != 0 ? ask.timeout_ms : ctl->timeout_ms / 2 + 1;
     (void)kvs_ask_run(ctl->client, &ask, &r);
-    return response_take(ctl, r, ret);
+    return r;
+}
+
+static struct kvs_result *post_long(struct ctl *ctl, const char *path, struct kvs_slice body)
+{
+    uint64_t timeout_ms = option_number(ctl, "timeout", LONG_CALL_MS);
+
+    return post(ctl, (struct kvs_ask){.path = path, .body = body, .timeout_ms = timeout_ms});
 }
 
 enum outcome keys_ask(struct ctl *ctl, const char *path, struct kvs_slice body, json_t **ret)
 {
-    uint64_t timeout_ms = option_number(ctl, "timeout", LONG_CALL_MS);
-
-    return post(ctl, (struct kvs_ask){.path = path, .body = body, .timeout_ms = timeout_ms}, ret);
+    return response_take(ctl, post_long(ctl, path, body), ret);
 }
 
 enum outcome key_repair(struct ctl *ctl, const char *table, const char *place, struct kvs_slice key,
-                        struct kvs_slice scope, const char **ret_state)
+                        struct kvs_slice scope, const char **ret_state, const char **ret_refusal)
 {
     const char *path =
         textf(ctl, "/v1/tables/%s/keys/repair?%s&key=%s", table, place, encoded(ctl, key));
@@ -101,9 +106,16 @@ enum outcome key_repair(struct ctl *ctl, const char *table, const char *place, s
         path = textf(ctl, "%s&partition_key=%s", path, encoded(ctl, scope));
     }
     do {
+        struct kvs_result *r = post_long(ctl, path, kvs_slice(NULL, 0));
         json_t *response;
 
-        how = keys_ask(ctl, path, kvs_slice(NULL, 0), &response);
+        if (ret_refusal != NULL && outcome_of(r) == REFUSED) {
+            *ret_state = "";
+            *ret_refusal = textf(ctl, "%s", r->detail);
+            kvs_result_free(r);
+            return REFUSED;
+        }
+        how = response_take(ctl, r, &response);
         *ret_state = textf(ctl, "%s", s_of(response, "state"));
         json_decref(response);
     } while (strcmp(*ret_state, "unfinished") == 0);
@@ -213,7 +225,8 @@ static enum outcome descriptions_ask(const struct layouts *all, struct kvs_slice
 {
     const char *path = kvs_arena_printf(arena, "/v1/tables/%s/keys/describe", all->table);
     json_t *response;
-    enum outcome how = post(all->ctl, (struct kvs_ask){.path = path, .body = body}, &response);
+    enum outcome how = response_take(
+        all->ctl, post(all->ctl, (struct kvs_ask){.path = path, .body = body}), &response);
     const json_t *heads = json_object_get(response, "heads");
 
     for (size_t i = 0; how == DONE && i < json_array_size(heads); i++) {

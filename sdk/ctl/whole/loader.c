@@ -44,7 +44,10 @@ static uint32_t body_write(struct load *l, struct kvs_buf *b)
     }
     flags |= l->sent_count == l->bundle_count ? LOAD_LAST : 0;
     if (l->loader->how != DONE) {
-        flags = l->flags = LOAD_DROP;
+        l->flags |= LOAD_DROP;
+    }
+    if ((l->flags & LOAD_DROP) != 0) {
+        flags = LOAD_DROP;
         b->len = parts_at;
     }
     b->ptr[0] = (char)flags;
@@ -95,6 +98,7 @@ static void response_take(struct load *l, const struct kvs_result *r)
         l->has_lease = 1;
         step_send(l);
     } else if (state > LOAD_STORED && state != LOAD_DROPPED) {
+        loader->patience = (struct patience){0};
         fail_with(loader, l->done(l, (enum load_state)state, s_of(o, "detail"), o));
     } else if (l->restart_count++ < RESTARTS_MAX) {
         l->number += (l->flags & LOAD_HOLD) == 0;
@@ -125,15 +129,20 @@ static void result_take(struct load *l)
         kvs_result_free(r);
         return;
     }
-    if ((l->flags & LOAD_DROP) == 0 && (r->status == 400 || r->status == 413)) {
+    l->lacks_room |= (l->flags & LOAD_DROP) == 0 && r->status == 507 && loader->tries_alone;
+    if ((l->flags & LOAD_DROP) == 0 && (r->status == 400 || r->status == 413 || l->lacks_room)) {
         (void)snprintf(refusal, sizeof l->refusal, "%s", r->detail);
     } else if ((l->flags & LOAD_DROP) == 0 && loader->how == DONE) {
         loader->how = fail_result(loader->ctl, r);
     }
     kvs_result_free(r);
     if ((l->flags & LOAD_DROP) == 0 && l->has_lease) {
-        l->flags = LOAD_DROP;
+        l->flags |= LOAD_DROP;
         step_send(l);
+    } else if (l->lacks_room) {
+        loader->is_limited = 1;
+        l->next = loader->postponed;
+        loader->postponed = l;
     } else {
         fail_with(loader, l->done(l, LOAD_DROPPED, *refusal == '\0' ? NULL : refusal, NULL));
     }
@@ -154,6 +163,30 @@ static void loader_wait(struct loader *loader)
     }
 }
 
+/* Tries each load that has found no room again, while no other one is under way. */
+static void postponed_run(struct loader *loader)
+{
+    while (loader->postponed != NULL) {
+        struct load *l = loader->postponed;
+
+        loader->postponed = l->next;
+        if (loader->how != DONE || !room_await(&loader->patience, l->bundle_count * BUNDLE_MS)) {
+            fail_with(loader, interrupted ? INTERRUPTED : DONE);
+            fail_with(loader, l->done(l, LOAD_DROPPED, l->refusal, NULL));
+            continue;
+        }
+        l->flags &= ~(uint32_t)LOAD_DROP;
+        l->number += (l->flags & LOAD_EXTEND) == 0;
+        l->sent_count = l->has_lease = 0;
+        l->lacks_room = 0;
+        l->refusal[0] = '\0';
+        step_send(l);
+        while (loader->open_count > 0) {
+            loader_wait(loader);
+        }
+    }
+}
+
 enum outcome loader_start(struct loader *loader, struct load *l)
 {
     l->loader = loader;
@@ -162,6 +195,7 @@ enum outcome loader_start(struct loader *loader, struct load *l)
            loader->open_bytes >= WINDOW_BYTES) {
         loader_wait(loader);
     }
+    postponed_run(loader);
     return loader->how;
 }
 
@@ -171,5 +205,6 @@ enum outcome loader_finish(struct loader *loader, enum outcome so_far)
     while (loader->open_count > 0) {
         loader_wait(loader);
     }
+    postponed_run(loader);
     return loader->how;
 }

@@ -1,16 +1,21 @@
 /* SPDX-License-Identifier: MIT
  *
  * See spool.h. */
+#define _GNU_SOURCE /* memfd_create */
 #include "whole/spool.h"
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "kvs/binary.h"
 
 #define TAIL_BYTES   (512u << 10)
 #define QUIET_BYTES  (16u << 20)
+#define MEMORY_ROOM  (2u << 20)
+#define DISK_SHARE   4u /* of what is free: a command has several spools */
 #define RUN_BYTES    (4u << 20)
 #define WINDOW_BYTES (4u << 10) /* read from a run at a time */
 #define SIZES_BYTES  (3 * sizeof(uint32_t))
@@ -29,12 +34,30 @@ void spool_fini(struct spool *s)
     kvs_buf_fini(&s->tail);
 }
 
+static uint64_t room_of(int fd)
+{
+    struct statvfs disk;
+
+    if (fd < 0) {
+        return MEMORY_ROOM;
+    }
+    return fstatvfs(fd, &disk) != 0 || disk.f_blocks == 0
+               ? UINT64_MAX
+               : (uint64_t)disk.f_bavail * disk.f_frsize / DISK_SHARE;
+}
+
 static void file_prepare(struct spool *s)
 {
     if (s->fd < 0) {
         s->fd = temporary_try();
+        if (s->fd >= 0 && room_of(s->fd) < RUN_BYTES) { /* a nearly full disk counts as none */
+            (void)close(s->fd);
+            s->fd = -1;
+        }
         s->must_warn = s->fd < 0;
-        s->fd = s->fd < 0 ? temporary_open() : s->fd;
+        s->room = room_of(s->fd);
+        s->fd = s->fd < 0 ? memfd_create("kvsctl", MFD_CLOEXEC) : s->fd;
+        need_memory(s->fd >= 0);
     }
     if (s->must_warn && s->flushed > QUIET_BYTES) {
         s->must_warn = 0;

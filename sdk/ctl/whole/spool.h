@@ -10,6 +10,7 @@
 struct spool {
     int fd, error;       /* fd is -1 until it is needed; error is an errno */
     int must_warn;       /* that the file is in memory, if it grows */
+    uint64_t room;       /* what the file may take without crowding its disk or the memory */
     uint64_t flushed;    /* bytes in the file */
     struct kvs_buf tail; /* and those that follow */
 };
@@ -20,6 +21,12 @@ void spool_fini(struct spool *s);
 static inline uint64_t spool_size(const struct spool *s)
 {
     return s->flushed + s->tail.len;
+}
+
+/* Whether its owner should make do with less, if it can. */
+static inline int spool_is_crowded(const struct spool *s)
+{
+    return s->flushed > s->room;
 }
 
 void spool_append(struct spool *s, const void *bytes, size_t len);

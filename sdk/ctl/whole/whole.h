@@ -5,6 +5,7 @@
  *
  *   layouts.c  asks which items belong together
  *   loader.c   sends keys to the servers, which install each as a whole
+ *   room.c     waits for the room that deleted parts still take
  *   spool.c    temporary space; see spool.h */
 #ifndef CTL_WHOLE_H
 #define CTL_WHOLE_H
@@ -70,9 +71,10 @@ enum outcome items_each(struct ctl *ctl, const char *table, const struct kvs_que
                         item_fn take, void *arg);
 /* Sends bytes to a method that may be repeated. The caller frees the response. */
 enum outcome keys_ask(struct ctl *ctl, const char *path, struct kvs_slice body, json_t **ret);
-/* Repeats keys.repair until it is finished. `place` has the parameters for the partition. */
+/* Repeats keys.repair until it is finished. `place` has the parameters for the partition. Unless
+ * ret_refusal is NULL, the reason for REFUSED goes there instead of being printed. */
 enum outcome key_repair(struct ctl *ctl, const char *table, const char *place, struct kvs_slice key,
-                        struct kvs_slice scope, const char **ret_state);
+                        struct kvs_slice scope, const char **ret_state, const char **ret_refusal);
 
 /* Lists the items with a key, which a NUL must follow. A GET may return more than a head. */
 static inline struct kvs_query query_of_key(struct kvs_slice key)
@@ -82,6 +84,18 @@ static inline struct kvs_query query_of_key(struct kvs_slice key)
     }
     return (struct kvs_query){.start = key, .end = kvs_slice(key.ptr, key.len + 1)};
 }
+
+/* ---- room.c ---------------------------------------------------------------------------------- */
+
+/* Servers delete the parts of a replaced key a little later. So a key that has found no room is
+ * tried again for a while, unless that has not helped the last ones. Zero at first. */
+struct patience {
+    uint64_t waited_ms; /* for the current key */
+    uint32_t vain_count;
+};
+
+/* Pauses before the next attempt, or returns 0 if there is none. A large key gets `more_ms`. */
+int room_await(struct patience *p, uint64_t more_ms);
 
 /* ---- loader.c -------------------------------------------------------------------------------- */
 
@@ -101,6 +115,7 @@ struct load {
      * refused is LOAD_DROPPED with a `detail`; one that was stopped has none. */
     enum outcome (*done)(struct load *l, enum load_state state, const char *detail,
                          const json_t *response);
+    int lacks_room; /* for `done`: that is why it was refused */
     /* Private. */
     struct loader *loader;
     struct load *next;
@@ -111,15 +126,17 @@ struct load {
     char refusal[256];
 };
 
-/* The caller sets the first two members, and zeroes the others. */
+/* The caller sets the first three members, and zeroes the others. */
 struct loader {
     struct ctl *ctl;
     const char *table;
+    int tries_alone;  /* a key without room is tried again alone, and does not stop the others */
     enum outcome how; /* after a failure, which was printed, all loads are dropped */
-    struct load *answered;
+    struct load *answered, *postponed;
+    struct patience patience;
     size_t open_count, open_bytes, is_waiting;
     size_t step_count; /* that have succeeded */
-    int is_limited;    /* by the rate of the token */
+    int is_limited;    /* by the rate of the token, or by the room in the table */
 };
 
 /* Both return loader->how. The first waits while many loads are under way, the second until all are

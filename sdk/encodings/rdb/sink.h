@@ -29,7 +29,7 @@ struct key {
     uint64_t member_bytes;  /* only from a server: the size that a member probably has */
     int may_have_deadlines; /* a hash whose fields may; a reader of RDB does not set it */
     int is_outline;         /* it comes without its members, to save time */
-    char type[16];          /* of KIND_OTHER: as TYPE names it */
+    char type[16];          /* as TYPE names it; always set for KIND_OTHER */
 };
 
 #define STRING_BYTES_MAX (512u << 20)

@@ -131,6 +131,9 @@ struct kvs_audit_event {
     struct kvs_slice keep_as; /* what a renaming calls the table that had `name` */
     /* --- end of 1.6 --- */
     struct kvs_slice reason; /* of a refusal */
+    /* --- end of 1.7 --- */
+    /* `name` is what someone has typed to sign in. The host hides it if it looks like a token. */
+    uint64_t is_sign_in;
 };
 
 /* Whether a trail records events of this level. */

@@ -33,6 +33,14 @@ enum kvs_command_effect {
     KVS_COMMAND_ADDS = 2,
 };
 
+/* What kvs_command_get has found. */
+struct kvs_command_string {
+    struct kvs_slice bytes; /* ptr is NULL if there is no such key, or an error */
+    struct kvs_slice error; /* the message, such as for a key of another type; or empty */
+    uint32_t is_approved;   /* see kvs_command_approve */
+    uint32_t reserved;
+};
+
 /* One run of a command. The host creates it, and later versions append to it.
  *
  * If one of its functions returns 0 or NULL, return at once, with any part of a reply: everything
@@ -60,6 +68,10 @@ struct kvs_command_call {
     /* Memory until `run` returns. It is aligned to 16 bytes, and not zeroed. */
     void *(*alloc)(struct kvs_command_call *c, size_t size);
     /* --- end of 1.7 --- */
+    /* These may be NULL; use kvs_command_get, _set and _approve. */
+    int (*get)(struct kvs_command_call *c, struct kvs_slice key, struct kvs_command_string *ret);
+    int (*set)(struct kvs_command_call *c, struct kvs_slice key, struct kvs_slice bytes);
+    void (*approve)(struct kvs_command_call *c, struct kvs_slice key);
 };
 
 struct kvs_command {
@@ -75,6 +87,14 @@ struct kvs_command {
     /* --- end of 1.7 --- */
 };
 
+/* How clients see a plugin and its keys. The texts must last as long as the plugin. */
+struct kvs_command_names {
+    uint32_t size;
+    uint32_t hides_string; /* TYPE replies with `type`, and SCAN TYPE string omits those keys */
+    const char *module;    /* in MODULE LIST and INFO; preset to the name of the plugin */
+    const char *type, *content_type; /* SCAN TYPE with this name lists such strings; or NULL */
+};
+
 struct kvs_command_ops {
     uint32_t size;
     uint32_t command_count, command_size; /* sizeof(struct kvs_command) */
@@ -84,6 +104,7 @@ struct kvs_command_ops {
      * kvs-plugin-check varies them. */
     const char *example;
     /* --- end of 1.7 --- */
+    void (*names)(void *self, struct kvs_command_names *names); /* may be NULL */
 };
 
 /* Initializes struct kvs_command_ops with an array of rows. */
@@ -147,6 +168,18 @@ int kvs_command_arg_is(const struct kvs_command_call *c, uint32_t index, const c
 /* Formats an argument for `call`, in memory from `alloc`. If that fails, so does the call. */
 struct kvs_slice kvs_command_printf(struct kvs_command_call *c, const char *fmt, ...)
     KVS_PRINTF(2, 3);
+
+/* ---- long strings ---------------------------------------------------------------------------- */
+
+/* GET, and SET with KEEPTTL: they need the same rights, have the same effects, and fail as `call`
+ * does. But the first borrows the stored bytes until `run` returns, and with both, a transaction or
+ * script keeps one draft of a string, however often it changes that. */
+int kvs_command_get(struct kvs_command_call *c, struct kvs_slice key,
+                    struct kvs_command_string *ret);
+int kvs_command_set(struct kvs_command_call *c, struct kvs_slice key, struct kvs_slice bytes);
+/* Says that the string which was just read or written is well formed, so that this plugin need not
+ * check it again. Any change of the key ends that, and the server may forget it earlier. */
+void kvs_command_approve(struct kvs_command_call *c, struct kvs_slice key);
 
 /* ---- writing RESP: these append to c->reply, in the client's version ------------------------- */
 

@@ -203,6 +203,11 @@ struct kvs_finding {
     uint32_t reserved;
 };
 
+#define KVS_FACT_SIZE 1024u
+/* The facts that the host itself heeds. Since 1.8. */
+#define KVS_FACT_PEERS "peers" /* the cluster has other servers: the address or id of one */
+#define KVS_FACT_NEEDS "needs" /* what the plugin's data needs: "index.hash compression.lz4" */
+
 struct kvs_host {
     uint32_t size;
     uint16_t abi_major, abi_minor;
@@ -415,6 +420,15 @@ struct kvs_host {
     /* Adds a finding, in place of this plugin's last one with its name. Thread-safe. May be
      * NULL. */
     void (*finding)(void *ctx, const struct kvs_finding *finding);
+    /* --- end of 1.7 --- */
+
+    /* Has the data directory keep a fact, by which later configurations are judged; see
+     * kvs_review.recall. Each plugin has its own names. The value is one line of less than
+     * KVS_FACT_SIZE bytes, and is not encrypted; "" deletes the fact. Thread-safe. May be NULL. */
+    void (*remember)(void *ctx, const char *name, const char *value);
+    /* Says why this server, though ready, cannot yet take the place of another; "": now it can.
+     * Only probes with "KVS-Ready: refilled" fail for that. Thread-safe. May be NULL. */
+    void (*refilling_set)(void *ctx, const char *reason);
 };
 
 /* ---- wrappers -------------------------------------------------------------------------------- */
@@ -430,6 +444,13 @@ static inline void kvs_reload_on_change(const struct kvs_host *host, const char 
 {
     if (host->reload_on_change != NULL && path[0] != '\0') {
         host->reload_on_change(host->ctx, path);
+    }
+}
+
+static inline void kvs_remember(const struct kvs_host *host, const char *name, const char *value)
+{
+    if (host->remember != NULL) {
+        host->remember(host->ctx, name, value);
     }
 }
 

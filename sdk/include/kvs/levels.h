@@ -84,4 +84,11 @@
 #define KVS_LEVEL_LARGE_KEYS 8u /* the methods keys.*, and a `prefix` for backups */
 #define KVS_LEVEL_PROCEDURES 8u /* the state knows who has, and who uses, which procedure (R18) */
 
+/* 0.9.0 */
+
+#define KVS_LEVEL_STOPS  9u /* the state knows which servers have been told that they may stop */
+#define KVS_LEVEL_CLAIMS 9u /* a restore has an owner, a record and one placement (B6 to B8) */
+/* In clusters that began with it, a list that is written at once goes straight into blocks. */
+#define KVS_LEVEL_REDIS_PADDING 9u
+
 #endif

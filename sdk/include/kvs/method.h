@@ -78,6 +78,18 @@ enum kvs_param_type {
 #define KVS_PARAM_LIST 8u
 /* For a duration: unless it is 0, the request may wait for a long time. */
 #define KVS_PARAM_WAIT 16u
+/* The next three are since 1.8. A parameter of the path has them also by its name: `application`,
+ * `table` and `key`, in this order.
+ *
+ * It names what the request concerns. A caller who is limited to some tables may call the method
+ * only if its patterns match this value. A method has at most one such parameter, in its path. */
+#define KVS_PARAM_SCOPE 32u
+/* The same, for the name of a table. The audit trail and the slow requests show it as that, and a
+ * caller's restrictions keep it out of the tables that they protect. */
+#define KVS_PARAM_TABLE 64u
+/* It names an item, so the audit trail and the hot keys treat it as a key. Outside of the path, it
+ * takes the place of the path's key if it is given. */
+#define KVS_PARAM_KEY 128u
 
 struct kvs_param {
     const char *name; /* as in requests: "partition_key", "If-Match" */
@@ -157,6 +169,15 @@ struct kvs_schema {
 /* For clients that were written for other servers. Query parameters that are not declared are
  * ignored, and the token may be the password of Basic authentication. */
 #define KVS_METHOD_FOREIGN 512u
+/* 1024 is KVS_METHOD_AUDITED; see kvs/access.h. The next three are since 1.8.
+ *
+ * It can give a table the name or the contents of another one, which would evade deny=. So callers
+ * with that restriction are refused. */
+#define KVS_METHOD_REPLACES_TABLES 2048u
+/* It creates tokens or the like, which could have more rights. So callers with any restriction are
+ * refused. */
+#define KVS_METHOD_MAKES_CREDENTIALS 4096u
+#define KVS_METHOD_SIGNS_IN          8192u /* see kvs_audit_event.is_sign_in */
 
 struct kvs_request;
 typedef void kvs_handler_fn(void *self, struct kvs_request *req);

@@ -56,6 +56,31 @@ void kvs_drain_wait(uint64_t limit_ms, uint32_t (*count)(void *self), void *self
 /* Whether the other side has closed its half, though input may be unread. On any thread. */
 int kvs_socket_has_ended(int fd);
 
+/* ---- for `review` (kvs/plugin.h); since 1.8 -------------------------------------------------- */
+
+/* The ports on which a plugin listens: "9200 9207". kvs_listeners_open remembers them. A review
+ * recalls them only while the server runs. */
+#define KVS_FACT_PORTS "ports"
+/* A URL of this server on which the settings of others depend. The host protects its port. */
+#define KVS_FACT_CALLED "called"
+
+struct kvs_review;
+
+/* Passes each address to r->listens. */
+void kvs_listen_review(const struct kvs_review *r, const struct kvs_str_list *listen);
+/* Objects with this verdict if other servers would no longer reach the plugin. `advertised` is the
+ * address that they are told, or "" for that of `listen`. kvs_listeners_new remembers both. */
+void kvs_reach_review(const struct kvs_review *r, uint32_t verdict,
+                      const struct kvs_str_list *listen, const char *advertised);
+void kvs_reach_remember(const struct kvs_host *host, const struct kvs_str_list *listen,
+                        const char *advertised);
+/* Returns what kvs_listen_open would, without listening. */
+int kvs_listen_try(const char *address, struct kvs_error *err);
+/* Whether a URL or host:port accepts a connection; 1 if it has no port. Blocks for a second. */
+int kvs_address_accepts(const char *address);
+int kvs_addresses_overlap(const char *a, const char *b); /* only one of them can be bound */
+int kvs_port_is_in(const char *ports, const char *address);
+
 /* ---- addresses ------------------------------------------------------------------------------- */
 
 /* Checks the form "host:port", without looking up the name. */

@@ -15,7 +15,9 @@
  *
  *   loaded -> checked -> inited -> started -> stopped -> finished      (any state can fail)
  *
- *   check  pure: validates the configuration only. `kvsd --check` runs nothing else. Optional.
+ *   check  pure: validates the configuration only. Optional.
+ *   review says what would become of a start with a configuration that has passed `check`; see
+ *          struct kvs_review. `kvsd --check` runs only these two. Optional.
  *   init   allocates memory and opens files; must not start threads, timers or requests.
  *   start  may start threads, timers and requests. Kinds in `needs` were started before. Optional.
  *   stop   ends them; event loops are still running. Called only if start returned 0. Idempotent.
@@ -61,7 +63,10 @@
  *   1.7  kvs_request.restrictions and .reason, kvs_txn.caller_restrictions, KVS_REQUEST_LAST and
  *        _RENEWAL, kvs_identity.lacks_groups, kvs_audit_event.reason.
  *        kvs_procedure_ops.layout and kvs_txn.choose_id. KVS_WATCH_NEWCOMER, KVS_REQUEST_OWN.
- *        host->checkup and ->finding, kvs_key_is_stored, KVS_FILE_AWAITED. The kind `command`. */
+ *        host->checkup and ->finding, kvs_key_is_stored, KVS_FILE_AWAITED. The kind `command`.
+ *   1.8  `review`, host->remember and ->refilling_set. `packable` of procedures.
+ *        kvs_audit_event.is_sign_in. New flags: KVS_METHOD_REPLACES_TABLES, _MAKES_CREDENTIALS and
+ *        _SIGNS_IN; KVS_PARAM_SCOPE, _TABLE and _KEY; KVS_OPT_SHARED, _LISTENS and _PEERS. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 
@@ -75,12 +80,12 @@ extern "C" {
 #endif
 
 #define KVS_ABI_MAJOR 1
-#define KVS_ABI_MINOR 7
+#define KVS_ABI_MINOR 8
 
 /* The feature level of this release. It rises with each release that stores or replicates something
  * that an earlier one would misread; kvs/levels.h lists what each level adds. A cluster has
  * the level that all its servers support. That never falls, and servers below it are refused. */
-#define KVS_FEATURE_LEVEL 8u
+#define KVS_FEATURE_LEVEL 9u
 
 /* Values are part of the ABI. */
 enum kvs_kind {
@@ -104,7 +109,40 @@ enum kvs_kind {
  * errno. */
 #define KVS_CAP_ANY_THREAD (1u << 31)
 
+struct kvs_plugin;
 struct kvs_rekey;
+
+/* What would become of a start, from the best to the worst. Since 1.8. */
+enum kvs_verdict {
+    KVS_VERDICT_FINE = 0,
+    KVS_VERDICT_DOUBTFUL = 1, /* it would serve, but probably not as intended: a warning */
+    /* It could serve only if the other servers change likewise. While it is stopped, they may be
+     * doing so, and this is a warning. */
+    KVS_VERDICT_APART = 2,
+    KVS_VERDICT_UNFIT = 3, /* it would start, but could not serve */
+    /* It would fail, as the files and addresses of this machine are now. Without its data
+     * directory, this may be another machine or user, and it is a warning. */
+    KVS_VERDICT_BLOCKED = 4,
+    KVS_VERDICT_REFUSED = 5, /* it would fail anywhere */
+};
+
+/* A whole configuration that is being judged, perhaps while the server runs with another one. So
+ * `review` must not listen, change a file, or use an instance. Since 1.8. */
+struct kvs_review {
+    uint32_t size, reserved;
+    void *ctx;
+    /* Has only node_id, data_dir, the functions for memory, and fs for reading absolute paths. */
+    const struct kvs_host *host;
+    /* A plugin of this configuration, or NULL. name NULL: the only one of its kind. */
+    const struct kvs_plugin *(*plugin)(void *ctx, uint32_t kind, const char *name);
+    /* What the data directory has from this plugin's host->remember or, for KVS_FACT_PEERS, from
+     * any plugin's; "": nothing. */
+    const char *(*recall)(void *ctx, const char *name);
+    /* Has the host judge an address, host:port, on which the plugin would listen. */
+    void (*listens)(void *ctx, const char *address);
+    /* Reports an enum kvs_verdict. As with `check`, the text may begin with "OPTION: ". */
+    void (*object)(void *ctx, uint32_t verdict, const char *fmt, ...) KVS_PRINTF(3, 4);
+};
 
 struct kvs_plugin {
     uint32_t size;                 /* sizeof at build time */
@@ -128,12 +166,14 @@ struct kvs_plugin {
     int (*reload)(void *self, const void *conf, struct kvs_error *err);
     /* --- end of 1.0 --- */
     int (*rekey)(void *self, struct kvs_rekey *rekey, struct kvs_error *err);
+    /* --- end of 1.7 --- */
+    void (*review)(const void *conf, const struct kvs_review *review);
 };
 
 KVS_STATIC_ASSERT(offsetof(struct kvs_plugin, kind) == 8, "ABI");
 KVS_STATIC_ASSERT(offsetof(struct kvs_plugin, name) == 16, "ABI");
 KVS_STATIC_ASSERT(offsetof(struct kvs_plugin, ops) == 64, "ABI");
-KVS_STATIC_ASSERT(sizeof(struct kvs_plugin) == 128, "ABI");
+KVS_STATIC_ASSERT(sizeof(struct kvs_plugin) == 136, "ABI");
 
 typedef const struct kvs_plugin *(*kvs_plugin_entry_fn)(void);
 

@@ -66,3 +66,19 @@ export class Retry {
     return now + pause < this.deadline ? pause : undefined;
   }
 }
+
+/** The last attempt often has too little time, so earlier ones tell more. */
+export class Causes {
+  private refusal?: string;
+  private breakdown?: string;
+
+  /** Remembers a failure. One without a response also gets the earlier cause. */
+  note({ status, timedOut, problem }: Reply): void {
+    const { detail } = problem;
+    if (status >= 500 || status === 429) this.refusal = detail;
+    if (status !== 0) return;
+    const cause = this.refusal ?? (timedOut && this.breakdown);
+    if (cause) problem.detail += `. Before that: ${cause}`;
+    if (!timedOut) this.breakdown = detail;
+  }
+}

@@ -9,7 +9,7 @@ import type { Operation } from './operation.js';
 import type { ConnectOptions } from './options.js';
 import { NO_PROBLEM_DOCUMENT, Reply } from './reply.js';
 import { checkHeader, type Request } from './request.js';
-import { Retry, RetryBudget } from './retry.js';
+import { Causes, Retry, RetryBudget } from './retry.js';
 import type { Server } from './server.js';
 import { now, type Header, type Transport } from './transport.js';
 import { milliseconds } from './values.js';
@@ -110,7 +110,7 @@ export class Session {
     const tryTimeout = this.tryTimeout ?? timeout / 3;
     const call: Call = { request, scope, waitUntil, deadline, tryTimeout };
     const retry = new Retry(this.budget, deadline);
-    let refusal: string | undefined;
+    const causes = new Causes();
     this.budget.earn();
     for (;;) {
       const firstMap = this.loadMap(scope, timeout, deadline);
@@ -120,10 +120,7 @@ export class Session {
       const verdict = this.examine(call, reply);
       if (verdict.ok) return reply;
       if (request.fallBack(verdict)) continue;
-      if (verdict.status >= 500) refusal = verdict.problem.detail;
-      if (reply.status === 0 && refusal) {
-        reply.problem.detail += `. Before that: ${refusal}`;
-      }
+      causes.note(verdict);
       const maySendAgain = request.repeatable || !request.doubt;
       const pause = maySendAgain
         ? retry.pause(verdict, call.redirect !== undefined, now())
@@ -272,7 +269,9 @@ function isMisdirected(reply: Reply): boolean {
 
 function notSent({ scope, server }: Call, why: string): Reply {
   if (scope.reason) return Reply.cancelled(scope.reason, false);
-  return Reply.missing(`${server!.url}: ${why}`, false);
+  const reply = Reply.missing(`${server!.url}: ${why}`, false);
+  reply.timedOut = true;
+  return reply;
 }
 
 function conclude(request: Request, reply: Reply): Reply {

@@ -4,7 +4,7 @@
 
 import { BatchRequest } from './batch-request.js';
 import { splitBySize } from './batch.js';
-import type { KvsError } from './errors.js';
+import { InvalidRequest, type KvsError } from './errors.js';
 import type { Operation } from './operation.js';
 import type { Server } from './server.js';
 import type { Table } from './table.js';
@@ -17,6 +17,17 @@ interface Group {
   writes: Operation[];
   /** Resolves to what `write` resolves to. */
   done: Promise<boolean>;
+}
+
+/** A write without a line is refused here. Its own caller then sends it alone,
+ * and gets the true error. */
+function mayShare(operation: Operation): boolean {
+  try {
+    return operation.line !== '';
+  } catch (e) {
+    operation.result = new InvalidRequest(String(e));
+    return false;
+  }
 }
 
 export class WriteSharing {
@@ -46,7 +57,7 @@ export class WriteSharing {
     if (writes.length === 1) return false;
     let deadline = now() + this.table.timeout;
     let error: KvsError | undefined;
-    for (const some of splitBySize(writes)) {
+    for (const some of splitBySize(writes.filter(mayShare))) {
       const request = new BatchRequest(this.table, some, { shared: true });
       if (error) {
         request.skip(error);

@@ -8,6 +8,7 @@ import {
   InvalidRequest,
   KvsError,
   NotFound,
+  TooLarge,
   Unavailable,
 } from './errors.js';
 import { Lock } from './lock.js';
@@ -462,6 +463,8 @@ export class Table<T = any> {
  * alone: it is then retried until its deadline, and older servers report the
  * item's version if a condition fails. */
 function isWorthRepeatingAlone(error: KvsError): boolean {
+  // This may be due to another write, or to the form of a batch.
+  if (error instanceof InvalidRequest || error instanceof TooLarge) return true;
   if (error instanceof ConditionFailed) return !error.version;
   return error instanceof Unavailable && error.outcome === 'not_applied';
 }

@@ -1,13 +1,31 @@
 // SPDX-License-Identifier: MIT
 // Carries over what an item has besides its value; see Table.update.
 
+import { InvalidRequest } from './errors.js';
 import type { Operation } from './operation.js';
-import { encode, toJson, valueKind, type Data, type Item } from './values.js';
+import {
+  encode,
+  isBytes,
+  toJson,
+  valueKind,
+  withoutLongKey,
+  type Data,
+  type Item,
+} from './values.js';
 
 const QUOTE = 0x22;
 
 /** Like `encode`, but keeps the content type if it suits the new value. */
 export function encodeLike(old: Item, value: unknown): [Data, string] {
+  if (
+    old.data &&
+    withoutLongKey(old, old.data) !== old.data &&
+    !isBytes(value)
+  ) {
+    throw new InvalidRequest(
+      'a document with a long key can be changed only with Redis commands',
+    );
+  }
   const kind = valueKind(old.contentType);
   if (kind === 'json' && typeof value === 'string' && old.data?.[0] === QUOTE) {
     return [toJson(value), old.contentType];

@@ -66,10 +66,27 @@ export class Item<T = any> {
    * bigint. */
   get value(): T {
     this.decoded ??= {
-      value: this.data && (decode(this.data, this.contentType) as any),
+      value:
+        this.data &&
+        (decode(withoutLongKey(this, this.data), this.contentType) as any),
     };
     return this.decoded.value;
   }
+}
+
+/** See "Values" in protocol.md. */
+export function withoutLongKey(item: Item, data: Uint8Array): Uint8Array {
+  const isLong = [255, 1, 1].every((byte, at) => item.keyBytes[at] === byte);
+  if (!isLong || valueKind(item.contentType) !== 'json') return data;
+  let size = 0;
+  for (const [at, byte] of data.subarray(0, 4).entries()) {
+    size |= (byte & 127) << (7 * at);
+    if (byte >= 128) continue;
+    return size > 1024 && size < data.length
+      ? data.subarray(at + 1 + size)
+      : data;
+  }
+  return data;
 }
 
 function bytesOf(o: any, name: string): Uint8Array | undefined {
@@ -84,7 +101,7 @@ function classNameOf(value: unknown): string {
   return Object.prototype.toString.call(value).slice(8, -1);
 }
 
-function isBytes(value: unknown): value is Uint8Array {
+export function isBytes(value: unknown): value is Uint8Array {
   return (
     value instanceof Uint8Array ||
     (ArrayBuffer.isView(value) && classNameOf(value) === 'Uint8Array')
@@ -185,14 +202,18 @@ function checkObject(o: object): void {
 }
 
 export function fromJson(text: string): any {
-  if (!/\d{16}/.test(text)) return JSON.parse(text);
-  const marked = text.replace(
-    /"(?:[^"\\]+|\\.)*"|-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?/g,
-    (token) =>
-      /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token))
-        ? `"${MARK}${token}"`
-        : token,
-  );
+  const rounded = JSON.parse(text); // so what follows sees only valid JSON
+  if (!/\d{16}/.test(text)) return rounded;
+  // A pattern for whole strings would need a stack as deep as they are long.
+  let isInString = false;
+  const marked = text.replace(/\\.|"|-?\d[\d.eE+-]*/g, (token) => {
+    if (token === '"') isInString = !isInString;
+    const isInteger = !isInString && /^-?\d+$/.test(token);
+    return isInteger && !Number.isSafeInteger(Number(token))
+      ? `"${MARK}${token}"`
+      : token;
+  });
+  if (marked.length === text.length) return rounded;
   return JSON.parse(marked, (_, v) =>
     typeof v === 'string' && v.startsWith(MARK)
       ? BigInt(v.slice(MARK.length))

@@ -16,6 +16,7 @@ from . import _errors
 from ._errors import Error
 from ._map import TableLayout
 from ._operation import Operation
+from ._pool import is_from_signal_handler
 from ._reply import Reply
 from ._request import Request, table_path
 from ._values import Duration, Key, encode, ttl_text
@@ -170,11 +171,24 @@ class Batch:
             raise operation.result
         return operation.result
 
+    def _may_share(self) -> bool:
+        """A write without a line is refused here. Its own caller then sends it alone,
+        and gets the true error."""
+        try:
+            return bool(self.operations[0].line)
+        except (TypeError, ValueError, RecursionError) as error:
+            if is_from_signal_handler(error):
+                raise
+            self.operations[0].result = _errors.InvalidRequest(str(error))
+            return False
+
     async def run_together(self, writes: List[Batch]) -> None:
         """Runs several batches of one operation each in one request. If this is
         interrupted, another call repeats the same request."""
         if self._shared is None:
-            operations = [write.operations[0] for write in writes]
+            operations = [w.operations[0] for w in writes if w._may_share()]
+            if not operations:
+                return
             self._shared = BatchRequest(self.table, operations, None, shared=True)
         await self._shared.send(min(write._deadline for write in writes))
 

@@ -87,6 +87,7 @@ class BlockingConnection(Connection):
 
     async def _connect(self, address: Address, until: float) -> None:
         family, where = address
+        self.address = where[0]
         self._socket = socket.socket(family, socket.SOCK_STREAM)
         self._has_socket = True
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

@@ -74,6 +74,7 @@ def closed_reply(sent: bool) -> Reply:
 class Connection(ABC):
     """Serves one request at a time. Its coroutines end at `deadline`."""
 
+    address = ""  # numeric
     deadline = 0.0
     idle_since = 0.0
     watch: Optional[Watch] = None
@@ -201,7 +202,7 @@ class Pool(ABC):
                 await connection.open(self._resolver)
             sent = True
             await connection.send(request)
-            return await reader.read(is_head=request.startswith(b"HEAD "))
+            reply = await reader.read(is_head=request.startswith(b"HEAD "))
         except (OSError, ProtocolError) as error:
             if is_from_signal_handler(error):
                 raise
@@ -213,6 +214,11 @@ class Pool(ABC):
                 self._keep_idle(connection)
             else:  # also if interrupted: the next request must not read this response
                 connection.close()
+        is_unready = reply.status == 503 and reply.code == "not_ready"
+        if is_unready and connection.address != server.host:
+            server.record_unready(connection.address)  # the name may have others
+            self._drop_idle(server)
+        return reply
 
     def _describe_failure(
         self, error: Exception, connection: Connection, sent: bool

@@ -53,4 +53,5 @@ def _look_up(server: Server, lookup: Future[List[Address]]) -> None:
     except UnicodeError as error:  # a label is empty or too long
         lookup.set_exception(OSError(f"invalid host name: {error}"))
     else:
+        found.sort(key=lambda entry: server.rank_of(str(entry[4][0])))
         lookup.set_result([(family, address) for family, *_, address in found])

@@ -62,3 +62,22 @@ class Retry:
         if now + pause < self._deadline:
             pause = max(pause, self._budget.spend(now))
         return pause if now + pause < self._deadline else None
+
+
+class Causes:
+    """The last attempt often has too little time, so earlier ones tell more."""
+
+    _refusal: Optional[str] = None
+    _breakdown: Optional[str] = None
+
+    def note(self, reply: Reply) -> None:
+        """Remembers a failure. One without a response also gets the earlier cause."""
+        detail = reply.problem.get("detail")
+        if reply.status >= 500 or reply.status == 429:
+            self._refusal = detail
+        elif reply.status == 0:
+            cause = self._refusal or (reply.timed_out and self._breakdown)
+            if cause:
+                reply.problem["detail"] = f"{detail}. Before that: {cause}"
+            if not reply.timed_out:
+                self._breakdown = detail

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import re
+from typing import Tuple
 from urllib.parse import urlsplit
 
 from ._errors import InvalidRequest
@@ -13,6 +14,7 @@ AVOID_SECONDS = 1.0
 # For what is unlikely to change: an advertised address that cannot be reached from
 # here, or an endpoint that stores no items.
 AVOID_LONG_SECONDS = 60.0
+UNREADY_ADDRESSES_MAX = 8
 
 _URL = re.compile(
     r"https?://(\[[0-9a-fA-F:.]+\]|[\w.-]+)(?::([1-9]\d{0,4}))?", re.ASCII
@@ -49,6 +51,16 @@ class Server:
         self.failed_at = 0.0
         self.avoid_until = 0.0
         self.no_items_until = 0.0
+        self._unready: Tuple[str, ...] = ()  # addresses of its name; the latest is last
+
+    def record_unready(self, address: str) -> None:
+        others = (other for other in self._unready if other != address)
+        self._unready = (*others, address)[-UNREADY_ADDRESSES_MAX:]
+
+    def rank_of(self, address: str) -> int:
+        """The address with the lowest rank is tried first."""
+        unready = self._unready
+        return unready.index(address) if address in unready else -1
 
     def record(self, reply: Reply, now: float) -> None:
         """Notes how an attempt has ended."""

@@ -16,7 +16,7 @@ from ._map import ClusterMap
 from ._pool import Pool, closed_reply, is_from_signal_handler
 from ._reply import NO_PROBLEM_DOCUMENT, Reply
 from ._request import Request
-from ._retry import Retry, RetryBudget
+from ._retry import Causes, Retry, RetryBudget
 from ._server import Server
 from ._token import Token
 
@@ -115,7 +115,7 @@ class Session:
         request.doubt |= request.key is not None
         server: Optional[Server] = None
         redirect: Optional[Server] = None
-        refusal = None
+        causes = Causes()
         self._budget.earn()
         while True:
             if redirect is None and self._loader.is_due:
@@ -130,10 +130,7 @@ class Session:
                 return reply
             if request.fall_back(verdict):
                 continue
-            if verdict.status >= 500:
-                refusal = verdict.problem.get("detail")
-            elif reply.status == 0 and refusal:
-                reply.problem["detail"] += f". Before that: {refusal}"
+            causes.note(verdict)
             redirect = None
             if verdict.status == 421:
                 redirect = self.map.learn(verdict.problem.get("leader"))
@@ -185,7 +182,7 @@ class Session:
         while not request.wait:
             if not await self.pool.acquire(server, deadline):
                 detail = f"{server.url}: no connection became free in time"
-                return server, Reply.missing(detail, sent=False)
+                return server, _too_late(detail)
             if server.failed_at <= now and self.map.version == version:
                 break
             self.pool.release(server)  # the choice may be outdated
@@ -197,7 +194,7 @@ class Session:
                 return server, closed_reply(sent=False)
             now = time.monotonic()
             if now >= deadline:
-                return server, Reply.missing("no response in time", sent=False)
+                return server, _too_late("no response in time")
             wait = max(0.0, wait_until - now)
             headers = self._settings.token.header()
             if is_direct:
@@ -249,6 +246,12 @@ class Session:
         if request.is_write:
             request.doubt |= reply.doubt or verdict.is_ambiguous
         return verdict
+
+
+def _too_late(detail: str) -> Reply:
+    reply = Reply.missing(detail, sent=False)
+    reply.timed_out = True
+    return reply
 
 
 def _is_misdirected(reply: Reply) -> bool:

@@ -72,6 +72,7 @@ class StreamConnection(Connection):
                     raise
 
     async def _connect(self, host: str) -> None:
+        self.address = host
         loop = asyncio.get_running_loop()
         self._transport, self._receiver = await loop.create_connection(
             _Receiver,

@@ -6,12 +6,17 @@ from __future__ import annotations
 import time
 from typing import Any, Dict, Optional, Tuple
 
+from ._errors import InvalidRequest
 from ._operation import Operation
-from ._values import Item, encode, to_json, value_kind
+from ._values import Item, encode, to_json, value_kind, without_long_key
 
 
 def encode_like(old: Item, value: Any) -> Tuple[bytes, str]:
     """Like `encode`, but keeps the content type if it suits the new value."""
+    if without_long_key(old) is not old.data and not isinstance(value, bytes):
+        raise InvalidRequest(
+            "a document with a long key can be changed only with Redis commands"
+        )
     kind = value_kind(old.content_type)
     if kind == "json" and isinstance(value, str) and old.data and old.data[:1] == b'"':
         return to_json(value).encode(), old.content_type

@@ -26,6 +26,7 @@ _DURATION = re.compile(r"([0-9]+)(ms|s|m|h|d)")
 to_json = json.JSONEncoder(
     ensure_ascii=False, allow_nan=False, separators=(",", ":")
 ).encode
+_LONG_KEY = "\udcff\x01\x01"  # see "Values" in protocol.md
 _LAST_MS = 253402300799_999  # end of the year 9999
 
 
@@ -52,10 +53,23 @@ class Item:
 
     @cached_property
     def value(self) -> Any:
-        return None if self.data is None else decode(self.data, self.content_type)
+        data = without_long_key(self)
+        return None if data is None else decode(data, self.content_type)
 
     def __repr__(self) -> str:
         return f"Item({self.key!r}, {self.value!r}, version={self.version!r})"
+
+
+def without_long_key(item: Item) -> Optional[bytes]:
+    data, is_long = item.data, item.key.startswith(_LONG_KEY)
+    if not data or not is_long or value_kind(item.content_type) != "json":
+        return data
+    size = 0
+    for at, byte in enumerate(data[:4]):
+        size |= (byte & 127) << 7 * at
+        if byte < 128:
+            return data[at + 1 + size :] if KEY_SIZE_MAX < size < len(data) else data
+    return data
 
 
 def time_of(ms: Optional[int]) -> Optional[datetime]:

@@ -648,7 +648,10 @@ def _define_index(name: str, where: str) -> Dict[str, str]:
 def _is_worth_repeating_alone(error: _errors.Error) -> bool:
     """Whether a write that shared a request was not applied, and would fare better
     alone: it is then retried until its deadline, and older servers report the item's
-    version if a condition fails."""
+    version if a condition fails. A refusal may be due to another write, or to the
+    form of a batch."""
+    if isinstance(error, (_errors.InvalidRequest, _errors.TooLarge)):
+        return True
     if isinstance(error, _errors.ConditionFailed):
         return not error.version
     return isinstance(error, _errors.Unavailable) and error.outcome != _errors.APPLIED

@@ -13,6 +13,8 @@ const HEAD_SIZE_MAX = 64 << 10;
 export class Connection {
   /** The handshake is over, so the server may receive what was written. */
   isOpen = false;
+  /** Of the server; numeric. */
+  address = '';
   idleSince = 0;
   /** Why the connection has ended. */
   error?: Error;
@@ -26,7 +28,10 @@ export class Connection {
 
   constructor(readonly socket: Socket) {
     const opened = socket instanceof TLSSocket ? 'secureConnect' : 'connect';
-    socket.on(opened, () => (this.isOpen = true));
+    socket.on(opened, () => {
+      this.isOpen = true;
+      this.address = socket.remoteAddress ?? '';
+    });
     socket.on('data', (piece: Buffer) => this.receive(piece));
     socket.on('error', (error) => this.close(error));
     socket.on('close', () => this.close());

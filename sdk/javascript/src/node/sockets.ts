@@ -5,6 +5,7 @@ import * as net from 'node:net';
 import * as os from 'node:os';
 import * as tls from 'node:tls';
 
+import { Addresses } from './addresses.js';
 import { Connection } from './connection.js';
 import { AccessDenied, TooLarge } from '../errors.js';
 import { Reply } from '../reply.js';
@@ -25,6 +26,7 @@ class DeadlineExceeded extends Error {}
 
 export class SocketTransport implements Transport {
   private readonly idle = new Map<string, Connection[]>();
+  private readonly addresses = new Addresses();
 
   constructor(
     private readonly tlsOptions: tls.ConnectionOptions,
@@ -71,6 +73,11 @@ export class SocketTransport implements Transport {
       const reply = await connection.exchange(request, isHead, this.maxAnswer);
       if (scope.reason) connection.close();
       this.keepIdle(url, connection);
+      const isUnready = reply.status === 503 && reply.code === 'not_ready';
+      if (isUnready && connection.address !== new URL(url).hostname) {
+        this.addresses.recordUnready(url, connection.address);
+        this.dropIdle(url);
+      }
       return reply;
     } catch (e) {
       connection.close();
@@ -88,6 +95,7 @@ export class SocketTransport implements Transport {
       host: hostname.replace(/^\[|\]$/g, ''),
       port: Number(port || (isSecure ? 443 : 80)),
       noDelay: true,
+      lookup: this.addresses.lookupFor(url),
       // Try every address of the name, each with a share of the time.
       autoSelectFamily: true,
       autoSelectFamilyAttemptTimeout: Math.max(250, Math.round(timeout / 4)),

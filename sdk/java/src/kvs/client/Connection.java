@@ -37,6 +37,7 @@ final class Connection {
     private static final long LOOKUP_CHECK_MS = 50; // how soon a look-up notices close()
 
     final Server server;
+    InetAddress address;
     long idleSince;
     private InputStream in;
     private OutputStream out;
@@ -69,6 +70,7 @@ final class Connection {
     /** Connects to one of the addresses of the server. */
     void open(SSLContext tls, long until) throws IOException {
         Socket socket = connect(resolve(until), until);
+        address = socket.getInetAddress();
         setDeadline(until);
         if (server.usesTls) {
             socket = Tls.secure(socket, server, tls);

@@ -93,7 +93,12 @@ final class ConnectionPool {
             sent = true;
             ResponseReader reader = new ResponseReader(connection.send(data, deadline), maxAnswer);
             Reply reply = reader.read(request.verb.equals("HEAD"));
-            isReusable = reader.isReusable() && connection.finish();
+            if (reply.status == 503 && "not_ready".equals(reply.code()) && !server.isNumeric()) {
+                server.recordUnready(connection.address);
+                dropIdle(server);
+            } else {
+                isReusable = reader.isReusable() && connection.finish();
+            }
             return reply;
         } catch (IOException e) {
             return describeFailure(e, connection, sent, deadline);

@@ -25,7 +25,7 @@ public record Item(String key, String partitionKey, byte[] data, String contentT
      * @return a String, a byte[], or parsed {@link Json}
      */
     public Object value() {
-        return data == null ? null : Values.decode(data, contentType);
+        return data == null ? null : Values.decode(Values.withoutLongKey(this), contentType);
     }
 
     /**
@@ -43,7 +43,7 @@ public record Item(String key, String partitionKey, byte[] data, String contentT
      * @return the text
      */
     public String text() {
-        return data == null ? null : new String(data, UTF_8);
+        return data == null ? null : new String(Values.withoutLongKey(this), UTF_8);
     }
 
     static Item of(Map<String, Object> json) {

@@ -22,6 +22,7 @@ import java.util.regex.Pattern;
  */
 public final class Json {
     private static final int DEPTH_MAX = 512;
+    private static final int NUMBER_SIZE_MAX = 100_000; // parsing one takes quadratic time
     private static final Pattern NUMBER =
             Pattern.compile("-?(?:0|[1-9]\\d*)(\\.\\d+)?([eE][+-]?\\d+)?");
 
@@ -48,7 +49,7 @@ public final class Json {
 
     /**
      * Converts a value to JSON. Also accepts arrays of objects, any Iterable and any Number.
-     * Enums, times and UUIDs become text.
+     * Enums, times and UUIDs become text; {@link Values#sortable} gives times one that sorts.
      *
      * @param value to convert
      * @return the text, without blanks
@@ -185,6 +186,9 @@ public final class Json {
     private Number number() {
         Matcher digits = NUMBER.matcher(text).region(at, text.length());
         check(digits.lookingAt());
+        if (digits.end() - at > NUMBER_SIZE_MAX) {
+            throw new IllegalArgumentException("the number at character " + at + " is too long");
+        }
         at = digits.end();
         BigDecimal exact = new BigDecimal(digits.group());
         if (digits.group(1) == null && digits.group(2) == null) {

@@ -136,7 +136,8 @@ final class Options {
         }
         if (given instanceof Date date && date.getClass() == Date.class
                 || given instanceof Calendar) {
-            throw KvsException.invalid("a Date or Calendar cannot select items: use toInstant()");
+            throw KvsException.invalid(
+                    "a Date or Calendar cannot select items: use Values.sortable(it.toInstant())");
         }
         return given;
     }
@@ -149,6 +150,7 @@ final class Options {
         if (given instanceof Boolean || isContainer(given)) {
             throw KvsException.invalid(given + " cannot select items: use text, bytes or a number");
         }
+        Values.warnIfUnsortable(given);
         return selector(given);
     }
 

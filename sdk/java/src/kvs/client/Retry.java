@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 package kvs.client;
 
+import java.util.Map;
 import java.util.concurrent.ThreadLocalRandom;
 
 /** The pauses between the attempts of one call; sdk/client/protocol.md has the rules. */
@@ -76,5 +77,26 @@ final class Retry {
             pause = Math.max(pause, budget.spend(now));
         }
         return now + pause < deadline ? Math.round(pause) : GIVE_UP;
+    }
+
+    /** The last attempt often has too little time, so earlier ones tell more. */
+    static final class Causes {
+        private Object refusal;
+        private Object breakdown;
+
+        /** Remembers a failure. One without a response also gets the earlier cause. */
+        void note(Reply reply) {
+            Object detail = reply.problem.get("detail");
+            if (reply.status >= 500 || reply.status == 429) {
+                refusal = detail;
+            } else if (reply.status == 0) {
+                Object cause = refusal == null && reply.timedOut ? breakdown : refusal;
+                if (cause != null) {
+                    String both = detail + ". Before that: " + cause;
+                    reply.problem = Map.of("code", reply.code(), "detail", both);
+                }
+                breakdown = reply.timedOut ? breakdown : detail;
+            }
+        }
     }
 }

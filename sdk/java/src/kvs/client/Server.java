@@ -2,6 +2,10 @@
 package kvs.client;
 
 import java.net.InetAddress;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Comparator;
+import java.util.List;
 import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
 import java.util.regex.Matcher;
@@ -13,6 +17,7 @@ final class Server {
     // For what is unlikely to change: an advertised address that cannot be reached from here, or an
     // endpoint that stores no items.
     private static final long AVOID_LONG_MS = 60_000;
+    private static final int UNREADY_COUNT_MAX = 8;
     private static final Pattern URL =
             Pattern.compile("https?://((\\[[0-9a-fA-F:.]+]|[\\w.-]+)(?::([1-9]\\d{0,4}))?)");
     private static final Pattern NUMERIC = Pattern.compile("\\[.*]|\\d+(\\.\\d+){3}");
@@ -32,6 +37,7 @@ final class Server {
     volatile long failedAt;
     volatile long avoidUntil;
     volatile long noItemsUntil;
+    private final List<InetAddress> unready = new ArrayList<>(); // the latest is last
     private FutureTask<InetAddress[]> lookup;
 
     private Server(Matcher parts) {
@@ -60,14 +66,32 @@ final class Server {
      */
     synchronized Future<InetAddress[]> resolve() {
         if (lookup == null || lookup.isDone()) {
-            lookup = new FutureTask<>(() -> InetAddress.getAllByName(host));
-            if (NUMERIC.matcher(host).matches()) {
+            lookup = new FutureTask<>(() -> readyFirst(InetAddress.getAllByName(host)));
+            if (isNumeric()) {
                 lookup.run();
             } else {
                 Threads.daemon("kvs resolver", lookup).start();
             }
         }
         return lookup;
+    }
+
+    boolean isNumeric() {
+        return NUMERIC.matcher(host).matches();
+    }
+
+    /** Makes new connections try the other addresses of the name first. */
+    synchronized void recordUnready(InetAddress address) {
+        unready.remove(address);
+        unready.add(address);
+        if (unready.size() > UNREADY_COUNT_MAX) {
+            unready.remove(0);
+        }
+    }
+
+    private synchronized InetAddress[] readyFirst(InetAddress[] addresses) {
+        Arrays.sort(addresses, Comparator.comparingInt(unready::indexOf));
+        return addresses;
     }
 
     /** Notes how an attempt has ended. */

@@ -86,7 +86,7 @@ final class Session {
         loadMap(callTimeout, deadline);
         prepare(request);
         Route route = map.choose(request, null, Clock.now());
-        Object refusal = null;
+        Retry.Causes causes = new Retry.Causes();
         while (true) {
             Reply reply = attempt(request, route, waitUntil, attemptTimeout, deadline);
             Reply verdict = examine(request, route.server(), reply);
@@ -96,12 +96,7 @@ final class Session {
             if (request.fallBack(verdict)) {
                 continue;
             }
-            if (verdict.status >= 500) {
-                refusal = verdict.problem.get("detail");
-            } else if (reply.status == 0 && refusal != null) {
-                String detail = reply.problem.get("detail") + ". Before that: " + refusal;
-                reply.problem = Map.of("code", reply.code(), "detail", detail);
-            }
+            causes.note(verdict);
             Server leader = verdict.status == 421 ? map.learn(verdict.problem.get("leader")) : null;
             if (leader != null && leader.isFenced && request.table != null) {
                 leader = null; // the server that names it has an older map

@@ -47,6 +47,10 @@ final class Update {
 
     /** Keeps the content type if it suits the new value. */
     private static Values.Encoded encodeLike(Item old, Object value) {
+        if (Values.withoutLongKey(old) != old.data() && !(value instanceof byte[])) {
+            throw KvsException.invalid(
+                    "a document with a long key can be changed only with Redis commands");
+        }
         Values.Kind kind = Values.kindOf(old.contentType());
         boolean wasJsonText = kind == Values.Kind.JSON && old.text().startsWith("\"");
         if (wasJsonText && value instanceof CharSequence) {

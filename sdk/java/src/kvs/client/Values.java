@@ -7,10 +7,17 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import java.net.URLEncoder;
 import java.nio.ByteBuffer;
 import java.nio.CharBuffer;
+import java.time.Instant;
+import java.time.format.DateTimeFormatter;
+import java.time.format.DateTimeFormatterBuilder;
+import java.time.temporal.ChronoField;
+import java.time.temporal.Temporal;
 import java.util.Arrays;
 import java.util.Base64;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 
 /** Converts keys and values between Java and the API. */
 public final class Values {
@@ -20,6 +27,10 @@ public final class Values {
      */
     private static final char BYTE = 0xDC00;
     private static final int KEY_SIZE_MAX = 1024;
+    private static final String LONG_KEY = keyOf(new byte[] {-1, 1, 1});
+    private static final DateTimeFormatter TIME_FORM =
+            new DateTimeFormatterBuilder().appendInstant(9).toFormatter(Locale.ROOT);
+    private static final Set<Class<?>> WARNED_TIMES = ConcurrentHashMap.newKeySet();
     private static volatile boolean hasWarnedOfSurrogate;
 
     private Values() {}
@@ -101,6 +112,23 @@ public final class Values {
         return isExact(text, data) ? text : data; // the content type may be wrong
     }
 
+    /** See "Values" in sdk/client/protocol.md. */
+    static byte[] withoutLongKey(Item item) {
+        byte[] data = item.data();
+        if (item.key() == null || !item.key().startsWith(LONG_KEY)
+                || kindOf(item.contentType()) != Kind.JSON) {
+            return data;
+        }
+        for (int at = 0, size = 0; at < Math.min(4, data.length); at++) {
+            size |= (data[at] & 127) << 7 * at;
+            if (data[at] >= 0) {
+                boolean hasKey = size > KEY_SIZE_MAX && at + size < data.length;
+                return hasKey ? Arrays.copyOfRange(data, at + 1 + size, data.length) : data;
+            }
+        }
+        return data;
+    }
+
     /** Returns false if some of the bytes are not UTF-8. */
     private static boolean isExact(String text, byte[] data) {
         return Arrays.equals(text.getBytes(UTF_8), data);
@@ -120,6 +148,29 @@ public final class Values {
             out.put((char) (BYTE + (in.get() & 255)));
         }
         return out.flip().toString();
+    }
+
+    /**
+     * Converts a time to text that sorts. A time object itself is stored as its toString(), which
+     * leaves out zeros at the end, so that 12:00:00Z comes after 12:00:00.250Z.
+     *
+     * @param time an Instant, OffsetDateTime or ZonedDateTime of the years 0 to 9999
+     * @return text such as 2027-03-02T12:00:00.000000000Z, which Instant.parse reads
+     */
+    public static String sortable(Temporal time) {
+        return TIME_FORM.format(Instant.from(time));
+    }
+
+    /** Logs once for each class. It is no error: items may hold that very text. */
+    static void warnIfUnsortable(Object bound) {
+        boolean hasZone = bound instanceof Instant
+                || bound instanceof Temporal time && time.isSupported(ChronoField.OFFSET_SECONDS);
+        if (hasZone && WARNED_TIMES.add(bound.getClass())) {
+            Session.LOG.log(System.Logger.Level.WARNING,
+                    "the text of {0} does not sort by time, so a range may miss items: store and "
+                            + "select Values.sortable(time)",
+                    bound.getClass().getSimpleName());
+        }
     }
 
     /** The opposite of {@link #keyOf}. */

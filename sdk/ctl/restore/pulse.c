@@ -5,9 +5,9 @@
 #include <pthread.h>
 #include <time.h>
 
-#include "backup/restore.h"
+#include "restore/restore.h"
 
-#define EVERY_S 5
+#define EVERY_S 2
 
 struct pulse {
     struct kvs_client *client;

@@ -4,10 +4,12 @@
  *
  *   restore.c  the command: chooses the tables, and gets their files
  *   checks.c   checks the files, and reads the tables back
- *   job.c      has the cluster judge and run the restores; pulse.c tells it that kvsctl is there
+ *   claim.c    keeps other restores from these tables; pulse.c tells that kvsctl is still there
+ *   plan.c     has the cluster place and judge them
+ *   job.c      fills their copies, and has them named; calls.c has the requests
  *   advice.c   what is said
  *
- * former/restore.h takes the place of job.c for older clusters. */
+ * former/restore.h takes the place of plan.c and job.c for older clusters. */
 #ifndef CTL_RESTORE_H
 #define CTL_RESTORE_H
 
@@ -27,6 +29,9 @@ struct target {
     const json_t *replaced;
     const char *kept;
     json_t *definition, *content; /* for the request to begin; NULL until the file is read */
+    json_t *sizes, *placement;    /* B8; or NULL */
+    const char *digest;           /* B6; NULL for an older cluster */
+    const json_t *record;         /* what the cluster has recorded of its copy, or NULL */
     uint64_t id;                  /* of its restore; or 0 */
     int is_done;                  /* it has its name, perhaps from an earlier attempt */
 };
@@ -36,11 +41,14 @@ struct restore {
     const char *folder, *id; /* id: see file_of_table */
     struct file single;      /* the items of a backup that is one file; else its path is NULL */
     struct target *targets;
-    size_t count;
-    uint64_t active; /* storage servers */
-    uint64_t level;  /* the feature level of the cluster */
+    size_t count, damaged_count; /* the latter are no longer among the targets */
+    uint64_t active;             /* storage servers */
+    uint64_t level;              /* the feature level of the cluster */
     const struct way *way;
-    const char *source; /* the same whenever this command is repeated */
+    const char *source;               /* the same whenever this command is repeated */
+    const char *owner;                /* of its claim; or NULL */
+    struct pulse *pulse;              /* which renews that */
+    uint64_t begun_us, scratch_bytes; /* for the cost */
 };
 
 struct way {
@@ -50,6 +58,8 @@ struct way {
 };
 
 extern const struct way JOB_WAY, FORMER_WAY;
+
+void claim_release(struct restore *r);
 
 /* ---- checks.c -------------------------------------------------------------------------------- */
 
@@ -69,6 +79,10 @@ void pulse_end(struct pulse *p);
 
 /* ---- advice.c -------------------------------------------------------------------------------- */
 
+/* Appends to a list, which is NULL at first. */
+const char *joined(struct ctl *ctl, const char *list, const char *between, const char *text);
+/* The command that restores nothing but this table, at another moment. */
+const char *command_at_moment(const struct restore *r, const struct target *t, uint64_t at_ms);
 /* The command that restores these tables, with the options of this one. */
 const char *command_for(const struct restore *r, const struct target *t, size_t count);
 /* The same for all tables, with other names for those that are occupied. */
@@ -83,6 +97,8 @@ const char *free_name(const struct restore *r, const json_t *tables, const char 
                       const char *word);
 void warn_of_tokens(struct ctl *ctl, const struct target *t);
 void say_restored(struct ctl *ctl, const struct target *t, uint64_t took_ms);
+void say_left(struct ctl *ctl, const struct target *t); /* an earlier attempt has finished it */
+void say_cost(const struct restore *r);
 void say_replaced(struct restore *r, const struct target *t);
 
 #endif

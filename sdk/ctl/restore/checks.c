@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
  * What kvsctl restore checks before it writes anything, and afterwards; see restore.h. */
-#include "backup/restore.h"
 #include "cluster/cluster.h"
 #include "files/files.h"
+#include "restore/restore.h"
 
 /* After writing, the table is compared with the backup, without the items that expire soon: within
  * this time, plus the time that writing took. */
@@ -12,6 +12,7 @@
 enum outcome check_files(struct restore *r)
 {
     struct ctl *ctl = r->ctl;
+    struct target *intact = kvs_arena_alloc(&ctl->arena, (r->count + 1) * sizeof *intact);
     size_t bad = 0;
 
     for (size_t i = 0; i < r->count && !interrupted; i++) {
@@ -25,6 +26,8 @@ enum outcome check_files(struct restore *r)
         if (wrong != NULL && !interrupted) {
             (void)fail(ctl, REFUSED, "%s cannot be restored: %s", t->from, wrong);
             bad++;
+        } else {
+            intact[i - bad] = *t;
         }
     }
     live(ctl, "");
@@ -38,6 +41,9 @@ enum outcome check_files(struct restore *r)
                                : textf(ctl, " %s of this backup %s intact.",
                                        plural(ctl, r->count - bad, "other table", "other tables"),
                                        r->count - bad == 1 ? "is" : "are")));
+    }
+    if (bad > 0 && bad < r->count) {
+        (void)advise(ctl, "%s", command_for(r, intact, r->count - bad));
     }
     return bad > 0 ? REFUSED : DONE;
 }
@@ -68,6 +74,31 @@ enum outcome check_encodings(struct restore *r)
     return interrupted ? INTERRUPTED : DONE;
 }
 
+/* Nobody writes, so it can begin again after a failover. */
+static enum outcome pull_patiently(struct pull *pull)
+{
+    const struct sum empty = pull->tables->sum;
+    struct ctl *ctl = pull->ctl;
+    uint64_t until_us = 0;
+
+    for (pull->may_restart = 1;; pull->may_restart = pause_before(until_us)) {
+        enum outcome how = pull_run(pull);
+
+        ctl->client = ctl->client != NULL ? ctl->client : session_client_new(ctl);
+        if (ctl->client == NULL && !interrupted) {
+            return fail(ctl, LATER, "the cluster stopped responding");
+        }
+        if (!pull->is_lost || interrupted) {
+            return interrupted ? INTERRUPTED : how;
+        }
+        if (until_us == 0 || pull->tables->sum.items > 0) {
+            until_us = mono_us() + PATIENCE_US;
+        }
+        pull->is_lost = 0;
+        pull->tables->sum = empty;
+    }
+}
+
 enum outcome read_back(struct restore *r, const struct target *t, const struct layouts *layouts,
                        uint64_t took_ms, int has_later)
 {
@@ -86,7 +117,9 @@ enum outcome read_back(struct restore *r, const struct target *t, const struct l
     int some_expire = saved.first_expiry_ms != 0 && saved.first_expiry_ms <= pull.after_ms;
     const char *wrong =
         some_expire ? file_check(ctl, &t->file, &t->sum, pull.after_ms, &saved) : NULL;
-    enum outcome how = wrong != NULL ? fail(ctl, REFUSED, "%s", wrong) : pull_run(&pull);
+    enum outcome how = wrong != NULL ? fail(ctl, REFUSED, "%s", wrong)
+                       : t->id != 0  ? pull_patiently(&pull)
+                                     : pull_run(&pull);
     int rc = how == DONE && has_later
                  ? later_rounds_add(layouts, &t->file, pull.after_ms, &table.sum)
                  : 0;

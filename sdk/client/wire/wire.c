@@ -73,8 +73,12 @@ uint64_t wire_tag_link(struct link *l)
 /* libcurl's own sockets would stay open in programs that this one starts. */
 static curl_socket_t open_socket(void *arg, curlsocktype purpose, struct curl_sockaddr *address)
 {
-    (void)arg;
+    struct call *call = arg; /* NULL for mux.c */
+
     (void)purpose;
+    if (call != NULL && address_skip(call, address)) {
+        return CURL_SOCKET_BAD;
+    }
     return socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
 }
 
@@ -285,6 +289,7 @@ static int set_request(const struct call *call, CURL *easy)
         (long)(connect_ms > CONNECT_MS_MAX ? CONNECT_MS_MAX : connect_ms));
     SET(easy, CURLOPT_CONNECT_ONLY, call->opens ? 1L : 0L);
     SET(easy, CURLOPT_PRIVATE, call);
+    SET(easy, CURLOPT_OPENSOCKETDATA, call);
     SET(easy, CURLOPT_PREREQFUNCTION, on_request);
     SET(easy, CURLOPT_PREREQDATA, call);
     SET(easy, CURLOPT_WRITEDATA, call);
@@ -314,6 +319,7 @@ int wire_send(struct call *call, uint64_t timeout_ms)
     call->why[0] = '\0';
     call->silent_before = call->timed_out;
     call->headed = call->sent = call->timed_out = 0;
+    call->addresses = ADDRESSES_READY;
     call->began_ns = wire_now_ns();
     call->try_due_ns = call->began_ns + timeout_ms * CLIENT_NS_PER_MS;
     token_refresh(call->client, call->began_ns);
@@ -420,6 +426,19 @@ int wire_take_socket(const struct kvs_client *c, CURL *easy)
     return own;
 }
 
+/* Repeats a transfer within the same attempt. */
+static void begin_again(struct call *call)
+{
+    int opens = call->opens;
+
+    wire_cancel(call);
+    kvs_buf_clear(&call->record->body);
+    call->why[0] = '\0';
+    call->headed = call->sent = call->timed_out = 0;
+    call->opens = opens;
+    wire_go_on(call, wire_begin(call));
+}
+
 static void try_done(struct call *call, CURLcode code)
 {
     if (call->opens && code == CURLE_OK) {
@@ -430,6 +449,10 @@ static void try_done(struct call *call, CURLcode code)
         return;
     }
     facts_of(call, code);
+    if (address_try_another(call)) {
+        begin_again(call);
+        return;
+    }
     wire_cancel(call);
     call_ended(call);
 }

@@ -1,27 +1,65 @@
 /* SPDX-License-Identifier: MIT
  *
  * What kvsctl restore says, and the commands that it advises; see restore.h. */
-#include "backup/restore.h"
 #include "kvs/levels.h"
+#include "restore/restore.h"
 
-const char *command_for(const struct restore *r, const struct target *t, size_t count)
+/* To write and verify, on two cores; see tests/bench/README.md. */
+#define ITEM_NS 8000u
+#define BYTE_NS 8u
+
+const char *joined(struct ctl *ctl, const char *list, const char *between, const char *text)
 {
-    struct ctl *ctl = r->ctl;
-    const char *text = textf(ctl, "kvsctl restore %s", quoted(ctl, r->folder));
+    return list == NULL ? text : textf(ctl, "%s%s%s", list, between, text);
+}
 
-    count = t == r->targets && count == r->count && ctl->line.word_count == 1 ? 0 : count;
-    for (; count > 0; count--, t++) {
-        text = strcmp(t->from, t->wanted) == 0 ? textf(ctl, "%s %s", text, t->from)
-                                               : textf(ctl, "%s %s=%s", text, t->from, t->wanted);
-    }
+static const char *word_of(struct ctl *ctl, const struct target *t)
+{
+    return strcmp(t->from, t->wanted) == 0 ? t->from : textf(ctl, "%s=%s", t->from, t->wanted);
+}
+
+static const char *with_options(struct ctl *ctl, const char *text, const char *const *left_out)
+{
     for (const struct option_row *o = ctl->line.command->options; o->name != NULL; o++) {
-        if (o->value != NULL && option_set(ctl, o->name)) {
-            text = textf(ctl, "%s --%s %s", text, o->name, quoted(ctl, option_text(ctl, o->name)));
-        } else if (option_set(ctl, o->name)) {
+        if (option_set(ctl, o->name) && kvs_word_index(kvs_slice_str(o->name), left_out) < 0) {
             text = textf(ctl, "%s --%s", text, o->name);
+            text = o->value == NULL
+                       ? text
+                       : joined(ctl, text, " ", quoted(ctl, option_text(ctl, o->name)));
         }
     }
     return text;
+}
+
+const char *command_for(const struct restore *r, const struct target *t, size_t count)
+{
+    static const char *const NONE[] = {NULL};
+    struct ctl *ctl = r->ctl;
+    const char *text = textf(ctl, "kvsctl restore %s", quoted(ctl, r->folder));
+    int is_same = t == r->targets && count == r->count;
+
+    if (is_same && ctl->line.word_count - 1 != count) { /* B6: all, or also the damaged ones */
+        for (size_t i = 1; i < ctl->line.word_count; i++) {
+            text = joined(ctl, text, " ", ctl->line.words[i]);
+        }
+        count = 0;
+    }
+    for (; count > 0; count--, t++) {
+        text = joined(ctl, text, " ", word_of(ctl, t));
+    }
+    return with_options(ctl, text, NONE);
+}
+
+const char *command_at_moment(const struct restore *r, const struct target *t, uint64_t at_ms)
+{
+    static const char *const OF_ALL[] = {"at", "settings", "tokens", NULL}, *const MOMENT[] = {
+                                                                                "at", NULL};
+    struct ctl *ctl = r->ctl;
+
+    return with_options(ctl,
+                        textf(ctl, "kvsctl restore %s %s --at %s", quoted(ctl, r->folder),
+                              word_of(ctl, t), moment_text(ctl, at_ms)),
+                        r->count > 1 ? OF_ALL : MOMENT);
 }
 
 /* For the tables that are not finished. */
@@ -68,7 +106,7 @@ void advise_replicas(struct restore *r, const struct target *t, const json_t *sp
     struct ctl *ctl = r->ctl;
 
     if (u_of(spec, "replication_factor") == 1 && r->active > 1 && t->replaced == NULL &&
-        !option_set(ctl, "replication-factor")) {
+        for_people(ctl) && !option_set(ctl, "replication-factor")) {
         tell(ctl, "%s gets one replica, as in the backup. For more:", t->name);
         suggest(ctl, "kvsctl tables change %s --replication-factor %d", t->wanted,
                 r->active < 3 ? 2 : 3);
@@ -83,6 +121,9 @@ void keep_unpacked(struct restore *r, const struct target *t, json_t *o, uint64_
     if (r->level >= KVS_LEVEL_PACKING && partitions == 1 && !has(o, "packing") &&
         file_predates_blocks(&t->file)) {
         (void)json_object_set_new(o, "packing", json_string("none"));
+        if (!for_people(r->ctl)) {
+            return;
+        }
         tell(r->ctl,
              "%s keeps an item for each member of a list, as in 0.3.0. To save memory:", t->name);
         suggest(r->ctl, "kvsctl tables change %s --packing blocks", t->wanted);
@@ -141,13 +182,18 @@ void warn_of_tokens(struct ctl *ctl, const struct target *t)
     }
 }
 
+static const json_t *facts_of(const struct target *t)
+{
+    return t->record != NULL ? t->record : t->saved;
+}
+
 static json_t *restored_json(const struct target *t, int is_kept)
 {
     static const char *const MEMBERS[] = {"items", "as_of", "backup_at", "changes"};
     json_t *o = json_pack("{s:s, s:s*}", "name", t->wanted, "kept_as", is_kept ? t->kept : NULL);
 
     for (size_t i = 0; i < KVS_ARRAY_COUNT(MEMBERS); i++) {
-        (void)json_object_set(o, MEMBERS[i], json_object_get(t->saved, MEMBERS[i]));
+        (void)json_object_set(o, MEMBERS[i], json_object_get(facts_of(t), MEMBERS[i]));
     }
     return o;
 }
@@ -177,12 +223,40 @@ void say_restored(struct ctl *ctl, const struct target *t, uint64_t took_ms)
     if (!for_people(ctl) && t->kept == NULL) {
         put_new(ctl, restored_json(t, 0), "name");
     }
-    tell(ctl, "restored %s: %s, %s", t->name, plural(ctl, u_of(t->saved, "items"), "item", "items"),
+    tell(ctl, "restored %s: %s, %s", t->name,
+         plural(ctl, u_of(facts_of(t), "items"), "item", "items"),
          span_text(ctl, took_ms / 100 * 100));
     if (t->range != NULL) {
-        tell(ctl, "as of %s: the backup of %s and %s", moment_text(ctl, u_of(t->saved, "as_of")),
-             moment_text(ctl, u_of(t->saved, "backup_at") / 1000 * 1000),
-             plural(ctl, u_of(t->saved, "changes"), "change", "changes"));
+        tell(ctl, "as of %s: the backup of %s and %s", moment_text(ctl, u_of(facts_of(t), "as_of")),
+             moment_text(ctl, u_of(facts_of(t), "backup_at") / 1000 * 1000),
+             plural(ctl, u_of(facts_of(t), "changes"), "change", "changes"));
     }
     tell(ctl, "verified: it matches the %s", t->range != NULL ? "archive" : "backup");
+}
+
+void say_left(struct ctl *ctl, const struct target *t)
+{
+    ctl_warn(ctl,
+             textf(ctl,
+                   "%s is left as it is: an earlier attempt of this restore has finished it%s%s",
+                   t->wanted, has(t->record, "as_of") ? ", as of " : "",
+                   has(t->record, "as_of") ? moment_text(ctl, u_of(t->record, "as_of")) : ""));
+    if (!for_people(ctl) && t->record != NULL && !option_set(ctl, "dry-run")) {
+        put_new(ctl, restored_json(t, 0), "name");
+    }
+}
+
+void say_cost(const struct restore *r)
+{
+    struct ctl *ctl = r->ctl;
+    uint64_t read_s = (mono_us() - r->begun_us) / 1000000 + 1, write_ns = 0;
+
+    for (const struct target *t = r->targets; t < r->targets + r->count; t++) {
+        write_ns += t->sum.items * ITEM_NS + t->sum.bytes * BYTE_NS;
+    }
+    tell(ctl, "A restore takes %s to read, as this run did, and about %s to write.",
+         span_text(ctl, read_s * 1000), span_text(ctl, (write_ns / 1000000000 + 1) * 1000));
+    if (r->scratch_bytes > 0) {
+        tell(ctl, "It needs %s in TMPDIR.", bytes_text(ctl, r->scratch_bytes));
+    }
 }

@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "backup/restore.h"
 #include "cluster/cluster.h"
 #include "files/files.h"
 #include "kvs/levels.h"
+#include "restore/restore.h"
 
 #define OUTAGE_MS 60000u /* an archive that has responded once may fail for this long */
 
@@ -94,6 +94,7 @@ static void say_verified(struct restore *r)
                   "this cluster already has %s, so a real restore needs TABLE=NEW or --replace",
                   occupied));
     }
+    say_cost(r);
     tell(ctl, "%s can be restored. Nothing was written.", plural(ctl, r->count, "table", "tables"));
 }
 
@@ -161,6 +162,40 @@ static uint64_t moment_given(struct ctl *ctl)
     return ms;
 }
 
+/* A table whose files are damaged leaves r->targets, unless all are. Tables that are named to be
+ * replaced belong together, so then the user decides. */
+static enum outcome unpack_all(struct restore *r, struct archive *a, uint64_t at_ms)
+{
+    struct ctl *ctl = r->ctl;
+    size_t count = 0;
+
+    for (struct target *t = r->targets; t < r->targets + r->count; t++) {
+        t->saved = t->is_done ? t->saved : range_unpack(a, t->range, at_ms, &t->file, &t->sum);
+        if (t->saved != NULL) {
+            r->targets[count++] = *t;
+            continue;
+        }
+        if (a->intact_ms != 0) {
+            explain(ctl, "The latest moment that does not need this file:");
+            (void)advise(ctl, "%s", command_at_moment(r, t, a->intact_ms));
+        }
+        if (!a->is_damaged || interrupted || (count == 0 && t + 1 == r->targets + r->count)) {
+            explain(ctl, "Nothing was written.");
+            return interrupted ? INTERRUPTED : ctl->outcome;
+        }
+        fail_end(ctl);
+        (void)json_object_set_new(a->missing, t->from, json_true());
+    }
+    if (count < r->count && ctl->line.word_count > 1 && option_set(ctl, "replace")) {
+        (void)fail(ctl, REFUSED, "nothing was replaced. To replace the intact tables alone:");
+        return advise(ctl, "%s", command_for(r, r->targets, count));
+    }
+    r->damaged_count = r->count - count;
+    r->count = count;
+    r->scratch_bytes = a->scratch_bytes;
+    return DONE;
+}
+
 /* Everything that is quick to check comes before the archive is read. */
 static enum outcome from_archive(struct restore *r, struct archive *a, uint64_t at_ms)
 {
@@ -182,23 +217,20 @@ static enum outcome from_archive(struct restore *r, struct archive *a, uint64_t 
         how = setup_read(a, r->count > 0 ? r->targets[0].range->series.cluster : NULL);
     }
     catch_interrupt();
-    for (struct target *t = r->targets; how == DONE && t < r->targets + r->count; t++) {
-        t->saved = t->is_done ? t->saved : range_unpack(a, t->range, at_ms, &t->file, &t->sum);
-        if (t->saved == NULL) {
-            explain(ctl, "Nothing was written.");
-            how = interrupted ? INTERRUPTED : ctl->outcome;
-        }
-    }
+    how = how == DONE ? unpack_all(r, a, at_ms) : how;
     /* Tokens come last, so that programs do not write to tables that are incomplete. */
     how = how == DONE ? setup_restore_settings(a) : how;
     how = how == DONE && r->count > 0 ? restore_all(r) : how;
-    how = how == DONE ? setup_restore_tokens(a) : how;
-    return how == DONE ? whole_conclude(a) : how;
+    if (how != DONE) {
+        return how;
+    }
+    how = setup_restore_tokens(a);
+    return whole_conclude(a) != DONE && how == DONE ? REFUSED : how;
 }
 
 static enum outcome restore_run(struct ctl *ctl)
 {
-    struct restore r = {.ctl = ctl, .folder = ctl->line.words[0], .id = ""};
+    struct restore r = {.ctl = ctl, .folder = ctl->line.words[0], .id = "", .begun_us = mono_us()};
     uint64_t at_ms = moment_given(ctl);
     struct archive archive;
     int has_archive = is_archive(ctl, r.folder);
@@ -208,13 +240,16 @@ static enum outcome restore_run(struct ctl *ctl)
         return MISUSED;
     }
     if (!has_archive) {
-        return from_backup(&r);
+        how = from_backup(&r);
+        claim_release(&r);
+        return how;
     }
     how = archive_open(ctl, r.folder, &archive);
     if (how == DONE) {
         archive.store->patience_ms = OUTAGE_MS;
         how = from_archive(&r, &archive, at_ms);
     }
+    claim_release(&r);
     archive_close(&archive);
     return how;
 }
