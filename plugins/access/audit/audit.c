@@ -554,7 +554,23 @@ static const struct kvs_access_ops OPS = {.size = sizeof OPS,
                                           .audit = audit_event,
                                           .audit_is_full = audit_is_full};
 
+static void audit_review(const void *conf, const struct kvs_review *r)
+{
+    const char *file = ((const struct audit_conf *)conf)->file;
+    char path[sizeof((struct file *)NULL)->path];
+    int reason;
+
+    (void)snprintf(path, sizeof path, "%s/%s", file[0] == '/' ? "" : r->host->data_dir, file);
+    /* A start creates the data directory. */
+    reason = strchr(file, '/') == NULL ? 0 : file_try(path);
+    if (reason != 0) {
+        r->object(r->ctx, KVS_VERDICT_BLOCKED, "file: cannot open '%s': %s", file,
+                  strerror(reason));
+    }
+}
+
 KVS_PLUGIN(.kind = KVS_KIND_ACCESS, .caps = KVS_CAP_ANY_THREAD, .name = "audit", .version = "1.0.0",
            .summary = "an audit trail: one line of JSON for each request", .opts = OPTS,
            .conf_size = sizeof(struct audit_conf), .ops = &OPS, .init = audit_init,
-           .start = audit_start, .stop = audit_stop, .fini = audit_fini, .reload = audit_reload);
+           .start = audit_start, .stop = audit_stop, .fini = audit_fini, .reload = audit_reload,
+           .review = audit_review);

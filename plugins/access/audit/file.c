@@ -103,6 +103,18 @@ void file_close(struct file *f)
     }
 }
 
+int file_try(const char *path)
+{
+    char folder[sizeof((struct file *)NULL)->path];
+    struct stat st;
+
+    if (stat(path, &st) == 0) {
+        return S_ISDIR(st.st_mode) ? EISDIR : access(path, W_OK) == 0 ? 0 : errno;
+    }
+    (void)snprintf(folder, sizeof folder, "%.*s/", (int)(strrchr(path, '/') - path), path);
+    return access(folder, W_OK) == 0 ? 0 : errno;
+}
+
 int file_open(struct file *f)
 {
     file_close(f);

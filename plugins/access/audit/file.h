@@ -37,6 +37,7 @@ int file_is_gone(const struct file *f);
 void file_close(struct file *f);
 /* These return 0 or an errno. */
 int file_open(struct file *f);
+int file_try(const char *path); /* what that would return; the path has a slash */
 int file_sync(const struct file *f);
 /* Rotates and deletes as needed. Call it between two lines. */
 int file_make_room(struct file *f, const struct file_limits *limits);

@@ -4,6 +4,7 @@
  *
  *   ldap.c     options, life cycle, and the steps of a sign-in
  *   servers.c  connects to a server of the directory, always with TLS
+ *   deadline.c ends the reads and writes of libldap in time
  *   watch.c    tells the status which servers cannot be reached */
 #ifndef LDAP_DIRECTORY_H
 #define LDAP_DIRECTORY_H
@@ -15,15 +16,19 @@
 
 #define TIMEOUT_S 4 /* for each step */
 
+enum tls_min { TLS_MIN_AUTO, TLS_MIN_1_0, TLS_MIN_1_2 };
+
 struct ldap_conf {
     const char *url, *ca_file, *base, *filter, *name_attribute, *bind_dn, *bind_password_file;
     const char *group_base, *group_filter;
     int64_t group_depth;
+    uint32_t min_version; /* enum tls_min */
 };
 
 struct directory {
     const struct kvs_host *host;
     const struct ldap_conf *conf;
+    uint32_t accepts_old_tls;
     uint32_t first_url, first_address; /* atomic: the server that has worked last */
 
     struct kvs_queue *queue; /* this block is for watch.c */
@@ -51,6 +56,18 @@ int servers_use(struct directory *d, int (*use)(void *arg, LDAP *ld, struct kvs_
                 void *arg, struct kvs_error *err);
 /* Returns 0 if each URL has a server that can be reached. */
 int servers_reach(struct directory *d, struct kvs_error *err);
+
+/* ---- deadline.c ------------------------------------------------------------------------------ */
+
+struct deadline {
+    const struct directory *directory;
+    int fd;
+    uint64_t at_ms; /* by directory_now_ms; may be changed */
+};
+
+/* From now on, no read or write of this connection lasts beyond the deadline, or for more than
+ * TIMEOUT_S. The deadline must outlive the connection. Returns 0 if it has no memory. */
+int deadline_attach(struct deadline *deadline, LDAP *ld);
 
 /* ---- watch.c --------------------------------------------------------------------------------- */
 

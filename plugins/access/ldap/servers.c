@@ -20,6 +20,7 @@
 
 #define HASTY_MS    1500   /* to connect, and for TLS, if there is another server to try */
 #define SEARCH_MS   12000u /* for a server that works */
+#define USE_MS      30000u /* for all steps of a sign-in at one server */
 #define ADDRESS_MAX 16u    /* of one URL */
 #define URL_SIZE    1001u
 #define SEPARATORS  " ,"
@@ -62,7 +63,8 @@ int servers_check(const char *urls, struct kvs_error *err)
 static int options_set(LDAP *ld, const struct ldap_conf *conf, int timeout_ms)
 {
     const int version = LDAP_VERSION3, demand = LDAP_OPT_X_TLS_HARD, is_server = 0;
-    const int oldest = LDAP_OPT_X_TLS_PROTOCOL_TLS1_2;
+    const int oldest = conf->min_version == TLS_MIN_1_0 ? LDAP_OPT_X_TLS_PROTOCOL_TLS1_0
+                                                        : LDAP_OPT_X_TLS_PROTOCOL_TLS1_2;
     const struct timeval timeout = {timeout_ms / 1000, timeout_ms % 1000 * 1000L};
     char *system_ca = NULL;
     int failed;
@@ -101,11 +103,23 @@ static int socket_connect(int fd, const struct addrinfo *to, int timeout_ms)
     return reason;
 }
 
+/* With GnuTLS, libldap ignores LDAP_OPT_X_TLS_PROTOCOL_MIN. Names are "TLS1.2" or "TLSv1.2". */
+static int has_modern_tls(LDAP *ld)
+{
+    char *name = NULL;
+    int is_modern = ldap_get_option(ld, LDAP_OPT_X_TLS_VERSION, &name) == 0 && name != NULL &&
+                    name[0] == 'T' && strcmp(name + strspn(name, "TLSv"), "1.2") >= 0;
+
+    ldap_memfree(name);
+    return is_modern;
+}
+
 static int server_visit(const struct visit *v, const struct addrinfo *to, int timeout_ms,
                         struct kvs_error *err)
 {
     int fd = socket(to->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     int rc = fd < 0 ? errno : socket_connect(fd, to, timeout_ms);
+    struct deadline deadline = {v->directory, fd, 0};
     LDAP *ld = NULL;
 
     if (rc != 0 || ldap_init_fd(fd, LDAP_PROTO_TCP, v->url, &ld) != LDAP_SUCCESS) {
@@ -115,13 +129,18 @@ static int server_visit(const struct visit *v, const struct addrinfo *to, int ti
         (void)kvs_err_os(err, rc != 0 ? rc : ENOMEM, "it is down");
         return KVS_EBUSY;
     }
-    if (options_set(ld, v->directory->conf, timeout_ms)) {
+    rc = options_set(ld, v->directory->conf, timeout_ms) || !deadline_attach(&deadline, ld);
+    deadline.at_ms = directory_now_ms(v->directory) + (uint64_t)timeout_ms;
+    if (rc != 0) {
         rc = kvs_err(err, KVS_EBUSY, "TLS cannot be set up: check ca_file");
     } else if ((rc = ldap_is_ldaps_url(v->url) ? ldap_install_tls(ld)
                                                : ldap_start_tls_s(ld, NULL, NULL)) != 0) {
         rc = kvs_err(err, KVS_EBUSY, "TLS has failed, or its certificate is not trusted: %s",
-                     ldap_err2string(rc));
+                     ldap_err2string(deadline.at_ms == 0 ? LDAP_TIMEOUT : rc));
+    } else if (!v->directory->accepts_old_tls && !has_modern_tls(ld)) {
+        rc = kvs_err(err, KVS_EBUSY, "it does not offer TLS 1.2: upgrade it, or see min_version");
     } else if (v->use != NULL) {
+        deadline.at_ms = directory_now_ms(v->directory) + USE_MS;
         (void)ldap_set_option(ld, LDAP_OPT_TIMEOUT, &(struct timeval){TIMEOUT_S, 0});
         rc = v->use(v->arg, ld, err);
     }

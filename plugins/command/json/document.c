@@ -5,28 +5,36 @@
 
 int document_load(struct job *j, struct kvs_slice key, struct document *ret)
 {
-    const struct kvs_slice words[] = {LITERAL("GET"), key};
-    struct parsed stored = {0};
-    struct kvs_resp reply;
+    struct kvs_command_string stored;
+    struct parsed checked;
 
-    if (!job_call(j, words, KVS_ARRAY_COUNT(words), &reply)) {
+    if (!job_get(j, key, &stored)) {
         return 0;
     }
-    if (reply.type != KVS_RESP_NULL &&
-        !text_parse(j, reply.text, "WRONGTYPE the key holds a string that is not JSON", &stored)) {
-        return 0;
+    checked.value = stored.bytes;
+    if (stored.bytes.ptr != NULL && !stored.is_approved) {
+        if (!text_parse(j, stored.bytes, "WRONGTYPE the key holds a string that is not JSON",
+                        &checked)) {
+            return 0;
+        }
+        if (checked.value.ptr == stored.bytes.ptr || kvs_slice_eq(checked.value, stored.bytes)) {
+            kvs_command_approve(j->call, key);
+        }
     }
-    *ret = (struct document){.job = j, .key = key, .root = stored.value};
+    *ret = (struct document){.job = j, .key = key, .root = checked.value};
     return 1;
 }
 
 static void document_store(const struct document *d)
 {
-    const struct kvs_slice words[] = {LITERAL("SET"), d->key, d->root, LITERAL("KEEPTTL")};
-    struct kvs_resp reply;
+    struct job *j = d->job;
 
-    d->job->call->writes_json = 1;
-    job_call(d->job, words, KVS_ARRAY_COUNT(words), &reply);
+    j->call->writes_json = 1;
+    if (!j->has_stopped && kvs_command_set(j->call, d->key, d->root)) {
+        kvs_command_approve(j->call, d->key);
+    } else {
+        job_refuse(j, NULL);
+    }
 }
 
 /* ---- edits ----------------------------------------------------------------------------------- */

@@ -107,24 +107,16 @@ void *job_alloc_zeroed(struct job *j, size_t size)
     return p != NULL && fill(j, p, NULL, size) ? p : NULL;
 }
 
-int job_call(struct job *j, const struct kvs_slice *argv, uint32_t argc, struct kvs_resp *ret)
+int job_get(struct job *j, struct kvs_slice key, struct kvs_command_string *ret)
 {
-    struct kvs_slice reply;
-    int is_bulk;
-
-    if (j->has_stopped || !j->call->call(j->call, argv, argc, &reply)) {
+    if (j->has_stopped || !kvs_command_get(j->call, key, ret)) {
         return job_refuse(j, NULL);
     }
-    is_bulk = reply.ptr[0] == '$';
-    if (!kvs_resp_next(&reply, 2, ret)) {
-        return job_refuse(j, "ERR a built-in command returned an invalid reply");
+    if (ret->error.len > 0) {
+        return refuse_with(
+            j, kvs_command_printf(j->call, "%.*s", (int)ret->error.len, ret->error.ptr));
     }
-    if (ret->type == KVS_RESP_ERROR) {
-        return refuse_with(j,
-                           kvs_command_printf(j->call, "%.*s", (int)ret->text.len, ret->text.ptr));
-    }
-    /* Only reads count, since no error may follow a write. */
-    return !is_bulk || job_hold(j, ret->text.len);
+    return job_hold(j, ret->bytes.len);
 }
 
 int job_integer(struct job *j, uint32_t index, int64_t *value)

@@ -31,7 +31,7 @@
 enum dialect { REDIS, VALKEY };
 
 struct settings {
-    uint32_t dialect;
+    uint32_t dialect, has_native_names;
 };
 
 struct job {
@@ -39,7 +39,7 @@ struct job {
     enum dialect dialect;
     size_t reply_at;   /* where its reply begins */
     size_t work;       /* not yet reported to the host */
-    size_t held_bytes; /* allocations, and replies of built-in commands */
+    size_t held_bytes; /* allocations, and the strings that it has read */
     int has_stopped;
     const char *error; /* its reply; NULL if the host has stopped it */
     /* Large arrays and objects that the parser has seen, so that cursors need not scan them. */
@@ -84,8 +84,8 @@ static inline int job_work(struct job *j, size_t bytes)
 
 void *job_alloc(struct job *j, size_t size);
 void *job_alloc_zeroed(struct job *j, size_t size);
-/* Executes a built-in command, whose error stops the job. */
-int job_call(struct job *j, const struct kvs_slice *argv, uint32_t argc, struct kvs_resp *ret);
+/* Reads a string. An error stops the job. */
+int job_get(struct job *j, struct kvs_slice key, struct kvs_command_string *ret);
 /* Leaves *value as it is if the command has no such argument. */
 int job_integer(struct job *j, uint32_t index, int64_t *value);
 

@@ -14,8 +14,21 @@ COMMANDS(RUN)
     {"json." #name, arity, first_key, last_key, key_step, KVS_COMMAND_##effect, run_##name},
 static const struct kvs_command ROWS[] = {COMMANDS(ROW)};
 
+static void names_tell(void *self, struct kvs_command_names *names)
+{
+    const struct settings *s = self;
+
+    names->type = "ReJSON-RL";
+    names->content_type = "application/json";
+    names->hides_string = s->has_native_names;
+    if (s->has_native_names && s->dialect == REDIS) {
+        names->module = "ReJSON";
+    }
+}
+
 static const struct kvs_command_ops ops = {
     KVS_COMMANDS(ROWS),
+    .names = names_tell,
     .example = "JSON.SET doc $ '{\"name\":\"Ada\",\"n\":1,\"on\":true,\"list\":[1,2]}'\n"
                "JSON.MSET doc $.a 1 doc $.b 2\n"
                "JSON.MERGE doc $ '{\"c\":{\"d\":1.5}}'\n"
@@ -47,6 +60,10 @@ static const char *const DIALECTS[] = {[REDIS] = "redis", [VALKEY] = "valkey", N
 static const struct kvs_opt options[] = {
     {"dialect", KVS_OPT_ENUM, 0, "redis", 0, 0, offsetof(struct settings, dialect), DIALECTS,
      "Whose JSON commands to follow where Redis and Valkey differ. Use the same on all servers."},
+    {"native_names", KVS_OPT_BOOL, 0, "false", 0, 0, offsetof(struct settings, has_native_names),
+     NULL,
+     "Whether TYPE calls a document ReJSON-RL instead of string, and the module has the name that "
+     "it has in the dialect. Use the same on all servers."},
     KVS_OPTS_END,
 };
 

@@ -3,13 +3,16 @@
  * Parses a path as a whole, so that its validity does not depend on a document.
  *
  *   path     ["$"] steps | "."
- *   step     ["."] (name | "*" | "[" selector "]") | ".."
- *   selector "*" | string {"," string} | index {"," index} | slice | "?" any
+ *   step     ["."] (name | "*" | "[" selector {"," selector} "]") | ".."
+ *   selector "*" | string | index | slice | "?" any
  *   slice    [index] ":" [index] [":" [index]]
  *   any      all {"||" all}
  *   all      factor {"&&" factor}
  *   factor   "!" factor | "(" any ")" | operand [comparison operand]
- *   operand  "@" steps | "$" steps | string | number | "true" | "false" | "null" */
+ *   operand  "@" steps | "$" steps | string | number | "true" | "false" | "null"
+ *
+ * That is RFC 9535 without functions, and with the looser names of Redis and Valkey. Since != and !
+ * hold for a missing member, text that a filter mistakes for a name would match everything. */
 #include "path.h"
 
 #define INDEX_MAX ((int64_t)1 << 40) /* beyond any array, and far from an overflow */
@@ -18,10 +21,10 @@ struct parser {
     struct job *job;
     const char *begin, *at, *end;
     uint32_t step_count, nesting;
-    int has_descent;
+    int has_descent, is_vague;
 };
 
-static int steps_parse(struct parser *p, struct step **link);
+static int steps_parse(struct parser *p, struct step **ret);
 static struct condition *group_parse(struct parser *p, int is_any);
 
 /* ---- tokens ---------------------------------------------------------------------------------- */
@@ -48,9 +51,19 @@ static inline int take(struct parser *p, const char *token)
     return 1;
 }
 
+static int is_space(char c)
+{
+    return c == ' ' || c == '\t' || c == '\n' || c == '\r';
+}
+
+static int is_digit(char c)
+{
+    return c >= '0' && c <= '9';
+}
+
 static void spaces_skip(struct parser *p)
 {
-    while (peek(p) == ' ') {
+    while (is_space(peek(p))) {
         p->at++;
     }
 }
@@ -65,13 +78,14 @@ static int take_spaced(struct parser *p, const char *token)
     return is_there;
 }
 
-static int is_in_name(char c)
+static int is_at_name(const struct parser *p)
 {
     static const uint8_t ENDS[256] = {
         [0] = 1,   ['.'] = 1, ['['] = 1,  [']'] = 1, ['('] = 1, [')'] = 1, ['<'] = 1, ['>'] = 1,
         ['='] = 1, ['!'] = 1, ['\''] = 1, ['"'] = 1, [' '] = 1, ['|'] = 1, ['&'] = 1};
+    char c = peek(p);
 
-    return !ENDS[(unsigned char)c];
+    return !ENDS[(unsigned char)c] && (p->nesting == 0 || (c != ',' && !is_space(c)));
 }
 
 static int is_quote(char c)
@@ -89,6 +103,40 @@ static int name_encode(struct parser *p, struct kvs_slice bytes, struct kvs_slic
     string_encode(p->job, &string, bytes);
     *ret = list_text(&string);
     return !p->job->has_stopped;
+}
+
+/* In a filter, a name like a*@ can only be arithmetic. For a-1, the document has to tell. */
+static int arithmetic_check(struct parser *p, const char *name, struct step *s)
+{
+    for (const char *c = name; c < p->at; c++) {
+        if (!is_arithmetic(*c)) {
+            continue;
+        }
+        if (c + 2 == p->at && (c[1] == '@' || c[1] == '$')) {
+            p->at = c;
+            return refuse(p, NO_ARITHMETIC);
+        }
+        s->may_be_arithmetic |= *c != '-' || c + 1 == p->at || is_digit(c[1]);
+    }
+    return 1;
+}
+
+static int name_parse(struct parser *p, struct step *s)
+{
+    const char *from = p->at;
+
+    if (!is_at_name(p) || is_space(peek(p))) {
+        return refuse(p, "expected a name");
+    }
+    while (is_at_name(p)) {
+        p->at++;
+    }
+    while (is_space(p->at[-1])) {
+        p->at--;
+    }
+    s->kind = STEP_NAME;
+    return (p->nesting == 0 || arithmetic_check(p, from, s)) &&
+           name_encode(p, between(from, p->at), &s->name);
 }
 
 /* Returns the size of the escape of JSON with which the text begins, or 0. */
@@ -110,9 +158,6 @@ static int string_parse(struct parser *p, struct kvs_slice *ret)
     struct list decoded = {0};
     char quote = peek(p);
 
-    if (!is_quote(quote)) {
-        return refuse(p, "expected a name in quotes");
-    }
     for (p->at++; p->at < p->end && *p->at != quote;) {
         char bytes[4] = {*p->at};
         size_t len = 1, used = 1;
@@ -143,7 +188,7 @@ static int index_parse(struct parser *p, int64_t *ret)
     const char *from = p->at;
     int64_t index = 0;
 
-    for (; peek(p) >= '0' && peek(p) <= '9'; p->at++) {
+    for (; is_digit(peek(p)); p->at++) {
         index = index < INDEX_MAX ? index * 10 + (*p->at - '0') : index;
     }
     *ret = is_negative ? -index : index;
@@ -160,17 +205,17 @@ static int operand_parse(struct parser *p, struct operand *o)
 
     if (take(p, "@") || take(p, "$")) {
         o->kind = *from == '@' ? OPERAND_CURRENT : OPERAND_ROOT;
-        return (peek(p) != '.' && peek(p) != '[') || steps_parse(p, &o->steps);
+        return steps_parse(p, &o->steps);
     }
     if (is_quote(peek(p))) {
-        return string_parse(p, &o->value);
+        return string_parse(p, &o->literal);
     }
     kvs_json_begin(&reader, between(from, p->end), NULL);
     if (peek(p) <= ' ' || kvs_json_read(&reader, &literal) != 0 || literal.type > KVS_JSON_NUMBER) {
         return refuse(p, "expected @, $, a string, a number, true, false or null");
     }
     p->at = reader.at;
-    o->value = between(from, p->at);
+    o->literal = between(from, p->at);
     return 1;
 }
 
@@ -196,8 +241,11 @@ static int comparison_parse(struct parser *p, struct condition *c)
     if (take(p, "=~")) {
         return refuse(p, "regular expressions are not supported");
     }
+    if (is_arithmetic(peek(p))) {
+        return refuse(p, NO_ARITHMETIC);
+    }
     c->kind = CONDITION_EXISTS;
-    return c->left.steps != NULL || refuse(p, "expected a comparison");
+    return c->left.kind != OPERAND_LITERAL || refuse(p, "expected a comparison");
 }
 
 static struct condition *factor_parse(struct parser *p)
@@ -248,35 +296,28 @@ static struct condition *group_parse(struct parser *p, int is_any)
 
 /* ---- steps ----------------------------------------------------------------------------------- */
 
-/* After the first colon. */
-static int slice_parse(struct parser *p, struct step *s)
+static int is_at_index(const struct parser *p)
 {
-    *s = (struct step){.kind = STEP_SLICE, .start = s->choice.index, .end = INDEX_MAX, .stride = 1};
-    if (peek(p) != ':' && peek(p) != ']' && !index_parse(p, &s->end)) {
-        return 0;
-    }
-    if (take_spaced(p, ":") && peek(p) != ']' && !index_parse(p, &s->stride)) {
-        return 0;
-    }
-    return s->stride != 0 || refuse(p, "the step of a slice cannot be 0");
+    return is_digit(peek(p)) || peek(p) == '-' || peek(p) == '+';
 }
 
-static int choices_parse(struct parser *p, struct step *s)
+/* After the first colon. In Valkey, missing bounds are the same for both directions. */
+static int slice_parse(struct parser *p, struct step *s, int has_start)
 {
-    s->kind = is_quote(peek(p)) ? STEP_NAMES : STEP_INDEXES;
-    for (struct choice *c = &s->choice; c != NULL; c = c->next) {
-        if (!(s->kind == STEP_NAMES ? string_parse(p, &c->name) : index_parse(p, &c->index))) {
-            return 0;
-        }
-        if (s->kind == STEP_INDEXES && c == &s->choice && take_spaced(p, ":")) {
-            return slice_parse(p, s);
-        }
-        if (!take_spaced(p, ",")) {
-            return 1;
-        }
-        c->next = job_alloc_zeroed(p->job, sizeof *c);
+    int has_end = is_at_index(p);
+
+    *s = (struct step){.kind = STEP_SLICE, .start = s->index, .end = INDEX_MAX, .stride = 1};
+    if (has_end && !index_parse(p, &s->end)) {
+        return 0;
     }
-    return 0;
+    if (take_spaced(p, ":") && is_at_index(p) && !index_parse(p, &s->stride)) {
+        return 0;
+    }
+    if (s->stride < 0 && p->job->dialect == REDIS) {
+        s->start = has_start ? s->start : INDEX_MAX;
+        s->end = has_end ? s->end : -INDEX_MAX;
+    }
+    return s->stride != 0 || refuse(p, "the step of a slice cannot be 0");
 }
 
 static int selector_parse(struct parser *p, struct step *s)
@@ -290,13 +331,32 @@ static int selector_parse(struct parser *p, struct step *s)
         s->filter = group_parse(p, 1);
         return s->filter != NULL;
     }
-    return take_spaced(p, ":") ? slice_parse(p, s) : choices_parse(p, s);
+    if (is_quote(peek(p))) {
+        s->kind = STEP_NAME;
+        return string_parse(p, &s->name);
+    }
+    if (take_spaced(p, ":")) {
+        return slice_parse(p, s, 0);
+    }
+    s->kind = STEP_INDEX;
+    return index_parse(p, &s->index) && (!take_spaced(p, ":") || slice_parse(p, s, 1));
+}
+
+static int selectors_parse(struct parser *p, struct step *first)
+{
+    for (struct step *s = first; s != NULL && selector_parse(p, s); s = s->sibling) {
+        if (!take_spaced(p, ",")) {
+            s->is_listed = s != first;
+            return take_spaced(p, "]") || refuse(p, "expected ']'");
+        }
+        s->is_listed = 1;
+        s->sibling = job_alloc_zeroed(p->job, sizeof *s);
+    }
+    return 0;
 }
 
 static int step_parse(struct parser *p, struct step *s)
 {
-    const char *from;
-
     if (take(p, "..")) {
         s->kind = STEP_DESCENT;
         p->has_descent |= p->nesting == 0;
@@ -304,25 +364,47 @@ static int step_parse(struct parser *p, struct step *s)
     }
     take(p, ".");
     if (take(p, "[")) {
-        return selector_parse(p, s) && (take_spaced(p, "]") || refuse(p, "expected ']'"));
+        return selectors_parse(p, s);
     }
     if (take(p, "*")) {
         s->kind = STEP_ALL;
         return 1;
     }
-    for (from = p->at; is_in_name(peek(p));) {
-        p->at++;
-    }
-    s->kind = STEP_NAMES;
-    return p->at > from ? name_encode(p, between(from, p->at), &s->choice.name)
-                        : refuse(p, "expected a name");
+    return name_parse(p, s);
 }
 
-static int steps_parse(struct parser *p, struct step **link)
+/* Whether a step follows `last`, which is NULL at first. Skips the white space before it. */
+static int step_find(struct parser *p, const struct step *last)
+{
+    const char *from = p->at;
+
+    if (last != NULL && last->kind == STEP_DESCENT) {
+        int is_there = peek(p) == '[' || is_at_name(p);
+
+        p->is_vague |= !is_there;
+        return is_there;
+    }
+    if (from > p->begin) {
+        spaces_skip(p);
+    }
+    if (peek(p) == '.' || peek(p) == '[') {
+        return 1;
+    }
+    p->at = from;
+    if (p->nesting > 0 || !is_at_name(p)) {
+        return 0;
+    }
+    /* Without its dot, [0]a is still clear; *a and [0]+1 are not. */
+    p->is_vague |= last != NULL && (from[-1] != ']' || is_arithmetic(*from) || *from == ',');
+    return 1;
+}
+
+static int steps_parse(struct parser *p, struct step **ret)
 {
     uint32_t outer_count = p->step_count;
+    struct step *first = NULL, *last = NULL;
 
-    while (peek(p) == '.' || peek(p) == '[' || is_in_name(peek(p))) {
+    while (step_find(p, last)) {
         struct step *s = job_alloc_zeroed(p->job, sizeof *s);
 
         if (++p->step_count > PATH_STEPS_MAX) {
@@ -332,14 +414,30 @@ static int steps_parse(struct parser *p, struct step **link)
             return 0;
         }
         /* In Valkey, a filter replaces a wildcard before it: [*][?(..)] means [?(..)]. */
-        if (*link != NULL &&
-            ((*link)->kind != STEP_ALL || s->kind != STEP_FILTER || p->job->dialect != VALKEY)) {
-            link = &(*link)->next;
+        if (p->job->dialect == VALKEY && last != NULL && step_is(last, STEP_ALL) &&
+            step_is(s, STEP_FILTER)) {
+            *last = *s;
+            continue;
         }
-        *link = s;
+        for (; last != NULL; last = last->sibling) {
+            last->next = s;
+        }
+        first = first == NULL ? s : first;
+        last = s;
     }
     p->step_count = outer_count;
+    *ret = first;
     return 1;
+}
+
+/* In Redis, $id is a legacy path to the member of that name. */
+static int root_take(struct parser *p)
+{
+    if (take(p, "$") && p->job->dialect == REDIS && is_at_name(p) && !is_space(peek(p)) &&
+        peek(p) != '*') {
+        p->at = p->begin;
+    }
+    return p->at > p->begin;
 }
 
 int path_parse(struct job *j, struct kvs_slice text, struct path *ret)
@@ -357,18 +455,19 @@ int path_parse(struct job *j, struct kvs_slice text, struct path *ret)
         return job_work(j, 0);
     }
     p.end = end_of(text);
-    ret->is_legacy = !take(&p, "$");
+    ret->is_legacy = !root_take(&p);
     if (!job_work(j, text.len) || !steps_parse(&p, &ret->steps)) {
         return 0;
     }
     ret->has_descent = p.has_descent;
+    ret->is_vague = p.is_vague;
     return p.at == p.end || refuse(&p, "unexpected character; write such names as ['a name']");
 }
 
 int path_is_plain(const struct path *path)
 {
     for (const struct step *s = path->steps; s != NULL; s = s->next) {
-        if ((s->kind != STEP_NAMES && s->kind != STEP_INDEXES) || s->choice.next != NULL) {
+        if (!step_is(s, STEP_NAME) && !step_is(s, STEP_INDEX)) {
             return 0;
         }
     }

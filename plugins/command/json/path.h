@@ -11,25 +11,39 @@
 #define PATH_STEPS_MAX   256u /* in a row, with those that lead to their filter */
 #define PATH_NESTING_MAX 32u  /* of filters, parentheses and negations */
 
-struct choice {
-    struct choice *next;
-    struct kvs_slice name; /* a compact string */
-    int64_t index;
-};
+#define NO_ARITHMETIC "filters have no arithmetic; write such names as ['a-1']"
 
+static inline int is_arithmetic(char c)
+{
+    return c == '+' || c == '-' || c == '*' || c == '/' || c == '%' || c == '^';
+}
+
+enum step_kind { STEP_NAME, STEP_INDEX, STEP_SLICE, STEP_ALL, STEP_DESCENT, STEP_FILTER };
+
+/* A list such as [0,'a',2:] is a chain of siblings, which all have the same next step. */
 struct step {
-    struct step *next;
-    enum { STEP_NAMES, STEP_INDEXES, STEP_SLICE, STEP_ALL, STEP_DESCENT, STEP_FILTER } kind;
-    struct choice choice;       /* the first name or index */
+    struct step *next, *sibling;
+    enum step_kind kind;
+    int is_listed;
+    struct kvs_slice name; /* a compact string */
+    int may_be_arithmetic; /* the name is like a-1, in a filter and without quotes */
+    int64_t index;
     int64_t start, end, stride; /* of a slice */
     struct condition *filter;
 };
 
+/* Whether there is a step, of this kind and in no list. */
+static inline int step_is(const struct step *s, enum step_kind kind)
+{
+    return s != NULL && s->kind == kind && !s->is_listed;
+}
+
 struct operand {
     enum { OPERAND_LITERAL, OPERAND_CURRENT, OPERAND_ROOT } kind;
     struct step *steps;
-    struct kvs_slice value; /* a literal, or what a path from the root has found in `root` */
-    const char *root;
+    struct kvs_slice literal;
+    struct list found;  /* struct match: its values */
+    const char *origin; /* the value from which they were found */
 };
 
 struct condition {
@@ -44,6 +58,7 @@ struct path {
     struct step *steps; /* NULL for the root */
     int is_legacy;      /* it does not begin with $, so a reply describes only one match */
     int has_descent;
+    int is_vague; /* a dot or a name seems to be missing, as in $.*a and $.., so it may only read */
 };
 
 int path_parse(struct job *j, struct kvs_slice text, struct path *ret);

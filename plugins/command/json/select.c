@@ -8,15 +8,15 @@ struct walk {
     struct kvs_slice root;
     enum purpose purpose;
     int has_branched, finds_vacancies;
-    struct list *found; /* struct match; a filter borrows its end for the values of operands */
+    struct list *found; /* struct match */
     struct matches result;
 };
 
 static void walk_on(struct walk *w, const struct step *s, struct match at);
 
-static size_t found_count(const struct walk *w)
+static size_t found_count(const struct list *found)
 {
-    return w->found->size / sizeof(struct match);
+    return found->size / sizeof(struct match);
 }
 
 static void found_add(struct walk *w, struct match m)
@@ -28,9 +28,9 @@ static void found_add(struct walk *w, struct match m)
     }
 }
 
-static struct kvs_slice found_value(const struct walk *w, size_t index)
+static struct kvs_slice found_value(const struct list *found, size_t index)
 {
-    return ((const struct match *)w->found->ptr)[index].value;
+    return ((const struct match *)found->ptr)[index].value;
 }
 
 static void fault_note(struct walk *w, const char *fault)
@@ -49,25 +49,24 @@ static struct match child_of(struct match parent, struct member m)
 
 /* ---- filters --------------------------------------------------------------------------------- */
 
-/* Adds its values to `found`. A path from the root has at most one, and is followed only once. */
-static void operand_find(struct walk *w, struct operand *o, struct kvs_slice current)
+/* Returns its values. A path from the root is followed only once in a document. */
+static const struct list *operand_find(struct walk *w, struct operand *o, struct kvs_slice current)
 {
-    struct walk inner = {.job = w->job, .root = w->root, .found = w->found};
-    size_t first = found_count(w);
+    struct walk inner = {.job = w->job, .root = w->root, .found = &o->found};
+    struct kvs_slice origin = o->kind == OPERAND_ROOT ? w->root : o->literal;
 
     if (o->kind == OPERAND_CURRENT) {
-        walk_on(&inner, o->steps, (struct match){.value = current});
-        return;
+        origin = current;
+    } else if (o->origin == origin.ptr) {
+        return &o->found;
     }
-    if (o->kind == OPERAND_ROOT && o->root != w->root.ptr) {
-        walk_on(&inner, o->steps, (struct match){.value = w->root});
-        o->root = w->root.ptr;
-        o->value = found_count(w) == first + 1 ? found_value(w, first) : ABSENT;
-        w->found->size = first * sizeof(struct match);
+    o->origin = origin.ptr;
+    o->found.size = 0;
+    walk_on(&inner, o->steps, (struct match){.value = origin});
+    if (o->kind == OPERAND_ROOT && w->job->dialect == VALKEY && found_count(&o->found) > 1) {
+        o->found.size = 0;
     }
-    if (o->value.ptr != NULL) {
-        found_add(w, (struct match){.value = o->value});
-    }
+    return &o->found;
 }
 
 static int comparison_holds(struct job *j, struct kvs_slice a, uint32_t orders, struct kvs_slice b)
@@ -78,7 +77,10 @@ static int comparison_holds(struct job *j, struct kvs_slice a, uint32_t orders, 
     if (orders == EQUAL || orders == (LESS | GREATER)) {
         return values_equal(j, a, b) == (orders == EQUAL);
     }
-    return !is_container(a) && type_of(a) != TYPE_NULL && (scalars_compare(j, a, b) & orders) != 0;
+    if (is_container(a) || type_of(a) == TYPE_NULL) {
+        return j->dialect == REDIS && (orders & EQUAL) != 0 && values_equal(j, a, b);
+    }
+    return (scalars_compare(j, a, b) & orders) != 0;
 }
 
 static int operands_test(struct walk *w, struct condition *c, struct kvs_slice current)
@@ -86,21 +88,18 @@ static int operands_test(struct walk *w, struct condition *c, struct kvs_slice c
     /* In Redis, != also holds for a value that is missing or has another type. */
     int negates = w->job->dialect == REDIS && c->orders == (LESS | GREATER);
     uint32_t orders = negates ? EQUAL : c->orders;
-    size_t first = found_count(w), middle;
-    int holds;
+    const struct list *left = operand_find(w, &c->left, current), *right;
+    int holds = 0;
 
-    operand_find(w, &c->left, current);
-    middle = found_count(w);
-    holds = c->kind == CONDITION_EXISTS && middle > first;
-    if (c->kind == CONDITION_COMPARES) {
-        operand_find(w, &c->right, current);
+    if (c->kind == CONDITION_EXISTS) {
+        return found_count(left) > 0;
     }
-    for (size_t a = first; a < middle && !holds && job_work(w->job, 0); a++) {
-        for (size_t b = middle; b < found_count(w) && !holds && job_work(w->job, 0); b++) {
-            holds = comparison_holds(w->job, found_value(w, a), orders, found_value(w, b));
+    right = operand_find(w, &c->right, current);
+    for (size_t a = 0; a < found_count(left) && !holds && job_work(w->job, 0); a++) {
+        for (size_t b = 0; b < found_count(right) && !holds && job_work(w->job, 0); b++) {
+            holds = comparison_holds(w->job, found_value(left, a), orders, found_value(right, b));
         }
     }
-    w->found->size = first * sizeof(struct match);
     return holds != negates;
 }
 
@@ -160,7 +159,7 @@ static void valkey_filter_walk(struct walk *w, const struct step *s, struct matc
 
 static void filter_walk(struct walk *w, const struct step *s, struct match at)
 {
-    if (w->job->dialect == VALKEY || !is_container(at.value)) {
+    if (w->job->dialect == VALKEY) {
         valkey_filter_walk(w, s, at);
         return;
     }
@@ -174,60 +173,88 @@ static void filter_walk(struct walk *w, const struct step *s, struct match at)
 
 /* ---- other steps ----------------------------------------------------------------------------- */
 
-static int member_walk(struct walk *w, const struct step *s, struct match at, struct kvs_slice name)
+/* Goes on in a child whose value is loose. It can stay so for a single name or index. */
+static void loose_walk(struct walk *w, const struct step *next, struct match child)
 {
-    for (struct cursor c = cursor_of(at.value); cursor_next(w->job, &c);) {
-        if (kvs_slice_eq(c.member.name, name)) {
-            walk_on(w, s->next, child_of(at, c.member));
-            return 1;
-        }
+    if (!step_is(next, STEP_NAME) && !step_is(next, STEP_INDEX)) {
+        child.value = value_trim(w->job, child.value);
     }
-    return 0;
+    walk_on(w, next, child);
 }
 
-static void names_walk(struct walk *w, const struct step *s, struct match at)
+/* If an object has no member a-1 but a number a, the filter was meant to subtract. */
+static void arithmetic_refuse(struct job *j, struct kvs_slice object, struct kvs_slice name)
 {
-    if (type_of(at.value) != TYPE_OBJECT) {
-        if (w->purpose >= TO_DELETE) {
-            fault_note(w, "ERROR the path names a member of a value that is not an object");
-        }
-    } else if (s->choice.next != NULL) {
-        w->has_branched = 1;
-        for (const struct choice *c = &s->choice; c != NULL && job_work(w->job, 0); c = c->next) {
-            member_walk(w, s, at, c->name);
-        }
-    } else if (!member_walk(w, s, at, s->choice.name) && w->purpose == TO_SET) {
-        if (s->next != NULL) {
-            fault_note(w, NO_SUCH_PATH);
-        } else if (w->finds_vacancies) {
-            at.is_vacant = 1;
-            w->result.vacant_name = s->choice.name;
-            found_add(w, at);
+    for (struct cursor c = cursor_of(object); cursor_next(j, &c);) {
+        size_t len = c.member.name.len - 1; /* without the closing quote */
+
+        if (type_of(c.member.value) == TYPE_NUMBER && len < name.len &&
+            is_arithmetic(name.ptr[len]) && memcmp(name.ptr, c.member.name.ptr, len) == 0) {
+            job_refuse(j, "SYNTAXERR invalid path: " NO_ARITHMETIC);
         }
     }
 }
 
-static void indexes_walk(struct walk *w, const struct step *s, struct match at)
+static void name_miss(struct walk *w, const struct step *s, struct match at)
 {
-    w->has_branched |= s->choice.next != NULL;
-    for (const struct choice *c = &s->choice; c != NULL && job_work(w->job, 0); c = c->next) {
-        int64_t index = c->index + (c->index < 0 ? children_count(w->job, at.value) : 0);
-        struct member element = {0};
-
-        if (element_find(w->job, at.value, index, &element.value)) {
-            walk_on(w, s->next, child_of(at, element));
-        } else if (w->purpose == TO_SET && !w->has_branched) {
-            w->result.fault = OUT_OF_BOUNDS; /* also in Redis */
-        } else {
-            fault_note(w, OUT_OF_BOUNDS);
-        }
+    if (s->may_be_arithmetic) {
+        arithmetic_refuse(w->job, at.value, s->name);
     }
+    if (w->purpose != TO_SET || s->is_listed) {
+        return;
+    }
+    if (s->next != NULL) {
+        fault_note(w, NO_SUCH_PATH);
+    } else if (w->finds_vacancies) {
+        at.is_vacant = 1;
+        w->result.vacant_name = s->name;
+        found_add(w, at);
+    }
+}
+
+static void name_walk(struct walk *w, const struct step *s, struct match at)
+{
+    struct member member = {.name = s->name};
+
+    w->has_branched |= s->is_listed;
+    if (member_seek(w->job, &at.value, s->name, &member.value)) {
+        loose_walk(w, s->next, child_of(at, member));
+    } else if (!w->job->has_stopped) {
+        name_miss(w, s, at);
+    }
+}
+
+static void index_walk(struct walk *w, const struct step *s, struct match at)
+{
+    int64_t index = s->index + (s->index < 0 ? children_count(w->job, at.value) : 0);
+    struct member element = {0};
+
+    w->has_branched |= s->is_listed;
+    if (element_seek(w->job, at.value, index, &element.value)) {
+        loose_walk(w, s->next, child_of(at, element));
+    } else if (w->purpose == TO_SET && !w->has_branched) {
+        w->result.fault = OUT_OF_BOUNDS; /* also in Redis */
+    } else {
+        fault_note(w, OUT_OF_BOUNDS);
+    }
+}
+
+/* Backwards, the bounds lie between -1 and the last element; but not in Valkey. */
+static int64_t bound_clamp(const struct walk *w, const struct step *s, int64_t bound, int64_t count)
+{
+    if (s->stride > 0 || w->job->dialect == VALKEY) {
+        return index_clamp(bound, count);
+    }
+    if (bound >= count) {
+        return count - 1;
+    }
+    return bound < -count ? -1 : index_clamp(bound, count);
 }
 
 static void slice_walk(struct walk *w, const struct step *s, struct match at)
 {
     int64_t count = children_count(w->job, at.value);
-    int64_t start = index_clamp(s->start, count), end = index_clamp(s->end, count);
+    int64_t start = bound_clamp(w, s, s->start, count), end = bound_clamp(w, s, s->end, count);
     struct cursor c = cursor_of(at.value);
     struct list backwards = {0};
     const struct match *m;
@@ -259,27 +286,26 @@ static void children_walk(struct walk *w, const struct step *next, struct match 
     }
 }
 
-static void walk_on(struct walk *w, const struct step *s, struct match at)
+static void step_walk(struct walk *w, const struct step *s, struct match at)
 {
-    if (!job_work(w->job, 0)) {
-        return;
-    }
-    if (s == NULL) {
-        found_add(w, at);
-        return;
-    }
     switch (s->kind) {
-    case STEP_NAMES:
-        names_walk(w, s, at);
+    case STEP_NAME:
+        if (type_of(at.value) == TYPE_OBJECT) {
+            name_walk(w, s, at);
+        } else if (s->may_be_arithmetic) {
+            arithmetic_refuse(w->job, LITERAL("{\"length\":0}"), s->name); /* as in JavaScript */
+        } else if (w->purpose >= TO_DELETE) {
+            fault_note(w, "ERROR the path names a member of a value that is not an object");
+        }
         break;
-    case STEP_INDEXES:
+    case STEP_INDEX:
     case STEP_SLICE:
         if (type_of(at.value) != TYPE_ARRAY) {
             fault_note(w, NOT_AN_ARRAY);
         } else if (s->kind == STEP_SLICE) {
             slice_walk(w, s, at);
         } else {
-            indexes_walk(w, s, at);
+            index_walk(w, s, at);
         }
         break;
     case STEP_ALL:
@@ -298,6 +324,20 @@ static void walk_on(struct walk *w, const struct step *s, struct match at)
     case STEP_FILTER:
         filter_walk(w, s, at);
         break;
+    }
+}
+
+static void walk_on(struct walk *w, const struct step *s, struct match at)
+{
+    if (s == NULL && job_work(w->job, 0)) {
+        found_add(w, at);
+    }
+    /* It is no fault if only some kinds in a list fit the value. */
+    for (const struct step *other = s; other != NULL && !w->has_branched; other = other->sibling) {
+        w->has_branched = other->kind != s->kind || (s->is_listed && s->kind == STEP_FILTER);
+    }
+    for (; s != NULL && job_work(w->job, 0); s = s->sibling) {
+        step_walk(w, s, at);
     }
 }
 
@@ -326,12 +366,16 @@ int path_select(struct job *j, const struct path *path, struct kvs_slice root, e
     struct list found = {0};
     struct walk w = {j, root, purpose, .found = &found};
 
+    if (path->is_vague && purpose != TO_READ) {
+        job_refuse(j,
+                   "SYNTAXERR invalid path: a name after '..', or a dot before a name, is missing");
+    }
     w.finds_vacancies = j->dialect == VALKEY ? !path->has_descent : path_is_plain(path);
     walk_on(&w, path->steps, (struct match){.value = root});
     *ret = w.result;
     ret->all = found.ptr;
-    ret->count = found_count(&w);
-    if (ret->count > 1 && (purpose != TO_READ || path->has_descent)) {
+    ret->count = found_count(&found);
+    if (ret->count > 1 && (purpose != TO_READ || (path->has_descent && j->dialect == VALKEY))) {
         repeats_drop(j, root, ret);
     }
     return !j->has_stopped;

@@ -123,6 +123,9 @@ static int document_set(struct document *d, const struct path *path, struct kvs_
         d->is_changed = 1;
         return d->root.len <= DOCUMENT_SIZE_MAX || job_refuse(j, TOO_LARGE);
     }
+    if (d->root.ptr == NULL && mode == IF_PRESENT && j->dialect == REDIS) {
+        return 0;
+    }
     if (d->root.ptr == NULL) {
         return job_refuse(j, "SYNTAXERR the key does not exist; create it with the path $");
     }
@@ -215,13 +218,11 @@ void cmd_mset(struct job *j)
 
 static int64_t matches_delete(struct document *d, const struct path *path)
 {
-    const struct kvs_slice words[] = {LITERAL("DEL"), d->key};
-    struct kvs_resp reply;
     struct matches found;
     int64_t count = 0, outermost_count;
 
     if (path->steps == NULL) {
-        return job_call(d->job, words, KVS_ARRAY_COUNT(words), &reply);
+        return KVS_DO(d->job->call, NULL, LITERAL("DEL"), d->key) || job_refuse(d->job, NULL);
     }
     if (!path_select(d->job, path, d->root, TO_DELETE, &found) || found.fault != NULL) {
         return job_refuse(d->job, found.fault);

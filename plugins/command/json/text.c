@@ -21,28 +21,6 @@ const char *string_skip(struct job *j, const char *p, const char *end)
     return end;
 }
 
-static const char *container_skip(struct job *j, const char *p, const char *end)
-{
-    static const int8_t NESTING[256] = {['['] = 1, ['{'] = 1, [']'] = -1, ['}'] = -1};
-    int depth = 0;
-
-    do {
-        const char *stop = end - p > STRETCH_SIZE ? p + STRETCH_SIZE : end;
-
-        while (p < stop) {
-            if (*p == '"') {
-                p = string_skip(j, p, end);
-                continue;
-            }
-            depth += NESTING[(unsigned char)*p++];
-            if (depth == 0) {
-                return p;
-            }
-        }
-    } while (p < end && job_work(j, STRETCH_SIZE));
-    return end;
-}
-
 static const char *value_skip(struct job *j, const char *p, const char *end)
 {
     if (*p == '"') {
@@ -53,8 +31,18 @@ static const char *value_skip(struct job *j, const char *p, const char *end)
 
         return span->ptr == p ? end_of(*span) : container_skip(j, p, end);
     }
-    p = memchr(p, ',', (size_t)(end - p));
-    return p == NULL ? end : p;
+    while (p < end && *p != ',' && *p != ']' && *p != '}') {
+        p++;
+    }
+    return p;
+}
+
+struct kvs_slice value_trim(struct job *j, struct kvs_slice loose)
+{
+    struct kvs_slice value = between(loose.ptr, value_skip(j, loose.ptr, end_of(loose)));
+
+    job_work(j, value.len);
+    return value;
 }
 
 int cursor_next(struct job *j, struct cursor *c)
@@ -76,25 +64,13 @@ int cursor_next(struct job *j, struct cursor *c)
     return job_work(j, (size_t)(c->at - from));
 }
 
-int64_t children_count(struct job *j, struct kvs_slice value)
-{
-    int64_t count = 0;
-
-    for (struct cursor c = cursor_of(value); cursor_next(j, &c);) {
-        count++;
-    }
-    return count;
-}
-
 int element_find(struct job *j, struct kvs_slice array, int64_t index, struct kvs_slice *ret)
 {
-    for (struct cursor c = cursor_of(array); index >= 0 && cursor_next(j, &c); index--) {
-        if (index == 0) {
-            *ret = c.member.value;
-            return 1;
-        }
+    if (!element_seek(j, array, index, ret)) {
+        return 0;
     }
-    return 0;
+    *ret = value_trim(j, *ret);
+    return !j->has_stopped;
 }
 
 struct kvs_slice string_decode(struct job *j, struct kvs_slice string)

@@ -77,6 +77,18 @@ int text_parse(struct job *j, struct kvs_slice text, const char *error, struct p
 /* Appends bytes as a string, with its quotes. */
 void string_encode(struct job *j, struct list *out, struct kvs_slice bytes);
 
+/* ---- scan.c ---------------------------------------------------------------------------------- */
+
+/* These accept and return loose values, whose slices may go on beyond their end. So a path need not
+ * read what comes after its match. */
+
+const char *container_skip(struct job *j, const char *p, const char *end);
+int64_t children_count(struct job *j, struct kvs_slice value);
+int element_seek(struct job *j, struct kvs_slice array, int64_t index, struct kvs_slice *ret);
+/* If there is no such member, it has seen the end of the object, and trims that. */
+int member_seek(struct job *j, struct kvs_slice *object, struct kvs_slice name,
+                struct kvs_slice *ret);
+
 /* ---- text.c ---------------------------------------------------------------------------------- */
 
 struct member {
@@ -99,9 +111,10 @@ static inline struct cursor cursor_of(struct kvs_slice value)
 }
 
 int cursor_next(struct job *j, struct cursor *c);
-int64_t children_count(struct job *j, struct kvs_slice value);
+/* Finds the end of a loose value. */
+struct kvs_slice value_trim(struct job *j, struct kvs_slice loose);
 int element_find(struct job *j, struct kvs_slice array, int64_t index, struct kvs_slice *ret);
-/* What follows the string whose opening quote is at p. */
+/* What follows the string that has its opening quote, or any byte of its content, at p. */
 const char *string_skip(struct job *j, const char *p, const char *end);
 struct kvs_slice string_decode(struct job *j, struct kvs_slice string);
 /* Appends a comma if one is needed, and the name with its colon if there is one. */

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "kvs/net.h"
 #include "raft_private.h"
 
 /* Finds the host:port at which others reach this member: the one in the list of members, otherwise
@@ -16,6 +17,12 @@ static int address_find(const char *id, const struct raft_conf *conf, char ret_h
     const char *given = conf->advertise[0] != '\0' ? conf->advertise : conf->listen;
     char address[RAFT_ADDRESS_SIZE], own[RAFT_ID_SIZE], name[65] = "";
 
+    if (strpbrk(id, "@#") != NULL) {
+        return kvs_err(err, KVS_EINVAL,
+                       "node.id '%s' must not contain @ or #: choose another one, and a new "
+                       "node.data_dir",
+                       id);
+    }
     if (listed == NULL && conf->members.count > 0) {
         return kvs_err(err, KVS_EINVAL, "members: this server, '%s', is not in the list", id);
     }
@@ -30,19 +37,56 @@ static int address_find(const char *id, const struct raft_conf *conf, char ret_h
                          conf->advertise[0] != '\0' ? "advertise" : "listen", given);
 }
 
+static struct kvs_str_list listen_of(const struct raft_conf *conf)
+{
+    return (struct kvs_str_list){&conf->listen, conf->listen[0] != '\0'};
+}
+
+static void address_remember(struct raft_plugin *self, const struct raft_conf *conf)
+{
+    const struct kvs_str_list listen = listen_of(conf);
+    const char *colon = strrchr(conf->listen, ':');
+
+    self->listen = conf->listen;
+    kvs_remember(self->host, "listen", conf->listen);
+    kvs_remember(self->host, KVS_FACT_PORTS, colon == NULL ? "" : colon + 1);
+    kvs_reach_remember(self->host, &listen, self->reached_at);
+}
+
+void raft_address_review(const void *arg, const struct kvs_review *r)
+{
+    const struct raft_conf *conf = arg;
+    const struct kvs_str_list listen = listen_of(conf);
+    struct kvs_error err = {0};
+    char host_port[128];
+
+    if (address_find(r->host->node_id, conf, host_port, &err) != 0) {
+        r->object(r->ctx, KVS_VERDICT_REFUSED, "%s", err.msg);
+        return;
+    }
+    kvs_listen_review(r, &listen);
+    if (r->recall(r->ctx, RAFT_FACT_FELLOWS)[0] == '\0') {
+        return;
+    }
+    if (conf->new_quorum[0] != '\0' &&
+        strcmp(conf->new_quorum, r->recall(r->ctx, "new_quorum")) != 0) {
+        r->object(r->ctx, KVS_VERDICT_APART, "new_quorum: it leaves the other members behind");
+    } else if (listen.count == 0) {
+        r->object(r->ctx, KVS_VERDICT_UNFIT, "listen: required, since there are other members");
+    } else {
+        /* The others also try the address that they know. */
+        int stays = strcmp(conf->listen, r->recall(r->ctx, "listen")) == 0;
+
+        kvs_reach_review(r, stays ? KVS_VERDICT_DOUBTFUL : KVS_VERDICT_APART, &listen, host_port);
+    }
+}
+
 int raft_address_init(struct raft_plugin *self, struct kvs_error *err)
 {
     const char *id = self->host->node_id;
     char host_port[128];
-    int rc;
+    int rc = address_find(id, self->conf, host_port, err);
 
-    if (strpbrk(id, "@#") != NULL) {
-        return kvs_err(err, KVS_EINVAL,
-                       "node.id '%s' must not contain @ or #: choose another one, and a new "
-                       "node.data_dir",
-                       id);
-    }
-    rc = address_find(id, self->conf, host_port, err);
     if (rc != 0) {
         return rc;
     }
@@ -51,6 +95,8 @@ int raft_address_init(struct raft_plugin *self, struct kvs_error *err)
     (void)snprintf(self->reached_at, sizeof self->reached_at, "%s",
                    self->conf->listen[0] != '\0' ? host_port : "");
     self->new_listener = -1;
+    address_remember(self, self->conf);
+    kvs_remember(self->host, "new_quorum", self->conf->new_quorum);
     return 0;
 }
 
@@ -78,7 +124,10 @@ int raft_address_reload(void *arg, const void *fresh, struct kvs_error *err)
             KVS_LOG(self->host, KVS_LOG_WARN, "restart_needed",
                     "reason='the address of a member changes only with a restart'");
         }
-        return 0;
+        /* The host must go on protecting the address that is open. */
+        return strcmp(conf->listen, self->listen) == 0
+                   ? 0
+                   : kvs_err(err, KVS_ESTATE, "listen: changes only with a restart");
     }
     rc = raft_net_socket(conf->listen, &fd, err);
     if (rc == 0) {
@@ -86,6 +135,7 @@ int raft_address_reload(void *arg, const void *fresh, struct kvs_error *err)
         memcpy(self->reached_at, host_port, sizeof host_port);
         self->new_listener = fd;
         (void)pthread_mutex_unlock(&self->lock);
+        address_remember(self, conf);
     }
     return rc;
 }

@@ -639,6 +639,7 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
         conn_ended(c, (int)n);
         return;
     }
+    c->read_ns = kvs_mono_ns(c->self->host);
     if (c->state == CONN_UP && c->self->raft_started) {
         /* If this peer is the leader, it is alive, even if it takes a long time to send a
          * snapshot. */

@@ -9,6 +9,7 @@
 
 #include "kvs/net.h"
 #include "raft_private.h"
+#include "tls.h"
 
 #define BACKLOG           64
 #define COMPLAIN_AGAIN_NS 30000000000ull
@@ -202,6 +203,9 @@ void raft_net_tick(struct raft_plugin *self)
         }
         if (c->state != CONN_UP && now_ns >= c->deadline_ns) {
             raft_conn_fail(c, "it did not complete the handshake in time");
+        } else if (now_ns > c->read_ns + NET_STALL_MS * UINT64_C(1000000) &&
+                   (c->head_len > 0 || (c->secured && raft_tls_is_within_record(c->tls)))) {
+            raft_conn_fail(c, "it stopped in the middle of a message");
         } else if (c->state == CONN_UP && raft_net_removed(self, c->peer_id)) {
             raft_conn_refuse(c, REFUSED_REMOVED, "it is no longer a member of this cluster");
         }

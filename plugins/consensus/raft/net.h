@@ -22,7 +22,8 @@
  *
  * Limits. A connection is closed if more than LINK_QUEUED_MAX bytes wait to be sent, not counting
  * one snapshot. Memory for a frame is allocated as its bytes arrive, whatever length it announces.
- * There are at most NET_CONN_MAX incoming connections. */
+ * There are at most NET_CONN_MAX incoming connections. One that stops in the middle of a message
+ * is closed, since its sender would not notice that behind a proxy. */
 #ifndef KVS_RAFT_NET_H
 #define KVS_RAFT_NET_H
 
@@ -36,8 +37,9 @@
 #define NET_READ_SIZE     65536u
 #define NET_PLAIN_SIZE    16384u /* maximum size of a TLS record */
 #define NET_CONN_MAX      64u
-#define NET_GREETING_MS   5000u /* maximum time for connecting and the handshake */
-#define LINK_PENDING_MAX  64u   /* messages waiting for the handshake */
+#define NET_GREETING_MS   5000u  /* maximum time for connecting and the handshake */
+#define NET_STALL_MS      10000u /* of silence in the middle of a message */
+#define LINK_PENDING_MAX  64u    /* messages waiting for the handshake */
 #define LINK_QUEUED_MAX   (32u << 20)
 #define LINK_KEEP_MS      10000u /* how long a link to a non-member is kept after its last use */
 #define LINK_RETRY_MIN_MS 50u
@@ -72,6 +74,7 @@ struct raft_conn {
     enum raft_conn_state state;
     uint32_t inbound, closing;
     uint64_t deadline_ns, heard_ns;
+    uint64_t read_ns;          /* when its last bytes arrived */
     struct raft_hello peer;    /* for incoming connections: the peer's hello */
     struct raft_report report; /* its last one, if has_reported is set */
     uint32_t has_reported;

@@ -23,6 +23,7 @@ struct raft_tls {
     gnutls_psk_server_credentials_t server;
     const uint8_t *in;
     size_t in_len;
+    int is_within_record;
     uint8_t *out;
     size_t out_len, out_cap;
 };
@@ -212,13 +213,20 @@ int raft_tls_read(struct raft_tls *t, uint8_t *buf, size_t size)
 {
     ssize_t n;
 
+    t->is_within_record |= t->in_len > 0;
     do {
         n = gnutls_record_recv(t->session, buf, size);
     } while (n < 0 && n != GNUTLS_E_AGAIN && !gnutls_error_is_fatal((int)n));
     if (n > 0) {
+        t->is_within_record = 0;
         return (int)n;
     }
     return n == GNUTLS_E_AGAIN ? 0 : KVS_EPEER;
+}
+
+int raft_tls_is_within_record(const struct raft_tls *t)
+{
+    return t->is_within_record;
 }
 
 int raft_tls_write(struct raft_tls *t, const uint8_t *data, size_t n)

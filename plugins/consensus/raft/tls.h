@@ -24,6 +24,7 @@ int raft_tls_shake(struct raft_tls *tls, char *ret_text, size_t size);
 /* Reads decrypted bytes. Returns 0 if everything was read, or KVS_EPEER if the connection has
  * ended. */
 int raft_tls_read(struct raft_tls *tls, uint8_t *buf, size_t size);
+int raft_tls_is_within_record(const struct raft_tls *tls); /* it has read only a part of one */
 /* Encrypts bytes; raft_tls_take returns the result. Returns 0, KVS_ENOMEM or KVS_EPEER. */
 int raft_tls_write(struct raft_tls *tls, const uint8_t *data, size_t n);
 /* Returns the bytes that have to be sent, or NULL if there are none. The caller frees them with

@@ -19,6 +19,11 @@ int is_lack(int rc, const struct kvs_error *err)
            (rc == KVS_EIO && (err->os_errno == EMFILE || err->os_errno == ENFILE));
 }
 
+int lack_soften(int rc, const struct kvs_error *err)
+{
+    return err != NULL && is_lack(rc, err) ? KVS_ENOMEM : rc;
+}
+
 static int pass_on(int rc, const struct kvs_error *why, struct kvs_error *err)
 {
     if (err != NULL) {

@@ -13,6 +13,8 @@ struct wal;
 int is_lost_by_disk(int rc, const struct kvs_error *err);
 /* Whether the server lacks memory, descriptors or rights: that says nothing about the file. */
 int is_lack(int rc, const struct kvs_error *err);
+/* For a file that could not be opened: turns a lack into KVS_ENOMEM, which is tried again. */
+int lack_soften(int rc, const struct kvs_error *err);
 /* Opens a file and finds its size. If the disk has lost it, returns KVS_ECORRUPT. */
 int file_open_sized(struct wal *w, const char *path, uint32_t flags, struct kvs_file **ret_file,
                     uint64_t *ret_size, struct kvs_error *err);

@@ -259,7 +259,7 @@ static int file_make(struct wal *w, struct segment *s, struct kvs_file **ret_fil
     }
     rc = fs->open(fs->ctx, SEGMENT_NEW_PATH, KVS_FS_WRITE | KVS_FS_CREATE, ret_file, err);
     if (rc != 0) {
-        return rc;
+        return lack_soften(rc, err);
     }
     if (recycled && s->key_id != 0) {
         rc = segment_key_read(&(struct reader){.w = w, .file = *ret_file}, &key_id, err);

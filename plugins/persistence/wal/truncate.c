@@ -373,7 +373,7 @@ int voids_commit(struct wal *w, struct kvs_task *first, struct kvs_error *err)
     kvs_free(w->host, &wal_memory, list, cap * sizeof *list);
     /* If `named` is set, the new file has replaced the old one, but a power failure may undo that.
      * It is then unknown whether the records are void. */
-    return named ? KVS_EIO : rc;
+    return named ? KVS_EIO : lack_soften(rc, err);
 }
 
 /* ---- on the snapshot thread ------------------------------------------------------------------ */

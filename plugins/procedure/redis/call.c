@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "store/store.h"
+#include "whole/whole.h"
 
 #define ARENA_SIZE      4096u
 #define BOOKED_STEP     16384u /* the arena is booked whenever it passes a multiple of this */
@@ -52,7 +53,7 @@ void call_execute(struct call *c)
     if (has_drafts(c->request)) {
         drafts_yield(c);
     }
-    ROWS[c->command->id].function(c);
+    (KVS_LIKELY(c->loan == NULL) ? ROWS[c->command->id].function : loan_execute)(c);
     if (has_drafts(c->request) && c->place == CALL_ALONE &&
         (c->command->first_key == 0 || command_is(c->command, FROM_PLUGIN))) {
         drafts_write(c->request); /* a script does not begin a series; see series_extend */
@@ -60,6 +61,9 @@ void call_execute(struct call *c)
     if (KVS_UNLIKELY(c->request->changes.len > 0)) {
         changes_name(c);
     }
+#ifdef __SANITIZE_ADDRESS__
+    written_verify(c);
+#endif
     (void)memory_hold(c, 0);
     kvs_arena_fini(&c->arena);
 }
@@ -94,7 +98,7 @@ int call_has_time(struct call *c)
         (r->unit.budget.is_penalized ? ns / PENALTY_PART : ns)) {
         return 1;
     }
-    if (!r->unit.budget.is_penalized) {
+    if (!r->unit.budget.is_penalized && !r->unit.is_series) { /* its commands get another try */
         *penalty_ends_ns = now_ns + PENALTY_NS;
     }
     return call_check(c, FAILURE_COMMAND_TIME);

@@ -6,7 +6,7 @@
  *
  *   drafts         are written             waiters        a further one gets OOM
  *   subscriptions  a further one is lost   tracked keys   the oldest are invalidated
- *   queues         the longest is lost     the outbox     is lost, and subscribers are told
+ *   queues         the longest is cut      the outbox     is lost, and subscribers are told
  *   interpreter    the script gets OOM */
 #include "redis.h"
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Converts the collections of a partition to leaves; see FRAME_PACK in redis_frame.h.
+ * Converts the collections of a partition to leaves; see FRAME_PACK in redis_frame.h. Also
+ * estimates what that would save, for the advice in the status of the cluster.
  *
  * A frame is one small unit, and leaves every collection sound. It frees memory, so a full server
  * takes it. Only WATCH sees a change. The cursor is the key of the marker at which the next frame
@@ -10,10 +11,16 @@
 
 #define MARKER_KEY_SIZE (PREFIX_SIZE + ID_SIZE)
 #define ITEMS_MAX       1024u /* that a frame looks at; it may do so again in its last collection */
-#define LOOSE_COST      80u   /* bytes that an entry of a block needs more once it is loose */
-#define ITEM_COST       56u   /* of a part, besides the key and value of its entries */
-#define BLOCK_COST      4u    /* of an entry in a block */
+#define MEMBER_AT       (SPACE_SIZE + LEAF_BOUND_MAX + 1) /* in the key of a loose entry */
+#define PART_COST       (ITEM_COST + MEMBER_AT)   /* besides the names and values of its entries */
+#define LOOSE_COST      (UINT64_C(2) * ITEM_COST) /* more, once an entry leaves its block */
+#define BLOCK_COST      4u                        /* of an entry in a block */
 #define SAMPLE_COUNT    256u
+
+#define SURVEYED_MIN 4096u /* parts */
+#define SURVEY_COUNT 64u
+#define CHANGED_PART 32u  /* of the parts, after which the survey is repeated */
+#define LEAF_USUAL   180u /* bytes of the members that share a leaf */
 
 struct pass {
     struct call call;
@@ -48,10 +55,10 @@ static int is_worth_dissolving(struct collection *k)
             size = entry_encode(k->type, NAMED, e, room).len;
             sharing = (LEAF_SIZE - LEAF_SIZE / 8) / size;
         }
-        packed += size + ITEM_COST / sharing;
+        packed += size + PART_COST / sharing;
     }
     return packed * k->count <
-           raw * k->count + n * (in_blocks * BLOCK_COST + (k->count - in_blocks) * ITEM_COST);
+           raw * k->count + n * (in_blocks * BLOCK_COST + (k->count - in_blocks) * PART_COST);
 }
 
 /* Both return 0 if the collection needs another frame. */
@@ -174,4 +181,65 @@ int pack_run(struct request *r)
     outcome = unit_end(r);
     kvs_arena_fini(&p.call.arena);
     return outcome == UNIT_CANCELED ? KVS_ECANCELED : 0;
+}
+
+/* ---- what it would save ---------------------------------------------------------------------- */
+
+/* The number of items whose keys have this prefix, which is at most that of a space. */
+static uint64_t count_with(struct kvs_txn *txn, struct kvs_slice prefix, uint64_t *ret_first)
+{
+    char end[SPACE_SIZE + 1];
+
+    memset(end, 0xff, sizeof end);
+    memcpy(end, prefix.ptr, prefix.len);
+    *ret_first = txn->rank(txn, prefix);
+    return txn->rank(txn, kvs_slice(end, sizeof end)) - *ret_first;
+}
+
+static uint64_t saving_of(struct kvs_txn *txn, const struct kvs_txn_item *part)
+{
+    uint64_t size = part->key.len + part->value.len - MEMBER_AT, first, count;
+    char ordered[SPACE_SIZE];
+
+    if (part->key.len < MEMBER_AT || part->key.ptr[ENTRY_SPACE_AT] != LOOSE_SPACES[0] ||
+        size > LEAF_MEMBER_MAX) {
+        return 0;
+    }
+    /* A sorted set that becomes compact also loses its ordered entries. */
+    memcpy(ordered, part->key.ptr, ENTRY_SPACE_AT);
+    ordered[ENTRY_SPACE_AT] = LOOSE_SPACES[1];
+    count = part->value.len == sizeof(double)
+                ? count_with(txn, kvs_slice(ordered, sizeof ordered), &first)
+                : 0;
+    return PART_COST - PART_COST * size / LEAF_USUAL +
+           (count > 0 && count <= COMPACT_COUNT_MAX ? PART_COST + size : 0);
+}
+
+static uint64_t savings_survey(struct kvs_txn *txn, uint64_t first, uint64_t count)
+{
+    uint64_t sum = 0, stride = count / SURVEY_COUNT, random = count;
+    struct kvs_txn_cursor at;
+
+    for (uint64_t i = 0; i < SURVEY_COUNT; i++) {
+        uint64_t rank = first + i * stride + kvs_random_next(&random) % stride;
+
+        if (txn->seek_rank(txn, &at, kvs_slice_str(ENTRY_PREFIX), rank, 0)) {
+            sum += saving_of(txn, &at.item);
+        }
+    }
+    return sum * stride;
+}
+
+void pack_upkeep(struct database *db, struct kvs_txn *txn)
+{
+    uint64_t former = db->packable.part_count, slack = former / CHANGED_PART, first, count;
+
+    if ((txn->flags & KVS_TXN_RANKED) == 0) {
+        return;
+    }
+    count = count_with(txn, kvs_slice_str(ENTRY_PREFIX), &first);
+    if (count > former + slack || count < former - slack) {
+        db->packable.part_count = count;
+        db->packable.bytes = count < SURVEYED_MIN ? 0 : savings_survey(txn, first, count);
+    }
 }

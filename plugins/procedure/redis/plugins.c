@@ -108,8 +108,8 @@ static int has_only_first_key(const struct call *c, const struct call *inner)
            first < c->argc && kvs_slice_eq(inner->argv[1], c->argv[first]);
 }
 
-static int run_call(struct kvs_command_call *told, const struct kvs_slice *argv, uint32_t argc,
-                    struct kvs_slice *ret_reply)
+static int inner_run(struct kvs_command_call *told, const struct kvs_slice *argv, uint32_t argc,
+                     struct loan *loan, struct kvs_slice *ret_reply)
 {
     struct run *run = run_of(told);
     struct call *c = run->call;
@@ -119,6 +119,7 @@ static int run_call(struct kvs_command_call *told, const struct kvs_slice *argv,
     struct call inner = {.request = c->request,
                          .out = &out,
                          .argv = words,
+                         .loan = loan,
                          .argc = argc,
                          .place = CALL_IN_SCRIPT,
                          .only_frees = !call_adds(c)};
@@ -146,6 +147,44 @@ static int run_call(struct kvs_command_call *told, const struct kvs_slice *argv,
            run_spend(told, out.buf->len / STEP_SIZE);
 }
 
+static int run_call(struct kvs_command_call *told, const struct kvs_slice *argv, uint32_t argc,
+                    struct kvs_slice *ret_reply)
+{
+    return inner_run(told, argv, argc, NULL, ret_reply);
+}
+
+static int run_get(struct kvs_command_call *told, struct kvs_slice key,
+                   struct kvs_command_string *ret)
+{
+    const struct kvs_slice words[] = {kvs_slice_str("GET"), key};
+    struct kvs_slice reply;
+    struct kvs_resp error;
+
+    *ret = (struct kvs_command_string){0};
+    if (!inner_run(told, words, KVS_ARRAY_COUNT(words), &(struct loan){run_of(told)->call, ret},
+                   &reply)) {
+        return 0;
+    }
+    if (reply.len > 0 && kvs_resp_next(&reply, 2, &error)) {
+        ret->error = error.text;
+    }
+    return 1;
+}
+
+static int run_set(struct kvs_command_call *told, struct kvs_slice key, struct kvs_slice bytes)
+{
+    const struct kvs_slice words[] = {kvs_slice_str("SET"), key, bytes, kvs_slice_str("KEEPTTL")};
+    struct kvs_slice reply;
+
+    return inner_run(told, words, KVS_ARRAY_COUNT(words), &(struct loan){run_of(told)->call, NULL},
+                     &reply);
+}
+
+static void run_approve(struct kvs_command_call *told, struct kvs_slice key)
+{
+    loan_approve(run_of(told)->call, key.len > 0 ? key : kvs_slice("", 0));
+}
+
 static int is_one_reply(const struct out *o, size_t at)
 {
     struct kvs_slice rest;
@@ -162,7 +201,7 @@ void cmd_plugin(struct call *c)
 {
     const struct plugin_command *p = command_plugin(c->command);
     struct run run = {{sizeof run.told, c->argc, c->out->protocol, 0, c->argv, c->txn->now_ms,
-                       c->out->buf, run_call, run_spend, run_alloc},
+                       c->out->buf, run_call, run_spend, run_alloc, run_get, run_set, run_approve},
                       .call = c};
     size_t at = c->out->buf->len;
 

@@ -85,6 +85,7 @@ struct unit {
     struct budget budget;
     struct drafts *drafts; /* see store/drafts.c */
     uint64_t postponed;    /* for each removal that it has postponed, a bit chosen by the id */
+    uint64_t replaced;     /* the same for each string that store/loans.c has written */
     const struct command *crossing; /* with which it has left its slot, or NULL; see slots.c */
     uint32_t slot_plus_one;         /* 0: it has used no key yet */
     uint32_t removes_at_once;

@@ -88,7 +88,8 @@ static int call_server(struct archiver *a, const char *id)
     return rc;
 }
 
-static int refused(struct archiver *a, const char *leader, struct kvs_error *err)
+static int refused(struct archiver *a, const char *leader, uint32_t *ret_is_missing,
+                   struct kvs_error *err)
 {
     json_t *problem = json_loadb(a->ask.reply.ptr, a->ask.reply.len, 0, NULL);
     const char *detail = archive_text(problem, "detail");
@@ -103,7 +104,7 @@ static int refused(struct archiver *a, const char *leader, struct kvs_error *err
     /* Changes that are damaged on disk are lost, too, but they did happen. */
     a->ask.has_diverged =
         strcmp(archive_text(problem, "reason"), "lost") == 0 && strstr(detail, "damaged") == NULL;
-    a->ask.is_missing = strcmp(archive_text(problem, "code"), "table_not_found") == 0;
+    *ret_is_missing = strcmp(archive_text(problem, "code"), "table_not_found") == 0;
     json_decref(problem);
     return rc;
 }
@@ -117,10 +118,10 @@ int ask_here(struct archiver *a, const char *method, uint32_t timeout_ms, struct
     if (rc != 0) {
         return kvs_err(err, KVS_EPEER, "the quorum did not respond: %s", kvs_code_text(rc));
     }
-    return a->ask.call.status < 300 ? 0 : refused(a, a->host->node_id, err);
+    return a->ask.call.status < 300 ? 0 : refused(a, a->host->node_id, &(uint32_t){0}, err);
 }
 
-int ask_leader(struct archiver *a, const struct table *t, uint32_t partition, const char *method,
+int ask_leader(struct archiver *a, struct table *t, uint32_t partition, const char *method,
                const struct kvs_call_arg *args, struct kvs_error *err)
 {
     const json_t *partitions = json_object_get(a->map, "partitions");
@@ -131,7 +132,7 @@ int ask_leader(struct archiver *a, const struct table *t, uint32_t partition, co
     char of[12], id[12];
     int rc;
 
-    a->ask.is_missing = 0;
+    t->is_missing = 0;
     if (*leader == '\0') {
         return kvs_err(err, KVS_EPEER, "partition %" PRIu32 " has no leader", partition);
     }
@@ -161,5 +162,5 @@ int ask_leader(struct archiver *a, const struct table *t, uint32_t partition, co
     if (rc != 0) {
         return kvs_err(err, KVS_EPEER, "%s did not respond: %s", leader, kvs_code_text(rc));
     }
-    return a->ask.call.status < 300 ? 0 : refused(a, leader, err);
+    return a->ask.call.status < 300 ? 0 : refused(a, leader, &t->is_missing, err);
 }

@@ -24,6 +24,10 @@ static const struct kvs_opt OPTIONS[] = {
      "Time between full backups of a table. A restore reads the changes since the last one."},
     {"changes_every", KVS_OPT_DURATION, 0, "5s", 10, 86400000, AT(changes_every_ms), NULL,
      "How often changes are archived. If the cluster is lost, so are those of about this time."},
+    {"backup_after", KVS_OPT_BYTES, 0, "192MiB", 1024, INT64_C(1) << 50, AT(tail_bytes), NULL,
+     "A table also gets a backup when its archived changes exceed this, and four times the last."},
+    {"verify_per_day", KVS_OPT_BYTES, 0, "1GiB", 0, INT64_C(1) << 50, AT(verify_bytes), NULL,
+     "How much is read again each day, to find damage. 0: only new files are read, once."},
     {"keep", KVS_OPT_DURATION, 0, "14d", 100, YEARS_MS, AT(keep_ms), NULL,
      "How far back tables can be restored, including deleted ones."},
     {"late_after", KVS_OPT_DURATION, 0, "5m", 100, YEARS_MS, AT(late_after_ms), NULL,
@@ -45,6 +49,19 @@ static const struct kvs_opt OPTIONS[] = {
      "S3: CA certificate file (PEM) for the endpoint. Default: AWS_CA_BUNDLE, or the system's."},
     KVS_OPTS_END,
 };
+
+#define MISPLACED                                                                                  \
+    "this is a storage server: move plugins.service.backup to the settings of the metadata "       \
+    "servers"
+
+static void backup_review(const void *conf, const struct kvs_review *r)
+{
+    (void)conf;
+    if (r->plugin(r->ctx, KVS_KIND_CONSENSUS, NULL) == NULL &&
+        r->plugin(r->ctx, KVS_KIND_SERVICE, "storage") != NULL) {
+        r->object(r->ctx, KVS_VERDICT_REFUSED, MISPLACED);
+    }
+}
 
 static int backup_check(const void *conf_, struct kvs_error *err)
 {
@@ -76,6 +93,7 @@ static void backup_fini(void *self)
     free(a->shown.tables);
     kvs_buf_fini(&a->map_text);
     kvs_buf_fini(&a->report);
+    kvs_buf_fini(&a->reply);
     (void)sem_destroy(&a->ask.answered);
     curl_global_cleanup();
     kvs_free(a->host, &backup_memory, a, sizeof *a);
@@ -95,6 +113,7 @@ static int backup_init(const struct kvs_host *host, const void *conf, void **ret
     (void)sem_init(&a->ask.answered, 0, 0);
     kvs_buf_init(&a->ask.reply, host, &backup_memory);
     kvs_buf_init(&a->report, host, &backup_memory);
+    kvs_buf_init(&a->reply, host, &backup_memory);
     keys_publish(a);
     kvs_buf_init(&a->map_text, host, &backup_memory);
     kvs_buf_init(&a->changes, host, &backup_memory);
@@ -125,6 +144,7 @@ static void backup_stop(void *self)
     if (a->queue != NULL) {
         a->host->run_on(a->host->ctx, HOME, schedule_stop, a);
         a->host->queue_free(a->host->ctx, a->queue);
+        crew_stop(&a->crew);
         a->queue = NULL;
         a->host->run_on(a->host->ctx, HOME, nothing, NULL); /* the end of a turn comes first */
     }
@@ -140,9 +160,7 @@ static int find_quorum(struct archiver *a, struct kvs_error *err)
     if (host->find(host->ctx, KVS_KIND_CONSENSUS, NULL, &consensus, &a->consensus_self, NULL) !=
             0 &&
         host->find(host->ctx, KVS_KIND_SERVICE, "storage", NULL, NULL, NULL) == 0) {
-        return kvs_err(err, KVS_EINVAL,
-                       "this is a storage server: move plugins.service.backup to the settings of "
-                       "the metadata servers");
+        return kvs_err(err, KVS_EINVAL, MISPLACED);
     }
     if (consensus == NULL) {
         KVS_LOG(host, KVS_LOG_WARN, "standing_by", "reason='this is not a metadata server'");
@@ -160,10 +178,13 @@ static int backup_start(void *self, struct kvs_error *err)
     if (rc != 0) {
         return rc;
     }
-    a->host->run_on(a->host->ctx, HOME, schedule_start, a);
+    rc = crew_start(&a->crew, a->host, err);
+    if (rc == 0) {
+        a->host->run_on(a->host->ctx, HOME, schedule_start, a);
+    }
     if (a->ticker == NULL) {
         backup_stop(a);
-        return no_memory(err);
+        return rc != 0 ? rc : no_memory(err);
     }
     return 0;
 }
@@ -174,5 +195,5 @@ KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .caps = KVS_CAP_ANY_THREAD, .name = "backup
            .version = "1.0.0",
            .summary = "keeps backups and changes in a folder or in S3, to restore any moment",
            .opts = OPTIONS, .conf_size = sizeof(struct backup_conf), .ops = &OPS,
-           .check = backup_check, .init = backup_init, .start = backup_start, .stop = backup_stop,
-           .fini = backup_fini, .rekey = keys_report);
+           .check = backup_check, .review = backup_review, .init = backup_init,
+           .start = backup_start, .stop = backup_stop, .fini = backup_fini, .rekey = keys_report);

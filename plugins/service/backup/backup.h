@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #include "archive/archive.h"
+#include "crew.h"
 #include "kvs/consensus.h"
 #include "kvs/service.h"
 
@@ -22,6 +23,30 @@ struct backup_conf {
     struct store_conf store;
     struct kvs_str_list tables;
     uint64_t every_ms, changes_every_ms, keep_ms, late_after_ms;
+    uint64_t tail_bytes, verify_bytes;
+};
+
+/* Files of a folder whose numbers follow each other. */
+struct files {
+    struct series series;
+    enum series_folder folder;
+    uint64_t begun_ms; /* SERIES_ITEMS: of their backup */
+    uint64_t first, end;
+};
+
+/* The reading of all files of the latest moment. */
+struct pass {
+    struct kvs_buf files; /* those that are left: struct files, none of them empty */
+    uint64_t backup_ms;   /* the end of their backup */
+    uint64_t begun_ms;
+    uint32_t is_due;              /* in this round */
+    uint32_t failures, is_paused; /* the next file could not be read, and waits for an audit */
+};
+
+/* What the manifest of a backup says about stored bytes; both are 0 before 0.9.0. */
+struct extent {
+    uint64_t bytes;
+    uint64_t changes_bytes; /* of the series, when the backup began */
 };
 
 /* A backup in progress. */
@@ -30,9 +55,10 @@ struct copy {
     json_t *partitions;         /* for the manifest: those that are complete */
     uint32_t has_failed;        /* no partition was completed since the last failure */
     uint64_t piece;             /* number of the next file */
+    struct extent extent;
     /* The partition being copied. */
     char cursor[72]; /* of its next page; "": it has not begun */
-    uint64_t leader_epoch, offset, first_piece;
+    uint64_t leader_epoch, offset, first_piece, partition_bytes;
 };
 
 /* A table of the cluster that is archived. */
@@ -46,6 +72,7 @@ struct table {
     /* What the archive has; valid if is_loaded. */
     uint32_t is_loaded;
     uint64_t file_count;         /* the number of the next file of changes */
+    uint64_t changes_bytes;      /* of all files before that one */
     uint64_t until_ms, saved_ms; /* saved_ms: until_ms as the cluster's file has it */
     uint64_t history;            /* the number of the series with which it began */
     uint64_t key_id;             /* of the last file of changes */
@@ -55,16 +82,23 @@ struct table {
     json_t *cursors; /* [partition_count] */
     /* Of its chain; all zero without a backup. own: the first one since its last split or gap. */
     struct archive_backup oldest, newest, own;
+    struct extent extent;
+    uint64_t extent_ms; /* the end of the backup that has this extent */
+    uint64_t wished_ms; /* an operator wants a backup that begins after this; or 0 */
     uint64_t lost_ms; /* backups that ended by then are pruned, or lack a file up to the next one */
     /* Audits. */
     uint64_t audited_ms; /* the end of the older backup that was checked last; or 0 */
     uint32_t needs_audit;
+    uint32_t has_gap; /* its series follows one that could not be continued */
+    struct pass pass;
+    uint64_t verified_ms; /* since then, all files of the latest moment were read; or 0 */
     /* Reading changes. */
     uint32_t resume;    /* the partition to read first */
     uint32_t is_behind; /* the last file was full, so the next one follows at once */
     uint64_t safe_ms; /* the latest moment that can be restored, or when the table was first seen */
     struct copy copy;
     uint64_t copy_again_ns; /* after a failure, the backup pauses until then */
+    uint32_t is_missing;    /* the server that was asked last does not know the table */
     uint64_t missed_ns;     /* since when a server does not know the table; or 0 */
     uint64_t read_ms[];     /* [partition_count]; all changes before this time were read */
 };
@@ -101,7 +135,6 @@ struct ask {
     struct kvs_buf reply;
     char next[72];         /* the header KVS-Next, or "" */
     uint32_t has_diverged; /* the cursor was refused because the table has another history */
-    uint32_t is_missing;   /* the server does not know the table */
 };
 
 /* The settings and tokens that this server has stored last. */
@@ -137,7 +170,7 @@ struct archiver {
     struct kvs_call map_call, report_call;
     struct kvs_call_arg map_args[2];
     char map_tag[24], map_wait[24];
-    struct kvs_buf report;
+    struct kvs_buf report, reply; /* reply: to the last report */
     struct outcome shown;
     uint32_t is_active, is_in_turn, is_fetching, is_reporting, is_late;
     struct kvs_metric_ref *age, *late, *failures;
@@ -149,7 +182,12 @@ struct archiver {
     json_t *map;
     uint64_t map_ms; /* when it was known to be current */
     json_t *silent;  /* names of the servers that did not respond in this turn */
+    json_t *wishes;  /* see table.wished_ms; by the first id of the table */
+    struct crew crew;
     struct store *store;
+    uint32_t is_store_unusable; /* it is closed at the end of the turn */
+    double allowance;           /* bytes that may be read again */
+    uint64_t allowed_ns;        /* when it last grew */
     struct table *tables;
     json_t *series;   /* the names of all series, if they were listed in this turn */
     json_t *progress; /* `series` of the cluster's file */
@@ -205,6 +243,29 @@ static inline int is_restorable(const struct table *t)
     return t->oldest.finished_ms != 0 && t->oldest.finished_ms <= t->until_ms;
 }
 
+static inline int knows_extent(const struct table *t)
+{
+    return t->own.finished_ms != 0 && t->extent_ms == t->newest.finished_ms;
+}
+
+/* Of the changes since the newest backup. A server of 0.8.0 sets the count back to 0. */
+static inline uint64_t tail_bytes_of(const struct table *t)
+{
+    return t->changes_bytes -
+           (t->extent.changes_bytes <= t->changes_bytes ? t->extent.changes_bytes : 0);
+}
+
+static inline char *files_path(const struct files *f, uint64_t number, char path[STORE_NAME_SIZE])
+{
+    return f->folder == SERIES_ITEMS ? series_items(&f->series, f->begun_ms, number, path)
+                                     : series_changes(&f->series, number, path);
+}
+
+static inline int is_loss(int rc)
+{
+    return rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT;
+}
+
 static inline int is_same_table(const struct series *a, const struct series *b)
 {
     return a->table_id == b->table_id && strcmp(a->cluster, b->cluster) == 0 &&
@@ -227,7 +288,7 @@ void schedule_stop(void *archiver);
 /* Calls a method for a partition on its leader, with the table and these arguments, which end with
  * a zero row. The response is in a->ask. Returns 0, KVS_ECONFLICT if the cursor in `args` is no
  * longer valid, or KVS_EPEER for any other failure of the cluster. */
-int ask_leader(struct archiver *a, const struct table *t, uint32_t partition, const char *method,
+int ask_leader(struct archiver *a, struct table *t, uint32_t partition, const char *method,
                const struct kvs_call_arg *args, struct kvs_error *err) KVS_MUST_CHECK;
 /* Calls a method of this metadata server; the response is in a->ask.reply. */
 int ask_here(struct archiver *a, const char *method, uint32_t timeout_ms,
@@ -241,6 +302,9 @@ void turn_run(struct archiver *a);
 /* Drops all that is known about the archive. Also called between turns. */
 void turn_forget(struct archiver *a);
 
+/* outcome.c. Sets a->outcome at the end of a turn. */
+void outcome_sum_up(struct archiver *a);
+
 /* changes.c. Writes at most one file with the new changes of a table. */
 int changes_collect(struct archiver *a, struct table *t, struct kvs_error *err) KVS_MUST_CHECK;
 /* Leaves a series that cannot be continued. The next one may exist already, from another server. */
@@ -249,6 +313,8 @@ void table_set_backups(struct table *t, const struct chain *c);
 
 /* copy.c. Returns the table whose backup should continue or begin now, or NULL. */
 struct table *copy_choose(const struct archiver *a);
+/* Whether a restore would read so many changes that a backup has to begin. */
+int copy_is_urgent(const struct archiver *a, const struct table *t);
 /* Copies one page, or completes the backup. */
 int copy_step(struct archiver *a, struct table *t, struct kvs_error *err) KVS_MUST_CHECK;
 void copy_clear(struct copy *c);
@@ -259,6 +325,17 @@ void copy_clear(struct copy *c);
 int audit_table(struct archiver *a, struct table *t, struct kvs_error *err) KVS_MUST_CHECK;
 /* Writes the mark of the archive again if it is gone, because no restore works without it. */
 int audit_mark(struct archiver *a, struct kvs_error *err) KVS_MUST_CHECK;
+
+/* verify.c. Creates a file and reads it back, which overwrites a->changes. a->store->read_bytes is
+ * then its size. */
+int verify_put(struct archiver *a, const char *path, json_t *take_head, struct kvs_slice lines,
+               struct kvs_error *err) KVS_MUST_CHECK;
+/* Begins a pass with these files, unless one is in progress. */
+void verify_offer(const struct archiver *a, struct table *t, struct kvs_buf *take_files);
+/* Returns whether verify_step has work with some table. */
+int verify_begin_round(struct archiver *a);
+/* Reads at most one file. If it is damaged, a new series begins. */
+int verify_step(struct archiver *a, struct table *t, struct kvs_error *err) KVS_MUST_CHECK;
 
 /* keys.c. Gives the store the key for this turn, and encrypts the archive once that is allowed. */
 int keys_choose(struct archiver *a, struct kvs_error *err) KVS_MUST_CHECK;

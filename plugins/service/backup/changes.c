@@ -64,8 +64,8 @@ void series_begin(const struct archiver *a, struct table *t, const char *why)
     log_gap(a, t, why);
     t->series.number++;
     t->is_loaded = 0;
-    t->is_behind = 1;
-    t->until_ms = t->saved_ms = 0;
+    t->is_behind = t->has_gap = 1;
+    t->until_ms = t->saved_ms = t->verified_ms = 0;
     t->oldest = t->newest = t->own = (struct archive_backup){0};
     copy_clear(&t->copy);
 }
@@ -73,12 +73,14 @@ void series_begin(const struct archiver *a, struct table *t, const char *why)
 /* Finds the latest series of the table. */
 static int find_series(struct archiver *a, struct table *t, struct kvs_error *err)
 {
+    json_t *names = NULL, *name;
     int rc =
-        a->series != NULL ? 0 : store_list(a->store, ARCHIVE_TABLES, "", SIZE_MAX, &a->series, err);
+        a->series != NULL ? 0 : store_list(a->store, ARCHIVE_TABLES, "", SIZE_MAX, &names, err);
     struct series s;
-    json_t *name;
     size_t i;
 
+    a->series = a->series != NULL ? a->series : json_incref(names); /* another job may be first */
+    json_decref(names);
     json_array_foreach(a->series, i, name)
     {
         if (series_parse(json_string_value(name), &s) && is_same_table(&s, &t->series) &&
@@ -112,7 +114,7 @@ static int find_former(const struct archiver *a, const struct table *t, struct s
 /* Where a series ends. */
 struct tail {
     struct chain chain;
-    uint64_t file_count, until_ms;
+    uint64_t file_count, until_ms, bytes;
     const json_t *progress; /* its entry in the cluster's file, or NULL */
     json_t *head;           /* of its last file, or NULL */
 };
@@ -136,13 +138,14 @@ static int tail_read(struct archiver *a, const struct table *t, const struct ser
         tail->until_ms = archive_number(tail->progress, "until");
     }
     if (tail->file_count > 0) {
-        rc = archive_get(a->store, series_changes(s, tail->file_count - 1, path), &tail->head, NULL,
-                         err);
+        rc = archive_get(a->store, series_changes(s, tail->file_count - 1, path), &tail->head,
+                         &a->changes, err);
+        tail->bytes = archive_number(tail->head, "bytes_before") + a->store->read_bytes;
     }
     if (archive_number(tail->head, "until") > tail->until_ms) {
         tail->until_ms = archive_number(tail->head, "until");
     }
-    return rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT ? KVS_ECONFLICT : rc;
+    return is_loss(rc) ? KVS_ECONFLICT : rc;
 }
 
 static void tail_fini(struct tail *tail)
@@ -222,7 +225,7 @@ static int follow_renaming(struct archiver *a, struct table *t, struct kvs_error
         return rc;
     }
     if (count > rename_count_of(t->definition)) { /* another server has a newer map */
-        a->ask.is_missing = 1;
+        t->is_missing = 1;
         return kvs_err(err, KVS_EPEER, "the table was renamed");
     }
     if (count == rename_count_of(t->definition)) {
@@ -249,6 +252,7 @@ static int load(struct archiver *a, struct table *t, struct kvs_error *err)
     }
     if (rc == 0 || rc == KVS_ECONFLICT) {
         t->file_count = tail.file_count;
+        t->changes_bytes = tail.bytes;
         t->until_ms = tail.until_ms > t->until_ms ? tail.until_ms : t->until_ms;
         if (tail.file_count > 0 && (tail.head != NULL || tail.progress != NULL)) {
             t->history = archive_history(tail.head != NULL ? tail.head : tail.progress);
@@ -256,6 +260,7 @@ static int load(struct archiver *a, struct table *t, struct kvs_error *err)
     }
     if (rc == 0) {
         table_set_backups(t, &tail.chain);
+        t->has_gap |= t->series.number > 1 + rename_count_of(t->definition) && !is_restorable(t);
         rc = continue_from(a, t, tail.head, err);
     }
     if (rc == 0 && tail.progress == NULL) {
@@ -344,16 +349,18 @@ static int read_table(struct archiver *a, struct table *t, int *has_moved, struc
 static int write_file(struct archiver *a, struct table *t, uint64_t until_ms, struct kvs_error *err)
 {
     char path[STORE_NAME_SIZE];
-    int rc = archive_put(a->store, series_changes(&t->series, t->file_count, path),
-                         json_pack("{s:I, s:I, s:O, s:O}", "until", (json_int_t)until_ms, "history",
-                                   (json_int_t)t->history, "table", t->definition, "cursors",
-                                   t->cursors),
-                         kvs_buf_slice(&a->changes), STORE_CREATE, err);
+    int rc;
 
     if (a->changes.len >= PAGE_BYTES) {
         a->busy_until_ns = ns_after(a, 2 * a->conf->changes_every_ms);
     }
+    rc = verify_put(a, series_changes(&t->series, t->file_count, path),
+                    json_pack("{s:I, s:I, s:I, s:O, s:O}", "until", (json_int_t)until_ms, "history",
+                              (json_int_t)t->history, "bytes_before", (json_int_t)t->changes_bytes,
+                              "table", t->definition, "cursors", t->cursors),
+                    kvs_buf_slice(&a->changes), err);
     if (rc == 0) {
+        t->changes_bytes += a->store->read_bytes;
         t->file_count++;
         t->key_id = archive_key(a->store);
         json_decref(t->stored_definition);

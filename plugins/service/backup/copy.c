@@ -4,12 +4,19 @@
  * Only one partition of one table is copied at a time. */
 #include "backup.h"
 
-#define AGAIN_MS 2000u /* longest pause after a failure */
+#define TAIL_FACTOR 4u    /* so these backups add at most a quarter to the archive */
+#define AGAIN_MS    2000u /* longest pause after a failure */
 
 void copy_clear(struct copy *c)
 {
     json_decref(c->partitions);
     *c = (struct copy){0};
+}
+
+int copy_is_urgent(const struct archiver *a, const struct table *t)
+{
+    return knows_extent(t) && tail_bytes_of(t) > a->conf->tail_bytes &&
+           tail_bytes_of(t) > TAIL_FACTOR * t->extent.bytes;
 }
 
 struct table *copy_choose(const struct archiver *a)
@@ -19,7 +26,8 @@ struct table *copy_choose(const struct archiver *a)
 
     for (struct table *t = a->tables; t != NULL; t = t->next) {
         int is_due = t->copy.name.begun_ms != 0 || t->own.begun_ms == 0 ||
-                     now_ms >= t->newest.begun_ms + a->conf->every_ms || keys_need_backup(a, t);
+                     now_ms >= t->newest.begun_ms + a->conf->every_ms || keys_need_backup(a, t) ||
+                     t->newest.begun_ms <= t->wished_ms || copy_is_urgent(a, t);
 
         if (t->copy.cursor[0] != '\0') {
             return t; /* a->items has its lines */
@@ -34,7 +42,7 @@ struct table *copy_choose(const struct archiver *a)
 
 /* ---- one partition --------------------------------------------------------------------------- */
 
-static int ask_partition(struct archiver *a, const struct table *t, const char *method,
+static int ask_partition(struct archiver *a, struct table *t, const char *method,
                          struct kvs_error *err)
 {
     uint32_t partition = (uint32_t)json_array_size(t->copy.partitions);
@@ -58,6 +66,7 @@ static int begin_partition(struct archiver *a, struct table *t, struct kvs_error
     c->leader_epoch = archive_number(begun, "leader_epoch");
     c->offset = archive_number(begun, "offset");
     c->first_piece = c->piece;
+    c->partition_bytes = 0;
     json_decref(begun);
     kvs_buf_clear(&a->items);
     return rc != 0 || c->cursor[0] != '\0' ? rc : no_memory(err);
@@ -67,10 +76,10 @@ static int write_piece(struct archiver *a, struct table *t, struct kvs_error *er
 {
     char path[STORE_NAME_SIZE];
     /* The number is used up even if the write fails, because the file may exist then. */
-    int rc = archive_put(
-        a->store, series_items(&t->series, t->copy.name.begun_ms, t->copy.piece++, path),
-        json_pack("{s:O}", "table", t->definition), kvs_buf_slice(&a->items), STORE_CREATE, err);
+    int rc = verify_put(a, series_items(&t->series, t->copy.name.begun_ms, t->copy.piece++, path),
+                        json_pack("{s:O}", "table", t->definition), kvs_buf_slice(&a->items), err);
 
+    t->copy.partition_bytes += a->store->read_bytes;
     kvs_buf_clear(&a->items);
     return rc;
 }
@@ -102,6 +111,7 @@ static int copy_page(struct archiver *a, struct table *t, struct kvs_error *err)
     if (rc == 0) {
         memcpy(c->cursor, a->ask.next, sizeof c->cursor);
         c->has_failed &= !is_last;
+        c->extent.bytes += is_last ? c->partition_bytes : 0;
     }
     return rc;
 }
@@ -127,22 +137,18 @@ static void abandon_partition(struct archiver *a, struct table *t)
 
 /* ---- the table ------------------------------------------------------------------------------- */
 
-/* Reads the manifest back, because storage may acknowledge writes and drop them. Each new backup
- * would then make the archive look current until the next audit. */
 static int write_manifest(struct archiver *a, struct table *t, struct kvs_error *err)
 {
+    const struct copy *c = &t->copy;
     char path[STORE_NAME_SIZE];
-    json_t *stored = NULL;
-    int rc = archive_put(
-        a->store, series_manifest(&t->series, &t->copy.name, path),
-        json_pack("{s:O, s:O}", "table", t->definition, "partitions", t->copy.partitions),
-        kvs_slice(NULL, 0), STORE_CREATE, err);
+    int rc = verify_put(a, series_manifest(&t->series, &c->name, path),
+                        json_pack("{s:O, s:O, s:I, s:I}", "table", t->definition, "partitions",
+                                  c->partitions, "bytes", (json_int_t)c->extent.bytes,
+                                  "bytes_before", (json_int_t)c->extent.changes_bytes),
+                        kvs_slice(NULL, 0), err);
 
-    rc = rc != 0 ? rc : archive_get(a->store, path, &stored, NULL, err);
-    json_decref(stored);
-    if (rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT) {
+    if (is_loss(rc)) {
         copy_clear(&t->copy); /* its items may be lost, too */
-        return kvs_err(err, rc, "the storage has accepted '%s', but has not kept it", path);
     }
     return rc;
 }
@@ -172,9 +178,13 @@ static int finish(struct archiver *a, struct table *t, struct kvs_error *err)
         KVS_LOG(a->host, KVS_LOG_INFO, "backup_complete", "table=%s files=%" PRIu64 " ms=%" PRIu64,
                 t->series.table, c->piece, c->name.finished_ms - c->name.begun_ms);
         t->newest = c->name;
+        t->extent = c->extent;
+        t->extent_ms = c->name.finished_ms;
+        t->verified_ms = c->name.begun_ms;
         t->oldest = t->oldest.finished_ms == 0 ? c->name : t->oldest;
         t->own = t->own.finished_ms == 0 ? c->name : t->own;
     }
+    t->needs_audit |= !knows_extent(t);
     t->is_behind = 1; /* the backup can be restored once the changes have reached its end */
     copy_clear(c);
     return 0;
@@ -192,6 +202,7 @@ int copy_step(struct archiver *a, struct table *t, struct kvs_error *err)
             return no_memory(err);
         }
         c->name = (struct archive_backup){.begun_ms = kvs_now_ms(a->host), .first = t->file_count};
+        c->extent.changes_bytes = t->changes_bytes;
     }
     if (c->cursor[0] != '\0') {
         rc = copy_page(a, t, err);

@@ -11,28 +11,56 @@
 
 #define NAMES_MAX 1000u /* listed at a time */
 
+struct removal {
+    struct archiver *a;
+    const char *folder, *limit;
+    uint64_t deadline_ns;
+    json_t *names;
+    size_t next;
+    struct kvs_error *err;
+    int rc;
+};
+
+static int remove_next(void *removal)
+{
+    struct removal *r = removal;
+    const char *name = json_string_value(json_array_get(r->names, r->next));
+    char path[2 * STORE_NAME_SIZE];
+    struct kvs_error err;
+    int rc;
+
+    if (name == NULL || r->rc != 0) {
+        return 0;
+    }
+    (void)snprintf(path, sizeof path, "%s/%s", r->folder, name);
+    if (r->limit != NULL && strcmp(path, r->limit) >= 0) {
+        return 0;
+    }
+    r->next++;
+    rc = store_remove(r->a->store, path, &err);
+    if (rc != 0) {
+        r->rc = rc;
+        *r->err = err;
+    } else if (r->rc == 0 && (r->next == NAMES_MAX || kvs_mono_ns(r->a->host) > r->deadline_ns)) {
+        r->rc = KVS_EBUSY;
+    }
+    return 1;
+}
+
 /* Removes the files of a folder that come before the path `limit`; NULL: all. Returns KVS_EBUSY if
  * some are left at the deadline. */
 static int remove_before(struct archiver *a, const char *folder, const char *limit,
                          uint64_t deadline_ns, struct kvs_error *err)
 {
-    char path[2 * STORE_NAME_SIZE];
-    json_t *names = NULL;
-    int rc = store_list(a->store, folder, "", NAMES_MAX, &names, err);
+    struct removal r = {
+        .a = a, .folder = folder, .limit = limit, .deadline_ns = deadline_ns, .err = err};
 
-    for (size_t i = 0; rc == 0 && i < json_array_size(names); i++) {
-        (void)snprintf(path, sizeof path, "%s/%s", folder,
-                       json_string_value(json_array_get(names, i)));
-        if (limit != NULL && strcmp(path, limit) >= 0) {
-            break;
-        }
-        rc = store_remove(a->store, path, err);
-        if (rc == 0 && (i + 1 == NAMES_MAX || kvs_mono_ns(a->host) > deadline_ns)) {
-            rc = KVS_EBUSY;
-        }
+    r.rc = store_list(a->store, folder, "", NAMES_MAX, &r.names, err);
+    if (remove_next(&r)) { /* alone, in case the bucket retains its files */
+        crew_run(&a->crew, remove_next, &r);
     }
-    json_decref(names);
-    return rc;
+    json_decref(r.names);
+    return r.rc;
 }
 
 /* Removes the files of a series that are older than a backup; NULL: all. */

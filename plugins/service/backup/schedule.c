@@ -13,6 +13,8 @@
 
 #define TICK_MS      1000u
 #define PAUSE_MS_MAX 100u /* limits the turns that changes of the map cause */
+#define LAG_TURNS    3u   /* in units of changes_every: from there, the status names a lag */
+#define LAG_MS_MIN   10000u
 #define WAIT_MS_MAX  5000u
 
 static const struct kvs_metric AGE = KVS_METRIC(
@@ -30,7 +32,8 @@ static const struct kvs_metric FAILURES =
 
 /* ---- reports --------------------------------------------------------------------------------- */
 
-static void measure(struct archiver *a)
+/* Returns the age. */
+static uint64_t measure(struct archiver *a)
 {
     const struct kvs_host *host = a->host;
     uint64_t now = kvs_now_ms(host);
@@ -43,12 +46,18 @@ static void measure(struct archiver *a)
         host->metric_set(host->ctx, a->age, (int64_t)(age / 1000));
         host->metric_set(host->ctx, a->late, a->is_late);
     }
+    return age;
 }
 
 static void on_reported(struct kvs_call *call, int rc)
 {
-    (void)rc; /* the next report replaces this one */
-    KVS_CONTAINER_OF(call, struct archiver, report_call)->is_reporting = 0;
+    struct archiver *a = KVS_CONTAINER_OF(call, struct archiver, report_call);
+
+    a->is_reporting = 0;
+    if (rc == 0 && call->status == 200) { /* otherwise, the next report replaces this one */
+        kvs_buf_clear(&a->reply);
+        kvs_buf_append(&a->reply, call->reply.ptr, call->reply.len);
+    }
 }
 
 /* A message may have been cut in the middle of a character. */
@@ -66,8 +75,8 @@ static void put_error(struct kvs_buf *b, const char *message)
 static void report(struct archiver *a)
 {
     struct kvs_buf *b = &a->report;
+    uint64_t age_ms = measure(a);
 
-    measure(a);
     if (!a->is_active || a->is_reporting) {
         return;
     }
@@ -77,6 +86,9 @@ static void report(struct archiver *a)
     kvs_json_text(b, "to", a->conf->store.where);
     kvs_buf_printf(b, ",\"late_after\":%" PRIu64, a->conf->late_after_ms);
     kvs_buf_printf(b, ",\"keep_ms\":%" PRIu64, a->conf->keep_ms);
+    if (age_ms > LAG_TURNS * a->conf->changes_every_ms && age_ms > LAG_MS_MIN) {
+        kvs_buf_printf(b, ",\"lag\":%" PRIu64, age_ms);
+    }
     if (a->shown.bytes > 0) {
         kvs_buf_printf(b, ",\"bytes\":%" PRIu64, a->shown.bytes);
     }
@@ -186,6 +198,7 @@ static void on_map(struct kvs_call *call, int rc)
         end_turn(a, retry_ms(a));
         return;
     }
+    a->wishes = json_loadb(a->reply.ptr, a->reply.len, 0, NULL);
     a->map_ms = kvs_now_ms(a->host);
     a->work = (struct kvs_work){.reply_loop = HOME, .run = work_run, .done = work_done};
     a->host->queue_submit(a->host->ctx, a->queue, &a->work);

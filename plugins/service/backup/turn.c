@@ -29,6 +29,7 @@ static void tables_free(const struct archiver *a, struct table *t)
         json_decref(t->stored_definition);
         json_decref(t->cursors);
         copy_clear(&t->copy);
+        kvs_buf_fini(&t->pass.files);
         kvs_free(a->host, &backup_memory, t, table_size(t->partition_count));
         t = next;
     }
@@ -72,6 +73,7 @@ static struct table *table_take(const struct archiver *a, struct table **list,
                        archive_text(a->map, "cluster_id"));
         t->partition_count = count;
         t->history = 1;
+        kvs_buf_init(&t->pass.files, a->host, &backup_memory);
         t->safe_ms = kvs_now_ms(a->host);
     }
     return t;
@@ -116,6 +118,7 @@ static void drop_store(struct archiver *a)
 {
     store_close(a->store);
     a->store = NULL;
+    a->is_store_unusable = 0;
 }
 
 /* Takes from the cluster's file what other writers have added: other servers, or a copy of this
@@ -159,6 +162,7 @@ static int save_progress(struct archiver *a, struct kvs_error *err)
     for (struct table *t = a->tables; t != NULL && rc == 0; t = t->next) {
         t->safe_ms = is_restorable(t) ? t->until_ms : t->safe_ms;
         t->saved_ms = t->until_ms;
+        t->has_gap &= !is_restorable(t);
     }
     return rc;
 }
@@ -171,7 +175,8 @@ static int open_store(struct archiver *a, struct kvs_error *err)
         return rc;
     }
     a->store->key_id = kvs_key_first(a->store->keys);
-    rc = archive_claim(a->store, err);
+    rc = store_share(&a->crew, &a->store, err);
+    rc = rc != 0 ? rc : archive_claim(a->store, err);
     if (rc == 0 && a->progress == NULL) {
         rc = load_progress(a, err);
     }
@@ -203,7 +208,7 @@ static void note_failure(struct archiver *a, enum job job, int rc, const struct 
                 "to='%s' error='%s' next=retrying", a->conf->store.where, a->errors[job].msg);
     }
     if (rc == KVS_EUNREACHABLE || rc == KVS_EACCES || rc == KVS_EFORMAT || rc == KVS_ENOKEY) {
-        drop_store(a);
+        a->is_store_unusable = 1;
     }
 }
 
@@ -211,7 +216,7 @@ static void note_failure(struct archiver *a, enum job job, int rc, const struct 
  * still have the table, it is a failure after all. */
 static int was_deleted(const struct archiver *a, struct table *t, int rc)
 {
-    if (rc != KVS_EPEER || !a->ask.is_missing) {
+    if (rc != KVS_EPEER || !t->is_missing) {
         return 0;
     }
     t->missed_ns = t->missed_ns != 0 ? t->missed_ns : kvs_mono_ns(a->host);
@@ -220,21 +225,62 @@ static int was_deleted(const struct archiver *a, struct table *t, int rc)
 
 static int can_work(const struct archiver *a)
 {
-    return a->store != NULL && !is_stopped(a);
+    return a->store != NULL && !a->is_store_unusable && !is_stopped(a);
+}
+
+/* A step for each table, side by side. */
+struct round {
+    struct archiver *a;
+    struct table *next;
+    int (*step)(struct archiver *a, struct table *t, struct kvs_error *err);
+    enum job job;
+    uint64_t deadline_ns;
+};
+
+static int step_next(void *round)
+{
+    struct round *r = round;
+    struct table *t = r->next;
+    struct kvs_error err;
+    int rc;
+
+    if (t == NULL || !can_work(r->a) || kvs_mono_ns(r->a->host) >= r->deadline_ns) {
+        return 0;
+    }
+    r->next = t->next;
+    rc = r->step(r->a, t, &err);
+    if (rc != 0 && !was_deleted(r->a, t, rc)) {
+        (void)kvs_err_wrap(&err, "%s of %s", r->job == JOB_CHANGES ? "changes" : "check",
+                           t->series.table);
+        note_failure(r->a, r->job, rc, &err);
+    }
+    return 1;
+}
+
+static void round_run(struct round r)
+{
+    crew_run(&r.a->crew, step_next, &r);
+}
+
+/* A table that is behind goes on for a slice, without waiting for the others. */
+static int catch_up(struct archiver *a, struct table *t, struct kvs_error *err)
+{
+    uint64_t deadline_ns = ns_after(a, UINT64_C(2) * SLICE_MS);
+    int rc = t->is_behind ? changes_collect(a, t, err) : 0;
+
+    while (rc == 0 && t->is_behind && t->is_loaded && can_work(a) &&
+           kvs_mono_ns(a->host) < deadline_ns && !copy_is_urgent(a, t)) {
+        rc = changes_collect(a, t, err);
+    }
+    return rc;
 }
 
 static void collect_changes(struct archiver *a, int is_due)
 {
-    struct kvs_error err;
-
-    for (struct table *t = a->tables; t != NULL && can_work(a); t = t->next) {
-        int rc = is_due || t->is_behind ? changes_collect(a, t, &err) : 0;
-
-        if (rc != 0 && !was_deleted(a, t, rc)) {
-            (void)kvs_err_wrap(&err, "changes of %s", t->series.table);
-            note_failure(a, JOB_CHANGES, rc, &err);
-        }
+    for (struct table *t = a->tables; t != NULL && is_due; t = t->next) {
+        t->is_behind = 1;
     }
+    round_run((struct round){a, a->tables, catch_up, JOB_CHANGES, UINT64_MAX});
 }
 
 static void save_setup(struct archiver *a)
@@ -268,7 +314,15 @@ static int is_emptied(const struct archiver *a)
            archive_check(a->store, &err) == KVS_ENOTFOUND;
 }
 
-/* Audits all tables twice within late_after. */
+static int audit_if_due(struct archiver *a, struct table *t, struct kvs_error *err)
+{
+    int rc = t->needs_audit ? audit_table(a, t, err) : 0;
+
+    t->needs_audit = 0;
+    return rc;
+}
+
+/* Audits all tables twice within late_after, and reads files for the rest of the slice. */
 static void audit(struct archiver *a, uint64_t slice_ms)
 {
     uint64_t deadline_ns = ns_after(a, slice_ms), every_ms = a->conf->late_after_ms / 2;
@@ -288,12 +342,22 @@ static void audit(struct archiver *a, uint64_t slice_ms)
             note_failure(a, JOB_AUDIT, rc, &err);
         }
     }
-    while (can_work(a) && kvs_mono_ns(a->host) < deadline_ns && (t = next_to_audit(a)) != NULL) {
-        rc = audit_table(a, t, &err);
-        t->needs_audit = 0;
-        if (rc != 0) {
-            (void)kvs_err_wrap(&err, "check of %s", t->series.table);
-            note_failure(a, JOB_AUDIT, rc, &err);
+    round_run((struct round){a, a->tables, audit_if_due, JOB_AUDIT, deadline_ns});
+    while (can_work(a) && kvs_mono_ns(a->host) < deadline_ns && verify_begin_round(a)) {
+        round_run((struct round){a, a->tables, verify_step, JOB_AUDIT, deadline_ns});
+    }
+}
+
+static void take_wishes(struct archiver *a)
+{
+    for (struct table *t = a->tables; t != NULL; t = t->next) {
+        char id[12];
+        uint64_t wished_ms;
+
+        (void)snprintf(id, sizeof id, "%" PRIu32, first_id_of(t));
+        wished_ms = archive_number(a->wishes, id);
+        if (wished_ms > t->wished_ms && wished_ms < kvs_now_ms(a->host)) {
+            t->wished_ms = wished_ms;
         }
     }
 }
@@ -406,6 +470,7 @@ static void run_jobs(struct archiver *a)
     }
     if (a->map != NULL && can_work(a)) {
         keys_renew(a);
+        take_wishes(a);
         take_backups(a, slice_ms);
     }
     if (a->map != NULL && can_work(a)) {
@@ -416,132 +481,15 @@ static void run_jobs(struct archiver *a)
     }
 }
 
-/* ---- the result ------------------------------------------------------------------------------ */
-
-static int has_namesake(const struct archiver *a, const struct table *t)
+static int has_more(const struct archiver *a)
 {
-    const char *name;
-    json_t *unused;
-    struct series s;
+    const struct table *t = a->tables;
 
-    json_object_foreach(a->progress, name, unused)
-    {
-        if (series_parse(name, &s) && series_is_namesake(&s, &t->series, t->definition)) {
-            return 1;
-        }
+    while (t != NULL && !t->is_behind && !t->needs_audit) {
+        t = t->next;
     }
-    return 0;
-}
-
-/* The first moment to which the table can be restored under its name; 0 without a backup. */
-static uint64_t first_moment(const struct archiver *a, const struct table *t)
-{
-    uint64_t from_ms = t->oldest.finished_ms, renamed_ms = archive_renamed_at(t->definition);
-
-    return from_ms != 0 && from_ms < renamed_ms && has_namesake(a, t) ? renamed_ms : from_ms;
-}
-
-static json_t *table_status(const struct archiver *a, const struct table *t)
-{
-    json_t *o = json_pack("{s:s}", "name", t->series.table);
-    uint64_t from_ms = first_moment(a, t);
-
-    if (from_ms != 0 && from_ms <= t->saved_ms) {
-        (void)json_object_set_new(o, "from", json_integer((json_int_t)from_ms));
-        (void)json_object_set_new(o, "until", json_integer((json_int_t)t->saved_ms));
-        (void)json_object_set_new(o, "backup_at", json_integer((json_int_t)t->newest.finished_ms));
-    }
-    return o;
-}
-
-/* Whether another history went on after the table's own had begun. One that an unclean election has
- * ended did not. */
-static int runs_beside(const json_t *progress, const struct table *t)
-{
-    return archive_history(progress) != t->history && t->oldest.finished_ms != 0 &&
-           archive_number(progress, "until") > t->oldest.begun_ms;
-}
-
-/* Returns a table of which another history was archived within late_after, or NULL. */
-static const struct table *find_fork(const struct archiver *a)
-{
-    uint64_t now_ms = kvs_now_ms(a->host);
-    const char *name;
-    json_t *progress;
-    struct series s;
-
-    json_object_foreach(a->progress, name, progress)
-    {
-        if (archive_number(progress, "until") + a->conf->late_after_ms < now_ms ||
-            !series_parse(name, &s)) {
-            continue;
-        }
-        for (const struct table *t = a->tables; t != NULL; t = t->next) {
-            if (is_same_table(&s, &t->series) && t->is_loaded && runs_beside(progress, t)) {
-                return t;
-            }
-        }
-    }
-    return NULL;
-}
-
-/* A pattern of `tables` that matches nothing, although there are tables left; or NULL. */
-static const char *pattern_unmatched(const struct archiver *a)
-{
-    for (uint64_t i = 0; i < a->conf->tables.count; i++) {
-        const char *pattern = a->conf->tables.items[i];
-        const struct table *t = a->tables;
-        size_t count = 0;
-
-        for (; t != NULL && !kvs_table_in(pattern, kvs_slice_str(t->series.table)); t = t->next) {
-            count++;
-        }
-        if (t == NULL && count < json_array_size(json_object_get(a->map, "tables"))) {
-            return pattern;
-        }
-    }
-    return NULL;
-}
-
-static void sum_up(struct archiver *a)
-{
-    struct outcome *o = &a->outcome;
-    json_t *tables = json_array(), *ids = a->map == NULL ? NULL : json_array(), *members;
-    const struct table *forked = find_fork(a);
-    int has_more = a->to_prune != NULL || copy_choose(a) != NULL || next_to_audit(a) != NULL;
-
-    o->error.code = 0;
-    o->is_forked = forked != NULL;
-    o->is_encrypted = a->store != NULL && a->store->is_encrypted;
-    if (forked != NULL) {
-        (void)kvs_err(&o->error, KVS_ECONFLICT,
-                      "the archive has a second history of %s. If a copy of this cluster writes to "
-                      "it, give the copy another plugins.service.backup.to",
-                      forked->series.table);
-    }
-    for (enum job job = 0; job < JOB_COUNT && o->error.code == 0; job++) {
-        o->error = a->errors[job];
-    }
-    o->overdue_ms = UINT64_MAX;
-    o->safe_ms = a->tables != NULL || o->error.code == 0 ? kvs_now_ms(a->host) : o->safe_ms;
-    o->proven_ms = a->tables != NULL || o->error.code == 0 ? o->safe_ms : 0;
-    for (const struct table *t = a->tables; t != NULL; t = t->next) {
-        uint64_t proven_ms = is_restorable(t) ? t->saved_ms : 0;
-        uint64_t overdue_ms =
-            t->newest.finished_ms == 0 ? UINT64_MAX : t->newest.finished_ms + 2 * a->conf->every_ms;
-
-        o->safe_ms = t->safe_ms < o->safe_ms ? t->safe_ms : o->safe_ms;
-        o->proven_ms = proven_ms < o->proven_ms ? proven_ms : o->proven_ms;
-        o->overdue_ms = overdue_ms < o->overdue_ms ? overdue_ms : o->overdue_ms;
-        has_more |= (int)t->is_behind;
-        (void)json_array_append_new(tables, table_status(a, t));
-        (void)json_array_append_new(ids, json_integer(first_id_of(t)));
-    }
-    members = json_pack("{s:o, s:o*, s:s*}", "tables", tables, "first_ids", ids, "unmatched",
-                        pattern_unmatched(a));
-    o->tables = json_dumps(members, JSON_COMPACT | JSON_EMBED);
-    json_decref(members);
-    a->next_turn_ns = has_more && a->store != NULL && a->map != NULL ? 0 : a->changes_due_ns;
+    return a->store != NULL && a->map != NULL &&
+           (t != NULL || a->to_prune != NULL || copy_choose(a) != NULL);
 }
 
 void turn_run(struct archiver *a)
@@ -549,11 +497,16 @@ void turn_run(struct archiver *a)
     a->outcome.failures = 0;
     a->silent = json_object();
     run_jobs(a);
-    sum_up(a);
+    if (a->is_store_unusable) {
+        drop_store(a);
+    }
+    outcome_sum_up(a);
+    a->next_turn_ns = has_more(a) ? 0 : a->changes_due_ns;
     keys_publish(a);
     json_decref(a->silent);
     json_decref(a->series);
-    a->silent = a->series = NULL;
+    json_decref(a->wishes);
+    a->silent = a->series = a->wishes = NULL;
     /* Under load the buffers are kept, because fresh memory costs more than filling it. */
     if (kvs_mono_ns(a->host) > a->busy_until_ns) {
         kvs_buf_fini(&a->changes);

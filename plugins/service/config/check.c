@@ -77,7 +77,7 @@ static int is_for_kvsd(const struct document *d)
  * with the profile after the dash. */
 static int check_one(struct check *c, const char *name, int cut, int len, struct kvs_arena *arena)
 {
-    struct config_problems found = {0};
+    struct config_problems found = {0}, warnings = {0};
     struct asked who = {.name_count = 1, .label = c->self->label};
     struct resolver r;
     struct composed all;
@@ -97,7 +97,13 @@ static int check_one(struct check *c, const char *name, int cut, int len, struct
     rc = compose_tree(&all, DOOR_OWN, arena, &tree, &found);
     r = tree_resolver(&tree, &found);
     rc = rc != 0 ? rc : values_resolve(&r, &tree.root);
-    rc = rc != 0 ? rc : composition_check(c->self, &tree, &found, c->err);
+    rc = rc != 0 ? rc : composition_check(c->self, &tree, &found, &warnings, c->err);
+    if (c->hints != NULL) {
+        check_add_new(c->hints, &warnings);
+    } else if (warnings.count > 0) {
+        KVS_LOG(c->self->host, KVS_LOG_WARN, "plugin_unknown", "file='%s' reason='%s'",
+                warnings.list[0].path, warnings.list[0].text);
+    }
     check_add_new(c->problems, &found);
     return rc == KVS_ECONFLICT ? 0 : rc;
 }

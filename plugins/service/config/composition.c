@@ -48,20 +48,19 @@ static int put_file(const struct kvs_host *host, const char *name, struct kvs_sl
 
 /* Adds the problem in a line of kvsd's output, "FILE:1:20: error: plugins.persistence.wal.sync: 'x'
  * is not ..", at the position of that value, or of the nearest value that contains it. */
-static void add_problem(const struct tree *tree, const char *line, size_t len,
+static void add_problem(const struct tree *tree, const char *line, size_t len, const char *mark,
                         struct config_problems *problems)
 {
-    static const char MARK[] = ": error: ";
     const char *at = line, *end = line + len, *colon;
     const struct value *blame = tree->root.child, *next;
 
-    while (at < end && strncmp(at, MARK, sizeof MARK - 1) != 0) {
+    while (at < end && strncmp(at, mark, strlen(mark)) != 0) {
         at++;
     }
     if (at == end) {
         return; /* a quoted line of the file, or the caret below it */
     }
-    at += sizeof MARK - 1;
+    at += strlen(mark);
     colon = memchr(at, ':', (size_t)(end - at));
     for (const char *p = at; colon != NULL && p < colon; p++) {
         p += strcspn(p, ".:");
@@ -78,7 +77,8 @@ static void add_problem(const struct tree *tree, const char *line, size_t len,
 }
 
 static int run_check(struct config *self, const char *name, const struct tree *tree,
-                     struct config_problems *problems, struct kvs_error *err)
+                     struct config_problems *problems, struct config_problems *warnings,
+                     struct kvs_error *err)
 {
     /* A process that exits immediately need not free its memory. */
     static const char *const ENV[] = {"ASAN_OPTIONS=detect_leaks=0", NULL};
@@ -96,11 +96,12 @@ static int run_check(struct config *self, const char *name, const struct tree *t
     (void)snprintf(path, sizeof path, "%s/%s", self->host->data_dir, name);
     kvs_buf_init(&out, self->host, &config_memory);
     rc = process_run(&p, &out, err);
-    if (rc == KVS_EFAILED && !out.failed) {
+    if ((rc == 0 || rc == KVS_EFAILED) && !out.failed) {
         for (const char *line = out.ptr; *line != '\0'; line += *line == '\n') {
             size_t len = strcspn(line, "\n");
 
-            add_problem(tree, line, len, problems);
+            add_problem(tree, line, len, ": error: ", problems);
+            add_problem(tree, line, len, ": warning: ", warnings);
             line += len;
         }
         rc = problems->count > before ? 0 : rc;
@@ -110,7 +111,8 @@ static int run_check(struct config *self, const char *name, const struct tree *t
 }
 
 int composition_check(struct config *self, const struct tree *tree,
-                      struct config_problems *problems, struct kvs_error *err)
+                      struct config_problems *problems, struct config_problems *warnings,
+                      struct kvs_error *err)
 {
     const struct value *node = tree_find(tree, kvs_slice_str("node"));
     struct kvs_buf text;
@@ -134,7 +136,7 @@ int composition_check(struct config *self, const struct tree *tree,
     rc = text.failed ? kvs_err(err, KVS_ENOMEM, "out of memory")
                      : put_file(self->host, name, kvs_buf_slice(&text), err);
     kvs_buf_fini(&text);
-    rc = rc != 0 ? rc : run_check(self, name, tree, problems, err);
+    rc = rc != 0 ? rc : run_check(self, name, tree, problems, warnings, err);
     self->host->fs->remove(self->host->fs->ctx, name, NULL); /* it may contain secrets */
     return rc == 0 ? 0 : kvs_err_wrap(err, "cannot check a configuration for kvsd");
 }

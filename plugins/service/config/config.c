@@ -217,8 +217,22 @@ static int start(void *arg, struct kvs_error *err)
     return 0;
 }
 
+static void review(const void *conf, const struct kvs_review *r)
+{
+    const struct config_conf *c = conf;
+    const struct keys_files files = {c->cipher_key_file, c->encrypt_key_file,
+                                     c->webhook_secret_file};
+    struct config_keys keys = {0};
+    struct kvs_error err = {0};
+
+    if (keys_load(r->host, &files, &keys, &err) != 0) {
+        r->object(r->ctx, KVS_VERDICT_BLOCKED, "%s", err.msg);
+    }
+    keys_unload(&keys);
+}
+
 KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .caps = KVS_CAP_ANY_THREAD, .name = "config",
            .version = "0.1.0",
            .summary = "configuration for all your services, from a git repository", .opts = OPTIONS,
            .conf_size = sizeof(struct config_conf), .ops = &config_ops, .check = check,
-           .init = init, .start = start, .stop = stop, .fini = fini);
+           .review = review, .init = init, .start = start, .stop = stop, .fini = fini);

@@ -366,9 +366,11 @@ int search_has_folder(const struct config *self, const char *folder, size_t len,
 /* ---- composition.c --------------------------------------------------------------------------- */
 
 /* If this is a configuration for kvsd, checks whether kvsd would accept it, and adds problems.
+ * A plugin that this server lacks is only a warning.
  * Blocks. */
 int composition_check(struct config *self, const struct tree *tree,
-                      struct config_problems *problems, struct kvs_error *err);
+                      struct config_problems *problems, struct config_problems *warnings,
+                      struct kvs_error *err);
 
 /* ---- ask.c ----------------------------------------------------------------------------------- */
 

@@ -4,7 +4,7 @@
 #include "config.h"
 
 #define APPLICATION                                                                                \
-    KVS_PATH("application", STR, .min = 1, .max = CONFIG_NAME_MAX,                                 \
+    KVS_PATH("application", STR, .flags = KVS_PARAM_SCOPE, .min = 1, .max = CONFIG_NAME_MAX,       \
              .help = "name of the application")
 #define PROFILE                                                                                    \
     KVS_PATH("profile", STR, .min = 1, .max = CONFIG_NAME_MAX,                                     \

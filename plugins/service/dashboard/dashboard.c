@@ -72,6 +72,8 @@ static int only_reads(const struct kvs_request *req)
     return req->verb == KVS_VERB_GET || req->verb == KVS_VERB_HEAD;
 }
 
+static const char SIGN_IN[] = "dashboard.login";
+
 static const char *action_of(const struct kvs_request *req)
 {
     struct kvs_slice path = path_of(req);
@@ -87,7 +89,7 @@ static const char *action_of(const struct kvs_request *req)
     }
     return kvs_slice_eq_str(path, "/session/callback") ||
                    (kvs_slice_eq_str(path, "/session") && req->verb == KVS_VERB_POST)
-               ? "dashboard.login"
+               ? SIGN_IN
                : "dashboard.request";
 }
 
@@ -114,6 +116,7 @@ void report_as(struct dashboard *d, const struct kvs_request *req, uint32_t leve
                            .from = req->peer == NULL ? "local" : req->peer,
                            .transport = req->transport,
                            .action = action,
+                           .is_sign_in = strcmp(action, SIGN_IN) == 0,
                            .request = req->id,
                            .reason = kvs_slice_str(problem.detail),
                            .name = name == NULL ? kvs_slice(NULL, 0) : kvs_slice_str(name)});
@@ -235,16 +238,17 @@ int has_role(struct kvs_request *req, const struct user *user, uint32_t needs)
     return user->role >= needs;
 }
 
-/* The same, but a guest is refused: no request to the cluster would check that its grant still
- * holds. */
-static int is_allowed(struct kvs_request *req, const struct user *user, uint32_t needs)
+/* The same for changes to what the dashboard keeps itself. A user that a guest has made would
+ * outlast the guest's rights. Nothing checks here that the grant of a pass still holds. */
+static int is_allowed(struct kvs_request *req, const struct user *user, struct kvs_slice path)
 {
-    if (is_guest(user)) {
-        kvs_refuse(req, 403, "forbidden",
-                   "only the dashboard's own users can manage users, load tests and mock data: log "
-                   "in as one of them");
+    if (is_guest(user) && (users_is(path) || user->token == NO_TOKEN)) {
+        kvs_refuse(
+            req, 403, "forbidden", "only the dashboard's own users %s: log in as one of them",
+            users_is(path) ? "can manage users" : "and tokens can manage load tests and mock data");
+        return 0;
     }
-    return !is_guest(user) && has_role(req, user, needs);
+    return has_role(req, user, users_is(path) ? KVS_ACCESS_ADMIN : runs_need(path));
 }
 
 /* Serves the users and the runs, which the dashboard keeps itself. */
@@ -254,7 +258,7 @@ static void own_serve(struct dashboard *d, struct kvs_request *req, const struct
 
     if (runs_is(path) && only_reads(req)) {
         runs_serve(d, req, user);
-    } else if (!is_allowed(req, user, users_is(path) ? KVS_ACCESS_ADMIN : runs_need(path))) {
+    } else if (!is_allowed(req, user, path)) {
         answer(d, req);
         report(d, req, user->name, NULL);
     } else if (!only_reads(req) && refuse_unreported(d, req, KVS_AUDIT_CHANGES)) {
@@ -293,7 +297,7 @@ static void front(void *self, struct kvs_request *req)
     } else if (pass_is(path)) {
         pass_serve(d, req, &user);
     } else {
-        own_serve(d, req, &user);
+        serve_if_valid(d, req, &user, own_serve);
     }
 }
 
@@ -384,6 +388,7 @@ static int dashboard_init(const struct kvs_host *host, const void *conf, void **
         dashboard_fini(d);
         return rc;
     }
+    session_check_all(d);
     *ret_self = d;
     return 0;
 }
@@ -447,8 +452,34 @@ static const struct kvs_service_ops ops = {
     .drain = dashboard_drain,
 };
 
+static void file_review(const struct kvs_review *r, const char *option, const char *path)
+{
+    const struct kvs_fs *fs = r->host->fs;
+    struct kvs_error err = {0};
+    struct kvs_file *file;
+
+    if (path[0] == '\0') {
+        return;
+    }
+    kvs_reload_on_change(r->host, path);
+    if (fs->open(fs->ctx, path, KVS_FS_READ, &file, &err) == 0) {
+        fs->close(fs->ctx, file);
+    } else {
+        r->object(r->ctx, KVS_VERDICT_BLOCKED, "%s: %s", option, err.msg);
+    }
+}
+
+static void dashboard_review(const void *conf, const struct kvs_review *r)
+{
+    const struct dashboard_conf *c = conf;
+
+    file_review(r, "token_file", c->token_file);
+    file_review(r, "pages", c->pages);
+}
+
 KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .caps = KVS_CAP_ANY_THREAD, .name = "dashboard",
            .version = "1.0.0", .summary = "the web interface of a cluster, with a login",
            .opts = options, .conf_size = sizeof(struct dashboard_conf), .ops = &ops,
-           .check = dashboard_check, .init = dashboard_init, .start = dashboard_start,
-           .stop = dashboard_stop, .fini = dashboard_fini, .reload = dashboard_reload);
+           .check = dashboard_check, .review = dashboard_review, .init = dashboard_init,
+           .start = dashboard_start, .stop = dashboard_stop, .fini = dashboard_fini,
+           .reload = dashboard_reload);

@@ -6,6 +6,7 @@
  *   pages.c      the built pages, in memory
  *   session.c    login, sessions
  *   guests.c     login of users whom a plugin of the cluster knows
+ *   tokens.c     login with an API token
  *   users.c      management of users
  *   cluster.c    chooses a server for each call, and sends it with the role of a user
  *   pass.c       forwards requests of browsers to the cluster
@@ -24,6 +25,7 @@
 #include "kvs/support.h"
 
 #define SESSION_MAX    1024u
+#define TOKEN_SESSIONS 32u /* of one token; a further one replaces one of those */
 #define SECRET_SIZE    44u /* 32 bytes as base64url, and NUL */
 #define MARK_BYTES     3u
 #define MARK_LEN       4u  /* as base64url */
@@ -42,12 +44,17 @@ struct dashboard_conf {
     uint64_t session_timeout_ms;
 };
 
+/* Whether a user has signed in with an API token, and which tables that covers. */
+enum user_token { NO_TOKEN = 0, TOKEN_FOR_ALL = 1, TOKEN_FOR_SOME = 2 };
+
 struct user {
     char name[USER_NAME_SIZE];
     uint32_t role;
-    char authorization[PASS_SIZE]; /* of a guest: "Bearer PASS"; empty for others */
+    uint32_t token;                /* enum user_token */
+    char authorization[PASS_SIZE]; /* of a guest: "Bearer " and a pass or token; else empty */
 };
 
+/* Whether the cluster knows this user, and not the users file. */
 static inline int is_guest(const struct user *user)
 {
     return user->authorization[0] != '\0';
@@ -56,7 +63,7 @@ static inline int is_guest(const struct user *user)
 struct session {
     char secret[SECRET_SIZE];
     char name[USER_NAME_SIZE];
-    uint32_t role;
+    uint32_t role, token;
     char *authorization; /* as in struct user, but owned; NULL: it is no guest */
     uint64_t stamp;      /* a hash of role and password */
     uint64_t ends_ms;    /* monotonic; 0: free */
@@ -150,14 +157,16 @@ void pages_serve(struct dashboard *d, struct kvs_request *req);
 
 /* Returns 1 and the user if the request has a valid session cookie, and extends that session. */
 int session_find(struct dashboard *d, struct kvs_request *req, struct user *ret);
+void session_end(struct dashboard *d, struct kvs_request *req);
 /* Responds with 401 to a request that has no session, and says why. */
 void session_refuse(struct dashboard *d, struct kvs_request *req);
 /* Starts a session of at most life_ms, and sets its cookie. */
 void session_begin(struct dashboard *d, struct kvs_request *req, const struct user *user,
                    uint64_t stamp, uint64_t life_ms);
-/* Completes a login with a password, whose response is set unless `user` has logged in. */
+/* Completes a login with a password, whose response is set unless `user` has logged in.
+ * is_counted: the attempt has counted as a failure when it arrived. */
 void login_end(struct dashboard *d, struct kvs_request *req, const char *typed,
-               const struct user *user);
+               const struct user *user, int is_counted);
 /* The cookies "kvs_KIND_PORT". `more` has further attributes. */
 struct kvs_slice cookie_of(struct kvs_request *req, const char *kind);
 void cookie_set(struct dashboard *d, struct kvs_request *req, const char *kind, const char *value,
@@ -167,7 +176,8 @@ void session_serve(struct dashboard *d, struct kvs_request *req);
 /* Reads {"name":"..","password":"..","role":".."} from the body. Without a role, role is 0. The
  * name is any that a guest may have. */
 int user_read(struct kvs_request *req, struct user *ret, char password[PASSWORD_SIZE]);
-/* Ends the sessions of users that were deleted or have another role or password. Blocks. */
+/* Ends the sessions of users that were deleted or have another role or password, and lets the
+ * status compare the users with those of other servers. Blocks. */
 void session_check_all(struct dashboard *d);
 void sessions_fini(struct dashboard *d);
 
@@ -180,6 +190,19 @@ void guest_login(struct dashboard *d, struct kvs_request *req, const char *name,
 /* Serves GET of /session/ways, /session/start and /session/callback. Returns 0 for anything
  * else. */
 int guests_serve(struct dashboard *d, struct kvs_request *req);
+
+/* ---- tokens.c -------------------------------------------------------------------------------- */
+
+typedef void (*serve_fn)(struct dashboard *d, struct kvs_request *req, const struct user *user);
+
+/* Finds what looks like a token, which may have been pasted with more. ptr is NULL for none. */
+struct kvs_slice token_in(const char *text);
+/* Asks the cluster whether this is the token of that name, and calls login_end. */
+void token_login(struct dashboard *d, struct kvs_request *req, const char *name,
+                 struct kvs_slice token, int is_counted);
+/* Calls `serve`, unless the user's token has ended or cannot be checked: then it responds. */
+void serve_if_valid(struct dashboard *d, struct kvs_request *req, const struct user *user,
+                    serve_fn serve);
 
 /* ---- users.c --------------------------------------------------------------------------------- */
 

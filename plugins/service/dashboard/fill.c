@@ -10,6 +10,8 @@
 
 #define BATCH_ROWS  500u
 #define BATCH_BYTES (1u << 20)
+#define BATCH_SHARE 128u /* a batch is at most this part of a memory_limit */
+#define ROW_BYTES   256u /* of memory for an item and its index entries, besides its text */
 #define TIMEOUT_MS  20000u
 #define AGAIN_MS    100u
 #define PATIENCE_MS 20000u
@@ -36,8 +38,6 @@ void wrong_text(char text[RUN_TEXT_SIZE], const struct kvs_call *call, int rc)
 
 /* ---- batches --------------------------------------------------------------------------------- */
 
-static void batch_next(struct fill_batch *b);
-
 static void batch_rest(struct fill_batch *b)
 {
     struct fill *f = b->fill;
@@ -48,17 +48,71 @@ static void batch_rest(struct fill_batch *b)
     }
 }
 
+static uint64_t batch_cost(const struct fill_batch *b)
+{
+    return b->body.len + b->count * ROW_BYTES;
+}
+
+static void batch_take_rows(struct fill_batch *b, uint64_t cost_max)
+{
+    struct fill *f = b->fill;
+
+    kvs_buf_clear(&b->body);
+    for (; f->next < f->count && b->count < BATCH_ROWS && b->body.len < BATCH_BYTES &&
+           batch_cost(b) <= cost_max;
+         b->count++) {
+        kvs_buf_append_str(&b->body, "{\"op\":\"put\",");
+        kvs_buf_append_str(&b->body, f->if_absent ? "\"if_absent\":true," : "");
+        f->row(f, f->next++, &b->body);
+        kvs_buf_append_str(&b->body, "}\n");
+    }
+    b->ask.call.body = kvs_buf_slice(&b->body);
+}
+
+/* Returns whether the batch was sent. Otherwise it has to wait, unless f->wrong is set. */
+static int batch_try(struct fill_batch *b)
+{
+    struct fill *f = b->fill;
+    const struct room_figures *room = room_figures(f->run->d);
+    struct kvs_error err = {0};
+
+    if (room == NULL) {
+        b->failed_ms = b->failed_ms == 0 ? mono_ms(f) : b->failed_ms;
+        if (mono_ms(f) - b->failed_ms > PATIENCE_MS) {
+            (void)snprintf(f->wrong, sizeof f->wrong,
+                           "the metadata leader does not say how much memory is free");
+        }
+        return 0;
+    }
+    if (b->count == 0) {
+        batch_take_rows(b, room->limit_bytes / BATCH_SHARE);
+    }
+    if (b->body.failed) {
+        (void)snprintf(f->wrong, sizeof f->wrong, "the dashboard is out of memory");
+    } else if (batch_cost(b) + f->spare_bytes > room->free_bytes ||
+               (room->total_bytes > 0 && f->least_bytes > room->total_bytes)) {
+        room_refusal(room, f->wrong);
+    } else if (room_take(f->run->d, batch_cost(b))) {
+        if (ask_send(&b->ask, &err) == 0) {
+            return 1;
+        }
+        room_settle(f->run->d, batch_cost(b));
+        (void)snprintf(f->wrong, sizeof f->wrong, "%s", err.msg);
+    }
+    return 0;
+}
+
+/* Sends the rows that the batch has, or else the next ones. */
 static void batch_send(void *arg)
 {
     struct fill_batch *b = arg;
-    struct kvs_error err = {0};
+    struct fill *f = b->fill;
+    const struct kvs_host *host = f->run->d->host;
 
-    if (run_stopped(b->fill->run) || b->fill->wrong[0] != '\0') {
+    if (run_stopped(f->run) || f->wrong[0] != '\0' || (b->count == 0 && f->next == f->count)) {
         batch_rest(b);
-        return;
-    }
-    if (ask_send(&b->ask, &err) != 0) {
-        (void)snprintf(b->fill->wrong, RUN_TEXT_SIZE, "%s", err.msg);
+    } else if (!batch_try(b) && host->timer_start(host->ctx, AGAIN_MS, 0, batch_send, b) == NULL) {
+        (void)snprintf(f->wrong, sizeof f->wrong, "the dashboard is out of memory");
         batch_rest(b);
     }
 }
@@ -101,6 +155,7 @@ static void on_batch(struct ask *a, int rc)
     uint64_t kept = 0;
     int status = rc != 0 ? 503 : (int)a->call.status;
 
+    room_settle(a->d, batch_cost(b));
     if (status == 200) {
         status = batch_failed(a, &kept, wrong);
     } else {
@@ -109,8 +164,8 @@ static void on_batch(struct ask *a, int rc)
     if (status == 0) {
         f->written += b->count - kept;
         f->kept += kept;
-        b->failed_ms = 0;
-        batch_next(b);
+        b->failed_ms = b->count = 0;
+        batch_send(b);
         return;
     }
     b->failed_ms = b->failed_ms == 0 ? mono_ms(f) : b->failed_ms;
@@ -120,30 +175,6 @@ static void on_batch(struct ask *a, int rc)
         memcpy(f->wrong, wrong, sizeof wrong);
         batch_rest(b);
     }
-}
-
-/* Sends the next rows, if there are any. */
-static void batch_next(struct fill_batch *b)
-{
-    struct fill *f = b->fill;
-
-    kvs_buf_clear(&b->body);
-    for (b->count = 0; f->next < f->count && b->count < BATCH_ROWS && b->body.len < BATCH_BYTES;
-         b->count++) {
-        kvs_buf_append_str(&b->body, "{\"op\":\"put\",");
-        kvs_buf_append_str(&b->body, f->if_absent ? "\"if_absent\":true," : "");
-        f->row(f, f->next++, &b->body);
-        kvs_buf_append_str(&b->body, "}\n");
-    }
-    if (b->body.failed) {
-        (void)snprintf(f->wrong, sizeof f->wrong, "the dashboard is out of memory");
-    }
-    if (b->count == 0 || b->body.failed) {
-        batch_rest(b);
-        return;
-    }
-    b->ask.call.body = kvs_buf_slice(&b->body);
-    batch_send(b);
 }
 
 static void write_rows(struct fill *f)
@@ -163,7 +194,7 @@ static void write_rows(struct fill *f)
         b->ask.call.timeout_ms = TIMEOUT_MS;
     }
     for (uint32_t i = 0; i < FILL_BATCHES; i++) {
-        batch_next(&f->batches[i]); /* the last batch to finish calls f->done */
+        batch_send(&f->batches[i]); /* the last batch to finish calls f->done */
     }
 }
 
@@ -198,6 +229,13 @@ static void on_looked(struct ask *a, int rc)
     struct fill *f = KVS_CONTAINER_OF(a, struct fill, ask);
 
     if (rc == 0 && a->call.status == 200) {
+        json_t *table = json_loadb(a->call.reply.ptr, a->call.reply.len, 0, NULL);
+        const char *when_full = json_string_value(json_object_get(table, "when_full"));
+
+        if (when_full != NULL && strcmp(when_full, "evict") == 0) {
+            f->least_bytes = 0;
+        }
+        json_decref(table);
         write_rows(f);
     } else if (rc == 0 && a->call.status == 404) {
         (void)snprintf(f->method, sizeof f->method, "POST /v1/tables");
@@ -213,6 +251,7 @@ static void on_looked(struct ask *a, int rc)
 
 void fill_begin(struct fill *f)
 {
+    (void)room_figures(f->run->d); /* they arrive while the table is looked up */
     ask_init(&f->ask, f->run->d, &f->run->user);
     (void)snprintf(f->method, sizeof f->method, "GET /v1/tables/%s", f->table);
     f->ask.call.method = f->method;

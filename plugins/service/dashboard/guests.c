@@ -117,7 +117,7 @@ static void on_password(struct guest_call *g, uint32_t status, const json_t *rep
         status == 429 || status == 503) {
         refusal_take(g->req, status, reply);
     }
-    login_end(g->ask.d, g->req, g->typed, is_in ? &user : NULL);
+    login_end(g->ask.d, g->req, g->typed, is_in ? &user : NULL, 1);
 }
 
 void guest_login(struct dashboard *d, struct kvs_request *req, const char *name,

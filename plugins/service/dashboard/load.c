@@ -16,22 +16,20 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "kvs/hashing.h"
 #include "load/load.h"
 #include "runs.h"
 
-#define CLIENT_MAX   1024u
-#define POINTS       120u /* in a series; in a long test, each covers several seconds */
-#define TIMEOUT_MS   10000u
-#define REST_MS      20u  /* pause after a failure */
-#define WAIT_MS      100u /* how often a client that waits checks whether the test is over */
-#define NOISE_SIZE   65536u
-#define BYTES_MAX    (8ull << 30)
-#define LEADER_NAMES 64u
-#define READS        0u
-#define WRITES       1u
-#define NS_PER_S     1000000000u
-#define TTL          "2h" /* longer than any load test */
+#define CLIENT_MAX 1024u
+#define POINTS     120u /* in a series; in a long test, each covers several seconds */
+#define TIMEOUT_MS 10000u
+#define REST_MS    20u  /* pause after a failure */
+#define WAIT_MS    100u /* how often a client that waits checks whether the test is over */
+#define NOISE_SIZE 65536u
+#define BYTES_MAX  (8ull << 30)
+#define READS      0u
+#define WRITES     1u
+#define NS_PER_S   1000000000u
+#define TTL        "2h" /* longer than any load test */
 
 struct load;
 
@@ -58,18 +56,6 @@ struct point {
     double rate[2], p50[2], p99[2]; /* -1: there were no requests */
 };
 
-/* The leader of each partition of the table. Clients on other loops read this without a lock, so a
- * name is added before `of` refers to it, and is never removed. */
-struct leaders {
-    struct ask ask;
-    uint64_t seed;
-    uint32_t partitions; /* atomic; 0: unknown */
-    uint32_t roots;      /* before its first split */
-    uint32_t names, asking;
-    char method[128], name[LEADER_NAMES][SERVER_ID_SIZE];
-    uint8_t of[KVS_PARTITION_COUNT_MAX]; /* atomic; 0: unknown, otherwise index in `name` + 1 */
-};
-
 /* Indexed by enum spread. */
 static const char *const DISTRIBUTIONS[] = {"uniform", "zipfian", "hot", NULL};
 
@@ -87,6 +73,7 @@ struct load {
     uint32_t point_count;
     struct point points[POINTS + 8];
     struct ask drop;
+    struct user dropper;
     char wrong[RUN_TEXT_SIZE]; /* first failure of a request; guarded by: said */
     uint32_t said;             /* atomic; 0: empty, 1: being written, 2: complete */
     struct leaders leaders;
@@ -101,114 +88,6 @@ static const struct kvs_host *host_of(const struct load *l)
 static int is_over(const struct load *l)
 {
     return run_stopped(l->fill.run) || kvs_mono_ns(host_of(l)) >= l->ends_ns;
-}
-
-/* ---- leaders --------------------------------------------------------------------------------- */
-
-static void end(struct load *l);
-
-/* Called when a request for the leaders is complete. If the test is ending, calls end() again,
- * which has waited for this request. */
-static void leaders_rest(struct leaders *s)
-{
-    struct load *l = KVS_CONTAINER_OF(s, struct load, leaders);
-
-    s->asking = 0;
-    if (l->ending) {
-        end(l);
-    }
-}
-
-static uint8_t name_of(struct leaders *s, const char *id)
-{
-    for (uint32_t i = 0; i < s->names; i++) {
-        if (strcmp(s->name[i], id) == 0) {
-            return (uint8_t)(i + 1);
-        }
-    }
-    if (s->names == LEADER_NAMES || strlen(id) >= SERVER_ID_SIZE) {
-        return 0;
-    }
-    (void)snprintf(s->name[s->names++], SERVER_ID_SIZE, "%s", id);
-    return (uint8_t)s->names;
-}
-
-static void on_leaders(struct ask *a, int rc)
-{
-    struct leaders *s = KVS_CONTAINER_OF(a, struct leaders, ask);
-    json_t *root = rc != 0 || a->call.status != 200
-                       ? NULL
-                       : json_loadb(a->call.reply.ptr, a->call.reply.len, 0, NULL);
-    const json_t *list = json_object_get(root, "partitions"), *o;
-    size_t i, count = json_array_size(list);
-
-    json_array_foreach(list, i, o)
-    {
-        const char *leader = json_string_value(json_object_get(o, "leader"));
-        json_int_t id = json_integer_value(json_object_get(o, "id"));
-
-        if (id >= 0 && id < KVS_PARTITION_COUNT_MAX) {
-            __atomic_store_n(&s->of[id], leader == NULL ? 0 : name_of(s, leader), __ATOMIC_RELEASE);
-        }
-    }
-    if (count > 0 && count <= KVS_PARTITION_COUNT_MAX && s->seed != 0 && s->roots != 0 &&
-        count % s->roots == 0) {
-        __atomic_store_n(&s->partitions, (uint32_t)count, __ATOMIC_RELEASE);
-    }
-    json_decref(root);
-    leaders_rest(s);
-}
-
-/* Handles the first response, which has the hash seed of the table. Later requests ask for the
- * leaders. */
-static void on_table(struct ask *a, int rc)
-{
-    struct leaders *s = KVS_CONTAINER_OF(a, struct leaders, ask);
-    json_t *root = rc != 0 || a->call.status != 200
-                       ? NULL
-                       : json_loadb(a->call.reply.ptr, a->call.reply.len, 0, NULL);
-    const json_t *hash = json_object_get(root, "hash");
-    const char *seed = json_string_value(json_object_get(hash, "seed"));
-    const char *algorithm = json_string_value(json_object_get(hash, "algorithm"));
-
-    if (seed != NULL && algorithm != NULL && strcmp(algorithm, KVS_HASH_ALGORITHM) == 0) {
-        const json_t *roots = json_object_get(root, "roots");
-
-        s->roots = (uint32_t)json_integer_value(
-            roots != NULL ? roots : json_object_get(root, "partitions"));
-        (void)kvs_u64_parse(kvs_slice_str(seed), &s->seed);
-    }
-    json_decref(root);
-    leaders_rest(s);
-}
-
-static void leaders_look(struct load *l)
-{
-    struct leaders *s = &l->leaders;
-
-    if (!is_remote(l->fill.run->d) || s->asking) {
-        return;
-    }
-    ask_init(&s->ask, l->fill.run->d, &l->fill.run->user);
-    (void)snprintf(s->method, sizeof s->method, "GET /v1/tables/%s%s", l->fill.table,
-                   s->seed == 0 ? "" : "/partitions");
-    s->ask.call.method = s->method;
-    s->ask.call.timeout_ms = TIMEOUT_MS;
-    s->ask.done = s->seed == 0 ? on_table : on_leaders;
-    s->asking = ask_send(&s->ask, NULL) == 0;
-}
-
-static void choose_server(struct client *c, struct kvs_slice key)
-{
-    const struct leaders *s = &c->worker->load->leaders;
-    uint32_t count = __atomic_load_n(&s->partitions, __ATOMIC_ACQUIRE), leader = 0;
-
-    if (count > 0) {
-        leader = __atomic_load_n(&s->of[kvs_hash_bucket2(key, s->seed, s->roots, count)],
-                                 __ATOMIC_ACQUIRE);
-    }
-    c->ask.of = leader == 0 ? ASK_ITEMS : ASK_SERVER;
-    c->ask.server = leader == 0 ? NULL : s->name[leader - 1];
 }
 
 /* ---- clients --------------------------------------------------------------------------------- */
@@ -261,6 +140,9 @@ static void on_reply(struct ask *a, int rc)
     struct client *c = (struct client *)a;
     uint64_t now = kvs_mono_ns(a->d->host);
 
+    if (rc == 0 && a->call.status == 401) { /* its token has ended */
+        run_abort(c->worker->load->fill.run);
+    }
     if (rc != 0 || a->call.status >= 300) {
         client_failed(c, rc, 1, NULL);
         return;
@@ -309,7 +191,7 @@ static void client_next(struct client *c)
                    workload_key(&c->chooses, STEP_READ),
                    c->kind == READS || l->own ? "" : "?ttl=" TTL);
     key = strstr(c->method, "load-test:");
-    choose_server(c, kvs_slice(key, 22));
+    leaders_choose(&l->leaders, &c->ask, kvs_slice(key, 22));
     call->body = kvs_slice(NULL, 0);
     if (c->kind == WRITES) {
         call->body = kvs_slice(l->noise + kvs_random_next(&c->chooses.seed) % (NOISE_SIZE / 2),
@@ -467,8 +349,14 @@ static void tell(void *arg)
     struct load *l = run->work;
     uint64_t now = kvs_mono_ns(run->d->host), every = (l->duration_ms / 1000 + POINTS - 1) / POINTS;
 
-    leaders_look(l);
+    leaders_look(&l->leaders, &l->fill);
     if (l->working > 0) {
+        const struct room_figures *room = room_figures(run->d);
+
+        if (room != NULL && room->is_scarce) { /* other tables have grown */
+            room_refusal(room, l->fill.wrong);
+            run_abort(run);
+        }
         l->elapsed_ms = (now - l->began_ns) / 1000000u;
         l->elapsed_ms = l->elapsed_ms < l->duration_ms ? l->elapsed_ms : l->duration_ms;
         add_up(l);
@@ -492,12 +380,22 @@ static void end(struct load *l)
     if (l->leaders.asking) {
         return; /* leaders_rest calls this function again */
     }
-    if (l->fill.wrong[0] != '\0' || (operations == 0 && l->errors > 0)) {
+    if (l->fill.wrong[0] != '\0' || (operations == 0 && l->errors > 0) ||
+        __atomic_load_n(&run->is_aborted, __ATOMIC_RELAXED)) {
         state = RUN_FAILED;
     } else if (run_stopped(run)) {
         state = RUN_STOPPED;
     }
     run_end(run, told(run, state));
+}
+
+static void leaders_rest(struct leaders *s)
+{
+    struct load *l = KVS_CONTAINER_OF(s, struct load, leaders);
+
+    if (l->ending) {
+        end(l);
+    }
 }
 
 static void on_dropped(struct ask *a, int rc)
@@ -511,10 +409,12 @@ static void on_dropped(struct ask *a, int rc)
     end(l);
 }
 
-/* Drops the table if it was created for the test. */
+/* Drops the table if it was created for the test, also if the token of its user has ended. */
 static void drop_table(struct load *l)
 {
-    ask_init(&l->drop, l->fill.run->d, &l->fill.run->user);
+    l->dropper = l->fill.run->user;
+    l->dropper.authorization[0] = '\0'; /* the name and role stay, for the audit trail */
+    ask_init(&l->drop, l->fill.run->d, &l->dropper);
     (void)snprintf(l->drop_method, sizeof l->drop_method, "DELETE /v1/tables/%s", l->fill.table);
     l->drop.call.method = l->drop_method;
     l->drop.call.timeout_ms = TIMEOUT_MS;
@@ -614,6 +514,9 @@ static int settings_read(struct load *l, const json_t *o, struct kvs_error *err)
         return kvs_err(err, KVS_EINVAL, "'keys' times 'value_bytes' must be at most 8 GiB");
     }
     if (rc == 0) {
+        /* A letter has six random bits. Until its commit, a write needs twice its size. */
+        l->fill.least_bytes = l->fill.count * l->value_bytes / 8 * 6;
+        l->fill.spare_bytes = l->read_percent == 100 ? 0 : l->clients * l->value_bytes * 2;
         (void)workload_init(&l->chooses, '\0', (uint32_t)l->read_percent, l->distribution,
                             l->fill.count);
     }
@@ -656,6 +559,7 @@ int load_new(struct run *run, const json_t *settings, struct kvs_error *err)
     l->fill.row = row;
     l->fill.done = measure;
     l->fill.spec = "";
+    l->leaders.done = leaders_rest;
     host->random(host->ctx, l->noise, sizeof l->noise);
     for (size_t i = 0; i < sizeof l->noise; i++) {
         l->noise[i] = LETTERS[(unsigned char)l->noise[i] % 64];

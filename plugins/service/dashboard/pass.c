@@ -143,6 +143,7 @@ static const struct own {
     uint32_t needs; /* the role, as in that method */
 } OWN[] = {{"/plugins", "/v1/plugins", "host.plugins", KVS_ACCESS_VIEWER},
            {"/version", "/version", "host.version", KVS_ACCESS_VIEWER},
+           {"/quorum", "/v1/quorum", "quorum.get", KVS_ACCESS_VIEWER},
            {"/history", "/v1/history", "host.history", KVS_ACCESS_VIEWER},
            {"/encryption", "/v1/encryption", "host.encryption", KVS_ACCESS_VIEWER},
            {"/requests", "/v1/requests", "host.requests", KVS_ACCESS_OPERATOR}};

@@ -36,7 +36,13 @@ struct runs {
     uint32_t going, draining;
     void (*drained)(void *arg);
     void *drained_arg;
+    struct room room;
 };
+
+struct room *runs_room(struct dashboard *d)
+{
+    return &d->runs->room;
+}
 
 /* ---- files ----------------------------------------------------------------------------------- */
 
@@ -119,6 +125,12 @@ static char *retell(struct run *run, json_t *take_o, size_t *size)
     run->text = b.ptr;
     run->text_size = b.cap;
     return old;
+}
+
+void run_abort(struct run *run)
+{
+    __atomic_store_n(&run->is_aborted, 1, __ATOMIC_RELAXED);
+    __atomic_store_n(&run->stop, 1, __ATOMIC_RELAXED);
 }
 
 int run_stopped(const struct run *run)
@@ -341,8 +353,15 @@ static void reply(struct dashboard *d, struct kvs_request *req, uint32_t status,
     answer(d, req);
 }
 
-/* Responds with a list such as {"loadtests":[..]}. That of a guest is empty: runs name tables, and
- * only the cluster knows which of them its grant covers. */
+/* Runs name tables, so a token for some tables sees only its own. Which tables a pass covers, only
+ * the cluster knows. */
+static int is_visible(const struct run *run, const struct user *user)
+{
+    return !is_guest(user) || user->token == TOKEN_FOR_ALL ||
+           strcmp(run->user.authorization, user->authorization) == 0;
+}
+
+/* Responds with a list such as {"loadtests":[..]}. */
 static void serve_list(struct dashboard *d, struct kvs_request *req, uint32_t kind,
                        const struct user *user)
 {
@@ -351,10 +370,11 @@ static void serve_list(struct dashboard *d, struct kvs_request *req, uint32_t ki
     kvs_buf_init(&b, d->host, &dashboard_memory);
     kvs_buf_printf(&b, "{\"%s\":[", KINDS[kind].name);
     (void)pthread_mutex_lock(&d->runs->lock);
-    for (struct run *run = is_guest(user) ? NULL : d->runs->newest[kind]; run != NULL;
-         run = run->next) {
-        kvs_buf_append_str(&b, run->text);
-        kvs_buf_append(&b, ",", run->next != NULL);
+    for (struct run *run = d->runs->newest[kind]; run != NULL; run = run->next) {
+        if (is_visible(run, user)) {
+            kvs_json_comma(&b);
+            kvs_buf_append_str(&b, run->text);
+        }
     }
     (void)pthread_mutex_unlock(&d->runs->lock);
     kvs_buf_append_str(&b, "]}");
@@ -469,7 +489,7 @@ static void serve_one(struct dashboard *d, struct kvs_request *req, const struct
     (void)pthread_mutex_lock(&d->runs->lock);
     for (at = &d->runs->newest[p->kind]; *at != NULL && (*at)->id != p->id; at = &(*at)->next) {
     }
-    found = *at != NULL && !is_guest(user);
+    found = *at != NULL && is_visible(*at, user);
     if (found) {
         kvs_buf_append_str(&b, (*at)->text);
         going = (int)(*at)->going;

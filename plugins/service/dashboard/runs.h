@@ -5,8 +5,10 @@
  *
  *   runs.c     the lists of runs, their API, and saved results
  *   fill.c     creates a table if it does not exist, and writes rows
+ *   room.c     how much memory they may take
  *   rows.c     mock data: products, users, orders
  *   load.c     load tests: clients on all loops
+ *   leaders.c  where their requests go
  *
  * The state of a run is a JSON object. RUNS_LOOP, which does the work, updates it regularly. The
  * final state is also saved in DATA_DIR/dashboard. */
@@ -33,8 +35,9 @@ struct run {
     struct dashboard *d;
     struct user user; /* who started it; its requests have the role of this user */
     uint32_t kind;
-    uint32_t going; /* guarded by: runs.lock */
-    uint32_t stop;  /* atomic; nonzero: it must end soon */
+    uint32_t going;      /* guarded by: runs.lock */
+    uint32_t stop;       /* atomic; nonzero: it must end soon */
+    uint32_t is_aborted; /* atomic */
     uint64_t id, started_at;
     void *work; /* used by load.c or rows.c while it is running */
     char *text; /* JSON; guarded by: runs.lock */
@@ -53,6 +56,9 @@ int runs_is(struct kvs_slice path);
 uint32_t runs_need(struct kvs_slice path);
 void runs_serve(struct dashboard *d, struct kvs_request *req, const struct user *user);
 
+struct room *runs_room(struct dashboard *d);
+/* Stops a run as failed. Any loop. */
+void run_abort(struct run *run);
 int run_stopped(const struct run *run);
 /* Updates the state of a run. Takes ownership of the JSON object. */
 void run_tell(struct run *run, json_t *take_o);
@@ -86,6 +92,38 @@ void mock_begin(struct run *run);
 void load_free(struct run *run);
 void mock_free(struct run *run);
 
+/* ---- room.c: on RUNS_LOOP -------------------------------------------------------------------- */
+
+#define ROOM_SLOTS     64u
+#define ROOM_UNLIMITED (UINT64_C(1) << 62)
+
+struct room_figures {
+    uint64_t asked_ms, age_ms; /* monotonic; how old the oldest was then */
+    uint64_t free_bytes;       /* what runs may still take on the server `fullest` */
+    uint64_t total_bytes;      /* what they could take on all servers, if those were empty */
+    uint64_t limit_bytes;      /* the lowest memory_limit */
+    int is_scarce;             /* `fullest` is about to refuse writes */
+    char fullest[SERVER_ID_SIZE];
+};
+
+struct room {
+    struct ask ask; /* must be first */
+    int is_asking;
+    uint64_t asked_ms;
+    struct room_figures figures;
+    uint64_t taken_bytes; /* by batches in progress */
+    struct room_slot {
+        uint64_t last_ms, bytes;
+    } slots[ROOM_SLOTS]; /* batches that have ended lately */
+};
+
+/* Returns NULL while there are no recent figures. Asks for new ones if that is due. */
+const struct room_figures *room_figures(struct dashboard *d);
+/* Returns 0 if the bytes do not fit yet. Otherwise call room_settle when the batch has ended. */
+int room_take(struct dashboard *d, uint64_t bytes);
+void room_settle(struct dashboard *d, uint64_t bytes);
+void room_refusal(const struct room_figures *f, char text[RUN_TEXT_SIZE]);
+
 /* ---- fill.c ---------------------------------------------------------------------------------- */
 
 #define FILL_BATCHES 4u /* batches in progress at a time */
@@ -106,7 +144,9 @@ struct fill {
     char table[KVS_TABLE_NAME_SIZE_MAX + 1];
     const char *spec; /* more members of the JSON object that creates the table, or "" */
     uint64_t count;
-    uint32_t if_absent; /* existing items are not replaced */
+    uint64_t least_bytes; /* the rows need at least this much memory */
+    uint64_t spare_bytes; /* must stay free for what follows */
+    uint32_t if_absent;   /* existing items are not replaced */
     /* Appends the members that follow "op":"put", such as "key":"a","value":"b". */
     void (*row)(struct fill *f, uint64_t i, struct kvs_buf *b);
     /* Called once, when everything has been written, the run was stopped, or f->wrong contains an
@@ -125,5 +165,27 @@ void fill_begin(struct fill *f);
 void fill_free(struct fill *f);
 /* Writes why a call has failed: the detail in its response or, without one, the meaning of rc. */
 void wrong_text(char text[RUN_TEXT_SIZE], const struct kvs_call *call, int rc);
+
+/* ---- leaders.c ------------------------------------------------------------------------------- */
+
+#define LEADER_NAMES 64u
+
+/* The leader of each partition of the table. Clients on other loops read this without a lock, so a
+ * name is added before `of` refers to it, and is never removed. */
+struct leaders {
+    struct ask ask;
+    void (*done)(struct leaders *s); /* called after each request */
+    uint64_t seed;
+    uint32_t partitions; /* atomic; 0: unknown */
+    uint32_t roots;      /* before its first split */
+    uint32_t names, asking;
+    char method[128], name[LEADER_NAMES][SERVER_ID_SIZE];
+    uint8_t of[KVS_PARTITION_COUNT_MAX]; /* atomic; 0: unknown, otherwise index in `name` + 1 */
+};
+
+/* Asks for them again, on RUNS_LOOP. */
+void leaders_look(struct leaders *s, const struct fill *f);
+/* Directs a call to the leader of the key, if that is known. */
+void leaders_choose(const struct leaders *s, struct ask *a, struct kvs_slice key);
 
 #endif

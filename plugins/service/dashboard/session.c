@@ -17,6 +17,7 @@
 #include <sodium.h>
 
 #include "dashboard.h"
+#include "kvs/batch.h"
 #include "kvs/transport.h"
 
 #define HASH_SIZE crypto_pwhash_STRBYTES
@@ -104,14 +105,31 @@ void sessions_fini(struct dashboard *d)
     }
 }
 
-/* Uses a free entry, or replaces the session that would end first. Returns its index. */
+/* A free entry, or the session that would end first. A token cannot displace those of others. */
+static uint32_t place_find_locked(const struct dashboard *d, const struct user *user)
+{
+    const struct session *all = d->sessions;
+    uint32_t any = 0, own = 0, own_count = 0;
+
+    for (uint32_t i = 0; i < SESSION_MAX; i++) {
+        any = all[i].ends_ms < all[any].ends_ms ? i : any;
+        if (user->token != NO_TOKEN && all[i].token != NO_TOKEN &&
+            strcmp(all[i].name, user->name) == 0) {
+            own = own_count++ == 0 || all[i].ends_ms < all[own].ends_ms ? i : own;
+        }
+    }
+    return own_count >= TOKEN_SESSIONS ? own : any;
+}
+
+/* Returns its index. */
 static uint32_t session_new(struct dashboard *d, const struct user *user, uint64_t stamp,
                             uint64_t life_ms, char secret[SECRET_SIZE])
 {
     unsigned char bytes[32];
-    struct session fresh = {.role = user->role, .stamp = stamp, .last_ms = now_ms(d) + life_ms};
+    struct session fresh = {
+        .role = user->role, .token = user->token, .stamp = stamp, .last_ms = now_ms(d) + life_ms};
     size_t size = strlen(user->authorization) + 1;
-    uint32_t at = 0;
+    uint32_t at;
 
     memcpy(fresh.name, user->name, sizeof fresh.name);
     if (is_guest(user)) {
@@ -123,9 +141,7 @@ static uint32_t session_new(struct dashboard *d, const struct user *user, uint64
     (void)sodium_bin2base64(secret, SECRET_SIZE, bytes, sizeof bytes,
                             sodium_base64_VARIANT_URLSAFE_NO_PADDING);
     (void)pthread_mutex_lock(&d->lock);
-    for (uint32_t i = 1; i < SESSION_MAX; i++) {
-        at = d->sessions[i].ends_ms < d->sessions[at].ends_ms ? i : at;
-    }
+    at = place_find_locked(d, user);
     session_fini(d, &d->sessions[at]);
     d->sessions[at] = fresh;
     session_extend(d, &d->sessions[at]);
@@ -191,6 +207,7 @@ static int session_look(struct dashboard *d, struct kvs_request *req, int end, s
     if (found) {
         memcpy(ret->name, s->name, sizeof ret->name);
         ret->role = s->role;
+        ret->token = s->token;
         (void)snprintf(ret->authorization, PASS_SIZE, "%s",
                        s->authorization == NULL ? "" : s->authorization);
         s->last_ms = end ? 0 : s->last_ms;
@@ -203,6 +220,13 @@ static int session_look(struct dashboard *d, struct kvs_request *req, int end, s
 int session_find(struct dashboard *d, struct kvs_request *req, struct user *ret)
 {
     return session_look(d, req, 0, ret);
+}
+
+void session_end(struct dashboard *d, struct kvs_request *req)
+{
+    struct user user;
+
+    (void)session_look(d, req, 1, &user);
 }
 
 void session_refuse(struct dashboard *d, struct kvs_request *req)
@@ -226,6 +250,21 @@ void session_refuse(struct dashboard *d, struct kvs_request *req)
     answer(d, req);
 }
 
+/* The host adds this fact to its checkup. The order of the users does not count. */
+static void users_remember(const struct dashboard *d, struct kvs_slice text)
+{
+    struct kvs_credential c;
+    uint32_t line = 0, sum = 0;
+    char digest[16];
+    int rc;
+
+    while (text.len > 0 && (rc = kvs_credential_next(&text, &line, &c, NULL)) != 0) {
+        sum += rc < 0 ? 0 : kvs_crc32c((uint32_t)stamp_of(&c), c.name.ptr, c.name.len);
+    }
+    (void)snprintf(digest, sizeof digest, "%08" PRIx32, sum);
+    kvs_remember(d->host, "users", digest);
+}
+
 void session_check_all(struct dashboard *d)
 {
     struct kvs_slice text = {NULL, 0};
@@ -234,6 +273,7 @@ void session_check_all(struct dashboard *d)
     if (text_read(d->host, d->users_file, CREDENTIAL_MAX, &text, NULL) != 0) {
         text = kvs_slice(NULL, 0);
     }
+    users_remember(d, text);
     (void)pthread_mutex_lock(&d->lock);
     for (uint32_t i = 0; i < SESSION_MAX; i++) {
         struct session *s = &d->sessions[i];
@@ -253,7 +293,7 @@ void session_check_all(struct dashboard *d)
 /* ---- answers --------------------------------------------------------------------------------- */
 
 /* Responds with {"name":"alice","role":"admin","cluster":"the shop"}, "guest":true for a guest,
- * and in "download" the folder of a download. */
+ * "token":true for one with a token, and in "download" the folder of a download. */
 static void answer_user(struct dashboard *d, struct kvs_request *req, const struct user *user)
 {
     struct kvs_buf b;
@@ -266,6 +306,7 @@ static void answer_user(struct dashboard *d, struct kvs_request *req, const stru
     if (d->download.folder[0] != '\0') {
         kvs_json_text(&b, "download", d->download.folder);
     }
+    kvs_buf_append_str(&b, user->token != NO_TOKEN ? ",\"token\":true" : "");
     kvs_buf_append_str(&b, is_guest(user) ? ",\"guest\":true}\n" : "}\n");
     respond_json(req, 200, &b);
     answer(d, req);
@@ -342,21 +383,22 @@ void session_begin(struct dashboard *d, struct kvs_request *req, const struct us
 }
 
 void login_end(struct dashboard *d, struct kvs_request *req, const char *typed,
-               const struct user *user)
+               const struct user *user, int is_counted)
 {
+    const char *shown = token_in(typed).ptr != NULL ? "token" : typed; /* in the wrong field */
     struct kvs_buf word; /* a name with spaces must not look like more of the line */
 
     kvs_buf_init(&word, d->host, &dashboard_memory);
-    if (kvs_credential_name_ok(kvs_slice_str(typed))) {
-        kvs_buf_append_str(&word, typed);
+    if (kvs_credential_name_ok(kvs_slice_str(shown))) {
+        kvs_buf_append_str(&word, shown);
     } else {
-        kvs_percent_encode(&word, kvs_slice_str(typed));
+        kvs_percent_encode(&word, kvs_slice_str(shown));
     }
     KVS_LOG(d->host, user != NULL ? KVS_LOG_INFO : KVS_LOG_WARN,
             user != NULL ? "login" : "login_refused", "user=%.*s from=%s", (int)word.len,
             word.len == 0 ? "" : word.ptr, req->peer == NULL ? "?" : req->peer);
     kvs_buf_fini(&word);
-    if (user != NULL || req->response.status == 503) {
+    if (is_counted && (user != NULL || req->response.status == 503)) {
         kvs_failures_take_back_visitor(&d->failures, req->peer, visitor_of(req, typed), now_ms(d));
     }
     if (user != NULL) {
@@ -402,10 +444,12 @@ static void login_done(struct kvs_work *work)
     }
     if (l->user.role != 0) {
         session_begin(d, l->req, &l->user, l->stamp, UINT64_MAX / 2);
-        login_end(d, l->req, l->user.name, &l->user);
-    } else if (l->is_known) {
+        login_end(d, l->req, l->user.name, &l->user, 1);
+    } else if (token_in(l->password).ptr != NULL) { /* so no directory ever sees one */
+        token_login(d, l->req, l->user.name, token_in(l->password), 1);
+    } else if (l->is_known || token_in(l->user.name).ptr != NULL) {
         refusal_set(l);
-        login_end(d, l->req, l->user.name, NULL);
+        login_end(d, l->req, l->user.name, NULL, 1);
     } else {
         refusal_set(l);
         guest_login(d, l->req, l->user.name, l->password);
@@ -458,6 +502,12 @@ static void login_begin(struct dashboard *d, struct kvs_request *req)
     }
     wait_ms =
         kvs_failures_add_visitor(&d->failures, req->peer, visitor_of(req, l->user.name), now_ms(d));
+    if (wait_ms > 0 && token_in(l->password).ptr != NULL) { /* tokens cannot be guessed */
+        token_login(d, req, l->user.name, token_in(l->password), 0);
+        sodium_memzero(l, sizeof *l);
+        kvs_free(d->host, &dashboard_memory, l, sizeof *l);
+        return;
+    }
     if (__atomic_fetch_add(&d->login_count, 1, __ATOMIC_RELAXED) >= LOGIN_MAX || wait_ms > 0) {
         (void)__atomic_fetch_sub(&d->login_count, 1, __ATOMIC_RELAXED);
         sodium_memzero(l, sizeof *l);
@@ -485,7 +535,7 @@ void session_serve(struct dashboard *d, struct kvs_request *req)
             login_begin(d, req);
         }
     } else if (req->verb == KVS_VERB_DELETE) {
-        (void)session_look(d, req, 1, &user);
+        session_end(d, req);
         cookie_set(d, req, "session", "", "; Max-Age=0");
         req->response.status = 204;
         answer(d, req);
@@ -493,7 +543,7 @@ void session_serve(struct dashboard *d, struct kvs_request *req)
         kvs_response_header(req, "Allow", "GET, HEAD, POST, DELETE");
         answer_problem(d, req, 405, "method_not_allowed", "/session supports GET, POST and DELETE");
     } else if (session_find(d, req, &user)) {
-        answer_user(d, req, &user);
+        serve_if_valid(d, req, &user, answer_user);
     } else {
         session_refuse(d, req);
     }

@@ -230,7 +230,7 @@ static void remove_on_leader(struct metadata *self, struct kvs_request *req)
             n->id, table, partition,
             p->replica_count == 1 ? "start a server with its id on a new disk, then " : "", table);
     } else if (rc != 0 && p->adding_count > 0) {
-        metadata_problem(self, req, 409, "not_enough_nodes", 0,
+        metadata_problem(self, req, 409, "not_enough_nodes", 1,
                          "table '%s', partition %u is being moved, and no other server is up to "
                          "take its replica: wait for that job or cancel it; see `kvsctl jobs list`",
                          table, partition);

@@ -177,13 +177,16 @@ struct counters cluster_count(const struct meta_state *s)
         for (uint32_t i = 0; i < table->spec.partitions; i++) {
             const struct meta_partition *p = &table->partitions[i];
 
+            c.moving += p->target_count > 0;
+            if (state_is_copy(table)) { /* B2 */
+                continue;
+            }
             c.offline += p->leader < 0;
             c.under_replicated += state_count_in(p, IN_ISR) < p->replica_count ||
                                   p->replica_count < table->spec.replication_factor;
             c.filling += is_filling(table, p);
             c.under_min_isr += state_count_in(p, IN_ISR) < table->spec.min_isr;
             c.refusing += p->leader < 0 || state_count_in(p, IN_ISR) < table->spec.min_isr;
-            c.moving += p->target_count > 0;
         }
     }
     return c;
@@ -263,6 +266,7 @@ static void cluster_on_view(struct metadata *self, struct kvs_request *req)
     (void)json_object_set_new(body, "suggestions", grow_suggestions(self, req->tables));
     (void)json_object_set_new(body, "configurations", configurations(self));
     (void)json_object_set_new(body, "feature_level", json_integer((json_int_t)members_level(self)));
+    (void)json_object_set_new(body, "first_level", json_integer(state_origin(s)));
     (void)json_object_set_new(body, "redis_packing",
                               json_string(databases_get_leaves(self, NULL) ? "leaves" : "blocks"));
     if (self->leading) {

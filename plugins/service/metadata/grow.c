@@ -292,7 +292,7 @@ static void suggest_replicas(json_t *list, const struct meta_state *s, const cha
 
     for (uint32_t k = 0; k < s->table_count; k++) {
         if (s->tables[k]->spec.replication_factor == 1 && s->tables[k]->restore.factor < 2 &&
-            table_is_in(s->tables[k], globs)) {
+            !state_is_copy(s->tables[k]) && table_is_in(s->tables[k], globs)) {
             first = count++ == 0 ? s->tables[k]->name : first;
         }
     }
@@ -444,7 +444,7 @@ json_t *grow_suggestions(struct metadata *self, const char *globs)
     if (s->jobs_running == 0 && json_array_size(list) == 0) {
         suggest_balance(list, s);
     }
-    restore_suggest(list, s, globs);
+    restore_suggest(list, self, globs);
     suggest_room(list, self, globs);
     suggest_pieces(list, self, globs);
     suggest_leaves(list, self, globs);

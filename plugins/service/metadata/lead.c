@@ -7,7 +7,7 @@
 
 #include "kvs/levels.h"
 #include "metadata.h"
-#include "restrictions.h"
+#include "redis_restrictions.h"
 
 #define FORWARD_TIMEOUT_MS      15000u
 #define FORWARD_LONG_TIMEOUT_MS 120000u /* for quorum changes */

@@ -143,7 +143,8 @@ static json_t *dated_view(const struct meta_table *t)
         (void)json_object_set_new(o, "altered_at", json_integer((json_int_t)t->altered_at));
     }
     if (state_is_copy(t) &&
-        json_object_update_new(o, json_pack("{s:s, s:b}", "copy_for", t->restore.name, "filling",
+        json_object_update_new(o, json_pack("{s:s, s:b, s:b}", "copy_for", t->restore.name, "alone",
+                                            (int)t->restore.is_alone, "filling",
                                             t->restore.stage == RESTORE_FILLING)) != 0) {
         json_decref(o);
         return NULL;
@@ -234,6 +235,7 @@ static json_t *head_json(const struct metadata *self, int with_secret, uint64_t 
     if (root != NULL && with_secret) {
         (void)sodium_bin2hex(secret, sizeof secret, s->secret, sizeof s->secret);
         (void)json_object_set_new(root, "cluster_secret", json_string(secret));
+        (void)json_object_set_new(root, "first_level", json_integer(state_origin(s)));
         history_save(s, root);
         if (prefixes.len > 0) {
             (void)json_object_set_new(root, "redis_prefixes",

@@ -343,6 +343,7 @@ static int metadata_init(const struct kvs_host *host, const void *conf, void **r
     self->host = host;
     self->conf = conf;
     self->started_ms = kvs_now_ms(host);
+    self->stops.started_ns = kvs_mono_ns(host);
     self->role_task.run = role_arrives;
     (void)pthread_mutex_init(&self->guide_lock, NULL);
     state_init(&self->state, host);
@@ -431,8 +432,10 @@ static void metadata_fini(void *arg)
     traffic_fini(self);
     json_decref(self->archives);
     json_decref(self->archives_heard);
+    json_decref(self->archive_wishes);
     json_decref(self->offers);
     reach_fini(self);
+    stops_fini(&self->stops);
     checkups_fini(&self->checkups);
     outages_fini(self);
     (void)pthread_mutex_destroy(&self->guide_lock);

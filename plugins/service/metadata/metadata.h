@@ -48,6 +48,7 @@
 #include "split/split.h"
 #include "status/checkups.h"
 #include "status/sideline.h"
+#include "status/stops.h"
 
 #define METADATA_HOME 0u /* all requests run on this loop */
 
@@ -217,11 +218,12 @@ struct metadata {
     uint32_t is_claimed; /* another cluster counts this server as its member */
     uint32_t raising;    /* level.raise is in progress */
     struct node_level node_levels[META_NODE_MAX]; /* by slot */
-    /* Used by archives.c: the reports by server, and when each place was last reported. */
-    json_t *archives, *archives_heard;
+    /* Used by archives.c: the reports by server, when each place was reported, and wishes. */
+    json_t *archives, *archives_heard, *archive_wishes;
     uint32_t expecting; /* archives.expect is in progress */
     uint32_t noting_archived, noting_prefixes;
     struct checkups checkups;
+    struct stops stops;
     /* Used by outages.c, in monotonic ms: when this member last knew that there was a quorum, and
      * the last long time for which it did not. */
     int64_t quorate_ms, gap_from_ms, gap_to_ms;
@@ -333,6 +335,9 @@ void metadata_wait(struct metadata *self, struct kvs_request *req, uint64_t min_
  * ownership of the command. Errors are answered here; `what` names the subject ("table 'x'"). */
 void metadata_propose(struct metadata *self, struct kvs_request *req, json_t *take_command,
                       const char *what, metadata_fn *fn);
+/* The same, but after a conflict it runs `again` on a view that shows the cause. */
+void metadata_propose_or(struct metadata *self, struct kvs_request *req, json_t *take_command,
+                         const char *what, metadata_fn *fn, metadata_fn *again);
 /* Proposes a command of this server, without a request; *busy is 1 until it is finished. Takes
  * ownership of the command. */
 void metadata_propose_own(struct metadata *self, json_t *take_command, uint32_t *busy);
@@ -551,10 +556,7 @@ uint64_t outages_recorded(const struct metadata *self, const char *subject, cons
  * ended, which the leader records in the log. */
 void outages_settle(struct metadata *self, uint64_t now_ms);
 void outages_watch(struct metadata *self); /* every member calls it regularly */
-void outages_list(void *self, struct kvs_request *req);
-void archives_list(void *self, struct kvs_request *req);
-void archives_forget(void *self, struct kvs_request *req);
-void archives_report(void *self, struct kvs_request *req);
+kvs_handler_fn outages_list, archives_list, archives_forget, archives_report, archives_wish;
 void outages_init(struct metadata *self);
 void outages_fini(struct metadata *self);
 /* map.c */
@@ -609,9 +611,9 @@ void warn_of_room(const struct meta_state *s, const struct estimate *e, const ch
 int rename_allows(struct metadata *self, struct kvs_request *req, const char *name);
 int rename_may_take(struct metadata *self, struct kvs_request *req, const struct meta_table *t,
                     const struct meta_table *former);
-/* B4. keep_as NULL: a table that has the name must be empty. */
+/* B4. keep_as NULL: a table that has the name must be empty. `again` follows another renaming. */
 void rename_copy(struct metadata *self, struct kvs_request *req, const struct meta_table *t,
-                 const char *keep_as, metadata_fn *then);
+                 const char *keep_as, metadata_fn *then, metadata_fn *again);
 kvs_handler_fn tables_rename;
 void rename_tick(struct metadata *self, uint64_t now);
 /* N1: if a renaming is running, lets the request go on with `again` later, and returns 1. */
@@ -690,7 +692,7 @@ json_t *tokens_export(const struct metadata *self);
 json_t *tokens_revoked(const struct metadata *self); /* the names of those deleted last */
 
 /* methods.c */
-#define METADATA_METHOD_COUNT 56
+#define METADATA_METHOD_COUNT 63
 extern const struct kvs_method METADATA_METHODS[METADATA_METHOD_COUNT];
 extern const struct kvs_schema METADATA_SCHEMAS[];
 

@@ -4,9 +4,13 @@
 #include "metadata.h"
 
 #define BODY_MAX (256u << 10)
+#define PLAN_MAX (4u << 20) /* a body with the sizes of partitions */
 
 #define IN_PATH(name_, help_)                                                                      \
     KVS_PATH((name_), STR, .flags = KVS_PARAM_REQUIRED, .min = 1, .max = 256, .help = (help_))
+#define TABLE(help_)                                                                               \
+    KVS_PATH("table", STR, .flags = KVS_PARAM_REQUIRED | KVS_PARAM_TABLE, .min = 1, .max = 256,    \
+             .help = (help_))
 
 /* The last parameter of every client method; metadata_complete compares it with the current
  * version. */
@@ -28,39 +32,51 @@ static const struct kvs_param NO_PARAMS[] = {MAP_VERSION};
 static const struct kvs_param LIST_PARAMS[] = {PAGE_PARAMS, MAP_VERSION};
 
 static const struct kvs_param TABLE_PARAM[] = {
-    IN_PATH("table", "name of the table"),
+    TABLE("name of the table"),
     MAP_VERSION,
 };
 
 static const struct kvs_param ALTER_PARAMS[] = {
-    IN_PATH("table", "name of the table"),
+    TABLE("name of the table"),
     KVS_QUERY("dry_run", BOOL, .fallback = "false",
               .help = "with `partitions`: only show where the new partitions would go"),
     MAP_VERSION,
 };
 
 static const struct kvs_param BEGIN_PARAMS[] = {
-    IN_PATH("table", "name that the table will have"),
+    TABLE("name that the table will have"),
     KVS_QUERY("dry_run", BOOL, .fallback = "false", .help = "check everything, change nothing"),
     MAP_VERSION,
 };
 
+static const struct kvs_param CLAIM_PARAMS[] = {
+    IN_PATH("owner", "a random name that the caller has chosen"),
+    MAP_VERSION,
+};
+
+static const struct kvs_param WISH_PARAMS[] = {
+    TABLE("name of the table"),
+    KVS_QUERY("after", UINT, .max = INT64_MAX,
+              .help = "a backup that has begun after this Unix time in ms will do; default: now"),
+    MAP_VERSION,
+};
+
 static const struct kvs_param RESTORE_PARAMS[] = {
-    IN_PATH("table", "name that the table will have"),
+    TABLE("name that the table will have"),
     KVS_PATH("restore", UINT, .flags = KVS_PARAM_REQUIRED, .min = 1, .max = UINT32_MAX,
              .help = "id of the restore"),
     MAP_VERSION,
 };
 
 static const struct kvs_param DROP_PARAMS[] = {
-    IN_PATH("table", "name of the table"),
+    TABLE("name of the table"),
     KVS_QUERY("id", UINT, .min = 1, .max = UINT32_MAX,
               .help = "only the table with this id, not a new one of the same name"),
     MAP_VERSION,
 };
 
 static const struct kvs_param PARTITIONS_PARAMS[] = {
-    IN_PATH("table", "name of the table"),
+    TABLE("name of the table"),
     KVS_QUERY("digest", BOOL, .fallback = "false",
               .help = "each replica returns a digest of its committed items; equal replicas have "
                       "equal digests; null if something was committed in the meantime"),
@@ -78,14 +94,14 @@ static const struct kvs_param TOKEN_PARAM[] = {
 };
 
 static const struct kvs_param PARTITION_PARAMS[] = {
-    IN_PATH("table", "name of the table"),
+    TABLE("name of the table"),
     KVS_PATH("partition", UINT, .flags = KVS_PARAM_REQUIRED, .min = 0,
              .max = KVS_PARTITION_COUNT_MAX, .help = "number of the partition"),
     MAP_VERSION,
 };
 
 static const struct kvs_param REASSIGN_PARAMS[] = {
-    IN_PATH("table", "name of the table"),
+    TABLE("name of the table"),
     KVS_PATH("partition", UINT, .flags = KVS_PARAM_REQUIRED, .min = 0,
              .max = KVS_PARTITION_COUNT_MAX, .help = "number of the partition"),
     MAP_VERSION,
@@ -99,6 +115,12 @@ static const struct kvs_param REMOVE_PARAMS[] = {
     KVS_QUERY("force", BOOL, .fallback = "false",
               .help = "move its replicas even if other servers then exceed their memory_limit"),
 };
+static const struct kvs_param STOP_PARAMS[] = {
+    KVS_QUERY("nodes", STR, .flags = KVS_PARAM_REQUIRED, .min = 1, .max = 8192,
+              .help = "ids of storage or metadata servers, separated by commas"),
+    MAP_VERSION,
+};
+
 static const struct kvs_param BALANCE_PARAMS[] = {
     KVS_QUERY("dry_run", BOOL, .fallback = "false", .help = "only show what would change"),
     MAP_VERSION,
@@ -156,6 +178,14 @@ static const struct kvs_answer TABLES_ANSWER[] = {
 static const struct kvs_answer BEGIN_ANSWERS[] = {
     ONE_ANSWER(201, "Restore", "the restore has begun"),
     ONE_ANSWER(200, "Restore", "the plan, or what an earlier attempt has left")};
+static const struct kvs_answer CLAIM_ANSWER[] = {
+    ONE_ANSWER(200, "Claim", "the caller has the tables")};
+static const struct kvs_answer RELEASED_ANSWER[] = {
+    KVS_ANSWER(204, NULL, NULL, METADATA_MAP_VERSION, "the claim has ended")};
+static const struct kvs_answer PLACES_ANSWER[] = {
+    ONE_ANSWER(200, "RestorePlan", "a placement for each table")};
+static const struct kvs_answer WISH_ANSWER[] = {
+    ONE_ANSWER(202, "ArchiveWish", "the backup will be taken")};
 static const struct kvs_answer RESTORE_ANSWER[] = {ONE_ANSWER(200, "Restore", "the restore")};
 static const struct kvs_answer RESTORE_ANSWERS[] = {
     ONE_ANSWER(200, "Restore", "the restore"),
@@ -191,6 +221,10 @@ static const struct kvs_answer PREFERRED_ANSWER[] = {
 static const struct kvs_answer ACCEPTED[] = {KVS_ANSWER(202, "application/json", "Job",
                                                         "Location " METADATA_MAP_VERSION,
                                                         "the job that performs the request")};
+static const struct kvs_answer STOP_ANSWER[] = {ONE_ANSWER(200, "CanStop", "yes, or why not"),
+                                                KVS_ANSWER(404, "application/problem+json",
+                                                           "Problem", METADATA_MAP_VERSION,
+                                                           "an id is unknown")};
 static const struct kvs_answer BALANCE_ANSWERS[] = {
     ONE_ANSWER(200, "Balance", "with dry_run: what would change"),
     KVS_ANSWER(202, "application/json", "Job", "Location " METADATA_MAP_VERSION,
@@ -244,27 +278,30 @@ const struct kvs_method METADATA_METHODS[] = {
         KVS_ANSWERS(ALTER_ANSWER), .body_types = "application/json application/merge-patch+json",
         .body_schema = "TablePatch", .body_size_max = BODY_MAX,
         .summary = "Change the ttl, acks, replication, partitions, limits or indexes of a table"),
-    KVS_METHOD(
-        "tables.rename", POST, "/v1/tables/{table}/rename", OPERATOR, tables_rename,
-        .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE, KVS_PARAMS(TABLE_PARAM),
-        KVS_ANSWERS(TABLE_ANSWER), .body_types = "application/json", .body_schema = "TableName",
-        .body_size_max = BODY_MAX, .summary = "Rename a table, or let it replace another one",
-        .help = "Requests to the tables wait for a moment. The token must cover all the names."),
+    KVS_METHOD("tables.rename", POST, "/v1/tables/{table}/rename", OPERATOR, tables_rename,
+               .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE | KVS_METHOD_REPLACES_TABLES,
+               KVS_PARAMS(TABLE_PARAM), KVS_ANSWERS(TABLE_ANSWER), .body_types = "application/json",
+               .body_schema = "TableName", .body_size_max = BODY_MAX,
+               .summary = "Rename a table, or let it replace another one",
+               .help =
+                   "Requests to the tables wait for a moment. The token must cover all the names."),
     KVS_METHOD("tables.drop", DELETE, "/v1/tables/{table}", OPERATOR, tables_drop,
                .flags = KVS_METHOD_WRITE, KVS_PARAMS(DROP_PARAMS), KVS_ANSWERS(DROPPED),
                .summary = "Delete a table and all its items"),
-    KVS_METHOD(
-        "restores.begin", POST, "/v1/tables/{table}/restores", OPERATOR, restores_begin,
-        .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE, KVS_PARAMS(BEGIN_PARAMS),
-        KVS_ANSWERS(BEGIN_ANSWERS), .body_types = "application/json", .body_schema = "RestoreSpec",
-        .body_size_max = BODY_MAX, .summary = "Begin to restore a table",
-        .help = "This creates an invisible copy. Write its items with `restore=ID`, and finish "
-                "the restore. POST /v1/restore does all that in one request."),
+    KVS_METHOD("restores.begin", POST, "/v1/tables/{table}/restores", OPERATOR, restores_begin,
+               .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE | KVS_METHOD_REPLACES_TABLES,
+               KVS_PARAMS(BEGIN_PARAMS), KVS_ANSWERS(BEGIN_ANSWERS),
+               .body_types = "application/json", .body_schema = "RestoreSpec",
+               .body_size_max = PLAN_MAX, .summary = "Begin to restore a table",
+               .help =
+                   "This creates an invisible copy. Write its items with `restore=ID`, and finish "
+                   "the restore. POST /v1/restore does all that in one request."),
     KVS_METHOD("restores.get", GET, "/v1/tables/{table}/restores/{restore}", OPERATOR, restores_get,
                KVS_PARAMS(RESTORE_PARAMS), KVS_ANSWERS(RESTORE_ANSWERS),
                .summary = "Get a restore, and keep it from timing out"),
     KVS_METHOD("restores.finish", POST, "/v1/tables/{table}/restores/{restore}", OPERATOR,
-               restores_finish, .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE,
+               restores_finish,
+               .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE | KVS_METHOD_REPLACES_TABLES,
                KVS_PARAMS(RESTORE_PARAMS), KVS_ANSWERS(RESTORE_ANSWER),
                .body_types = "application/json", .body_schema = "RestoreEnd",
                .body_size_max = BODY_MAX, .summary = "Give a restored copy its name",
@@ -273,6 +310,29 @@ const struct kvs_method METADATA_METHODS[] = {
     KVS_METHOD("restores.cancel", DELETE, "/v1/tables/{table}/restores/{restore}", OPERATOR,
                restores_cancel, .flags = KVS_METHOD_WRITE, KVS_PARAMS(RESTORE_PARAMS),
                KVS_ANSWERS(RESTORE_CANCELED_ANSWER), .summary = "Cancel a restore"),
+    KVS_METHOD("restores.claim", PUT, "/v1/restore-claims/{owner}", OPERATOR, restores_claim,
+               .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE | KVS_METHOD_BODY_TABLE,
+               KVS_PARAMS(CLAIM_PARAMS), KVS_ANSWERS(CLAIM_ANSWER),
+               .body_types = "application/json", .body_schema = "ClaimSpec",
+               .body_size_max = PLAN_MAX, .summary = "Keep others from restoring these tables",
+               .help = "It takes all or none. The response is 409 while another caller has one."),
+    KVS_METHOD("restores.renew", GET, "/v1/restore-claims/{owner}", OPERATOR, restores_renew,
+               .flags = KVS_METHOD_BODY_TABLE, KVS_PARAMS(CLAIM_PARAMS), KVS_ANSWERS(CLAIM_ANSWER),
+               .summary = "Keep a claim and its copies from timing out"),
+    KVS_METHOD("restores.release", DELETE, "/v1/restore-claims/{owner}", OPERATOR, restores_release,
+               .flags = KVS_METHOD_WRITE | KVS_METHOD_BODY_TABLE, KVS_PARAMS(CLAIM_PARAMS),
+               KVS_ANSWERS(RELEASED_ANSWER), .summary = "End a claim"),
+    KVS_METHOD("restores.plan", POST, "/v1/restore-plans", OPERATOR, restores_plan,
+               .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_BODY_TABLE, KVS_PARAMS(NO_PARAMS),
+               KVS_ANSWERS(PLACES_ANSWER), .body_types = "application/json",
+               .body_schema = "RestorePlanSpec", .body_size_max = PLAN_MAX,
+               .summary = "Find servers for several tables that are to be restored"),
+    KVS_METHOD(
+        "tables.archive", POST, "/v1/tables/{table}/archive", OPERATOR, archives_wish,
+        .flags = KVS_METHOD_WRITE, KVS_PARAMS(WISH_PARAMS), KVS_ANSWERS(WISH_ANSWER),
+        .summary = "Ask the archive for a new backup of a table",
+        .help =
+            "Repeat it with `after` until GET /v1/cluster/archives has a later `backup_began_at`."),
     KVS_METHOD("tables.partitions", GET, "/v1/tables/{table}/partitions", VIEWER, tables_partitions,
                KVS_PARAMS(PARTITIONS_PARAMS), KVS_ANSWERS(PARTITIONS_ANSWER),
                .summary = "List the partitions of a table, their leaders and replicas"),
@@ -283,6 +343,13 @@ const struct kvs_method METADATA_METHODS[] = {
     KVS_METHOD("cluster.get", GET, "/v1/cluster", VIEWER, cluster_get, KVS_PARAMS(NO_PARAMS),
                KVS_ANSWERS(CLUSTER_ANSWER),
                .summary = "Get the health of the cluster, with reasons and counters"),
+    KVS_METHOD("cluster.can_stop", GET, "/v1/cluster/can-stop", VIEWER, cluster_can_stop,
+               KVS_PARAMS(STOP_PARAMS), KVS_ANSWERS(STOP_ANSWER),
+               .summary = "Check whether the cluster can do without these servers"),
+    KVS_METHOD("cluster.announce_stop", POST, "/v1/cluster/can-stop", VIEWER, cluster_can_stop,
+               .flags = KVS_METHOD_WRITE, KVS_PARAMS(STOP_PARAMS), KVS_ANSWERS(STOP_ANSWER),
+               .summary = "Check whether servers can stop and, if so, count them as stopping for a "
+                          "minute, or until they have restarted"),
     KVS_METHOD("cluster.balance", POST, "/v1/cluster/balance", OPERATOR, cluster_balance,
                .flags = KVS_METHOD_WRITE, KVS_PARAMS(BALANCE_PARAMS), KVS_ANSWERS(BALANCE_ANSWERS),
                .summary = "Spread replicas over the zones, and even out memory and leaders"),
@@ -418,8 +485,8 @@ const struct kvs_method METADATA_METHODS[] = {
     KVS_METHOD("tokens.list", GET, "/v1/tokens", ADMIN, tokens_list, KVS_PARAMS(NO_PARAMS),
                KVS_ANSWERS(TOKENS_ANSWER), .summary = "List the API tokens of the cluster"),
     KVS_METHOD("tokens.create", POST, "/v1/tokens", ADMIN, tokens_create,
-               .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE, KVS_PARAMS(NO_PARAMS),
-               KVS_ANSWERS(TOKEN_CREATED), .body_types = "application/json",
+               .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE | KVS_METHOD_MAKES_CREDENTIALS,
+               KVS_PARAMS(NO_PARAMS), KVS_ANSWERS(TOKEN_CREATED), .body_types = "application/json",
                .body_schema = "TokenSpec", .body_size_max = BODY_MAX,
                .summary = "Create an API token for all servers of the cluster"),
     KVS_METHOD("tokens.change", PATCH, "/v1/tokens/{name}", ADMIN, tokens_change,

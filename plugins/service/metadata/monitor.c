@@ -343,6 +343,7 @@ static void monitor_tick(void *arg)
     if (self->view != NULL && !self->draining) {
         name_self(self, now);
         clocks_tick(self, now);
+        checkups_remember(self, &self->view->state);
     }
     if (!self->leading || self->view == NULL || self->draining) {
         self->monitor_ns = 0;

@@ -19,7 +19,7 @@ struct op {
     char *entry;       /* allocated by jansson */
     uint64_t begun_ns; /* when it was submitted */
     uint64_t term;
-    metadata_fn *fn;
+    metadata_fn *fn, *again;
 };
 
 void metadata_failed(struct metadata *self, struct kvs_request *req, int rc)
@@ -53,6 +53,7 @@ static const char *limit_of(const struct kvs_request *req)
 {
     static const char *const LIMITS[][2] = {
         {"tables.create", "the cluster has reached its limit; see GET /v1/configuration"},
+        {"restores.claim", "too many tables are being restored: wait for those"},
         {"tokens.create", "the tokens of the cluster fill their 64 KiB: delete some"},
         {"nodes.register", "a cluster has at most 1,024 storage servers: remove some"},
         {"quorum.endpoints", "the cluster knows too many metadata servers: remove some"},
@@ -148,6 +149,9 @@ static void op_done(struct kvs_proposal *p, int rc)
     }
     if (rc != 0) {
         metadata_failed(self, req, rc);
+    } else if (code == KVS_ECONFLICT && op->again != NULL) {
+        kvs_effect_none(req);
+        metadata_wait(self, req, version, VIEW_WAIT_MS, op->again, op->again);
     } else if (code != 0) {
         propose_rejected(self, req, code, op->what);
     } else {
@@ -226,6 +230,12 @@ static int all_know(struct metadata *self, struct kvs_request *req, const json_t
 void metadata_propose(struct metadata *self, struct kvs_request *req, json_t *take_command,
                       const char *what, metadata_fn *fn)
 {
+    metadata_propose_or(self, req, take_command, what, fn, NULL);
+}
+
+void metadata_propose_or(struct metadata *self, struct kvs_request *req, json_t *take_command,
+                         const char *what, metadata_fn *fn, metadata_fn *again)
+{
     struct op *op = kvs_arena_xcalloc(&req->arena, sizeof *op);
     int rc;
 
@@ -242,6 +252,7 @@ void metadata_propose(struct metadata *self, struct kvs_request *req, json_t *ta
     op->req = req;
     op->what = what;
     op->fn = fn;
+    op->again = again;
     rc = op_submit(op, take_command);
     if (rc != 0) {
         metadata_failed(self, req, rc);

@@ -18,6 +18,7 @@
 #define FIRST_EPOCH                                                                                \
     "first_epoch?: integer 1..4000000000 (for restores: new versions have at least this epoch, "   \
     "and follow all that any cluster has issued so far)"
+#define SIZES "[[integer]] (For each partition, its items and the bytes of their keys and values.)"
 #define ROOTS "roots?: integer 1.. (for restores: it counts as split from so many partitions)"
 #define FLOWS                                                                                      \
     "memory_bytes?: integer, lag?: integer, reads_per_second?: integer, writes_per_second?: "      \
@@ -81,15 +82,29 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "once?: boolean (The source is never used for another restore.), timeout_ms?: integer "
      "1000..3600000 (The copy is deleted if nobody gets the restore for so "
      "long. Default: 120000.), "
+     "owner?: string (Of a claim.), digest?: string (A verified copy is returned only if its "
+     "record has the same.), sizes?: " SIZES ", placement?: [[integer]] (From a plan.), "
      "planned_tables?: integer (How many tables the dry runs before would add.), "
      "planned?: [Portion] (The `servers` of the dry run for the table before.), lenient?: boolean "
      "(A dry run beside existing tables only warns of items and of room.)}"},
     {"RestoreEnd", "{keep_as?: string ..64 (The name that a table gets if it has the wanted one. "
                    "Without it, that table must be empty.), hold?: boolean (Only mark the copy as "
-                   "verified.), more?: boolean (Other restores of its source follow.)}"},
+                   "verified.), more?: boolean (Other restores of its source follow.), owner?: "
+                   "string, record?: RestoreRecord}"},
+    {"RestoreRecord", "{digest: string ..32 (Chosen by the caller; equal for equal contents.), "
+                      "items?: integer, as_of?: integer, backup_at?: integer, changes?: integer, "
+                      "left_out?: integer (Tables that the command could not read.)}"},
+    {"ClaimSpec",
+     "{tables: [{name: string}], by?: string ..200 (What others are told about the caller.)}"},
+    {"Claim", "{lapses_in_ms: integer}"},
+    {"RestorePlanSpec", "{tables: [{name: string, replication_factor: integer 1..9, index_count?: "
+                        "integer, sizes: " SIZES "}]}"},
+    {"RestorePlan", "{placements: [[[integer]]], fits: boolean (With room to spare.)}"},
+    {"ArchiveWish", "{after: integer}"},
     {"Restore",
      "{id: integer (0 in a dry run.), state: 'planned'|'filling'|'verified'|'done', job?: integer, "
      "table: Table, keep_as?: string (The name for the table that is replaced.), "
+     "record?: RestoreRecord, supersedes?: integer (A restore whose copy this would delete.), "
      "exists?: boolean (A table has the name.), occupied?: boolean (With lenient: that table "
      "cannot take the items.), memory_bytes?: integer (Of all replicas.), servers?: [Portion] "
      "(With those that were planned.), warnings?: [string]}"},
@@ -143,6 +158,8 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "(Of the table when the job is done.), waits_for?: {node: string, cause: "
      "'lost'|'disk_full'|'memory', bytes?: integer (Memory that is missing.)} (A server that "
      "cannot take its new replicas.)}"},
+    {"CanStop", "{can_stop: boolean, reasons: [{code: string, subject: string, text: string}], "
+                "warnings: [{code: string, subject: string, text: string}]}"},
     {"Balance", "{partitions: integer (How many would change.), copies: integer (Replicas that "
                 "would be copied.), bytes?: integer (Their size.), nodes: [{id: string, holds: "
                 "integer, holds_after: integer, "
@@ -183,8 +200,9 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "version?: string, jobs_running?: "
      "integer, feature_level?: integer (The level that all servers support; it rises when "
      "the last one is upgraded, and never falls.), feature_level_held_by?: [string] (The servers "
-     "that are not upgraded yet, or down.), redis_packing?: string (The packing of new Redis "
-     "databases.), configurations?: {*: [string]} (Versions of the config server's "
+     "that are not upgraded yet, or down.), first_level?: integer (The level with which the "
+     "cluster began; some defaults depend on it.), redis_packing?: string (The packing of new "
+     "Redis databases.), configurations?: {*: [string]} (Versions of the config server's "
      "configuration in effect, each with the servers that use it.), nodes?: {*: integer}, tables?: "
      "{*: integer}, partitions?: {*: integer}}"},
     {"Events",
@@ -197,7 +215,11 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "(Its size when it was "
      "last measured.), error?: string (Why the last attempt "
      "failed.), tables: [{name: string, from?: integer (Missing until the first backup is "
-     "complete.), until?: integer, backup_at?: integer}]}]}"},
+     "complete.), until?: integer, backup_at?: integer, failing?: boolean, backup_began_at?: "
+     "integer, verified_at?: "
+     "integer (Since then, all files of the latest moment were read back.), restore_bytes?: "
+     "integer (Their size.)}], incomplete?: boolean (After a gap or damage, a table has no new "
+     "backup yet.)}]}"},
     {"Outages",
      "{outages: [{code: string (As in the reasons of GET /v1/cluster.), subject: string, began_at: "
      "integer, ended_at: integer, partitions?: integer (The number of partitions that refused "

@@ -30,7 +30,7 @@
 #include <stdio.h>
 
 #include "metadata.h"
-#include "restrictions.h"
+#include "redis_restrictions.h"
 
 #define TOKEN_PREFIX   "kvs_"
 #define TOKEN_BYTES    32u
@@ -450,12 +450,13 @@ static void delete_on_view(struct metadata *self, struct kvs_request *req)
 }
 
 /* Whether the request was sent with the token that it names. req->caller is "TOKEN" or
- * "TOKEN/USER", but only "USER" if the request comes from this process. */
-static int is_callers(const struct kvs_request *req)
+ * "TOKEN/USER", but only "USER" if the request comes from this process without a token. */
+static int is_callers(struct kvs_request *req)
 {
     struct kvs_slice name = kvs_arg(req, ARG_NAME);
 
-    return req->caller != NULL && strcmp(req->transport, "local") != 0 &&
+    return req->caller != NULL &&
+           (strcmp(req->transport, "local") != 0 || req->header(req, "KVS-As-Client", 0).len > 0) &&
            strncmp(req->caller, name.ptr, name.len) == 0 &&
            (req->caller[name.len] == '\0' || req->caller[name.len] == '/');
 }

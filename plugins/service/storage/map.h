@@ -92,6 +92,7 @@ struct table {
     uint32_t freeze;          /* S4: the leader epoch with which it was frozen; or 0 */
     uint32_t parent_id;       /* not 0: it is the successor of that table, and has no name yet */
     uint32_t is_filling;      /* B2: a copy that is not verified yet */
+    uint32_t is_alone;        /* B3: a copy that need not leave room */
     uint32_t is_guarded;      /* see table_is_guarded */
     uint32_t is_of_redis;     /* see restrictions_cover */
     uint32_t min_isr;

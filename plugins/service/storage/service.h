@@ -229,14 +229,13 @@ struct storage {
     _Atomic uint32_t backups;      /* backups in progress, counted per partition */
     _Atomic uint64_t backup_bytes; /* of the lines that they hold */
     struct account account;
-    _Atomic uint32_t part_count;               /* the sum of those of the loops */
-    _Atomic uint64_t evictions_stall_until_ns; /* see evictions_stall */
-    _Atomic uint64_t full_at_ns;               /* see partition_conf */
-    _Atomic uint64_t stored_at_ns;             /* see partition_conf */
-    int journal_was_full;                      /* at the last upkeep of loop 0 */
-    _Atomic int64_t gets_room;                 /* what is left of GETS_SIZE_MAX */
-    _Atomic uint32_t waiting[3]; /* requests that wait for a change, by kind; see api/wait.c */
-    _Atomic uint64_t pieces;     /* bytes of changes being sent in streaming responses */
+    _Atomic uint32_t part_count;   /* the sum of those of the loops */
+    _Atomic uint64_t full_at_ns;   /* see partition_conf */
+    _Atomic uint64_t stored_at_ns; /* see partition_conf */
+    int journal_was_full;          /* at the last upkeep of loop 0 */
+    _Atomic int64_t gets_room;     /* what is left of GETS_SIZE_MAX */
+    _Atomic uint32_t waiting[3];   /* requests that wait for a change, by kind; see api/wait.c */
+    _Atomic uint64_t pieces;       /* bytes of changes being sent in streaming responses */
     struct sums sums[STORAGE_LOOP_MAX];
     struct kvs_metric_ref *metrics[STORAGE_METRIC_COUNT];
     uint8_t secret[CLUSTER_SECRET_LEN]; /* set before the first map is published */
@@ -253,6 +252,7 @@ struct storage {
     _Atomic uint32_t is_stopping;         /* a shutdown has begun */
     _Atomic uint32_t is_ahead;            /* R23: this process has found the metadata to be older */
     _Atomic(const char *) out_of_contact; /* why it cannot serve (contact.c), or NULL */
+    uint32_t *refilling;                  /* the tables that refill.c awaits; ends with 0 */
     uint32_t has_crashed;                 /* R8: what was not synced may be lost; set by recovery */
     uint32_t tried_count;                 /* length of `tried`; set by recovery */
     char disk[20];                        /* id of the data directory, set by recovery */

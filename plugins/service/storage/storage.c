@@ -20,7 +20,7 @@ const struct kvs_mem_tag storage_service = {"storage.service"};
 #define AT(field) offsetof(struct storage_conf, field)
 
 static const struct kvs_opt options[] = {
-    {"metadata", KVS_OPT_LIST, 0, NULL, 0, 0, AT(metadata), NULL,
+    {"metadata", KVS_OPT_LIST, KVS_OPT_PEERS, NULL, 0, 0, AT(metadata), NULL,
      "Addresses of the metadata servers; empty: the metadata service of this process."},
     {"replication.transport", KVS_OPT_STR, 0, NULL, 0, 32, AT(replication_transport), NULL,
      "Transport plugin for replication and forwarded requests between storage servers: rest or "
@@ -159,13 +159,14 @@ static int transport_choose(struct storage *s, struct kvs_error *err)
         name = rc == 0 ? "grpc" : "rest";
     }
     s->peer_scheme = strcmp(name, "rest") == 0 ? "http" : name;
-    if (s->conf->metadata.count == 0) {
-        return 0;
-    }
     rc = s->host->find(s->host->ctx, KVS_KIND_TRANSPORT, name, &ops, &unused, err);
     transport = ops;
     if (rc == 0 && (!KVS_HAS(transport, call) || transport->call == NULL)) {
         rc = kvs_err(err, KVS_ENOTSUP, "this transport cannot call other servers");
+    }
+    if (rc != 0 && s->conf->metadata.count == 0) {
+        s->peer_scheme = "http"; /* the review has warned of it */
+        return 0;
     }
     return rc == 0 ? 0 : kvs_err_wrap(err, "replication.transport '%s'", name);
 }
@@ -376,4 +377,4 @@ KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .caps = KVS_CAP_ANY_THREAD, .name = "storag
            .version = "1.0.0", .summary = "tables in memory: items, lists, indexes, batches",
            .opts = options, .conf_size = sizeof(struct storage_conf), .needs = needs, .ops = &ops,
            .init = storage_init, .start = storage_start, .stop = storage_stop, .fini = storage_fini,
-           .reload = storage_reload, .rekey = map_file_rekey);
+           .reload = storage_reload, .rekey = map_file_rekey, .review = review_settings);

@@ -2,10 +2,10 @@
  *
  * What each loop does for its partitions between requests; see upkeep.h. */
 #include "upkeep.h"
-#include "engine/space/loose.h"
 
 #include "api/api.h"
 #include "space/clean.h"
+#include "transaction.h"
 
 /* A full disk is reported for this long, unless a write succeeds. */
 #define FULL_TOLD_NS UINT64_C(60000000000)
@@ -182,7 +182,7 @@ static void note_loose(struct totals *sum, const struct table *t, const struct p
     uint64_t kib = sum->last_loose >> 32 == t->id ? sum->last_loose & UINT32_MAX : 0;
 
     if ((part->role == ROLE_LEADER || part->role == ROLE_ALONE) && part_is_kept_up(part)) {
-        kib += partition_loose_bytes(part->partition) >> 10;
+        kib += partition_packable_bytes(part->partition) >> 10;
         sum->last_loose = (uint64_t)t->id << 32 | (kib < UINT32_MAX ? kib : UINT32_MAX);
         sum->loose = kib > (sum->loose & UINT32_MAX) ? sum->last_loose : sum->loose;
     }

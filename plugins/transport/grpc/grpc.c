@@ -17,7 +17,7 @@ const struct kvs_mem_tag grpc_memory = {"transport.grpc"};
 #define AT(field) offsetof(struct grpc_conf, field)
 
 static const struct kvs_opt options[] = {
-    {"listen", KVS_OPT_LIST, 0, NULL, 0, 0, AT(listen), NULL,
+    {"listen", KVS_OPT_LIST, KVS_OPT_LISTENS, NULL, 0, 0, AT(listen), NULL,
      "Addresses, host:port. The host * means all IPv4 and IPv6 addresses; port 0 selects a free "
      "one. Default 127.0.0.1:9300."},
     {"advertise", KVS_OPT_LIST, 0, NULL, 0, 0, AT(advertise), NULL,
@@ -75,6 +75,7 @@ static void on_accept(void *arg, uint32_t loop, int fd, const char *peer)
 
     if (atomic_load_explicit(&grpc->link_count, memory_order_relaxed) >=
         (uint64_t)grpc->conf->connections_max) {
+        kvs_refused_at_limit(&grpc->refusals, grpc->host, "grpc");
         (void)close(fd);
         return;
     }
@@ -144,6 +145,8 @@ static uint32_t open_count(void *self)
 }
 
 /* ---- the plugin ------------------------------------------------------------------------------ */
+
+static const char *const DEFAULT_ADDRESS = "127.0.0.1:9300";
 
 static int grpc_check(const void *conf_, struct kvs_error *err)
 {
@@ -220,6 +223,7 @@ static int grpc_init(const struct kvs_host *host, const void *conf, void **ret_s
     grpc->conf = conf;
     grpc->connections = host->metric(host->ctx, &CONNECTIONS, "");
     hubs_new(grpc);
+    kvs_tls_remember(host, &grpc->conf->tls, &grpc->conf->advertise);
     grpc->listeners = kvs_listeners_new(host, &grpc->conf->listen, &grpc->conf->advertise);
     if (grpc->conf->tls.certificate[0] != '\0' || grpc->conf->tls.peer_ca[0] != '\0') {
         kvs_tls_store_init(&grpc->tls, host, "grpc", &grpc->conf->tls);
@@ -276,7 +280,7 @@ static int grpc_start(void *self, struct kvs_error *err)
         host->run_on(host->ctx, i, start_on_loop, grpc->hubs[i]);
     }
     if (rc == 0 && grpc->conf->listen.count == 0) {
-        rc = start_address(grpc, "127.0.0.1:9300", err);
+        rc = start_address(grpc, DEFAULT_ADDRESS, err);
     }
     for (uint64_t i = 0; i < grpc->conf->listen.count && rc == 0; i++) {
         rc = start_address(grpc, grpc->conf->listen.items[i], err);
@@ -357,9 +361,25 @@ static const struct kvs_transport_ops ops = {
     .call_cancel = grpc_call_cancel,
 };
 
+static void grpc_review(const void *conf, const struct kvs_review *r)
+{
+    const struct grpc_conf *c = conf;
+    const struct kvs_str_list listen =
+        c->listen.count > 0 ? c->listen : (struct kvs_str_list){&DEFAULT_ADDRESS, 1};
+    /* Servers that cannot reach each other over gRPC fall back on HTTP. */
+    uint32_t verdict = r->plugin(r->ctx, KVS_KIND_TRANSPORT, "rest") != NULL ? KVS_VERDICT_DOUBTFUL
+                                                                             : KVS_VERDICT_APART;
+
+    kvs_listen_review(r, &listen);
+    if (r->recall(r->ctx, KVS_FACT_PEERS)[0] != '\0') {
+        kvs_reach_review(r, verdict, &listen, c->advertise.count > 0 ? c->advertise.items[0] : "");
+        kvs_tls_review(r, verdict, &c->tls, &c->advertise);
+    }
+}
+
 KVS_PLUGIN(.kind = KVS_KIND_TRANSPORT, .caps = KVS_CAP_ANY_THREAD | KVS_TRANSPORT_CAP_CALL,
            .name = "grpc", .version = "1.0.0",
            .summary = "gRPC over HTTP/2, by nghttp2 and protobuf-c", .opts = options,
            .conf_size = sizeof(struct grpc_conf), .ops = &ops, .check = grpc_check,
-           .init = grpc_init, .start = grpc_start, .stop = grpc_stop, .fini = grpc_fini,
-           .reload = grpc_reload);
+           .review = grpc_review, .init = grpc_init, .start = grpc_start, .stop = grpc_stop,
+           .fini = grpc_fini, .reload = grpc_reload);

@@ -33,6 +33,7 @@
 #include "kvs/support.h"
 #include "kvs/tls.h"
 #include "kvs/transport.h"
+#include "refusals.h"
 
 /* The grpc-message of a stream that a shutdown ends between two calls. Other servers rely on it. */
 #define STOPPING_TEXT "this server is stopping: try another server"
@@ -220,6 +221,7 @@ struct link {
     uint64_t heard_ns;              /* when the last bytes arrived */
     uint64_t unheard;               /* number of bytes sent since then */
     uint64_t used_ns;               /* when it was used last, to the precision of hub_sweep */
+    uint64_t leaves_ns;             /* see kvs_descriptor_lent_until */
     uint64_t pinged_ns;             /* when the current PING was sent; 0: there is none */
     char peer[96];                  /* host:port */
     char endpoint[128];             /* client side: grpc://host:port or grpcs://host:port */
@@ -280,6 +282,7 @@ struct grpc {
     uint32_t hub_count;
     struct hub *hubs[HUB_MAX];
     struct kvs_listeners *listeners;
+    struct kvs_refusals refusals;
     struct kvs_tls_store tls; /* its `files` are NULL without certificates and CAs */
     nghttp2_session_callbacks *server_callbacks, *client_callbacks;
     nghttp2_option *option;

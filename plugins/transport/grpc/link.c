@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 #include "grpc_private.h"
+#include "reserve.h"
 
 #define READS_PER_EVENT  16u
 #define WRITES_PER_ROUND 16u
@@ -116,6 +117,21 @@ static void link_count(struct hub *hub, int more)
     host->metric_add(host->ctx, hub->grpc->connections, more);
 }
 
+static void borrower_dismiss(struct hub *hub)
+{
+    struct link *oldest = NULL;
+    uint64_t count = 0;
+
+    for (struct link *l = LIST_FIRST(&hub->links); l != NULL; l = LIST_NEXT(l, others)) {
+        oldest = l->leaves_ns != UINT64_MAX && !l->greeted && l->state != LINK_DEAD ? l : oldest;
+        count += oldest == l;
+    }
+    if (oldest != NULL && count >= kvs_borrowers_max(hub->grpc->host->loop_count)) {
+        kvs_refused_for_reserve(&hub->grpc->refusals, hub->grpc->host);
+        link_close(oldest, "its descriptor is reserved for other servers");
+    }
+}
+
 struct link *link_new(struct hub *hub, int fd, int is_client, const char *peer)
 {
     const struct kvs_host *host = hub->grpc->host;
@@ -125,10 +141,14 @@ struct link *link_new(struct hub *hub, int fd, int is_client, const char *peer)
     if (fd >= 0) {
         (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     }
+    if (!is_client && kvs_descriptor_use(fd) != KVS_FOR_CLIENTS) {
+        borrower_dismiss(hub);
+    }
     l->hub = hub;
     l->fd = fd;
     l->is_client = is_client != 0;
     l->since_ns = l->heard_ns = l->used_ns = kvs_mono_ns(host);
+    l->leaves_ns = is_client ? UINT64_MAX : kvs_descriptor_lent_until(fd, l->since_ns);
     (void)snprintf(l->peer, sizeof l->peer, "%s", peer);
     LIST_INSERT_HEAD(&hub->links, l, others);
     link_count(hub, 1);
@@ -602,6 +622,9 @@ void hub_sweep(struct hub *hub)
             if (age > LINGER_NS) {
                 link_close(l, "the other side did not close the connection in time");
             }
+        } else if (now > l->leaves_ns) {
+            kvs_refused_for_reserve(&hub->grpc->refusals, hub->grpc->host);
+            link_close(l, "its descriptor is reserved for other servers");
         } else if (l->is_client && !l->greeted) {
             if (age > conf->connect_timeout_ms * 1000000u) {
                 link_close(l, "the connection was not set up in time");

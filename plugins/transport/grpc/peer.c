@@ -45,6 +45,7 @@ void peer_serve(struct stream *st)
         return;
     }
     st->req.access = KVS_ACCESS_PEER;
+    st->link->leaves_ns = UINT64_MAX;
     st->req.forwarded = (p->flags & KVS_CALL_FORWARDED) != 0;
     st->begun = 0;
     stream_request(st, kvs_arena_xstrdup(&st->req.arena, p->method), peer_param, p->body,

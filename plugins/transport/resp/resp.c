@@ -3,6 +3,7 @@
  * transport-resp: the plugin and its listeners; see README.md. */
 #include <unistd.h>
 
+#include "reserve.h"
 #include "session/session.h"
 
 #define ID_STARTS 1000u
@@ -21,14 +22,14 @@ const char *const REDIS_VERSIONS[] = {REDIS_VERSION, "7.2.0", "7.4.0", NULL};
 static const char *const DURABILITIES[] = {"always", "interval", NULL};
 
 static const struct kvs_opt options[] = {
-    {"listen", KVS_OPT_LIST, 0, NULL, 0, 0, AT(listen), NULL,
+    {"listen", KVS_OPT_LIST, KVS_OPT_LISTENS, NULL, 0, 0, AT(listen), NULL,
      "Addresses, host:port. The host * means all IPv4 and IPv6 addresses; port 0 selects a free "
      "one. Default 127.0.0.1:6379."},
     {"advertise", KVS_OPT_LIST, 0, NULL, 0, 0, AT(advertise), NULL,
      "URL at which clients reach this server, such as redis://kvs.example.org:6379. Only clients "
      "in "
      "cluster mode need it. Default: the address at which their connection arrived."},
-    {"table_prefix", KVS_OPT_STR, 0, "redis-", 1, 48, AT(table_prefix), NULL,
+    {"table_prefix", KVS_OPT_STR, KVS_OPT_SHARED, "redis-", 1, 48, AT(table_prefix), NULL,
      "Database 3 is the table with this prefix and 3; the channels use the prefix and `channels`."},
     {"tables.durability", KVS_OPT_ENUM, 0, "always", 0, 0, AT(syncs_later), DURABILITIES,
      "For the tables that are created on first use. interval: like appendfsync everysec."},
@@ -72,13 +73,26 @@ static const struct kvs_opt options[] = {
 
 /* ---- one loop -------------------------------------------------------------------------------- */
 
+static int has_place(struct resp *r, int fd)
+{
+    if (atomic_load_explicit(&r->conn_count, memory_order_relaxed) >=
+        (uint64_t)r->conf->connections_max) {
+        kvs_refused_at_limit(&r->refusals, r->host, "resp");
+        return 0;
+    }
+    if (kvs_descriptor_use(fd) != KVS_FOR_CLIENTS) {
+        kvs_refused_for_reserve(&r->refusals, r->host);
+        return 0;
+    }
+    return 1;
+}
+
 static void on_accept(void *arg, uint32_t loop, int fd, const char *peer)
 {
     struct resp *r = arg;
     struct hub *hub = r->hubs[loop];
 
-    if (atomic_load_explicit(&r->conn_count, memory_order_relaxed) >=
-        (uint64_t)r->conf->connections_max) {
+    if (!has_place(r, fd)) {
         (void)send(fd, TOO_MANY, r->tls.files == NULL ? sizeof TOO_MANY - 1 : 0, MSG_NOSIGNAL);
         (void)close(fd);
         counter_add(&hub->stats.totals[TOTAL_REJECTED], 1);
@@ -142,6 +156,8 @@ static struct kvs_tls_files files_of(const struct resp_conf *conf)
     files.peer_ca = ""; /* it calls no other servers */
     return files;
 }
+
+static const char *const DEFAULT_ADDRESS = "127.0.0.1:6379";
 
 static int resp_check(const void *conf_, struct kvs_error *err)
 {
@@ -296,7 +312,7 @@ static void resp_stop(void *self)
 static int resp_start(void *self, struct kvs_error *err)
 {
     struct resp *r = self;
-    int rc = r->conf->listen.count == 0 ? start_address(r, "127.0.0.1:6379", err) : 0;
+    int rc = r->conf->listen.count == 0 ? start_address(r, DEFAULT_ADDRESS, err) : 0;
 
     for (uint32_t i = 0; i < r->hub_count; i++) {
         r->host->run_on(r->host->ctx, i, start_on_loop, r->hubs[i]);
@@ -348,9 +364,18 @@ static const struct kvs_transport_ops ops = {.size = sizeof ops,
                                              .advertised = resp_advertised,
                                              .drain = resp_drain};
 
+static void resp_review(const void *conf, const struct kvs_review *r)
+{
+    const struct resp_conf *c = conf;
+    const struct kvs_str_list listen =
+        c->listen.count > 0 ? c->listen : (struct kvs_str_list){&DEFAULT_ADDRESS, 1};
+
+    kvs_listen_review(r, &listen);
+}
+
 KVS_PLUGIN(.kind = KVS_KIND_TRANSPORT, .caps = KVS_CAP_ANY_THREAD, .name = "resp",
            .version = "1.0.0",
            .summary = "the protocol of Redis; storage servers also need procedure-redis",
            .opts = options, .conf_size = sizeof(struct resp_conf), .ops = &ops, .check = resp_check,
-           .init = resp_init, .start = resp_start, .stop = resp_stop, .fini = resp_fini,
-           .reload = resp_reload);
+           .review = resp_review, .init = resp_init, .start = resp_start, .stop = resp_stop,
+           .fini = resp_fini, .reload = resp_reload);

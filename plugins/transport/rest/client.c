@@ -401,6 +401,20 @@ static int set_knock(struct outcall *o)
     return 0;
 }
 
+/* A call for a client must not take a reserved descriptor. */
+static curl_socket_t on_socket(void *is_for_client, curlsocktype purpose, struct curl_sockaddr *to)
+{
+    int fd = socket(to->family, to->socktype | SOCK_CLOEXEC, to->protocol);
+
+    (void)purpose;
+    if (fd >= 0 && is_for_client != NULL && kvs_descriptor_use(fd) != KVS_FOR_CLIENTS) {
+        (void)close(fd);
+        errno = EMFILE;
+        return CURL_SOCKET_BAD;
+    }
+    return fd;
+}
+
 static int set_request(struct outcall *o)
 {
     const struct kvs_call *call = o->call;
@@ -426,6 +440,8 @@ static int set_request(struct outcall *o)
     SET(o, CURLOPT_HEADERFUNCTION, on_header);
     SET(o, CURLOPT_HEADERDATA, o);
     SET(o, CURLOPT_PRIVATE, o);
+    SET(o, CURLOPT_OPENSOCKETFUNCTION, on_socket);
+    SET(o, CURLOPT_OPENSOCKETDATA, plain || (call->flags & KVS_CALL_FORWARDED) != 0 ? o : NULL);
     SET(o, CURLOPT_CLOSESOCKETFUNCTION, multi_close_socket);
     SET(o, CURLOPT_CLOSESOCKETDATA, &o->client->multi);
     SET(o, CURLOPT_NOSIGNAL, 1L);

@@ -291,6 +291,7 @@ static void exchange_route(struct exchange *x, const char *method, const char *f
     }
     x->req.pieces = !x->peer;
     if (x->peer) {
+        x->connection->leaves_ns = UINT64_MAX;
         x->req.body_size_max = PEER_BODY_SIZE_MAX;
     } else if (in_pieces(x)) {
         x->req.body_size_max = UINT64_MAX;

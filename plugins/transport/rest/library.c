@@ -105,6 +105,7 @@ int library_run(struct server *s)
         (void)MHD_run(s->daemon);
         refusal_worded_by(NULL);
         exchange_suspend_queued(s);
+        handshakes_suspend(s);
         if (s->settling > 0) {
             s->settling--;
             s->progress = 1;
@@ -185,7 +186,8 @@ int library_take_socket(const struct connection *c)
 {
     int fd = is_tested(c->server) ? fcntl(c->fd, F_DUPFD_CLOEXEC, 0) : -1;
 
-    if (fd >= 0 && dup3(c->server->stand_in, c->fd, O_CLOEXEC) < 0) {
+    if (fd >= 0 && (kvs_descriptor_use(fd) != KVS_FOR_CLIENTS ||
+                    dup3(c->server->stand_in, c->fd, O_CLOEXEC) < 0)) {
         (void)close(fd);
         return -1;
     }

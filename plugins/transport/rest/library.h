@@ -10,6 +10,7 @@
  *   a short wait          in place                            suspended
  *   a long poll           parked (park.c)                     suspended, which needs 9 KiB
  *   suspending            after the run of the daemon         in the callback
+ *   a silent handshake    suspended (handshake.c)             left to the library
  *   resuming              a counted number of runs follows    the library wakes the loop
  *   query parameters      are hidden from the library         use the connection's memory
  *

@@ -17,7 +17,7 @@ const struct kvs_mem_tag rest_memory = {"transport.rest"};
 static const char *const TLS_VERSIONS[] = {"auto", "1.0", "1.2", NULL};
 
 static const struct kvs_opt options[] = {
-    {"listen", KVS_OPT_LIST, 0, NULL, 0, 0, AT(listen), NULL,
+    {"listen", KVS_OPT_LIST, KVS_OPT_LISTENS, NULL, 0, 0, AT(listen), NULL,
      "Addresses, host:port. The host * means all IPv4 and IPv6 addresses; port 0 selects a free "
      "one. Default 127.0.0.1:9200. An address followed by /dashboard serves only the web pages of "
      "that service; one followed by /health serves only /healthz and /readyz, without TLS or "
@@ -84,6 +84,8 @@ static int split(const char *listen, char address[300], char service[32], struct
     return 0;
 }
 
+static const char *const DEFAULT_ADDRESS = "127.0.0.1:9200";
+
 static int rest_check(const void *conf, struct kvs_error *err)
 {
     const struct rest_conf *c = conf;
@@ -125,6 +127,7 @@ static int rest_init(const struct kvs_host *host, const void *conf, void **ret_s
         kvs_free(host, &rest_memory, rest, sizeof *rest);
         return rc;
     }
+    kvs_tls_remember(host, &rest->conf->tls, &rest->conf->advertise);
     rest->listeners = kvs_listeners_new(host, &rest->conf->listen, &rest->conf->advertise);
     *ret_self = rest;
     return 0;
@@ -246,7 +249,7 @@ static int rest_start(void *self, struct kvs_error *err)
     rest->names = kvs_names_new(rest->host, NULL, err);
     rc = rest->names == NULL ? KVS_ENOMEM : 0;
     if (rc == 0 && rest->conf->listen.count == 0) {
-        rc = start_address(rest, "127.0.0.1:9200", err);
+        rc = start_address(rest, DEFAULT_ADDRESS, err);
     }
     /* Those with the forms of the first release come last, so that the cluster names others. */
     for (int is_former = 0; is_former < 2; is_former++) {
@@ -359,8 +362,22 @@ static const struct kvs_transport_ops ops = {
     .call_cancel = rest_call_cancel,
 };
 
+static void rest_review(const void *conf, const struct kvs_review *r)
+{
+    const struct rest_conf *c = conf;
+    const struct kvs_str_list listen =
+        c->listen.count > 0 ? c->listen : (struct kvs_str_list){&DEFAULT_ADDRESS, 1};
+
+    kvs_listen_review(r, &listen);
+    if (r->recall(r->ctx, KVS_FACT_PEERS)[0] != '\0') {
+        kvs_reach_review(r, KVS_VERDICT_APART, &listen,
+                         c->advertise.count > 0 ? c->advertise.items[0] : "");
+        kvs_tls_review(r, KVS_VERDICT_APART, &c->tls, &c->advertise);
+    }
+}
+
 KVS_PLUGIN(.kind = KVS_KIND_TRANSPORT, .caps = KVS_CAP_ANY_THREAD | KVS_TRANSPORT_CAP_CALL,
            .name = "rest", .version = "1.0.0", .summary = "HTTP/1.1 with JSON, by libmicrohttpd",
            .opts = options, .conf_size = sizeof(struct rest_conf), .ops = &ops, .check = rest_check,
-           .init = rest_init, .start = rest_start, .stop = rest_stop, .fini = rest_fini,
-           .reload = rest_reload);
+           .review = rest_review, .init = rest_init, .start = rest_start, .stop = rest_stop,
+           .fini = rest_fini, .reload = rest_reload);

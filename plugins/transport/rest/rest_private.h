@@ -5,6 +5,7 @@
  *   rest.c      options, life cycle
  *   server.c    a libmicrohttpd daemon on its event loop
  *   lobby.c     new connections, until the daemon gets them
+ *   handshake.c keeps silent TLS handshakes out of the daemon's runs
  *   exchange.c  a request: target, body, dispatch, suspending and resuming
  *   state.c     the transitions of its states
  *   body.c      the body of a request, and refusals
@@ -38,6 +39,8 @@
 #include "kvs/transport.h"
 #include "library.h"
 #include "refusal.h"
+#include "refusals.h"
+#include "reserve.h"
 
 #define LOOP_MAX    64u
 #define ADDRESS_MAX 8u
@@ -62,6 +65,14 @@ struct tls;
 
 enum { LOOK_NONE, LOOK_OPEN, LOOK_ENDED };
 
+/* See handshake.c. */
+struct handshake {
+    struct MHD_Connection *mhd;    /* NULL once the client has sent all its messages */
+    LIST_ENTRY(connection) others; /* in server->silent, if is_silent */
+    uint32_t is_silent;
+    struct kvs_watch *watch; /* while it is suspended */
+};
+
 struct connection {
     LIST_ENTRY(connection) others; /* in server->connections */
     struct server *server;
@@ -78,6 +89,10 @@ struct connection {
     uint64_t since_ns;  /* when it entered its present state, or the response last made progress */
     uint64_t acked;     /* number of bytes that the client had acknowledged at the last check */
     uint64_t heard;     /* number of bytes of completed requests */
+    uint64_t leaves_ns; /* see kvs_descriptor_lent_until */
+    struct handshake handshake;
+    struct kvs_buf tickets; /* records that wait for the first response */
+    uint32_t is_writing_tickets;
     struct exchange *active; /* the current request, or NULL */
     char peer[72];           /* "10.0.0.1:4711", "[::1]:4711" */
 };
@@ -97,7 +112,7 @@ struct server {
     struct MHD_Daemon *daemon;
     struct kvs_watch *watch;
     struct kvs_timer *timer;
-    LIST_HEAD(, connection) connections;
+    LIST_HEAD(, connection) connections, silent;
     struct lingering *lingering;
     uint32_t lingering_count;
     struct exchange *spare;  /* free exchanges, for reuse */
@@ -135,6 +150,7 @@ struct rest {
     uint32_t server_count;
     struct server *servers[SERVER_MAX];
     struct kvs_listeners *listeners;
+    struct kvs_refusals refusals;
     _Atomic uint32_t front_count; /* other threads read it in rest_front */
     struct front {
         char service[32], method[40], url[KVS_URL_SIZE];
@@ -389,6 +405,13 @@ int client_call(struct client *c, struct kvs_call *call, struct kvs_error *err);
 int client_cancel(struct client *c, const struct kvs_call *call);
 /* Ends the calls to this peer. */
 void client_hang_up(struct client *c, const char *peer);
+
+/* ---- handshake.c ----------------------------------------------------------------------------- */
+
+/* Notes whether the last read of a handshake has found nothing. */
+void handshake_note(struct connection *c, int is_silent);
+void handshakes_suspend(struct server *s);   /* the silent ones, after a run */
+void handshake_resume(struct connection *c); /* if it is suspended */
 
 /* ---- tls.c ----------------------------------------------------------------------------------- */
 

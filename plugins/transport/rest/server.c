@@ -122,6 +122,12 @@ static int overdue(struct server *s, struct connection *c, uint64_t now)
     const struct rest_conf *conf = s->rest->conf;
     uint64_t age_ms = (now - c->since_ns) / 1000000u;
 
+    /* A request that is being executed gets its response first, unless it is a wait. */
+    if (now > c->leaves_ns &&
+        (c->active == NULL || c->active->state != EXCHANGE_SERVING || c->active->rests)) {
+        kvs_refused_for_reserve(&s->rest->refusals, s->rest->host);
+        return 1;
+    }
     if (c->active == NULL) {
         return age_ms > conf->idle_timeout_ms || ended(c);
     }
@@ -221,6 +227,7 @@ static void on_connection(void *arg, struct MHD_Connection *mhd, void **socket_c
         name_peer(c);
         park_begin(c);
         c->since_ns = kvs_mono_ns(host);
+        c->leaves_ns = kvs_descriptor_lent_until(c->fd, c->since_ns);
         LIST_INSERT_HEAD(&s->connections, c, others);
         *socket_context = c;
     } else if (c != NULL) {
@@ -233,7 +240,9 @@ static void on_connection(void *arg, struct MHD_Connection *mhd, void **socket_c
             /* A copy, because libmicrohttpd closes this descriptor. */
             int fd = fcntl(c->fd, F_DUPFD_CLOEXEC, 0);
 
-            if (fd >= 0) {
+            if (fd >= 0 && kvs_descriptor_use(fd) != KVS_FOR_CLIENTS) {
+                (void)close(fd);
+            } else if (fd >= 0) {
                 linger(s, fd);
             }
         }
@@ -319,6 +328,7 @@ void server_stop(void *arg)
         /* libmicrohttpd refuses to stop while connections are suspended. */
         for (struct connection *c = LIST_FIRST(&s->connections); c != NULL;
              c = LIST_NEXT(c, others)) {
+            handshake_resume(c);
             if (c->active != NULL) {
                 exchange_resume(c->active);
             }

@@ -5,7 +5,10 @@
  *
  * libmicrohttpd loads a certificate only when it starts. So each session gets the credentials that
  * were loaded last, before its handshake begins. */
+#include <errno.h>
 #include <gnutls/abstract.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <sys/socket.h>
 
@@ -97,11 +100,45 @@ const struct MHD_OptionItem *tls_options(struct tls *tls)
     return tls->options;
 }
 
+static int on_message(gnutls_session_t session, unsigned type, unsigned when, unsigned is_incoming,
+                      const gnutls_datum_t *message)
+{
+    struct connection *c = gnutls_transport_get_ptr(session);
+
+    (void)when;
+    (void)message;
+    if (type == GNUTLS_HANDSHAKE_FINISHED && is_incoming) {
+        handshake_note(c, 0);
+        c->handshake.mhd = NULL;
+        /* Nothing else acknowledges this message, and a client may hold its request until then. */
+        (void)setsockopt(c->fd, IPPROTO_TCP, TCP_QUICKACK, &(int){1}, sizeof(int));
+    }
+    c->is_writing_tickets = type == GNUTLS_HANDSHAKE_NEW_SESSION_TICKET && !is_incoming &&
+                            gnutls_protocol_get_version(session) == GNUTLS_TLS1_3;
+    return 0;
+}
+
+/* Tickets wait for the first response, as in kvs_tls_send. libmicrohttpd creates the session, so
+ * GnuTLS cannot be told that. All that it writes from a ticket up to its next read are tickets. */
 static ssize_t push(gnutls_transport_ptr_t to, const void *data, size_t size)
 {
     struct connection *c = to;
-    ssize_t n = send(c->fd, data, size, MSG_NOSIGNAL);
+    ssize_t n;
 
+    if (c->is_writing_tickets) {
+        kvs_buf_append(&c->tickets, data, size);
+        errno = ENOMEM;
+        return c->tickets.failed ? -1 : (ssize_t)size;
+    }
+    while (c->tickets.len > 0) {
+        n = send(c->fd, c->tickets.ptr, c->tickets.len, MSG_NOSIGNAL | MSG_MORE);
+        if (n < 0) {
+            return n;
+        }
+        kvs_buf_drop(&c->tickets, (size_t)n);
+    }
+    kvs_buf_fini(&c->tickets);
+    n = send(c->fd, data, size, MSG_NOSIGNAL);
     c->server->progress |= n > 0;
     return n;
 }
@@ -111,6 +148,8 @@ static ssize_t pull(gnutls_transport_ptr_t from, void *data, size_t size)
     struct connection *c = from;
     ssize_t n = recv(c->fd, data, size, 0);
 
+    c->is_writing_tickets = 0;
+    handshake_note(c, n < 0 && errno == EAGAIN);
     c->server->progress |= n > 0;
     return n;
 }
@@ -132,6 +171,9 @@ void tls_begin(struct connection *c, struct MHD_Connection *mhd)
     KVS_ASSERT(tls->store.host, session != NULL);
     c->credentials = kvs_tls_store_ref(&tls->store);
     (void)kvs_tls_serve(session, &tls->store, c->credentials);
+    c->handshake.mhd = mhd;
+    kvs_buf_init(&c->tickets, tls->store.host, &rest_memory);
+    gnutls_handshake_set_hook_function(session, GNUTLS_HANDSHAKE_ANY, GNUTLS_HOOK_PRE, on_message);
     gnutls_transport_set_ptr(session, c);
     gnutls_transport_set_push_function(session, push);
     gnutls_transport_set_pull_function(session, pull);
@@ -141,6 +183,8 @@ void tls_begin(struct connection *c, struct MHD_Connection *mhd)
 /* libmicrohttpd then only frees the session, which does not read the credentials. */
 void tls_end(struct connection *c)
 {
+    handshake_note(c, 0);
+    kvs_buf_fini(&c->tickets);
     kvs_tls_store_unref(&c->server->rest->tls->store, c->credentials);
 }
 

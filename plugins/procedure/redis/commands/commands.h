@@ -4,7 +4,7 @@
 #ifndef REDIS_COMMANDS_PRIVATE_H
 #define REDIS_COMMANDS_PRIVATE_H
 
-#include "restrictions.h"
+#include "redis_restrictions.h"
 #include "store/store.h"
 
 /* The type that the row of a command names. */
@@ -60,8 +60,7 @@ void reply_deadline(struct call *c, uint64_t at_ms);
 
 /* ---- lists.c --------------------------------------------------------------------------------- */
 
-#define LIST_GAP     (UINT64_C(1) << 12) /* between the positions of a regular list */
-#define IS_IRREGULAR 2                   /* the field of the head behind the bounds, LOW and HIGH */
+#define IS_IRREGULAR 2 /* the field of the head behind the bounds, LOW and HIGH */
 
 /* Whether the head allows an element at this position. */
 static inline int list_has_place(const struct collection *k, uint64_t position)

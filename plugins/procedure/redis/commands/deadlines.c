@@ -180,7 +180,6 @@ void cmd_hpersist(struct call *c)
 void cmd_httl(struct call *c)
 {
     struct collection k;
-    struct field f;
 
     if (!(arg_is(c, 2, "fields") || refuse(c, SYNTAX_ERROR)) ||
         !count_parse(c, 2, 1, SYNTAX_ERROR) || !collection_open(c, c->argv[1], TYPE_HASH, &k)) {
@@ -188,10 +187,13 @@ void cmd_httl(struct call *c)
     }
     reply_array(c->out, c->argc - 4);
     for (uint32_t i = 4; i < c->argc; i++) {
-        int is_found = field_find(&k, c->argv[i], &f);
+        uint64_t at_ms = field_deadline(&k, c->argv[i]);
 
-        f.at_ms != 0 ? reply_deadline(c, f.at_ms)
-                     : reply_int(c->out, is_found ? NO_DEADLINE : NO_FIELD);
+        if (at_ms > c->txn->now_ms) {
+            reply_deadline(c, at_ms);
+        } else {
+            reply_int(c->out, at_ms == 0 && entry_exists(&k, c->argv[i]) ? NO_DEADLINE : NO_FIELD);
+        }
     }
 }
 

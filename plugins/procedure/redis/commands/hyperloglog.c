@@ -13,6 +13,9 @@
  *
  * Source: Otmar Ertl, "New cardinality estimation algorithms for HyperLogLog sketches", 2017. */
 #include <math.h>
+#if defined(__x86_64__)
+#include <immintrin.h>
+#endif
 
 #include "commands.h"
 
@@ -34,6 +37,14 @@
 #define SKETCH_STEPS     32u /* what reading one counts as, for the time limit */
 
 enum encoding { DENSE, SPARSE };
+
+/* Sixteen registers: a byte each, or in the dense encoding six bytes of each half. */
+typedef uint64_t halves __attribute__((vector_size(16)));
+typedef int8_t sixteen __attribute__((vector_size(16), aligned(1), may_alias));
+
+#define LOW_24_OF_64 UINT64_C(0x0000000000ffffff)
+#define LOW_12_OF_32 UINT64_C(0x00000fff00000fff)
+#define LOW_6_OF_16  UINT64_C(0x003f003f003f003f)
 
 /* The union of what was read into it. */
 struct sketch {
@@ -87,16 +98,70 @@ static struct mark mark_of(struct kvs_slice element)
         1 + (uint32_t)__builtin_ctzll(hash >> INDEX_BITS | UINT64_C(1) << RANK_BITS)};
 }
 
+/* ---- 32 dense registers at once -------------------------------------------------------------- */
+
+/* Both return how many registers they have done. They touch a few bytes beyond, so the last ones
+ * are left to the code for all processors. */
+#if defined(__x86_64__)
+#define WIDE_COUNT (REGISTER_COUNT - 32)
+
+__attribute__((target("avx2"))) static uint32_t wide_read(struct sketch *s, const char *at)
+{
+    const __m256i halved = _mm256_setr_epi32(0, 1, 2, 0, 3, 4, 5, 0);
+    const __m256i threes = _mm256_broadcastsi128_si256(
+        _mm_setr_epi8(0, 1, 2, -1, 3, 4, 5, -1, 6, 7, 8, -1, 9, 10, 11, -1));
+
+    for (uint32_t i = 0; i < WIDE_COUNT; i += 32, at += 24) {
+        void *to = s->registers + i;
+        __m256i x = _mm256_permutevar8x32_epi32(_mm256_loadu_si256((const void *)at), halved);
+
+        x = _mm256_shuffle_epi8(x, threes);
+        x = _mm256_blend_epi16(x, _mm256_slli_epi32(x, 4), 0xaa); /* two in each 16 bits */
+        x = (x & _mm256_set1_epi16(0x3f)) | (_mm256_slli_epi16(x, 2) & _mm256_set1_epi16(0x3f00));
+        _mm256_storeu_si256(to, _mm256_max_epu8(x, _mm256_loadu_si256(to)));
+    }
+    return WIDE_COUNT;
+}
+
+__attribute__((target("avx2"))) static uint32_t wide_write(const struct sketch *s, char *at)
+{
+    const __m256i joined = _mm256_setr_epi32(0, 1, 2, 4, 5, 6, 0, 0);
+    const __m256i threes = _mm256_broadcastsi128_si256(
+        _mm_setr_epi8(0, 1, 2, 4, 5, 6, 8, 9, 10, 12, 13, 14, -1, -1, -1, -1));
+
+    for (uint32_t i = 0; i < WIDE_COUNT; i += 32, at += 24) {
+        __m256i x = _mm256_loadu_si256((const void *)(s->registers + i));
+
+        x = _mm256_maddubs_epi16(x, _mm256_set1_epi16(1 | 64 << 8));
+        x = _mm256_madd_epi16(x, _mm256_set1_epi32(1 | 4096 << 16));
+        x = _mm256_permutevar8x32_epi32(_mm256_shuffle_epi8(x, threes), joined);
+        _mm256_storeu_si256((void *)at, x);
+    }
+    return WIDE_COUNT;
+}
+
+#define IF_WIDE(call) (__builtin_cpu_supports("avx2") ? (call) : 0)
+#else
+#define IF_WIDE(call) 0
+#endif
+
 /* ---- reading --------------------------------------------------------------------------------- */
 
-static void dense_read(struct sketch *s, const unsigned char *at)
+static void dense_read(struct sketch *s, const char *bytes)
 {
-    for (uint32_t i = 0; i < REGISTER_COUNT; i += 4, at += 3) {
-        uint32_t four = at[0] | (uint32_t)at[1] << 8 | (uint32_t)at[2] << 16;
+    for (size_t i = IF_WIDE(wide_read(s, bytes)); i < REGISTER_COUNT; i += 16) {
+        const char *at = bytes + i / 4 * 3;
+        halves x = {kvs_get_u64(at), kvs_get_u64(at + 4) >> 16};
+        sixteen *to = (sixteen *)(s->registers + i), read;
 
-        for (uint32_t k = 0; k < 4; k++) {
-            (void)register_raise(s, i + k, (four >> 6 * k) % REGISTER_VALUES);
-        }
+        x = (x & LOW_24_OF_64) | x >> 24 << 32;
+        x = (x & LOW_12_OF_32) | (x << 4 & LOW_12_OF_32 << 16);
+        x = (x & LOW_6_OF_16) | (x << 2 & LOW_6_OF_16 << 8);
+#if __BYTE_ORDER__ == __ORDER_BIG_ENDIAN__
+        x = (halves){__builtin_bswap64(x[0]), __builtin_bswap64(x[1])};
+#endif
+        read = (sixteen)x;
+        *to ^= (*to ^ read) & (read > *to);
     }
     s->is_dense = 1;
 }
@@ -153,7 +218,7 @@ static int sketch_read(struct call *c, struct string *stored, struct sketch *s)
         return 0;
     }
     if (is_dense(stored)) {
-        dense_read(s, (const unsigned char *)body.ptr);
+        dense_read(s, body.ptr);
     } else if (!sparse_read(s, kvs_read_begin(body))) {
         return refuse(c, "INVALIDOBJ Corrupted HLL object detected");
     }
@@ -177,12 +242,18 @@ static int sketches_read(struct call *c, uint32_t first, struct sketch *s)
 
 static void dense_write(const struct sketch *s, struct kvs_writer *w)
 {
-    unsigned char *at = (unsigned char *)kvs_write_room(w, DENSE_SIZE - HEADER_SIZE);
+    char *bytes = kvs_write_room(w, DENSE_SIZE - HEADER_SIZE);
 
-    for (const uint8_t *r = s->registers; r < s->registers + REGISTER_COUNT; r += 4, at += 3) {
-        at[0] = (unsigned char)(r[0] | r[1] << 6);
-        at[1] = (unsigned char)(r[1] >> 2 | r[2] << 4);
-        at[2] = (unsigned char)(r[2] >> 4 | r[3] << 2);
+    for (size_t i = IF_WIDE(wide_write(s, bytes)); i < REGISTER_COUNT; i += 16) {
+        char *at = bytes + i / 4 * 3;
+        const char *from = (const char *)s->registers + i;
+        halves x = {kvs_get_u64(from), kvs_get_u64(from + 8)};
+
+        x = (x & LOW_6_OF_16) | (x >> 2 & LOW_6_OF_16 << 6);
+        x = (x & LOW_12_OF_32) | (x >> 4 & LOW_12_OF_32 << 12);
+        x = (x & LOW_24_OF_64) | x >> 32 << 24;
+        kvs_put_u64(at, x[0] | x[1] << 48);
+        kvs_put_u32(at + 8, (uint32_t)(x[1] >> 16));
     }
 }
 

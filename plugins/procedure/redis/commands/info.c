@@ -68,6 +68,20 @@ static uint64_t number_in(struct kvs_slice text, const char *name)
     return kvs_u64_parse(info_field(text, name), &number) == 0 ? number : 0;
 }
 
+/* Most lines are written without printf, which would take a fifth of the time of INFO. */
+static void line_end(struct info *i, struct kvs_slice text)
+{
+    kvs_buf_append(&i->text, text.ptr, text.len);
+    kvs_buf_append_str(&i->text, "\r\n");
+}
+
+static void field_write(struct info *i, struct kvs_slice name, struct kvs_slice value)
+{
+    kvs_buf_append(&i->text, name.ptr, name.len);
+    kvs_buf_append_str(&i->text, ":");
+    line_end(i, value);
+}
+
 /* Copies the lines of one section. The last line of the facts has no end, and is not among them. */
 static void facts_copy(struct info *i, const char *title)
 {
@@ -80,7 +94,7 @@ static void facts_copy(struct info *i, const char *title)
         if (line.len > 2 && line.ptr[0] == '#') {
             is_inside = kvs_slice_eq_str(kvs_slice(line.ptr + 2, line.len - 2), title);
         } else if (is_inside) {
-            kvs_buf_printf(&i->text, "%.*s\r\n", (int)line.len, line.ptr);
+            line_end(i, line);
         }
     }
 }
@@ -194,7 +208,9 @@ static int others_count(struct info *i)
 
 static void number_write(struct info *i, const char *name, uint64_t number)
 {
-    kvs_buf_printf(&i->text, "%s:%" PRIu64 "\r\n", name, number);
+    char text[NUMBER_TEXT_SIZE];
+
+    field_write(i, kvs_slice_str(name), integer_text((int64_t)number, text));
 }
 
 static void bytes_write(struct info *i, const char *name, uint64_t bytes)
@@ -212,9 +228,7 @@ static void bytes_write(struct info *i, const char *name, uint64_t bytes)
 static void zeros_write(struct info *i, const char *names)
 {
     for (struct kvs_slice rest = kvs_slice_str(names); rest.len > 0;) {
-        struct kvs_slice name = kvs_list_next(&rest, ' ');
-
-        kvs_buf_printf(&i->text, "%.*s:0\r\n", (int)name.len, name.ptr);
+        field_write(i, kvs_list_next(&rest, ' '), kvs_slice_str("0"));
     }
 }
 
@@ -357,7 +371,8 @@ void cmd_info(struct call *c)
     buf_init(&i.text, c->request->db);
     for (const struct section *s = SECTIONS; s < end; s++) {
         if (is_asked_for(c, s)) {
-            kvs_buf_printf(&i.text, "%s# %s\r\n", i.text.len > 0 ? "\r\n" : "", s->title);
+            kvs_buf_append_str(&i.text, i.text.len > 0 ? "\r\n# " : "# ");
+            line_end(&i, kvs_slice_str(s->title));
             facts_copy(&i, s->title);
             if (s->write != NULL) {
                 s->write(&i);

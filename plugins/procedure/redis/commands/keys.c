@@ -21,8 +21,7 @@ void cmd_type(struct call *c)
 {
     struct value v;
 
-    (void)value_find(c, c->argv[1], &v);
-    reply_status(c->out, TYPES[v.type].name);
+    reply_status(c->out, value_find(c, c->argv[1], &v) ? type_name(c, &v.item) : "none");
 }
 
 void cmd_del(struct call *c)
@@ -135,9 +134,9 @@ static uint64_t memory_of(struct call *c, const struct value *v)
     struct collection k;
 
     if (v->type == TYPE_STRING || !collection_of(c, v, &k) || !k.is_spread) {
-        return ITEM_OVERHEAD + v->item.key.len + v->item.value.len;
+        return ITEM_COST + v->item.key.len + v->item.value.len;
     }
-    return 2 * (ITEM_OVERHEAD + v->item.key.len) + collection_memory(&k) +
+    return 2 * (ITEM_COST + v->item.key.len) + collection_memory(&k) +
            (k.type == TYPE_STREAM ? groups_memory(&k) : 0);
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * KEYS, RANDOMKEY, and the commands that iterate with a cursor.
+ * KEYS, and the commands that iterate with a cursor.
  *
  * A cursor must be a number, and may come back on another connection. Within a collection it is the
  * hash at which to go on. For SCAN it names a slot that has the next key. A scan keeps its slot
@@ -16,7 +16,6 @@
 #define NUMBER_BITS   46u /* of a cursor: Lua and cjson write only 14 digits */
 #define COUNT_DEFAULT 10
 #define COUNT_MAX     100000
-#define RANDOM_KEYS   64u /* RANDOMKEY chooses among so many neighbours */
 
 struct position {
     uint64_t cursor; /* 0: none */
@@ -24,26 +23,25 @@ struct position {
     size_t len;
 };
 
+enum standing { SLOT_FREE, SLOT_BEGUN, SLOT_GONE_ON };
+
 struct scans {
     /* The newest position of a scan, and the one before, for a client that repeats its command. */
     struct position slots[SLOTS][2];
-    uint64_t used[SLOTS], uses; /* the number of each slot's last use, and of all */
+    struct turn {
+        TAILQ_ENTRY(turn) in_queue;
+        enum standing standing;
+    } turns[SLOTS];
+    TAILQ_HEAD(, turn) queues[SLOT_GONE_ON + 1]; /* the first one has rested longest */
+    uint32_t gone_on_count;
 };
 
 struct scan {
     uint64_t cursor;
-    struct kvs_slice pattern; /* ptr is NULL if there is none */
+    struct kvs_slice pattern, type; /* ptr is NULL if there is none */
     int64_t count;
-    enum type type; /* TYPE_NONE: any */
-    uint32_t has_unknown_type, without_values;
+    uint32_t without_values;
 };
-
-static int type_parse(struct kvs_slice name, struct scan *s)
-{
-    s->type = type_named(name);
-    s->has_unknown_type = s->type == TYPE_NONE;
-    return 1;
-}
 
 static int option_parse(struct call *c, uint32_t i, struct scan *s)
 {
@@ -55,7 +53,8 @@ static int option_parse(struct call *c, uint32_t i, struct scan *s)
         return arg_integer(c, i + 1, &s->count) && (s->count > 0 || refuse(c, SYNTAX_ERROR));
     }
     if (i + 1 < c->argc && arg_is(c, i, "type") && call_is(c, CMD_scan)) {
-        return type_parse(c->argv[i + 1], s);
+        s->type = c->argv[i + 1];
+        return 1;
     }
     return refuse(c, SYNTAX_ERROR);
 }
@@ -187,27 +186,40 @@ static struct position *slot_find(const struct database *db, uint64_t cursor)
     return slot != NULL && slot[0].cursor == cursor ? slot : NULL;
 }
 
+static struct scans *scans_new(const struct database *db)
+{
+    struct scans *all = kvs_xcalloc(db->host, &redis_memory, sizeof *all);
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(all->queues); i++) {
+        TAILQ_INIT(&all->queues[i]);
+    }
+    for (uint32_t i = 0; i < SLOTS; i++) {
+        TAILQ_INSERT_TAIL(&all->queues[SLOT_FREE], &all->turns[i], in_queue);
+    }
+    return all;
+}
+
+static void slot_queue(struct scans *all, uint64_t number, enum standing standing)
+{
+    struct turn *t = &all->turns[number];
+
+    TAILQ_REMOVE(&all->queues[t->standing], t, in_queue);
+    TAILQ_INSERT_TAIL(&all->queues[standing], t, in_queue);
+    all->gone_on_count -= t->standing == SLOT_GONE_ON;
+    all->gone_on_count += standing == SLOT_GONE_ON;
+    t->standing = standing;
+}
+
 /* The number of a free slot, or else of the one that has rested longest. Many programs read only a
  * first page. Those scans have half of the slots, and displace none that has gone on. */
 static uint32_t slot_choose(struct database *db)
 {
-    uint32_t counts[2] = {0, 0}, oldest[2] = {0, 0}; /* by whether the scan has gone on */
-    struct scans *all = db->scans;
+    struct scans *all = db->scans != NULL ? db->scans : (db->scans = scans_new(db));
+    enum standing taken = !TAILQ_EMPTY(&all->queues[SLOT_FREE]) ? SLOT_FREE
+                          : all->gone_on_count > SLOTS / 2      ? SLOT_GONE_ON
+                                                                : SLOT_BEGUN;
 
-    if (all == NULL) {
-        all = db->scans = kvs_xcalloc(db->host, &redis_memory, sizeof *all);
-    }
-    for (uint32_t i = 0; i < SLOTS; i++) {
-        int has_gone_on = all->slots[i][1].cursor != 0;
-
-        if (all->slots[i][0].cursor == 0) {
-            return i;
-        }
-        if (counts[has_gone_on]++ == 0 || all->used[i] < all->used[oldest[has_gone_on]]) {
-            oldest[has_gone_on] = i;
-        }
-    }
-    return oldest[counts[1] > SLOTS / 2];
+    return (uint32_t)(TAILQ_FIRST(&all->queues[taken]) - all->turns);
 }
 
 /* Returns the cursor for a key. `slot` is that of the scan, or NULL. */
@@ -216,11 +228,11 @@ static uint64_t position_keep(struct call *c, struct position *slot, struct kvs_
     struct database *db = c->request->db;
     uint64_t number = slot != NULL ? slot_number(slot[0].cursor) : slot_choose(db);
 
+    slot_queue(db->scans, number, slot == NULL ? SLOT_BEGUN : SLOT_GONE_ON);
     if (slot == NULL) {
         slot = db->scans->slots[number];
         slot_clear(db, slot);
     }
-    db->scans->used[number] = ++db->scans->uses;
     position_clear(db, &slot[1]);
     slot[1] = slot[0];
     number +=
@@ -243,11 +255,6 @@ static struct kvs_slice pattern_prefix(struct kvs_slice pattern)
         len++;
     }
     return len == 0 || pattern.ptr[0] == '\xff' ? kvs_slice("", 0) : kvs_slice(pattern.ptr, len);
-}
-
-static int is_key(const struct kvs_txn_cursor *at)
-{
-    return kvs_slice_cmp(at->item.key, kvs_slice(KEYS_END, PREFIX_SIZE)) < 0;
 }
 
 /* Long keys are stored under digests, so a walk with a prefix visits all of them at its end. */
@@ -305,9 +312,7 @@ static uint64_t reply_keys(struct call *c, const struct scan *s, struct kvs_slic
         struct kvs_slice key = redis_key(item.key);
 
         if (is_in_reach(c, at->item.key) && !is_spent(&item, c->txn->now_ms) &&
-            is_wanted(c, s, key) && !s->has_unknown_type &&
-            (s->type == TYPE_NONE ||
-             strcmp(TYPES[s->type].name, TYPES[type_of(&at->item)].name) == 0)) {
+            is_wanted(c, s, key) && (s->type.ptr == NULL || type_is_named(c, &item, s->type))) {
             reply_bulk(c->out, key);
             count++;
         }
@@ -344,77 +349,10 @@ void cmd_scan(struct call *c)
                        &at, &more);
     if (!more && slot != NULL) {
         slot_clear(c->request->db, slot);
+        slot_queue(c->request->db->scans, slot_number(s.cursor), SLOT_FREE);
     }
     reply_page(c, begin, count,
                more               ? position_keep(c, slot, at.item.key)
                : is_within_tag(c) ? 0
                                   : (partition_own(c->txn) + 1) % partition_count(c->txn));
-}
-
-/* ---- RANDOMKEY ------------------------------------------------------------------------------- */
-
-static int key_near(struct call *c, struct kvs_txn_cursor *at, struct kvs_slice key, uint32_t how)
-{
-    return c->txn->seek(c->txn, at, kvs_slice("", 0), key, how) && is_key(at);
-}
-
-/* Makes up a key that lies among the others: each of its bytes is drawn between the lowest and the
- * highest one that follows the bytes before it. */
-static struct kvs_slice key_invent(struct call *c, char key[KVS_KEY_SIZE_MAX])
-{
-    struct kvs_txn_cursor low, high;
-    size_t len = 0;
-
-    while (
-        len < KVS_KEY_SIZE_MAX &&
-        c->txn->seek(c->txn, &low, kvs_slice(key, len), kvs_slice(key, len), KVS_WALK_AFTER) &&
-        c->txn->seek(c->txn, &high, kvs_slice(key, len), kvs_slice(NULL, 0), KVS_WALK_BACKWARD)) {
-        uint32_t first = (unsigned char)low.item.key.ptr[len];
-        uint32_t last = (unsigned char)high.item.key.ptr[len];
-
-        key[len] = (char)(first + call_random(c, last - first + 1));
-        if (!key_near(c, &low, kvs_slice(key, len + 1), 0)) {
-            break;
-        }
-        key[len] = low.item.key.ptr[len];
-        len++;
-    }
-    return kvs_slice(key, len);
-}
-
-/* Moves on, once around at most, until the cursor is at a key that exists. */
-static int key_settle(struct call *c, struct kvs_txn_cursor *at)
-{
-    for (uint32_t wraps = 0; wraps < 2 && call_spend(c, 1);) {
-        struct kvs_txn_item item = item_unwrap(at->item);
-
-        if (!is_spent(&item, c->txn->now_ms)) {
-            return 1;
-        }
-        if (!c->txn->next(c->txn, at) || !is_key(at)) {
-            wraps += key_near(c, at, kvs_slice("", 0), 0) ? 1 : 2;
-        }
-    }
-    return 0;
-}
-
-/* The index does not count keys, so some are more likely than others. */
-void cmd_randomkey(struct call *c)
-{
-    char invented[KVS_KEY_SIZE_MAX] = "";
-    struct kvs_txn_counts counts;
-    struct kvs_txn_cursor at;
-    struct kvs_slice first = kvs_slice("", 0);
-    int has_key = key_near(c, &at, key_invent(c, invented), 0) || key_near(c, &at, first, 0);
-
-    c->txn->count(c->txn, &counts);
-    counts.items = counts.items == 0 || counts.items > RANDOM_KEYS ? RANDOM_KEYS : counts.items;
-    for (uint64_t n = call_random(c, counts.items); has_key && n > 0; n--) {
-        has_key = (c->txn->next(c->txn, &at) && is_key(&at)) || key_near(c, &at, first, 0);
-    }
-    if (has_key && key_settle(c, &at)) {
-        reply_bulk(c->out, redis_key(item_unwrap(at.item).key));
-    } else {
-        reply_null(c->out);
-    }
 }

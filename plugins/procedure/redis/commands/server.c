@@ -93,7 +93,9 @@ void cmd_lastsave(struct call *c)
 
 uint64_t memory_limit(const struct call *c)
 {
-    return KVS_HAS(c->txn, max_bytes) ? c->txn->max_bytes * partition_count(c->txn) : 0;
+    uint64_t bytes = KVS_HAS(c->txn, max_bytes) ? c->txn->max_bytes * partition_count(c->txn) : 0;
+
+    return bytes < INT64_MAX ? bytes : INT64_MAX; /* the share of a partition is rounded up */
 }
 
 const char *eviction_policy(const struct call *c)

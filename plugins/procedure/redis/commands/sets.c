@@ -122,8 +122,7 @@ uint64_t set_remove_some(struct collection *k, uint64_t hash, uint64_t count)
  * will delete them. Otherwise it returns 0. */
 static int pop_many(struct collection *k, uint64_t count)
 {
-    struct removal what = {.counts = {count, 0},
-                           .start = call_random(k->call, UINT64_C(1) << HASH_BITS)};
+    struct removal what = {.counts = {count, 0}};
     struct out *o = k->call->out;
     size_t at = o->buf->len;
     int takes_all = count >= k->count;
@@ -133,9 +132,11 @@ static int pop_many(struct collection *k, uint64_t count)
     if (takes_all ? !k->is_spread : !removal_postpone(k, what, 0)) {
         return 0;
     }
+    k->removal.start = takes_all ? 0 : hash_choose(k);
     count = takes_all ? k->count : count;
     reply_expect(k, count);
-    for (int more = walk_around(&w, k, what.start); more; more = ++n < count && walk_round(&w, k)) {
+    for (int more = walk_around(&w, k, k->removal.start); more;
+         more = ++n < count && walk_round(&w, k)) {
         reply_bulk(o, w.name);
     }
     reply_head_at(o, at, AS_SET, n);
@@ -143,6 +144,36 @@ static int pop_many(struct collection *k, uint64_t count)
     k->is_changed = 1;
     collection_save(k);
     return 1;
+}
+
+/* Each member that is taken out of a block makes all others of it loose, and so much larger. */
+static int may_scatter(const struct collection *k, uint64_t count)
+{
+    const struct kvs_txn *txn = k->call->txn;
+    uint64_t writes =
+        BLOCK_COUNT * (count < k->blocks.count[NAMED] ? count : k->blocks.count[NAMED]);
+    struct kvs_txn_memory server;
+
+    if (k->leaves != LEAVES_NONE || writes <= BLOCK_COUNT) {
+        return 1;
+    }
+    server = server_memory(k->call->request->db);
+    return writes < KVS_UNIT_WRITES_MAX / 4 && txn->max_bytes == 0 &&
+           (server.limit_bytes == 0 ||
+            server.used_bytes + writes * 4 * ITEM_COST < server.limit_bytes / 2);
+}
+
+static uint64_t neighbours_choose(struct collection *k, uint64_t count, struct pair **ret)
+{
+    uint64_t n = 0;
+    struct walk w;
+
+    *ret = call_alloc(k->call, count * sizeof **ret);
+    for (int more = *ret != NULL && walk_around(&w, k, hash_choose(k)); more;
+         more = ++n < count && walk_round(&w, k)) {
+        (*ret)[n].name = walk_keep(&w, w.name);
+    }
+    return n;
 }
 
 void cmd_spop(struct call *c)
@@ -157,7 +188,8 @@ void cmd_spop(struct call *c)
         pop_many(&k, (uint64_t)wanted)) {
         return;
     }
-    count = entries_choose(&k, (uint64_t)wanted, 0, &chosen);
+    count = may_scatter(&k, (uint64_t)wanted) ? entries_choose(&k, (uint64_t)wanted, 0, &chosen)
+                                              : neighbours_choose(&k, (uint64_t)wanted, &chosen);
     if (c->argc == 3) {
         reply_head(c->out, AS_SET, count);
     } else if (count == 0) {
@@ -206,7 +238,7 @@ void cmd_random_members(struct call *c)
         !collection_open(c, c->argv[1], type, &k)) {
         return;
     }
-    count = fields_choose(&k, (uint64_t)(wanted < 0 ? -wanted : wanted), wanted < 0, &chosen);
+    count = entries_choose(&k, (uint64_t)(wanted < 0 ? -wanted : wanted), wanted < 0, &chosen);
     if (c->argc > 2) {
         reply_array(c->out, count * (with_values ? elements_per_pair(c->out) : 1));
     } else if (count == 0) {

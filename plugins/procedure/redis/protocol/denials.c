@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * Applies the restrictions of a caller to a command; see commands.h and restrictions.h. */
+ * Applies the restrictions of a caller to a command; see commands.h and redis_restrictions.h. */
 #include "commands.h"
-#include "restrictions.h"
+#include "redis_restrictions.h"
 
 static int is_denied(const char *restrictions, const struct command *c, struct kvs_slice next)
 {
@@ -10,14 +10,14 @@ static int is_denied(const char *restrictions, const struct command *c, struct k
 
     /* EVALSHA and FCALL fetch their code from another partition with these. */
     if (c->id == CMD_script && is_word(next, "kvs-item")) {
-        return restrictions_deny(restrictions, "evalsha", none) &&
-               restrictions_deny(restrictions, "evalsha_ro", none);
+        return restrictions_deny(restrictions, DENIABLE[CMD_evalsha], none) &&
+               restrictions_deny(restrictions, DENIABLE[CMD_evalsha_ro], none);
     }
     if (c->id == CMD_function && (is_word(next, "kvs-item") || is_word(next, "kvs-own-item"))) {
-        return restrictions_deny(restrictions, "fcall", none) &&
-               restrictions_deny(restrictions, "fcall_ro", none);
+        return restrictions_deny(restrictions, DENIABLE[CMD_fcall], none) &&
+               restrictions_deny(restrictions, DENIABLE[CMD_fcall_ro], none);
     }
-    if (c->id == CMD_flushall && restrictions_deny(restrictions, "flushdb", none)) {
+    if (c->id == CMD_flushall && restrictions_deny(restrictions, DENIABLE[CMD_flushdb], none)) {
         return 1;
     }
     /* They would show the messages of other channels. */
@@ -25,7 +25,7 @@ static int is_denied(const char *restrictions, const struct command *c, struct k
         restrictions_read(kvs_slice_str(restrictions)).channels.ptr != NULL) {
         return 1;
     }
-    return restrictions_deny(restrictions, c->name, next);
+    return restrictions_deny(restrictions, (struct deniable){c->name, c->flags}, next);
 }
 
 enum denial command_denial(const char *restrictions, const struct command *c,

@@ -87,10 +87,28 @@ static int row_add(struct command_index *index, struct plugin_command added, str
     return 0;
 }
 
+int module_at(const struct kvs_host *host, uint32_t i, struct kvs_command_names *ret)
+{
+    const struct kvs_command_ops *ops;
+    const void *found;
+    void *self;
+
+    *ret = (struct kvs_command_names){.size = sizeof *ret};
+    if (host->each(host->ctx, KVS_KIND_COMMAND, i, &ret->module, &found, &self) != 0) {
+        return 0;
+    }
+    ops = found;
+    if (KVS_HAS(ops, names) && ops->names != NULL) {
+        ops->names(self, ret);
+    }
+    return 1;
+}
+
 int command_index_init(struct command_index *index, const struct kvs_host *host,
                        struct kvs_error *err)
 {
     struct plugin_command added = {0};
+    struct kvs_command_names names;
     const void *found;
 
     memset(index, 0, sizeof *index);
@@ -109,6 +127,9 @@ int command_index_init(struct command_index *index, const struct kvs_host *host,
         if (rc != 0) {
             (void)kvs_err_wrap(err, "plugins.command.%s", added.plugin);
             return rc;
+        }
+        if (module_at(host, i, &names) && names.type != NULL && names.content_type != NULL) {
+            index->types[index->type_count++] = names;
         }
     }
     return 0;

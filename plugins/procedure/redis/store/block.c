@@ -13,7 +13,7 @@
 #include "blocks.h"
 
 #define RAW_SIZE_MAX (48u << 10) /* of the keys and values; so offsets fit into 16 bits */
-#define LOOSE_COST   52u         /* the memory of a loose entry besides its key and value */
+#define LOOSE_COST   (ITEM_COST + SPACE_SIZE + 1) /* of a loose entry, besides name and value */
 #define END_SIZE     sizeof(uint16_t)
 
 /* ---- writing --------------------------------------------------------------------------------- */
@@ -61,13 +61,15 @@ int block_write(struct kvs_buf *to, enum type type, const struct pair entries[BL
     char ends[BLOCK_COUNT * END_SIZE] = {0};
     size_t raw = 0, begin;
 
+    prefix = shares ? prefix_of(entries[0].name, entries[BLOCK_COUNT - 1].name) : prefix;
     for (uint32_t i = 0; i < BLOCK_COUNT; i++) {
-        raw += entries[i].name.len + entries[i].value.len;
-        if (raw > RAW_SIZE_MAX || (shares && entries[i].name.len > SHORT_KEY_SIZE)) {
+        size_t len = entries[i].name.len;
+
+        raw += len + entries[i].value.len;
+        if (raw > RAW_SIZE_MAX || (shares && len > SHORT_KEY_SIZE) || len < prefix.len) {
             return 0;
         }
     }
-    prefix = shares ? prefix_of(entries[0].name, entries[BLOCK_COUNT - 1].name) : prefix;
     header_write(to, &(struct block){.prefix = prefix, .pattern = pattern},
                  kvs_slice(ends, sizeof ends));
     begin = to->len;

@@ -70,6 +70,8 @@ void loose_put(struct collection *k, enum space space, struct kvs_slice key,
 void loose_delete(struct collection *k, enum space space, struct kvs_slice key);
 /* Writes a block whose keys lie in no other one, and between no loose entries. */
 void block_put(struct collection *k, enum space space, const struct kvs_buf *bytes);
+/* Cuts more entries, but not all, off the outermost block at an end, which has this key. */
+void cut_extend(struct collection *k, enum end end, struct kvs_slice block, uint32_t count);
 /* Dissolves the block that is cut at this end, if there is one. */
 void cut_dissolve(struct collection *k, enum end end);
 /* Dissolves the first NAMED block, which must exist. Returns 0 if the unit has failed. */
@@ -84,6 +86,13 @@ uint64_t spread_drop(struct walk *w, uint64_t most);
 uint64_t spread_leap(struct walk *w, struct kvs_slice limit);
 /* The number of ORDERED entries below a key. */
 uint64_t spread_rank(const struct collection *k, struct kvs_slice key);
+
+/* ---- walk.c ---------------------------------------------------------------------------------- */
+
+/* Opens the NAMED leaf, block or loose entry with this rank in the partition, and returns the
+ * number of its entries. walk_within then reads one, as a fleeting walk that cannot go on. */
+uint32_t walk_item(struct walk *w, struct collection *k, enum holder holder, uint64_t rank);
+int walk_within(struct walk *w, uint32_t index);
 
 /* ---- collection.c ---------------------------------------------------------------------------- */
 

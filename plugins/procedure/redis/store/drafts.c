@@ -54,6 +54,8 @@ struct draft *draft_new(struct call *c, const struct kvs_txn_item *item)
     d->command = c->command;
     /* What a script writes later must not get this past the limits of memory. */
     d->place = r->unit.has_written ? c->place : CALL_IN_UNIT;
+    d->only_frees = 1;
+    d->stored_len = item->value.len;
     d->expires_at_ms = item->expires_at_ms;
     buf_init(&d->key, r->db);
     buf_init(&d->bytes, r->db);
@@ -69,12 +71,18 @@ struct draft *draft_new(struct call *c, const struct kvs_txn_item *item)
     return d;
 }
 
-char *draft_grow(struct request *r, struct draft *d, size_t len)
+char *draft_resize(struct call *c, struct draft *d, size_t len)
 {
-    if (!server_has_room(r->db, len - d->bytes.len) ||
-        kvs_buf_reserve(&d->bytes, len - d->bytes.len) == NULL) {
+    struct request *r = c->request;
+
+    if (len > d->bytes.len && (!server_has_room(r->db, len - d->bytes.len) ||
+                               kvs_buf_reserve(&d->bytes, len - d->bytes.len) == NULL)) {
         return NULL;
     }
+    d->approver = NULL;
+    d->only_frees &= !call_adds(c) || script_may_overdraw(c);
+    d->overdraws |= (uint32_t)call_adds(c);
+    r->unit.only_adds &= (uint32_t)call_adds(c);
     r->unit.drafts->size += len - d->bytes.len;
     d->bytes.len = len;
     return d->bytes.ptr;
@@ -123,18 +131,48 @@ void drafts_drop(struct request *r)
     }
 }
 
-static void draft_write(struct request *r, struct draft *d)
+static void draft_put(struct request *r, struct draft *d)
 {
     struct kvs_txn_item item = draft_item(d);
-    struct call c = {
-        .request = r, .txn = r->txn, .out = &r->out, .command = d->command, .place = d->place};
+    struct call c = {.request = r,
+                     .txn = r->txn,
+                     .out = &r->out,
+                     .command = d->command,
+                     .place = d->place,
+                     .only_frees = d->only_frees,
+                     .overdraws = d->overdraws};
     size_t told = r->changes.len;
 
     kvs_arena_init(&c.arena, r->db->host, NULL, 0);
+    d->stored_len = d->bytes.len;
     value_write(&c, &item);
+    if (d->approver != NULL) {
+        approval_keep(&c, item.key, d->approver);
+    }
     r->changes.len = told; /* each command has noted its own change */
     kvs_arena_fini(&c.arena);
+}
+
+static void draft_write(struct request *r, struct draft *d)
+{
+    draft_put(r, d);
     draft_drop(r, d);
+}
+
+int drafts_make_room(struct request *r)
+{
+    int has_written = 0;
+    struct draft *d;
+
+    LIST_FOREACH(d, &r->unit.drafts->all, in_all)
+    {
+        if (d->bytes.len < d->stored_len) {
+            d->only_frees = 1;
+            draft_put(r, d);
+            has_written = 1;
+        }
+    }
+    return has_written;
 }
 
 void drafts_write(struct request *r)
@@ -163,7 +201,7 @@ void drafts_yield(const struct call *c)
         drafts_write(r);
         return;
     }
-    if ((c->command->flags & (USES_DRAFT | RUNS_SCRIPT)) != 0) {
+    if ((c->command->flags & (USES_DRAFT | RUNS_SCRIPT)) != 0 || c->loan != NULL) {
         return; /* the commands of a script come here one by one */
     }
     key_indexes_begin(&keys, c->command, c->argv, c->argc);

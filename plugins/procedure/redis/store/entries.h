@@ -38,6 +38,15 @@ static inline int packed_read(struct kvs_reader *r, struct packed_entry *ret)
     return !r->failed;
 }
 
+/* Like entry_get and the others; see packed.c. packed_put returns 0 if the entry does not fit. */
+int packed_get(struct collection *k, enum space space, struct kvs_slice name,
+               struct kvs_slice *ret_value);
+int packed_put(struct collection *k, enum space space, struct kvs_slice name,
+               struct kvs_slice value);
+void packed_delete(struct collection *k, enum space space, struct kvs_slice name);
+/* Whether `count` new entries with names of that length can fit, if only the first has a value. */
+int packed_has_room(const struct collection *k, struct pair first, uint64_t count);
+
 /* Writes the lowest 7 * count bits of a number, the highest first, in bytes of 128 and above. */
 static inline void digits_put(char *to, uint64_t v, size_t count)
 {

@@ -13,7 +13,6 @@
 #include "store.h"
 
 #define BEHIND_TIME "c" /* a name between the two kinds */
-#define POOL_GROWTH 16u /* of the candidates for a random choice, while too few are live */
 
 static struct kvs_slice name_join(struct call *c, struct kvs_slice head, struct kvs_slice field)
 {
@@ -149,37 +148,6 @@ static uint64_t expired_count(struct collection *k)
 uint64_t fields_count(struct collection *k)
 {
     return k->count - expired_count(k);
-}
-
-uint64_t fields_choose(struct collection *k, uint64_t count, int may_repeat, struct pair **ret)
-{
-    uint64_t most, live = 0;
-    struct pair *pool = NULL;
-
-    if (!has_expired_fields(k) || count == 0) {
-        return entries_choose(k, count, may_repeat, ret);
-    }
-    most = count + expired_count(k);
-    for (uint64_t size = 0; size < most && live < count && !call_has_failed(k->call);) {
-        uint64_t chosen;
-
-        size = count + POOL_GROWTH * size < most ? count + POOL_GROWTH * size : most;
-        chosen = entries_choose(k, size, 0, &pool);
-        live = 0;
-        for (uint64_t i = 0; i < chosen; i++) {
-            pool[live] = pool[i];
-            live += !field_is_expired(k, pool[i].name);
-        }
-    }
-    count = live == 0 || (!may_repeat && live < count) ? live : count;
-    *ret = call_alloc(k->call, (count + 1) * sizeof **ret);
-    for (uint64_t i = 0; *ret != NULL && i < count; i++) {
-        uint64_t at = call_random(k->call, live);
-
-        (*ret)[i] = pool[at];
-        pool[at] = may_repeat ? pool[at] : pool[--live];
-    }
-    return *ret == NULL ? 0 : count;
 }
 
 void fields_reclaim(struct collection *k, uint32_t most)

@@ -9,6 +9,8 @@
 #define POLLED_SIZE_MAX (1u << 20)
 #define COPIED_SIZE_MAX (4u << 20)
 #define COPY_SIZE_MIN   32u
+/* So much that polls are carrying is spared when memory is short. The next polls free it. */
+#define CARRIED_SIZE_MAX (16u << 20)
 
 struct line *line_find(const struct database *db, uint64_t id)
 {
@@ -130,21 +132,36 @@ void line_lose(struct database *db, struct line *line)
     news_note(db->topics, line);
 }
 
-void topic_cut(struct database *db, const struct topic *t)
+/* The bytes at the beginning of the queue that a poll has taken, and none has confirmed. */
+static size_t carried_len(const struct line *line)
 {
-    for (const struct subscription *s = TAILQ_FIRST(&t->subscriptions); s != NULL;
-         s = TAILQ_NEXT(s, in_topic)) {
-        line_lose(db, s->subscriber->line);
-    }
+    return line->polled > line->received ? line->polled - line->received : 0;
 }
 
-static struct line *line_longest(const struct topics *all, struct line *longest)
+/* The line that has to give up memory now that this one has grown, or NULL if none has to. */
+static struct line *line_to_shed(struct database *db, struct line *grown)
 {
-    for (struct line *line = TAILQ_FIRST(&all->by_age); line != NULL;
-         line = TAILQ_NEXT(line, by_age)) {
-        longest = line->queue.len > longest->queue.len ? line : longest;
+    size_t spared = 0, most = 0;
+    struct line *longest = NULL;
+
+    if (grown->queue.failed ||
+        grown->queue.len > (grown->private_protocol != 0 ? PRIVATE_SIZE_MAX : QUEUE_SIZE_MAX)) {
+        return grown;
     }
-    return longest;
+    if (!part_must_yield(db, db->topics->queued)) {
+        return NULL;
+    }
+    for (struct line *line = TAILQ_FIRST(&db->topics->by_age); line != NULL;
+         line = TAILQ_NEXT(line, by_age)) {
+        size_t own = carried_len(line) <= CARRIED_SIZE_MAX - spared ? carried_len(line) : 0;
+
+        spared += own;
+        if (line->queue.len - own > most) {
+            most = line->queue.len - own;
+            longest = line;
+        }
+    }
+    return part_must_yield(db, db->topics->queued - spared) ? longest : NULL;
 }
 
 static void queue_add(struct line *line, uint32_t number, uint64_t event_number,
@@ -170,6 +187,127 @@ static void queue_add(struct line *line, uint32_t number, uint64_t event_number,
     }
 }
 
+/* Ends one subscriber of channels, and spares the others of its line. */
+static void subscriber_cut(struct database *db, struct subscriber *s)
+{
+    struct line *line = s->line;
+    size_t before = line->queue.len;
+
+    s->is_cut = line->has_cut = 1;
+    queue_add(line, s->number, ++db->topics->event_number, EVENT_LOST, kvs_slice_str("line"));
+    db->topics->event_number++;
+    db->topics->queued += line->queue.len - before;
+    news_note(db->topics, line);
+    if (line->queue.failed) {
+        line_lose(db, line);
+    }
+}
+
+static int may_cut(const struct line *line)
+{
+    return line->private_protocol == 0 && !line->tells_changes && !line->is_lost &&
+           !line->queue.failed;
+}
+
+void topic_cut(struct database *db, const struct topic *t)
+{
+    for (const struct subscription *s = TAILQ_FIRST(&t->subscriptions); s != NULL;
+         s = TAILQ_NEXT(s, in_topic)) {
+        if (!may_cut(s->subscriber->line)) {
+            line_lose(db, s->subscriber->line);
+        } else if (!s->subscriber->is_cut) {
+            subscriber_cut(db, s->subscriber);
+        }
+    }
+}
+
+static struct kvs_reader unsent_events(const struct line *line)
+{
+    struct kvs_reader events = kvs_read_begin(kvs_buf_slice(&line->queue));
+
+    (void)kvs_read_bytes(&events, carried_len(line));
+    return events;
+}
+
+/* Sets `unsent` of each subscriber, and returns the highest. */
+static uint64_t unsent_count(struct database *db, const struct line *line)
+{
+    struct kvs_reader events = unsent_events(line);
+    struct subscriber *s;
+    uint64_t most = 0;
+    struct event e;
+
+    for (s = LIST_FIRST(&line->subscribers); s != NULL; s = LIST_NEXT(s, in_line)) {
+        s->unsent = 0;
+    }
+    while (event_next(&events, &e)) {
+        for (size_t at = 0; e.kind == EVENT_PUSH && at < e.numbers.len; at += sizeof(uint32_t)) {
+            s = subscriber_find(db, line, kvs_get_u32(e.numbers.ptr + at));
+            if (s != NULL && (s->unsent += e.body.len) > most) {
+                most = s->unsent;
+            }
+        }
+    }
+    return most;
+}
+
+/* Takes the subscribers with more than so many unsent bytes out of the unsent events. */
+static void unsent_drop(struct database *db, struct line *line, uint64_t bytes_max)
+{
+    struct kvs_reader events = unsent_events(line);
+    char *to = line->queue.ptr + line->queue.len - events.rest.len;
+    struct event e;
+
+    for (const char *from = to; events.rest.ptr != NULL && event_next(&events, &e);
+         from = events.rest.ptr) {
+        size_t head_len = (size_t)(e.numbers.ptr - from), len = 0;
+
+        memmove(to, from, head_len);
+        for (size_t at = 0; at < e.numbers.len; at += sizeof(uint32_t)) {
+            uint32_t number = kvs_get_u32(e.numbers.ptr + at);
+            const struct subscriber *s = subscriber_find(db, line, number);
+
+            if (s == NULL || s->unsent <= bytes_max) {
+                kvs_put_u32(to + head_len + len, number);
+                len += sizeof number;
+            }
+        }
+        kvs_put_u32(to + head_len - sizeof(uint32_t), (uint32_t)(len / sizeof(uint32_t)));
+        to += len == 0 ? 0 : head_len + len;
+    }
+    db->topics->queued -= line->queue.len - (size_t)(to - line->queue.ptr);
+    line->queue.len = (size_t)(to - line->queue.ptr);
+}
+
+/* Shortens a queue at the cost of those for whom most of it is. */
+static void line_shed(struct database *db, struct line *line)
+{
+    uint64_t most = may_cut(line) ? unsent_count(db, line) : 0;
+
+    if (most == 0) {
+        line_lose(db, line);
+        return;
+    }
+    unsent_drop(db, line, most / 2);
+    for (struct subscriber *s = LIST_FIRST(&line->subscribers); s != NULL && !line->is_lost;
+         s = LIST_NEXT(s, in_line)) {
+        if (s->unsent > most / 2) {
+            subscriber_cut(db, s);
+        }
+    }
+}
+
+static void cut_free(struct database *db, struct line *line)
+{
+    for (struct subscriber *s = LIST_FIRST(&line->subscribers), *next; s != NULL; s = next) {
+        next = LIST_NEXT(s, in_line);
+        if (s->is_cut) {
+            subscriber_free(db, s);
+        }
+    }
+    line->has_cut = 0;
+}
+
 /* Adds a subscriber to the current event. Returns 0 if it was lost before. */
 static uint32_t event_add(struct database *db, const struct subscriber *s, enum event_kind kind,
                           struct kvs_slice body)
@@ -178,17 +316,15 @@ static uint32_t event_add(struct database *db, const struct subscriber *s, enum 
     struct line *line = s->line;
     size_t before = line->queue.len;
 
-    if (line->is_lost || (line->private_protocol != 0 && kind != EVENT_PUSH)) {
+    if (line->is_lost || s->is_cut || (line->private_protocol != 0 && kind != EVENT_PUSH)) {
         return 0;
     }
     queue_add(line, s->number, all->event_number, kind, body);
     all->queued += line->queue.len - before;
     news_note(all, line);
-    if (line->queue.failed ||
-        line->queue.len > (line->private_protocol != 0 ? PRIVATE_SIZE_MAX : QUEUE_SIZE_MAX)) {
-        line_lose(db, line);
-    } else if (part_must_yield(db, all->queued)) {
-        line_lose(db, line_longest(all, line));
+    line = line_to_shed(db, line);
+    if (line != NULL) {
+        line_shed(db, line);
     }
     return 1;
 }
@@ -323,10 +459,18 @@ void line_poll(struct request *r)
     } else if (line->queue.len == 0) {
         line_wait(r, line);
     } else {
+        size_t len = polled_len(line, kvs_read_u8(&context));
+
+        if (line->has_cut) {
+            cut_free(r->db, line);
+        }
+        if (line->received + len > line->polled) {
+            line->polled = line->received + len;
+        }
         if (line->tells_changes) {
             r->txn->count(r->txn, &(struct kvs_txn_counts){0}); /* which depends on all changes */
         }
-        kvs_buf_append(r->out.buf, line->queue.ptr, polled_len(line, kvs_read_u8(&context)));
+        kvs_buf_append(r->out.buf, line->queue.ptr, len);
     }
 }
 

@@ -5,12 +5,17 @@
 #include "leaves/leaves.h"
 
 #define GATHERED_MAX (2 * BLOCK_COUNT - 1) /* loose entries that a packer looks at */
+#define PADDED_MIN   (BLOCK_COUNT / 4)     /* elements that are worth a padded block */
+
+static inline int blocks_are_wanted(const struct collection *k)
+{
+    return ((k->call->txn->flags & KVS_TXN_UNPACKED) == 0 || k->blocks.count[ORDERED] > 0) &&
+           call_has_level(k->call, KVS_LEVEL_REDIS_ENCODINGS);
+}
 
 static inline int may_have_blocks(const struct collection *k)
 {
-    int is_wanted = (k->call->txn->flags & KVS_TXN_UNPACKED) == 0 || k->blocks.count[ORDERED] > 0;
-
-    return k->is_spread && is_wanted && call_has_level(k->call, KVS_LEVEL_REDIS_ENCODINGS);
+    return k->is_spread && blocks_are_wanted(k);
 }
 
 void packer_begin(struct packer *p, struct collection *k, enum end end)
@@ -83,12 +88,40 @@ static void gather(struct packer *p, struct kvs_slice name)
     p->is_packing = 1;
 }
 
+/* Spreads a list, and begins the run with the elements of its head. They would otherwise be written
+ * as loose entries, only to be deleted again. It leaves a damaged head as it is. */
+static void gather_packed(struct packer *p, size_t name_len)
+{
+    struct kvs_reader r = kvs_read_begin(p->to->packed);
+    struct pair all[PACKED_COUNT_MAX];
+    struct packed_entry e;
+    uint32_t count = 0;
+
+    while (packed_read(&r, &e)) {
+        if (count == PACKED_COUNT_MAX || e.space != ORDERED || e.name.len != name_len) {
+            return;
+        }
+        all[count++] = (struct pair){e.name, e.value};
+    }
+    p->to->packed = kvs_slice("", 0);
+    collection_spread(p->to);
+    for (uint32_t i = 0; i < count; i++) {
+        run_add(p, all[p->end == HIGH ? i : count - 1 - i]);
+    }
+    p->is_packing = p->has_spread = 1;
+}
+
 void packer_add(struct packer *p, struct kvs_slice name, struct kvs_slice value)
 {
     struct collection *k = p->to;
     uint8_t *added = &k->blocks.added[p->end];
     uint64_t coming = p->expected > 0 ? p->expected-- : 1;
 
+    if (!k->is_spread && k->type == TYPE_LIST && coming > 1 && k->count + coming > BLOCK_COUNT &&
+        (k->call->txn->flags & KVS_TXN_PADDED) != 0 && blocks_are_wanted(k) &&
+        !packed_has_room(k, (struct pair){name, value}, coming)) {
+        gather_packed(p, name.len);
+    }
     if (!may_have_blocks(k)) {
         entry_put(k, p->space, name, value);
         if (may_have_blocks(k)) { /* the entries of its head have become loose */
@@ -108,8 +141,30 @@ void packer_add(struct packer *p, struct kvs_slice name, struct kvs_slice value)
     run_add(p, (struct pair){call_copy(k->call, name), value});
 }
 
+/* Makes a block of the last run of a list, as if empty elements had filled it and were popped. */
+static void run_pad(struct packer *p)
+{
+    char names[BLOCK_COUNT][ORDINAL_SIZE_MAX];
+    struct kvs_slice name = p->run[p->count - 1].name;
+    uint64_t position = ordinal_take(&name);
+
+    for (uint32_t i = p->count; i < BLOCK_COUNT; i++) {
+        position = p->end == HIGH ? position + LIST_GAP : position - LIST_GAP;
+        p->run[i] = (struct pair){{names[i], ordinal_put(names[i], position)}, {"", 0}};
+    }
+    if (run_pack(p)) {
+        name = p->run[p->end == HIGH ? BLOCK_COUNT - 1 : 0].name;
+        cut_extend(p->to, p->end, name, BLOCK_COUNT - p->count);
+        p->count = 0;
+    }
+}
+
 void packer_end(struct packer *p)
 {
+    /* Later pushes dissolve a padded block, so a list gets only one. */
+    if (p->has_spread && p->has_packed && p->count >= PADDED_MIN) {
+        run_pad(p);
+    }
     if (p->is_packing) {
         /* After an attempt in vain, a whole run must be added before the next one. */
         p->to->blocks.added[p->end] = (uint8_t)(p->has_packed ? p->count : 0);

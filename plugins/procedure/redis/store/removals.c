@@ -81,7 +81,7 @@ int removal_postpone(struct collection *k, struct removal what, int would_copy)
                                                     : KVS_LEVEL_REDIS_REMOVALS)) {
         return 0;
     }
-    size = is_of_group(k, &what) ? ITEM_OVERHEAD : collection_memory(k) / k->count;
+    size = is_of_group(k, &what) ? ITEM_COST : collection_memory(k) / k->count;
     if (server_has_room(r->db, cost_of(k, &what, size, would_copy))) {
         return 0;
     }

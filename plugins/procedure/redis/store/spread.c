@@ -195,21 +195,26 @@ int named_block_dissolve(struct collection *k)
     return !call_has_failed(k->call);
 }
 
-/* Cuts entries off the outermost block at an end, but not all. */
-static void block_cut(struct collection *k, enum end end, struct block *b, uint32_t count)
+void cut_extend(struct collection *k, enum end end, struct kvs_slice block, uint32_t count)
 {
     struct cut *cut = &k->blocks.cuts[end];
+
+    k->blocks.entries[ORDERED] -= count;
+    if (call_check(k->call, block.len <= SHORT_KEY_SIZE ? 0 : FAILURE_DAMAGED)) {
+        cut->count = (uint8_t)(cut_off(k, end, block) + count);
+        cut->len = (uint8_t)block.len;
+        memcpy(cut->key, block.ptr, block.len);
+    }
+}
+
+/* The same for a block that was read. */
+static void block_cut(struct collection *k, enum end end, struct block *b, uint32_t count)
+{
     char room[SHORT_KEY_SIZE];
-    struct kvs_slice key = last_key(b, room);
 
     b->first += end == LOW ? count : 0;
     b->end -= end == HIGH ? count : 0;
-    k->blocks.entries[ORDERED] -= count;
-    if (call_check(k->call, key.len <= SHORT_KEY_SIZE ? 0 : FAILURE_DAMAGED)) {
-        cut->count = (uint8_t)(end == LOW ? b->first : b->count - b->end);
-        cut->len = (uint8_t)key.len;
-        memcpy(cut->key, key.ptr, key.len);
-    }
+    cut_extend(k, end, last_key(b, room), count);
 }
 
 static void rewrite(struct collection *k, const struct block *b, uint64_t gone)

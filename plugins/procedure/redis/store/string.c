@@ -12,7 +12,6 @@
 #include "store.h"
 
 #define STRING_SIZE_MAX (512u << 20)
-#define DRAFT_ABOVE     2048u
 
 enum { LENGTH }; /* the field of the head */
 
@@ -49,7 +48,7 @@ static char *draft_room(struct string *s)
     struct call *c = s->k.call;
     struct draft *d =
         s->is_draft ? draft_named(c->request, redis_key(s->v.item.key)) : draft_new(c, &s->v.item);
-    char *room = d == NULL ? NULL : draft_grow(c->request, d, s->len);
+    char *room = d == NULL ? NULL : draft_resize(c, d, s->len);
 
     if (room == NULL) {
         (void)call_check(c, FAILURE_MEMORY);
@@ -278,6 +277,11 @@ void string_replace(const struct string *s, struct kvs_slice bytes)
     struct kvs_txn_item item = s->v.item;
     struct draft *d = draft_named(r, redis_key(item.key));
 
+    if (s->k.call->place == CALL_ALONE && d == NULL && s->v.type == TYPE_STRING &&
+        kvs_slice_eq(item.value, bytes)) {
+        value_expire(s->k.call, &s->v, item.expires_at_ms); /* a new version, without the bytes */
+        return;
+    }
     item.value = bytes;
     if (s->v.type == TYPE_PIECES) {
         item.content_type = kvs_slice("", 0);

@@ -58,6 +58,8 @@ struct subscriber {
     uint32_t number;
     uint32_t frame_number; /* of the last FRAME_SUBSCRIBER that was executed */
     uint32_t is_lost;      /* a subscription could not be made */
+    uint32_t is_cut;       /* it has missed a message; the next poll frees it */
+    uint64_t unsent;       /* bytes; only for line_shed */
     uint64_t count, counts[TOPIC_KIND_COUNT];
 };
 
@@ -67,7 +69,8 @@ struct line {
     LIST_HEAD(, subscriber) subscribers;
     uint64_t id, incarnation, heard_ns;
     uint32_t private_protocol; /* of a private line; otherwise 0 */
-    uint32_t is_lost, has_news;
+    uint32_t is_lost, has_news, has_cut;
+    uint64_t polled;        /* like `received`: up to here, its transport may have the events */
     uint32_t tells_changes; /* its events must wait for their commit */
     uint64_t received;      /* bytes before those in the queue */
     struct kvs_buf queue;
@@ -129,7 +132,7 @@ struct line *line_new(struct database *db, uint64_t id); /* for the caller of db
 void line_free(struct database *db, struct line *line);
 /* Drops the queue. The line is freed later, so that its subscribers stay valid for now. */
 void line_lose(struct database *db, struct line *line);
-void topic_cut(struct database *db, const struct topic *t); /* the same for all its lines */
+void topic_cut(struct database *db, const struct topic *t); /* its subscribers are lost */
 /* Drops what a poll has received. Returns 0 if that is no position in the queue. */
 int line_advance(struct database *db, struct line *line, uint64_t received);
 void line_wait(struct request *r, const struct line *line);

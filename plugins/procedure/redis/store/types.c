@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * The types of keys, one row each; see store.h. */
+#include <strings.h>
+
 #include "store.h"
 
 /* The name is part of the content type of a head, so it must never change. */
@@ -46,12 +48,38 @@ enum type type_of(const struct kvs_txn_item *item)
     return TYPE_UNKNOWN;
 }
 
-enum type type_named(struct kvs_slice name)
+static int is_alike(struct kvs_slice text, const char *word)
 {
-    for (enum type t = TYPE_NONE; t < TYPE_COUNT; t++) {
-        if (is_word(name, TYPES[t].name)) {
-            return t;
+    return text.len == strlen(word) && strncasecmp(text.ptr, word, text.len) == 0;
+}
+
+/* Those of the plugin that names strings with the item's content type, or NULL. */
+static const struct kvs_command_names *names_of(const struct call *c,
+                                                const struct kvs_txn_item *item)
+{
+    const struct command_index *index = &c->request->db->redis->commands;
+    struct kvs_slice rest = item->content_type;
+    struct kvs_slice bare = rest.len == 0 ? rest : kvs_list_next(&rest, ';');
+
+    for (uint32_t i = 0; i < index->type_count && bare.len > 0; i++) {
+        if (is_alike(bare, index->types[i].content_type) && type_of(item) == TYPE_STRING) {
+            return &index->types[i];
         }
     }
-    return TYPE_NONE;
+    return NULL;
+}
+
+const char *type_name(const struct call *c, const struct kvs_txn_item *item)
+{
+    const struct kvs_command_names *names = names_of(c, item);
+
+    return names != NULL && names->hides_string ? names->type : TYPES[type_of(item)].name;
+}
+
+int type_is_named(const struct call *c, const struct kvs_txn_item *item, struct kvs_slice name)
+{
+    const struct kvs_command_names *names = names_of(c, item);
+
+    return (names != NULL && is_alike(name, names->type)) ||
+           ((names == NULL || !names->hides_string) && is_word(name, TYPES[type_of(item)].name));
 }

@@ -56,6 +56,18 @@ static int is_read_for_client(const struct call *c)
            (outer == NULL || !command_is(outer, FROM_PLUGIN | FREES));
 }
 
+/* A command that adds data uses its keys, too, although it only peeks at them. */
+static inline void use_count(struct call *c, struct kvs_slice key)
+{
+    char room[LONG_KEY_SIZE];
+
+    if (KVS_UNLIKELY((c->txn->flags & KVS_TXN_EVICTS) != 0) && call_adds(c) && call_touches(c) &&
+        key.ptr != c->used_key && KVS_HAS(c->txn, use) && c->txn->use != NULL) {
+        c->used_key = key.ptr;
+        c->txn->use(c->txn, stored_key(c, key, room));
+    }
+}
+
 int value_find(struct call *c, struct kvs_slice key, struct value *ret)
 {
     /* A command that adds data would otherwise count as a miss of the cache. */
@@ -83,6 +95,7 @@ int value_find(struct call *c, struct kvs_slice key, struct value *ret)
         *ret = (struct value){.item.key = key};
         return 0;
     }
+    use_count(c, key); /* also if it has nothing to add */
     ret->type = type_of(&ret->item);
     return 1;
 }
@@ -105,22 +118,31 @@ static void note_write(struct call *c, int rc, size_t size)
     (void)call_spend(c, WRITE_STEPS + size / STEP_SIZE);
 }
 
+static int script_has_written(const struct call *c)
+{
+    return c->place == CALL_IN_SCRIPT && c->request->unit.budget.script_deadline_ns != 0 &&
+           c->request->unit.has_written;
+}
+
+/* As in Redis, a script that has begun to write may go on. Otherwise workers could not finish
+ * their jobs while the memory is full. A full table lets an INCR pass that needs no further
+ * byte, but that is how producers begin. The command of a plugin has no such leeway. */
+int script_may_overdraw(const struct call *c)
+{
+    int was_full = c->txn->max_bytes != 0 && c->txn->used_bytes >= c->txn->max_bytes;
+
+    return script_has_written(c) && !(was_full && c->request->unit.only_adds);
+}
+
 static uint32_t put_flags(const struct call *c, const struct kvs_txn_item *item)
 {
-    int has_credit =
-        cleaner_charge(c->request->db, ITEM_OVERHEAD + item->key.len + item->value.len);
+    int has_credit = cleaner_charge(c->request->db, ITEM_COST + item->key.len + item->value.len);
 
     if (!call_adds(c)) {
         return c->overdraws ? KVS_PUT_OVERDRAWS : KVS_PUT_FREES;
     }
-    /* As in Redis, a script that has begun to write may go on. Otherwise workers could not finish
-     * their jobs while the memory is full. A full table lets an INCR pass that needs no further
-     * byte, but that is how producers begin. The command of a plugin has no such leeway. */
-    if (c->place == CALL_IN_SCRIPT && c->request->unit.budget.script_deadline_ns != 0 &&
-        c->request->unit.has_written) {
-        int was_full = c->txn->max_bytes != 0 && c->txn->used_bytes >= c->txn->max_bytes;
-
-        return was_full && c->request->unit.only_adds ? KVS_PUT_REFILLS : KVS_PUT_OVERDRAWS;
+    if (script_has_written(c)) {
+        return script_may_overdraw(c) ? KVS_PUT_OVERDRAWS : KVS_PUT_REFILLS;
     }
     return has_credit ? KVS_PUT_REFILLS : 0;
 }
@@ -143,6 +165,9 @@ static void stored_put(struct call *c, const struct kvs_txn_item *item)
         uint32_t flags = put_flags(c, item);
         int rc = c->txn->put(c->txn, item, flags);
 
+        if (rc == KVS_ENOMEM && has_drafts(c->request) && drafts_make_room(c->request)) {
+            rc = c->txn->put(c->txn, item, flags);
+        }
         if (rc == KVS_ENOMEM && flags == 0 && shrinks(c, item)) {
             rc = c->txn->put(c->txn, item, KVS_PUT_REFILLS);
         }
@@ -233,7 +258,9 @@ void value_write(struct call *c, const struct kvs_txn_item *item)
         value_delete(c, item->key);
         return;
     }
-    (void)give_up(c, item->key);
+    if (give_up(c, item->key)) {
+        use_count(c, item->key);
+    }
     item_put(c, item);
 }
 

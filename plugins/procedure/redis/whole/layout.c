@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
  * The functions of struct kvs_layout; see whole.h. */
+#include <stdlib.h>
+
 #include "store/topics.h"
 #include "whole.h"
+
+#define VERIFIED_ALWAYS 512u /* members; see is_due */
 
 static int is_packed_well(const struct collection *k)
 {
@@ -145,3 +149,57 @@ const struct kvs_layout redis_layout = {
     .install = redis_install,
     .salvage = redis_salvage,
 };
+
+/* ---- after each write, for tests ------------------------------------------------------------- */
+
+/* A large collection is verified only now and then, or filling it would take quadratic time. */
+static int is_due(const struct collection *k)
+{
+    uint64_t dice = k->count ^ k->call->txn->now_ms;
+
+    return k->count <= VERIFIED_ALWAYS || kvs_random_next(&dice) % k->count < VERIFIED_ALWAYS / 16;
+}
+
+static int stored_verify(struct call *c, const struct kvs_txn_item *head, struct kvs_error *err)
+{
+    struct kvs_head described = {0};
+    struct head_parts told;
+    struct work w;
+    int rc = redis_describe(NULL, head, &described);
+
+    if (rc <= 0) {
+        return rc == 0 ? 0 : kvs_err(err, rc, "its head is malformed");
+    }
+    work_begin(&w, c->request->db, c->txn, head);
+    (void)head_parts_read(head->key, head->content_type, head->value, &told); /* it was described */
+    rc = is_due(&w.k) ? collection_verify(&w.k, &told, err) : 0;
+    kvs_arena_fini(&w.call.arena);
+    if (w.request.unit.failure == FAILURE_CANCELED) {
+        (void)call_check(c, FAILURE_CANCELED);
+    }
+    return call_has_failed(&w.call) && w.request.unit.failure != FAILURE_DAMAGED ? 0 : rc;
+}
+
+void written_verify(struct call *c)
+{
+    const struct kvs_host *host = c->request->db->host;
+    struct keys keys;
+
+    if (!command_is(c->command, FREES) || getenv("KVS_VERIFY_WRITES") == NULL) {
+        return;
+    }
+    key_indexes_begin(&keys, c->command, c->argv, c->argc);
+    for (uint32_t i; !call_has_failed(c) && (i = key_index_next(&keys)) != 0;) {
+        char room[LONG_KEY_SIZE];
+        struct kvs_slice key = stored_key(c, item_key(c, c->argv[i]), room);
+        struct kvs_txn_item head;
+        struct kvs_error err;
+        int is_sound = !c->txn->peek(c->txn, key, &head) || stored_verify(c, &head, &err) == 0;
+
+        if (!is_sound) {
+            KVS_LOG(host, KVS_LOG_ERROR, "key_unsound", "command=%s error='%s'", c->command->name,
+                    err.msg);
+        }
+        KVS_ASSERT(host, is_sound);
+    }
+}

@@ -5,6 +5,8 @@
 #include "commands/streams/streams.h"
 #include "whole.h"
 
+#define EDITS_SIZE_MAX (256u << 10)
+
 struct salvage {
     struct survey survey; /* must be first */
     struct collection to;
@@ -68,6 +70,18 @@ static void message_salvage(struct collection *k, const struct stored_entry *e)
     }
 }
 
+/* An edit takes many times the memory of its member. Nothing else in the arena is still in use. */
+static void edits_flush(struct collection *k)
+{
+    struct call *c = k->call;
+
+    leaves_write(k);
+    k->found = NULL;
+    call_release(c, c->allocated);
+    kvs_arena_fini(&c->arena);
+    kvs_arena_init(&c->arena, c->request->db->host, NULL, 0);
+}
+
 static void entry_salvage(struct survey *survey, const struct stored_entry *e)
 {
     struct salvage *s = (struct salvage *)survey;
@@ -92,6 +106,9 @@ static void entry_salvage(struct survey *survey, const struct stored_entry *e)
         if (k->type == TYPE_SET || ordinal_take(&name) <= k->fields[0] / PIECE_SIZE) {
             (void)member_add(k, e->space, e->name, e->value);
         }
+    }
+    if (k->call->allocated > EDITS_SIZE_MAX) {
+        edits_flush(k);
     }
 }
 

@@ -39,6 +39,9 @@ void survey_run(struct survey *s);
 
 /* Returns 0 or KVS_ECORRUPT, which means nothing if the unit has failed. */
 int collection_verify(struct collection *k, const struct head_parts *told, struct kvs_error *err);
+/* For builds with AddressSanitizer, if KVS_VERIFY_WRITES is set: aborts if this command has left
+ * one of its keys unsound. Tests that tear collections on purpose run without it. */
+void written_verify(struct call *c);
 /* Writes a new collection under its key. Returns 0 if no member is left for that. */
 int collection_salvage(struct collection *k);
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * Parts of the state that are text: API tokens (tokens.c), outages (outages.c), the archives
- * that are expected (archives.c), and the prefixes of Redis databases (databases.c).
+ * that are expected (archives.c), turns (stops.h), and the prefixes of Redis databases
+ * (databases.c).
  *
  *   {"op":"token.create","line":"shop writer <hash> 2026-01-02 orders-*\n"}
  *   {"op":"token.limit","name","rate":n}           0: unlimited
@@ -9,6 +10,7 @@
  *   {"op":"outages.note","began":{name: outage,..},"ended":{name: time,..}}
  *   {"op":"archives.expect","archives":{place: archive,..}}       replaces all of them
  *   {"op":"archived.note","tables":[id..]}         until archives.expect has "forgets":true
+ *   {"op":"turns.note","turns":{id: turn,..}}      replaces all of them
  *   {"op":"prefixes.note","nodes":{id: prefix,..}}
  *
  * Current outages are stored by name. `began` adds outages, and replaces those that got worse.
@@ -184,14 +186,14 @@ static void outage_append(struct meta_state *s, const json_t *outage)
     free(text);
 }
 
-static json_t *object_read(const struct kvs_buf *text)
+json_t *object_read(const struct kvs_buf *text)
 {
     json_t *o = text->len == 0 ? NULL : json_loadb(text->ptr, text->len, 0, NULL);
 
     return o == NULL ? json_object() : o;
 }
 
-static void object_write(struct kvs_buf *to, const json_t *o)
+void object_write(struct kvs_buf *to, const json_t *o)
 {
     char *text = json_dumps(o, JSON_COMPACT | JSON_SORT_KEYS);
 
@@ -317,6 +319,24 @@ int archived_note(struct meta_work *w, const json_t *cmd)
         }
     }
     return rc;
+}
+
+/* ---- turns ----------------------------------------------------------------------------------- */
+
+json_t *state_turns(const struct meta_state *s)
+{
+    return object_read(&s->turns);
+}
+
+int turns_note(struct meta_work *w, const json_t *cmd)
+{
+    const json_t *turns = json_object_get(cmd, "turns");
+
+    if (!json_is_object(turns)) {
+        return KVS_EINVAL;
+    }
+    object_write(&w->s->turns, turns);
+    return 0;
 }
 
 /* ---- prefixes -------------------------------------------------------------------------------- */

@@ -211,6 +211,10 @@ void restore_give_up(struct meta_work *w, uint32_t table, enum restore_fault fau
 int restore_note(struct meta_work *w, const json_t *cmd);
 int restore_end(struct meta_work *w, const json_t *cmd);
 int restore_step(struct meta_work *w, struct meta_job *job);
+/* restore/claims.c */
+int restore_claim(struct meta_work *w, const json_t *cmd);
+/* Work on a copy renews the claim on its name, or ends it if the copy has no owner. */
+void claims_note(struct meta_work *w, const struct meta_table *copy);
 /* rebuild.c */
 int rebuild_await(struct meta_work *w, const json_t *cmd);
 int rebuild_decline(struct meta_work *w, const json_t *cmd);
@@ -225,6 +229,10 @@ int outages_note(struct meta_work *w, const json_t *cmd);
 void outage_crashed(struct meta_work *w, const char *id, const json_t *cmd);
 int archives_expect(struct meta_work *w, const json_t *cmd);
 int archived_note(struct meta_work *w, const json_t *cmd);
+/* Parts of the state that are kept as the text of a JSON object. The result is a new reference. */
+json_t *object_read(const struct kvs_buf *text);
+void object_write(struct kvs_buf *to, const json_t *o);
+int turns_note(struct meta_work *w, const json_t *cmd);
 int prefixes_note(struct meta_work *w, const json_t *cmd);
 void prefixes_add(struct meta_state *s, const char *list); /* separated by commas; or NULL */
 /* fitness.c */

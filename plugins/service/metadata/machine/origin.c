@@ -7,6 +7,7 @@
  *   0.4         separate_databases is 0
  *   up to 0.5   repair_after is 0
  *   up to 0.7   new Redis databases do not get `packing: leaves`
+ *   up to 0.8   Redis lists get no padded blocks, which followers of their changes would see
  *
  * Releases before 0.5.0 do not record their founding, so a cluster comes from the last of them
  * whose level it has reached. That is settled when it reaches KVS_LEVEL_PROOF, because from then

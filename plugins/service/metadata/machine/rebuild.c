@@ -257,6 +257,17 @@ static void interim_tables_remove(struct meta_state *s)
     }
 }
 
+/* A map without it is from 0.8.0 or earlier. Members of those releases keep the new origin. */
+static void origin_take(struct meta_state *s, const json_t *map)
+{
+    uint64_t level = KVS_LEVEL_REDIS_PADDING - 1;
+
+    if (s->level >= KVS_LEVEL_REDIS_PADDING &&
+        command_u64(map, "first_level", s->level, &level) == 0) {
+        s->origin = (uint32_t)level;
+    }
+}
+
 static int plan_take(struct meta_work *w, const json_t *plan)
 {
     struct meta_state *s = w->s;
@@ -275,6 +286,7 @@ static int plan_take(struct meta_work *w, const json_t *plan)
     memcpy(s->interim_id, s->cluster_id, sizeof s->interim_id);
     memset(s->cluster_id, 0, sizeof s->cluster_id);
     memcpy(s->cluster_id, id, strlen(id));
+    origin_take(s, map);
     settings_take(s, json_object_get(map, "settings"));
     prefixes_add(s, command_text(map, "redis_prefixes", SIZE_MAX));
     interim_tables_remove(s);

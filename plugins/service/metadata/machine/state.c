@@ -15,13 +15,13 @@
  *   nodes.fence member.endpoints level.raise                                     nodes.c
  *   node.state                                         node.fence, as release f57b77b called it
  *   token.create token.limit token.delete outages.note archives.expect           lines.c
- *   archived.note prefixes.note                                                  lines.c
+ *   archived.note prefixes.note turns.note                                       lines.c
  *   procedure.note                                                               fitness.c
  *   history.doubt history.accept                                                 eras.c
  *   rebuild.await rebuild.decline rebuild.piece rebuild.apply                    rebuild.c
  *   split.begin split.progress split.freeze split.thaw split.swap split.fail     split.c
  *   rename.begin rename.commit rename.abort                                      rename.c
- *   restore.note restore.end                                                     restore/
+ *   restore.note restore.end restore.claim                                       restore/
  *   isr.alter                                                                    alter.c
  *   leaders.prefer partition.recover                                             election.c
  *   node.drain node.undrain node.remove partition.reassign job.cancel            jobs.c
@@ -41,7 +41,8 @@ static const size_t BUF_OFFSETS[] = {
     offsetof(struct meta_state, tokens),   offsetof(struct meta_state, revoked),
     offsetof(struct meta_state, outages),  offsetof(struct meta_state, lasting),
     offsetof(struct meta_state, archives), offsetof(struct meta_state, offerers),
-    offsetof(struct meta_state, plan),     offsetof(struct meta_state, prefixes)};
+    offsetof(struct meta_state, plan),     offsetof(struct meta_state, prefixes),
+    offsetof(struct meta_state, turns),    offsetof(struct meta_state, claims)};
 
 static struct kvs_buf *buf_at(struct meta_state *s, size_t i)
 {
@@ -415,7 +416,7 @@ static int table_create(struct meta_work *w, const json_t *cmd, uint64_t *ret_id
     t->spec = spec;
     t->partitions = state_must_alloc(s, spec.partitions * sizeof *t->partitions);
     place_table(w, t, json_object_get(cmd, "placement"));
-    if (w->level >= KVS_LEVEL_GUIDED) {
+    if (w->level >= KVS_LEVEL_GUIDED && !json_is_true(json_object_get(cmd, "pinned"))) {
         place_over_loops(t->partitions, spec.partitions);
     }
     if (json_integer_value(json_object_get(cmd, "provisional")) != 0) {
@@ -607,7 +608,9 @@ static const struct meta_op {
     {"rebuild.decline", KVS_LEVEL_AWAITS_REBUILD, rebuild_decline, NULL},
     {"procedure.note", KVS_LEVEL_PROCEDURES, procedure_note, NULL},
     {"prefixes.note", KVS_LEVEL_PROCEDURES, prefixes_note, NULL},
+    {"turns.note", KVS_LEVEL_STOPS, turns_note, NULL},
     {"restore.note", KVS_LEVEL_RESTORES, restore_note, NULL},
+    {"restore.claim", KVS_LEVEL_CLAIMS, restore_claim, NULL},
     {"restore.end", KVS_LEVEL_RESTORES, restore_end, NULL},
     {"archived.note", KVS_LEVEL_PROCEDURES, archived_note, NULL},
 };

@@ -45,6 +45,23 @@ static inline uint64_t census_need(const struct meta_table *t, uint64_t bytes)
 void census_needs(const struct census *c, const struct meta_state *s,
                   uint64_t ret_needs[META_NODE_MAX]);
 
+/* ---- together.c ------------------------------------------------------------------------------ */
+
+#define PARCELS_FULL 0.95 /* of a limit: estimates above it may not fit */
+
+/* The partitions of new tables. */
+struct parcels {
+    struct parcel {
+        uint64_t bytes, index_bytes; /* the latter: if each item has an entry in each index */
+        uint32_t table, factor;      /* table: below table_count */
+        struct slots at;             /* out: only active nodes, so there may be too few */
+    } * at;
+    size_t count, table_count;
+    double peak; /* out: the part of its limit that the fullest of these nodes will use */
+};
+
+int plan_together(const struct census *c, struct parcels *all); /* returns 0 or KVS_ENOMEM */
+
 /* ---- planner.c ------------------------------------------------------------------------------- */
 
 /* A table as a request would have it.
@@ -71,6 +88,7 @@ struct wish {
     uint32_t is_restore;
     uint32_t counted, superseded;   /* ids: a table to examine, and one whose memory will be free */
     const struct estimate *planned; /* what other copies are going to take; or NULL */
+    struct parcels *parcels;        /* to be placed, instead of a plan; or NULL */
 };
 
 struct step {

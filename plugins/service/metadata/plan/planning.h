@@ -30,7 +30,8 @@ struct survey_plan {
     struct {                          /* of wish.counted, from its leaders */
         uint64_t items, led, settled; /* the last two are partitions; see storage.sizes */
     } content;
-    struct kvs_call_arg table_arg; /* which asks for these */
+    uint8_t has_items[META_TABLE_MAX]; /* by the index in the census; from KVS_LEVEL_CLAIMS on */
+    struct kvs_call_arg table_arg;     /* which asks for these */
     char table_id[12];
     struct asked_node *asked; /* [census.state.node_count] */
     uint32_t left;            /* calls */

@@ -79,6 +79,7 @@ static void plan_run(struct kvs_work *work)
 
     sizes_guess(v);
     if (v->wish.is_restore && v->wish.draft.partitions == 0) {
+        v->rc = v->wish.parcels == NULL ? 0 : plan_together(&v->census, v->wish.parcels);
         return;
     }
     superseded_forget(&v->census, v->wish.superseded);
@@ -166,6 +167,17 @@ static void content_take(struct survey_plan *v, size_t slot, const json_t *conte
     }
 }
 
+static void filled_take(struct survey_plan *v, const json_t *ids)
+{
+    const struct meta_state *s = &v->census.state;
+    char id[12];
+
+    for (uint32_t k = 0; v->wish.is_restore && k < s->table_count && k < META_TABLE_MAX; k++) {
+        (void)snprintf(id, sizeof id, "%u", s->tables[k]->id);
+        v->has_items[k] |= json_object_get(ids, id) != NULL;
+    }
+}
+
 /* "sizes" is [table id, partition, bytes, ..]. */
 static void on_sizes(struct kvs_call *call, int rc)
 {
@@ -188,6 +200,7 @@ static void on_sizes(struct kvs_call *call, int rc)
         }
     }
     content_take(a->of, (size_t)(a - a->of->asked), json_object_get(reply, "content"));
+    filled_take(a->of, json_object_get(reply, "filled"));
     parents_take(a->of, json_object_get(reply, "parents"));
     a->disk.spare_bytes = bytes_of(json_object_get(reply, "spare_bytes"));
     a->disk.has_answered = list != NULL;

@@ -45,7 +45,7 @@ struct exposure zones_exposure(const struct meta_state *s)
     for (uint32_t k = 0; k < s->table_count; k++) {
         const struct meta_table *t = s->tables[k];
 
-        for (uint32_t i = 0; i < t->spec.partitions; i++) {
+        for (uint32_t i = 0; i < t->spec.partitions && !state_is_copy(t); i++) {
             const struct meta_partition *p = &t->partitions[i];
             uint8_t count = state_final_count(p);
             uint32_t most =

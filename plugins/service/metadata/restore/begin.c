@@ -52,6 +52,8 @@ static const char *members_read(struct beginning *b, json_error_t *error)
                        "once", &b->is_once, "partitions", &b->partitions, "replication_factor",
                        &b->factor, "leader_epoch", &b->epoch, "timeout_ms", &b->timeout_ms,
                        "planned_tables", &b->planned_tables) != 0 ||
+        json_unpack_ex(b->body, error, 0, "{s?s, s?s, s?o, s?o}", "owner", &b->owner, "digest",
+                       &b->digest, "sizes", &b->sizes, "placement", &b->wanted) != 0 ||
         (b->content != NULL && json_unpack_ex(b->content, error, 0, "{s:I, s:I}", "items",
                                               &b->items, "bytes", &b->bytes) != 0)) {
         return error->text;
@@ -81,7 +83,8 @@ static struct beginning *beginning_read(struct metadata *self, struct kvs_reques
                                           "planned",        "existing",   "source",
                                           "seed",           "lenient",    "partitions",
                                           "leader_epoch",   "timeout_ms", "replication_factor",
-                                          "planned_tables", NULL};
+                                          "planned_tables", "owner",      "digest",
+                                          "sizes",          "placement",  NULL};
     struct beginning *b = kvs_arena_xcalloc(&req->arena, sizeof *b);
     const char *name = kvs_arena_xstrdup(&req->arena, kvs_arg(req, ARG_TABLE)), *wrong;
     json_t *body = metadata_body_of(self, req, MEMBERS);
@@ -93,7 +96,7 @@ static struct beginning *beginning_read(struct metadata *self, struct kvs_reques
     b->self = self;
     b->req = req;
     b->body = body;
-    b->source = "";
+    b->source = b->owner = b->digest = "";
     b->timeout_ms = TIMEOUT_MS;
     b->is_dry = req->args[ARG_DRY_RUN].u != 0;
     b->warnings = json_array();
@@ -114,6 +117,7 @@ static struct beginning *beginning_read(struct metadata *self, struct kvs_reques
 static void reply(struct beginning *b, uint32_t status, const struct meta_table *t)
 {
     const struct meta_state *s = &b->self->view->state;
+    const struct meta_table *copy = state_copy_for(s, b->table.name);
     json_t *o = restore_view(b->self, t);
     int keeps = b->existing == EXISTING_REPLACE && t->restore.stage < RESTORE_DONE;
 
@@ -123,6 +127,9 @@ static void reply(struct beginning *b, uint32_t status, const struct meta_table 
                      state_public_table(s, b->table.name) != NULL, "occupied", b->is_occupied,
                      "memory_bytes", (json_int_t)judge_memory(b) * t->spec.replication_factor,
                      "servers", estimate_json(s, &b->estimate), "warnings", b->warnings));
+    if (t->id == 0 && copy != NULL) {
+        (void)json_object_set_new(o, "supersedes", json_integer(copy->id));
+    }
     if (!b->is_occupied) {
         warn_of_room(s, &b->estimate, "restore", o);
     }
@@ -153,7 +160,9 @@ static void create(struct metadata *self, struct kvs_request *req)
     struct meta_restore r = {.stage = RESTORE_FILLING,
                              .items = (uint64_t)b->items,
                              .bytes = (uint64_t)b->bytes,
-                             .timeout_ms = (uint64_t)b->timeout_ms};
+                             .timeout_ms = (uint64_t)b->timeout_ms,
+                             .is_owned = *b->owner != '\0',
+                             .is_alone = (uint64_t)b->is_alone};
 
     /* A table that is replaced has the replicas that its operator wants. */
     if (is_within(factor, 0, META_REPLICA_MAX) &&
@@ -166,10 +175,11 @@ static void create(struct metadata *self, struct kvs_request *req)
     spec_plain(b->spec, &b->table.spec);
     (void)json_object_set_new(b->spec, "name", json_string(name));
     metadata_propose(self, req,
-                     json_pack("{s:s, s:O, s:o, s:O, s:I, s:I, s:o}", "op", "table.create", "body",
-                               b->spec, "seed", json_sprintf("%016" PRIx64, b->table.seed),
+                     json_pack("{s:s, s:O, s:o, s:O, s:I, s:I, s:o, s:o*}", "op", "table.create",
+                               "body", b->spec, "seed", json_sprintf("%016" PRIx64, b->table.seed),
                                "placement", b->placement, "first_epoch", b->epoch + 1, "roots",
-                               (json_int_t)b->table.roots, "restore", restore_json(&r)),
+                               (json_int_t)b->table.roots, "restore", restore_json(&r), "pinned",
+                               b->is_pinned ? json_true() : NULL),
                      kvs_arena_xprintf(&req->arena, "a restore of '%s'", b->table.name), created);
 }
 
@@ -183,6 +193,14 @@ static int source_has_copy(const struct meta_state *s, const char *source)
     return 0;
 }
 
+/* For callers that have no digests, the size has to do. */
+static int has_same_items(const struct beginning *b, const struct meta_restore *r)
+{
+    return strcmp(r->record.digest, b->digest) == 0 &&
+           (*b->digest != '\0' || b->content == NULL || b->is_once ||
+            (r->items == (uint64_t)b->items && r->bytes == (uint64_t)b->bytes));
+}
+
 /* B6: the verified copy or the table that an earlier attempt has left, or NULL. */
 static const struct meta_table *left_by_attempt(const struct beginning *b)
 {
@@ -192,8 +210,9 @@ static const struct meta_table *left_by_attempt(const struct beginning *b)
 
     return t != NULL && b->source[0] != '\0' && strcmp(t->restore.source, b->source) == 0 &&
                    t->restore.stage != RESTORE_FILLING &&
+                   (t != copy || has_same_items(b, &t->restore)) &&
                    (b->existing != EXISTING_REPLACE || b->is_once ||
-                    source_has_copy(s, b->source)) &&
+                    t->restore.record.left_out > 0 || source_has_copy(s, b->source)) &&
                    kvs_now_ms(b->self->host) < t->created_at + REPEATED_MS
                ? t
                : NULL;
@@ -208,7 +227,11 @@ static void conclude(struct beginning *b, const struct survey_plan *v)
         b->table.spec = left->spec;
         b->table.roots = left->roots;
     }
-    if (!judge_holder(b, v) || (left == NULL && !judge_room(b, v))) {
+    if (v->census.state.level >= KVS_LEVEL_CLAIMS) {
+        place_follow(b, v);
+    }
+    if ((!b->is_dry && !owner_may_act(b->self, b->req, b->table.name, b->owner)) ||
+        !judge_holder(b, v) || (left == NULL && !judge_room(b, v))) {
         return;
     }
     if (!b->is_occupied) {

@@ -7,8 +7,6 @@
  * are very many, so that they cannot keep a repair from starting. */
 #include "machine/machine.h"
 
-#define KEPT_MS (3600 * UINT64_C(1000)) /* B5 */
-
 struct meta_table *state_public_table(const struct meta_state *s, const char *name)
 {
     struct meta_table *t = state_table(s, name);
@@ -48,13 +46,48 @@ struct meta_job *state_restore_job(const struct meta_state *s, uint64_t table)
 
 /* ---- snapshots ------------------------------------------------------------------------------- */
 
+static json_t *unless_zero(uint64_t number)
+{
+    return number == 0 ? NULL : json_integer((json_int_t)number);
+}
+
+json_t *record_json(const struct restore_record *r)
+{
+    return r->digest[0] == '\0'
+               ? NULL
+               : json_pack("{s:s, s:I, s:o*, s:o*, s:o*, s:o*}", "digest", r->digest, "items",
+                           (json_int_t)r->items, "as_of", unless_zero(r->as_of_ms), "backup_at",
+                           unless_zero(r->backup_ms), "changes",
+                           r->as_of_ms == 0 ? NULL : json_integer((json_int_t)r->changes),
+                           "left_out", unless_zero(r->left_out));
+}
+
+int record_read(const json_t *o, struct restore_record *ret)
+{
+    const char *digest = o == NULL ? "" : command_text(o, "digest", sizeof ret->digest - 1);
+
+    memset(ret, 0, sizeof *ret);
+    if (digest == NULL || (o != NULL && *digest == '\0') ||
+        command_u64(o, "items", INT64_MAX, &ret->items) != 0 ||
+        command_u64(o, "as_of", INT64_MAX, &ret->as_of_ms) != 0 ||
+        command_u64(o, "backup_at", INT64_MAX, &ret->backup_ms) != 0 ||
+        command_u64(o, "changes", INT64_MAX, &ret->changes) != 0 ||
+        command_u64(o, "left_out", INT64_MAX, &ret->left_out) != 0) {
+        return KVS_EINVAL;
+    }
+    memcpy(ret->digest, digest, strlen(digest));
+    return 0;
+}
+
 json_t *restore_json(const struct meta_restore *r)
 {
-    return json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "name", r->name, "source",
-                     r->source, "stage", (json_int_t)r->stage, "is_last", (json_int_t)r->is_last,
-                     "factor", (json_int_t)r->factor, "items", (json_int_t)r->items, "bytes",
-                     (json_int_t)r->bytes, "timeout", (json_int_t)r->timeout_ms, "until",
-                     (json_int_t)r->until_ms);
+    return json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o*, s:o*, s:o*}", "name",
+                     r->name, "source", r->source, "stage", (json_int_t)r->stage, "is_last",
+                     (json_int_t)r->is_last, "factor", (json_int_t)r->factor, "items",
+                     (json_int_t)r->items, "bytes", (json_int_t)r->bytes, "timeout",
+                     (json_int_t)r->timeout_ms, "until", (json_int_t)r->until_ms, "owned",
+                     unless_zero(r->is_owned), "alone", unless_zero(r->is_alone), "record",
+                     record_json(&r->record));
 }
 
 int restore_read(const json_t *o, struct meta_restore *ret)
@@ -72,8 +105,11 @@ int restore_read(const json_t *o, struct meta_restore *ret)
         command_u64(o, "factor", META_REPLICA_MAX, &ret->factor) != 0 ||
         command_u64(o, "items", INT64_MAX, &ret->items) != 0 ||
         command_u64(o, "bytes", INT64_MAX, &ret->bytes) != 0 ||
-        command_u64(o, "timeout", KEPT_MS, &ret->timeout_ms) != 0 ||
-        command_u64(o, "until", INT64_MAX, &ret->until_ms) != 0) {
+        command_u64(o, "timeout", COPY_KEPT_MS, &ret->timeout_ms) != 0 ||
+        command_u64(o, "until", INT64_MAX, &ret->until_ms) != 0 ||
+        command_u64(o, "owned", 1, &ret->is_owned) != 0 ||
+        command_u64(o, "alone", 1, &ret->is_alone) != 0 ||
+        record_read(json_object_get(o, "record"), &ret->record) != 0) {
         return KVS_EINVAL;
     }
     memcpy(ret->name, name, strlen(name));
@@ -85,7 +121,7 @@ int restore_read(const json_t *o, struct meta_restore *ret)
 
 uint64_t state_copy_lifetime(const struct meta_table *t)
 {
-    return t->restore.stage == RESTORE_FILLING ? t->restore.timeout_ms : KEPT_MS;
+    return t->restore.stage == RESTORE_FILLING ? t->restore.timeout_ms : COPY_KEPT_MS;
 }
 
 void restore_begun(struct meta_work *w, struct meta_table *t)
@@ -93,6 +129,7 @@ void restore_begun(struct meta_work *w, struct meta_table *t)
     struct meta_job *job = w->s->jobs_running < META_JOB_MAX / 2 ? job_new(w, JOB_RESTORE) : NULL;
 
     t->restore.until_ms = w->now + state_copy_lifetime(t);
+    claims_note(w, t);
     if (job != NULL) {
         job->table = t->id;
         job->total = 100;
@@ -112,16 +149,18 @@ static struct meta_table *copy_meant(const struct meta_state *s, const json_t *c
     return t != NULL && state_is_copy(t) ? t : NULL;
 }
 
-/* {"op":"restore.note","table":id,"percent":n?,"is_last":0|1?}: the caller is still there. With
- * is_last, it has verified the copy. */
+/* {"op":"restore.note","table":id,"percent":n?,"is_last":0|1?,"record":{..}?}: the caller is still
+ * there. With is_last, it has verified the copy. */
 int restore_note(struct meta_work *w, const json_t *cmd)
 {
     struct meta_table *t = copy_meant(w->s, cmd);
     struct meta_job *job = t == NULL ? NULL : state_restore_job(w->s, t->id);
     uint64_t percent = 0, is_last = 0;
+    struct restore_record record;
 
     if (command_u64(cmd, "percent", 100, &percent) != 0 ||
-        command_u64(cmd, "is_last", 1, &is_last) != 0) {
+        command_u64(cmd, "is_last", 1, &is_last) != 0 ||
+        record_read(json_object_get(cmd, "record"), &record) != 0) {
         return KVS_EINVAL;
     }
     if (t == NULL) {
@@ -131,6 +170,7 @@ int restore_note(struct meta_work *w, const json_t *cmd)
     if (json_object_get(cmd, "is_last") != NULL) {
         t->restore.stage = RESTORE_VERIFIED;
         t->restore.is_last = is_last;
+        t->restore.record = record;
         t->changed = w->s->version + 1;
         percent = 100;
     }
@@ -146,6 +186,7 @@ int restore_note(struct meta_work *w, const json_t *cmd)
             other->restore.until_ms = w->now + state_copy_lifetime(other);
         }
     }
+    claims_note(w, t);
     return 0;
 }
 

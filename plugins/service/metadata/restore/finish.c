@@ -9,6 +9,8 @@ enum { ARG_TABLE, ARG_ID };
 
 struct ending {
     const char *keep_as; /* NULL: a table that has the name must be empty */
+    const char *owner;
+    struct restore_record record;
     int holds, has_more;
 };
 
@@ -22,6 +24,7 @@ static const char *const FAULTS[RESTORE_FAULTS] = {
         "a server has nearly reached its memory_limit: raise that, or add servers",
     [RESTORE_NO_SPACE] = "the disk of a server is nearly full: free up space",
     [RESTORE_UNCLEAN] = "a partition may have lost items in an unclean election: restore again",
+    [RESTORE_UNOWNED] = "its caller was no longer there, and other tables needed the room",
 };
 
 json_t *restore_view(const struct metadata *self, const struct meta_table *t)
@@ -32,9 +35,10 @@ json_t *restore_view(const struct metadata *self, const struct meta_table *t)
     json_t *table = table_view(t);
 
     (void)json_object_set_new(table, "name", json_string(state_public_name(t)));
-    return json_pack("{s:I, s:s, s:o*, s:o}", "id", (json_int_t)t->id, "state",
+    return json_pack("{s:I, s:s, s:o*, s:o, s:o*}", "id", (json_int_t)t->id, "state",
                      STAGES[t->restore.stage], "job",
-                     job == NULL ? NULL : json_integer((json_int_t)job->id), "table", table);
+                     job == NULL ? NULL : json_integer((json_int_t)job->id), "table", table,
+                     "record", record_json(&t->restore.record));
 }
 
 void restore_job_show(const struct meta_state *s, const struct meta_job *job, json_t *o)
@@ -48,17 +52,28 @@ void restore_job_show(const struct meta_state *s, const struct meta_job *job, js
     }
 }
 
-void restore_suggest(json_t *list, const struct meta_state *s, const char *globs)
+void restore_suggest(json_t *list, const struct metadata *self, const char *globs)
 {
+    const struct meta_state *s = &self->view->state;
+    json_t *claims = state_claims(s);
     const struct meta_table *first = NULL;
     uint32_t active = state_active_nodes(s), count = 0;
 
     for (uint32_t k = 0; k < s->table_count; k++) {
         const struct meta_table *t = s->tables[k];
         const struct meta_job *job =
-            t->restore.stage == RESTORE_BLOCKED ? state_restore_job(s, t->id) : NULL;
+            t->restore.stage == RESTORE_BLOCKED || owner_is_gone(self, claims, t)
+                ? state_restore_job(s, t->id)
+                : NULL;
 
-        if (job != NULL && table_is_in(t, globs)) {
+        if (job != NULL && table_is_in(t, globs) && t->restore.stage != RESTORE_BLOCKED) {
+            suggest(list, "restore_abandoned",
+                    json_sprintf("a restore of %s has stopped, and its copy takes memory",
+                                 t->restore.name),
+                    "advice",
+                    json_sprintf("run the same restore again, or: kvsctl jobs cancel %" PRIu64,
+                                 job->id));
+        } else if (job != NULL && table_is_in(t, globs)) {
             suggest(list, "restore_waits",
                     json_sprintf("the restored copy of %s waits, because the table has got items",
                                  t->restore.name),
@@ -70,6 +85,7 @@ void restore_suggest(json_t *list, const struct meta_state *s, const char *globs
             first = count++ == 0 ? t : first;
         }
     }
+    json_decref(claims);
     if (first != NULL) {
         suggest(list, "fewer_replicas",
                 json_sprintf("%u table%s restored with fewer replicas than in the backup", count,
@@ -139,10 +155,12 @@ static void reply(struct metadata *self, struct kvs_request *req)
 
 /* ---- get and cancel -------------------------------------------------------------------------- */
 
-static json_t *note_command(const struct meta_table *t, json_t *take_is_last)
+/* e NULL: the caller is only still there. */
+static json_t *note_command(const struct meta_table *t, const struct ending *e)
 {
-    return json_pack("{s:s, s:I, s:o*}", "op", "restore.note", "table", (json_int_t)t->id,
-                     "is_last", take_is_last);
+    return json_pack("{s:s, s:I, s:o*, s:o*}", "op", "restore.note", "table", (json_int_t)t->id,
+                     "is_last", e == NULL ? NULL : json_integer(!e->has_more), "record",
+                     e == NULL ? NULL : record_json(&e->record));
 }
 
 /* B5. Frequent requests do not each cause a command. */
@@ -191,21 +209,23 @@ static void cancel_on_leader(struct metadata *self, struct kvs_request *req)
 /* Returns 0 after responding. */
 static int ending_read(struct metadata *self, struct kvs_request *req, struct ending *ret)
 {
-    static const char *const MEMBERS[] = {"keep_as", "hold", "more", NULL};
+    static const char *const MEMBERS[] = {"keep_as", "hold", "more", "owner", "record", NULL};
     json_t *body = metadata_body_of(self, req, MEMBERS);
-    const char *name = NULL;
+    const char *name = NULL, *owner = "";
     int is_valid;
 
     *ret = (struct ending){0};
-    is_valid = json_unpack(body, "{s?s, s?b, s?b}", "keep_as", &name, "hold", &ret->holds, "more",
-                           &ret->has_more) == 0 &&
+    is_valid = json_unpack(body, "{s?s, s?b, s?b, s?s}", "keep_as", &name, "hold", &ret->holds,
+                           "more", &ret->has_more, "owner", &owner) == 0 &&
+               record_read(json_object_get(body, "record"), &ret->record) == 0 &&
                (name == NULL ||
                 (spec_name_valid(name) && !kvs_slice_eq_str(kvs_arg(req, ARG_TABLE), name)));
     ret->keep_as = name == NULL ? NULL : kvs_arena_xstrdup(&req->arena, kvs_slice_str(name));
+    ret->owner = kvs_arena_xstrdup(&req->arena, kvs_slice_str(owner));
     if (body != NULL && !is_valid) {
         metadata_problem(self, req, 400, "invalid_body", 0,
                          "'keep_as' must be another name of " NAME_FORM
-                         "; 'hold' and 'more' must be true or false");
+                         "; 'hold' and 'more' must be true or false; 'record' needs a digest");
     }
     json_decref(body);
     return is_valid;
@@ -242,7 +262,7 @@ static void name_give(struct metadata *self, struct kvs_request *req)
                          "copy is kept for an hour, and can replace it",
                          t->restore.name);
     } else if (!rename_is_awaited(self, req, name_give)) {
-        rename_copy(self, req, t, e->keep_as, reply);
+        rename_copy(self, req, t, e->keep_as, reply, name_give);
     }
 }
 
@@ -259,13 +279,17 @@ static void finish_on_leader(struct metadata *self, struct kvs_request *req)
         refuse_ended(self, req);
         return;
     }
+    if ((e->record.digest[0] != '\0' && !levels_require(self, req, KVS_LEVEL_CLAIMS)) ||
+        (state_is_copy(t) && !owner_may_act(self, req, t->restore.name, e->owner))) {
+        return;
+    }
     for (uint32_t i = 0; i < t->spec.partitions; i++) {
         unclean |= t->partitions[i].unclean;
     }
     req->state = e;
     metadata_propose(self, req,
                      unclean != 0 ? restore_end_command(t->id, RESTORE_UNCLEAN, "")
-                                  : note_command(t, json_integer(!e->has_more)),
+                                  : note_command(t, e),
                      "the restore", name_give);
 }
 

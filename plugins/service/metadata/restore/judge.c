@@ -4,12 +4,17 @@
 #include <inttypes.h>
 
 #include "definition.h"
+#include "item_cost.h"
 #include "metadata.h"
 
-/* The memory of an item beside its key and value: at least, as a rule, and for each index. */
+/* The memory of an item beside its key and value: at least, probably, and for each index. A restore
+ * that fits must not be refused, so the second is a fifth below the usual cost. */
 #define ITEM_LEAST_BYTES 8u
-#define ITEM_BYTES       32u
+#define ITEM_BYTES       (ITEM_COST - ITEM_COST / 5)
 #define ENTRY_BYTES      64u
+#define RECORD_BYTES     32u /* the same on disk */
+
+#define PARTITION_MAX (UINT64_C(1) << 42) /* items or bytes */
 
 /* Rights go by name: with a hyphen, the usual pattern NAME-* would cover the result, although it
  * does not cover NAME. */
@@ -56,7 +61,10 @@ int judge_holder_is_unrelated(const struct beginning *b)
 static uint64_t factor_choose(const struct beginning *b)
 {
     const struct meta_state *s = &b->self->view->state;
-    uint64_t room = timing_at_most(state_active_nodes(s), state_table_room(s, s->level));
+    uint64_t active = state_active_nodes(s), all = state_table_room(s, s->level);
+    uint64_t room = active > all / 2 && active >= number_of(b->saved, "min_in_sync_replicas")
+                        ? all
+                        : timing_at_most(active, all);
 
     if (b->factor != 0 || b->holder == NULL) {
         return (uint64_t)b->factor;
@@ -157,10 +165,8 @@ int judge_definition(struct beginning *b)
     if (b->holder != NULL && b->existing == EXISTING_REFUSE) {
         metadata_problem(b->self, b->req, 409, "already_exists", 0, "table '%s' already exists",
                          name);
-    } else if (!fills_holder(b) &&
-               (spec->replication_factor > state_table_room(s, s->level) ||
-                (b->existing == EXISTING_REFUSE ? spec->min_isr : spec->replication_factor) >
-                    active)) {
+    } else if (!fills_holder(b) && (spec->replication_factor > state_table_room(s, s->level) ||
+                                    spec->min_isr > active)) {
         metadata_problem(b->self, b->req, 409, "not_enough_nodes", 0,
                          "%s needs %u replica%s, but %s active", name, spec->replication_factor,
                          spec->replication_factor == 1 ? "" : "s",
@@ -263,10 +269,14 @@ int judge_holder(struct beginning *b, const struct survey_plan *v)
 
 /* ---- room ------------------------------------------------------------------------------------ */
 
+static uint64_t memory_of(uint64_t items, uint64_t bytes, uint64_t index_count)
+{
+    return bytes + items * (ITEM_BYTES + ENTRY_BYTES * index_count);
+}
+
 uint64_t judge_memory(const struct beginning *b)
 {
-    return (uint64_t)b->bytes +
-           (uint64_t)b->items * (ITEM_BYTES + ENTRY_BYTES * b->table.spec.index_count);
+    return memory_of((uint64_t)b->items, (uint64_t)b->bytes, b->table.spec.index_count);
 }
 
 /* The disk that one replica certainly needs. Only the files of the present table show how well the
@@ -288,20 +298,78 @@ static uint64_t disk_least(const struct beginning *b, const struct survey_plan *
     return (uint64_t)((double)sum > held ? stored / (double)sum * held : stored);
 }
 
+static struct portion portion_of(uint64_t items, uint64_t bytes, uint32_t index_count,
+                                 uint64_t parts)
+{
+    return (struct portion){.replicas = 1,
+                            .bytes = memory_of(items, bytes, index_count) / parts,
+                            .lasting_bytes = (bytes + items * ITEM_LEAST_BYTES) / parts,
+                            .disk_bytes = (bytes + items * RECORD_BYTES) / parts};
+}
+
+struct portion judge_portion(const json_t *size, uint32_t index_count)
+{
+    return portion_of(
+        timing_at_most((uint64_t)json_integer_value(json_array_get(size, 0)), PARTITION_MAX),
+        timing_at_most((uint64_t)json_integer_value(json_array_get(size, 1)), PARTITION_MAX),
+        index_count, 1);
+}
+
+/* B3: whether all items of the cluster are those of this command. A cache comes last, when
+ * they are in use, and has never filled a server. */
+static int is_alone(const struct beginning *b, const struct survey_plan *v)
+{
+    const struct meta_state *s = &v->census.state;
+
+    for (uint32_t k = 0; k < s->table_count; k++) {
+        const struct meta_table *t = s->tables[k];
+
+        if (v->has_items[k] && t->id != v->wish.superseded &&
+            (*b->source == '\0' || b->table.spec.evicts ||
+             strcmp(t->restore.source, b->source) != 0)) {
+            return 0;
+        }
+    }
+    for (uint32_t i = 0; i < s->node_count; i++) {
+        if (state_is_live(&s->nodes[i]) && !survey_disk(v, i).has_answered) {
+            return 0;
+        }
+    }
+    return s->level >= KVS_LEVEL_CLAIMS;
+}
+
+static void portions_add(struct beginning *b, const struct survey_plan *v)
+{
+    const struct meta_spec *spec = &b->table.spec;
+    const struct portion whole = portion_of((uint64_t)b->items, (uint64_t)b->bytes, 0, 1);
+    double certain = (double)disk_least(b, v) / (double)(whole.disk_bytes + 1);
+
+    for (size_t i = 0; i < plan_length(&v->plan); i++) {
+        struct portion each = b->wanted != NULL && json_array_size(b->sizes) == spec->partitions
+                                  ? judge_portion(json_array_get(b->sizes, i), spec->index_count)
+                                  : portion_of((uint64_t)b->items, (uint64_t)b->bytes,
+                                               spec->index_count, spec->partitions);
+
+        each.least_disk_bytes = (uint64_t)((double)each.disk_bytes * certain);
+        estimate_copy(&plan_step(&v->plan, i)->after, &each, &b->estimate);
+    }
+    estimate_nodes(v, &b->estimate);
+}
+
 int judge_room(struct beginning *b, const struct survey_plan *v)
 {
     const struct meta_state *s = &v->census.state;
-    uint64_t count = b->table.spec.partitions, items = (uint64_t)b->items;
-    const struct portion each = {.replicas = 1,
-                                 .bytes = judge_memory(b) / count,
-                                 .lasting_bytes =
-                                     ((uint64_t)b->bytes + items * ITEM_LEAST_BYTES) / count,
-                                 .disk_bytes = ((uint64_t)b->bytes + items * ITEM_BYTES) / count,
-                                 .least_disk_bytes = disk_least(b, v) / count};
     struct lack lack;
 
-    estimate_copy(v, &each, &b->estimate);
-    lack = estimate_lack(b->req, v, &b->estimate, s->table_count > 0 ? RESTORE_FULL_PERCENT : 100);
+    if (b->awaits_server && !b->is_dry) {
+        metadata_problem(b->self, b->req, 503, "not_ready", 1,
+                         "a server that is to get %s has just gone down", b->table.name);
+        return 0;
+    }
+    portions_add(b, v);
+    b->is_alone = is_alone(b, v);
+    lack = estimate_lack(b->req, v, &b->estimate,
+                         s->table_count > 0 && !b->is_alone ? RESTORE_FULL_PERCENT : 100);
     if (lack.code == NULL) {
         return 1;
     }
@@ -309,6 +377,12 @@ int judge_room(struct beginning *b, const struct survey_plan *v)
         restore_warn(b,
                      json_sprintf("this cluster has no room for %s: %s", b->table.name, lack.text));
         return 1;
+    }
+    if (b->misses_server) {
+        metadata_problem(b->self, b->req, 503, "not_ready", 1,
+                         "a server that was to get %s is down, and the others have no room",
+                         b->table.name);
+        return 0;
     }
     metadata_problem(b->self, b->req, 409, lack.code, 0, "there is no room for %s%s: %s",
                      b->holder != NULL && !fills_holder(b) ? "a second copy of " : "",

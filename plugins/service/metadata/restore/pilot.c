@@ -4,7 +4,9 @@
  * that are being filled at a time, because heartbeats say nothing of free disk. */
 #include "metadata.h"
 
-#define LOOK_MS     200u
+#define LOOK_MS 200u
+#define CROWDED_PERCENT                                                                            \
+    88u /* of a memory_limit: before caches shrink, and above a healthy server */
 #define PROGRESS_MS 1000u
 
 json_t *restore_end_command(uint32_t table, enum restore_fault fault, const char *node)
@@ -60,7 +62,7 @@ static enum restore_fault fault_of(const struct survey_plan *v, const struct met
     if (replicas == 0 || v->content.items == 0 || !survey_disk(v, slot).has_answered) {
         return RESTORE_FAULTS;
     }
-    if (limit > 0 && v->census.state.table_count > 1 &&
+    if (limit > 0 && !t->restore.is_alone && v->census.state.table_count > 1 &&
         v->census.needed[slot] > limit / 100 * RESTORE_FULL_PERCENT) {
         return RESTORE_NO_MEMORY;
     }
@@ -116,16 +118,50 @@ static int is_abandoned(const struct metadata *self, const struct meta_table *t,
            now - self->leader_since_ns > t->restore.timeout_ms * NS_PER_MS;
 }
 
+/* B5: a copy without an owner on a server that is running out of room for others, or NULL. */
+static const struct meta_table *in_the_way(const struct metadata *self)
+{
+    const struct meta_state *s = &self->view->state;
+    json_t *claims = state_claims(s);
+    const struct meta_table *found = NULL;
+
+    for (uint32_t slot = 0; slot < s->node_count && found == NULL; slot++) {
+        int is_crowded =
+            traffic_memory_percent(self, slot) >= CROWDED_PERCENT || traffic_full(self, slot) > 0;
+        int has_others = 0;
+
+        for (uint32_t k = 0; k < s->table_count && is_crowded; k++) {
+            const struct meta_table *t = s->tables[k];
+            int is_here = replicas_on(t, slot) > 0, is_unowned = owner_is_gone(self, claims, t);
+
+            has_others |= is_here && !is_unowned;
+            if (is_here && is_unowned && (found == NULL || t->id > found->id)) {
+                found = t;
+            }
+        }
+        found = has_others ? found : NULL;
+    }
+    json_decref(claims);
+    return found;
+}
+
 void restore_tick(struct metadata *self, uint64_t now)
 {
     const struct meta_state *s = &self->view->state;
     struct restoring *r = &self->restoring;
+    const struct meta_table *unowned;
     uint32_t next = 0;
 
     if (r->is_proposing || r->is_looking || now - r->looked_ns < LOOK_MS * (uint64_t)NS_PER_MS) {
         return;
     }
     r->looked_ns = now;
+    unowned = s->level >= KVS_LEVEL_CLAIMS && state_copy_count(s) > 0 ? in_the_way(self) : NULL;
+    if (unowned != NULL) {
+        metadata_propose_own(self, restore_end_command(unowned->id, RESTORE_UNOWNED, ""),
+                             &r->is_proposing);
+        return;
+    }
     for (uint32_t k = 0; k < s->table_count; k++) {
         const struct meta_table *t = s->tables[k];
 

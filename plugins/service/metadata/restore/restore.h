@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: MIT
  *
- * The metadata service's part in a restore; storage/restoring.md has the rules B1 to B6.
+ * The metadata service's part in a restore; storage/restoring.md has the rules B1 to B8.
  *
  *   begin.c     reads the request, and creates the copy
  *   judge.c     derives the definition, and refuses what cannot work
  *   warnings.c  what the caller may not expect
  *   finish.c    the requests that follow, and what they return
  *   pilot.c     the leader deletes copies that are abandoned or have no room
- *   commands.c  the part of the state machine
+ *   owners.c    claims: who may restore a table now
+ *   place.c     one placement for several tables
+ *   commands.c, claims.c  the part of the state machine
  *
- * All but the last run on loop 0. */
+ * All but the last two run on loop 0. */
 #ifndef KVS_METADATA_RESTORE_H
 #define KVS_METADATA_RESTORE_H
 
@@ -33,17 +35,35 @@ struct beginning {
     struct metadata *self;
     struct kvs_request *req;
     json_t *body, *spec, *warnings, *placement, *libraries; /* owned */
-    json_t *saved, *content, *planned;                      /* in `body` */
-    const char *source, *seed;
+    json_t *saved, *content, *planned, *sizes, *wanted;     /* in `body` */
+    const char *source, *seed, *owner, *digest;
     json_int_t partitions, factor, epoch, timeout_ms, items, bytes, planned_tables;
     enum existing existing;
     int is_dry, is_lenient, is_once, is_occupied;
+    int is_alone;      /* see meta_restore */
+    int is_pinned;     /* its partitions differ too much to change places */
+    int misses_server; /* of the placement that is wanted */
+    int awaits_server; /* elsewhere, its replicas could take the room of later tables */
     const struct meta_table *holder; /* of the name; or NULL */
     struct meta_table table;         /* as it will be, without partitions */
     struct estimate estimate;
 };
 
 kvs_handler_fn restores_begin, restores_get, restores_finish, restores_cancel;
+kvs_handler_fn restores_claim, restores_renew, restores_release, restores_plan;
+
+/* owners.c. Returns 0 after responding. owner: "" for a caller without a claim. */
+int owner_may_act(struct metadata *self, struct kvs_request *req, const char *table,
+                  const char *owner);
+/* Whether the table is a copy that nobody attends to. claims: see state_claims. */
+int owner_is_gone(const struct metadata *self, json_t *claims, const struct meta_table *t);
+/* Runs `fn` on the leader, if the caller may restore the `tables` of the body. That is checked
+ * first, because a forwarded request does not always tell which tables its caller may use. */
+void restore_serve_tables(struct metadata *self, struct kvs_request *req,
+                          void (*fn)(struct metadata *self, struct kvs_request *req));
+
+/* place.c. Changes the plan to the placement that is wanted, where its servers are active. */
+void place_follow(struct beginning *b, const struct survey_plan *v);
 
 /* judge.c. The first three return 0 after responding. */
 int judge_definition(struct beginning *b); /* sets `holder`, `spec` and `table` */
@@ -51,6 +71,8 @@ int judge_holder(struct beginning *b, const struct survey_plan *v);
 int judge_holder_is_unrelated(const struct beginning *b);         /* to the table of the backup */
 int judge_room(struct beginning *b, const struct survey_plan *v); /* sets `estimate` */
 uint64_t judge_memory(const struct beginning *b);                 /* of one replica */
+/* Of one replica of a partition whose size is [items, bytes]. */
+struct portion judge_portion(const json_t *size, uint32_t index_count);
 /* NAME_WORD, or else NAME_WORD-2 and so on. */
 const char *judge_free_name(const struct meta_state *s, struct kvs_request *req, const char *name,
                             const char *word);
@@ -63,7 +85,7 @@ int restore_takes_libraries_back(const struct beginning *b);
 /* finish.c. `t` is a copy, a draft without an id, or the finished table. */
 json_t *restore_view(const struct metadata *self, const struct meta_table *t);
 void restore_job_show(const struct meta_state *s, const struct meta_job *job, json_t *o);
-void restore_suggest(json_t *list, const struct meta_state *s, const char *globs);
+void restore_suggest(json_t *list, const struct metadata *self, const char *globs);
 
 /* pilot.c */
 void restore_tick(struct metadata *self, uint64_t now);

@@ -123,6 +123,11 @@ static void warn_of_roots(struct beginning *b)
 
 void restore_warn_of_changes(struct beginning *b)
 {
+    if (b->table.spec.replication_factor > state_active_nodes(&b->self->view->state)) {
+        restore_warn(
+            b, json_sprintf("%s gets all its %u replicas only when more servers are active again",
+                            b->table.name, b->table.spec.replication_factor));
+    }
     if (b->holder != NULL) {
         warn_of_settings(b);
     }

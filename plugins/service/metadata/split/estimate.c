@@ -48,7 +48,7 @@ static uint64_t evicted_by(const struct survey_plan *v, uint32_t slot, const str
     return timing_at_most((sum - room) / (v->wish.draft.evicts ? 2 : 1), m.used - m.needed);
 }
 
-static void nodes_add(const struct survey_plan *v, struct estimate *e)
+void estimate_nodes(const struct survey_plan *v, struct estimate *e)
 {
     for (uint32_t slot = 0; slot < v->census.state.node_count; slot++) {
         e->portions[slot].disk = survey_disk(v, slot);
@@ -57,22 +57,17 @@ static void nodes_add(const struct survey_plan *v, struct estimate *e)
     }
 }
 
-void estimate_copy(const struct survey_plan *v, const struct portion *each, struct estimate *e)
+void estimate_copy(const struct slots *to, const struct portion *each, struct estimate *e)
 {
-    for (size_t i = 0; i < plan_length(&v->plan); i++) {
-        const struct slots *to = &plan_step(&v->plan, i)->after;
+    for (uint8_t r = 0; r < to->count; r++) {
+        struct portion *p = &e->portions[to->at[r]];
 
-        for (uint8_t r = 0; r < to->count; r++) {
-            struct portion *p = &e->portions[to->at[r]];
-
-            p->replicas += each->replicas;
-            p->bytes += each->bytes;
-            p->lasting_bytes += each->lasting_bytes;
-            p->disk_bytes += each->disk_bytes;
-            p->least_disk_bytes += each->least_disk_bytes;
-        }
+        p->replicas += each->replicas;
+        p->bytes += each->bytes;
+        p->lasting_bytes += each->lasting_bytes;
+        p->disk_bytes += each->disk_bytes;
+        p->least_disk_bytes += each->least_disk_bytes;
     }
-    nodes_add(v, e);
 }
 
 void estimate_make(const struct survey_plan *v, struct estimate *ret_e)
@@ -83,7 +78,7 @@ void estimate_make(const struct survey_plan *v, struct estimate *ret_e)
     for (size_t i = 0; i < plan_length(&v->plan); i++) {
         child_add(v, t, plan_step(&v->plan, i), ret_e);
     }
-    nodes_add(v, ret_e);
+    estimate_nodes(v, ret_e);
 }
 
 /* A cache gives way, and so does its copy. */

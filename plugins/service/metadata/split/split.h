@@ -77,9 +77,9 @@ int split_allows_change(struct metadata *self, struct kvs_request *req, const st
 
 /* estimate.c */
 void estimate_make(const struct survey_plan *v, struct estimate *ret_e);
-/* Adds the plan for a restored table, of which each replica takes so much. */
-void estimate_copy(const struct survey_plan *v, const struct portion *each, struct estimate *e);
-
+/* Adds a partition of a restored table; and after the last, what the survey knows of the nodes. */
+void estimate_copy(const struct slots *to, const struct portion *each, struct estimate *e);
+void estimate_nodes(const struct survey_plan *v, struct estimate *e);
 struct lack {
     const char *code, *text; /* both NULL: the nodes have room */
 };

@@ -29,6 +29,11 @@ void look_archives(struct look *l)
                      "is late with the archive: recent changes or backups are missing from it",
                      STATUS_COMMAND);
         }
+        if (json_is_true(json_object_get(report, "incomplete"))) {
+            look_add(l, "warn", server, "archive_incomplete",
+                     "has a gap or a damaged file in its archive, and is taking a new backup",
+                     STATUS_COMMAND);
+        }
         if (json_object_get(report, "missing_key") != NULL) {
             (void)snprintf(text, sizeof text,
                            "lacks key %.16s, without which its archive cannot be restored",
@@ -167,6 +172,11 @@ static void suggest_for_report(json_t *list, const struct metadata *self, const 
         suggest(list, "archive_failing",
                 json_sprintf("the archive of %s may be falling behind (%s)", server,
                              status_text(report, "error")),
+                "command", json_string(STATUS_COMMAND));
+    } else if (json_object_get(report, "lag") != NULL) {
+        suggest(list, "archive_behind",
+                json_sprintf("the archive of %s lacks the last %" JSON_INTEGER_FORMAT " s", server,
+                             json_integer_value(json_object_get(report, "lag")) / 1000),
                 "command", json_string(STATUS_COMMAND));
     }
     if (json_object_get(report, "unmatched") != NULL) {

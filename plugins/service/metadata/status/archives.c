@@ -13,6 +13,8 @@
  *   late      from when a report says so or there is none for late_after, until one says `current`
  *
  * Only these transitions are written, so an idle cluster writes nothing. */
+#include <stdlib.h>
+
 #include "health.h"
 
 #define HEARD         "heard_ms" /* added to a report: when it arrived, on the monotonic clock */
@@ -216,6 +218,49 @@ json_t *archives_current(struct metadata *self)
 
 /* ---- methods --------------------------------------------------------------------------------- */
 
+/* {first id of a table: it is to get a backup that begins after this time}. The archivers get them
+ * in reply to their reports. A wish that is lost with the leader has to be repeated. */
+static json_t *wishes_of(struct metadata *self)
+{
+    const char *id;
+    json_t *unused;
+    void *next;
+
+    self->archive_wishes = self->archive_wishes != NULL ? self->archive_wishes : json_object();
+    json_object_foreach_safe(self->archive_wishes, next, id, unused)
+    {
+        if (state_table_of(&self->view->state, strtoull(id, NULL, 10)) == NULL) {
+            (void)json_object_del(self->archive_wishes, id);
+        }
+    }
+    return self->archive_wishes;
+}
+
+static void wish_on_leader(struct metadata *self, struct kvs_request *req)
+{
+    enum { ARG_AFTER = 1 };
+    const struct meta_table *t = tables_wanted(self, req);
+    uint64_t after_ms = kvs_now_ms(self->host);
+    const char *id;
+
+    if (t == NULL || !levels_require(self, req, KVS_LEVEL_CLAIMS)) {
+        return;
+    }
+    if (self->view->state.archives.len == 0 && json_object_size(self->archives) == 0) {
+        metadata_problem(
+            self, req, 409, "conflict", 0,
+            "the cluster has no archive: set plugins.service.backup.to on the metadata servers");
+        return;
+    }
+    id = kvs_arena_xprintf(&req->arena, "%u", state_first_id(t));
+    after_ms =
+        kvs_arg_given(req, ARG_AFTER) ? timing_at_most(req->args[ARG_AFTER].u, after_ms) : after_ms;
+    if ((json_int_t)after_ms > number_of(wishes_of(self), id)) {
+        (void)json_object_set_new(self->archive_wishes, id, json_integer((json_int_t)after_ms));
+    }
+    metadata_reply(self, req, 202, json_pack("{s:I}", "after", (json_int_t)after_ms));
+}
+
 static void report_on_leader(struct metadata *self, struct kvs_request *req)
 {
     json_t *report = metadata_body(self, req);
@@ -234,7 +279,8 @@ static void report_on_leader(struct metadata *self, struct kvs_request *req)
     }
     json_decref(report);
     archived_mark(self);
-    metadata_reply(self, req, 200, json_object());
+    metadata_reply(self, req, 200,
+                   self->archive_wishes == NULL ? json_object() : json_copy(self->archive_wishes));
 }
 
 static void forgotten(struct metadata *self, struct kvs_request *req)
@@ -255,8 +301,8 @@ static void forget_on_leader(struct metadata *self, struct kvs_request *req)
 /* A caller who may see only some tables does not get the error, which may name another one. */
 static json_t *report_view(json_t *report, const char *globs)
 {
-    static const char *const INTERNAL[] = {HEARD,     "late_after", "current",
-                                           "failing", "first_ids",  "unmatched"};
+    static const char *const INTERNAL[] = {HEARD,       "late_after", "current", "failing",
+                                           "first_ids", "unmatched",  "lag"};
     json_t *view = json_copy(report), *tables = json_array(), *table;
     size_t i;
 
@@ -319,3 +365,4 @@ static void list_on_view(struct metadata *self, struct kvs_request *req)
 METADATA_HANDLER(archives_report, NEED_LEADER, report_on_leader);
 METADATA_HANDLER(archives_forget, NEED_LEADER, forget_on_leader);
 METADATA_HANDLER(archives_list, NEED_WATCH, list_on_view);
+METADATA_HANDLER(archives_wish, NEED_LEADER, wish_on_leader);

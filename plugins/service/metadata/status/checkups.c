@@ -4,8 +4,10 @@
  * members with the reports of their clocks. */
 #include "../../checkup.h"
 #include "health.h"
+#include "kvs/net.h"
 
 #define AWAITED_MS 1000
+#define STALE_MS   4000
 #define UNHEARD_MS 10000 /* after so long, a server without a checkup is named */
 
 static const struct kvs_mem_tag TAG = {"metadata.checkups"};
@@ -25,6 +27,35 @@ void checkups_fini(struct checkups *c)
 json_t *checkups_own(const struct metadata *self)
 {
     return checkup_own(self->host, &TAG);
+}
+
+void checkups_remember(const struct metadata *self, const struct meta_state *s)
+{
+    const char *own = self->host->node_id, *peer = "", *needs = "service.metadata";
+    const struct meta_member *member = state_member(s, own);
+    const char *url = member == NULL || s->member_count > 1 ? NULL : metadata_member_url(member);
+    int is_led;
+
+    if (self->host->remember == NULL || s->cluster_id[0] == '\0') {
+        return;
+    }
+    for (uint32_t i = 0; i < s->node_count; i++) {
+        if (s->nodes[i].state != NODE_REMOVED && strcmp(s->nodes[i].id, own) != 0) {
+            peer = s->nodes[i].id;
+        }
+    }
+    for (uint32_t i = 0; i < s->member_count; i++) {
+        peer = strcmp(s->members[i].id, own) != 0 ? s->members[i].id : peer;
+    }
+    if (peer[0] != '\0' &&
+        kvs_find(self->host, KVS_KIND_TRANSPORT, "rest", NULL, NULL, NULL) == 0) {
+        needs = "service.metadata transport.rest"; /* see metadata_member_url */
+    }
+    kvs_remember(self->host, KVS_FACT_PEERS, peer);
+    kvs_remember(self->host, KVS_FACT_CALLED, url != NULL && peer[0] != '\0' ? url : "");
+    /* A member that was removed may never learn of it, but no leader talks to it any more. */
+    is_led = self->leading || metadata_age_ms(self) < STALE_MS;
+    kvs_remember(self->host, KVS_FACT_NEEDS, member != NULL && is_led ? needs : "");
 }
 
 void checkups_heard(struct metadata *self, const char *id, json_t *checkup)
@@ -48,6 +79,27 @@ static int is_up(const struct meta_state *s, const struct kvs_consensus_status *
     return (n != NULL && state_is_live(n)) || (m != NULL && m->online) || strcmp(id, st->id) == 0;
 }
 
+/* A storage server that is not heard loses its session. Nothing else shows that of a member, whose
+ * connections within the quorum outlast a wrong secret or certificate. */
+static int must_report(const struct meta_state *s, const char *id)
+{
+    return s->level >= KVS_LEVEL_STOPS && state_node(s, id, NULL) == NULL;
+}
+
+static int is_stale(const struct metadata *self, const char *id)
+{
+    uint64_t heard_ns = stops_heard_ns(self, id);
+
+    return checkup_of(self, id) != NULL && must_report(&self->view->state, id) &&
+           kvs_mono_ns(self->host) - heard_ns > STALE_MS * (uint64_t)NS_PER_MS;
+}
+
+static int is_unheard(const struct metadata *self, const json_t *checkup)
+{
+    return json_is_integer(checkup) &&
+           status_mono_ms(self) - json_integer_value(checkup) > UNHEARD_MS;
+}
+
 void checkups_tick(struct metadata *self)
 {
     const struct meta_state *s = &self->view->state;
@@ -57,7 +109,8 @@ void checkups_tick(struct metadata *self)
     checkups_heard(self, self->host->node_id, own);
     for (uint32_t i = 0; i < s->node_count + s->member_count; i++) {
         const char *id = clocks_server(s, i);
-        json_t *known = id == NULL ? NULL : json_object_get(self->checkups.servers, id);
+        json_t *known =
+            id == NULL || is_stale(self, id) ? NULL : json_object_get(self->checkups.servers, id);
 
         if (id != NULL && is_up(s, &st, id) && (known != NULL || own != NULL)) {
             (void)json_object_set_new(
@@ -126,6 +179,11 @@ void look_checkups(struct look *l)
 
     json_object_foreach(l->self->leading ? l->self->checkups.servers : NULL, id, checkup)
     {
+        if (is_unheard(l->self, checkup) && must_report(&l->self->view->state, id)) {
+            look_add(
+                l, "warn", id, "member_unheard", "runs, but cannot call the metadata leader",
+                "check its cluster secret, its certificates and the firewalls before it stops");
+        }
         json_array_foreach(json_object_get(checkup, "findings"), i, f)
         {
             if (json_is_true(json_object_get(f, "fault"))) {
@@ -166,6 +224,11 @@ static const char *has_other_tokens(const json_t *one, const json_t *other)
     return both_differ(one, other, "callers") ? "tokens file or other grants" : NULL;
 }
 
+static const char *has_other_users(const json_t *one, const json_t *other)
+{
+    return both_differ(one, other, "users") ? "dashboard users or passwords" : NULL;
+}
+
 static const char *has_other_setting(const json_t *one, const json_t *other)
 {
     json_t *shared = json_object_get(one, "shared"), *unused;
@@ -189,6 +252,8 @@ static const struct difference {
      "set node.access.tokens_file there, too"},
     {has_other_tokens, "tokens_differ", "has another", " than",
      "give all servers the same, so that callers can use any of them"},
+    {has_other_users, "users_differ", "has other", " than",
+     "give all servers the same users file, or let people sign in with tokens"},
     {has_other_setting, "settings_differ", "has another", " than",
      "give all servers the same, or else the result of a Redis command depends on the server"},
 };
@@ -231,8 +296,7 @@ void checkups_suggest(json_t *list, const struct metadata *self)
 
     json_object_foreach(servers, id, checkup)
     {
-        if (json_is_integer(checkup) &&
-            status_mono_ms(self) - json_integer_value(checkup) > UNHEARD_MS) {
+        if (is_unheard(self, checkup) && !must_report(&self->view->state, id)) {
             unheard = unheard_count++ == 0 ? id : unheard;
         }
         json_array_foreach(json_object_get(checkup, "findings"), i, f)

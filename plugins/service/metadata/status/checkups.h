@@ -23,6 +23,8 @@ struct checkups {
 
 void checkups_init(struct checkups *c);
 void checkups_fini(struct checkups *c);
+/* Tells the host what a restart of this member needs; see host->remember. */
+void checkups_remember(const struct metadata *self, const struct meta_state *s);
 json_t *checkups_own(const struct metadata *self); /* a new one of this server; or NULL */
 void checkups_heard(struct metadata *self, const char *id, json_t *checkup); /* may be NULL */
 void checkups_forget(struct metadata *self, const char *id);                 /* NULL: all */

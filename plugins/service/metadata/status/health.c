@@ -85,7 +85,7 @@ static uint32_t look_refusals(struct look *l, enum refusal why)
     json_t *names = json_array();
 
     for (uint32_t k = 0; k < s->table_count; k++) {
-        uint32_t n = refusals(s->tables[k], why);
+        uint32_t n = state_is_copy(s->tables[k]) ? 0 : refusals(s->tables[k], why);
 
         partitions += n;
         tables += n > 0;
@@ -311,7 +311,7 @@ static uint32_t stuck(const struct look *l, uint32_t slot)
             const struct slots isr = state_slots_in(p, IN_ISR);
             uint32_t roomy = 0;
 
-            if (p->leader < 0) {
+            if (p->leader < 0 || state_is_copy(s->tables[k])) {
                 continue;
             }
             for (uint8_t r = 0; r < isr.count; r++) {
@@ -621,6 +621,9 @@ json_t *health_reasons(struct metadata *self, const char *globs)
     look_plugins(&l);
     look_archives(&l);
     for (uint32_t k = 0; k < s->table_count; k++) {
+        if (state_is_copy(s->tables[k])) { /* B2 */
+            continue;
+        }
         look_table(&l, s->tables[k]);
         look_probations(&l, s->tables[k]);
         look_factor(&l, s->tables[k]);

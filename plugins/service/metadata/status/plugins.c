@@ -201,21 +201,33 @@ static int has_replica(const struct meta_table *t, uint32_t slot, int only_leadi
     return 0;
 }
 
-static void look_dropped(struct look *l, uint32_t slot, const json_t *dropped)
+static int is_needed_for(const struct metadata *self, const struct meta_table *t,
+                         const char *plugin)
+{
+    char index[64], codec[64];
+
+    (void)snprintf(index, sizeof index, "index.%s", t->spec.index);
+    (void)snprintf(codec, sizeof codec, "compression.%s", t->spec.compression);
+    /* A server of this level says itself that it would lack its index or codec. */
+    if (strcmp(plugin, index) == 0 || strcmp(plugin, codec) == 0) {
+        return self->view->state.level < KVS_LEVEL_STOPS;
+    }
+    return strncmp(plugin, PROCEDURE, strlen(PROCEDURE)) == 0 &&
+           is_served_by(self, t, plugin + strlen(PROCEDURE));
+}
+
+static void look_dropped(struct look *l, uint32_t slot, const char *plugin)
 {
     const struct meta_state *s = &l->self->view->state;
-    char index[64], codec[64], text[256];
+    char text[256];
 
-    for (uint32_t k = 0; json_array_size(dropped) > 0 && k < s->table_count; k++) {
+    for (uint32_t k = 0; plugin != NULL && k < s->table_count; k++) {
         const struct meta_table *t = s->tables[k];
 
-        (void)snprintf(index, sizeof index, "index.%s", t->spec.index);
-        (void)snprintf(codec, sizeof codec, "compression.%s", t->spec.compression);
-        if ((names_have(dropped, index) || names_have(dropped, codec)) && has_replica(t, slot, 0)) {
+        if (is_needed_for(l->self, t, plugin) && has_replica(t, slot, 0)) {
             (void)snprintf(text, sizeof text,
                            "could not restart: its settings lack plugins.%s, which it needs for %s",
-                           names_have(dropped, index) ? index : codec,
-                           table_is_in(t, l->globs) ? t->name : "a table");
+                           plugin, table_is_in(t, l->globs) ? t->name : "a table");
             look_add(l, "warn", s->nodes[slot].id, "settings_invalid", text,
                      "put that back before it stops");
             return;
@@ -291,8 +303,11 @@ void look_plugins(struct look *l)
     for (uint32_t slot = 0; slot < s->node_count; slot++) {
         const json_t *checkup = checkup_at(l->self, slot);
         int is_done = checkup == NULL || has_all(checkup, procedures, indexes, codecs);
+        const json_t *dropped = json_object_get(checkup, "dropped");
 
-        look_dropped(l, slot, json_object_get(checkup, "dropped"));
+        for (size_t i = 0; i < json_array_size(dropped); i++) {
+            look_dropped(l, slot, json_string_value(json_array_get(dropped, i)));
+        }
         for (uint32_t k = 0; k < s->table_count && !is_done; k++) {
             is_done = look_table(l, slot, s->tables[k], procedures);
         }

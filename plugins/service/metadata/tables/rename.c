@@ -23,6 +23,9 @@ struct wanted {
     uint32_t drops; /* see meta_renaming */
     uint64_t since_ns;
     metadata_fn *then; /* responds */
+    /* If another renaming comes first, the request starts again with these. */
+    metadata_fn *again;
+    void *state;
 };
 
 /* ---- the leader ------------------------------------------------------------------------------ */
@@ -235,6 +238,14 @@ static int may_begin(struct metadata *self, struct kvs_request *req, const struc
     return 0;
 }
 
+static void begin_again(struct metadata *self, struct kvs_request *req)
+{
+    const struct wanted *w = req->state;
+
+    req->state = w->state;
+    w->again(self, req);
+}
+
 static void begin(struct metadata *self, struct kvs_request *req, const struct meta_table *t)
 {
     struct wanted *w = req->state;
@@ -246,20 +257,21 @@ static void begin(struct metadata *self, struct kvs_request *req, const struct m
     if (former == t) { /* the request was repeated */
         tables_await_nodes(self, req, w->then);
     } else if (may_begin(self, req, t, former)) {
-        metadata_propose(
-            self, req,
-            former == NULL ? json_pack("{s:s, s:[{s:I, s:s}]}", "op", "rename.begin", "sides",
-                                       "table", (json_int_t)t->id, "name", w->name)
-                           : json_pack("{s:s, s:o*, s:[{s:I, s:s}, {s:I, s:s}]}", "op",
-                                       "rename.begin", "drops", w->drops ? json_true() : NULL,
-                                       "sides", "table", (json_int_t)t->id, "name", w->name,
-                                       "table", (json_int_t)former->id, "name", w->keep_as),
-            kvs_arena_xprintf(&req->arena, "table '%s' or '%s'", t->name, w->name), outcome_look);
+        metadata_propose_or(self, req,
+                            former == NULL
+                                ? json_pack("{s:s, s:[{s:I, s:s}]}", "op", "rename.begin", "sides",
+                                            "table", (json_int_t)t->id, "name", w->name)
+                                : json_pack("{s:s, s:o*, s:[{s:I, s:s}, {s:I, s:s}]}", "op",
+                                            "rename.begin", "drops", w->drops ? json_true() : NULL,
+                                            "sides", "table", (json_int_t)t->id, "name", w->name,
+                                            "table", (json_int_t)former->id, "name", w->keep_as),
+                            kvs_arena_xprintf(&req->arena, "table '%s' or '%s'", t->name, w->name),
+                            outcome_look, begin_again);
     }
 }
 
 void rename_copy(struct metadata *self, struct kvs_request *req, const struct meta_table *t,
-                 const char *keep_as, metadata_fn *then)
+                 const char *keep_as, metadata_fn *then, metadata_fn *again)
 {
     struct wanted *w = kvs_arena_xcalloc(&req->arena, sizeof *w);
     const struct meta_table *former = state_table(&self->view->state, t->restore.name);
@@ -276,6 +288,8 @@ void rename_copy(struct metadata *self, struct kvs_request *req, const struct me
     w->keep_as = keep_as != NULL ? keep_as : kvs_arena_xstrdup(&req->arena, kvs_slice_str(t->name));
     w->drops = keep_as == NULL;
     w->then = then;
+    w->again = again;
+    w->state = req->state;
     req->state = w;
     begin(self, req, t);
 }
@@ -330,6 +344,7 @@ static void rename_on_view(struct metadata *self, struct kvs_request *req)
     if (w == NULL) {
         return;
     }
+    w->again = rename_on_view;
     req->state = w;
     t = meant != NULL && !state_is_copy(meant) && strcmp(meant->name, w->name) == 0
             ? meant

@@ -8,7 +8,7 @@
  *
  * The first write of one queue has the turn: caches shrink until it fits, and no other write may
  * reserve that room. Otherwise smaller writes would keep a large one waiting. If a turn ends in
- * vain, as when replicas are down, no write waits for a while. */
+ * vain, as when replicas are down, no write waits until memory is freed again. */
 #include "api/api.h"
 #include "space/clean.h"
 
@@ -17,7 +17,8 @@
 
 static int may_wait(const struct loop *l, uint64_t bytes)
 {
-    return !l->ending && account_can_free(&l->svc->account, bytes) && !evictions_stall(l->svc);
+    return !l->ending && account_can_free(&l->svc->account, bytes) &&
+           !account_stalls(&l->svc->account, kvs_mono_ns(l->svc->host));
 }
 
 /* What the first write of this loop has to leave to another one. */
@@ -74,7 +75,7 @@ static void on_look(void *loop)
     struct loop *l = loop;
 
     if (l->waiting.turn_ns != 0) {
-        evictions_awaited(l->svc, l->waiting.turn_ns);
+        account_awaited(&l->svc->account, l->waiting.turn_ns, kvs_mono_ns(l->svc->host));
     }
     admit_wake(l);
     if (l->waiting.first != NULL && l->waiting.turn_ns == 0) {

@@ -249,8 +249,9 @@ static void answer_begun(const struct route *r, struct part *part, uint64_t offs
 }
 
 static int backup_new(struct part *part, uint64_t offset, uint32_t digest, uint32_t yields,
-                      struct kvs_slice prefix)
+                      const struct kvs_request *req)
 {
+    const struct kvs_slice prefix = kvs_arg(req, BACKUP_PREFIX);
     const struct kvs_host *host = part->svc->host;
     struct backup *b = kvs_calloc(host, &backup_memory, sizeof *b);
     int rc = b == NULL ? KVS_ENOMEM : partition_copy_begin(part->partition, offset, on_item, part);
@@ -271,7 +272,8 @@ static int backup_new(struct part *part, uint64_t offset, uint32_t digest, uint3
     (void)atomic_fetch_add_explicit(&part->svc->backups, 1, memory_order_relaxed);
     b->selection = prefix.len == 0 ? NULL : kvs_calloc(host, &backup_memory, sizeof *b->selection);
     if (b->selection != NULL) {
-        selection_init(b->selection, host, prefix);
+        selection_init(b->selection, host, prefix,
+                       kvs_arg_given(req, BACKUP_EXACT) && req->args[BACKUP_EXACT].u != 0);
     }
     rc =
         prefix.len > 0 && b->selection == NULL ? KVS_ENOMEM : partition_copy_reach(part->partition);
@@ -352,10 +354,9 @@ static void begin_copy(struct route *r, const struct table *t, struct partition 
     if (part->backup == NULL) {
         run_out(part);
     }
-    rc = is_taken ? KVS_EBUSY
-         : offset > partition_hw(p) + AHEAD_MAX
-             ? KVS_ESTATE
-             : backup_new(part, offset, digest, yields, kvs_arg(r->req, BACKUP_PREFIX));
+    rc = is_taken                               ? KVS_EBUSY
+         : offset > partition_hw(p) + AHEAD_MAX ? KVS_ESTATE
+                                                : backup_new(part, offset, digest, yields, r->req);
     if (rc != KVS_EBUSY) {
         part->backup_wanted_ms = 0;
     }

@@ -608,7 +608,7 @@ void items_batch(void *self, struct kvs_request *req)
     b->table_id = t->id;
     b->first_id = t->first_id;
     b->naming = t->naming;
-    b->leaves_room = t->limits.is_copy && loop_here(s)->map->table_count > 1;
+    b->leaves_room = t->limits.is_copy && !t->is_alone && loop_here(s)->map->table_count > 1;
     b->max_value_bytes = t->limits.max_value_bytes;
     b->ndjson = (uint32_t)text_is_media(req->content_type, NDJSON);
     b->atomic = req->args[BATCH_ATOMIC].u != 0;

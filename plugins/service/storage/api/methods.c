@@ -7,16 +7,17 @@
 #include "kvs/procedure.h"
 
 #define TABLE                                                                                      \
-    KVS_PATH("table", STR, .min = 1, .max = KVS_TABLE_NAME_SIZE_MAX, .help = "name of the table")
+    KVS_PATH("table", STR, .flags = KVS_PARAM_TABLE, .min = 1, .max = KVS_TABLE_NAME_SIZE_MAX,     \
+             .help = "name of the table")
 #define MAP_VERSION                                                                                \
     KVS_HEADER("KVS-Map-Version", UINT, .max = INT64_MAX,                                          \
                .help = "version of the map that the client has; if there is a newer one, the "     \
                        "response names it")
 #define KEY                                                                                        \
-    KVS_PATH("key", BYTES, .min = 1, .max = KVS_KEY_SIZE_MAX,                                      \
+    KVS_PATH("key", BYTES, .flags = KVS_PARAM_KEY, .min = 1, .max = KVS_KEY_SIZE_MAX,              \
              .help = "key of the item, percent-encoded; any bytes")
 #define REAL_KEY_PARAM                                                                             \
-    KVS_QUERY("real_key", BYTES, .min = 1, .max = KVS_KEY_SIZE_MAX,                                \
+    KVS_QUERY("real_key", BYTES, .flags = KVS_PARAM_KEY, .min = 1, .max = KVS_KEY_SIZE_MAX,        \
               .help = "the key, if the path has - in its place; for keys such as .., which "       \
                       "proxies and browsers would resolve")
 #define PARTITION_KEY(help_)                                                                       \
@@ -272,6 +273,7 @@ static const struct kvs_param BACKUP_PARAMS[] = {
     KVS_QUERY("prefix", BYTES, .min = 1, .max = KVS_KEY_SIZE_MAX,
               .help = "with `partition`: only the keys with this prefix, their parts, and perhaps "
                       "some other parts"),
+    KVS_QUERY("exact", BOOL, .help = "with `prefix`: only the item with that key, and its parts"),
     RESTORE_PARAM,
 };
 
@@ -571,7 +573,7 @@ const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT] = {
                .summary = "End a partition's backup before its last page"),
     KVS_METHOD("tables.restore", POST, "/v1/restore", OPERATOR, tables_restore,
                .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_BODY_PIECES | KVS_METHOD_WRITE |
-                        KVS_METHOD_BODY_TABLE,
+                        KVS_METHOD_BODY_TABLE | KVS_METHOD_REPLACES_TABLES,
                KVS_PARAMS(RESTORE_PARAMS), KVS_ANSWERS(RESTORE_ANSWERS), .body_types = "*",
                .summary = "Restore a table from a backup",
                .help = "The body is the response of POST /v1/tables/{table}/backup, of any size. "

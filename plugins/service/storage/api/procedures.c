@@ -7,6 +7,8 @@
 #include "redis_frame.h"
 #include "transaction.h"
 
+#define REREADS_MAX 16u
+
 static const struct kvs_mem_tag output_memory = {"storage.procedures"};
 
 /* The state of a request, in its arena. */
@@ -17,7 +19,8 @@ struct call {
     struct kvs_buf key_bytes;    /* of wait.keys, newest last */
     uint64_t limit_ms;
     uint32_t table_id, partition; /* where it is to go */
-    struct kvs_task repetition;   /* after a confirmation */
+    struct kvs_task repetition;   /* after a confirmation, or a read of writes that have failed */
+    uint32_t reread_count;
     struct ticket ticket;
 };
 
@@ -77,11 +80,30 @@ static void answer_failed(struct call *c, int rc, int from_callback)
     }
 }
 
+static void repeat(struct kvs_task *task)
+{
+    route_resume(&KVS_CONTAINER_OF(task, struct call, repetition)->wait.route);
+}
+
+static void repeat_soon(struct call *c)
+{
+    const struct kvs_host *host = c->wait.route.svc->host;
+
+    c->repetition.run = repeat;
+    host->defer(host->ctx, &c->repetition); /* it must not run in the middle of a commit */
+}
+
 static void on_settled(struct write_batch *wb, int rc)
 {
     struct call *c = KVS_CONTAINER_OF(wb, struct call, engine.wb);
     struct route *r = &c->wait.route;
 
+    /* It has seen the writes of others, such as the cleaning, which the disk has refused. */
+    if (rc == KVS_ENOSPC && c->engine.is_read_only && c->reread_count++ < REREADS_MAX) {
+        kvs_buf_fini(&c->engine.output);
+        repeat_soon(c);
+        return;
+    }
     if (rc != 0) {
         answer_failed(c, rc, 1);
         return;
@@ -155,23 +177,16 @@ static void wait_for_keys(struct call *c, struct partition *p)
 
 /* ---- calls ----------------------------------------------------------------------------------- */
 
-static void repeat(struct kvs_task *task)
-{
-    route_resume(&KVS_CONTAINER_OF(task, struct call, repetition)->wait.route);
-}
-
 static void on_confirmed(void *call, int rc)
 {
     struct call *c = call;
-    const struct kvs_host *host = c->wait.route.svc->host;
 
     if (rc != 0) {
         answer_no_leader(c->wait.route.svc, c->wait.route.req, UNCONFIRMED);
         return;
     }
     c->engine.is_confirmed = 1;
-    c->repetition.run = repeat;
-    host->defer(host->ctx, &c->repetition); /* it must not write in the middle of a commit */
+    repeat_soon(c);
 }
 
 static void confirm_and_repeat(struct call *c, struct partition *p)

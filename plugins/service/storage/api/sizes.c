@@ -5,8 +5,8 @@
  * each partition of the table that is to be split, `parents` has its number, and the bytes of its
  * remembered responses, its snapshot, its journal since that, and all its history. "content" has
  * the items in the partitions of that table that this server leads, the number of these, and how
- * many are settled: frozen, with nothing uncommitted (B4). The request visits one loop after the
- * other. */
+ * many are settled: frozen, with nothing uncommitted (B4). "filled" has a member for the id of each
+ * table with items. The request visits one loop after the other. */
 #include <inttypes.h>
 
 #include "api/api.h"
@@ -19,7 +19,7 @@ struct tour {
     struct kvs_task task;
     struct storage *svc;
     struct kvs_request *req;
-    struct kvs_buf text, parents;
+    struct kvs_buf text, parents, filled;
     uint64_t items;
     uint32_t loop, led, settled;
 };
@@ -58,6 +58,18 @@ static void content_add(struct tour *tour, const struct table *t, const struct p
     }
 }
 
+/* Returns whether it has named the table. Another loop may do so again. */
+static int filled_put(struct kvs_buf *list, const struct table *t, const struct part *part)
+{
+    struct partition_stats st;
+
+    partition_stats(part->partition, &st);
+    if (st.item_count > 0) {
+        kvs_buf_printf(list, "%s\"%" PRIu32 "\":1", list->len > 0 ? "," : "", t->id);
+    }
+    return st.item_count > 0;
+}
+
 static void tour_run(struct kvs_task *task)
 {
     struct tour *tour = KVS_CONTAINER_OF(task, struct tour, task);
@@ -66,12 +78,14 @@ static void tour_run(struct kvs_task *task)
 
     for (uint32_t k = 0; m != NULL && k < m->table_count; k++) {
         const struct table *t = m->tables[k];
+        int is_named = 0;
 
         for (uint32_t i = 0; i < t->partition_count; i++) {
             const struct part *part = loop_of(s, t->id, i) == tour->loop ? t->parts[i] : NULL;
 
             if (part != NULL) {
                 size_put(&tour->text, t, i, partition_posted(part->partition).all);
+                is_named = is_named || filled_put(&tour->filled, t, part);
             }
             if (part != NULL && t->id == tour->req->args[ARG_PARENTS].u) {
                 parent_put(&tour->parents, t, part);
@@ -93,9 +107,12 @@ static void tour_run(struct kvs_task *task)
                    ",\"limit_bytes\":%" PRIu64,
                    tour->items, tour->led, tour->settled, account_balance(&s->account).least,
                    account_limit(&s->account));
+    kvs_buf_append_str(&tour->text, "},\"filled\":{");
+    kvs_buf_append(&tour->text, tour->filled.ptr, tour->filled.len);
     kvs_buf_printf(&tour->text, "},\"spare_bytes\":%" PRIu64 "}",
                    journal_measure(s, 0).spare_bytes);
-    tour->text.failed |= tour->parents.failed;
+    tour->text.failed |= tour->parents.failed | tour->filled.failed;
+    kvs_buf_fini(&tour->filled);
     kvs_buf_fini(&tour->parents);
     kvs_respond_buf(tour->req, 200, "application/json", &tour->text);
     kvs_complete(s->host, tour->req);
@@ -110,6 +127,7 @@ void storage_sizes(void *self, struct kvs_request *req)
     tour->req = req;
     kvs_buf_init(&tour->text, tour->svc->host, &sizes_memory);
     kvs_buf_init(&tour->parents, tour->svc->host, &sizes_memory);
+    kvs_buf_init(&tour->filled, tour->svc->host, &sizes_memory);
     kvs_buf_append_str(&tour->text, "{\"sizes\":[");
     kvs_post(tour->svc->host, 0, &tour->task);
 }

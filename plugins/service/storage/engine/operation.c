@@ -370,6 +370,9 @@ uint32_t op_run(struct partition *p, struct batch *b, const struct write_batch *
         }
         return disk_is_full(p) ? WRITE_NO_SPACE : op_put(p, b, op, it, it, wb->arena);
     }
+    if (op->kind != WRITE_GET) {
+        change_count(p, it);
+    }
     if (op->kind == WRITE_ADD) {
         return disk_is_full(p) ? WRITE_NO_SPACE : op_add(p, b, op, it, wb->arena);
     }

@@ -69,7 +69,7 @@ struct table_limits {
     uint32_t syncs_later;     /* its batches count as stored before they are synced */
     uint32_t evicts;          /* items are removed to stay within these limits; see evict.c */
     uint32_t feature_level;   /* see kvs_txn */
-    uint32_t txn_flags;       /* KVS_TXN_SEPARATE, KVS_TXN_UNPACKED and those for slots */
+    uint32_t txn_flags;       /* KVS_TXN_SEPARATE, and those for packing and slots */
     uint32_t has_plain_calls; /* procedures can run without a partition key */
     uint32_t slot_ranges;     /* with KVS_TXN_SLOTS, the number of partitions; otherwise 0 */
     uint32_t is_frozen;       /* S4: it serves nothing, and a leader writes only empty records */

@@ -94,6 +94,8 @@ int partition_answer(struct partition *p, struct procedure_call *call);
  * leads. Returns the most urgent of their wishes. With `has_clients`, what they write at leisure
  * waits for the next request or upkeep to reach the journal, so the caller must call again soon. */
 enum kvs_upkeep partition_upkeep(struct partition *p, int has_clients);
+/* The sum of what the procedures could save by packing; 0 if that is a small share. */
+uint64_t partition_packable_bytes(const struct partition *p);
 /* S5: call these functions of all procedures. The first returns whether all have finished. */
 int partition_hand_over(struct partition *p, struct kvs_slice table);
 void partition_take_over(struct partition *p);

@@ -455,3 +455,66 @@ int partition_write(struct partition *p, struct write_batch *wb)
     post_growth(p);
     return rc != 0 ? rc : wait_or_answer(p, wb);
 }
+
+static void expiry_forget(struct partition *p, struct item *it)
+{
+    if (p->expiry != NULL && (it->flags & (ITEM_EXPIRES | ITEM_TOMBSTONE)) == ITEM_EXPIRES &&
+        p->conf.ordered->get(p->expiry, item_expiry_key(it)) == it) {
+        (void)p->conf.ordered->del(p->expiry, item_expiry_key(it));
+    }
+}
+
+static void roll_back_one(struct partition *p, struct pending *e)
+{
+    void *old;
+
+    if (e->answer != NULL) {
+        answer_remove(p, e->answer);
+        return;
+    }
+    if (e->item == NULL) {
+        return; /* an empty record */
+    }
+    if (KVS_UNLIKELY(p->former != NULL)) {
+        former_revive(p, e->item, p->leo);
+    }
+    expiry_forget(p, e->item);
+    counters_add(p, e->item, -1);
+    if (e->previous == NULL) {
+        (void)p->conf.index->del(p->index, item_name(e->item));
+    } else if ((e->previous->flags & ITEM_TOMBSTONE) != 0 && e->previous->offset < p->purged) {
+        /* The previous version is a delete that was purged in the meantime, so the key no longer
+         * exists. */
+        (void)p->conf.index->del(p->index, item_name(e->item));
+        item_drop(p, e->previous);
+    } else {
+        (void)p->conf.index->put(p->index, e->previous, &old); /* replacing an entry never fails */
+        e->previous->flags &= (uint8_t)~ITEM_SUPERSEDED;
+        counters_add(p, e->previous, 1);
+        if (p->expiry != NULL &&
+            (e->previous->flags & (ITEM_EXPIRES | ITEM_TOMBSTONE)) == ITEM_EXPIRES &&
+            p->conf.ordered->put(p->expiry, e->previous, &old) != 0) {
+            p->expiry_dirty = 1;
+        }
+    }
+    item_drop(p, e->item);
+}
+
+void roll_back(struct partition *p, uint64_t offset)
+{
+    if (offset < p->announced) {
+        p->announced = offset;
+        procedures_tell_change(p, KVS_CAUSE_UNDONE, NULL, NULL);
+    }
+    units_truncate(p, offset);
+    p->rollback_count += p->leo > offset;
+    while (p->leo > offset && p->leo > p->hw) {
+        p->leo--;
+        roll_back_one(p, pending_at(p, p->leo));
+    }
+    if (p->leo > offset) {
+        /* Replay committed the rest, which a snapshot may have. It stays, and is replayed again. */
+        p->leo = p->hw = p->purged = offset;
+    }
+    partition_post(p);
+}

@@ -12,6 +12,10 @@
 #define SMALL_REMOVAL (8u << 20) /* is never refused */
 #define URGENT_MAX    50         /* percent by which caches shrink at a time above the limit */
 
+#define STILL_NS_MAX   UINT64_C(2000000000) /* of a wait, without progress */
+#define AWAITED_NS_MAX UINT64_C(6000000000)
+#define STALL_NS       UINT64_C(10000000000)
+
 static uint64_t smaller(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
@@ -104,6 +108,13 @@ static void growth_note(struct account *a, uint64_t bytes)
     }
 }
 
+static void progress_note(struct account *a)
+{
+    if (sum_read(&a->all) < sum_read(&a->progress_mark)) {
+        atomic_store(&a->progress_mark, 0);
+    }
+}
+
 void account_post(struct account *a, struct holding *posted, struct holding now)
 {
     uint64_t grown = left_of(now.all, posted->all);
@@ -116,6 +127,7 @@ void account_post(struct account *a, struct holding *posted, struct holding now)
     sum_change(&a->incoming, posted->incoming, now.incoming);
     sum_change(&a->expired, posted->expired, now.expired);
     *posted = now;
+    progress_note(a);
     if (grown > 0 && has_caches(a) && a->on_crowded != NULL) {
         growth_note(a, grown);
     }
@@ -127,6 +139,7 @@ void account_freed(struct account *a, struct holding *posted, uint64_t bytes)
     sum_change(&a->leaving, bytes, 0);
     posted->all -= bytes;
     posted->leaving -= bytes;
+    progress_note(a);
 }
 
 void account_claim(struct account *a, int64_t bytes)
@@ -196,6 +209,28 @@ int account_reserve(struct account *a, uint64_t bytes, uint64_t left_to_others)
 void account_release(struct account *a, uint64_t bytes)
 {
     (void)atomic_fetch_sub(&a->reserved, bytes);
+}
+
+void account_awaited(struct account *a, uint64_t since_ns, uint64_t now_ns)
+{
+    if (account_stalls(a, now_ns)) {
+        return;
+    }
+    if (atomic_load(&a->progress_mark) == 0 || atomic_load(&a->marked_ns) < since_ns) {
+        uint64_t mark = left_of(sum_read(&a->all), marks_of(account_limit(a), 0).step / 2);
+
+        atomic_store(&a->stalls_until_ns, 0);
+        atomic_store(&a->marked_ns, now_ns);
+        atomic_store(&a->progress_mark, larger(mark, 1));
+    }
+    if (now_ns > atomic_load(&a->marked_ns) + STILL_NS_MAX || now_ns > since_ns + AWAITED_NS_MAX) {
+        atomic_store(&a->stalls_until_ns, now_ns + STALL_NS);
+    }
+}
+
+int account_stalls(const struct account *a, uint64_t now_ns)
+{
+    return atomic_load(&a->progress_mark) != 0 && now_ns < atomic_load(&a->stalls_until_ns);
 }
 
 /* ---- questions ------------------------------------------------------------------------------- */

@@ -48,6 +48,8 @@ struct account {
     _Atomic uint64_t claimed, flight;
     /* Set aside for writes that have begun, and for the waiting one that has the turn. */
     _Atomic uint64_t reserved, wanted;
+    /* See account_awaited. `progress_mark` becomes 0 when `all` falls below it. */
+    _Atomic uint64_t progress_mark, marked_ns, stalls_until_ns;
     /* Called on any thread; may be NULL. The first returns what procedures keep outside items. The
      * second is called when partitions have grown while caches have to give way. */
     uint64_t (*count_procedures)(void *arg);
@@ -98,6 +100,12 @@ int account_has_room(const struct account *a, uint64_t bytes, uint64_t left_to_o
 /* Returns 1 if it has set the bytes aside. account_release has to follow. */
 int account_reserve(struct account *a, uint64_t bytes, uint64_t left_to_others);
 void account_release(struct account *a, uint64_t bytes);
+
+/* Called while something waits for caches to make room, as it has since that time. If they free
+ * nothing for long, as when replicas are down, the account *stalls*, and nothing may wait. That
+ * ends as soon as memory is freed, or after a while. */
+void account_awaited(struct account *a, uint64_t since_ns, uint64_t now_ns);
+int account_stalls(const struct account *a, uint64_t now_ns);
 
 /* What buffers that can be given up may take now: the room that items do not use, and a little. */
 uint64_t account_spare(const struct account *a);

@@ -25,9 +25,9 @@
 
 char *map_file_head(struct storage *s, const json_t *root)
 {
-    static const char *const HEAD[] = {"cluster_id",    "cluster_secret", "version",
-                                       "next_table_id", "settings",       "nodes",
-                                       "redis_prefixes"};
+    static const char *const HEAD[] = {"cluster_id",     "cluster_secret", "version",
+                                       "next_table_id",  "settings",       "nodes",
+                                       "redis_prefixes", "first_level"};
     json_t *head = json_object();
     char *text;
     int rc = 0;

@@ -176,6 +176,7 @@ static struct table *read_table(struct storage *s, const json_t *o)
     t->limits.evicts = strcmp(text_at(o, "when_full"), "evict") == 0;
     read_names(t, o);
     t->is_filling = json_is_true(json_object_get(o, "filling"));
+    t->is_alone = json_is_true(json_object_get(o, "alone"));
     read_copy(t, text_at(o, "copy_for"));
     (void)snprintf(t->index, sizeof t->index, "%s", text_at(o, "index"));
     (void)snprintf(t->compression, sizeof t->compression, "%s", text_at(o, "compression"));

@@ -2,6 +2,7 @@
  *
  * Connects the account to this server: its limit, its procedures and its clock; see node.h. */
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "node/node.h"
 #include "transaction.h"
@@ -28,6 +29,25 @@ static uint64_t count_procedures(void *svc)
     return bytes;
 }
 
+static void report_excess(const struct kvs_host *host, uint64_t limit, uint64_t container)
+{
+    char text[160] = "";
+
+    if (container != 0 && limit > container) {
+        (void)snprintf(text, sizeof text,
+                       "has a memory_limit of %" PRIu64 " MiB, but its container allows %" PRIu64
+                       " MiB, so it may be killed when it fills up",
+                       limit >> 20, container >> 20);
+    }
+    if (host->finding != NULL) {
+        host->finding(host->ctx, &(struct kvs_finding){
+                                     .name = "memory_limit_too_high",
+                                     .text = text,
+                                     .advice = "give the container a third more than memory_limit, "
+                                               "or lower or remove that setting"});
+    }
+}
+
 void memory_limit_set(struct storage *s, uint64_t setting)
 {
     const struct kvs_host *host = s->host;
@@ -37,6 +57,7 @@ void memory_limit_set(struct storage *s, uint64_t setting)
     uint64_t limit = setting != 0 ? setting : marks_default_limit(container);
 
     atomic_store(&s->account.container, container);
+    report_excess(host, limit, container);
     if (host->memory_expect != NULL) {
         host->memory_expect(host->ctx, marks_of(limit, container).process);
     }

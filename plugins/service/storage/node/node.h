@@ -199,6 +199,10 @@ void indexes_recall(struct storage *s, const struct map *m);
  * contact_look the readiness. */
 void disk_look(struct storage *s, uint64_t now_ns);
 void contact_look(struct storage *s, uint64_t now_ns);
+/* Called with each map that has the session of this process. */
+void refill_look(struct storage *s);
+void review_remember(const struct storage *s);
+void review_settings(const void *conf, const struct kvs_review *r); /* the plugin's `review` */
 /* R18: the ids of the servers that any loop has marked; NULL: there are none. */
 json_t *contact_marked(const struct storage *s, enum mark_kind kind);
 

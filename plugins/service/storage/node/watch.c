@@ -149,10 +149,14 @@ static void adoption_post(struct storage *s, uint32_t loop, struct map *m)
 }
 
 /* The server is ready once its loops have been sent a map that lets them lead. */
-static void ready_if_joined(const struct storage *s)
+static void ready_if_joined(struct storage *s)
 {
     if (map_has_session(s->newest, s->session->role_epoch)) {
+        refill_look(s);
+        review_remember(s);
         s->host->ready_set(s->host->ctx, "data", 1, "");
+    } else if (s->newest->me < 0) {
+        kvs_remember(s->host, KVS_FACT_NEEDS, ""); /* it was removed */
     }
 }
 

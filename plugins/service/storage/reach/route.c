@@ -17,7 +17,7 @@
 
 #include "../../cut_off.h"
 #include "reach/reach.h"
-#include "restrictions.h"
+#include "redis_restrictions.h"
 #include "transaction.h"
 
 struct parked {

@@ -46,14 +46,15 @@ uint64_t filling_pause_ms(struct part *part)
         (part->health != HEALTH_COPYING && partition_leo(part->partition) >= part->leader_hw)) {
         return 0;
     }
-    if (account_ask(&s->account, FOR_FILLING, 0) != WAIT || evictions_stall(s)) {
+    if (account_ask(&s->account, FOR_FILLING, 0) != WAIT ||
+        account_stalls(&s->account, kvs_mono_ns(s->host))) {
         run->last_ns = 0;
         return 0;
     }
     now_ns = kvs_mono_ns(s->host);
     run->first_ns = now_ns - run->last_ns > PAUSE_GAP_NS ? now_ns : run->first_ns;
     run->last_ns = now_ns;
-    evictions_awaited(s, run->first_ns);
+    account_awaited(&s->account, run->first_ns, now_ns);
     return PAUSE_MS;
 }
 

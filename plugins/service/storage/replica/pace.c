@@ -8,9 +8,7 @@
  * read is never split. A change of the rate ends the wait. */
 #include "replica/replica.h"
 
-#define WAIT_NS_MAX    60000000000u /* wait at most a minute, however low the rate */
-#define AWAITED_NS_MAX UINT64_C(2000000000)
-#define STALL_NS       UINT64_C(10000000000)
+#define WAIT_NS_MAX 60000000000u /* wait at most a minute, however low the rate */
 
 void pace_pay(struct loop *l, uint64_t bytes)
 {
@@ -50,18 +48,4 @@ uint64_t pace_wait_ms(struct part *part)
     uint64_t ms = part->adding ? rate_wait_ms(&part->svc->loops[part->loop]) : 0;
 
     return ms > 0 || part->filling == FILLING_NONE ? ms : filling_pause_ms(part);
-}
-
-void evictions_awaited(struct storage *s, uint64_t since_ns)
-{
-    uint64_t now_ns = kvs_mono_ns(s->host);
-
-    if (now_ns - since_ns > AWAITED_NS_MAX) {
-        atomic_store(&s->evictions_stall_until_ns, now_ns + STALL_NS);
-    }
-}
-
-int evictions_stall(const struct storage *s)
-{
-    return kvs_mono_ns(s->host) < atomic_load(&s->evictions_stall_until_ns);
 }

@@ -420,11 +420,6 @@ uint64_t filling_pause_ms(struct part *part);
 void pace_pay(struct loop *l, uint64_t bytes);
 /* How long this replica has to wait before it reads more: for the rate limit, or for memory. */
 uint64_t pace_wait_ms(struct part *part);
-/* Called while something waits for caches to make room, as it has since that time. If that takes
- * too long, as when replicas are down, evictions_stall returns 1 for a while, and nothing may
- * wait. */
-void evictions_awaited(struct storage *s, uint64_t since_ns);
-int evictions_stall(const struct storage *s);
 
 /* ---- leave.c --------------------------------------------------------------------------------- */
 

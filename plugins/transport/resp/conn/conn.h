@@ -21,6 +21,7 @@
 #include "protocol/commands.h"
 #include "redis_frame.h"
 #include "redis_slots.h"
+#include "refusals.h"
 
 #define HUB_MAX        64u
 #define DATABASES_MAX  1024u
@@ -163,6 +164,7 @@ struct resp {
     struct kvs_tls_files files;
     struct kvs_tls_store tls; /* its `files` are NULL without TLS */
     struct kvs_listeners *listeners;
+    struct kvs_refusals refusals;
     struct hub *hubs[HUB_MAX];
     uint32_t hub_count;
     pthread_mutex_t lines_lock;

@@ -78,8 +78,8 @@ static void server_write(const struct conn *c, struct kvs_buf *b)
         REDIS_VERSIONS[r->conf->redis_version],
         kvs_crc32c(0, r->host->version, strlen(r->host->version)), server_mode(c), system.sysname,
         system.release, system.machine, (long)getpid());
-    for (size_t i = 0; i < sizeof r->run_id; i++) {
-        kvs_buf_printf(b, "%02x", r->run_id[i]);
+    for (size_t i = 0; i < sizeof r->run_id; i += sizeof(uint32_t)) {
+        kvs_buf_printf(b, "%08" PRIx32, kvs_get_u32((const char *)r->run_id + i));
     }
     kvs_buf_printf(b,
                    "\r\ntcp_port:%" PRId64 "\r\nserver_time_usec:%" PRIu64 "000\r\n"
@@ -100,19 +100,12 @@ static void seconds_write(struct kvs_buf *b, const char *name, struct timeval t)
     kvs_buf_printf(b, "used_cpu_%s:%ld.%06ld\r\n", name, (long)t.tv_sec, (long)t.tv_usec);
 }
 
-void about_server(const struct conn *c, struct kvs_buf *b)
+static void usage_write(const struct resp *r, struct kvs_buf *b)
 {
-    const struct resp *r = c->hub->resp;
     struct rusage own = {0}, children = {0};
-    const char *name;
+    struct kvs_command_names names;
 
-    server_write(c, b);
-    kvs_buf_printf(b,
-                   "# Clients\r\nconnected_clients:%" PRIu64 "\r\ncluster_connections:0\r\n"
-                   "maxclients:%" PRId64 "\r\nblocked_clients:%" PRIu64 "\r\n# CPU\r\n",
-                   atomic_load_explicit(&r->conn_count, memory_order_relaxed),
-                   r->conf->connections_max,
-                   atomic_load_explicit(&r->blocked_count, memory_order_relaxed));
+    kvs_buf_append_str(b, "# CPU\r\n");
     (void)getrusage(RUSAGE_SELF, &own);
     (void)getrusage(RUSAGE_CHILDREN, &children);
     seconds_write(b, "sys", own.ru_stime);
@@ -120,10 +113,36 @@ void about_server(const struct conn *c, struct kvs_buf *b)
     seconds_write(b, "sys_children", children.ru_stime);
     seconds_write(b, "user_children", children.ru_utime);
     kvs_buf_append_str(b, "# Modules\r\n");
-    for (uint32_t i = 0; r->host->each(r->host->ctx, KVS_KIND_COMMAND, i, &name, NULL, NULL) == 0;
-         i++) {
-        kvs_buf_printf(b, "module:name=%s,ver=1\r\n", name);
+    for (uint32_t i = 0; module_at(r->host, i, &names); i++) {
+        kvs_buf_printf(b, "module:name=%s,ver=1\r\n", names.module);
     }
     stats_write(r, b);
+}
+
+void about_settings(const struct conn *c, struct kvs_buf *b)
+{
+    const struct resp *r = c->hub->resp;
+    struct address a;
+
+    address_of(c, &a);
+    kvs_buf_printf(b,
+                   "# Server\r\nredis_mode:%s\r\ntcp_port:%" PRId64 "\r\nkvs_databases:%" PRId64
+                   "\r\nmaxclients:%" PRId64 "\r\ndb%u",
+                   server_mode(c), a.port, r->conf->database_count, r->conf->connections_max,
+                   c->database);
+}
+
+void about_server(const struct conn *c, struct kvs_buf *b)
+{
+    const struct resp *r = c->hub->resp;
+
+    server_write(c, b);
+    kvs_buf_printf(b,
+                   "# Clients\r\nconnected_clients:%" PRIu64 "\r\ncluster_connections:0\r\n"
+                   "maxclients:%" PRId64 "\r\nblocked_clients:%" PRIu64 "\r\n",
+                   atomic_load_explicit(&r->conn_count, memory_order_relaxed),
+                   r->conf->connections_max,
+                   atomic_load_explicit(&r->blocked_count, memory_order_relaxed));
+    usage_write(r, b);
     kvs_buf_printf(b, "db%u", c->database);
 }

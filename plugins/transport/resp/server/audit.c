@@ -302,6 +302,7 @@ void audit_sign_in(const struct conn *c, const struct identity *who, struct kvs_
     e.who = who->name[0] == '\0' ? NULL : who->name;
     e.reason = kvs_slice_str(who->reason);
     e.action = "AUTH";
+    e.is_sign_in = 1;
     e.name = user;
     kvs_audit(c->hub->host, &e);
 }

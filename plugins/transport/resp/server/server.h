@@ -46,8 +46,9 @@ static inline const char *server_mode(const struct conn *c)
 void about_command(const struct local *l);
 void about_role(const struct local *l);    /* READONLY and READWRITE */
 void about_cluster(const struct local *l); /* may make the connection BUSY */
-/* The facts for INFO; see redis_frame.h. */
+/* The facts for INFO and CONFIG; see redis_frame.h. */
 void about_server(const struct conn *c, struct kvs_buf *b);
+void about_settings(const struct conn *c, struct kvs_buf *b); /* only those that CONFIG reads */
 
 /* ---- beliefs.c ------------------------------------------------------------------------------- */
 

@@ -108,7 +108,11 @@ void division_offer(struct division d, struct shares *all, struct conn *c, int i
 
 static void repeat_for_all(struct conn *c, struct division d)
 {
+    const struct kvs_slice dbsize = kvs_slice_str("DBSIZE");
     struct fanout *f = c->fanout;
+    int needs_sizes =
+        d.command->id == CMD_randomkey &&
+        token_denial(c, c->database, &COMMANDS[CMD_dbsize], &dbsize, 1) == DENIAL_NONE;
 
     for (uint32_t partition = 0; partition < partition_count(c); partition++) {
         struct share *part = share_add(&f->parts, c, partition);
@@ -117,6 +121,10 @@ static void repeat_for_all(struct conn *c, struct division d)
         share_begin(part);
         share_row(part, partition == 0 && !f->is_counted ? d.command : NULL, d.argc);
         kvs_buf_append(&part->call->frame, d.bytes, d.len);
+        if (needs_sizes) {
+            share_row(part, NULL, 1);
+            reply_command(&(struct out){.buf = &part->call->frame, .protocol = 2}, &dbsize, 1);
+        }
     }
 }
 
@@ -236,7 +244,7 @@ static void join_lists(struct conn *c, const struct fanout *f)
     }
 }
 
-/* Chooses at random among the replies that are not null. */
+/* Chooses at random among the replies that are not null, by the sizes of their partitions. */
 static void join_any(struct conn *c, const struct fanout *f)
 {
     struct kvs_slice chosen = f->parts.all[0]->part;
@@ -244,11 +252,15 @@ static void join_any(struct conn *c, const struct fanout *f)
 
     c->hub->host->random(c->hub->host->ctx, &random, sizeof random);
     for (uint32_t i = 0; i < f->parts.count; i++) {
-        struct kvs_slice reply = f->parts.all[i]->part;
+        struct share *part = f->parts.all[i];
+        struct kvs_slice reply = part->part,
+                         size = part->reply_count > 0 ? share_take(part) : kvs_slice("", 0);
+        uint64_t weight = number_take(&size);
 
-        if (reply.len > 1 && reply.ptr[0] == '$' && reply.ptr[1] != '-' &&
-            kvs_random_next(&random) % ++count == 0) {
-            chosen = reply;
+        if (reply.len > 1 && reply.ptr[0] == '$' && reply.ptr[1] != '-') {
+            weight += weight == 0;
+            count += weight;
+            chosen = kvs_random_next(&random) % count < weight ? reply : chosen;
         }
     }
     conn_reply(c, chosen, NULL);

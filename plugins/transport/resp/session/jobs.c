@@ -69,7 +69,7 @@ static struct call *commands_begin(struct conn *c, const struct job_kind *job, e
         if ((flags & NEEDS_NAMES) != 0 && token_refusal(c, &who) == NULL && who.is_admin) {
             kvs_buf_append_str(&facts, "kvs_is_admin:1\r\n");
         }
-        about_server(c, &facts);
+        ((flags & NEEDS_STATS) != 0 ? about_server : about_settings)(c, &facts);
         frame_begin_with_facts(call, kind, kvs_buf_slice(&facts), context);
         kvs_buf_fini(&facts);
     } else {

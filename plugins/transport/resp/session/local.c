@@ -270,17 +270,17 @@ static void module(const struct local *l)
 {
     const struct kvs_host *host = l->conn->hub->host;
     size_t at = l->out->buf->len;
+    struct kvs_command_names names;
     uint32_t count = 0;
-    const char *name;
 
     if (!local_is(l, 1, "list") || l->argc != 2) {
         local_unknown(l);
         return;
     }
-    for (; host->each(host->ctx, KVS_KIND_COMMAND, count, &name, NULL, NULL) == 0; count++) {
+    for (; module_at(host, count, &names); count++) {
         reply_head(l->out, AS_MAP, 2);
         reply_text(l->out, "name");
-        reply_text(l->out, name);
+        reply_text(l->out, names.module);
         reply_text(l->out, "ver");
         reply_int(l->out, 1);
     }

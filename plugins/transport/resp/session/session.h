@@ -18,6 +18,7 @@
 #define NEEDS_FACTS (1u << 31) /* in addition to the flags of commands: one is INFO or CONFIG */
 #define IS_MIXED    (1u << 30) /* and: they need a FRAME_MIXED */
 #define NEEDS_NAMES (1u << 28) /* and: one of them is CONFIG */
+#define NEEDS_STATS (1u << 26) /* and: one of them is INFO */
 #define HAS_READ    (1u << 27) /* and: one of them reads, or may do nothing else */
 #define MAY_PUBLISH (1u << 29) /* and: one of them is PUBLISH, or may run a script */
 
@@ -67,6 +68,7 @@ static inline uint32_t flags_of(const struct command *command)
 
     return command->flags | (reads ? HAS_READ : 0) |
            (command->id == CMD_info || command->id == CMD_config ? NEEDS_FACTS : 0) |
+           (command->id == CMD_info ? NEEDS_STATS : 0) |
            (command->id == CMD_config ? NEEDS_NAMES : 0) | (may_publish ? MAY_PUBLISH : 0);
 }
 

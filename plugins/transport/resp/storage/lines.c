@@ -23,11 +23,6 @@ static size_t line_size(const struct resp *r)
     return sizeof(struct line) + r->hub_count * sizeof(struct branch);
 }
 
-static struct kvs_slice token_of(const struct call *call)
-{
-    return call->database == CHANNELS_DB ? call_authorization(call) : kvs_slice("", 0);
-}
-
 static struct line *line_new(const struct call *call, const char *tables)
 {
     struct resp *r = call->hub->resp;
@@ -40,7 +35,6 @@ static struct line *line_new(const struct call *call, const char *tables)
     r->host->random(r->host->ctx, &line->id, sizeof line->id);
     kvs_arena_init(&line->arena, r->host, NULL, 0);
     line->tables = tables == NULL ? NULL : kvs_arena_xstrdup(&line->arena, kvs_slice_str(tables));
-    line->token = kvs_slice(kvs_arena_xstrdup(&line->arena, token_of(call)), token_of(call).len);
     kvs_buf_init(&line->left, r->host, &resp_memory);
     kvs_buf_init(&line->events, r->host, &resp_memory);
     for (uint32_t i = 0; i < r->hub_count; i++) {
@@ -55,16 +49,16 @@ static struct line *line_new(const struct call *call, const char *tables)
 struct line *line_join(const struct call *call, const char *tables)
 {
     struct resp *r = call->hub->resp;
-    struct kvs_slice token = token_of(call);
+    struct kvs_slice text = kvs_slice_str(tables == NULL ? "" : tables);
     uint32_t bucket =
-        kvs_crc32c(bucket_of(call->database, call->place), token.ptr, token.len) % OPEN_BUCKETS;
+        kvs_crc32c(bucket_of(call->database, call->place), text.ptr, text.len) % OPEN_BUCKETS;
     struct line *line;
 
     (void)pthread_mutex_lock(&r->lines_lock);
     line = LIST_FIRST(&r->lines[bucket]);
     while (line != NULL &&
            (line->database != call->database || !places_equal(line->place, call->place) ||
-            !texts_equal(line->tables, tables) || !kvs_slice_eq(line->token, token))) {
+            !texts_equal(line->tables, tables))) {
         line = LIST_NEXT(line, in_bucket);
     }
     if (line == NULL) {

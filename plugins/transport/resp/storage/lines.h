@@ -13,8 +13,8 @@
  * members, and tells those that it has.
  *
  * Polls carry no token, so none can end a line for the others. Instead, each delivery checks the
- * permit of its member. Only for the channels, each token has its own line: their leader filters
- * by its tables, and the burst of one application must not hold up the messages of another. */
+ * permit of its member. The leader of the channels filters notifications by the tables of a line,
+ * so there callers share one if they may read the same databases. */
 #ifndef RESP_LINES_H
 #define RESP_LINES_H
 
@@ -36,8 +36,7 @@ struct line {
     struct place place;
     uint32_t database;
     const char *tables;
-    struct kvs_slice token; /* with which its members have joined; empty for a database */
-    struct kvs_arena arena; /* has these two */
+    struct kvs_arena arena; /* has them */
 
     _Atomic uint32_t holds; /* members, errands, turns of branches; its home until it is lost */
     _Atomic uint64_t incarnation; /* 0 while it is NEW */

@@ -2,7 +2,7 @@
  *
  * The members that a line has on one loop; see lines.h. */
 #include "lines.h"
-#include "restrictions.h"
+#include "redis_restrictions.h"
 
 #define LOST_PER_TURN 256u
 

@@ -22,6 +22,26 @@ int permit_holds(struct permit *p)
     return permit_check(p);
 }
 
+/* The caller's tables, without the patterns that cannot match a database. NULL means all. */
+static const char *databases_of(const struct call *probe, struct kvs_arena *arena)
+{
+    const char *prefix = probe->hub->resp->conf->table_prefix, *kept = "";
+
+    if (probe->req.tables == NULL) {
+        return NULL;
+    }
+    for (struct kvs_slice rest = kvs_slice_str(probe->req.tables); rest.len > 0;) {
+        struct kvs_slice pattern = kvs_list_next(&rest, ',');
+        size_t plain_len = strcspn(pattern.ptr, "*?[\\,");
+
+        if (strncmp(pattern.ptr, prefix, strnlen(prefix, plain_len)) == 0) {
+            kept = kvs_arena_xprintf(arena, "%s%s%.*s", kept, *kept == '\0' ? "" : ",",
+                                     (int)pattern.len, pattern.ptr);
+        }
+    }
+    return kept;
+}
+
 static struct permit *permit_new(struct conn *c, uint32_t database)
 {
     struct permit *p = kvs_xcalloc(c->hub->host, &resp_memory, sizeof *p);
@@ -32,7 +52,7 @@ static struct permit *permit_new(struct conn *c, uint32_t database)
     if (p->is_void) {
         p->tables = ""; /* its frames are refused, so it must not share the fate of others */
     } else if (database == CHANNELS_DB) {
-        p->tables = p->call->req.tables;
+        p->tables = databases_of(p->call, &p->remains.arena);
     }
     LIST_INSERT_HEAD(&c->hub->permits, p, others);
     return p;

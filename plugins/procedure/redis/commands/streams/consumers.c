@@ -150,34 +150,68 @@ void cmd_xreadgroup(struct call *c)
 
 /* ---- XACK and XPENDING ----------------------------------------------------------------------- */
 
-void cmd_xack(struct call *c)
+static void acknowledge(struct call *c, struct group *g)
 {
-    struct collection k;
+    uint64_t before = g->pending_count;
     struct pending p;
-    uint64_t before;
-    struct group g;
     struct id id;
 
-    if (!stream_open(c, 1, &k)) {
-        return;
-    }
-    if (!group_find(&k, c->argv[2], &g)) {
-        reply_int(c->out, 0);
-        return;
-    }
     for (uint32_t i = 3; i < c->argc; i++) {
         if (!arg_id(c, i, &id)) {
             return;
         }
     }
-    before = g.pending_count;
     for (uint32_t i = 3; i < c->argc && call_spend(c, 1); i++) {
-        if (id_parse(c->argv[i], 0, &id) && pending_find(&g, id, &p)) {
-            pending_remove(&g, &p);
+        if (id_parse(c->argv[i], 0, &id) && pending_find(g, id, &p)) {
+            pending_remove(g, &p);
         }
     }
-    group_save(&g);
-    reply_count(c->out, before - g.pending_count);
+    reply_count(c->out, before - g->pending_count);
+}
+
+/* Returns whether the group exists. In a series, `g` is the last one, and stays unsaved as long as
+ * the commands name it. */
+static int group_switch(struct collection *k, struct group *g, int has_group)
+{
+    struct kvs_slice name = k->call->argv[2];
+
+    if (has_group && kvs_slice_eq(g->name, name)) {
+        return 1;
+    }
+    if (has_group) {
+        group_save(g);
+    }
+    return group_find(k, name, g);
+}
+
+/* Each command of a series counts as a hit or a miss of its key. */
+static int xack_next(struct call *c)
+{
+    struct value unused;
+
+    if (!series_next(c)) {
+        return 0;
+    }
+    (void)value_find(c, c->argv[1], &unused);
+    return 1;
+}
+
+void cmd_xack(struct call *c)
+{
+    struct group g = {0};
+    struct collection k;
+    int has_group = 0;
+
+    if (!stream_open(c, 1, &k)) {
+        return;
+    }
+    do {
+        has_group = group_switch(&k, &g, has_group);
+        has_group ? acknowledge(c, &g) : reply_int(c->out, 0);
+    } while (xack_next(c));
+    if (has_group) {
+        group_save(&g);
+    }
 }
 
 static void reply_pending_edge(struct group *g, struct id from, uint32_t way)

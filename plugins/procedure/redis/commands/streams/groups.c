@@ -242,7 +242,7 @@ uint64_t groups_size(struct collection *k)
 
 static uint64_t record_memory(const struct records *r)
 {
-    return ITEM_OVERHEAD + ENTRY_SPACE_AT + 1 + r->walk.name.len + r->walk.value.len;
+    return ITEM_COST + ENTRY_SPACE_AT + 1 + r->walk.name.len + r->walk.value.len;
 }
 
 /* The memory of so many records of a group, judging by the first one. */

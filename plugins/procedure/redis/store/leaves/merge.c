@@ -12,6 +12,8 @@
 #define FILL_COUNT (LEAF_COUNT - LEAF_COUNT / 8)
 #define RUN_SIZE   ((size_t)4 * LEAF_SIZE) /* beyond that, its first leaves are written */
 
+#define EDITS_AHEAD ((size_t)8) /* whose bytes are loaded into the cache */
+
 struct merge {
     struct collection *of;
     enum space space;
@@ -244,11 +246,24 @@ static void entry_add(struct merge *m, struct pair e)
     m->is_appended = 1;
 }
 
+/* In the order of their hashes, the edits of a large command are scattered in memory. */
+static inline __attribute__((always_inline)) void edits_foresee(const struct merge *m)
+{
+    if (m->edit_count > 2 * EDITS_AHEAD) {
+        const struct pair *soon = entry_of(m->edits[EDITS_AHEAD]);
+
+        __builtin_prefetch(entry_of(m->edits[2 * EDITS_AHEAD]));
+        __builtin_prefetch(soon->name.ptr);
+        __builtin_prefetch(soon->value.ptr);
+    }
+}
+
 static void edit_apply(struct merge *m)
 {
     struct pair e = *entry_of(*m->edits++);
 
     m->edit_count--;
+    edits_foresee(m);
     if (e.value.ptr == NULL) {
         m->has_shrunk = 1;
     } else if (is_small(m, e)) {

@@ -6,6 +6,8 @@
  * replica may be rebuilt before it leads again. */
 #include "calls.h"
 
+#define WORTH_PART 8u /* of the memory of a partition; to save less is not worth advice */
+
 /* S4: a freeze begins a new epoch, and the leader may step down until its appends are complete. Its
  * leadership goes on, unless the log has records of another leader. */
 static int outlasts_freeze(const struct partition *p)
@@ -69,6 +71,18 @@ void procedures_wake(struct partition *p)
             (void)procedure_state(p, one);
         }
     }
+}
+
+uint64_t partition_packable_bytes(const struct partition *p)
+{
+    uint64_t bytes = 0;
+
+    for (const struct procedure_state *s = p->procedures; s != NULL; s = s->next) {
+        if (KVS_HAS(s->ops, packable) && s->ops->packable != NULL) {
+            bytes += s->ops->packable(s->state);
+        }
+    }
+    return bytes > p->live_bytes / WORTH_PART ? bytes : 0;
 }
 
 struct change {

@@ -258,6 +258,12 @@ static int parts_gather(struct large_key *k)
     return rc != 0 || scope.ptr != NULL ? rc : parts_copy(&former, k->head.key, k);
 }
 
+static int has_parts_in_place(const struct large_key *k)
+{
+    return k->t->call->partition_key.ptr == NULL && has_own_marker(k) &&
+           !key_has_scope(k, k->head.key);
+}
+
 static int key_repair(struct large_key *k, const char **ret_state, struct kvs_error *err)
 {
     const struct kvs_layout *l = k->layout->of;
@@ -272,7 +278,7 @@ static int key_repair(struct large_key *k, const char **ret_state, struct kvs_er
         *ret_state = "removed";
         return txn->del(txn, k->head.key);
     }
-    rc = parts_gather(k);
+    rc = has_parts_in_place(k) ? 0 : parts_gather(k);
     rc = rc != 0 ? rc : l->verify(key_state(k), txn, &k->head, err);
     *ret_state = rc == 0 ? "restored" : "salvaged";
     if (rc == 0 || rc == KVS_ECORRUPT) {
@@ -283,7 +289,7 @@ static int key_repair(struct large_key *k, const char **ret_state, struct kvs_er
         rc = txn->del(txn, k->head.key);
     }
     rc = rc != 0 ? rc : key_release(k);
-    return rc != 0 ? rc : key_release(&former);
+    return rc != 0 || k->told.id.ptr == former.told.id.ptr ? rc : key_release(&former);
 }
 
 int keys_repair_task(struct transaction *t, struct kvs_error *err)

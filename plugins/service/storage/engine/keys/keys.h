@@ -38,11 +38,13 @@ struct selection {
     struct layouts layouts;
     size_t prefix_len;
     char prefix[KVS_KEY_SIZE_MAX];
+    int is_exact; /* the prefix is the whole key of an item */
     int has_all_heads;
     uint8_t ids[SELECTION_BITS / 8]; /* a bit for the hash of each */
 };
 
-void selection_init(struct selection *zeroed, const struct kvs_host *host, struct kvs_slice prefix);
+void selection_init(struct selection *zeroed, const struct kvs_host *host, struct kvs_slice prefix,
+                    int is_exact);
 /* is_in_order: all items with lower keys have been offered. */
 int selection_takes(struct selection *s, const struct item_view *item, int is_in_order);
 

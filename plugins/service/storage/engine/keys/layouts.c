@@ -44,9 +44,11 @@ int layout_describe(const struct layout *l, const struct kvs_txn_item *item, str
     return l->of->describe(l->procedure.self, item, ret);
 }
 
-void selection_init(struct selection *zeroed, const struct kvs_host *host, struct kvs_slice prefix)
+void selection_init(struct selection *zeroed, const struct kvs_host *host, struct kvs_slice prefix,
+                    int is_exact)
 {
     layouts_find(host, &zeroed->layouts);
+    zeroed->is_exact = is_exact;
     zeroed->prefix_len = prefix.len;
     memcpy(zeroed->prefix, prefix.ptr, prefix.len);
 }
@@ -70,6 +72,11 @@ int selection_takes(struct selection *s, const struct item_view *view, int is_in
         bit = bit_of(layout_id(l->of, item.key));
         s->has_all_heads |= is_in_order;
         return is_taken || !s->has_all_heads || (s->ids[bit / 8] >> bit % 8 & 1) != 0;
+    }
+    if (s->is_exact && !kvs_slice_eq(item.key, prefix) &&
+        !kvs_slice_eq_str(item.content_type, KVS_PART_TYPE)) {
+        s->has_all_heads |= is_in_order && kvs_slice_cmp(item.key, prefix) > 0;
+        return 0;
     }
     if (role != ITEM_DESCRIBED || !(is_taken || bytes_begin_str(item.key, l->of->alias_prefix))) {
         /* A server that lacks the procedure cannot tell whose a part is. */

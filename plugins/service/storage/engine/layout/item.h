@@ -80,7 +80,7 @@ static inline uint64_t item_key_bytes(const struct item *it)
     return (uint64_t)it->name_len - it->partition_key_len - 2;
 }
 
-/* Counts a read, for evict.c. */
+/* Counts a read or a change, for evict.c. */
 static inline void item_use(struct item *it)
 {
     if (it->uses < 3) {

@@ -49,9 +49,14 @@ struct kvs_slice name_key(struct kvs_slice name, size_t partition_key_len,
     if (KVS_LIKELY(memchr(written.ptr, '\0', written.len) == NULL)) {
         return written;
     }
-    for (size_t i = 0; i < written.len; i++) {
-        room[len++] = written.ptr[i];
-        i += written.ptr[i] == '\0';
+    /* So that no load waits for another, a byte is judged by the one before it. */
+    written.len -= written.ptr[written.len - 2] == '\0';
+    for (size_t i = 0, counts = 1; i < written.len; i++) {
+        char byte = written.ptr[i];
+
+        room[len] = byte;
+        len += counts;
+        counts = byte != '\0';
     }
     return kvs_slice(room, len);
 }

@@ -3,9 +3,9 @@
  * Makes room in a partition of a table that evicts; see partition_private.h.
  *
  * Only the leader evicts, with the same records as for expiry. Expired items go first. The others
- * are chosen by a clock: reads raise a small counter in the item, and a hand goes round the index,
- * lowers the counters and takes the items that are at zero. Counters are neither stored nor
- * replicated, so a read stays a read; a new leader chooses poorly for a while.
+ * are chosen by a clock: reads and changes raise a small counter in the item, and a hand goes round
+ * the index, lowers the counters and takes the items that are at zero. Counters are neither stored
+ * nor replicated, so a read stays a read; a new leader chooses poorly for a while.
  *
  * Room is made before a write, never in the middle of it, and a little more than it needs, so that
  * few writes have to begin a batch. The limits count what is left after the records so far, whether
@@ -15,6 +15,7 @@
 #define SPARE_MAX     64u    /* items that go beyond the need; about 1 % at most, also in bytes */
 #define VICTIMS_MAX   64u    /* chosen at a time */
 #define PATIENCE      128u   /* after this many items in vain, the hand takes any */
+#define LOWERED_MAX   16384u /* lowered counters that cost no patience: busy keys are neighbours */
 #define PASSED_MAX    4096u  /* then it gives up: all are deleted, or belong to the write */
 #define PARTS_MAX     16384u /* or if it has passed so many parts, which it never takes */
 #define EVICTIONS_MAX 4096u  /* for one write; partition_evict does the rest */
@@ -61,7 +62,7 @@ struct choice {
     struct item *victims[VICTIMS_MAX];
     uint32_t count, wanted;
     uint32_t passed; /* items since the last victim */
-    uint32_t parts;
+    uint32_t parts, lowered;
 };
 
 static void look_at(void *choice, void *entry)
@@ -85,6 +86,7 @@ static void look_at(void *choice, void *entry)
         c->passed = 0;
     } else if (it->uses > 0) {
         it->uses--;
+        c->passed -= c->lowered++ < LOWERED_MAX;
     }
 }
 

@@ -1,0 +1,229 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Skips and counts the children of arrays and objects, without looking at each; see text.h.
+ *
+ * A block of 64 bytes becomes masks with a bit for each byte. A byte is within a string if an odd
+ * number of unescaped quotes precedes it. The brackets outside of strings give the depth, and the
+ * commas at depth 0 separate the children. */
+#ifdef __SSE2__
+#include <emmintrin.h>
+#endif
+
+#include "text.h"
+
+#define BLOCK_SIZE 64
+
+typedef signed char vector __attribute__((vector_size(16)));
+
+struct marks {
+    uint64_t quotes, backslashes, brackets, commas;
+};
+
+struct scan {
+    const char *block, *next, *end;
+    const char *close;  /* the closing bracket, once it is found */
+    uint64_t commas;    /* those in the block that separate children */
+    uint64_t in_string; /* all bits, if the next block begins within a string */
+    uint64_t escaped;   /* 1, if its first byte is escaped */
+    uint32_t depth;
+};
+
+/* For the result of a comparison. */
+static inline uint64_t mask_of(vector holds)
+{
+#ifdef __SSE2__
+    return (uint32_t)_mm_movemask_epi8((__m128i)holds);
+#else
+    const vector bits = {1, 2, 4, 8, 16, 32, 64, -128, 1, 2, 4, 8, 16, 32, 64, -128};
+    const uint64_t sum = 0x0101010101010101u; /* adds all bytes up in the highest */
+    uint64_t halves[2];
+
+    holds &= bits;
+    memcpy(halves, &holds, sizeof halves);
+    return (halves[0] * sum >> 56) | (halves[1] * sum >> 56) << 8;
+#endif
+}
+
+static inline __attribute__((always_inline)) void marks_add(struct marks *m, const char *block,
+                                                            size_t offset)
+{
+    vector bytes;
+
+    memcpy(&bytes, block + offset, sizeof bytes);
+    m->quotes |= mask_of(bytes == '"') << offset;
+    m->backslashes |= mask_of(bytes == '\\') << offset;
+    m->commas |= mask_of(bytes == ',') << offset;
+    bytes |= '[' ^ '{';
+    m->brackets |= mask_of((bytes == '{') | (bytes == '}')) << offset;
+}
+
+static inline struct marks marks_find(const char *block, const char *end)
+{
+    size_t size = (size_t)(end - block);
+    struct marks m = {0};
+
+    if (size >= BLOCK_SIZE) {
+#pragma GCC unroll 4
+        for (size_t i = 0; i < BLOCK_SIZE; i += sizeof(vector)) {
+            marks_add(&m, block, i);
+        }
+    } else if (size >= sizeof(vector)) {
+        for (size_t i = 0; i < size; i += sizeof(vector)) {
+            marks_add(&m, block, i + sizeof(vector) < size ? i : size - sizeof(vector));
+        }
+    } else {
+        char padded[sizeof(vector)] = {0};
+
+        marks_add(&m, memcpy(padded, block, size), 0);
+    }
+    return m;
+}
+
+static inline uint64_t strings_find(struct scan *s, struct marks m)
+{
+    uint64_t within = m.quotes & ~s->escaped, rest = m.backslashes & ~s->escaped;
+
+    s->escaped = 0;
+    while (rest != 0) {
+        uint64_t first = rest & -rest;
+
+        within &= ~(first << 1);
+        rest &= ~(first | first << 1);
+        s->escaped = first >> 63;
+    }
+#pragma GCC unroll 6
+    for (unsigned shift = 1; shift < BLOCK_SIZE; shift *= 2) {
+        within ^= within << shift;
+    }
+    within ^= s->in_string;
+    s->in_string = -(within >> 63);
+    return within;
+}
+
+static struct scan scan_of(struct kvs_slice container)
+{
+    return (struct scan){.next = container.ptr + 1, .end = end_of(container)};
+}
+
+/* To the end of a long string, or of a container that the job knows. */
+static inline void scan_jump(struct job *j, struct scan *s, const char *to)
+{
+    job_work(j, (size_t)(to - s->block));
+    s->next = to;
+    s->in_string = s->escaped = 0;
+}
+
+static inline void block_scan(struct job *j, struct scan *s)
+{
+    struct marks m = marks_find(s->next, s->end);
+    uint64_t outside = ~strings_find(s, m), shallow = s->depth == 0 ? UINT64_MAX : 0;
+
+    s->block = s->next;
+    s->next += s->end - s->next < BLOCK_SIZE ? s->end - s->next : BLOCK_SIZE;
+    if (outside == 0) {
+        scan_jump(j, s, string_skip(j, s->next - 1, s->end));
+    }
+    for (uint64_t rest = m.brackets & outside; rest != 0; rest &= rest - 1) {
+        const char *p = s->block + __builtin_ctzll(rest);
+        uint64_t from_here = rest | -rest;
+        int opens = *p == '[' || *p == '{';
+
+        if (s->depth > 0) {
+            s->depth = opens ? s->depth + 1 : s->depth - 1;
+            shallow |= s->depth == 0 ? from_here : 0;
+            continue;
+        }
+        shallow &= ~from_here;
+        if (!opens) {
+            s->close = p;
+            s->next = s->end;
+            break;
+        }
+        if (span_at(j, p)->ptr == p) {
+            scan_jump(j, s, end_of(*span_at(j, p)));
+            break;
+        }
+        s->depth = 1;
+    }
+    s->commas = m.commas & outside & shallow;
+}
+
+/* Goes on to the next block that has commas between children. */
+static int scan_next(struct job *j, struct scan *restrict s)
+{
+    s->commas = 0;
+    while (s->commas == 0 && s->next < s->end && job_work(j, BLOCK_SIZE - WORK_PER_VALUE)) {
+        block_scan(j, s);
+    }
+    return s->commas != 0;
+}
+
+/* Where the child after the next comma begins, or NULL. */
+static inline const char *child_next(struct job *j, struct scan *s)
+{
+    const char *comma;
+
+    if (s->commas == 0 && !scan_next(j, s)) {
+        return NULL;
+    }
+    comma = s->block + __builtin_ctzll(s->commas);
+    s->commas &= s->commas - 1;
+    return comma + 1;
+}
+
+static const char *child_first(struct kvs_slice value)
+{
+    return is_container(value) && value.ptr[1] != ']' && value.ptr[1] != '}' ? value.ptr + 1 : NULL;
+}
+
+const char *container_skip(struct job *j, const char *p, const char *end)
+{
+    struct scan s = scan_of(between(p, end));
+
+    while (s.close == NULL && scan_next(j, &s)) {
+    }
+    return s.close == NULL ? end : s.close + 1;
+}
+
+int64_t children_count(struct job *j, struct kvs_slice value)
+{
+    struct scan s = scan_of(value);
+    int64_t count = 0;
+
+    for (const char *p = child_first(value); p != NULL; p = child_next(j, &s)) {
+        count++;
+    }
+    return count;
+}
+
+int element_seek(struct job *j, struct kvs_slice array, int64_t index, struct kvs_slice *ret)
+{
+    struct scan s = scan_of(array);
+
+    for (const char *p = child_first(array); p != NULL && index >= 0; p = child_next(j, &s)) {
+        if (index-- == 0) {
+            *ret = between(p, s.end);
+            return 1;
+        }
+    }
+    return 0;
+}
+
+int member_seek(struct job *j, struct kvs_slice *object, struct kvs_slice name,
+                struct kvs_slice *ret)
+{
+    struct scan s = scan_of(*object);
+    size_t last = name.len - 2; /* similar names most often differ there */
+
+    for (const char *p = s.next; p != NULL; p = child_next(j, &s)) {
+        if ((size_t)(s.end - p) > name.len && p[last] == name.ptr[last] &&
+            memcmp(p, name.ptr, name.len) == 0) {
+            *ret = between(p + name.len + 1, s.end);
+            return job_work(j, name.len);
+        }
+    }
+    if (s.close != NULL) {
+        *object = between(object->ptr, s.close + 1);
+    }
+    return 0;
+}

@@ -1,0 +1,144 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * What a turn leaves for the report: the moments that can be restored, and what is wrong. */
+#include "backup.h"
+
+static int has_namesake(const struct archiver *a, const struct table *t)
+{
+    const char *name;
+    json_t *unused;
+    struct series s;
+
+    json_object_foreach(a->progress, name, unused)
+    {
+        if (series_parse(name, &s) && series_is_namesake(&s, &t->series, t->definition)) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* The first moment to which the table can be restored under its name; 0 without a backup. */
+static uint64_t first_moment(const struct archiver *a, const struct table *t)
+{
+    uint64_t from_ms = t->oldest.finished_ms, renamed_ms = archive_renamed_at(t->definition);
+
+    return from_ms != 0 && from_ms < renamed_ms && has_namesake(a, t) ? renamed_ms : from_ms;
+}
+
+static json_t *if_known(uint64_t number)
+{
+    return number == 0 ? NULL : json_integer((json_int_t)number);
+}
+
+static json_t *table_status(const struct archiver *a, const struct table *t)
+{
+    int fails =
+        a->outcome.error.code != 0 && (a->store == NULL || !t->is_loaded || t->copy.has_failed);
+    json_t *o =
+        json_pack("{s:s, s:o*}", "name", t->series.table, "failing", fails ? json_true() : NULL);
+    uint64_t from_ms = first_moment(a, t);
+
+    if (from_ms != 0 && from_ms <= t->saved_ms) {
+        (void)json_object_set_new(o, "from", json_integer((json_int_t)from_ms));
+        (void)json_object_set_new(o, "until", json_integer((json_int_t)t->saved_ms));
+        (void)json_object_set_new(o, "backup_at", json_integer((json_int_t)t->newest.finished_ms));
+        (void)json_object_update_new(
+            o,
+            json_pack("{s:I, s:o*, s:o*}", "backup_began_at", (json_int_t)t->newest.begun_ms,
+                      "verified_at", if_known(t->verified_ms), "restore_bytes",
+                      knows_extent(t) && t->extent.changes_bytes > 0
+                          ? json_integer((json_int_t)t->extent.bytes + (json_int_t)tail_bytes_of(t))
+                          : NULL));
+    }
+    return o;
+}
+
+/* Whether another history went on after the table's own had begun. One that an unclean election has
+ * ended did not. */
+static int runs_beside(const json_t *progress, const struct table *t)
+{
+    return archive_history(progress) != t->history && t->oldest.finished_ms != 0 &&
+           archive_number(progress, "until") > t->oldest.begun_ms;
+}
+
+/* Returns a table of which another history was archived within late_after, or NULL. */
+static const struct table *find_fork(const struct archiver *a)
+{
+    uint64_t now_ms = kvs_now_ms(a->host);
+    const char *name;
+    json_t *progress;
+    struct series s;
+
+    json_object_foreach(a->progress, name, progress)
+    {
+        if (archive_number(progress, "until") + a->conf->late_after_ms < now_ms ||
+            !series_parse(name, &s)) {
+            continue;
+        }
+        for (const struct table *t = a->tables; t != NULL; t = t->next) {
+            if (is_same_table(&s, &t->series) && t->is_loaded && runs_beside(progress, t)) {
+                return t;
+            }
+        }
+    }
+    return NULL;
+}
+
+/* A pattern of `tables` that matches nothing, although there are tables left; or NULL. */
+static const char *pattern_unmatched(const struct archiver *a)
+{
+    for (uint64_t i = 0; i < a->conf->tables.count; i++) {
+        const char *pattern = a->conf->tables.items[i];
+        const struct table *t = a->tables;
+        size_t count = 0;
+
+        for (; t != NULL && !kvs_table_in(pattern, kvs_slice_str(t->series.table)); t = t->next) {
+            count++;
+        }
+        if (t == NULL && count < json_array_size(json_object_get(a->map, "tables"))) {
+            return pattern;
+        }
+    }
+    return NULL;
+}
+
+void outcome_sum_up(struct archiver *a)
+{
+    struct outcome *o = &a->outcome;
+    json_t *tables = json_array(), *ids = a->map == NULL ? NULL : json_array(), *members;
+    const struct table *forked = find_fork(a);
+    int has_gap = 0;
+
+    o->error.code = 0;
+    o->is_forked = forked != NULL;
+    o->is_encrypted = a->store != NULL && a->store->is_encrypted;
+    if (forked != NULL) {
+        (void)kvs_err(&o->error, KVS_ECONFLICT,
+                      "the archive has a second history of %s. If a copy of this cluster writes to "
+                      "it, give the copy another plugins.service.backup.to",
+                      forked->series.table);
+    }
+    for (enum job job = 0; job < JOB_COUNT && o->error.code == 0; job++) {
+        o->error = a->errors[job];
+    }
+    o->overdue_ms = UINT64_MAX;
+    o->safe_ms = a->tables != NULL || o->error.code == 0 ? kvs_now_ms(a->host) : o->safe_ms;
+    o->proven_ms = a->tables != NULL || o->error.code == 0 ? o->safe_ms : 0;
+    for (const struct table *t = a->tables; t != NULL; t = t->next) {
+        uint64_t proven_ms = is_restorable(t) ? t->saved_ms : 0;
+        uint64_t overdue_ms =
+            t->newest.finished_ms == 0 ? UINT64_MAX : t->newest.finished_ms + 2 * a->conf->every_ms;
+
+        o->safe_ms = t->safe_ms < o->safe_ms ? t->safe_ms : o->safe_ms;
+        o->proven_ms = proven_ms < o->proven_ms ? proven_ms : o->proven_ms;
+        o->overdue_ms = overdue_ms < o->overdue_ms ? overdue_ms : o->overdue_ms;
+        has_gap |= (int)t->has_gap;
+        (void)json_array_append_new(tables, table_status(a, t));
+        (void)json_array_append_new(ids, json_integer(first_id_of(t)));
+    }
+    members = json_pack("{s:o, s:o*, s:s*, s:o*}", "tables", tables, "first_ids", ids, "unmatched",
+                        pattern_unmatched(a), "incomplete", has_gap ? json_true() : NULL);
+    o->tables = json_dumps(members, JSON_COMPACT | JSON_EMBED);
+    json_decref(members);
+}

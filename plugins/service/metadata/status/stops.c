@@ -1,0 +1,473 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Whether servers may stop; see stops.h. */
+#include <stdlib.h>
+
+#include "health.h"
+
+#define LOOK_MS      20u
+#define HEARING_MS   3000u /* the longest wait for signs of life */
+#define MISSED_BEATS 2u
+#define SHOWN_MAX    20u /* reasons, and warnings */
+
+/* What becomes of a server. */
+enum fate { STAYS, ASKS, STOPPING, DOWN, SILENT, BEHIND, FULL };
+
+static const char *const FATES[] = {
+    "", "", "is stopping", "is down", "does not respond", "is catching up", "has a full disk"};
+
+struct question {
+    uint64_t asked_ns, commit_index;
+    struct kvs_slice answer;
+};
+
+struct judging {
+    struct metadata *self;
+    const struct kvs_request *req;
+    json_t *asked, *turns; /* by id */
+    json_t *reasons, *warnings;
+    int takes_room;               /* one of them can write, so a full server is no substitute */
+    uint8_t fates[META_NODE_MAX]; /* enum fate, by slot */
+};
+
+/* ---- turns ----------------------------------------------------------------------------------- */
+
+json_t *stops_uptime(const struct metadata *self)
+{
+    return json_integer(
+        (json_int_t)((kvs_mono_ns(self->host) - self->stops.started_ns) / NS_PER_MS));
+}
+
+void stops_heard(struct metadata *self, const char *id, const json_t *uptime)
+{
+    struct stops *stops = &self->stops;
+
+    stops->heard = stops->heard != NULL ? stops->heard : json_object();
+    (void)json_object_set_new(stops->heard, id, json_integer((json_int_t)kvs_mono_ns(self->host)));
+    if (json_is_integer(uptime) && json_integer_value(uptime) >= 0) {
+        stops->starts = stops->starts != NULL ? stops->starts : json_object();
+        (void)json_object_set_new(
+            stops->starts, id,
+            json_integer((json_int_t)kvs_now_ms(self->host) - json_integer_value(uptime)));
+    }
+}
+
+void stops_fini(struct stops *stops)
+{
+    json_decref(stops->turns);
+    json_decref(stops->starts);
+    json_decref(stops->heard);
+}
+
+static json_int_t number_of(const json_t *o, const char *name)
+{
+    return json_integer_value(json_object_get(o, name));
+}
+
+/* 0: it is no storage server. */
+static json_int_t process_of(const struct metadata *self, const char *id)
+{
+    const struct meta_node *n = state_node(&self->view->state, id, NULL);
+
+    return n == NULL ? 0 : (json_int_t)(n->incarnation >> 1 | 1u);
+}
+
+static int turn_lasts(const struct metadata *self, const char *id, const json_t *turn)
+{
+    json_int_t at = number_of(turn, "at"), now = (json_int_t)kvs_now_ms(self->host);
+    json_int_t process = process_of(self, id);
+
+    if (at < now - STOP_TURN_MS || at > now + STOP_TURN_MS) {
+        return 0;
+    }
+    return process != 0 ? process == number_of(turn, "process")
+                        : number_of(self->stops.starts, id) <= at;
+}
+
+static json_t *turns_lasting(struct metadata *self)
+{
+    json_t *sources[] = {state_turns(&self->view->state), self->stops.turns};
+    json_t *lasting = json_object(), *uptime = stops_uptime(self), *turn;
+    const char *id;
+
+    stops_heard(self, self->host->node_id, uptime);
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(sources); i++) {
+        json_object_foreach(sources[i], id, turn)
+        {
+            if (turn_lasts(self, id, turn) &&
+                number_of(turn, "at") >= number_of(json_object_get(lasting, id), "at")) {
+                (void)json_object_set(lasting, id, turn);
+            }
+        }
+    }
+    json_decref(sources[0]);
+    json_decref(uptime);
+    return lasting;
+}
+
+static void turns_give(struct judging *j)
+{
+    struct metadata *self = j->self;
+    const char *id;
+    json_t *unused;
+
+    json_object_foreach(j->asked, id, unused)
+    {
+        (void)json_object_set_new(j->turns, id,
+                                  json_pack("{s:I, s:I}", "at", (json_int_t)kvs_now_ms(self->host),
+                                            "process", process_of(self, id)));
+    }
+    json_decref(self->stops.turns);
+    self->stops.turns = json_incref(j->turns);
+}
+
+/* ---- who remains ----------------------------------------------------------------------------- */
+
+uint64_t stops_heard_ns(const struct metadata *self, const char *id)
+{
+    uint64_t reported_ns = (uint64_t)number_of(self->stops.heard, id);
+    uint32_t slot = 0;
+
+    if (strcmp(id, self->host->node_id) == 0 || self->view->state.level < KVS_LEVEL_CLOCKS) {
+        return kvs_mono_ns(self->host); /* these do not report */
+    }
+    return state_node(&self->view->state, id, &slot) == NULL
+               ? reported_ns
+               : timing_at_least(reported_ns, self->nodes[slot].heard_ns);
+}
+
+static int is_overdue(const struct metadata *self, uint32_t slot)
+{
+    return kvs_now_ms(self->host) >
+           lease_silent_since_ms(self, slot) +
+               MISSED_BEATS * setting_get(&self->view->state, SETTING_HEARTBEAT_INTERVAL);
+}
+
+/* A server that has just died looks alive until its session ends. */
+static int is_news_due(const struct metadata *self, const struct question *q)
+{
+    const struct meta_state *s = &self->view->state;
+    struct kvs_consensus_status st = metadata_quorum(self);
+    int is_due = 0;
+
+    for (uint32_t slot = 0; slot < s->node_count; slot++) {
+        is_due |= state_is_live(&s->nodes[slot]) && self->nodes[slot].heard_ns < q->asked_ns &&
+                  !is_overdue(self, slot);
+    }
+    for (uint32_t i = 0; i < st.member_count; i++) {
+        const struct kvs_member *m = &st.members[i];
+
+        is_due |= m->role == KVS_ROLE_VOTER && m->online &&
+                  (m->match_index < q->commit_index || stops_heard_ns(self, m->id) < q->asked_ns);
+    }
+    return is_due && kvs_mono_ns(self->host) - q->asked_ns < HEARING_MS * (uint64_t)NS_PER_MS;
+}
+
+static int is_full(const struct metadata *self, uint32_t slot)
+{
+    return (self->view->state.nodes[slot].drain & (DRAIN_DISK | DRAIN_FULL)) != 0 ||
+           traffic_full(self, slot) > 0;
+}
+
+static enum fate fate_of_live(const struct judging *j, const char *id)
+{
+    const struct meta_node *n = state_node(&j->self->view->state, id, NULL);
+    int is_leaving = n != NULL && state_is_live(n) &&
+                     (n->drain & (DRAIN_SHUTDOWN | DRAIN_DISK)) == DRAIN_SHUTDOWN;
+
+    if (json_object_get(j->asked, id) != NULL) {
+        return ASKS;
+    }
+    return is_leaving || json_object_get(j->turns, id) != NULL ? STOPPING : STAYS;
+}
+
+static enum fate fate_of_node(const struct judging *j, uint32_t slot)
+{
+    const struct meta_node *n = &j->self->view->state.nodes[slot];
+    const struct question *q = j->req->state;
+    uint64_t heard_ns = j->self->nodes[slot].heard_ns;
+    enum fate fate = state_is_live(n) ? fate_of_live(j, n->id) : DOWN;
+
+    if (fate != STAYS) {
+        return fate;
+    }
+    if (heard_ns == 0 || (heard_ns < q->asked_ns && is_overdue(j->self, slot))) {
+        return SILENT;
+    }
+    return j->takes_room && is_full(j->self, slot) ? FULL : STAYS;
+}
+
+static enum fate fate_of_voter(const struct judging *j, const struct kvs_member *m)
+{
+    const struct question *q = j->req->state;
+    enum fate fate = m->online ? fate_of_live(j, m->id) : DOWN;
+
+    if (fate == STAYS && stops_heard_ns(j->self, m->id) < q->asked_ns) {
+        return SILENT;
+    }
+    return fate == STAYS && (m->match_index < q->commit_index || members_is_stalled(j->self, m))
+               ? BEHIND
+               : fate;
+}
+
+/* The voters, or the replicas of a partition. */
+struct group {
+    uint32_t size, needs, remaining, asking;
+    uint32_t full; /* in sync, but unable to write */
+    enum fate absence;
+    const char *absent; /* one that would help, or NULL */
+};
+
+static void group_add(struct group *g, const char *id, enum fate fate)
+{
+    g->remaining += fate == STAYS;
+    g->asking += fate == ASKS;
+    if (fate > ASKS && g->absent == NULL) {
+        g->absent = id;
+        g->absence = fate;
+    }
+}
+
+enum cost { NOTHING, UNAVOIDABLE, WRITES, EVERYTHING, COSTS };
+
+static enum cost cost_of(const struct group *g)
+{
+    if (g->asking == 0 || g->remaining >= g->needs) {
+        return NOTHING;
+    }
+    if (g->remaining + 1 >= g->size) {
+        return UNAVOIDABLE;
+    }
+    return g->remaining + g->full > 0 ? WRITES : EVERYTHING;
+}
+
+static struct group replicas_of(const struct judging *j, const struct meta_table *t,
+                                const struct meta_partition *p)
+{
+    struct group g = {.size = state_final_count(p), .needs = t->spec.min_isr};
+    uint32_t eligible = 0;
+
+    for (uint8_t r = 0; r < p->replica_count; r++) {
+        uint32_t slot = p->replicas[r];
+        enum fate fate = (enum fate)j->fates[slot];
+        const char *id = j->self->view->state.nodes[slot].id;
+
+        if (state_is_in(p, slot, IN_ISR)) {
+            group_add(&g, id, fate);
+            g.full += fate == FULL;
+        } else if (fate == ASKS) {
+            eligible += (uint32_t)state_is_in(p, slot, IN_ELR);
+        } else {
+            group_add(&g, id, fate == STAYS ? BEHIND : fate);
+        }
+    }
+    g.asking += g.remaining == 0 ? eligible : 0; /* complete, although not in sync */
+    return g;
+}
+
+/* ---- the answer ------------------------------------------------------------------------------ */
+
+static void tell(json_t *list, const char *code, const char *subject, json_t *take_text)
+{
+    if (json_array_size(list) < SHOWN_MAX) {
+        (void)json_array_append_new(list, json_pack("{s:s, s:s, s:O}", "code", code, "subject",
+                                                    subject, "text", take_text));
+    }
+    json_decref(take_text);
+}
+
+static json_t *with_cause(const char *text, const struct group *g)
+{
+    return g->absent == NULL ? json_sprintf("%s: stop fewer servers at once", text)
+                             : json_sprintf("%s: %s %s", text, g->absent, FATES[g->absence]);
+}
+
+static void judge_quorum(struct judging *j)
+{
+    struct kvs_consensus_status st = metadata_quorum(j->self);
+    struct group g = {0};
+
+    for (uint32_t i = 0; i < st.member_count; i++) {
+        if (st.members[i].role == KVS_ROLE_VOTER) {
+            g.size++;
+            group_add(&g, st.members[i].id, fate_of_voter(j, &st.members[i]));
+        }
+    }
+    g.needs = g.size / 2 + 1;
+    if (cost_of(&g) == UNAVOIDABLE) {
+        tell(j->warnings, "not_redundant", "quorum",
+             json_sprintf("has only %s, so the metadata is unavailable meanwhile",
+                          g.size == 1 ? "one voter" : "two voters"));
+    } else if (cost_of(&g) != NOTHING) {
+        tell(j->reasons, "no_quorum", "quorum", with_cause("would lose its majority", &g));
+    }
+}
+
+static void judge_table(struct judging *j, const struct meta_table *t)
+{
+    const char *name = table_is_in(t, j->req->tables) ? state_public_name(t) : "another table";
+    struct group last[COSTS] = {0};
+    uint32_t counts[COSTS] = {0};
+    char text[96];
+
+    for (uint32_t i = 0; i < t->spec.partitions; i++) {
+        struct group g = replicas_of(j, t, &t->partitions[i]);
+
+        counts[cost_of(&g)]++;
+        last[cost_of(&g)] = g;
+    }
+    for (enum cost cost = EVERYTHING; cost >= WRITES; cost--) {
+        if (counts[cost] > 0) {
+            (void)snprintf(text, sizeof text, "would %s %u of %u partitions",
+                           cost == WRITES ? "refuse writes to"
+                                          : "lose the last complete replica of",
+                           counts[cost], t->spec.partitions);
+            tell(j->reasons, cost == WRITES ? "too_few_in_sync" : "last_replica", name,
+                 with_cause(text, &last[cost]));
+        }
+    }
+    if (counts[UNAVOIDABLE] > 0) {
+        tell(j->warnings, "not_redundant", name,
+             json_string(last[UNAVOIDABLE].size > 1
+                             ? "needs all of its replicas, so it refuses writes meanwhile"
+                             : "has only one replica, so it is unavailable meanwhile. Keep the "
+                               "data directory, or first run `kvsctl nodes remove`"));
+    }
+}
+
+/* A fault may keep the server from coming back, but a restart may also be its cure. */
+static void tell_faults(struct judging *j, const char *id)
+{
+    json_t *f;
+    size_t i;
+
+    json_array_foreach(json_object_get(checkup_of(j->self, id), "findings"), i, f)
+    {
+        if (json_is_true(json_object_get(f, "fault")) && j->req->tables == NULL) {
+            tell(j->warnings, status_text(f, "code"), id, json_string(status_text(f, "text")));
+        }
+    }
+}
+
+/* Also a storage server that was removed. */
+static int is_known(const struct metadata *self, const char *id)
+{
+    const struct meta_state *s = &self->view->state;
+    struct kvs_consensus_status st = metadata_quorum(self);
+
+    for (uint32_t slot = 0; slot < s->node_count; slot++) {
+        if (strcmp(s->nodes[slot].id, id) == 0) {
+            return 1;
+        }
+    }
+    return quorum_member(&st, id) != NULL || state_member(s, id) != NULL;
+}
+
+/* Returns 0 after responding. */
+static int asked_read(struct judging *j, struct kvs_request *req)
+{
+    for (struct kvs_slice left = kvs_arg(req, 0); left.len > 0;) {
+        struct kvs_slice word = kvs_list_next(&left, ',');
+        char id[META_NODE_ID_SIZE];
+        uint32_t slot = 0;
+
+        (void)snprintf(id, sizeof id, "%.*s", (int)word.len, word.ptr);
+        if (strlen(id) != word.len || !is_known(j->self, id)) {
+            metadata_problem(j->self, req, 404, "node_not_found", 0, "there is no server '%s'", id);
+            return 0;
+        }
+        (void)json_object_set_new(j->asked, id, json_true());
+        j->takes_room |=
+            state_node(&j->self->view->state, id, &slot) != NULL && !is_full(j->self, slot);
+        tell_faults(j, id);
+    }
+    return 1;
+}
+
+static void respond(struct metadata *self, struct kvs_request *req)
+{
+    const struct question *q = req->state;
+
+    kvs_respond(req, 200, "application/json", q->answer);
+    metadata_complete(self, req);
+}
+
+static int wants_turn(const struct kvs_request *req)
+{
+    return (req->method->flags & KVS_METHOD_WRITE) != 0;
+}
+
+static void judge(struct judging *j, struct kvs_request *req)
+{
+    struct metadata *self = j->self;
+    const struct meta_state *s = &self->view->state;
+    struct question *q = req->state;
+    json_t *body;
+    char *text;
+    int is_yes;
+
+    for (uint32_t slot = 0; slot < s->node_count; slot++) {
+        j->fates[slot] = (uint8_t)fate_of_node(j, slot);
+    }
+    judge_quorum(j);
+    for (uint32_t k = 0; k < s->table_count; k++) {
+        judge_table(j, s->tables[k]);
+    }
+    is_yes = json_array_size(j->reasons) == 0;
+    body = json_pack("{s:b, s:O, s:O}", "can_stop", is_yes, "reasons", j->reasons, "warnings",
+                     j->warnings);
+    if (is_yes && wants_turn(req)) {
+        turns_give(j);
+    }
+    if (!is_yes || !wants_turn(req) || s->level < KVS_LEVEL_STOPS || state_is_set_back(s)) {
+        metadata_reply(self, req, 200, body);
+        return;
+    }
+    text = json_dumps(body, JSON_COMPACT);
+    q->answer = kvs_slice_str(kvs_arena_xprintf(&req->arena, "%s\n", text));
+    free(text);
+    json_decref(body);
+    metadata_propose(self, req, json_pack("{s:s, s:O}", "op", "turns.note", "turns", j->turns),
+                     "the turn", respond);
+}
+
+static void when_heard(struct metadata *self, struct kvs_request *req)
+{
+    struct judging j = {.self = self, .req = req};
+
+    if (!self->leading || self->draining) {
+        metadata_failed(self, req, KVS_ENOTLEADER);
+        return;
+    }
+    if (is_news_due(self, req->state)) {
+        metadata_wait(self, req, UINT64_MAX, LOOK_MS, when_heard, when_heard);
+        return;
+    }
+    j.asked = json_object();
+    j.turns = turns_lasting(self);
+    j.reasons = json_array();
+    j.warnings = json_array();
+    if (asked_read(&j, req)) {
+        judge(&j, req);
+    }
+    json_decref(j.asked);
+    json_decref(j.turns);
+    json_decref(j.reasons);
+    json_decref(j.warnings);
+}
+
+static void on_leader(struct metadata *self, struct kvs_request *req)
+{
+    struct question *q = kvs_arena_xcalloc(&req->arena, sizeof *q);
+
+    if (wants_turn(req) && req->tables != NULL) {
+        metadata_problem(self, req, 403, "forbidden", 0, "this needs a token for all tables");
+        return;
+    }
+    q->asked_ns = kvs_mono_ns(self->host);
+    q->commit_index = metadata_quorum(self).commit_index;
+    req->state = q;
+    when_heard(self, req);
+}
+
+METADATA_HANDLER(cluster_can_stop, NEED_LATEST, on_leader);
