@@ -60,8 +60,16 @@ export const useNodes = () =>
     nodes: nodes.map((n) => nodeAsResponding(n, responses)),
   }));
 
-export const useQuorum = () =>
-  useCorrected<Quorum>('/v1/quorum', (quorum, responses) => ({
+/* Only the leader knows the state of the members. While it does not respond, that is unknown. */
+export function useQuorum(): Answer<Quorum> {
+  const own = useCorrected<Quorum>('/v1/quorum', (quorum, responses) => ({
     ...quorum,
     members: quorum.members.map((m) => ({ ...m, online: responses.get(m.id) ?? null })),
   }));
+  const { id, leader, term } = own.data ?? {};
+  const { data, error } = usePoll<Quorum>(
+    leader && leader !== id ? `/v1/nodes/${leader}/quorum` : null,
+  );
+
+  return data && !error && data.leader === leader && data.term === term ? { ...own, data } : own;
+}

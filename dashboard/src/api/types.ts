@@ -10,7 +10,8 @@ export interface Session {
   name: string;
   role: Role;
   cluster: string;
-  guest?: boolean; // known to a plugin of the cluster, not to the dashboard's users file
+  guest?: boolean; // known to the cluster, not to the dashboard's users file
+  token?: boolean; // a guest who has signed in with an API token
   download?: string; // the folder of the server, if it runs from an unpacked archive
 }
 
@@ -223,6 +224,7 @@ export interface Quorum {
     address: string;
     role: string;
     online: boolean | null;
+    stalled?: boolean; // it responds, but does not store the log
     match_index: number | null;
     version?: string;
   }[];

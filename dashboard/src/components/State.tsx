@@ -5,7 +5,8 @@ import type { ComponentChildren } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { Problem } from '../api/http.ts';
 import { refresh, type Answer } from '../api/poll.ts';
-import { sentence } from '../lib/format.ts';
+import { stale } from '../lib/connection.ts';
+import { clock, sentence } from '../lib/format.ts';
 import { inLabels } from '../lib/terms.ts';
 import { Icon } from './Icon.tsx';
 
@@ -190,7 +191,8 @@ export function Trouble({ error, text, children }: TroubleProps) {
   );
 }
 
-/* Shows the children once there is data, and until then what is missing and why. */
+/* Shows the children once there is data, and until then what is missing and why. If the whole
+ * cluster does not respond, the frame says that the data is old. */
 export function Loaded<T>({
   answer,
   children,
@@ -199,7 +201,17 @@ export function Loaded<T>({
   children: (data: T) => ComponentChildren;
 }) {
   if (answer.data !== undefined) {
-    return <>{children(answer.data)}</>;
+    return (
+      <>
+        {answer.error && !stale.value && (
+          <p class="harm">
+            <Icon name="warn" label="Warning:" /> These values are from {clock(answer.at)}, and
+            could not be updated.
+          </p>
+        )}
+        {children(answer.data)}
+      </>
+    );
   }
   return answer.error ? <Failed error={answer.error} /> : <Loading />;
 }

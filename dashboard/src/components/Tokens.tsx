@@ -73,7 +73,7 @@ function NewToken({ onMade, onClose }: NewProps) {
       onClose={onClose}
     >
       <label>
-        <span>Name, for example that of the program</span>
+        <span>Name, for example that of the program or person</span>
         <input name="name" autocomplete="off" autocapitalize="none" maxLength={63} required />
       </label>
       <RoleChoice />
@@ -125,7 +125,7 @@ function Rows({ tokens, onLimit }: { tokens: Token[]; onLimit: (name: string) =>
             name={name}
             list={PATH}
             columns={7}
-            warning="Programs that use it lose access immediately."
+            warning="Programs and people that use it lose access immediately."
           >
             <td data-l="Role">{role}</td>
             <td data-l="Tables">
@@ -173,9 +173,9 @@ export function Tokens() {
               <div class="head">
                 <h2>API tokens</h2>
                 <p>
-                  Programs use these tokens to authenticate. They are valid on all servers. Tokens
-                  in a server's own token file are valid only on that server, and are not listed
-                  here.
+                  Programs use these tokens to authenticate, and people sign in here with the name
+                  and the token. They are valid on all servers. Tokens in a server's own token file
+                  are valid only on that server, and are not listed here.
                 </p>
                 {!adding.value && (
                   <div class="acts">

@@ -219,9 +219,11 @@ function Settings({ settings, servers }: { settings: Setting[]; servers: Server[
           title={
             find !== ''
               ? 'No settings match'
-              : show === 'differ'
-                ? 'All servers have the same settings'
-                : 'All settings have their default values'
+              : servers.length === 0 || servers.some((s) => !s.plugins)
+                ? 'None found, but the settings of some servers are unknown'
+                : show === 'differ'
+                  ? 'All servers have the same settings'
+                  : 'All settings have their default values'
           }
         />
       ) : (

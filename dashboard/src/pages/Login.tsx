@@ -75,7 +75,7 @@ export function Login() {
           <input ref={name} autocomplete="username" autocapitalize="none" required />
         </label>
         <label>
-          <span>Password</span>
+          <span>Password or token</span>
           <input ref={password} type="password" autocomplete="current-password" required />
         </label>
         <button class="btn main" disabled={action.busy}>

@@ -10,7 +10,7 @@ import { Health } from '../components/Icon.tsx';
 import { Loaded } from '../components/State.tsx';
 import { may } from '../lib/access.ts';
 import { downMembers } from '../lib/cluster/map.ts';
-import { count, many } from '../lib/format.ts';
+import { count, listed, many } from '../lib/format.ts';
 
 type Member = Quorum['members'][number];
 
@@ -18,8 +18,14 @@ function roleOf(m: Member, q: Quorum): string {
   if (m.online === false) {
     return 'Down';
   }
+  if (m.stalled) {
+    return 'Stalled';
+  }
   if (q.leader === null) {
     return m.online || m.id === q.id ? 'Looking for a leader' : 'Unknown';
+  }
+  if (m.online === null) {
+    return 'Unknown';
   }
   return m.role === 'voter' ? 'Follower' : 'Standby';
 }
@@ -37,11 +43,13 @@ function Row({ member: m, quorum: q }: { member: Member; quorum: Quorum }) {
         <small>{m.address}</small>
       </td>
       <td>
-        <Health severity={down ? 'warn' : roleOf(m, q) === 'Unknown' ? 'unknown' : 'info'} />{' '}
+        <Health
+          severity={down || m.stalled ? 'warn' : roleOf(m, q) === 'Unknown' ? 'unknown' : 'info'}
+        />{' '}
         {leads ? <b>Leader</b> : roleOf(m, q)}
       </td>
       <td class="num" data-l="Term">
-        {down || (q.leader === null && m.id !== q.id) ? '' : q.term}
+        {down || m.online === null || (q.leader === null && m.id !== q.id) ? '' : q.term}
       </td>
       <td class="num" data-l="Last entry">
         {m.match_index === null ? '' : count(leads ? q.last_index : m.match_index)}
@@ -58,9 +66,13 @@ function Row({ member: m, quorum: q }: { member: Member; quorum: Quorum }) {
 
 function summary(q: Quorum): string {
   const down = downMembers(q).length;
+  const unknown = q.members.filter((m) => m.online === null).map((m) => m.id);
 
   if (q.leader === null) {
     return `No leader${down > 0 ? `: ${down} of ${many(q.members.length, 'server')} ${down === 1 ? 'is' : 'are'} down` : ''}. Until a majority of these servers reach each other, no server takes over for a failed one, and tables and settings cannot be changed.`;
+  }
+  if (unknown.length > 0) {
+    return `${q.leader} is the leader, but has not responded yet. The state of ${listed(unknown)} is unknown.`;
   }
   return down > 0
     ? `${q.leader} is the leader. ${down} of ${many(q.members.length, 'server')} ${down === 1 ? 'is' : 'are'} down.`

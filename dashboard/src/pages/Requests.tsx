@@ -9,7 +9,7 @@ import { Head } from '../components/Head.tsx';
 import { Icon } from '../components/Icon.tsx';
 import { Empty, Loaded } from '../components/State.tsx';
 import { now } from '../lib/connection.ts';
-import { latency, moment } from '../lib/format.ts';
+import { latency, listed, moment } from '../lib/format.ts';
 import { nameOf, readable, unpercent } from '../lib/items/keys.ts';
 import { HOT, hottest, isOwn, type Sampled, type Told } from '../lib/requests.ts';
 import { hrefRaw } from '../lib/route.ts';
@@ -115,13 +115,18 @@ function Hot({ servers }: { servers: Map<string, Told> }) {
 }
 
 export function Requests() {
-  const map = useMap().data;
-  const ids = (map?.nodes ?? []).filter((n) => n.state === 'active').map((n) => n.id);
+  const { data: map, error } = useMap();
+  const ids = (map?.nodes ?? [])
+    .filter((n) => n.state === 'active' || n.state === 'draining')
+    .map((n) => n.id);
   const answer = usePoll<Map<string, Told>>(
     ids.length > 0 ? `requests ${ids.join(' ')}` : null,
     5000,
     () => load(ids),
   );
+  const silent = (map?.nodes ?? [])
+    .filter((n) => n.state !== 'removed' && !answer.data?.has(n.id))
+    .map((n) => n.id);
 
   return (
     <>
@@ -129,7 +134,7 @@ export function Requests() {
         title="Slow requests"
         text="The slowest requests of the last 15 to 30 minutes. Hot keys are estimated from samples."
       />
-      {map && ids.length === 0 ? (
+      {map && (ids.length === 0 || answer.data?.size === 0) ? (
         <Empty
           title="No storage server is responding"
           act={
@@ -141,12 +146,20 @@ export function Requests() {
           Storage servers record their slow requests. They appear here once a server responds.
         </Empty>
       ) : (
-        <Loaded answer={answer}>
+        <Loaded answer={map ? answer : { ...answer, error }}>
           {(servers) => (
-            <div class="requests">
-              <Slow servers={servers} />
-              <Hot servers={servers} />
-            </div>
+            <>
+              {silent.length > 0 && (
+                <p class="harm">
+                  <Icon name="warn" label="Warning:" /> There is no response from {listed(silent)},
+                  so some requests are missing here.
+                </p>
+              )}
+              <div class="requests">
+                <Slow servers={servers} />
+                <Hot servers={servers} />
+              </div>
+            </>
           )}
         </Loaded>
       )}

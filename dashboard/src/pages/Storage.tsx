@@ -66,10 +66,11 @@ function summary(nodes: Node[], loads: Map<string, Load>): string {
   const look =
     nodes.filter((n) => ['warn', 'bad'].includes(standing(n, loads.get(n.id)).severity)).length -
     down;
+  const unknown = nodes.filter((n) => n.doubt === 'unknown').length;
   const told = (n: number, one: string, more: string) =>
     n === 0 ? '' : ` ${n === nodes.length && n > 1 ? 'All' : count(n)} ${n === 1 ? one : more}.`;
 
-  return `${many(nodes.length, 'server')}${zones > 0 ? ` in ${many(zones, 'zone')}` : ''}.${told(down, 'is down', 'are down')}${told(look, 'needs attention', 'need attention')}`;
+  return `${many(nodes.length, 'server')}${zones > 0 ? ` in ${many(zones, 'zone')}` : ''}.${told(down, 'is down', 'are down')}${told(look, 'needs attention', 'need attention')}${told(unknown, 'is in an unknown state', 'are in an unknown state')}`;
 }
 
 function memoryTitle(limits: Set<number>): string {

@@ -109,7 +109,9 @@ export function Users() {
                 text={`${kvsd()} user new NAME --role viewer --file ${shellWord(data.file)}`}
               >
                 These users are in a file outside the data directory, so you manage them on the
-                server. If other servers have a copy of the file, update those, too:
+                server. If other servers have a copy of the file, update those, too; with kvsctl
+                setup, change the file in its folder. A token is simpler: it signs in on all
+                servers.
               </Command>
             )}
           </>

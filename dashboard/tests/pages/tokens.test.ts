@@ -63,4 +63,31 @@ test('a token is created, shown once and deleted', async () => {
   expect(errors).toEqual([]);
 });
 
+test('a person signs in with a token, and is signed out when it is deleted', async () => {
+  const { page } = await stage.open('admin', 'users');
+
+  await button(page, 'New token').click();
+  await page.getByLabel(/^Name/).fill('alice');
+  await page.getByLabel('Role').selectOption('admin');
+  await button(page, 'Create token').click();
+
+  const token = (await page.locator('.command pre', { hasText: /^kvs_/ }).textContent())!;
+
+  await until(200, () => statusOf(token));
+  await page.context().clearCookies();
+  await page.reload();
+  await page.getByLabel('User name').fill('alice');
+  await page.getByLabel('Password or token').fill(token);
+  await button(page, 'Sign in').click();
+  await page.getByText('sign in as one of them').waitFor();
+  await page.getByRole('link', { name: 'Mock data' }).click();
+  await page.getByRole('button', { name: /^Generate/ }).waitFor();
+
+  const other = (await stage.open('admin', 'users')).page;
+
+  await other.getByRole('button', { name: 'Delete alice' }).click();
+  await button(other, 'Delete token').click();
+  await page.getByLabel('Password or token').waitFor();
+});
+
 testLooks('users and tokens', stage, [['users', 'td:has-text("backup")']]);

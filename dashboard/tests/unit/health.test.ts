@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import type { Cluster, ClusterMap, Reason } from '../../src/api/types.ts';
 import { causes } from '../../src/lib/cluster/causes.ts';
 import { asResponding } from '../../src/lib/cluster/leaderless.ts';
+import { partitionsOf, partitionsText } from '../../src/lib/cluster/map.ts';
 import { troubledServers, verdict } from '../../src/lib/cluster/health.ts';
 
 const healthy: Cluster = {
@@ -349,4 +350,21 @@ test('servers that are catching up are not called down because the map is older'
 
   expect(verdict({ ...healthy, reasons }, map).title).toBe('b and c are catching up');
   expect(verdict({ ...trouble({}, 1), reasons: lost }, map).title).toBe('a and d are down');
+});
+
+test('it does not say that all requests work while some may fail', () => {
+  const told = (code: string) => verdict({ ...healthy, reasons: [reason('s1', code)] });
+
+  expect(told('clients_refused').title).toBe('s1 refuses new clients');
+  expect(told('certificate_expired').text).toBe('Some requests may fail.');
+  expect(told('settings_invalid').text).toBe('All reads and writes work.');
+});
+
+test('without a leader, a partition is not in sync until its servers have responded', () => {
+  const map = { nodes: [], ...tablesOf({ t: [['s1', 's2', 's3']] }) } as unknown as ClusterMap;
+  const told = (...up: string[]) =>
+    partitionsText(partitionsOf(asResponding(map, new Map(up.map((id) => [id, true])))));
+
+  expect(told('s1', 's2')).toMatch(/1 is in an unknown state/);
+  expect(told('s1', 's2', 's3')).toMatch(/all in sync/);
 });

@@ -41,7 +41,7 @@ export async function describe(table: Table, keys: string[]): Promise<SizedItem[
   const items = replies.flatMap(([type, left], i): SizedItem[] => {
     const item = {
       key_base64: toBase64(unpercent(keys[i]!)),
-      content_type: `application/x.redis-${String(type)}`,
+      content_type: `application/x.redis-${type === 'ReJSON-RL' ? 'string' : String(type)}`,
       expires_at: Number(left) < 0 ? null : Date.now() + Number(left),
       version: '',
     };

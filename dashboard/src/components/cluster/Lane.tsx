@@ -5,7 +5,7 @@
 import { useMemo } from 'preact/hooks';
 import { statusOf, usePartitions } from '../../api/partitions.ts';
 import type { PartitionStatus, ReplicaStatus } from '../../api/types.ts';
-import { isBehind, type Partition } from '../../lib/cluster/map.ts';
+import { healthOf, isBehind, type Partition } from '../../lib/cluster/map.ts';
 import { count } from '../../lib/format.ts';
 import { useSame } from '../../lib/same.ts';
 import { behind } from '../../lib/charts/scale.ts';
@@ -160,7 +160,7 @@ function Row({ partition: p, status, open, onToggle }: Props & { status?: Partit
     <div class={`part ${open ? 'open' : ''}`}>
       <div>
         <button class="name" aria-expanded={open} onClick={() => onToggle(p.name, !open)}>
-          <Health severity={p.severity} />
+          <Health severity={healthOf(p)} />
           <b title={p.name}>
             <span>{p.table}</span>/{p.index}
           </b>

@@ -79,6 +79,8 @@ const FULL: Record<string, [string, string]> = {
   memory: ['has reached its memory limit', 'have reached their memory limits'],
 };
 const ALL_WORK = 'All reads and writes work.';
+/* Reasons for which requests may fail although all partitions have their replicas. */
+const MAY_FAIL = /^(certificate_(expired|early)|ca_expired|trail_refusing|plugin_missing)$/;
 
 /* A leader with a full disk hands over to a replica that has space, so writes fail only if there is
  * none. A leader without memory continues to lead, and refuses writes. */
@@ -162,7 +164,14 @@ function leaderless(map: ClusterMap | undefined): Verdict {
 
 function warning(c: Cluster, map: ClusterMap | undefined, down: number): Verdict {
   const members = subjectsOf(c, 'member_lost');
+  const refusing = subjectsOf(c, 'clients_refused');
 
+  if (refusing.length > 0) {
+    return warn(
+      `${firstOf(refusing, NAMES_MAX, 'server')} ${verb(refusing.length, 'refuses', 'refuse')} new clients`,
+      'Clients that are already connected are served.',
+    );
+  }
   if (down > 0) {
     return warn(downText(c, map, down), ALL_WORK);
   }
@@ -204,6 +213,9 @@ function warning(c: Cluster, map: ClusterMap | undefined, down: number): Verdict
   }
   if (subjectsOf(c, 'archive_late').length > 0) {
     return warn('The archive is late', ALL_WORK);
+  }
+  if (reasonsOf(c).some((r) => r.severity === 'bad' || MAY_FAIL.test(r.code ?? ''))) {
+    return warn('The cluster has a problem', 'Some requests may fail.');
   }
   return warn('The cluster works, but there is a warning', ALL_WORK);
 }

@@ -138,7 +138,7 @@ function withMembers(storage: Server[], { map, quorum }: Sources): Server[] {
       zone: map.members.find((m) => m.id === id)?.rack ?? '',
       standing: down
         ? { severity: 'warn', text: 'Down' }
-        : quorum?.leader === null && online === null
+        : online === null
           ? { severity: 'unknown', text: 'Unknown' }
           : { severity: 'info', text: 'Active' },
       down,

@@ -18,6 +18,7 @@ export interface Partition {
   adding: string[];
   needed: number; // replicas in sync for a write
   severity: Severity;
+  isDoubtful?: boolean; // it is unknown whether one of its servers is up
 }
 
 export interface Load {
@@ -41,6 +42,9 @@ export function partitionSeverity(p: Replicas, needed: number): Severity {
   return isUnderReplicated(p) ? 'warn' : 'info';
 }
 
+export const healthOf = (p: Partition) =>
+  p.isDoubtful && p.severity === 'info' ? 'unknown' : p.severity;
+
 export const RANK = { bad: 0, warn: 1, info: 2 };
 
 const sorted = new WeakMap<ClusterMap, Partition[]>(); // cached: there may be 10,000 partitions
@@ -56,6 +60,7 @@ export function partitionsOf(map: ClusterMap): Partition[] {
 function sort(map: ClusterMap): Partition[] {
   const tables = new Map(map.tables.map((t) => [t.id, t]));
   const list: Partition[] = [];
+  const isUnknown = (id: string) => map.responses?.has(id) === false;
 
   for (const p of map.partitions) {
     const table = tables.get(p.table);
@@ -77,6 +82,7 @@ function sort(map: ClusterMap): Partition[] {
         adding: p.adding,
         needed,
         severity: partitionSeverity(p, needed),
+        isDoubtful: p.isr.some(isUnknown),
       });
     }
   }
@@ -106,6 +112,7 @@ export function partitionsText(list: Partition[]): string {
     ...told((p) => p.leader === null, 'has no leader', 'have no leader'),
     ...told((p) => p.leader !== null && p.severity === 'bad', 'refuses writes', 'refuse writes'),
     ...told((p) => p.severity === 'warn', 'is under-replicated', 'are under-replicated'),
+    ...told((p) => healthOf(p) === 'unknown', 'is in an unknown state', 'are in an unknown state'),
   ];
 
   const moving = list.filter((p) => p.adding.length > 0).length;
