@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 //
-// Runs the services of compose.yaml from the image, as pods.mjs runs pods: they become healthy, serve the dashboard,
+// Runs the services of compose.yaml from the image: they become healthy, serve the dashboard,
 // and keep their data. The cluster accepts writes while any one of its servers is down.
 //
-//   node compose.mjs COMPOSE.yaml IMAGE_ROOT
+//   node compose.mjs COMPOSE.yaml IMAGE_ROOT [ipv6]     ipv6: the network has no IPv4 addresses
 import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -12,46 +12,33 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { text } from 'node:stream/consumers';
 import { parse } from 'yaml';
-import { Cluster } from './pods.mjs';
+import { Project } from './containers.mjs';
 
-const [file, root] = process.argv.slice(2);
+const [file, root, family] = process.argv.slice(2);
 const { services } = parse(readFileSync(file, 'utf8'), { merge: true });
 const work = mkdtempSync(join(tmpdir(), 'kvs-compose-'));
 
-// The manifests that give a service its container, its volumes and its name on the network.
-function manifests([name, { entrypoint = ['/usr/bin/kvsd'], command, volumes }]) {
-  const labels = { name };
-  const volumeMounts = volumes.map((text) => text.split(':')).map(([name, mountPath]) => ({ name, mountPath }));
-  const container = { command: [...entrypoint, ...command], env: [], volumeMounts };
-  const folders = volumeMounts.map(({ name }) => ({ name, hostPath: { path: join(work, name) } }));
-  const spec = { containers: [container], volumes: folders, securityContext: { fsGroup: 65532 } };
-  return [
-    { kind: 'StatefulSet', metadata: { name }, spec: { replicas: 1, template: { metadata: { labels }, spec } } },
-    { kind: 'Service', metadata: { name }, spec: { selector: labels } },
-  ];
-}
-
-const cluster = new Cluster(Object.entries(services).flatMap(manifests), root, work, false);
-const [single, secret, ...members] = cluster.pods;
+const project = new Project(services, root, work, family === 'ipv6');
+const [single, secret, ...members] = project.containers;
 const servers = [single, ...members];
 
 // Repeats a command in the container until it succeeds.
-async function eventually(pod, command) {
+async function eventually(server, command) {
   for (let left = 300; ; left--) {
     try {
-      return pod.exec(command, '', 'pipe');
+      return server.exec(command, '', 'pipe');
     } catch (error) {
-      if (left === 0) throw new Error(`${error.message}\n${readFileSync(pod.log, 'utf8').slice(-3000)}`);
+      if (left === 0) throw new Error(`${error.message}\n${readFileSync(server.log, 'utf8').slice(-3000)}`);
       await sleep(200);
     }
   }
 }
 
-const healthy = (pod) => eventually(pod, services[pod.set.metadata.name].healthcheck.test.slice(1));
+const healthy = (server) => eventually(server, server.service.healthcheck.test.slice(1));
 
-async function hasDashboard(pod) {
-  pod.exec(['kvsd', 'user', 'new', 'admin', '--role', 'admin', '--file', '/var/lib/kvs/data/users'], 'correct horse');
-  const response = await fetch(`http://${pod.address}:9207/session`, {
+async function hasDashboard(server) {
+  server.exec(['kvsd', 'user', 'new', 'admin', '--role', 'admin', '--file', '/var/lib/kvs/data/users'], 'correct horse');
+  const response = await fetch(`http://${server.host}:9207/session`, {
     method: 'POST',
     headers: { 'content-type': 'application/json', 'kvs-dashboard': '1' },
     body: JSON.stringify({ name: 'admin', password: 'correct horse' }),
@@ -59,16 +46,16 @@ async function hasDashboard(pod) {
   assert.ok(response.ok, await response.text());
 }
 
-async function speaksRedis(pod) {
-  const socket = connect(6379, pod.address);
+async function speaksRedis(server) {
+  const socket = connect(6379, server.address);
   socket.write('PING\r\nQUIT\r\n');
   assert.equal(await text(socket), '+PONG\r\n+OK\r\n');
 }
 
 // A web page whose own name resolves to this machine must not reach the API.
-function refusesOtherNames(pod) {
+function refusesOtherNames(server) {
   const command = ['wget', '-q', '-O-', '--header', 'Host: shop.example', 'http://127.0.0.1:9200/v1/tables'];
-  assert.throws(() => pod.exec(command, '', 'pipe'), /403/);
+  assert.throws(() => server.exec(command, '', 'pipe'), /403/);
 }
 
 async function oneServer() {
@@ -92,25 +79,25 @@ async function threeServers() {
     await healthy(down);
     assert.equal((await eventually(down, ['kvsctl', 'items', 'get', 'notes', down.name])).trim(), 'written');
   }
-  await Promise.all(members.map((pod) => pod.stop()));
-  members.forEach((pod) => pod.start());
+  await Promise.all(members.map((server) => server.stop()));
+  members.forEach((server) => server.start());
   await eventually(members[0], ['kvsctl', 'cluster', 'status']);
 }
 
 try {
   secret.start();
   assert.equal(await secret.ended, 0);
-  servers.forEach((pod) => pod.start());
-  for (const pod of servers) {
-    await healthy(pod);
-    await hasDashboard(pod);
-    await speaksRedis(pod);
-    refusesOtherNames(pod);
+  servers.forEach((server) => server.start());
+  for (const server of servers) {
+    await healthy(server);
+    await hasDashboard(server);
+    await speaksRedis(server);
+    refusesOtherNames(server);
   }
   await oneServer();
   await threeServers();
   console.log('compose: one server and three servers are healthy, and keep their data');
 } finally {
-  cluster.end();
+  project.end();
   rmSync(work, { recursive: true, force: true });
 }

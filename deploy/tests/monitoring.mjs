@@ -21,13 +21,6 @@ const shown = panels.flatMap((panel) =>
   panel.targets.map(({ expr }) => expr.replaceAll('$job', '.*').replaceAll('$__rate_interval', '1m')),
 );
 
-// Our metrics in these expressions, without the suffixes of histograms.
-export const names = new Set(
-  [...alerts.map((alert) => alert.expr), ...shown].flatMap((expr) =>
-    expr.match(/\b(kvs|process)_[a-z_]+/g)?.map((name) => name.replace(/_(bucket|sum|count)$/, '')) ?? [],
-  ),
-);
-
 function check(promtool) {
   const work = mkdtempSync(join(tmpdir(), 'kvs-rules-'));
   const rules = shown.map((expr, i) => ({ record: `panel:${i}`, expr }));
@@ -45,4 +38,4 @@ function check(promtool) {
   console.log(`monitoring: ${alerts.length} alerts fire when they should, ${shown.length} panels have valid queries`);
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) check(process.argv[2]);
+check(process.argv[2]);

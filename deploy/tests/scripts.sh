@@ -52,8 +52,9 @@ for replicas in 3 0; do
     REGION=eu-central-1 ARCHIVE=s3://backups/shop bash "$here/../scripts/eks.sh" up --set metadata.replicas=$replicas
     told "eksctl create iamserviceaccount"
     grep -qF '"arn:aws:s3:::backups/shop/*"' "$work/eksctl.yaml" || fail "$(cat "$work/eksctl.yaml")"
+    sed -En '/^kind: (ServiceAccount|StatefulSet)$/,/^---/p' "$work/chart.yaml" >"$work/servers.yaml"
     for text in 'role-arn: "arn:aws:iam::123456789012:role/kvs-kvs-archive"' 'serviceAccountName: kvs-archive' s3://backups/shop; do
-        [ "$(grep -cF "$text" "$work/chart.yaml")" = 1 ] || fail "the chart must have this once: $text"
+        [ "$(grep -cF "$text" "$work/servers.yaml")" = 1 ] || fail "the chart must have this once: $text"
     done
 done
 node "$here/manifests.mjs" "$work/chart.yaml"

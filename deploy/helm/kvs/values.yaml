@@ -145,6 +145,14 @@ zones: 1
 # cluster has fewer machines.
 machines: 0
 
+# How the chart keeps servers running that the cluster needs; see "Upgrades and rollbacks" in deploy/README.md.
+hooks:
+  check: true # a job refuses upgrades and rollbacks that would stop such a server
+  stopSeconds: 300 # how long such a server keeps running after its pod was deleted
+  # For that job and for `helm test`, for example to keep the sidecar of a service mesh out.
+  podLabels: {}
+  podAnnotations: {}
+
 networkPolicy:
   enabled: true
   clients: # who can reach the API and the Redis protocol, besides Prometheus. Default: this namespace; []: no one else

@@ -3,6 +3,34 @@
 {{ .Values.access.existingSecret | default (printf "%s-access" (include "kvs.name" .)) }}
 {{- end }}
 
+{{- /* The data of that secret, with new values for those that the chart's own lacks. They are noted in .Release, so that all
+templates get the same. */ -}}
+{{- define "kvs.secret.data" -}}
+{{- $note := printf "kvs.secret.%s" (include "kvs.name" .) }}
+{{- if not (hasKey .Release $note) }}
+{{- $data := (lookup "v1" "Secret" .Release.Namespace (include "kvs.secret" .)).data | default dict }}
+{{- if not .Values.access.existingSecret }}
+{{- $_ := set $data "cluster" ($data.cluster | default (randAlphaNum 64 | b64enc)) }}
+{{- range list "admin-token" "viewer-token" "shop-token" }}
+{{- $_ := set $data . (get $data . | default (printf "kvs_%s" (randAlphaNum 43) | b64enc)) }}
+{{- end }}
+{{- end }}
+{{- $_ := set .Release $note $data }}
+{{- end }}
+{{- get .Release $note | toYaml }}
+{{- end }}
+
+{{- define "kvs.tokens.checksum" -}}
+{{- pick (include "kvs.secret.data" . | fromYaml) "admin-token" "viewer-token" (ternary "" "shop-token" (not (.Values.shop).enabled)) | toJson | sha256sum }}
+{{- end }}
+
+{{- /* Completes a dict of `root` and `kind` to the argument of the templates for servers. It renders nothing. */ -}}
+{{- define "kvs.server" -}}
+{{- $_ := set . "values" (index .root.Values .kind) }}
+{{- $_ = set . "full" (printf "%s-%s" (include "kvs.name" .root) .kind) }}
+{{- $_ = set . "selector" (printf "%s\napp.kubernetes.io/component: %s" (include "kvs.selector" .root) .kind) }}
+{{- end }}
+
 {{- /* The secret with the keys for a kind of server, if it has data to encrypt. */ -}}
 {{- define "kvs.keys" -}}
 {{- if has .kind (list "metadata" "storage") }}{{ (.root.Values.encryption).secret | default "" }}{{ end }}

@@ -1,5 +1,16 @@
 {{- /* SPDX-License-Identifier: MIT */ -}}
+{{- /* The settings are part of the pod, so a server that a rollout has not reached keeps those that fit its image and its memory.
+Programs read their tokens at the start, so new ones restart the pods. */ -}}
+{{- define "kvs.pod.template" -}}
+{{- $checksum := print (include "kvs.tokens.checksum" .root) (toJson .root.Values.access) (.root.Values.shop).enabled | sha256sum -}}
+{{- $_ := set . "annotations" (dict "kvs/settings" (include "kvs.settings" . | printf "%s\n") "checksum/access" $checksum) -}}
+metadata: {{- include "kvs.pod.metadata" . | nindent 2 }}
+spec: {{- include "kvs.pod" . | nindent 2 }}
+{{- end }}
+
 {{- define "kvs.pod" -}}
+{{- $hasData := has .kind (list "metadata" "storage") -}}
+{{- $wait := int ((.root.Values.hooks).stopSeconds | default 300) -}}
 {{- $isCombined := not .root.Values.metadata.replicas -}}
 {{- $isMetadata := eq .kind (ternary "storage" "metadata" $isCombined) -}}
 {{- $secret := ternary .root.Values.metadata.secret .values.secret $isMetadata -}}
@@ -8,7 +19,8 @@
 {{- if and $isMetadata .root.Values.metadata.awsRole }}
 serviceAccountName: {{ include "kvs.name" .root }}-archive
 {{- end }}
-terminationGracePeriodSeconds: 120 # enough for preStop and node.shutdown_timeout
+shareProcessNamespace: true # the pod's first process then reaps orphans, such as the ssh of a git that has failed
+terminationGracePeriodSeconds: {{ ternary (add $wait 60) 120 $hasData }} # enough for preStop and node.shutdown_timeout
 {{- /* Servers that were spread over the machines that exist stay so: there may be fewer than three. */}}
 {{- $machines := 3 }}
 {{- range ((((lookup "apps/v1" "StatefulSet" .root.Release.Namespace .full).spec).template).spec).topologySpreadConstraints }}
@@ -20,7 +32,7 @@ topologySpreadConstraints:
   - topologyKey: {{ . }}
     maxSkew: 1
     whenUnsatisfiable: {{ $.root.Values.spread }}
-    {{- if and (eq $.root.Values.spread "DoNotSchedule") (has $.kind (list "metadata" "storage")) }}
+    {{- if and (eq $.root.Values.spread "DoNotSchedule") $hasData }}
     minDomains: {{ ternary (int (default 1 $.root.Values.zones)) $machines (eq . "topology.kubernetes.io/zone") }} # also those that do not exist yet
     {{- end }}
     labelSelector:
@@ -38,8 +50,8 @@ containers:
       - kvsd
       - --config=/etc/kvs/storage.yaml
       - --set=plugins.service.storage.metadata=[] # this process
-      - {{ printf "--set=plugins.consensus.raft=%s" (toJson $plugins.consensus.raft) | quote }}
-      - {{ printf "--set=plugins.service.metadata=%s" (toJson $plugins.service.metadata) | quote }}
+      - {{ printf "--set=plugins.consensus.raft=%s" (toJson $plugins.consensus.raft) | replace `"$(JOIN)"` "$(JOIN)" | quote }}
+      - {{ printf "--set=plugins.service.metadata=%s" (toJson $plugins.service.metadata) | replace `"$(JOIN_URLS)"` "$(JOIN_URLS)" | quote }}
       {{- with $plugins.service.backup }}
       - {{ printf "--set=plugins.service.backup=%s" (toJson .) | quote }}
       {{- end }}
@@ -52,6 +64,12 @@ containers:
       {{- if eq .kind "storage" }}
       - name: ZONE # copied from the label of the machine
         valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+      {{- end }}
+      {{- if $isMetadata }}
+      {{- range ternary (list "join" "join_urls") (list "join") $isCombined }}
+      - name: {{ upper . }}
+        valueFrom: {configMapKeyRef: {name: {{ include "kvs.name" $.root }}-release, key: {{ . }}}}
+      {{- end }}
       {{- end }}
       # For kvsctl in this container.
       - name: KVS_ENDPOINTS
@@ -84,31 +102,37 @@ containers:
       timeoutSeconds: 5
       failureThreshold: 6
     readinessProbe:
-      httpGet: {path: /readyz, port: health}
+      httpGet:
+        path: /readyz
+        port: health
+        {{- if eq .kind "storage" }}
+        # Rollouts and the disruption budget wait until a server that has started is in sync. Older servers ignore this.
+        httpHeaders: [{name: KVS-Ready, value: refilled}]
+        {{- end }}
       periodSeconds: 5
       timeoutSeconds: 5
       failureThreshold: 2
     lifecycle:
       preStop:
-        {{- if eq .kind "storage" }}
-        # New connections go to other servers, and replicas elsewhere catch up. Then SIGTERM transfers the
-        # leaderships.
+        {{- if $hasData }}
         exec:
           command:
             - timeout
-            - "60"
+            - {{ quote $wait }}
             - sh
             - -c
-            - >-
-              sleep 5;
-              while kvsctl cluster status 2>/dev/null | grep -qE '"code":"(behind|lost)"'; do sleep 1; done
+            - {{ include "kvs.script" (.root.Files.Get "scripts/stop.sh") }}
+            - stop
+            - {{ .kind }}
+            - {{ include "kvs.metadata.urls" .root | fromYamlArray | join "," }}
+            - {{ include "kvs.name" .root }}-ready
         {{- else }}
         sleep: {seconds: 5}
         {{- end }}
     resources: {{- include "kvs.resources" . | nindent 6 }}
     volumeMounts:
       - {name: data, mountPath: /var/lib/kvs}
-      - {name: settings, mountPath: /etc/kvs/conf.d}
+      - {name: own-settings, mountPath: /etc/kvs/conf.d}
       - {name: access, mountPath: /etc/kvs/access}
       {{- if .root.Values.access.secret }}
       - {name: identity, mountPath: /etc/kvs/identity}
@@ -126,8 +150,9 @@ containers:
       - {name: secret, mountPath: /etc/kvs/secret}
       {{- end }}
 volumes:
-  - name: settings
-    configMap: {name: {{ .full }}}
+  - name: own-settings
+    downwardAPI:
+      items: [{path: kvs.yaml, fieldRef: {fieldPath: "metadata.annotations['kvs/settings']"}}]
   - name: access
     secret:
       secretName: {{ include "kvs.secret" .root }}
@@ -137,6 +162,8 @@ volumes:
         - {key: tokens, path: tokens}
         {{- if eq .kind "dashboard" }}
         - {key: admin-token, path: admin-token}
+        {{- else if $hasData }}
+        - {key: viewer-token, path: viewer-token}
         {{- end }}
   {{- with .root.Values.access.secret }}
   - name: identity

@@ -2,6 +2,24 @@
 
 The settings of each kind of server, which kvsd merges over the file for that kind in the image,
 /etc/kvs/KIND.yaml. */ -}}
+{{- define "kvs.settings" -}}
+{{- mustMergeOverwrite (include "kvs.settings.common" . | fromYaml) (include (printf "kvs.settings.%s" .kind) .root | fromYaml)
+      .values.settings | toYaml }}
+{{- end }}
+
+{{- /* Pods of charts up to 0.8.0 read the config map of their kind. While one of them is left, it keeps its content. */ -}}
+{{- define "kvs.settings.former" -}}
+{{- $ns := .root.Release.Namespace }}
+{{- $set := lookup "apps/v1" "StatefulSet" $ns .full }}
+{{- $isRead := false }}
+{{- range $i := until (int (($set.spec).replicas | default .values.replicas)) }}
+{{- range ((lookup "v1" "Pod" $ns (printf "%s-%d" $.full $i)).spec).volumes }}
+{{- if eq .name "settings" }}{{ $isRead = true }}{{ end }}
+{{- end }}
+{{- end }}
+{{- if $isRead }}{{ dig "data" "kvs.yaml" "" (lookup "v1" "ConfigMap" $ns .full) }}{{ end }}
+{{- end }}
+
 {{- define "kvs.settings.common" -}}
 {{- $access := .root.Values.access }}
 {{- $plugins := deepCopy (default dict $access.plugins) }}
@@ -52,14 +70,15 @@ plugins:
   consensus:
     raft:
       listen: "*:9310"
-      join: {{ .Values.metadata.join }}
+      {{- /* From release.yaml. kvsd expands variables in files, and Kubernetes those in arguments. */}}
+      join: {{ ternary "$(JOIN)" "${JOIN:-false}" (not .Values.metadata.replicas) }}
       members: {{- include "kvs.metadata" (dict "root" . "form" "%s@%s:9310") | nindent 8 }}
   service:
     metadata:
       cluster_name: {{ .Release.Name | quote }}
       auto_balance: true
-      {{- if and .Values.metadata.join (not .Values.metadata.replicas) }}
-      join: {{- include "kvs.metadata.urls" . | nindent 8 }}
+      {{- if not .Values.metadata.replicas }}
+      join: $(JOIN_URLS)
       {{- end }}
 {{- end }}
 

@@ -3,11 +3,10 @@
 The secret is created once. Upgrades of the release find it and keep its contents. */ -}}
 {{- if not .Values.access.existingSecret }}
 {{- $name := include "kvs.secret" . }}
-{{- $old := (lookup "v1" "Secret" .Release.Namespace $name).data | default dict }}
-{{- $cluster := index $old "cluster" | default (randAlphaNum 64 | b64enc) }}
-{{- $admin := index $old "admin-token" | default (printf "kvs_%s" (randAlphaNum 43) | b64enc) }}
-{{- $viewer := index $old "viewer-token" | default (printf "kvs_%s" (randAlphaNum 43) | b64enc) }}
-{{- $shop := index $old "shop-token" | default (printf "kvs_%s" (randAlphaNum 43) | b64enc) }}
+{{- $data := include "kvs.secret.data" . | fromYaml }}
+{{- $admin := get $data "admin-token" }}
+{{- $viewer := get $data "viewer-token" }}
+{{- $shop := get $data "shop-token" }}
 apiVersion: v1
 kind: Secret
 metadata:
@@ -15,7 +14,7 @@ metadata:
   labels: {{- include "kvs.labels" . | nindent 4 }}
 type: Opaque
 data:
-  cluster: {{ $cluster }}
+  cluster: {{ $data.cluster }}
   admin-token: {{ $admin }}
   viewer-token: {{ $viewer }}
   {{- if (.Values.shop).enabled }}

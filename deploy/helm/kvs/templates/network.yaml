@@ -16,6 +16,20 @@ spec:
     app.kubernetes.io/component: storage
   ports:
     - {name: api, port: 9200}
+---
+# Tells a server that is stopping whether any storage server stays: unlike the service above, this name leaves out pods that are ending.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-ready
+  labels: {{- include "kvs.labels" . | nindent 4 }}
+spec:
+  clusterIP: None
+  selector:
+    {{- include "kvs.selector" . | nindent 4 }}
+    app.kubernetes.io/component: storage
+  ports:
+    - {name: health, port: 9208}
 {{- if (.Values.redis).enabled }}
 ---
 apiVersion: v1

@@ -1,17 +1,14 @@
 {{- /* SPDX-License-Identifier: MIT
 
 Metadata, storage, dashboard, config: the same stateful set for each, with different settings. */ -}}
-{{- $name := include "kvs.name" . }}
 {{- range $kind := list "metadata" "storage" "dashboard" "config" }}
-{{- $values := index $.Values $kind }}
-{{- $full := printf "%s-%s" $name $kind }}
+{{- $server := dict "root" $ "kind" $kind }}{{ include "kvs.server" $server }}
+{{- $values := $server.values }}
+{{- $full := $server.full }}
+{{- $selector := $server.selector }}
 {{- if $values.replicas }}
-{{- $selector := printf "%s\napp.kubernetes.io/component: %s" (include "kvs.selector" $) $kind }}
-{{- $server := dict "root" $ "kind" $kind "full" $full "values" $values "selector" $selector }}
-{{- $settings := mustMergeOverwrite
-      (include "kvs.settings.common" $server | fromYaml)
-      (include (printf "kvs.settings.%s" $kind) $ | fromYaml) $values.settings | toYaml }}
 ---
+# A copy of the settings. Each pod has its own, in the annotation kvs/settings.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -19,7 +16,7 @@ metadata:
   labels: {{- include "kvs.labels" $ | nindent 4 }}
 data:
   kvs.yaml: |
-    {{- $settings | nindent 4 }}
+    {{- include "kvs.settings.former" $server | default (include "kvs.settings" $server) | trim | nindent 4 }}
 ---
 apiVersion: v1
 kind: Service
@@ -66,10 +63,7 @@ spec:
   podManagementPolicy: Parallel # the first start of a quorum needs all members; updates are made one by one
   selector:
     matchLabels: {{- $selector | nindent 6 }}
-  template:
-    {{- $checksum := printf "%s%s%v" $settings (toJson $.Values.access) ($.Values.shop).enabled | sha256sum }}
-    metadata: {{- include "kvs.pod.metadata" (set $server "annotations" (dict "checksum/settings" $checksum)) | nindent 6 }}
-    spec: {{- include "kvs.pod" $server | nindent 6 }}
+  template: {{- include "kvs.pod.template" $server | nindent 4 }}
   volumeClaimTemplates:
     - metadata:
         name: data

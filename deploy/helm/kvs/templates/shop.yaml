@@ -32,7 +32,7 @@ spec:
   selector:
     matchLabels: {{- include "kvs.shop" . | nindent 6 }}
   template:
-    {{- $pod := dict "root" . "values" dict "selector" (include "kvs.shop" .) }}
+    {{- $pod := dict "root" . "values" dict "selector" (include "kvs.shop" .) "annotations" (dict "checksum/access" (include "kvs.tokens.checksum" .)) }}
     metadata: {{- include "kvs.pod.metadata" $pod | nindent 6 }}
     spec:
       {{- include "kvs.placement" $pod | nindent 6 }}

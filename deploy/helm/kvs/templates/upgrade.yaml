@@ -19,7 +19,7 @@ Refuses upgrades that would fail halfway, lose data or break the quorum, before 
 {{- fail "set metadata.join=true, so that the new servers join the first one" }}
 {{- end }}
 {{- end }}
-{{- /* A removed server is not ready. One is let through: it may just have been removed, and three replicas survive its loss. */}}
+{{- /* Servers that are ready have not been removed, except perhaps one just now. About the others, check.yaml asks the cluster. */}}
 {{- if and (lt $after $before) (gt (sub (($storage.status).readyReplicas | default 0) $after) 1) }}
 {{- fail (printf "storage.replicas would stop several servers that still hold data. Run `kvsctl nodes remove` for %[2]s-storage-%[3]d and each higher number, wait until `%[1]s get pods` shows them as not ready, and upgrade again" $kubectl $name $after) }}
 {{- end }}

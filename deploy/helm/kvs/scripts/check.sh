@@ -1,0 +1,89 @@
+# SPDX-License-Identifier: MIT
+# shellcheck shell=sh
+#
+# Runs before an upgrade or rollback, and fails if that would stop a server that the cluster needs.
+#
+# A rollback runs the job that was rendered with its target, long ago, so the job compares the revisions when it runs.
+# The variables NEW_* describe the target, and OLD_* the revision in effect: see "kvs.revision" in _hooks.tpl.
+PATIENCE_S=45
+
+value() { eval "printf '%s\n' \"\${$1:-}\""; }
+
+is_ready() { # KIND NUMBER
+    timeout 5 wget -q -O /dev/null --header 'KVS-Ready: refilled' "http://$NAME-$1-$2.$NAME-$1:9208/readyz" 2>/dev/null
+}
+
+refuse() {
+    printf '%s\n' "$@"
+    exit 1
+}
+
+check_settings() { # KIND
+    settings=$(value "SETTINGS_$1")
+    if [ -n "$settings" ] && kvsd --help | grep -q check-part; then
+        # This is the image that they will run, so a plugin that it lacks is an error.
+        if ! errors=$(printf '%s\n' "$settings" | kvsd --check-part /dev/stdin 2>&1) || echo "$errors" | grep -q 'lacks the plugin'; then
+            refuse "The $1 servers would not start with their new settings:" "$errors"
+        fi
+    fi
+}
+
+check_tls() {
+    if [ "${OLD_scheme:-}" != "${NEW_scheme:-}" ] && [ -n "${OLD_scheme:-}" ]; then
+        for i in $(seq 0 $(($(value OLD_storage_replicas) - 1))); do
+            ! is_ready storage "$i" || refuse "TLS cannot be turned on or off while servers run. Scale the stateful sets to 0 first."
+        done
+    fi
+}
+
+check_removed() { # KIND COMMAND FIRST LAST
+    members=$(kvsctl "$2" list -o name 2>&1) || refuse "The cluster cannot tell whether $NAME-$1-$3 was removed:" "$members"
+    left=$(for i in $(seq "$3" "$4"); do echo "$members" | grep -x "$NAME-$1-$i"; done)
+    [ -z "$left" ] || refuse "This would permanently stop servers that are still part of the cluster. Remove them first:" \
+        "$(echo "$left" | sed "s/^/  kvsctl $2 remove /")"
+}
+
+# For older servers and images, and while the tokens are being replaced.
+check_others() { # KIND NUMBER LAST
+    for other in $(seq 0 "$3"); do
+        is_ready "$1" "$other" || refuse "This would restart $NAME-$1-$2 while $NAME-$1-$other is not ready."
+    done
+    if [ "$1" = storage ] && kvsctl cluster status 2>/dev/null | grep -qE '"code":"(behind|lost)"'; then
+        refuse "This would restart $NAME-$1-$2 while another server is down or catching up: see kvsctl cluster status."
+    fi
+}
+
+# Kubernetes replaces the pods from the highest number down, and waits for each. So those below a pod that is not ready
+# keep running until it is repaired, perhaps by this very change. kvsctl goes first because it retries: a network policy
+# may need a moment to admit this pod.
+check_restarts() { # KIND LAST
+    for i in $(seq "$2" -1 0); do
+        reasons=$(kvsctl nodes can-stop "$NAME-$1-$i" -o table 2>&1)
+        case $? in
+            0) is_ready "$1" "$i" || break ;;
+            8) refuse "This would restart $NAME-$1-$i, which the cluster needs now:" "$reasons" ;;
+            *)
+                ! is_ready "$1" "$i" || check_others "$1" "$i" "$2"
+                break
+                ;;
+        esac
+    done
+}
+
+check_servers() { # KIND COMMAND
+    new=$(value "NEW_$1_replicas") old=$(value "OLD_$1_replicas")
+    old=${old:-$new}
+    [ "$new" -ge "$old" ] || check_removed "$1" "$2" "$new" $((old - 1))
+    [ "$(value "NEW_$1_pod")" = "$(value "OLD_$1_pod")" ] || check_restarts "$1" $(((new < old ? new : old) - 1))
+}
+
+give_up() {
+    refuse "$1" "Nothing has changed. Correct this and try again, or force it with helm's option --no-hooks." ${ADVICE:+"$ADVICE"}
+}
+
+problem=$(for kind in metadata storage dashboard config; do check_settings $kind; done) || give_up "$problem"
+end=$(($(date +%s) + PATIENCE_S))
+until problem=$(check_servers metadata quorum && check_servers storage nodes && check_tls); do
+    [ "$(date +%s)" -lt $end ] || give_up "$problem"
+    sleep 3
+done
