@@ -66,11 +66,11 @@ bench_slots() {
     bench_publish slots build/bench-slots.md
 }
 
-bench_json() {
+bench_beside() { # FOLDER PEER
     build_profiled --target core/all plugins/all
-    printf '| what | kvs | valkey-json | ratio |\n|---|---|---|---|\n' >build/bench-json.md
-    BUILD=$PWD/build-profiled bash tests/bench/json/run.sh | tee -a build/bench-json.md
-    bench_publish json build/bench-json.md
+    printf '| what | kvs | %s | ratio |\n|---|---|---|---|\n' "$2" >"build/bench-$1.md"
+    BUILD=$PWD/build-profiled bash "tests/bench/$1/run.sh" | tee -a "build/bench-$1.md"
+    bench_publish "$1" "build/bench-$1.md"
 }
 
 bench_paced() {
@@ -117,7 +117,7 @@ verb_bench() {
     mkdir -p build # for the tables
     bench_valkey
     bench_etcd
-    [ $# -gt 0 ] || set -- release speed loops redis paced slots ${JSON_MODULE:+json} server servers split
+    [ $# -gt 0 ] || set -- release speed loops redis cliffs paced slots ${JSON_MODULE:+json} server servers split
     for name in "$@"; do
         case $name in
             speed) bench_versus speed speed replicas; continue ;;
@@ -125,7 +125,8 @@ verb_bench() {
             loops) bench_loops; continue ;;
             redis) bench_versus redis redis; continue ;;
             paced) bench_paced; continue ;;
-            json) bench_json; continue ;;
+            json) bench_beside json valkey-json; continue ;;
+            cliffs) bench_beside cliffs Valkey; continue ;;
             slots) bench_slots; continue ;;
             split) bench_split; continue ;;
             cluster) scripts=(cluster failover catchup) ;;

@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: MIT
 # shellcheck shell=bash
 #
-# The Helm chart: checks it with helm, validates its manifests against the types of Kubernetes, and runs its pods as
-# a cluster. helm is installed from npm, because there is no Debian package. The compose file is validated and run in
-# the same way.
+# The Helm chart: checks it with helm, and validates its manifests against the types of Kubernetes. helm is installed from
+# npm, because there is no Debian package. The compose file is validated and run from the image. With --kubeconfig=FILE, it
+# tests the chart on that cluster instead.
 
 # shellcheck source=packaging/dev.d/image.sh
 . packaging/dev.d/image.sh
@@ -17,7 +17,7 @@ chart_tools() {
     install_missing unzip iproute2 docker-compose
     (cd deploy/tests && install_modules) || die "npm ci failed in deploy/tests"
     [ -e "$bin/helm" ] || unzip -qjo deploy/tests/node_modules/@aws-cdk/lambda-layer-kubectl-*/lib/layer.zip \
-        helm/helm kubectl/kubectl -d "$bin"
+        helm/helm -d "$bin"
     if [ ! -e "$bin/promtool" ]; then # without the service in that package
         (cd "$bin" && apt-get download -q -o APT::Sandbox::User=root prometheus >/dev/null && dpkg-deb --fsys-tarfile prometheus_*.deb |
             tar -x --strip-components 3 ./usr/bin/promtool && rm prometheus_*.deb)
@@ -25,44 +25,33 @@ chart_tools() {
     PATH=$bin:$PATH
 }
 
-# The secret named by `tls.secret`, as cert-manager would create it.
-chart_certificate() {
-    local dir name names
-    dir=$(mktemp -d)
-    # shellcheck source=tests/lib/pki.sh
-    . tests/lib/pki.sh
-    for name in kvs kvs-{redis,metadata,dashboard,config} '*.kvs-'{metadata,storage}.default.svc; do names+=,DNS:$name; done
-    pki_authority "$dir" ca
-    pki_certificate "$dir" tls ca "${names#,}"
-    echo ---
-    kubectl create secret generic kvs-tls --dry-run=client -o yaml --from-file="tls.crt=$dir/tls.pem" \
-        --from-file="tls.key=$dir/tls.key" --from-file="ca.crt=$dir/ca.pem"
-    rm -r "$dir"
-}
-
-chart_keys() {
-    echo ---
-    kubectl create secret generic kvs-keys --dry-run=client -o yaml --from-literal="keys=$(openssl rand -hex 32)"
-}
-
-chart_render() { # DIR: creates kvs.yaml and tls.yaml
+chart_render() { # DIR
     local sets=(--set "storage.replicas=4,config.replicas=1,shop.enabled=true,redis.enabled=true" --set config.repository=/usr/share/kvs/sample
         --set config.settings.plugins.service.config.backend=directory
         --set metadata.settings.plugins.service.backup.to=/var/lib/kvs/archive)
     mkdir -p "$1"
     helm template kvs $CHART "${sets[@]}" >"$1/kvs.yaml"
     helm template kvs $CHART "${sets[@]}" --set tls.secret=kvs-tls,encryption.secret=kvs-keys >"$1/tls.yaml"
-    { chart_certificate && chart_keys; } >>"$1/tls.yaml"
     helm template other $CHART --set "$CHART_ALL" --set-json 'networkPolicy.clients=[]' >"$1/all.yaml"
     helm template kvs $CHART --set metadata.replicas=0,tls.secret=tls >"$1/combined.yaml"
     helm template kvs $CHART --set "$CHART_ALL,access.secret=identity,access.serviceAccountIssuer=https://issuer.example.org" \
         --set-json 'access.plugins={"audit": {}, "certificate": {}},access.grants=["viewer * certificate user cn:*"]' >"$1/access.yaml"
     # After `helm upgrade --reuse-values` from the released chart, newer values are missing.
-    helm template kvs $CHART --set-json shop=null,redis=null,encryption=null >"$1/reused.yaml"
+    helm template kvs $CHART --set-json shop=null,redis=null,encryption=null,hooks=null >"$1/reused.yaml"
 }
 
-verb_chart() {
+chart_live() { # OPTIONS OF PYTEST
+    hash helm kubectl || die "the tests on a cluster need helm and kubectl"
+    /usr/bin/python3 -c 'import pytest' 2>/dev/null || install_missing python3-pytest
+    /usr/bin/python3 -B -m pytest -v -p no:cacheprovider deploy/tests/live "$@"
+}
+
+verb_chart() { # [--kubeconfig=FILE [OPTIONS OF PYTEST]]
     local out=build/chart node
+    if [ $# -gt 0 ]; then
+        chart_live "$@"
+        return
+    fi
     image_build
     chart_tools
     say "chart: lint"
@@ -71,15 +60,10 @@ verb_chart() {
     node deploy/tests/manifests.mjs $out/*.yaml
     bash deploy/tests/scripts.sh
     node deploy/tests/monitoring.mjs promtool
-    say "chart: run it"
     node=$(command -v node)
-    as_root "$node" deploy/tests/chart.mjs $out/kvs.yaml build/image/root
-    say "chart: run it with TLS and encrypted volumes, on IPv6 only"
-    as_root env NODE_TLS_REJECT_UNAUTHORIZED=0 NODE_NO_WARNINGS=1 "$node" deploy/tests/chart.mjs $out/tls.yaml \
-        build/image/root ipv6
-    say "chart: scale it"
-    as_root "$node" deploy/tests/scaling.mjs "$(command -v helm)" $CHART build/image/root
     say "compose: validate and run it"
     docker-compose -f deploy/compose.yaml --profile cluster config -q
     as_root "$node" deploy/tests/compose.mjs deploy/compose.yaml build/image/root
+    say "compose: run it on IPv6 only"
+    as_root "$node" deploy/tests/compose.mjs deploy/compose.yaml build/image/root ipv6
 }

@@ -40,6 +40,26 @@ path_without_launcher() {
     echo "$PATH"
 }
 
+# repeat_late DIR: after a failed run in CI. If up to three tests have only run out of time, which a crowded machine can
+# cause, runs them again alone. Each gets that chance once for a commit.
+repeat_late() {
+    local dir=$1 listed=$cache_dir/late-tests late=() name commit
+    mapfile -t late < <(awk -f "${BASH_SOURCE[0]%/*}/late.awk" "$dir/Testing/Temporary/printed.log")
+    ((${#late[@]} > 0 && ${#late[@]} <= 3)) || return 1
+    commit=$(git rev-parse HEAD) || return 1
+    for name in "${late[@]}"; do
+        if grep -qsxF "$commit $name" "$listed"; then
+            say "$name has run out of time before with this commit: mend it"
+            return 1
+        fi
+        echo "$commit $name" >>"$listed"
+    done
+    say "these ran out of time, and run again alone: ${late[*]}"
+    PATH=$(path_without_launcher) ctest --test-dir "$dir" --output-on-failure --no-tests=error --no-label-summary -j 1 \
+        -R "^($(printf '%s\n' "${late[@]}" | paste -sd '|'))\$" || return 1
+    say "passed only alone, and listed in $listed: ${late[*]}"
+}
+
 # ctest_in DIR [ctest options]. Most tests wait for disks and clocks, so three run for each processor; of those that
 # only compute, one. On a busy machine, half as many. Long tests begin first, by the times of earlier runs in any
 # checkout. A test that skips itself is named; in CI it is a failure.
@@ -59,14 +79,16 @@ ctest_in() {
         >"$notes/processors.json"
     PATH=$(path_without_launcher) \
         ctest --test-dir "$dir" --output-on-failure --no-tests=error --no-label-summary -j $((3 * processors)) \
-        --resource-spec-file "$PWD/$notes/processors.json" "$@" || status=1
+        --resource-spec-file "$PWD/$notes/processors.json" "$@" | tee "$notes/printed.log" || status=1
     [ ! -e "$notes/CTestCostData.txt" ] || cp "$notes/CTestCostData.txt" "$times"
     [ ! -e "$notes/LastTest.log" ] || say_slowest "$notes/LastTest.log"
+    [ ! -s "$failed" ] || say_ends "$failed" 8
     if [ -s "$skipped" ]; then
         say "skipped tests: $(wc -l <"$skipped")${CI:+; in CI, every test must run}"
         say_ends "$skipped" 1
         [ -z "${CI:-}" ] || status=1
+    elif [ $status = 1 ] && [ -n "${CI:-}" ] && repeat_late "$dir"; then
+        status=0
     fi
-    [ ! -s "$failed" ] || say_ends "$failed" 8
     return $status
 }

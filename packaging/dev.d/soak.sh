@@ -6,18 +6,7 @@ build_former() {
     local commit
     commit=$(git log -1 --format=%p -G '^project\(kvs VERSION' -- CMakeLists.txt 2>/dev/null) || true
     [ -n "$commit" ] || die "the last release is not in the history of this folder; use --no-upgrade or --former TREE"
-    former=$top/build/released/$commit
-    [ ! -e "$former/built" ] || return 0
-    say "building the last release, $commit"
-    mkdir -p "$former"
-    git archive "$commit" | tar -x -C "$former"
-    (
-        cd "$former" || exit
-        export CCACHE_BASEDIR=$PWD
-        configure build -DCMAKE_BUILD_TYPE=Release -DKVS_TESTS=OFF
-        build_in build --target core/all plugins/all
-        touch built
-    )
+    former=$(python3 -B tests/lib/harness/versions.py "$commit")
 }
 
 run_on_clusters() { # PROGRAM [OPTIONS]

@@ -53,7 +53,7 @@ tar_build() {
         patchelf --set-rpath "\$ORIGIN:\$ORIGIN/$(realpath --relative-to "${program%/*}" "$libraries")" "$program"
     done
     glibc=$(tar_programs "$top" | xargs -d '\n' objdump -p | grep -o 'GLIBC_[0-9.]\+' | sort -V | tail -n 1)
-    cp -r packaging/tar/{start,etc} "$top"
+    cp -r packaging/tar/{start,etc,kvs.service} "$top"
     sed "s/@VERSION@/$(package_version)/; s/@GLIBC@/${glibc#GLIBC_}/" packaging/tar/README >"$top/README"
     tar -czf "build/packages/$(tar_name).tar.gz" -C "$work" --owner=0 --group=0 --sort=name "$(tar_name)"
     rm -r "$work"

@@ -1,0 +1,153 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: MIT
+"""Remembers which tests of a schedule have passed with which inputs, for .ci/run.
+
+    record.py SCHEDULE missing [PATTERN]   the tests that a release still needs
+    record.py SCHEDULE waiting SECONDS     those outside the gate that have waited longest
+    record.py SCHEDULE follow SINCE        copies the output of ctest, and records it
+    record.py SCHEDULE gate SINCE          records that the tests of the gate passed
+
+SCHEDULE is a directory of ctest. The first two print a list for `ctest -I`, or nothing.
+SINCE is the Unix time before the build: once a file is newer, nothing counts as passed.
+`follow` fails if a test has failed in another way than by running out of time."""
+import json
+import os
+import re
+import subprocess
+import sys
+import time
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+
+from inputs import Inputs, Test
+
+CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
+GATE = {"quick", "remaining", "sanitized", "job"}
+RESULT = re.compile(r" *\d+/\d+ Test +#(\d+): (\S+) \.*[ *]+(\w+).* ([\d.]+) sec$")
+KEYS_KEPT = 16  # for each test, so that checkouts do not displace each other
+UNKNOWN_S = 60.0
+
+
+@dataclass
+class History:
+    passed: list[str] = field(default_factory=list)  # keys of inputs
+    tried_at: float = 0.0
+    seconds: float = UNKNOWN_S
+
+
+def file_of(test: Test) -> Path:
+    return CACHE / "kvs/record" / f"{test.name}.json"
+
+
+def load(test: Test) -> History:
+    try:
+        return History(**json.loads(file_of(test).read_text()))
+    except (OSError, ValueError, TypeError):
+        return History()
+
+
+def note(test: Test, key: str, has_passed: bool, seconds: float | None) -> None:
+    former = load(test)
+    keys = [other for other in former.passed if other != key] + [key] * has_passed
+    history = History(keys[-KEYS_KEPT:], time.time(), seconds or former.seconds)
+    draft = file_of(test).with_suffix(f".{os.getpid()}")
+    draft.parent.mkdir(parents=True, exist_ok=True)
+    draft.write_text(json.dumps(asdict(history)))
+    draft.replace(file_of(test))
+
+
+def tests_of(schedule: str) -> list[Test]:
+    words = ["ctest", "--show-only=json-v1"]
+    listing = subprocess.run(words, cwd=schedule, capture_output=True, check=True)
+    tests = []
+    for number, test in enumerate(json.loads(listing.stdout)["tests"], 1):
+        has = {one["name"]: one["value"] for one in test["properties"]}
+        scripts = [w for w in test.get("command", []) if w.endswith((".py", ".sh"))]
+        tests.append(
+            Test(
+                number,
+                test["name"],
+                frozenset(has.get("LABELS", [])),
+                frozenset(os.path.relpath(os.path.realpath(s)) for s in scripts),
+                "RESOURCE_LOCK" in has or "RUN_SERIAL" in has,
+            )
+        )
+    return tests
+
+
+def is_in_gate(test: Test) -> bool:
+    return bool(test.labels & GATE) and "slow" not in test.labels
+
+
+def is_left_by_gate(test: Test) -> bool:
+    is_long = "long" in test.labels and "/" not in test.name  # only in one build
+    return is_long or "slow" in test.labels
+
+
+def needed(tests: list[Test]) -> list[Test]:
+    """For a release. What runs on the profiled programs need not run on the plain ones."""
+    profiled = {test.name for test in tests if "profiled" in test.labels}
+    return [
+        test
+        for test in tests
+        if is_in_gate(test)
+        or test.name in profiled
+        or (is_left_by_gate(test) and f"profiled/{test.name}" not in profiled)
+    ]
+
+
+def waiting(tests: list[Test], seconds: float) -> list[Test]:
+    """Fills two lanes, of which only the first takes tests that exclude each other."""
+    chosen, left = [], [seconds, seconds]
+    for test in sorted(
+        tests, key=lambda t: (not t.name.endswith("_commit"), load(t).tried_at)
+    ):
+        needs = load(test).seconds * 1.1
+        lane = int(not test.is_exclusive and left[1] >= needs)
+        if left[lane] >= needs:
+            left[lane] -= needs
+            chosen.append(test)
+    return chosen
+
+
+def follow(tests: list[Test], inputs: Inputs, since: float) -> int:
+    known = {(str(test.number), test.name): test for test in tests}
+    outcomes = {}  # the last of each test, since a late one runs again
+    for line in sys.stdin.buffer:
+        result = RESULT.match(line.decode(errors="replace"))
+        if result and (test := known.get((result[1], result[2]))):
+            has_passed = result[3] == "Passed" and not inputs.have_changed(since)
+            note(test, inputs.key(test), has_passed, float(result[4]))
+            outcomes[test.name] = result[3]
+        sys.stdout.buffer.write(line)
+        sys.stdout.buffer.flush()
+    return int(not {"Passed", "Timeout"}.issuperset(outcomes.values()))
+
+
+def main(schedule: str, verb: str, argument: str = "") -> int:
+    tests = tests_of(schedule)
+    inputs = Inputs(tests)
+    if verb == "follow":
+        return follow(tests, inputs, float(argument))
+    if verb == "gate":
+        for test in [] if inputs.have_changed(float(argument)) else tests:
+            if is_in_gate(test):
+                note(test, inputs.key(test), True, None)
+        return 0
+    if verb == "waiting":
+        wanted = [test for test in tests if is_left_by_gate(test)]
+    else:
+        wanted = [test for test in needed(tests) if re.search(argument, test.name)]
+    if not wanted:
+        sys.exit("there is no such test")
+    chosen = [test for test in wanted if inputs.key(test) not in load(test).passed]
+    print(f"{len(chosen)} of {len(wanted)} tests have yet to pass", file=sys.stderr)
+    if verb == "waiting":
+        chosen = waiting(chosen, float(argument))
+    if chosen:
+        print(0, 0, 1, *(test.number for test in chosen), sep=",")
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))
