@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What all tests that use pytest share; see README.md."""
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -33,3 +34,17 @@ def source():
 @pytest.fixture(scope="session")
 def build(pytestconfig):
     return pytestconfig.getoption("build").resolve()
+
+
+@pytest.fixture
+def cluster(source, build):
+    """Makes clusters whose servers are yet to be started."""
+    from harness import SmallCluster  # `pythonpath` is not set while this file loads
+
+    def new(count, *settings, **options):
+        c = SmallCluster(count, *settings, version=(source, build), **options)
+        stack.callback(c.__exit__, True)  # pytest shows the logs only after a failure
+        return c
+
+    with ExitStack() as stack:
+        yield new

@@ -13,12 +13,14 @@ import java.math.BigDecimal;
 import java.math.BigInteger;
 import java.net.InetAddress;
 import java.net.ServerSocket;
+import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.DayOfWeek;
 import java.time.Duration;
 import java.time.Instant;
 import java.time.LocalDate;
+import java.time.ZoneOffset;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -270,6 +272,37 @@ final class TestJava {
         Files.delete(hosts);
     }
 
+    private static void oddDocuments(Table table) {
+        String key = Values.keyOf(new byte[] {-1, 1, 1}) + "d".repeat(32);
+        String data = "\200\020"
+                + "k".repeat(2048) + "[1]";
+        table.put(key, data.getBytes(StandardCharsets.ISO_8859_1), contentType("application/json"));
+        check(table.get(key).orElseThrow().value(), List.of(1L));
+        checkThrows(Reason.INVALID_REQUEST, () -> table.update(key, item -> Optional.of(2)));
+        table.delete(key);
+        checkThrows(IllegalArgumentException.class, () -> Json.read("7".repeat(16 << 20)));
+    }
+
+    private static void timesSort(Table table) {
+        Instant noon = Instant.parse("2027-03-02T12:00:00Z");
+        String last = "";
+        for (long ns : new long[] {-1, 0, 1, 250_000_000, 1_000_000_000}) {
+            String text =
+                    Values.sortable(noon.plusNanos(ns).atOffset(ZoneOffset.ofHours((int) ns % 7)));
+            check(text.compareTo(last) > 0, true);
+            check(Instant.parse(text), noon.plusNanos(ns));
+            last = text;
+        }
+        List<String> lines = new ArrayList<>();
+        Logger logger = Logger.getLogger("kvs");
+        logger.setFilter(line -> !lines.add(line.getMessage()));
+        for (Object bound : List.of(last, noon, noon)) {
+            table.query("customer", start(bound)).forEach(item -> {});
+        }
+        logger.setFilter(null);
+        check(lines.size(), 1);
+    }
+
     public static void main(String[] args) throws Exception {
         everyAddressOfANameIsTried();
         Client client = Client.connect(System.getenv("KVS_URL"), timeout(Duration.ofMinutes(2)));
@@ -277,6 +310,8 @@ final class TestJava {
         Table table = client.table("java");
         valuesKeepTheirType(table);
         jsonIsStrict();
+        oddDocuments(table);
+        timesSort(client.table("t"));
         keysThatAreNotText(table);
         wrongArguments(client, table);
         aValueThatFitsNoIndexIsLoggedOnce(client.table("t"));

@@ -103,7 +103,7 @@ class Calls:
             )
         except kvs.Error as e:
             return e
-        except TypeError as e:  # how Python refuses an argument
+        except (TypeError, UnicodeError) as e:  # how Python refuses an argument
             return kvs.InvalidRequest(str(e))
 
     async def all(self, calls: list[Any]) -> list[Any]:

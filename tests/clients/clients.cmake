@@ -30,8 +30,8 @@ if(JAVAC)
   add_custom_target(clients_java ALL DEPENDS ${out}/Adapter.class)
 endif()
 
-set(tests clients_restart clients_embedded clients_packages clients_secure)
-foreach(script restart embedded packages secure)
+set(tests clients_addresses clients_restart clients_embedded clients_packages clients_secure)
+foreach(script addresses restart embedded packages secure)
   add_test(NAME clients_${script}
     COMMAND bash ${KVS_AREA_DIR}/${script}.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
 endforeach()

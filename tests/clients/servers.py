@@ -13,6 +13,7 @@ from typing import Any
 # A loopback address of its own, because servers of other tests may still connect to
 # ports on 127.0.0.1.
 HOST = "127.{}.{}.{}".format(*random.choices(range(1, 255), k=3))
+OTHER_HOST = "127.0.{}.{}".format(*random.choices(range(1, 255), k=2))
 MAP_VERSION = 7
 HOUR = 3600
 FAILOVER = 1.0  # seconds; longer than clients wait before they ask for the map
@@ -61,6 +62,7 @@ class Servers:
         self.writers: set[asyncio.StreamWriter] = set()
         self.tasks: set[Any] = set()
         self.connections = 0
+        self.refusals = 0  # by u; see `unready`
         self.has_failed = False  # the leader; see `fails_over`
         self.failed_over = asyncio.Event()
         self.forgotten = 0  # connections up to this number get no more responses
@@ -69,6 +71,9 @@ class Servers:
         for name in "abc":
             await self.listen(name)
             self.advertised[name] = self.advertise(name)
+        if "unready" in self.situation:
+            self.ports["u"] = self.ports["c"]
+            await self.listen("u", OTHER_HOST)
         for name in self.situation.get("down", ""):
             self.listeners[name].close()
         if "up_after" in self.situation:
@@ -87,7 +92,7 @@ class Servers:
             self.sockets.append(socket.create_connection(closed.getsockname()))
         return closed.getsockname()[1]
 
-    async def listen(self, name: str) -> None:
+    async def listen(self, name: str, host: str = HOST) -> None:
         async def serve(
             reader: asyncio.StreamReader, writer: asyncio.StreamWriter
         ) -> None:
@@ -108,7 +113,7 @@ class Servers:
                 writer.close()
 
         server = await asyncio.start_server(
-            serve, HOST, self.ports.get(name, 0), backlog=512
+            serve, host, self.ports.get(name, 0), backlog=512
         )
         self.listeners[name] = server
         self.ports[name] = server.sockets[0].getsockname()[1]
@@ -134,7 +139,9 @@ class Servers:
 
     def url(self, name: str) -> str:
         scheme = "https" if self.situation.get("cut_handshake") else "http"
-        return f"{scheme}://{HOST}:{self.ports[name]}"
+        if name == "n":
+            return f"{scheme}://both-{OTHER_HOST}-{HOST}-x.test:{self.ports['c']}"
+        return f"{scheme}://{OTHER_HOST if name == 'u' else HOST}:{self.ports[name]}"
 
     async def answer(
         self,
@@ -150,6 +157,10 @@ class Servers:
         first, *lines = head.strip().split("\r\n")
         headers = {k.lower(): v for k, v in (line.split(": ", 1) for line in lines)}
         path = first.split(" ")[1]
+        if name == "u" and self.refusals < self.situation["unready"]:
+            self.refusals += 1
+            await reader.readexactly(int(headers.get("content-length", 0)))
+            return await self.send(self.answers["not_ready"], writer)
         if path.startswith("/v1/metadata"):
             return await self.send(await self.map_answer(name, path), writer)
         request = Request(name, connection, first, headers)
@@ -267,7 +278,7 @@ class Servers:
         is_gone = self.has_failed and name == leader
         if is_gone or name == self.situation.get("map_hangs"):
             return self.answers["silent"]
-        if name not in self.situation.get("map_at", "abc"):
+        if name not in self.situation.get("map_at", "abcu"):
             return self.answers["ask_c"]
         if not self.has_map:
             return self.answers["no_leader"]

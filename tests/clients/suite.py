@@ -19,6 +19,7 @@ import tomllib
 from collections.abc import Awaitable, Callable, Iterator
 from typing import Any
 
+from generated import mixed
 from servers import Json, Request, Servers
 
 TIMEOUT = 20000  # ms; for calls that should end earlier
@@ -115,6 +116,9 @@ async def play(situation: Json, answers: Json, ask: Ask) -> list[str]:
 
 
 async def play_live(situation: Json, client: Json, ask: Ask) -> list[str]:
+    if "mix" in situation:
+        await ask({"timeout": TIMEOUT, "calls": []} | client)
+        return await mixed.compare(lambda some: ask({"calls": some}), *situation["mix"])
     calls = with_text(situation["calls"], "$sparse", SPARSE)
     calls = with_text(calls, '"$null"', "null")
     got = await ask({"timeout": TIMEOUT, "calls": calls} | client)
@@ -186,7 +190,12 @@ async def main() -> bool:
     name = "live.toml" if options.live else "situations.toml"
     table = tomllib.loads((pathlib.Path(__file__).parent / name).read_text("utf-8"))
     if options.live:
-        table["situation"].append(odd_texts(int(os.environ.get("KVS_SEED", 1))))
+        seed = int(os.environ.get("KVS_SEED", 1))
+        mix = seed, "null" not in options.without
+        table["situation"] += [
+            odd_texts(seed),
+            {"is": f"calls end beside others as alone, seed {seed}", "mix": mix},
+        ]
     situations = [
         situation
         for situation in table["situation"]

@@ -12,4 +12,4 @@ adapter_of "$3" || {
     echo "clients_$3: skipped: $why"
     exit 77
 }
-exec python3 "$here/suite.py" "${suite[@]}" "${@:4}" "${adapter[@]}"
+exec python3 "$here/suite.py" "${suite[@]}" --without names "${@:4}" "${adapter[@]}"

@@ -438,3 +438,35 @@ test('the README says what works', async () => {
   assert.match(said, /^10 \d+-\d+ \d{4}-.*\n(42 10 .*\n)put 45\nfalse\n$/);
   assert.equal(visits, 'visit 1, visit 2\ntrue\n');
 });
+
+test('a write that cannot be encoded fails alone', async () => {
+  const results = await Promise.allSettled([
+    table.put('beside', 1),
+    table.put('wrong', 1, { indexes: { stars: NaN } }),
+  ]);
+  assert.deepEqual(
+    results.map((r) => r.status),
+    ['fulfilled', 'rejected'],
+  );
+});
+
+test('any text with a long number is parsed or refused', () => {
+  const value = { ['a\\"1'.repeat(20)]: '12345678901234567890', n: 2n ** 60n };
+  const text = toJson({ first: 2n ** 60n, note: 'x'.repeat(99), ...value });
+  for (let end = 0; end < text.length; end++) {
+    assert.throws(() => fromJson(text.slice(0, end)), SyntaxError);
+  }
+  value['x\n'.repeat(1 << 20)] = 1;
+  assert.deepEqual(fromJson(toJson(value)), value);
+});
+
+test('a document with a long key', async () => {
+  const key = Buffer.from(`\xff\x01\x01${'d'.repeat(32)}`, 'latin1');
+  const data = Buffer.from(`\x80\x10${'k'.repeat(2048)}[1]`, 'latin1');
+  await table.put(key, data, { contentType: 'application/json' });
+  assert.deepEqual((await table.get(key)).value, [1]);
+  await assert.rejects(
+    table.update(key, (item) => item.value),
+    kvs.InvalidRequest,
+  );
+});

@@ -44,6 +44,15 @@ class Client(unittest.TestCase):
         )
         self.table = self.client.table("python")
 
+    def test_a_document_with_a_long_key(self):
+        key, data = b"\xff\1\1" + b"d" * 32, b"\x80\x10" + b"k" * 2048 + b"[1]"
+        self.table.put(key, data, content_type="application/json")
+        self.assertEqual(self.table.get(key).value, [1])
+        with self.assertRaises(kvs.InvalidRequest):
+            self.table.update(key, lambda item: item.value)
+        self.assertEqual(self.table.get(key).data, data)
+        self.table.delete(key)
+
     def test_hashes_as_the_servers_do(self):
         known = json.loads((HERE / "../data/hashing.json").read_text())["buckets"][
             "vectors"

@@ -12,7 +12,8 @@
  *   2..7    delay of each fsync, fdatasync and io_submit in milliseconds, six digits
  *   8..19   seconds added to CLOCK_REALTIME, a sign and eleven digits
  *   20      - or n: no name can be resolved; this byte may be missing
- * The name at-127.0.0.1 resolves to 127.0.0.1. Without KVS_SHIM nothing changes.
+ * The name at-127.0.0.1 resolves to 127.0.0.1, and both-127.0.0.1-127.0.0.2-x.test to both
+ * addresses in this order. Without KVS_SHIM nothing else changes.
  *
  * With KVS_SHIM_UNREADABLE=OFFSET:PATH, reads that include this byte of this file fail with EIO,
  * under whatever name the file is opened. */
@@ -22,6 +23,7 @@
 #include <linux/aio_abi.h>
 #include <netdb.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -66,16 +68,23 @@ __attribute__((constructor)) static void begin_unreadable(void)
     unreadable_at = fd >= 0 && fstat(fd, &unreadable) == 0 ? at : -1;
 }
 
-/* The function that is replaced by this one. */
-static void original(const char *name, void *ret_function, size_t size)
+static void look_up(const char *name, _Atomic(void *) *found, void *ret_function, size_t size)
 {
-    void *at = dlsym(RTLD_NEXT, name);
+    void *at = *found;
 
-    if (at == NULL) {
+    if (at == NULL && (*found = at = dlsym(RTLD_NEXT, name)) == NULL) {
         abort();
     }
     memcpy(ret_function, &at, size);
 }
+
+/* Sets `next` to the function that the calling one replaces. It is looked up once: allocators and
+ * locks come here, also from within dlerror, whose state a further dlsym would free. */
+#define ORIGINAL(next)                                                                             \
+    do {                                                                                           \
+        static _Atomic(void *) found;                                                              \
+        look_up(__func__, &found, &(next), sizeof(next));                                          \
+    } while (0)
 
 static long number(size_t from, size_t until)
 {
@@ -126,7 +135,7 @@ EXPORT int fsync(int fd)
 {
     int (*next)(int);
 
-    original("fsync", &next, sizeof next);
+    ORIGINAL(next);
     return sync_fails() ? -1 : next(fd);
 }
 
@@ -134,7 +143,7 @@ EXPORT int fdatasync(int fd)
 {
     int (*next)(int);
 
-    original("fdatasync", &next, sizeof next);
+    ORIGINAL(next);
     return sync_fails() ? -1 : next(fd);
 }
 
@@ -143,9 +152,7 @@ EXPORT int fdatasync(int fd)
  * that a call has, so all six are passed on. */
 EXPORT __attribute__((no_sanitize("address"))) long syscall(long which, ...)
 {
-    static _Atomic(void *) found; /* looked up once: locks of some libraries come here, too */
     long (*next)(long, ...), a[6];
-    void *at = found;
     va_list args;
 
     va_start(args, which);
@@ -160,11 +167,7 @@ EXPORT __attribute__((no_sanitize("address"))) long syscall(long which, ...)
         }
         wait_for_disk();
     }
-    if (at == NULL) {
-        original("syscall", &at, sizeof at);
-        found = at;
-    }
-    memcpy(&next, &at, sizeof next);
+    ORIGINAL(next);
     return next(which, a[0], a[1], a[2], a[3], a[4], a[5]);
 }
 
@@ -191,7 +194,7 @@ EXPORT ssize_t pread(int fd, void *buf, size_t len, off_t offset)
 {
     ssize_t (*next)(int, void *, size_t, off_t);
 
-    original("pread", &next, sizeof next);
+    ORIGINAL(next);
     return read_fails(fd, offset, len) ? -1 : next(fd, buf, len, offset);
 }
 
@@ -199,7 +202,7 @@ EXPORT ssize_t pwrite(int fd, const void *bytes, size_t len, off_t offset)
 {
     ssize_t (*next)(int, const void *, size_t, off_t);
 
-    original("pwrite", &next, sizeof next);
+    ORIGINAL(next);
     return disk_full() ? -1 : next(fd, bytes, len, offset);
 }
 
@@ -207,7 +210,7 @@ EXPORT ssize_t pwritev(int fd, const struct iovec *iov, int count, off_t offset)
 {
     ssize_t (*next)(int, const struct iovec *, int, off_t);
 
-    original("pwritev", &next, sizeof next);
+    ORIGINAL(next);
     return disk_full() ? -1 : next(fd, iov, count, offset);
 }
 
@@ -215,7 +218,7 @@ EXPORT int fallocate(int fd, int mode, off_t offset, off_t len)
 {
     int (*next)(int, int, off_t, off_t);
 
-    original("fallocate", &next, sizeof next);
+    ORIGINAL(next);
     return disk_full() ? -1 : next(fd, mode, offset, len);
 }
 
@@ -224,7 +227,7 @@ EXPORT int clock_gettime(clockid_t id, struct timespec *t)
     int (*next)(clockid_t, struct timespec *);
     int rc;
 
-    original("clock_gettime", &next, sizeof next);
+    ORIGINAL(next);
     rc = next(id, t);
     if (rc == 0 && command != NULL && id == CLOCK_REALTIME) {
         t->tv_sec += number(8, 20);
@@ -236,10 +239,19 @@ EXPORT int getaddrinfo(const char *node, const char *service, const struct addri
                        struct addrinfo **list)
 {
     int (*next)(const char *, const char *, const struct addrinfo *, struct addrinfo **);
+    char first[16], second[16];
 
-    original("getaddrinfo", &next, sizeof next);
+    ORIGINAL(next);
     if (command != NULL && command[20] == 'n') {
         return EAI_AGAIN;
+    }
+    if (node != NULL && sscanf(node, "both-%15[0-9.]-%15[0-9.]", first, second) == 2) {
+        int rc = next(first, service, hints, list);
+
+        while (rc == 0 && *list != NULL) {
+            list = &(*list)->ai_next;
+        }
+        return rc != 0 ? rc : next(second, service, hints, list);
     }
     return next(node != NULL && strncmp(node, "at-", 3) == 0 ? node + 3 : node, service, hints,
                 list);

@@ -13,7 +13,6 @@ complain() {
 
 mapfile -t sources < <(git ls-files '*.c' '*.h')
 mapfile -t outer < <(git ls-files 'plugins/*.[ch]' 'sdk/*.[ch]')
-mapfile -t core < <(git ls-files 'core/*.[ch]')
 mapfile -t services < <(git ls-files 'plugins/service/*.c')
 mapfile -t product < <(git ls-files 'core/*.[ch]' 'plugins/*.[ch]' 'sdk/*.[ch]')
 
@@ -38,9 +37,7 @@ while IFS= read -r hit; do complain "$hit: plugins and sdk must not include core
     grep -nE '#include "(\.\./)*core/' "${outer[@]}" /dev/null |
         cut -d: -f1,2
 )
-while IFS= read -r hit; do complain "$hit: the core must not include a plugin"; done < <(
-    grep -nE '#include "(\.\./)*plugins/' "${core[@]}" /dev/null | cut -d: -f1,2
-)
+python3 -B tests/lint/layers.py || broken=1
 
 # Layers within a folder: each subfolder only includes the ones after it in this list. The shared files of the
 # storage service include none of them.
@@ -58,7 +55,7 @@ done <<'ROOMS'
 core host api access conf sched obs base
 plugins/service/storage api reach node replica engine . memory
 plugins/transport/resp session server waiting storage conn
-sdk/ctl redis documents sizing backup items files cluster whole config bench frame
+sdk/ctl redis documents sizing backup items files cluster whole config bench setup frame
 ROOMS
 
 # Folders that only include their own files, public headers, and the list of a table's members.

@@ -25,7 +25,7 @@ class Browser:
         return said
 
     def sign_in(self):
-        password = (self.cluster.reader / "alice.password").read_text().strip()
+        password = (self.cluster.reader / "alice.token").read_text().strip()
         self.ask("POST /session", {"name": "alice", "password": password})
         return self
 

@@ -20,15 +20,15 @@ ADDRESSES = {f"kvs-{n}": f"10.0.0.{n}" for n in range(1, 7)} | {"kvs-lb": "10.0.
 WORKSTATION = "10.0.0.100"
 WITH_BUCKET = 1  # a seed of the soak
 SETUP = (
-    "Create the credentials",
-    "Configure the machines",
-    "Choose features",
+    "Describe the cluster",
+    "Add an archive",
     "Start the first server",
     "Add servers",
     "Add a load balancer",
     "Sign in to the dashboard",
     "Give each program a token",
 )
+CHANGE = "Change settings and renew certificates"
 # Variables and functions outlast a script, as in one session.
 SESSION = """set -eE -o pipefail; cd reader; . ../session
 trap 'echo "failed: $BASH_COMMAND" >&2' ERR
@@ -72,6 +72,7 @@ class Machine:
             shutil.copy(file, etc)
         (etc / "nsswitch.conf").write_text("hosts: files\n")
         (etc / "group").write_text("kvs:x:0:\n")
+        (etc / "passwd").write_text("kvs:x:0:0::/:/bin/false\n")
         threads = {"node": {"threads": self.cluster.loops}}
         (self.etc / "conf.d/processors.yaml").write_text(json.dumps(threads))
 
@@ -147,6 +148,7 @@ class Cluster(World):
         super().__init__(work, WITH_BUCKET, Options(version, version, None, True))
         self.source, self.build, self.loops = source, build, loops
         self.reader = work / "reader"  # the folder on the workstation
+        self.folder = self.reader / "shop"
         self.s3 = BucketServer((WORKSTATION, 0), Handler)
         self.s3.bucket = self.archive
         self.s3_url = f"http://{WORKSTATION}:{self.s3.server_port}"
@@ -174,18 +176,32 @@ class Cluster(World):
             export KVS_ENDPOINTS=http://127.0.0.1:9200
             curl -sf --retry 180 --retry-delay 1 --retry-all-errors $KVS_ENDPOINTS/readyz
             kvsctl tables create early --partitions 1; kvsctl items put early key value
+            (cd /var/lib/kvs; mkdir join; echo kvs-1 >join/node_id; echo "#" >join/facts) # a trial
             echo admin-password |
                 kvsd user new admin --role admin --file /var/lib/kvs/standalone/users"""
         )
-        self.follow(*SETUP)
-        self.token = (self.reader / "admin.token").read_text().strip()
-        self.ca = str(self.reader / "ca.pem")
-        self.site.environment |= {"KVS_TOKEN": self.token, "KVS_CA_FILE": self.ca}
-        self.site.environment["NODE_EXTRA_CA_CERTS"] = self.ca
-        self.links = Links(ssl.create_default_context(cafile=self.ca), self.token)
+        self.follow(*SETUP[:2])
+        first = CLUSTER.blocks(SETUP[2]).splitlines()[0]
+        self.sh(
+            self.sh(f"! {first} 2>&1").splitlines()[-1]
+        )  # its advice about the user
+        self.follow(*SETUP[2:4])
+        shutil.rmtree(self.servers[0].home / "lib/kvs/join")
+        self.apply("kvs-4", "--zone a")
+        self.apply("kvs-5", "--zone b")
+        self.sh(". shop/env; kvsctl nodes balance")
+        self.follow(*SETUP[4:])
+        self.sign_in()
         self.kvsctl("tables", "change", "early", "--replication-factor", 3)
         self.create("redis-0", partitions=64, slots="on")
         self.wait_healthy()
+
+    def sign_in(self) -> None:
+        self.token = (self.folder / "admin.token").read_text().strip()
+        self.ca = str(self.folder / "ca.pem")
+        self.site.environment |= {"KVS_TOKEN": self.token, "KVS_CA_FILE": self.ca}
+        self.site.environment["NODE_EXTRA_CA_CERTS"] = self.ca
+        self.links = Links(ssl.create_default_context(cafile=self.ca), self.token)
 
     def boot(self, name):
         self.machines.append(Machine(self, name))
@@ -216,6 +232,10 @@ class Cluster(World):
     def follow(self, *headings, page=CLUSTER):
         for heading in headings:
             self.sh(page.blocks(heading).replace("https://s3.example.org", self.s3_url))
+
+    def apply(self, host: str, options: str = "") -> str:
+        bundle = f"kvsctl setup bundle shop {host} {options}"
+        return self.sh(f"{bundle} | ssh {host} sudo kvsctl setup apply 2>&1")
 
     def until(self, ask, wanted):
         self.patiently(lambda: soon((got := ask()) == wanted, f"{got}, not {wanted}"))

@@ -22,14 +22,14 @@ def new_cluster(tmp_path_factory, source, build):
     subprocess.run(["sh", "-ec", script], check=True)
 
     @contextlib.contextmanager
-    def new(prepare=lambda cluster: None):
+    def new(prepare=lambda cluster: None, set_up=Cluster.set_up):
         subprocess.run("ip neighbour flush dev switch".split(), check=True)
         work = tmp_path_factory.mktemp("cluster")
         print(f"the logs are {work}/machines/*/log")
         loops = int(os.environ.get("KVS_LOOPS", 16))
         with contextlib.closing(Cluster(work, source, build, loops)) as cluster:
             prepare(cluster)
-            cluster.set_up()
+            set_up(cluster)
             yield cluster
             for machine in cluster.machines:
                 machine.check_alive()

@@ -25,6 +25,7 @@ send() { [ -e "$home/pid" ] && kill "-$1" "$(<"$home/pid")" 2>/dev/null; } # SIG
 start() { # UNIT
     local command=("$(command -v kvsd)" -c "/etc/kvs/${1#kvs@}.yaml")
     [ "$1" != haproxy ] || command=("$(command -v haproxy)" -n 1000 -f /etc/haproxy/haproxy.cfg)
+    [ "$1" != kvs ] || command=(env -u KVS_DATA_DIR /var/lib/download/start)
     ! send 0 || return 0
     env -i KVS_DATA_DIR="/var/lib/kvs/${1#kvs@}" "${command[@]}" </dev/null >>"$home/log" 2>&1 &
     echo $! >"$home/pid"
@@ -38,12 +39,17 @@ stop() { # SIGNAL
 }
 
 unit=${*: -1}
+[ "$unit" != 'kvs@*' ] || unit=kvs@$(<"$home/instance")
 case "$1 $2" in
 boot\ *) boot "$2" ;;
 ssh\ *) exec nsenter --target "$(<"$MACHINES/$2/init")" --net --mount --uts --pid \
     env -i PATH="$PATH" MACHINES="$MACHINES" bash --norc -c "umask 022; ${*:3}" ;;
+'sudo -u') exec "${@:4}" ;;
 sudo\ *) exec "${@:2}" ;;
-'systemctl enable' | 'systemctl start') start "$unit" ;;
+'systemctl enable') [ "$3" != --now ] || start "$unit" ;;
+'systemctl start') start "$unit" ;;
+'systemctl show') ;;
+'systemctl is-enabled') [ "$unit" = "kvs@$(cat "$home/instance" 2>/dev/null)" ] ;;
 'systemctl disable') [ "$unit" != "kvs@$(cat "$home/instance" 2>/dev/null)" ] || stop TERM ;;
 'systemctl stop') stop TERM ;;
 'systemctl kill') if [ "$3" = --signal=KILL ]; then stop KILL; else send "${3#*=}"; fi ;;

@@ -1,16 +1,18 @@
 # SPDX-License-Identifier: MIT
 """The procedures of cluster.md that come after the setup, as it prints them."""
+import re
 import shutil
 import ssl
 
 import pytest
 from archives import wait_for_archive
 from browser import Browser
-from cluster import SETUP
+from cluster import CHANGE, SETUP
 from download import Download
 from manual import CLUSTER, Page
 
-REPLACE, ROTATE = "Replace a server", "Rotate certificates and the secret"
+REPLACE, BALANCER = "Replace a server", "Add a load balancer"
+RESTART = "Restart servers"
 MONITOR, PLACES, DOWNLOAD = "Monitor it", "Where replicas go", "With the download"
 
 
@@ -30,7 +32,14 @@ def holders(c):
 
 
 def test_no_commands_are_left_out():
-    assert CLUSTER.with_blocks() == [*SETUP, REPLACE, ROTATE, MONITOR, DOWNLOAD]
+    assert CLUSTER.with_blocks() == [
+        *SETUP,
+        REPLACE,
+        RESTART,
+        CHANGE,
+        MONITOR,
+        DOWNLOAD,
+    ]
 
 
 @pytest.mark.parametrize("is_lost", [True, False])
@@ -38,18 +47,18 @@ def test_replace_a_server(c, is_lost):
     if is_lost:
         c["kvs-3"].kill()
     c.servers.append(c.boot("kvs-6"))
-    c.follow(REPLACE)
+    c.follow(REPLACE, BALANCER)
     c["kvs-3"].stop()
     c.wait_healthy()
     assert "kvs-3" not in holders(c)
     c.until(lambda: "kvs-6" in c.members("voter"), True)
-    c.follow(ROTATE, MONITOR)
+    c.follow(CHANGE, MONITOR)
 
 
 def test_replace_the_first_server(c):
     c["kvs-1"].kill()
     c.servers.append(c.boot("kvs-6"))
-    script = CLUSTER.blocks(REPLACE).replace("kvs-1", "kvs-4").replace("=c", "=a")
+    script = CLUSTER.blocks(REPLACE).replace("--zone c", "--zone a")
     c.sh(
         script.replace("remove kvs-3", "remove standalone-1").replace("kvs-3", "kvs-1")
     )
@@ -64,23 +73,60 @@ def test_only_the_disk_is_lost(c, host):
     shutil.rmtree(server.data)
     server.start()  # as its service does
     c.sh(f"{CLUSTER.quote(REPLACE, 'kvsctl quorum remove')} {server.name}")
-    c.sh(f"add {host} kvs-3")
+    if host == "kvs-1":
+        server.sh("mkdir /var/lib/kvs/join; echo trial >/var/lib/kvs/join/node_id")
+        line = "kvsctl setup bundle shop kvs-1 | ssh kvs-1 kvsctl setup apply"
+        server.sh(c.sh(f"! {line} 2>&1").split("&&")[-1])  # its advice
+    c.apply(host)
     if host == "kvs-1":
         c.sh(CLUSTER.quote(REPLACE, "kvsctl nodes remove standalone-1"))
     c.wait_healthy()
     c.until(lambda: (len(c.members("voter")), len(c.members("standby"))), (3, 2))
 
 
-def test_rotate_certificates_and_the_secret(c):
-    former = (c.reader / "cluster").read_text()
-    link = c.patiently(lambda: c.links.new_redis(c.balancer))
-    c.follow(ROTATE)
+def test_restart_servers(c):
+    c.follow(RESTART)
+    c.wait_healthy()
+
+
+def wait_for_certificates(c):
     for server in c.servers:
-        assert former not in (server.etc / "cluster").read_text()
-        new = (c.reader / f"{server.host}.pem").read_text()
+        new = (c.folder / f"machines/{server.host}/server.pem").read_text()
         for port in 9200, 9207, 6379:
             c.until(lambda: ssl.get_server_certificate((server.host, port)), new)
+
+
+def test_change_settings_and_renew_certificates(c):
+    link = c.patiently(lambda: c.links.new_redis(c.balancer))
+    c.sh("sed -i s/4GiB/3GiB/ shop/standalone.d/memory.yaml")
+    c.sh(CLUSTER.blocks(CHANGE).replace("$machine |", "$machine --renew |"))
+    wait_for_certificates(c)
+    c.until(lambda: c.get("nodes/kvs-5").get("memory_limit_bytes"), 3 << 30)
     assert link.ask([("GET", "k1")]) == [b"logins 1"]
+    assert "restart_needed" not in str(c.get("cluster"))
+    assert "up to date" in c.apply("kvs-1")
+
+
+def test_replace_the_credentials(c):
+    sections = Page("setup.md").sections
+    former = {
+        name: (c.folder / name).read_text() for name in ("ca.pem", "cluster", "tokens")
+    }
+    rounds = re.findall(
+        r"(?s)```sh\n(.*?)```", sections["Replace the CA and the secret"]
+    )
+    token = re.search("`(kvsd token .*?)`", sections["Replace other credentials"])[1]
+    link = c.patiently(lambda: c.links.new_redis(c["kvs-2"]))
+    for step in *rounds, f"{token}; . shop/env":
+        assert link.ask([("GET", "k1")]) == [b"logins 1"]
+        c.sh(step)
+        c.follow(CHANGE, BALANCER)
+        c.sign_in()
+        wait_for_certificates(c)
+    for server in c.servers:
+        assert all(
+            text not in (server.etc / n).read_text() for n, text in former.items()
+        )
     c.restart(*c.servers)
 
 
@@ -91,7 +137,9 @@ def test_monitor_it(c):
     c.sh(CLUSTER.quote(PLACES, "kvsctl nodes balance --dry-run"))
     c.sh(CLUSTER.quote(SETUP[-1], "kvsctl tokens delete shop"))
     for server in c.servers:
-        curl = f"curl --cacert ca.pem --oauth2-bearer $(cat shop.token) {server.url}"
+        curl = (
+            f"curl --cacert $KVS_CA_FILE --oauth2-bearer $(cat shop.token) {server.url}"
+        )
         c.until(lambda: "unauthenticated" in c.sh(f"{curl}/v1/tables"), True)
 
 
@@ -123,18 +171,23 @@ def test_the_balancer_serves_without_a_quorum(c):
 def test_a_download_replaces_a_server(c):
     kvs = Download(c.boot("kvs-6").home / "lib/download", c.source, c.build)
     c["kvs-3"].kill()
-    c.sh(CLUSTER.blocks(DOWNLOAD).replace("/srv/kvs", str(kvs.top)))
-    c.follow(REPLACE)
+    forget, _, *rest = CLUSTER.blocks(REPLACE).splitlines()
+    add = CLUSTER.blocks(DOWNLOAD).replace("/srv/kvs", "/var/lib/download").splitlines()
+    c.sh("\n".join([forget, *add[-2:]]))
+    c.wait_ready(c["kvs-6"])
+    c.sh("\n".join(rest))
     c.wait_healthy()
-    assert any(name.startswith("kvs-6-") for name in holders(c))
+    assert "kvs-6" in holders(c)
     kvs.environment["KVS_TOKEN"] = c.token
-    kvs.follow((kvs.top / "log").read_text())
+    kvs.follow(c["kvs-6"].log().replace("/var/lib/download", str(kvs.top)))
     c.redis(0, ("DEL", "visits"))
 
 
 def test_backups(c):
     page = Page("backups.md")
-    c.sh('curl() { command curl --cacert ca.pem --oauth2-bearer "$KVS_TOKEN" "$@"; }')
+    c.sh(
+        'curl() { command curl --cacert $KVS_CA_FILE --oauth2-bearer "$KVS_TOKEN" "$@"; }'
+    )
     c.site.environment["URL"] = c.balancer.url
     wait_for_archive(c, "redis-0", c.record_moment())  # one backup at a time
     again = 'command kvsctl "$@" || { [ $? = 6 ] && command kvsctl "$@" --within 1m; }'

@@ -8,6 +8,8 @@ import shlex
 
 import pytest
 from browser import Browser
+from cluster import CHANGE
+from manual import CLUSTER
 
 
 def play(c, file):
@@ -15,12 +17,10 @@ def play(c, file):
     given |= {"dashboard": "https://kvs-lb:9207", "redis": "rediss://kvs-lb:6379"}
     said = c.sh(
         f"""for role in viewer writer operator; do
-            echo $role-password |
-                ssh kvs-1 kvsd user new $role --role $role --file /etc/kvs/users
+            echo $role-password | kvsd user new $role --role $role --file shop/users
         done
-        ssh kvs-1 cat /etc/kvs/users >users
-        for machine in "${{machines[@]}}"; do put $machine users <users; done
-        (export KVS_GIVEN={shlex.quote(json.dumps(given))} KEY_FILE=$PWD/keys
+        {CLUSTER.blocks(CHANGE)}
+        (export KVS_GIVEN={shlex.quote(json.dumps(given))} KEY_FILE=$PWD/shop/keys
         export SSL_CERT_FILE={c.ca} REDISCLI_AUTH=$KVS_TOKEN
         export AWS_ENDPOINT_URL={c.s3_url} AWS_ACCESS_KEY_ID={c.archive.key}
         export AWS_SECRET_ACCESS_KEY=secret
@@ -35,7 +35,8 @@ def play(c, file):
     "file", ["standalone", "items", "names", "redis", "search", "tokens"]
 )
 def test_what_works_on_one_server(own, file):
-    own.kvsctl("tokens", "delete", "shop")
+    for token in "shop", "alice":
+        own.kvsctl("tokens", "delete", token)
     for table in own.get("tables")["tables"]:
         own.http(f"DELETE /v1/tables/{table['name']}", also=[404])
     own.until(lambda: own.get("tables")["tables"], [])

@@ -88,7 +88,7 @@ def test_a_partition_has_no_intact_copy(c, way):
         server.start()
     else:
         c.kvsctl("tables", "delete", "orders", "--confirm", "orders")
-        keys = "--key-file", c.reader / "keys"
+        keys = "--key-file", c.folder / "keys"
         c.kvsctl("restore", archive, "orders", *keys, *c.archive.options)
     assert c.items("orders") == items
 
@@ -101,7 +101,7 @@ def fork(c):
     c.kvsctl("settings", "change", "--late-replica-wait", "1s")
     old = c.fill("orders")
     places = c.sh(
-        "curl -sSf --retry 60 --cacert ca.pem --oauth2-bearer $KVS_TOKEN -o /dev/null "
+        "curl -sSf --retry 60 --cacert $KVS_CA_FILE --oauth2-bearer $KVS_TOKEN -o /dev/null "
         f"-w '%header{{KVS-Partition}} ' {back.url}/v1/tables/orders/items/k[0-199]"
     )
     keys = [key for key, place in zip(old, places.split()) if place == "3"]
@@ -201,7 +201,7 @@ def test_only_an_older_copy_is_left(c, is_newer_found):
     else:
         c.sh(DISKS.quote(OLDER, "kvsctl cluster recover --accept-data-loss"))
         c.wait_healthy()
-        keys = "--key-file", c.reader / "keys"
+        keys = "--key-file", c.folder / "keys"
         c.kvsctl("restore", archive, "orders", *keys, *c.archive.options)
     assert c.items("orders") == items
 
@@ -216,7 +216,9 @@ def test_no_copy_is_left(c):
     rebuild = DISKS.quote(NO_COPY, "kvsctl cluster rebuild")
     c.patiently(lambda: c.sh(rebuild))  # it refuses while a server is absent
     restore = DISKS.quote(NO_COPY, "kvsctl restore ARCHIVE --no-tables --tokens")
-    access = f"--key-file keys --s3-endpoint {c.s3_url} --s3-credentials s3"
+    access = (
+        f"--key-file shop/keys --s3-endpoint {c.s3_url} --s3-credentials shop/files/s3"
+    )
     c.sh(f"{restore.replace('ARCHIVE', archive)} {access}")
     read = "KVS_TOKEN=$(cat shop.token) kvsctl items get accounts first"
     c.until(lambda: c.sh(read), "hello")

@@ -34,7 +34,7 @@ def test_the_cluster_has_its_shape(c):
 def test_tokens_limit_their_programs(c):
     def status(token, table):
         return c.sh(
-            "curl -sS --cacert ca.pem -o /dev/null -w '%{http_code}' "
+            "curl -sS --cacert $KVS_CA_FILE -o /dev/null -w '%{http_code}' "
             f"{token} {c.balancer.url}/v1/tables/{table}/items"
         )
 
@@ -119,7 +119,7 @@ def test_the_archive_is_restored_with_the_key(c):
     words = ["restore", archive, "ledger=ledger-copy", *c.archive.options]
     status, _, said = c.try_kvsctl(*words)
     assert status != 0 and "--key-file" in said
-    c.kvsctl(*words, "--key-file", c.reader / "keys", "--timeout", "100s")
+    c.kvsctl(*words, "--key-file", c.folder / "keys", "--timeout", "100s")
     assert c.items("ledger-copy") == items
 
 
@@ -152,7 +152,7 @@ def test_the_shop_sells(c):
     words = "tokens create store --role operator --tables shop-*"
     token = c.sh(f"kvsctl {words}").strip()
     for server in c.servers:
-        curl = f"curl -sSf --cacert ca.pem --oauth2-bearer {token}"
+        curl = f"curl -sSf --cacert $KVS_CA_FILE --oauth2-bearer {token}"
         c.patiently(lambda: c.sh(f"{curl} {server.url}/v1/tables"))
     log = c.site.work / "shop"
     settings = f"KVS_TOKEN={token}", f"KVS_ENDPOINTS={c.balancer.url}"
@@ -230,11 +230,14 @@ def test_settings_come_from_a_config_server(c):
         json.dumps(settings | {"plugins": plugins})
     )
     c.sh(
-        """certify kvs-6
-        ssh kvs-6 kvsd token new --role viewer --file /etc/kvs/tokens | put kvs-4 token
+        """kvsctl setup bundle shop kvs-6 | ssh kvs-6 tar -xC /etc/kvs server.key server.pem
+        ssh kvs-6 kvsd token new --role viewer --file /etc/kvs/tokens |
+            ssh kvs-4 'cat >/etc/kvs/token'
         ssh kvs-6 systemctl enable --now kvs@config"""
     )
-    c.patiently(lambda: c.sh("curl -sSf --cacert ca.pem https://kvs-6:8071/readyz"))
+    c.patiently(
+        lambda: c.sh("curl -sSf --cacert $KVS_CA_FILE https://kvs-6:8071/readyz")
+    )
     client = {"url": "https://kvs-6:8071", "application": "kvs", "timeout": "100s"}
     client |= {"token_file": "/etc/kvs/token", "ca_file": "/etc/kvs/ca.pem"}
     server.configure("served", {"config_server": client})

@@ -17,7 +17,7 @@ import seaweed  # noqa: E402
 
 # Prints the number of each write that was acknowledged.
 PROGRAM = """for n in $(seq 100000); do
-    curl -sf -m 5 -o /dev/null --cacert reader/ca.pem -X PUT -d 1 \\
+    curl -sf -m 5 -o /dev/null --cacert reader/shop/ca.pem -X PUT -d 1 \\
         --oauth2-bearer "$(cat reader/shop.token)" \\
         https://kvs-lb:9200/v1/tables/logins/items/$n && echo $n
     sleep 0.3

@@ -8,8 +8,7 @@ from typing import Any
 
 import grown
 import later
-import redis_wire
-from released import Server, same
+from released import LISTEN, PATIENT, Client, Server, same
 
 Json = dict[str, Any]
 FILES = ["encrypted", "encrypted-archive", "keys"]
@@ -24,8 +23,8 @@ def server_of(source: str, build: str, folder: str) -> Server:
         build,
         "standalone",
         folder + "/encrypted",
-        redis_wire.LISTEN,
-        redis_wire.PATIENT,
+        LISTEN,
+        PATIENT,
         f"node.encryption.key_file={folder}/keys",
         "plugins.persistence.wal={segment_size: 1MiB, keep_time: 3650d}",
         f"plugins.service.backup={{to: {folder}/encrypted-archive, {periods}}}",
@@ -33,7 +32,7 @@ def server_of(source: str, build: str, folder: str) -> Server:
 
 
 def shown(server: Server) -> Json:
-    client = redis_wire.Client(server)
+    client = Client(server)
     fields = ("FIELDS", 2, "m0", "m1")
     return {
         "redis": later.shown_redis(client),
@@ -53,9 +52,9 @@ def record(source: str, build: str, folder: str) -> Json:
     keys.write_text(f"{secrets.token_hex(32)}\n{keys.read_text()}")
     with server_of(source, build, folder) as server:
         for key in HASHES:
-            redis_wire.Client(server)("HEXPIREAT", key, 3900000000, "FIELDS", 1, "m1")
+            Client(server)("HEXPIREAT", key, 3900000000, "FIELDS", 1, "m1")
         grown.fill(server, 2)
-        grown.kvsctl(build, server, "tables", "rename", "orders", "renamed")
+        server.kvsctl("tables", "rename", "orders", "renamed")
         grown.fill(server, 3)
         kept = shown(server)
         server.stop(signal.SIGKILL)
@@ -67,5 +66,5 @@ def look(source: str, build: str, folder: str, kept: Json) -> None:
     with server_of(source, build, folder) as server:
         same(shown(server), kept, "opened")
         for table in TABLES:
-            grown.kvsctl(build, server, *restore, f"{table}=again-{table}")
+            server.kvsctl(*restore, f"{table}=again-{table}")
             same(later.values(server, "again-" + table), kept["tables"][table], table)

@@ -8,7 +8,7 @@ import subprocess
 import sys
 import tempfile
 
-from released import Server, fail, free_port
+from released import Server, fail, free_port, until
 
 SOURCE, BUILD = sys.argv[1:3]
 
@@ -94,7 +94,7 @@ def only_its_address_has_its_forms(folder: str) -> None:
         same(server.want(200, "GET", "/v1/cluster")[1]["reasons"][0]["code"], "no_nodes")
         same(server.want(404, "GET", "/v1/nothing")[1]["code"], "resource_not_found")
         same(options_of(server, "raft")["members"][0], [member])
-        server.until(lambda: server.want(200, "GET", "/v1/metadata")[1]["members"], "the map has the server")
+        until("the map has the server", lambda: server.want(200, "GET", "/v1/metadata")[1]["members"])
         same(server.want(200, "GET", "/v1/metadata")[1]["members"][0]["endpoints"][0], f"http://127.0.0.1:{plain}")
 
 

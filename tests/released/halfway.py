@@ -11,9 +11,8 @@ import tempfile
 from pathlib import Path
 
 import programs
-import redis_wire
 from compare import is_intended
-from released import Server, cases, differences, fail, free_port, same
+from released import LISTEN, PATIENT, Server, cases, differences, fail, free_port, same, until
 
 Tree = tuple[str, str]  # source and build
 SERVERS = ["metadata", "storage-1", "storage-2"]
@@ -37,12 +36,12 @@ def replay(new: Tree, release: str, behind: dict[str, Tree | None]) -> None:
                 sets += [f"plugins.consensus.raft.listen={raft}", f"plugins.consensus.raft.members=[metadata-1@{raft}]"]
             else:
                 sets += ["node.id=" + name, "node.threads=1", f"plugins.service.storage.metadata=[127.0.0.1:{servers['metadata'].port}]",
-                         "plugins.persistence.wal={sync: os, segment_size: 1MiB}", redis_wire.LISTEN, redis_wire.PATIENT]
+                         "plugins.persistence.wal={sync: os, segment_size: 1MiB}", LISTEN, PATIENT]
             if tree := behind.get(name, new):
                 servers[name] = stack.enter_context(Server(*tree, name.split("-")[0], f"{folder}/{name}", *sets, token=root))
         asked, metadata = servers["storage-1"], servers["metadata"]
-        Server.until(lambda: {n["id"] for n in metadata.want(200, "GET", "/v1/nodes")[1]["nodes"] if n["state"] == "active"} == set(servers) - {"metadata"},
-                     "the servers that run are active")
+        until("the servers that run are active",
+              lambda: {n["id"] for n in metadata.want(200, "GET", "/v1/nodes")[1]["nodes"] if n["state"] == "active"} == set(servers) - {"metadata"})
         metadata.want(200, "PATCH", "/v1/configuration", {"session_timeout": "1m", "lease": "9s"})  # for a busy machine
         programs.create_tables(asked, metadata, 0, 1, 2, "channels")
         now = programs.changes(asked) | programs.with_tokens(asked, metadata)

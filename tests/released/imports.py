@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What `kvsctl import` stores of each file in imports.json, and whether it succeeds."""
 import os
-import subprocess
 import time
 from typing import Any
 
@@ -35,9 +34,8 @@ def observe(source: str, build: str, folder: str) -> Json | None:
             table = f"t{number}"
             server.want(201, "POST", "/v1/tables",
                         {"name": table, "partitions": 1, "indexes": [index_of(i) for i in case.get("indexes", [])]})
-            done = subprocess.run(
-                [build + "/bin/kvsctl", "import", table, "--endpoint", server.url, *case.get("flags", "").split()],
-                input=case["input"].encode(case.get("encoding", "utf-8")), capture_output=True, check=False)
+            done = server.kvsctl("import", table, *case.get("flags", "").split(), status=None,
+                                 input=case["input"].encode(case.get("encoding", "utf-8")))
             items = server.all(f"/v1/tables/{table}/items")
             if done.returncode == 0 or items:  # what it has refused entirely may work later
                 results[name] = {"succeeds": done.returncode == 0, "count": len(items),

@@ -14,7 +14,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from released import ITEMS, Server, path_of, same, shown
+from released import ITEMS, Server, path_of, same, shown, until
 
 FILES = ["joined-1", "joined-2", "joined-3"]
 ALONE = ["unshare", "--map-root-user", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "-"]
@@ -43,13 +43,13 @@ def record(source: str, build: str, folder: str) -> dict[str, Any]:
         first.want(201, "PUT", path_of("users", i), f"value {i}")
     for server in others:
         server.start().wait()
-    first.until(lambda: voters(first) == 3 and is_healthy(first), "three servers vote")
+    until("three servers vote", lambda: voters(first) == 3 and is_healthy(first))
     first.ask("PATCH", "/v1/tables/users", {"replication_factor": 3})
-    first.until(lambda: is_healthy(first), "the table has three replicas")
+    until("the table has three replicas", lambda: is_healthy(first))
     first.want(204, "PUT", path_of("users", 0), "replaced")
     view = shown(first, ["users"])
     for server in (*others, first):
-        server.__exit__()
+        server.kill()
     return view
 
 
@@ -60,14 +60,14 @@ def look(source: str, build: str, folder: str, then: dict[str, Any]) -> None:
         server.start()
     for server in (first, second, third):
         server.wait()
-    second.until(lambda: is_healthy(second), "the cluster is healthy")
-    second.until(lambda: second.ask("GET", "/v1/cluster")[2].get("feature_level_held_by") == [], "the feature level rises")
+    until("the cluster is healthy", lambda: is_healthy(second))
+    until("the feature level rises", lambda: second.ask("GET", "/v1/cluster")[2].get("feature_level_held_by") == [])
     same(voters(second), 3, "voters")
     first.stop()
     second.until_led("users")
     same(shown(second, then), then, "the data of the joined servers")
     for server in (second, third):
-        server.__exit__()
+        server.kill()
 
 
 def main() -> None:

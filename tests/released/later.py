@@ -8,8 +8,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-import redis_wire
-from released import Server, same
+from released import LISTEN, PATIENT, Client, Server, same, until
 
 Json = dict[str, Any]
 FILES = ["later", "archive", "tokens", "secret"]
@@ -20,12 +19,12 @@ ITEMS = "/v1/tables/orders/items"
 
 
 def server_of(source: str, build: str, folder: str, token: str) -> Server:
-    return Server(source, build, "standalone", folder + "/later", redis_wire.LISTEN, redis_wire.PATIENT, "plugins.persistence.wal={segment_size: 1MiB, keep_time: 3650d}",
+    return Server(source, build, "standalone", folder + "/later", LISTEN, PATIENT, "plugins.persistence.wal={segment_size: 1MiB, keep_time: 3650d}",
                   f"node.access.tokens_file={folder}/tokens", f"node.access.cluster_secret_file={folder}/secret",
                   f"plugins.service.backup={{to: {folder}/archive, changes_every: 50ms, every: 3650d, keep: 3650d}}", token=token)
 
 
-def fill_redis(client: redis_wire.Client, mark: str) -> None:
+def fill_redis(client: Client, mark: str) -> None:
     """Each type packed and spread, under each kind of key."""
     for key in ("plain", "", "\xff\x00", "k" * 1100):
         client("SET", key and key + mark, "\x00\xff text")
@@ -44,7 +43,7 @@ def fill_redis(client: redis_wire.Client, mark: str) -> None:
     client("SCRIPT", "LOAD", SCRIPT)
 
 
-def shown_redis(client: redis_wire.Client) -> Json:
+def shown_redis(client: Client) -> Json:
     """Keys and contents as digests, to keep the file small."""
     shown = {"script": client("EVALSHA", hashlib.sha1(SCRIPT.encode()).hexdigest(), 1, "many1hash", "m7")}
     for key in (name[1:] for name in client("KEYS", "*")[1:]):
@@ -63,7 +62,7 @@ def values(server: Server, table: str) -> Json:
 def shown(server: Server, kept: Json) -> Json:
     cache = server.want(200, "GET", "/v1/tables/cache")[1]
     changes = server.want(200, "GET", "/v1/tables/orders/changes?after=" + kept["changes"])[1]["changes"]
-    return {"redis": shown_redis(redis_wire.Client(server, server.token)),
+    return {"redis": shown_redis(Client(server, server.token)),
             "cache": [cache["when_full"], cache["max_items"], values(server, "cache")],
             "tokens": [{k: t.get(k) for k in ("name", "role", "tables", "rate")} for t in server.want(200, "GET", "/v1/tokens")[1]["tokens"]],
             "token works": server.ask("GET", ITEMS + "/o01", headers={"Authorization": "Bearer " + kept["shop"]})[0],
@@ -72,16 +71,15 @@ def shown(server: Server, kept: Json) -> Json:
             "tables": {table: values(server, table) for table in ("orders", "redis-0")}}
 
 
-def restored(build: str, folder: str, server: Server, table: str, name: str, *more: str) -> Json:
+def restored(folder: str, server: Server, table: str, name: str, *more: str) -> Json:
     with open(folder + "/token", "w", encoding="ascii") as file:
         file.write(server.token)
-    subprocess.run([build + "/bin/kvsctl", "restore", folder + "/archive", f"{table}={name}", "--endpoint", server.url,
-                    "--token-file", folder + "/token", *more], check=True, stdout=subprocess.DEVNULL)
+    server.kvsctl("restore", folder + "/archive", f"{table}={name}", "--token-file", folder + "/token", *more)
     return values(server, name)
 
 
 def fill(server: Server, round_: int) -> None:
-    fill_redis(redis_wire.Client(server, server.token), str(round_))
+    fill_redis(Client(server, server.token), str(round_))
     for i in range(30):
         server.ask("PUT", f"{ITEMS}/o{i:02d}", {"n": i, "round": round_})
         server.want(201, "PUT", f"/v1/tables/cache/items/c{round_}-{i}", "cached")
@@ -110,7 +108,7 @@ def record(source: str, build: str, folder: str) -> Json:
     return kept
 
 
-def extend(client: redis_wire.Client) -> None:
+def extend(client: Client) -> None:
     """Old members and new ones, which get blocks, are one list or stream."""
     old, new = client("LRANGE", "many1list", 0, -1)[1:], [f"${i}" for i in range(150)]
     for push in ("LPUSH", "RPUSH"):
@@ -136,15 +134,15 @@ def look(source: str, build: str, folder: str, kept: Json) -> None:
     level = int(Path(folder, "later/format").read_text(encoding="ascii").split()[1])
     with server_of(source, build, folder, kept["root"]) as server:
         same(shown(server, kept), kept["shown"], "opened")
-        server.until(lambda: server.want(200, "GET", "/v1/cluster")[1]["feature_level"] >= 5, "the level rises")
+        until("the level rises", lambda: server.want(200, "GET", "/v1/cluster")[1]["feature_level"] >= 5)
         for table in ("orders", "redis-0"):
-            same(restored(build, folder, server, table, "again-" + table), kept["shown"]["tables"][table], "restored " + table)
+            same(restored(folder, server, table, "again-" + table), kept["shown"]["tables"][table], "restored " + table)
         packing = server.want(200, "GET", "/v1/tables/again-redis-0")[1].get("packing", "blocks")
-        same(packing, "blocks" if level >= 4 else "none", "the packing of the restored table")
-        same(restored(build, folder, server, "orders", "earlier", "--at", kept["moment"]), kept["then"], "restored at a moment")
-        server.until(lambda: server.ask("PATCH", "/v1/tables/redis-0", {"packing": "blocks"})[0] == 200, "the table may get blocks")
+        same(packing, "leaves" if level >= 8 else "blocks" if level >= 4 else "none", "the packing of the restored table")
+        same(restored(folder, server, "orders", "earlier", "--at", kept["moment"]), kept["then"], "restored at a moment")
+        until("the table may get blocks", lambda: server.ask("PATCH", "/v1/tables/redis-0", {"packing": "blocks"})[0] == 200)
         separate(server, level == 4)
-        extend(redis_wire.Client(server, server.token))
+        extend(Client(server, server.token))
         for i in range(30):
             server.want(201, "PUT", f"/v1/tables/cache/items/new{i}", "cached")
-        server.until(lambda: values(server, "cache")["count"] <= 20, "the cache evicts")
+        until("the cache evicts", lambda: values(server, "cache")["count"] <= 20)

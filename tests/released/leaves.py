@@ -3,8 +3,7 @@
 import subprocess
 from typing import Any
 
-from redis_wire import LISTEN, PATIENT, Client
-from released import Server, same
+from released import LISTEN, PATIENT, Client, Server, same, until
 
 RELEASE = "b2af58f5"
 READS = ("HGETALL h", "SMEMBERS s", "ZRANGE z 0 -1", "ZRANGE few 0 -1")
@@ -40,9 +39,9 @@ def meet(new: Tree, old: Tree, folder: str) -> None:
         server.stop()
 
     with start(new, "upgraded") as server:
-        Server.until(
-            lambda: server.want(200, "GET", "/v1/cluster")[1]["feature_level"] > 7,
+        until(
             "the level rises",
+            lambda: server.want(200, "GET", "/v1/cluster")[1]["feature_level"] > 7,
         )
         server.want(204, "PUT", "/v1/tables/redis-1/procedures/redis")
         same([packing(server, 0), packing(server, 1)], ["blocks"] * 2, "an upgrade")

@@ -13,28 +13,16 @@ from pathlib import Path
 import halfway
 import later
 import leaves
-import redis_wire
 import replies
-from released import WAIT_S, Server, cases, fail, free_port, same
+from released import LISTEN, PATIENT, WAIT_S, Client, Server, cases, free_port, same, until
+
+from harness.versions import release
 
 Tree = tuple[str, str]  # source and build
 NEW: Tree = (os.path.abspath(sys.argv[1]), os.path.abspath(sys.argv[2]))
 SMALL = ("node.threads=1", "plugins.persistence.wal.segment_size=1MiB")
 VOTERS = ["metadata-1", "metadata-2", "metadata-3"]
 STORAGE = ["storage-1", "storage-2", "storage-3"]
-
-
-def tree_of(commit: str) -> Tree:
-    source = os.environ.get("KVS_RELEASED", NEW[1] + "/released") + "/kvs-" + commit
-    if not os.path.exists(source + "/build/lib/kvs/plugins/service-storage.so"):
-        os.makedirs(source, exist_ok=True)
-        script = ('git -C "$0" archive "$1" | tar -x && cmake -S . -B build -G Ninja -DCMAKE_BUILD_TYPE=Release && '
-                  "ninja -C build sdk/all core/all plugins/all")
-        done = subprocess.run(["bash", "-o", "pipefail", "-c", script, NEW[0], commit], cwd=source, capture_output=True, text=True, check=False)
-        if done.returncode != 0:
-            print(f"skipped: {commit} cannot be built here: {done.stderr[-500:]}")
-            sys.exit(77)
-    return source, source + "/build"
 
 
 def contents(folder: str) -> dict[str, bytes]:
@@ -86,7 +74,7 @@ class Cluster:
                     f"plugins.consensus.raft.join={str(name not in VOTERS).lower()}"]
         else:
             sets = [*SMALL, "plugins.service.storage.metadata=[" + ", ".join(f"127.0.0.1:{self.ports[v]}" for v in VOTERS) + "]"]
-            sets += [redis_wire.LISTEN, redis_wire.PATIENT] if has_redis(tree) else []
+            sets += [LISTEN, PATIENT] if has_redis(tree) else []
         self.servers[name] = Server(*tree, name.split("-")[0], f"{self.folder}/{name}", "node.id=" + name, *sets, port=self.ports[name])
         return self.servers[name].start()
 
@@ -96,11 +84,11 @@ class Cluster:
     def until_healthy(self) -> None:
         for server in self.servers.values():
             server.wait()
-        Server.until(lambda: self.get("/v1/cluster").get("status") == "healthy" and self.get("/v1/cluster")["nodes"]["active"] == 3,
-                     "the cluster is healthy")
+        until("the cluster is healthy",
+              lambda: self.get("/v1/cluster").get("status") == "healthy" and self.get("/v1/cluster")["nodes"]["active"] == 3)
 
     def until_said(self, names: list[str], text: str) -> None:
-        Server.until(lambda: any(text in self.servers[name].said() for name in names), f"{names} say '{text}'")
+        until(f"{names} say '{text}'", lambda: any(text in self.servers[name].log() for name in names))
 
 
 def has_redis(tree: Tree) -> bool:
@@ -110,22 +98,22 @@ def has_redis(tree: Tree) -> bool:
 def use(cluster: Cluster, step: int, with_redis: bool) -> None:
     """Writes through one storage server, and reads through all."""
     writer = cluster.servers[STORAGE[step % 3]]
-    Server.until(lambda: writer.ask("PUT", f"/v1/tables/t/items/k{step}", str(step))[0] < 300, "a write")
+    until("a write", lambda: writer.ask("PUT", f"/v1/tables/t/items/k{step}", str(step))[0] < 300)
     for name in STORAGE:
         cluster.servers[name].until_led("t")
         same(len(cluster.servers[name].all("/v1/tables/t/items")), step + 1, "the items at " + name)
     if with_redis:
-        later.fill_redis(redis_wire.Client(writer), str(step + 1))
-        views = [later.shown_redis(redis_wire.Client(cluster.servers[name])) for name in STORAGE]
+        later.fill_redis(Client(writer), str(step + 1))
+        views = [later.shown_redis(Client(cluster.servers[name])) for name in STORAGE]
         same(views, [views[0]] * 3, "the data of Redis")
         same([views[0]["script"], views[0]["count"]], ["$m7!", f":{1 + 24 * (step + 1)}"], "its keys")
-        for client in (redis_wire.Client(cluster.servers[name]) for name in STORAGE):
+        for client in (Client(cluster.servers[name]) for name in STORAGE):
             same([client("FUNCTION", "LIST"), "db0:keys=" in client("INFO")], [["*"], True], "what a server says about itself")
 
 
 def replay(server: Server) -> dict[str, object]:
     """The replies to the commands for each type of data, in a database of their own."""
-    client, found = redis_wire.Client(server), {}
+    client, found = Client(server), {}
     client("SELECT", 5)
     for family in ("string", "hash", "set", "list", "zset", "stream"):
         client("FLUSHDB")
@@ -135,14 +123,14 @@ def replay(server: Server) -> dict[str, object]:
 
 def new_encodings(cluster: Cluster) -> list[object]:
     """The replies to commands that need feature level 4, and whether the first has left its stream behind."""
-    client = redis_wire.Client(cluster.servers["storage-1"])
+    client = Client(cluster.servers["storage-1"])
     return [client("XGROUP", "CREATE", "events", "g", 0, "MKSTREAM"), client("DEL", "events"),
             client("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function() end)")]
 
 
 def makes_blocks(cluster: Cluster) -> bool:
     """Whether a long list gets blocks, which 0.3 cannot read. Several databases have several leaders."""
-    client, are_small = redis_wire.Client(cluster.servers["storage-1"]), set()
+    client, are_small = Client(cluster.servers["storage-1"]), set()
     for number in range(1, 4):
         client("SELECT", number)
         client("RPUSH", "long", *range(200))
@@ -158,15 +146,15 @@ def old_server_takes_over(cluster: Cluster, old_name: str) -> None:
     def leader(number: int) -> str | None:
         return cluster.get(f"/v1/tables/redis-{number}/partitions")["partitions"][0].get("leader")
 
-    def client(name: str) -> redis_wire.Client:
+    def client(name: str) -> Client:
         cluster.servers[name].until_led(f"redis-{database}")
-        connected = redis_wire.Client(cluster.servers[name])
+        connected = Client(cluster.servers[name])
         connected("SELECT", database)
         return connected
 
     for database in range(6, 16):
         metadata.want(201, "POST", "/v1/tables", {"name": f"redis-{database}", "partitions": 1, "replication_factor": 3, "min_in_sync_replicas": 1})
-        Server.until(lambda: leader(database), "the database has a leader")
+        until("the database has a leader", lambda: leader(database))
         if leader(database) != old_name:
             break
     later.fill_redis(client(new_names[0]), "1")
@@ -175,7 +163,7 @@ def old_server_takes_over(cluster: Cluster, old_name: str) -> None:
     cluster.until_healthy()
     for name in new_names:
         cluster.servers[name].stop()
-        Server.until(lambda: leader(database) not in (None, name), f"another server than {name} leads")
+        until(f"another server than {name} leads", lambda: leader(database) not in (None, name))
     old = client(old_name)
     same(later.shown_redis(old), written, "what the old server reads")
     same([old("HSET", "many1hash", "new", 1), old("ZREM", "many1zset", "m5"), old("LPOP", "many1list"), old("RENAME", "many1set", "moved")],
@@ -185,7 +173,7 @@ def old_server_takes_over(cluster: Cluster, old_name: str) -> None:
         cluster.start(NEW, name)
     cluster.until_healthy()
     cluster.servers[old_name].stop()
-    Server.until(lambda: leader(database) in new_names, "this version leads again")
+    until("this version leads again", lambda: leader(database) in new_names)
     same(later.shown_redis(client(new_names[0])), changed, "what this version reads")
 
 
@@ -201,9 +189,9 @@ def upgrade(cluster: Cluster, old: Tree) -> int:
     replied = replay(cluster.servers["storage-1"]) if has_redis(old) else {}
     for step, name in enumerate(order, 1):
         if name == order[-1]:
-            Server.until(lambda: cluster.get("/v1/cluster").get("feature_level_held_by") == [name], "only the last holds the level back")
+            until("only the last holds the level back", lambda: cluster.get("/v1/cluster").get("feature_level_held_by") == [name])
             same(cluster.get("/v1/cluster")["feature_level"], level, "the level")
-            Server.until(lambda: len({n.get("version") for n in cluster.get("/v1/nodes")["nodes"]} - {None}) == 2, "two versions show")
+            until("two versions show", lambda: len({n.get("version") for n in cluster.get("/v1/nodes")["nodes"]} - {None}) == 2)
             if has_redis(old) and level < 4:
                 same(new_encodings(cluster), ["-ERR", ":0", "-ERR"], "below level 4")
                 same(makes_blocks(cluster), False, "blocks below level 4")
@@ -216,12 +204,12 @@ def upgrade(cluster: Cluster, old: Tree) -> int:
         use(cluster, step, has_redis(old))
         for asked in STORAGE if replied else []:
             same(replay(cluster.servers[asked]), replied, f"the replies of {asked} after the upgrade of {name}")
-    Server.until(lambda: cluster.get("/v1/cluster").get("feature_level", 0) > level, "the level rises")
+    until("the level rises", lambda: cluster.get("/v1/cluster").get("feature_level", 0) > level)
     if has_redis(old):
-        Server.until(lambda: new_encodings(cluster)[:2] == ["+OK", ":1"], "level 4 is used")
+        until("level 4 is used", lambda: new_encodings(cluster)[:2] == ["+OK", ":1"])
         same(makes_blocks(cluster), level >= 4, "blocks in the existing tables")
         cluster.servers["metadata-1"].want(200, "PATCH", "/v1/tables/redis-1", {"packing": "blocks"})
-        Server.until(lambda: makes_blocks(cluster), "lists get blocks")
+        until("lists get blocks", lambda: makes_blocks(cluster))
     return cluster.get("/v1/cluster")["feature_level"]
 
 
@@ -229,7 +217,7 @@ def coming_late(cluster: Cluster, old: Tree, level: int) -> None:
     """New servers from an old image, and known ones from a copy of their machine."""
     cluster.start(old, "metadata-4")
     body = {"id": "metadata-4", "address": cluster.raft["metadata-4"]}
-    Server.until(lambda: cluster.servers["metadata-1"].ask("POST", "/v1/quorum/members", body)[2].get("code") == "server_too_old", "a refusal")
+    until("a refusal", lambda: cluster.servers["metadata-1"].ask("POST", "/v1/quorum/members", body)[2].get("code") == "server_too_old")
     for name in ("metadata-3", "storage-3"):
         cluster.servers[name].stop()
         shutil.rmtree(f"{cluster.folder}/{name}")
@@ -238,17 +226,17 @@ def coming_late(cluster: Cluster, old: Tree, level: int) -> None:
         cluster.start(old, name)
     for name in ("metadata-3", "metadata-4", "storage-3", "storage-4"):
         cluster.until_said([name], "is too old for")
-        if "this server is too old" not in cluster.servers[name].said():  # since 0.4.0, it does not even register
+        if "this server is too old" not in cluster.servers[name].log():  # since 0.4.0, it does not even register
             cluster.until_said(VOTERS[:2], f"'{name}' is too old" if name in cluster.raft else f"server_too_old node={name}")
     same(cluster.get("/v1/cluster")["feature_level"], level, "the level")
-    Server.until(lambda: [n["state"] for n in cluster.get("/v1/nodes")["nodes"]] == ["active", "active", "fenced"], "only storage-3 is fenced")
+    until("only storage-3 is fenced", lambda: [n["state"] for n in cluster.get("/v1/nodes")["nodes"]] == ["active", "active", "fenced"])
     cluster.servers["storage-1"].until_led("t")
     same(len(cluster.servers["storage-1"].all("/v1/tables/t/items")), 7, "the items")
 
 
 def main() -> None:
     for commit in sys.argv[3:] or sorted(os.listdir(NEW[0] + "/tests/data/released")):
-        old = tree_of(commit)
+        old = release(commit)
         with tempfile.TemporaryDirectory() as folder:
             going_back(old, folder)
             plugins(old, folder)
@@ -262,11 +250,13 @@ def main() -> None:
                 cluster = Cluster(folder)
                 try:
                     coming_late(cluster, old, upgrade(cluster, old))
-                except SystemExit:
-                    fail("\n".join(f"{name}: {server.said()[-1500:]}" for name, server in cluster.servers.items()))
+                except (SystemExit, AssertionError):
+                    for name, server in cluster.servers.items():
+                        print(f"{name}: {server.log()[-1500:]}", file=sys.stderr)
+                    raise
                 finally:
                     for server in cluster.servers.values():
-                        server.__exit__()
+                        server.kill()
         print(f"{commit}: meets this version safely", flush=True)
 
 

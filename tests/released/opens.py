@@ -5,11 +5,11 @@
     opens.py SOURCE_DIR BUILD_DIR"""
 import json
 import os
-import subprocess
 import sys
 import tarfile
 import tempfile
 
+import documents
 import encrypted
 import grown
 import later
@@ -57,13 +57,10 @@ def values(items):
 def backup(source, build, folder, then):
     """Restores the release's backup and imports its export: both must have the same values."""
     with Server(source, build, "standalone", folder + "/fresh") as server:
-        where = ["--endpoint", f"http://127.0.0.1:{server.port}"]
-        subprocess.run([build + "/bin/kvsctl", "restore", folder + "/backup", "users", *where],
-                       check=True, stdout=subprocess.DEVNULL)
+        server.kvsctl("restore", folder + "/backup", "users")
         server.want(201, "POST", "/v1/tables", {"name": "imported"})
         with open(folder + "/users.ndjson", "rb") as file:
-            subprocess.run([build + "/bin/kvsctl", "import", "imported", *where], check=True,
-                           stdin=file, stdout=subprocess.DEVNULL)
+            server.kvsctl("import", "imported", stdin=file)
         for table in ("users", "imported"):
             same(values(server.all(f"/v1/tables/{table}/items")), values(then["users"]["items"]), table)
 
@@ -75,7 +72,7 @@ def main():
         with open(f"{released}/{release}/shows.json", encoding="utf-8") as file:
             then = json.load(file)
         for name, look in (("data", standalone), ("cluster", cluster), ("backup", backup), ("later", later.look), ("grown", grown.look),
-                           ("encrypted", encrypted.look)):
+                           ("encrypted", encrypted.look), ("documents", documents.look)):
             packed = f"{released}/{release}/{name}.tar.xz"
             if not os.path.exists(packed):
                 continue

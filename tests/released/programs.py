@@ -8,9 +8,8 @@ from pathlib import Path
 from typing import Any
 
 import later
-import redis_wire
 import replies
-from released import Server, cases
+from released import Client, Server, cases, until
 
 Json = dict[str, Any]
 ON_RECORDED_DATA = True
@@ -44,7 +43,7 @@ def kind_of(change: Json) -> str:
 
 def changes(server: Server) -> Json:
     """How many changes of each kind a follower gets for each command."""
-    path, client = "/v1/tables/redis-0/changes", redis_wire.Client(server, server.token)
+    path, client = "/v1/tables/redis-0/changes", Client(server, server.token)
     cursor = server.want(200, "GET", path)[1]["next"]
     found: dict[str, collections.Counter[str]] = collections.defaultdict(collections.Counter)
     for size in (3, 300):
@@ -61,9 +60,9 @@ def with_tokens(server: Server, metadata: Server) -> Json:
     found = {}
     for number, (role, tables, database) in enumerate(TOKENS):
         token = metadata.want(201, "POST", "/v1/tokens", {"name": f"team-{number}", "role": role, "tables": tables})[1]["token"]
-        server.until(lambda: redis_wire.Client(server)("AUTH", token) == "+OK", "the token is known")
+        until("the token is known", lambda: Client(server)("AUTH", token) == "+OK")
         for family, commands in (cases("replies") | {"beyond": BEYOND}).items():
-            owner, client = redis_wire.Client(server, server.token), redis_wire.Client(server, token)
+            owner, client = Client(server, server.token), Client(server, token)
             owner("SELECT", database)
             owner("FLUSHDB")
             client("SELECT", database)

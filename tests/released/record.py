@@ -6,7 +6,7 @@
 
 The data directories contain deletes and touches after the last snapshot, several restarts, explicit numbers,
 responses under idempotency keys, unusual table definitions, and metadata in a snapshot and a log. If the release
-supports them, there is also a cluster, a backup, an export, and what later.py, joined.py, grown.py and encrypted.py store."""
+supports them, there is also a cluster, a backup, an export, and what later.py, joined.py, grown.py, encrypted.py and documents.py store."""
 import importlib
 import json
 import os
@@ -17,6 +17,7 @@ import tarfile
 import tempfile
 import time
 
+import documents
 import encrypted
 import grown
 import joined
@@ -108,12 +109,10 @@ def cluster(source, folder):
 
 def backup(source, folder):
     """A backup and an export of the standalone server, made with the release's kvsctl."""
-    kvsctl = source + "/build/bin/kvsctl"
     with Server(source, source + "/build", "standalone", folder + "/data", *SMALL) as server:
-        where = ["--endpoint", f"http://127.0.0.1:{server.port}"]
-        subprocess.run([kvsctl, "backup", folder + "/backup", *where], check=True)
+        server.kvsctl("backup", folder + "/backup")
         with open(folder + "/users.ndjson", "wb") as file:
-            subprocess.run([kvsctl, "export", "users", *where], check=True, stdout=file)
+            server.kvsctl("export", "users", stdout=file)
         server.stop()
 
 
@@ -143,6 +142,9 @@ def data(source, folder, out):
     if os.path.exists(source + "/sdk/include/kvs/encryption.h"):
         view["encrypted"] = encrypted.record(source, source + "/build", folder)
         pack(folder, encrypted.FILES, out + "/encrypted.tar.xz")
+    if os.path.exists(source + "/plugins/command/json"):
+        view["documents"] = documents.record(source, source + "/build", folder)
+        pack(folder, documents.FILES, out + "/documents.tar.xz")
     with open(out + "/shows.json", "w", encoding="utf-8") as file:
         json.dump(view, file, separators=(",", ":"), sort_keys=True)
 

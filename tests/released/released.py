@@ -5,15 +5,19 @@ import http.client
 import json
 import os
 import signal
-import subprocess
 import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+import resp
+from harness import Process, poll, until
 from ports import reserve as free_port
 
 WAIT_S = 60
 ITEMS = 60  # in each table of a recorded data directory
+LISTEN = "plugins.transport.resp.listen=127.0.0.1:0"
+# A busy machine must not stop a command.
+PATIENT = "plugins.procedure.redis={commands: {timeout: 1m}, scripts: {timeout: 1m}}"
 
 
 def fail(text):
@@ -27,44 +31,32 @@ def cases(name):
         return json.load(file)
 
 
-class Server:
-    """A server process with its data directory."""
+class Server(Process):
+    """With a port and a data directory that the test chooses. Its responses have a form that JSON can store."""
 
     def __init__(self, source, build, conf, data, *sets, port=None, token=None):
         """In `sets`, {port} stands for that of HTTP."""
-        self.port, self.data, self.log, self.token = port or free_port(), data, data + ".log", token
+        super().__init__((source, build), conf, data, data + ".log")
+        self.port, self.token = port or free_port(), token
         self.url = f"http://127.0.0.1:{self.port}"
-        self.command = [build + "/bin/kvsd", "-c", f"{source}/etc/{conf}.yaml"]
-        for value in ("node.data_dir=" + data,
-                      f"plugins.transport.rest.listen=127.0.0.1:{self.port}", *sets):
-            self.command += ["--set", value.replace("{port}", str(self.port))]
-        self.process = None
+        self.sets = [value.replace("{port}", str(self.port)) for value in ("plugins.transport.rest.listen=127.0.0.1:{port}", *sets)]
 
     def start(self):
-        with open(self.log, "ab") as log:
-            self.process = subprocess.Popen(self.command, stdout=log, stderr=log)
-        atexit.register(self.__exit__)
+        self.launch(self.sets)
+        atexit.register(self.kill)
         return self
 
-    def said(self):
-        with open(self.log, encoding="utf-8", errors="replace") as log:
-            return log.read()
-
     def endpoints(self):
-        self.until(lambda: os.path.exists(self.data + "/endpoints.json"), "it names its addresses")
-        with open(self.data + "/endpoints.json", encoding="utf-8") as file:
-            return json.load(file)["endpoints"]
+        until("it names its addresses", lambda: os.path.exists(self.data + "/endpoints.json"))
+        return super().endpoints()
 
     def __enter__(self):
         return self.start().wait()
 
     def wait(self):
-        end = time.monotonic() + WAIT_S
-        while not self.ready():
-            if self.process.poll() is not None or time.monotonic() > end:
-                self.process.kill()
-                fail("kvsd does not start:\n" + self.said()[-3000:])
-            time.sleep(0.05)
+        if not poll(lambda: not self.runs() or self.ready(), WAIT_S, 0.05) or not self.runs():
+            self.kill()
+            fail("kvsd does not start:\n" + self.log()[-3000:])
         return self
 
     def ready(self):
@@ -73,17 +65,9 @@ class Server:
         except OSError:
             return False
 
-    @staticmethod
-    def until(condition, what):
-        end = time.monotonic() + WAIT_S
-        while not condition():
-            if time.monotonic() > end:
-                fail("timeout: " + what)
-            time.sleep(0.05)
-
     def until_led(self, table):
-        self.until(lambda: self.ask("GET", f"/v1/tables/{table}/items")[0] == 200,
-                   f"all partitions of '{table}' have a leader")
+        until(f"all partitions of '{table}' have a leader",
+              lambda: self.ask("GET", f"/v1/tables/{table}/items")[0] == 200)
 
     def snapshot(self):
         method = "POST"
@@ -92,14 +76,12 @@ class Server:
             time.sleep(0.05)
 
     def stop(self, how=signal.SIGTERM):
-        if self.process.poll() is None:
-            self.process.send_signal(how)
+        if self.runs():
+            self.signal(how)
         return self.process.wait(WAIT_S)
 
     def __exit__(self, *_):
-        if self.process.poll() is None:
-            self.process.kill()
-            self.process.wait()
+        self.kill()
 
     def ask(self, method, path, body=None, headers=None):
         """Returns status, headers and body, which is parsed if it is JSON."""
@@ -137,6 +119,30 @@ class Server:
             items += page["items"]
             cursor = "&cursor=" + page["next"] if page.get("next") else None
         return items
+
+
+class Client(resp.Client):
+    """Its replies keep their kinds, in a form that JSON can store."""
+
+    def __init__(self, server, password=None):
+        super().__init__(("127.0.0.1", server.port_of("resp")), WAIT_S, None)
+        if password is not None:
+            self("AUTH", password)
+
+    def send(self, *words):
+        super().send(*(str(word).encode("latin-1") for word in words))
+
+    def read(self):
+        """A scalar is its first character and its text, as Latin-1. An error has only its code, because its words may improve."""
+        line = self.file.readline().decode("latin-1").removesuffix("\r\n")
+        kind, text = line[0], line[1:]
+        if kind == "-":
+            return line.split()[0]
+        if kind in "$=" and int(text) >= 0:
+            return kind + self.file.read(int(text) + 2)[:-2].decode("latin-1")
+        if kind in "*~>%" and int(text) >= 0:
+            return [kind, *(self.read() for _ in range(int(text) * (2 if kind == "%" else 1)))]
+        return line if kind not in "$*" else "null " + kind
 
 
 def owner(i):

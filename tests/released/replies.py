@@ -4,13 +4,12 @@ import json
 import os
 from typing import Any
 
-import redis_wire
-from released import Server, cases
+from released import LISTEN, PATIENT, Client, Server, cases
 
 UNORDERED = {"SMEMBERS", "SUNION", "SINTER", "SDIFF", "KEYS"}
 
 
-def play(client: redis_wire.Client, commands: list[list[Any]]) -> dict[str, str]:
+def play(client: Client, commands: list[list[Any]]) -> dict[str, str]:
     found = {}
     for number, words in enumerate(commands):
         reply = client(*words)
@@ -24,11 +23,11 @@ def observe(source: str, build: str, folder: str) -> dict[str, Any] | None:
     if not os.path.exists(build + "/lib/kvs/plugins/transport-resp.so"):
         return None
     replies: dict[str, Any] = {}
-    with Server(source, build, "standalone", folder + "/replies", redis_wire.LISTEN, redis_wire.PATIENT,
+    with Server(source, build, "standalone", folder + "/replies", LISTEN, PATIENT,
                 "plugins.persistence.wal.sync=os") as server:
         for protocol in (2, 3):
             for family, commands in cases("replies").items():
-                client = redis_wire.Client(server)
+                client = Client(server)
                 client("HELLO", protocol)
                 client("FLUSHALL")
                 replies[f"{family}, RESP{protocol}"] = play(client, commands)

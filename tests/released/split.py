@@ -5,26 +5,24 @@
     split.py SOURCE_DIR BUILD_DIR"""
 import json
 import signal
-import subprocess
 import sys
 import tarfile
 import tempfile
 from pathlib import Path
 
 import later
-from released import Server, same, shown
+from released import Server, same, shown, until
 
 RELEASE = "96de7dc7"
 
 
-def change(build, server, table, *options):
+def change(server, table, *options):
     token = []
     if server.token:
         token = ["--token-file", server.data + ".token"]
         Path(token[1]).write_text(server.token, encoding="ascii")
-    server.until(lambda: server.want(200, "GET", "/v1/cluster")[1]["feature_level"] >= 6, "the level rises")
-    subprocess.run([build + "/bin/kvsctl", "tables", "change", table, *map(str, options), "--endpoint", server.url, *token],
-                   check=True, stdout=subprocess.DEVNULL)
+    until("the level rises", lambda: server.want(200, "GET", "/v1/cluster")[1]["feature_level"] >= 6)
+    server.kvsctl("tables", "change", table, *options, *token)
 
 
 def tables(source, build, folder, then):
@@ -35,7 +33,7 @@ def tables(source, build, folder, then):
             for name, view in then.items() if factor else ():
                 view["table"]["partitions"] *= factor
                 view["table"].pop("id", None)
-                change(build, server, name, "--partitions", view["table"]["partitions"], "--confirm", name)
+                change(server, name, "--partitions", view["table"]["partitions"], "--confirm", name)
             same(shown(server, then), then, "split")
             server.stop(signal.SIGKILL)
 
@@ -46,9 +44,9 @@ def database(source, build, folder, kept):
     for count in 3, None:
         with later.server_of(source, build, folder, kept["root"]) as server:
             if count:
-                change(build, server, "orders", "--partitions", 4 * count)
-                change(build, server, "redis-0", "--slots", "on")
-                change(build, server, "redis-0", "--partitions", count)
+                change(server, "orders", "--partitions", 4 * count)
+                change(server, "redis-0", "--slots", "on")
+                change(server, "redis-0", "--partitions", count)
             same(later.shown(server, kept), kept["shown"], "split")
             server.stop(signal.SIGKILL)
 

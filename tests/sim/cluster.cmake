@@ -35,6 +35,8 @@ if(TARGET service-storage AND TARGET service-metadata AND TARGET persistence-wal
   cluster_sim_test(cluster_sim_short "sim;short" --seeds 7-10 --twice) # also under AddressSanitizer
   math(EXPR last "${KVS_SEED} + 19")
   cluster_sim_test(cluster_sim_commit sim --seeds ${KVS_SEED}-${last})
+  math(EXPR last "${KVS_SEED} + 39")
+  cluster_sim_test(cluster_sim_mixed_commit "sim;long" --seeds ${KVS_SEED}-${last} --mixed)
   cluster_sim_mode(cluster_sim)
   cluster_sim_mode(cluster_sim_small --metadata 1 --storage 2)
   foreach(mode operators changes interval procedures numbered lasting links disks late clocks memory renames restores standbys mixed)

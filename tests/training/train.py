@@ -21,7 +21,7 @@ from collections.abc import Callable, Iterator, Sequence
 SOURCE, BUILD = sys.argv[1:3]
 sys.path[:0] = [os.path.join(SOURCE, "tests", folder) for folder in ("lib", "released", "integration/redis/costs")]
 import cases
-from released import Server, fail, free_port
+from released import Server, fail, free_port, until
 from resp import Client, Error, encode
 
 SCALE = float(sys.argv[3]) if sys.argv[3:] else 1
@@ -172,7 +172,7 @@ def tables_create(server: Server, asked: Server) -> None:
 
 def stop(server: Server) -> None:
     if server.stop() != 0:
-        fail("train.py: a server has not stopped in good order:\n" + server.said()[-3000:])
+        fail("train.py: a server has not stopped in good order:\n" + server.log()[-3000:])
 
 
 def standalone(folder: str) -> None:
@@ -209,7 +209,7 @@ def cluster(folder: str) -> None:
                                               f"plugins.consensus.raft.members=[metadata-1@{raft}]", "plugins.service.metadata.session_timeout=1m"))
         first, second, third = (stack.enter_context(Server(SOURCE, BUILD, "storage", f"{folder}/storage-{n}", *RESP, f"node.id=storage-{n}", "node.threads=2",
                                                            f"plugins.service.storage.metadata=[127.0.0.1:{metadata.port}]")) for n in (1, 2, 3))
-        metadata.until(lambda: metadata.want(200, "GET", "/v1/cluster")[1]["nodes"]["active"] == 3, "all servers are active")
+        until("all servers are active", lambda: metadata.want(200, "GET", "/v1/cluster")[1]["nodes"]["active"] == 3)
         tables_create(metadata, first)
         redis_load(first, 1, 500)
         library_load(first)
@@ -217,7 +217,7 @@ def cluster(folder: str) -> None:
         stop(third)
         http_load(first, 500)
         third.start().wait()
-        metadata.until(is_in_sync, "the third server has caught up")
+        until("the third server has caught up", is_in_sync)
         for server in first, second, third, metadata:
             stop(server)
 

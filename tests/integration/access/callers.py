@@ -13,7 +13,8 @@ from world import MINE, TOKENS, Server, certify, context, pair, path, same, tls,
 import ports
 import wire
 from parties import BASE, Browser, Directory, Issuer
-from wire import check, expect, until
+from harness import Single, shortly
+from wire import check, expect
 
 ITEM = "/v1/tables/orders/items/k"
 KVSD = os.path.join(sys.argv[2], "bin", "kvsd")
@@ -44,7 +45,7 @@ def plugins(ldap_url: str) -> str:
 
 def admitted(token: str) -> str:
     for server in (a, b):
-        until(lambda s=server: s.http("GET", ITEM, token=token).status != 503, "the keys are fetched")
+        shortly("the keys are fetched", lambda s=server: s.http("GET", ITEM, token=token).status != 503)
         expect(server.http("GET", ITEM, token=token), 200)
     return token
 
@@ -83,11 +84,8 @@ def twins() -> None:
 
 
 def command_line() -> None:
-    def kvsctl(*words: str) -> list[str]:
-        return [os.path.join(sys.argv[2], "bin", "kvsctl"), *words, "--endpoint", f"https://127.0.0.1:{b.address[1]}"]
-
     def run(*words: str, text: str = "") -> subprocess.CompletedProcess[str]:
-        return subprocess.run(kvsctl(*words), input=text, env=env, capture_output=True, text=True, check=False)
+        return b.kvsctl(*words, status=None, input=text, env=env, text=True)
 
     env = {"KVS_CA_FILE": path("ca.pem"), "HOME": path("")}
     same(run("login", "ann", text="wrong\n").stderr.count("wrong name or password"), 1, "kvsctl login with a wrong password")
@@ -100,15 +98,15 @@ def command_line() -> None:
 
     # The holder of a lock needs the new token to release it.
     former = expect(b.http("POST", "/v1/tokens", {"name": "former", "role": "writer"}, TOKENS["admin"]), 201).json()["token"]
-    until(lambda: all(server.http("GET", ITEM, token=former).status == 200 for server in (a, b)), "the token is valid")
-    with subprocess.Popen([*kvsctl("lock", "orders", "nightly", "--token-file", path("token", former)), "--", "/bin/sh", "-c", "echo held; read line"],
+    shortly("the token is valid", lambda: all(server.http("GET", ITEM, token=former).status == 200 for server in (a, b)))
+    with subprocess.Popen([*b.kvsctl_words("lock", "orders", "nightly", "--token-file", path("token", former)), "--", "/bin/sh", "-c", "echo held; read line"],
                           env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
         assert holder.stdout is not None
         same(holder.stdout.readline(), b"held\n", "the lock")
         path("token", issuer.token())
         time.sleep(1.1)  # after this, it must read the file before its next request
         expect(b.http("DELETE", "/v1/tokens/former", token=TOKENS["admin"]), 204)
-        until(lambda: all(server.http("GET", ITEM, token=former).status != 200 for server in (a, b)), "the token is refused")
+        shortly("the token is refused", lambda: all(server.http("GET", ITEM, token=former).status != 200 for server in (a, b)))
         holder.communicate(b"\n")
     same((holder.returncode, b.http("GET", "/v1/tables/orders/items/nightly", token=TOKENS["admin"]).status), (0, 404), "the released lock")
 
@@ -149,21 +147,21 @@ def lockouts() -> None:
     def forwarded(server: Server, client: str, name: str, password: str) -> int:
         return int(server.http("POST", "/v1/login", {"name": name, "password": password}, headers=(("X-Forwarded-For", client),)).status)
 
-    until(lambda: login(b, "guessed", "wrong").status == 429, "guessing is slowed down")
+    shortly("guessing is slowed down", lambda: login(b, "guessed", "wrong").status == 429)
     expect(login(b, "ann"), 200)
     for server in (a, b):
-        until(lambda s=server: forwarded(s, "192.0.2.1", "ann", "wrong") == 429, "guessing through a proxy is slowed down")
+        shortly("guessing through a proxy is slowed down", lambda s=server: forwarded(s, "192.0.2.1", "ann", "wrong") == 429)
         same(forwarded(server, "192.0.2.2", "ann", "ann-secret"), 200, "another client of the proxy")
     client, spellings = a.redis(), (" " * n + "Guessed" for n in itertools.count())
     same({word(client, "AUTH", f"user-{n}", "wrong") for n in range(60)}, {"WRONGPASS"}, "many names")
     same(word(client, "AUTH", "ann", "ann-secret"), "ok", "another name behind a proxy that does not name its clients")
-    until(lambda: "too many" in client("AUTH", next(spellings), "wrong"), "the spellings of a name share its count")
+    shortly("the spellings of a name share its count", lambda: "too many" in client("AUTH", next(spellings), "wrong"))
     same(forwarded(a, "192.0.2.1", "bob", "bob-secret"), 200, "another name from the same client")
     same({word(client, "AUTH", "b.o.b", "wrong") for _ in range(12)} | {word(client, "AUTH", "bob", "bob-secret")}, {"WRONGPASS", "ok"}, "a similar name")
     path("storage/conf.d/proxy.yaml", "node: {access: {tcp_proxies: [127.0.0.1]}}")
     b.reload()
     clients = (f"192.0.{n // 256}.{n % 256}" for n in itertools.count())
-    until(lambda: forwarded(b, next(clients), "hidden", "wrong") == 429, "a client of a TCP proxy cannot choose its address")
+    shortly("a client of a TCP proxy cannot choose its address", lambda: forwarded(b, next(clients), "hidden", "wrong") == 429)
     directory.change("-c", f"dn: uid=ann,{BASE}\nchangetype: modify\nadd: userPassword\nuserPassword: kvs_short\n")
     same(word(client, "AUTH", "ann", "kvs_short"), "ok", "a password that begins like a token")
     code = {"with": "oidc/company", "code": "made-up", "redirect_uri": f"{BOARD}/session/callback", "verifier": "v" * 43, "nonce": "n"}
@@ -176,9 +174,9 @@ def dashboards() -> None:
         return Browser().open(f"{url}/session", json.dumps({"name": name, "password": password}), {"KVS-Dashboard": "1", "X-Forwarded-For": client})[0]
 
     port = ports.reserve()
-    alone = wire.Server(sys.argv, *tls()[:2], *with_tokens(), f"plugins.transport.rest.tls.peer_ca={path('ca.pem')}", f"plugins.access.audit.file={path('board')}",
-                        f"plugins.transport.rest.listen=[127.0.0.1:0, 127.0.0.1:{port}/dashboard]", f"plugins.service.dashboard.cluster=[https://127.0.0.1:{a.address[1]}]",
-                        f"plugins.service.dashboard.token_file={path('admin', TOKENS['admin'])}", context=context(), config=os.path.join(sys.argv[1], "etc", "dashboard.yaml"))
+    alone = Single(sys.argv[1:3], *tls()[:2], *with_tokens(), f"plugins.transport.rest.tls.peer_ca={path('ca.pem')}", f"plugins.access.audit.file={path('board')}",
+                   f"plugins.transport.rest.listen=[127.0.0.1:0, 127.0.0.1:{port}/dashboard]", f"plugins.service.dashboard.cluster=[https://127.0.0.1:{a.address[1]}]",
+                   f"plugins.service.dashboard.token_file={path('admin', TOKENS['admin'])}", context=context(), config="dashboard")
     url, guest = f"https://127.0.0.1:{port}", Browser()
     for board in (BOARD, url):
         same({sign_in(board, "jörg m", "wrong", f"192.0.2.{10 + n % 3}") for n in range(15)}, {401}, "wrong passwords of three visitors")
@@ -194,7 +192,7 @@ def dashboards() -> None:
              [200, 403], "a sign-in through a session, which nobody would count")
     other = next(n["id"] for n in a.http("GET", "/v1/nodes", token=TOKENS["admin"]).json()["nodes"] if n["id"] != "standalone-1")
     user.open(f"{BOARD}/session", json.dumps({"name": "own", "password": "own-password"}), headers)
-    until(lambda: user.open(f"{BOARD}/v1/nodes/{other}/plugins")[0] == 200, "an own user sees the other server")
+    shortly("an own user sees the other server", lambda: user.open(f"{BOARD}/v1/nodes/{other}/plugins")[0] == 200)
     user.open(f"{BOARD}/v1/whoami")
 
     def actions() -> set[str]:
@@ -202,7 +200,7 @@ def dashboards() -> None:
             lines = [json.loads(line) for line in f if line.endswith("\n")]
         return {line["action"] for line in lines if line.get("who") == "own" and line["from"].startswith("127.0.0.1:")}
 
-    until(lambda: actions() >= {"host.plugins", "host.whoami"}, "the trail has both requests, with the browser's address")
+    shortly("the trail has both requests, with the browser's address", lambda: actions() >= {"host.plugins", "host.whoami"})
     check("user=j%C3%B6rg%20m " in alone.log(), "a name is not one word of the log")
     with open(path("board"), encoding="utf-8") as f:
         same([(line.get("who"), line["action"], line["result"]) for line in map(json.loads, f)][-6:],
@@ -217,7 +215,7 @@ def runs() -> None:
     for browser, name in ((operator, "filler"), (guest, "ann")):
         same(browser.open(f"{BOARD}/session", json.dumps({"name": name, "password": f"{name}-secret"}), headers)[0], 200, name)
     same(operator.open(f"{BOARD}/mockdata", json.dumps({"table": "payroll", "count": 1}), headers)[0], 202, "mock data")
-    until(lambda: json.loads(operator.open(f"{BOARD}/mockdata/1")[2])["state"] != "running", "the run has ended")
+    shortly("the run has ended", lambda: json.loads(operator.open(f"{BOARD}/mockdata/1")[2])["state"] != "running")
     same([json.loads(guest.open(f"{BOARD}/mockdata")[2]), guest.open(f"{BOARD}/mockdata/1")[0]], [{"mockdata": []}, 404], "the runs that a guest sees")
 
 
@@ -246,7 +244,7 @@ def browsers() -> None:
     same(browser.open(f"{BOARD}/v1/tokens")[0], 200, "an administrator's request")
     same(browser.open(f"{BOARD}/users", json.dumps({"name": "kept", "role": "admin", "password": "outlives-the-grant"}), {"KVS-Dashboard": "1"})[0], 403, "a new user")
     other = next(n["id"] for n in a.http("GET", "/v1/nodes", token=TOKENS["admin"]).json()["nodes"] if n["id"] != "standalone-1")
-    until(lambda: browser.open(f"{BOARD}/v1/nodes/{other}/requests")[0] == 200, "a guest sees the other server")
+    shortly("a guest sees the other server", lambda: browser.open(f"{BOARD}/v1/nodes/{other}/requests")[0] == 200)
     thief.cookies = cookies
     same([thief.open(back)[0], thief.open(f"{BOARD}/session")[0]], [401, 401], "a code that was used")
 
@@ -264,7 +262,7 @@ def rotation() -> None:
     admitted(new)
     admitted(old)
     issuer.publish("ec-new")
-    until(lambda: b.http("GET", ITEM, token=old).status in (401, 429), "the tokens of a withdrawn key end")
+    shortly("the tokens of a withdrawn key end", lambda: b.http("GET", ITEM, token=old).status in (401, 429))
 
 
 def reloads() -> None:
@@ -292,14 +290,14 @@ def outages() -> None:
     issuer.process.kill()
     b.stop()
     b.start("node.access.pass_time=4s", f"plugins.access.audit.file={path('trail')}")
-    until(b.ready, "it is ready")
+    shortly("it is ready", b.ready)
     expect(b.http("GET", ITEM, token=token), 200)
 
     bob = b.redis()
-    until(lambda: bob.pipeline([("HELLO", 2, "AUTH", "bob", "bob-secret"), ("SET", "k", "v")])[1] == "OK", "bob signs in")
-    until(lambda: "host.login" in renewals(), "his pass is renewed")
+    shortly("bob signs in", lambda: bob.pipeline([("HELLO", 2, "AUTH", "bob", "bob-secret"), ("SET", "k", "v")])[1] == "OK")
+    shortly("his pass is renewed", lambda: "host.login" in renewals())
     directory.change("-c", f"dn: uid=bob,{BASE}\nchangetype: delete\n")
-    until(lambda: word(bob, "GET", "k") == "NOAUTH", "a user who was deleted is refused")
+    shortly("a user who was deleted is refused", lambda: word(bob, "GET", "k") == "NOAUTH")
 
     directory.process.send_signal(signal.SIGSTOP)
     with concurrent.futures.ThreadPoolExecutor() as pool:

@@ -14,7 +14,8 @@ from pathlib import Path
 from typing import Any
 
 import ports
-from wire import Answer, until
+from harness import shortly
+from wire import Answer
 from world import TOKENS, Server, path
 
 SOURCE, BUILD = Path(sys.argv[1]), Path(sys.argv[2])
@@ -164,7 +165,7 @@ def settled(
         answers.append(server.http(verb, target, body, **how))
         return answers[-1].status not in (429, 503)
 
-    until(is_final, f"{target} is served")
+    shortly(f"{target} is served", is_final)
     return answers[-1]
 
 
@@ -206,9 +207,9 @@ def await_line(server: Server, **parts: str) -> None:
     def fits(line: Json) -> bool:
         return all(text in line.get(name, "") for name, text in parts.items())
 
-    until(
-        lambda: trail.exists() and any(map(fits, lines_of(trail))),
+    shortly(
         f"the trail has {parts}",
+        lambda: trail.exists() and any(map(fits, lines_of(trail))),
     )
 
 

@@ -8,7 +8,8 @@ import threading
 import time
 
 from world import TOKENS, Server, same, tls, with_tokens, word
-from wire import expect, until
+from harness import shortly
+from wire import expect
 
 ADMIN, ITEM = TOKENS["admin"], "/v1/tables/orders/items/k"
 PATIENCE_S = 15  # five times session_timeout
@@ -40,11 +41,11 @@ def served(token: str) -> list[str]:
 
 def left_after_deletion(is_cut: bool) -> list[str]:
     token = expect(leader.http("POST", "/v1/tokens", {"name": "shop", "role": "writer"}, ADMIN), 201).json()["token"]
-    until(lambda: len(served(token)) == 4, "the token is valid")
+    shortly("the token is valid", lambda: len(served(token)) == 4)
     if is_cut:
         is_linked.clear()
     expect(leader.http("DELETE", "/v1/tokens/shop", token=ADMIN), 204)
-    until(lambda: leader.http("GET", ITEM, token=token).status != 200, "the leader refuses it")
+    shortly("the leader refuses it", lambda: leader.http("GET", ITEM, token=token).status != 200)
     end = time.monotonic() + PATIENCE_S
     while (left := served(token)) and time.monotonic() < end:
         time.sleep(0.5)

@@ -7,7 +7,8 @@ import ssl
 import warnings
 
 from world import TOKENS, Server, certify, context, path, same, tls, with_tokens, word
-from wire import check, expect, until
+from harness import shortly
+from wire import check, expect
 
 
 def purposes(server: Server) -> None:
@@ -36,7 +37,7 @@ def reloads(server: Server) -> None:
     same(redis("PING"), "PONG", "a connection from before the reloads")
     web.close()
     redis.close()
-    until(lambda: held() == before, "the former certificates are freed")
+    shortly("the former certificates are freed", lambda: held() == before)
 
 
 def speaks_old_tls(server: Server) -> bool:
@@ -68,7 +69,7 @@ def subscribers() -> None:
     server = Server(*tls(), *with_tokens())
     admin = TOKENS["admin"]
     tokens = {name: server.http("POST", "/v1/tokens", {"name": name, "role": "operator"}, admin).json()["token"] for name in ("former", "new", "other")}
-    until(lambda: server.http("GET", "/v1/tables", token=tokens["other"]).status == 200, "the tokens are valid")
+    shortly("the tokens are valid", lambda: server.http("GET", "/v1/tables", token=tokens["other"]).status == 200)
     clients = [server.redis(tokens["former"]) for _ in range(6)]  # some share a loop
     for client in clients:
         client("SUBSCRIBE", "news")

@@ -6,7 +6,7 @@ import json
 import time
 
 from world import TOKENS, Server, path, tls, with_tokens
-from wire import until
+from harness import shortly
 
 SETTING = "notify-keyspace-events"
 
@@ -30,13 +30,13 @@ for i, letter in enumerate("g$lshzxetmdn"):  # each has its own value, because i
     other("SET", "k", i)
     if other("CONFIG", "GET", SETTING)[1][0][1] == letter.encode():
         changers.append(address)
-until(lambda: all(reported("CONFIG SET", one) for one in changers), "each client that has changed the setting has a line")
+shortly("each client that has changed the setting has a line", lambda: all(reported("CONFIG SET", one) for one in changers))
 
 leaver = server.redis(TOKENS["writer"])
 address = f"127.0.0.1:{leaver.sock.getsockname()[1]}"
 leaver.send("FLUSHALL")
-until(lambda: any(other("EXISTS", "k") == 0 for _ in range(100)), "FLUSHALL has reached database 1")
+shortly("FLUSHALL has reached database 1", lambda: any(other("EXISTS", "k") == 0 for _ in range(100)))
 leaver.close()
-until(lambda: reported("FLUSHALL", address), "FLUSHALL has a line")
+shortly("FLUSHALL has a line", lambda: reported("FLUSHALL", address))
 server.stop()
 print(f"leavers: as expected, {len(changers)} have changed the setting")

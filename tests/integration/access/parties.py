@@ -19,7 +19,8 @@ from typing import Any
 
 from world import context, path
 import ports
-from wire import WAIT_S, check, until
+from harness import shortly
+from wire import WAIT_S, check
 
 BASE = "dc=example,dc=org"
 SLAPD = shutil.which("slapd") or "/usr/sbin/slapd"
@@ -35,7 +36,7 @@ def launch(words: list[str], port: int) -> subprocess.Popen[bytes]:
             check(process.poll() is None, f"{words[0]} has ended: {f.read()}")
             return s.connect_ex(("127.0.0.1", port)) == 0
 
-    until(listens, f"{words[0]} listens")
+    shortly(f"{words[0]} listens", listens)
     return process
 
 
@@ -95,11 +96,11 @@ class Issuer:
 class Directory:
     """Ann, Bob and Jörg M are in the group `shop (eu)`, and Eve is in none. Each password is the name with "-secret"."""
 
-    def __init__(self) -> None:
+    def __init__(self, *more: str) -> None:
         self.port, self.plain_port = ports.reserve(), ports.reserve()
         os.mkdir(data := path(f"directory-{self.port}"))
         settings = [*(f"include /etc/ldap/schema/{name}.schema" for name in ("core", "cosine", "nis")), "modulepath /usr/lib/ldap", "moduleload back_mdb",
-                    "allow bind_anon_dn", f"TLSCertificateFile {path('server.pem')}", f"TLSCertificateKeyFile {path('server.key')}", "security tls=1",
+                    "allow bind_anon_dn", f"TLSCertificateFile {path('server.pem')}", f"TLSCertificateKeyFile {path('server.key')}", "security tls=1", *more,
                     "database mdb", f"suffix {BASE}", f"rootdn cn=kvs,{BASE}", "rootpw kvs-secret", f"directory {data}", "dbnosync"]
         path("slapd.conf", "\n".join(settings) + "\n")
         self.start()

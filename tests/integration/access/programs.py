@@ -108,7 +108,7 @@ class Grpc(Program):
         with suppress(OSError), secure.wrap_socket(
             socket.socket(), server_hostname="localhost"
         ) as far:
-            far.connect(("127.0.0.1", self.server.port("grpc")))
+            far.connect(("127.0.0.1", self.server.port_of("grpc")))
             far.setblocking(False)
             while True:
                 for one in select.select([near, far], [], [])[0]:

@@ -2,18 +2,15 @@
 """`kvsctl restore --replace` does not show `orders` to a token for `orders-*`, and warns of a token to which it does.
 
     replacing.py SOURCE_DIR BUILD_DIR"""
-import os
-import subprocess
-import sys
 
 from world import TOKENS, Server, path, same, tls, with_tokens
-from wire import expect, until
+from harness import shortly
+from wire import expect
 
 
 def kvsctl(*words: str) -> str:
-    url = f"https://127.0.0.1:{server.address[1]}"
-    return subprocess.run([os.path.join(sys.argv[2], "bin", "kvsctl"), *words, "--endpoint", url], check=True, text=True, capture_output=True,
-                          env={"KVS_ENDPOINTS": url, "KVS_CA_FILE": path("ca.pem"), "KVS_TOKEN": TOKENS["admin"], "HOME": path("")}).stderr
+    env = {"KVS_ENDPOINTS": server.url, "KVS_CA_FILE": path("ca.pem"), "KVS_TOKEN": TOKENS["admin"], "HOME": path("")}
+    return server.kvsctl(*words, text=True, env=env).stderr
 
 
 def readable() -> list[str]:
@@ -25,7 +22,7 @@ server = Server(*tls(), *with_tokens())
 server.create("orders", "orders-eu")
 token, _ = (expect(server.http("POST", "/v1/tokens", {"name": name, "role": "writer", "tables": tables}, TOKENS["admin"]), 201).json()["token"]
             for name, tables in (("regions", "orders-*"), ("snakes", "orders_*")))
-until(lambda: readable() == ["orders-eu"], "the token is valid")
+shortly("the token is valid", lambda: readable() == ["orders-eu"])
 kvsctl("backup", path("monday"), "orders")
 for more in ["--dry-run"], []:
     said = kvsctl("restore", path("monday"), "orders", "--replace", *more)

@@ -6,7 +6,8 @@ import signal
 import time
 
 from world import TOKENS, pair, same, tls, with_tokens, word
-from wire import expect, until
+from harness import shortly
+from wire import expect
 
 CHANNEL = "__keyspace@2__:secret"
 COMMANDS = [["PUBLISH", CHANNEL, "set"], ["PUBSUB", "NUMSUB", CHANNEL], ["SUBSCRIBE", CHANNEL]]
@@ -14,7 +15,7 @@ COMMANDS = [["PUBLISH", CHANNEL, "set"], ["PUBSUB", "NUMSUB", CHANNEL], ["SUBSCR
 
 def team(name: str, tables: str) -> str:
     token: str = expect(leader.http("POST", "/v1/tokens", {"name": name, "role": "writer", "tables": tables}, TOKENS["admin"]), 201).json()["token"]
-    until(lambda: other.http("GET", "/v1/whoami", token=token).status == 200, "the token is valid")
+    shortly("the token is valid", lambda: other.http("GET", "/v1/whoami", token=token).status == 200)
     return token
 
 
@@ -25,7 +26,7 @@ def seen_by(token: str) -> list[str]:
 leader, other = pair(*tls(), *with_tokens())
 red, blue = team("red", "redis-2,redis-channels"), team("blue", "redis-0,redis-channels")
 client = other.redis(red)
-until(lambda: word(client, "PUBLISH", "news", 1) == "ok", "the channels serve")
+shortly("the channels serve", lambda: word(client, "PUBLISH", "news", 1) == "ok")
 for words in COMMANDS:
     leader.signal(signal.SIGSTOP)
     time.sleep(0.05)  # until its threads have taken the signal

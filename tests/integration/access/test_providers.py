@@ -8,7 +8,7 @@ import ports
 import pytest
 from company import Provider, await_line, configure, finding, login, whoami
 from parties import BASE, Browser, Directory, slow_to_bind
-from wire import until
+from harness import shortly
 from world import Server, certify, path, tls, with_tokens, word
 
 if not Directory.is_installed():
@@ -64,7 +64,7 @@ def server() -> Iterator[Server]:
     one.create("redis-0")
     for audience in "kvs", "public", "keycloak", "cognito":
         token = issuer.token(aud=audience)
-        until(lambda: "role" in whoami(one, token), "the plugin has its keys")
+        shortly("the plugin has its keys", lambda: "role" in whoami(one, token))
     yield one
     silent.close()
     one.stop()
@@ -158,7 +158,7 @@ def test_refusals_have_reasons(server: Server) -> None:
         assert login(server, name, "wrong").json()["detail"] == "wrong name or password"
     client = server.redis()
     client("AUTH", issuer.token(exp=1))
-    until(lambda: word(client, "AUTH", "bob", "bob-secret") == "NOPERM", "a verdict")
+    shortly("a verdict", lambda: word(client, "AUTH", "bob", "bob-secret") == "NOPERM")
     whoami(server, issuer.token(iss="https://other.example"))
     for action, reason in (
         ("host.whoami", "guests"),
@@ -169,21 +169,21 @@ def test_refusals_have_reasons(server: Server) -> None:
         ("AUTH", "cn=shop (eu)"),
     ):
         await_line(server, action=action, reason=reason)
-        until(lambda: reason in server.log(), f"the log says {reason}")
+        shortly(f"the log says {reason}", lambda: reason in server.log())
 
 
 def test_the_status_names_who_is_down(server: Server) -> None:
-    until(
-        lambda: f":{DOWN}" in finding(server, "directory_unreachable"),
+    shortly(
         "it names the directory",
+        lambda: f":{DOWN}" in finding(server, "directory_unreachable"),
     )
     issuer.stop()
-    until(
-        lambda: issuer.url in finding(server, "issuer_unreachable"),
+    shortly(
         "it names the issuer",
+        lambda: issuer.url in finding(server, "issuer_unreachable"),
     )
     issuer.start()
-    until(lambda: not finding(server, "issuer_unreachable"), "the issuer is back")
+    shortly("the issuer is back", lambda: not finding(server, "issuer_unreachable"))
 
 
 def test_a_stale_bind_password_is_not_repeated(server: Server) -> None:
@@ -191,7 +191,7 @@ def test_a_stale_bind_password_is_not_repeated(server: Server) -> None:
     before, body = directory.failures(), {"name": "ann", "password": "ann-secret"}
     path("search", "stale")
     assert {server.http("POST", "/v1/login", body).status for _ in range(12)} == {503}
-    until(lambda: finding(server, "directory_refuses"), "the status says so")
+    shortly("the status says so", lambda: finding(server, "directory_refuses"))
     assert directory.failures() - before < 5
     path("search", "kvs-secret")
     assert login(server, "ann").status == 200
@@ -214,11 +214,13 @@ def test_a_pool_tries_a_changed_password_once() -> None:
     server = with_directory("node.access.pass_time=4s")
     pool = [server.redis() for _ in range(12)]
     for client in pool:
-        until(lambda: word(client, "AUTH", "eve", "eve-secret") == "ok", "it signs in")
+        shortly(
+            "it signs in", lambda: word(client, "AUTH", "eve", "eve-secret") == "ok"
+        )
     before = directory.failures()
     directory.set_password("eve", "changed")
-    until(
-        lambda: all(word(client, "PING") != "ok" for client in pool), "their passes end"
+    shortly(
+        "their passes end", lambda: all(word(client, "PING") != "ok" for client in pool)
     )
     assert directory.failures() - before <= 2
     assert login(server, "eve", "changed").status == 200

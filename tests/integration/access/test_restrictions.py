@@ -2,13 +2,16 @@
 """Denied commands, limited channels, and grants that add up: on a leader, and forwarded."""
 import hashlib
 import os
+import re
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 import resp
 from company import (
     ADMIN,
+    SOURCE,
     Provider,
     await_line,
     configure,
@@ -17,7 +20,7 @@ from company import (
     settled,
     whoami,
 )
-from wire import until
+from harness import shortly
 from world import Server, pair, path, tls, with_tokens, word
 
 DENY, CHANNELS = (
@@ -48,7 +51,7 @@ def cluster() -> Iterator[Cluster]:
     for one in (a, b):
         whoami(one, issuer.token())
         items = "/v1/tables/redis-1/items"
-        until(lambda: one.http("GET", items, token=ADMIN).status == 200, "its map")
+        shortly("its map", lambda: one.http("GET", items, token=ADMIN).status == 200)
     yield a, b
     b.stop()
     a.stop()
@@ -64,7 +67,7 @@ def create(cluster: Cluster, **members: str) -> str:
     made = settled(cluster[0], "POST", "/v1/tokens", spec, token=ADMIN).json()
     assert spec.items() <= made.items()
     for one in cluster:
-        until(lambda: "role" in whoami(one, made["token"]), "the token has arrived")
+        shortly("the token has arrived", lambda: "role" in whoami(one, made["token"]))
     return str(made["token"])
 
 
@@ -88,8 +91,10 @@ def test_denied_commands_have_no_effect(
         "CONFIG SET a b",
         "CLIENT LIST",
         "MONITOR",
+        "SLOWLOG GET",
     ):
         assert word(client, *text.split()) == "NOPERM", text
+    assert "'flushall'" in client("FLUSHALL")  # not only each database refuses
     assert [word(client, "CONFIG", "GET", "save"), word(client, "CLIENT", "ID")] == [
         "ok",
         "ok",
@@ -180,13 +185,43 @@ def test_http_is_no_way_around(server: Server, shop: str) -> None:
     assert server.redis(shop)("EXISTS", "k") == 1
 
 
+def required_query(method: dict[str, Any]) -> str:
+    needed = [p for p in method.get("parameters", []) if p.get("required")]
+    query = "&".join(f"{p['name']}=1" for p in needed if p["in"] == "query")
+    return query and f"?{query}"
+
+
+def test_each_method_is_barred_or_harmless(cluster: Cluster) -> None:
+    """The methods come from the server, so a new one is barred unless it is listed."""
+    harmless = {"tables.get", "tables.partitions"}
+    replacing = {"tables.rename", "tables.restore", "restores.begin", "restores.finish"}
+    a, token = cluster[0], create(cluster, role="admin", deny="flushdb")
+    routes = {
+        method["operationId"]: (verb.upper(), route + required_query(method))
+        for route, methods in a.http("GET", "/openapi.json").json()["paths"].items()
+        for verb, method in methods.items()
+        if verb in ("get", "put", "post", "patch", "delete")
+    }
+
+    def is_barred(name: str, table: str) -> bool:
+        verb, route = routes[name]
+        target = re.sub(r"{.*?}", "1", route.replace("{table}", table))
+        body = None if verb in ("GET", "DELETE") else {}
+        answer = a.http(verb, target, body, token)
+        return answer.status == 403 and b"deny=" in answer.body
+
+    of_tables = {name for name, (_, route) in routes.items() if "{table}" in route}
+    assert {name for name in of_tables if not is_barred(name, "redis-0")} == harmless
+    assert {name for name in replacing if is_barred(name, "absent")} == replacing
+
+
 def test_hot_keys_are_no_way_around(cluster: Cluster, shop: str) -> None:
     def sees(token: str) -> bool:
         hot = cluster[0].http("GET", "/v1/requests", token=token).json()["hot"]
         return any(one.get("key") == "session:1" for one in hot)
 
     cluster[0].redis(ADMIN).pipeline([("GET", "session:1")] * 1000)
-    until(lambda: sees(ADMIN), "it is sampled")
+    shortly("it is sampled", lambda: sees(ADMIN))
     assert not sees(shop) and not sees(create(cluster, deny="slowlog"))
     assert sees(create(cluster, deny="flushdb"))
 
@@ -212,8 +247,8 @@ def test_a_revoked_token_is_not_told_to_try_again(cluster: Cluster) -> None:
     deleted = create(cluster, name="leaver")
     settled(cluster[0], "DELETE", "/v1/tokens/leaver", token=ADMIN)
     for token in deleted, issuer.token(exp=1):
-        until(lambda: status("kvs_" + os.urandom(21).hex()) == 429, "guesses wait")
-        until(lambda: status(token) != 200, "it has ended")
+        shortly("guesses wait", lambda: status("kvs_" + os.urandom(21).hex()) == 429)
+        shortly("it has ended", lambda: status(token) != 200)
         assert [status(token) for _ in range(3)] == [401] * 3
         assert cluster[0].grpc("orders", token) == 16
 
@@ -284,6 +319,31 @@ def test_every_command_can_be_denied_and_older_servers_lack_the_hash(
         await_line(cluster[0], who=who, action=name.upper(), result="refused")
 
 
+def test_every_subcommand_can_be_denied(cluster: Cluster, tmp_path: Path) -> None:
+    admin, names = cluster[0].redis(ADMIN), set()
+    table = (SOURCE / "plugins/procedure/redis/protocol/help.c").read_text()
+    for command in re.findall(r"\[CMD_(\w+)\]", table):
+        names |= {f"{command}|{x.split()[0]}" for x in admin(command, "HELP")[1:]}
+    words = "token", "new", "--role=admin", f"--file={tmp_path}/tokens", "--deny"
+    assert "client|KILL" in names and kvsd(*words, ",".join(names)).returncode == 0
+    assert kvsd(*words, "client|kil").returncode == kvsd(*words, "exec").returncode == 2
+
+
+@pytest.mark.parametrize(
+    "category, denied",
+    [
+        ("@admin", {"CLIENT LIST", "ROLE"}),
+        ("@Dangerous", {"CLIENT LIST", "ROLE", "KEYS none"}),
+        ("@pubsub", {"PUBSUB NUMPAT"}),
+        ("@scripting", {"SCRIPT EXISTS 0"}),
+    ],
+)
+def test_categories(cluster: Cluster, category: str, denied: set[str]) -> None:
+    client = cluster[0].redis(create(cluster, deny=category))
+    texts = "CLIENT ID,CLIENT LIST,ROLE,KEYS none,PUBSUB NUMPAT,SCRIPT EXISTS 0,GET k"
+    assert {x for x in texts.split(",") if word(client, *x.split()) != "ok"} == denied
+
+
 def test_grants_add_up_table_by_table(server: Server) -> None:
     token = issuer.token("readers", "a", "b", "last", "beyond")
     assert whoami(server, token)["grants"] == list(GRANTS[1:5])
@@ -341,10 +401,10 @@ def test_the_prefix_of_another_server_counts(cluster: Cluster, which: str) -> No
     servers = pair(*tls(), *with_tokens(), **own)
     servers[0].create("cache-0", "orders-2026")
     token, other = create(servers, deny="keys"), servers[which == "first"]
-    until(
+    shortly(
+        "it knows the prefix",
         lambda: other.http("GET", "/v1/tables/cache-0/items", token=token).status
         == 403,
-        "it knows the prefix",
     )
     assert other.http("DELETE", "/v1/tables/cache-0", token=token).status == 403
     assert settled(other, "DELETE", "/v1/tables/orders-2026", token=token).status < 300

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 from company import BUILD, await_line, finding, lines_of
-from wire import until
+from harness import shortly
 from world import Server, path, tls, with_tokens
 
 SMALL = {"rotate_size": "64KiB", "keep_files": 2}
@@ -22,7 +22,7 @@ def start(**options: object) -> Server:
 
 def restart(server: Server) -> None:
     server.start()
-    until(server.ready, "kvsd is ready")
+    shortly("kvsd is ready", server.ready)
 
 
 def be_refused(server: Server, count: int) -> None:
@@ -75,7 +75,7 @@ def test_it_notices_that_its_file_is_gone() -> None:
         remove()
         server.redis()("GET", "k")
         await_line(server, action="GET")
-        until(lambda: f"event=file_{event}" in server.log(), "the log says so")
+        shortly("the log says so", lambda: f"event=file_{event}" in server.log())
     server.stop()
 
 
@@ -87,7 +87,7 @@ def test_the_reader_of_a_pipe_can_make_it_again(tmp_path: Path) -> None:
     pipe.unlink()
     os.close(reader)
     server.redis()("GET", "k")
-    until(lambda: "event=write_failed" in server.log(), "it has noticed")
+    shortly("it has noticed", lambda: "event=write_failed" in server.log())
     os.mkfifo(pipe)
     with pipe.open() as lines:
         assert json.loads(lines.readline())["action"] == "GET"
@@ -99,7 +99,7 @@ def test_what_a_shutdown_loses_is_counted_after_it(tmp_path: Path) -> None:
     trail.symlink_to("/dev/full")
     server = start(file=str(trail), buffer_size="64KiB")
     be_refused(server, 1000)
-    until(lambda: finding(server, "trail_failing"), "the status says so")
+    shortly("the status says so", lambda: finding(server, "trail_failing"))
     server.stop()
     trail.unlink()
     restart(server)
@@ -123,7 +123,7 @@ def test_what_has_waited_at_a_crash_is_counted_after_it(tmp_path: Path) -> None:
     server = start(file=str(trail), buffer_size="64KiB")
     be_refused(server, 1000)
     (ledger,) = Path(server.work, "data").glob("trail-lost-*")
-    until(lambda: ledger.read_bytes()[:8] == (1000).to_bytes(8, "little"), "a tick")
+    shortly("a tick", lambda: ledger.read_bytes()[:8] == (1000).to_bytes(8, "little"))
     for end in server.kill, server.kill, server.stop:
         end()
         restart(server)
@@ -139,7 +139,7 @@ def test_rotated_files_can_be_moved_away(tmp_path: Path) -> None:
     data = Path(server.work, "data")
     for _ in range(3):
         be_refused(server, 1000)
-        until(lambda: any(data.glob("audit.jsonl.*")), "it has rotated")
+        shortly("it has rotated", lambda: any(data.glob("audit.jsonl.*")))
         for file in data.glob("audit.jsonl.*"):
             shutil.move(file, tmp_path / file.name)
     server.stop()

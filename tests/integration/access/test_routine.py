@@ -10,7 +10,7 @@ import ports
 import pytest
 from company import ADMIN, Provider, configure, kvsd, login, openssl, settled, whoami
 from parties import BASE, Directory
-from wire import until
+from harness import shortly
 from world import certify, pair, path, tls, with_tokens
 
 pytest.importorskip("grpc")
@@ -65,9 +65,9 @@ class Company:
             server.reload()
 
     def hand_out(self, kind: str, token: str) -> None:
-        until(
-            lambda: all("role" in whoami(one, token) for one in self.servers),
+        shortly(
             "it is accepted",
+            lambda: all("role" in whoami(one, token) for one in self.servers),
         )
         self.credentials[kind].token = token
         path(f"{kind}.token", token)
@@ -132,7 +132,7 @@ class Company:
 
     def await_all(self) -> None:
         for program in self.programs:
-            until(program.works, f"{program.name} works")
+            shortly(f"{program.name} works", program.works)
 
     def renew(self, kind: str) -> End:
         end, self.ends[kind] = self.ends[kind], getattr(self, kind)()
@@ -162,9 +162,9 @@ def test_renewal(company: Company, kind: str) -> None:
     assert company.failing() == []
     end()
     if kind not in ("password", "certificate"):
-        until(
-            lambda: "role" not in whoami(company.servers[1], former),
+        shortly(
             "the former one has ended",
+            lambda: "role" not in whoami(company.servers[1], former),
         )
     assert all(
         name.endswith(kind) and kind == "certificate" for name in company.failing()
@@ -179,7 +179,7 @@ def test_revocation(company: Company, kind: str) -> None:
         program for program in company.programs if program.credential.name == kind
     ]
     for program in holders:
-        until(lambda: not program.works(), f"{program.name} is refused")
+        shortly(f"{program.name} is refused", lambda: not program.works())
     assert [
         one.name for one in company.programs if one not in holders and not one.works()
     ] == []
@@ -209,9 +209,9 @@ def test_expiry_of_a_renewed_certificate(company: Company) -> None:
     served = [program for program in programs if program.works()]
     assert served == programs or time.time() >= end - 1
     certify("brief", ca=ca)
-    until(lambda: time.time() > end + 1, "the first one has expired")
+    shortly("the first one has expired", lambda: time.time() > end + 1)
     for program in served:
-        until(program.works, f"{program.name} presents the new one")
+        shortly(f"{program.name} presents the new one", program.works)
     for program in programs:
         program.close()
 
@@ -262,7 +262,7 @@ def servers(company: Company) -> Iterator[None]:
     for server in company.servers:
         server.stop()
         server.start()
-        until(server.ready, "kvsd is ready")
+        shortly("kvsd is ready", server.ready)
         yield company.await_all()
     company.issuer.start()
 

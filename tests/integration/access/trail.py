@@ -13,7 +13,8 @@ from typing import Any
 
 from world import TOKENS, Server, pair, path, same, tls, with_tokens, word
 import ports
-from wire import check, expect, until
+from harness import shortly
+from wire import check, expect
 
 Line = dict[str, Any]
 RAFT_PORT = ports.reserve()
@@ -32,7 +33,7 @@ def lines_of(name: str) -> list[Line]:
 def news(server: Server, name: str) -> list[tuple[Any, ...]]:
     """The lines since the last call. A refused request marks their end."""
     mark = server.http("GET", "/v1/tables/mark", token=WRITER).header("KVS-Request-Id")
-    until(lambda: any(line.get("request") == mark for line in lines_of(name)), "the trail has the mark")
+    shortly("the trail has the mark", lambda: any(line.get("request") == mark for line in lines_of(name)))
     lines = lines_of(name)
     os.truncate(path(name), 0)
     check(all({"time", "from", "transport", "status"} <= line.keys() for line in lines), f"a member is missing in {lines}")
@@ -46,7 +47,7 @@ def hidden(server: Server) -> None:
     writer.pipeline([("EVAL", "return redis.call('set', 'k', 'a-value')", 0), *[("EVAL", "return redis.call('flush' .. 'db')", 0)] * 2])
     expect(server.ask("POST", "/v1/tables/redis-0/procedures/redis/run", "FLUSHDB", (("Authorization", f"Bearer {WRITER}"),)), 200)
     server.http("POST", "/v1/peer/tables.drop", headers=(("Authorization", "Peer kvs_wrong"),))
-    until(lambda: server.http("GET", "/v1/tables/orders", token="kvs_wrong").status == 429, "wrong tokens are slowed down")
+    shortly("wrong tokens are slowed down", lambda: server.http("GET", "/v1/tables/orders", token="kvs_wrong").status == 429)
     lines = news(server, "a")
     same(lines[:5], [("writer", "AUTH", None, "allowed"), *[("writer", "FLUSHDB", "redis-0", "allowed")] * 2, ("writer", "procedures.run", "redis", "allowed"),
                      (None, "cluster.call", None, "refused")], "flushes, and a wrong secret")
@@ -58,7 +59,7 @@ def hidden(server: Server) -> None:
 
     for chain in ("192.0.2.1", "192.0.2.1, 192.0.2.2:4711 ,10.1.2.3", "192.0.2.1,[2001:db8::1]:80", "192.0.2.1, unknown", "10.0.0.1"):
         server.http("GET", "/v1/tables/payroll", token=WRITER, headers=(("X-Forwarded-For", chain),))
-    until(lambda: len(lines_of("a")) == 5, "the trail has the lines")
+    shortly("the trail has the lines", lambda: len(lines_of("a")) == 5)
     same([line["from"].rsplit(":", 1)[0] for line in lines_of("a")], ["192.0.2.1", "192.0.2.2", "[2001:db8::1]", "127.0.0.1", "127.0.0.1"], "addresses behind proxies")
 
 
@@ -67,16 +68,18 @@ def misplaced() -> None:
     pages = ports.reserve()
     server = Server(*tls(), *with_tokens(), *audit("names"), f"plugins.transport.rest.listen=[127.0.0.1:0, 127.0.0.1:{pages}/dashboard]")
     same([word(server.redis(), *words, WRITER, "") for words in (("AUTH",), ("HELLO", 3, "AUTH"))], ["WRONGPASS"] * 2, "a token as the name")
+    made = expect(server.http("POST", "/v1/tokens", {"name": "made", "role": "viewer"}, ADMIN), 201).json()["token"]
+    same(word(server.redis(), "AUTH", made, ""), "WRONGPASS", "a token that the server has made, as the name")
     login = {"name": f"Bearer {WRITER}", "password": "p"}
     server.http("POST", "/v1/login", login)
     server.http("GET", "/v1/tables", headers=(("Authorization", "Basic " + base64.b64encode(f"{WRITER}:".encode()).decode()),))
     server.address = ("127.0.0.1", pages)
     expect(server.http("POST", "/session", login, headers=(("KVS-Dashboard", "1"),)), 401)
-    until(lambda: "login_refused" in server.log(), "the log has the dashboard's line")
+    shortly("the log has the dashboard's line", lambda: "login_refused" in server.log())
     check(WRITER not in server.log(), "the log has a token")
     server.stop()
-    same([line["action"] for line in lines_of("names") if line.get("name") == "***"], ["AUTH", "AUTH", "host.login", "dashboard.login"], "hidden names")
-    same([line["action"] for line in lines_of("names") if WRITER in json.dumps(line)], [], "lines with a valid token")
+    same([line["action"] for line in lines_of("names") if line.get("name") == "***"], ["AUTH", "AUTH", "AUTH", "host.login", "dashboard.login"], "hidden names")
+    same([line["action"] for line in lines_of("names") if WRITER in json.dumps(line) or made in json.dumps(line)], [], "lines with a valid token")
 
 
 def disguised() -> None:
@@ -84,7 +87,7 @@ def disguised() -> None:
     server, name, table = Server(*tls(), *with_tokens(), *audit("disguised")), "kvsp_" + "x" * 58, "kvs_" + "a" * 40
     server.create("orders")
     token = expect(server.http("POST", "/v1/tokens", {"name": name, "role": "admin"}, ADMIN), 201).json()["token"]
-    until(lambda: server.http("POST", "/v1/tables/orders/rename", {"name": table}, token).status == 200, "the table is renamed")
+    shortly("the table is renamed", lambda: server.http("POST", "/v1/tables/orders/rename", {"name": table}, token).status == 200)
     server.stop()
     names = {line["action"]: line.get("name") for line in lines_of("disguised")}
     same([names["tokens.create"], names["tables.rename"], f"who={name} " in server.log()], [name, table, True], "the names, and the caller in the log")
@@ -95,7 +98,7 @@ def exchanged() -> None:
     server = Server(*tls(), *with_tokens(), *audit("exchanged"))
     server.create("orders")
     server.create("new")
-    until(lambda: server.http("POST", "/v1/tables/new/rename", {"name": "orders", "keep_as": "old"}, ADMIN).status == 200, "the tables are renamed")
+    shortly("the tables are renamed", lambda: server.http("POST", "/v1/tables/new/rename", {"name": "orders", "keep_as": "old"}, ADMIN).status == 200)
     restore = server.http("POST", "/v1/tables/orders/restores", {"table": {"partitions": 1}, "existing": "replace"}, ADMIN).json()["id"]
     server.http("POST", f"/v1/tables/orders/restores/{restore}", {"keep_as": "older"}, ADMIN)
     server.stop()
@@ -123,7 +126,7 @@ def without_secret() -> None:
     server.grpc("orders")
     with contextlib.suppress(OSError):
         word(server.redis(), "PING")
-    until(lambda: len(lines_of("open")) == 5, "both handshakes are refused")
+    shortly("both handshakes are refused", lambda: len(lines_of("open")) == 5)
     server.stop()
     same([(line["action"], line["result"], line["from"][:9]) for line in lines_of("open")],
          [("tables.create", "allowed", "127.0.0.1"), ("tables.drop", "refused", "127.0.0.1"), ("tables.drop", "allowed", "127.0.0.1"),
@@ -158,7 +161,7 @@ def levels() -> None:
     os.rename(path("a"), path("a.1"))
     path("a", '{"half":')
     a.reload()
-    until(lambda: os.path.getsize(path("a")) > 8, "half a line is ended")
+    shortly("half a line is ended", lambda: os.path.getsize(path("a")) > 8)
     os.truncate(path("a"), 0)
     a.http("DELETE", "/v1/tokens/of-a", token=ADMIN)
     b.stop()
@@ -176,13 +179,13 @@ def reloaded_while_refusing() -> None:
     server = Server(*tls(), *audit("levels", file="/dev/full", when_full="refuse", buffer_size="64KiB"), config="levels")
     web = server.connect()
     check(any(web.ask("DELETE", "/v1/tables/none").status == 503 for _ in range(2000)), "the trail fills")
-    until(lambda: "trail_refusing" in str(web.ask("GET", "/v1/cluster").json()["reasons"]), "the status says so")
+    shortly("the status says so", lambda: "trail_refusing" in str(web.ask("GET", "/v1/cluster").json()["reasons"]))
     record("writes")
     server.reload()
-    until(lambda: not server.ready(), "it leaves the balancer")
+    shortly("it leaves the balancer", lambda: not server.ready())
     record("changes")
     server.reload()
-    until(server.ready, "it returns")
+    shortly("it returns", server.ready)
     server.stop()
 
 
@@ -200,7 +203,7 @@ def stuck(when_full: str) -> None:
     expect(web.ask("GET", "/v1/tables/orders/items/k"), 200)
     same([word(redis, *words) for words in (("GET", "k"), ("SET", "k", "v"), ("FLUSHALL",))], ["ok", *["ERR" if when_full == "refuse" else "ok"] * 2], "Redis")
     if when_full == "refuse":
-        until(lambda: "trail_refusing" in str(web.ask("GET", "/v1/cluster").json()["reasons"]), "the status says so")
+        shortly("the status says so", lambda: "trail_refusing" in str(web.ask("GET", "/v1/cluster").json()["reasons"]))
     expect(web.ask("GET", "/readyz"), 503 if when_full == "refuse" else 200)
     written = {key for key, status in zip(keys, statuses, strict=True) if status == 201}
     text = bytearray()
@@ -214,9 +217,9 @@ def stuck(when_full: str) -> None:
         missing = written - {line.get("key") for line in lines}
         return not missing if when_full == "refuse" else sum(line.get("lost", 0) for line in lines) == len(missing) + 2 > 2
 
-    until(is_complete, "each write is in the trail, or counted as lost")
-    until(lambda: word(redis, "SET", "k", "v") == "ok", "writes are accepted again")
-    until(lambda: web.ask("GET", "/readyz").status == 200, "it is ready")
+    shortly("each write is in the trail, or counted as lost", is_complete)
+    shortly("writes are accepted again", lambda: word(redis, "SET", "k", "v") == "ok")
+    shortly("it is ready", lambda: web.ask("GET", "/readyz").status == 200)
     server.stop()
 
 

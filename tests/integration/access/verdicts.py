@@ -7,7 +7,7 @@ import os
 
 from world import TOKENS, Server, path, same, tls, with_tokens
 import resp
-from wire import until
+from harness import shortly
 
 LEFT_OUT = ("auth", "discard", "exec", "hello", "monitor", "multi", "quit", "reset")  # they change the connection, as subscriptions do
 MORE = [["config", "resetstat"], ["function", "flush"], ["script", "flush"], ["slowlog", "reset"]]
@@ -21,7 +21,7 @@ def lines() -> list[dict[str, str]]:
 def recorded() -> list[dict[str, str]]:
     """The lines since the last call. A request over HTTP marks their end."""
     mark = server.http("GET", "/v1/whoami", token=TOKENS["admin"]).header("KVS-Request-Id")
-    until(lambda: any(line.get("request") == mark for line in lines()), "the trail has the mark")
+    shortly("the trail has the mark", lambda: any(line.get("request") == mark for line in lines()))
     found = lines()
     os.truncate(path("trail"), 0)
     return found
@@ -66,7 +66,7 @@ for caller, some, results in ((viewer, [READ, ["eval", WRITE, 0], READ], ["allow
 
 # A token without redis-channels may not publish, wherever the command stands in its pipeline.
 token = server.http("POST", "/v1/tokens", {"name": "team", "role": "writer", "tables": "redis-0"}, TOKENS["admin"]).json()["token"]
-until(lambda: server.http("GET", "/v1/whoami", token=token).status == 200, "the token is valid")
+shortly("the token is valid", lambda: server.http("GET", "/v1/whoami", token=token).status == 200)
 team = server.redis(token)
 for before, after in (([], []), ([], [["set", "k", 1]]), ([["multi"]], [["exec"]]), ([["set", "k", 1]], []), ([["get", "k"]], [["get", "k"]])):
     for name in "publish", "spublish":

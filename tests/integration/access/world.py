@@ -16,7 +16,8 @@ from typing import Any
 sys.path.insert(0, os.path.join(sys.argv[1], "tests", "lib"))
 import resp
 import wire
-from wire import check, until
+from harness import Single, shortly
+from wire import check
 
 TRANSPORTS = ("rest", "grpc", "resp")
 MINE = "orders,redis-*"
@@ -62,18 +63,14 @@ def with_tokens() -> list[str]:
     return [f"node.access.tokens_file={path('tokens', ''.join(lines))}", f"node.access.cluster_secret_file={path('secret', 'a-secret-of-this-cluster')}"]
 
 
-class Server(wire.Server):
+class Server(Single):
     def __init__(self, *sets: str, certificate: str | None = None, config: str = "standalone") -> None:
         own = path(f"{config}/{config}.yaml")  # for a test that changes its settings
-        super().__init__(sys.argv, "node.threads=2", "plugins.transport.grpc.listen=127.0.0.1:0", "plugins.transport.resp.listen=127.0.0.1:0",
+        super().__init__(sys.argv[1:3], "node.threads=2", "plugins.transport.grpc.listen=127.0.0.1:0", "plugins.transport.resp.listen=127.0.0.1:0",
                          "plugins.procedure.redis={commands: {timeout: 1m}}", f"plugins.transport.rest.tls.peer_ca={path('ca.pem')}",
                          f"plugins.transport.grpc.tls.peer_ca={path('ca.pem')}", *sets, context=context(certificate),
-                         config=own if os.path.exists(own) else os.path.join(sys.argv[1], "etc", f"{config}.yaml"))
-        until(self.ready, "kvsd is ready")
-
-    def port(self, transport: str) -> int:
-        with open(os.path.join(self.work, "data", "endpoints.json"), encoding="ascii") as f:
-            return int(json.load(f)["endpoints"][transport][0].rsplit(":", 1)[1])
+                         config=own if os.path.exists(own) else config)
+        shortly("kvsd is ready", self.ready)
 
     def http(self, verb: str, target: str, body: Any = None, token: str | None = None, certificate: str | None = None,
              headers: tuple[tuple[str, str], ...] = ()) -> wire.Answer:
@@ -87,7 +84,7 @@ class Server(wire.Server):
         """The status of Items.Get for the key k; None if the connection is refused."""
         message = b"\x0a%c%s\x12\x01k" % (len(table), table.encode())
         words = ["curl", "-sS", "--noproxy", "*", "--http2", "--cacert", path("ca.pem"), "-D", "-", "-o", os.devnull, "--data-binary", "@-",
-                 "-H", "content-type: application/grpc", "-H", "te: trailers", f"https://127.0.0.1:{self.port('grpc')}/kvs.v1.Items/Get"]
+                 "-H", "content-type: application/grpc", "-H", "te: trailers", f"https://127.0.0.1:{self.port_of('grpc')}/kvs.v1.Items/Get"]
         words += ["-H", f"authorization: Bearer {token}"] if token else []
         words += ["--cert", path(f"{certificate}.pem"), "--key", path(f"{certificate}.key")] if certificate else []
         run = subprocess.run(words, input=len(message).to_bytes(5, "big") + message, capture_output=True, check=False)
@@ -95,7 +92,7 @@ class Server(wire.Server):
         return int(found[1]) if found else None
 
     def redis(self, token: str | None = None, certificate: str | None = None) -> resp.Client:
-        client = resp.Client(("127.0.0.1", self.port("resp")), wire.WAIT_S, context(certificate))
+        client = resp.Client(("127.0.0.1", self.port_of("resp")), wire.WAIT_S, context(certificate))
         if token is not None:
             reply = client("HELLO", 3, "AUTH", "default", token)
             check(not isinstance(reply, resp.Error), f"HELLO: {reply}")
@@ -112,7 +109,7 @@ class Server(wire.Server):
         for _ in range(2):  # the first to end may be the server's own, with older files
             before = self.log().count("event=reloaded file=")
             self.signal(signal.SIGHUP)
-            until(lambda: self.log().count("event=reloaded file=") > before, "the reload ends")
+            shortly("the reload ends", lambda: self.log().count("event=reloaded file=") > before)
 
 
 def pair(*sets: str, first: tuple[str, ...] = (), second: tuple[str, ...] = ()) -> tuple[Server, Server]:

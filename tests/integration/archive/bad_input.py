@@ -10,7 +10,7 @@ import shutil
 import subprocess
 import sys
 
-from world import INDEXES, WORK, Folder, Model, Server, check, until
+from world import INDEXES, WORK, Folder, Model, Server, check, shortly
 import ports  # world.py has added its folder
 
 archive = Folder("archive")
@@ -22,7 +22,7 @@ model.change()
 server.archived("orders")
 server.stop()
 server.start("plugins.service.backup.every=100ms")
-until(lambda: len(archive.files("tables/*/backups/*")) > 1, "a second backup")
+shortly("a second backup", lambda: len(archive.files("tables/*/backups/*")) > 1)
 server.stop()
 server.start()
 server.archived("orders")
@@ -143,7 +143,7 @@ new.restores(archive, "orders", None, model.items, "--cluster", whole["cluster"]
 new.restores(archive, "orders", moments[0], model.moments[moments[0]])
 shutil.rmtree(server.work + "/data")
 server.start()
-until(lambda: "to" in server.report(), "the archive is reported")
+shortly("the archive is reported", lambda: "to" in server.report())
 server.ctl("cluster", "status", "-o", "table", says="lost cluster")
 for name in "orders", "carts":
     server.send("POST", "/v1/tables", {"name": name, "partitions": 1}, 201)

@@ -5,10 +5,11 @@
 import json
 import os
 import shutil
+import subprocess
 
 import world
 from guarded import OWN, Server, sha256, write
-from world import WORK, Folder, check, now, until, wire
+from world import WORK, Folder, check, now, shortly, wire
 
 archive = Folder("archive")
 old = Server(archive)
@@ -25,10 +26,10 @@ for wrong in ({"sha256": "ab"}, {"sha256": "G" * 64}, {"sha256": 5}, {"created":
     old.send("POST", "/v1/tokens", {**veteran, "name": "wrong", **wrong}, 400)
 old.archived("orders")
 before = now()
-until(lambda: "veteran" in old.restore(archive.where, "--tokens", "--no-tables", "--dry-run") + old.complaint, "the tokens are archived")
+shortly("the tokens are archived", lambda: "veteran" in old.restore(archive.where, "--tokens", "--no-tables", "--dry-run") + old.complaint)
 old.send("DELETE", "/v1/tokens/leaked", status=204)
-until(lambda: now() > made["brief"]["expires_at"], "a token has expired")
-until(lambda: "leaked" not in old.restore(archive.where, "--tokens", "--no-tables", "--dry-run") + old.complaint, "the deletion is archived")
+shortly("a token has expired", lambda: now() > made["brief"]["expires_at"])
+shortly("the deletion is archived", lambda: "leaked" not in old.restore(archive.where, "--tokens", "--no-tables", "--dry-run") + old.complaint)
 old.archived("orders")
 tokens, settings, old_id = old.tokens(), old.settings(), old.send("GET", "/v1/cluster")["cluster_id"]
 check("sha256" not in json.dumps(tokens), "the list of tokens has their hashes")
@@ -54,11 +55,11 @@ got = new.tokens()
 check(got.pop("twin")["role"] == "viewer", "a token of the new cluster was replaced")
 check(got == {name: tokens[name] for name in ("shop", "veteran")}, f"the tokens differ: {got}")
 for token in made["shop"]["token"], "from-elsewhere":
-    until(lambda t=token: new.ask("GET", "/v1/tables/orders/items/k", token=t).status == 200, "a restored token works")
+    shortly("a restored token works", lambda t=token: new.ask("GET", "/v1/tables/orders/items/k", token=t).status == 200)
 wire.expect(new.ask("GET", "/v1/tables", token=made["leaked"]["token"]), 401)
 
 # Later, and without tables: either cluster may be meant.
-until(lambda: len(archive.files("setup/*")) == 2, "the new cluster writes to the same archive")
+shortly("the new cluster writes to the same archive", lambda: len(archive.files("setup/*")) == 2)
 new.send("DELETE", "/v1/tokens/shop", status=204)
 new.send("PATCH", "/v1/configuration", {"default_partitions": 5})
 new.restore(archive.where, "--tokens", "--no-tables", status=2, says=f"--cluster {old_id}  # another")
@@ -74,30 +75,40 @@ def archived_tokens():
 
 
 new.send("POST", "/v1/tokens", {"name": "last", "role": "viewer"}, 201)
-until(lambda: "token last " in archived_tokens(), "the tokens are archived")
+shortly("the tokens are archived", lambda: "token last " in archived_tokens())
 new.stop()
 shutil.rmtree(new.work + "/data/consensus")
 new.ready = lambda: True  # not before the rebuild
 new.start()
-until(lambda: new.ask("POST", "/v1/cluster/rebuild", "{}", wire.JSON).status == 200, "the metadata is rebuilt")
-until(lambda: new.ask("POST", "/v1/tokens", '{"name": "since", "role": "viewer"}', wire.JSON).status == 201, "a new token")
-until(lambda: "token since " in archived_tokens(), "it is archived")
+shortly("the metadata is rebuilt", lambda: new.ask("POST", "/v1/cluster/rebuild", "{}", wire.JSON).status == 200)
+shortly("a new token", lambda: new.ask("POST", "/v1/tokens", '{"name": "since", "role": "viewer"}', wire.JSON).status == 201)
+shortly("it is archived", lambda: "token since " in archived_tokens())
 new.restore(archive.where, "--no-tables", "--tokens", status=2, says=f"--cluster {own[-1]}  # this cluster")  # as in disks.md
 check(list(new.tokens()) == ["since"], "after a rebuild, it takes the tokens of the former cluster")
 new.stop()
 archiving, new.sets = new.sets, tuple(s for s in new.sets if ".backup." not in s)  # the archiver never sees the token restored
 new.start()
-until(lambda: new.ask("GET", "/v1/tokens").status == 200, "the server serves")
+shortly("the server serves", lambda: new.ask("GET", "/v1/tokens").status == 200)
 new.restore(archive.where, *own)
 check({"last", "shop", "since"} <= set(new.tokens()), f"the tokens after a rebuild: {new.tokens()}")
 new.send("DELETE", "/v1/tokens/last", status=204)
 new.stop()
 new.sets = archiving
 new.start()
-until(lambda: new.ask("POST", "/v1/tokens", '{"name": "later", "role": "viewer"}', wire.JSON).status == 201, "a new token")
-until(lambda: "token later " in archived_tokens(), "the restored tokens are archived")
+shortly("a new token", lambda: new.ask("POST", "/v1/tokens", '{"name": "later", "role": "viewer"}', wire.JSON).status == 201)
+shortly("the restored tokens are archived", lambda: "token later " in archived_tokens())
 check("token last" not in archived_tokens(), f"a deleted token is in the archive: {archived_tokens()}")
 new.stop()
+
+# A token that is refused does not cost the others.
+setup = f"{archive.where}/setup/{old_id}.lz4"
+head = json.loads(subprocess.check_output(["lz4", "-dc", setup]))
+head["tokens"].insert(0, {**veteran, "name": "odd", "role": "emperor"})
+subprocess.run(["lz4", "-qf", "-", setup], input=json.dumps(head) + "\n", text=True, check=True)
+picky = Server()
+picky.restore(archive.where, "--tokens", "--no-tables", "--cluster", old_id, status=1, says="unlike the others: odd")
+check({"shop", "veteran"} <= set(picky.tokens()), "the tokens after a refused one are missing")
+picky.stop()
 
 third = Server()
 third.restore(archive.where, "--settings", "--no-tables", status=2, says="--cluster")

@@ -4,7 +4,7 @@ import hashlib
 import os
 
 import world
-from world import WORK, until
+from world import WORK, shortly
 
 OWN = {role: "kvs_" + os.urandom(20).hex() for role in ("admin", "operator")}
 
@@ -29,7 +29,7 @@ class Server(world.Server):
         self.sets += ("node.access.tokens_file=" + write("tokens", lines),
                       "node.access.cluster_secret_file=" + write("secret", "a-secret-of-this-cluster"))
         self.start()
-        until(lambda: self.ask("GET", "/v1/tokens").status == 200, "the server serves")
+        shortly("the server serves", lambda: self.ask("GET", "/v1/tokens").status == 200)
 
     def ask(self, verb, path, body=None, headers=(), token=OWN["admin"]):
         return super().ask(verb, path, body, (*headers, ("Authorization", "Bearer " + token)))

@@ -7,7 +7,7 @@ import os
 import shutil
 import signal
 
-from world import INDEXES, WORK, Folder, Model, Server, check, until
+from world import INDEXES, WORK, Folder, Model, Server, check, shortly
 
 FIRST, SECOND, OTHER = (os.urandom(32).hex() for _ in range(3))
 SECRET = os.urandom(12).hex().encode()
@@ -54,7 +54,7 @@ def archives():
     after = model.change()
     server.archived("orders")
     one = first_id(server)
-    until(lambda: needs(server) == {None, one}, "the status names the keys of the archive")
+    shortly("the status names the keys of the archive", lambda: needs(server) == {None, one})
     check(read(archive.where + "/kvs-archive") == b"kvs-archive-2\n", "the format is the former")
     for name in set(archive.files()) - plain:
         check(read(f"{archive.where}/{name}").startswith(b"KVSE"), name + " is not encrypted")
@@ -69,7 +69,7 @@ def archives():
     shutil.copytree(archive.where, copy.where)
     stranger = Server(copy, late_after="1s")
     stranger.send("POST", "/v1/tables", {"name": "other"}, 201)
-    until(lambda: stranger.report().get("late") and "there is no key" in stranger.report().get("error", ""), "it is late")
+    shortly("it is late", lambda: stranger.report().get("late") and "there is no key" in stranger.report().get("error", ""))
     check(copy.files() == archive.files(), "a server without a key has written to an encrypted archive")
     stranger.stop()
 
@@ -77,8 +77,8 @@ def archives():
     server.start("plugins.service.backup.every=300ms", "plugins.service.backup.keep=1s")
     keys("server", SECOND, FIRST)
     server.signal(signal.SIGHUP)
-    until(lambda: first_id(server) != one, "the key is reloaded")
-    until(lambda: needs(server) == {first_id(server)}, "the archive needs only the new key")
+    shortly("the key is reloaded", lambda: first_id(server) != one)
+    shortly("the archive needs only the new key", lambda: needs(server) == {first_id(server)})
     server.stop()
     server.start()
     server.archived("idle")
@@ -111,13 +111,13 @@ def doubts():
     keys("doubts", SECOND, FIRST)
     server.start()
     both = {one, first_id(server)}
-    until(lambda: needs(server) == both and not status(server)["archive_unknown"], "the archive needs both keys")
+    shortly("the archive needs both keys", lambda: needs(server) == both and not status(server)["archive_unknown"])
     server.stop()
 
     os.rename(archive.where, archive.where + "~")
     with open(archive.where, "w", encoding="ascii"):
         server.start()
-        until(lambda: server.report().get("error"), "the archive is unusable")
+        shortly("the archive is unusable", lambda: server.report().get("error"))
         check(status(server)["archive_unknown"], "the keys of an archive that cannot be read are known")
         server.stop()
     os.unlink(archive.where)
@@ -125,7 +125,7 @@ def doubts():
 
     progress, = archive.files("clusters/*")
     successor = start(archive, OTHER, SECOND, FIRST)
-    until(lambda: needs(successor) == both | {first_id(successor)}, "the keys of a former cluster are named")
+    shortly("the keys of a former cluster are named", lambda: needs(successor) == both | {first_id(successor)})
     successor.ctl("archive", "status", archive.where, "--key-file", keys("other", OTHER), status=1, says="--cluster")
     successor.stop()
 

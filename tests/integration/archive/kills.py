@@ -7,7 +7,7 @@ import itertools
 import subprocess
 import time
 
-from world import INDEXES, Folder, Model, Server, check, now, until, wire
+from world import INDEXES, Folder, Model, Server, check, now, shortly, wire
 
 FOLDERS = ("backups", "items", "changes")
 STEPS = [f"{action}-{place}-{n}" for action in ("create", "remove") for place in FOLDERS for n in (1, 2)]
@@ -34,7 +34,7 @@ class Mortal(Server):
         raise ConnectionError(text)
 
     def ready(self):
-        return self.ended() or super().ready()
+        return not self.runs() or super().ready()
 
     def survives(self, action):
         fail, wire.fail = wire.fail, self.failed
@@ -44,7 +44,7 @@ class Mortal(Server):
             check(self.process.wait(wire.WAIT_S) == -9, f"the server was not killed: {e}")
         finally:
             wire.fail = fail
-        return not self.ended()
+        return self.runs()
 
 
 def verify(judge, archive, model):
@@ -89,8 +89,8 @@ def kill_everywhere(archive):
 
     for kills in itertools.count():
         server.start()
-        until(lambda: not server.survives(write) or is_finished(), "the next step of the archiver")
-        if not server.ended():
+        shortly("the next step of the archiver", lambda: not server.survives(write) or is_finished())
+        if server.runs():
             break
         check(server.process.returncode == -9, f"kvsd exited with {server.process.returncode}")
         compared += verify(judge, archive, model)
@@ -100,8 +100,8 @@ def kill_everywhere(archive):
     write()
     last_start = now()
     server.archived("orders")
-    until(lambda: all(int(n.split("/")[-1].split("-")[0]) > last_start for n in archive.files("tables/*/items/*")),
-          "the files of earlier backups, complete or not, are deleted")
+    shortly("the files of earlier backups, complete or not, are deleted",
+            lambda: all(int(n.split("/")[-1].split("-")[0]) > last_start for n in archive.files("tables/*/items/*")))
     server.stop()
     judge.restores(archive, "orders", None, model.items)
     check(not archive.files(".incoming/*"), "incomplete files are left")

@@ -6,7 +6,7 @@ import http.server
 import os
 import threading
 
-from world import INDEXES, Folder, Model, Server, check, until
+from world import INDEXES, Folder, Model, Server, check, shortly
 import ports  # world.py has added its folder
 
 
@@ -20,14 +20,14 @@ def reasons(server):
 
 
 def is_loud(server, says):
-    until(lambda: says in server.report().get("error", "") and reasons(server) == ["archive_late"] and
-          metric(server, "kvs_backup_late") == 1, f"the archive is late: {says}")
+    shortly(f"the archive is late: {says}", lambda: says in server.report().get("error", "") and reasons(server) == ["archive_late"] and
+            metric(server, "kvs_backup_late") == 1)
     check(metric(server, "kvs_backup_failures_total") > 0 and "archive_failed" in server.log(), "no failure is counted")
 
 
 def recovers(server):
-    until(lambda: not reasons(server) and "error" not in server.report() and metric(server, "kvs_backup_late") == 0,
-          "the archive is on time")
+    shortly("the archive is on time",
+            lambda: not reasons(server) and "error" not in server.report() and metric(server, "kvs_backup_late") == 0)
 
 
 def with_a_folder():
@@ -62,8 +62,8 @@ def with_a_folder():
         server.ctl("snapshot")
         return server.ask("GET", "/v1/tables/orders/changes?max_bytes=1&after=" + cursor).status == 410
     in_gap = model.change()
-    until(is_gone, "the journal drops changes")
-    until(lambda: "archive_gap" in server.log(), "the archiver notices the gap")
+    shortly("the journal drops changes", is_gone)
+    shortly("the archiver notices the gap", lambda: "archive_gap" in server.log())
     os.rmdir(archive.steps + "/full")
     recovers(server)
     server.archived("orders")
@@ -119,7 +119,7 @@ def with_bad_storage():
         check("not-for-the-log" not in server.log() + server.ask("GET", "/v1/plugins").body.decode(), "the secret shows")
         server.stop()
     server = server_of("hangs", storage.server_port)
-    until(lambda: Careless.has_hung.is_set() and reasons(server) == ["archive_late"], "an archiver that hangs is late")
+    shortly("an archiver that hangs is late", lambda: Careless.has_hung.is_set() and reasons(server) == ["archive_late"])
     server.ctl("archive", "status", "s3://short", "--s3-endpoint", place.settings["endpoint"], status=1,
                says="did not return a whole list", env={"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret"})
     server.stop()

@@ -5,10 +5,7 @@ and is far away. Or it has a private CA, retains files, has the bucket in its ho
     moody.py SOURCE_DIR BUILD_DIR [CASE..]"""
 import base64
 import collections
-import functools
 import hashlib
-import hmac
-import http.server
 import os
 import ssl
 import subprocess
@@ -17,7 +14,8 @@ import threading
 import time
 import urllib.parse
 
-from world import INDEXES, WORK, Model, Server, check, until
+from world import INDEXES, WORK, Model, Server, check, shortly
+from mocks import bucket as bucket_mock  # world.py has added its folder
 
 KEYS = WORK + "/keys"
 
@@ -27,74 +25,12 @@ def issue(token):
         f.write(f"aws_access_key_id = id\naws_secret_access_key = secret\naws_session_token = {token}\n")
 
 
-class Handler(http.server.BaseHTTPRequestHandler):
-    protocol_version, disable_nagle_algorithm = "HTTP/1.1", True
-
-    def do_GET(self):
-        self.body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        url = urllib.parse.urlsplit(self.path)
-        self.key, self.query = url.path.removeprefix("/b").lstrip("/"), dict(urllib.parse.parse_qsl(url.query))
-        is_forged = self.command != "POST" and not self.is_signed(url.path)
-        status, text = (403, "SignatureDoesNotMatch") if is_forged else self.server.mood(self) or self.serve()
-        if status is None:
-            self.close_connection = True
-            return
-        body = text if isinstance(text, bytes) else f"<Error><Code>{text}</Code></Error>".encode()
-        self.send_response(status)
-        self.send_header("Content-Length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
-
-    do_PUT = do_POST = do_DELETE = do_GET
-
-    def is_signed(self, path: str) -> bool:
-        """Computes the signature from the decoded request, as storage does."""
-        fields = dict(field.strip(",").split("=") for field in self.headers["Authorization"].split()[1:])
-        scope, names = fields["Credential"].partition("/")[2], fields["SignedHeaders"]
-        query = urllib.parse.urlencode(sorted(self.query.items()), quote_via=urllib.parse.quote)
-        headers = [f"{name}:{self.headers[name]}" for name in sorted(names.split(";"))]
-        request = "\n".join([self.command, path, query, *headers, "", names, hashlib.sha256(self.body).hexdigest()])
-        text = f"AWS4-HMAC-SHA256\n{self.headers['x-amz-date']}\n{scope}\n{hashlib.sha256(request.encode()).hexdigest()}"
-        signature = functools.reduce(lambda key, step: hmac.digest(key, step.encode(), "sha256"), [*scope.split("/"), text], b"AWS4secret")
-        return signature.hex() == fields["Signature"]
-
-    def serve(self):
-        files = self.server.objects
-        if self.command == "PUT" and self.key in files and "If-None-Match" in self.headers:
-            return 412, "PreconditionFailed"
-        if self.command == "PUT":
-            files[self.key] = self.body
-            return 200, b""
-        if self.command == "DELETE":
-            files.pop(self.key, None)
-            return 204, b""
-        if self.key:
-            return (200, files[self.key]) if self.key in files else (404, "NoSuchKey")
-        prefix, after = self.query["prefix"], self.query.get("start-after", "")
-        names = {prefix + k[len(prefix):].split("/")[0] for k in list(files) if k.startswith(prefix) and k > after}
-        return 200, ("<IsTruncated>false</IsTruncated>" + "".join(f"<Key>{n}</Key>" for n in sorted(names))).encode()
-
-    def log_message(self, *_):
-        pass
-
-
-class Bucket(http.server.ThreadingHTTPServer):
-    """`mood` may respond in place of the storage."""
-    request_queue_size = 64
-
-    def __init__(self, mood=lambda request: None, tls=None):
-        super().__init__(("127.0.0.1", 0), Handler)
-        self.mood, self.objects, self.where = mood, {}, "s3://b/p"
-        if tls is not None:
-            self.socket = tls.wrap_socket(self.socket, server_side=True)
-        url = f"{'http' if tls is None else 'https'}://127.0.0.1:{self.server_port}"
-        self.settings = {"to": self.where, "endpoint": url, "credentials_file": KEYS}
-        self.options = ["--s3-endpoint", url, "--s3-credentials", KEYS]
+class Bucket(bucket_mock.Bucket):
+    def __init__(self, *args, **options):
+        super().__init__(*args, **options)
+        self.settings = {"to": self.where, "endpoint": self.url, "credentials_file": KEYS}
+        self.options = ["--s3-endpoint", self.url, "--s3-credentials", KEYS]
         issue("first")
-        threading.Thread(target=self.serve_forever, daemon=True).start()
-
-    def handle_error(self, *_):
-        pass
 
 
 def with_orders(bucket, env=None, **settings):
@@ -147,10 +83,10 @@ def login_page():
     bucket = Bucket()
     server, model = with_orders(bucket, late_after="500ms")
     server.archived("orders")
-    until(lambda: server.report().get("late") is False, "the archive is on time")
+    shortly("the archive is on time", lambda: server.report().get("late") is False)
     bucket.mood = lambda request: (200, b"<html>Please log in</html>")
     model.change()
-    until(lambda: server.report()["late"], "the archive is late")
+    shortly("the archive is late", lambda: server.report()["late"])
     server.stop()
 
 
@@ -161,8 +97,8 @@ def dropped_writes():
     server.archived("orders")
     bucket.mood = lambda request: (200, b"") if request.command == "PUT" and request.key not in bucket.objects else None
     model.change()
-    until(lambda: (r := server.report())["late"] and "has not kept it" in r.get("error", ""), "the archive is late")
-    check("until" not in server.range_of("orders"), "a backup that was dropped is promised")
+    shortly("the archive is late", lambda: (r := server.report())["late"] and "has not kept it" in r.get("error", ""))
+    check(server.range_of("orders").get("until", 0) <= max(model.moments), "what was dropped is promised")
     bucket.mood = lambda request: None
     server.archived("orders")
     server.stop()
@@ -185,9 +121,9 @@ def deleted_table():
         return None
     bucket.mood = mood
     model.change()
-    until(lambda: not any("/users." in k for k in list(bucket.objects)), "the table is pruned")
+    shortly("the table is pruned", lambda: not any("/users." in k for k in list(bucket.objects)))
     check("no table 'users'" not in server.log(), "deleting a table counts as a failure")
-    until(lambda: [r["name"] for r in server.ranges(bucket)] == ["orders"], "the table is no longer listed")
+    shortly("the table is no longer listed", lambda: [r["name"] for r in server.ranges(bucket)] == ["orders"])
     server.stop()
     new = Server()
     new.ctl("restore", bucket.where, *bucket.options, "--dry-run")
@@ -201,13 +137,13 @@ def expired_keys():
     server, _ = with_orders(bucket)
     server.archived("orders")
     valid[0] = "second"
-    until(lambda: "check the credentials" in server.report().get("error", ""), "the keys are refused")
+    shortly("the keys are refused", lambda: "check the credentials" in server.report().get("error", ""))
     issue("second")
     server.archived("orders")
 
     valid.append("third")
     issue("third")
-    until(lambda: "error" not in server.report(), "the error is gone")
+    shortly("the error is gone", lambda: "error" not in server.report())
     failures = [line for line in server.ask("GET", "/metrics").body.splitlines() if line.startswith(b"kvs_backup_failures")]
     del valid[0]
     for _ in range(2):
@@ -274,14 +210,14 @@ def retention():
     bucket = Bucket(mood)
     bucket.objects.update({f"p/{folder}a+b c=d": b"" for folder in ("", "clusters/", "tables/")})  # of someone else
     server, model = with_orders(bucket, every="200ms", keep="400ms")
-    until(lambda: len(refused) > 6, "old files are to be deleted")
+    shortly("old files are to be deleted", lambda: len(refused) > 6)
     server.archived("orders")
     with open(server.work + "/log", encoding="utf-8") as f:
         log = f.read()
     check(log.count("cleanup_refused") == 1 and "cleanup:" not in log, "a retained file is logged once, and is no failure")
     oldest = min(k for k in list(bucket.objects) if "/backups/" in k)
     refusals.clear()
-    until(lambda: oldest not in bucket.objects, "a file is deleted after its retention")
+    shortly("a file is deleted after its retention", lambda: oldest not in bucket.objects)
     server.stop()
     new = Server()
     new.restores(bucket, "orders", None, model.items)
@@ -331,10 +267,10 @@ def role():
     del bucket.settings["credentials_file"]
     rotate("first+jwt")
     server, _ = with_orders(bucket, env)
-    until(lambda: len(issued) >= 2, "the keys are renewed although they were never refused")
+    shortly("the keys are renewed although they were never refused", lambda: len(issued) >= 2)
     state["life"] = 3600
     rotate("second")
-    until(lambda: 3600 in issued.values(), "the new token is used")
+    shortly("the new token is used", lambda: 3600 in issued.values())
     server.archived("orders")
     server.ctl("archive", "status", bucket.where, says="orders", env=env)
 
@@ -344,7 +280,7 @@ def role():
     server.ctl("archive", "status", bucket.where, status=5, says="AWS_WEB_IDENTITY_TOKEN_FILE",
                env={**env, "AWS_WEB_IDENTITY_TOKEN_FILE": WORK + "/none"})
     issued.clear()
-    until(lambda: "issued no keys" in server.report().get("error", ""), "the refusal of the role is reported")
+    shortly("the refusal of the role is reported", lambda: "issued no keys" in server.report().get("error", ""))
     rotate("third")
     server.archived("orders")
     server.stop()

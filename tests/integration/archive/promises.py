@@ -8,7 +8,7 @@ import shutil
 import sys
 import time
 
-from world import INDEXES, Folder, Model, Server, check, until
+from world import INDEXES, Folder, Model, Server, check, shortly
 
 NO_ARCHIVE = ("node.threads=2",)
 
@@ -68,14 +68,14 @@ def brief_definitions():
     archive = Folder("brief")
     server, model = with_orders(archive)
     restart(server, (*server.sets, "plugins.service.backup.changes_every=1h", "plugins.service.backup.late_after=2h"))
-    until(lambda: "until" in server.range_of("orders"), "the first turn")
+    shortly("the first turn", lambda: "until" in server.range_of("orders"))
     moments = []
     for settings in ({"ttl": "1h"}, {"max_items": 5000}):
         before = model.mark()
         moments.append(alter(server, model, **settings))
-        until(lambda: server.range_of("orders")["until"] > before, "the definition is archived")
+        shortly("the definition is archived", lambda: server.range_of("orders")["until"] > before)
     server.send("PATCH", "/v1/tables/orders", {"max_items": 6000})
-    until(lambda: server.range_of("orders")["until"] > moments[0], "the moment is archived")
+    shortly("the moment is archived", lambda: server.range_of("orders")["until"] > moments[0])
     check(settings_at(server, archive, model, moments[0]) == ("1h", 0, 2), "another definition is restored")
     server.stop()
 
@@ -93,7 +93,7 @@ def lost_files():
             server.archived("orders")
         promised = server.range_of("orders")["from"]
         loss()
-        until(lambda: server.range_of("orders").get("from", 0) > promised, "the status takes back its promise")
+        shortly("the status takes back its promise", lambda: server.range_of("orders").get("from", 0) > promised)
         server.archived("orders")
         server.restores(archive, "orders", None, model.items)
         server.ctl("restore", archive.where, "orders=copy", "--at", server.range_of("orders")["from"], "--dry-run")
@@ -107,7 +107,7 @@ def lost_files():
     sets = server.sets
     model.change()
     restart(server, (*sets, "plugins.service.backup.every=100ms"))
-    until(lambda: server.range_of("orders").get("backup_at", 0) > server.range_of("orders").get("from", 0), "a second backup")
+    shortly("a second backup", lambda: server.range_of("orders").get("backup_at", 0) > server.range_of("orders").get("from", 0))
     restart(server, sets)
     gaps = server.log().count("archive_gap table=orders")
     series = os.path.dirname(os.path.dirname(archive.files("tables/orders.*/backups/*")[-1]))
@@ -128,10 +128,10 @@ def clock_set_back():
         restart(server, sets if is_seen else NO_ARCHIVE)
         model.change()
         if is_seen:
-            until(lambda: server.range_of("orders").get("until", 0) > before + 3600000, "the archive is ahead")
+            shortly("the archive is ahead", lambda: server.range_of("orders").get("until", 0) > before + 3600000)
         server.env = env
         restart(server, sets)
-        until(lambda: 0 < server.range_of("orders").get("until", 0) < before + 3600000, "the archive has the right time")
+        shortly("the archive has the right time", lambda: 0 < server.range_of("orders").get("until", 0) < before + 3600000)
         after = model.change()
         server.archived("orders")
         server.ctl("restore", archive.where, "orders=copy", "--at", after, "--dry-run", says="occurred twice")
@@ -159,27 +159,27 @@ def stopped():
     sets = server.sets
 
     os.rename(disk, disk + "-unmounted")
-    until(lambda: is_recorded_as_late(server), "the archive is late")
+    shortly("the archive is late", lambda: is_recorded_as_late(server))
     check(server.ask("POST", "/v1/quorum/snapshot", "").status == 200, "no snapshot")
     restart(server, (*sets, "plugins.service.backup.late_after=1h"))
-    until(lambda: "error" in server.report(), "the archiver reports")
+    shortly("the archiver reports", lambda: "error" in server.report())
     check(is_recorded_as_late(server) and "archive_late" in reasons(server), "a restart has reset the lateness")
     server.stop()
     os.rename(disk + "-unmounted", disk)
     server.sets = sets
     server.start()
-    until(lambda: not is_recorded_as_late(server) and not reasons(server), "it has caught up")
+    shortly("it has caught up", lambda: not is_recorded_as_late(server) and not reasons(server))
 
     restart(server, NO_ARCHIVE)
-    until(lambda: is_recorded_as_late(server) and reasons(server) == ["archive_late"], "the archive is missed")
+    shortly("the archive is missed", lambda: is_recorded_as_late(server) and reasons(server) == ["archive_late"])
     restart(server, NO_ARCHIVE)
     server.ctl("archive", "status", "-o", "table", status=8, says="no server writes this archive")
     restart(server, (*sets, f"plugins.service.backup.to={archive.where}-moved"))
-    until(lambda: not is_recorded_as_late(server) and not reasons(server), "the new place replaces the old one")
+    shortly("the new place replaces the old one", lambda: not is_recorded_as_late(server) and not reasons(server))
     restart(server, NO_ARCHIVE)
-    until(lambda: is_recorded_as_late(server), "the new place is missed")
+    shortly("the new place is missed", lambda: is_recorded_as_late(server))
     server.ctl("archive", "forget")
-    until(lambda: not is_recorded_as_late(server) and not reasons(server), "it is forgotten")
+    shortly("it is forgotten", lambda: not is_recorded_as_late(server) and not reasons(server))
     server.ctl("archive", "status", status=3)
     server.stop()
 
@@ -203,7 +203,7 @@ def cloned():
     clones.write({"op": "put", "key": b"test", "value": b"1"})
     for server in (clone, original):
         server.archived("orders")
-        until(lambda: reasons(server) == ["archive_forked"], "the second history is reported")
+        shortly("the second history is reported", lambda: reasons(server) == ["archive_forked"])
         server.ctl("archive", "status", "-o", "table", status=8, says="a second history of orders")
     original.stop()
     clone.archived("orders")
@@ -231,7 +231,7 @@ def put_back():
     shutil.rmtree(data)
     os.rename(data + "-copy", data)
     server.start()
-    until(lambda: "archive_gap" in server.log(), "the archive does not fit")
+    shortly("the archive does not fit", lambda: "archive_gap" in server.log())
     server.archived("orders")
     server.ctl("archive", "status")
     server.restores(archive, "orders", None, earlier)

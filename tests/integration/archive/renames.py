@@ -7,7 +7,7 @@ import json
 import os
 import sys
 
-from world import INDEXES, WORK, Folder, Model, Server, check, now, until, wire
+from world import INDEXES, WORK, Folder, Model, Server, check, now, shortly, wire
 
 
 def begin(archive, name="t", **settings):
@@ -55,7 +55,7 @@ def the_archive_follows_a_table():
         server.ctl("tables", "rename", "u", "v")
         model.table = "v"
         last = model.change()
-    until(lambda: server.range_of("v").get("backup_at", 0) > last, "the table has a new backup")
+    shortly("the table has a new backup", lambda: server.range_of("v").get("backup_at", 0) > last)
     server.archived("v")
     server.stop()
     for moment, items in model.moments.items():
@@ -115,7 +115,7 @@ def former_series_are_pruned():
     server, model = begin(archive, keep="1s")
     model.change()
     server.ctl("tables", "rename", "t", "u")
-    until(lambda: not archive.files("tables/t.*/*/*.lz4"), "the former series is deleted")
+    shortly("the former series is deleted", lambda: not archive.files("tables/t.*/*/*.lz4"))
     server.archived("u")
     server.stop()
     new.restores(archive, "u", None, model.items)
@@ -209,7 +209,7 @@ def the_status_keeps_the_moments_before_a_renaming():
     server.ctl("tables", "rename", "t", "u")
     for _ in range(2):  # the cleanup after a renaming may hide it once
         last = now()
-        until(lambda t=last: server.range_of("u").get("backup_at", 0) > t, "the table has a new backup")
+        shortly("the table has a new backup", lambda t=last: server.range_of("u").get("backup_at", 0) > t)
     server.archived("u")
     new.restores(archive, "u", first, model.moments[first])
     check(server.range_of("u")["from"] <= first, f"the status has {server.range_of('u')}, without {first}")

@@ -7,7 +7,7 @@ import os
 import shlex
 import sys
 
-from world import WORK, Folder, Server, check, until, wire
+from world import WORK, Folder, Server, check, shortly, wire
 
 
 def markers_may_come_first():
@@ -84,7 +84,7 @@ def caches_come_last(server):
     server.send("PATCH", "/v1/tables/cache", {"when_full": "refuse"})
     server.stop()
     server.start("plugins.service.storage.memory_limit=1MiB")
-    until(lambda: server.ask("PUT", "/v1/tables/users/items/k", "v").status == 507, "the server is full")
+    shortly("the server is full", lambda: server.ask("PUT", "/v1/tables/users/items/k", "v").status == 507)
     for name in ("pages", "users"):
         server.send("DELETE", "/v1/tables/" + name, status=204)
     server.ctl("restore", WORK + "/monday", "cache=again", "pages", "users", status=6, says="memory_limit")

@@ -24,7 +24,7 @@ if WEED is None:
 
 import kills
 import story
-from world import INDEXES, WORK, Model, Server, check, until
+from world import INDEXES, WORK, Model, Server, check, shortly
 
 ID, SECRET = "kvs-test", "a/secret+with=signs"
 CREDENTIALS = WORK + "/credentials"
@@ -122,7 +122,7 @@ def refusals():
     write_credentials("wrong")
     server = Server(archive)
     server.send("POST", "/v1/tables", {"name": "orders", "partitions": 1, "indexes": INDEXES}, 201)
-    until(lambda: "check the credentials" in server.report().get("error", ""), "the credentials are refused")
+    shortly("the credentials are refused", lambda: "check the credentials" in server.report().get("error", ""))
     server.ctl("restore", archive.where, *archive.options, status=5, says="check the credentials")
     write_credentials(SECRET)
     server.archived("orders")
@@ -149,8 +149,8 @@ def refusals():
 PORT = start_weed()
 ENDPOINT = f"http://127.0.0.1:{PORT}"
 write_credentials(SECRET)
-until(lambda: curl("PUT", "/backups").returncode == 0, "the bucket is created")
-until(lambda: curl("PUT", "/backups/first", "-d", "x").returncode == 0, "the bucket accepts a file")
+shortly("the bucket is created", lambda: curl("PUT", "/backups").returncode == 0)
+shortly("the bucket accepts a file", lambda: curl("PUT", "/backups/first", "-d", "x").returncode == 0)
 story.tell(Bucket("story"))
 proxy = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Killer)
 proxy.handle_error = lambda *_: None  # connections of killed servers

@@ -6,16 +6,14 @@ import shutil
 import subprocess
 
 import ports
+from harness import installed
 
 
 def find(build: str) -> str | None:
     """Installs it in the build folder if necessary."""
-    prefix = build + "/tests/seaweedfs"
-    path = f"{os.environ['PATH']}:{prefix}/bin"
-    if not shutil.which("weed", path=path) and shutil.which("micromamba"):
-        words = "micromamba create -q -y -c conda-forge seaweedfs -p".split()
-        subprocess.run([*words, prefix], check=False)
-    return shutil.which("weed", path=path)
+    return shutil.which("weed") or installed(
+        "weed", "seaweedfs", build + "/tests/seaweedfs"
+    )
 
 
 def start(

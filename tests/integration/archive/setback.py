@@ -5,7 +5,7 @@
 import shutil
 
 from guarded import Server
-from world import Folder, check, now, until, wire
+from world import Folder, check, now, shortly, wire
 
 TOKENS = "--no-tables", "--tokens"
 
@@ -36,21 +36,21 @@ server.start()
 server.send("DELETE", "/v1/tokens/leaked", status=204)
 server.send("POST", "/v1/tokens", {"name": "newer", "role": "writer"}, 201)
 server.send("POST", "/v1/tables/t/rename", {"name": "u"})
-until(lambda: "token newer " in archived_tokens(), "the tokens are archived")
+shortly("the tokens are archived", lambda: "token newer " in archived_tokens())
 server.archived("u")
 
 set_back(metadata, older)
 server.ready = lambda: True  # not before the rebuild
 server.start()
-until(lambda: has_reason("metadata_set_back"), "the setback is noticed")
-until(lambda: "error" in server.report(), "the archiver has had a turn")
+shortly("the setback is noticed", lambda: has_reason("metadata_set_back"))
+shortly("the archiver has had a turn", lambda: "error" in server.report())
 refusal = server.ask("POST", "/v1/cluster/recover", '{"accept_data_loss": true}', wire.JSON)
 check("cluster rebuild" in wire.expect(refusal, 409).json()["detail"], "only a rebuild keeps the renaming")
 
 server.stop()
 shutil.rmtree(metadata)
 server.start()
-until(lambda: server.ask("POST", "/v1/cluster/rebuild", "{}", wire.JSON).status == 200, "the metadata is rebuilt")
+shortly("the metadata is rebuilt", lambda: server.ask("POST", "/v1/cluster/rebuild", "{}", wire.JSON).status == 200)
 server.archived("u")
 server.restore(archive.where, *TOKENS)
 check(list(server.tokens()) == ["newer"], f"the tokens are {list(server.tokens())}")
@@ -60,15 +60,15 @@ server.stop()
 data, whole = server.work + "/data", server.work + "/whole"
 shutil.copytree(data, whole)
 server.start()
-until(lambda: server.ask("DELETE", "/v1/tokens/newer").status == 204, "a token is deleted")
+shortly("a token is deleted", lambda: server.ask("DELETE", "/v1/tokens/newer").status == 204)
 server.send("PATCH", "/v1/configuration", {"default_partitions": 3})
 server.send("POST", "/v1/tokens", {"name": "newest", "role": "writer"}, 201)
-until(lambda: "token newest " in archived_tokens(), "the tokens are archived")
+shortly("the tokens are archived", lambda: "token newest " in archived_tokens())
 set_back(data, whole)
 server.start()
-until(lambda: server.ask("GET", "/v1/tables/u/items/k").status == 404, "the server serves")
+shortly("the server serves", lambda: server.ask("GET", "/v1/tables/u/items/k").status == 404)
 started = now()
-until(lambda: server.range_of("u").get("until", 0) > started, "the archiver has had a turn")
+shortly("the archiver has had a turn", lambda: server.range_of("u").get("until", 0) > started)
 said = server.restore(archive.where, *TOKENS, "--settings", "--dry-run", "-o", "table") + server.complaint
 check("token newest" in said and "token newer" not in said and "default_partitions" in said, f"the archive has {said}")
 
@@ -76,5 +76,5 @@ check("token newest" in said and "token newer" not in said and "default_partitio
 server.stop()
 server.sets += ("plugins.service.backup.late_after=1s",)
 server.start()
-until(lambda: "token newer " in archived_tokens(), "the archive follows the server")
+shortly("the archive follows the server", lambda: "token newer " in archived_tokens())
 server.stop()

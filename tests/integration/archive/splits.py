@@ -6,7 +6,7 @@ import glob
 import os
 import shutil
 
-from world import INDEXES, WORK, Folder, Model, Server, check, now, until, wire
+from world import INDEXES, WORK, Folder, Model, Server, check, now, shortly, wire
 
 SHORT_KEEP = "plugins.service.backup.keep=1s"
 
@@ -58,7 +58,7 @@ def every_moment_restores(server: Server, model: Model, archive: Folder) -> None
     os.remove(archive.where)
     os.rename(archive.where + ".away", archive.where)
     server.start()
-    until(lambda: server.range_of("t").get("backup_at", 0) > max(layouts), "the table has a new backup")
+    shortly("the table has a new backup", lambda: server.range_of("t").get("backup_at", 0) > max(layouts))
     layouts[model.change()] = 16
     server.archived("t")
     check(server.range_of("t")["from"] == first, f"the status has lost moments: {server.report()}")
@@ -124,7 +124,7 @@ def all_tables_restore_without_a_new_backup() -> None:
     server.send("POST", "/v1/tables", {"name": "gone", "partitions": 1}, 201)
     server.archived("gone")
     server.send("DELETE", "/v1/tables/gone", status=204)
-    until(lambda: not archive.files("tables/gone.*/*/*"), "a table that was deleted after the split is pruned")
+    shortly("a table that was deleted after the split is pruned", lambda: not archive.files("tables/gone.*/*/*"))
     server.archived("t")
     check(restore_all(archive) == {"t": model.items}, "all tables have the changes since the split")
 
@@ -137,7 +137,7 @@ def all_tables_restore_without_a_new_backup() -> None:
 
     os.remove(successor + "/items")
     server.start(SHORT_KEEP)
-    until(lambda: not os.path.exists(former), "the former series is pruned")
+    shortly("the former series is pruned", lambda: not os.path.exists(former))
     server.archived("t")
     check(restore_all(archive) == {"t": model.items}, "the new series needs no other")
     server.stop()
@@ -153,13 +153,13 @@ def only_deleted_tables_are_left_out() -> None:
     os.rename(archive.where + "/kvs-archive", archive.where + "/mark")
     os.mkdir(archive.where + "/kvs-archive")
     split(server, 4)
-    until(lambda: "error" in server.report(), "the cleanup after the split fails")
+    shortly("the cleanup after the split fails", lambda: "error" in server.report())
     os.rmdir(archive.where + "/kvs-archive")
-    until(lambda: "error" not in server.report(), "it is repeated")
+    shortly("it is repeated", lambda: "error" not in server.report())
     server.archived("t")
     server.archived("u")
     server.send("DELETE", "/v1/tables/t", status=204)
-    until(lambda: all(r["ended"] for r in new.ranges(archive) if r["name"] == "t"), "the archive knows of the deletion")
+    shortly("the archive knows of the deletion", lambda: all(r["ended"] for r in new.ranges(archive) if r["name"] == "t"))
     check(list(restore_all(archive, says="t is left out")) == ["u"], "a table that was split and deleted stays away")
 
     for distance in range(2, 7):
@@ -168,14 +168,14 @@ def only_deleted_tables_are_left_out() -> None:
         server.send("POST", "/v1/tables", {"name": "t", "partitions": 1, "indexes": INDEXES}, 201)
         Model(server, "t").change()
         moment = now()
-        until(lambda: os.path.exists(folder + "/changes/0000000000.lz4"), "the archive knows of the new table")
+        shortly("the archive knows of the new table", lambda: os.path.exists(folder + "/changes/0000000000.lz4"))
         server.archived("u")
         server.stop()
         if not glob.glob(folder + "/backups/*"):
             break
         server.start()  # the table was backed up while it was empty, which needs no file of items
         server.send("DELETE", "/v1/tables/t", status=204)
-        until(lambda: all(r["ended"] for r in new.ranges(archive) if r["name"] == "t"), "the archive knows of the deletion")
+        shortly("the archive knows of the deletion", lambda: all(r["ended"] for r in new.ranges(archive) if r["name"] == "t"))
     for options in [], ["--at", moment]:
         check(list(restore_all(archive, *options, status=1, says="incomplete: t ")) == ["u"], "the others are restored")
     restore_all(archive, "--dry-run", status=1, says="incomplete: t ")
@@ -189,12 +189,12 @@ def a_table_that_was_deleted_later_is_missed() -> None:
     server.archived("u")
     os.rename(archive.where, archive.where + ".away")
     open(archive.where, "x").close()
-    until(lambda: "error" in server.report(), "the archive is away")
+    shortly("the archive is away", lambda: "error" in server.report())
     moment = model.change()
     server.send("DELETE", "/v1/tables/t", status=204)
     os.remove(archive.where)
     os.rename(archive.where + ".away", archive.where)
-    until(lambda: all(r["ended"] for r in new.ranges(archive) if r["name"] == "t"), "the archive knows of the deletion")
+    shortly("the archive knows of the deletion", lambda: all(r["ended"] for r in new.ranges(archive) if r["name"] == "t"))
     server.archived("u")
     server.stop()
     check(list(restore_all(archive, "--at", moment, status=1, says="incomplete: t ")) == ["u"], "t existed then")

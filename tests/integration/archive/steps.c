@@ -24,7 +24,7 @@ static const char *const PLACES[] = {"backups", "items", "changes", "clusters", 
 
 #define PLACE_COUNT (sizeof PLACES / sizeof *PLACES)
 
-static unsigned counts[ACTION_COUNT][PLACE_COUNT]; /* only the archiver's thread uses them */
+static _Atomic unsigned counts[ACTION_COUNT][PLACE_COUNT]; /* steps run side by side */
 
 static int place_of(const char *path)
 {
@@ -41,13 +41,13 @@ static int place_of(const char *path)
     return -1;
 }
 
-static void pass(const char *when, enum action action, int place)
+static void pass(const char *when, enum action action, int place, unsigned number)
 {
     char path[1024];
 
     (void)snprintf(path, sizeof path, "%s/kill/%s-%s-%s-%u", getenv("KVS_STEPS"), when,
-                   ACTIONS[action], PLACES[place], counts[action][place]);
-    if (counts[action][place] <= 2 && open(path, O_WRONLY | O_CREAT | O_EXCL, 0600) >= 0) {
+                   ACTIONS[action], PLACES[place], number);
+    if (number <= 2 && open(path, O_WRONLY | O_CREAT | O_EXCL, 0600) >= 0) {
         (void)raise(SIGKILL);
     }
 }
@@ -70,6 +70,7 @@ static int run(enum action action, const char *from, const char *path)
 static int step(enum action action, const char *from, const char *path)
 {
     int place = place_of(path), rc, e;
+    unsigned number;
 
     if (place < 0) {
         return run(action, from, path);
@@ -78,11 +79,11 @@ static int step(enum action action, const char *from, const char *path)
         errno = ENOSPC;
         return -1;
     }
-    counts[action][place]++;
-    pass("before", action, place);
+    number = ++counts[action][place];
+    pass("before", action, place, number);
     rc = run(action, from, path);
     e = errno;
-    pass("after", action, place);
+    pass("after", action, place, number);
     errno = e;
     return rc;
 }

@@ -6,7 +6,7 @@ import datetime
 import json
 import time
 
-from world import INDEXES, Folder, Model, Server, check, now, until
+from world import INDEXES, Folder, Model, Server, check, now, shortly
 
 
 def text_of(moment, hours=0):
@@ -24,7 +24,7 @@ def load(server, orders):
         time.sleep(0.02)
         backups.add(server.range_of("orders").get("backup_at"))
         return len(backups - {None}) >= 3
-    until(has_three, "three backups")
+    shortly("three backups", has_three)
 
 
 def renew_sessions(orders):
@@ -34,7 +34,7 @@ def renew_sessions(orders):
                  {"op": "touch", "key": b"renewed", "expires_at": deadline + 86400000},
                  {"op": "put", "key": b"ended", "value": b"2", "expires_at": deadline})
     del orders.items[b"ended", b"ended"]
-    until(lambda: now() > deadline, "the deadline")
+    shortly("the deadline", lambda: now() > deadline)
 
 
 def replace_index(server, notes):
@@ -48,8 +48,8 @@ def replace_index(server, notes):
     for _ in range(2):  # the turn in progress may have the old definition
         server.archived("notes")
     notes.items[b"old", b"old"] = (b"", "application/octet-stream", None, [])
-    until(lambda: server.ask("PUT", "/v1/tables/notes/items/new", "", [("KVS-Index", "tag=7")]).status < 300 and
-          server.items("notes")[b"new", b"new"][3] == [7], "the new index")
+    shortly("the new index", lambda: server.ask("PUT", "/v1/tables/notes/items/new", "", [("KVS-Index", "tag=7")]).status < 300 and
+            server.items("notes")[b"new", b"new"][3] == [7])
     notes.items[b"new", b"new"] = (b"", "application/octet-stream", None, [7])
     return before, notes.mark()
 
@@ -75,7 +75,7 @@ def tell(archive):
     orders.write(*({"op": "delete", "key": key, "partition_key": place} for key, place in list(orders.items)[5:]))
     for table in ("orders", "notes"):
         server.archived(table)
-    until(lambda: any(r["ended"] for r in server.ranges(archive)), "the archive knows that carts was deleted")
+    shortly("the archive knows that carts was deleted", lambda: any(r["ended"] for r in server.ranges(archive)))
     server.ctl("archive", "status", "-o", "table", status=None, says="standalone-1 archives to " + archive.where + ".")
     version = server.send("GET", "/v1/tables/orders/partitions")["partitions"][0]["leader_epoch"]
     server.kill()

@@ -8,14 +8,14 @@ import os
 import random
 import shutil
 import socket
-import subprocess
 import sys
 import tempfile
 import time
 
 sys.path.insert(0, os.path.join(sys.argv[1], "tests", "lib"))
 import wire
-from wire import check, until
+from harness import Single, shortly
+from wire import check
 
 WORK = tempfile.mkdtemp(prefix="kvs-archive-")
 atexit.register(shutil.rmtree, WORK, ignore_errors=True)
@@ -62,12 +62,12 @@ class Folder:
         os.rename(self.steps + "/kill", self.steps + "/killed")
 
 
-class Server(wire.Server):
+class Server(Single):
     """A standalone server, with an archive if one is given."""
 
     def __init__(self, archive=None, env=None, **settings):
         settings = {} if archive is None else {**archive.settings, "changes_every": "20ms", **settings}
-        super().__init__(sys.argv, "node.threads=2", *(f"plugins.service.backup.{k}={v}" for k, v in settings.items()),
+        super().__init__(sys.argv[1:3], "node.threads=2", *(f"plugins.service.backup.{k}={v}" for k, v in settings.items()),
                          env=env)
 
     def send(self, verb, path, body=None, status=200):
@@ -76,8 +76,7 @@ class Server(wire.Server):
 
     def ctl(self, *words, status=0, says="", env=None, text=None):
         """Runs kvsctl with the text as its input, and returns what it printed on its standard output. The status None accepts any."""
-        done = subprocess.run([self.build + "/bin/kvsctl", *map(str, words), "--endpoint", "http://%s:%d" % self.address],
-                              input=text, capture_output=True, text=True, check=False, env={**os.environ, **(env or {})})
+        done = self.kvsctl(*words, status=None, input=text, text=True, env={**os.environ, **(env or {})})
         check(status in (None, done.returncode) and says in done.stdout + done.stderr,
               f"kvsctl {words}: expected {status} and '{says}', got {done.returncode}: {done.stdout}{done.stderr}")
         self.complaint = done.stderr
@@ -94,7 +93,7 @@ class Server(wire.Server):
     def archived(self, table):
         """Waits until everything that was written so far can be restored."""
         moment = now()
-        until(lambda: self.range_of(table).get("until", 0) > moment, f"the archive has {table}")
+        shortly(f"the archive has {table}", lambda: self.range_of(table).get("until", 0) > moment)
 
     def tables(self):
         return {t["name"]: t for t in self.send("GET", "/v1/tables")["tables"]}

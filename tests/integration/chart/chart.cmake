@@ -1,3 +1,3 @@
 # SPDX-License-Identifier: MIT
-# The Helm chart on a real API server of Kubernetes. `packaging/dev chart` runs its pods.
+# The Helm chart on a real API server of Kubernetes. deploy/tests/live runs its pods.
 kvs_scripts(upgrades.py LABELS long TIMEOUT 900)

@@ -25,6 +25,7 @@ CHANGES: dict[str, object] = {
     "tolerations": [{"key": "$", "operator": "Exists"}],
     "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "$"}]}},
     "type": "LoadBalancer", "pullPolicy": "Always", "pullSecrets": ["$"], "spread": "DoNotSchedule", "zones": 3, "machines": 2,
+    "stopSeconds": 30,
     "replicas": 5, "cpu": "1500m", "memory": "3Gi", "disk": "64Gi", "resources": {"limits": {"cpu": 2}},
     "settings": {"node": {"log": {"level": "warn"}}}, "awsRole": "arn:$", "join": True, "enabled": True, "json": False,
     "tokens": [f"shop writer {'0' * 64} - *"], "clients": [],
@@ -33,7 +34,7 @@ CHANGES: dict[str, object] = {
 }
 LAST = {"dashboard.replicas": 0, "networkPolicy.enabled": False}  # they remove what other values change
 REFUSED = r".*Override|.*\.(disk|storageClass)|metadata.replicas|tls.secret|access.existingSecret"
-LEFT_OUT = r"global|enabled|monitoring\..*"  # for a parent chart, and for the Prometheus operator
+LEFT_OUT = r"global|enabled|monitoring\..*|hooks\.(check|pod.*)"  # for a parent chart, the Prometheus operator, and hooks()
 
 
 def paths(schema: dict[str, Any], prefix: str = "") -> Iterator[str]:
@@ -43,7 +44,7 @@ def paths(schema: dict[str, Any], prefix: str = "") -> Iterator[str]:
 
 def upgrade(release: str, *words: str) -> str:
     """Returns the error, if any."""
-    done = kube.attempt("helm", "upgrade", release, CHART, "--reuse-values", "--history-max=2", *words)
+    done = kube.attempt("helm", "upgrade", release, CHART, "--reuse-values", "--history-max=2", "--no-hooks", *words)
     return done.stderr if done.returncode != 0 else ""
 
 
@@ -98,6 +99,38 @@ def shrinking() -> None:
         check("kvsctl nodes remove" in error if is_refused else not error, f"with {ready} servers ready: {error}")
 
 
+def combined_form() -> None:
+    """Storage servers that hold the metadata keep their quorum."""
+    kube.run("helm", "install", "six", CHART)
+    kube.run("helm", "install", "three", CHART, "--set", "metadata.replicas=0,storage.replicas=1")
+    for release, change, refusal in (("six", "metadata.replicas=0", "cannot become 0"),
+                                     ("three", "metadata.replicas=3", "must stay 0"),
+                                     ("three", "storage.replicas=2,metadata.join=true", "must be 1, or at least 3"),
+                                     ("three", "storage.replicas=3", "set metadata.join=true"),
+                                     ("three", "storage.replicas=3,metadata.join=true", ""),
+                                     ("three", "storage.replicas=1", "must stay at least 3")):
+        error = upgrade(release, "--set", change)
+        check(refusal in error if refusal else not error, f"{change}: {error}")
+
+
+def restarts() -> None:
+    """New tokens replace all pods, and metadata.join replaces none."""
+    def generations() -> set[int]:
+        return {item["metadata"]["generation"] for item in kube.get("statefulsets,deployments", "-l", "app.kubernetes.io/instance=pods")["items"]}
+
+    kube.run("helm", "install", "pods", CHART, "--set", "shop.enabled=true")
+    check(not upgrade("pods", "--set", "metadata.join=true") and generations() == {1}, "metadata.join restarts servers")
+    kube.run("kubectl", "patch", "secret/pods-kvs-access", "-p", json.dumps({"data": {"viewer-token": None}}))
+    check(not upgrade("pods") and not upgrade("pods") and generations() == {2}, "new tokens do not restart each pod once")
+
+
+def hooks() -> None:
+    """Releases of charts without these values get the check, too."""
+    for values, text, count in (("hooks=null", "kind: Job", 2), ("hooks.check=false", "kind: Job", 0),
+                                ("hooks.podLabels.mesh=none,hooks.podAnnotations.mesh=none", "mesh: none", 6)):
+        check(kube.run("helm", "template", "kvs", CHART, "--set", values).count(text) == count, f"{values} has no effect")
+
+
 def any_name() -> None:
     """With a version as Flux writes it."""
     kube.run("helm", "package", CHART, "--version", "1.0.0+abc", "-d", kube.work)
@@ -146,6 +179,9 @@ released_chart()
 advice_works()
 keys_stay()
 shrinking()
+combined_form()
+restarts()
+hooks()
 any_name()
 names_without_cluster()
 machines_without_cluster()

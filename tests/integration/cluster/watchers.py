@@ -20,7 +20,8 @@ import time
 sys.path.insert(0, os.path.join(sys.argv[1], "tests", "lib"))
 import ports
 import wire
-from wire import check, until
+from harness import Single, shortly
+from wire import check
 
 KILLS, WATCHERS = [int(n) for n in sys.argv[3:5] + ["5", "50"][len(sys.argv) - 3:]]
 KEYS, PARTITIONS, SERVERS = 16, 8, 3
@@ -146,7 +147,7 @@ def run(target):
 
 
 def go_on(condition, text):
-    until(lambda: failures or condition(), text)
+    shortly(text, lambda: failures or condition())
     if failures:
         sys.exit(1)
 
@@ -157,18 +158,18 @@ resource.setrlimit(resource.RLIMIT_NOFILE, [resource.getrlimit(resource.RLIMIT_N
 with tempfile.NamedTemporaryFile("w", suffix=".yaml") as settings:  # a single voter, which needs no address
     settings.write(METADATA)
     settings.flush()
-    metadata = wire.Server(sys.argv, config=settings.name)
-storage = [wire.Server(sys.argv, f"node.id=storage-{n}", "node.threads=2",
-                       f"plugins.transport.rest.listen={reserve()}", f"plugins.transport.grpc.listen={reserve()}",
-                       f"plugins.service.storage.metadata=[\"{metadata.address[0]}:{metadata.address[1]}\"]",
-                       config=os.path.join(sys.argv[1], "etc/storage.yaml")) for n in range(SERVERS)]
+    metadata = Single(sys.argv[1:3], config=settings.name)
+storage = [Single(sys.argv[1:3], f"node.id=storage-{n}", "node.threads=2",
+                  f"plugins.transport.rest.listen={reserve()}", f"plugins.transport.grpc.listen={reserve()}",
+                  f"plugins.service.storage.metadata=[\"{metadata.address[0]}:{metadata.address[1]}\"]",
+                  config="storage") for n in range(SERVERS)]
 wire.expect(metadata.ask("PATCH", "/v1/configuration", json.dumps(
     {"lease": "400ms", "heartbeat_interval": "100ms"}),
     [("Content-Type", "application/json")]), 200)
 wire.expect(metadata.ask("POST", "/v1/tables", json.dumps(
     {"name": "t", "partitions": PARTITIONS, "replication_factor": SERVERS, "min_in_sync_replicas": 2}),
     [("Content-Type", "application/json")]), 201)
-until(lambda: is_whole([0] * PARTITIONS), "all replicas are in sync")
+shortly("all replicas are in sync", lambda: is_whole([0] * PARTITIONS))
 
 is_over, is_calm, failures, written = False, False, [], [0] * KEYS
 selector = selectors.DefaultSelector()

@@ -1,14 +1,9 @@
 # SPDX-License-Identifier: MIT
 """Servers with the Redis protocol, and with command plugins of the tests."""
 import contextlib
-import sys
-from pathlib import Path
 
-sys.path.append(str(Path(__file__).parent.parent / "disks"))
-
-import ports  # noqa: E402
-import resp  # noqa: E402
-from servers import WAIT_S, Cluster, until  # noqa: E402
+import resp
+from harness import WAIT_S, SmallCluster, until
 
 PLUGINS = "plugins.command={rate: {}, probe: {}}"
 
@@ -19,11 +14,9 @@ def cluster_of(source, build, count, *settings):
         "plugins.transport.resp.retry_timeout=1m",
         "plugins.procedure.redis.commands.timeout=1m",
     )
-    c = Cluster(count, *common, *settings, folders=(str(source), str(build)))
-    for s in c.servers:
-        s.resp_port = ports.reserve()
-        s.settings.append(f"plugins.transport.resp.listen=127.0.0.1:{s.resp_port}")
-    return c
+    return SmallCluster(
+        count, *common, *settings, version=(source, build), transports=["resp"]
+    )
 
 
 def connect(port):

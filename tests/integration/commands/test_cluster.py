@@ -33,7 +33,7 @@ def test_it_counts_once_through_failovers(source, build):
         for _ in range(2):
             until("all are in sync", lambda: len(c.partition("redis-0")["isr"]) == 3)
             leader, is_over = c.leader("redis-0"), threading.Event()
-            port = next(s for s in c.servers if s is not leader).resp_port
+            port = next(s for s in c.servers if s is not leader).ports["resp"]
             runs = [pool.submit(work, connect(port), key, is_over) for key in counts]
             try:
                 go_on()
@@ -54,7 +54,7 @@ def test_a_leader_without_the_plugin_refuses_the_transaction(source, build):
         until("it is ready", lambda: other.ask("GET", "/readyz")[0] == 200)
         other.stop()
         other.start(PLUGINS)
-        r = connect(other.resp_port)
+        r = other.redis()
         lines = "MULTI", "SET a 1", "RATE.TAKE b 1 9000", "SET c 1", "EXEC"
         assert refused(ask(r, lines[2]), f"on the server '{leader.name}'")
         assert refused([ask(r, line) for line in lines][-1], "EXECABORT")

@@ -4,7 +4,7 @@ import itertools
 import subprocess
 
 import pytest
-from serving import PLUGINS, ask, cluster_of, connect, refused
+from serving import PLUGINS, ask, cluster_of, refused
 
 NUMBERS = itertools.count(1)
 CALL = "return redis.pcall(unpack(ARGV))"
@@ -20,7 +20,7 @@ def cluster(source, build):
 
 def database(c, **settings):
     c.create(f"redis-{(number := next(NUMBERS))}", **settings)
-    r = connect(c.servers[0].resp_port)
+    r = c.servers[0].redis()
     r.number = number
     assert r("SELECT", number) == "OK"
     return r
@@ -84,9 +84,7 @@ def test_keys_stay_in_one_slot(cluster):
 
 
 def test_others_see_its_writes(cluster, r):
-    watcher, cache, listener, worker = (
-        connect(cluster.servers[0].resp_port) for _ in range(4)
-    )
+    watcher, cache, listener, worker = (cluster.servers[0].redis() for _ in range(4))
     for client in watcher, cache, worker:
         client("SELECT", r.number)
     watcher("WATCH", "a")
@@ -115,7 +113,7 @@ def test_a_full_table_lets_it_free(cluster):
 def test_a_full_server_lets_it_read(source, build):
     limit = "plugins.service.storage.memory_limit=32MiB"
     with cluster_of(source, build, 1, PLUGINS, limit) as c:
-        r = connect(c.servers[0].resp_port)
+        r = c.servers[0].redis()
         assert r("SET", "a", "x" * 4_000_000) == "OK"
         assert any(refused(r("SET", n, "x" * 200_000), "OOM") for n in range(400))
         assert len(ask(r, "PROBE.READ a GET a ; GET a ; GET a")) == 4_000_000
@@ -145,7 +143,7 @@ def test_the_server_describes_it(cluster):
 )
 def test_limits_stop_it(source, build, what, setting, error):
     with cluster_of(source, build, 1, PLUGINS, "plugins." + setting) as c:
-        r = connect(c.servers[0].resp_port)
+        r = c.servers[0].redis()
         assert refused(r("PROBE.HOG", "a", what), error) and r("EXISTS", "a") == 0
         c.servers[0].stop()
 
@@ -171,7 +169,7 @@ def test_tokens_limit_it(source, build, tmp_path):
             "not a command" in create("x", "--role", "admin", f"--deny={slip}").stderr
         )
     with c:
-        r = connect(c.servers[0].resp_port)
+        r = c.servers[0].redis()
         for named, secret in tokens.items():
             assert r("AUTH", secret) == "OK"
             reply = ask(r, "RATE.TAKE a 1 900000")

@@ -3,11 +3,9 @@
 conda-forge, unless REDIS8 names its program."""
 import os
 import random
-import shutil
-import subprocess
 
-import ports
 import pytest
+from harness import installed, redis_server
 from serving import ask, cluster_of, connect, refused
 
 ONE = "65cd25028f98f158"  # the digest of 1
@@ -17,24 +15,20 @@ VERSION = "plugins.transport.resp.redis_version=7.4.0"
 @pytest.fixture
 def port(source, build):
     with cluster_of(source, build, 1, VERSION) as c:
-        yield c.servers[0].resp_port
+        yield c.servers[0].ports["resp"]
         assert c.servers[0].ctl("check", "--keys")[0] == 0
         c.servers[0].stop()
 
 
 @pytest.fixture
 def redis_port(build, tmp_path):
-    program = os.environ.get("REDIS8", build / "redis8/bin/redis-server")
-    if not os.path.exists(program):
-        if shutil.which("micromamba") is None:
-            pytest.skip("it needs Redis 8.4 or later, or micromamba to install it")
-        words = "micromamba create -qy -c conda-forge redis-server>=8.4 -p".split()
-        subprocess.run([*words, build / "redis8"], check=True)
-    port = ports.reserve()
-    words = program, "--bind", "127.0.0.1", "--port", str(port), "--save", ""
-    with subprocess.Popen(words, cwd=tmp_path, stdout=subprocess.DEVNULL) as process:
+    program = os.environ.get("REDIS8") or installed(
+        "redis-server", "redis-server>=8.4", f"{build}/redis8"
+    )
+    if program is None:
+        pytest.skip("it needs Redis 8.4 or later, or micromamba to install it")
+    with redis_server(tmp_path, program=program) as (_, port):
         yield port
-        process.kill()
 
 
 def test_examples(port):

@@ -19,8 +19,8 @@ from pathlib import Path
 from typing import Any
 
 sys.path.insert(0, os.path.join(sys.argv[1], "tests", "lib"))
-import wire
-from wire import check, expect, until
+from harness import Single, shortly
+from wire import check, expect
 
 for variable in [name for name in os.environ if name.startswith("GIT_")]:
     del os.environ[variable]
@@ -79,8 +79,7 @@ class Site:
             form, []
         )
         sets += tuple("plugins.service.config." + option for option in options)
-        config = sys.argv[1] + "/etc/config.yaml"
-        self.server = wire.Server(sys.argv, "node.threads=1", *sets, config=config)
+        self.server = Single(sys.argv[1:3], "node.threads=1", *sets, config="config")
         self.mirror = Path(self.server.work, "data/config/mirror.git")
 
     def commit(self) -> None:
@@ -243,7 +242,7 @@ def labels_and_webhooks() -> None:
     secret.chmod(0o600)
     site = Site("loose", f"plugins.service.config.webhook_secret_file={secret}")
     git(site.repo, "tag", "new")
-    until(lambda: site.get("shop", "new").status == 200, "a request causes a fetch")
+    shortly("a request causes a fetch", lambda: site.get("shop", "new").status == 200)
     times = set()
     for label in ["unknown", "main(_)x", "a.lock", "1234567"] * 5:
         expect(site.get("shop", label), 404)

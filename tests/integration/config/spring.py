@@ -3,14 +3,17 @@
 work. Each case has its own branch.
 
     spring.py SOURCE_DIR BUILD_DIR"""
+import atexit
 import base64
 import json
 import os
+import shutil
 import subprocess
 import sys
+import tempfile
 
 sys.path.insert(0, os.path.join(sys.argv[1], "tests", "lib"))
-import wire
+from harness import Single
 from wire import check, expect
 
 V2 = "application/vnd.spring-cloud.config-server.v2+json"
@@ -354,12 +357,12 @@ def check_compare(work):
 
 def start(repo, *options, more=()):
     sets = [f"plugins.service.config.{o}" for o in (f"repository={repo}", "interval=1h", *options)]
-    return wire.Server(sys.argv, *sets, *more, config=os.path.join(sys.argv[1], "etc", "config.yaml"), env=GIT)
+    return Single(sys.argv[1:3], *sets, *more, config="config", env=GIT)
 
 
 def main():
-    work = wire.tempfile.mkdtemp(prefix="kvs_spring_")
-    wire.atexit.register(wire.shutil.rmtree, work, ignore_errors=True)
+    work = tempfile.mkdtemp(prefix="kvs_spring_")
+    atexit.register(shutil.rmtree, work, ignore_errors=True)
     repo = Repository(f"{work}/repo")
     for i, (files, _, _) in enumerate(SOURCES):
         repo.branch(f"c{i}", files)

@@ -2,51 +2,11 @@
 import hashlib
 import resource
 import subprocess
-import sys
-import urllib.request
 from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-
-sys.path.append(str(Path(__file__).parent.parent / "disks"))
-
-import ports  # noqa: E402
-import resp  # noqa: E402
-from servers import WAIT_S, Cluster, Server, until  # noqa: E402
-
-
-class Host(Server):
-    """A server with all transports."""
-
-    def __init__(self, cluster, name, stack):
-        super().__init__(cluster, name)
-        self.stack, self.token, self.ports = stack, None, {"rest": self.port}
-        self.settings.append("plugins.procedure.redis={}")
-        for kind in "resp", "grpc":
-            self.ports[kind] = port = ports.reserve()
-            self.settings.append(f"plugins.transport.{kind}.listen=127.0.0.1:{port}")
-
-    def headers(self):
-        return {"Authorization": "Bearer " + self.token} if self.token else {}
-
-    def ask(self, method, path, body=None, headers=None):
-        return super().ask(method, path, body, self.headers())
-
-    def redis(self, token=None):
-        client = resp.Client(("127.0.0.1", self.ports["resp"]), WAIT_S, None)
-        self.stack.callback(client.close)
-        if token or self.token:
-            assert client("AUTH", token or self.token) == "OK"
-        return client
-
-    def metric(self, name, *labels):
-        """The sum of the series that have all these texts."""
-        request = urllib.request.Request(self.url + "/metrics", headers=self.headers())
-        with urllib.request.urlopen(request, timeout=WAIT_S) as page:
-            rows = [row.rsplit(" ", 1) for row in page.read().decode().splitlines()]
-        rows = [row for row in rows if row[0].split("{")[0] == name]
-        return sum(float(n) for key, n in rows if all(text in key for text in labels))
+from harness import SmallCluster, until
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -60,8 +20,9 @@ def start(source, build):
     """Starts a cluster. Its servers must also stop cleanly, with their clients."""
 
     def new(count, *settings, token=None):
-        c = Cluster(0, *settings, folders=(str(source), str(build)))
-        c.servers = [Host(c, name, stack) for name in "abcdefghi"[:count]]
+        c = SmallCluster(
+            count, *settings, version=(source, build), transports=("resp", "grpc")
+        )
         stack.callback(c.__enter__().__exit__, True)  # pytest hides the logs
         servers.extend(c.servers)
         for s in c.servers:

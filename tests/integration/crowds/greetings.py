@@ -3,7 +3,7 @@
 import socket
 import ssl
 
-from servers import WAIT_S
+from harness import WAIT_S
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0"
 EXCHANGES = {

@@ -3,7 +3,7 @@
 import itertools
 import time
 
-from servers import until
+from harness import until
 
 SPIN = "for i = 1, 2e7 do end"
 

@@ -9,7 +9,7 @@ from contextlib import suppress
 
 import pytest
 from greetings import EXCHANGES, connect, context_for, is_served
-from servers import WAIT_S
+from harness import WAIT_S
 
 COUNT = 300
 SO_TIMESTAMPNS = 35

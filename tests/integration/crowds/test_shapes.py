@@ -8,7 +8,7 @@ import time
 from pathlib import Path
 
 import pytest
-from servers import until
+from harness import until
 
 BASE = dict(loops=3, partitions=24, connections=30, waiters=30, tokens=3, servers=3)
 FACTORS = dict.fromkeys(BASE, 10) | {"servers": 3}  # nine can be members

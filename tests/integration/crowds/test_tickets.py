@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: MIT
 """TLS sessions are resumed, but not beyond a certificate or the trust in it."""
 import signal
+import socket
 import ssl
+from pathlib import Path
+from typing import Any
 
 import pytest
 from greetings import EXCHANGES, connect, context_for, is_served
-from servers import until
+from harness import until
 
 VERSIONS = ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3
 
@@ -74,3 +77,36 @@ def test_a_ticket_ends_with_the_certificate(visitors, pki):
             break
     assert seen == ["new"] * 6 + ["resumed"] * 6
     until("all are refused", lambda: visits(crowd) == ["refused"] * 6)
+
+
+def test_a_client_that_only_sends_has_nothing_unread(
+    start: Any, pki: Any, tmp_path: Path
+) -> None:
+    """Otherwise its close would be a reset, which discards its requests."""
+    (s,) = start(1, *pki.settings()).servers
+    for kind in "rest", "resp":
+        context = context_for(kind, tmp_path)
+        with connect(s, kind, context) as quiet, connect(s, kind, context) as later:
+            assert is_served(later, kind)
+            quiet.setblocking(False)
+            with pytest.raises(BlockingIOError):
+                socket.socket.recv(quiet, 1, socket.MSG_PEEK)
+
+
+def test_the_master_key_lasts_a_day(visitors: Any, tmp_path: Path) -> None:
+    def set_clock(seconds: int) -> None:
+        with clock.open("r+") as file:
+            file.write(f"--000000{seconds:+012d}")
+
+    crowd, clock = visitors(), tmp_path / "clock"
+    server = crowd[0].server
+    server.stop()
+    clock.touch()
+    set_clock(-23 * 3600 - 1800)
+    server.shim(KVS_SHIM=str(clock))
+    server.start()
+    until("it listens", lambda: "refused" not in visits(crowd))
+    set_clock(0)
+    until("all resume", lambda: visits(crowd) == ["resumed"] * 6)
+    set_clock(1801)  # the tickets themselves are still valid
+    assert visits(crowd) + visits(crowd) == ["new"] * 6 + ["resumed"] * 6

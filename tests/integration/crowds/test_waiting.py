@@ -3,7 +3,7 @@
 import signal
 import socket
 
-from servers import WAIT_S, until
+from harness import WAIT_S, until
 
 LOOPS = "node.threads=16"
 
@@ -18,7 +18,10 @@ def subscriber(server, token=None):
 
 
 def test_one_poll_serves_all_loops_and_tokens(start, tokens):
-    root, *others = (tokens.new(f"user-{n}") for n in range(4))
+    root, *others = (
+        tokens.new(f"user-{n}", *["--tables", f"redis-*,own-{n}"] * (n > 0))
+        for n in range(4)
+    )
     c = start(1, LOOPS, *tokens.settings, token=root)
     c.create("redis-0", partitions=4, slots="on")
     (s,) = c.servers
@@ -28,7 +31,7 @@ def test_one_poll_serves_all_loops_and_tokens(start, tokens):
             [["HELLO", 3], ["CLIENT", "TRACKING", "ON"], ["MGET", *range(20)]]
         )
     subscribers = [subscriber(s, token) for token in others * 10]
-    polls = 4 + len(others)  # for the partitions, and for the messages of each token
+    polls = 4 + 1  # for the partitions, and for the messages
     until("few polls", lambda: s.metric("kvs_changes_waiting") == polls)
 
     writer = s.redis()

@@ -3,9 +3,7 @@
 """A minority of wrong clocks ends no item's life (R24).
 
     clocks.py SOURCE_DIR BUILD_DIR [NAME..]"""
-import json
 import socket
-from pathlib import Path
 
 from servers import Cluster, kill, named, run_tests, set_clock, until
 
@@ -25,8 +23,7 @@ def count(s, prefix=""):
 
 
 def redis(s, *commands):
-    port = json.loads(Path(s.data, "endpoints.json").read_text(encoding="utf-8"))["endpoints"]["resp"][0].rsplit(":", 1)[1]
-    with socket.create_connection(("127.0.0.1", int(port))) as connection, connection.makefile() as replies:
+    with socket.create_connection(("127.0.0.1", s.port_of("resp"))) as connection, connection.makefile() as replies:
         connection.sendall("".join(command + "\r\n" for command in commands).encode())
         return " ".join(replies.readline().strip() for _ in commands)
 

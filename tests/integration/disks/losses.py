@@ -8,12 +8,12 @@ import os
 import shutil
 import subprocess
 
-from servers import RAFT, WAL, Cluster, Server, copy, filled, kill, kvsctl, named, run_tests, until
+from servers import RAFT, WAL, Cluster, Server, copy, filled, kill, kvsctl, named, photograph, run_tests, until
 
 
 def says_what_is_wrong(s: Server, backup: str) -> None:
     """Nothing takes the table without a leader for an empty one, or waits for it in silence."""
-    command = [s.cluster.build + "/bin/kvsctl", "backup", backup + "2", "--endpoint", s.url, "-o", "table"]
+    command = s.kvsctl_words("backup", backup + "2", "-o", "table")
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as waiting:
         until("no other reason", lambda: s.reasons() == {("lost/0", "no_leader")})
         for words in ["tables"], ["tables", "show", "lost"], ["tables", "delete", "lost"]:
@@ -101,7 +101,7 @@ def older_metadata():
     """Metadata that was set back deletes nothing, and gives out no id, until that is accepted."""
     with Cluster(1) as c:
         s, = filled(c, "early")
-        s.photograph(c.folder + "/older")
+        photograph(s, c.folder + "/older")
         filled(c, "late")
         for accepts in False, True:
             s.stop()
@@ -169,7 +169,7 @@ def only_replica_set_back():
     with Cluster(3) as c:
         filled(c, "t", replication_factor=1)
         s = c.leader("t")
-        s.photograph(c.folder + "/older")
+        photograph(s, c.folder + "/older")
         before = dict(c.items["t"])
         filled(c, "shared")
         c.write("t")
@@ -218,7 +218,7 @@ def late_whole_copy():
             a.must("PATCH", "/v1/configuration", {"late_replica_wait": wait})
             behind.stop()
             c.write("t")
-            a.photograph(a.data + ".older")
+            photograph(a, a.data + ".older")
             c.write("t", 1)
             kill(a, late)
             copy(a.data + "/consensus", a.data + ".older/consensus")

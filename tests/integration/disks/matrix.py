@@ -14,7 +14,7 @@ import shutil
 import signal
 import sys
 
-from servers import Cluster, copy, until
+from servers import Cluster, copy, photograph, until
 
 # A pattern, and which of the matching files with contents.
 FILES = {
@@ -91,7 +91,7 @@ def prepare(c):
 def live(c, victim, older):
     """Lets all files change after a copy was taken. The table "quiet" ends up only in its snapshot."""
     c.write("busy")
-    victim.photograph(older)
+    photograph(victim, older)
     c.create("dropped")
     c.write("dropped", 1)
     c.any().must("DELETE", "/v1/tables/dropped", also=(404,))

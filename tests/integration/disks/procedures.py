@@ -10,7 +10,7 @@ import re
 import shutil
 from pathlib import Path
 
-from servers import RAFT, Cluster, copy, filled, kill, kvsctl, named, run_tests, set_clock, until
+from servers import RAFT, Cluster, copy, filled, kill, kvsctl, named, photograph, run_tests, set_clock, until
 
 
 def interrupted(c, *steps):
@@ -81,7 +81,7 @@ def survivor():
 def older_copy():
     with Cluster(1) as c:
         s, = filled(c, "early")
-        s.photograph(c.folder + "/older")
+        photograph(s, c.folder + "/older")
         filled(c, "late")
         c.write("early")
         del c.items["late"]

@@ -6,7 +6,7 @@ import shutil
 import signal
 import threading
 
-from servers import Cluster, copy, filled, kvsctl, named, run_tests, until
+from servers import Cluster, copy, filled, kvsctl, named, photograph, run_tests, until
 
 EXCHANGE = {"name": "t", "keep_as": "u"}
 
@@ -122,7 +122,7 @@ def older_metadata():
     """It would undo the exchange, so only a rebuild is allowed."""
     with Cluster(1) as c:
         a, = filled(c, "t", "u")
-        a.photograph(c.folder + "/older")
+        photograph(a, c.folder + "/older")
         exchange(c)
         c.write("t")
         a.stop()

@@ -1,12 +1,10 @@
 # SPDX-License-Identifier: MIT
 """Each test finds a server without tables, which must still serve afterwards."""
-import json
 from functools import cached_property
-from pathlib import Path
 
 import frames
 import pytest
-import wire
+from harness import Single
 
 SETTINGS = (
     "plugins.transport.grpc.listen=127.0.0.1:0",
@@ -15,10 +13,9 @@ SETTINGS = (
 )
 
 
-class Server(wire.Server):
+class Server(Single):
     def target(self):
-        found = json.loads(Path(self.work, "data/endpoints.json").read_text())
-        return found["endpoints"]["grpc"][0].split("://")[1]
+        return self.endpoints()["grpc"][0].split("://")[1]
 
     def client(self, **how):
         from client import Client
@@ -45,8 +42,8 @@ def started():
 @pytest.fixture
 def server(started, source, build):
     """A start is costly with a sanitizer, so it is new only if a test has ended it."""
-    if not started or started[-1].ended():
-        started.append(Server((None, source, build), *SETTINGS))
+    if not started or not started[-1].runs():
+        started.append(Server((source, build), *SETTINGS))
     yield (one := started[-1])
     one.show_log()
     if one in Server.running:

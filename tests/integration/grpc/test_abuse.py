@@ -27,7 +27,7 @@ from frames import (
     header,
     message,
 )
-from wire import until
+from harness import shortly
 
 
 def alive(c):
@@ -415,7 +415,7 @@ def test_pipeline_not_taken(server, c):
         for i in range(4):
             before = gets(c)
             raw.send(frame(DATA, 0, 1, 400 * get))
-            until(lambda: i >= 2 or gets(c) >= before + 400, "they are served")
+            shortly("they are served", lambda: i >= 2 or gets(c) >= before + 400)
         raw.send(frame(PING, 0, 0, b"12345678"))
         raw.wait(PING)
         return raw
@@ -441,7 +441,7 @@ def test_pipeline_not_taken(server, c):
 
 @pytest.mark.usefixtures("table")
 def test_no_descriptors_left(server, c):
-    """Without free file descriptors, new connections wait, and open ones work."""
+    """Without free file descriptors, new connections are refused, and open ones work."""
     pid = server.process.pid
     limit = resource.prlimit(pid, resource.RLIMIT_NOFILE)
     used = len(os.listdir(f"/proc/{pid}/fd"))
@@ -452,8 +452,8 @@ def test_no_descriptors_left(server, c):
     c.unary("kvs.v1.Items/Put", table="large", key=b"few", value=b"v")
     for raw in many:
         raw.socket.close()
+    resource.prlimit(pid, resource.RLIMIT_NOFILE, limit)
     last = server.raw()
     last.send(frame(PING, 0, 0, b"12345678"))
     last.wait(PING)
-    resource.prlimit(pid, resource.RLIMIT_NOFILE, limit)
     last.socket.close()

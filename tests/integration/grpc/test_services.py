@@ -7,7 +7,7 @@ import pytest
 pytest.importorskip("client", reason="needs python3-grpcio and python3-protobuf")
 import grpc
 from client import PATIENCE, problem, trailer
-from wire import until
+from harness import shortly
 
 S = grpc.StatusCode
 ITEMS, TABLES, CLUSTER = "kvs.v1.Items/", "kvs.v1.Tables/", "kvs.v1.Cluster/"
@@ -302,7 +302,7 @@ def test_changes(c):
 
 
 def test_cluster(c):
-    until(lambda: c.unary(CLUSTER + "Get").status == "healthy", "it is healthy")
+    shortly("it is healthy", lambda: c.unary(CLUSTER + "Get").status == "healthy")
     assert [n.state for n in c.unary(CLUSTER + "Nodes").nodes] == ["active"]
     assert c.unary(CLUSTER + "Quorum").leader
     assert any(s.name for s in c.unary(CLUSTER + "Configuration").configuration)

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 sys.path.insert(0, sys.argv[1] + "/tests/integration/redis")
-from world import PATIENT, Client, Error, Server, check, encode, until  # noqa: F401 (for the tests)
+from world import PATIENT, Client, Error, Server, check, encode, shortly  # noqa: F401 (for the tests)
 
 READING = "return redis.call('get', KEYS[1])"
 GROWING = "local t = {} for i = 1, ARGV[1] do t[i] = KEYS[1] .. i redis.call('sadd', KEYS[1], t[i]) end"

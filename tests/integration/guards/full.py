@@ -9,7 +9,7 @@ import shutil
 import sys
 from pathlib import Path
 
-from examples import GROWING, PATIENT, ROWS, SIZE_OF, Client, Data, Error, Row, Server, check, check_complete, enter_container, until
+from examples import GROWING, PATIENT, ROWS, SIZE_OF, Client, Data, Error, Row, Server, check, check_complete, enter_container, shortly
 
 CONTAINER, LIMIT = 128 << 20, 96 << 20
 BALLAST = os.urandom(250_000)
@@ -66,7 +66,7 @@ def trials(data: Data, key: str, rows: list[Row]) -> list[str]:
         shutil.copytree(server.work + "/filled", server.work + "/data")
         server.start()
         r = server.client()
-        until(lambda r=r: int(r.info("kvs_memory_bytes")) > LIMIT // 2, "the server has measured its data")
+        shortly("the server has measured its data", lambda r=r: int(r.info("kvs_memory_bytes")) > LIMIT // 2)
         outcome, left, peaks = run(r, data, row), contents(r), [resident(server, "VmHWM")]
         server.kill()
         server.start()
@@ -96,7 +96,7 @@ def crowd() -> None:
     peak = resident(server, "VmHWM") - idle
     print(f"scripts in {len(clients)} databases: {peak / LIMIT:.2f}")
     check(peak <= LIMIT * 6 // 5, "together they take too much, or freed pages stay resident")  # work in progress may take a sixth
-    until(lambda: clients[1]("SET", "again", BALLAST * 16) == "OK", "their room is free again")
+    shortly("their room is free again", lambda: clients[1]("SET", "again", BALLAST * 16) == "OK")
     server.stop()
 
 

@@ -4,14 +4,18 @@
     rights.py SOURCE_DIR BUILD_DIR
 
 NEEDS contains the required role of each method. The test fails for a new method until it is added there."""
+import atexit
 import json
 import os
 import re
+import shutil
 import subprocess
 import sys
+import tempfile
 
 sys.path.insert(0, os.path.join(sys.argv[1], "tests", "lib"))
 import wire
+from harness import Single, shortly
 from wire import check
 
 ROLES = ["none", "viewer", "writer", "operator", "admin", "peer"]
@@ -22,7 +26,7 @@ NEEDS = {
         GET /metrics, GET /v1/plugins, GET /v1/history, GET /v1/encryption,
         GET /v1/metadata, GET /v1/tables, GET /v1/tables/{table},
         GET /v1/tables/{table}/partitions, GET /v1/nodes, GET /v1/nodes/{id}, GET /v1/cluster, GET /v1/events,
-        GET /v1/cluster/archives, GET /v1/whoami,
+        GET /v1/cluster/archives, GET /v1/cluster/can-stop, POST /v1/cluster/can-stop, GET /v1/whoami,
         GET /v1/outages, GET /v1/configuration, GET /v1/nodes/{id}/snapshot, GET /v1/jobs, GET /v1/jobs/{id}, GET /v1/quorum,
         GET /v1/tables/{table}/items/{key}, GET /v1/tables/{table}/items,
         GET /v1/tables/{table}/indexes/{index}/items, GET /v1/tables/{table}/backup, GET /v1/tables/{table}/changes,
@@ -46,6 +50,8 @@ NEEDS = {
         POST /v1/tables/{table}/keys/repair,
         POST /v1/tables/{table}/restores, GET /v1/tables/{table}/restores/{restore},
         POST /v1/tables/{table}/restores/{restore}, DELETE /v1/tables/{table}/restores/{restore},
+        PUT /v1/restore-claims/{owner}, GET /v1/restore-claims/{owner}, DELETE /v1/restore-claims/{owner},
+        POST /v1/restore-plans, POST /v1/tables/{table}/archive,
         POST /v1/cluster/balance, POST /v1/config/refresh, POST /v1/config/validate, POST /monitor""",
     "admin": """
         DELETE /v1/nodes/{id}, PATCH /v1/configuration, POST /v1/quorum/members, DELETE /v1/quorum/members/{id},
@@ -57,12 +63,13 @@ NEEDS = {
 NEEDS = {m.strip(): role for role, methods in NEEDS.items() for m in methods.split(",")}
 # Tokens for some tables have the same rights otherwise. These methods check the name in their body or parameter
 # themselves.
-OF_A_TABLE = ("POST /v1/tables", "POST /v1/restore")
+OF_A_TABLE = ("POST /v1/tables", "POST /v1/restore", "POST /v1/restore-plans",
+              *(verb + " /v1/restore-claims/{owner}" for verb in ("PUT", "GET", "DELETE")))
 SECRET = "the-servers-of-this-test-know-each-other"
 KEY, VAULT_TOKEN = os.urandom(32).hex(), "opens-the-vault"
-SAMPLES = {"table": "mine-1", "restore": "99", "key": "k", "index": "i", "partition": "0", "id": "1", "application": "mine-1",
+SAMPLES = {"table": "mine-1", "restore": "99", "owner": "me", "key": "k", "index": "i", "partition": "0", "id": "1", "application": "mine-1",
            "name": "mine-1", "profile": "p", "profiles": "p", "label": "main", "path": "hello.txt", "file": "mine-1-p.yml",
-           "cursor": "c", "node": "n", "procedure": "p", "from": "1", "to": "2",
+           "cursor": "c", "node": "n", "nodes": "n", "procedure": "p", "from": "1", "to": "2",
            "with": "oidc", "redirect_uri": "r", "nonce": "n", "state": "s", "challenge": "c"}
 
 
@@ -108,7 +115,7 @@ def expected(method, caller, other, owned):
         return 403
     if caller.tables is None or (owned and not other):
         return None
-    if owned:
+    if owned or method == "POST /v1/cluster/can-stop":
         return 403
     return None if needs == 1 or method in OF_A_TABLE else 403
 
@@ -169,8 +176,8 @@ def peers(kind, server, callers):
 
 
 def main():
-    work = wire.tempfile.mkdtemp(prefix="kvs-rights-")
-    wire.atexit.register(wire.shutil.rmtree, work, ignore_errors=True)
+    work = tempfile.mkdtemp(prefix="kvs-rights-")
+    atexit.register(shutil.rmtree, work, ignore_errors=True)
     tokens, secret, files = work + "/tokens", work + "/secret", work + "/files"
     with open(secret, "w", encoding="ascii") as f:
         f.write(SECRET)
@@ -181,21 +188,20 @@ def main():
     callers = make_callers(sys.argv[2], tokens)
     admin = next(c for c in callers if c.name == "admin")
     access = (f"node.access.tokens_file={tokens}", f"node.access.cluster_secret_file={secret}")
-    etc = sys.argv[1] + "/etc/"
     vault = f"node.encryption.key_command=[/bin/sh, -c, 'echo {KEY}', --token={VAULT_TOKEN}]"
-    servers = {"standalone": wire.Server(sys.argv, *access, vault)}
-    servers["config"] = wire.Server(sys.argv, *access, f"plugins.service.config.repository={files}",
-                                    "plugins.service.config.backend=directory", config=etc + "config.yaml")
-    servers["metadata"] = wire.Server(sys.argv, *access, "plugins.consensus.raft.members=[]",
-                                      "plugins.consensus.raft.listen=127.0.0.1:0", config=etc + "metadata.yaml")
+    servers = {"standalone": Single(sys.argv[1:3], *access, vault)}
+    servers["config"] = Single(sys.argv[1:3], *access, f"plugins.service.config.repository={files}",
+                               "plugins.service.config.backend=directory", config="config")
+    servers["metadata"] = Single(sys.argv[1:3], *access, "plugins.consensus.raft.members=[]",
+                                 "plugins.consensus.raft.listen=127.0.0.1:0", config="metadata")
     at = "http://%s:%d" % servers["metadata"].address
-    servers["storage"] = wire.Server(sys.argv, *access, f"plugins.service.storage.metadata=['{at}']",
-                                     config=etc + "storage.yaml")
+    servers["storage"] = Single(sys.argv[1:3], *access, f"plugins.service.storage.metadata=['{at}']",
+                                config="storage")
     for kind in ("standalone", "metadata"):
         wire.expect(servers[kind].ask("POST", "/v1/tables", json.dumps({"name": "hidden", "partitions": 1}),
                                       [("Content-Type", "application/json"), *admin.headers]), 201)
-    wire.until(lambda: servers["metadata"].ask("GET", "/v1/restore", None, [("KVS-Route", "direct"), *admin.headers]).status == 421,
-               "a storage server")
+    shortly("a storage server",
+            lambda: servers["metadata"].ask("GET", "/v1/restore", None, [("KVS-Route", "direct"), *admin.headers]).status == 421)
     viewer = next(c for c in callers if c.name == "viewer")  # may back up, but `at` writes to the log
     wire.expect(servers["standalone"].ask("POST", "/v1/tables/hidden/backup?partition=0&at=9", "", viewer.headers),
                 403, "forbidden")

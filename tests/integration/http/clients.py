@@ -4,17 +4,19 @@
     clients.py SOURCE_DIR BUILD_DIR [HOLD_SYNC]
 
 HOLD_SYNC is the library built from tests/lib/hold_sync.c. Without it the test of a hanging disk is skipped."""
+import atexit
 import os
 import re
 import select
+import shutil
 import signal
 import sys
 import tempfile
 import time
 
 sys.path.insert(0, os.path.join(sys.argv[1], "tests", "lib"))
-import wire
-from wire import check, expect, request, until
+from harness import Single, shortly
+from wire import check, expect, request
 
 ITEM = "/v1/tables/t/items/k"
 LARGE = "/v1/tables/t/items/large"
@@ -32,7 +34,7 @@ def settled(server):
 
 
 def serve(*sets, env=None):
-    server = wire.Server(sys.argv, *sets, env=env)
+    server = Single(sys.argv[1:3], *sets, env=env)
     spec = '{"name":"t","partitions":4,"max_value_bytes":16777216}'
     expect(server.ask("POST", "/v1/tables", spec, JSON), 201)
     return server
@@ -45,7 +47,7 @@ def metric(server, name):
 
 def alone(server):
     """Waits until all other connections are closed."""
-    until(lambda: metric(server, "kvs_rest_connections") == 1, "other connections are closed")
+    shortly("other connections are closed", lambda: metric(server, "kvs_rest_connections") == 1)
 
 
 def counter_of_requests(server):
@@ -114,7 +116,7 @@ def long_polls(server):
     while not was_waiting:  # on a busy machine, the poll may end before the next requests are sent
         check(ms < 60000, "no long poll was seen to wait")
         c.send(poll(ms))
-        until(lambda: in_progress() >= 1 or has_input(c), "the long poll waits")
+        shortly("the long poll waits", lambda: in_progress() >= 1 or has_input(c))
         c.send(ping + poll(1) + ping)
         ms, was_waiting = ms * 2, not has_input(c)
         for status in (304, 200, 304, 200):
@@ -131,8 +133,8 @@ def long_polls(server):
     waiting = [server.connect() for _ in range(40)]
     for i, c in enumerate(waiting):
         c.send(poll(60000, "HEAD" if i % 4 == 3 else "GET", headers=[("X-Long", "x" * 99 * i)]))
-    until(lambda: in_progress() >= len(waiting), "the long polls wait")
-    until(lambda: metric(server, "kvs_rest_connections") == 41, "each long poll is counted as a connection")
+    shortly("the long polls wait", lambda: in_progress() >= len(waiting))
+    shortly("each long poll is counted as a connection", lambda: metric(server, "kvs_rest_connections") == 41)
     for c in waiting[:10]:
         c.vanish()
     expect(server.ask("POST", "/v1/tables", '{"name":"more","partitions":1}', JSON), 201)
@@ -148,27 +150,27 @@ def long_polls(server):
 def large_answer():
     """A large response to a long poll, for a client that reads slowly and one that does not read."""
     files = tempfile.mkdtemp(prefix="kvs-files-")
-    wire.atexit.register(wire.shutil.rmtree, files, ignore_errors=True)
+    atexit.register(shutil.rmtree, files, ignore_errors=True)
 
     def put(size):
         with open(files + "/application.yml", "w", encoding="ascii") as f:
             f.write(f"a: {'x' * size}\n")
 
     put(1)
-    server = wire.Server(sys.argv, f"plugins.service.config.repository={files}", REST + "request_timeout=5s",
-                         "plugins.service.config.backend=directory", config=sys.argv[1] + "/etc/config.yaml")
+    server = Single(sys.argv[1:3], f"plugins.service.config.repository={files}", REST + "request_timeout=5s",
+                    "plugins.service.config.backend=directory", config="config")
     version = expect(server.ask("GET", "/v1/config/a/b"), 200).json()["version"]
     in_progress = counter_of_requests(server)
     clients = [server.connect(recv_buffer=4096) for _ in range(3)]
     for c in clients:
         c.send(request("GET", f"/v1/config/a/b?after={version}&wait=60s") + b"")
-    until(lambda: in_progress() >= len(clients), "the long polls wait")
+    shortly("the long polls wait", lambda: in_progress() >= len(clients))
     put(4000000)
     expect(server.ask("POST", "/v1/config/refresh"), 200)
-    until(lambda: has_input(clients[0]), "the response begins")
+    shortly("the response begins", lambda: has_input(clients[0]))
     check(len(expect(clients[0].answer(), 200).json()["config"]["a"]) == 4000000, "a part of the value is missing")
     expect(clients[0].ask("GET", "/healthz"), 200)
-    until(lambda: metric(server, "kvs_rest_connections") == 2, "the client that does not read is cut off")
+    shortly("the client that does not read is cut off", lambda: metric(server, "kvs_rest_connections") == 2)
     server.stop()
 
 
@@ -294,12 +296,12 @@ def too_many():
             return server.ask("GET", "/healthz") is not None
         except (BrokenPipeError, ConnectionResetError):
             return False
-    until(fits, "a new connection is accepted")
+    shortly("a new connection is accepted", fits)
     for c in held:
         expect(c.ask("GET", "/healthz"), 200)
         c.close()
-    until(fits, "new connections are accepted")
-    until(lambda: metric(server, "kvs_rest_connections_refused_total") >= 3, "refusals are counted")
+    shortly("new connections are accepted", fits)
+    shortly("refusals are counted", lambda: metric(server, "kvs_rest_connections_refused_total") >= 3)
     server.stop()
 
 
@@ -315,10 +317,10 @@ def deaf():
     clients = [server.connect(recv_buffer=4096) for _ in range(8)]
     for c in clients:
         c.send(request("GET", LARGE))
-    until(lambda: server.ask("GET", "/v1/tables/t/items/d0").status == 503, "a request gets a 503")
+    shortly("a request gets a 503", lambda: server.ask("GET", "/v1/tables/t/items/d0").status == 503)
     expect(server.ask("GET", "/v1/tables/t/items/d0"), 503, "busy")
     expect(server.ask("GET", "/healthz"), 200)
-    until(lambda: server.ask("GET", "/v1/tables/t/items/d0").status == 200, "requests succeed again")
+    shortly("requests succeed again", lambda: server.ask("GET", "/v1/tables/t/items/d0").status == 200)
     for c in clients:
         c.close()
     server.stop()
@@ -338,7 +340,7 @@ def hoarding():
     expect(server.ask("PUT", ITEM, b"x" * 60000), 201)
     for c in clients:
         c.close()
-    until(lambda: server.ask("PUT", LARGE, b"x" * SIZE).status == 204, "large requests succeed again")
+    shortly("large requests succeed again", lambda: server.ask("PUT", LARGE, b"x" * SIZE).status == 204)
     server.stop()
 
 
@@ -349,15 +351,15 @@ def refused_piece():
     lines = (b'{"key":"k","value":"' + b"x" * 1000 + b'"}\n') * 1100
     restore = server.connect()
     restore.send(request("POST", "/v1/restore?table=part", headers=[("Content-Length", len(head) + 2 * len(lines))]) + head + lines)
-    until(lambda: server.ask("GET", "/v1/jobs").json()["jobs"], "the restore has begun")
+    shortly("the restore has begun", lambda: server.ask("GET", "/v1/jobs").json()["jobs"])
     clients = [server.connect() for _ in range(400)]  # small bodies are never refused, so these pass the limit
     for c in clients:
         c.send(request("PUT", LARGE, headers=[("Content-Length", 70000)]) + b"x" * 60000)
-    until(lambda: server.ask("PUT", LARGE, b"x" * 70000).status == 503, "a request gets a 503")
+    shortly("a request gets a 503", lambda: server.ask("PUT", LARGE, b"x" * 70000).status == 503)
     restore.send(lines)
     answer = expect(restore.answer(), 503, "busy")
     check(answer.json()["outcome"] == "not_applied", "the outcome of a restore that has begun", answer)
-    until(lambda: server.ask("GET", "/v1/jobs").json()["jobs"][0]["state"] == "canceled", "the copy is deleted")
+    shortly("the copy is deleted", lambda: server.ask("GET", "/v1/jobs").json()["jobs"][0]["state"] == "canceled")
     for c in [restore, *clients]:
         c.close()
     server.stop()
@@ -375,7 +377,7 @@ def hanging_disk():
         server.stop()
         server.start(REST + "answer_timeout=2s")  # only now, because a busy disk may take as long
         version = settled(server)
-        until(lambda: server.ask("PUT", ITEM, "before").status == 204, "it takes writes")
+        shortly("it takes writes", lambda: server.ask("PUT", ITEM, "before").status == 204)
         with open(hold, "w", encoding="ascii"):
             pass
         writers = [server.connect() for _ in range(200)]  # more than the limit of waiting requests
@@ -394,8 +396,8 @@ def hanging_disk():
         expect(poll.answer(), 304)
         check(expect(server.ask("GET", ITEM), 200).body == b"before", "the value is visible before it is durable")
         os.unlink(hold)
-        until(lambda: server.ask("GET", "/v1/tables/t/items/w199").status == 200, "the write takes effect")
-        until(lambda: server.ask("PUT", ITEM, "again").status == 204, "it takes writes again")
+        shortly("the write takes effect", lambda: server.ask("GET", "/v1/tables/t/items/w199").status == 200)
+        shortly("it takes writes again", lambda: server.ask("PUT", ITEM, "again").status == 204)
         server.stop()
 
 
@@ -421,7 +423,7 @@ def stopping():
     for c in (asks, health, ready, idle):
         expect(c.ask("GET", "/healthz"), 200, closing=False)
     server.signal(signal.SIGTERM)
-    until(lambda: refused(server), "new connections are refused")
+    shortly("new connections are refused", lambda: refused(server))
     expect(asks.ask("GET", "/v1/tables"), 503, "stopping", ["Retry-After"], closing=True)
     check(asks.ends(), "the connection stays open after Connection: close")
     expect(health.ask("GET", "/healthz"), 200, closing=True)

@@ -10,7 +10,7 @@ import sys
 
 sys.path.insert(0, os.path.join(sys.argv[1], "tests", "lib"))
 import openapi
-import wire
+from harness import Single
 from wire import check, expect
 
 T = "/v1/tables/t"
@@ -339,6 +339,14 @@ BACKUPS = [
     Row("POST", "$restore", 200, body={"hold": True}, headers=[JSON], members={"state": "verified"}),
     Row("DELETE", "$restore", 204),
     get("$restore", 409, "conflict"),
+    Row("PUT", "/v1/restore-claims/ann", 200, body={"tables": [{"name": "restored"}]}, headers=[JSON]),
+    get("/v1/restore-claims/ann", members={"lapses_in_ms": 10000}),
+    Row("PUT", "/v1/restore-claims/bob", 400, "invalid_body", {"tables": ["restored"]}, [JSON]),
+    Row("DELETE", "/v1/restore-claims/ann", 204),
+    get("/v1/restore-claims/ann", 404, "not_found"),
+    Row("POST", "/v1/restore-plans", 200, body={"tables": [{"name": "t", "replication_factor": 1, "sizes": [[1, 9]]}]}, headers=[JSON],
+        members={"fits": True}),
+    Row("POST", T + "/archive", 409, "conflict"),
 ]
 
 CLUSTER = [
@@ -346,6 +354,9 @@ CLUSTER = [
                                 "partitions.offline": 0, "map_version": lambda v: v > 0}),
     Row("POST", "/v1/cluster/rebuild", 409, "conflict", {}, [JSON]),
     Row("POST", "/v1/cluster/recover", 409, "conflict", {"accept_data_loss": True}, [JSON]),
+    Row("GET", "/v1/cluster/can-stop?nodes=standalone-1", 200, members={"can_stop": True, "warnings.0.subject": "quorum"}),
+    Row("POST", "/v1/cluster/can-stop?nodes=standalone-1", 200, members={"can_stop": True}),
+    Row("GET", "/v1/cluster/can-stop?nodes=standalone-1,nobody", 404, "node_not_found"),
     Row("POST", "/v1/cluster/balance?dry_run=true", 200, members={"copies": 0, "nodes.0.id": "standalone-1"}),
     get("/v1/nodes", members={"nodes": lambda n: len(n) == 1, "nodes.0.id": "standalone-1",
                               "nodes.0.state": "active", "nodes.0.rack": "",
@@ -481,7 +492,7 @@ def map_stands_still(connection, document):
 
 
 def main():
-    server = wire.Server(sys.argv, "plugins.procedure.transfer={}")
+    server = Single(sys.argv[1:3], "plugins.procedure.transfer={}")
     c = server.connect()
     document = openapi.Document(expect(c.ask("GET", "/openapi.json"), 200).json())
     count = 0

@@ -11,7 +11,7 @@ import random
 import sys
 
 sys.path.insert(0, os.path.join(sys.argv[1], "tests", "lib"))
-import wire
+from harness import Single
 from wire import check, expect, request
 
 ITEM = "/v1/tables/t/items/k"
@@ -482,7 +482,7 @@ def mangled(server):
 
 def large_heads():
     """Connections with large buffers map their memory, so reading it after it was freed would crash."""
-    server = wire.Server(sys.argv, "plugins.transport.rest.header_size_max=64KiB")
+    server = Single(sys.argv[1:3], "plugins.transport.rest.header_size_max=64KiB")
     for target, cookie in (("/\0?" + "a&" * 9000, "a"), ("/", "a=b; " * 9000 + "c=d")):
         c = server.connect()
         c.send(request("GET", target, headers=[("Cookie", cookie)]))
@@ -495,7 +495,7 @@ def large_heads():
 
 def untested_library(preload):
     """With a version of libmicrohttpd that it does not know, the transport works through the public API."""
-    server = wire.Server(sys.argv, env={"LD_PRELOAD": preload})
+    server = Single(sys.argv[1:3], env={"LD_PRELOAD": preload})
     expect(server.ask("POST", "/v1/tables", '{"name":"t","partitions":4}', JSON), 201)
     for step in (keep_alive, pipelining, one_byte_at_a_time, bodies, too_large):
         step(server)
@@ -520,7 +520,7 @@ def main():
     if len(sys.argv) > 3:
         untested_library(sys.argv[3])
     large_heads()
-    server = wire.Server(sys.argv)
+    server = Single(sys.argv[1:3])
     expect(server.ask("POST", "/v1/tables", '{"name":"t","partitions":4}', JSON), 201)
     for step in (keep_alive, pipelining, one_byte_at_a_time, bodies, too_large, long_heads,
                  malformed, hosts, stored_pages, every_byte, parameters, verbs, media_types, compression, mangled):

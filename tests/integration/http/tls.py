@@ -16,6 +16,7 @@ import time
 
 sys.path.insert(0, os.path.join(sys.argv[1], "tests", "lib"))
 import wire
+from harness import Single, shortly
 from wire import check, expect
 
 ITEM = "/v1/tables/t/items/k"
@@ -98,7 +99,7 @@ def client_trusts(server):
 
 
 def plain_tls():
-    server = wire.Server(sys.argv, *settings(**SERVER), context=wire.tls_context(path("ca.pem")))
+    server = Single(sys.argv[1:3], *settings(**SERVER), context=wire.tls_context(path("ca.pem")))
     expect(server.ask("POST", "/v1/tables", '{"name":"t"}', JSON), 201)
     c = server.connect()
     check(c.sock.version() == "TLSv1.3", f"the protocol is {c.sock.version()}")
@@ -131,7 +132,7 @@ def plain_tls():
 def reload(server, event):
     before = server.log().count(event)
     server.signal(signal.SIGHUP)
-    wire.until(lambda: server.log().count(event) > before, event)
+    shortly(event, lambda: server.log().count(event) > before)
 
 
 def expiry_is(server, name):
@@ -164,13 +165,13 @@ def renewal(server, old):
 
 def renewal_without_signal() -> None:
     """A certificate whose key is still the old one changes nothing."""
-    server = wire.Server(sys.argv, *settings(**SERVER), "node.reload_interval=100ms", context=wire.tls_context(path("ca.pem")))
+    server = Single(sys.argv[1:3], *settings(**SERVER), "node.reload_interval=100ms", context=wire.tls_context(path("ca.pem")))
     shutil.copy(path("second.pem"), path("server.pem"))
-    wire.until(lambda: "event=reload_refused" in server.log(), "half a pair is refused")
+    shortly("half a pair is refused", lambda: "event=reload_refused" in server.log())
     old = server.connect()
     check(name_shown(old) == "first", "half a pair has replaced the certificate")
     shutil.copy(path("second.key"), path("server.key"))
-    wire.until(lambda: expiry_is(server, "second") and name_shown(server.connect()) == "second", "the new certificate is served")
+    shortly("the new certificate is served", lambda: expiry_is(server, "second") and name_shown(server.connect()) == "second")
     expect(old.ask("GET", "/healthz"), 200)
     server.stop()
     use("first")
@@ -179,7 +180,7 @@ def renewal_without_signal() -> None:
 def client_certificates():
     trusted = wire.tls_context(path("ca.pem"), path("client.pem"), path("client.key"))
     listen = 'plugins.transport.rest.listen=["127.0.0.1:0", "0.0.0.0:0/health"]'
-    server = wire.Server(sys.argv, *settings(**SERVER, client_ca="ca.pem"), listen, context=trusted)
+    server = Single(sys.argv[1:3], *settings(**SERVER, client_ca="ca.pem"), listen, context=trusted)
     expect(server.ask("POST", "/v1/tables", '{"name":"t"}', JSON), 201)
     c = server.connect()
     expect(c.ask("PUT", ITEM, "v"), 201)
@@ -238,15 +239,14 @@ def peers():
 def refers():
     """A server refers clients to others with https, even if its settings give only their host and port."""
     def server(kind, *sets):
-        return wire.Server(sys.argv, *settings(**SERVER, peer_ca="ca.pem"), *sets,
-                           config=os.path.join(sys.argv[1], "etc", f"{kind}.yaml"),
-                           context=wire.tls_context(path("ca.pem")))
+        return Single(sys.argv[1:3], *settings(**SERVER, peer_ca="ca.pem"), *sets,
+                      config=kind, context=wire.tls_context(path("ca.pem")))
     metadata = server("metadata", "plugins.consensus.raft.members=[]", "plugins.consensus.raft.listen=127.0.0.1:0")
     at = f"127.0.0.1:{metadata.address[1]}"
     storage = server("storage", f"plugins.service.storage.metadata=[{at}]")
     answer = expect(storage.ask("GET", "/v1/cluster", None, (("KVS-Route", "direct"),)), 421, "not_here")
     check(answer.json()["leader"] == f"https://{at}", "the address is wrong", answer)
-    wire.until(lambda: storage.ask("GET", "/v1/cluster").status == 200, "the request is forwarded")
+    shortly("the request is forwarded", lambda: storage.ask("GET", "/v1/cluster").status == 200)
     storage.stop()
     metadata.stop()
 

@@ -2,12 +2,15 @@
 """The JSON commands.
 
     test_replies.py  the replies in replies.txt, and the limits
+    test_paths.py    random paths beside a model of RFC 9535
     test_items.py    documents as keys and as items, and the page of the manual
+    test_drafts.py   transactions on long documents, and checking each version once
+    test_names.py    TYPE, SCAN and the name of the module
     test_import.py   kvsctl import of documents that are deep, or have long keys
     test_compare.py  random commands beside a judge, also through failovers and a split
 
 With --module=PATH, the judge is valkey-json in the server that REDIS names. Otherwise
-it is an undisturbed kvs.
+that comparison does not run, and only the disturbed cluster is judged, by a single kvs.
 """
 import os
 
@@ -19,6 +22,11 @@ def pytest_addoption(parser):
     parser.addoption("--module", type=os.path.abspath, help="libjson.so of Valkey")
     parser.addoption("--commands", type=int, default=10_000, help="of a comparison")
     parser.addoption("--seed", type=int, default=1)
+
+
+def pytest_terminal_summary(terminalreporter, config):
+    if not config.getoption("module") and any("test_compare" in a for a in config.args):
+        terminalreporter.write_line("not run: the comparison with valkey-json")
 
 
 @pytest.fixture(scope="session")

@@ -2,13 +2,12 @@
 """Where JSON commands run: a server, a cluster, and Valkey."""
 import contextlib
 import itertools
-import json
 import os
-import subprocess
 
 import ports
 import resp
 import wire
+from harness import Single, redis_server, shortly
 
 
 def connect(port, database=0):
@@ -18,17 +17,9 @@ def connect(port, database=0):
     return client
 
 
-class Node(wire.Server):
+class Node(Single):
     def __init__(self, source, build, role, *sets):
-        argv, config = [None, str(source), str(build)], f"{source}/etc/{role}.yaml"
-        super().__init__(argv, "node.threads=1", *sets, config=config)
-        self.url = f"http://127.0.0.1:{self.address[1]}"
-
-    def http(self, verb, path, body=None):
-        text = None if body is None else json.dumps(body)
-        answer = self.ask(verb, path, text, wire.JSON if text else ())
-        assert answer.status < 300, answer.body
-        return answer.json()
+        super().__init__((source, build), "node.threads=1", *sets, config=role)
 
 
 class Server(Node):
@@ -51,7 +42,7 @@ class Server(Node):
     def database(self, **settings):
         number = next(self.numbers)
         usual = {"name": f"redis-{number}", "partitions": 1, "max_value_bytes": "16MiB"}
-        self.http("POST", "/v1/tables", usual | settings)
+        self.api("POST", "/v1/tables", usual | settings)
         client = connect(self.resp_port, number)
         assert client("DBSIZE") == 0
         return client
@@ -76,10 +67,10 @@ class Cluster:
             )
             for name in ("a", "b", "c")
         }
-        http = self.metadata.http
-        wire.until(lambda: http("GET", "/v1/cluster")["nodes"]["active"] == 3, "joins")
+        api = self.metadata.api
+        shortly("joins", lambda: api("GET", "/v1/cluster")["nodes"]["active"] == 3)
         table = {"name": "redis-0", "partitions": 1, "slots": "on"}
-        http("POST", "/v1/tables", table | {"replication_factor": 3})
+        api("POST", "/v1/tables", table | {"replication_factor": 3})
 
     def leaders(self):
         """Once all replicas are in sync."""
@@ -90,22 +81,22 @@ class Cluster:
             found[:] = answer.json().get("partitions", [])
             return found and all(p.get("leader") and len(p["isr"]) == 3 for p in found)
 
-        wire.until(is_whole, "all replicas are in sync")
+        shortly("all replicas are in sync", is_whole)
         return [p["leader"] for p in found]
 
     def fail_over(self, name):
         def is_replaced():
-            answer = self.metadata.http("GET", "/v1/tables/redis-0/partitions")
+            answer = self.metadata.api("GET", "/v1/tables/redis-0/partitions")
             return all(p.get("leader") != name for p in answer["partitions"])
 
         self.servers[name].kill()
-        wire.until(is_replaced, "another server leads")
+        shortly("another server leads", is_replaced)
         self.servers[name].start()
 
     def split(self, _):
-        kvsctl = self.metadata.build + "/bin/kvsctl", "--endpoint", self.metadata.url
-        words = "tables change redis-0 --partitions 4 --timeout 2m".split()
-        subprocess.run([*kvsctl, *words], check=True)
+        self.metadata.kvsctl(
+            *"tables change redis-0 --partitions 4 --timeout 2m".split()
+        )
 
     def close(self):
         for server in (*self.servers.values(), self.metadata):
@@ -114,18 +105,6 @@ class Cluster:
 
 @contextlib.contextmanager
 def valkey(module, folder):
-    program, port = os.environ.get("REDIS", "valkey-server"), ports.reserve()
-    options = "--bind", "127.0.0.1", "--port", str(port), "--save", ""
-    command, clients = [program, *options, "--loadmodule", module], []
-
-    def connects():
-        with contextlib.suppress(ConnectionError):
-            clients.append(connect(port))
-        return clients
-
-    with subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL) as process:
-        try:
-            wire.until(connects, "Valkey listens")
-            yield clients[0]
-        finally:
-            process.kill()
+    program = os.environ.get("REDIS", "valkey-server")
+    with redis_server(folder, "--loadmodule", module, program=program) as (_, port):
+        yield connect(port)

@@ -114,6 +114,7 @@ def comparison(request, judge):
     print(f"\n{made.counts.total()} commands: {dict(made.counts)}")
 
 
+@pytest.mark.skipif("not config.getoption('module')", reason="it needs --module")
 def test_one_server(comparison, like_valkey, pytestconfig):
     comparison.run(like_valkey.database(), pytestconfig.getoption("commands"))
 

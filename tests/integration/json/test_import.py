@@ -2,7 +2,6 @@
 """Valid JSON is imported without a complaint, however it is nested or named."""
 import json
 import random
-import subprocess
 
 import pytest
 
@@ -21,11 +20,10 @@ def nested(depth):
 
 
 @pytest.fixture
-def kvsctl(server, build):
+def kvsctl(server):
     def run(command, db, *words, given=""):
-        program = build / "bin/kvsctl", "--endpoint", server.url, "--timeout", "100s"
-        line = [*program, "-o", "json", command, f"redis-{db.number}", *words]
-        return subprocess.run(line, input=given, capture_output=True, text=True)
+        line = "--timeout", "100s", "-o", "json", command, f"redis-{db.number}", *words
+        return server.kvsctl(*line, status=None, input=given, text=True)
 
     return run
 

@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 import resp
-import wire
+from harness import shortly
 from places import Server, connect
 
 
@@ -32,10 +32,10 @@ def test_other_values_stay_as_they_are(db, write):
 
 
 def test_http_and_the_change_feed_see_json(server, db):
-    cursor = server.http("GET", db.path + "/changes")["next"]
+    cursor = server.api("GET", db.path + "/changes")["next"]
     db.pipeline([["JSON.SET", "k", "$", '{"a": 1}'], ["SET", "plain", "{}"]])
-    feed = server.http("GET", f"{db.path}/changes?after={cursor}&wait=1m&values=true")
-    item, plain = server.http("GET", db.path + "/items")["items"]
+    feed = server.api("GET", f"{db.path}/changes?after={cursor}&wait=1m&values=true")
+    item, plain = server.api("GET", db.path + "/items")["items"]
     for seen in item, feed["changes"][0]:
         assert (seen["value"], seen["content_type"]) == ('{"a":1}', "application/json")
     assert plain["content_type"] == "application/octet-stream"
@@ -47,7 +47,7 @@ def test_an_item_from_http_is_a_document(server, db):
     assert db("JSON.GET", "k") == b'{"b":1.10,"a":1}'
     assert db.pipeline([["JSON.DEL", "k", "$.none"], ["GET", "k"]]) == [0, text]
     db("JSON.NUMINCRBY", "k", "a", 1)
-    [item] = server.http("GET", db.path + "/items")["items"]
+    [item] = server.api("GET", db.path + "/items")["items"]
     assert (item["value"], item["content_type"]) == ('{"b":1.10,"a":2}', kind)
 
 
@@ -62,7 +62,7 @@ def test_a_string_in_pieces_becomes_one_item(server):
     db = server.database(split_above_bytes="16KiB")
     db.pipeline([["SET", "k", "[" + "1," * 20_000], ["APPEND", "k", "2]"]])
     assert db("JSON.ARRPOP", "k") == b"2"
-    assert server.http("GET", db.path + "/items/k") == [1] * 20_000
+    assert server.api("GET", db.path + "/items/k") == [1] * 20_000
 
 
 def test_a_refused_write_undoes_the_others(server):
@@ -74,7 +74,7 @@ def test_a_refused_write_undoes_the_others(server):
 def test_a_full_table_can_be_emptied(server):
     db, text = server.database(max_bytes="1MiB"), json.dumps(["x" * 9000] * 4)
     keys = iter(range(1 << 20))
-    wire.until(lambda: "OOM" in db("JSON.SET", next(keys), "$", text), "it is full")
+    shortly("it is full", lambda: "OOM" in db("JSON.SET", next(keys), "$", text))
     assert db("JSON.DEL", 0, "$[0]") == 1
     assert db("JSON.CLEAR", 1) == 1
 

@@ -49,7 +49,7 @@ rc=0
 kvsctl check orders -o table >"$work/said" 2>&1 || rc=$?
 [ $rc = 8 ] && grep -q 'does not respond' "$work/said" || fail "check exited with $rc: $(cat "$work/said")"
 run kvsctl backup "$work/whole" # waits for the next leader
-! kvsctl restore "$work/whole" orders=again 2>"$work/said" || fail "three replicas on two servers"
+! kvsctl restore "$work/whole" orders=again --replication-factor 4 2>"$work/said" || fail "four replicas on three servers"
 grep -qF -- 'orders=again --replication-factor 2' "$work/said" || fail "it does not say what to do: $(cat "$work/said")"
 run kvsctl restore "$work/whole" orders=again --replication-factor 2
 [ "$(jq .tables[0].items "$work/whole/manifest.json")" = 20020 ] || fail "the backup is incomplete"

@@ -10,11 +10,11 @@ import io
 import json
 import os
 import random
-import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(sys.argv[1], "tests", "lib"))
 import wire
+from harness import Single
 
 SIGNS = 'ab1 ,;"\\\'{}[]:\t\n\u00e4\U0001f989'
 
@@ -94,10 +94,7 @@ class Trial:
         self.data = data
         if self.rng.random() < 0.2:
             data = gzip.compress(data)
-        ran = subprocess.run(
-            [os.path.join(sys.argv[2], "bin", "kvsctl"), "import", "t", *self.options,
-             "--endpoint", "http://%s:%d" % self.server.address], input=data, capture_output=True,
-            env={**os.environ, "HOME": self.server.work})
+        ran = self.server.kvsctl("import", "t", *self.options, status=None, input=data, env={**os.environ, "HOME": self.server.work})
         self.said = (ran.stdout + ran.stderr).decode()
         summary = json.loads(ran.stdout) if ran.stdout else None
         stored = self.take_items()
@@ -168,7 +165,7 @@ class Trial:
 
 def main():
     first, count = (int(n) for n in (sys.argv[3:] + ["0", "60"][len(sys.argv) - 3:]))
-    server = wire.Server(sys.argv)
+    server = Single(sys.argv[1:3])
     wire.expect(server.ask("POST", "/v1/tables", b'{"name": "t", "partitions": 1}',
                            [("Content-Type", "application/json")]), 201)
     for seed in range(first, first + count):

@@ -9,16 +9,9 @@
 
 REDIS=PATH chooses another program than redis-server, such as Valkey.
 """
-import contextlib
-import os
-import shutil
-import subprocess
-
-import ports
 import pytest
-import resp
-import wire
 from databases import Server
+from harness import redis_server
 
 
 def pytest_addoption(parser):
@@ -46,21 +39,6 @@ def db(server):
 
 @pytest.fixture
 def redis(tmp_path):
-    program, port = os.environ.get("REDIS", "redis-server"), ports.reserve()
-    if shutil.which(program) is None:
-        pytest.skip("there is no redis-server")
-    options = "--bind", "127.0.0.1", "--port", str(port), "--save", ""
-    clients = []
-
-    def connects():
-        with contextlib.suppress(ConnectionError):
-            clients.append(resp.Client(("127.0.0.1", port), wire.WAIT_S, None))
-        return clients
-
-    with subprocess.Popen([program, *options], cwd=tmp_path) as process:
-        try:
-            wire.until(connects, "redis-server listens")
-            clients[0].url = f"redis://127.0.0.1:{port}"
-            yield clients[0]
-        finally:
-            process.kill()
+    with redis_server(tmp_path) as (client, port):
+        client.url = f"redis://127.0.0.1:{port}"
+        yield client

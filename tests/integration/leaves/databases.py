@@ -4,12 +4,12 @@ import base64
 import itertools
 import json
 import random
-import subprocess
 from urllib.parse import quote
 
 import ports
 import resp
 import wire
+from harness import Single, shortly
 
 
 def scattered(i):
@@ -47,7 +47,7 @@ class Database(resp.Client):
         load(self, [["SELECT", number], ["EXISTS", "any"]])
 
     def http(self, verb, path="", body=None):
-        return self.server.http(verb, f"/v1/tables/{self.name}{path}", body)
+        return self.server.api(verb, f"/v1/tables/{self.name}{path}", body)
 
     def items(self, prefix=b""):
         def raw(item, name):
@@ -77,16 +77,16 @@ class Database(resp.Client):
             runs.append(self.server.kvsctl("redis", "pack", self.name, status=None))
             return "needs packing" not in runs[-1].stderr
 
-        wire.until(has_run, "the table has leaves")
+        shortly("the table has leaves", has_run)
         assert runs[-1].returncode == status, runs[-1].stderr
         return json.loads(runs[-1].stdout)
 
 
-class Server(wire.Server):
+class Server(Single):
     def __init__(self, source, build, *sets):
         self.resp_port, self.numbers = ports.reserve(), itertools.count()
         super().__init__(
-            [None, str(source), str(build)],
+            (source, build),
             "node.threads=1",
             "plugins.persistence.wal.sync=os",
             f"plugins.transport.resp.listen=127.0.0.1:{self.resp_port}",
@@ -96,25 +96,11 @@ class Server(wire.Server):
             *sets,
         )
 
-    def http(self, verb, path, body=None):
-        text = None if body is None else json.dumps(body)
-        answer = self.ask(verb, path, text, wire.JSON if text else ())
-        assert answer.status < 300, answer.body
-        return answer.json() if answer.body else None
-
     def kvsctl(self, *words, status=0):
-        url = f"http://127.0.0.1:{self.address[1]}"
-        command = [self.build + "/bin/kvsctl", "--endpoint", url, "--timeout", "1m"]
-        done = subprocess.run([*command, *words], capture_output=True, text=True)
-        assert status in (None, done.returncode), done.stderr + done.stdout[:2000]
-        return done
+        return super().kvsctl("--timeout", "1m", *words, status=status, text=True)
 
     def database(self, **settings):
         number = next(self.numbers)
         usual = {"name": f"redis-{number}", "partitions": 1}
-        self.http("POST", "/v1/tables", usual | settings)
+        self.api("POST", "/v1/tables", usual | settings)
         return Database(self, number)
-
-    def metric(self, name):
-        lines = self.ask("GET", "/metrics").body.decode().splitlines()
-        return sum(float(line.split()[-1]) for line in lines if line.startswith(name))

@@ -5,7 +5,7 @@ import random
 
 import pytest
 import resp
-import wire
+from harness import shortly
 from databases import SHAPES, load, noise, scattered
 
 COUNT = 6000
@@ -54,7 +54,7 @@ def test_a_full_server_reads_removes_and_packs(small_server):
     small_server.stop()
     small_server.start("plugins.service.storage.memory_limit=4MiB")
     db, former = (type(db)(small_server, each.number) for each in (db, former))
-    wire.until(lambda: isinstance(db("SET", "a", 1), resp.Error), "the server is full")
+    shortly("the server is full", lambda: isinstance(db("SET", "a", 1), resp.Error))
 
     assert "OOM" in db("SADD", "s", "new")
     assert len(db("SMEMBERS", "s")) == 100000
@@ -76,7 +76,7 @@ def test_a_full_table_takes_values_that_are_no_longer(server, packing, limit):
     for key, value in (("times", 1700000000), ("counts", 111), ("long", "x" * 200)):
         load(db, [["HSET", key, i, value] for i in fields])
     db.http("PATCH", "", {"packing": "leaves", limit: 5})
-    wire.until(lambda: db("SET", next(keys), 1) != "OK", "the table is full")
+    shortly("the table is full", lambda: db("SET", next(keys), 1) != "OK")
     load(db, [["HSET", key, i, "expired"] for i in fields for key in ("times", "long")])
     load(db, [["HINCRBY", "counts", i, 1] for i in fields])
     assert "OOM" in db("HSET", "counts", *range(1000, 2000))
@@ -86,7 +86,7 @@ def test_a_full_table_takes_values_that_are_no_longer(server, packing, limit):
 def test_leaves_follow_a_lower_max_value_bytes(db):
     load(db, [["HSET", "h", *range(1000)], ["ZADD", "z", *range(200)]])
     db.http("PATCH", "", {"max_value_bytes": 60})
-    wire.until(lambda: db("SET", "a", "x" * 61) != "OK", "the limit holds")
+    shortly("the limit holds", lambda: db("SET", "a", "x" * 61) != "OK")
     load(db, [["HDEL", "h", 2], ["HSET", "h", "new", 1], ["ZPOPMIN", "z"]])
     db.check()
 

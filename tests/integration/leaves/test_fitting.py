@@ -3,7 +3,7 @@
 import json
 
 import pytest
-import wire
+from harness import shortly
 from databases import SHAPES, load
 
 
@@ -18,13 +18,26 @@ def test_the_estimate_is_within_a_quarter(server, redis, shape, packing):
     assert 0.8 < report["memory_bytes"] / db.usage() < 1.25
 
 
+def test_the_stated_cost_of_an_item_is_what_storage_counts(server):
+    """MEMORY USAGE adds ITEM_COST to key and value."""
+
+    def counted():
+        partition = db.http("GET", "/partitions")["partitions"][0]
+        return partition["replica_status"][0].get("memory_bytes", 0)
+
+    db = server.database()
+    load(db, (["SET", f"k{i * 7919 % 20000}", "v" * (i % 30)] for i in range(20000)))
+    stated = db.usage()
+    shortly("they agree", lambda: 0.93 < stated / (counted() + 1) < 1.07)
+
+
 def test_a_copy_that_cannot_fit_writes_nothing(small_server, redis, tmp_path):
     def knows_limit():
-        nodes = small_server.http("GET", "/v1/nodes")["nodes"]
+        nodes = small_server.api("GET", "/v1/nodes")["nodes"]
         return nodes[0].get("memory_limit_bytes")
 
     kvsctl = small_server.kvsctl
-    wire.until(knows_limit, "the server has reported its limit")
+    shortly("the server has reported its limit", knows_limit)
     load(redis, [["SETRANGE", i, 100000, "x"] for i in range(300)] + [["SAVE"]])
     assert "memory_limit" in kvsctl("redis", "check", redis.url, status=None).stderr
     for source in (redis.url, tmp_path / "dump.rdb"):
@@ -54,7 +67,5 @@ def test_a_merge_counts_the_keys_that_stay(server, redis):
     db("SET", "ours", "x" * 60000)
     redis("SET", "theirs", "x" * 60000)
     words = "redis", "copy", redis.url, "--db", f"0={db.number}", "--dry-run"
-    wire.until(
-        lambda: "max_bytes" in server.kvsctl(*words, "--merge").stderr, "a warning"
-    )
+    shortly("a warning", lambda: "max_bytes" in server.kvsctl(*words, "--merge").stderr)
     assert "max_bytes" not in server.kvsctl(*words, "--replace").stderr

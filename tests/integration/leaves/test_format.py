@@ -3,7 +3,7 @@
 import struct
 
 import pytest
-import wire
+from harness import shortly
 
 PARTS = b"\xffm"
 NAMED, COMPACT = 1, 2
@@ -72,7 +72,7 @@ def test_a_sorted_set_changes_its_form(db):
     db("ZADD", "z", 1, "one more")
     assert kind_of(db, b"z") == NAMED
     db("ZPOPMIN", "z", 29)
-    wire.until(is_compact_again, "it is compact")
+    shortly("it is compact", is_compact_again)
     db.check()
     db("ZADD", "z", 1, "x" * 65)
     assert kind_of(db, b"z") == NAMED
@@ -89,7 +89,7 @@ def test_a_leaf_under_an_older_head_is_no_member(server):
 def test_fields_expire(db):
     db("HSET", "h", *twice(range(300)))
     db("HPEXPIRE", "h", 1, "FIELDS", 298, *range(2, 300))
-    wire.until(lambda: db.items()[b"h"][:3] == b"\1\2\2", "two fields are left")
+    shortly("two fields are left", lambda: db.items()[b"h"][:3] == b"\1\2\2")
     assert sorted(db("HKEYS", "h")) == [b"0", b"1"]
     db.check()
 

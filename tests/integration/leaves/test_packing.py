@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Tables get leaves by their setting, and earlier collections are converted."""
 import pytest
-import wire
+from harness import shortly
 from databases import SHAPES, load
 
 
@@ -9,7 +9,7 @@ def test_only_new_databases_get_leaves(server, db):
     assert db.http("GET")["packing"] == "leaves"
     assert "packing" not in db.http("PATCH", "", {"packing": "blocks"})
     assert db.http("PATCH", "", {"packing": None})["packing"] == "leaves"
-    other = server.http("POST", "/v1/tables", {"name": "other", "partitions": 1})
+    other = server.api("POST", "/v1/tables", {"name": "other", "partitions": 1})
     assert "packing" not in other
 
 
@@ -17,14 +17,14 @@ def test_a_backup_without_packing_gets_no_leaves(server, tmp_path):
     db = server.database(packing="blocks")
     server.kvsctl("backup", tmp_path / "saved", db.name)
     server.kvsctl("restore", tmp_path / "saved", f"{db.name}=redis-1000")
-    assert "packing" not in server.http("GET", "/v1/tables/redis-1000")
+    assert "packing" not in server.api("GET", "/v1/tables/redis-1000")
     # As earlier releases of kvsctl restore a table.
     assert "packing" not in server.database(first_epoch=2).http("GET")
 
 
 def test_the_status_guides_the_conversion(small_server):
     def advises(*commands):
-        found = small_server.http("GET", "/v1/cluster")["suggestions"]
+        found = small_server.api("GET", "/v1/cluster")["suggestions"]
         found = [s for s in found if s["code"] == "loose_members"]
         assert all("about 1 MiB" in s["text"] for s in found)
         ours = [s["command"] for s in found]
@@ -33,12 +33,12 @@ def test_the_status_guides_the_conversion(small_server):
     db = small_server.database(packing="blocks", partitions=8, slots="on")
     load(db, map(SHAPES["set"], range(30000)))
     change = "kvsctl tables change redis-0 --packing leaves"
-    wire.until(lambda: advises(change), "it suggests leaves")
+    shortly("it suggests leaves", lambda: advises(change))
     assert change in small_server.kvsctl("redis", "pack", db.name, status=1).stderr
     small_server.kvsctl(*change.split()[1:])
-    wire.until(lambda: advises("kvsctl redis pack redis-0"), "it suggests packing")
+    shortly("it suggests packing", lambda: advises("kvsctl redis pack redis-0"))
     assert db.pack() == {"packed": 30000, "skipped_keys": 0}
-    wire.until(advises, "it suggests nothing")
+    shortly("it suggests nothing", advises)
 
 
 def test_clients_do_not_notice_the_conversion(server):
@@ -78,5 +78,5 @@ def test_writes_convert_their_neighbours(server):
         load(db, map(SHAPES["buckets"], range(0, 2000, 4)))
         return db.usage() < usage / 3
 
-    wire.until(has_shrunk, "the hashes have leaves")
+    shortly("the hashes have leaves", has_shrunk)
     db.check()

@@ -6,23 +6,12 @@
 #
 #   composing.sh SOURCE_DIR BUILD_DIR
 set -euo pipefail
-if [ -z "${own_network:-}" ]; then
-    unshare --map-root-user --net true 2>/dev/null || {
-        echo "skipped: no network namespaces here"
-        exit 77
-    }
-    own_network=1 exec unshare --map-root-user --net "$0" "$@"
-fi
 source_dir=$1 build_dir=$2
-# shellcheck source=tests/integration/manual/page.sh
-. "$source_dir/tests/integration/manual/page.sh"
-trap 'jobs -p | xargs -r kill -KILL || true; cleanup' EXIT
-ip link set lo up
+# shellcheck source=tests/integration/manual/isolated.sh
+. "$source_dir/tests/integration/manual/isolated.sh"
 
 run_page plugins
-for text in '<h1>Welcome</h1>' '"EUR"' '^transport-grpc$'; do
-    grep -q "$text" "$work/out" || fail "plugins.md does not print $text: $(cat "$work/out")"
-done
+printed '<h1>Welcome</h1>' '"EUR"' '^transport-grpc$'
 
 awk '/^```/ { yaml = $0 == "```yaml"; next } yaml' "$source_dir/README.md" >readme.yaml
 kvsd -c readme.yaml --set node.id=one --set "node.data_dir=$work/one" 2>"$work/log" &

@@ -50,9 +50,11 @@ def broken_when_installed(source: Path) -> Iterator[str]:
         subprocess.run(["cmake", f"-DMANUAL={manual}", "-P", source / "packaging/manual-links.cmake"], check=True)
         for page in Path(share).rglob("*.md"):
             yield from broken_links(page)
-        for page in Path(manual).glob("*.md"):
-            if page.read_text().count("](") != (source / "sdk/manual" / page.name).read_text().count("]("):
+        for page in (source / "sdk/manual").rglob("*.md"):
+            if page.read_text().count("](") != Path(share, page.relative_to(source / "sdk")).read_text().count("]("):
                 yield f"{page.name} has lost a link when it was installed"
+        if re.search("@[A-Z]+@", Path(manual, "more/packaging/tar/README").read_text()):
+            yield "the README of the download is installed with a placeholder"
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@
 # the test.
 #
 #   run_page backups                    all blocks of sdk/manual/backups.md
+#   printed PATTERN..                   fails unless that page has printed each
 #   eventually COMMAND                  repeats the command until it succeeds
 # shellcheck source=tests/lib/server.sh
 . "$source_dir/tests/lib/server.sh"
@@ -31,6 +32,13 @@ run_page() { # PAGE
     . "$work/lines" >"$work/out" 2>&1
     trap - ERR
     set +E
+}
+
+printed() {
+    local pattern
+    for pattern; do
+        grep -q "$pattern" "$work/out" || fail "$page does not print $pattern: $(cat "$work/out")"
+    done
 }
 
 eventually() {

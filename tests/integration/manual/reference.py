@@ -9,14 +9,12 @@ catalogs.py generates settings.md and metrics.md.
 
     reference.py SOURCE_DIR BUILD_DIR [--write]      --write: generate the pages again
 """
-import contextlib
 import difflib
 import json
 import re
 import subprocess
 import sys
 import tempfile
-import time
 import tomllib
 import urllib.request
 from collections.abc import Iterator
@@ -24,6 +22,9 @@ from pathlib import Path
 from typing import Any
 
 import catalogs
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
+from harness import Single
 
 Json = dict[str, Any]
 
@@ -57,7 +58,7 @@ SECTIONS = {
     "One server": ["host"],
 }
 PATH_VALUES = {"procedure": "transfer", "table": "notes", "key": "fox", "index": "color", "partition": "0", "name": "shop", "id": "kvs-2",
-               "restore": "7"}
+               "restore": "7", "owner": "r4f9c"}
 
 # What an example needs beyond its path: a query, and options of curl.
 EXAMPLES = {
@@ -86,7 +87,11 @@ EXAMPLES = {
     "partitions.kept": ("?node=kvs-2", ""),
     "partitions.log": ("?node=kvs-2", ""),
     "partitions.reassign": ("", """--json '{"replicas": ["kvs-2"]}'"""),
+    "restores.claim": ("", """--json '{"tables": [{"name": "carts"}]}'"""),
+    "restores.plan": ("", """--json '{"tables": [{"name": "carts", "replication_factor": 1, "sizes": [[10, 900]]}]}'"""),
     "cluster.rebuild": ("", "--json '{}'"),
+    "cluster.can_stop": ("?nodes=standalone-1", ""),
+    "cluster.announce_stop": ("?nodes=standalone-1", ""),
     "cluster.recover": ("", """--json '{"accept_data_loss": true}'"""),
     "partitions.release": ("", """--json '{"partition_epoch": 7}'"""),
     "partitions.elect_unclean": ("", """--json '{"accept_data_loss": true}'"""),
@@ -98,7 +103,7 @@ EXAMPLES = {
 }
 # These examples need a second server, a job, tokens, a key or a plugin. Here they only have to be understood.
 NEED_MORE = ("cluster.re", "nodes.", "jobs.", "quorum.", "partitions.", "tokens.", "backup.page", "backup.stop", "host.login",
-             "host.rewrite", "restores.get", "restores.finish", "restores.cancel")
+             "host.rewrite", "restores.get", "restores.finish", "restores.cancel", "restores.renew", "tables.archive")
 RUN_LAST = ["tables.restore", "tables.rename", "tables.drop"]
 
 
@@ -171,24 +176,6 @@ def render(api: Json) -> str:
     return "\n\n".join(parts) + "\n"
 
 
-@contextlib.contextmanager
-def server(source: Path, build: Path, folder: str) -> Iterator[str]:
-    with subprocess.Popen([build / "bin/kvsd", "-c", source / "etc/standalone.yaml", "--set", f"node.data_dir={folder}/data",
-                           "--set", "plugins.transport.rest.listen=127.0.0.1:0", "--set", "node.log.level=error",
-                           "--set", "plugins.procedure.transfer={}"]) as kvsd:
-        try:
-            while True:
-                assert kvsd.poll() is None, "kvsd exited during the start"
-                with contextlib.suppress(OSError, ValueError):
-                    url = json.loads(Path(folder, "data/endpoints.json").read_bytes())["endpoints"]["rest"][0]
-                    urllib.request.urlopen(url + "/readyz").close()
-                    break
-                time.sleep(0.05)
-            yield url
-        finally:
-            kvsd.terminate()
-
-
 def failing_examples(api: Json, url: str, folder: str) -> Iterator[str]:
     commands = {"setup": re.findall(r"(?m)^curl .*", INTRO)[0]} | {m["operationId"]: example(m) for m in methods(api)}
     for name in RUN_LAST:
@@ -243,7 +230,7 @@ def codes_in_sources(source: Path) -> set[tuple[str, str]]:
 
 def shared_tables(source: Path) -> Iterator[str]:
     owners: dict[str, str] = {}
-    for page in sorted((source / "sdk/manual").glob("*.md")):
+    for page in sorted((source / "sdk/manual").rglob("*.md")):
         for table in re.findall(r"""(?:tables create |/v1/tables" --json '\{"name": ")([a-z][\w-]*)""",
                                 page.read_text(encoding="utf-8")):
             if owners.setdefault(table, page.name) != page.name:
@@ -260,12 +247,15 @@ def wrong_settings(source: Path, build: Path) -> Iterator[str]:
 
 def main() -> str:
     source, build = Path(sys.argv[1]).resolve(), Path(sys.argv[2]).resolve()
-    with tempfile.TemporaryDirectory() as folder, server(source, build, folder) as url:
-        with urllib.request.urlopen(url + "/openapi.json") as response:
+    server = Single((source, build), "node.log.level=error", "plugins.procedure.transfer={}")
+    with tempfile.TemporaryDirectory() as folder:
+        with urllib.request.urlopen(server.url + "/openapi.json") as response:
             api = json.load(response)
-        with urllib.request.urlopen(url + "/metrics") as response:
+        with urllib.request.urlopen(server.url + "/metrics") as response:
             served = response.read().decode()
-        problems = list(failing_examples(api, url, folder))
+        problems = list(failing_examples(api, server.url, folder))
+    server.process.terminate()
+    server.process.wait()
     problems += stale(source / "sdk/manual/api.md", render(api))
     problems += stale(source / "sdk/manual/errors.md", render_errors(source))
     problems += stale(source / "sdk/manual/settings.md", catalogs.settings(build))

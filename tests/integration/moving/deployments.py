@@ -13,7 +13,7 @@ import sys
 import tempfile
 
 from relays import relay
-from world import WORK, Kvs, Redis, check, connect, everything, reserve, same, until
+from world import WORK, Kvs, Redis, check, connect, everything, reserve, same, shortly
 
 
 class Following:
@@ -29,7 +29,7 @@ class Following:
             return log.read()
 
     def wait_for(self, text):
-        until(lambda: self.process.poll() is not None or text in self.said(), f"it says '{text}'")
+        shortly(f"it says '{text}'", lambda: self.process.poll() is not None or text in self.said())
         check(text in self.said(), self.said())
         return self
 
@@ -87,9 +87,9 @@ def idle_timeouts():
     source, target = Redis(), Redis()
     fill(source.c, 1)
     copies = [Following(source.url).wait_for("following"), Following("--to", target.url).wait_for("following")]
-    until(lambda: are_kept_alive(source) and are_kept_alive(target), "no connection is idle")
+    shortly("no connection is idle", lambda: are_kept_alive(source) and are_kept_alive(target))
     connect(source.port)("SET", "late", 1)
-    until(lambda: connect(target.port)("GET", "late"), "both follow")
+    shortly("both follow", lambda: connect(target.port)("GET", "late"))
     for copy in copies:
         copy.process.kill()
         check("lost the connection" not in copy.said(), copy.said())
@@ -99,7 +99,7 @@ def outages():
     redis = Redis("--lua-time-limit", 10)
     fill(redis.c, 1500)
     copy = Following(redis.url, "--rate", 1500)
-    until(lambda: b"cmdstat_get:" in redis.c("INFO", "commandstats"), "it has begun")
+    shortly("it has begun", lambda: b"cmdstat_get:" in redis.c("INFO", "commandstats"))
     redis.c("CLIENT", "KILL", "TYPE", "normal")
     copy.wait_for("copied 1,500 keys, and following")
     with subprocess.Popen(["redis-cli", "-p", str(redis.port), "EVAL", "while true do end", "0"], stdout=subprocess.DEVNULL):
@@ -116,18 +116,18 @@ def kvs_is_down():
 
     def starts(*words):  # on a busy machine, its first requests may time out
         copy = Following(*words, "--replace", "--timeout", "1s")
-        until(lambda: copy.process.poll() is not None or "following" in copy.said(), "it follows or ends")
+        shortly("it follows or ends", lambda: copy.process.poll() is not None or "following" in copy.said())
         copies.append(copy)
         return copy.process.poll() is None or not copies.pop()
-    until(lambda: starts(source.url), "the copy to kvs starts")
-    until(lambda: starts("--to", target.url), "the copy from kvs starts")
+    shortly("the copy to kvs starts", lambda: starts(source.url))
+    shortly("the copy from kvs starts", lambda: starts("--to", target.url))
     kvs.kill()
     source.c("RPUSH", "late", 1)
     for copy in copies:
         copy.wait_for("retrying for up to")
     kvs.start()
     kvs.c = connect(kvs.port)
-    until(lambda: target.c("LLEN", "late") == 1, "both follow")
+    shortly("both follow", lambda: target.c("LLEN", "late") == 1)
     for copy in copies:
         copy.process.kill()
         copy.process.wait()
@@ -140,8 +140,8 @@ def readers_and_losses():
     copy = Following(redis.url, "--lose", "databases").wait_for("following")
     redis.c.pipeline([("INCR", "far"), ("SELECT", 0)])
     copy.process.send_signal(signal.SIGUSR1)
-    until(lambda: redis.c.pipeline([("XREVRANGE", "s", "+", "-"), ("XREAD", "STREAMS", "s", 0)]) and copy.process.poll() is not None,
-          "the switch is complete")
+    shortly("the switch is complete",
+            lambda: redis.c.pipeline([("XREVRANGE", "s", "+", "-"), ("XREAD", "STREAMS", "s", 0)]) and copy.process.poll() is not None)
     check(copy.switch()["lost"] == {"databases": 1}, "the losses")
 
 
@@ -163,9 +163,9 @@ def replicas():
     primary = Redis("--repl-diskless-sync-delay", 0)
     fill(primary.c, 1)
     replica = Redis("--replicaof", "127.0.0.1", primary.port)
-    until(lambda: replica.c("DBSIZE") == 1, "the replica has the key")
+    shortly("the replica has the key", lambda: replica.c("DBSIZE") == 1)
     primary.stop()
-    until(lambda: b"master_link_status:down" in replica.c("INFO"), "the link is down")
+    shortly("the link is down", lambda: b"master_link_status:down" in replica.c("INFO"))
     kvs.ctl("check", replica.url, status=8, says=f"Check that too: 127.0.0.1:{primary.port}")
     copy = Following(replica.url).wait_for("without a link to its primary").wait_for("following")
     copy.process.send_signal(signal.SIGUSR1)
@@ -178,10 +178,10 @@ def failover():
     """The former primary does not know of it yet."""
     primary = Redis("--repl-diskless-sync-delay", 0)
     replica = Redis("--replicaof", "127.0.0.1", primary.port)
-    until(lambda: b"master_link_status:up" in replica.c("INFO"), "the link is up")
+    shortly("the link is up", lambda: b"master_link_status:up" in replica.c("INFO"))
     copy = Following(primary.url).wait_for("following")
     replica.c("REPLICAOF", "NO", "ONE")
-    until(lambda: b"connected_slaves:0" in primary.c("INFO"), "the replica has left")
+    shortly("the replica has left", lambda: b"connected_slaves:0" in primary.c("INFO"))
     copy.switch()
     check("has lost a replica" in copy.said(), copy.said())
 
@@ -213,7 +213,7 @@ def deleted_table():
     connect(kvs.port).pipeline([("SELECT", 3), ("SET", "gone", 1)])
     copy = Following("--to", redis.url).wait_for("copied 1 key")
     kvs.ask("DELETE", "/v1/tables/redis-3")
-    until(lambda: copy.process.poll() is not None or b"db3" not in redis.c("INFO", "keyspace"), "its keys are deleted")
+    shortly("its keys are deleted", lambda: copy.process.poll() is not None or b"db3" not in redis.c("INFO", "keyspace"))
     check(copy.process.poll() is None, copy.said())
     copy.process.kill()
 
@@ -222,9 +222,9 @@ def table_deleted_while_it_is_read():
     redis = Redis()
     connect(kvs.port).pipeline([("SELECT", 3), *(("SET", i, b"x" * 1000) for i in range(3000))])
     copy = Following("--to", redis.url, "--rate", 500)
-    until(lambda: b"db3" in redis.c("INFO", "keyspace"), "it has begun")
+    shortly("it has begun", lambda: b"db3" in redis.c("INFO", "keyspace"))
     kvs.ask("DELETE", "/v1/tables/redis-3")
-    until(lambda: copy.process.poll() is not None or b"db3" not in redis.c("INFO", "keyspace"), "its keys are deleted")
+    shortly("its keys are deleted", lambda: copy.process.poll() is not None or b"db3" not in redis.c("INFO", "keyspace"))
     copy.wait_for("and following").switch()
 
 
@@ -233,7 +233,7 @@ def cluster_node():
     node, replica = (Redis("--cluster-enabled", "yes", "--cluster-port", port, "--repl-diskless-sync-delay", 0) for port in (bus, reserve()))
     replica.c("CLUSTER", "MEET", "127.0.0.1", node.port, bus)
     node.c("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
-    until(lambda: b"state:ok" in node.c("CLUSTER", "INFO"), "the cluster is up")
+    shortly("the cluster is up", lambda: b"state:ok" in node.c("CLUSTER", "INFO"))
     fill(node.c, 3)
     connect(kvs.port).pipeline([("SET", "of another node", 1), ("SELECT", 3), ("SET", "other", 1)])
     kvs.ctl("copy", node.url, "--merge")
@@ -242,8 +242,8 @@ def cluster_node():
     notes = str(kvs.ctl("check", node.url, status=8)["notes"])
     check("SCAN and KEYS in a script need" in notes and "1 key with a {tag}" in notes, notes)
     node.c("DEL", "{a}" + "x" * 2000)
-    until(lambda: replica.c("CLUSTER", "REPLICATE", node.c("CLUSTER", "MYID")) == "OK", "the nodes have met")
-    until(lambda: replica.c("DBSIZE") == 3 and b"state:ok" in replica.c("CLUSTER", "INFO"), "the replica has the keys")
+    shortly("the nodes have met", lambda: replica.c("CLUSTER", "REPLICATE", node.c("CLUSTER", "MYID")) == "OK")
+    shortly("the replica has the keys", lambda: replica.c("DBSIZE") == 3 and b"state:ok" in replica.c("CLUSTER", "INFO"))
     check(kvs.ctl("verify", replica.url)["compared"] == 3, kvs.said)
 
 
@@ -254,7 +254,7 @@ def whole_cluster():
     for n, node in enumerate(nodes):
         node.c("CLUSTER", "ADDSLOTSRANGE", n * 5500, min(n * 5500 + 5499, 16383))
         node.c("CLUSTER", "MEET", "127.0.0.1", nodes[0].port, buses[0])
-    until(lambda: all(b"state:ok" in node.c("CLUSTER", "INFO") for node in nodes), "the cluster is up")
+    shortly("the cluster is up", lambda: all(b"state:ok" in node.c("CLUSTER", "INFO") for node in nodes))
     commands = [*[("SET", f"key:{n}", n) for n in range(300)], *[("RPUSH", f"list:{n}", *range(2500)) for n in range(4)],
                 ("XADD", "{a}s", 1, "f", "v"), ("XGROUP", "CREATE", "{a}s", "g", 0), ("SADD", "{a}b", *range(2500))]
     for node in nodes:
@@ -339,7 +339,7 @@ def wrong_servers():
         f.write(f"port {port}\nbind 127.0.0.1\n")
     sentinel = subprocess.Popen(["redis-server", f.name, "--sentinel"], stdout=subprocess.DEVNULL)
     atexit.register(sentinel.kill)
-    until(lambda: connect(port), "Sentinel listens")
+    shortly("Sentinel listens", lambda: connect(port))
     kvs.ctl("copy", f"redis://127.0.0.1:{port}", status=1, says="is a Sentinel")
 
 

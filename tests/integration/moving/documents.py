@@ -13,7 +13,7 @@ import sys
 import document_forms as forms
 from relays import relay
 from samples import FAR
-from world import WORK, Kvs, Redis, check, connect, same, until
+from world import WORK, Kvs, Redis, check, connect, same, shortly
 
 MOCK = os.path.abspath(sys.argv[2] + "/tests/json_mock.so")
 MODULE = ("--loadmodule", os.environ.get("JSON_MODULE", MOCK))
@@ -175,7 +175,7 @@ def followed(source, target, words, changes):
         try:
             for name, *rest in changes:
                 source.c(name, "doc:new", *rest)
-                until(lambda: texts(target, ["doc:new"]) == texts(source, ["doc:new"]), f"it follows {name}")
+                shortly(f"it follows {name}", lambda: texts(target, ["doc:new"]) == texts(source, ["doc:new"]))
         finally:
             copy.send_signal(signal.SIGUSR1)
         said = copy.communicate()[0].decode()

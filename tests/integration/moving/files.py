@@ -13,7 +13,7 @@ import termios
 import time
 
 import samples
-from world import WORK, Kvs, Redis, check, connect, everything, same, until
+from world import WORK, Kvs, Redis, check, connect, everything, same, shortly
 
 FILE = WORK + "/given.rdb"
 
@@ -125,9 +125,9 @@ def rare_forms():
 def stalled_pipe():
     with subprocess.Popen(kvs.words("copy", "-"), stdin=subprocess.PIPE, bufsize=0) as copy:
         copy.stdin.write(b"REDIS0009")
-        until(lambda: fcntl.ioctl(copy.stdin, termios.FIONREAD, bytes(4)) == bytes(4), "it has read the beginning")
+        shortly("it has read the beginning", lambda: fcntl.ioctl(copy.stdin, termios.FIONREAD, bytes(4)) == bytes(4))
         copy.terminate()
-        until(lambda: copy.poll() is not None, "it ends")
+        shortly("it ends", lambda: copy.poll() is not None)
 
 
 def long_strings():

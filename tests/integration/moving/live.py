@@ -10,7 +10,7 @@ import sys
 import threading
 
 import samples
-from world import WORK, Kvs, Redis, check, connect, everything, reserve, same, until
+from world import WORK, Kvs, Redis, check, connect, everything, reserve, same, shortly
 
 
 def both_ways():
@@ -96,12 +96,12 @@ def followed(source, target, words, *disturbances):
         writer.start()
         for turn in range(2):
             connect(source.port)("SET", "step", f"{step}.{turn}")
-            until(lambda mark=f"{step}.{turn}".encode(): copy.poll() is not None or connect(target.port)("GET", "step") == mark, "it follows")
+            shortly("it follows", lambda mark=f"{step}.{turn}".encode(): copy.poll() is not None or connect(target.port)("GET", "step") == mark)
         stop.set()
         writer.join()
     c = connect(source.port)
     c.pipeline([("SET", b"k" * 2000, "last"), ("XGROUP", "CREATE", "stream:late", "g", 0, "MKSTREAM"), ("SET", "step", "end")])
-    until(lambda: copy.poll() is not None or connect(target.port)("GET", "step") == b"end", "it follows")
+    shortly("it follows", lambda: copy.poll() is not None or connect(target.port)("GET", "step") == b"end")
     c("XGROUP", "CREATECONSUMER", "stream:late", "g", "who names no key")
     copy.send_signal(signal.SIGUSR1)
     said = copy.communicate()[0].decode()
@@ -150,7 +150,7 @@ def crashes():
     copy = subprocess.Popen(kvs.words("copy", redis.url), stdout=subprocess.DEVNULL)
     for db in (0, 11):
         c = connect(kvs.port)
-        until(lambda c=c, db=db: copy.poll() is not None or c.pipeline([("SELECT", db), ("DBSIZE",)])[1], "it has begun")
+        shortly("it has begun", lambda c=c, db=db: copy.poll() is not None or c.pipeline([("SELECT", db), ("DBSIZE",)])[1])
         kvs.kill()
         kvs.start()
     check(copy.wait() == 0, "the copy has failed")

@@ -11,7 +11,7 @@ import subprocess
 import sys
 
 from relays import Delay, relay
-from world import WORK, Kvs, Redis, check, everything, same, until
+from world import WORK, Kvs, Redis, check, everything, same, shortly
 
 FILE = WORK + "/out.rdb"
 
@@ -53,7 +53,7 @@ def table_shrinks():
 
     def shrink(_):
         redis.c("DEL", *set(redis.c("KEYS", "*")) - set(first[1][-10:]))
-        until(lambda: set(first[1]) & set(redis.c("SCAN", first[0], "COUNT", 480)[1]), "it repeats keys")
+        shortly("it repeats keys", lambda: set(first[1]) & set(redis.c("SCAN", first[0], "COUNT", 480)[1]))
     with relay(redis.port, rb"\nSCAN\r\n.*\n[1-9]", 1, shrink) as port:
         check(kvs.ctl("copy", f"redis://127.0.0.1:{port}")["read"] == len(first[1]) == kvs.c("DBSIZE"), kvs.said)
 
@@ -144,7 +144,7 @@ def key_is_too_large_for_one_step():
             seen.append(kvs.c("EXISTS", "k"))
     with relay(redis.port, b"LRANGE", 0, rotate) as port:
         copy = subprocess.Popen(kvs.words("copy", f"redis://127.0.0.1:{port}", "--follow"), stdin=subprocess.DEVNULL, stderr=subprocess.PIPE)
-        until(lambda: seen, "it has begun")
+        shortly("it has begun", lambda: seen)
         copy.send_signal(signal.SIGUSR1)
         said = copy.communicate()[1]
     check(copy.returncode == 0 and b"when it stops changing" in said and seen == [0] * 20, (said, seen))
@@ -192,7 +192,7 @@ def write_to_redis_is_late():
     kvs.c("RPUSH", "k", "copied")
     with relay(redis.port, b"RPUSH", 1, delay) as port:
         copy = subprocess.Popen(kvs.words("copy", "--to", f"redis://127.0.0.1:{port}", "--follow"), stdin=subprocess.DEVNULL)
-        until(lambda: redis.c("EXISTS", "k"), "it is written again")
+        shortly("it is written again", lambda: redis.c("EXISTS", "k"))
         copy.send_signal(signal.SIGUSR1)
         check(copy.wait() == 0, "the copy has failed")
     redis.c("RPUSH", "k", "newer")
@@ -210,7 +210,7 @@ def table_acknowledges_early():
     check(all(b"/run?acks=all" in r for r in requests), requests)
     with relay(port, rb"redis-5/procedures/redis/run\?acks=all", 2, requests.append) as kvs.rest_port:  # at the start, and at the switch
         copy = subprocess.Popen(kvs.words("copy", "--to", back.url, "--db", "5=0", "--follow"), stdin=subprocess.DEVNULL)
-        until(lambda: back.c("EXISTS", "k"), "it follows")
+        shortly("it follows", lambda: back.c("EXISTS", "k"))
         copy.send_signal(signal.SIGUSR1)
         check(copy.wait() == 0, "the copy has failed")
     kvs.rest_port = port
@@ -281,7 +281,7 @@ def fields_are_exchanged():
 
 kvs = Kvs()
 # Until the map shows that the cluster is one process, clients go to its advertised address, past the relay.
-until(lambda: kvs.ask("GET", "/v1/metadata").json()["members"], "the map has the metadata server")
+shortly("the map has the metadata server", lambda: kvs.ask("GET", "/v1/metadata").json()["members"])
 for case in (scan_starts_again, table_shrinks, collection_is_replaced, pending_entries_move, list_moves, source_changes, library_is_renamed,
              key_is_replaced, key_is_too_large_for_one_step, estimate_is_stored, terminal_closes, write_to_kvs_is_late, write_to_redis_is_late, table_acknowledges_early,
              scan_is_refused, leader_knows_no_additions, fields_expire, fields_are_exchanged):

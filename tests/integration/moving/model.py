@@ -18,7 +18,7 @@ from random import Random
 
 from model_keys import LARGE, MISSING, NAMES, Key, Store, Value, change, creation
 from relays import relay
-from world import WORK, Kvs, Redis, check, until
+from world import WORK, Kvs, Redis, check, shortly
 
 SEEDS = ["2-3", "6", "8-10"]  # each mode and direction
 DATABASES = [0, 2, 5]  # in kvs, the second one has slots
@@ -172,10 +172,10 @@ class Copy:
                     )
                 try:
                     if self.mode == "follow":
-                        until(lambda: p.poll() or not self.changes_left, "it follows")
+                        shortly("it follows", lambda: p.poll() or not self.changes_left)
                         self.is_switching = True
                         p.send_signal(signal.SIGUSR1)
-                    until(lambda: p.poll() is not None, "it ends")
+                    shortly("it ends", lambda: p.poll() is not None)
                 finally:
                     p.kill()
         kvs.rest_port = port
@@ -252,7 +252,7 @@ kvs.create("redis-2", partitions=3, slots="on")
 stores = [Store(server.port, DATABASES) for server in (redis, kvs)]
 stores[1].everything()  # kvs has a table for each database, also for empty ones
 # Until then, clients go to its advertised address, past the relay.
-until(lambda: kvs.ask("GET", "/v1/metadata").json()["members"], "the map is complete")
+shortly("the map is complete", lambda: kvs.ask("GET", "/v1/metadata").json()["members"])
 for word in sys.argv[3:] or SEEDS:
     first, _, last = word.partition("-")
     for number in range(int(first), int(last or first) + 1):

@@ -8,7 +8,7 @@ import pathlib
 import signal
 import subprocess
 
-from world import WORK, Kvs, Redis, check, connect, until
+from world import WORK, Kvs, Redis, check, connect, shortly
 
 HERE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "queues")
 
@@ -33,12 +33,12 @@ def move(source, turn, *words):
     pathlib.Path(WORK, "stop").unlink(missing_ok=True)
     sidekiq, bullmq = workers(source)
     producers = start(source, "ruby", HERE + "/sidekiq.rb", turn), start(source, "node", HERE + "/bullmq.cjs", turn)
-    until(lambda: {f"sidekiq-{turn}-200", f"bullmq-{turn}-200"} <= set(lines("added")), "jobs are added")
+    shortly("jobs are added", lambda: {f"sidekiq-{turn}-200", f"bullmq-{turn}-200"} <= set(lines("added")))
     copy = subprocess.Popen(kvs.words("copy", *words, "--follow", "--replace"), stdin=subprocess.DEVNULL, stderr=subprocess.PIPE)
     check(b"following" in copy.stderr.readline(), "it follows")
-    until(lambda: {f"{q}-{turn}-5" for q in ("sidekiq", "bullmq")} <= set(lines("begun")), "long jobs are in progress")
+    shortly("long jobs are in progress", lambda: {f"{q}-{turn}-5" for q in ("sidekiq", "bullmq")} <= set(lines("begun")))
     count = len(lines("added"))
-    until(lambda: len(lines("added")) > count + 1000, "more jobs are added")
+    shortly("more jobs are added", lambda: len(lines("added")) > count + 1000)
     pathlib.Path(WORK, "stop").touch()
     check([p.wait() for p in producers] == [0, 0], "the producers end")
     sidekiq.terminate()  # it puts its jobs back
@@ -60,7 +60,7 @@ move(redis, "in", redis.url)
 move(kvs, "out", "--to", redis.url)
 pathlib.Path(WORK, "hurry").touch()
 workers(redis)
-until(lambda: set(lines("done")) >= set(lines("added")), "every job is done")
+shortly("every job is done", lambda: set(lines("done")) >= set(lines("added")))
 check(set(lines("done")) == set(lines("added")), "a job was made up")
 repeated = len(lines("done")) - len(lines("added"))
 check(repeated <= 10, "only jobs of a killed worker may be done twice")

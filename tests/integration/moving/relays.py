@@ -5,7 +5,7 @@ import re
 import socket
 import threading
 
-from world import check, until
+from world import check, shortly
 
 
 class Delay:
@@ -58,5 +58,5 @@ def relay(port, pattern, number, act, is_needed=True, rewrite=lambda data: data)
     threading.Thread(target=serve, daemon=True).start()
     yield listener.getsockname()[1]
     listener.shutdown(socket.SHUT_RDWR)
-    until(lambda: not any(thread.is_alive() for thread in busy), "the connections are closed")
+    shortly("the connections are closed", lambda: not any(thread.is_alive() for thread in busy))
     check(len(seen) >= max(number, is_needed), f"only {len(seen)} requests have matched {pattern}")

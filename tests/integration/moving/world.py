@@ -12,7 +12,8 @@ sys.path.insert(0, os.path.join(sys.argv[1], "tests", "lib"))
 import resp
 import wire
 from ports import reserve
-from wire import check, until
+from harness import Single, shortly
+from wire import check
 
 WORK = tempfile.mkdtemp(prefix="kvs-moving-")
 atexit.register(shutil.rmtree, WORK, ignore_errors=True)
@@ -43,21 +44,21 @@ class Redis:
 
     def start(self):
         self.process = subprocess.Popen(self.command)
-        until(lambda: self.process.poll() is not None or connect(self.port), "Redis listens")
+        shortly("Redis listens", lambda: self.process.poll() is not None or connect(self.port))
         with open(self.folder + "/log", encoding="latin-1") as f:
             check(self.process.poll() is None, "Redis did not start: " + f.read()[-1500:])
         self.c = connect(self.port)
-        until(lambda: "LOADING" not in str(self.c("DBSIZE")), "Redis has loaded its file")
+        shortly("Redis has loaded its file", lambda: "LOADING" not in str(self.c("DBSIZE")))
 
     def stop(self):
         self.process.kill()
         self.process.wait()
 
 
-class Kvs(wire.Server):
+class Kvs(Single):
     def __init__(self, *sets):
         self.port, self.rest_port = reserve(), reserve()
-        super().__init__(sys.argv, "node.threads=2", f"plugins.transport.resp.listen=127.0.0.1:{self.port}",
+        super().__init__(sys.argv[1:3], "node.threads=2", f"plugins.transport.resp.listen=127.0.0.1:{self.port}",
                          f"plugins.transport.rest.listen=127.0.0.1:{self.rest_port}", "plugins.procedure.redis={commands: {timeout: 1m}}", *sets)
         self.c = connect(self.port)
 

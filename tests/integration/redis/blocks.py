@@ -2,9 +2,10 @@
 """Blocks of entries: their format, what they save, and what they cost. compare.py checks the replies of commands."""
 import base64
 import os
+import random
 import urllib.parse
 
-from world import PATIENT, Server, check, until
+from world import PATIENT, Server, check, shortly
 
 TABLE = "/v1/tables/redis-0"
 server = Server(PATIENT)
@@ -108,6 +109,63 @@ def trims_copy_only_small_members():
     r("SELECT", 0)
 
 
+def a_new_list_goes_straight_into_blocks():
+    r.pipeline([["SELECT", 8], ["SET", "first", 1]])
+    for push in ("RPUSH", "LPUSH"):
+        for before, size, parts in (0, 100, 2), (0, 79, 1 + 15), (0, 80, 2), (0, 128, 2), (0, 300, 5), (20, 100, 2), (20, 64, 1):
+            key, elements = f"{push}-{before}-{size}", [b"member:%08d" % i for i in range(size)]
+            if before:
+                r(push, key, *elements[:before])
+            kinds = [change["kind"] for change in changes_by(8, [push, key, *elements[before:]])]
+            check(kinds == ["put"] * (2 + parts), f"{key} writes {kinds}")
+            r.gives(elements if push == "RPUSH" else elements[::-1], "LRANGE", key, 0, -1)
+    r("SELECT", 0)
+
+
+def a_padded_block_behaves_like_any_other():
+    """The elements that fill it are empty, and have the positions of later ones."""
+    chance = random.Random(1)
+
+    def some(most):
+        return [b"%d" % chance.randrange(9) * chance.choice((0, 1, 9, 9)) for _ in range(chance.randint(1, most))]
+
+    def push(elements):
+        if chance.random() < 0.5:
+            model[:0] = elements[::-1]
+            return ["LPUSH", key, *elements], len(model)
+        model.extend(elements)
+        return ["RPUSH", key, *elements], len(model)
+
+    def change():
+        at, count, kind = chance.randrange(len(model)), chance.randint(1, 40), chance.randrange(7)
+        if kind == 0:
+            return ["LPOP", key, count], [model.pop(0) for _ in model[:count]]
+        if kind == 1:
+            return ["RPOP", key, count], [model.pop() for _ in model[:count]]
+        if kind == 2:
+            model[at] = b"set"
+            return ["LSET", key, at, "set"], "OK"
+        if kind == 3:
+            pivot, side = model[at], chance.randrange(2)
+            model.insert(model.index(pivot) + side, b"new")
+            return ["LINSERT", key, ("BEFORE", "AFTER")[side], pivot, "new"], len(model)
+        if kind == 4:
+            gone = [i for i in reversed(range(len(model))) if not model[i]][:count]
+            model[:] = [element for i, element in enumerate(model) if i not in gone]
+            return ["LREM", key, -count, ""], len(gone)
+        return push(some(70))
+
+    for key in range(150):
+        model = []
+        steps = [push([b"first"] * 79 + some(120))]
+        while model and len(steps) < 18:
+            steps += [change(), (["LRANGE", key, 0, -1], model[:])]
+            steps += [(["LINDEX", key, at], model[at]) for at in (-1, len(model) // 2) if model]
+        for command, expected in steps:
+            r.gives(expected, *command)
+    server.check_keys()
+
+
 def every_index_is_found():
     """With cuts at both ends, and loose entries before, between and behind the blocks."""
     expected = words(range(1000))
@@ -171,7 +229,7 @@ def limits_of_tables_hold():
     for i in range(300):
         r.gives(640, "RPUSH", i, *members[:640])
         check(r("DBSIZE") > min(i, 5), "more lists are evicted than needed")
-    until(lambda: r("DBSIZE") < 10, "lists are evicted")
+    shortly("lists are evicted", lambda: r("DBSIZE") < 10)
     lists = [r("LRANGE", key, 0, -1) for key in r("KEYS", "*")]
     check(all(one in ([], members[:640]) for one in lists), f"lists are not whole: {[len(one) for one in lists]}")
     check(len(lists) > 3, f"only {len(lists)} lists are left")
@@ -179,7 +237,8 @@ def limits_of_tables_hold():
 
 for case in (the_format_is_that_of_the_manual, a_damaged_block_is_an_error, members_share_items, large_members_stay_loose,
              changes_write_little, inserts_in_one_place_move_few_elements, trims_copy_only_small_members,
-             every_index_is_found, removing_many_keeps_the_blocks, stored_results_can_be_changed,
+             a_new_list_goes_straight_into_blocks, a_padded_block_behaves_like_any_other, every_index_is_found,
+             removing_many_keeps_the_blocks, stored_results_can_be_changed,
              copies_are_independent_and_survive_a_kill, limits_of_tables_hold):
     case()
     r("FLUSHALL")

@@ -6,7 +6,7 @@ import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
-from world import Server, check, until
+from world import Server, check, shortly
 
 LIMIT = 48 << 20
 WAITS = "kvs_storage_eviction_waits_total"
@@ -55,7 +55,7 @@ class Site:
         """Begins a write that needs most of the memory, and returns once it waits."""
         before = self.server.metric(WAITS)
         result = pool.submit(write, 0, 400, 25_000)
-        until(lambda: self.server.metric(WAITS) > before, "the write waits")
+        shortly("the write waits", lambda: self.server.metric(WAITS) > before)
         return result
 
 

@@ -2,7 +2,7 @@
 """A database that evicts gives way to whatever needs its memory, and refuses no write."""
 import itertools
 
-from world import Server, check, until
+from world import Server, check, shortly
 
 LIMIT = 32 << 20
 
@@ -26,16 +26,20 @@ def large_writes_make_room():
     server.send("POST", "/v1/tables", {"name": "orders", "partitions": 1}, 201)
     statuses = {put(server, "orders", n, 500000) for n in range(40)}
     check(statuses == {201}, f"another table takes the memory of the cache: {statuses}")
-    until(lambda: server.metric("kvs_storage_memory_bytes") < LIMIT, "the limit holds again")
+    shortly("the limit holds again", lambda: server.metric("kvs_storage_memory_bytes") < LIMIT)
     server.stop()
 
 
 def small_requests_that_write_much_make_room():
     server = Server(f"plugins.service.storage.memory_limit={LIMIT}")
     c = cache(server, durability="interval")
-    c.gives("OK", "SET", "page", b"x" * 500000)
-    for n in range(150):
-        c.gives(1, "COPY", "page" if n == 0 else n - 1, n)
+    copies = 0
+    while copies < 150:
+        copied = c("COPY", "page", copies)
+        check(copied in (0, 1), f"copy {copies} is refused: {copied}")
+        if not copied:  # a cache may evict any key, also the source
+            c.gives("OK", "SET", "page", b"x" * 500000)
+        copies += copied
     server.stop()
 
 
@@ -50,7 +54,7 @@ def a_new_cache_grows_beside_a_full_one():
         return client("DBSIZE")
     for _ in range(80):
         write(old)
-    until(lambda: write(new) > old("DBSIZE"), "the busy cache has more than the idle one")
+    shortly("the busy cache has more than the idle one", lambda: write(new) > old("DBSIZE"))
     server.stop()
 
 
@@ -65,7 +69,7 @@ def parts_are_freed_without_a_client():
     server.exits()
     server.start()
     for n in range(200):
-        until(lambda n=n: put(server, "orders", n, 100000) == 201, "the cache gives way after a restart")
+        shortly("the cache gives way after a restart", lambda n=n: put(server, "orders", n, 100000) == 201)
     server.stop()
 
 

@@ -118,7 +118,7 @@ PLACES = """GEOADD map NX|XX|CH point any point any; GEOPOS|GEOHASH map any any;
 POLYGONS = """GEOSEARCH map BYPOLYGON 3 point point point ASC|DESC [ COUNT small ] [ WITHDIST ] [ WITHCOORD ]
     GEOSEARCHSTORE near map BYPOLYGON 5 point point point point point; GEOSEARCH map BYPOLYGON 2|4|x point point point"""
 UNORDERED = {"HKEYS", "HVALS", "HRANDFIELD", "SMEMBERS", "SUNION", "SINTER", "SDIFF", "SRANDMEMBER", "SPOP", "KEYS"}
-JOINED = {"HSET", "HMSET", "HSETNX", "SADD", "LPUSH", "RPUSH", "ZADD", "ZINCRBY"}  # repeated for one key, these form a series
+JOINED = {"HSET", "HMSET", "HSETNX", "SADD", "LPUSH", "RPUSH", "ZADD", "ZINCRBY", "XACK"}  # repeated for one key, these form a series
 LCS_LIMIT = "too long for LCS"  # Redis refuses these in other words
 NO_WEIGHT = "scores can't be converted"
 SCRIPT = "return {redis.pcall(unpack(ARGV))}"

@@ -4,7 +4,7 @@ import os
 import struct
 
 import waiting
-from world import Server, check, encode, until, wire
+from world import Server, check, encode, shortly, wire
 
 COUNT = 200
 PATTERNS = 200 if os.environ.get("KVS_SANITIZE") else 2000  # a sanitizer makes each of them take longer
@@ -33,7 +33,7 @@ def they_share_their_waits(server):
     check(all(reader.read()[0][0] == b"log" for reader in readers), "a reader is not woken")
     for client in subscribers + poppers + readers:
         client.close()
-    until(lambda: r("PUBSUB", "NUMSUB", "all")[1] == 0, "those that have left are no longer counted")
+    shortly("those that have left are no longer counted", lambda: r("PUBSUB", "NUMSUB", "all")[1] == 0)
 
 
 def those_that_do_not_read_are_disconnected(server):
@@ -52,7 +52,7 @@ def many_patterns_repeat_no_message(server):
     """A call that takes long is stopped and run again, which must not happen after it has delivered a message."""
     r, slow, (subscriber,) = server.client(), server.client(), subscribed(server, 1, "once")
     slow.send("PSUBSCRIBE", *[f"*{'a' * 200}{i}" for i in range(PATTERNS)])
-    until(lambda: r("PUBSUB", "NUMPAT") == PATTERNS, "the patterns are there")
+    shortly("the patterns are there", lambda: r("PUBSUB", "NUMPAT") == PATTERNS)
     replies = r.pipeline([["PUBLISH", "once", 1], ["PUBLISH", "a" * 600, 2], ["PUBLISH", "once", 3]])
     check(replies == [1, 0, 1] and [subscriber.read()[2] for _ in range(2)] == [b"1", b"3"], f"a message is repeated: {replies}")
     slow.close()

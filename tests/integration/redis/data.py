@@ -10,7 +10,7 @@ import random
 import subprocess
 import sys
 
-from world import PATIENT, Server, check, encode, tags, until, wire
+from world import PATIENT, Server, check, encode, shortly, tags, wire
 
 TABLE = "/v1/tables/redis-0"
 server = Server()
@@ -268,12 +268,8 @@ def scripts_keep_to_max_bytes():
     r.gives("OK", "EVAL", "return redis.call('set', 'active', redis.call('lpop', 'jobs'))", 0)
 
 
-def command(*words):
-    return [sys.argv[2] + "/bin/kvsctl", *words, "--endpoint", f"http://127.0.0.1:{server.address[1]}"]
-
-
 def kvsctl(*words, text=b"", fails_with=None):
-    done = subprocess.run(command(*words), input=text, capture_output=True, check=False)
+    done = server.kvsctl(*words, status=None, input=text)
     if fails_with is None:
         check(done.returncode == 0 and b"warning" not in done.stderr, f"{words}: {done.stderr}")
     else:
@@ -301,7 +297,7 @@ def imports_leave_other_collections():
         else:
             export = export.replace(b"4000000000000", b"1000000000000")
         r.gives(1, "SADD", key, "later")
-        subprocess.run(command("import", "redis-9", *flags), input=export, capture_output=True, check=True)
+        subprocess.run(server.kvsctl_words("import", "redis-9", *flags), input=export, capture_output=True, check=True)
         check(sizes(key) == (601, 601) and (key == "cart" or sizes("cart") == (600, 600)), f"{key}, {flags}: {sizes(key)}, {sizes('cart')}")
         r.gives("OK", "FLUSHDB")
 
@@ -317,11 +313,11 @@ def continued_imports_leave_collections_whole():
     check(sizes("cart") == (601, 601), f"a set that was kept has {sizes('cart')}")
     for flags in (["--if-absent"], ["--if-absent", "--skip", str(half)], ["--skip", str(len(lines))]):
         r.gives(1, "DEL", "cart")
-        until(lambda: not exported("redis-10"), "the parts are gone")
+        shortly("the parts are gone", lambda: not exported("redis-10"))
         kvsctl("import", "redis-10", *flags, text=b"".join(lines))
         check(sizes("cart") == (600, 600), f"{flags}: {sizes('cart')}")
     r.gives(1, "DEL", "cart")
-    until(lambda: not exported("redis-10"), "the parts are gone")
+    shortly("the parts are gone", lambda: not exported("redis-10"))
 
 
 def imports_take_collections_in_any_form():
@@ -340,12 +336,12 @@ def imports_take_collections_in_any_form():
     def is_still():
         earlier, lines[:] = lines[:], exported("redis-14")
         return earlier == lines
-    until(is_still, "the server has packed the collections")
+    shortly("the server has packed the collections", is_still)
     for is_empty, size in itertools.product((True, False), (3, 14, len(lines) // 3)):
         r("FLUSHDB") if is_empty else r("HSET", "h", "later", 1)
-        until(lambda e=is_empty: not e or not exported("redis-14"), "the parts are gone")
+        shortly("the parts are gone", lambda e=is_empty: not e or not exported("redis-14"))
         cuts = [0, size, 2 * size, len(lines) - 2, len(lines)]
-        said = [subprocess.run(command("import", "redis-14"), input=b"".join(lines[begin:end]), capture_output=True, check=True).stderr
+        said = [subprocess.run(server.kvsctl_words("import", "redis-14"), input=b"".join(lines[begin:end]), capture_output=True, check=True).stderr
                 for begin, end in itertools.pairwise(cuts)]
         check(b"--incomplete" in said[0] and contents() == before, f"after an export that was cut at {cuts}: {said}")
     for text in (lines, lines[::-1]):
@@ -356,11 +352,11 @@ def imports_take_collections_in_any_form():
     r.gives("string", "TYPE", "h")
     server.create("scattered", partitions=4)
     kvsctl("import", "scattered", text=b"".join(lines), fails_with=b"would scatter")
-    until(lambda: b"x.kvs-part" not in kvsctl("export", "scattered"), "no parts of refused collections are left")
+    shortly("no parts of refused collections are left", lambda: b"x.kvs-part" not in kvsctl("export", "scattered"))
     server.create("unordered", partitions=1, index="hash")
     kvsctl("import", "unordered", text=b"".join(lines))
     r.gives("OK", "FLUSHDB")
-    until(lambda: not exported("redis-14"), "the parts are gone")
+    shortly("the parts are gone", lambda: not exported("redis-14"))
 
 
 def a_refused_import_leaves_a_collection():
@@ -370,14 +366,14 @@ def a_refused_import_leaves_a_collection():
     export = kvsctl("export", "redis-13")
     r.gives("OK", "SET", "ballast", "x" * 900_000)
     server.send("PATCH", "/v1/tables/redis-13", {"max_bytes": 500_000})
-    until(lambda: r("SET", "more", "x" * 1000) != "OK", "the table is full")
+    shortly("the table is full", lambda: r("SET", "more", "x" * 1000) != "OK")
     kvsctl("import", "redis-13", text=export, fails_with=b"continue or repeat the import")
     check(sizes("cart") == (3000, 3000), f"SCARD and SMEMBERS give {sizes('cart')}")
 
 
 def imported(table, *files, flags=()):
     """Imports one file after the other. Returns the exit code and the warnings of each."""
-    runs = [subprocess.run(command("import", table, *flags), input=b"".join(lines), capture_output=True, check=False) for lines in files]
+    runs = [subprocess.run(server.kvsctl_words("import", table, *flags), input=b"".join(lines), capture_output=True, check=False) for lines in files]
     return [(done.returncode, done.stderr) for done in runs]
 
 
@@ -565,7 +561,7 @@ def cut_exports_agree_with_a_model():
         kinds = {b"k%d" % n: rng.choice([*shrink, "jobs"]) for n in range(rng.randint(1, 3))}
         for key, kind in kinds.items():
             create(key, kind)
-        until(is_still, "the server has packed the collections")
+        shortly("the server has packed the collections", is_still)
         in_export = contents()
         if rng.random() < 0.3:
             fresh(**rng.choice([{}, {"slots": "on", "partitions": 2}]))
@@ -590,8 +586,7 @@ def exports_keep_collections_whole():
     def resume(lines):
         path = pathlib.Path(server.work, "export")
         path.write_bytes(b"".join(lines))
-        done = subprocess.run([sys.argv[2] + "/bin/kvsctl", "export", "redis-7", "--prefix", "q:", "--resume", path,
-                               "--endpoint", f"http://127.0.0.1:{server.address[1]}"], capture_output=True, check=True)
+        done = server.kvsctl("export", "redis-7", "--prefix", "q:", "--resume", path)
         check(not done.stderr, done.stderr)
         return path.read_bytes()
 

@@ -2,7 +2,7 @@
 """Consumer groups: their format, their size, and that they follow their stream. compare.py checks the replies."""
 import base64
 
-from world import PATIENT, Server, check, until
+from world import PATIENT, Server, check, shortly
 
 server = Server(PATIENT)
 r = server.client()
@@ -72,7 +72,7 @@ def trimming_keeps_the_groups_and_their_lag_true():
 def polling_in_vain_rarely_writes():
     r("XGROUP", "CREATE", "s", "g", "$", "MKSTREAM")
     poll = [["XREADGROUP", "GROUP", "g", "me", "STREAMS", "s", ">"], ["XAUTOCLAIM", "s", "g", "me", 0, 0]]
-    until(lambda: r.pipeline([["WATCH", "s"], *poll, ["MULTI"], ["EXEC"]])[-1] == [], "a poll leaves the stream alone")
+    shortly("a poll leaves the stream alone", lambda: r.pipeline([["WATCH", "s"], *poll, ["MULTI"], ["EXEC"]])[-1] == [])
 
 
 def many_may_be_pending():
@@ -88,12 +88,33 @@ def many_may_be_pending():
     server.holds(count // 64 + count % 64 + 2)
 
 
+def acknowledgements_in_a_pipeline_are_like_single_ones():
+    """They form a series, which writes a group only when it comes to another one."""
+    steps = [("g", 1), ("g", 1), ("g", 3, 2), ("g", 4, "x"), ("h", 1), ("none", 2), ("none", "x"), ("h", 2), ("g", 4), ("h", 9999)]
+    for count in (5, 300):  # packed, and spread
+        fill("s", count)
+        r.pipeline([["XGROUP", "CREATE", "s", name, 0] for name in "gh"] + [["XREADGROUP", "GROUP", "h", "me", "STREAMS", "s", ">"]])
+        read("s", "first", 2)
+        read("s", "second", 0)
+        r("COPY", "s", "single")
+        expected = [r.pipeline([["XACK", "single", *step]])[0] for step in steps]
+        check([n for n in expected if isinstance(n, int)] == [1, 0, 2, 1, 0, 0, 1, 1, 0], f"single ones give {expected}")
+        replies = r.pipeline([["XACK", "s", *step] for step in steps])
+        check(replies == expected, f"the pipeline gives {replies}")
+        r.gives(r("XINFO", "STREAM", "single", "FULL", "COUNT", 0), "XINFO", "STREAM", "s", "FULL", "COUNT", 0)
+        hits = int(r.info("keyspace_hits"))
+        replies = r.pipeline([["XACK", "s", "g", n + 1] for n in range(count)])
+        check(int(r.info("keyspace_hits")) == hits + count, "each is a hit")
+        check(replies == [0] * 4 + [1] * (count - 4) and group("s")["pending"] == 0, "the others are acknowledged")
+        r("DEL", "s", "single")
+
+
 def a_full_table_is_worked_off():
     server.send("POST", "/v1/tables", {"name": "redis-1", "partitions": 1, "max_bytes": 1 << 20}, 201)
     r("SELECT", 1)
     r("XGROUP", "CREATE", "s", "g", 0, "MKSTREAM")
     for size in (10_000, 1):
-        until(lambda: isinstance(r.pipeline([["XADD", "s", "*", "f", "v" * size]] * 100)[-1], str), "the table is full")
+        shortly("the table is full", lambda: isinstance(r.pipeline([["XADD", "s", "*", "f", "v" * size]] * 100)[-1], str))
     r.refuses("OOM", "XGROUP", "CREATE", "t", "g" * 500, 0, "MKSTREAM")
     names = read("s", "me", 0)
     r.gives(len(names) - 1, "XACK", "s", "g", *names[1:])
@@ -102,7 +123,8 @@ def a_full_table_is_worked_off():
 
 
 for case in (the_format_is_that_of_the_manual, groups_follow_their_stream, trimming_keeps_the_groups_and_their_lag_true,
-             polling_in_vain_rarely_writes, many_may_be_pending, a_full_table_is_worked_off):
+             polling_in_vain_rarely_writes, many_may_be_pending, acknowledgements_in_a_pipeline_are_like_single_ones,
+             a_full_table_is_worked_off):
     r("FLUSHALL")
     case()
 server.stop()

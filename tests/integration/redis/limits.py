@@ -4,7 +4,7 @@ import random
 import re
 import socket
 
-from world import Error, Server, check, encode, until
+from world import Error, Server, check, encode, shortly
 
 server = Server("plugins.procedure.redis={scripts: {timeout: 500ms, memory_limit: 32MiB}, commands: {timeout: 60s}}",
                 "plugins.transport.resp.buffers_size_max=80MiB")
@@ -96,7 +96,7 @@ def buffers_are_limited():
     deaf = server.client()
     deaf.sock.sendall(encode(["GET", "large"]) * 100)
     # Not the metric: that rises when a buffer grows, a moment before it counts towards the limit.
-    until(lambda: any(int(size) > (80 << 20) + 4096 for size in re.findall(rb"tot-mem=(\d+)", r("CLIENT", "LIST"))), "the buffers are full")
+    shortly("the buffers are full", lambda: any(int(size) > (80 << 20) + 4096 for size in re.findall(rb"tot-mem=(\d+)", r("CLIENT", "LIST"))))
     greedy = server.client()
     try:
         greedy.send("SET", "more", b"x" * (1 << 20))
@@ -170,7 +170,7 @@ def single_replies_count_as_buffers():
     c, deaf, size = small.client(), small.client(), 2 << 20
     c.gives(size, "SETRANGE", "large", size - 1, "x")
     deaf.send("MGET", *["large"] * 10)
-    until(lambda: c("GET", "large")[:3] == "OOM", "large reads are refused")
+    shortly("large reads are refused", lambda: c("GET", "large")[:3] == "OOM")
     replies = c.pipeline([["MULTI"], ["GET", "large"], ["EXEC"], ["STRLEN", "large"]])
     check([replies[2][:3], replies[3]] == ["OOM", size], f"a transaction, and a small read after it: {str(replies)[:200]}")
     check(len(c("GETDEL", "large")) == size, "the reply of a write is dropped")

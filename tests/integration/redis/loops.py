@@ -5,7 +5,7 @@ import sys
 import tempfile
 import threading
 
-from world import Push, Server, check, until, wire
+from world import Push, Server, check, shortly, wire
 
 LOOPS = 4
 STREAK = 16
@@ -37,7 +37,7 @@ def homes(connect):
                 work(r)
             return len({loop_of(r) for r in crowd}) == 1
 
-        until(are_together, "all connections of a database are on one loop")
+        shortly("all connections of a database are on one loop", are_together)
         found.append(loop_of(crowd[0]))
     check(found[0] != found[1], f"tables that follow each other have different loops: {found}")
     for r in crowd:
@@ -47,7 +47,7 @@ def homes(connect):
 
 def goes(r, database, home):
     r.gives("OK", "SELECT", database)
-    until(lambda: work(r) or loop_of(r) == home[database], "the connection has moved")
+    shortly("the connection has moved", lambda: work(r) or loop_of(r) == home[database])
 
 
 def a_connection_keeps_its_state(connect, home):
@@ -66,7 +66,7 @@ def a_connection_keeps_its_state(connect, home):
     r.gives(number, "CLIENT", "ID")
     r.gives(b"traveller", "CLIENT", "GETNAME")
     r.send("BLPOP", "jobs", 0)
-    until(lambda: other.info("blocked_clients") == "1", "it is blocked")
+    shortly("it is blocked", lambda: other.info("blocked_clients") == "1")
     other("RPUSH", "jobs", "job")
     check(r.read() == [b"jobs", b"job"], "it is woken on its new loop")
     other.gives(1, "CLIENT", "KILL", "ID", number)
@@ -171,7 +171,7 @@ def main():
     for test in (a_connection_keeps_its_state, listeners_stay, each_connection_is_listed_once, a_monitor_sees_commands_in_order):
         test(server.client, home)
     commuters = Commuters(server.client, 6)
-    until(lambda: commuters.trips > 12, "they are under way")
+    shortly("they are under way", lambda: commuters.trips > 12)
     server.stop()
     commuters.end()
     with tempfile.TemporaryDirectory() as folder:

@@ -3,7 +3,7 @@
 import json
 from pathlib import Path
 
-from world import PATIENT, Error, Server, check, until, wire
+from world import PATIENT, Error, Server, check, shortly, wire
 
 LIMIT, PAGE = 32 << 20, b"x" * 100_000
 STORE = "redis.call('expire', 'small', 3600) return redis.call('set', KEYS[1], ARGV[1])"
@@ -13,8 +13,8 @@ r = server.client()
 r.pipeline([["HSET", "small", "f", PAGE], ["XADD", "jobs", 1, "f", 1], ["XGROUP", "CREATE", "jobs", "g", 0],
             ["XREADGROUP", "GROUP", "g", "c", "STREAMS", "jobs", ">"]])
 for i in range(220):
-    until(lambda i=i: r("HSET", "large", i, PAGE) == 1, "there is room")
-until(lambda: r("COPY", "small", "copy") == 1, "a copy that fits is made")
+    shortly("there is room", lambda i=i: r("HSET", "large", i, PAGE) == 1)
+shortly("a copy that fits is made", lambda: r("COPY", "small", "copy") == 1)
 r.refuses("memory_limit", "COPY", "large", "target")
 r.refuses("memory_limit", "EVAL", "for i = 1, 300 do redis.call('hset', 'target', i, ARGV[1]) end", 0, PAGE)
 r.gives(0, "EXISTS", "target")
@@ -35,7 +35,7 @@ try:
         listener("SUBSCRIBE", b"%d" % i + PAGE)
     check(False, "subscriptions grow beyond the limit")
 except ConnectionError:
-    until(lambda: r("SET", "again", PAGE) == "OK", "their memory is free again")
+    shortly("their memory is free again", lambda: r("SET", "again", PAGE) == "OK")
 
 
 def figures_agree() -> bool:
@@ -45,17 +45,17 @@ def figures_agree() -> bool:
     return all(max(each) - min(each) < len(PAGE) for each in figures)
 
 
-until(figures_agree, "INFO, the metrics and the list of servers report the same")
+shortly("INFO, the metrics and the list of servers report the same", figures_agree)
 
 check(any(isinstance(r("EVAL", STORE, 1, i, PAGE), Error) for i in range(LIMIT // len(PAGE))), "scripts overdraw without end")
 check(len(r("XREADGROUP", "GROUP", "g", "c", "STREAMS", "jobs", 0)[0][1]) == 1, "a consumer cannot read what it has to finish")
 r.gives(1, "XACK", "jobs", "g", 1)
 r.gives(1, "HDEL", "large", 0)
 r.gives(1, "DEL", "large")
-until(lambda: r("SET", "again", PAGE) == "OK", "writes are taken again")
+shortly("writes are taken again", lambda: r("SET", "again", PAGE) == "OK")
 
 # What is freed counts for the next command.
-until(lambda: int(r.info("kvs_memory_bytes")) < LIMIT * 3 // 4, "the large hash is gone")
+shortly("the large hash is gone", lambda: int(r.info("kvs_memory_bytes")) < LIMIT * 3 // 4)
 count = next(i for i in range(LIMIT) if r("SET", i, PAGE) != "OK")
 r("DEL", *range(count))
 r.gives("OK", "SET", "again", PAGE)
@@ -81,13 +81,13 @@ def note() -> list[bytes]:
     return [path.read_bytes() for path in Path(server.work).glob("data/**/blobs/indexes")]
 
 
-until(note, "the server notes its indexes")
+shortly("the server notes its indexes", note)
 r, TABLE, FIRST_NOTE = server.client(), "/v1/tables/plain", note()
 r.pipeline([["SET", "text", PAGE], ["HSET", "small", "f", "long"], ["HSET", "large", "f", PAGE, "g", PAGE]])
 server.send("POST", "/v1/tables", {"name": "plain", "partitions": 4, "indexes": [{"name": "n", "type": "number", "path": "/n"}]}, 201)
 server.send("POST", TABLE + "/batch", [{"op": "put", "key": f"{i:0200}", "value": json.dumps({"n": i, "all": list(range(40))})} for i in range(2000)])
 server.ask("PUT", TABLE + "/items/text", PAGE[:1000])
-until(lambda: note() != FIRST_NOTE, "the index is noted")
+shortly("the index is noted", lambda: note() != FIRST_NOTE)
 server.send("PATCH", TABLE, {"add_indexes": [{"name": "all", "type": "number", "path": "/all"}]})
 
 
@@ -96,8 +96,8 @@ def query(index: str) -> int:
 
 
 def check_paused() -> None:
-    until(lambda: server.metric("kvs_storage_memory_bytes") > LIMIT // 4 * 17 // 16, "the index fills the server")
-    until(lambda: query("n") == 200, "the complete index works")
+    shortly("the index fills the server", lambda: server.metric("kvs_storage_memory_bytes") > LIMIT // 4 * 17 // 16)
+    shortly("the complete index works", lambda: query("n") == 200)
     check(query("all") == 503 and server.metric("kvs_storage_memory_bytes") < LIMIT // 4 * 7 // 6, "the build goes far beyond the limit")
 
 
@@ -116,6 +116,6 @@ statuses = [server.ask("PUT", TABLE + "/items/text", value).status for value in 
 check(statuses == [507, 507, 204], f"longer, shorter with more entries, shorter: {statuses}")
 
 server.send("POST", TABLE + "/batch", [{"op": "delete", "key": f"{i:0200}"} for i in range(1700)])
-until(lambda: query("all") == 200, "the build goes on")
+shortly("the build goes on", lambda: query("all") == 200)
 check(len(server.send("GET", TABLE + "/indexes/all/items?eq=1&limit=1000")["items"]) == 300, "the index lacks items")
 server.stop()

@@ -6,9 +6,7 @@ if(TARGET transport-resp AND TARGET consensus-raft AND TARGET transport-rest)
   kvs_pytest(sessions sessions/test_sessions.py LABELS short threads)
   kvs_pytest(teams sessions/test_teams.py LABELS short)
   kvs_scripts(deadlines/deadlines.py slots/placement.py slots/compare_slots.py costs/pipeline_costs.py LABELS short)
-  if(DEFINED ENV{REDIS}) # it needs Valkey 9, which Debian does not have
-    kvs_scripts(deadlines/compare_deadlines.py LABELS short)
-  endif()
+  kvs_scripts(deadlines/compare_deadlines.py LABELS long) # it installs Valkey 9, which Debian does not have
   kvs_scripts(slots/partitions.py slots/ahead.py slots/splits.py LABELS short threads)
   if(TARGET service-backup)
     kvs_scripts(faults/restores.py LABELS short threads)

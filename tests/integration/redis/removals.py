@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A full server removes large ranges in steps, which clients do not see."""
-from world import Server, check, until, wire
+from world import Server, check, shortly, wire
 
 TABLE = "/v1/tables/redis-0"
 FULL = "plugins.service.storage.memory_limit=1MiB"
@@ -15,7 +15,7 @@ def restart(*sets):
     server.kill()
     server.start(*sets)
     if FULL in sets:
-        until(lambda: server.metric("kvs_storage_memory_bytes") > 1 << 20, "the server has measured its data")
+        shortly("the server has measured its data", lambda: server.metric("kvs_storage_memory_bytes") > 1 << 20)
     return server.client()
 
 

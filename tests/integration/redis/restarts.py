@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A full cache restarts within the memory that the chart gives a server: a third more than memory_limit."""
-from world import Server, check, until
+from world import Server, check, shortly
 
 LIMIT = 96 << 20
 FIXED = 8 << 20  # buffers and partly filled slabs, which do not grow with the limit
@@ -33,8 +33,8 @@ fill(5000)
 server.kill()
 server.start()
 reader = server.client()
-until(lambda: reader("SELECT", 1) == "OK" and isinstance(reader("DBSIZE"), int), "the cache has been loaded")
-until(lambda: server.metric("kvs_storage_memory_bytes") > LIMIT / 2, "the cache is full")
+shortly("the cache has been loaded", lambda: reader("SELECT", 1) == "OK" and isinstance(reader("DBSIZE"), int))
+shortly("the cache is full", lambda: server.metric("kvs_storage_memory_bytes") > LIMIT / 2)
 grown = (peak_bytes() - idle) / LIMIT
 print(f"{grown:.2f} times the limit")
 check(grown <= 4 / 3 + FIXED / LIMIT, "it is within its memory")

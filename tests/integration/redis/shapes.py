@@ -5,7 +5,7 @@ kvs poses as Redis 7.0. A later redis-server has more fields, so then only those
 import fnmatch
 import re
 
-from world import PATIENT, Error, Server, check, reference, until
+from world import PATIENT, Error, Server, check, reference, shortly
 
 # Fields of INFO that kvs leaves out: they are about the insides of Redis, or kvs does not know their values.
 LEFT_OUT = """monotonic_clock atomicvar_api gcc_version process_supervised executable config_file client_recent_max_* clients_in_timeout_table
@@ -120,11 +120,14 @@ def info_counts_what_happens():
                 "errorstat_WRONGTYPE.count": 2, "errorstat_ERR.count": 1}
     got = {name: after[name] - before.get(name, 0) for name in expected}
     check(got == expected, f"the counters have grown by {got}")
-    until(lambda: (counts()["expired_keys"], counts()["db9.keys"]) == (before["expired_keys"] + 1, 2), "INFO has the other database")
+    shortly("INFO has the other database", lambda: (counts()["expired_keys"], counts()["db9.keys"]) == (before["expired_keys"] + 1, 2))
     server.send("POST", "/v1/tables", {"name": "redis-3", "partitions": 1, "max_bytes": 5000}, 201)
     other.pipeline([["SELECT", 3], ["SET", "key", "v" * 997]])
     check([other.info("used_memory"), other.info("maxmemory")] == ["1000", "5000"], "a table with a limit")
     check(other("CONFIG", "GET", "maxmemory", "databases") == [b"databases", b"12", b"maxmemory", b"5000"], "the settings")
+    server.create("redis-4", partitions=2, slots="on", max_bytes=2**63 - 1)
+    other("SELECT", 4)
+    check(other.info("maxmemory") == str(2**63 - 1), "the largest limit, whose shares are rounded up")
 
 
 def slow_requests_are_listed():
@@ -142,7 +145,7 @@ def slow_requests_are_listed():
 
 
 def a_key_is_idle_until_it_is_used():
-    until(lambda: ours.pipeline([["TTL", "a"], ["OBJECT", "IDLETIME", "a"]])[1] > 0, "the key is idle")
+    shortly("the key is idle", lambda: ours.pipeline([["TTL", "a"], ["OBJECT", "IDLETIME", "a"]])[1] > 0)
     check(ours.pipeline([["EVAL", "redis.call('get', 'a')", 0], ["OBJECT", "IDLETIME", "a"]])[1] == 0, "a script has used it")
 
 

@@ -6,7 +6,7 @@ import shutil
 import sys
 import tempfile
 
-from world import Error, Server, check, until
+from world import Error, Server, check, shortly
 
 TABLE = "/v1/tables/redis-0"
 COUNT = 35000  # members of a sorted set: more writes than one batch has
@@ -58,8 +58,10 @@ def large_commands_succeed():
 
 def pops_in_a_script_pass_what_they_have_deleted():
     script = "for i = 1, ARGV[1] do redis.call(ARGV[2], KEYS[1]) end return redis.call('zrange', KEYS[1], 0, -1)"
+    pops = 3000 if os.environ.get("KVS_SANITIZE") else COUNT - 1002  # a sanitizer needs a minute for all of them
     r("EVAL", script, 1, "board", 1000, "zpopmax")
-    r.gives([b"%d" % (COUNT - 1002), b"%d" % (COUNT - 1001)], "EVAL", script, 1, "board", COUNT - 1002, "zpopmin")
+    r("ZREMRANGEBYSCORE", "board", "-inf", f"({COUNT - 1002 - pops}")
+    r.gives([b"%d" % (COUNT - 1002), b"%d" % (COUNT - 1001)], "EVAL", script, 1, "board", pops, "zpopmin")
 
 
 def a_series_of_changes_writes_a_string_once():
@@ -150,10 +152,10 @@ def strings_stay_items_unless_the_table_splits_them():
     r.gives(0, "SETBIT", "map", 8 << 20, 1)
     check(server.ask("GET", TABLE + "/items/map").body == bytes(1 << 20) + b"\x80", "the string as an item")
     r.gives(0, "SETBIT", "map", 0, 0)
-    until(lambda: advice() == ["kvsctl tables change redis-0 --split-above-bytes 16KiB"], "the status advises the setting")
+    shortly("the status advises the setting", lambda: advice() == ["kvsctl tables change redis-0 --split-above-bytes 16KiB"])
     server.send("PATCH", TABLE, {"split_above_bytes": "16KiB"})
-    until(lambda: r("SETBIT", "map", 0, 0) == 0 and stored("map") == "application/x.redis-pieces", "it is split")
-    until(lambda: not advice(), "the advice ends")
+    shortly("it is split", lambda: r("SETBIT", "map", 0, 0) == 0 and stored("map") == "application/x.redis-pieces")
+    shortly("the advice ends", lambda: not advice())
     before = server.metric("kvs_wal_write_bytes_total")
     r.pipeline([["SETBIT", "map", i * 80000, 1] for i in range(100)])
     check(server.metric("kvs_wal_write_bytes_total") - before < 1 << 20, "each change writes the whole string")
@@ -193,7 +195,7 @@ def garbage_goes_also_while_clients_keep_the_server_busy():
     client.pipeline([["SELECT", 2], ["SADD", "litter", *range(20_000)]])
     check(all([parts_after_reads() for _ in range(10)]), "the members are items")
     client.gives(1, "UNLINK", "litter")
-    until(lambda: not parts_after_reads(), "they are deleted")
+    shortly("they are deleted", lambda: not parts_after_reads())
 
 
 def a_long_script_holds_up_only_its_database():
@@ -215,7 +217,7 @@ def begin_slow_copy(client):
     before = server.metric("kvs_wal_write_bytes_total")
     set_disk(sync_ms=400)
     client.send("COPY", "blobs", "torn")
-    until(lambda: server.metric("kvs_wal_write_bytes_total") > before + (1 << 20), "the journal has a part")
+    shortly("the journal has a part", lambda: server.metric("kvs_wal_write_bytes_total") > before + (1 << 20))
 
 
 def is_whole_or_absent(client):
@@ -244,7 +246,7 @@ def a_unit_that_is_cut_short_is_undone():
     set_disk(is_full=True)
     reply = c.read()
     set_disk()
-    until(lambda: c("SET", "after", 1) == "OK", "there is space again")
+    shortly("there is space again", lambda: c("SET", "after", 1) == "OK")
     count = is_whole_or_absent(c)
     check(isinstance(reply, Error) == (count == 0), f"{reply} with {count} fields")
     check(is_whole_or_absent(restart()) == count, "a restart changes nothing")

@@ -4,7 +4,7 @@ import os
 import re
 import sys
 
-from world import PATIENT, Server, check, encode, reference, until
+from world import PATIENT, Server, check, encode, reference, shortly
 
 
 def sealed(value: bytes, version: int = 9) -> bytes:
@@ -73,7 +73,7 @@ def an_unblocked_client_takes_nothing() -> None:
     r.gives(0, "CLIENT", "UNBLOCK", number)
     for how, expected in (("ERROR", "UNBLOCKED"), ("TIMEOUT", "None")):
         worker.sock.sendall(encode(["BLPOP", "jobs", 0]))
-        until(lambda: r("CLIENT", "UNBLOCK", number, how) == 1, "it is unblocked")
+        shortly("it is unblocked", lambda: r("CLIENT", "UNBLOCK", number, how) == 1)
         check(expected in str(worker.read()), how)
     r("RPUSH", "jobs", "a")
     worker.gives(1, "LLEN", "jobs")
@@ -118,7 +118,7 @@ def a_client_may_leave_idle_times_alone() -> None:
     quiet = server.client()
     check(quiet.pipeline([["SET", "idle", 1], ["CLIENT", "NO-TOUCH", "ON"], ["CLIENT", "CAPA", "redirect"], ["ASKING"]]) == ["OK"] * 4, "OK")
     check(b"flags=T " in quiet("CLIENT", "INFO"), "the flag")
-    until(lambda: quiet.pipeline([["GET", "idle"], ["OBJECT", "IDLETIME", "idle"]])[1] > 0, "the key is idle although it is read")
+    shortly("the key is idle although it is read", lambda: quiet.pipeline([["GET", "idle"], ["OBJECT", "IDLETIME", "idle"]])[1] > 0)
 
 
 def each_command_of_valkey_is_there_or_explained() -> None:

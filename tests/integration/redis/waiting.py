@@ -2,11 +2,11 @@
 """Checks of commands that wait, for one server and for a cluster. `connect` returns a new client of one server."""
 from concurrent.futures import ThreadPoolExecutor
 
-from world import Push, check, encode, until
+from world import Push, check, encode, shortly
 
 
 def blocked(r, count):
-    until(lambda: r.info("blocked_clients") == str(count), f"{count} clients are blocked")
+    shortly(f"{count} clients are blocked", lambda: r.info("blocked_clients") == str(count))
 
 
 def pops_wait(connect):
@@ -145,7 +145,7 @@ def messages_arrive_in_order(connect):
     check(isinstance(got[1], Push) and old.read() == [b"unsubscribe", b"news", 0], "the end of the subscription")
     old.gives(None, "GET", "none")
     new.close()
-    until(lambda: r("PUBSUB", "NUMPAT") == 0, "a client that has gone has no subscriptions")
+    shortly("a client that has gone has no subscriptions", lambda: r("PUBSUB", "NUMPAT") == 0)
 
 
 def a_transaction_may_use_its_connection(connect):

@@ -6,17 +6,16 @@ import itertools
 import json
 import os
 import shutil
-import socket
-import subprocess
 import sys
 import tempfile
+from contextlib import ExitStack
 
 sys.path.insert(0, os.path.join(sys.argv[1], "tests", "lib"))
-import ports
 import resp
 import wire
 from resp import Error, Push, encode  # noqa: F401 (for the tests)
-from wire import check, until
+from harness import Single, redis_server, shortly
+from wire import check
 
 # A busy machine must not stop a command or end a turn; with PATIENT, nor stop a script.
 SETTINGS = ("plugins.transport.resp.listen=127.0.0.1:0", "plugins.procedure.redis={commands: {timeout: 1m}, pops: {turn_timeout: 1m}}")
@@ -60,39 +59,30 @@ class Client(resp.Client):
             return True
 
 
-def reference(*options):
+def reference(*options, program=""):
     """A client of a new redis-server, or of the program in REDIS. Without one, the test is skipped."""
-    program = os.environ.get("REDIS", "redis-server")
+    program = program or os.environ.get("REDIS", "redis-server")
     if shutil.which(program) is None:
         print("skipped: there is no redis-server")
         sys.exit(77)
-    work = tempfile.mkdtemp(prefix="kvs-redis-")
-    atexit.register(shutil.rmtree, work, ignore_errors=True)
-    address = "127.0.0.1", ports.reserve()
-    process = subprocess.Popen([program, "--bind", address[0], "--port", str(address[1]), "--save", "", "--dir", work, *options],
-                               stdout=subprocess.DEVNULL)
-    atexit.register(process.kill)
-
-    def listens():
-        with socket.socket() as s:
-            return s.connect_ex(address) == 0
-
-    until(listens, "redis-server listens")
-    return Client(address)
+    stack = ExitStack()
+    atexit.register(stack.close)
+    work = stack.enter_context(tempfile.TemporaryDirectory(prefix="kvs-redis-"))
+    first, port = stack.enter_context(redis_server(work, *options, program=program))
+    first.close()
+    return Client(("127.0.0.1", port))
 
 
-class Server(wire.Server):
+class Server(Single):
     def __init__(self, *sets, **more):
-        super().__init__(sys.argv, "node.threads=2", *SETTINGS, *sets, **more)
+        super().__init__(sys.argv[1:3], "node.threads=2", *SETTINGS, *sets, **more)
 
     def client(self, context=None):
-        with open(os.path.join(self.work, "data", "endpoints.json"), encoding="ascii") as f:
-            port = json.load(f)["endpoints"]["resp"][0].rsplit(":", 1)[1]
-        return Client(("127.0.0.1", int(port)), context)
+        return Client(("127.0.0.1", self.port_of("resp")), context)
 
     def check_keys(self):
         """No key is torn, and no part lacks an owner. A server that needs a token is passed over."""
-        done = subprocess.run([self.build + "/bin/kvsctl", "check", "--keys", "--endpoint", f"http://127.0.0.1:{self.address[1]}"], capture_output=True, check=False)
+        done = self.kvsctl("check", "--keys", status=None)
         check(done.returncode in (0, 5), f"kvsctl check --keys: {done.stderr + done.stdout[:1000]}")
 
     def stop(self, at_once=False):
@@ -107,14 +97,10 @@ class Server(wire.Server):
     def create(self, name, **settings):
         self.send("POST", "/v1/tables", {"name": name, "partitions": 1, "max_value_bytes": "16MiB", **settings}, 201)
 
-    def metric(self, name):
-        lines = self.ask("GET", "/metrics").body.decode().splitlines()
-        return sum(float(line.split()[-1]) for line in lines if line.startswith(name))
-
     def holds(self, count):
         """Waits until the server has so many items, including the parts of collections."""
         def is_empty():  # the gauge may still show the 0 from before the first write
             names = [table["name"] for table in self.send("GET", "/v1/tables")["tables"]]
             return not any(self.send("GET", f"/v1/tables/{name}/items?limit=1&values=false")["items"] for name in names)
 
-        until(lambda: self.metric("kvs_storage_items") == count and (count > 0 or is_empty()), f"{count} items remain")
+        shortly(f"{count} items remain", lambda: self.metric("kvs_storage_items") == count and (count > 0 or is_empty()))

@@ -128,8 +128,19 @@ with_command() {
     echo "ok: a command"
 }
 
+# The flags of a service are in the installed headers. ../access/test_flags.py tests what they do.
+with_flags() {
+    {
+        "${CMAKE:-cmake}" -S "$KVS/share/kvs/template/guarded" -B "$work/guarded" -DCMAKE_PREFIX_PATH="$KVS" &&
+            "${CMAKE:-cmake}" --build "$work/guarded" &&
+            "$KVS/bin/kvs-plugin-check" "$work/guarded/service-shelves.so"
+    } >"$work/guarded.log" 2>&1 || { cat "$work/guarded.log" >&2 && fail "the service with flags is refused"; }
+    echo "ok: a service with flags"
+}
+
 install_moved
 with_command
+with_flags
 build_by_readme "With CMake" packaged
 build_by_readme "With pkg-config and cc" plain
 consumer

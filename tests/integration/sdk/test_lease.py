@@ -4,14 +4,9 @@ import os
 import re
 import signal
 import subprocess
-import sys
-from pathlib import Path
 
 import pytest
-
-sys.path.append(str(Path(__file__).parent.parent / "disks"))
-
-from servers import Cluster, until  # noqa: E402
+from harness import SmallCluster, until
 
 
 @pytest.fixture(scope="module")
@@ -28,11 +23,11 @@ def plugin(source, build, tmp_path_factory):
 
 @pytest.fixture
 def cluster(source, build, plugin):
-    return lambda count, ttl="3s": Cluster(
+    return lambda count, ttl="3s": SmallCluster(
         count,
         f"node.plugin_dir={plugin.parent}",
         f"plugins.service.report.ttl={ttl}",
-        folders=(str(source), str(build)),
+        version=(source, build),
     )
 
 

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Waits for the status of a cluster to say something."""
-from servers import until
+from harness import until
 
 
 def lines(server, kind, code):

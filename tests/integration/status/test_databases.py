@@ -4,7 +4,7 @@ import subprocess
 
 import ports
 import pytest
-from servers import until
+from harness import until
 
 PREFIX = "plugins.transport.resp.table_prefix="
 TEAM = ("sales-2030", "redis-0", "app-0", "app-0_replaced", "app-10")

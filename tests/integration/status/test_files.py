@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from asking import healthy, lines, reason, suggestion
-from servers import filled, kvsctl, until
+from harness import filled, kvsctl, until
 
 QUICK = "node.reload_interval=100ms"
 BACKUP = "plugins.service.backup."

@@ -3,7 +3,7 @@
 import ports
 import pytest
 from asking import healthy, reason, suggestion
-from servers import filled, kvsctl, until
+from harness import filled, kvsctl, until
 
 TRANSFER = "plugins.procedure.transfer={}"
 

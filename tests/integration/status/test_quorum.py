@@ -5,7 +5,7 @@ import time
 
 import pytest
 from asking import healthy, reason
-from servers import RAFT, filled, kill, kvsctl, until
+from harness import RAFT, filled, kill, kvsctl, until
 
 HANG_S = 8
 

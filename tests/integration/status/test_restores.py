@@ -9,7 +9,7 @@ import urllib.request
 import ports
 import pytest
 from asking import suggestion
-from servers import filled, kvsctl, until
+from harness import filled, kvsctl, until
 
 ORDERS = "/v1/tables/orders"
 
@@ -73,6 +73,14 @@ def test_copy_is_hidden_until_it_is_finished(s):
     assert s.ask("DELETE", path)[0] == 409 and names(s) == ["orders"]
 
 
+def test_copy_has_only_its_wanted_name_and_no_limits(s):
+    body = {"table": {"partitions": 1, "max_items": 1}}
+    query = f"?restore={s.must('POST', ORDERS + '/restores', body)['id']}"
+    s.must("PUT", f"{ORDERS}/items/a{query}", 1)
+    assert s.ask("PUT", f"{ORDERS}/items/b{query}", 1)[0] == 201
+    assert s.ask("PUT", f"/v1/tables/mine/items/a{query}", 2)[0] == 404
+
+
 def test_write_of_a_program_is_kept(s):
     path = begin(s, source="monday")
     s.cluster.create("orders", partitions=1)
@@ -116,6 +124,14 @@ def test_copy_leaves_room_for_other_tables(s):
         status, got = s.ask("POST", f"{ORDERS}/batch?restore={number}", [put])
         assert s.ask("PUT", f"{ORDERS}/items/new{n}", 1)[0] == 201
     assert status == 404 or got[0]["status"] == 507
+
+
+def test_batch_that_would_fill_the_server_is_refused_whole(s):
+    fill(s, "carts", 7)
+    number = s.must("POST", ORDERS + "/restores", {"table": {"partitions": 1}})["id"]
+    puts = [{"op": "put", "key": str(n), "value": "x" * 60000} for n in range(19)]
+    got = s.must("POST", f"{ORDERS}/batch?restore={number}", puts)
+    assert {result["status"] for result in got} == {507}
 
 
 def test_advice_covers_all_tables(s):

@@ -8,7 +8,7 @@ import subprocess
 import time
 
 from asking import healthy, reason, suggestion
-from servers import filled, until
+from harness import filled, until
 
 QUICK = "node.reload_interval=100ms"
 

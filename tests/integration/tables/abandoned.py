@@ -2,7 +2,6 @@
 """Requests whose clients have left end and free their places, over REST and gRPC.
 
     abandoned.py SOURCE_DIR BUILD_DIR"""
-import json
 import os
 import re
 import sys
@@ -10,12 +9,13 @@ import sys
 sys.path[:0] = [os.path.join(sys.argv[1], "tests", name) for name in ("lib", "integration/grpc")]
 import frames  # noqa: E402
 import wire  # noqa: E402
+from harness import Single, shortly  # noqa: E402
 
 PLACES = 8
-server = wire.Server(sys.argv, f"plugins.service.storage.changes.waiting_max={PLACES}",
-                     "plugins.transport.grpc.listen=127.0.0.1:0", "node.threads=2")
+server = Single(sys.argv[1:3], f"plugins.service.storage.changes.waiting_max={PLACES}",
+                "plugins.transport.grpc.listen=127.0.0.1:0", "node.threads=2")
 wire.expect(server.ask("POST", "/v1/tables", '{"name":"t","partitions":4}', wire.JSON), 201)
-wire.until(lambda: server.ask("GET", "/v1/tables/t/changes").status == 200, "the table has leaders")
+shortly("the table has leaders", lambda: server.ask("GET", "/v1/tables/t/changes").status == 200)
 now = server.ask("GET", "/v1/tables/t/changes").json()["next"]
 
 
@@ -23,7 +23,7 @@ def until_waiting(count):
     def waiting():
         return int(re.search(rb"^kvs_changes_waiting\S* (\d+)", server.ask("GET", "/metrics").body, re.M)[1])
 
-    wire.until(lambda: waiting() == count, f"{count} requests wait")
+    shortly(f"{count} requests wait", lambda: waiting() == count)
 
 
 def fill(target, headers=()):
@@ -32,7 +32,7 @@ def fill(target, headers=()):
         c.send(wire.request("GET", target, None, headers))
     until_waiting(PLACES)
     # On a busy machine, a wait can be over before it needs a place.
-    wire.until(lambda: server.ask("GET", "/v1/tables/t/items/flag?wait=1s").status == 429, "no place is left")
+    shortly("no place is left", lambda: server.ask("GET", "/v1/tables/t/items/flag?wait=1s").status == 429)
     return connections
 
 
@@ -47,8 +47,7 @@ def rest_clients_leave():
 
 
 def grpc_clients_leave():
-    with open(os.path.join(server.work, "data", "endpoints.json"), encoding="ascii") as f:
-        target = json.load(f)["endpoints"]["grpc"][0].split("://")[1]
+    target = server.endpoints()["grpc"][0].split("://")[1]
     get = b"\x0a\x01t" + b"\x12\x04flag" + b"\x3a\x025m"  # table, key and wait
     raw = frames.Connection(target)
     streams = [raw.ask(b"/kvs.v1.Items/Get", get) for _ in range(PLACES)]

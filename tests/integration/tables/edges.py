@@ -13,15 +13,16 @@ from concurrent.futures import ThreadPoolExecutor
 sys.path[:0] = [os.path.join(sys.argv[1], "tests", name) for name in ("lib", "integration/grpc")]
 import frames  # noqa: E402
 import wire  # noqa: E402
+from harness import Single, shortly  # noqa: E402
 
 ITEMS = "/v1/tables/t/items/"
 
 
 def with_table(partitions, *sets):
-    server = wire.Server(sys.argv, *sets)
+    server = Single(sys.argv[1:3], *sets)
     spec = {"name": "t", "partitions": partitions, "compression": "none"}
     wire.expect(server.ask("POST", "/v1/tables", json.dumps(spec), wire.JSON), 201)
-    wire.until(lambda: server.ask("GET", "/v1/tables/t/items").status == 200, "the table has leaders")
+    shortly("the table has leaders", lambda: server.ask("GET", "/v1/tables/t/items").status == 200)
     return server
 
 
@@ -59,15 +60,15 @@ def backups_at_once_end():
 
 
 def event_source_is_told_to_retry():
-    class Unready(wire.Server):
+    class Unready(Single):
         def ready(self):
             return True
 
     with socket.socket() as refusing:
         refusing.bind(("127.0.0.1", 0))
-        server = Unready(sys.argv, "plugins.transport.grpc.listen=127.0.0.1:0",
+        server = Unready(sys.argv[1:3], "plugins.transport.grpc.listen=127.0.0.1:0",
                          "plugins.service.storage.metadata=[127.0.0.1:%d]" % refusing.getsockname()[1],
-                         config=os.path.join(sys.argv[1], "etc", "storage.yaml"))
+                         config="storage")
         wire.expect(server.ask("GET", "/v1/tables/t/changes"), 503)
         answer = wire.expect(server.ask("GET", "/v1/tables/t/changes", None, [("Accept", "text/event-stream")]), 200)
         wire.check(answer.header("Content-Type").startswith("text/event-stream"), "the type", answer)
@@ -81,9 +82,7 @@ def grpc_reader_pauses():
         "listen=127.0.0.1:0", "keepalive_interval=200ms", "keepalive_timeout=1s")))
     for i in range(24):
         wire.expect(server.ask("PUT", f"{ITEMS}{i}", bytes(500_000)), 201)
-    with open(os.path.join(server.work, "data", "endpoints.json"), encoding="ascii") as f:
-        raw = frames.Connection(json.load(f)["endpoints"]["grpc"][0].split("://")[1],
-                                window=struct.unpack(">I", frames.ALL)[0])
+    raw = frames.Connection(server.endpoints()["grpc"][0].split("://")[1], window=struct.unpack(">I", frames.ALL)[0])
     raw.send(frames.frame(frames.WINDOW, 0, 0, frames.ALL))
     raw.ask(b"/kvs.v1.Items/List", b"\x0a\x01t")
     size = len(raw.wait(frames.DATA)[1])

@@ -6,12 +6,12 @@ and after a restore.
 import os
 import shutil
 import signal
-import subprocess
 import sys
 import time
 
 sys.path.insert(0, os.path.join(sys.argv[1], "tests", "lib"))
 import wire  # noqa: E402
+from harness import Single, shortly  # noqa: E402
 
 ITEM = "/v1/tables/t/items/k"
 YEAR_2026 = 1767225600
@@ -20,7 +20,7 @@ YEAR_2026 = 1767225600
 def served(server, method, target, body=None, headers=()):
     """Repeats a request while the partition has no leader."""
     answers = []
-    wire.until(lambda: answers.append(server.ask(method, target, body, headers)) or answers[-1].status != 503, target)
+    shortly(target, lambda: answers.append(server.ask(method, target, body, headers)) or answers[-1].status != 503)
     return answers[-1]
 
 
@@ -40,7 +40,7 @@ def cursor(server):
 def clock_passes(tag):
     """Epochs are quarter seconds since 2026, but quick restarts take them ahead of the clock."""
     epoch = int(tag.strip('"').split("-")[0])
-    wire.until(lambda: (time.time() - YEAR_2026) * 4 >= epoch + 1, f"the clock passes the epoch {epoch}")
+    shortly(f"the clock passes the epoch {epoch}", lambda: (time.time() - YEAR_2026) * 4 >= epoch + 1)
 
 
 def is_another_history(server, tags, old_cursor):
@@ -50,13 +50,11 @@ def is_another_history(server, tags, old_cursor):
 
 
 def kvsctl(server, *words):
-    command = [os.path.join(server.build, "bin", "kvsctl"), "--endpoint", "http://%s:%d" % server.address, *words]
-    done = subprocess.run(command, capture_output=True, text=True, env={"HOME": server.work}, check=False)
-    wire.check(done.returncode == 0, f"{words}: {done.stderr}")
+    server.kvsctl(*words, env={"HOME": server.work})
 
 
 def directory_put_back(how):
-    server = wire.Server(sys.argv)
+    server = Single(sys.argv[1:3])
     data, copy = os.path.join(server.work, "data"), os.path.join(server.work, "copy")
     create(server)
     put(server, 3)
@@ -77,10 +75,10 @@ def directory_put_back(how):
 
 
 def restored_on_new_servers():
-    new = [wire.Server(sys.argv) for _ in range(3)]
+    new = [Single(sys.argv[1:3]) for _ in range(3)]
     create(new[2])  # before the original, so that its own epochs are lower
     wire.expect(served(new[2], "GET", ITEM + "?wait=300ms"), 404)
-    old = wire.Server(sys.argv)
+    old = Single(sys.argv[1:3])
     create(old)
     tags, lost = put(old, 5), cursor(old)
     folder = os.path.join(old.work, "backup")

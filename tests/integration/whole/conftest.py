@@ -7,6 +7,7 @@
     test_selection.py  exports of random keys and prefixes
     test_files.py      particular exports and imports
     test_check.py      kvsctl check --keys, and its repair
+    test_alone.py      a difficult key, or a lack of room, stops no other key
     test_sizes.py      memory and traffic with much data
 """
 import random
@@ -17,6 +18,11 @@ from stage import Stage
 
 def pytest_addoption(parser):
     parser.addoption("--seeds", type=int, default=1, help="for each random test")
+    parser.addoption("--packing", help="of the tables, instead of the default")
+
+
+def pytest_configure(config):
+    config.addinivalue_line("markers", "blocks: it counts on an item for each member")
 
 
 def pytest_generate_tests(metafunc):
@@ -37,6 +43,10 @@ def running(source, build):
 
 
 @pytest.fixture
-def stage(running):
+def stage(running, request):
+    packing = request.config.getoption("packing")
+    if request.node.get_closest_marker("blocks"):
+        packing = "blocks"
+    running.settings = {"packing": packing} if packing else {}
     yield running
     running.clear()

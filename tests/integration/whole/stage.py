@@ -12,6 +12,7 @@ from urllib.parse import quote_from_bytes
 import ports
 import resp
 import wire
+from harness import Single, shortly
 
 PART = "application/x.kvs-part"
 
@@ -92,18 +93,17 @@ class Table:
             "name": self.name,
             "partitions": partitions,
             "split_above_bytes": 16384,
-            "packing": "blocks",  # many tests count on an item for each member
         }
         usual |= {
             "max_value_bytes": 16 << 20,
             "slots": "on" if partitions > 1 else "off",
         }
-        stage.http("POST", "/v1/tables", usual | settings)
+        stage.server.api("POST", "/v1/tables", usual | stage.settings | settings)
         self.redis = resp.Client(("127.0.0.1", stage.resp_port), wire.WAIT_S, None)
         self.redis("SELECT", number)
 
     def http(self, verb, path="", body=None):
-        return self.stage.http(verb, f"/v1/tables/{self.name}{path}", body)
+        return self.stage.server.api(verb, f"/v1/tables/{self.name}{path}", body)
 
     def call(self, procedure, text, query=""):
         path = f"/v1/tables/{self.name}/procedures/{procedure}/run?{query}"
@@ -152,8 +152,8 @@ class Table:
         """No key is torn, and nothing outlasts FLUSHDB."""
         self.check()
         assert self.redis("FLUSHDB") == "OK"
-        wire.until(
-            lambda: not self.http("GET", "/items?limit=1")["items"], "no item is left"
+        shortly(
+            "no item is left", lambda: not self.http("GET", "/items?limit=1")["items"]
         )
 
 
@@ -165,10 +165,11 @@ class Stage:
             [],
             itertools.cycle(range(1024)),
         )
+        self.settings = {}  # of new tables
         self.kvsctl = [build / "bin/kvsctl", "--endpoint", self.relay.url]
         self.kvsctl += ["--timeout", "1m"]
-        self.server = wire.Server(
-            [None, str(source), str(build)],
+        self.server = Single(
+            (source, build),
             "node.threads=2",
             "plugins.persistence.wal.sync=os",
             f"plugins.transport.rest.listen=127.0.0.1:{port}",
@@ -178,12 +179,6 @@ class Stage:
             "plugins.procedure.redis={commands: {timeout: 1m}}",
             "plugins.procedure.notebook={}",
         )
-
-    def http(self, verb, path, body=None):
-        text = None if body is None else json.dumps(body)
-        answer = self.server.ask(verb, path, text, wire.JSON if text else ())
-        assert answer.status < 300, answer.body
-        return answer.json() if answer.body else None
 
     def run(self, *words, given=b"", status=0):
         done = subprocess.run([*self.kvsctl, *words], input=given, capture_output=True)

@@ -3,7 +3,7 @@
 import json
 
 import pytest
-import wire
+from harness import shortly
 from kinds import KINDS, Writer, state_of
 from stage import PART, bytes_of, line_of, with_bytes
 
@@ -25,7 +25,7 @@ def one_key(stage, rng, kind):
     """Returns a table, its key, and the head, the marker and the parts of that."""
     table, key = stage.table(rng.choice([1, 4])), b"{k}" + kind.encode()
     Writer(table, rng).add(kind, key, 300)
-    wire.until(lambda: len(table.items(b"\xffc")) <= 1, "the garbage is gone")
+    shortly("the garbage is gone", lambda: len(table.items(b"\xffc")) <= 1)
     items = [i for i in table.items() if not bytes_of(i, "key").startswith(b"\xffa")]
     return table, key, items
 
@@ -55,6 +55,7 @@ def test_a_stream_keeps_its_groups(stage, rng, repair):
     assert state_of(table, key) == before
 
 
+@pytest.mark.blocks
 def test_a_score_is_of_another_moment(stage, repair):
     (table := stage.table()).redis("ZADD", "z", *range(600))
     member = table.items(b"\xffm")[0]
@@ -93,6 +94,7 @@ class TestEitherProcedure:
         assert repair(table)[0] == ["removed"]
         table.assert_clean()
 
+    @pytest.mark.blocks
     def test_only_parts_have_come(self, stage, rng, repair, kind):
         (table := stage.table()).write("put", one_key(stage, rng, kind)[2][2:])
         items = table.items()
@@ -110,6 +112,7 @@ def test_the_saved_file_brings_a_scattered_key_back(stage, repair):
     assert states == ["removed"] and state_of(table, b"b") == state_of(source, b"b")
 
 
+@pytest.mark.blocks
 def test_parts_with_a_partition_key(stage, repair):
     """Redis clients do not see those of one key, and no cleaner those of the other."""
     table, members = stage.table(), " ".join(map(str, range(1200)))

@@ -4,7 +4,7 @@ import itertools
 import json
 
 import pytest
-import wire
+from harness import shortly
 from kinds import Writer, contents, untagged
 from stage import bytes_of, line_of, with_bytes
 
@@ -25,6 +25,7 @@ def test_a_failed_export_fails_the_import(stage, table):
     assert stage.run("export", "missing", status=3).stdout == b""
 
 
+@pytest.mark.blocks
 def test_an_incomplete_key_is_added_on_request(table):
     said = table.load(file := table.export()[:102])
     assert "'s'" in said and "--incomplete" in said
@@ -38,6 +39,7 @@ def test_an_incomplete_key_is_added_on_request(table):
     assert sizes(table) == (100, 100) and table.check()["waiting"] == 0
 
 
+@pytest.mark.blocks
 def test_parts_without_a_head_are_dropped_on_request(table):
     table.load(table.export()[100:])
     assert "were dropped" in table.load([], "--incomplete")
@@ -71,6 +73,7 @@ def test_a_cut_key_needs_its_room_once(stage):
     assert target.redis("LLEN", "k") == 200
 
 
+@pytest.mark.blocks
 def test_a_forgotten_file_of_an_older_export_comes_late(table):
     table.redis("SCRIPT", "LOAD", "return 1")  # its line follows the members
     lines = untagged(table.export())
@@ -90,6 +93,7 @@ def test_an_older_export_is_dealt_out_line_by_line(stage, table):
     assert contents(target) == contents(table)
 
 
+@pytest.mark.blocks
 def test_what_waits_expires_and_is_not_exported(table):
     table.load((lines := table.export())[100:])
     assert [bool(item["expires_at"]) for item in table.items(b"\xffw")] == [True]
@@ -98,6 +102,7 @@ def test_what_waits_expires_and_is_not_exported(table):
     assert table.check()["waiting"] == 0
 
 
+@pytest.mark.blocks
 def test_a_dry_run_writes_nothing(stage, table):
     lines, target = table.export(), stage.table()
     assert not target.load(lines, "--dry-run")
@@ -105,6 +110,7 @@ def test_a_dry_run_writes_nothing(stage, table):
     assert not target.items()
 
 
+@pytest.mark.blocks
 def test_a_file_waits_in_a_table_of_small_values(stage, table):
     lines, target = table.export(), stage.table(max_value_bytes=64)
     for file in lines[100:], lines[100:], lines[:100]:
@@ -161,6 +167,7 @@ def test_of_two_exports_in_one_file_one_wins(stage, table, form):
 @pytest.mark.parametrize(
     "at, name, text", [(0, "value", "is damaged"), (9, "key", "cannot be read")]
 )
+@pytest.mark.blocks
 def test_a_damaged_item_is_refused(table, at, name, text):
     item = json.loads((lines := table.export())[at])
     item.pop("partition_key_base64", None)
@@ -193,12 +200,13 @@ def test_with_slots_a_key_is_its_own_partition_key(stage):
     target.assert_clean()
 
 
+@pytest.mark.blocks
 def test_a_load_starts_again_when_its_lease_ends(stage, table):
     def expire(_):
         [lease] = target.items(b"\xffv")
         touch = {"op": "touch", "key_base64": lease["key_base64"], "ttl": "1ms"}
         target.http("POST", "/batch", [touch])
-        wire.until(lambda: not target.items(), "its parts are deleted")
+        shortly("its parts are deleted", lambda: not target.items())
 
     table.redis("SADD", "s", *range(5000))
     lines, target = table.export(), stage.table()
@@ -215,6 +223,7 @@ def test_a_blocked_client_gets_an_imported_list(stage, table):
 
 
 @pytest.mark.parametrize("member, count", [(0, 302), ("new", 303)])
+@pytest.mark.blocks
 def test_a_prefix_is_selected_by_the_server(stage, table, member, count):
     table.redis("SADD", "other", *range(5000))
     stage.relay.received = 0

@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 import pytest
-import wire
+from harness import shortly
 from kinds import KINDS, Writer, contents, untagged
 from stage import bytes_of
 
@@ -21,10 +21,10 @@ also_leaves = pytest.mark.parametrize("trip", ["blocks", "leaves"], indirect=Tru
 
 
 class Trip:
-    def __init__(self, stage, rng, kinds=KINDS, packing="blocks"):
+    def __init__(self, stage, rng, kinds=KINDS, **settings):
         self.stage, self.rng = stage, rng
         self.source, self.target = (
-            stage.table(rng.choice([1, 4]), packing=packing) for _ in range(2)
+            stage.table(rng.choice([1, 4]), **settings) for _ in range(2)
         )
         self.writer = Writer(self.source, rng).fill(kinds)
         if rng.random() < 0.6:
@@ -62,7 +62,8 @@ class Trip:
 
 @pytest.fixture
 def trip(stage, rng, request):
-    yield (t := Trip(stage, rng, packing=getattr(request, "param", "blocks")))
+    settings = {"packing": request.param} if hasattr(request, "param") else {}
+    yield (t := Trip(stage, rng, **settings))
     t.target.assert_clean()
 
 
@@ -81,7 +82,7 @@ def test_the_copy_is_lost(trip):
     """As with its leader."""
 
     def end(request):
-        trip.stage.http("DELETE", re.search(rb"GET (\S+)", request)[1].decode())
+        trip.stage.server.api("DELETE", re.search(rb"GET (\S+)", request)[1].decode())
         trip.writer.work()
 
     with trip.stage.relay.acting(PAGE, end, [2]):
@@ -121,7 +122,7 @@ def test_the_table_is_replaced(trip, words, tmp_path):
     assert b"is newer" in source.run("export", "--resume", file, status=1).stderr
     os.utime(file, (4e9, 4e9))  # a copy of the file no longer shows its age
     assert b"mixes two tables" in source.run("export", "--resume", file).stderr
-    stage.http("DELETE", f"/v1/tables/{source.name}_replaced")
+    stage.server.api("DELETE", f"/v1/tables/{source.name}_replaced")
 
 
 def test_the_export_is_resumed(trip, tmp_path):
@@ -144,7 +145,7 @@ def test_a_split_or_a_slow_clock_is_no_replacement(stage, tmp_path):
     table.redis("DEL", "b")
     table.http("PATCH", "", {"max_items": 100})
     table.http("PATCH", "", {"partitions": 2})
-    wire.until(lambda: table.http("GET")["partitions"] == 2, "it is split")
+    shortly("it is split", lambda: table.http("GET")["partitions"] == 2)
     table.run("export", "--resume", file)
 
 
@@ -220,13 +221,14 @@ def test_a_line_is_damaged(trip, form):
 @pytest.mark.parametrize("kind", ["set", "notebook"])
 def test_the_import_is_stopped_within_a_key(trip, kind, how):
     key = b"k{large}" + kind.encode()
-    trip.writer.add(kind, key, 7000)
+    has_leaves = kind == "set" and trip.stage.settings.get("packing") != "blocks"
+    trip.writer.add(kind, key, 200_000 if has_leaves else 7000)  # several requests
     lines = trip.source.export()
     with trip.target.start("import", *trip.flags) as tool:
         with trip.stage.relay.acting(key, lambda _: tool.send_signal(how), [3]):
             tool.communicate(b"".join(lines))
     assert tool.returncode != 0
-    wire.until(lambda: not trip.stage.relay.clients, "its last requests have ended")
+    shortly("its last requests have ended", lambda: not trip.stage.relay.clients)
     trip.judge(False)
     assert trip.target.check()["waiting"] >= 1 or how == signal.SIGINT
     assert trip.target.check()["waiting"] == 0 or how == signal.SIGKILL
@@ -234,6 +236,7 @@ def test_the_import_is_stopped_within_a_key(trip, kind, how):
     assert contents(trip.target)[key] == trip.writer.history[key][-1]
 
 
+@pytest.mark.blocks
 def test_the_table_is_full(stage, rng):
     trip = Trip(stage, rng)
     trip.target, trip.before = stage.table(max_items=rng.randrange(300, 4000)), {}
@@ -254,6 +257,7 @@ def test_a_backup_is_restored(trip, tmp_path):
 
 
 @pytest.mark.parametrize("is_cut", [False, True])
+@pytest.mark.blocks
 def test_the_servers_are_older(stage, rng, is_cut):
     """So they say, and kvsctl has to do without the methods for large keys."""
     trip = Trip(stage, rng, KINDS[:-1])

@@ -7,6 +7,7 @@ import subprocess
 
 import pytest
 import wire
+from harness import Single, shortly
 
 MEMORY_BYTES = 48 << 20
 
@@ -51,11 +52,9 @@ def test_the_recipe_for_a_copy(stage, source, build, tmp_path):
     def catch_up(mark):
         table.redis("SET", mark, 1)
         path = f"/v1/tables/{table.name}/items/{mark}"
-        wire.until(
-            lambda: other.ask("GET", path).status == 200 or watch.poll(), mark, 600
-        )
+        shortly(mark, lambda: other.ask("GET", path).status == 200 or watch.poll(), 600)
 
-    table, other = stage.table(), wire.Server([None, str(source), str(build)])
+    table, other = stage.table(), Single((source, build))
     other.ask(
         "POST",
         "/v1/tables",
@@ -66,7 +65,7 @@ def test_the_recipe_for_a_copy(stage, source, build, tmp_path):
     script = re.search(r"copy.sh <<'END'\n(.*?)\nEND", manual, re.S)[1]
     env = os.environ | {
         "URL": stage.relay.url,
-        "COPY": f"http://127.0.0.1:{other.address[1]}",
+        "COPY": other.url,
     }
     env["PATH"] = f"{build}/bin:{env['PATH']}"
     words = [

@@ -39,7 +39,7 @@ static int call(void *ctx, struct kvs_call *c, struct kvs_error *err)
 static int ask(struct archiver *a, uint32_t partition)
 {
     static const struct kvs_call_arg NONE[] = {{NULL, {NULL, 0}}};
-    const struct table t = {.partition_count = 3};
+    struct table t = {.partition_count = 3};
     struct kvs_error err;
 
     return ask_leader(a, &t, partition, "items.changes", NONE, &err);

@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
+#include "calls/calls.h"
 #include "partition_world.h"
-#include "transaction.h"
 
 #define STEP 64u
 
@@ -178,6 +178,28 @@ static void test_upkeep__not_at_leisure__leaves_nothing(void **state)
     }
 }
 
+static uint64_t survey_packable(const void *state)
+{
+    return *(const uint64_t *)state;
+}
+
+/* What a procedure could save by packing is reported only if it is a good share of the memory. */
+static void test_upkeep__small_saving__is_not_reported(void **state)
+{
+    static const struct kvs_procedure_ops SURVEY = {.size = sizeof SURVEY,
+                                                    .open = chores_open,
+                                                    .close = chores_close,
+                                                    .packable = survey_packable};
+    uint64_t bytes = 1;
+
+    (void)state;
+    (void)world_do(&w, op_put("k2", "v"));
+    (void)procedure_state(w.p, (struct procedure){&SURVEY, &bytes});
+    assert_int_equal(partition_packable_bytes(w.p), 0);
+    bytes = 40;
+    assert_int_equal(partition_packable_bytes(w.p), 40);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -187,6 +209,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_upkeep__seen_by_a_read__is_appended, begin, end),
         cmocka_unit_test_setup_teardown(test_upkeep__after_a_write__does_not_delay_it, begin, end),
         cmocka_unit_test_setup_teardown(test_upkeep__not_at_leisure__leaves_nothing, begin, end),
+        cmocka_unit_test_setup_teardown(test_upkeep__small_saving__is_not_reported, begin, end),
     };
 
     return cmocka_run_group_tests_name("upkeep", tests, NULL, NULL);

@@ -13,6 +13,7 @@ static const char *const LINES[] = {
     "JSON.GET\tk\tINDENT\t-\t$\t$..n",
     "JSON.GET\tk\t$.list[?(@.n>$.list[1].n||@.s=='x')].s",
     "JSON.MGET\tk\tk\t$.list[-1:0:-1]",
+    "JSON.GET\tk\t$.list[0,'a',::-2,?$.list[*].n&&!@.s-1].n",
     "JSON.RESP\tk",
     "JSON.OBJKEYS\tk\t$..*",
     "JSON.DEBUG\tFIELDS\tk",

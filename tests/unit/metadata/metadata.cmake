@@ -16,4 +16,5 @@ if(TARGET service-metadata-objects)
       SOURCES ${KVS_AREA_DIR}/test_metadata_${test}.c
       LINK metadata-world jansson TIMEOUT 120)
   endforeach()
+  kvs_test(NAME test_metadata_restores LABEL unit SOURCES ${KVS_AREA_DIR}/test_metadata_restores.c LINK metadata-world jansson)
 endif()

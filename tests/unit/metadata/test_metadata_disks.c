@@ -277,6 +277,26 @@ static void test_disks__r25_rebuild__only_offered_disks_lead(void **state)
     assert_shape(w, 1, "-|a,b|||b");
 }
 
+/* The defaults that depend on the founding stay those of the former cluster. */
+static void test_disks__r25_rebuild__keeps_the_origin(void **state)
+{
+    struct metadata_world *w = *state;
+
+    for (uint32_t first = 0; first <= KVS_LEVEL_REDIS_PADDING; first += 3) {
+        char plan[sizeof PLAN], whole[sizeof PLAN + 32];
+
+        metadata_world_fini(w);
+        metadata_world_init(w);
+        w->rules = KVS_LEVEL_REDIS_PADDING;
+        plan_make(plan);
+        (void)snprintf(whole, sizeof whole, "%.*s,\"%s\":%" PRIu32 "}}", (int)strlen(plan) - 2,
+                       plan, first == 0 ? "other" : "first_level", first);
+        assert_int_equal(rebuild(w, whole), 0);
+        reload(w);
+        assert_int_equal(state_origin(&w->s), first == 0 ? KVS_LEVEL_REDIS_LEAVES : first);
+    }
+}
+
 /* Whatever byte of a plan is changed, the state stays one that can be loaded. */
 static void test_disks__r25_garbled_plan__all_or_nothing(void **state)
 {
@@ -324,6 +344,8 @@ int main(void)
                                         metadata_setup, metadata_teardown),
         cmocka_unit_test_setup_teardown(test_disks__r25_rebuild__only_offered_disks_lead,
                                         metadata_setup, metadata_teardown),
+        cmocka_unit_test_setup_teardown(test_disks__r25_rebuild__keeps_the_origin, metadata_setup,
+                                        metadata_teardown),
         cmocka_unit_test_setup_teardown(test_disks__r25_garbled_plan__all_or_nothing,
                                         metadata_setup, metadata_teardown),
     };

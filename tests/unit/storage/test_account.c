@@ -155,6 +155,28 @@ static void test_reserve__up_to_the_ceiling__leaves_room_to_others(void **state)
     assert_true(account_reserve(&a, MIB(200), 0));
 }
 
+static void test_awaited__evictions_pause__stalls_only_until_they_continue(void **state)
+{
+    const uint64_t second = 1000000000;
+    struct account a = {.limit = LIMIT};
+    struct holding posted = {0};
+
+    (void)state;
+    account_post(&a, &posted, (struct holding){.all = MIB(1100), .leaving = MIB(300)});
+    account_awaited(&a, second, second);
+    account_freed(&a, &posted, MIB(20));
+    account_awaited(&a, second, 4 * second);
+    assert_false(account_stalls(&a, 4 * second));
+    account_awaited(&a, second, 6 * second + 1);
+    account_freed(&a, &posted, 100);
+    assert_true(account_stalls(&a, 7 * second));
+    assert_false(account_stalls(&a, 17 * second));
+    account_freed(&a, &posted, MIB(20));
+    assert_false(account_stalls(&a, 7 * second));
+    account_awaited(&a, 8 * second, 8 * second);
+    assert_false(account_stalls(&a, 8 * second));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -163,6 +185,7 @@ int main(void)
         cmocka_unit_test(test_shrink__above_the_mark__by_what_stays),
         cmocka_unit_test(test_post__growth_above_the_mark__calls_back_once_for_each_step),
         cmocka_unit_test(test_reserve__up_to_the_ceiling__leaves_room_to_others),
+        cmocka_unit_test(test_awaited__evictions_pause__stalls_only_until_they_continue),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

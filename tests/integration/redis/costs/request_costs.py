@@ -12,7 +12,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(__file__)))
 from counting import SLOW, instructions, journal_bytes, restart_counted
-from world import PATIENT, Error, Server, check, until, wire
+from world import PATIENT, Error, Server, check, shortly, wire
 
 ITEMS, CLIENTS, TABLES = (300, 30000), (3, 300), (4, 400)
 TIMES, ATTEMPTS, FACTOR = 10, 40, 1.3
@@ -158,7 +158,7 @@ def waiting_clients(count):
         clients[-3].send(wire.request("GET", f"/v1/tables/t{ITEMS[0]}/items/awaited{n}?wait=5m"))
         clients[-2].send("BLPOP", f"awaited{n}", 0)
         clients[-1]("SUBSCRIBE", f"awaited{n}")
-    until(lambda: int(observer.info("blocked_clients")) == count, "all clients wait")
+    shortly("all clients wait", lambda: int(observer.info("blocked_clients")) == count)
     return clients
 
 

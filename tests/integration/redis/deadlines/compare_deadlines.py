@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: MIT
 """Sends the same random commands for hashes with deadlines to kvs and to Valkey 9, while the database is split again and again.
 
-    REDIS=valkey-server compare_deadlines.py SOURCE_DIR BUILD_DIR [FIRST_SEED [SEEDS]]
+    compare_deadlines.py SOURCE_DIR BUILD_DIR [FIRST_SEED [SEEDS]]
 
 Each round gives some fields a few milliseconds, and lets those pass. kvs gets the next commands at once, while it still stores the fields.
-Valkey counts expired fields until it has reclaimed them, so it gets the commands after that. Without Valkey, the test is skipped."""
+Valkey counts expired fields until it has reclaimed them, so it gets the commands after that.
+Valkey is installed from conda-forge, unless KVS_VALKEY names its program."""
 import os
 import sys
 import threading
@@ -12,7 +13,8 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(__file__)))
 import compare
-from world import PATIENT, Client, Server, check, reference, tags, until
+from world import PATIENT, Client, Server, check, reference, shortly, tags
+from harness import installed
 
 ROUNDS, COMMANDS_PER_ROUND = 20, 200
 SHORT_MS = 3
@@ -81,7 +83,7 @@ def compare_seed(seed: int, ours: Client, theirs: Client) -> None:
         time.sleep((SHORT_MS + 2) / 1000)
         commands = [command for command in commands if command[0] != "DBSIZE" or number % 5 == 0]
         if number % 5 == 0:  # DBSIZE counts a key until it is reclaimed
-            until(lambda: ours("DBSIZE") == len(ours("KEYS", "*")), "kvs has reclaimed its keys")
+            shortly("kvs has reclaimed its keys", lambda: ours("DBSIZE") == len(ours("KEYS", "*")))
         replies = ours.pipeline(commands)
         for key in keys:
             reclaim(theirs, key)
@@ -94,10 +96,12 @@ def compare_seed(seed: int, ours: Client, theirs: Client) -> None:
 
 def main() -> None:
     first, count = [int(n) for n in sys.argv[3:]] + [0, 3][len(sys.argv) - 3:]
-    theirs = reference("--hz", "500")
-    if not compare.is_valkey(theirs):
-        print("skipped: REDIS does not name Valkey")
+    program = os.environ.get("KVS_VALKEY") or installed("valkey-server", "valkey-server>=9", sys.argv[2] + "/valkey9")
+    if program is None:
+        print("skipped: it needs Valkey 9, or micromamba to install it")
         sys.exit(77)
+    theirs = reference("--hz", "500", program=program)
+    check(compare.is_valkey(theirs), f"{program} is not Valkey")
     server = Server(PATIENT)
     ours = server.client()
     for seed in range(first, first + count):
@@ -109,7 +113,7 @@ def main() -> None:
         split.start()
         compare_seed(seed, ours, theirs)
         split.join()
-        until(lambda n=2 << step: server.send("GET", "/v1/tables/redis-0")["partitions"] == n, "the table is split")
+        shortly("the table is split", lambda n=2 << step: server.send("GET", "/v1/tables/redis-0")["partitions"] == n)
     ours.gives("OK", "FLUSHALL")
     server.holds(0)
     server.stop()

@@ -5,7 +5,7 @@ import subprocess
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(__file__)))
-from world import PATIENT, Server, check, tags, until
+from world import PATIENT, Server, check, shortly, tags
 
 FAR = 4_000_000_000_000
 SIZES = (3, 600)  # packed and spread
@@ -61,7 +61,7 @@ def nothing_stays_behind() -> None:
         for key in "h", "k" * 2000:
             for end in (["HPEXPIRE", key, 1, *some(*range(size))], ["DEL", key], ["PEXPIRE", key, 1], ["SET", key, 1, "PX", 1]):
                 r.pipeline([fill("old", size), ["HPEXPIREAT", "old", FAR, *some(0, 1)], ["COPY", "old", "copy"], ["RENAME", "old", key], ["DEL", "copy"], end])
-                until(lambda: not server.send("GET", "/v1/tables/redis-0/items?limit=1&values=false")["items"], f"{end[0]} has freed all items")
+                shortly(f"{end[0]} has freed all items", lambda: not server.send("GET", "/v1/tables/redis-0/items?limit=1&values=false")["items"])
 
 
 def a_hash_without_deadlines_keeps_its_form() -> None:
@@ -95,7 +95,7 @@ def later_leaders_reclaim_them() -> None:
     keys, other = tags(4), server.client()
     other.pipeline([["SELECT", 1], *(command for key in keys for command in (fill(key, 200), ["HPEXPIREAT", key, FAR, *some(0)], ["HPEXPIRE", key, 1500, *some(*range(1, 200))]))])
     server.send("PATCH", "/v1/tables/redis-1", {"partitions": 4})
-    until(lambda: server.send("GET", "/v1/tables/redis-1")["partitions"] == 4, "the table is split")
+    shortly("the table is split", lambda: server.send("GET", "/v1/tables/redis-1")["partitions"] == 4)
     server.stop()
     server.start()
     server.holds(len(keys) * 6)  # head, marker, alarm, and three for the field
@@ -106,19 +106,13 @@ def later_leaders_reclaim_them() -> None:
     server.holds(0)
 
 
-def kvsctl(*words: str, stdin=None, stdout=subprocess.PIPE) -> None:
-    done = subprocess.run([sys.argv[2] + "/bin/kvsctl", *words, "--endpoint", f"http://127.0.0.1:{server.address[1]}"],
-                          stdin=stdin, stdout=stdout, stderr=subprocess.PIPE, check=False)
-    check(done.returncode == 0, f"{words[0]}: {done.stderr!r}")
-
-
 def backups_keep_them() -> None:
     keys = tags(4)
     r.pipeline([["SELECT", 1], *(command for key, size in zip(keys, SIZES * 2) for command in (fill(key, size), ["HPEXPIREAT", key, FAR, *some(0)]))])
     r.pipeline([["HPEXPIRE", key, 500, *some(2)] for key in keys])
-    kvsctl("backup", server.work + "/backup", "redis-1")
-    until(lambda: r("HEXISTS", keys[-1], 2) == 0, "a deadline in the backup has passed")
-    kvsctl("restore", server.work + "/backup", "redis-1=redis-2", "--partitions", "2")
+    server.kvsctl("backup", server.work + "/backup", "redis-1")
+    shortly("a deadline in the backup has passed", lambda: r("HEXISTS", keys[-1], 2) == 0)
+    server.kvsctl("restore", server.work + "/backup", "redis-1=redis-2", "--partitions", "2")
     check(r.pipeline([["SELECT", 2], *(["HPEXPIRETIME", key, *some(0, 1, 2)] for key in keys)])[1:] == [[FAR, -1, -2]] * 4, "the deadlines")
     r.pipeline([*(["DEL", key] for key in keys), ["SELECT", 1], ["FLUSHDB"]])
     server.holds(0)
@@ -134,12 +128,12 @@ def spent_collections_are_not_brought_back_in_parts() -> None:
     r("EXPIREAT", "s", end)
     saved = server.ask("POST", "/v1/tables/redis-0/backup", "").body
     with open(export, "wb") as file:
-        kvsctl("export", "redis-0", stdout=file)
+        server.kvsctl("export", "redis-0", stdout=file)
     server.holds(0)
     check(server.ask("POST", "/v1/restore?table=redis-4", saved).status == 201, "the restore over HTTP")
-    until(lambda: not server.send("GET", "/v1/tables/redis-4/items?limit=1")["items"], "a restore over HTTP leaves no parts")
+    shortly("a restore over HTTP leaves no parts", lambda: not server.send("GET", "/v1/tables/redis-4/items?limit=1")["items"])
     with open(export, "rb") as file:
-        kvsctl("import", "redis-0", stdin=file)
+        server.kvsctl("import", "redis-0", stdin=file)
     server.holds(0)
 
 
@@ -148,18 +142,17 @@ def a_field_expires_during_an_import() -> None:
     r("HSET", "h", *(word for n in range(600) for word in (n, "v")))
     r("MSET", *(word for n in range(6000) for word in (f"k{n}", "v" * 100)))
     r.gives([1], "HEXPIRE", "h", 5, "FIELDS", 1, 7)
-    command = [sys.argv[2] + "/bin/kvsctl", "--endpoint", f"http://127.0.0.1:{server.address[1]}"]
-    lines = subprocess.run([*command, "export", "redis-0"], capture_output=True, check=True).stdout.splitlines(keepends=True)
+    lines = server.kvsctl("export", "redis-0").stdout.splitlines(keepends=True)
     r("DEL", "k0")
-    with subprocess.Popen([*command, "import", "redis-0"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as importer:
+    with subprocess.Popen(server.kvsctl_words("import", "redis-0"), stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as importer:
         importer.stdin.writelines(lines[:5900])
         importer.stdin.flush()
-        until(lambda: r("EXISTS", "k0") and r("HEXISTS", "h", 7) == 0, "the field has expired")
-        until(lambda: not server.send("GET", "/v1/tables/redis-0/items?prefix=%FFa")["items"], "it is reclaimed")
+        shortly("the field has expired", lambda: r("EXISTS", "k0") and r("HEXISTS", "h", 7) == 0)
+        shortly("it is reclaimed", lambda: not server.send("GET", "/v1/tables/redis-0/items?prefix=%FFa")["items"])
         importer.communicate(b"".join(lines[5900:]))
     check(importer.returncode == 0, "the import")
     r.gives([-2], "HTTL", "h", "FIELDS", 1, 7)
-    until(lambda: (r("HLEN", "h"), len(r("HKEYS", "h"))) == (599, 599), "the field is gone again")
+    shortly("the field is gone again", lambda: (r("HLEN", "h"), len(r("HKEYS", "h"))) == (599, 599))
 
 
 def items_that_look_like_alarms_stay() -> None:
@@ -179,9 +172,9 @@ def a_full_table_lets_them_expire() -> None:
     r.pipeline([["SELECT", 3], fill("plain", 1), *(command for size in SIZES for command in (fill(size, size), ["HPEXPIREAT", size, FAR, *some(0)]))])
     r.pipeline([["HPEXPIRE", size, 1000, *some(*range(1, size))] for size in SIZES])
     server.send("PATCH", "/v1/tables/redis-3", {"max_bytes": 1})
-    until(lambda: "OOM" in str(r("APPEND", "ballast", "x")), "the table is full")
+    shortly("the table is full", lambda: "OOM" in str(r("APPEND", "ballast", "x")))
     r.refuses("OOM", "HPEXPIREAT", "plain", FAR, *some(0))
-    until(lambda: len(server.send("GET", "/v1/tables/redis-3/items?limit=20&values=false")["items"]) < 20, "the fields are reclaimed")
+    shortly("the fields are reclaimed", lambda: len(server.send("GET", "/v1/tables/redis-3/items?limit=20&values=false")["items"]) < 20)
     check(r.pipeline([["HPERSIST", size, *some(0, 1)] for size in SIZES]) == [[1, -2]] * 2, "HPERSIST")
 
 

@@ -10,7 +10,7 @@ import tempfile
 
 sys.path[:0] = [os.path.join(sys.argv[1], "tests", folder) for folder in ("released", "integration/redis")]
 from released import Server, free_port
-from world import Client, Push, check, tags, until
+from world import Client, Push, check, shortly, tags
 
 NAMES = ["storage-1", "storage-2", "storage-3"]
 PORTS = {name: free_port() for name in NAMES}
@@ -47,7 +47,7 @@ def lead(database: int, leaders: list[str]) -> None:
         metadata.ask("POST", f"/v1/tables/redis-{database}/elect-preferred")
         return [p.get("leader") for p in partitions(database)] == leaders
 
-    until(is_led, f"{leaders} lead")
+    shortly(f"{leaders} lead", is_led)
 
 
 def ports_of(client: Client) -> list[list[int]]:
@@ -56,11 +56,11 @@ def ports_of(client: Client) -> list[list[int]]:
 
 def one_primary_has_the_others_as_replicas() -> None:
     r = connect(NAMES[2], 15)
-    until(lambda: ports_of(r) in ([[PORTS[NAMES[i]] for i in order]] for order in ((2, 0, 1), (2, 1, 0))), "the map has all servers")
+    shortly("the map has all servers", lambda: ports_of(r) in ([[PORTS[NAMES[i]] for i in order]] for order in ((2, 0, 1), (2, 1, 0))))
     check([line.split()[2] for line in r("CLUSTER", "NODES").splitlines()] == [b"myself,master", b"slave", b"slave"], "CLUSTER NODES")
     check(r.info("cluster_enabled") == "0", "it claims to be a cluster")
     servers[NAMES[2]].stop()
-    until(lambda: ports_of(connect(NAMES[0])) == [[PORTS[NAMES[0]], PORTS[NAMES[1]]]], "a server that has stopped is left out")
+    shortly("a server that has stopped is left out", lambda: ports_of(connect(NAMES[0])) == [[PORTS[NAMES[0]], PORTS[NAMES[1]]]])
 
 
 def replicas_count_no_subscribers() -> None:
@@ -68,7 +68,7 @@ def replicas_count_no_subscribers() -> None:
         return [r("PUBSUB", "NUMSUB", "c")[1], r("PUBSUB", "SHARDNUMSUB", "c")[1], r("PUBSUB", "NUMPAT")]
 
     r, listener = connect(NAMES[2], 15), connect(NAMES[0])
-    until(lambda: len(ports_of(r)[0]) == 3, "the map has all servers")
+    shortly("the map has all servers", lambda: len(ports_of(r)[0]) == 3)
     listener.pipeline([["SUBSCRIBE", "c"], ["SSUBSCRIBE", "c"], ["PSUBSCRIBE", "c*"]])
     for as_to_a_primary in ["READWRITE"], ["CLUSTER", "SLOTS"], ["PUBLISH", "other", 1], ["RESET"]:
         r.gives("OK", "READONLY")
@@ -85,7 +85,7 @@ def shards_have_their_leaders() -> None:
     lead(0, [NAMES[0], NAMES[1], NAMES[0]])
     first, second, third = PORTS.values()
     for r in map(connect, NAMES):
-        until(lambda r=r: ports_of(r) == [[first, third], [second, third], [first, third]], "the map is true")
+        shortly("the map is true", lambda r=r: ports_of(r) == [[first, third], [second, third], [first, third]])
         check([row[:2] for row in r("CLUSTER", "SLOTS")] == [[0, 5461], [5462, 10922], [10923, 16383]], "the ranges")
         check(r.info("cluster_enabled") == "1" and len(r("CLUSTER", "SHARDS")) == 2, "INFO and CLUSTER SHARDS")
         check(r.pipeline([["MULTI"], ["CLUSTER", "MYID"], ["EXEC"]])[2][0] + b" 127.0.0.1" in r("CLUSTER", "NODES"), "CLUSTER MYID")
@@ -117,7 +117,7 @@ def a_stale_map_misses_no_keys() -> None:
         check(len(r("KEYS", "*")) == r("DBSIZE"), "KEYS repeats the keys of another primary")
         check(sorted(scan(pooled)) == keys, "the keys that another connection of the client has sent")
         r("QUIT")
-        until(lambda r=pooled: len(scan(r)) == r("DBSIZE"), "a connection that has left no longer counts")
+        shortly("a connection that has left no longer counts", lambda r=pooled: len(scan(r)) == r("DBSIZE"))
 
 
 def functions_go_to_every_primary() -> None:
@@ -148,7 +148,7 @@ def a_sole_partition_is_heard_everywhere() -> None:
             connect(NAMES[0], database)("SET", "k", 1)
             return all(listener.read()[2] == b"k" for listener in listeners)
         return False
-    until(is_heard, "each listener has the event")
+    shortly("each listener has the event", is_heard)
 
 
 def servers_behind_one_balancer_count_all_keys() -> None:
@@ -157,7 +157,7 @@ def servers_behind_one_balancer_count_all_keys() -> None:
         servers[name] = start(name, f"shards, advertise: ['redis://127.0.0.1:{PORTS[NAMES[0]]}']")
     lead(0, NAMES)
     connect(NAMES[0]).pipeline([["FLUSHDB"], *(["SET", tag, 1] for tag in tags(3))])
-    until(lambda: [connect(name)("DBSIZE") for name in NAMES] == [3] * 3, "each server counts all keys")
+    shortly("each server counts all keys", lambda: [connect(name)("DBSIZE") for name in NAMES] == [3] * 3)
 
 
 def events_are_heard_once(names: list[str], database: int, meanwhile=lambda: None) -> bool:
@@ -175,7 +175,7 @@ def events_are_heard_once(names: list[str], database: int, meanwhile=lambda: Non
             r("PUBLISH", EVENTS % database, "")
             heard.extend(key for listener in listeners for key in iter(lambda at=listener: at.read()[2], b"") if key in keys)
             return set(heard) == set(keys)
-        until(have_come, "all events have come")
+        shortly("all events have come", have_come)
     except ConnectionError:
         return False
     check(len(heard) == len(keys), f"an event has come twice: {heard}")
@@ -184,12 +184,12 @@ def events_are_heard_once(names: list[str], database: int, meanwhile=lambda: Non
 
 def listeners_stay_through_a_split() -> bool:
     def split() -> None:
-        until(lambda: metadata.ask("PATCH", f"/v1/tables/redis-{database}", {"partitions": 6})[0] < 300, "the split begins")
-        until(lambda: len(partitions(database)) == 6, "the table is split")
+        shortly("the split begins", lambda: metadata.ask("PATCH", f"/v1/tables/redis-{database}", {"partitions": 6})[0] < 300)
+        shortly("the table is split", lambda: len(partitions(database)) == 6)
 
     database = next(databases)
     create(database, 2)
-    until(lambda: events_are_heard_once(NAMES, database), "the first leaders have begun")
+    shortly("the first leaders have begun", lambda: events_are_heard_once(NAMES, database))
     return events_are_heard_once(NAMES, database, split)
 
 
@@ -229,15 +229,15 @@ with contextlib.ExitStack() as stack:
     replicas_count_no_subscribers()
     one_primary_has_the_others_as_replicas()
     servers[NAMES[2]] = start(NAMES[2], "shards")
-    until(lambda: metadata.ask("GET", "/v1/cluster")[2].get("nodes", {}).get("active") == 3, "all servers are active")
+    shortly("all servers are active", lambda: metadata.ask("GET", "/v1/cluster")[2].get("nodes", {}).get("active") == 3)
     shards_have_their_leaders()
-    until(primaries_count_each_key_once, "DBSIZE, KEYS and SCAN cover each key once")
+    shortly("DBSIZE, KEYS and SCAN cover each key once", primaries_count_each_key_once)
     a_stale_map_misses_no_keys()
     functions_go_to_every_primary()
     scripts_find_their_keys_everywhere()
     a_sole_partition_is_heard_everywhere()
     for some in NAMES, NAMES[2:]:  # the second has a stale map
-        until(lambda names=some: events_are_heard_once(names, 0), "the listeners stay connected")
+        shortly("the listeners stay connected", lambda names=some: events_are_heard_once(names, 0))
     check(any(listeners_stay_through_a_split() for _ in range(8)), "each split has disconnected the listeners")
     lead(0, [NAMES[0], NAMES[1], NAMES[0]])
     a_new_leader_leaves_no_reply_owed()

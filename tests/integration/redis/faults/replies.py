@@ -17,7 +17,7 @@ from collections.abc import Callable, Sequence
 
 sys.path[:0] = [os.path.join(sys.argv[1], "tests", folder) for folder in ("released", "integration/redis")]
 from released import Server, free_port
-from world import Client, check, tags, until
+from world import Client, check, shortly, tags
 
 Tree = Sequence[str]  # source and build
 Command = list[object]
@@ -84,7 +84,7 @@ class Cluster:
                          "plugins.transport.grpc.listen=127.0.0.2:0"]
             self.servers[name] = stack.enter_context(Server(
                 *old.get(name, sys.argv[1:3]), "storage", f"{folder}/{name}", *sets, port=self.relay.to if name == LEADER else None))
-        until(lambda: self.get("/v1/cluster")["nodes"]["active"] == 3, "all servers are active")
+        shortly("all servers are active", lambda: self.get("/v1/cluster")["nodes"]["active"] == 3)
         self.metadata.want(200, "PATCH", "/v1/configuration", {"session_timeout": "1m"})  # for a busy machine
 
     def get(self, path: str) -> dict:
@@ -101,14 +101,14 @@ class Cluster:
         self.metadata.want(201, "POST", "/v1/tables", {"name": f"redis-{database}", "partitions": 1, "replication_factor": 3, **settings})
         for p in range(len(self.partitions(database))):
             self.metadata.ask("POST", f"/v1/tables/redis-{database}/partitions/{p}/reassign", {"replicas": [LEADER, THIRD, OWN]})
-        until(is_led, LEADER + " leads")
+        shortly(LEADER + " leads", is_led)
         for server in self.servers.values():
-            until(lambda s=server: s.ask("POST", f"/v1/tables/redis-{database}/procedures/redis/run?partition_key=k", "PING")[1].get("kvs-served-by") == LEADER,
-                  "all servers know that")
+            shortly("all servers know that",
+                    lambda s=server: s.ask("POST", f"/v1/tables/redis-{database}/procedures/redis/run?partition_key=k", "PING")[1].get("kvs-served-by") == LEADER)
         return self.client(OWN, database)
 
     def client(self, name: str, database: int) -> Client:
-        r = Client(("127.0.0.1", int(self.servers[name].endpoints()["resp"][0].rsplit(":", 1)[1])))
+        r = Client(("127.0.0.1", self.servers[name].port_of("resp")))
         r.gives("OK", "SELECT", database)
         return r
 
@@ -169,7 +169,7 @@ def split(c: Cluster) -> None:
     """The reads of a pipeline are found in the partitions that their keys have by then, and those of its shares afterwards."""
     def grow() -> None:
         c.metadata.ask("PATCH", "/v1/tables/redis-1", {"partitions": 2})
-        until(lambda: c.get("/v1/tables/redis-1")["partitions"] == 2, "the split ends")
+        shortly("the split ends", lambda: c.get("/v1/tables/redis-1")["partitions"] == 2)
 
     r, (a, b) = c.create(1, slots="on"), tags(2)
     r("MSET", a, PAGE, b, OTHER)
@@ -183,7 +183,7 @@ def window(c: Cluster, is_mixed: bool) -> None:
     """Commands have run ahead in one partition when the table is split; in the other, large replies have cut the frame short."""
     def grow() -> None:
         c.metadata.ask("PATCH", "/v1/tables/redis-4", {"partitions": 4})
-        until(lambda: c.get("/v1/tables/redis-4")["partitions"] == 4, "the split ends")
+        shortly("the split ends", lambda: c.get("/v1/tables/redis-4")["partitions"] == 4)
 
     r, listener, (a, _, b, other) = c.create(4, slots="on", partitions=2), c.client(OWN, 0), tags(4)
     script = "redis.call('publish', 'window', KEYS[1]) return 1"
@@ -214,12 +214,12 @@ def crowd(c: Cluster) -> None:
         check(r.read() == page, "a GETEX has failed")
         peak = max(peak, c.memory(3) if i % 8 == 0 else 0)
     check(peak < LIMIT_MIB << 20, f"a replica has held {peak} bytes")
-    until(lambda: c.memory(3) < len(page) * 1.5, "all replicas have freed the replies", 50)  # after a minute, they would give up
+    shortly("all replicas have freed the replies", lambda: c.memory(3) < len(page) * 1.5, 50)  # after a minute, they would give up
 
 
 def failover(c: Cluster) -> None:
     def kill() -> None:
-        c.servers[LEADER].__exit__()
+        c.servers[LEADER].kill()
         c.relay.listener.shutdown(socket.SHUT_RDWR)
 
     r = c.client(OWN, 0)

@@ -12,16 +12,14 @@ import threading
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
-from world import PATIENT, Error, Server, check, tags, until
+from world import PATIENT, Error, Server, check, shortly, tags
 
 ENQUEUE = "return redis.call('lpush', KEYS[1], redis.call('incr', KEYS[2]))"
 FINISH = "return redis.call('lrem', KEYS[1], 1, ARGV[1]) == 1 and redis.call('rpush', KEYS[2], ARGV[1])"
 
 
 def kvsctl(*words):
-    done = subprocess.run([server.build + "/bin/kvsctl", *map(str, words), "--timeout", "100s", "--endpoint", "http://%s:%d" % server.address],
-                          stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False, env={"HOME": work.name, "TMPDIR": work.name})
-    check(done.returncode == 0, f"kvsctl {words}: {done.stdout}{done.stderr}")
+    server.kvsctl(*words, "--timeout", "100s", stdin=subprocess.DEVNULL, env={"HOME": work.name, "TMPDIR": work.name})
 
 
 def example():
@@ -32,8 +30,8 @@ def example():
 
 def archived_moment():
     moment = time.time_ns() // 1000000 + 1
-    until(lambda: any(t["name"] == "redis-0" and t.get("from") and t.get("until", 0) > moment
-                      for a in server.send("GET", "/v1/cluster/archives")["archives"] for t in a["tables"]), "the archive has the database")
+    shortly("the archive has the database", lambda: any(t["name"] == "redis-0" and t.get("from") and t.get("until", 0) > moment
+            for a in server.send("GET", "/v1/cluster/archives")["archives"] for t in a["tables"]))
     return moment
 
 
@@ -52,7 +50,7 @@ def working(*steps):
 
     def progress():
         before = list(counts)
-        until(lambda: failures or all(now > then + 5 for now, then in zip(counts, before)), "the clients go on")
+        shortly("the clients go on", lambda: failures or all(now > then + 5 for now, then in zip(counts, before)))
         check(not failures, f"a client has failed: {failures}")
 
     threads = [threading.Thread(target=run, args=(n, server.client()), daemon=True) for n in range(len(steps))]

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 import waiting
-from world import Error, Server, encode, until, wire
+from world import Error, Server, encode, shortly, wire
 
 # For SLOWLOG, however fast the machine is.
 SLOW = "local start = os.clock() while os.clock() < start + 0.02 do end"
@@ -93,9 +93,9 @@ def test_large_replies_keep_their_order(server):
         )
         + encode(["SET", "unread", 1])
     )
-    until(
-        lambda: other("GET", "unread") == b"1",
+    shortly(
         "a client that reads nothing yet has its commands executed",
+        lambda: other("GET", "unread") == b"1",
     )
     assert (
         all([r.read(), r.read()] == [values[i % 5], None] for i in range(100))
@@ -135,9 +135,9 @@ def test_the_list_has_the_clients_of_all_loops(server):
         (ids[1], "", "P", "0", "1", "-1", "psubscribe"),
         (ids[2], "", "b", "0", "0", "-1", "blpop"),
     ]
-    until(
-        lambda: shown() == sorted(expected),
+    shortly(
         f"the clients are {expected}; at first they were {shown()}",
+        lambda: shown() == sorted(expected),
     )
     assert {c["flags"] for c in clients(r, "TYPE", "pubsub")} == {"P"} and clients(
         r, "TYPE", "replica"
@@ -154,9 +154,9 @@ def test_a_client_that_left_much_input_takes_nothing(server):
     r = server.client()
     (gone,) = waiting.block(r, server.client, ["BLPOP", "left", 0])
     gone.sock.sendall(encode(["SET", "more", "x" * (1 << 20)]))
-    until(
-        lambda: any(int(c["qbuf"]) >= 1 << 20 for c in clients(r)),
+    shortly(
         "the server has stopped reading",
+        lambda: any(int(c["qbuf"]) >= 1 << 20 for c in clients(r)),
     )
     gone.close()
     r.gives(1, "RPUSH", "left", "job")
@@ -439,7 +439,7 @@ def test_tokens_and_tls(tmp_path):
     subscriber.pipeline([["AUTH", tokens["viewer"]], ["SUBSCRIBE", "news"]])
     kvsd("token", "delete", "viewer")
     server.signal(signal.SIGHUP)
-    until(lambda: viewer("GET", "a") != b"1", "a deleted token is refused")
+    shortly("a deleted token is refused", lambda: viewer("GET", "a") != b"1")
     operator("PUBLISH", "news", 1)
     assert subscriber.is_closed(), "a deleted token still gets messages"
     operator.gives("RESET", "RESET")

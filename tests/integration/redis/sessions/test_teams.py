@@ -6,7 +6,7 @@ import json
 import subprocess
 
 import pytest
-from world import PATIENT, Client, Error, Server, until, wire
+from world import PATIENT, Client, Error, Server, shortly, wire
 
 RIGHTS = {
     "admin": ("admin", "*"),
@@ -267,12 +267,12 @@ def test_shared_libraries_are_safe_in_a_copy(server, admin):
     that renames it back."""
 
     def rename(table: str, to: str) -> None:
-        until(
+        shortly(
+            f"{table} is renamed",
             lambda: server.call(
                 "admin", "POST", f"/v1/tables/{table}/rename", {"name": to}
             ).status
             == 200,
-            f"{table} is renamed",
         )
 
     code = server.call("blue", "GET", "/v1/tables/redis-1/items/%FFLlib").body
@@ -320,12 +320,12 @@ def test_the_status_names_a_full_table(server, red):
         wire.expect(
             server.call("admin", "PATCH", "/v1/tables/redis-2", {limit: 1}), 200
         )
-        until(lambda: is_named("red"), "its team is told")
+        shortly("its team is told", lambda: is_named("red"))
         assert not is_named("blue"), "another team learns of it"
         wire.expect(
             server.call("admin", "PATCH", "/v1/tables/redis-2", {limit: 0}), 200
         )
-        until(lambda: not is_named("red"), "it has room again")
+        shortly("it has room again", lambda: not is_named("red"))
 
 
 @pytest.mark.usefixtures("libraries")
@@ -335,10 +335,12 @@ def test_the_former_way_shares_both(server, admin, blue, red):
         server.call("admin", "PATCH", "/v1/configuration", {"separate_databases": 0}),
         200,
     )
-    until(lambda: isinstance(load(red, "red"), Error), "functions need database 0")
-    until(
-        lambda: load(blue, "new") == b"lib" and admin("FCALL", "owner", 0) == b"new",
+    shortly("functions need database 0", lambda: isinstance(load(red, "red"), Error))
+    shortly(
         "they are shared",
+        lambda: load(blue, "new") == b"lib" and admin("FCALL", "owner", 0) == b"new",
     )
     red.gives([], "FUNCTION", "LIST")
-    until(lambda: heard_first(server, "blue") != b"news", "all hear the notifications")
+    shortly(
+        "all hear the notifications", lambda: heard_first(server, "blue") != b"news"
+    )

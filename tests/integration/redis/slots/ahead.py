@@ -11,7 +11,7 @@ import tempfile
 import threading
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(__file__)))
-from world import PATIENT, Error, Server, check, encode, tags, until
+from world import PATIENT, Error, Server, check, encode, shortly, tags
 
 TAGS = tags(8)
 PUBLISHER = b"local n = redis.call('incr', KEYS[1]) redis.call('publish', ARGV[1], KEYS[1] .. n) return n"
@@ -111,7 +111,7 @@ def the_messages_of_a_client_that_leaves_follow():
         for _ in range(2 * n):
             client.read()
         client.close()
-    until(lambda: int(observer.info("connected_clients")) <= before, "their connections are closed")
+    shortly("their connections are closed", lambda: int(observer.info("connected_clients")) <= before)
     messages = []
 
     def all_are_announced():
@@ -119,7 +119,7 @@ def the_messages_of_a_client_that_leaves_follow():
         count = [int(value or 0) for value in observer("MGET", *keys)]
         return sorted(messages) == sorted(key + b"%d" % (n + 1) for key, total in zip(keys, count) for n in range(total))
 
-    until(all_are_announced, "each commit has its message")
+    shortly("each commit has its message", all_are_announced)
     check(messages, "no script has run")
 
 
@@ -131,7 +131,7 @@ def leave(commands, replies=0):
     for _ in range(replies):
         client.read()
     client.close()
-    until(lambda: int(observer.info("connected_clients")) <= before, "its connection is closed")
+    shortly("its connection is closed", lambda: int(observer.info("connected_clients")) <= before)
 
 
 def the_messages_of_a_client_that_leaves_keep_their_order():
@@ -140,7 +140,7 @@ def the_messages_of_a_client_that_leaves_keep_their_order():
         keys, messages = [TAGS[i % 2] + b"order%d-%d" % (n, i) for i in range(8)], []
         leave([("MSET", TAGS[0], 1, TAGS[1], 1), *(("EVALSHA", SHA, 1, key, "c") for key in keys), ("PUBLISH", "c", "last"), ("SET", keys[1], 2)], n % 2)
         if observer("GET", keys[1]) == b"2" and observer("EXISTS", *keys) == 8:
-            until(lambda m=messages: m.extend(text for _, text in heard(subscriber)) or b"last" in m, "the PUBLISH between its writes")
+            shortly("the PUBLISH between its writes", lambda m=messages: m.extend(text for _, text in heard(subscriber)) or b"last" in m)
             check(messages[-9:] == [key + b"1" for key in keys] + [b"last"], f"the order is {messages}")
 
 

@@ -10,7 +10,8 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(__file__)))
 import compare
-from world import PATIENT, Client, Server, ports, reference, slot_of, tags, until
+from world import PATIENT, Client, Server, reference, shortly, slot_of, tags
+from ports import reserve
 
 COMMANDS_PER_SEED = 1000
 TAGS = tags(16)[::5]
@@ -71,14 +72,14 @@ def run(seed: int, has_tags: bool, theirs: Client) -> None:
 
 
 first_seed, count = [int(n) for n in sys.argv[3:]] + [0, len(compare.FAMILIES)][len(sys.argv) - 3:]
-cluster = reference("--cluster-enabled", "yes", "--cluster-port", str(ports.reserve()))
+cluster = reference("--cluster-enabled", "yes", "--cluster-port", str(reserve()))
 cluster.gives("OK", "CLUSTER", "ADDSLOTSRANGE", 0, 16383)
 standalone, server = reference(), Server(PATIENT)
 server.create("redis-0", partitions=16, slots="on", split_above_bytes=2000)
 ours = server.client()
 for number in range(first_seed, first_seed + count):
     run(number, False, standalone)
-until(lambda: b"cluster_state:ok" in cluster("CLUSTER", "INFO"), "Redis serves its slots")
+shortly("Redis serves its slots", lambda: b"cluster_state:ok" in cluster("CLUSTER", "INFO"))
 for number in range(first_seed, first_seed + count):
     run(number, True, cluster)
 ours.gives("OK", "FLUSHALL")

@@ -10,7 +10,7 @@ import sys
 import tempfile
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(__file__)))
-from world import PATIENT, Client, Error, Server, check, encode, partition_of, slot_of, tags, until
+from world import PATIENT, Client, Error, Server, check, encode, partition_of, shortly, slot_of, tags
 
 TAGS = tags(8)
 NEIGHBOUR = next(tag for tag in tags(16) if partition_of(tag, 8) == 0 and slot_of(tag) != slot_of(TAGS[0]))
@@ -44,7 +44,7 @@ def a_pipeline_takes_one_request_for_each_partition() -> None:
         expect(r, *[(("SET", tag + b"%d" % n, n), "OK") for n in range(8) for tag in TAGS])
         return requests() - before
 
-    until(lambda: takes() == 8, "64 commands take 8 requests")  # a busy machine may cut a frame short
+    shortly("64 commands take 8 requests", lambda: takes() == 8)  # a busy machine may cut a frame short
 
 
 def replies_keep_their_order() -> None:
@@ -114,14 +114,14 @@ def warn_only_reports() -> None:
     before = server.metric("kvs_redis_cross_slot_total")
     expect(connect(3), (("MSET", "a", 1, "b", 2), "OK"), (("RENAME", "a", "b"), "OK"), (("MSETNX", "c", 1, "d", 2, "e", 3), 1))
     check(server.metric("kvs_redis_cross_slot_total") - before == 2, "each unit counts once")
-    until(lambda: "table=redis-3 command=rename" in server.log(), "the log names the command")
+    shortly("the log names the command", lambda: "table=redis-3 command=rename" in server.log())
 
 
 def clients_wait_in_each_partition() -> None:
     workers = [connect() for _ in TAGS]
     for tag, worker in zip(TAGS, workers):
         worker.send("BLPOP", tag, 0)
-    until(lambda: r.info("blocked_clients") == "8", "all are blocked")
+    shortly("all are blocked", lambda: r.info("blocked_clients") == "8")
     expect(r, *[(("RPUSH", tag, tag), 1) for tag in TAGS], (("BLPOP", TAGS[7] + b"other", 0.01), None))
     check([worker.read() for worker in workers] == [[tag, tag] for tag in TAGS], "each gets its element")
 
@@ -158,7 +158,7 @@ def clients_may_leave_at_any_time() -> None:
         client.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", n % 2, 0))
         client.sock.sendall(b"".join(map(encode, commands[n % 3])))
         client.close()
-    until(lambda: int(r.info("connected_clients")) <= before, "their connections are closed")
+    shortly("their connections are closed", lambda: int(r.info("connected_clients")) <= before)
 
 
 def a_server_that_stops_answers_what_has_run() -> None:

@@ -2,7 +2,6 @@
 """A table with slots places items as Redis Cluster places keys, and refuses what would be cut off from its key."""
 import json
 import os
-import subprocess
 import sys
 import urllib.parse
 
@@ -67,10 +66,7 @@ def scattered_data_is_refused() -> None:
 
 
 def kvsctl(*words: str, given: bytes = b"") -> bytes:
-    done = subprocess.run([server.build + "/bin/kvsctl", "--endpoint", "http://%s:%d" % server.address, *words],
-                          input=given, capture_output=True, check=False)
-    check(done.returncode == 0, f"{words}: {done.stderr!r}")
-    return done.stdout
+    return server.kvsctl(*words, input=given).stdout
 
 
 def exports_fit_any_number_of_partitions() -> None:

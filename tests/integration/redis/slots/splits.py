@@ -2,13 +2,12 @@
 """A database gets slots and is split three times, while its clients go on without an error."""
 import itertools
 import os
-import subprocess
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(__file__)))
-from world import PATIENT, Client, Push, Server, check, tags, until, wire
+from world import PATIENT, Client, Push, Server, check, shortly, tags, wire
 
 TAGS = tags(12)
 MEMBERS = [b"m%03d" % n for n in range(300)]
@@ -17,8 +16,7 @@ SCRIPT = "redis.call('publish', 'news', KEYS[1]) return redis.call('incr', KEYS[
 
 
 def change(*options: object, says: str = "") -> None:
-    done = subprocess.run([server.build + "/bin/kvsctl", "--endpoint", "http://%s:%d" % server.address, "tables", "change", "redis-0",
-                           *map(str, options)], capture_output=True, text=True, check=False)
+    done = server.kvsctl("tables", "change", "redis-0", *options, status=None, text=True)
     check((done.returncode != 0) == bool(says) and says in done.stderr, f"{options}: {done.stdout}{done.stderr}")
 
 
@@ -48,7 +46,7 @@ def load(step) -> None:
 
 def go_on() -> None:
     before = dict(rounds)
-    until(lambda: any(job.done() for job in jobs) or all(rounds[step] > before[step] + 2 for step in before), "the clients go on")
+    shortly("the clients go on", lambda: any(job.done() for job in jobs) or all(rounds[step] > before[step] + 2 for step in before))
     for job in jobs:
         check(not job.done(), job.done() and repr(job.exception()))
 

@@ -1,0 +1,15 @@
+#!/usr/bin/env bash
+# SPDX-License-Identifier: MIT
+#
+# The commands of the tutorial print what it says, and its program counts through the failover.
+#
+#   tutorial.sh SOURCE_DIR BUILD_DIR
+set -euo pipefail
+source_dir=$1 build_dir=$2
+# shellcheck source=tests/integration/manual/isolated.sh
+. "$source_dir/tests/integration/manual/isolated.sh"
+export PYTHONPATH=$source_dir/sdk/python PYTHONDONTWRITEBYTECODE=1
+
+run_page guides/tutorial
+printed 'Lost badge' '^KVS-Expires-At' '^\["t1","t2","t3"]$' '^\["t4"]$' '^t1 Printer jams$' '^t3 No coffee$'
+[ "$(grep -xE '[0-9]+' "$work/out")" = "$(seq 20 && seq 20)" ] || fail "the program has miscounted: $(cat "$work/out")"
