@@ -3,9 +3,9 @@
 """Remembers which tests of a schedule have passed with which inputs, for .ci/run.
 
     record.py SCHEDULE missing [PATTERN]   the tests that a release still needs
-    record.py SCHEDULE waiting SECONDS     those outside the gate that have waited longest
+    record.py SCHEDULE waiting SECONDS     the long tests that have waited longest
     record.py SCHEDULE follow SINCE        copies the output of ctest, and records it
-    record.py SCHEDULE gate SINCE          records that the tests of the gate passed
+    record.py SCHEDULE full SINCE          records that the tests of --full passed
 
 SCHEDULE is a directory of ctest. The first two print a list for `ctest -I`, or nothing.
 SINCE is the Unix time before the build: once a file is newer, nothing counts as passed.
@@ -22,7 +22,7 @@ from pathlib import Path
 from inputs import Inputs, Test
 
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
-GATE = {"quick", "remaining", "sanitized", "job"}
+FULL = {"quick", "gate", "remaining", "sanitized", "job"}
 RESULT = re.compile(r" *\d+/\d+ Test +#(\d+): (\S+) \.*[ *]+(\w+).* ([\d.]+) sec$")
 KEYS_KEPT = 16  # for each test, so that checkouts do not displace each other
 UNKNOWN_S = 60.0
@@ -75,13 +75,12 @@ def tests_of(schedule: str) -> list[Test]:
     return tests
 
 
-def is_in_gate(test: Test) -> bool:
-    return bool(test.labels & GATE) and "slow" not in test.labels
+def is_in_full(test: Test) -> bool:
+    return bool(test.labels & FULL)
 
 
-def is_left_by_gate(test: Test) -> bool:
-    is_long = "long" in test.labels and "/" not in test.name  # only in one build
-    return is_long or "slow" in test.labels
+def is_long(test: Test) -> bool:
+    return "long" in test.labels and "/" not in test.name  # only in one build
 
 
 def needed(tests: list[Test]) -> list[Test]:
@@ -90,9 +89,9 @@ def needed(tests: list[Test]) -> list[Test]:
     return [
         test
         for test in tests
-        if is_in_gate(test)
+        if is_in_full(test)
         or test.name in profiled
-        or (is_left_by_gate(test) and f"profiled/{test.name}" not in profiled)
+        or (is_long(test) and f"profiled/{test.name}" not in profiled)
     ]
 
 
@@ -112,16 +111,16 @@ def waiting(tests: list[Test], seconds: float) -> list[Test]:
 
 def follow(tests: list[Test], inputs: Inputs, since: float) -> int:
     known = {(str(test.number), test.name): test for test in tests}
-    outcomes = {}  # the last of each test, since a late one runs again
+    outcomes = set()
     for line in sys.stdin.buffer:
         result = RESULT.match(line.decode(errors="replace"))
         if result and (test := known.get((result[1], result[2]))):
             has_passed = result[3] == "Passed" and not inputs.have_changed(since)
             note(test, inputs.key(test), has_passed, float(result[4]))
-            outcomes[test.name] = result[3]
+            outcomes.add(result[3])
         sys.stdout.buffer.write(line)
         sys.stdout.buffer.flush()
-    return int(not {"Passed", "Timeout"}.issuperset(outcomes.values()))
+    return int(not {"Passed", "Timeout"}.issuperset(outcomes))
 
 
 def main(schedule: str, verb: str, argument: str = "") -> int:
@@ -129,13 +128,13 @@ def main(schedule: str, verb: str, argument: str = "") -> int:
     inputs = Inputs(tests)
     if verb == "follow":
         return follow(tests, inputs, float(argument))
-    if verb == "gate":
+    if verb == "full":
         for test in [] if inputs.have_changed(float(argument)) else tests:
-            if is_in_gate(test):
+            if is_in_full(test):
                 note(test, inputs.key(test), True, None)
         return 0
     if verb == "waiting":
-        wanted = [test for test in tests if is_left_by_gate(test)]
+        wanted = [test for test in tests if is_long(test)]
     else:
         wanted = [test for test in needed(tests) if re.search(argument, test.name)]
     if not wanted:

@@ -27,9 +27,11 @@ endfunction()
 
 if(parts MATCHES gate)
   sanitizer(asan 50000)
-  sanitizer(tsan 40000)
   job(analysis 30000 nice -n 5 ${top}/packaging/dev lint analysis) # no test waits for it
   set_tests_properties(analysis PROPERTIES DEPENDS "asan/build;tsan/build")
+endif()
+if(parts MATCHES full)
+  sanitizer(tsan 40000)
 endif()
 if(parts MATCHES all)
   variant(profiled "")

@@ -17,6 +17,8 @@ say_ends() {
 
 cache_dir=${XDG_CACHE_HOME:-$HOME/.cache}/kvs # shared by all checkouts of a user
 
+count_tests() { ctest -N --test-dir "$@" 2>/dev/null | sed -n 's/^Total Tests: //p'; } # DIR [ctest options]
+
 say_slowest() { # LastTest.log
     say "the slowest tests"
     awk '/^[0-9]+\/[0-9]+ Testing: / { name = $3 } /^Test time = / { printf "%7.0f s  %s\n", $4, name }' "$1" |
@@ -40,24 +42,25 @@ path_without_launcher() {
     echo "$PATH"
 }
 
-# repeat_late DIR: after a failed run in CI. If up to three tests have only run out of time, which a crowded machine can
-# cause, runs them again alone. Each gets that chance once for a commit.
-repeat_late() {
-    local dir=$1 listed=$cache_dir/late-tests late=() name commit
-    mapfile -t late < <(awk -f "${BASH_SOURCE[0]%/*}/late.awk" "$dir/Testing/Temporary/printed.log")
-    ((${#late[@]} > 0 && ${#late[@]} <= 3)) || return 1
-    commit=$(git rev-parse HEAD) || return 1
-    for name in "${late[@]}"; do
-        if grep -qsxF "$commit $name" "$listed"; then
-            say "$name has run out of time before with this commit: mend it"
-            return 1
-        fi
-        echo "$commit $name" >>"$listed"
+# second_try DIR: runs the failed tests once more, if each has the label second_try (tests/gate.cmake). The file
+# $KVS_SECOND_TRIES, which only the gate has, lists those that then passed: at most three in all its runs of ctest.
+# The output of their failures is kept, since about one in eight of them shows a bug of the product.
+second_try() {
+    local notes=$1/Testing/Temporary names name pattern
+    mapfile -t names < <(cut -d : -f 2- "$notes/LastTestsFailed.log")
+    ((${#names[@]} + $(wc -l <"$KVS_SECOND_TRIES") <= 3)) || return 1
+    pattern="^($(IFS='|' && echo "${names[*]}"))\$" # --rerun-failed goes by numbers, which filters change
+    cp "$notes/LastTest.log" "$notes/FirstTry.log"  # even counting overwrites it
+    [ "$(count_tests "$1" -R "$pattern" -L '^second_try$')" = ${#names[@]} ] || return 1
+    say "a second try: ${names[*]}"
+    KVS_SECOND_TRIES='' ctest_in "$1" -R "$pattern" || return 1
+    mkdir -p "$cache_dir/flaky"
+    for name in "${names[@]}"; do
+        awk -v name="$name" '/^[0-9]+\/[0-9]+ Testing: / { inside = $3 == name } inside' "$notes/FirstTry.log" \
+            >>"$cache_dir/flaky/$name" || return 1
+        echo "FLAKY: $name passed only on its second try. Find the cause in $cache_dir/flaky/$name" |
+            tee -a "$KVS_SECOND_TRIES"
     done
-    say "these ran out of time, and run again alone: ${late[*]}"
-    PATH=$(path_without_launcher) ctest --test-dir "$dir" --output-on-failure --no-tests=error --no-label-summary -j 1 \
-        -R "^($(printf '%s\n' "${late[@]}" | paste -sd '|'))\$" || return 1
-    say "passed only alone, and listed in $listed: ${late[*]}"
 }
 
 # ctest_in DIR [ctest options]. Most tests wait for disks and clocks, so three run for each processor; of those that
@@ -77,9 +80,9 @@ ctest_in() {
     [ ! -e "$times" ] || cp "$times" "$notes/CTestCostData.txt"
     jq -n --argjson n "$processors" '{version: {major: 1, minor: 0}, local: [{processors: [{id: "all", slots: $n}]}]}' \
         >"$notes/processors.json"
-    PATH=$(path_without_launcher) \
+    PATH=$(path_without_launcher) KVS_SECOND_TRIES='' \
         ctest --test-dir "$dir" --output-on-failure --no-tests=error --no-label-summary -j $((3 * processors)) \
-        --resource-spec-file "$PWD/$notes/processors.json" "$@" | tee "$notes/printed.log" || status=1
+        --resource-spec-file "$PWD/$notes/processors.json" "$@" || status=1
     [ ! -e "$notes/CTestCostData.txt" ] || cp "$notes/CTestCostData.txt" "$times"
     [ ! -e "$notes/LastTest.log" ] || say_slowest "$notes/LastTest.log"
     [ ! -s "$failed" ] || say_ends "$failed" 8
@@ -87,7 +90,7 @@ ctest_in() {
         say "skipped tests: $(wc -l <"$skipped")${CI:+; in CI, every test must run}"
         say_ends "$skipped" 1
         [ -z "${CI:-}" ] || status=1
-    elif [ $status = 1 ] && [ -n "${CI:-}" ] && repeat_late "$dir"; then
+    elif [ -s "$failed" ] && [ -n "${KVS_SECOND_TRIES:-}" ] && second_try "$dir"; then
         status=0
     fi
     return $status

@@ -36,8 +36,6 @@ build_tests() { # [cmake --build options]
     build_javascript
 }
 
-count_tests() { ctest --test-dir build -N "$@" 2>/dev/null | sed -n 's/^Total Tests: //p'; } # [ctest options]
-
 # Shows that every part of the product works. tests/quick.cmake chooses the tests.
 test_quickly() {
     install_packages packaging/packages/test-quick.txt
@@ -45,12 +43,12 @@ test_quickly() {
     stage "the quick tests"
     ctest_in build -L '^quick$'
     stages_end
-    say "the quick tests passed in $(elapsed); $(count_tests -LE '^quick$') tests were left out"
+    say "the quick tests passed in $(elapsed); $(count_tests build -LE '^quick$') tests were left out"
     cat <<'TEXT'
   packaging/dev test .        adds the other end-to-end tests and simulator seeds, injected faults, fuzzing, earlier releases
   packaging/dev test FOLDER   runs the part of them that guards a folder, such as plugins/transport/resp
   packaging/dev test --all    also adds the long tests
-  .ci/run                     runs what CI runs, with linters and sanitizers
+  .ci/run                     runs what every change must pass; `packaging/dev help` has its stages
 TEXT
 }
 

@@ -52,8 +52,8 @@ def run(listed: str, status: int = 0, since: float = 0) -> None:
     record("follow", since or time.time() + 60, lines=said, status=status)
 
 
-def test_a_run_continues_after_the_gate_and_after_a_failure() -> None:
-    record("gate", time.time() + 60)
+def test_a_run_continues_after_the_full_stage_and_after_a_failure() -> None:
+    record("full", time.time() + 60)
     write("build/c-fails", "")
     assert names(listed := record("missing")) == "bc"
     run(listed, status=1)
@@ -78,7 +78,7 @@ def test_a_change_repeats_what_depends_on_it() -> None:
 
 
 def test_nothing_counts_if_a_file_has_changed_during_the_run() -> None:
-    record("gate", 1)
+    record("full", 1)
     run(record("missing"), since=1)
     assert names(record("missing")) == "abc"
 
@@ -89,19 +89,21 @@ def test_long_tests_take_turns_if_they_fit() -> None:
     assert names(record("waiting", 200)) == "c"
 
 
-def test_a_slow_test_waits_and_a_release_runs_it_once() -> None:
+def test_a_long_test_waits_and_a_release_runs_it_once() -> None:
     tests = {
-        "asan/a": "sanitized;slow",
-        "b": "slow",
-        "c": "slow",
+        "asan/a": "long",
+        "b": "long",
+        "c": "long",
         "profiled/c": "profiled",
         "asan/d": "sanitized",
+        "e": "asan;gate",
     }
     lines = [
         f'add_test({name} true)\nset_tests_properties({name} PROPERTIES LABELS "{labels}")'
         for name, labels in tests.items()
     ]
     write("build/CTestTestfile.cmake", "\n".join(lines))
-    record("gate", time.time() + 60)
-    assert record("missing") == "0,0,1,1,2,4"
-    assert record("waiting", 300) == "0,0,1,1,2,3"
+    assert record("missing") == "0,0,1,2,4,5,6"
+    record("full", time.time() + 60)
+    assert record("missing") == "0,0,1,2,4"
+    assert record("waiting", 300) == "0,0,1,2,3"
