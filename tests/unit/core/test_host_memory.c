@@ -17,6 +17,8 @@
 #include "host/history.h"
 #include "host/host_private.h"
 
+#define HISTORY "/v1/history?from=0&to=600000"
+
 static struct kvs_request req;
 static _Atomic uint32_t sent; /* the history answers on its own thread */
 static uint32_t cleaned_up;
@@ -114,6 +116,8 @@ static int setup(void **state)
     for (size_t i = 0; i < KVS_ARRAY_COUNT(SERVICES); i++) {
         assert_int_equal(kvs__router_add(SERVICES[i], NULL, NULL), 0);
     }
+    /* The history opens its file on its own thread, which an injected failure must not hit. */
+    assert_int_equal(ask(KVS_VERB_GET, HISTORY), 200);
     return kvs__openapi_make(SERVICES, KVS_ARRAY_COUNT(SERVICES), NULL);
 }
 
@@ -198,7 +202,7 @@ static void test_methods__nth_allocation_fails__whole_or_507(void **state)
                 sweep("/healthz");
                 sweep("/readyz");
             } else {
-                sweep(SERVICES[i] == &kvs__history_ops ? "/v1/history?from=0&to=600000" : m->path);
+                sweep(SERVICES[i] == &kvs__history_ops ? HISTORY : m->path);
             }
         }
     }
