@@ -33,6 +33,7 @@ def a_removal_goes_on_once_all_parts_are_there():
     head = server.ask("GET", TABLE + "/items/z").body
     removal = bytes([100, 50, 7]) + b"\xd0\x0f"  # of 2,000 parts
     r("ZREM", "z", NAMES[0])
+    sound_head = server.ask("GET", TABLE + "/items/z").body
 
     def put_head():
         answer = server.ask("PUT", TABLE + "/items/z", b"\1\3" + head[2:] + bytes(8) + removal, [("Content-Type", "application/x.redis-zset")])
@@ -42,7 +43,7 @@ def a_removal_goes_on_once_all_parts_are_there():
     impatient = restart("plugins.transport.resp.retry_timeout=300ms")
     impatient.refuses("still being removed", "ZCARD", "z")
     server.holds(2 + 2 * 999)
-    server.ask("PUT", TABLE + "/items/z", head, [("Content-Type", "application/x.redis-zset")])
+    server.ask("PUT", TABLE + "/items/z", sound_head, [("Content-Type", "application/x.redis-zset")])
     impatient.gives(1, "ZADD", "z", 0, NAMES[0])
     put_head()
     wire.expect(server.ask("POST", "/v1/restore?table=redis-1", server.ask("POST", TABLE + "/backup", "").body), 201)
