@@ -108,7 +108,8 @@ class Single(Process):
         return sum(float(line.split()[-1]) for line in lines if line.startswith(start))
 
     def show_log(self) -> None:
-        for line in self.log().splitlines()[-10:]:
+        """Enough of its end for the cause of a crash, above the stack."""
+        for line in self.log().splitlines()[-80:]:
             print(f"  kvsd: {line}", file=sys.stderr)
 
     def exits(self, status: int = 0) -> None:
@@ -124,8 +125,15 @@ class Single(Process):
 
 
 def show_logs() -> None:
-    for server in Single.running:
+    for server in dict.fromkeys(Single.running):  # a restart lists it again
         server.show_log()
 
 
+def explain_exception(*exception: Any) -> None:
+    """A server that crashes shows in a script only as a closed connection."""
+    sys.__excepthook__(*exception)
+    show_logs()
+
+
 wire.on_failure.append(show_logs)
+sys.excepthook = explain_exception
