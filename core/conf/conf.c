@@ -36,6 +36,8 @@ struct kvs__conf {
     struct hidden *hidden;
     const char *served; /* version of the settings from the config server, or NULL */
     int unreadable, is_part;
+    int is_new; /* it has a spelling that was refused before 0.9.0 */
+    struct kvs__conf_readings readings;
     struct kvs__node *root;
     struct problem *problems, **problems_tail;
     uint32_t problem_count;
@@ -87,6 +89,7 @@ static struct kvs__source *kvs__conf_source(struct kvs__conf *c, const char *nam
     s->name = kvs__conf_strdup(c, name, strlen(name));
     s->text = kvs__conf_strdup(c, text, len);
     s->is_file = is_file;
+    s->order = c->sources == NULL ? 0 : c->sources->order + 1;
     s->next = c->sources;
     c->sources = s;
     return s;
@@ -270,25 +273,73 @@ static void map_add(struct kvs__node *map, struct kvs__node *child)
     *tail = child;
 }
 
-/* Merges the map `over` into the map `base`. A section without a value does not replace a map: its
- * lines may all be commented out. The parser limits the depth. */
-static void merge(struct kvs__node *base, struct kvs__node *over)
+/* Whether the text is a path: words separated by single dots. */
+static int is_path(const char *text, size_t len)
+{
+    int after_dot = 1;
+
+    for (size_t i = 0; i < len; i++) {
+        if (text[i] == '.' && after_dot) {
+            return 0;
+        }
+        after_dot = text[i] == '.';
+    }
+    return !after_dot;
+}
+
+/* The keys of sections, of kinds of plugins and of plugins have no dots, so these three levels of
+ * the tree are always nested. Below them, only an option table can tell what a dot means. */
+#define NESTED_LEVELS 3u
+
+static uint32_t levels_below(uint32_t levels, const char *key)
+{
+    return levels == 0 || (levels == NESTED_LEVELS && strcmp(key, "plugins") != 0) ? 0 : levels - 1;
+}
+
+static void merge(struct kvs__conf *c, struct kvs__node *base, struct kvs__node *first,
+                  uint32_t levels);
+
+/* Merges two maps. Any other value replaces the old one, in its place. */
+static void override(struct kvs__conf *c, struct kvs__node *old, struct kvs__node *value,
+                     uint32_t levels)
+{
+    struct kvs__node *sibling = old->next, *first = value->child;
+
+    if (old->kind != KVS__NODE_MAP || value->kind != KVS__NODE_MAP) {
+        *old = *value;
+        old->next = sibling;
+        if (value->kind != KVS__NODE_MAP || levels == 0) {
+            return;
+        }
+        old->child = NULL;
+    }
+    merge(c, old, first, levels);
+}
+
+/* Merges `first` and its siblings into the map `base`, of which `levels` are always nested. A
+ * section without a value does not replace a map: its lines may all be commented out. The parser
+ * limits the depth. */
+static void merge(struct kvs__conf *c, struct kvs__node *base, struct kvs__node *first,
+                  uint32_t levels)
 {
     struct kvs__node *next;
 
-    for (struct kvs__node *child = over->child; child != NULL; child = next) {
-        struct kvs__node *old = kvs__node_get(base, child->key);
+    for (struct kvs__node *child = first; child != NULL; child = next) {
+        struct kvs__node *old;
 
         next = child->next;
+        if (levels > 0 && strchr(child->key, '.') != NULL &&
+            is_path(child->key, strlen(child->key))) {
+            kvs__node_nest(c, child, strcspn(child->key, "."));
+            c->is_new = 1;
+        }
+        old = kvs__node_get(base, child->key);
         if (old == NULL) {
-            map_add(base, child);
-        } else if (old->kind == KVS__NODE_MAP && child->kind == KVS__NODE_MAP) {
-            merge(old, child);
-        } else if (old->kind != KVS__NODE_MAP || child->kind != KVS__NODE_NULL) {
-            struct kvs__node *sibling = old->next;
-
-            *old = *child;
-            old->next = sibling;
+            old = kvs__conf_alloc(c, sizeof *old);
+            map_add(base, old);
+        }
+        if (old->kind != KVS__NODE_MAP || child->kind != KVS__NODE_NULL) {
+            override(c, old, child, levels_below(levels, child->key));
         }
     }
 }
@@ -304,7 +355,7 @@ static void merge_source(struct kvs__conf *c, const struct kvs__source *source)
         kvs__conf_unreadable_at(c, source, 1, 1, "a settings file must be a map: 'node: {id: ..}'");
         return;
     }
-    merge(c->root, tree);
+    merge(c, c->root, tree->child, NESTED_LEVELS);
 }
 
 /* ---- files ----------------------------------------------------------------------------------- */
@@ -400,7 +451,8 @@ static void load_folders(struct kvs__conf *c, const char *path)
 
 /* Returns the node at a dotted path. Missing steps, and steps that are not maps, are replaced by
  * new maps that belong to `source`. */
-static struct kvs__node *set_path(struct kvs__conf *c, const struct kvs__source *source, char *path)
+static struct kvs__node *set_path(struct kvs__conf *c, const struct kvs__source *source, char *path,
+                                  uint32_t *levels)
 {
     struct kvs__node *at = c->root;
     char *part, *rest;
@@ -423,22 +475,9 @@ static struct kvs__node *set_path(struct kvs__conf *c, const struct kvs__source 
             child->child = NULL;
         }
         at = child;
+        *levels = levels_below(*levels, part);
     }
     return at;
-}
-
-/* Whether the text is a path: words separated by single dots. */
-static int is_path(const char *text, size_t len)
-{
-    int after_dot = 1;
-
-    for (size_t i = 0; i < len; i++) {
-        if (text[i] == '.' && after_dot) {
-            return 0;
-        }
-        after_dot = text[i] == '.';
-    }
-    return !after_dot;
 }
 
 static void load_set(struct kvs__conf *c, const char *set)
@@ -446,7 +485,7 @@ static void load_set(struct kvs__conf *c, const char *set)
     const char *eq = strchr(set, '='), *text = eq == NULL ? set : eq + 1;
     struct kvs__source *source;
     struct kvs__node *value, *at;
-    uint32_t errors = c->problem_count;
+    uint32_t errors = c->problem_count, levels = NESTED_LEVELS;
     char name[160];
 
     (void)snprintf(name, sizeof name, "--set%s%.*s", eq == NULL ? "" : " ",
@@ -468,15 +507,10 @@ static void load_set(struct kvs__conf *c, const char *set)
         value->source = source;
         value->line = value->col = 1;
     }
-    at = set_path(c, source, kvs__conf_strdup(c, set, (size_t)(eq - set)));
+    at = set_path(c, source, kvs__conf_strdup(c, set, (size_t)(eq - set)), &levels);
     value->key = at->key;
-    value->next = at->next;
     value->key_line = value->key_col = 1;
-    if (at->kind == KVS__NODE_MAP && value->kind == KVS__NODE_MAP) {
-        merge(at, value);
-    } else {
-        *at = *value;
-    }
+    override(c, at, value, levels);
 }
 
 static struct kvs__conf *conf_new(void)
@@ -498,6 +532,7 @@ struct kvs__conf *kvs__conf_load_part(const char *path)
     if (c != NULL) {
         c->is_part = 1;
         load_file(c, path);
+        kvs__conf_settle(c);
     }
     return c;
 }
@@ -515,6 +550,7 @@ static void name_origins(struct kvs__conf *c, struct kvs__node *map,
     for (struct kvs__node *n = map->child; n != NULL; n = n->next) {
         char name[KVS__CONF_PATH_SIZE], text[400];
         const struct kvs__node *origin;
+        struct kvs__source *source;
 
         (void)snprintf(name, sizeof name, "%s%s%s", path, path[0] == '\0' ? "" : ".", n->key);
         if (n->kind == KVS__NODE_MAP && n->child != NULL) {
@@ -523,7 +559,9 @@ static void name_origins(struct kvs__conf *c, struct kvs__node *map,
         origin = kvs__node_get(origins, name);
         (void)snprintf(text, sizeof text, "%.300s (config server, %.8s)",
                        origin == NULL || origin->text == NULL ? name : origin->text, version);
-        n->source = kvs__conf_source(c, text, "", 0, 0);
+        source = kvs__conf_source(c, text, "", 0, 0);
+        source->is_served = 1;
+        n->source = source;
     }
 }
 
@@ -544,16 +582,17 @@ static void load_served(struct kvs__conf *c, const char *text)
     }
     c->served = version == NULL || version->text == NULL ? "" : version->text;
     name_origins(c, config, kvs__node_get(answer, "origins"), "", c->served);
-    merge(c->root, config);
+    merge(c, c->root, config->child, NESTED_LEVELS);
 }
 
 struct kvs__conf *kvs__conf_load(const char *path, const char *const *sets, uint32_t set_count)
 {
-    return kvs__conf_load_served(path, sets, set_count, NULL);
+    return kvs__conf_load_served(path, sets, set_count, NULL, KVS__READ_AS_MEANT);
 }
 
 struct kvs__conf *kvs__conf_load_served(const char *path, const char *const *sets,
-                                        uint32_t set_count, const char *served)
+                                        uint32_t set_count, const char *served,
+                                        enum kvs__conf_reading reading)
 {
     struct kvs__conf *c = conf_new();
 
@@ -570,7 +609,15 @@ struct kvs__conf *kvs__conf_load_served(const char *path, const char *const *set
     for (uint32_t i = 0; i < set_count; i++) {
         load_set(c, sets[i]);
     }
+    c->readings.chosen = reading;
+    kvs__conf_settle(c);
+    c->readings.differ &= !c->is_new;
     return c;
+}
+
+struct kvs__conf_readings *kvs__conf_readings(struct kvs__conf *c)
+{
+    return &c->readings;
 }
 
 const char *kvs__conf_served(const struct kvs__conf *c)

@@ -5,12 +5,17 @@
  *   1. kvs__conf_load reads the file NAME.yaml, then the files that end in .yaml in the folders
  *      conf.d and NAME.d next to it, each in bytewise order, then the --set options. Maps are
  *      merged; any other value is replaced by the later one, unless that is an empty section.
+ *      A dot in a key stands for a nested map, and the later value wins in any spelling.
  *   2. ${NAME} and ${NAME:-default} in scalars are replaced from the environment; $${ is a literal
- *      ${. The default also applies if the variable is empty.
+ *      ${. The default also applies if the variable is empty, and may have variables itself.
  *   3. kvs__conf_apply fills a structure according to an option table (kvs/option.h). It reports
  *      unknown keys, wrong types, values out of range and missing values.
  *   4. Errors are collected and all shown: file:line:col, the line and a caret. Lines with secrets
  *      are not shown.
+ *
+ * Before 0.9.0, the first } ended a variable, and of two spellings the one won whose key came last
+ * in the tree. A value is still read so, with a warning, if the new one would leave data behind or
+ * change the zone; the host asks for that reading of all values if only it gives a working server.
  *
  * YAML aliases, tags and multiple documents are rejected, because a configuration does not need
  * them. Main thread only. */
@@ -39,6 +44,7 @@ struct kvs__source {
     struct kvs__source *next;
     const char *name; /* for messages: "etc/standalone.yaml", "--set" */
     const char *text; /* whole, NUL-terminated */
+    uint32_t order;   /* higher for those that are read later */
     int is_file;      /* 0: from a config server, or the value of a --set option */
     int is_served;    /* the response of a config server */
 };
@@ -51,9 +57,25 @@ struct kvs__node {
     const char *key;  /* the key, if the parent is a map */
     const char *text; /* SCALAR, after replacing variables */
     const char *env;  /* SCALAR: the first environment variable used in text, or NULL */
+    const char *former_text, *former_env; /* the two as read before 0.9.0, if the text differs */
+    int is_overridden;                    /* by another spelling; it is about to leave the tree */
     const struct kvs__source *source;
     uint32_t line, col;         /* position of the value, counted from 1 */
     uint32_t key_line, key_col; /* position of the key */
+};
+
+enum kvs__conf_reading { KVS__READ_AS_MEANT, KVS__READ_AS_BEFORE };
+
+struct kvs__conf_warning {
+    struct kvs__conf_warning *next;
+    const struct kvs__node *at;
+    char text[KVS_ERROR_MSG_SIZE + 96]; /* begins with the path of the setting */
+};
+
+struct kvs__conf_readings {
+    enum kvs__conf_reading chosen;
+    int differ;                         /* KVS__READ_AS_BEFORE would give other values */
+    struct kvs__conf_warning *warnings; /* one for each value that is read as before */
 };
 
 struct kvs__conf; /* owns the tree and all its strings */
@@ -66,7 +88,9 @@ struct kvs__conf *kvs__conf_load(const char *path, const char *const *sets, uint
  * served may be NULL. Only the sections `node` and `plugins` are used. Error messages never quote
  * the response, since it may contain secrets. */
 struct kvs__conf *kvs__conf_load_served(const char *path, const char *const *sets,
-                                        uint32_t set_count, const char *served);
+                                        uint32_t set_count, const char *served,
+                                        enum kvs__conf_reading reading);
+struct kvs__conf_readings *kvs__conf_readings(struct kvs__conf *c);
 /* The version of the settings from the config server, or "" if there is none. Valid as long as
  * c. */
 const char *kvs__conf_served(const struct kvs__conf *c);
@@ -101,7 +125,7 @@ void kvs__conf_errors_print(const struct kvs__conf *c, FILE *to);
  * messages. Strings live as long as c. */
 void kvs__conf_apply(struct kvs__conf *c, const struct kvs__node *node, const char *path,
                      const struct kvs_opt *opts, void *out);
-/* The node that set an option's value, or NULL if the option has its default. */
+/* The node that set an option's value, in any spelling, or NULL if the option has its default. */
 const struct kvs__node *kvs__conf_opt_node(const struct kvs__node *node, const char *option);
 
 /* The value of an option in a filled structure, as it could be written in a file; "***" if it is
@@ -141,5 +165,14 @@ void kvs__conf_unreadable_at(struct kvs__conf *c, const struct kvs__source *sour
 void kvs__conf_hide(struct kvs__conf *c, const struct kvs__node *node);
 /* Parses a YAML text. NULL if it is empty or an error was reported. */
 struct kvs__node *kvs__yaml_parse(struct kvs__conf *c, const struct kvs__source *source);
+/* Replaces the variables in the text of a scalar. Until kvs__conf_settle, that text is NULL if it
+ * can only be read as before. */
+void kvs__variables_replace(struct kvs__conf *c, struct kvs__node *scalar);
+/* After all sources are merged: leaves one value for each setting. */
+void kvs__conf_settle(struct kvs__conf *c);
+/* Moves the members of an option with KVS_OPT_MAP, in all spellings, into one map. */
+void kvs__conf_gather(struct kvs__conf *c, const struct kvs__node *section, const char *option);
+/* Turns the member {a.b: value} into {a: {b: value}}, where `a` has len bytes. */
+void kvs__node_nest(struct kvs__conf *c, struct kvs__node *member, size_t len);
 
 #endif

@@ -230,10 +230,10 @@ static void apply_map(struct target *t, const struct kvs__node *map, const char 
         } else if (is_prefix(t, name) && child->kind == KVS__NODE_MAP &&
                    depth < KVS__CONF_DEPTH_MAX) {
             apply_map(t, child, name, depth + 1);
-        } else if (is_prefix(t, name)) {
-            kvs__conf_error(t->conf, child, 0, path, "expected a map: {%s: ..}", child->key);
-        } else {
+        } else if (!is_prefix(t, name)) {
             complain_unknown(t, child, name, path);
+        } else if (child->kind != KVS__NODE_NULL) { /* its lines may all be commented out */
+            kvs__conf_error(t->conf, child, 0, path, "expected a map: {%s: ..}", child->key);
         }
     }
 }
@@ -280,22 +280,13 @@ void kvs__conf_apply(struct kvs__conf *c, const struct kvs__node *node, const ch
         kvs__conf_error(c, node, 0, path, "expected a map of settings: {}");
         return;
     }
+    for (const struct kvs_opt *o = opts; o != NULL && o->type != KVS_OPT_END; o++) {
+        if ((o->flags & KVS_OPT_MAP) != 0 && !is_prefix(&t, o->name)) {
+            kvs__conf_gather(c, node, o->name);
+        }
+    }
     apply_defaults(&t, node);
     if (node != NULL && node->kind == KVS__NODE_MAP) {
         apply_map(&t, node, "", 0);
     }
-}
-
-const struct kvs__node *kvs__conf_opt_node(const struct kvs__node *node, const char *option)
-{
-    char part[KVS__CONF_PATH_SIZE];
-
-    while (node != NULL && *option != '\0') {
-        size_t n = strcspn(option, ".");
-
-        (void)snprintf(part, sizeof part, "%.*s", (int)n, option);
-        node = kvs__node_get(node, part);
-        option += n + (option[n] == '.');
-    }
-    return node;
 }

@@ -293,9 +293,11 @@ static void fetch(struct kvs__conf *c, const struct kvs__node *section)
     kvs_buf_fini(&text);
 }
 
-struct kvs__conf *kvs__served_load(const char *path, const char *const *sets, uint32_t set_count)
+struct kvs__conf *kvs__served_load(const char *path, const char *const *sets, uint32_t set_count,
+                                   enum kvs__conf_reading reading)
 {
-    struct kvs__conf *c = kvs__conf_load(path, sets, set_count), *whole = NULL;
+    struct kvs__conf *c = kvs__conf_load_served(path, sets, set_count, NULL, reading),
+                     *whole = NULL;
     const struct kvs__node *section =
         c == NULL ? NULL : kvs__node_get(kvs__conf_root(c), "config_server");
 
@@ -303,6 +305,7 @@ struct kvs__conf *kvs__served_load(const char *path, const char *const *sets, ui
         return c;
     }
     if (served.owner == NULL) { /* later changes of this section take effect after a restart */
+        served.conf = (struct kvs__served_conf){0};
         kvs__conf_apply(c, section, "config_server", kvs__served_opts, &served.conf);
         if (kvs__conf_errors(c) == 0) {
             (void)curl_global_init(CURL_GLOBAL_DEFAULT);
@@ -314,7 +317,7 @@ struct kvs__conf *kvs__served_load(const char *path, const char *const *sets, ui
         served.owner = c;
     }
     (void)pthread_mutex_lock(&served.lock);
-    whole = kvs__conf_load_served(path, sets, set_count, served.text);
+    whole = kvs__conf_load_served(path, sets, set_count, served.text, reading);
     (void)pthread_mutex_unlock(&served.lock);
     if (served.owner != c) {
         kvs__conf_free(c);

@@ -3,7 +3,6 @@
  * Converts YAML text into our tree, using libfyaml; see conf.h. */
 #include <libfyaml.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #include "base/mem.h"
 #include "conf/conf.h"
@@ -30,90 +29,6 @@ static void unreadable(struct reader *r, int line, int column, const char *messa
 {
     kvs__conf_unreadable_at(r->conf, r->source, line < 1 ? 1 : (uint32_t)line,
                             column < 1 ? 1 : (uint32_t)column, message);
-}
-
-/* ---- environment ----------------------------------------------------------------------------- */
-
-/* Replaces one ${..} with the value of the variable. p points to the text after "${". Returns the
- * position after the "}", or NULL if the syntax is wrong. */
-static const char *substitute(struct reader *r, struct kvs__node *at, const char *p,
-                              struct kvs_buf *b)
-{
-    const char *close = strchr(p, '}'), *dash;
-    char name[128], message[400], host_name[65] = "";
-    const char *value;
-    size_t name_len;
-
-    if (close == NULL) {
-        complain(r, at, "'${' without '}'. Write $${ for a literal ${");
-        return NULL;
-    }
-    dash = strstr(p, ":-");
-    if (dash != NULL && dash > close) {
-        dash = NULL;
-    }
-    name_len = (size_t)((dash == NULL ? close : dash) - p);
-    if (name_len == 0 || name_len >= sizeof name ||
-        strspn(p, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_") < name_len) {
-        complain(r, at, "'${..}' needs the name of an environment variable: ${NAME:-default}");
-        return NULL;
-    }
-    memcpy(name, p, name_len);
-    name[name_len] = '\0';
-    value = getenv(name);
-    /* Shells set this variable, but do not export it. */
-    if (value == NULL && dash == NULL && strcmp(name, "HOSTNAME") == 0 &&
-        gethostname(host_name, sizeof host_name - 1) == 0) {
-        value = host_name;
-    }
-    if (value != NULL && (value[0] != '\0' || dash == NULL)) {
-        kvs_buf_append_str(b, value);
-        if (at->env == NULL) {
-            at->env = kvs__conf_strdup(r->conf, name, name_len);
-        }
-    } else if (dash != NULL) {
-        kvs_buf_append(b, dash + 2, (size_t)(close - dash - 2));
-    } else if (kvs__conf_is_part(r->conf)) {
-        at->broken = 1; /* without the variable the value is unknown */
-    } else {
-        (void)snprintf(message, sizeof message,
-                       "environment variable '%s' is not set. Set it, or write ${%s:-default}",
-                       name, name);
-        complain(r, at, message);
-        return NULL;
-    }
-    return close + 1;
-}
-
-static const char *expand(struct reader *r, struct kvs__node *at, const char *text)
-{
-    const char *p = text, *result = text;
-    struct kvs_buf b;
-
-    if (strstr(text, "${") == NULL) {
-        return text;
-    }
-    kvs_buf_init(&b, kvs__mem_host(), &kvs__mem_core);
-    while (p != NULL && *p != '\0') {
-        if (strncmp(p, "$${", 3) == 0) {
-            kvs_buf_append_str(&b, "${");
-            p += 3;
-        } else if (strncmp(p, "\\${", 3) == 0) { /* the config server replaces \${ later */
-            kvs_buf_append_str(&b, "\\${");
-            p += 3;
-        } else if (strncmp(p, "${", 2) == 0) {
-            p = substitute(r, at, p + 2, &b);
-        } else {
-            kvs_buf_append(&b, p++, 1);
-        }
-    }
-    if (b.failed) {
-        unreadable(r, (int)at->line, (int)at->col, "out of memory");
-    } else if (p != NULL) {
-        result = kvs__conf_strdup(r->conf, b.ptr == NULL ? "" : b.ptr, b.len);
-    }
-    kvs_buf_fini(&b);
-    return result;
 }
 
 /* ---- nodes ----------------------------------------------------------------------------------- */
@@ -182,7 +97,8 @@ static void read_scalar(struct reader *r, struct kvs__node *n, struct fy_node *f
     if (memchr(text, '\0', len) != NULL) {
         complain(r, n, "a NUL byte cannot be part of a value");
     }
-    n->text = expand(r, n, kvs__conf_strdup(r->conf, text, len));
+    n->text = kvs__conf_strdup(r->conf, text, len);
+    kvs__variables_replace(r->conf, n);
 }
 
 /* Whether to skip a member of the maps `config` and `origins` in a config server's response. They

@@ -8,6 +8,8 @@
 #include "host/facts.h"
 #include "obs/log.h"
 
+#define WHY_SIZE 480u
+
 static void data_look(struct kvs__candidate *k)
 {
     if (k->node.data_dir == NULL || k->node.id == NULL) {
@@ -44,12 +46,13 @@ static void read_all(struct kvs__candidate *k)
     }
 }
 
-void kvs__candidate_judge(const struct kvs__run_args *args, enum kvs__purpose purpose,
-                          struct kvs__candidate *ret)
+static void judge(const struct kvs__run_args *args, enum kvs__purpose purpose,
+                  enum kvs__conf_reading reading, struct kvs__candidate *ret)
 {
     *ret = (struct kvs__candidate){.purpose = purpose, .threads = 1};
-    ret->c = args->is_part ? kvs__conf_load_part(args->conf_path)
-                           : kvs__served_load(args->conf_path, args->sets, args->set_count);
+    ret->c = args->is_part
+                 ? kvs__conf_load_part(args->conf_path)
+                 : kvs__served_load(args->conf_path, args->sets, args->set_count, reading);
     if (ret->c == NULL) {
         (void)fputs("kvsd: out of memory while reading the settings\n", stderr);
         exit(1);
@@ -58,11 +61,44 @@ void kvs__candidate_judge(const struct kvs__run_args *args, enum kvs__purpose pu
     if (!kvs__conf_unreadable(ret->c)) {
         read_all(ret);
     }
+    for (const struct kvs__conf_warning *w = kvs__conf_readings(ret->c)->warnings; w != NULL;
+         w = w->next) {
+        kvs__object(ret, KVS_VERDICT_DOUBTFUL, w->at, "%s", w->text);
+    }
     if (kvs__conf_errors(ret->c) > 0) {
         ret->verdict = KVS_VERDICT_REFUSED;
     } else if (ret->objections != NULL) {
         ret->verdict = ret->objections->verdict;
     }
+}
+
+/* A start tries things itself instead of asking, and --print-config asks nothing. So both choose
+ * their reading like --check. */
+static enum kvs_verdict verdict_of(const struct kvs__run_args *args, enum kvs__purpose purpose,
+                                   enum kvs__conf_reading reading)
+{
+    struct kvs__candidate k;
+
+    judge(args, purpose < KVS__TO_EXAMINE ? KVS__TO_CHECK : purpose, reading, &k);
+    kvs__conf_free(k.c);
+    return k.verdict;
+}
+
+void kvs__candidate_judge(const struct kvs__run_args *args, enum kvs__purpose purpose,
+                          struct kvs__candidate *ret)
+{
+    enum kvs_verdict verdict;
+    int was_better;
+
+    judge(args, purpose, KVS__READ_AS_MEANT, ret);
+    if (args->is_part || !kvs__conf_readings(ret->c)->differ) {
+        return;
+    }
+    kvs__conf_free(ret->c);
+    verdict = verdict_of(args, purpose, KVS__READ_AS_MEANT);
+    was_better =
+        verdict > KVS_VERDICT_DOUBTFUL && verdict_of(args, purpose, KVS__READ_AS_BEFORE) < verdict;
+    judge(args, purpose, was_better ? KVS__READ_AS_BEFORE : KVS__READ_AS_MEANT, ret);
 }
 
 struct kvs__instance *kvs__candidate_find(const struct kvs__candidate *k,
@@ -90,14 +126,27 @@ int kvs__candidate_errors_print(const struct kvs__candidate *k)
     return 2;
 }
 
+/* The text of an objection, and the place of a setting that is only doubtful. */
+static const char *objection_text(const struct kvs__objection *o, char ret[WHY_SIZE])
+{
+    char origin[KVS__CONF_ORIGIN_SIZE];
+
+    if (o->verdict == KVS_VERDICT_DOUBTFUL && o->at != NULL) {
+        (void)snprintf(ret, WHY_SIZE, "%.130s: %.345s", kvs__conf_origin(o->at, origin), o->text);
+    } else {
+        (void)snprintf(ret, WHY_SIZE, "%.479s", o->text);
+    }
+    return ret;
+}
+
 void kvs__candidate_publish(const struct kvs__candidate *k, int logs)
 {
-    char why[400] = "";
+    char why[WHY_SIZE] = "";
 
     if (kvs__conf_errors(k->c) > 0) {
         kvs__conf_error_first(k->c, why, sizeof why);
     } else if (k->objections != NULL) {
-        (void)snprintf(why, sizeof why, "%.399s", k->objections->text);
+        (void)objection_text(k->objections, why);
     }
     if (k->verdict > KVS_VERDICT_DOUBTFUL) {
         kvs__finding_set(KVS__SETTINGS_INVALID, "could not restart%s: %s",
@@ -113,6 +162,6 @@ void kvs__candidate_publish(const struct kvs__candidate *k, int logs)
     for (const struct kvs__objection *o = k->objections; logs && o != NULL; o = o->next) {
         kvs__log(KVS_LOG_WARN, "host",
                  o->verdict == KVS_VERDICT_DOUBTFUL ? "settings_doubtful" : "settings_invalid",
-                 "reason='%s'", o->text);
+                 "reason='%s'", objection_text(o, why));
     }
 }

@@ -81,9 +81,10 @@ void kvs__keys_check(struct kvs__candidate *k)
     if (has_command && has_file(node)) {
         kvs__conf_error(c, at, 0, path, "set either key_file or key_command, not both");
     } else if (has_command && at != NULL && at->source != NULL && at->source->is_served) {
-        kvs__conf_error(c, at, 0, path,
-                        "a config server cannot make this server run a program: set this in the "
-                        "server's own file");
+        kvs__object(k, KVS_VERDICT_DOUBTFUL, at,
+                    "%s: the config server chooses a program that this server runs. Set it in the "
+                    "server's own file",
+                    path);
     } else if (!has_command && reads && key_list_read(&list, node->key_file, &err) != 0) {
         kvs__conf_error(c, at, 0, path, "%s", err.msg);
     } else if (!has_command) {

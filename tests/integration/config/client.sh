@@ -138,6 +138,13 @@ fake_stop() {
     steps=$((steps + 1))
 }
 
+served_program() {
+    local data=$work/encrypted
+    fake_start '200, """{"version":"a","config":{"node.encryption.key_command":["echo","%s"]}}""" % ("ab" * 32)'
+    logged 'event=settings_doubtful .*key_command: the config server chooses a program'
+    fake_stop
+}
+
 # Two config servers behind one name may have different commits: a client must not switch between them without
 # pauses.
 two_minds() {
@@ -206,5 +213,6 @@ added_later
 server_down
 two_minds
 outages
+served_program
 readme
 echo "$steps steps"

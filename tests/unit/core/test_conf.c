@@ -165,6 +165,11 @@ static void test_conf__variables__are_replaced_with_their_value_or_default(void 
         {"${KVS_T_EMPTY:-other}", "other"},
         {"${KVS_T_EMPTY}", ""},
         {"${KVS_T_UNSET:-a:-b}", "a:-b"},
+        {"${KVS_T_UNSET:-${KVS_T_SET}}", "seven"},
+        {"${KVS_T_SET:-${KVS_T_UNSET}}", "seven"},
+        {"<${KVS_T_EMPTY:-a${KVS_T_UNSET:-b${KVS_T_NUMBER}c}d}>", "<ab64cd>"},
+        {"${KVS_T_UNSET:-$${a}}", "${a}"},
+        {"${KVS_T_UNSET:-{a}}", "{a}"},
         {"${KVS_T_NUMBER}MiB", "64MiB"},
         {"$${KVS_T_SET}", "${KVS_T_SET}"},
         {"$$${KVS_T_SET}", "$${KVS_T_SET}"},
@@ -377,7 +382,7 @@ static void test_conf__served__other_programs_sections_are_not_read(void **state
         "{\"version\":\"abc\",\"config\":{\"db\":{\"url\":\"${NO_SUCH_DB}/${db.name}\"},"
         "\"deep\":[[[[[[[[[[[[[[[[1]]]]]]]]]]]]]]]],\"\":1,\"node\":{\"id\":\"a\"},\"nodes\":2},"
         "\"origins\":{\"db.url\":\"s.yaml:1:1\",\"node.id\":\"s.yaml:3:7\"}}";
-    struct kvs__conf *c = kvs__conf_load_served(NULL, NULL, 0, SERVED);
+    struct kvs__conf *c = kvs__conf_load_served(NULL, NULL, 0, SERVED, KVS__READ_AS_MEANT);
     char origin[KVS__CONF_ORIGIN_SIZE];
 
     (void)state;
