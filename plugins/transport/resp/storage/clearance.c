@@ -56,6 +56,9 @@ void clearance_sweep(struct conn *c)
     if (call != NULL && call->database != CHANNELS_DB) {
         intent_send(c, FRAME_RENEWAL, call->intent);
     }
+    if (call != NULL && c->job->publishes.len > 0) { /* that may take many requests */
+        intent_send(c, FRAME_RENEWAL, c->job->intent);
+    }
     intent_send(c, FRAME_RENEWAL, c->clearance->intent);
     intent_send(c, FRAME_RENEWAL, c->clearance->kept);
 }
