@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 """What all tests that use pytest share; see README.md."""
-from contextlib import ExitStack
+import io
+import sys
+from contextlib import ExitStack, redirect_stderr
 from pathlib import Path
 
 import pytest
@@ -18,6 +20,16 @@ def pytest_generate_tests(metafunc):
     if (count := metafunc.config.getoption("repeat")) > 1:
         metafunc.fixturenames.append("repetition")
         metafunc.parametrize("repetition", range(count))
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport():
+    """A failure shows the logs of single servers, which may outlive the test."""
+    report = (yield).get_result()
+    if report.failed and (single := sys.modules.get("harness.single")):
+        with redirect_stderr(io.StringIO()) as logs:
+            single.show_logs()
+        report.sections.append(("logs of the servers", logs.getvalue()))
 
 
 def pytest_sessionfinish(session, exitstatus):
