@@ -3,11 +3,12 @@
 """Remembers which tests of a schedule have passed with which inputs, for .ci/run.
 
     record.py SCHEDULE missing [PATTERN]   the tests that a release still needs
+    record.py SCHEDULE unfinished          those that --full needs after the quick ones
     record.py SCHEDULE waiting SECONDS     the long tests that have waited longest
     record.py SCHEDULE follow SINCE        copies the output of ctest, and records it
-    record.py SCHEDULE full SINCE          records that the tests of --full passed
+    record.py SCHEDULE quick SINCE         records that the quick tests passed
 
-SCHEDULE is a directory of ctest. The first two print a list for `ctest -I`, or nothing.
+SCHEDULE is a directory of ctest. The first three print a list for `ctest -I`, if any.
 SINCE is the Unix time before the build: once a file is newer, nothing counts as passed.
 `follow` fails if a test has failed in another way than by running out of time."""
 import json
@@ -22,7 +23,7 @@ from pathlib import Path
 from inputs import Inputs, Test
 
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
-FULL = {"quick", "gate", "remaining", "sanitized", "job"}
+AFTER_QUICK = {"gate", "remaining", "sanitized", "job"}  # the other tests of --full
 RESULT = re.compile(r" *\d+/\d+ Test +#(\d+): (\S+) \.*[ *]+(\w+).* ([\d.]+) sec$")
 KEYS_KEPT = 16  # for each test, so that checkouts do not displace each other
 UNKNOWN_S = 60.0
@@ -75,8 +76,12 @@ def tests_of(schedule: str) -> list[Test]:
     return tests
 
 
+def is_quick(test: Test) -> bool:
+    return "quick" in test.labels and "/" not in test.name
+
+
 def is_in_full(test: Test) -> bool:
-    return bool(test.labels & FULL)
+    return is_quick(test) or bool(test.labels & AFTER_QUICK)
 
 
 def is_long(test: Test) -> bool:
@@ -128,13 +133,15 @@ def main(schedule: str, verb: str, argument: str = "") -> int:
     inputs = Inputs(tests)
     if verb == "follow":
         return follow(tests, inputs, float(argument))
-    if verb == "full":
+    if verb == "quick":
         for test in [] if inputs.have_changed(float(argument)) else tests:
-            if is_in_full(test):
+            if is_quick(test):
                 note(test, inputs.key(test), True, None)
         return 0
     if verb == "waiting":
         wanted = [test for test in tests if is_long(test)]
+    elif verb == "unfinished":
+        wanted = [test for test in tests if test.labels & AFTER_QUICK]
     else:
         wanted = [test for test in needed(tests) if re.search(argument, test.name)]
     if not wanted:

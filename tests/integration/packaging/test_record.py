@@ -53,7 +53,8 @@ def run(listed: str, status: int = 0, since: float = 0) -> None:
 
 
 def test_a_run_continues_after_the_full_stage_and_after_a_failure() -> None:
-    record("full", time.time() + 60)
+    run(record("unfinished"))
+    assert record("unfinished") == ""
     write("build/c-fails", "")
     assert names(listed := record("missing")) == "bc"
     run(listed, status=1)
@@ -78,7 +79,6 @@ def test_a_change_repeats_what_depends_on_it() -> None:
 
 
 def test_nothing_counts_if_a_file_has_changed_during_the_run() -> None:
-    record("full", 1)
     run(record("missing"), since=1)
     assert names(record("missing")) == "abc"
 
@@ -96,7 +96,7 @@ def test_a_long_test_waits_and_a_release_runs_it_once() -> None:
         "c": "long",
         "profiled/c": "profiled",
         "asan/d": "sanitized",
-        "e": "asan;gate",
+        "e": "asan;quick",
     }
     lines = [
         f'add_test({name} true)\nset_tests_properties({name} PROPERTIES LABELS "{labels}")'
@@ -104,6 +104,9 @@ def test_a_long_test_waits_and_a_release_runs_it_once() -> None:
     ]
     write("build/CTestTestfile.cmake", "\n".join(lines))
     assert record("missing") == "0,0,1,2,4,5,6"
-    record("full", time.time() + 60)
-    assert record("missing") == "0,0,1,2,4"
+    assert record("unfinished") == "0,0,1,5"
+    record("quick", 1)
+    assert record("missing") == "0,0,1,2,4,5,6"
+    record("quick", time.time() + 60)
+    assert record("missing") == "0,0,1,2,4,5"
     assert record("waiting", 300) == "0,0,1,2,3"

@@ -41,6 +41,7 @@ FILES = {
         project(dummies NONE)
         enable_testing()
         add_subdirectory(tests)""",
+    ".gitignore": "/build*\n/.cache\n/plan\n/ran",
     "tests/lib/lib.cmake": "",
     "tests/dummies/dummies.cmake": "".join(
         f"""add_test(NAME {name} COMMAND $ENV{{HOME}}/dummy ${{KVS_SANITIZE}}/{name})
@@ -75,10 +76,12 @@ def run(tmp_path, source):
     for name in ("CMakeLists.txt", "quick.cmake", "gate.cmake"):
         shutil.copy(f"{source}/tests/{name}", tmp_path / "tests")
     (tmp_path / "dummy").chmod(0o755)
+    commit = "git -c user.name=a -c user.email=a@b commit -q --allow-empty -m a"
+    env = {"PATH": os.environ["PATH"], "HOME": str(tmp_path), "CI": "true"}
+    subprocess.run(f"git init -q && {commit}", shell=True, cwd=tmp_path, env=env, check=True)
 
     def run_stage(plan, command=".ci/run"):
         (tmp_path / "plan").write_text("".join(f"{n} {s}\n" for n, s in plan.items()))
-        env = {"PATH": os.environ["PATH"], "HOME": str(tmp_path), "CI": "true"}
         done = subprocess.run(
             command.split(), cwd=tmp_path, env=env, stdout=subprocess.PIPE, text=True
         )
@@ -95,6 +98,16 @@ def test_a_stage_runs_each_of_its_tests_once(run, option, more):
     done = run({}, f".ci/run {option}")
     assert (done.returncode, done.kept) == (0, {})
     assert done.tries == Counter(FINAL + FORGIVEN + more)
+
+
+def test_the_full_stage_continues_but_the_gate_runs_all(run):
+    failed = run({"asan/new_short": "1"}, ".ci/run --full")
+    passed = run({}, ".ci/run --full")
+    assert (failed.returncode, passed.returncode) == (1, 0)
+    repeated = set(passed.tries - failed.tries)
+    assert repeated & {"analysis", "journal_kill", *ONLY_FULL} == {"asan/new_short"}
+    assert {"style", "test_unit"} <= repeated
+    assert run({}).tries - passed.tries == Counter(FINAL + FORGIVEN)
 
 
 def test_three_second_tries_are_named_at_the_end_and_kept(run):
