@@ -411,7 +411,7 @@ cluster_joined() { # COUNT: at least three
 # Packets from A do not reach B.
 net_drop() { # A B
     net_lost+=("$1 $2")
-    net_apply
+    net_block "$1" "$2"
 }
 
 net_cut() { # A B: neither reaches the other
@@ -433,21 +433,24 @@ net_isolate() { # NAME: cuts it off from all other nodes; clients still reach it
     done
 }
 
+net_block() { # A B
+    case $net in
+        netns)
+            ip -n "$claim-${node_n[$1]}" neigh replace "$subnet.${node_n[$2]}" \
+                lladdr 02:00:00:00:00:00 dev eth0 nud permanent
+            ;;
+        proxy)
+            proxy_all "$2" "$1" up
+            proxy_all "$1" "$2" down
+            ;;
+        *) fail "nodes cannot be cut off with KVS_NET=$net" ;;
+    esac
+}
+
 net_apply() { # called again after a node starts, because proxies identify processes
-    local pair a b
+    local pair
     for pair in "${net_lost[@]}"; do
-        read -r a b <<<"$pair"
-        case $net in
-            netns)
-                ip -n "$claim-${node_n[$a]}" neigh replace "$subnet.${node_n[$b]}" \
-                    lladdr 02:00:00:00:00:00 dev eth0 nud permanent
-                ;;
-            proxy)
-                proxy_all "$b" "$a" up
-                proxy_all "$a" "$b" down
-                ;;
-            *) fail "nodes cannot be cut off with KVS_NET=$net" ;;
-        esac
+        net_block "${pair% *}" "${pair#* }"
     done
 }
 

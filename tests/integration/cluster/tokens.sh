@@ -109,9 +109,10 @@ other=$("$build_dir/bin/kvsctl" tokens create other-admin --role admin --expires
 everywhere 200 "$other"
 [ "$("$build_dir/bin/kvsctl" tokens -o name | paste -sd' ')" = 'shop other-admin' ] || fail "kvsctl lists others"
 expect 409 "$other" metadata-1 /v1/tokens/other-admin -X DELETE # the token itself
+net_cut_kind storage-2 metadata
 asked "$shop" metadata-1 "/v1/metadata?after=1000000&wait=30s" >"$work/waits" &
 waits=$!
-net_cut_kind storage-2 metadata
+expect 200 "$shop" metadata-1 /v1/plugins # by now, that one usually waits
 expect 204 "$other" metadata-2 /v1/tokens/shop -X DELETE
 for name in metadata-1 metadata-2 metadata-3 storage-1 storage-2; do
     wait_for 30 "an end of the token at $name" is 401 "$shop" "$name" /v1/plugins
