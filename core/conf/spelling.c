@@ -114,7 +114,8 @@ struct rivals {
     const struct kvs__node *winner;
 };
 
-static void KVS_PRINTF(3, 4) warn(struct settling *s, const struct kvs__node *at, const char *fmt, ...)
+static void KVS_PRINTF(3, 4)
+    warn(struct settling *s, const struct kvs__node *at, const char *fmt, ...)
 {
     struct kvs__conf_warning *w = kvs__conf_alloc(s->conf, sizeof *w), **end;
     int n = snprintf(w->text, sizeof w->text, "%.128s: ", s->path);
@@ -198,7 +199,9 @@ static void rivals_settle(struct settling *s)
     r.winner = r.latest;
     if (!is_same(r.latest, r.last) && why != NULL) {
         r.winner = r.last;
-        warn(s, r.last, "holds instead of the later value from %.200s, because otherwise %s. Remove one of them",
+        warn(s, r.last,
+             "holds instead of the later value from %.200s, because otherwise %s. Remove one of "
+             "them",
              kvs__conf_origin(r.latest, origin), why);
     } else if (!is_same(r.latest, r.last)) {
         s->readings->differ = 1;
@@ -240,7 +243,8 @@ static void variables_settle(struct settling *s, struct kvs__node *n)
     n->text = n->former_text;
     n->env = n->former_env;
     warn(s, n,
-         "the ${..} within a default is not replaced, because otherwise %s. Write the value without it; "
+         "the ${..} within a default is not replaced, because otherwise %s. Write the value "
+         "without it; "
          "--print-config shows the present one",
          why);
 }

@@ -19,11 +19,24 @@ prepare() { # COUNT WORDS: in Lua, for each i from 1 to COUNT
     done
 }
 
-compare() { # WHAT REQUESTS COMMAND..
+# Fills sessions of 50 fields, and returns at the moment at which 45 of each expire.
+sessions_expire() {
+    local at=$((EPOCHSECONDS + 4)) words=() n
+    local each=(redis-benchmark -q -h 127.0.0.1 -p "$redis_port" -r 2000 -n 8000 -P 16)
+    for n in {1..50}; do
+        words+=("field:$n" "v$n")
+    done
+    "${each[@]}" hset session:__rand_int__ "${words[@]}" >/dev/null
+    "${each[@]}" hexpireat session:__rand_int__ $at fields 45 field:{1..45} >/dev/null
+    while ((EPOCHSECONDS < at)); do sleep 0.01; done
+}
+
+compare() { # WHAT REQUESTS COMMAND..; the function $before precedes each turn
     local name
     rm -f "$work"/*.runs
     for _ in $(seq "$RUNS"); do
         for name in kvs valkey; do
+            redis_port=${port[$name]} "${before:-true}"
             redis_port=${port[$name]} cost $name "${pid[$name]}" "$2" run_redis $name '' "$2" -r 1000000 -c 20 "${@:3}"
         done
     done
@@ -43,6 +56,7 @@ compare "PFCOUNT of three dense keys" 10000 pfcount seen{0..2}
 compare "BITPOS of the last of 100 million bits" 300 bitpos bits 1
 compare "SRANDMEMBER, 100 of 10,000" 5000 srandmember tickets 100
 compare "HTTL of 50 fields" 10000 httl session fields 50 {1..50}
+before=sessions_expire compare "HGETALL while 90,000 fields expire" 15000 -r 2000 hgetall session:__rand_int__
 compare "SADD of 100 numbers to a new set" 10000 sadd set:__rand_int__ {1..100}
 compare "RPUSH of 200 numbers to a new list" 5000 rpush list:__rand_int__ {1..200}
 compare "the first page of a SCAN" 20000 scan 0

@@ -201,11 +201,11 @@ static void alarm_ring(struct step *s, const struct kvs_txn_item *alarm)
     if (k.deadlines.end_ms != 0 && k.deadlines.end_ms <= c->txn->now_ms) {
         k.count = 0;
         value_delete(c, k.key);
-    } else if (is_whole) {
+    } else if (!is_whole) {
+        return;
+    } else if (!fields_keep_rest(&k)) {
         fields_reclaim(&k, FIELDS_MOST);
         collection_save(&k);
-    } else {
-        return;
     }
     if (!call_has_failed(c)) {
         changes_tell_reclaimed(s->request.db, k.key, k.count == 0);

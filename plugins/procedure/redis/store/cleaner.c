@@ -75,17 +75,21 @@ static void note(struct cleaner *c, const char *id, uint64_t items)
     }
 }
 
+uint64_t cleaner_note_parts(struct database *db, const struct collection *k)
+{
+    uint64_t items = 1 + collection_items(k);
+
+    note(db->cleaner, k->id, items);
+    return items;
+}
+
 uint64_t cleaner_note(struct database *db, const struct kvs_txn_item *item)
 {
     struct collection k;
-    uint64_t items;
 
-    if (item->content_type.len == 0 || !head_read(item, &k) || !k.is_spread) {
-        return 0;
-    }
-    items = 1 + collection_items(&k);
-    note(db->cleaner, k.id, items);
-    return items;
+    return item->content_type.len > 0 && head_read(item, &k) && k.is_spread
+               ? cleaner_note_parts(db, &k)
+               : 0;
 }
 
 void cleaner_note_id(struct database *db, const char id[ID_SIZE])

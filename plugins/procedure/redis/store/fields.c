@@ -9,10 +9,16 @@
  *
  * A command that only reads cannot delete anything. So an expired field stays until alarms.c
  * reclaims it or a write replaces it, and every command passes over it. The head has the first
- * deadline, so until then no read needs to look. */
+ * deadline, so until then no read needs to look.
+ *
+ * Reclaiming costs three deletes for a field. If only a few fields are left, they rather move into
+ * the head, and the cleaner deletes all parts when clients leave it the time. */
 #include "store.h"
 
-#define BEHIND_TIME "c" /* a name between the two kinds */
+#define BEHIND_TIME "c"        /* a name between the two kinds */
+#define SIFTED_MOST 256u       /* fields of a hash that is searched for those that are left */
+#define ROOM_LEAST  (8u << 20) /* with less free memory, parts are deleted at once */
+#define ENTRY_FRAME 4u         /* at most so many bytes of a packed entry are its lengths */
 
 static struct kvs_slice name_join(struct call *c, struct kvs_slice head, struct kvs_slice field)
 {
@@ -161,6 +167,56 @@ void fields_reclaim(struct collection *k, uint32_t most)
         f.stored_ms = deadline_at(&w, more, &f.name);
         field_delete(k, &f);
     }
+}
+
+static size_t size_packed(const struct field *f)
+{
+    size_t of_deadline = 2 * (ENTRY_FRAME + f->name.len + ORDINAL_SIZE_MAX) + 1;
+
+    return ENTRY_FRAME + f->name.len + f->value.len + (f->at_ms != 0 ? of_deadline : 0);
+}
+
+/* Finds the `count` fields that have not expired. Returns 0 unless they fit into a head. */
+static int fields_sift(struct collection *k, struct field *left, uint64_t count)
+{
+    uint64_t n = 0, entries = 0, size = 0;
+    struct walk w;
+
+    for (int more = walk_all(&w, k, NAMED, WALK_FLEETING); more && n < count;
+         more = walk_next(&w)) {
+        uint64_t at_ms = field_deadline(k, w.name);
+
+        if (at_ms == 0 || at_ms > k->call->txn->now_ms) {
+            left[n] = (struct field){walk_keep(&w, w.name), walk_keep(&w, w.value), .at_ms = at_ms};
+            entries += at_ms != 0 ? 3 : 1;
+            size += size_packed(&left[n++]);
+        }
+    }
+    return n == count && entries <= PACKED_COUNT_MAX && size <= PACKED_SIZE_MAX;
+}
+
+int fields_keep_rest(struct collection *k)
+{
+    struct field left[SIFTED_MOST / 2];
+    struct call *c = k->call;
+    struct collection copy;
+    uint64_t count;
+
+    if (!has_ranks(k) || k->count > SIFTED_MOST || (count = fields_count(k)) > k->count / 2 ||
+        !server_has_room(c->request->db, ROOM_LEAST) || !fields_sift(k, left, count)) {
+        return 0;
+    }
+    collection_new(c, k->key, TYPE_HASH, &copy);
+    copy.exists = 1;
+    copy.expires_at_ms = k->expires_at_ms;
+    copy.deadlines.first_ms = k->deadlines.first_ms; /* of the alarm to be cleared */
+    for (uint64_t i = 0; i < count; i++) {
+        field_put(&copy, &(struct field){.name = left[i].name}, left[i].value, left[i].at_ms);
+    }
+    collection_save(&copy);
+    c->request->db->credit_bytes += ITEM_COST * cleaner_note_parts(c->request->db, k);
+    *k = copy;
+    return 1;
 }
 
 int deadlines_settle(struct collection *k)

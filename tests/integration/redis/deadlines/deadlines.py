@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Fields of hashes expire: no command sees them then, their items go away, and their deadlines survive what the data survives."""
 import os
+import random
 import subprocess
 import sys
 
@@ -64,6 +65,27 @@ def nothing_stays_behind() -> None:
                 shortly(f"{end[0]} has freed all items", lambda: not server.send("GET", "/v1/tables/redis-0/items?limit=1&values=false")["items"])
 
 
+def the_rest_moves_into_the_head() -> None:
+    """Generated sessions, of which most fields expire. A model says what is left."""
+    chance, model = random.Random(1), {}
+    for n in range(200):
+        key, size = f"session:{n}" + "k" * chance.choice((0, 0, 2000)), chance.randrange(40, 300)
+        values = {b"%d" % chance.randrange(10**9) + b"f" * chance.choice((0, 0, 9)): b"7" * chance.choice((0, 1, 9, 60)) for _ in range(size)}
+        left = {field: chance.choice((-1, FAR + n)) for field in chance.sample(list(values), chance.choice((1, 5, 14, 30, size // 2)))}
+        model[key] = {field: (values[field], at) for field, at in left.items()}
+        r.pipeline([["HSET", key, *(word for pair in values.items() for word in pair)], ["PEXPIREAT", key, FAR],
+                    *(["HPEXPIREAT", key, at, *some(field)] for field, at in left.items() if at > 0),
+                    ["HPEXPIRE", key, 1, *some(*(field for field in values if field not in left))]])
+    small = [f"/v1/tables/redis-0/items/{key}" for key, left in model.items() if len(left) <= 5 and len(key) < 100]
+    shortly("small ones are packed", lambda: all(server.ask("GET", path).body[1] == 0 for path in small))
+    for key, left in model.items():
+        words, times, end = r.pipeline([["HGETALL", key], ["HPEXPIRETIME", key, *some(*left)], ["PEXPIRETIME", key]])
+        got = dict(zip(words[::2], words[1::2]))
+        check(end == FAR and len(got) == len(left) and {field: (got[field], at) for field, at in zip(left, times)} == left, key[:20])
+    r("DEL", *model)
+    server.holds(0)
+
+
 def a_hash_without_deadlines_keeps_its_form() -> None:
     r(*fill("h", 3))
     before = r("DUMP", "h"), server.ask("GET", "/v1/tables/redis-0/items/h").body
@@ -98,7 +120,7 @@ def later_leaders_reclaim_them() -> None:
     shortly("the table is split", lambda: server.send("GET", "/v1/tables/redis-1")["partitions"] == 4)
     server.stop()
     server.start()
-    server.holds(len(keys) * 6)  # head, marker, alarm, and three for the field
+    server.holds(len(keys) * 2)  # head and alarm
     other = server.client()
     check(other.pipeline([["SELECT", 1], *(["HPEXPIRETIME", key, *some(0, 1)] for key in keys)])[1:] == [[FAR, -2]] * 4, "the deadlines")
     other("FLUSHDB")
@@ -179,7 +201,8 @@ def a_full_table_lets_them_expire() -> None:
 
 
 server = Server(PATIENT)
-for case in (commands_reply_as_in_valkey, no_command_sees_an_expired_field, nothing_stays_behind, a_hash_without_deadlines_keeps_its_form, clients_hear_of_it,
+for case in (commands_reply_as_in_valkey, no_command_sees_an_expired_field, nothing_stays_behind, the_rest_moves_into_the_head,
+             a_hash_without_deadlines_keeps_its_form, clients_hear_of_it,
              items_that_look_like_alarms_stay, later_leaders_reclaim_them, backups_keep_them, spent_collections_are_not_brought_back_in_parts,
              a_full_table_lets_them_expire, a_field_expires_during_an_import):
     r = server.client()
