@@ -611,6 +611,8 @@ void ask_seal(struct config *self, struct kvs_request *req)
         kvs_refuse(req, 409, "conflict",
                    "this server has no encryption key. Create one with 'openssl rand -hex 32 > "
                    "FILE' and set plugins.service.config.cipher_key_file");
+    } else if (!kvs_utf8_valid(req->body)) {
+        kvs_refuse(req, 400, "malformed", KEYS_NOT_TEXT);
     } else {
         b.failed |= keys_seal(&self->keys, req->body, &b) != 0;
         kvs_respond_buf(req, 200, "text/plain; charset=utf-8", &b);

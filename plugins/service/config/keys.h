@@ -39,6 +39,8 @@ struct keys_files {
 };
 
 #define KEYS_FILE_SIZE 16384u
+/* keys_open would refuse such a secret, so it must not be encrypted. */
+#define KEYS_NOT_TEXT "a secret must be UTF-8 text: encode other data with base64"
 
 /* Reads a secret from its file, without the line break at the end, and adds a NUL. */
 int keys_read(const struct kvs_host *host, const char *path, char buf[KEYS_FILE_SIZE],

@@ -3,6 +3,9 @@
  * The table of methods of service-config; see config.h. */
 #include "config.h"
 
+#define SECRET_MAX (64u << 10)
+#define SEALED_MAX (8 * SECRET_MAX) /* also in hexadecimal, or base64 that is percent-encoded */
+
 #define APPLICATION                                                                                \
     KVS_PATH("application", STR, .flags = KVS_PARAM_SCOPE, .min = 1, .max = CONFIG_NAME_MAX,       \
              .help = "name of the application")
@@ -191,7 +194,7 @@ static const struct kvs_method METHODS[] = {
                .summary = "Compare a configuration between two commits"),
     KVS_METHOD("config.seal", POST, "/v1/config/seal", VIEWER, on_seal,
                .flags = KVS_METHOD_BODY_REQUIRED, KVS_ANSWERS(SEAL_ANSWERS), .body_types = "*",
-               .body_size_max = 64u << 10,
+               .body_size_max = SECRET_MAX,
                .summary = "Encrypt a value so that only this server can read it"),
     KVS_METHOD("config.validate", POST, "/v1/config/validate", OPERATOR, on_validate,
                .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_LONG_POLL,
@@ -233,18 +236,18 @@ static const struct kvs_method METHODS[] = {
                .body_size_max = 1u << 20,
                .summary = "For Spring Cloud Config webhooks: refresh from the repository now",
                .help = "The response lists the applications that may be affected."),
-#define SPRING_SECRET                                                                              \
+#define SPRING_SECRET(size_max)                                                                        \
     .flags = KVS_METHOD_FOREIGN | KVS_METHOD_BODY_OPTIONAL, KVS_ANSWERS(SPRING_TEXT_ANSWERS),      \
-    .body_types = "*", .body_size_max = 64u << 10
-    KVS_METHOD("spring.encrypt", POST, "/encrypt", VIEWER, on_spring_encrypt, SPRING_SECRET,
+    .body_types = "*", .body_size_max = (size_max)
+    KVS_METHOD("spring.encrypt", POST, "/encrypt", VIEWER, on_spring_encrypt, SPRING_SECRET(SECRET_MAX),
                .summary = "Encrypt a value; put {cipher} in front of the result"),
     KVS_METHOD("spring.encrypt_for", POST, "/encrypt/{name}/{profiles}", VIEWER, on_spring_encrypt,
-               SPRING_SECRET, KVS_PARAMS(SPRING_WHO_PARAMS),
+               SPRING_SECRET(SECRET_MAX), KVS_PARAMS(SPRING_WHO_PARAMS),
                .summary = "Encrypt a value for an application; all applications share one key"),
-    KVS_METHOD("spring.decrypt", POST, "/decrypt", ADMIN, on_spring_decrypt, SPRING_SECRET,
+    KVS_METHOD("spring.decrypt", POST, "/decrypt", ADMIN, on_spring_decrypt, SPRING_SECRET(SEALED_MAX),
                .summary = "Decrypt a value, given without {cipher}"),
     KVS_METHOD("spring.decrypt_for", POST, "/decrypt/{name}/{profiles}", ADMIN, on_spring_decrypt,
-               SPRING_SECRET, KVS_PARAMS(SPRING_WHO_PARAMS),
+               SPRING_SECRET(SEALED_MAX), KVS_PARAMS(SPRING_WHO_PARAMS),
                .summary = "Decrypt a value of an application; all applications share one key"),
 };
 

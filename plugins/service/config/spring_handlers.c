@@ -11,6 +11,7 @@
  * In a name, label or path "(_)" represents a slash. */
 #include "config.h"
 
+#include <ctype.h>
 #include <strings.h>
 
 #define V2_JSON "application/vnd.spring-cloud.config-server.v2+json"
@@ -354,39 +355,98 @@ void on_spring_encrypt_status(void *arg, struct kvs_request *req)
            kvs_slice_str("{\"status\":\"NO_KEY\",\"description\":\"see encrypt_key_file\"}"));
 }
 
-/* Returns the value in the body. `curl -d` declares its text as a form, in which "+" is a space and
- * "=" at the end is not part of the value. */
-static struct kvs_slice secret_of(struct kvs_request *req)
+static int is_form(const struct kvs_request *req)
 {
     static const char FORM[] = "application/x-www-form-urlencoded";
+
+    return req->content_type.len >= sizeof FORM - 1 &&
+           strncasecmp(req->content_type.ptr, FORM, sizeof FORM - 1) == 0;
+}
+
+/* The rules of a form, which is what `curl -d` declares its text to be. */
+#define FORM_PLUS   1u /* "+" is a space */
+#define FORM_EQUALS 2u /* "=" at the end is not part of the value */
+#define FORM_RULES  (FORM_PLUS | FORM_EQUALS)
+
+/* Returns the value in the body. `rules` apply only to a form. */
+static struct kvs_slice value_of(struct kvs_request *req, uint32_t rules)
+{
     struct kvs_slice body = req->body;
     char *text;
     size_t len = 0;
 
-    if (req->content_type.len < sizeof FORM - 1 ||
-        strncasecmp(req->content_type.ptr, FORM, sizeof FORM - 1) != 0) {
+    if (!is_form(req)) {
         return body;
     }
-    body.len -= body.len > 0 && body.ptr[body.len - 1] == '=';
+    body.len -= (rules & FORM_EQUALS) != 0 && body.len > 0 && body.ptr[body.len - 1] == '=';
     text = kvs_arena_alloc(&req->arena, body.len + 1);
-    return text == NULL || kvs_percent_decode(body, 1, text, body.len + 1, &len) != 0
+    return text == NULL ||
+                   kvs_percent_decode(body, (rules & FORM_PLUS) != 0, text, body.len + 1, &len) != 0
                ? body
                : kvs_slice(text, len);
+}
+
+static int begins_with(struct kvs_slice text, const char *start)
+{
+    return text.len >= strlen(start) && memcmp(text.ptr, start, strlen(start)) == 0;
+}
+
+/* Returns the length of the {name:value} at the start of a text, or 0. JSON has none. */
+static size_t pair_len(struct kvs_slice text)
+{
+    const char *close = begins_with(text, "{") ? memchr(text.ptr, '}', text.len) : NULL;
+    const char *p = close == NULL ? NULL : text.ptr + 1;
+
+    while (p != close && (isalnum((unsigned char)*p) || *p == '_' || *p == '-' || *p == '.')) {
+        p++;
+    }
+    return p != close && *p == ':' ? (size_t)(close + 1 - text.ptr) : 0;
+}
+
+/* Removes the pairs such as {key:shop} with which Spring chooses a key, and {plain}, which ends
+ * them. Pairs without any of Spring's names are left, because a password may begin like that. */
+static struct kvs_slice without_prefixes(struct kvs_slice text)
+{
+    static const char *const KNOWN[] = {"{key:", "{secret:", "{name:", "{profiles:"};
+    static const char PLAIN[] = "{plain}";
+    struct kvs_slice rest = text;
+    int is_prefix = 0;
+
+    for (size_t len = pair_len(rest); len > 0; len = pair_len(rest)) {
+        for (size_t i = 0; i < KVS_ARRAY_COUNT(KNOWN); i++) {
+            is_prefix |= begins_with(rest, KNOWN[i]);
+        }
+        rest = kvs_slice(rest.ptr + len, rest.len - len);
+    }
+    if (begins_with(rest, PLAIN)) {
+        return kvs_slice(rest.ptr + strlen(PLAIN), rest.len - strlen(PLAIN));
+    }
+    return is_prefix ? rest : text;
 }
 
 void on_spring_encrypt(void *arg, struct kvs_request *req)
 {
     const struct config *self = arg;
     static const char CIPHER[] = "{cipher}";
-    struct kvs_slice secret = secret_of(req), text = {NULL, 0};
+    struct kvs_slice secret = without_prefixes(value_of(req, FORM_RULES)), text = {NULL, 0};
     struct kvs_buf b;
-    int rc = KVS_EINVAL;
+    int rc;
 
+    if (!has_key(&self->keys)) {
+        on_spring_encrypt_status(arg, req);
+        return;
+    }
+    if (!kvs_utf8_valid(secret)) {
+        refuse(self, req, 400, "malformed",
+               is_form(req) ? KEYS_NOT_TEXT ". If it contains %, send it as text/plain"
+                            : KEYS_NOT_TEXT);
+        return;
+    }
     kvs_buf_init(&b, self->host, &config_memory);
     if (self->keys.crypt.kind != CRYPT_NONE) {
         rc = crypt_seal(&self->keys.crypt, secret, &b);
         text = kvs_buf_slice(&b);
-    } else if (self->keys.has_cipher) {
+    } else {
         rc = keys_seal(&self->keys, secret, &b);
         text = kvs_slice(b.ptr + sizeof CIPHER - 1, b.len - (sizeof CIPHER - 1));
     }
@@ -394,25 +454,37 @@ void on_spring_encrypt(void *arg, struct kvs_request *req)
         text.ptr = kvs_arena_strdup(&req->arena, text);
     }
     kvs_buf_fini(&b);
-    if (!has_key(&self->keys)) {
-        on_spring_encrypt_status(arg, req);
-    } else if (rc != 0 || text.ptr == NULL) {
+    if (rc != 0 || text.ptr == NULL) {
         refuse(self, req, 507, "no_memory", "out of memory");
     } else {
         answer(self, req, 200, "text/plain", text);
     }
 }
 
+/* Some clients encode a form. Others, such as `curl -d`, send the "+" and "=" of base64 as they
+ * are. So a form is tried with each choice of its rules. */
+static int open_body(const struct config_keys *keys, struct kvs_request *req, struct kvs_slice *ret)
+{
+    int rc = KVS_EINVAL;
+
+    for (uint32_t rules = 0; rc == KVS_EINVAL && rules <= (is_form(req) ? FORM_RULES : 0);
+         rules++) {
+        struct kvs_slice sealed = value_of(req, rules);
+
+        while (sealed.len > 0 && (unsigned char)sealed.ptr[sealed.len - 1] <= ' ') {
+            sealed.len--;
+        }
+        rc = keys_open(keys, sealed, &req->arena, ret);
+    }
+    return rc;
+}
+
 void on_spring_decrypt(void *arg, struct kvs_request *req)
 {
     const struct config *self = arg;
-    struct kvs_slice secret, sealed = secret_of(req);
-    int rc;
+    struct kvs_slice secret = {NULL, 0};
+    int rc = open_body(&self->keys, req, &secret);
 
-    while (sealed.len > 0 && (unsigned char)sealed.ptr[sealed.len - 1] <= ' ') {
-        sealed.len--;
-    }
-    rc = keys_open(&self->keys, sealed, &req->arena, &secret);
     if (!has_key(&self->keys)) {
         on_spring_encrypt_status(arg, req);
     } else if (rc == 0) {
