@@ -17,7 +17,6 @@
 #include "config.h"
 #include "kvs/batch.h" /* kvs_crc32c */
 
-#define ETAG_SIZE     (CONFIG_COMMIT_SIZE + 12) /* "COMMIT-12345678" with quotes */
 #define FIRST_LOOK_NS 5000000000u               /* how long requests wait for the first view */
 #define FETCH_WAIT_NS 5000000000u               /* and for a fetch that they have asked for */
 
@@ -26,7 +25,7 @@ struct config_answer {
     _Atomic uint32_t refs;
     uint32_t key_len, body_len;
     const struct kvs_host *host;
-    char version[CONFIG_COMMIT_SIZE], content[CONFIG_COMMIT_SIZE], etag[ETAG_SIZE];
+    char version[CONFIG_COMMIT_SIZE], content[CONFIG_COMMIT_SIZE], etag[CONFIG_ETAG_SIZE];
     char bytes[]; /* key, body */
 };
 
@@ -41,12 +40,13 @@ static void answer_unref(void *arg)
     }
 }
 
-/* Creates an ETag from the commit and the request, because the same text under another path is a
- * different resource. */
-static void make_etag(const struct config_ask *a, char etag[ETAG_SIZE])
+/* The commit alone would not do: a body also depends on the settings, the keys and other labels.
+ * The request counts because the same text under another path is a different resource. */
+static void make_etag(const struct config_ask *a, struct kvs_slice body,
+                      char etag[CONFIG_ETAG_SIZE])
 {
-    (void)snprintf(etag, ETAG_SIZE, "\"%s-%08x\"", a->version,
-                   kvs_crc32c(0, a->key.ptr, a->key.len));
+    (void)snprintf(etag, CONFIG_ETAG_SIZE, "\"%s-%016llx\"", a->version,
+                   (unsigned long long)keys_hash(&a->loop->self->keys, a->key, body));
 }
 
 static struct config_answer *answer_new(const struct config_ask *a, struct kvs_slice body)
@@ -58,7 +58,7 @@ static struct config_answer *answer_new(const struct config_ask *a, struct kvs_s
         *w = (struct config_answer){1, (uint32_t)a->key.len, (uint32_t)body.len, host, "", "", ""};
         memcpy(w->version, a->version, sizeof w->version);
         memcpy(w->content, a->content, sizeof w->content);
-        make_etag(a, w->etag);
+        make_etag(a, body, w->etag);
         memcpy(w->bytes, a->key.ptr, a->key.len);
         if (body.len > 0) { /* an empty file has no buffer */
             memcpy(w->bytes + a->key.len, body.ptr, body.len);
@@ -180,12 +180,19 @@ static void refuse(struct kvs_request *req, int rc, const char *detail)
 
 /* ---- waiting --------------------------------------------------------------------------------- */
 
+/* The client has this response already, so only its ETag is needed. */
+static void keep_etag(struct config_ask *a, struct config_answer *take_answer)
+{
+    memcpy(a->etag, take_answer->etag, sizeof a->etag);
+    answer_unref(take_answer);
+    a->unchanged = 1;
+}
+
 static void answer_unchanged(struct config_ask *a)
 {
-    char etag[ETAG_SIZE];
-
-    make_etag(a, etag);
-    put_etag(a, etag);
+    if (a->etag[0] != '\0') {
+        put_etag(a, a->etag);
+    }
     a->req->response.status = 304; /* the client has sent this version in `after` */
     complete(a);
 }
@@ -363,15 +370,18 @@ static void work(struct kvs_work *w)
         is_unknown = rc == KVS_ENOTFOUND;
         memcpy(a->content, a->commit, sizeof a->content);
         memcpy(a->version, a->commit, sizeof a->version);
-        a->unchanged = rc == 0 && kvs_slice_eq_str(a->after, a->commit) ? 1 : 0;
     }
-    if (rc == 0 && !a->unchanged) {
+    /* While files are invalid, the version is known only once the response has been made. */
+    a->unchanged =
+        rc == 0 && strcmp(a->commit, a->content) == 0 && kvs_slice_eq_str(a->after, a->commit);
+    if (rc == 0 && (!a->unchanged || a->etag[0] == '\0')) {
         rc = make(a, repo, &err);
         rc = rc == KVS_ECONFLICT && !a->is_served ? make_from_good(a, repo, &err) : rc;
     }
     if (rc == KVS_ECORRUPT || rc == KVS_EIO) {
         a->loop->self->is_suspect = 1;
     }
+    rc = a->unchanged ? 0 : rc; /* the client may be waiting for its first document */
     if (a->fetch == FETCH_NONE && (is_unknown || rc == KVS_ECORRUPT)) {
         a->fetch = FETCH_AWAITED;
     } else if (is_unknown && a->loop->self->is_damaged) {
@@ -391,10 +401,9 @@ static void finish(struct kvs_work *w)
     if (a->answer != NULL && a->is_served && a->is_cached) {
         cache_put(a, a->answer);
     }
-    if (a->answer != NULL && kvs_slice_eq_str(a->after, a->version)) {
-        answer_unref(a->answer);
+    if (a->answer != NULL && (a->unchanged || kvs_slice_eq_str(a->after, a->version))) {
+        keep_etag(a, a->answer);
         a->answer = NULL;
-        a->unchanged = 1;
     }
     if (a->answer != NULL) {
         respond(a, a->answer);
@@ -427,19 +436,13 @@ static int step_served(struct config_ask *a)
     memcpy(a->content, view->content, sizeof a->content);
     memcpy(a->version, view->version, sizeof a->version);
     known = a->is_cached ? cache_get(a) : NULL;
-    if (known != NULL) {
-        memcpy(a->version, known->version, sizeof a->version);
-    }
-    /* While files are invalid, the version is known only once the response has been made. */
-    a->unchanged = (known != NULL || strcmp(a->commit, a->content) == 0) &&
-                   kvs_slice_eq_str(a->after, a->version);
-    if (a->unchanged) {
-        answer_unref(known);
+    if (known != NULL && kvs_slice_eq_str(a->after, known->version)) {
+        keep_etag(a, known);
         wait_begin(a, a->wait_until_ns);
     } else if (known != NULL) {
         respond(a, known);
     }
-    return a->unchanged || known != NULL;
+    return known != NULL;
 }
 
 static void ask_step(struct config_ask *a)
@@ -461,7 +464,6 @@ static void ask_step(struct config_ask *a)
         return;
     }
     a->serial = view->serial;
-    a->unchanged = 0;
     a->work = (struct kvs_work){.reply_loop = a->loop->index, .run = work, .done = finish};
     self->host->queue_submit(self->host->ctx, a->make == make_history ? self->slow : self->read,
                              &a->work);

@@ -46,6 +46,7 @@
 #include "model/model.h"
 
 #define CONFIG_COMMIT_SIZE      41u        /* 40 hexadecimal digits and a NUL */
+#define CONFIG_ETAG_SIZE        60u        /* "COMMIT-0123456789abcdef" with quotes */
 #define CONFIG_PATH_SIZE        4200u      /* for a mirror, or a folder in it */
 #define CONFIG_TEXT_MAX         (4u << 20) /* maximum size of a file with documents */
 #define CONFIG_FILE_MAX         (4u << 20) /* maximum size of a plain file */
@@ -396,6 +397,7 @@ struct config_ask {
     uint32_t is_cached; /* the response should be cached */
     uint32_t flags;     /* MAKE_* */
     uint32_t unchanged; /* the client already has the current version */
+    char etag[CONFIG_ETAG_SIZE]; /* of the response at that version; "" if it is not known */
     /* The commit that the response names as its version; see make_named in ask.c. */
     char version[CONFIG_COMMIT_SIZE];
     char commit[CONFIG_COMMIT_SIZE]; /* the commit from which plain files are read */

@@ -2,6 +2,7 @@
  *
  * Secrets of the config server; see keys.h. */
 #include "keys.h"
+#include "kvs/binary.h"
 #include "model/model.h"
 
 #define CIPHER "{cipher}"
@@ -48,6 +49,16 @@ static size_t trimmed(const char *text, size_t len)
     return len;
 }
 
+static void hash_key_add(struct config_keys *keys, const void *secret, size_t len)
+{
+    unsigned char before[sizeof keys->hash_key];
+
+    memcpy(before, keys->hash_key, sizeof before);
+    (void)crypto_generichash(keys->hash_key, sizeof keys->hash_key, secret, len, before,
+                             sizeof before);
+    sodium_memzero(before, sizeof before);
+}
+
 int keys_load(const struct kvs_host *host, const struct keys_files *files, struct config_keys *keys,
               struct kvs_error *err)
 {
@@ -66,10 +77,12 @@ int keys_load(const struct kvs_host *host, const struct keys_files *files, struc
         }
         keys->has_cipher = rc == 0;
         (void)crypto_scalarmult_base(keys->public_key, keys->secret_key);
+        hash_key_add(keys, keys->secret_key, sizeof keys->secret_key);
     }
     if (rc == 0 && files->crypt[0] != '\0') {
         rc = keys_read(host, files->crypt, text, &len, err);
         rc = rc != 0 ? rc : crypt_load(&keys->crypt, files->crypt, kvs_slice(text, len), err);
+        hash_key_add(keys, text, rc == 0 ? len : 0);
     }
     if (rc == 0 && files->webhook[0] != '\0') {
         rc = keys_read(host, files->webhook, text, &len, err);
@@ -150,6 +163,18 @@ int keys_seal(const struct config_keys *keys, struct kvs_slice text, struct kvs_
     kvs_base64(b, kvs_slice(sealed, len));
     kvs_free(b->host, b->tag, sealed, len);
     return b->failed ? KVS_ENOMEM : 0;
+}
+
+uint64_t keys_hash(const struct config_keys *keys, struct kvs_slice first, struct kvs_slice second)
+{
+    unsigned char hash[crypto_generichash_BYTES_MIN];
+    crypto_generichash_state state;
+
+    (void)crypto_generichash_init(&state, keys->hash_key, sizeof keys->hash_key, sizeof hash);
+    (void)crypto_generichash_update(&state, (const unsigned char *)first.ptr, first.len);
+    (void)crypto_generichash_update(&state, (const unsigned char *)second.ptr, second.len);
+    (void)crypto_generichash_final(&state, hash, sizeof hash);
+    return kvs_get_u64(hash);
 }
 
 static void sign(crypto_auth_hmacsha256_state state, struct kvs_slice body,

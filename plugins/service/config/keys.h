@@ -32,6 +32,7 @@ struct config_keys {
     crypto_auth_hmacsha256_state webhook; /* initialized with the secret */
     uint32_t has_cipher, has_webhook;
     struct crypt_key crypt;
+    unsigned char hash_key[crypto_generichash_KEYBYTES]; /* derived from the keys that decrypt */
 };
 
 struct keys_files {
@@ -57,6 +58,9 @@ int keys_open(const struct config_keys *keys, struct kvs_slice sealed, struct kv
               struct kvs_slice *ret);
 /* Appends "{cipher}BASE64", encrypted with our key. */
 int keys_seal(const struct config_keys *keys, struct kvs_slice text, struct kvs_buf *b);
+/* Hashes two texts, which may contain secrets: without our keys, the result does not help to guess
+ * them. Servers with the same keys get the same result. */
+uint64_t keys_hash(const struct config_keys *keys, struct kvs_slice first, struct kvs_slice second);
 /* Returns whether "sha256=HEX" is a valid signature of the body. */
 int keys_signed(const struct config_keys *keys, struct kvs_slice signature, struct kvs_slice body,
                 unsigned char ret_signature[CONFIG_SIGNATURE_SIZE]);
