@@ -120,6 +120,10 @@ static int init(const struct kvs_host *host, const void *conf, void **ret_self,
                            (size_t)TREE_CACHED_MAX);
     /* The mirror has the only copy of a directory's history. */
     (void)git_libgit2_opts(GIT_OPT_ENABLE_FSYNC_GITDIR, 1);
+    /* libgit2 needs none of git's settings, and would fail if the home folder is closed. */
+    for (int level = GIT_CONFIG_LEVEL_SYSTEM; level <= GIT_CONFIG_LEVEL_GLOBAL; level++) {
+        (void)git_libgit2_opts(GIT_OPT_SET_SEARCH_PATH, level, "");
+    }
     self->host = host;
     self->conf = conf;
     self->label = self->conf->label[0] != '\0' ? self->conf->label : self->conf->default_label;

@@ -256,6 +256,8 @@ int mirror_open(const struct config *self, const char *path, git_repository **re
  * Returns KVS_ENOTFOUND if there is none, or KVS_ECORRUPT. */
 int mirror_resolve(git_repository *repo, const char *label, char ret_commit[CONFIG_COMMIT_SIZE],
                    struct kvs_error *err);
+/* Returns whether the mirror has this branch or tag, but not as the last fetch has reported it. */
+int mirror_is_behind(git_repository *repo, const char *label);
 /* Reads a regular file of a commit into the arena. Returns KVS_ENOTFOUND, KVS_EACCES (it is a link
  * or a folder), KVS_ETOOBIG, or KVS_ECORRUPT (the mirror is damaged). */
 int mirror_read(git_repository *repo, const char *commit, const char *path, size_t size_max,

@@ -12,6 +12,7 @@
 #include "config.h"
 
 #define PREFIX_MIN  7u
+#define REF_SIZE    (2 * (size_t)CONFIG_NAME_MAX)
 #define HISTORY_MAX 10000u /* maximum number of commits examined */
 #define PATH_SIZE   1100u  /* files with longer paths are ignored */
 
@@ -265,20 +266,60 @@ static int by_digits(git_repository *repo, const char *label, char ret_commit[CO
     return 0;
 }
 
-int mirror_resolve(git_repository *repo, const char *label, char ret_commit[CONFIG_COMMIT_SIZE],
-                   struct kvs_error *err)
+/* Finds the branch or tag that a label names. Returns the codes of mirror_ref_get. */
+static int by_name(git_repository *repo, const char *label, char ret_ref[REF_SIZE],
+                   char ret_commit[CONFIG_COMMIT_SIZE])
 {
     static const char *const PLACES[] = {"refs/heads/", "refs/tags/", NULL};
-    char ref[2 * CONFIG_NAME_MAX];
     int rc = KVS_ENOTFOUND;
 
     for (const char *const *p = PLACES; *p != NULL && rc == KVS_ENOTFOUND; p++) {
-        (void)snprintf(ref, sizeof ref, "%s%s", *p, label);
-        rc = mirror_ref_get(repo, ref, ret_commit);
+        (void)snprintf(ret_ref, REF_SIZE, "%s%s", *p, label);
+        rc = mirror_ref_get(repo, ret_ref, ret_commit);
     }
     if (rc == KVS_ENOTFOUND && strcmp(label, "main") == 0) {
-        rc = mirror_ref_get(repo, "refs/heads/master", ret_commit);
+        (void)snprintf(ret_ref, REF_SIZE, "refs/heads/master");
+        rc = mirror_ref_get(repo, ret_ref, ret_commit);
     }
+    return rc;
+}
+
+struct fetched {
+    char ref[REF_SIZE];
+    git_oid id;
+    int is_found;
+};
+
+static int find_fetched(const char *ref, const char *address, const git_oid *id, unsigned is_merged,
+                        void *arg)
+{
+    struct fetched *f = arg;
+
+    (void)address;
+    (void)is_merged;
+    f->is_found = ref != NULL && strcmp(ref, f->ref) == 0 && git_oid_equal(id, &f->id);
+    return f->is_found;
+}
+
+int mirror_is_behind(git_repository *repo, const char *label)
+{
+    char commit[CONFIG_COMMIT_SIZE];
+    struct fetched f = {0};
+
+    if (by_name(repo, label, f.ref, commit) != 0 ||
+        git_reference_name_to_id(&f.id, repo, f.ref) != 0) {
+        return 0;
+    }
+    (void)git_repository_fetchhead_foreach(repo, find_fetched, &f);
+    return !f.is_found;
+}
+
+int mirror_resolve(git_repository *repo, const char *label, char ret_commit[CONFIG_COMMIT_SIZE],
+                   struct kvs_error *err)
+{
+    char ref[REF_SIZE];
+    int rc = by_name(repo, label, ref, ret_commit);
+
     if (rc != KVS_ENOTFOUND) {
         return rc == 0 ? 0 : mirror_problem(err, rc, "cannot read the mirror");
     }

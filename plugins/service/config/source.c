@@ -4,6 +4,7 @@
  * operators know its transports, certificates and credentials. A plain directory becomes a commit
  * in the mirror whenever it has changed, so all other files handle only commits. */
 #include <stdio.h>
+#include <unistd.h>
 
 #include "config.h"
 
@@ -13,6 +14,7 @@
 #define PLAIN_INDEX "-c", "core.splitIndex=false", "-c", "index.skipHash=false"
 /* git's cleanup runs after this many fetches. It does not run by itself. */
 #define TIDY_FETCHES 100u
+#define DEPTH_ALL    2147483647 /* git's depth for the whole history */
 
 int source_repository_ok(const struct config_conf *conf, struct kvs_error *err)
 {
@@ -203,6 +205,22 @@ static int run_remote(struct config *self, const char *const *argv, const struct
     return rc;
 }
 
+/* git may exit with 0 although it has not updated a branch. */
+static int confirm_fetch(const struct config *self, const char *mirror, struct kvs_error *err)
+{
+    git_repository *repo = NULL;
+    int rc = mirror_open(self, mirror, &repo, err);
+
+    if (rc == 0 && mirror_is_behind(repo, self->label)) {
+        rc = kvs_err(err, KVS_EFAILED,
+                     "git has not fetched '%s', and gave no error: check that the server's user "
+                     "can clone the repository",
+                     self->label);
+    }
+    git_repository_free(repo);
+    return rc;
+}
+
 static int fetch_git(struct config *self, const char *mirror, struct kvs_error *err)
 {
     struct login login;
@@ -210,8 +228,8 @@ static int fetch_git(struct config *self, const char *mirror, struct kvs_error *
     const char *credentials = login_make(self->conf, &login) || self->conf->password_file[0] != '\0'
                                   ? CREDENTIALS
                                   : "kvs.credentials=none";
-    /* If no depth is set, --force is passed twice, which is harmless. */
-    char depth[40] = "--force";
+    /* Without this option or a depth, git rejects the branches of a shallow source. */
+    char depth[40] = "--update-shallow", path[CONFIG_PATH_SIZE];
     const char *const tidy[] = {"git", "--git-dir", mirror, QUIET, "gc", "--auto", NULL};
     const char *const fetch[] = {"git",
                                  "--git-dir",
@@ -226,7 +244,7 @@ static int fetch_git(struct config *self, const char *mirror, struct kvs_error *
                                  "--force",
                                  "--prune",
                                  "--no-tags",
-                                 "--no-write-fetch-head",
+                                 "--write-fetch-head",
                                  "--",
                                  login.address,
                                  "+refs/heads/*:refs/heads/*",
@@ -234,10 +252,15 @@ static int fetch_git(struct config *self, const char *mirror, struct kvs_error *
                                  NULL};
     int rc;
 
-    if (self->conf->depth > 0) {
-        (void)snprintf(depth, sizeof depth, "--depth=%lld", (long long)self->conf->depth);
+    (void)snprintf(path, sizeof path, "%s/shallow", mirror);
+    if (self->conf->depth > 0 || access(path, F_OK) == 0) { /* it stays shallow otherwise */
+        (void)snprintf(depth, sizeof depth, "--depth=%lld",
+                       self->conf->depth > 0 ? (long long)self->conf->depth : DEPTH_ALL);
     }
+    (void)snprintf(path, sizeof path, "%s/FETCH_HEAD", mirror);
+    mirror_remove(path);
     rc = run_remote(self, fetch, &login, err);
+    rc = rc != 0 ? rc : confirm_fetch(self, mirror, err);
     sodium_memzero(&login, sizeof login);
     if (rc != 0) {
         mirror_tidy(mirror);
