@@ -22,6 +22,7 @@ plugins:
     config:
       repository: /etc/kvs/repository # https://.., ssh://.., git@host:path, or a path that this user owns
       #backend: directory             # a plain folder instead of git, for development
+      #serve_clones: true             # with that: also serve the git clones in the folder
       default_label: main             # branch, tag or commit
       #search_paths: [shared, '{application}']  # folders to read in addition to the top level
       interval: 30s                   # how often to look for a new commit

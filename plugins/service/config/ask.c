@@ -17,8 +17,8 @@
 #include "config.h"
 #include "kvs/batch.h" /* kvs_crc32c */
 
-#define FIRST_LOOK_NS 5000000000u               /* how long requests wait for the first view */
-#define FETCH_WAIT_NS 5000000000u               /* and for a fetch that they have asked for */
+#define FIRST_LOOK_NS 5000000000u /* how long requests wait for the first view */
+#define FETCH_WAIT_NS 5000000000u /* and for a fetch that they have asked for */
 
 /* A cached response, shared by the requests that get it. */
 struct config_answer {

@@ -148,7 +148,7 @@ static int check_file(struct check *c, git_tree *tree, const char *path, struct 
     return 0;
 }
 
-/* Adds a file of c->good to the list of kept ones. */
+/* Adds a file or folder of c->good to the list of kept ones. */
 static int add_kept(struct check *c, const char *path)
 {
     git_tree_entry *entry = NULL;
@@ -494,6 +494,48 @@ static int find_left_out(void *arg, const char *path)
     return 0;
 }
 
+/* Keeps the folder that was served before it became unreadable, if there is one. */
+static int keep_folder(struct check *c, const char *path)
+{
+    uint32_t last = c->problems->count - 1;
+    git_tree_entry *was = NULL;
+    int is_known = c->good != NULL && git_tree_entry_bypath(&was, c->good, path) == 0 &&
+                   git_tree_entry_type(was) == GIT_OBJECT_TREE;
+
+    git_tree_entry_free(was);
+    if (is_known && last < CONFIG_PROBLEM_MAX) {
+        c->problems->list[last].serving = SERVING_GOOD_VERSION;
+    }
+    return is_known ? add_kept(c, path) : 0;
+}
+
+/* Reports what the source has but the commit lacks, unless it was checked as a document. */
+static int check_marker(void *arg, const char *path)
+{
+    struct check *c = arg;
+    enum mirror_marker marker = mirror_marker_at(c->tree, path);
+
+    if (marker == MARKER_NONE || compose_reads(c->self, path) ||
+        value_find(&c->all, &c->imported, kvs_slice_str(path)) != NULL) {
+        return 0;
+    }
+    if (marker == MARKER_CLONE) {
+        config_problem_add(c->problems, path, 0, 0,
+                           "is a git clone, whose files are not served: set serve_clones, or name "
+                           "it in .gitignore");
+    } else if (marker == MARKER_SUBMODULE) {
+        if (search_has_folder(c->self, path, strlen(path), NULL)) {
+            config_problem_add(c->problems, path, 0, 0,
+                               "is a submodule, whose files are not served: commit them to this "
+                               "repository, or leave it out of search_paths");
+        }
+    } else if (strcmp(path, "lost+found") != 0) { /* which any volume may have */
+        config_problem_add(c->problems, path, 0, 0, CONFIG_UNREADABLE);
+        return marker == MARKER_FOLDER ? keep_folder(c, path) : 0;
+    }
+    return 0;
+}
+
 /* Checks the files that differ from c->good, or all files. */
 static int check_tree(struct check *c, int all)
 {
@@ -512,6 +554,8 @@ static int check_tree(struct check *c, int all)
         known = c->imports.count;
         rc = mirror_changes(c->repo, c->tree, NULL, check_imported, c, c->err);
     }
+    rc = rc != 0 ? rc
+                 : mirror_changes(c->repo, c->tree, all ? NULL : c->good, check_marker, c, c->err);
     if (rc == 0 && c->left_out != NULL) {
         rc = mirror_changes(c->repo, c->tree, NULL, find_left_out, c, c->err);
     }
@@ -563,7 +607,7 @@ static int put_kept(struct check *c, char ret_content[CONFIG_COMMIT_SIZE])
     uint32_t count = 1;
     git_oid id;
 
-    if (git_tree_create_updated(&id, c->repo, c->tree, c->kept_count, c->kept) != 0) {
+    if (mirror_tree_with(c->repo, c->tree, c->kept, c->kept_count, &id) != 0) {
         e = git_error_last();
         return kvs_err(c->err, KVS_EIO, "cannot save the last good version of '%.100s': %s",
                        c->kept[0].path, e == NULL ? "unknown error" : e->message);

@@ -95,6 +95,11 @@ static int match_folders(struct work *w, const git_tree *tree, const char *path,
         const char *name = git_tree_entry_name(e), *below;
         git_tree *child = NULL;
 
+        /* A wildcard passes over such a folder, which may have nothing to do with the server. */
+        if (mirror_marker_of(e) == MARKER_FOLDER && kvs_slice_eq_str(segment, name)) {
+            return kvs_err(w->err, KVS_ECONFLICT, "the folder '%.50s%.50s' " CONFIG_UNREADABLE,
+                           path, name);
+        }
         if (git_tree_entry_type(e) != GIT_OBJECT_TREE ||
             !search_segment_matches(segment, kvs_slice_str(name))) {
             continue;

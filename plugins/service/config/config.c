@@ -26,6 +26,9 @@ static const struct kvs_opt OPTIONS[] = {
      "Location of the configuration: https://.., ssh://.., git@host:path, file:///.., or a path."},
     {"backend", KVS_OPT_ENUM, 0, "git", 0, 0, AT(backend), BACKENDS,
      "git, or directory: a plain folder, in which each change creates a new version."},
+    {"serve_clones", KVS_OPT_BOOL, 0, "false", 0, 0, AT(serves_clones), NULL,
+     "With backend: directory, also serve the files of git clones in the folder, except for .git "
+     "and what they ignore."},
     {"default_label", KVS_OPT_STR, 0, "main", 1, CONFIG_NAME_MAX, AT(default_label), NULL,
      "The branch, tag or commit that is served by default. 'main' also finds 'master'."},
     {"label", KVS_OPT_STR, 0, NULL, 0, CONFIG_NAME_MAX, AT(label), NULL,

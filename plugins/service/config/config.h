@@ -7,7 +7,8 @@
  *   check.c      finds the invalid files of a commit, and what is served instead
  *   hints.c      finds probable mistakes that are not errors
  *   source.c     where commits come from: git fetch, or a plain directory
- *   directory.c  makes a commit of a plain directory, following the links within it
+ *   scan.c       chooses and reads the files of a plain directory
+ *   directory.c  makes a commit of them, following the links among them
  *   process.c    runs a program that must make progress
  *   mirror.c     the bare mirror: labels, files                  (libgit2)
  *   guard.c      finds files of the mirror that are cut off
@@ -29,6 +30,7 @@
  *   view     what is served at the moment: a commit, and the problems that were found in it
  *   content  the commit that documents are read from. If the served commit has invalid files, this
  *            is a different one, which contains their last valid versions (check.c).
+ *   marker   an entry of a commit that stands for something in a directory that is not served
  *   door     which routes a client uses: our own, or those of Spring Cloud Config
  *
  * Threads. Each event loop has a pointer to the view, and a cache of responses. Requests that need
@@ -39,6 +41,7 @@
 #define SERVICE_CONFIG_H
 
 #include <git2.h>
+#include <stdio.h>
 #include <sys/queue.h>
 
 #include "keys.h"
@@ -70,6 +73,7 @@ struct config_conf {
     struct kvs_str_list search_paths, overrides;
     uint32_t backend; /* enum config_backend */
     uint32_t nesting; /* enum nesting */
+    uint32_t serves_clones;
     uint64_t interval_ms, timeout_ms;
     int64_t depth; /* number of commits fetched of a branch; 0: all */
 };
@@ -221,22 +225,31 @@ int source_repository_ok(const struct config_conf *conf, struct kvs_error *err);
 /* Returns the address of the repository for display, without its password. */
 const char *source_shown(const struct config_conf *conf, char buf[CONFIG_REPOSITORY_MAX + 1]);
 
+/* ---- scan.c ---------------------------------------------------------------------------------- */
+
+/* Fills the index of `repo`, the mirror at this path, with the directory's files and markers. */
+int scan_directory(struct config *self, git_repository *repo, const char *mirror,
+                   struct kvs_error *err);
+
 /* ---- directory.c ----------------------------------------------------------------------------- */
 
-/* Commits the files in the index of the mirror to a branch, unless it has them already. */
+/* Commits the files in the index of the mirror to a branch, unless it has them already. Deletes all
+ * other branches and tags, which are left from earlier settings. */
 int directory_commit(git_repository *repo, const char *ref, struct kvs_error *err);
 
 /* ---- process.c ------------------------------------------------------------------------------- */
 
 /* process_run runs argv[0], which is searched in PATH, until it exits. It kills the program after
  * silent_ms without output. env has additional variables such as "A=b", and ends with NULL. Up to
- * 16 KiB of the output are stored in `out`, with a NUL; each line is also passed to `heard`, which
+ * 16 KiB of the output are stored in `out`, with a NUL; each line is also passed to `heard`. Both
  * may be NULL. Returns 0 if the program has exited with 0; KVS_ETIMEDOUT; KVS_ECANCELED if
  * *stopping is set; or KVS_EFAILED with the last message of the program in err. Must not be called
  * on event loops, because it blocks. */
 struct process {
     const struct kvs_host *host;
     const char *const *argv, *const *env;
+    FILE *input;  /* NULL: none */
+    FILE *output; /* if set, it gets the standard output, and `heard` only the errors */
     uint64_t silent_ms;
     const _Atomic uint32_t *stopping;
     void (*heard)(void *arg, const char *line);
@@ -259,7 +272,8 @@ int mirror_resolve(git_repository *repo, const char *label, char ret_commit[CONF
 /* Returns whether the mirror has this branch or tag, but not as the last fetch has reported it. */
 int mirror_is_behind(git_repository *repo, const char *label);
 /* Reads a regular file of a commit into the arena. Returns KVS_ENOTFOUND, KVS_EACCES (it is a link
- * or a folder), KVS_ETOOBIG, or KVS_ECORRUPT (the mirror is damaged). */
+ * or a folder), KVS_ECONFLICT (the server could not read it from the directory), KVS_ETOOBIG, or
+ * KVS_ECORRUPT (the mirror is damaged). */
 int mirror_read(git_repository *repo, const char *commit, const char *path, size_t size_max,
                 struct kvs_arena *arena, struct kvs_slice *ret_bytes, struct kvs_error *err);
 /* Returns the root folder of a commit, or a tree by its id. The caller frees it. */
@@ -271,7 +285,26 @@ static inline int mirror_is_folder(const char *path)
 }
 /* Resolves "." and ".." in place. Returns 0 if the path leads out of the repository. */
 int mirror_path_tidy(char *path);
+/* Also returns 1 for any path in a folder that could not be read. */
 int mirror_has(const git_tree *tree, const char *path);
+
+/* Markers are stored like submodules, whose commits need not exist, with ids that no commit has. */
+enum mirror_marker {
+    MARKER_NONE = 0,
+    MARKER_FILE = 1,   /* a file that the server may not read */
+    MARKER_FOLDER = 2, /* a folder that it cannot list, or whose .gitignore it may not read */
+    MARKER_CLONE = 3,
+    MARKER_SUBMODULE = 4, /* a real one, in a git repository */
+};
+
+#define CONFIG_UNREADABLE "cannot be read: check its permissions, or name it in .gitignore"
+
+git_oid mirror_marker_id(enum mirror_marker marker);
+enum mirror_marker mirror_marker_of(const git_tree_entry *entry);
+enum mirror_marker mirror_marker_at(const git_tree *tree, const char *path);
+/* Writes a copy of a tree with these entries, which replace whatever is in their way. */
+int mirror_tree_with(git_repository *repo, git_tree *tree, const git_tree_update *entries,
+                     size_t count, git_oid *ret_id);
 /* Like mirror_read, but starts at a folder. `shown` is the whole path, for error messages. */
 int mirror_file(git_repository *repo, const git_tree *tree, const char *path, const char *shown,
                 size_t size_max, struct kvs_arena *arena, struct kvs_slice *ret_bytes,
@@ -331,7 +364,7 @@ struct composed {
 };
 
 /* Selects the documents of an application. `content` is a commit or tree. Returns 0, KVS_ECONFLICT
- * after adding problems, or another code with err. */
+ * after adding problems, or any code with err. */
 int compose(const struct config *self, git_repository *repo, const char *content,
             const struct asked *who, enum door door, struct kvs_arena *arena, struct composed *ret,
             struct config_problems *problems, struct kvs_error *err);
@@ -393,12 +426,12 @@ struct config_ask {
     struct kvs_slice after;
     uint64_t wait_until_ns;
     enum { FETCH_NONE, FETCH_AWAITED, FETCH_DONE, FETCH_FAILED } fetch;
-    uint64_t fetch_ns;  /* when that was demanded */
-    uint64_t serial;    /* serial of the view when the work was queued */
-    uint32_t is_served; /* the label is the one that this server serves and checks */
-    uint32_t is_cached; /* the response should be cached */
-    uint32_t flags;     /* MAKE_* */
-    uint32_t unchanged; /* the client already has the current version */
+    uint64_t fetch_ns;           /* when that was demanded */
+    uint64_t serial;             /* serial of the view when the work was queued */
+    uint32_t is_served;          /* the label is the one that this server serves and checks */
+    uint32_t is_cached;          /* the response should be cached */
+    uint32_t flags;              /* MAKE_* */
+    uint32_t unchanged;          /* the client already has the current version */
     char etag[CONFIG_ETAG_SIZE]; /* of the response at that version; "" if it is not known */
     /* The commit that the response names as its version; see make_named in ask.c. */
     char version[CONFIG_COMMIT_SIZE];

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Makes a commit of a plain directory, after `git add` has put its files into the index of the
+ * Makes a commit of a plain directory, after scan.c has put its files into the index of the
  * mirror; see config.h.
  *
  * A link that stays within the directory becomes a copy of its target. Links are resolved in git's
@@ -154,14 +154,32 @@ static int commit(git_repository *repo, const char *ref, const git_commit *befor
     return rc;
 }
 
+static int delete_other_labels(git_repository *repo, const char *ref)
+{
+    git_strarray refs = {NULL, 0};
+    int rc = git_reference_list(&refs, repo);
+
+    for (size_t i = 0; rc == 0 && i < refs.count; i++) {
+        const char *name = refs.strings[i];
+
+        if ((is_within(name, "refs/heads/") || is_within(name, "refs/tags/")) &&
+            strcmp(name, ref) != 0) {
+            rc = git_reference_remove(repo, name);
+        }
+    }
+    git_strarray_dispose(&refs);
+    return rc;
+}
+
 int directory_commit(git_repository *repo, const char *ref, struct kvs_error *err)
 {
     struct directory d = {.repo = repo};
     git_commit *before = NULL;
     git_index *index = NULL;
     git_oid added, id;
-    int rc = git_repository_index(&index, repo);
+    int rc = delete_other_labels(repo, ref);
 
+    rc = rc != 0 ? rc : git_repository_index(&index, repo);
     if (rc == 0 && git_reference_name_to_id(&id, repo, ref) == 0) {
         rc = git_commit_lookup(&before, repo, &id);
     }

@@ -236,16 +236,17 @@ static const struct kvs_method METHODS[] = {
                .body_size_max = 1u << 20,
                .summary = "For Spring Cloud Config webhooks: refresh from the repository now",
                .help = "The response lists the applications that may be affected."),
-#define SPRING_SECRET(size_max)                                                                        \
+#define SPRING_SECRET(size_max)                                                                    \
     .flags = KVS_METHOD_FOREIGN | KVS_METHOD_BODY_OPTIONAL, KVS_ANSWERS(SPRING_TEXT_ANSWERS),      \
     .body_types = "*", .body_size_max = (size_max)
-    KVS_METHOD("spring.encrypt", POST, "/encrypt", VIEWER, on_spring_encrypt, SPRING_SECRET(SECRET_MAX),
+    KVS_METHOD("spring.encrypt", POST, "/encrypt", VIEWER, on_spring_encrypt,
+               SPRING_SECRET(SECRET_MAX),
                .summary = "Encrypt a value; put {cipher} in front of the result"),
     KVS_METHOD("spring.encrypt_for", POST, "/encrypt/{name}/{profiles}", VIEWER, on_spring_encrypt,
                SPRING_SECRET(SECRET_MAX), KVS_PARAMS(SPRING_WHO_PARAMS),
                .summary = "Encrypt a value for an application; all applications share one key"),
-    KVS_METHOD("spring.decrypt", POST, "/decrypt", ADMIN, on_spring_decrypt, SPRING_SECRET(SEALED_MAX),
-               .summary = "Decrypt a value, given without {cipher}"),
+    KVS_METHOD("spring.decrypt", POST, "/decrypt", ADMIN, on_spring_decrypt,
+               SPRING_SECRET(SEALED_MAX), .summary = "Decrypt a value, given without {cipher}"),
     KVS_METHOD("spring.decrypt_for", POST, "/decrypt/{name}/{profiles}", ADMIN, on_spring_decrypt,
                SPRING_SECRET(SEALED_MAX), KVS_PARAMS(SPRING_WHO_PARAMS),
                .summary = "Decrypt a value of an application; all applications share one key"),

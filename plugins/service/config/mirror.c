@@ -349,10 +349,98 @@ int mirror_tree(git_repository *repo, const char *id, git_tree **ret_tree, struc
     return 0;
 }
 
+/* ---- markers --------------------------------------------------------------------------------- */
+
+git_oid mirror_marker_id(enum mirror_marker marker)
+{
+    unsigned char bytes[GIT_OID_RAWSZ] = "kvs left this out: ";
+    git_oid id;
+
+    bytes[GIT_OID_RAWSZ - 1] = (unsigned char)marker;
+    (void)git_oid_fromraw(&id, bytes);
+    return id;
+}
+
+enum mirror_marker mirror_marker_of(const git_tree_entry *entry)
+{
+    if (git_tree_entry_filemode(entry) != GIT_FILEMODE_COMMIT) {
+        return MARKER_NONE;
+    }
+    for (enum mirror_marker marker = MARKER_FILE; marker < MARKER_SUBMODULE; marker++) {
+        git_oid id = mirror_marker_id(marker);
+
+        if (git_oid_equal(&id, git_tree_entry_id(entry))) {
+            return marker;
+        }
+    }
+    return MARKER_SUBMODULE;
+}
+
+enum mirror_marker mirror_marker_at(const git_tree *tree, const char *path)
+{
+    git_tree_entry *entry = NULL;
+    enum mirror_marker marker =
+        git_tree_entry_bypath(&entry, tree, path) == 0 ? mirror_marker_of(entry) : MARKER_NONE;
+
+    git_tree_entry_free(entry);
+    return marker;
+}
+
+/* Follows a path through folders. Returns the entry at which it ends, or which is not a folder, and
+ * its path in `part`. Returns NULL if there is none. */
+static git_tree_entry *entry_on_way(const git_tree *tree, const char *path, char part[PATH_SIZE])
+{
+    for (size_t len = strcspn(path, "/"); len < PATH_SIZE;
+         len += 1 + strcspn(path + len + 1, "/")) {
+        git_tree_entry *entry = NULL;
+
+        (void)snprintf(part, PATH_SIZE, "%.*s", (int)len, path);
+        if (git_tree_entry_bypath(&entry, tree, part) != 0 || path[len] == '\0' ||
+            git_tree_entry_type(entry) != GIT_OBJECT_TREE) {
+            return entry;
+        }
+        git_tree_entry_free(entry);
+    }
+    return NULL;
+}
+
+/* libgit2 replaces an entry only with one of the same type, so others are removed first. */
+int mirror_tree_with(git_repository *repo, git_tree *tree, const git_tree_update *entries,
+                     size_t count, git_oid *ret_id)
+{
+    git_tree *base = NULL;
+    int rc = git_tree_dup(&base, tree);
+
+    for (size_t i = 0; rc == 0 && i < count; i++) {
+        char part[PATH_SIZE];
+        git_tree_entry *old = entry_on_way(base, entries[i].path, part);
+        const git_tree_update removal = {.action = GIT_TREE_UPDATE_REMOVE, .path = part};
+
+        if (old != NULL && (git_tree_entry_filemode(old) != entries[i].filemode ||
+                            strcmp(part, entries[i].path) != 0)) {
+            rc = git_tree_create_updated(ret_id, repo, base, 1, &removal);
+            git_tree_free(base);
+            base = NULL;
+            rc = rc != 0 ? rc : git_tree_lookup(&base, repo, ret_id);
+        }
+        git_tree_entry_free(old);
+    }
+    rc = rc != 0 ? rc : git_tree_create_updated(ret_id, repo, base, count, entries);
+    git_tree_free(base);
+    return rc;
+}
+
 /* ---- files ----------------------------------------------------------------------------------- */
 
 static int refuse_kind(const git_tree_entry *e, const char *path, struct kvs_error *err)
 {
+    if (mirror_marker_of(e) == MARKER_FILE) {
+        return kvs_err(err, KVS_ECONFLICT, "'%.100s' " CONFIG_UNREADABLE, path);
+    }
+    if (mirror_marker_of(e) == MARKER_FOLDER) {
+        return kvs_err(err, KVS_ECONFLICT, "the folder '%.100s' " CONFIG_UNREADABLE,
+                       git_tree_entry_name(e));
+    }
     switch (git_tree_entry_filemode(e)) {
     case GIT_FILEMODE_BLOB:
     case GIT_FILEMODE_BLOB_EXECUTABLE:
@@ -419,17 +507,28 @@ int mirror_path_tidy(char *path)
 }
 
 /* Returns 0, KVS_ENOTFOUND, or KVS_ECORRUPT if a folder on the way cannot be read. libgit2 has the
- * same code for a name and for an object that is missing. */
+ * same code for a name and for an object that is missing. The marker of an unreadable folder stands
+ * for every path in it. */
 static int find_entry(const git_tree *tree, const char *path, git_tree_entry **ret_entry)
 {
     int rc = git_tree_entry_bypath(ret_entry, tree, path);
     const git_error *e = git_error_last();
+    char part[PATH_SIZE];
+    git_tree_entry *last;
 
     if (rc == 0) {
         return 0;
     }
-    return rc == GIT_ENOTFOUND && e != NULL && e->klass == GIT_ERROR_TREE ? KVS_ENOTFOUND
-                                                                          : KVS_ECORRUPT;
+    if (rc != GIT_ENOTFOUND || e == NULL || e->klass != GIT_ERROR_TREE) {
+        return KVS_ECORRUPT;
+    }
+    last = entry_on_way(tree, path, part);
+    if (last == NULL || mirror_marker_of(last) != MARKER_FOLDER) {
+        git_tree_entry_free(last);
+        return KVS_ENOTFOUND;
+    }
+    *ret_entry = last;
+    return 0;
 }
 
 int mirror_has(const git_tree *tree, const char *path)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * Runs a program that must make progress; see config.h. It gets its own process group, so that its
- * children end with it. It gets no input, and no environment variables that would make git use
- * another repository. */
+ * children end with it. It gets no environment variables that would make git use another
+ * repository. */
 #define _GNU_SOURCE /* pipe2 */
 #include <errno.h>
 #include <fcntl.h>
@@ -53,18 +53,18 @@ static char **env_make(const char *const *more)
     return env;
 }
 
-static int spawn(const char *const *argv, const char *const *more, int output, pid_t *ret_pid)
+static int spawn(const struct process *p, int output, pid_t *ret_pid)
 {
     posix_spawn_file_actions_t files;
     posix_spawnattr_t attr;
     sigset_t none, usual;
-    char **env = env_make(more), *const * args;
+    char **env = env_make(p->env), *const * args;
     int rc;
 
     if (env == NULL) {
         return ENOMEM;
     }
-    memcpy(&args, &argv, sizeof args);
+    memcpy(&args, &p->argv, sizeof args);
     (void)sigemptyset(&none);
     (void)sigemptyset(&usual);
     (void)sigaddset(&usual, SIGPIPE);
@@ -75,12 +75,17 @@ static int spawn(const char *const *argv, const char *const *more, int output, p
     (void)posix_spawnattr_setflags(&attr, POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGMASK |
                                               POSIX_SPAWN_SETSIGDEF);
     (void)posix_spawn_file_actions_init(&files);
-    (void)posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-    (void)posix_spawn_file_actions_adddup2(&files, output, STDOUT_FILENO);
+    if (p->input == NULL) {
+        (void)posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
+    } else {
+        (void)posix_spawn_file_actions_adddup2(&files, fileno(p->input), STDIN_FILENO);
+    }
+    (void)posix_spawn_file_actions_adddup2(&files, p->output == NULL ? output : fileno(p->output),
+                                           STDOUT_FILENO);
     (void)posix_spawn_file_actions_adddup2(&files, output, STDERR_FILENO);
     /* libcurl opens the server's connections without O_CLOEXEC. */
     (void)posix_spawn_file_actions_addclosefrom_np(&files, STDERR_FILENO + 1);
-    rc = posix_spawnp(ret_pid, argv[0], &files, &attr, args, env);
+    rc = posix_spawnp(ret_pid, p->argv[0], &files, &attr, args, env);
     (void)posix_spawn_file_actions_destroy(&files);
     (void)posix_spawnattr_destroy(&attr);
     free(env);
@@ -205,7 +210,7 @@ static int complain(const struct kvs_buf *out, struct kvs_error *err)
     return kvs_err(err, KVS_EFAILED, "%.*s", (int)strcspn(at, "\r\n"), at);
 }
 
-int process_run(const struct process *p, struct kvs_buf *out, struct kvs_error *err)
+static int run(const struct process *p, struct kvs_buf *out, struct kvs_error *err)
 {
     int ends[2], status = 0, rc;
     char text[32];
@@ -214,7 +219,7 @@ int process_run(const struct process *p, struct kvs_buf *out, struct kvs_error *
     if (pipe2(ends, O_CLOEXEC) != 0) {
         return kvs_err_os(err, errno, "cannot start '%s'", p->argv[0]);
     }
-    rc = spawn(p->argv, p->env, ends[1], &pid);
+    rc = spawn(p, ends[1], &pid);
     (void)close(ends[1]);
     if (rc != 0) {
         (void)close(ends[0]);
@@ -233,4 +238,15 @@ int process_run(const struct process *p, struct kvs_buf *out, struct kvs_error *
     out->len = out->ptr == NULL ? 0 : kvs_secrets_hide(out->ptr, out->len);
     kvs_buf_append(out, "", 1); /* adds the NUL */
     return WIFEXITED(status) && WEXITSTATUS(status) == 0 ? 0 : complain(out, err);
+}
+
+int process_run(const struct process *p, struct kvs_buf *out, struct kvs_error *err)
+{
+    struct kvs_buf own; /* the error needs the output in any case */
+    int rc;
+
+    kvs_buf_init(&own, p->host, &config_memory);
+    rc = run(p, out == NULL ? &own : out, err);
+    kvs_buf_fini(&own);
+    return rc;
 }

@@ -8,10 +8,7 @@
 
 #include "config.h"
 
-#define NO_HOOKS "-c", "core.hooksPath=/dev/null"
-#define QUIET    NO_HOOKS, "-c", "core.fsync=all", "-c", "gc.autoDetach=false"
-/* libgit2 must be able to read the index, whatever git's settings on this machine are. */
-#define PLAIN_INDEX "-c", "core.splitIndex=false", "-c", "index.skipHash=false"
+#define QUIET "-c", "core.hooksPath=/dev/null", "-c", "core.fsync=all", "-c", "gc.autoDetach=false"
 /* git's cleanup runs after this many fetches. It does not run by itself. */
 #define TIDY_FETCHES 100u
 #define DEPTH_ALL    2147483647 /* git's depth for the whole history */
@@ -150,13 +147,8 @@ static int run(struct config *self, const char *const *argv, const char *const *
                               .stopping = &self->stopping,
                               .heard = on_line,
                               .arg = self};
-    struct kvs_buf out;
-    int rc;
 
-    kvs_buf_init(&out, self->host, &config_memory);
-    rc = process_run(&p, &out, err);
-    kvs_buf_fini(&out);
-    return rc;
+    return process_run(&p, NULL, err);
 }
 
 /* Runs a command that contacts the repository, with the credentials of the settings. */
@@ -274,21 +266,15 @@ static int fetch_git(struct config *self, const char *mirror, struct kvs_error *
 
 static int commit_directory(struct config *self, const char *mirror, struct kvs_error *err)
 {
-    const char *from = self->conf->repository;
-    const char *const add[] = {"git", "-C",        from,  "--git-dir", mirror, "--work-tree", from,
-                               QUIET, PLAIN_INDEX, "add", "--all",     ".",    NULL};
-    char head[2 * CONFIG_NAME_MAX], index[sizeof self->mirror + sizeof ".new/index"];
+    char head[2 * CONFIG_NAME_MAX];
     git_repository *repo = NULL;
     int rc = mirror_open(self, mirror, &repo, err);
 
-    /* With an index, git skips files whose size and times, in whole seconds, seem unchanged. */
-    (void)snprintf(index, sizeof index, "%s/index", mirror);
-    mirror_remove(index);
     (void)snprintf(head, sizeof head, "refs/heads/%s", self->label);
     if (rc == 0 && git_repository_set_head(repo, head) != 0) {
         rc = kvs_err(err, KVS_EINVAL, "'%s' cannot be the name of a branch", self->label);
     }
-    rc = rc != 0 ? rc : run(self, add, LOCAL, err);
+    rc = rc != 0 ? rc : scan_directory(self, repo, mirror, err);
     rc = rc != 0 ? rc : directory_commit(repo, head, err);
     git_repository_free(repo);
     return rc;

@@ -11,6 +11,16 @@ import pytest
 from sites import Site
 
 
+def pytest_addoption(parser):
+    parser.addoption("--seeds", type=int, default=2, help="of test_steps.py")
+    parser.addoption("--steps", type=int, default=12, help="for each seed")
+
+
+def pytest_generate_tests(metafunc):
+    if "seed" in metafunc.fixturenames:
+        metafunc.parametrize("seed", range(metafunc.config.getoption("seeds")))
+
+
 @pytest.fixture
 def origin(tmp_path):
     (folder := tmp_path / "origin").mkdir()
@@ -33,4 +43,8 @@ def serve(source, build, origin, home):
     yield start
     for site in list(Site.running):
         site.show_log()
-        site.stop()
+        if site.runs():
+            site.stop()
+    ended = list(Site.running)
+    Site.running.clear()
+    assert not ended, "a server has exited by itself"
