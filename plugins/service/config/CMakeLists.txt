@@ -4,8 +4,8 @@ if(NOT GIT2_FOUND)
 endif()
 include_directories(${CMAKE_CURRENT_SOURCE_DIR})
 kvs_plugin(KIND service NAME config
-  SOURCES config.c sync.c check.c hints.c source.c scan.c directory.c process.c mirror.c guard.c
-    validate.c
+  SOURCES config.c sync.c check.c hints.c source.c scan.c directory.c process.c validate.c
+    mirror/mirror.c mirror/history.c mirror/marker.c mirror/guard.c
     model/document.c model/yaml.c model/yaml_parse.c model/yaml_survey.c model/properties.c
     model/profiles.c model/words.c model/members.c model/tree.c model/values.c
     model/render.c model/emit.c

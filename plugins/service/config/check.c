@@ -494,46 +494,24 @@ static int find_left_out(void *arg, const char *path)
     return 0;
 }
 
-/* Keeps the folder that was served before it became unreadable, if there is one. */
-static int keep_folder(struct check *c, const char *path)
-{
-    uint32_t last = c->problems->count - 1;
-    git_tree_entry *was = NULL;
-    int is_known = c->good != NULL && git_tree_entry_bypath(&was, c->good, path) == 0 &&
-                   git_tree_entry_type(was) == GIT_OBJECT_TREE;
-
-    git_tree_entry_free(was);
-    if (is_known && last < CONFIG_PROBLEM_MAX) {
-        c->problems->list[last].serving = SERVING_GOOD_VERSION;
-    }
-    return is_known ? add_kept(c, path) : 0;
-}
-
-/* Reports what the source has but the commit lacks, unless it was checked as a document. */
+/* Reports a marker, unless it was checked as a document. If a folder has become unreadable, keeps
+ * what was served of it. */
 static int check_marker(void *arg, const char *path)
 {
     struct check *c = arg;
-    enum mirror_marker marker = mirror_marker_at(c->tree, path);
+    enum marker marker = marker_at(c->tree, path);
+    uint32_t at = c->problems->count;
 
     if (marker == MARKER_NONE || compose_reads(c->self, path) ||
-        value_find(&c->all, &c->imported, kvs_slice_str(path)) != NULL) {
+        value_find(&c->all, &c->imported, kvs_slice_str(path)) != NULL ||
+        !marker_report(c->self, marker, path, c->problems) || marker != MARKER_FOLDER ||
+        c->good == NULL || !mirror_has_folder(c->good, path)) {
         return 0;
     }
-    if (marker == MARKER_CLONE) {
-        config_problem_add(c->problems, path, 0, 0,
-                           "is a git clone, whose files are not served: set serve_clones, or name "
-                           "it in .gitignore");
-    } else if (marker == MARKER_SUBMODULE) {
-        if (search_has_folder(c->self, path, strlen(path), NULL)) {
-            config_problem_add(c->problems, path, 0, 0,
-                               "is a submodule, whose files are not served: commit them to this "
-                               "repository, or leave it out of search_paths");
-        }
-    } else if (strcmp(path, "lost+found") != 0) { /* which any volume may have */
-        config_problem_add(c->problems, path, 0, 0, CONFIG_UNREADABLE);
-        return marker == MARKER_FOLDER ? keep_folder(c, path) : 0;
+    if (at < CONFIG_PROBLEM_MAX) {
+        c->problems->list[at].serving = SERVING_GOOD_VERSION;
     }
-    return 0;
+    return add_kept(c, path);
 }
 
 /* Checks the files that differ from c->good, or all files. */

@@ -96,7 +96,7 @@ static int match_folders(struct work *w, const git_tree *tree, const char *path,
         git_tree *child = NULL;
 
         /* A wildcard passes over such a folder, which may have nothing to do with the server. */
-        if (mirror_marker_of(e) == MARKER_FOLDER && kvs_slice_eq_str(segment, name)) {
+        if (marker_of(e) == MARKER_FOLDER && kvs_slice_eq_str(segment, name)) {
             return kvs_err(w->err, KVS_ECONFLICT, "the folder '%.50s%.50s' " CONFIG_UNREADABLE,
                            path, name);
         }

@@ -10,8 +10,11 @@
  *   scan.c       chooses and reads the files of a plain directory
  *   directory.c  makes a commit of them, following the links among them
  *   process.c    runs a program that must make progress
- *   mirror.c     the bare mirror: labels, files                  (libgit2)
- *   guard.c      finds files of the mirror that are cut off
+ *   mirror/      the bare mirror, through libgit2
+ *     mirror.c   labels and files
+ *     history.c  finds the commits that have changed a file
+ *     marker.c   records and reports what a commit lacks of its source
+ *     guard.c    finds files of the mirror that are cut off
  *   model/       the contents of files: documents, values, and output formats
  *   compose.c    selects the documents of an application
  *   composition.c  lets kvsd check configurations that are meant for kvsd
@@ -287,21 +290,7 @@ static inline int mirror_is_folder(const char *path)
 int mirror_path_tidy(char *path);
 /* Also returns 1 for any path in a folder that could not be read. */
 int mirror_has(const git_tree *tree, const char *path);
-
-/* Markers are stored like submodules, whose commits need not exist, with ids that no commit has. */
-enum mirror_marker {
-    MARKER_NONE = 0,
-    MARKER_FILE = 1,   /* a file that the server may not read */
-    MARKER_FOLDER = 2, /* a folder that it cannot list, or whose .gitignore it may not read */
-    MARKER_CLONE = 3,
-    MARKER_SUBMODULE = 4, /* a real one, in a git repository */
-};
-
-#define CONFIG_UNREADABLE "cannot be read: check its permissions, or name it in .gitignore"
-
-git_oid mirror_marker_id(enum mirror_marker marker);
-enum mirror_marker mirror_marker_of(const git_tree_entry *entry);
-enum mirror_marker mirror_marker_at(const git_tree *tree, const char *path);
+int mirror_has_folder(const git_tree *tree, const char *path);
 /* Writes a copy of a tree with these entries, which replace whatever is in their way. */
 int mirror_tree_with(git_repository *repo, git_tree *tree, const git_tree_update *entries,
                      size_t count, git_oid *ret_id);
@@ -313,11 +302,6 @@ int mirror_file(git_repository *repo, const git_tree *tree, const char *path, co
  * sorted by path. Recursion is limited to CONFIG_DEPTH_MAX. */
 int mirror_changes(git_repository *repo, const git_tree *tree, const git_tree *good,
                    int (*fn)(void *arg, const char *path), void *arg, struct kvs_error *err);
-/* Calls fn for the newest `limit` commits that have changed a file. Returns KVS_ENOTFOUND if there
- * are none. */
-int mirror_history(git_repository *repo, const char *commit, const char *path, uint64_t limit,
-                   struct kvs_arena *arena, void (*fn)(void *arg, const git_commit *commit),
-                   void *arg, struct kvs_error *err);
 int mirror_ref_get(git_repository *repo, const char *ref, char ret_commit[CONFIG_COMMIT_SIZE]);
 int mirror_ref_set(git_repository *repo, const char *ref, const char *commit,
                    struct kvs_error *err);
@@ -339,6 +323,33 @@ int mirror_parent(git_repository *repo, const char *commit, uint32_t index,
                   char ret_parent[CONFIG_COMMIT_SIZE]);
 /* Replaces this mirror with a new one. What remains in `fresh` may then be deleted. */
 int mirror_replace(const char *path, const char *fresh, struct kvs_error *err);
+
+/* ---- history.c ------------------------------------------------------------------------------- */
+
+/* Calls fn for the newest `limit` commits that have changed a file. Returns KVS_ENOTFOUND if there
+ * are none. */
+int history_find(git_repository *repo, const char *commit, const char *path, uint64_t limit,
+                 struct kvs_arena *arena, void (*fn)(void *arg, const git_commit *commit),
+                 void *arg, struct kvs_error *err);
+
+/* ---- marker.c -------------------------------------------------------------------------------- */
+
+enum marker {
+    MARKER_NONE = 0,
+    MARKER_FILE = 1,   /* a file that the server may not read */
+    MARKER_FOLDER = 2, /* a folder that it cannot list, or whose .gitignore it may not read */
+    MARKER_CLONE = 3,
+    MARKER_SUBMODULE = 4, /* a real one, in a git repository */
+};
+
+#define CONFIG_UNREADABLE "cannot be read: check its permissions, or name it in .gitignore"
+
+git_oid marker_id(enum marker marker);
+enum marker marker_of(const git_tree_entry *entry);
+enum marker marker_at(const git_tree *tree, const char *path);
+/* Adds a problem for a marker. Returns 0 if it is not worth one. */
+int marker_report(const struct config *self, enum marker marker, const char *path,
+                  struct config_problems *problems);
 
 /* ---- guard.c --------------------------------------------------------------------------------- */
 

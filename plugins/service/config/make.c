@@ -117,7 +117,7 @@ int make_history(struct config_ask *a, git_repository *repo, struct kvs_buf *b,
     kvs_buf_append_str(b, "{\"path\":");
     kvs_json_str(b, kvs_slice_str(a->path));
     kvs_buf_append_str(b, ",\"commits\":[");
-    rc = mirror_history(repo, a->commit, a->path, a->limit, &a->arena, put_commit, b, err);
+    rc = history_find(repo, a->commit, a->path, a->limit, &a->arena, put_commit, b, err);
     kvs_buf_append_str(b, "]}\n");
     return rc;
 }

@@ -4,7 +4,7 @@
 #include "config.h"
 
 #define SECRET_MAX (64u << 10)
-#define SEALED_MAX (8 * SECRET_MAX) /* also in hexadecimal, or base64 that is percent-encoded */
+#define SEALED_MAX (512u << 10) /* the same in hexadecimal, or in percent-encoded base64 */
 
 #define APPLICATION                                                                                \
     KVS_PATH("application", STR, .flags = KVS_PARAM_SCOPE, .min = 1, .max = CONFIG_NAME_MAX,       \

@@ -29,16 +29,16 @@
 /* Paths are relative to the directory, and those of folders are empty or end with a slash. */
 struct scan {
     struct config *self;
-    const char *mirror;
+    const char *mirror; /* an absolute path in the data directory */
     char index[CONFIG_PATH_SIZE];
     char root[PATH_MAX]; /* the folder in which git runs: the directory itself, or a clone */
     FILE *files;         /* the readable ones, each with a NUL */
-    /* Paths, each with a NUL. In `markers`, a byte with the enum mirror_marker precedes each. */
+    /* Paths, each with a NUL. In `markers`, a byte with the enum marker precedes each. */
     struct kvs_buf clones, markers;
     int is_closed; /* the directory as a whole cannot be read */
 };
 
-static void mark(struct scan *s, enum mirror_marker marker, const char *name, size_t len)
+static void mark(struct scan *s, enum marker marker, const char *name, size_t len)
 {
     size_t begin = s->markers.len + 1;
 
@@ -60,7 +60,8 @@ static void on_line(void *arg, const char *line)
         const char *name = line + strlen(FOLDER);
 
         mark(arg, MARKER_FOLDER, name, end[-1] == '/' ? (size_t)(end - name) : 0); /* or "." */
-    } else if (strstr(line, "unable to access '") != NULL && strstr(line, "info/exclude'") != NULL) {
+    } else if (strstr(line, "unable to access '") != NULL &&
+               strstr(line, "info/exclude'") != NULL) {
         mark(arg, MARKER_FOLDER, "", 0);
     }
 }
@@ -70,12 +71,10 @@ static int run(struct scan *s, const char *const words[WORD_MAX], FILE *input, F
                struct kvs_error *err)
 {
     char folder[2 * PATH_MAX], index[CONFIG_PATH_SIZE + 16];
-    const char *const argv[] = {"git",         "-C",
-                                folder,        SETTINGS,
-                                "--git-dir",   s->root[0] == '\0' ? s->mirror : ".git",
-                                "--work-tree", ".",
-                                words[0],      "-z",
-                                words[1],      words[2],
+    const char *const argv[] = {"git",         "-C",        folder,
+                                SETTINGS,      "--git-dir", s->root[0] == '\0' ? s->mirror : ".git",
+                                "--work-tree", ".",         words[0],
+                                "-z",          words[1],    words[2],
                                 words[3],      NULL};
     const char *const env[] = {"LC_ALL=C", index, NULL};
     const struct process p = {.host = s->self->host,
@@ -133,19 +132,16 @@ static int each_path(struct scan *s, const char *const words[WORD_MAX],
 
 /* ---- choosing the files ---------------------------------------------------------------------- */
 
-/* Other errors than a missing permission are left to git. */
+/* Whether git would lack the permission to read this file or link. Other errors are left to it. */
 static int is_forbidden(const struct scan *s, const char *name)
 {
     char path[3 * PATH_MAX];
-    int fd;
+    struct stat st;
 
     (void)snprintf(path, sizeof path, "%s/%s%s", s->self->conf->repository, s->root, name);
-    fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
-    if (fd < 0) {
-        return errno == EACCES || errno == EPERM;
-    }
-    (void)close(fd);
-    return 0;
+    return (lstat(path, &st) != 0 ||
+            (S_ISREG(st.st_mode) && faccessat(AT_FDCWD, path, R_OK, AT_EACCESS) != 0)) &&
+           errno == EACCES;
 }
 
 static void choose(void *arg, const char *name)
@@ -184,7 +180,7 @@ static int choose_all(struct scan *s, struct kvs_error *err)
     s->root[0] = '\0';
     if (rc == 0 && s->is_closed) {
         return kvs_err(err, KVS_EACCES,
-                       "the server may not read '%.100s' or its .gitignore: check their permissions",
+                       "the server may not read '%.100s' or its .gitignore: check the permissions",
                        s->self->conf->repository);
     }
     return rc == 0 && (s->clones.failed || s->markers.failed || fflush(s->files) != 0 ||
@@ -195,19 +191,25 @@ static int choose_all(struct scan *s, struct kvs_error *err)
 
 /* ---- the index ------------------------------------------------------------------------------- */
 
-static int forbid_conversions(const char *mirror, struct kvs_error *err)
+static int forbid_conversions(const struct scan *s, struct kvs_error *err)
 {
+    const struct kvs_fs *fs = s->self->host->fs;
+    const struct kvs_slice text = kvs_slice_str(NO_CONVERSIONS);
+    const char *mirror = s->mirror + strlen(s->self->host->data_dir) + 1;
+    struct kvs_file *file = NULL;
     char path[CONFIG_PATH_SIZE];
-    FILE *file;
-    int ok;
+    int rc = fs->mkdir(fs->ctx, mirror, err); /* libgit2 has made it, but not through the host */
 
     (void)snprintf(path, sizeof path, "%s/info", mirror);
-    (void)mkdir(path, 0700); /* it usually exists */
+    rc = rc != 0 ? rc : fs->mkdir(fs->ctx, path, err);
     (void)snprintf(path, sizeof path, "%s/info/attributes", mirror);
-    file = fopen(path, "we");
-    ok = file != NULL && fputs(NO_CONVERSIONS, file) >= 0;
-    ok = file != NULL && fclose(file) == 0 && ok;
-    return ok ? 0 : kvs_err_os(err, errno, "cannot write to the mirror");
+    rc = rc != 0 ? rc : fs->open(fs->ctx, path, KVS_FS_WRITE | KVS_FS_CREATE, &file, err);
+    rc = rc != 0 ? rc : fs->write(fs->ctx, file, 0, &text, 1, err);
+    rc = rc != 0 ? rc : fs->truncate(fs->ctx, file, text.len, err);
+    if (file != NULL) {
+        fs->close(fs->ctx, file);
+    }
+    return rc;
 }
 
 /* Whether a folder that contains this path has a marker. */
@@ -231,9 +233,8 @@ static int add_markers(struct scan *s, git_index *index)
     for (size_t at = 0; rc == 0 && at < s->markers.len;) {
         char *path = s->markers.ptr + at + 1;
         size_t len = strlen(path);
-        const git_index_entry entry = {.mode = GIT_FILEMODE_COMMIT,
-                                       .id = mirror_marker_id((enum mirror_marker)path[-1]),
-                                       .path = path};
+        const git_index_entry entry = {
+            .mode = GIT_FILEMODE_COMMIT, .id = marker_id((enum marker)path[-1]), .path = path};
 
         at += len + 2;
         path[len - (path[len - 1] == '/')] = '\0';
@@ -286,7 +287,7 @@ int scan_directory(struct config *self, git_repository *repo, const char *mirror
     /* With an index, git skips files whose size and times, in whole seconds, seem unchanged. */
     (void)snprintf(s.index, sizeof s.index, "%s/index", mirror);
     mirror_remove(s.index);
-    rc = forbid_conversions(mirror, err);
+    rc = forbid_conversions(&s, err);
     rc = rc != 0 ? rc : choose_all(&s, err);
     rc = rc != 0 ? rc : fill_index(&s, repo, err);
     kvs_buf_fini(&s.markers);

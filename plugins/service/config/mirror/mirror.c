@@ -11,10 +11,9 @@
 
 #include "config.h"
 
-#define PREFIX_MIN  7u
-#define REF_SIZE    (2 * (size_t)CONFIG_NAME_MAX)
-#define HISTORY_MAX 10000u /* maximum number of commits examined */
-#define PATH_SIZE   1100u  /* files with longer paths are ignored */
+#define PREFIX_MIN 7u
+#define REF_SIZE   (2 * (size_t)CONFIG_NAME_MAX)
+#define PATH_SIZE  1100u /* files with longer paths are ignored */
 
 int mirror_problem(struct kvs_error *err, int code, const char *what)
 {
@@ -349,42 +348,7 @@ int mirror_tree(git_repository *repo, const char *id, git_tree **ret_tree, struc
     return 0;
 }
 
-/* ---- markers --------------------------------------------------------------------------------- */
-
-git_oid mirror_marker_id(enum mirror_marker marker)
-{
-    unsigned char bytes[GIT_OID_RAWSZ] = "kvs left this out: ";
-    git_oid id;
-
-    bytes[GIT_OID_RAWSZ - 1] = (unsigned char)marker;
-    (void)git_oid_fromraw(&id, bytes);
-    return id;
-}
-
-enum mirror_marker mirror_marker_of(const git_tree_entry *entry)
-{
-    if (git_tree_entry_filemode(entry) != GIT_FILEMODE_COMMIT) {
-        return MARKER_NONE;
-    }
-    for (enum mirror_marker marker = MARKER_FILE; marker < MARKER_SUBMODULE; marker++) {
-        git_oid id = mirror_marker_id(marker);
-
-        if (git_oid_equal(&id, git_tree_entry_id(entry))) {
-            return marker;
-        }
-    }
-    return MARKER_SUBMODULE;
-}
-
-enum mirror_marker mirror_marker_at(const git_tree *tree, const char *path)
-{
-    git_tree_entry *entry = NULL;
-    enum mirror_marker marker =
-        git_tree_entry_bypath(&entry, tree, path) == 0 ? mirror_marker_of(entry) : MARKER_NONE;
-
-    git_tree_entry_free(entry);
-    return marker;
-}
+/* ---- trees ----------------------------------------------------------------------------------- */
 
 /* Follows a path through folders. Returns the entry at which it ends, or which is not a folder, and
  * its path in `part`. Returns NULL if there is none. */
@@ -434,10 +398,10 @@ int mirror_tree_with(git_repository *repo, git_tree *tree, const git_tree_update
 
 static int refuse_kind(const git_tree_entry *e, const char *path, struct kvs_error *err)
 {
-    if (mirror_marker_of(e) == MARKER_FILE) {
+    if (marker_of(e) == MARKER_FILE) {
         return kvs_err(err, KVS_ECONFLICT, "'%.100s' " CONFIG_UNREADABLE, path);
     }
-    if (mirror_marker_of(e) == MARKER_FOLDER) {
+    if (marker_of(e) == MARKER_FOLDER) {
         return kvs_err(err, KVS_ECONFLICT, "the folder '%.100s' " CONFIG_UNREADABLE,
                        git_tree_entry_name(e));
     }
@@ -523,7 +487,7 @@ static int find_entry(const git_tree *tree, const char *path, git_tree_entry **r
         return KVS_ECORRUPT;
     }
     last = entry_on_way(tree, path, part);
-    if (last == NULL || mirror_marker_of(last) != MARKER_FOLDER) {
+    if (last == NULL || marker_of(last) != MARKER_FOLDER) {
         git_tree_entry_free(last);
         return KVS_ENOTFOUND;
     }
@@ -536,6 +500,16 @@ int mirror_has(const git_tree *tree, const char *path)
     git_tree_entry *entry = NULL;
     int found = strchr(path, '/') == NULL ? git_tree_entry_byname(tree, path) != NULL
                                           : find_entry(tree, path, &entry) != KVS_ENOTFOUND;
+
+    git_tree_entry_free(entry);
+    return found;
+}
+
+int mirror_has_folder(const git_tree *tree, const char *path)
+{
+    git_tree_entry *entry = NULL;
+    int found = git_tree_entry_bypath(&entry, tree, path) == 0 &&
+                git_tree_entry_type(entry) == GIT_OBJECT_TREE;
 
     git_tree_entry_free(entry);
     return found;
@@ -642,121 +616,4 @@ int mirror_changes(git_repository *repo, const git_tree *tree, const git_tree *g
     struct changes c = {repo, fn, arg, err};
 
     return walk(&c, tree, good, "", 0);
-}
-
-/* ---- history --------------------------------------------------------------------------------- */
-
-/* Returns the id of a path in a commit, or zeros if it does not exist. */
-static git_oid entry_at(const git_commit *commit, const char *path)
-{
-    git_tree_entry *entry = NULL;
-    git_tree *tree = NULL;
-    git_oid id = {{0}};
-
-    if (git_commit_tree(&tree, commit) == 0 && git_tree_entry_bypath(&entry, tree, path) == 0) {
-        id = *git_tree_entry_id(entry);
-    }
-    git_tree_entry_free(entry);
-    git_tree_free(tree);
-    return id;
-}
-
-/* Returns whether this commit has changed the file. A merge that took it from a parent has not. */
-static int is_changed(const git_commit *commit, const char *path)
-{
-    git_oid now = entry_at(commit, path);
-    unsigned parents = git_commit_parentcount(commit);
-
-    for (unsigned i = 0; i < parents; i++) {
-        git_commit *parent = NULL;
-        git_oid was = {{0}};
-
-        if (git_commit_parent(&parent, commit, i) == 0) {
-            was = entry_at(parent, path);
-        }
-        git_commit_free(parent);
-        if (git_oid_equal(&was, &now)) {
-            return 0;
-        }
-    }
-    return parents > 0 || !git_oid_is_zero(&now);
-}
-
-/* A commit of the history that was found; `commit` is NULL once it was examined. */
-struct found {
-    git_oid id;
-    git_commit *commit;
-};
-
-/* Adds a commit, unless it was found before or is missing. Commits are missing if the repository
- * was fetched with a depth; libgit2's own iterator would fail there, so it is not used. */
-static void add_found(git_repository *repo, struct found *list, uint32_t *count, const git_oid *id)
-{
-    git_commit *commit = NULL;
-
-    for (uint32_t i = 0; i < *count; i++) {
-        if (git_oid_equal(&list[i].id, id)) {
-            return;
-        }
-    }
-    if (*count < HISTORY_MAX && git_commit_lookup(&commit, repo, id) == 0) {
-        list[(*count)++] = (struct found){*id, commit};
-    }
-}
-
-/* Takes the newest commit from the list; of several with the same time, the one that was found
- * first, because commits are found before their parents. Returns NULL if there is none. All commits
- * before list[*first] were already examined. */
-static git_commit *take_newest(struct found *list, uint32_t count, uint32_t *first)
-{
-    struct found *newest = NULL;
-    git_commit *commit;
-
-    while (*first < count && list[*first].commit == NULL) {
-        ++*first;
-    }
-    for (uint32_t i = *first; i < count; i++) {
-        if (list[i].commit != NULL &&
-            (newest == NULL || git_commit_time(list[i].commit) > git_commit_time(newest->commit))) {
-            newest = &list[i];
-        }
-    }
-    if (newest == NULL) {
-        return NULL;
-    }
-    commit = newest->commit;
-    newest->commit = NULL;
-    return commit;
-}
-
-int mirror_history(git_repository *repo, const char *commit, const char *path, uint64_t limit,
-                   struct kvs_arena *arena, void (*fn)(void *arg, const git_commit *commit),
-                   void *arg, struct kvs_error *err)
-{
-    struct found *list = kvs_arena_alloc(arena, HISTORY_MAX * sizeof *list);
-    uint32_t count = 0, first = 0;
-    uint64_t changes = 0;
-    git_commit *c;
-    git_oid id;
-
-    if (list == NULL) {
-        return kvs_err(err, KVS_ENOMEM, "out of memory");
-    }
-    if (git_oid_fromstr(&id, commit) == 0) {
-        add_found(repo, list, &count, &id);
-    }
-    if (count == 0) {
-        return mirror_problem(err, KVS_ECORRUPT, "cannot read the mirror");
-    }
-    while ((c = take_newest(list, count, &first)) != NULL) {
-        if (changes < limit && is_changed(c, path)) {
-            fn(arg, c);
-            changes++;
-        }
-        for (unsigned i = 0; changes < limit && i < git_commit_parentcount(c); i++) {
-            add_found(repo, list, &count, git_commit_parent_id(c, i));
-        }
-        git_commit_free(c);
-    }
-    return changes > 0 ? 0 : kvs_err(err, KVS_ENOTFOUND, "no commit has a file '%.100s'", path);
 }
