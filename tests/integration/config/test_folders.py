@@ -28,7 +28,9 @@ def test_no_conversions(serve, origin, home, attributes):
 
 def test_what_git_ignores_stays_hidden(serve, origin, home):
     write(home, {".config/git/ignore": "*.bak"})
-    commit(origin, {".gitignore": "*.key\n!open.key\nprivate/", "mail/.gitignore": "/a"})
+    commit(
+        origin, {".gitignore": "*.key\n!open.key\nprivate/", "mail/.gitignore": "/a"}
+    )
     hidden = ["a.bak", "a.key", "private/a", "mail/a"]
     write(origin, dict.fromkeys([*hidden, "open.key"], "x"))
     commit(origin / "private/clone", {"a": "x"})

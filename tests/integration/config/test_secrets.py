@@ -49,7 +49,7 @@ def test_only_text_is_encrypted(site):
 def test_prefixes(site, origin):
     meant = {
         "{key:shop}willow": "willow",
-        "{secret:a b}{key:shop}wil}low": "wil}low",
+        "{secret:a b}{key:shop}oak}elm": "oak}elm",
         "{name:shop}{profiles:a,b}willow": "willow",
         "{tenant:a}{key:shop}{noop}willow": "{noop}willow",
         "{plain}{key:shop}willow": "{key:shop}willow",
