@@ -33,7 +33,7 @@ def commit(folder, files):
     write(folder, files)
     if not Path(folder, ".git").exists():
         git(folder, "init", "-qb", "main")
-    git(folder, "add", "--all")
+    git(folder, "-c", "core.safecrlf=false", "add", "--all")
     git(folder, "commit", "--allow-empty", "-qm", "next")
     return git(folder, "rev-parse", "HEAD")
 

@@ -14,11 +14,11 @@ from sites import GIT_ENV, commit, git, write
 DOCUMENTS = ["application.yml", "shop.yml", "shop/shop-prod.yml", "shared/mail.yml"]
 DOCUMENTS += ["team/team.yml"]  # this folder is a clone
 PLAIN = ["a.bat", "a.tmp", "shop/b.bat", "team/c.bat", "team/c.tmp"]
-PIECES = [b"a", b"\n", b"\r\n", b"$Id: 1 $", b"\xff", b"\0", "ü".encode()]
+PIECES = [b"a", b"\n", b"\r\n", b"$Id: 1 $\r\n", b"\xff", b"\0", "ü".encode()]
 SETTINGS = {
     "backend": ["git", "directory"],
     "default_label": ["main", "live"],
-    "depth": [0, 1, 2],
+    "depth": [0, 0, 1, 2],
     "nest_keys": ["unquoted", "none"],
     "overrides": ["{db: east}", "{db: west}"],
     "search_paths": ["[shared]", "['{application}']", "[shared,'{application}']"],
@@ -42,6 +42,7 @@ class World:
         self.settings = {k: self.random.choice(v) for k, v in SETTINGS.items()}
         self.settings["backend"] = SETTINGS["backend"][seed % 2]
         self.closed, self.clone_options = set(), []
+        self.edit_attributes()
         commit(origin / "team", {"team.yml": "pool: 0"})
         commit(origin, {name: "pool: 0" for name in DOCUMENTS})
 
@@ -85,12 +86,13 @@ class World:
             self.settings[name] = self.random.choice(SETTINGS[name])
 
     def step(self):
-        """Makes two changes, and publishes them."""
-        changes = [self.edit_document, self.edit_files, self.change_settings] * 2
+        """Edits some files, makes three other changes, and publishes them."""
+        changes = [self.change_settings, self.change_clone] * 2
         changes += [self.delete, self.edit_attributes, self.edit_ignored, self.move_tag]
-        changes += [self.close_or_open, self.rewrite_history, self.change_clone]
+        changes += [self.close_or_open, self.rewrite_history]
+        edits = [self.edit_document, self.edit_files]
         self.set_modes(0o700)
-        for change in self.random.sample(changes, 2):
+        for change in edits + self.random.sample(changes, 3):
             change()
             print(change.__name__, end=" ")
             commit(self.origin, {})
