@@ -148,7 +148,7 @@ static int check_file(struct check *c, git_tree *tree, const char *path, struct 
     return 0;
 }
 
-/* Adds a file of c->good to the list of kept ones. */
+/* Adds a file or folder of c->good to the list of kept ones. */
 static int add_kept(struct check *c, const char *path)
 {
     git_tree_entry *entry = NULL;
@@ -494,6 +494,26 @@ static int find_left_out(void *arg, const char *path)
     return 0;
 }
 
+/* Reports a marker, unless it was checked as a document. If a folder has become unreadable, keeps
+ * what was served of it. */
+static int check_marker(void *arg, const char *path)
+{
+    struct check *c = arg;
+    enum marker marker = marker_at(c->tree, path);
+    uint32_t at = c->problems->count;
+
+    if (marker == MARKER_NONE || compose_reads(c->self, path) ||
+        value_find(&c->all, &c->imported, kvs_slice_str(path)) != NULL ||
+        !marker_report(c->self, marker, path, c->problems) || marker != MARKER_FOLDER ||
+        c->good == NULL || !mirror_has_folder(c->good, path)) {
+        return 0;
+    }
+    if (at < CONFIG_PROBLEM_MAX) {
+        c->problems->list[at].serving = SERVING_GOOD_VERSION;
+    }
+    return add_kept(c, path);
+}
+
 /* Checks the files that differ from c->good, or all files. */
 static int check_tree(struct check *c, int all)
 {
@@ -512,6 +532,8 @@ static int check_tree(struct check *c, int all)
         known = c->imports.count;
         rc = mirror_changes(c->repo, c->tree, NULL, check_imported, c, c->err);
     }
+    rc = rc != 0 ? rc
+                 : mirror_changes(c->repo, c->tree, all ? NULL : c->good, check_marker, c, c->err);
     if (rc == 0 && c->left_out != NULL) {
         rc = mirror_changes(c->repo, c->tree, NULL, find_left_out, c, c->err);
     }
@@ -563,7 +585,7 @@ static int put_kept(struct check *c, char ret_content[CONFIG_COMMIT_SIZE])
     uint32_t count = 1;
     git_oid id;
 
-    if (git_tree_create_updated(&id, c->repo, c->tree, c->kept_count, c->kept) != 0) {
+    if (mirror_tree_with(c->repo, c->tree, c->kept, c->kept_count, &id) != 0) {
         e = git_error_last();
         return kvs_err(c->err, KVS_EIO, "cannot save the last good version of '%.100s': %s",
                        c->kept[0].path, e == NULL ? "unknown error" : e->message);

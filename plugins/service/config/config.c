@@ -26,6 +26,9 @@ static const struct kvs_opt OPTIONS[] = {
      "Location of the configuration: https://.., ssh://.., git@host:path, file:///.., or a path."},
     {"backend", KVS_OPT_ENUM, 0, "git", 0, 0, AT(backend), BACKENDS,
      "git, or directory: a plain folder, in which each change creates a new version."},
+    {"serve_clones", KVS_OPT_BOOL, 0, "false", 0, 0, AT(serves_clones), NULL,
+     "With backend: directory, also serve the files of git clones in the folder, except for .git "
+     "and what they ignore."},
     {"default_label", KVS_OPT_STR, 0, "main", 1, CONFIG_NAME_MAX, AT(default_label), NULL,
      "The branch, tag or commit that is served by default. 'main' also finds 'master'."},
     {"label", KVS_OPT_STR, 0, NULL, 0, CONFIG_NAME_MAX, AT(label), NULL,
@@ -120,6 +123,10 @@ static int init(const struct kvs_host *host, const void *conf, void **ret_self,
                            (size_t)TREE_CACHED_MAX);
     /* The mirror has the only copy of a directory's history. */
     (void)git_libgit2_opts(GIT_OPT_ENABLE_FSYNC_GITDIR, 1);
+    /* libgit2 needs none of git's settings, and would fail if the home folder is closed. */
+    for (int level = GIT_CONFIG_LEVEL_SYSTEM; level <= GIT_CONFIG_LEVEL_GLOBAL; level++) {
+        (void)git_libgit2_opts(GIT_OPT_SET_SEARCH_PATH, level, "");
+    }
     self->host = host;
     self->conf = conf;
     self->label = self->conf->label[0] != '\0' ? self->conf->label : self->conf->default_label;

@@ -11,9 +11,9 @@
 
 #include "config.h"
 
-#define PREFIX_MIN  7u
-#define HISTORY_MAX 10000u /* maximum number of commits examined */
-#define PATH_SIZE   1100u  /* files with longer paths are ignored */
+#define PREFIX_MIN 7u
+#define REF_SIZE   (2 * (size_t)CONFIG_NAME_MAX)
+#define PATH_SIZE  1100u /* files with longer paths are ignored */
 
 int mirror_problem(struct kvs_error *err, int code, const char *what)
 {
@@ -265,20 +265,60 @@ static int by_digits(git_repository *repo, const char *label, char ret_commit[CO
     return 0;
 }
 
-int mirror_resolve(git_repository *repo, const char *label, char ret_commit[CONFIG_COMMIT_SIZE],
-                   struct kvs_error *err)
+/* Finds the branch or tag that a label names. Returns the codes of mirror_ref_get. */
+static int by_name(git_repository *repo, const char *label, char ret_ref[REF_SIZE],
+                   char ret_commit[CONFIG_COMMIT_SIZE])
 {
     static const char *const PLACES[] = {"refs/heads/", "refs/tags/", NULL};
-    char ref[2 * CONFIG_NAME_MAX];
     int rc = KVS_ENOTFOUND;
 
     for (const char *const *p = PLACES; *p != NULL && rc == KVS_ENOTFOUND; p++) {
-        (void)snprintf(ref, sizeof ref, "%s%s", *p, label);
-        rc = mirror_ref_get(repo, ref, ret_commit);
+        (void)snprintf(ret_ref, REF_SIZE, "%s%s", *p, label);
+        rc = mirror_ref_get(repo, ret_ref, ret_commit);
     }
     if (rc == KVS_ENOTFOUND && strcmp(label, "main") == 0) {
-        rc = mirror_ref_get(repo, "refs/heads/master", ret_commit);
+        (void)snprintf(ret_ref, REF_SIZE, "refs/heads/master");
+        rc = mirror_ref_get(repo, ret_ref, ret_commit);
     }
+    return rc;
+}
+
+struct fetched {
+    char ref[REF_SIZE];
+    git_oid id;
+    int is_found;
+};
+
+static int find_fetched(const char *ref, const char *address, const git_oid *id, unsigned is_merged,
+                        void *arg)
+{
+    struct fetched *f = arg;
+
+    (void)address;
+    (void)is_merged;
+    f->is_found = ref != NULL && strcmp(ref, f->ref) == 0 && git_oid_equal(id, &f->id);
+    return f->is_found;
+}
+
+int mirror_is_behind(git_repository *repo, const char *label)
+{
+    char commit[CONFIG_COMMIT_SIZE];
+    struct fetched f = {0};
+
+    if (by_name(repo, label, f.ref, commit) != 0 ||
+        git_reference_name_to_id(&f.id, repo, f.ref) != 0) {
+        return 0;
+    }
+    (void)git_repository_fetchhead_foreach(repo, find_fetched, &f);
+    return !f.is_found;
+}
+
+int mirror_resolve(git_repository *repo, const char *label, char ret_commit[CONFIG_COMMIT_SIZE],
+                   struct kvs_error *err)
+{
+    char ref[REF_SIZE];
+    int rc = by_name(repo, label, ref, ret_commit);
+
     if (rc != KVS_ENOTFOUND) {
         return rc == 0 ? 0 : mirror_problem(err, rc, "cannot read the mirror");
     }
@@ -308,10 +348,63 @@ int mirror_tree(git_repository *repo, const char *id, git_tree **ret_tree, struc
     return 0;
 }
 
+/* ---- trees ----------------------------------------------------------------------------------- */
+
+/* Follows a path through folders. Returns the entry at which it ends, or which is not a folder, and
+ * its path in `part`. Returns NULL if there is none. */
+static git_tree_entry *entry_on_way(const git_tree *tree, const char *path, char part[PATH_SIZE])
+{
+    for (size_t len = strcspn(path, "/"); len < PATH_SIZE;
+         len += 1 + strcspn(path + len + 1, "/")) {
+        git_tree_entry *entry = NULL;
+
+        (void)snprintf(part, PATH_SIZE, "%.*s", (int)len, path);
+        if (git_tree_entry_bypath(&entry, tree, part) != 0 || path[len] == '\0' ||
+            git_tree_entry_type(entry) != GIT_OBJECT_TREE) {
+            return entry;
+        }
+        git_tree_entry_free(entry);
+    }
+    return NULL;
+}
+
+/* libgit2 replaces an entry only with one of the same type, so others are removed first. */
+int mirror_tree_with(git_repository *repo, git_tree *tree, const git_tree_update *entries,
+                     size_t count, git_oid *ret_id)
+{
+    git_tree *base = NULL;
+    int rc = git_tree_dup(&base, tree);
+
+    for (size_t i = 0; rc == 0 && i < count; i++) {
+        char part[PATH_SIZE];
+        git_tree_entry *old = entry_on_way(base, entries[i].path, part);
+        const git_tree_update removal = {.action = GIT_TREE_UPDATE_REMOVE, .path = part};
+
+        if (old != NULL && (git_tree_entry_filemode(old) != entries[i].filemode ||
+                            strcmp(part, entries[i].path) != 0)) {
+            rc = git_tree_create_updated(ret_id, repo, base, 1, &removal);
+            git_tree_free(base);
+            base = NULL;
+            rc = rc != 0 ? rc : git_tree_lookup(&base, repo, ret_id);
+        }
+        git_tree_entry_free(old);
+    }
+    rc = rc != 0 ? rc : git_tree_create_updated(ret_id, repo, base, count, entries);
+    git_tree_free(base);
+    return rc;
+}
+
 /* ---- files ----------------------------------------------------------------------------------- */
 
 static int refuse_kind(const git_tree_entry *e, const char *path, struct kvs_error *err)
 {
+    if (marker_of(e) == MARKER_FILE) {
+        return kvs_err(err, KVS_ECONFLICT, "'%.100s' " CONFIG_UNREADABLE, path);
+    }
+    if (marker_of(e) == MARKER_FOLDER) {
+        return kvs_err(err, KVS_ECONFLICT, "the folder '%.100s' " CONFIG_UNREADABLE,
+                       git_tree_entry_name(e));
+    }
     switch (git_tree_entry_filemode(e)) {
     case GIT_FILEMODE_BLOB:
     case GIT_FILEMODE_BLOB_EXECUTABLE:
@@ -378,17 +471,28 @@ int mirror_path_tidy(char *path)
 }
 
 /* Returns 0, KVS_ENOTFOUND, or KVS_ECORRUPT if a folder on the way cannot be read. libgit2 has the
- * same code for a name and for an object that is missing. */
+ * same code for a name and for an object that is missing. The marker of an unreadable folder stands
+ * for every path in it. */
 static int find_entry(const git_tree *tree, const char *path, git_tree_entry **ret_entry)
 {
     int rc = git_tree_entry_bypath(ret_entry, tree, path);
     const git_error *e = git_error_last();
+    char part[PATH_SIZE];
+    git_tree_entry *last;
 
     if (rc == 0) {
         return 0;
     }
-    return rc == GIT_ENOTFOUND && e != NULL && e->klass == GIT_ERROR_TREE ? KVS_ENOTFOUND
-                                                                          : KVS_ECORRUPT;
+    if (rc != GIT_ENOTFOUND || e == NULL || e->klass != GIT_ERROR_TREE) {
+        return KVS_ECORRUPT;
+    }
+    last = entry_on_way(tree, path, part);
+    if (last == NULL || marker_of(last) != MARKER_FOLDER) {
+        git_tree_entry_free(last);
+        return KVS_ENOTFOUND;
+    }
+    *ret_entry = last;
+    return 0;
 }
 
 int mirror_has(const git_tree *tree, const char *path)
@@ -396,6 +500,16 @@ int mirror_has(const git_tree *tree, const char *path)
     git_tree_entry *entry = NULL;
     int found = strchr(path, '/') == NULL ? git_tree_entry_byname(tree, path) != NULL
                                           : find_entry(tree, path, &entry) != KVS_ENOTFOUND;
+
+    git_tree_entry_free(entry);
+    return found;
+}
+
+int mirror_has_folder(const git_tree *tree, const char *path)
+{
+    git_tree_entry *entry = NULL;
+    int found = git_tree_entry_bypath(&entry, tree, path) == 0 &&
+                git_tree_entry_type(entry) == GIT_OBJECT_TREE;
 
     git_tree_entry_free(entry);
     return found;
@@ -502,121 +616,4 @@ int mirror_changes(git_repository *repo, const git_tree *tree, const git_tree *g
     struct changes c = {repo, fn, arg, err};
 
     return walk(&c, tree, good, "", 0);
-}
-
-/* ---- history --------------------------------------------------------------------------------- */
-
-/* Returns the id of a path in a commit, or zeros if it does not exist. */
-static git_oid entry_at(const git_commit *commit, const char *path)
-{
-    git_tree_entry *entry = NULL;
-    git_tree *tree = NULL;
-    git_oid id = {{0}};
-
-    if (git_commit_tree(&tree, commit) == 0 && git_tree_entry_bypath(&entry, tree, path) == 0) {
-        id = *git_tree_entry_id(entry);
-    }
-    git_tree_entry_free(entry);
-    git_tree_free(tree);
-    return id;
-}
-
-/* Returns whether this commit has changed the file. A merge that took it from a parent has not. */
-static int is_changed(const git_commit *commit, const char *path)
-{
-    git_oid now = entry_at(commit, path);
-    unsigned parents = git_commit_parentcount(commit);
-
-    for (unsigned i = 0; i < parents; i++) {
-        git_commit *parent = NULL;
-        git_oid was = {{0}};
-
-        if (git_commit_parent(&parent, commit, i) == 0) {
-            was = entry_at(parent, path);
-        }
-        git_commit_free(parent);
-        if (git_oid_equal(&was, &now)) {
-            return 0;
-        }
-    }
-    return parents > 0 || !git_oid_is_zero(&now);
-}
-
-/* A commit of the history that was found; `commit` is NULL once it was examined. */
-struct found {
-    git_oid id;
-    git_commit *commit;
-};
-
-/* Adds a commit, unless it was found before or is missing. Commits are missing if the repository
- * was fetched with a depth; libgit2's own iterator would fail there, so it is not used. */
-static void add_found(git_repository *repo, struct found *list, uint32_t *count, const git_oid *id)
-{
-    git_commit *commit = NULL;
-
-    for (uint32_t i = 0; i < *count; i++) {
-        if (git_oid_equal(&list[i].id, id)) {
-            return;
-        }
-    }
-    if (*count < HISTORY_MAX && git_commit_lookup(&commit, repo, id) == 0) {
-        list[(*count)++] = (struct found){*id, commit};
-    }
-}
-
-/* Takes the newest commit from the list; of several with the same time, the one that was found
- * first, because commits are found before their parents. Returns NULL if there is none. All commits
- * before list[*first] were already examined. */
-static git_commit *take_newest(struct found *list, uint32_t count, uint32_t *first)
-{
-    struct found *newest = NULL;
-    git_commit *commit;
-
-    while (*first < count && list[*first].commit == NULL) {
-        ++*first;
-    }
-    for (uint32_t i = *first; i < count; i++) {
-        if (list[i].commit != NULL &&
-            (newest == NULL || git_commit_time(list[i].commit) > git_commit_time(newest->commit))) {
-            newest = &list[i];
-        }
-    }
-    if (newest == NULL) {
-        return NULL;
-    }
-    commit = newest->commit;
-    newest->commit = NULL;
-    return commit;
-}
-
-int mirror_history(git_repository *repo, const char *commit, const char *path, uint64_t limit,
-                   struct kvs_arena *arena, void (*fn)(void *arg, const git_commit *commit),
-                   void *arg, struct kvs_error *err)
-{
-    struct found *list = kvs_arena_alloc(arena, HISTORY_MAX * sizeof *list);
-    uint32_t count = 0, first = 0;
-    uint64_t changes = 0;
-    git_commit *c;
-    git_oid id;
-
-    if (list == NULL) {
-        return kvs_err(err, KVS_ENOMEM, "out of memory");
-    }
-    if (git_oid_fromstr(&id, commit) == 0) {
-        add_found(repo, list, &count, &id);
-    }
-    if (count == 0) {
-        return mirror_problem(err, KVS_ECORRUPT, "cannot read the mirror");
-    }
-    while ((c = take_newest(list, count, &first)) != NULL) {
-        if (changes < limit && is_changed(c, path)) {
-            fn(arg, c);
-            changes++;
-        }
-        for (unsigned i = 0; changes < limit && i < git_commit_parentcount(c); i++) {
-            add_found(repo, list, &count, git_commit_parent_id(c, i));
-        }
-        git_commit_free(c);
-    }
-    return changes > 0 ? 0 : kvs_err(err, KVS_ENOTFOUND, "no commit has a file '%.100s'", path);
 }
