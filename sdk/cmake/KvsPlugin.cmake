@@ -24,7 +24,7 @@ function(kvs_plugin)
   add_library(${name}-objects OBJECT ${P_SOURCES})
   target_link_libraries(${name}-objects PUBLIC kvs::sdk ${P_LIBS})
   set_target_properties(${name}-objects PROPERTIES
-    C_VISIBILITY_PRESET hidden POSITION_INDEPENDENT_CODE ON)
+    C_VISIBILITY_PRESET hidden CXX_VISIBILITY_PRESET hidden POSITION_INDEPENDENT_CODE ON)
   if(TARGET kvs-flags)
     target_link_libraries(${name}-objects PRIVATE kvs-flags)
   endif()

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * The memory of a request, which is allocated in chunks of growing size and freed as a whole; see
- * kvs/method.h.
+ * kvs/host.h.
  *
  * Plugins of earlier releases share an arena with the host, each with its own copy of this file, so
  * struct kvs_arena and struct chunk cannot change. A failure is therefore recorded as a chunk

@@ -232,13 +232,35 @@ static int type_accepted(const char *accepted, struct kvs_slice given)
     return 0;
 }
 
+struct kvs_slice kvs_header_list(struct kvs_request *req, const char *name)
+{
+    static const struct kvs_mem_tag memory = {"headers"};
+    struct kvs_slice line = req->header(req, name, 0);
+    struct kvs_buf all;
+
+    if (line.ptr == NULL || req->header(req, name, 1).ptr == NULL) {
+        return kvs_slice(line.ptr, line.ptr == NULL ? 0 : line.len);
+    }
+    kvs_buf_init(&all, req->arena.host, &memory);
+    for (uint32_t nth = 0; (line = req->header(req, name, nth)).ptr != NULL; nth++) {
+        kvs_buf_append_str(&all, nth == 0 ? "" : ", ");
+        kvs_buf_append(&all, line.ptr, line.len);
+    }
+    return kvs_arena_keep(&req->arena, &all);
+}
+
 /* Whether the body is compressed. That is not supported: it would be stored without its encoding,
  * and readers could not decode it. */
 static int is_coded(struct kvs_request *req)
 {
-    struct kvs_slice coding = req->header(req, "Content-Encoding", 0);
+    for (struct kvs_slice left = kvs_header_list(req, "Content-Encoding"); left.len > 0;) {
+        struct kvs_slice coding = kvs_list_next(&left, ',');
 
-    return coding.len > 0 && !kvs_slice_eq_str(coding, "identity");
+        if (coding.len > 0 && !kvs_slice_eq_str(coding, "identity")) {
+            return 1;
+        }
+    }
+    return 0;
 }
 
 int kvs_body_check(struct kvs_request *req)

@@ -4,7 +4,9 @@
  *
  *   descriptor   KVS_PLUGIN at the end: what kvsd reads after loading the file
  *   ops          the functions required by the kind; a service also provides a table of methods
- *   self         one instance; there are no global variables that change */
+ *   self         one instance; there are no global variables that change
+ *
+ * It is valid as C11 and as C++20. */
 #include "kvs/service.h"
 
 struct hello {
@@ -17,7 +19,7 @@ static const struct kvs_mem_tag hello_memory = {"hello"};
  * later. */
 static void hello_get(void *self, struct kvs_request *req)
 {
-    const struct hello *hello = self;
+    const struct hello *hello = (const struct hello *)self;
 
     req->response.status = 200;
     req->response.content_type = "application/json";
@@ -28,7 +30,7 @@ static void hello_get(void *self, struct kvs_request *req)
 static int hello_init(const struct kvs_host *host, const void *conf, void **ret_self,
                       struct kvs_error *err)
 {
-    struct hello *hello = kvs_calloc(host, &hello_memory, sizeof *hello);
+    struct hello *hello = (struct hello *)kvs_calloc(host, &hello_memory, sizeof *hello);
 
     (void)conf; /* there are no options */
     if (hello == NULL) {
@@ -41,7 +43,7 @@ static int hello_init(const struct kvs_host *host, const void *conf, void **ret_
 
 static void hello_fini(void *self)
 {
-    struct hello *hello = self;
+    struct hello *hello = (struct hello *)self;
 
     kvs_free(hello->host, &hello_memory, hello, sizeof *hello);
 }

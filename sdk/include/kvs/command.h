@@ -157,11 +157,21 @@ int kvs_resp_next(struct kvs_slice *values, uint32_t protocol, struct kvs_resp *
 int kvs_command_do(struct kvs_command_call *c, const struct kvs_slice *argv, uint32_t argc,
                    struct kvs_resp *ret);
 
-/* The same in C, for a list of slices: KVS_DO(c, &value, kvs_slice_str("GET"), c->argv[1]) */
+/* The same for a list of slices: KVS_DO(c, &value, kvs_slice_str("GET"), c->argv[1]) */
+#ifdef __cplusplus
+extern "C++" template <uint32_t argc>
+inline int kvs_command_do_all(kvs_command_call *c, const struct kvs_slice (&argv)[argc],
+                              kvs_resp *ret)
+{
+    return kvs_command_do(c, argv, argc, ret);
+}
+#define KVS_DO(c, ret, ...) kvs_command_do_all((c), {__VA_ARGS__}, (ret))
+#else
 #define KVS_DO(c, ret, ...)                                                                        \
     kvs_command_do((c), (const struct kvs_slice[]){__VA_ARGS__},                                   \
                    sizeof((const struct kvs_slice[]){__VA_ARGS__}) / sizeof(struct kvs_slice),     \
                    (ret))
+#endif
 
 /* Whether there is such an argument, and it is this word in any case. */
 int kvs_command_arg_is(const struct kvs_command_call *c, uint32_t index, const char *word);

@@ -605,6 +605,41 @@ static inline void kvs_post(const struct kvs_host *host, uint32_t loop, struct k
     host->post(host->ctx, loop, task);
 }
 
+/* ---- arenas (support library) ---------------------------------------------------------------- */
+
+/* Memory, such as that of a request, that is allocated piece by piece and freed as a whole. It is
+ * not thread-safe, but may move between threads together with its owner. */
+struct kvs_arena {
+    const struct kvs_host *host;
+    char *pos, *end;
+    void *chunks; /* list of further chunks */
+};
+
+/* Initializes an arena. The caller provides the first chunk, which may be NULL with size 0. */
+void kvs_arena_init(struct kvs_arena *arena, const struct kvs_host *host, void *first, size_t size);
+void kvs_arena_fini(struct kvs_arena *arena);
+
+/* For sizes that a client decides: n bytes, aligned to 16; the same, zeroed; a copy of a text with
+ * a NUL; a formatted text. If out of memory, they return NULL, and the arena has failed. */
+void *kvs_arena_alloc(struct kvs_arena *arena, size_t n);
+void *kvs_arena_calloc(struct kvs_arena *arena, size_t n);
+char *kvs_arena_strdup(struct kvs_arena *arena, struct kvs_slice s);
+char *kvs_arena_printf(struct kvs_arena *arena, const char *fmt, ...) KVS_PRINTF(2, 3);
+/* For small sizes; they cannot fail. kvs_arena_xcalloc returns zeroed memory. */
+KVS_NEVER_NULL void *kvs_arena_xcalloc(struct kvs_arena *arena, size_t n);
+KVS_NEVER_NULL char *kvs_arena_xstrdup(struct kvs_arena *arena, struct kvs_slice s);
+KVS_NEVER_NULL char *kvs_arena_xprintf(struct kvs_arena *arena, const char *fmt, ...)
+    KVS_PRINTF(2, 3);
+/* Moves the contents of a buffer into the arena, with a NUL, and frees the buffer. If the buffer
+ * has failed, so has the arena, and ptr is NULL. */
+struct kvs_slice kvs_arena_keep(struct kvs_arena *arena, struct kvs_buf *take_b);
+
+/* Whether an allocation has failed since kvs_arena_init. Ask before a step that cannot be undone:
+ * its input may be incomplete. */
+int kvs_arena_failed(const struct kvs_arena *arena);
+/* Records that memory which the arena's owner needed could not be allocated elsewhere. */
+void kvs_arena_fail(struct kvs_arena *arena);
+
 #ifdef __cplusplus
 }
 #endif

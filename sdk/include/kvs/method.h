@@ -41,6 +41,8 @@
 #include "kvs/host.h"
 
 #ifdef __cplusplus
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wshadow" /* some functions have the names of structures */
 extern "C" {
 #endif
 
@@ -72,8 +74,10 @@ enum kvs_param_type {
 };
 
 #define KVS_PARAM_REQUIRED 1u
-#define KVS_PARAM_REPEAT   2u /* for headers: may occur several times; follow arg.next */
-#define KVS_PARAM_REST     4u /* the last parameter of a path: includes slashes */
+/* For a header that may occur several times; follow arg.next. A client or proxy may also join them
+ * with commas, and then they are one value. */
+#define KVS_PARAM_REPEAT 2u
+#define KVS_PARAM_REST   4u /* the last parameter of a path: includes slashes */
 /* For a header that is a list; repeated headers are joined with commas. */
 #define KVS_PARAM_LIST 8u
 /* For a duration: unless it is 0, the request may wait for a long time. */
@@ -208,29 +212,39 @@ struct kvs_method {
 
 /* An entry for a table of methods, and its lists of parameters and answers:
  *   KVS_METHOD("notes.get", GET, "/v1/notes/{id}", VIEWER, notes_get, KVS_PARAMS(NOTE_PARAMS),
- *              KVS_ANSWERS(NOTE_ANSWERS), .summary = "Read a note") */
+ *              KVS_ANSWERS(NOTE_ANSWERS), .summary = "Read a note")
+ * In C++, the arguments after the handler must be in the order of the structure. */
+#if defined(__cplusplus) && __cplusplus >= 201402L
+static constexpr kvs_method kvs_method_with(kvs_method m, const char *name, uint32_t verb,
+                                            const char *path, uint32_t access,
+                                            kvs_handler_fn *handler)
+{
+    m.name = name;
+    m.verb = verb;
+    m.path = path;
+    m.access = access;
+    m.handler = handler;
+    return m;
+}
+#define KVS_METHOD(name_, verb_, path_, access_, handler_, ...)                                    \
+    kvs_method_with({__VA_ARGS__}, (name_), KVS_VERB_##verb_, (path_), KVS_ACCESS_##access_,       \
+                    (handler_))
+#else
 #define KVS_METHOD(name_, verb_, path_, access_, handler_, ...)                                    \
     {                                                                                              \
         .name = (name_), .verb = KVS_VERB_##verb_, .path = (path_),                                \
         .access = KVS_ACCESS_##access_, .handler = (handler_), __VA_ARGS__                         \
     }
+#endif
 #define KVS_ANSWER(status_, content_type_, schema_, headers_, help_)                               \
     {                                                                                              \
         .status = (status_), .content_type = (content_type_), .schema = (schema_),                 \
         .headers = (headers_), .help = (help_)                                                     \
     }
 #define KVS_PARAMS(list)  .params = (list), .param_count = KVS_ARRAY_COUNT(list)
-#define KVS_ANSWERS(list) .answers = (list), .answer_count = KVS_ARRAY_COUNT(list)
+#define KVS_ANSWERS(list) .answer_count = KVS_ARRAY_COUNT(list), .answers = (list)
 
 /* ---- request --------------------------------------------------------------------------------- */
-
-/* The memory of a request. It is allocated piece by piece, and freed as a whole with the request.
- * It is not thread-safe, but may move between threads together with the request. */
-struct kvs_arena {
-    const struct kvs_host *host;
-    char *pos, *end;
-    void *chunks; /* list of further chunks */
-};
 
 struct kvs_arg {
     struct kvs_slice text; /* decoded; ptr is NULL if it is missing and has no default */
@@ -400,32 +414,6 @@ struct kvs_buf;
 /* Writes the text of a kvs_schema as JSON. Returns KVS_EINVAL if it is malformed. */
 int kvs_schema_put(struct kvs_buf *b, const char *text);
 
-/* Initializes an arena. The caller provides the first chunk, which may be NULL with size 0. */
-void kvs_arena_init(struct kvs_arena *arena, const struct kvs_host *host, void *first, size_t size);
-void kvs_arena_fini(struct kvs_arena *arena);
-
-/* For sizes that a client decides: n bytes, aligned to 16; the same, zeroed; a copy of a text with
- * a NUL; a formatted text. If out of memory, they return NULL, and the arena has failed; see
- * kvs/host.h. */
-void *kvs_arena_alloc(struct kvs_arena *arena, size_t n);
-void *kvs_arena_calloc(struct kvs_arena *arena, size_t n);
-char *kvs_arena_strdup(struct kvs_arena *arena, struct kvs_slice s);
-char *kvs_arena_printf(struct kvs_arena *arena, const char *fmt, ...) KVS_PRINTF(2, 3);
-/* For small sizes; they cannot fail. kvs_arena_xcalloc returns zeroed memory. */
-KVS_NEVER_NULL void *kvs_arena_xcalloc(struct kvs_arena *arena, size_t n);
-KVS_NEVER_NULL char *kvs_arena_xstrdup(struct kvs_arena *arena, struct kvs_slice s);
-KVS_NEVER_NULL char *kvs_arena_xprintf(struct kvs_arena *arena, const char *fmt, ...)
-    KVS_PRINTF(2, 3);
-/* Moves the contents of a buffer into the arena, with a NUL, and frees the buffer. If the buffer
- * has failed, so has the arena, and ptr is NULL. */
-struct kvs_slice kvs_arena_keep(struct kvs_arena *arena, struct kvs_buf *take_b);
-
-/* Whether an allocation has failed since kvs_arena_init. Ask before a step that cannot be undone:
- * its input may be incomplete. */
-int kvs_arena_failed(const struct kvs_arena *arena);
-/* Records that memory which the arena's owner needed could not be allocated elsewhere. */
-void kvs_arena_fail(struct kvs_arena *arena);
-
 /* Adds a response header. `value` must be valid as long as the arena. More than
  * KVS_RESPONSE_HEADER_MAX headers are a bug, which aborts the process. */
 void kvs_response_header(struct kvs_request *req, const char *name, const char *value);
@@ -522,6 +510,10 @@ static inline int kvs_arg_given(const struct kvs_request *req, uint32_t i)
 {
     return req->args[i].text.ptr != NULL;
 }
+
+/* All lines of a request header that is a list, joined with commas (RFC 9110, 5.3). ptr is NULL if
+ * the header is missing, or if the arena has failed. */
+struct kvs_slice kvs_header_list(struct kvs_request *req, const char *name);
 
 /* ---- problems (RFC 9457) --------------------------------------------------------------------- */
 
@@ -685,6 +677,7 @@ static inline void kvs_wake(const struct kvs_host *host, struct kvs_wait *w)
 
 #ifdef __cplusplus
 }
+#pragma GCC diagnostic pop
 #endif
 
 #endif

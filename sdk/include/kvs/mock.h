@@ -32,6 +32,8 @@
 #include "kvs/plugin.h"
 
 #ifdef __cplusplus
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wshadow" /* some functions have the names of structures */
 extern "C" {
 #endif
 
@@ -227,6 +229,7 @@ int kvs_mock_command_run(struct kvs_mock_command *test, const struct kvs_slice *
 
 #ifdef __cplusplus
 }
+#pragma GCC diagnostic pop
 #endif
 
 #endif

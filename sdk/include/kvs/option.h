@@ -57,7 +57,8 @@ struct kvs_opt {
     const char *name; /* in lower case; dots stand for nested maps */
     uint32_t type;    /* enum kvs_opt_type; KVS_OPT_END ends the table */
     uint32_t flags;   /* KVS_OPT_REQUIRED ... */
-    /* The default as text. NULL: zero or empty, or no default because the option is required. */
+    /* The default as text. NULL: zero or empty, or no default because the option is required. That
+     * of a list is written as in one line of settings, without nesting: a, [a, 'b c'], {a: 1}. */
     const char *fallback;
     /* Range for INT, BYTES and DURATION (ms), length for STR; both 0: unlimited. */
     int64_t min, max;

@@ -417,10 +417,13 @@ struct kvs_arg;
 
 #define KVS_WRONG_SIZE 200u
 #define KVS_RANGE_SIZE 80u
-/* Sets an option in the structure `conf`. Options that are lists are not supported. Returns NULL,
- * or what is wrong with the text. */
+/* Sets an option that is not a list in the structure `conf`. Returns NULL, or what is wrong with
+ * the text. */
 const char *kvs_opt_set(const struct kvs_opt *opt, const char *text, void *conf,
                         char wrong[KVS_WRONG_SIZE]);
+/* The same for a list, written like its default in struct kvs_opt. The items are in the arena. */
+const char *kvs_opt_set_list(const struct kvs_opt *opt, const char *text, struct kvs_arena *arena,
+                             void *conf, char wrong[KVS_WRONG_SIZE]);
 size_t kvs_opt_size(const struct kvs_opt *opt); /* the size of its field in the structure */
 /* The range of an option as text: "1MiB to 1GiB". */
 const char *kvs_opt_range(const struct kvs_opt *opt, char text[KVS_RANGE_SIZE]);

@@ -18,7 +18,7 @@ static const struct kvs_mem_tag shelves_memory = {"shelves"};
 
 static void shelves_answer(void *self, struct kvs_request *req)
 {
-    const struct shelves *shelves = self;
+    const struct shelves *shelves = (const struct shelves *)self;
 
     req->response.status = 204;
     kvs_complete(shelves->host, req);
@@ -27,7 +27,7 @@ static void shelves_answer(void *self, struct kvs_request *req)
 static int shelves_init(const struct kvs_host *host, const void *conf, void **ret_self,
                         struct kvs_error *err)
 {
-    struct shelves *shelves = kvs_calloc(host, &shelves_memory, sizeof *shelves);
+    struct shelves *shelves = (struct shelves *)kvs_calloc(host, &shelves_memory, sizeof *shelves);
 
     (void)conf;
     if (shelves == NULL) {
@@ -40,7 +40,7 @@ static int shelves_init(const struct kvs_host *host, const void *conf, void **re
 
 static void shelves_fini(void *self)
 {
-    struct shelves *shelves = self;
+    struct shelves *shelves = (struct shelves *)self;
 
     kvs_free(shelves->host, &shelves_memory, shelves, sizeof *shelves);
 }

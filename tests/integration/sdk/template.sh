@@ -114,6 +114,8 @@ in_cpp() {
             "$KVS/bin/kvs-plugin-check" "$work/service-greet.so"
     } >"$work/cpp.log" 2>&1 || { cat "$work/cpp.log" >&2 && fail "a plugin in C++ is refused"; }
     one_symbol "$work/service-greet.so"
+    build_by_readme "In C++" cpp
+    try_plugin "$work/cpp/service-hello.so"
     echo "ok: a plugin in C++"
 }
 
