@@ -8,22 +8,43 @@
 #include <time.h>
 
 #include "files/import.h"
+#include "kvs/hashing.h"
 
 static void put(struct kvs_buf *b, struct kvs_slice text)
 {
     kvs_buf_append(b, text.ptr, text.len);
 }
 
-typedef int plain_fn(struct kvs_buf *b, struct kvs_slice text, uint32_t depth);
+/* Where a value is in its document. The elements of an array share a name and a path. */
+struct place {
+    const struct reading *rd;
+    uint32_t depth;
+    struct kvs_slice name;
+    uint64_t path;  /* a hash of all names */
+    int is_ignored; /* it will not be stored */
+};
+
+static struct place place_within(struct place at, struct kvs_slice name)
+{
+    if (name.ptr != NULL) {
+        at.is_ignored |= at.depth == 0 && fields_find(at.rd->fields, ROLE_IGNORE, name) != NULL;
+        at.name = name;
+        at.path = kvs_hash64(name, at.path);
+    }
+    at.depth++;
+    return at;
+}
+
+typedef int plain_fn(struct kvs_buf *b, struct kvs_slice text, struct place at);
 
 /* Converts each value of an object or array. */
-static int each_plain(struct kvs_buf *b, struct kvs_slice text, uint32_t depth, plain_fn *plain)
+static int each_plain(struct kvs_buf *b, struct kvs_slice text, struct place at, plain_fn *plain)
 {
     struct kvs_json_reader r;
     struct kvs_json_value v, ignored;
-    struct kvs_slice name;
+    struct kvs_slice name = {NULL, 0};
     uint32_t n = 0;
-    int ok = depth <= KVS_JSON_DOCUMENT_DEPTH_MAX;
+    int ok = at.depth <= KVS_JSON_DOCUMENT_DEPTH_MAX;
 
     kvs_json_begin(&r, text, NULL);
     ok = ok && kvs_json_read(&r, &v) == 0;
@@ -41,7 +62,7 @@ static int each_plain(struct kvs_buf *b, struct kvs_slice text, uint32_t depth, 
             kvs_buf_append_str(b, "\":");
         }
         text = json_piece(&r, &ignored);
-        ok = text.ptr != NULL && plain(b, text, depth + 1);
+        ok = text.ptr != NULL && plain(b, text, place_within(at, name));
     }
     kvs_buf_append_str(b, v.type == KVS_JSON_OBJECT ? "}" : "]");
     return ok && r.wrong == NULL;
@@ -57,9 +78,9 @@ static void put_number(struct kvs_buf *b, struct kvs_slice quoted_text)
     put(b, json_kind(bare) == KVS_JSON_NUMBER ? bare : quoted_text);
 }
 
-static int plain_number(struct kvs_buf *b, struct kvs_slice text, uint32_t depth)
+static int plain_number(struct kvs_buf *b, struct kvs_slice text, struct place at)
 {
-    (void)depth;
+    (void)at;
     put_number(b, text);
     return 1;
 }
@@ -67,7 +88,7 @@ static int plain_number(struct kvs_buf *b, struct kvs_slice text, uint32_t depth
 /* ---- DynamoDB -------------------------------------------------------------------------------- */
 
 /* Removes the type around a value, as in {"S":"fox"}, {"N":"4"} and {"M":{..}}. */
-static int plain_dynamodb(struct kvs_buf *b, struct kvs_slice text, uint32_t depth)
+static int plain_dynamodb(struct kvs_buf *b, struct kvs_slice text, struct place at)
 {
     struct kvs_json_reader r;
     struct kvs_json_value v;
@@ -84,10 +105,10 @@ static int plain_dynamodb(struct kvs_buf *b, struct kvs_slice text, uint32_t dep
         return 0;
     }
     if (kvs_slice_eq_str(type, "M") || kvs_slice_eq_str(type, "L")) {
-        return each_plain(b, value, depth, plain_dynamodb);
+        return each_plain(b, value, at, plain_dynamodb);
     }
     if (kvs_slice_eq_str(type, "NS")) {
-        return each_plain(b, value, depth, plain_number);
+        return each_plain(b, value, at, plain_number);
     }
     if (kvs_slice_eq_str(type, "N")) {
         put_number(b, value);
@@ -124,29 +145,42 @@ const char *of_dynamodb(struct reading *rd, const struct record *record, struct 
     if (record->is_page) {
         return foreign_page(rd, record->text);
     }
-    return each_plain(b, is_wrapped ? first.text : record->text, 0, plain_dynamodb)
+    return each_plain(b, is_wrapped ? first.text : record->text, (struct place){.rd = rd},
+                      plain_dynamodb)
                ? NULL
                : "this is not a DynamoDB item with types, such as {\"id\":{\"S\":\"fox\"}}";
 }
 
 /* ---- MongoDB --------------------------------------------------------------------------------- */
 
-/* Writes the value of $date as a string. Returns 0 if it is not a date. */
-static int put_date(struct kvs_buf *b, const struct member *date)
-{
-    struct member wrapped = member_of(date->text, "$numberLong", NULL);
-    time_t seconds;
-    struct tm t;
-    int64_t ms;
+#define UNIFORM_DATE "2026-12-23T10:00:00.000Z"
 
-    if (date->v.type == KVS_JSON_STRING) {
-        put(b, date->text);
-        return 1;
+/* Warns if the text of a date has another form than the first one of this member. */
+static void date_note(const struct place *at, size_t len, int64_t zone_ms)
+{
+    struct dates *all = at->rd->dates;
+    struct date_form *first = all->firsts, *last = first + DATE_MEMBERS_MAX - 1;
+
+    while (first < all->firsts + all->count && first < last && first->path != at->path) {
+        first++;
     }
-    if (kvs_i64_parse(wrapped.text.ptr != NULL ? wrapped.v.text : date->text, &ms) != 0) {
-        return 0;
+    if (first == all->firsts + all->count) {
+        *first = (struct date_form){at->path, len, zone_ms};
+        all->count++;
+    } else if (first->len != len || first->zone_ms != zone_ms) {
+        reading_warn(
+            at->rd, "the dates in '%s' have different forms, so they do not sort by time%s",
+            name_text(at->rd->arena, at->name),
+            all->are_uniform ? "" : ". --uniform-dates stores them all like " UNIFORM_DATE);
     }
-    seconds = (time_t)(ms / 1000 - (ms % 1000 < 0));
+}
+
+/* Writes a time like UNIFORM_DATE. Returns 0 if it is out of range. */
+static int put_uniform(struct kvs_buf *b, int64_t ms)
+{
+    time_t seconds = (time_t)(ms / 1000 - (ms % 1000 < 0));
+    struct tm t;
+
     if (gmtime_r(&seconds, &t) == NULL) {
         return 0;
     }
@@ -155,9 +189,34 @@ static int put_date(struct kvs_buf *b, const struct member *date)
     return 1;
 }
 
+/* Writes the value of $date as a string. Returns 0 if it is not a date. */
+static int put_date(struct kvs_buf *b, const struct member *m, const struct place *at)
+{
+    struct member wrapped = member_of(m->text, "$numberLong", NULL);
+    const struct dates *all = at->rd->dates;
+    struct date date = {0};
+    size_t begin = b->len;
+
+    if (m->v.type != KVS_JSON_STRING) {
+        if (kvs_i64_parse(wrapped.text.ptr != NULL ? wrapped.v.text : m->text, &date.ms) != 0 ||
+            !put_uniform(b, date.ms)) {
+            return 0;
+        }
+    } else if (date_parse(m->v.text, &date) && all != NULL && all->are_uniform) {
+        (void)put_uniform(b, date.ms); /* its year has four digits */
+        date.zone_ms = 0;
+    } else {
+        put(b, m->text);
+    }
+    if (all != NULL && !at->is_ignored) {
+        date_note(at, b->len - begin, date.zone_ms);
+    }
+    return 1;
+}
+
 /* Removes the type around a value, as in {"$oid":".."}, {"$numberLong":".."} and {"$date":..}, from
  * both forms of Extended JSON. Other types remain as they are. */
-static int plain_mongodb(struct kvs_buf *b, struct kvs_slice text, uint32_t depth)
+static int plain_mongodb(struct kvs_buf *b, struct kvs_slice text, struct place at)
 {
     static const char *const NUMBERS[] = {"$numberInt", "$numberLong", "$numberDouble",
                                           "$numberDecimal", NULL};
@@ -178,12 +237,13 @@ static int plain_mongodb(struct kvs_buf *b, struct kvs_slice text, uint32_t dept
         put_number(b, m.text);
         return 1;
     }
-    return (count == 1 && kvs_slice_eq_str(m.name, "$date") && put_date(b, &m)) ||
-           each_plain(b, text, depth, plain_mongodb);
+    return (count == 1 && kvs_slice_eq_str(m.name, "$date") && put_date(b, &m, &at)) ||
+           each_plain(b, text, at, plain_mongodb);
 }
 
 const char *of_mongodb(struct reading *rd, const struct record *record, struct kvs_buf *b)
 {
-    (void)rd;
-    return plain_mongodb(b, record->text, 0) ? NULL : "this is not a MongoDB document";
+    return plain_mongodb(b, record->text, (struct place){.rd = rd})
+               ? NULL
+               : "this is not a MongoDB document";
 }

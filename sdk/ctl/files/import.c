@@ -44,11 +44,13 @@ struct import {
     uint32_t level_needed; /* by the records so far */
     struct source source;
     struct reading reading;
+    struct dates dates;
     struct tally tally;
     struct large large;
     struct arrivals arrivals;
-    uint64_t skip;  /* the records up to this number are skipped */
-    uint64_t whole; /* all records up to this number were written, skipped or refused */
+    uint64_t skip;   /* the records up to this number are skipped */
+    uint64_t whole;  /* all records up to this number were written, skipped or refused */
+    uint64_t beyond; /* items that the piece after them has written before it failed */
     struct piece pieces[2];
 };
 
@@ -402,9 +404,12 @@ static enum outcome settle(struct import *im, struct piece *p)
     for (size_t i = 0; r != NULL && how == DONE && i < r->result_count; i++) {
         how = count_result(im, p, i, r->results[i]);
     }
+    how = how == DONE && p->has_single && !im->tally.dry ? write_single(im, p) : how;
+    for (size_t i = 0; r != NULL && how != DONE && i < r->result_count; i++) {
+        im->beyond += r->results[i]->code == 0 && p->owners[i] == NULL;
+    }
     kvs_result_free(p->result);
     p->result = NULL;
-    how = how == DONE && p->has_single && !im->tally.dry ? write_single(im, p) : how;
     im->whole = how == DONE && p->last > im->whole ? p->last : im->whole;
     return how;
 }
@@ -464,9 +469,9 @@ static enum outcome finish(struct import *im, enum outcome how, uint64_t begin_u
         t->form = im->source.splitter.form;
         return tally_finished(im->ctl, t, mono_us() - begin_us);
     }
-    if (t->read > 0 && im->whole > 0) {
+    if (t->read > 0 && im->whole + im->beyond > 0) {
         /* The same file would stop at the same header again. */
-        tally_stopped(im->ctl, t, im->whole, im->source.csv.wrong == NULL);
+        tally_stopped(im->ctl, t, im->whole, im->beyond, im->source.csv.wrong == NULL);
     } else if (how == INTERRUPTED) {
         explain(im->ctl, "Stopped. Nothing was written.");
     }
@@ -490,9 +495,11 @@ static enum outcome import_run(struct ctl *ctl)
     im->flags = option_set(ctl, "if-absent") ? KVS_OP_IF_ABSENT : 0;
     im->skip = im->whole = option_number(ctl, "skip", 0);
     im->tally.dry = option_set(ctl, "dry-run");
+    im->dates.are_uniform = option_set(ctl, "uniform-dates");
     im->reading = (struct reading){.indexes = json_object_get(table, "indexes"),
                                    .fields = &im->source.fields,
-                                   .warnings = &im->tally.warnings};
+                                   .warnings = &im->tally.warnings,
+                                   .dates = &im->dates};
     keyset_init(&im->tally.keys, 0);
     large_init(&im->large, ctl, table, &im->tally);
     arrivals_init(&im->arrivals, ctl, table, &im->tally);
@@ -517,6 +524,7 @@ static const struct option_row OPTIONS[] = {
     {"expires", "NAME", "column or member with the expiry time", OPTION_TEXT},
     {"ignore", "NAME,..", "columns or members that are not stored", OPTION_TEXT},
     {"types", "LIST", "types of CSV columns: a=text,b=number,c=json", OPTION_TEXT},
+    {"uniform-dates", NULL, "store MongoDB dates in one form, which sorts by time", OPTION_FLAG},
     {"dry-run", NULL, "check everything, write nothing", OPTION_FLAG},
     {"skip", "N", "skip this many lines, or items of a JSON array", OPTION_NUMBER},
     {"if-absent", NULL, "keep existing items instead of replacing them", OPTION_FLAG},

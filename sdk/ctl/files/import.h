@@ -194,8 +194,10 @@ struct tally {
 void tally_written(struct tally *t, const struct kvs_op *op, uint64_t number);
 /* Prints the summary of an import that has read all input. Returns DONE or REFUSED. */
 enum outcome tally_finished(struct ctl *ctl, const struct tally *t, uint64_t duration_us);
-/* Reports an import that has only handled the records up to number `whole`. */
-void tally_stopped(struct ctl *ctl, const struct tally *t, uint64_t whole, int can_continue);
+/* Reports an import that has only handled the records up to number `whole`, and has written so many
+ * items `beyond` them. */
+void tally_stopped(struct ctl *ctl, const struct tally *t, uint64_t whole, uint64_t beyond,
+                   int can_continue);
 
 /* ---- fields.c -------------------------------------------------------------------------------- */
 
@@ -234,12 +236,26 @@ enum outcome fields_missing(struct ctl *ctl, const struct fields *all, enum form
 
 /* ---- lines.c, objects.c, times.c ------------------------------------------------------------- */
 
+#define DATE_MEMBERS_MAX 256u /* further ones count as one */
+
+/* The dates of MongoDB. Their texts sort by time only if they have the same length and zone. */
+struct dates {
+    int are_uniform; /* --uniform-dates */
+    uint32_t count;
+    struct date_form {
+        uint64_t path; /* a hash of the names that lead to the member */
+        size_t len;
+        int64_t zone_ms;
+    } firsts[DATE_MEMBERS_MAX];
+};
+
 /* What is needed to convert a record. */
 struct reading {
     struct kvs_arena *arena;
     const json_t *indexes; /* of the table */
     struct fields *fields;
     struct remarks *warnings; /* or NULL */
+    struct dates *dates;      /* or NULL */
     uint64_t number;          /* of the record */
     int has_more;             /* the last response of another store announced a further one */
 };
@@ -267,6 +283,18 @@ enum unit { UNIT_MS, UNIT_ANY }; /* of numbers since 1970. UNIT_ANY: seconds or 
  * wrong, or NULL. */
 const char *deadline_take(const struct reading *rd, const struct member *m, enum unit unit,
                           struct kvs_op *op);
+int is_decades_ago(uint64_t at_ms);
+/* Warns if a deadline whose unit was guessed is that long ago. */
+void deadline_guessed(const struct reading *rd, const struct member *m, const char *unit,
+                      uint64_t at_ms);
+
+struct date {
+    int64_t ms, zone_ms; /* since 1970; how far its zone is ahead of UTC */
+    int has_zone;
+};
+
+/* Like time_parse, also for earlier times. Returns 0 if the text is not a date. */
+int date_parse(struct kvs_slice text, struct date *ret);
 /* Converts a JSON number, multiplied by 10^shift, to an integer. Returns 0 if it is negative or too
  * large. */
 int number_scaled(struct kvs_slice number, int shift, uint64_t *ret);

@@ -181,6 +181,9 @@ static enum outcome options_take(struct ctl *ctl, struct source *src)
     const struct foreign *from = src->from;
     enum outcome how = fields_take(ctl, from == NULL ? NULL : from->key, &src->fields);
 
+    if (how == DONE && option_set(ctl, "uniform-dates") && from != foreign_find("mongodb")) {
+        return fail(ctl, MISUSED, "--uniform-dates only applies with --from mongodb");
+    }
     if (how != DONE || from == NULL) {
         return how;
     }

@@ -153,16 +153,25 @@ static void put_warnings(struct ctl *ctl, const struct tally *t, const char *bef
 }
 
 /* Also prints the refusals and warnings, because the next import skips their records. */
-void tally_stopped(struct ctl *ctl, const struct tally *t, uint64_t whole, int can_continue)
+void tally_stopped(struct ctl *ctl, const struct tally *t, uint64_t whole, uint64_t beyond,
+                   int can_continue)
 {
     put_warnings(ctl, t, "Warning: ");
     if (t->refusals.total > 0) {
         explain(ctl, were(ctl, t, t->refusals.total, "refused:"));
         put_refusals(ctl, t, 0);
     }
-    explain(ctl, textf(ctl, "Stopped. The first %s%s %s %s.%s",
+    if (whole == 0) {
+        explain(ctl,
+                textf(ctl, "Stopped. %s written.", plural(ctl, beyond, "item is", "items are")));
+        return;
+    }
+    explain(ctl, textf(ctl, "Stopped. The first %s%s %s %s%s.%s",
                        whole == 1 ? "" : textf(ctl, "%s ", number_text(ctl, whole)),
                        unit_of(t, whole), whole == 1 ? "is" : "are", t->dry ? "checked" : "written",
+                       beyond == 0 ? ""
+                                   : textf(ctl, ", and %s",
+                                           plural(ctl, beyond, "later item", "later items")),
                        can_continue ? " To continue:" : ""));
     if (can_continue) {
         (void)advise(ctl, "%s", again(ctl, textf(ctl, " --skip %" PRIu64, whole)));

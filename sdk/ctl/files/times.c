@@ -10,10 +10,15 @@
 
 #include "files/import.h"
 
-/* Smaller numbers are seconds: as milliseconds, they would be times before March 1973. */
-#define SECONDS_MAX 100000000000u
-/* Larger numbers are probably microseconds: as milliseconds, they would be after the year 5000. */
+/* Smaller numbers are seconds: as milliseconds, they would be times before September 2001. */
+#define SECONDS_MAX UINT64_C(1000000000000)
+/* Larger numbers are probably microseconds. */
 #define MS_MAX (1000 * SECONDS_MAX)
+/* From here on, seconds are beyond the year 5000, and probably stand for "never". */
+#define SECONDS_FAR UINT64_C(100000000000)
+/* The end of the year 9999 in any zone. Smaller numbers are refused as milliseconds. */
+#define SECONDS_9999 UINT64_C(253402400000)
+#define DECADES_MS   (UINT64_C(20) * 365 * 86400000)
 
 static int is_digit(char c)
 {
@@ -136,18 +141,25 @@ static int64_t take_zone(struct cursor *c)
     return minutes * 60000;
 }
 
-uint64_t time_parse(struct kvs_slice text, int *ret_has_zone)
+int date_parse(struct kvs_slice text, struct date *ret)
 {
     struct cursor c = {text.ptr, text.ptr + text.len, 0};
-    int64_t ms = take_day(&c) * 1000;
 
-    ms += skip(&c, "Tt ") ? take_clock(&c) : 0;
-    *ret_has_zone = c.at < c.end;
-    ms -= take_zone(&c);
-    if (c.is_wrong || c.at < c.end) {
-        return 0;
-    }
-    return ms <= 0 ? 1 : (uint64_t)ms;
+    ret->ms = take_day(&c) * 1000;
+    ret->ms += skip(&c, "Tt ") ? take_clock(&c) : 0;
+    ret->has_zone = c.at < c.end;
+    ret->zone_ms = take_zone(&c);
+    ret->ms -= ret->zone_ms;
+    return !c.is_wrong && c.at == c.end;
+}
+
+uint64_t time_parse(struct kvs_slice text, int *ret_has_zone)
+{
+    struct date date;
+    int is_date = date_parse(text, &date);
+
+    *ret_has_zone = date.has_zone;
+    return !is_date ? 0 : date.ms <= 0 ? 1 : (uint64_t)date.ms;
 }
 
 static uint64_t date_read(const struct reading *rd, const struct member *m, struct kvs_slice text)
@@ -164,6 +176,42 @@ static uint64_t date_read(const struct reading *rd, const struct member *m, stru
 
 /* ---- deadlines ------------------------------------------------------------------------------- */
 
+int is_decades_ago(uint64_t at_ms)
+{
+    return at_ms + DECADES_MS < now_ms();
+}
+
+void deadline_guessed(const struct reading *rd, const struct member *m, const char *unit,
+                      uint64_t at_ms)
+{
+    if (is_decades_ago(at_ms)) {
+        reading_warn(rd, "it is skipped: its '%s', read as %s since 1970, was decades ago",
+                     name_text(rd->arena, m->name), unit);
+    }
+}
+
+/* Reads a number whose unit is not known. Returns 0 if it is no time. */
+static uint64_t number_read(const struct reading *rd, const struct member *m, struct kvs_slice text)
+{
+    uint64_t n = 0, at;
+
+    if (!number_scaled(text, 0, &n) || n == 0 || n >= MS_MAX) {
+        return 0;
+    }
+    at = n;
+    if (n < SECONDS_MAX) {
+        (void)number_scaled(text, 3, &at); /* it is small enough */
+    }
+    if (n >= SECONDS_FAR && n < SECONDS_MAX) {
+        reading_warn(rd,
+                     "its '%s' is read as seconds, so it lasts for millennia. As milliseconds, it "
+                     "would have expired decades ago",
+                     name_text(rd->arena, m->name));
+    }
+    deadline_guessed(rd, m, n < SECONDS_MAX ? "seconds" : "milliseconds", at);
+    return at;
+}
+
 const char *deadline_take(const struct reading *rd, const struct member *m, enum unit unit,
                           struct kvs_op *op)
 {
@@ -176,14 +224,14 @@ const char *deadline_take(const struct reading *rd, const struct member *m, enum
     }
     if (json_kind(text) != KVS_JSON_NUMBER) {
         at = date_read(rd, m, text);
-    } else if (!number_scaled(text, 0, &at) || (unit == UNIT_ANY && at >= MS_MAX)) {
+    } else if (unit == UNIT_ANY) {
+        at = number_read(rd, m, text);
+    } else if (!number_scaled(text, 0, &at)) {
         at = 0;
-    } else if (at > 0 && at < SECONDS_MAX) {
+    } else if (at > 0 && at < SECONDS_9999) {
         (void)number_scaled(text, 3, &at); /* it is small enough */
-        if (unit == UNIT_MS) {
-            return kvs_arena_printf(rd->arena, "its '%s' is in seconds; use milliseconds: %" PRIu64,
-                                    name_text(rd->arena, m->name), at);
-        }
+        return kvs_arena_printf(rd->arena, "its '%s' is in seconds; use milliseconds: %" PRIu64,
+                                name_text(rd->arena, m->name), at);
     }
     if (at == 0) {
         return kvs_arena_printf(
