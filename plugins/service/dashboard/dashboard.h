@@ -221,7 +221,7 @@ enum ask_of {
     ASK_SERVER = 2, /* the server with this id */
 };
 
-#define ASK_HEADER_MAX 28u
+#define ASK_HEADER_MAX 84u
 
 /* A call to the cluster with the role of a user. Servers that are unreachable are skipped, because
  * they have not received the call. Calls that only read also skip servers that do not respond in

@@ -302,7 +302,7 @@ static const struct page *page_find(const struct page_set *set, struct kvs_slice
 /* Whether a coding is accepted, with a weight above 0. */
 static int accepts(struct kvs_request *req, const char *coding)
 {
-    struct kvs_slice all = req->header(req, "Accept-Encoding", 0);
+    struct kvs_slice all = kvs_header_list(req, "Accept-Encoding");
     size_t n = strlen(coding), at = 0;
 
     while (at < all.len) {
@@ -340,7 +340,7 @@ static void fill(struct kvs_request *req, const struct page *p)
 {
     struct kvs_response *r = &req->response;
     int for_ever = strncmp(p->name, "/assets/", 8) == 0;
-    struct kvs_slice have = req->header(req, "If-None-Match", 0);
+    struct kvs_slice have = kvs_header_list(req, "If-None-Match");
 
     secure(req);
     kvs_response_header(req, "Cache-Control",

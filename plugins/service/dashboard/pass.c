@@ -11,11 +11,14 @@
 #define TIMEOUT_MS 360000u /* longer than any long poll */
 #define READ_MS    4000u   /* for the cluster's state; the leader may first ask others */
 #define ITEMS_MS   15000u  /* for reads of items; less than the timeout of browsers */
-#define REPEAT_MAX 16u
 
-/* Headers that are forwarded. */
-static const char *const HEADERS[] = {"Accept",          "If-Match",  "If-None-Match",  "KVS-Index",
-                                      "Idempotency-Key", "KVS-Route", "KVS-Map-Version"};
+/* Headers that are forwarded: the lists in one line, and the others with one line more than the
+ * server allows, so that it refuses too many. */
+static const char *const LISTS[] = {"Accept", "If-Match", "If-None-Match"};
+static const struct {
+    const char *name;
+    uint32_t lines;
+} HEADERS[] = {{"Idempotency-Key", 2}, {"KVS-Route", 2}, {"KVS-Map-Version", 2}, {"KVS-Index", 65}};
 
 struct pass {
     struct ask ask; /* must be first */
@@ -44,14 +47,17 @@ static void headers_take(struct ask *a, struct kvs_request *req)
     if (req->peer != NULL) {
         ask_header(a, "X-Forwarded-For", kvs_slice_str(req->peer));
     }
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(LISTS); i++) {
+        ask_header(a, LISTS[i], kvs_header_list(req, LISTS[i]));
+    }
     for (size_t i = 0; i < KVS_ARRAY_COUNT(HEADERS); i++) {
-        for (uint32_t nth = 0; nth < REPEAT_MAX; nth++) {
-            struct kvs_slice value = req->header(req, HEADERS[i], nth);
+        for (uint32_t nth = 0; nth < HEADERS[i].lines; nth++) {
+            struct kvs_slice value = req->header(req, HEADERS[i].name, nth);
 
             if (value.ptr == NULL) {
                 break;
             }
-            ask_header(a, HEADERS[i], value);
+            ask_header(a, HEADERS[i].name, value);
         }
     }
 }

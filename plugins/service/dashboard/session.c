@@ -166,12 +166,8 @@ static size_t cookie_name(struct kvs_request *req, const char *kind, char ret[CO
     return (size_t)snprintf(ret, COOKIE_SIZE, "kvs_%s_%u=", kind, (uint16_t)port);
 }
 
-struct kvs_slice cookie_of(struct kvs_request *req, const char *kind)
+static struct kvs_slice cookie_in(struct kvs_slice all, const char *name, size_t n)
 {
-    struct kvs_slice all = req->header(req, "Cookie", 0);
-    char name[COOKIE_SIZE];
-    size_t n = cookie_name(req, kind, name);
-
     while (all.len > n) {
         const char *semi = memchr(all.ptr, ';', all.len);
         size_t len = semi == NULL ? all.len : (size_t)(semi - all.ptr);
@@ -186,6 +182,19 @@ struct kvs_slice cookie_of(struct kvs_request *req, const char *kind)
         all = kvs_slice(all.ptr + len, all.len - len);
     }
     return kvs_slice(NULL, 0);
+}
+
+struct kvs_slice cookie_of(struct kvs_request *req, const char *kind)
+{
+    struct kvs_slice found = {NULL, 0}, line;
+    char name[COOKIE_SIZE];
+    size_t n = cookie_name(req, kind, name);
+
+    for (uint32_t i = 0; found.ptr == NULL && (line = req->header(req, "Cookie", i)).ptr != NULL;
+         i++) {
+        found = cookie_in(line, name, n);
+    }
+    return found;
 }
 
 static int session_look(struct dashboard *d, struct kvs_request *req, int end, struct user *ret)
@@ -315,6 +324,8 @@ static void answer_user(struct dashboard *d, struct kvs_request *req, const stru
 /* Whether the browser uses TLS, to this server or to a proxy in front of it. */
 static int is_secure(const struct dashboard *d, struct kvs_request *req)
 {
+    /* Each proxy may add one. The browser's comes first. */
+    struct kvs_slice protos = req->header(req, "X-Forwarded-Proto", 0);
     const struct kvs_host *host = d->host;
     const char *service;
     const void *found;
@@ -330,7 +341,7 @@ static int is_secure(const struct dashboard *d, struct kvs_request *req)
             return 1;
         }
     }
-    return kvs_slice_eq_str(req->header(req, "X-Forwarded-Proto", 0), "https");
+    return protos.len > 0 && kvs_slice_eq_str(kvs_list_next(&protos, ','), "https");
 }
 
 void cookie_set(struct dashboard *d, struct kvs_request *req, const char *kind, const char *value,

@@ -73,15 +73,8 @@ static void accepted_add(struct accepted *a, struct kvs_slice field)
 static int wants_gzip(struct exchange *x)
 {
     struct accepted a = {UINT_MAX, UINT_MAX, UINT_MAX};
-    struct kvs_slice field;
 
-    for (uint32_t nth = 0; nth < 8; nth++) {
-        field = x->req.header(&x->req, "Accept-Encoding", nth);
-        if (field.ptr == NULL) {
-            break;
-        }
-        accepted_add(&a, field);
-    }
+    accepted_add(&a, kvs_header_list(&x->req, "Accept-Encoding"));
     a.gzip = a.gzip != UINT_MAX ? a.gzip : a.any != UINT_MAX ? a.any : 0;
     a.identity = a.identity != UINT_MAX ? a.identity : 0;
     return a.gzip > 0 && a.gzip >= a.identity;
@@ -267,7 +260,7 @@ static struct MHD_Response *compose(struct exchange *x)
 static int wants_events(struct exchange *x)
 {
     const struct kvs_method *m = x->req.method;
-    struct kvs_slice accept = x->req.header(&x->req, "Accept", 0);
+    struct kvs_slice accept = kvs_header_list(&x->req, "Accept");
     int offered = 0, asked = 0;
 
     for (uint32_t i = 0; m != NULL && i < m->answer_count; i++) {

@@ -7,6 +7,8 @@
 #include "api/api.h"
 #include "redis_pieces.h"
 
+#define INDEX_LINES_MAX 64u /* as the host allows for any header */
+
 /* The state of a write, allocated in the request's arena. */
 struct write {
     struct route route; /* must be first */
@@ -108,6 +110,57 @@ static void idempotency(struct write *w, struct kvs_slice key, uint32_t map_vers
     w->wb.idempotency_key = key;
     w->wb.idempotency_hash = hash;
     w->wb.former_hash = kvs_hash64(req->content_type, former_hash(req));
+}
+
+/* Whether the text begins with the name of an index of the table, and "=". */
+static int begins_entry(const struct table *t, struct kvs_slice text)
+{
+    char name[sizeof t->secondaries->name];
+    size_t len = text.len < 3 * sizeof name ? text.len : 3 * sizeof name; /* with escapes */
+    const char *sign = memchr(text.ptr, '=', len);
+
+    if (sign == NULL || kvs_percent_decode(kvs_slice(text.ptr, (size_t)(sign - text.ptr)), 0, name,
+                                           sizeof name, &len) != 0) {
+        return 0;
+    }
+    for (uint32_t i = 0; i < t->secondary_count; i++) {
+        if (kvs_slice_eq_str(kvs_slice(name, len), t->secondaries[i].name)) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* Separates the lines of KVS-Index that a client or proxy has joined with commas (RFC 9110, 5.3),
+ * so that idempotency keys and other servers see the same request as with several lines. Any other
+ * comma belongs to its value. Returns 0 if the request was refused. */
+static int take_index_lines(struct storage *s, struct kvs_request *req, const struct table *t)
+{
+    uint32_t count = 0;
+
+    for (struct kvs_arg *a = &req->args[PUT_INDEX]; a != NULL && a->text.ptr != NULL; a = a->next) {
+        struct kvs_slice rest = a->text, last;
+
+        if (++count > INDEX_LINES_MAX) {
+            answer_malformed(s, req, "header 'KVS-Index' occurs more than 64 times");
+            return 0;
+        }
+        do {
+            last = kvs_list_next(&rest, ',');
+            while (rest.len > 0 && (*rest.ptr == ' ' || *rest.ptr == '\t')) {
+                rest = kvs_slice(rest.ptr + 1, rest.len - 1);
+            }
+        } while (rest.len > 0 && !begins_entry(t, rest));
+        if (rest.len > 0) {
+            struct kvs_arg *next = kvs_arena_xcalloc(&req->arena, sizeof *next);
+
+            next->text = rest;
+            next->next = a->next;
+            a->text.len = (size_t)(last.ptr + last.len - a->text.ptr);
+            a->next = next;
+        }
+    }
+    return 1;
 }
 
 /* Parses "name=value", where both parts are percent-encoded. */
@@ -349,7 +402,8 @@ void items_put(void *self, struct kvs_request *req)
     struct write *w;
     int rc;
 
-    if (t == NULL || !take_real_key(s, req, PUT_KEY, PUT_REAL_KEY)) {
+    if (t == NULL || !take_real_key(s, req, PUT_KEY, PUT_REAL_KEY) ||
+        !take_index_lines(s, req, t)) {
         return;
     }
     none_match = kvs_arg(req, PUT_IF_NONE_MATCH);

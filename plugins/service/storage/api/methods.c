@@ -85,7 +85,8 @@ static const struct kvs_param PUT_PARAMS[] = {
                .help = "*: only if the item does not exist"),
     KVS_HEADER("KVS-Index", STR, .flags = KVS_PARAM_REPEAT,
                .help =
-                   "name=value, both percent-encoded: a key for a secondary index without a path"),
+                   "name=value, both percent-encoded: a key for a secondary index without a path. "
+                   "Repeat the header, or join the entries with commas"),
     IDEMPOTENCY_PARAM,
     KVS_HEADER("Content-Type", STR, .min = 0, .max = KVS_CONTENT_TYPE_SIZE_MAX,
                .help = "stored with the value and returned with it"),
