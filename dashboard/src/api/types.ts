@@ -366,6 +366,7 @@ export interface MockData {
   count: number;
   seed?: number;
   written: number;
+  unknown?: number; // rows that failed, but may have been written
   kept?: number; // rows whose keys existed
   per_second: number;
   started_at: number;

@@ -23,8 +23,11 @@ interface Props {
 }
 
 function status(run: LoadTest): string {
-  if (run.written !== undefined) {
+  if (run.written !== undefined && run.state === 'running') {
     return `Writing the items first: ${count(run.written)} of ${count(run.settings.keys)}`;
+  }
+  if (run.written) {
+    return `${run.state === 'failed' ? 'Failed' : 'Stopped'} after writing ${many(run.written, 'item')}`;
   }
   if (run.state === 'stopped' && run.elapsed_ms === 0) {
     return 'Stopped before it started';

@@ -176,6 +176,7 @@ function Row({ run }: { run: MockData }) {
       <td class="num" data-l="Written">
         {count(run.written)}
         {run.kept && <small>{count(run.kept)} existing items kept</small>}
+        {run.unknown && <small>and up to {count(run.unknown)} more</small>}
         {run.per_second > 0 && <small>{count(run.per_second)} per second</small>}
       </td>
       <td class="num">

@@ -3,7 +3,7 @@
  * Writes rows into a table, in batches; see runs.h.
  *
  * A new table is not on all servers immediately, and a cluster may briefly have no leader. So a
- * batch that fails is sent again for a while. That is safe, because it only contains puts. */
+ * row that fails is sent again for a while. That is safe, because it is only a put. */
 #include <stdio.h>
 
 #include "runs.h"
@@ -42,7 +42,8 @@ static void batch_rest(struct fill_batch *b)
 {
     struct fill *f = b->fill;
 
-    b->count = 0;
+    f->unknown += b->unknown < b->count ? b->unknown : b->count;
+    b->count = b->unknown = 0;
     if (--f->busy == 0) {
         f->done(f);
     }
@@ -117,33 +118,84 @@ static void batch_send(void *arg)
     }
 }
 
-/* Finds the first failed result, such as {"status":503,"problem":{..}}. Returns its status, or 0.
- * Adds the rows whose keys exist to *kept. */
-static int batch_failed(const struct ask *a, uint64_t *kept, char wrong[RUN_TEXT_SIZE])
+static int may_pass(int status)
 {
-    const char *at = a->call.reply.ptr, *end = at + a->call.reply.len;
+    return status == 404 || status == 429 || (status >= 500 && status != 507);
+}
 
-    while (at < end) {
-        static const char WELL[] = "{\"status\":20", EXISTS[] = "{\"status\":412";
-        const char *line = memchr(at, '\n', (size_t)(end - at));
-        size_t len = line == NULL ? (size_t)(end - at) : (size_t)(line - at);
+static int has_start(struct kvs_slice text, const char *start)
+{
+    return text.len > strlen(start) && memcmp(text.ptr, start, strlen(start)) == 0;
+}
 
-        if (len >= sizeof EXISTS && memcmp(at, EXISTS, sizeof EXISTS - 1) == 0) {
-            ++*kept;
-        } else if (len < sizeof WELL || memcmp(at, WELL, sizeof WELL - 1) != 0) {
-            json_t *o = json_loadb(at, len, 0, NULL);
-            json_int_t status = json_integer_value(json_object_get(o, "status"));
-            const json_t *problem = json_object_get(o, "problem");
-            const char *detail = json_string_value(json_object_get(problem, "detail"));
+static int is_not_applied(const json_t *problem)
+{
+    const char *outcome = json_string_value(json_object_get(problem, "outcome"));
 
-            (void)snprintf(wrong, RUN_TEXT_SIZE, "%.250s",
-                           detail == NULL ? "a row could not be written" : detail);
-            json_decref(o);
-            return status == 0 ? 500 : (int)status;
-        }
-        at += len + 1;
+    return outcome != NULL && strcmp(outcome, "not_applied") == 0;
+}
+
+/* What has failed in an attempt. */
+struct failure {
+    int status; /* the first one that is final, or else the first; 0: nothing */
+    uint64_t unknown;
+    char wrong[RUN_TEXT_SIZE];
+};
+
+/* Notes the result of a row, such as {"status":503,"problem":{..}}. */
+static void failure_add(struct failure *all, struct kvs_slice result)
+{
+    json_t *o = json_loadb(result.ptr, result.len, 0, NULL);
+    const json_t *problem = json_object_get(o, "problem");
+    const char *detail = json_string_value(json_object_get(problem, "detail"));
+    int status = (int)json_integer_value(json_object_get(o, "status"));
+
+    status = status == 0 ? 500 : status;
+    all->unknown += status >= 500 && !is_not_applied(problem);
+    if (all->status == 0 || (may_pass(all->status) && !may_pass(status))) {
+        all->status = status;
+        (void)snprintf(all->wrong, sizeof all->wrong, "%.250s",
+                       detail == NULL ? "a row could not be written" : detail);
     }
-    return 0;
+    json_decref(o);
+}
+
+/* Counts the rows that were written or whose keys exist, and leaves the others in the batch. */
+static void batch_sift(struct fill_batch *b, struct failure *failure)
+{
+    struct kvs_slice rows = kvs_buf_slice(&b->body), results = b->ask.call.reply;
+
+    for (b->body.len = b->count = 0; rows.len > 0;) {
+        struct kvs_slice row = kvs_list_next(&rows, '\n');
+        struct kvs_slice result =
+            results.len == 0 ? kvs_slice("", 0) : kvs_list_next(&results, '\n');
+
+        if (has_start(result, "{\"status\":20")) {
+            b->fill->written++;
+        } else if (has_start(result, "{\"status\":412")) {
+            b->fill->kept++;
+        } else {
+            failure_add(failure, result);
+            memmove(b->body.ptr + b->body.len, row.ptr, row.len + 1);
+            b->body.len += row.len + 1;
+            b->count++;
+        }
+    }
+    b->ask.call.body = kvs_buf_slice(&b->body);
+}
+
+/* Notes that the whole request has failed. */
+static void batch_refused(const struct fill_batch *b, int rc, struct failure *failure)
+{
+    const struct kvs_call *call = &b->ask.call;
+    json_t *problem = rc != 0 ? NULL : json_loadb(call->reply.ptr, call->reply.len, 0, NULL);
+
+    failure->status = rc != 0 ? 503 : (int)call->status;
+    if (failure->status >= 500 && rc != KVS_EUNREACHABLE && !is_not_applied(problem)) {
+        failure->unknown = b->count;
+    }
+    wrong_text(failure->wrong, call, rc);
+    json_decref(problem);
 }
 
 static void on_batch(struct ask *a, int rc)
@@ -151,28 +203,25 @@ static void on_batch(struct ask *a, int rc)
     struct fill_batch *b = (struct fill_batch *)a;
     struct fill *f = b->fill;
     const struct kvs_host *host = a->d->host;
-    char wrong[RUN_TEXT_SIZE];
-    uint64_t kept = 0;
-    int status = rc != 0 ? 503 : (int)a->call.status;
+    struct failure failure = {0};
 
     room_settle(a->d, batch_cost(b));
-    if (status == 200) {
-        status = batch_failed(a, &kept, wrong);
+    if (rc == 0 && a->call.status == 200) {
+        batch_sift(b, &failure);
     } else {
-        wrong_text(wrong, &a->call, rc);
+        batch_refused(b, rc, &failure);
     }
-    if (status == 0) {
-        f->written += b->count - kept;
-        f->kept += kept;
-        b->failed_ms = b->count = 0;
+    if (failure.status == 0) {
+        b->failed_ms = b->unknown = 0;
         batch_send(b);
         return;
     }
+    b->unknown = failure.unknown > b->unknown ? failure.unknown : b->unknown;
     b->failed_ms = b->failed_ms == 0 ? mono_ms(f) : b->failed_ms;
-    if (rc == KVS_ECANCELED || (status != 404 && status != 429 && status < 500) || status == 507 ||
+    if (rc == KVS_ECANCELED || !may_pass(failure.status) ||
         mono_ms(f) - b->failed_ms > PATIENCE_MS ||
         host->timer_start(host->ctx, AGAIN_MS, 0, batch_send, b) == NULL) {
-        memcpy(f->wrong, wrong, sizeof wrong);
+        memcpy(f->wrong, failure.wrong, sizeof failure.wrong);
         batch_rest(b);
     }
 }
@@ -257,6 +306,17 @@ void fill_begin(struct fill *f)
     f->ask.call.method = f->method;
     f->ask.call.timeout_ms = TIMEOUT_MS;
     about_table(f, on_looked);
+}
+
+void fill_tell(const struct fill *f, json_t *run)
+{
+    (void)json_object_set_new(run, "written", json_integer((json_int_t)f->written));
+    if (f->kept > 0) {
+        (void)json_object_set_new(run, "kept", json_integer((json_int_t)f->kept));
+    }
+    if (f->unknown > 0) {
+        (void)json_object_set_new(run, "unknown", json_integer((json_int_t)f->unknown));
+    }
 }
 
 void fill_free(struct fill *f)

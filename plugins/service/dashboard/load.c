@@ -332,8 +332,9 @@ static json_t *told(struct run *run, uint32_t state)
         (void)json_object_set_new(o, "detail", json_string(l->fill.wrong));
     } else if (__atomic_load_n(&l->said, __ATOMIC_ACQUIRE) == 2) {
         (void)json_object_set_new(o, "detail", json_string(l->wrong));
-    } else if (state == RUN_RUNNING && l->began_ns == 0) {
-        (void)json_object_set_new(o, "written", json_integer((json_int_t)l->fill.written));
+    }
+    if (l->began_ns == 0 && (state == RUN_RUNNING || !l->own)) { /* its own table is dropped */
+        fill_tell(&l->fill, o);
     }
     return o;
 }

@@ -206,18 +206,15 @@ static json_t *told(struct run *run, uint32_t state)
     const struct fill *f = &m->fill;
     uint64_t ms = kvs_now_ms(run->d->host) - run->started_at;
     uint64_t through = f->written + f->kept, rate = through * 1000 / (ms + 1);
-    json_t *o = json_pack("{s:I, s:s, s:s, s:s, s:I, s:I, s:I, s:I, s:I}", "id",
-                          (json_int_t)run->id, "state", RUN_STATES[state], "kind", KINDS[m->kind],
-                          "table", f->table, "count", (json_int_t)f->count, "seed",
-                          (json_int_t)m->seed, "written", (json_int_t)f->written, "per_second",
+    json_t *o = json_pack("{s:I, s:s, s:s, s:s, s:I, s:I, s:I, s:I}", "id", (json_int_t)run->id,
+                          "state", RUN_STATES[state], "kind", KINDS[m->kind], "table", f->table,
+                          "count", (json_int_t)f->count, "seed", (json_int_t)m->seed, "per_second",
                           (json_int_t)rate, "started_at", (json_int_t)run->started_at);
 
     if (f->wrong[0] != '\0') {
         (void)json_object_set_new(o, "detail", json_string(f->wrong));
     }
-    if (f->kept > 0) {
-        (void)json_object_set_new(o, "kept", json_integer((json_int_t)f->kept));
-    }
+    fill_tell(f, o);
     if (state == RUN_RUNNING && rate > 0) {
         (void)json_object_set_new(o, "left_ms",
                                   json_integer((json_int_t)((f->count - through) * 1000 / rate)));

@@ -135,6 +135,7 @@ struct fill_batch {
     struct fill *fill;
     struct kvs_buf body;
     uint64_t count;     /* number of rows in it; 0: not in use */
+    uint64_t unknown;   /* so many of them may have been written by an attempt that failed */
     uint64_t failed_ms; /* monotonic time of the first failure; 0: none */
 };
 
@@ -154,6 +155,7 @@ struct fill {
     void (*done)(struct fill *f);
 
     uint64_t next, written, kept; /* numbers of rows; kept: their keys existed */
+    uint64_t unknown;             /* rows that were given up, but may have been written */
     uint32_t busy;                /* number of batches in progress */
     char wrong[RUN_TEXT_SIZE];
     struct ask ask; /* requests about the table */
@@ -162,6 +164,8 @@ struct fill {
 };
 
 void fill_begin(struct fill *f);
+/* Adds the numbers of rows to the state of a run. */
+void fill_tell(const struct fill *f, json_t *run);
 void fill_free(struct fill *f);
 /* Writes why a call has failed: the detail in its response or, without one, the meaning of rc. */
 void wrong_text(char text[RUN_TEXT_SIZE], const struct kvs_call *call, int rc);

@@ -5,6 +5,7 @@ if(TARGET service-dashboard AND TARGET service-storage AND TARGET transport-rest
   if(TARGET consensus-raft)
     kvs_pytest(tokens test_tokens.py)
     kvs_pytest(room test_room.py)
+    kvs_pytest(whole test_whole.py)
     kvs_scripts(cluster.sh ALONE LABELS long)
   endif()
 endif()
