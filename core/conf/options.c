@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
  * Applying option tables to the tree; see conf.h. */
+#include "base/mem.h"
 #include "conf/conf.h"
+#include "kvs/method.h"
 
 #define WORDS_MAX 128u
 
@@ -238,6 +240,25 @@ static void apply_map(struct target *t, const struct kvs__node *map, const char 
     }
 }
 
+/* A malformed default leaves the list empty, because such plugins have always started. The review
+ * warns of it. */
+static void set_default_list(struct target *t, const struct kvs_opt *opt)
+{
+    struct kvs_str_list *list = (struct kvs_str_list *)(void *)((char *)t->out + opt->offset);
+    char message[KVS_WRONG_SIZE];
+    struct items s = {.t = t};
+    struct kvs_arena arena;
+
+    kvs_arena_init(&arena, kvs__mem_host(), NULL, 0);
+    if (kvs_opt_set_list(opt, opt->fallback, &arena, t->out, message) == NULL) {
+        for (uint64_t i = 0; i < list->count; i++) {
+            add_item(&s, kvs__conf_strdup(t->conf, list->items[i], strlen(list->items[i])));
+        }
+        list->items = s.list;
+    }
+    kvs_arena_fini(&arena);
+}
+
 static void apply_defaults(struct target *t, const struct kvs__node *node)
 {
     char message[KVS_WRONG_SIZE], path[KVS__CONF_PATH_SIZE];
@@ -256,7 +277,9 @@ static void apply_defaults(struct target *t, const struct kvs__node *node)
              * option. */
             kvs__conf_error(t->conf, node != NULL && node->source->is_file ? node : NULL, 1, path,
                             "is required: %s", o->help);
-        } else if (o->fallback != NULL && o->type != KVS_OPT_LIST) {
+        } else if (o->fallback != NULL && o->type == KVS_OPT_LIST) {
+            set_default_list(t, o);
+        } else if (o->fallback != NULL) {
             const char *wrong = kvs_opt_set(o, o->fallback, t->out, message);
 
             if (wrong != NULL) {

@@ -102,6 +102,21 @@ static void handle_openapi(void *self, struct kvs_request *req)
     kvs__request_complete(req);
 }
 
+static void put_default_list(struct kvs_buf *b, struct kvs_opt alone)
+{
+    char wrong[KVS_WRONG_SIZE];
+    struct kvs_str_list list;
+    struct kvs_arena arena;
+
+    alone.offset = 0;
+    kvs_arena_init(&arena, b->host, NULL, 0);
+    if (kvs_opt_set_list(&alone, alone.fallback, &arena, &list, wrong) == NULL) {
+        kvs_buf_append_str(b, ",\"default\":");
+        kvs__conf_opt_json(b, &alone, &list);
+    }
+    kvs_arena_fini(&arena);
+}
+
 static void put_option(struct kvs_buf *b, const struct kvs__node *map, const void *conf,
                        const struct kvs_opt *o)
 {
@@ -115,7 +130,9 @@ static void put_option(struct kvs_buf *b, const struct kvs__node *map, const voi
     kvs_json_text(b, "type", TYPES[o->type & 7]);
     kvs_buf_append_str(b, ",\"value\":");
     kvs__conf_opt_json(b, o, conf);
-    if (o->fallback != NULL && o->type != KVS_OPT_LIST) {
+    if (o->fallback != NULL && o->type == KVS_OPT_LIST) {
+        put_default_list(b, *o);
+    } else if (o->fallback != NULL) {
         kvs_buf_append_str(b, ",\"default\":");
         kvs__conf_default_json(b, o);
     }

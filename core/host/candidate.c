@@ -60,8 +60,10 @@ void kvs__candidate_judge(const struct kvs__run_args *args, enum kvs__purpose pu
     }
     if (kvs__conf_errors(ret->c) > 0) {
         ret->verdict = KVS_VERDICT_REFUSED;
+        kvs__conf_error_first(ret->c, ret->why, sizeof ret->why);
     } else if (ret->objections != NULL) {
         ret->verdict = ret->objections->verdict;
+        (void)snprintf(ret->why, sizeof ret->why, "%.399s", ret->objections->text);
     }
 }
 
@@ -92,21 +94,14 @@ int kvs__candidate_errors_print(const struct kvs__candidate *k)
 
 void kvs__candidate_publish(const struct kvs__candidate *k, int logs)
 {
-    char why[400] = "";
-
-    if (kvs__conf_errors(k->c) > 0) {
-        kvs__conf_error_first(k->c, why, sizeof why);
-    } else if (k->objections != NULL) {
-        (void)snprintf(why, sizeof why, "%.399s", k->objections->text);
-    }
     if (k->verdict > KVS_VERDICT_DOUBTFUL) {
         kvs__finding_set(KVS__SETTINGS_INVALID, "could not restart%s: %s",
-                         k->verdict < KVS_VERDICT_BLOCKED ? " and serve" : "", why);
+                         k->verdict < KVS_VERDICT_BLOCKED ? " and serve" : "", k->why);
     } else {
         kvs__finding_clear(KVS__SETTINGS_INVALID);
     }
     if (k->verdict == KVS_VERDICT_DOUBTFUL) {
-        kvs__finding_set(KVS__SETTINGS_DOUBTFUL, "has a doubtful setting: %s", why);
+        kvs__finding_set(KVS__SETTINGS_DOUBTFUL, "has a doubtful setting: %s", k->why);
     } else {
         kvs__finding_clear(KVS__SETTINGS_DOUBTFUL);
     }

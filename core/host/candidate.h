@@ -33,6 +33,7 @@ struct kvs__candidate {
     struct kvs__datadir_look data;
     struct kvs__objection *objections; /* the worst first */
     enum kvs_verdict verdict;          /* of these, or REFUSED if there are errors */
+    char why[400];                     /* the first error or objection, or "" */
 };
 
 void kvs__candidate_judge(const struct kvs__run_args *args, enum kvs__purpose purpose,
@@ -48,6 +49,9 @@ struct kvs__instance *kvs__candidate_find(const struct kvs__candidate *k,
 void kvs__review(struct kvs__candidate *k);
 void kvs__object(struct kvs__candidate *k, enum kvs_verdict verdict, const struct kvs__node *at,
                  const char *fmt, ...) KVS_PRINTF(4, 5);
+
+/* recheck.c: corrects `verdict` and `why` if a plugin or kvsd itself was replaced. */
+void kvs__recheck(const struct kvs__run_args *args, struct kvs__candidate *k);
 
 /* instance.c: loads the plugins, and fills and checks their options. */
 void kvs__instances_load(struct kvs__candidate *k);

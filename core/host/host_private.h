@@ -14,13 +14,14 @@
  *   checkup.c    what would keep the server from restarting
  *   ready.c      readiness conditions
  *   settings.c   settings of the server
- *   candidate.c  reads and judges a whole configuration, with review.c and facts.c
+ *   candidate.c  reads and judges a whole configuration, with review.c, recheck.c and facts.c
  *   verbs.c      --check, --print-config, --list-plugins, --help-plugin
  *   reload.c     SIGHUP, and files that change
  *   boot.c       start, signals, stop */
 #ifndef KVS_CORE_HOST_PRIVATE_H
 #define KVS_CORE_HOST_PRIVATE_H
 
+#include "abi/layout.h"
 #include "api/requests.h"
 #include "conf/conf.h"
 #include "conf/served.h"
@@ -82,6 +83,12 @@ int kvs__loader_open(const char *kind, const char *name, const struct kvs_plugin
 void kvs__loader_each(void (*fn)(void *arg, const char *file, const struct kvs_plugin *plugin,
                                  const char *why_not),
                       void *arg);
+/* The file that a restart would run: the one by which this process was started, or else itself. */
+const char *kvs__loader_program(void);
+/* The path of a loaded plugin, or of the program, if it has another file by now; or NULL. */
+const char *kvs__loader_replaced(void);
+/* Whether one of these paths has got another file since the last call. */
+int kvs__loader_has_news(void);
 
 /* ---- instances ------------------------------------------------------------------------------- */
 
@@ -94,9 +101,6 @@ enum kvs__instance_state {
     KVS__FINISHED,
     KVS__FAILED,
 };
-
-/* The host table that a plugin expects; see former.c. */
-enum kvs__layout { KVS__LAYOUT_TODAY, KVS__LAYOUT_FIRST, KVS__LAYOUT_UNKNOWN };
 
 #define KVS__INSTANCE_MAX 64u
 
@@ -113,8 +117,8 @@ struct kvs__instance {
     /* enum kvs__instance_state. Other threads read it while instances start. */
     _Atomic uint32_t state;
     struct kvs_host host;
-    enum kvs__layout layout;
-    struct kvs_host former_host;           /* unless that is KVS__LAYOUT_TODAY */
+    enum abi_layout layout;
+    struct kvs_host former_host;           /* unless that is ABI_LAYOUT_TODAY */
     struct kvs_waits waits[KVS__LOOP_MAX]; /* its suspended requests, by loop */
 };
 
@@ -142,11 +146,6 @@ const struct kvs__access *kvs__instances_access(struct kvs__conf *c,
 
 void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
                      const char *data_dir);
-/* What a plugin's descriptor, and the bytes of its file, tell about the table that it expects. */
-enum kvs__layout kvs__layout_of_ops(const struct kvs_plugin *p);
-enum kvs__layout kvs__layout_of_file(struct kvs_slice file);
-/* Converts a host table to the layout of the first release. */
-void kvs__table_former(struct kvs_host *host);
 /* The host table for the instance's plugin. */
 const struct kvs_host *kvs__table_of(struct kvs__instance *i);
 

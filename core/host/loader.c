@@ -11,6 +11,8 @@
 #include <errno.h>
 #include <ltdl.h>
 #include <stdlib.h>
+#include <sys/auxv.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "host/host_private.h"
@@ -28,14 +30,90 @@ static struct {
 } cache[CACHE_MAX];
 static uint32_t cache_n;
 
+/* ---- files that are replaced ----------------------------------------------------------------- */
+
+struct stamp {
+    uint64_t device, inode, size, changed_ns; /* all 0 if the file is missing */
+};
+
+/* The program, and each file that dlopen has accepted, even if it then was no valid plugin: for the
+ * same path, dlopen never reads another one. */
+static struct loaded {
+    char path[1200];
+    struct stamp then, seen;
+} loaded[CACHE_MAX + 1];
+static uint32_t loaded_n;
+
+static struct stamp stamp_of(const char *path)
+{
+    struct stat st;
+
+    if (stat(path, &st) != 0) {
+        return (struct stamp){0};
+    }
+    return (struct stamp){st.st_dev, st.st_ino, (uint64_t)st.st_size,
+                          (uint64_t)st.st_ctim.tv_sec * 1000000000u + (uint64_t)st.st_ctim.tv_nsec};
+}
+
+static void loaded_add(const char *path, struct stamp stamp)
+{
+    for (uint32_t i = 0; i < loaded_n; i++) {
+        if (strcmp(loaded[i].path, path) == 0) {
+            return;
+        }
+    }
+    if (loaded_n < KVS_ARRAY_COUNT(loaded)) {
+        loaded[loaded_n] = (struct loaded){.then = stamp, .seen = stamp};
+        (void)snprintf(loaded[loaded_n++].path, sizeof loaded->path, "%s", path);
+    }
+}
+
+const char *kvs__loader_program(void)
+{
+    /* NOLINTNEXTLINE(performance-no-int-to-ptr): that is how the kernel passes it */
+    const char *path = (const char *)getauxval(AT_EXECFN);
+
+    return path != NULL && access(path, X_OK) == 0 ? path : "/proc/self/exe";
+}
+
+const char *kvs__loader_replaced(void)
+{
+    for (uint32_t i = loaded_n; i-- > 0;) { /* the program last */
+        struct stamp now = stamp_of(loaded[i].path);
+
+        if (now.inode != 0 && memcmp(&now, &loaded[i].then, sizeof now) != 0) {
+            return loaded[i].path;
+        }
+    }
+    return NULL;
+}
+
+int kvs__loader_has_news(void)
+{
+    int has_news = 0;
+
+    for (uint32_t i = 0; i < loaded_n; i++) {
+        struct stamp now = stamp_of(loaded[i].path);
+
+        has_news |= now.inode != 0 && memcmp(&now, &loaded[i].seen, sizeof now) != 0;
+        loaded[i].seen = now;
+    }
+    return has_news;
+}
+
+/* ---- libltdl and the directories ------------------------------------------------------------- */
+
 static lt_module now_open(lt_user_data data, const char *path, lt_dladvise advise)
 {
+    struct stamp stamp = stamp_of(path);
     void *module = dlopen(path, RTLD_NOW | RTLD_LOCAL);
 
     (void)data;
     (void)advise;
     if (module == NULL) {
         (void)snprintf(why, sizeof why, "%s", dlerror());
+    } else {
+        loaded_add(path, stamp);
     }
     return module;
 }
@@ -68,6 +146,7 @@ static int loader_init(void)
     if (lt_dlinit() != 0) {
         return KVS_EIO;
     }
+    loaded_add(kvs__loader_program(), stamp_of(kvs__loader_program()));
     table.name = "kvs-now";
     table.module_open = now_open;
     table.module_close = now_close;
@@ -145,7 +224,7 @@ static int descriptor_check(const struct kvs_plugin *p, const char *path, struct
         p->init == NULL || p->fini == NULL) {
         return kvs_err(err, KVS_EABI, "'%s' has an incomplete descriptor", path);
     }
-    if (p->kind == KVS_KIND_TRANSPORT && kvs__layout_of_ops(p) == KVS__LAYOUT_FIRST) {
+    if (p->kind == KVS_KIND_TRANSPORT && abi_layout_of_ops(p) == ABI_LAYOUT_FIRST) {
         return kvs_err(err, KVS_EABI,
                        "'%s' was built for the first release of kvs, whose request structure is "
                        "smaller. Rebuild it with the SDK of this version",

@@ -128,6 +128,7 @@ static void judge(const struct kvs__run_args *args, enum kvs__purpose purpose,
                   struct kvs__candidate *ret)
 {
     kvs__candidate_judge(args, purpose, ret);
+    kvs__recheck(args, ret);
     kvs__candidate_publish(ret, purpose == KVS__TO_RELOAD);
     has_errors = kvs__conf_errors(ret->c) > 0;
     for (uint32_t n = 0; !has_errors && n < kvs__instance_count(); n++) {
@@ -146,8 +147,8 @@ static void examine(const struct kvs__run_args *args, const struct kvs__node_con
     kvs__conf_free(k.c);
 }
 
-/* The verdict may change although no watched file does: a plugin is installed, a vault is back, a
- * port is taken, or a server joins. Returns whether the last error has gone. */
+/* The verdict may change although no watched file does: a plugin is installed or replaced, a vault
+ * is back, a port is taken, or a server joins. Returns whether the last error has gone. */
 static int faults_review(const struct kvs__run_args *args, const struct kvs__node_conf *node,
                          uint64_t now_ms)
 {
@@ -162,8 +163,9 @@ static int faults_review(const struct kvs__run_args *args, const struct kvs__nod
     if (kvs__finding_stands(KVS__KEYS_UNREADABLE)) {
         kvs__keys_retry(node);
     }
-    if (kvs__finding_stands(KVS__SETTINGS_INVALID) || kvs__finding_stands(KVS__SETTINGS_DOUBTFUL) ||
-        kvs__finding_stands(KVS__RESTART_NEEDED) || kvs__finding_stands(KVS__RELOAD_FAILED)) {
+    if (kvs__loader_has_news() || kvs__finding_stands(KVS__SETTINGS_INVALID) ||
+        kvs__finding_stands(KVS__SETTINGS_DOUBTFUL) || kvs__finding_stands(KVS__RESTART_NEEDED) ||
+        kvs__finding_stands(KVS__RELOAD_FAILED)) {
         judge(args, KVS__TO_EXAMINE, &k);
         kvs__conf_free(k.c);
     }
@@ -256,6 +258,9 @@ void kvs__reload(const struct kvs__run_args *args, struct kvs__conf *c, struct k
     judge(args, KVS__TO_RELOAD, &k);
     fresh = k.c;
     kvs__finding_clear(KVS__RELOAD_FAILED);
+    if (has_errors && k.verdict <= KVS_VERDICT_DOUBTFUL) {
+        kvs__finding_set(KVS__RESTART_NEEDED, "has settings that only its new plugins accept");
+    }
     access = has_errors ? NULL : access_for_running(&k);
     if (access == NULL) {
         kvs__conf_errors_print(fresh, stderr);

@@ -188,6 +188,28 @@ static void review_called(const struct reviewing *r)
                 "plugins.transport: lacks the port of '%.128s', which other servers call", url);
 }
 
+static void review_defaults(struct reviewing *r)
+{
+    const struct kvs__instance *i = r->instance;
+    char wrong[KVS_WRONG_SIZE];
+    struct kvs_str_list list;
+    struct kvs_arena arena;
+
+    kvs_arena_init(&arena, kvs__mem_host(), NULL, 0);
+    for (const struct kvs_opt *o = i->plugin->opts; o != NULL && o->type != KVS_OPT_END; o++) {
+        struct kvs_opt alone = *o;
+
+        alone.offset = 0;
+        if (o->type == KVS_OPT_LIST && o->fallback != NULL &&
+            kvs__conf_opt_node(i->node, o->name) == NULL &&
+            kvs_opt_set_list(&alone, o->fallback, &arena, &list, wrong) != NULL) {
+            on_object(r, KVS_VERDICT_DOUBTFUL, "%s: is empty, because its default %s. Set it",
+                      o->name, (o->flags & KVS_OPT_SECRET) != 0 ? "is malformed" : wrong);
+        }
+    }
+    kvs_arena_fini(&arena);
+}
+
 static void review_plugins(struct kvs__candidate *k)
 {
     struct kvs_host host = *kvs__mem_host();
@@ -211,6 +233,7 @@ static void review_plugins(struct kvs__candidate *k)
         const struct kvs_plugin *p = k->instances[n]->plugin;
 
         r.instance = k->instances[n];
+        review_defaults(&r);
         if (KVS_HAS(p, review) && p->review != NULL) {
             p->review(r.instance->conf, &review);
         }

@@ -16,6 +16,45 @@
 #include "kvs/transport.h"
 
 #define NAME_SIZE_MAX 32u
+#define OPS_SIZE_MAX  512u
+
+/* A descriptor and its ops in today's sizes. What an older plugin lacks is zero. */
+struct opened {
+    struct kvs_plugin plugin;
+    enum abi_layout layout;
+    uint64_t ops[OPS_SIZE_MAX / sizeof(uint64_t)];
+};
+
+static const struct kvs_plugin *widen(const struct kvs_plugin *p, const char *path)
+{
+    static struct opened all[CHECK_NEIGHBOUR_MAX + 1];
+    static uint32_t count;
+    struct opened *o = &all[count++];
+    uint32_t size;
+
+    if (p->size < offsetof(struct kvs_plugin, kind) || p->abi_major != KVS_ABI_MAJOR ||
+        p->abi_minor >= KVS_ABI_MINOR) {
+        return p;
+    }
+    memcpy(&o->plugin, p, p->size < sizeof *p ? p->size : sizeof *p);
+    if (o->plugin.ops == NULL || o->plugin.kind >= KVS_KIND_COUNT) {
+        return &o->plugin;
+    }
+    memcpy(&size, p->ops, sizeof size);
+    if (size >= sizeof size && size <= sizeof o->ops) {
+        o->plugin.ops = memcpy(o->ops, p->ops, size);
+    }
+    o->layout = abi_layout_of_ops(p);
+    o->layout = o->layout != ABI_LAYOUT_UNKNOWN ? o->layout
+                : check.release >= 0            ? abi_layout_of_release(check.release)
+                                                : abi_layout_of_path(path);
+    return &o->plugin;
+}
+
+enum abi_layout check_layout(const struct kvs_plugin *p)
+{
+    return p->abi_minor > 0 ? ABI_LAYOUT_TODAY : ((const struct opened *)p)->layout;
+}
 
 const struct kvs_plugin *check_open(const char *path, struct kvs_error *err)
 {
@@ -42,7 +81,7 @@ const struct kvs_plugin *check_open(const char *path, struct kvs_error *err)
                       KVS_PLUGIN_ENTRY_NAME);
         return NULL;
     }
-    return entry();
+    return widen(entry(), path);
 }
 
 /* ---- file ------------------------------------------------------------------------------------ */
@@ -100,8 +139,13 @@ static void descriptor_abi(void)
     CHECK(p->abi_major == KVS_ABI_MAJOR && p->abi_minor <= KVS_ABI_MINOR,
           "built for plugin ABI %u.%u, this SDK has %u.%u", p->abi_major, p->abi_minor,
           KVS_ABI_MAJOR, KVS_ABI_MINOR);
-    CHECK(p->size == sizeof(struct kvs_plugin), "size is %u, a descriptor of ABI 1.0 has %zu",
-          p->size, sizeof(struct kvs_plugin));
+    CHECK(KVS_HAS(p, fini), "size is %u: too small for a descriptor", p->size);
+    CHECK(p->kind != KVS_KIND_TRANSPORT || check_layout(p) != ABI_LAYOUT_FIRST,
+          "it was built for the first release of kvs, whose request structure is smaller: "
+          "rebuild it");
+    CHECK(p->kind == KVS_KIND_COMPRESSION || check_layout(p) != ABI_LAYOUT_UNKNOWN,
+          "it was built for one of the two releases of kvs 0.1.0, which differ: rebuild it, or "
+          "name that with --release f57b77b or --release ba76ec6");
 }
 
 static void descriptor_name(void)
@@ -224,7 +268,7 @@ static void descriptor_check(void)
 }
 
 const struct check_case check_descriptor_cases[] = {
-    {"size and ABI are those of this SDK", descriptor_abi},
+    {"kvsd of this SDK accepts its size and ABI", descriptor_abi},
     {"kind, name, version and summary are valid and match the file's name", descriptor_name},
     {"init, fini and ops exist, and stop if there is a start", descriptor_functions},
     {"needs lists existing kinds and ends with 0", descriptor_needs},

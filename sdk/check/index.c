@@ -513,7 +513,9 @@ static void capabilities(void)
     CHECK((o->seek != NULL) == ordered && (o->next != NULL) == ordered &&
               (o->prev != NULL) == ordered,
           "seek, next and prev exist if and only if caps say KVS_INDEX_CAP_ORDERED");
-    CHECK(ordered || (KVS_HAS(o, scan) && o->scan != NULL), "an unordered index needs scan");
+    /* The first release had no scan. */
+    CHECK(ordered || o->scan != NULL || check_layout(check.plugin) == ABI_LAYOUT_FIRST,
+          "an unordered index needs scan");
 }
 
 const struct check_case check_index_cases[] = {

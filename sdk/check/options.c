@@ -29,14 +29,38 @@ static void *keep(size_t size)
     return k + 1;
 }
 
-static void set_list(const char *text, void *field)
+/* Like kvs_opt_set_list, with memory that is kept. */
+static const char *set_list(const struct kvs_opt *o, const char *text, void *conf,
+                            char wrong[KVS_WRONG_SIZE])
 {
-    struct kvs_str_list list = {NULL, 1};
+    struct kvs_str_list *list = (struct kvs_str_list *)(void *)((char *)conf + o->offset);
+    struct kvs_mock *mock = kvs_mock_new(&(struct kvs_mock_conf){.seed = 1});
+    struct kvs_arena arena;
+    const char *said;
+
+    kvs_arena_init(&arena, kvs_mock_host(mock), NULL, 0);
+    said = kvs_opt_set_list(o, text, &arena, conf, wrong);
+    if (said == NULL) {
+        const char **items = keep(list->count * sizeof *items);
+
+        for (uint64_t i = 0; i < list->count; i++) {
+            size_t size = strlen(list->items[i]) + 1;
+
+            items[i] = memcpy(keep(size), list->items[i], size);
+        }
+        list->items = items;
+    }
+    kvs_arena_fini(&arena);
+    kvs_mock_free(mock);
+    return said;
+}
+
+static void set_one_item(const char *text, void *field)
+{
     const char **items = keep(sizeof *items);
 
     items[0] = text;
-    list.items = items;
-    memcpy(field, &list, sizeof list);
+    memcpy(field, &(struct kvs_str_list){items, 1}, sizeof(struct kvs_str_list));
 }
 
 const struct kvs_opt *check_option(const struct kvs_plugin *plugin, const char *name)
@@ -77,10 +101,12 @@ void *check_conf(const struct kvs_plugin *plugin, const char *const *sets, uint3
 
         CHECK(text != NULL || (o->flags & KVS_OPT_REQUIRED) == 0,
               "option '%s' is required: give it with --set %s=VALUE", o->name, o->name);
-        if (o->type == KVS_OPT_LIST) {
-            if (text != NULL) {
-                set_list(text, (char *)conf + o->offset);
+        if (o->type == KVS_OPT_LIST && text != NULL) {
+            if (set_list(o, text, conf, message) != NULL) {
+                set_one_item(text, (char *)conf + o->offset); /* such as name=value of a map */
             }
+        } else if (o->type == KVS_OPT_LIST && o->fallback != NULL) {
+            (void)set_list(o, o->fallback, conf, message); /* or it is empty, as in kvsd */
         } else if (text != NULL || o->fallback != NULL) {
             wrong = kvs_opt_set(o, text != NULL ? text : o->fallback, conf, message);
         } else if (o->type == KVS_OPT_STR) {
@@ -140,11 +166,13 @@ static void option_sane(const struct kvs_opt *o, uint64_t conf_size)
           "option '%s': is required and has a default", o->name);
     CHECK(o->type != KVS_OPT_ENUM || (o->choices != NULL && o->choices[0] != NULL),
           "option '%s': has no choices", o->name);
-    if (o->fallback == NULL || o->type == KVS_OPT_LIST) {
+    /* Before ABI 1.8, nothing has read the default of a list. */
+    if (o->fallback == NULL || (o->type == KVS_OPT_LIST && check.plugin->abi_minor < 8)) {
         return;
     }
     scratch = check_alloc((size_t)conf_size);
-    wrong = kvs_opt_set(o, o->fallback, scratch, message);
+    wrong = o->type == KVS_OPT_LIST ? set_list(o, o->fallback, scratch, message)
+                                    : kvs_opt_set(o, o->fallback, scratch, message);
     CHECK(wrong == NULL, "option '%s': its default: %s", o->name, wrong);
     free(scratch);
 }

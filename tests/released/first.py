@@ -35,7 +35,7 @@ static void handle(void *self, struct kvs_request *req)
     call = (struct kvs_call){.method = "host.version", .cb = on_call, .reply_type = (const char *)&call, .reply_header_count = 77};
     AT(304, call_fn)(host->ctx, &call, NULL);
 }
-static int init(const struct kvs_host *h, const void *conf, void **ret_self, struct kvs_error *err) { host = h; return 0; }
+static int init(const struct kvs_host *h, const void *conf, void **ret_self, struct kvs_error *err) { host = h; *ret_self = &call; return 0; }
 static void fini(void *self) {}
 static const struct kvs_answer ANSWERS[] = {KVS_ANSWER(204, NULL, NULL, NULL, "done")};
 static const struct kvs_method METHODS[] = {KVS_METHOD("old.get", GET, "/v1/old", VIEWER, handle, KVS_ANSWERS(ANSWERS), .summary = "Call")};
@@ -61,6 +61,9 @@ def checked(*sets: str) -> str:
 def plugins_are_named_or_refused(folder: str) -> None:
     subprocess.run([os.environ.get("CC", "cc"), "-x", "c", "-w", "-shared", "-fPIC", "-I", SOURCE + "/sdk/include", "-o",
                     folder + "/service-old.so", "-"], input=PLUGIN, text=True, check=True)
+    check = [BUILD + "/bin/kvs-plugin-check", "--only", "init", folder + "/service-old.so"]
+    same(b"--release f57b77b" in subprocess.run(check, capture_output=True, check=False).stdout, True)
+    same(subprocess.run([*check, "--release", "f57b77b"], check=False).returncode, 0)
     sets = ("node.plugin_dir=" + folder, "plugins.service.old={}")
     same("add service.old=f57b77b or service.old=ba76ec6 to node.plugin_releases" in checked(*sets), True)
     same("is not kind.name=" in checked(*sets, "node.plugin_releases=[service.old]"), True)

@@ -122,7 +122,10 @@ static int rewrite_option(struct kvs_arena *arena, json_t *option)
     int rc = 0;
 
     if (fallback != NULL && !json_is_string(fallback)) {
-        rc |= json_object_set_new(option, "default", json_string(scalar_text(arena, fallback)));
+        const char *text =
+            json_is_array(fallback) ? list_text(arena, fallback) : scalar_text(arena, fallback);
+
+        rc |= json_object_set_new(option, "default", json_string(text));
     }
     if (is_text(option, "default", "1m")) { /* its only spelling that differs */
         rc |= json_object_set_new(option, "default", json_string("60s"));

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "host/host_private.h"
+#include "abi/layout.h"
 #include "kvs/index.h"
 
 static void test_table__of_the_first_release__has_its_order(void **state)
@@ -35,7 +35,7 @@ static void test_table__of_the_first_release__has_its_order(void **state)
     }
     host.size = sizeof host;
     then = host;
-    kvs__table_former(&then);
+    abi_table_first(&then);
     assert_int_equal(then.size, 328);
     for (size_t i = 1; i < KVS_ARRAY_COUNT(MOVED); i++) {
         assert_memory_equal((char *)&then + MOVED[i].then, (char *)&host + MOVED[i].now, 8);
@@ -50,14 +50,14 @@ static void test_plugin__size_of_its_ops__tells_the_first_release(void **state)
     struct kvs_plugin p = {.abi_major = 1, .kind = KVS_KIND_INDEX, .ops = &ops};
 
     (void)state;
-    assert_int_equal(kvs__layout_of_ops(&p), KVS__LAYOUT_FIRST);
+    assert_int_equal(abi_layout_of_ops(&p), ABI_LAYOUT_FIRST);
     ops.size = sizeof(struct kvs_index_ops);
-    assert_int_equal(kvs__layout_of_ops(&p), KVS__LAYOUT_TODAY); /* ba76ec6 */
+    assert_int_equal(abi_layout_of_ops(&p), ABI_LAYOUT_TODAY); /* ba76ec6 */
     ops.size = 96;
     p.abi_minor = 1;
-    assert_int_equal(kvs__layout_of_ops(&p), KVS__LAYOUT_TODAY);
+    assert_int_equal(abi_layout_of_ops(&p), ABI_LAYOUT_TODAY);
     p = (struct kvs_plugin){.abi_major = 1, .kind = KVS_KIND_COMPRESSION, .ops = &ops};
-    assert_int_equal(kvs__layout_of_ops(&p), KVS__LAYOUT_UNKNOWN);
+    assert_int_equal(abi_layout_of_ops(&p), ABI_LAYOUT_UNKNOWN);
 }
 
 static void test_plugin__texts_in_its_file__tell_the_release(void **state)
@@ -66,9 +66,9 @@ static void test_plugin__texts_in_its_file__tell_the_release(void **state)
     static const char SECOND[] = "\0Misdirected Request\0HTTP Version Not Supported";
 
     (void)state;
-    assert_int_equal(kvs__layout_of_file(kvs_slice(FIRST, sizeof FIRST)), KVS__LAYOUT_FIRST);
-    assert_int_equal(kvs__layout_of_file(kvs_slice(SECOND, sizeof SECOND)), KVS__LAYOUT_TODAY);
-    assert_int_equal(kvs__layout_of_file(kvs_slice_str("hello")), KVS__LAYOUT_UNKNOWN);
+    assert_int_equal(abi_layout_of_file(kvs_slice(FIRST, sizeof FIRST)), ABI_LAYOUT_FIRST);
+    assert_int_equal(abi_layout_of_file(kvs_slice(SECOND, sizeof SECOND)), ABI_LAYOUT_TODAY);
+    assert_int_equal(abi_layout_of_file(kvs_slice_str("hello")), ABI_LAYOUT_UNKNOWN);
 }
 
 int main(void)

@@ -100,6 +100,49 @@ static void test_options__commas_and_maps__become_lists(void **state)
     kvs__conf_free(c);
 }
 
+/* The default of a list may have each form of a setting. A malformed one leaves the list empty. */
+static void test_options__defaults_of_lists__are_applied(void **state)
+{
+    static const struct {
+        const char *fallback;
+        uint32_t flags;
+        const char *json;
+    } CASES[] = {
+        {"payroll", 0, "[\"payroll\"]"},
+        {"[::1]:80", 0, "[\"[::1]:80\"]"},
+        {"", 0, "[]"},
+        {"[ ]", 0, "[]"},
+        {"[a:1 , b c,]", 0, "[\"a:1\",\"b c\"]"},
+        {"['it''s', \"a,\\\"\", '']", 0, "[\"it's\",\"a,\\\"\",\"\"]"},
+        {"a, b", KVS_OPT_COMMAS, "[\"a\",\"b\"]"},
+        {"{a: 1, b.c: 'x y'}", KVS_OPT_MAP, "[\"a=1\",\"b.c=x y\"]"},
+        {"a, b", 0, "[]"},
+        {"[a, 'b]", 0, "[]"},
+        {"[a, [b]]", 0, "[]"},
+        {"{a}", KVS_OPT_MAP, "[]"},
+        {"{a: 1", KVS_OPT_MAP, "[]"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(CASES); i++) {
+        const struct kvs_opt opts[] = {
+            {"list", KVS_OPT_LIST, CASES[i].flags, CASES[i].fallback, 0, 0, 0, NULL, "Words."},
+            KVS_OPTS_END};
+        struct kvs__conf *c = kvs__conf_load(NULL, NULL, 0);
+        struct kvs_str_list list = {0};
+        struct kvs_buf b;
+
+        kvs__conf_apply(c, NULL, "p", opts, &list);
+        assert_int_equal(kvs__conf_errors(c), 0);
+        kvs_buf_init(&b, kvs__mem_host(), &kvs__mem_core);
+        kvs__conf_opt_json(&b, opts, &list);
+        kvs_buf_append(&b, "", 1);
+        assert_string_equal(b.ptr, CASES[i].json);
+        kvs_buf_fini(&b);
+        kvs__conf_free(c);
+    }
+}
+
 static void test_options__units__are_exact(void **state)
 {
     static const struct {
@@ -311,6 +354,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_options__right_values__fill_the_structure),
         cmocka_unit_test(test_options__commas_and_maps__become_lists),
+        cmocka_unit_test(test_options__defaults_of_lists__are_applied),
         cmocka_unit_test(test_options__units__are_exact),
         cmocka_unit_test(test_options__wrong_values__are_said_with_place_bounds_and_a_guess),
         cmocka_unit_test(test_options__several_errors__are_all_shown_once),
