@@ -15,7 +15,7 @@
 /* argp, the option parser of the C library, prints this symbol for --version. */
 KVS_EXPORT const char *argp_program_version = "kvs-plugin-check " KVS_VERSION;
 
-struct check_target check = {.release = -1};
+struct check_target check;
 
 enum { OPT_KIND = 'k', OPT_ONLY = 'o', OPT_RELEASE = 'r', OPT_SET = 's', OPT_WITH = 'w' };
 
@@ -186,6 +186,7 @@ int main(int argc, char **argv)
     static const struct argp argp = {OPTIONS, parse, "FILE.so", doc, NULL, NULL, NULL};
     struct check_counts counts = {0};
 
+    check.release = -1;
     argp_err_exit_status = 2;
     if (argp_parse(&argp, argc, argv, 0, NULL, NULL) != 0) {
         return 2;
