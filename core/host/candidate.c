@@ -8,8 +8,6 @@
 #include "host/facts.h"
 #include "obs/log.h"
 
-#define WHY_SIZE 480u
-
 static void data_look(struct kvs__candidate *k)
 {
     if (k->node.data_dir == NULL || k->node.id == NULL) {
@@ -46,6 +44,20 @@ static void read_all(struct kvs__candidate *k)
     }
 }
 
+/* The text of an objection, and the place of a setting that is only doubtful. */
+static const char *objection_text(const struct kvs__objection *o, char ret[KVS__WHY_SIZE])
+{
+    char origin[KVS__CONF_ORIGIN_SIZE];
+
+    if (o->verdict == KVS_VERDICT_DOUBTFUL && o->at != NULL) {
+        (void)snprintf(ret, KVS__WHY_SIZE, "%.130s: %.345s", kvs__conf_origin(o->at, origin),
+                       o->text);
+    } else {
+        (void)snprintf(ret, KVS__WHY_SIZE, "%.479s", o->text);
+    }
+    return ret;
+}
+
 static void judge(const struct kvs__run_args *args, enum kvs__purpose purpose,
                   enum kvs__conf_reading reading, struct kvs__candidate *ret)
 {
@@ -67,8 +79,10 @@ static void judge(const struct kvs__run_args *args, enum kvs__purpose purpose,
     }
     if (kvs__conf_errors(ret->c) > 0) {
         ret->verdict = KVS_VERDICT_REFUSED;
+        kvs__conf_error_first(ret->c, ret->why, sizeof ret->why);
     } else if (ret->objections != NULL) {
         ret->verdict = ret->objections->verdict;
+        (void)objection_text(ret->objections, ret->why);
     }
 }
 
@@ -126,36 +140,18 @@ int kvs__candidate_errors_print(const struct kvs__candidate *k)
     return 2;
 }
 
-/* The text of an objection, and the place of a setting that is only doubtful. */
-static const char *objection_text(const struct kvs__objection *o, char ret[WHY_SIZE])
-{
-    char origin[KVS__CONF_ORIGIN_SIZE];
-
-    if (o->verdict == KVS_VERDICT_DOUBTFUL && o->at != NULL) {
-        (void)snprintf(ret, WHY_SIZE, "%.130s: %.345s", kvs__conf_origin(o->at, origin), o->text);
-    } else {
-        (void)snprintf(ret, WHY_SIZE, "%.479s", o->text);
-    }
-    return ret;
-}
-
 void kvs__candidate_publish(const struct kvs__candidate *k, int logs)
 {
-    char why[WHY_SIZE] = "";
+    char why[KVS__WHY_SIZE];
 
-    if (kvs__conf_errors(k->c) > 0) {
-        kvs__conf_error_first(k->c, why, sizeof why);
-    } else if (k->objections != NULL) {
-        (void)objection_text(k->objections, why);
-    }
     if (k->verdict > KVS_VERDICT_DOUBTFUL) {
         kvs__finding_set(KVS__SETTINGS_INVALID, "could not restart%s: %s",
-                         k->verdict < KVS_VERDICT_BLOCKED ? " and serve" : "", why);
+                         k->verdict < KVS_VERDICT_BLOCKED ? " and serve" : "", k->why);
     } else {
         kvs__finding_clear(KVS__SETTINGS_INVALID);
     }
     if (k->verdict == KVS_VERDICT_DOUBTFUL) {
-        kvs__finding_set(KVS__SETTINGS_DOUBTFUL, "has a doubtful setting: %s", why);
+        kvs__finding_set(KVS__SETTINGS_DOUBTFUL, "has a doubtful setting: %s", k->why);
     } else {
         kvs__finding_clear(KVS__SETTINGS_DOUBTFUL);
     }
