@@ -16,7 +16,7 @@
     KVS_PATH("label", STR, .min = 1, .max = CONFIG_NAME_MAX,                                       \
              .help = "a branch, a tag, or the first 7 to 40 digits of a commit")
 #define IF_NONE_MATCH                                                                              \
-    KVS_HEADER("If-None-Match", STR, .max = 1024,                                                  \
+    KVS_HEADER("If-None-Match", STR, .flags = KVS_PARAM_LIST, .max = 1024,                         \
                .help = "ETags of the versions that the client has")
 #define MORE                                                                                       \
     KVS_QUERY("after", STR, .min = 1, .max = CONFIG_COMMIT_SIZE - 1,                               \

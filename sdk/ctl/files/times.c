@@ -10,10 +10,8 @@
 
 #include "files/import.h"
 
-/* Smaller numbers are seconds: as milliseconds, they would be times before September 2001. */
-#define SECONDS_MAX UINT64_C(1000000000000)
 /* Larger numbers are probably microseconds. */
-#define MS_MAX (1000 * SECONDS_MAX)
+#define MS_MAX UINT64_C(1000000000000000)
 /* From here on, seconds are beyond the year 5000, and probably stand for "never". */
 #define SECONDS_FAR UINT64_C(100000000000)
 /* The end of the year 9999 in any zone. Smaller numbers are refused as milliseconds. */
@@ -190,25 +188,26 @@ void deadline_guessed(const struct reading *rd, const struct member *m, const ch
     }
 }
 
-/* Reads a number whose unit is not known. Returns 0 if it is no time. */
+/* Reads a number whose unit is not known: as seconds, if as milliseconds it was decades ago.
+ * Returns 0 if it is no time. */
 static uint64_t number_read(const struct reading *rd, const struct member *m, struct kvs_slice text)
 {
-    uint64_t n = 0, at;
+    uint64_t n = 0, at = 0;
 
     if (!number_scaled(text, 0, &n) || n == 0 || n >= MS_MAX) {
         return 0;
     }
-    at = n;
-    if (n < SECONDS_MAX) {
-        (void)number_scaled(text, 3, &at); /* it is small enough */
+    if (!is_decades_ago(n)) {
+        return n;
     }
-    if (n >= SECONDS_FAR && n < SECONDS_MAX) {
+    (void)number_scaled(text, 3, &at); /* it is small enough */
+    if (n >= SECONDS_FAR) {
         reading_warn(rd,
                      "its '%s' is read as seconds, so it lasts for millennia. As milliseconds, it "
                      "would have expired decades ago",
                      name_text(rd->arena, m->name));
     }
-    deadline_guessed(rd, m, n < SECONDS_MAX ? "seconds" : "milliseconds", at);
+    deadline_guessed(rd, m, "seconds", at);
     return at;
 }
 

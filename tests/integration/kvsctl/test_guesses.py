@@ -60,9 +60,13 @@ def test_far_seconds_are_refused_as_milliseconds(bring):
     assert "is in seconds" in said
 
 
-@pytest.mark.parametrize(
-    "until, warns", [(3600, True), (10**12, True), (1700000000, False)]
-)
+@pytest.mark.parametrize("until", [10**12, 2**40])
+def test_no_guess_puts_a_deadline_decades_back(bring, until):
+    said, items = bring([{"id": "a", "until": until}], "--key id --expires until")
+    assert len(items) == 1 and "read as seconds" in said, said
+
+
+@pytest.mark.parametrize("until, warns", [(3600, True), (1700000000, False)])
 def test_a_guess_far_in_the_past_is_named(bring, until, warns):
     said, items = bring([{"id": "a", "until": until}], "--key id --expires until")
     assert (items, "decades ago" in said) == ([], warns), said
