@@ -78,7 +78,9 @@ def run(tmp_path, source):
     (tmp_path / "dummy").chmod(0o755)
     commit = "git -c user.name=a -c user.email=a@b commit -q --allow-empty -m a"
     env = {"PATH": os.environ["PATH"], "HOME": str(tmp_path), "CI": "true"}
-    subprocess.run(f"git init -q && {commit}", shell=True, cwd=tmp_path, env=env, check=True)
+    subprocess.run(
+        f"git init -q && {commit}", shell=True, cwd=tmp_path, env=env, check=True
+    )
 
     def run_stage(plan, command=".ci/run"):
         (tmp_path / "plan").write_text("".join(f"{n} {s}\n" for n, s in plan.items()))

@@ -119,15 +119,22 @@ def printed(s, name, *settings):
     more = [word for setting in settings for word in ("--set", setting)]
     words = [*s.process.args, *more, "--print-config"]
     done = subprocess.run(words, capture_output=True, text=True, check=True)
-    return next(line for line in done.stdout.splitlines() if line.startswith(name + ":")).split()[1:]
+    return next(
+        line for line in done.stdout.splitlines() if line.startswith(name + ":")
+    ).split()[1:]
 
 
 def test_later_spelling_wins_unless_the_server_would_not_start(server, tmp_path):
     tokens = tmp_path / "tokens"
-    subprocess.run([server.process.args[0], "token", "new", "--role=admin", f"--file={tokens}"], check=True)
+    subprocess.run(
+        [server.process.args[0], "token", "new", "--role=admin", f"--file={tokens}"],
+        check=True,
+    )
     name, file = "node.access.tokens_file", tmp_path / "etc/conf.d/a.yaml"
     server.stop()
-    file.write_text(f"node:\n  access: {{open_metrics: true}}\n  access.tokens_file: {tokens}\n")
+    file.write_text(
+        f"node:\n  access: {{open_metrics: true}}\n  access.tokens_file: {tokens}\n"
+    )
     assert printed(server, name) == [str(tokens), "#", f"{file}:3:23"]
     assert printed(server, name, name + "=") == ['""', "#", "--set"]
     assert check(server, name + "=") == (0, "")
@@ -135,7 +142,11 @@ def test_later_spelling_wins_unless_the_server_would_not_start(server, tmp_path)
     missing = f"{name}={tmp_path}/none"
     assert printed(server, name, missing) == [str(tokens), "#", f"{file}:3:23"]
     status, said = check(server, missing)
-    assert status == 0 and f"{file}:3:23: warning: {name}: holds instead of the later value from --set" in said
+    assert (
+        status == 0
+        and f"{file}:3:23: warning: {name}: holds instead of the later value from --set"
+        in said
+    )
     server.start(missing)
     until("a warning", lambda: f"{file}:3:23: {name}" in server.log())
     until("a refusal", lambda: server.ask("GET", "/v1/tables")[0] == 401)
@@ -144,8 +155,20 @@ def test_later_spelling_wins_unless_the_server_would_not_start(server, tmp_path)
 def test_variable_within_a_default(server, tmp_path, monkeypatch):
     monkeypatch.setenv("INNER", "debug")
     file = tmp_path / "etc/conf.d/a.yaml"
-    file.write_text("node.log.level: ${OUTER:-${INNER}}\nnode.rack: ${OUTER:-${INNER}}\n")
-    assert printed(server, "node.log.level") == ["debug", "#", f"{file}:1:17", "(environment", "INNER)"]
+    file.write_text(
+        "node.log.level: ${OUTER:-${INNER}}\nnode.rack: ${OUTER:-${INNER}}\n"
+    )
+    assert printed(server, "node.log.level") == [
+        "debug",
+        "#",
+        f"{file}:1:17",
+        "(environment",
+        "INNER)",
+    ]
     assert printed(server, "node.rack")[0] == '"${INNER}"'
     status, said = check(server)
-    assert status == 0 and said.count("warning") == 1 and f"{file}:2:12: warning: node.rack" in said
+    assert (
+        status == 0
+        and said.count("warning") == 1
+        and f"{file}:2:12: warning: node.rack" in said
+    )
