@@ -32,6 +32,7 @@ struct hidden {
 struct kvs__conf {
     struct block *blocks; /* all memory of this configuration */
     struct kvs__source *sources;
+    uint32_t next_order;
     const struct kvs__source *main; /* the file that the user named, or NULL */
     struct hidden *hidden;
     const char *served; /* version of the settings from the config server, or NULL */
@@ -89,7 +90,7 @@ static struct kvs__source *kvs__conf_source(struct kvs__conf *c, const char *nam
     s->name = kvs__conf_strdup(c, name, strlen(name));
     s->text = kvs__conf_strdup(c, text, len);
     s->is_file = is_file;
-    s->order = c->sources == NULL ? 0 : c->sources->order + 1;
+    s->order = c->next_order++;
     s->next = c->sources;
     c->sources = s;
     return s;
@@ -338,7 +339,9 @@ static void merge(struct kvs__conf *c, struct kvs__node *base, struct kvs__node 
             old = kvs__conf_alloc(c, sizeof *old);
             map_add(base, old);
         }
-        if (old->kind != KVS__NODE_MAP || child->kind != KVS__NODE_NULL) {
+        if (old->kind == KVS__NODE_MAP
+                ? child->kind != KVS__NODE_NULL
+                : old->source == NULL || old->source->order <= child->source->order) {
             override(c, old, child, levels_below(levels, child->key));
         }
     }
@@ -542,25 +545,49 @@ int kvs__conf_is_part(const struct kvs__conf *c)
     return c->is_part;
 }
 
+/* What the response of a config server says about its values. */
+struct origins {
+    const struct kvs__node *places; /* by the dotted path, in the order of the values */
+    const struct kvs__node *files;  /* the later ones override the earlier ones */
+    uint32_t first_order;
+};
+
+/* The order of the file of a place; for any other place, one after all files. */
+static uint32_t order_of(const struct origins *o, const char *place)
+{
+    uint32_t order = o->first_order;
+
+    for (const struct kvs__node *f = o->files == NULL ? NULL : o->files->child; f != NULL;
+         f = f->next, order++) {
+        if (f->text != NULL && strncmp(place, f->text, strlen(f->text)) == 0 &&
+            place[strlen(f->text)] == ':') {
+            break;
+        }
+    }
+    return order;
+}
+
 /* Sets the origin of each value to its file and line in the config server's repository. path is the
  * dotted path of `map`. */
-static void name_origins(struct kvs__conf *c, struct kvs__node *map,
-                         const struct kvs__node *origins, const char *path, const char *version)
+static void name_origins(struct kvs__conf *c, struct kvs__node *map, const struct origins *o,
+                         const char *path)
 {
     for (struct kvs__node *n = map->child; n != NULL; n = n->next) {
         char name[KVS__CONF_PATH_SIZE], text[400];
-        const struct kvs__node *origin;
+        struct kvs__node *place = NULL;
         struct kvs__source *source;
 
         (void)snprintf(name, sizeof name, "%s%s%s", path, path[0] == '\0' ? "" : ".", n->key);
         if (n->kind == KVS__NODE_MAP && n->child != NULL) {
-            name_origins(c, n, origins, name, version);
+            name_origins(c, n, o, name);
+        } else if ((place = kvs__node_get(o->places, name)) != NULL) {
+            place->key = NULL; /* another spelling has the next one */
         }
-        origin = kvs__node_get(origins, name);
         (void)snprintf(text, sizeof text, "%.300s (config server, %.8s)",
-                       origin == NULL || origin->text == NULL ? name : origin->text, version);
+                       place == NULL || place->text == NULL ? name : place->text, c->served);
         source = kvs__conf_source(c, text, "", 0, 0);
         source->is_served = 1;
+        source->order = order_of(o, text);
         n->source = source;
     }
 }
@@ -570,6 +597,7 @@ static void load_served(struct kvs__conf *c, const char *text)
     struct kvs__source *source = kvs__conf_source(c, "config server", text, strlen(text), 0);
     struct kvs__node *answer, *config;
     const struct kvs__node *version;
+    struct origins origins;
 
     source->is_served = 1;
     answer = kvs__yaml_parse(c, source); /* JSON is YAML */
@@ -581,7 +609,10 @@ static void load_served(struct kvs__conf *c, const char *text)
         return;
     }
     c->served = version == NULL || version->text == NULL ? "" : version->text;
-    name_origins(c, config, kvs__node_get(answer, "origins"), "", c->served);
+    origins = (struct origins){kvs__node_get(answer, "origins"), kvs__node_get(answer, "sources"),
+                               c->next_order};
+    c->next_order = order_of(&origins, "") + 1;
+    name_origins(c, config, &origins, "");
     merge(c, c->root, config->child, NESTED_LEVELS);
 }
 

@@ -145,9 +145,19 @@ static const char *why_as_before(const struct settling *s)
     return s->readings->chosen == KVS__READ_AS_BEFORE ? "the server would not work" : NULL;
 }
 
+/* For two spellings, both of which may name a valid file. Only the data or the cluster knows. */
+static const char *why_last_wins(const struct settling *s)
+{
+    if (strcmp(s->path, "node.encryption.key_file") == 0 ||
+        strcmp(s->path, "node.access.cluster_secret_file") == 0) {
+        return "the keys would change";
+    }
+    return why_as_before(s);
+}
+
 static int is_later(const struct kvs__node *a, const struct kvs__node *b)
 {
-    if (a->source != b->source) {
+    if (a->source->order != b->source->order) {
         return a->source->order > b->source->order;
     }
     return a->key_line != b->key_line ? a->key_line > b->key_line : a->key_col > b->key_col;
@@ -188,7 +198,7 @@ static int is_same(const struct kvs__node *a, const struct kvs__node *b)
 static void rivals_settle(struct settling *s)
 {
     const struct kvs__node *root = kvs__conf_root(s->conf);
-    const char *why = why_as_before(s);
+    const char *why = why_last_wins(s);
     char origin[KVS__CONF_ORIGIN_SIZE];
     struct rivals r = {0};
 
@@ -196,7 +206,7 @@ static void rivals_settle(struct settling *s)
     if (r.latest == NULL) {
         return; /* the path is too long to be a setting */
     }
-    r.winner = r.latest;
+    r.winner = s->readings->chosen == KVS__READ_AS_MEANT ? r.latest : r.last;
     if (!is_same(r.latest, r.last) && why != NULL) {
         r.winner = r.last;
         warn(s, r.last,
@@ -283,7 +293,8 @@ static void finish(struct settling *s, struct kvs__node *parent)
     while ((n = *at) != NULL) {
         size_t len = path_enter(s, n);
 
-        if (n->is_overridden) {
+        /* Before, each spelling had to be valid. The last one in the tree then wins by itself. */
+        if (n->is_overridden && s->readings->chosen == KVS__READ_AS_MEANT) {
             *at = n->next;
         } else if (n->former_text != NULL) {
             variables_settle(s, n);

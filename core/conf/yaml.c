@@ -143,7 +143,8 @@ static void read_map(struct reader *r, struct kvs__node *n, struct fy_node *fyn,
             child->line = where.line;
             child->col = where.col;
         }
-        if (kvs__node_get(n, child->key) != NULL) {
+        /* In `origins`, two spellings of a setting have the same key. */
+        if (!(r->source->is_served && depth == 1) && kvs__node_get(n, child->key) != NULL) {
             complain(r, &where, "duplicate key");
             continue;
         }

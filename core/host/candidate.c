@@ -8,6 +8,9 @@
 #include "host/facts.h"
 #include "obs/log.h"
 
+/* The server has run with the new reading. No later mistake may bring overridden values back. */
+#define FACT_READING "reading"
+
 static void data_look(struct kvs__candidate *k)
 {
     if (k->node.data_dir == NULL || k->node.id == NULL) {
@@ -110,9 +113,13 @@ void kvs__candidate_judge(const struct kvs__run_args *args, enum kvs__purpose pu
     }
     kvs__conf_free(ret->c);
     verdict = verdict_of(args, purpose, KVS__READ_AS_MEANT);
-    was_better =
-        verdict > KVS_VERDICT_DOUBTFUL && verdict_of(args, purpose, KVS__READ_AS_BEFORE) < verdict;
+    was_better = verdict > KVS_VERDICT_DOUBTFUL && !kvs__fact_get("host", FACT_READING, NULL) &&
+                 verdict_of(args, purpose, KVS__READ_AS_BEFORE) < verdict;
     judge(args, purpose, was_better ? KVS__READ_AS_BEFORE : KVS__READ_AS_MEANT, ret);
+    if (verdict <= KVS_VERDICT_DOUBTFUL &&
+        (purpose == KVS__TO_START || purpose == KVS__TO_RELOAD)) {
+        kvs__fact_set("host", FACT_READING, "as_meant");
+    }
 }
 
 struct kvs__instance *kvs__candidate_find(const struct kvs__candidate *k,

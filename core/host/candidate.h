@@ -7,7 +7,7 @@
  *      directory. What they find is an *objection*, with an enum kvs_verdict.
  *
  * If the files read differently before 0.9.0 (conf.h), and only so give a working server, they are
- * read so.
+ * read so, until the server has once run with the new reading.
  *
  * That opens no listener, changes no file, and leaves the running plugins alone. Main thread. */
 #ifndef KVS_CORE_CANDIDATE_H
@@ -55,8 +55,9 @@ void kvs__review(struct kvs__candidate *k);
 void kvs__object(struct kvs__candidate *k, enum kvs_verdict verdict, const struct kvs__node *at,
                  const char *fmt, ...) KVS_PRINTF(4, 5);
 
-/* recheck.c: corrects `verdict` and `why` if a plugin or kvsd itself was replaced. */
-void kvs__recheck(const struct kvs__run_args *args, struct kvs__candidate *k);
+/* recheck.c: corrects `verdict` and `why` if a plugin or kvsd itself was replaced. Unless a
+ * file has changed since the last call, it may repeat its answer for a while. */
+void kvs__recheck(const struct kvs__run_args *args, struct kvs__candidate *k, int has_news);
 
 /* instance.c: loads the plugins, and fills and checks their options. */
 void kvs__instances_load(struct kvs__candidate *k);

@@ -73,7 +73,7 @@ const char *kvs__loader_program(void)
     /* NOLINTNEXTLINE(performance-no-int-to-ptr): that is how the kernel passes it */
     const char *path = (const char *)getauxval(AT_EXECFN);
 
-    return path != NULL && access(path, X_OK) == 0 ? path : "/proc/self/exe";
+    return path != NULL && access(path, F_OK) == 0 ? path : "/proc/self/exe";
 }
 
 const char *kvs__loader_replaced(void)

@@ -15,16 +15,18 @@
 #include <unistd.h>
 
 #include "host/candidate.h"
+#include "sched/sched.h"
 
 #define LOOK_MS     10u
 #define PATIENCE_MS 10000u
 #define SAID_SIZE   8192u
+#define REST_FACTOR 20u /* a slow check is repeated only after so many times its duration */
 
 /* Returns 0 or an errno. */
 static int check_start(const struct kvs__run_args *args, struct kvs__conf *c, int errors,
                        pid_t *ret_pid)
 {
-    const char **words = kvs__conf_alloc(c, (2 * (size_t)args->set_count + 5) * sizeof *words);
+    const char **words = kvs__conf_alloc(c, (2 * (size_t)args->set_count + 7) * sizeof *words);
     posix_spawn_file_actions_t files;
     size_t n = 0;
     int e;
@@ -36,11 +38,16 @@ static int check_start(const struct kvs__run_args *args, struct kvs__conf *c, in
         words[n++] = "--set";
         words[n++] = args->sets[i];
     }
+    if (kvs__served_now() != NULL && kvs__served_now()->cache) { /* the cache will do */
+        words[n++] = "--set";
+        words[n++] = "config_server.timeout=1s";
+    }
     words[n] = "--check";
     (void)posix_spawn_file_actions_init(&files);
     e = posix_spawn_file_actions_adddup2(&files, errors, STDERR_FILENO);
     e = e != 0 ? e : posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDWR, 0);
     e = e != 0 ? e : posix_spawn_file_actions_adddup2(&files, STDIN_FILENO, STDOUT_FILENO);
+    e = e != 0 ? e : posix_spawn_file_actions_addclosefrom_np(&files, STDERR_FILENO + 1);
     /* This casts const away, which is safe because the words are only read. */
     e = e != 0 ? e
                : posix_spawn(ret_pid, words[0], &files, NULL, (char *const *)(uintptr_t)words,
@@ -102,18 +109,13 @@ static void verdict_take(struct kvs__candidate *k, const char *replaced, int sta
     }
 }
 
-void kvs__recheck(const struct kvs__run_args *args, struct kvs__candidate *k)
+static void check_run(const struct kvs__run_args *args, struct kvs__candidate *k,
+                      const char *replaced)
 {
-    const char *replaced = kvs__loader_replaced();
-    int has_errors = kvs__conf_errors(k->c) > 0, errors, status = 0, e;
+    int errors = memfd_create("kvsd-check", MFD_CLOEXEC), status = 0, e;
     char said[SAID_SIZE] = "";
     pid_t pid = 0;
 
-    /* Some objections are known only to the server that runs. */
-    if (replaced == NULL || (!has_errors && k->verdict > KVS_VERDICT_DOUBTFUL)) {
-        return;
-    }
-    errors = memfd_create("kvsd-check", MFD_CLOEXEC);
     e = errors < 0 ? errno : check_start(args, k->c, errors, &pid);
     e = e != 0 ? e : check_await(pid, &status);
     if (e == 0 && pread(errors, said, sizeof said - 1, 0) < 0) {
@@ -121,8 +123,8 @@ void kvs__recheck(const struct kvs__run_args *args, struct kvs__candidate *k)
     }
     if (e == 0) {
         verdict_take(k, replaced, status, said);
-    } else if (!has_errors) {
-        k->verdict = e == ENOEXEC ? KVS_VERDICT_REFUSED : KVS_VERDICT_DOUBTFUL;
+    } else if (kvs__conf_errors(k->c) == 0) {
+        k->verdict = e == ENOEXEC || e == EACCES ? KVS_VERDICT_REFUSED : KVS_VERDICT_DOUBTFUL;
         (void)snprintf(k->why, sizeof k->why,
                        "'%.200s' was replaced, and kvsd --check cannot be run: %s", replaced,
                        strerror(e));
@@ -130,4 +132,30 @@ void kvs__recheck(const struct kvs__run_args *args, struct kvs__candidate *k)
     if (errors >= 0) {
         (void)close(errors);
     }
+}
+
+void kvs__recheck(const struct kvs__run_args *args, struct kvs__candidate *k, int has_news)
+{
+    static struct {
+        enum kvs_verdict verdict;
+        char why[KVS__WHY_SIZE];
+        uint64_t until_ns;
+    } last;
+    const char *replaced = kvs__loader_replaced();
+    uint64_t begin_ns = kvs__mono_ns();
+
+    /* Some objections are known only to the server that runs. */
+    if (replaced == NULL || (kvs__conf_errors(k->c) == 0 && k->verdict > KVS_VERDICT_DOUBTFUL)) {
+        last.until_ns = 0;
+        return;
+    }
+    if (!has_news && begin_ns < last.until_ns) {
+        k->verdict = last.verdict;
+        memcpy(k->why, last.why, sizeof k->why);
+        return;
+    }
+    check_run(args, k, replaced);
+    last.verdict = k->verdict;
+    memcpy(last.why, k->why, sizeof last.why);
+    last.until_ns = begin_ns + REST_FACTOR * (kvs__mono_ns() - begin_ns);
 }

@@ -124,11 +124,11 @@ static const struct kvs__instance *successor(const struct kvs__candidate *k, uin
 }
 
 /* Judges the files, and tells the status. */
-static void judge(const struct kvs__run_args *args, enum kvs__purpose purpose,
+static void judge(const struct kvs__run_args *args, enum kvs__purpose purpose, int has_news,
                   struct kvs__candidate *ret)
 {
     kvs__candidate_judge(args, purpose, ret);
-    kvs__recheck(args, ret);
+    kvs__recheck(args, ret, has_news);
     kvs__candidate_publish(ret, purpose == KVS__TO_RELOAD);
     has_errors = kvs__conf_errors(ret->c) > 0;
     for (uint32_t n = 0; !has_errors && n < kvs__instance_count(); n++) {
@@ -141,7 +141,7 @@ static void examine(const struct kvs__run_args *args, const struct kvs__node_con
 {
     struct kvs__candidate k;
 
-    judge(args, KVS__TO_EXAMINE, &k);
+    judge(args, KVS__TO_EXAMINE, 1, &k);
     kvs__keys_examine(has_errors ? node : &k.node);
     kvs__finding_set(KVS__RELOAD_FAILED, NOT_READ);
     kvs__conf_free(k.c);
@@ -153,7 +153,7 @@ static int faults_review(const struct kvs__run_args *args, const struct kvs__nod
                          uint64_t now_ms)
 {
     static uint64_t reviewed_ms;
-    int had_errors = has_errors;
+    int had_errors = has_errors, has_news;
     struct kvs__candidate k;
 
     if (now_ms - reviewed_ms < EXAMINE_MS) {
@@ -163,10 +163,11 @@ static int faults_review(const struct kvs__run_args *args, const struct kvs__nod
     if (kvs__finding_stands(KVS__KEYS_UNREADABLE)) {
         kvs__keys_retry(node);
     }
-    if (kvs__loader_has_news() || kvs__finding_stands(KVS__SETTINGS_INVALID) ||
+    has_news = kvs__loader_has_news();
+    if (has_news || kvs__finding_stands(KVS__SETTINGS_INVALID) ||
         kvs__finding_stands(KVS__SETTINGS_DOUBTFUL) || kvs__finding_stands(KVS__RESTART_NEEDED) ||
         kvs__finding_stands(KVS__RELOAD_FAILED)) {
-        judge(args, KVS__TO_EXAMINE, &k);
+        judge(args, KVS__TO_EXAMINE, has_news, &k);
         kvs__conf_free(k.c);
     }
     return had_errors && !has_errors;
@@ -255,7 +256,7 @@ void kvs__reload(const struct kvs__run_args *args, struct kvs__conf *c, struct k
 
     KVS__LOG(KVS_LOG_INFO, "host", "reloading", "file='%s'", args->conf_path);
     (void)kvs__pages_limit_changed(); /* this reload applies it */
-    judge(args, KVS__TO_RELOAD, &k);
+    judge(args, KVS__TO_RELOAD, 1, &k);
     fresh = k.c;
     kvs__finding_clear(KVS__RELOAD_FAILED);
     if (has_errors && k.verdict <= KVS_VERDICT_DOUBTFUL) {

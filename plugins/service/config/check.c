@@ -27,6 +27,7 @@ struct check {
     const char *served;  /* the commit served before, if there is such content */
     const char *good_at; /* set while `good` is the tree of this earlier commit */
     struct config_problems *problems, *hints; /* hints: NULL if not wanted */
+    struct config_problems *unneeded;         /* markers that are no problems; or NULL */
     struct kvs_error *err;
     git_tree_update *kept; /* valid versions of invalid files */
     size_t kept_count, kept_room;
@@ -40,23 +41,6 @@ struct check {
     void (*left_out)(void *arg, const char *path); /* see check_files; may be NULL */
     void *arg;
 };
-
-void check_add_new(struct config_problems *all, const struct config_problems *found)
-{
-    for (uint32_t i = 0; i < found->count && i < CONFIG_PROBLEM_MAX; i++) {
-        const struct config_problem *p = &found->list[i], *known = all->list;
-        const struct config_problem *end =
-            known + (all->count < CONFIG_PROBLEM_MAX ? all->count : CONFIG_PROBLEM_MAX);
-
-        while (known < end && (strcmp(known->path, p->path) != 0 || known->line != p->line ||
-                               known->column != p->column)) {
-            known++;
-        }
-        if (known == end) {
-            config_problem_add(all, p->path, p->line, p->column, "%s", p->text);
-        }
-    }
-}
 
 /* ---- configurations for kvsd ----------------------------------------------------------------- */
 
@@ -99,12 +83,12 @@ static int check_one(struct check *c, const char *name, int cut, int len, struct
     rc = rc != 0 ? rc : values_resolve(&r, &tree.root);
     rc = rc != 0 ? rc : composition_check(c->self, &tree, &found, &warnings, c->err);
     if (c->hints != NULL) {
-        check_add_new(c->hints, &warnings);
+        config_problems_merge(c->hints, &warnings);
     } else if (warnings.count > 0) {
         KVS_LOG(c->self->host, KVS_LOG_WARN, "plugin_unknown", "file='%s' reason='%s'",
                 warnings.list[0].path, warnings.list[0].text);
     }
-    check_add_new(c->problems, &found);
+    config_problems_merge(c->problems, &found);
     return rc == KVS_ECONFLICT ? 0 : rc;
 }
 
@@ -501,11 +485,16 @@ static int check_marker(void *arg, const char *path)
     struct check *c = arg;
     enum marker marker = marker_at(c->tree, path);
     uint32_t at = c->problems->count;
+    int is_kept, is_needed;
 
     if (marker == MARKER_NONE || compose_reads(c->self, path) ||
-        value_find(&c->all, &c->imported, kvs_slice_str(path)) != NULL ||
-        !marker_report(c->self, marker, path, c->problems) || marker != MARKER_FOLDER ||
-        c->good == NULL || !mirror_has_folder(c->good, path)) {
+        value_find(&c->all, &c->imported, kvs_slice_str(path)) != NULL) {
+        return 0;
+    }
+    is_kept = marker == MARKER_FOLDER && c->good != NULL && mirror_has_folder(c->good, path);
+    is_needed = is_kept || marker_is_needed(c->self, marker, path, &c->imports);
+    if ((!is_needed && c->unneeded == NULL) ||
+        !marker_report(c->self, marker, path, is_needed ? c->problems : c->unneeded) || !is_kept) {
         return 0;
     }
     if (at < CONFIG_PROBLEM_MAX) {
@@ -532,8 +521,7 @@ static int check_tree(struct check *c, int all)
         known = c->imports.count;
         rc = mirror_changes(c->repo, c->tree, NULL, check_imported, c, c->err);
     }
-    rc = rc != 0 ? rc
-                 : mirror_changes(c->repo, c->tree, all ? NULL : c->good, check_marker, c, c->err);
+    rc = rc != 0 ? rc : mirror_changes(c->repo, c->tree, NULL, check_marker, c, c->err);
     if (rc == 0 && c->left_out != NULL) {
         rc = mirror_changes(c->repo, c->tree, NULL, find_left_out, c, c->err);
     }
@@ -611,18 +599,20 @@ static void check_fini(struct check *c)
 }
 
 int check_commit(struct config *self, git_repository *repo, const char *commit, const char *good,
-                 int all, struct config_problems *problems, char ret_content[CONFIG_COMMIT_SIZE],
-                 struct kvs_error *err)
+                 int all, struct config_problems *problems, struct config_problems *left_out,
+                 char ret_content[CONFIG_COMMIT_SIZE], struct kvs_error *err)
 {
     struct check c = {.self = self,
                       .repo = repo,
                       .commit = commit,
                       .problems = problems,
+                      .unneeded = left_out,
                       .err = err,
                       .searches_past = 1};
     int rc;
 
     memset(problems, 0, sizeof *problems);
+    memset(left_out, 0, sizeof *left_out);
     memcpy(ret_content, commit, CONFIG_COMMIT_SIZE);
     if (good[0] != '\0' && mirror_tree(repo, good, &c.good, NULL) != 0) {
         c.good = NULL; /* lost with a damaged mirror */

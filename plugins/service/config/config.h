@@ -139,6 +139,7 @@ struct config {
     char content[CONFIG_COMMIT_SIZE];
     uint32_t is_checked; /* whether the served commit was checked since the process started */
     struct config_problems problems; /* problems of the served commit */
+    struct config_problems left_out; /* its markers that no application is known to need */
     char progress[100];              /* progress of the first fetch */
     uint64_t progress_ns;            /* when it was last reported */
     char error[256];                 /* error of the last check of the source, or "" */
@@ -193,8 +194,8 @@ void config_sync_resume(struct config *self);
  * there is none. Only files that differ from `good` are checked, unless `all` is set.
  * Called on the sync queue. */
 int check_commit(struct config *self, git_repository *repo, const char *commit, const char *good,
-                 int all, struct config_problems *problems, char ret_content[CONFIG_COMMIT_SIZE],
-                 struct kvs_error *err);
+                 int all, struct config_problems *problems, struct config_problems *left_out,
+                 char ret_content[CONFIG_COMMIT_SIZE], struct kvs_error *err);
 /* The same for a commit of another label, but only for the files that keep this application from
  * being read. Called on the read queue. */
 int check_needed(struct config *self, git_repository *repo, const char *commit,
@@ -205,9 +206,6 @@ int check_needed(struct config *self, git_repository *repo, const char *commit,
 int check_files(struct config *self, git_repository *repo, const char *commit,
                 struct config_problems *problems, struct config_problems *hints,
                 void (*left_out)(void *arg, const char *path), void *arg, struct kvs_error *err);
-/* Adds the problems that are not in the list yet: a problem in a document affects every
- * configuration that contains it, but is reported only once. */
-void check_add_new(struct config_problems *all, const struct config_problems *found);
 
 /* ---- hints.c --------------------------------------------------------------------------------- */
 
@@ -347,6 +345,9 @@ enum marker {
 git_oid marker_id(enum marker marker);
 enum marker marker_of(const git_tree_entry *entry);
 enum marker marker_at(const git_tree *tree, const char *path);
+/* Whether an application may miss what a marker stands for. `imports` has paths as its names. */
+int marker_is_needed(const struct config *self, enum marker marker, const char *path,
+                     const struct value *imports);
 /* Adds a problem for a marker. Returns 0 if it is not worth one. */
 int marker_report(const struct config *self, enum marker marker, const char *path,
                   struct config_problems *problems);
@@ -409,6 +410,7 @@ int search_segment_matches(struct kvs_slice segment, struct kvs_slice name);
 /* Whether search_paths has this folder for one of these applications; who NULL: for any. */
 int search_has_folder(const struct config *self, const char *folder, size_t len,
                       const struct asked *who);
+int search_enters_folder(const struct config *self, const char *folder); /* or one below it */
 
 /* ---- composition.c --------------------------------------------------------------------------- */
 

@@ -64,7 +64,8 @@ static git_tree_entry *follow(const struct directory *d, char path[PATH_SIZE])
             ok = put_target(d, path, begin, end, entry) && mirror_path_tidy(path);
             links++;
             begin = 0;
-        } else if (after == '\0' || path[end + 1] == '\0') {
+        } else if (after == '\0' || path[end + 1] == '\0' ||
+                   (ok && marker_of(entry) == MARKER_FOLDER)) { /* it stands for all in it */
             return entry;
         } else {
             begin = end + 1;

@@ -171,7 +171,7 @@ static int find_cycle(struct search *s, struct config_problems *hints)
         if (values_resolve(&r, &s->trees[i].root) == KVS_ENOMEM) {
             return KVS_ENOMEM;
         }
-        check_add_new(hints, &found);
+        config_problems_merge(hints, &found);
     }
     return 0;
 }

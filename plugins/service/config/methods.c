@@ -162,8 +162,10 @@ static const struct kvs_answer SPRING_MONITOR_ANSWERS[] = {
 static const struct kvs_method METHODS[] = {
     KVS_METHOD("config.status", GET, "/v1/config", VIEWER, on_status, KVS_ANSWERS(STATUS_ANSWERS),
                .summary = "Show which commit is served and whether the repository is reachable",
-               .help = "`refused` lists the problems in invalid files of that commit, with line "
-                       "and column, and the version that is served instead."),
+               .help =
+                   "`refused` lists the problems in invalid files of that commit, with line "
+                   "and column, and the version that is served instead. `left_out` names clones, "
+                   "submodules and unreadable folders that no application is known to need."),
     KVS_METHOD("config.applications", GET, "/v1/config/applications", VIEWER, on_applications,
                KVS_PARAMS(APPLICATIONS_PARAMS), KVS_ANSWERS(APPLICATIONS_ANSWERS),
                .summary = "List applications and profiles",
@@ -269,7 +271,7 @@ static const struct kvs_schema SCHEMAS[] = {
     {"ConfigurationSource",
      "{repository: string, backend: string, label: string, version: string|null, reachable: "
      "boolean, error: string|null, progress?: string|null, synced_at: integer|null, refused: "
-     "{version?: string, problem_count?: integer, problems?: [object]}|null}"},
+     "{version?: string, problem_count?: integer, problems?: [object]}|null, left_out?: [object]}"},
     {"SpringEnvironment", "{name: string, profiles: [string], label: string, version: string, "
                           "state: string, propertySources: [{name: string, source: object}]}"},
     {"SpringStatus", "{status: string, description?: string}"},

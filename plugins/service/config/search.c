@@ -27,17 +27,22 @@ int search_segment_matches(struct kvs_slice segment, struct kvs_slice name)
     return segment.len < sizeof texts[0] && fnmatch(texts[0], texts[1], FNM_PERIOD) == 0;
 }
 
-/* Whether compose.c would find this folder. Recursion is as deep as the pattern. */
-static int path_matches(const char *pattern, const char *path)
+/* Whether compose.c would find this folder, or with or_below, look into it. Recursion is as deep as
+ * the pattern. */
+static int path_matches(const char *pattern, const char *path, int or_below)
 {
     struct kvs_slice segment = search_segment(&pattern);
     int is_deep = kvs_slice_eq_str(segment, "**");
 
-    if (segment.len == 0 || (is_deep && *pattern != '\0' && path_matches(pattern, path))) {
+    if (or_below && *path == '\0') {
+        return 1;
+    }
+    if (segment.len == 0 ||
+        (is_deep && *pattern != '\0' && path_matches(pattern, path, or_below))) {
         return segment.len > 0 || *path == '\0';
     }
     while (*path != '\0' && search_segment_matches(segment, search_segment(&path))) {
-        if (path_matches(pattern, path)) {
+        if (path_matches(pattern, path, or_below)) {
             return 1;
         }
         if (!is_deep) {
@@ -48,7 +53,7 @@ static int path_matches(const char *pattern, const char *path)
 }
 
 static int is_search_path(const char *pattern, const char *folder, size_t len,
-                          const struct asked *who)
+                          const struct asked *who, int or_below)
 {
     uint32_t count = who == NULL ? 1 : who->name_count;
     char glob[1024], path[1024];
@@ -70,7 +75,7 @@ static int is_search_path(const char *pattern, const char *folder, size_t len,
             p = close + 1;
         }
         glob[n] = '\0';
-        if (path_matches(glob, path)) {
+        if (path_matches(glob, path, or_below)) {
             return 1;
         }
     }
@@ -83,7 +88,19 @@ int search_has_folder(const struct config *self, const char *folder, size_t len,
     const struct kvs_str_list *paths = &self->conf->search_paths;
 
     for (uint64_t i = 0; i < paths->count; i++) {
-        if (is_search_path(paths->items[i], folder, len, who)) {
+        if (is_search_path(paths->items[i], folder, len, who, 0)) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+int search_enters_folder(const struct config *self, const char *folder)
+{
+    const struct kvs_str_list *paths = &self->conf->search_paths;
+
+    for (uint64_t i = 0; i < paths->count; i++) {
+        if (is_search_path(paths->items[i], folder, strlen(folder), NULL, 1)) {
             return 1;
         }
     }

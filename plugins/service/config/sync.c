@@ -67,6 +67,8 @@ static void put_status(struct kvs_buf *b, const struct config *self)
         kvs_json_u64(b, self->synced_at_ms);
     }
     put_refused(b, self);
+    kvs_buf_append_str(b, ",\"left_out\":");
+    config_problem_list(b, &self->left_out);
     kvs_buf_append_str(b, "}\n");
 }
 
@@ -167,9 +169,9 @@ static void tell_problems(const struct config *self)
 static int take(struct config *self, git_repository *repo, const char *tip, struct kvs_error *err)
 {
     char content[CONFIG_COMMIT_SIZE];
-    struct config_problems problems;
+    struct config_problems problems, left_out;
     int all = !self->is_checked || self->problems.count > 0;
-    int rc = check_commit(self, repo, tip, self->content, all, &problems, content, err);
+    int rc = check_commit(self, repo, tip, self->content, all, &problems, &left_out, content, err);
 
     rc = rc != 0 ? rc : mirror_ref_set(repo, self->content_ref, content, err);
     rc = rc != 0 ? rc : mirror_ref_set(repo, self->served_ref, tip, err);
@@ -183,6 +185,7 @@ static int take(struct config *self, git_repository *repo, const char *tip, stru
     memcpy(self->version, tip, sizeof self->version);
     memcpy(self->content, content, sizeof self->content);
     self->problems = problems;
+    self->left_out = left_out;
     self->is_checked = 1;
     if (problems.count > 0) {
         tell_problems(self);

@@ -247,6 +247,10 @@ static enum outcome say_problems(struct ctl *ctl, const json_t *status)
                      plural(ctl, count, "error", "errors"));
         problems_print(ctl, stdout, json_object_get(refused, "problems"), "  ");
     }
+    if (json_array_size(json_object_get(status, "left_out")) > 0) {
+        (void)puts("left out:");
+        problems_print(ctl, stdout, json_object_get(status, "left_out"), "  ");
+    }
     return count > 0 || has(status, "error") ? TROUBLE : DONE;
 }
 

@@ -75,6 +75,9 @@ class Site(Single):
         refused = self.status["refused"] or {"problems": []}
         return {p["file"]: p for p in refused["problems"]}
 
+    def left_out(self):
+        return {p["file"] for p in self.refresh()["left_out"]}
+
     def config_of(self, application, label="main"):
         """The configuration, or the status of a refusal."""
         answer = self.get(f"/v1/config/{application}/prod/{label}")

@@ -155,4 +155,28 @@ def test_submodule_in_search_paths(serve, origin):
     for name in ("shop", "tools/lint"):
         commit(origin / name, {"shop.yml": "pool: 20"})
     commit(origin, {})
-    assert set(serve(backend="git").problems()) == {"shop"}
+    site = serve(backend="git")
+    assert not site.problems() and site.left_out() == {"shop"}
+
+
+def test_what_nobody_reads_is_no_error(serve, origin):
+    commit(origin / "tools/lint", {"a": "x"})
+    commit(origin / "teams", {"a/a.yml": "pool: 2"})
+    write(origin, {".ssh/id": "x"})
+    (origin / ".ssh").chmod(0)
+    site = serve(search_paths="[mail]")
+    for pool in (11, 12):
+        write(origin, {"mail/mail.yml": f"pool: {pool}"})
+        assert site.left_out() == {"tools/lint", "teams", ".ssh"}
+        assert b"tools/lint" in site.kvsctl("config", "status").stdout
+    site.restart(search_paths="[teams/a]")
+    assert set(site.problems()) == {"teams"}
+
+
+def test_link_into_a_closed_folder(serve, origin):
+    write(origin, {"real/v/shop.yml": "pool: 2"})
+    (origin / "conf").symlink_to("real/v")
+    site = serve(search_paths="[conf]")
+    assert site.config_of("shop") == {"pool": 2}
+    (origin / "real").chmod(0)
+    assert "conf" in site.problems() and site.config_of("shop") == {"pool": 2}

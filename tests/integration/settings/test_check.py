@@ -172,3 +172,35 @@ def test_variable_within_a_default(server, tmp_path, monkeypatch):
         and said.count("warning") == 1
         and f"{file}:2:12: warning: node.rack" in said
     )
+
+
+def test_a_mistake_brings_no_overridden_value_back(server, tmp_path):
+    old, new = tmp_path / "old", tmp_path / "new"
+    for file in old, new:
+        words = ["token", "new", "--role=admin", f"--file={file}"]
+        subprocess.run([server.process.args[0], *words], check=True)
+    later = f"node.access.tokens_file={new}"
+    server.stop()
+    (tmp_path / "etc/conf.d/a.yaml").write_text(
+        f"node: {{access: {{}}, access.tokens_file: {old}, log: {{}}, log.level: info}}"
+    )
+    assert check(server, later, "node.log.level=wran")[0] == 2
+    server.start(later)
+    until("a refusal", lambda: server.ask("GET", "/v1/tables")[0] == 401)
+    new.unlink()
+    server.process.send_signal(signal.SIGHUP)
+    until("no reload", lambda: "reload_refused" in server.log())
+    server.stop()
+    assert check(server)[0] == 2
+
+
+def test_two_spellings_keep_the_key_file(server, tmp_path):
+    for name in "ab":
+        (tmp_path / name).write_text(name * 64)
+        (tmp_path / name).chmod(0o600)
+    name = "node.encryption.key_file"
+    (tmp_path / "etc/conf.d/a.yaml").write_text(
+        f"node: {{encryption: {{}}, encryption.key_file: {tmp_path}/a}}"
+    )
+    assert printed(server, name, f"{name}={tmp_path}/b")[0] == f"{tmp_path}/a"
+    assert "the keys would change" in check(server, f"{name}={tmp_path}/b")[1]

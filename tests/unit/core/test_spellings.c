@@ -233,6 +233,39 @@ static void test_spellings__map__may_have_a_value_and_members_under_one_name(voi
     kvs__conf_free(c);
 }
 
+static void test_spellings__served__the_later_file_wins_in_any_place_of_the_response(void **state)
+{
+    static const char *const CONFIGS[] = {
+        "\"node\": {\"log\": {\"level\": \"%c\"}, \"log.level\": \"%c\"}",
+        "\"node.log.level\": \"%c\", \"node\": {\"log.level\": \"%c\"}",
+    };
+    char config[200], text[400], origin[KVS__CONF_ORIGIN_SIZE];
+
+    (void)state;
+    for (uint32_t i = 0; i < 2 * KVS_ARRAY_COUNT(CONFIGS); i++) {
+        const char *files = i % 2 == 0 ? "ab" : "ba";
+        const struct kvs__node *level;
+        struct kvs__conf *c;
+
+        (void)snprintf(config, sizeof config, "%s", CONFIGS[i / 2]);
+        for (uint32_t n = 0; n < 2; n++) {
+            char *mark = strchr(config, '%');
+
+            mark[0] = mark[1] = files[n];
+        }
+        (void)snprintf(text, sizeof text,
+                       "{\"version\": \"v\", \"sources\": [\"a\", \"b\"], \"config\": {%s}, "
+                       "\"origins\": {\"node.log.level\": \"%c:1\", \"node.log.level\": \"%c:1\"}}",
+                       config, files[0], files[1]);
+        c = kvs__conf_load_served(NULL, NULL, 0, text, KVS__READ_AS_MEANT);
+        level = kvs__conf_opt_node(kvs__conf_root(c), "node.log.level");
+        assert_string_equal(conf_problems(c), "");
+        assert_string_equal(level->text, "bb");
+        assert_string_equal(kvs__conf_origin(level, origin), "b:1 (config server, v)");
+        kvs__conf_free(c);
+    }
+}
+
 static void test_spellings__what_would_do_harm__is_read_as_before_with_a_warning(void **state)
 {
     static const struct {
@@ -277,6 +310,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_spellings__generated_sources__give_the_last_value_and_its_origin),
         cmocka_unit_test(test_spellings__map__may_have_a_value_and_members_under_one_name),
+        cmocka_unit_test(test_spellings__served__the_later_file_wins_in_any_place_of_the_response),
         cmocka_unit_test(test_spellings__what_would_do_harm__is_read_as_before_with_a_warning),
     };
 

@@ -195,6 +195,13 @@ static int fields_sift(struct collection *k, struct field *left, uint64_t count)
     return n == count && entries <= PACKED_COUNT_MAX && size <= PACKED_SIZE_MAX;
 }
 
+/* The head grows before the cleaner frees the parts. */
+static int has_room_to_spare(const struct call *c)
+{
+    return (c->txn->max_bytes == 0 || c->txn->used_bytes < c->txn->max_bytes / 4 * 3) &&
+           server_has_room(c->request->db, ROOM_LEAST);
+}
+
 int fields_keep_rest(struct collection *k)
 {
     struct field left[SIFTED_MOST / 2];
@@ -203,7 +210,7 @@ int fields_keep_rest(struct collection *k)
     uint64_t count;
 
     if (!has_ranks(k) || k->count > SIFTED_MOST || (count = fields_count(k)) > k->count / 2 ||
-        !server_has_room(c->request->db, ROOM_LEAST) || !fields_sift(k, left, count)) {
+        !has_room_to_spare(c) || !fields_sift(k, left, count)) {
         return 0;
     }
     collection_new(c, k->key, TYPE_HASH, &copy);

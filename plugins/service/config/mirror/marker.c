@@ -39,6 +39,23 @@ enum marker marker_at(const git_tree *tree, const char *path)
     return marker;
 }
 
+/* A repository has submodules for other reasons, and cannot ignore them. */
+int marker_is_needed(const struct config *self, enum marker marker, const char *path,
+                     const struct value *imports)
+{
+    size_t len = strlen(path);
+
+    if (marker == MARKER_FILE || marker == MARKER_SUBMODULE) {
+        return marker == MARKER_FILE;
+    }
+    for (const struct value *v = imports->child; v != NULL; v = v->next) {
+        if (v->name.len > len && memcmp(v->name.ptr, path, len) == 0 && v->name.ptr[len] == '/') {
+            return 1;
+        }
+    }
+    return search_enters_folder(self, path);
+}
+
 int marker_report(const struct config *self, enum marker marker, const char *path,
                   struct config_problems *problems)
 {
@@ -56,7 +73,7 @@ int marker_report(const struct config *self, enum marker marker, const char *pat
                ".gitignore";
         break;
     case MARKER_SUBMODULE:
-        if (search_has_folder(self, path, strlen(path), NULL)) {
+        if (search_enters_folder(self, path)) {
             text = "is a submodule, whose files are not served: commit them to this repository, "
                    "or leave it out of search_paths";
         }

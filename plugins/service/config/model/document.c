@@ -71,6 +71,23 @@ void config_problem_list(struct kvs_buf *b, const struct config_problems *p)
     kvs_buf_append_str(b, "]");
 }
 
+void config_problems_merge(struct config_problems *all, const struct config_problems *found)
+{
+    for (uint32_t i = 0; i < found->count && i < CONFIG_PROBLEM_MAX; i++) {
+        const struct config_problem *p = &found->list[i], *known = all->list;
+        const struct config_problem *end =
+            known + (all->count < CONFIG_PROBLEM_MAX ? all->count : CONFIG_PROBLEM_MAX);
+
+        while (known < end && (strcmp(known->path, p->path) != 0 || known->line != p->line ||
+                               known->column != p->column)) {
+            known++;
+        }
+        if (known == end) {
+            config_problem_add(all, p->path, p->line, p->column, "%s", p->text);
+        }
+    }
+}
+
 void config_problems_json(struct kvs_buf *b, const struct config_problems *p)
 {
     kvs_buf_printf(b, "\"problem_count\":%u,\"problems\":", p->count);

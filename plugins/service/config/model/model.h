@@ -69,6 +69,9 @@ struct config_problems {
 void config_text_mend(char *text);
 void config_problem_add(struct config_problems *p, const char *path, uint32_t line, uint32_t column,
                         const char *fmt, ...) KVS_PRINTF(5, 6);
+/* Adds the problems that are not in the list yet: a problem in a document affects every
+ * configuration that contains it, but is reported only once. */
+void config_problems_merge(struct config_problems *all, const struct config_problems *found);
 /* Returns a problem as text, such as "orders.yaml:3:7: what". */
 const char *config_problem_text(const struct config_problem *p, char *buf, size_t size);
 /* Appends "problem_count":1,"problems":[{"file":..}] */

@@ -197,6 +197,7 @@ def a_full_table_lets_them_expire() -> None:
     shortly("the table is full", lambda: "OOM" in str(r("APPEND", "ballast", "x")))
     r.refuses("OOM", "HPEXPIREAT", "plain", FAR, *some(0))
     shortly("the fields are reclaimed", lambda: len(server.send("GET", "/v1/tables/redis-3/items?limit=20&values=false")["items"]) < 20)
+    check(server.ask("GET", f"/v1/tables/redis-3/items/{SIZES[1]}").body[1] != 0, "the rest has moved into the head, which needs room")
     check(r.pipeline([["HPERSIST", size, *some(0, 1)] for size in SIZES]) == [[1, -2]] * 2, "HPERSIST")
 
 
