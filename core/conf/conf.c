@@ -581,7 +581,7 @@ static void name_origins(struct kvs__conf *c, struct kvs__node *map, const struc
         if (n->kind == KVS__NODE_MAP && n->child != NULL) {
             name_origins(c, n, o, name);
         } else if ((place = kvs__node_get(o->places, name)) != NULL) {
-            place->key = NULL; /* another spelling has the next one */
+            place->key = ""; /* another spelling has the next one */
         }
         (void)snprintf(text, sizeof text, "%.300s (config server, %.8s)",
                        place == NULL || place->text == NULL ? name : place->text, c->served);
