@@ -141,6 +141,22 @@ def test_a_table_waits_for_its_server_if_that_has_just_gone(cluster):
         until("the others take its part", lambda: begin() in (200, 201))
 
 
+def test_a_plan_that_needs_a_restarting_server_waits_for_it(cluster):
+    def plan():
+        status, answer = s.ask("POST", "/v1/restore-plans", {"tables": [table]})
+        return status, answer.get("fits")
+
+    c = cluster(3, LIMIT + "8MiB")
+    s = started(c)
+    table = {"name": "a", "replication_factor": 1, "sizes": [[1, 5 << 20]] * 3}
+    until("it fits three servers", lambda: plan() == (200, True))
+    before = now()
+    c.servers[2].stop()
+    until("it is down", lambda: s.must("GET", "/v1/cluster")["nodes"]["active"] == 2)
+    assert plan()[0] == 503 or now() - before > 4000, "a verdict only after the wait"
+    until("it does not fit two", lambda: plan() == (200, False))
+
+
 def test_hidden_copy_raises_no_alarm(cluster):
     c = cluster(3)
     s, table = started(c), {"partitions": 6, "replication_factor": 1}

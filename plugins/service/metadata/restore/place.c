@@ -8,7 +8,28 @@
 #define RETURN_MS   6000u /* a server that has just gone may be restarting */
 #define ALIKE_PARTS 200u  /* sizes that differ by this part of a limit, in all, count as equal */
 
+static int has_just_gone(const struct metadata *self, uint64_t slot)
+{
+    uint64_t since_ns = timing_at_least(self->nodes[slot].heard_ns, self->leader_since_ns);
+
+    return kvs_mono_ns(self->host) - since_ns < RETURN_MS * (uint64_t)NS_PER_MS;
+}
+
 /* ---- making it ------------------------------------------------------------------------------- */
+
+static int has_restarting_server(const struct metadata *self, const struct meta_state *s)
+{
+    for (uint32_t i = 0; i < s->node_count; i++) {
+        const struct meta_node *n = &s->nodes[i];
+        int is_stopping = n->state == NODE_DRAINING &&
+                          (n->drain & (DRAIN_SHUTDOWN | DRAIN_DISK)) == DRAIN_SHUTDOWN;
+
+        if ((is_stopping || n->state == NODE_FENCED) && has_just_gone(self, i)) {
+            return 1;
+        }
+    }
+    return 0;
+}
 
 static void planned(struct survey_plan *take_plan)
 {
@@ -24,6 +45,10 @@ static void planned(struct survey_plan *take_plan)
     }
     if (take_plan->rc != 0) {
         metadata_failed(take_plan->self, take_plan->arg, take_plan->rc);
+    } else if (all->peak > PARCELS_FULL &&
+               has_restarting_server(take_plan->self, &take_plan->census.state)) {
+        metadata_problem(take_plan->self, take_plan->arg, 503, "not_ready", 1,
+                         "a server has just gone down, and the others have no room");
     } else {
         metadata_reply(
             take_plan->self, take_plan->arg, 200,
@@ -96,13 +121,6 @@ static void check_names(struct metadata *self, struct kvs_request *req)
 METADATA_HANDLER(restores_plan, NEED_VIEW, check_names);
 
 /* ---- following it ---------------------------------------------------------------------------- */
-
-static int has_just_gone(const struct metadata *self, uint64_t slot)
-{
-    uint64_t since_ns = timing_at_least(self->nodes[slot].heard_ns, self->leader_since_ns);
-
-    return kvs_mono_ns(self->host) - since_ns < RETURN_MS * (uint64_t)NS_PER_MS;
-}
 
 static void step_follow(struct beginning *b, const struct meta_state *s, struct step *step)
 {
