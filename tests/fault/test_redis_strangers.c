@@ -173,6 +173,32 @@ static void test_garbage__beside_clients__goes_in_small_steps(void **state)
     assert_int_equal(count, 2000 + 1); /* and the marker */
 }
 
+static void upkeep_at(uint64_t now_ms, uint32_t flags)
+{
+    struct kvs_txn *txn = txn_begin();
+
+    txn->flags |= flags;
+    txn->now_ms = now_ms;
+    (void)w.ops->upkeep(w.state, txn);
+}
+
+/* The small steps of the cleaner do not pay for a search each. Regular ones are 100 ms apart. */
+static void test_alarms__beside_clients__wait_for_a_regular_step(void **state)
+{
+    uint64_t begin_ms = txn_begin()->now_ms;
+
+    (void)state;
+    expect("HSETEX a PX 10 FIELDS 1 f v", ":1\r\n");
+    expect("HSETEX b PX 110 FIELDS 1 f v", ":1\r\n");
+    upkeep_at(begin_ms, KVS_TXN_HAS_CLIENTS);
+    upkeep_at(begin_ms + 20, KVS_TXN_HAS_CLIENTS);
+    assert_true(has_item("a"));
+    upkeep_at(begin_ms + 100, KVS_TXN_HAS_CLIENTS);
+    assert_false(has_item("a"));
+    upkeep_at(begin_ms + 120, 0); /* as when memory is short */
+    assert_false(has_item("b"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -181,6 +207,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_strangers__among_the_scripts__let_the_loop_go_on,
                                         world_begin, world_end),
         cmocka_unit_test_setup_teardown(test_garbage__beside_clients__goes_in_small_steps,
+                                        world_begin, world_end),
+        cmocka_unit_test_setup_teardown(test_alarms__beside_clients__wait_for_a_regular_step,
                                         world_begin, world_end),
     };
 

@@ -119,7 +119,8 @@ struct loop {
         struct kvs_timer *pause;
         uint32_t request_count; /* since the last upkeep */
         uint32_t has_clients;
-        uint32_t in_use; /* for so many more upkeeps; it takes far fewer requests (turns.c) */
+        uint32_t in_demand; /* for so many more upkeeps */
+        uint32_t in_use;    /* the same, but it takes far fewer requests (turns.c) */
     } leisure;
     struct purger purger;
     struct sealer sealer;

@@ -12,6 +12,8 @@
 #define WORK_MAX     200u /* maximum number of items to delete or index at a time */
 #define LEISURE_MS   1u   /* several times as long as a slice, so most requests meet none */
 #define CLIENTS_MIN  50u  /* requests between two upkeeps */
+/* Clients that pause for less than this still go first when they come back. */
+#define CLIENTS_UPKEEPS (1000u / UPKEEP_MS)
 /* In a loop with so many partitions, one in which nothing happens skips so many upkeeps. */
 #define REST_PARTS_MIN 256u
 #define REST_UPKEEPS   9u
@@ -283,6 +285,21 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
     }
 }
 
+/* If memory is short, clients do wait for garbage to go. */
+static void clients_look(struct loop *l, int shrink)
+{
+    struct leisure *leisure = &l->leisure;
+
+    if (leisure->request_count >= CLIENTS_MIN) {
+        leisure->in_demand = CLIENTS_UPKEEPS;
+    } else if (leisure->in_demand > 0) {
+        leisure->in_demand--;
+    }
+    leisure->has_clients = leisure->in_demand > 0 && shrink == SHRINK_NONE;
+    turn_upkeep(l);
+    leisure->request_count = 0;
+}
+
 void upkeep_loop(void *arg)
 {
     struct loop *l = arg;
@@ -291,10 +308,7 @@ void upkeep_loop(void *arg)
     struct totals sum = {.shrink = account_shrink(&s->account), .remembered_since_ms = UINT64_MAX};
     struct balance memory;
 
-    /* If memory is short, clients do wait for garbage to go. */
-    l->leisure.has_clients = l->leisure.request_count >= CLIENTS_MIN && sum.shrink == SHRINK_NONE;
-    turn_upkeep(l);
-    l->leisure.request_count = 0;
+    clients_look(l, sum.shrink);
     sum.recent_bytes = marks_of(account_limit(&s->account), 0).recent /
                        (atomic_load_explicit(&s->part_count, memory_order_relaxed) + 1);
     sum.may_rest =

@@ -16,7 +16,10 @@
  * and gives heads the alarms that they lack.
  *
  * Programs may have any number of items of their own among the alarms. A search that has passed
- * PASSED_MOST of them pauses, and the next step resumes it. */
+ * PASSED_MOST of them pauses, and the next step resumes it.
+ *
+ * Beside clients, the cleaner asks for many small steps. Searches and sweeps would cost more than
+ * those, so they rest for a while when nothing more is due. */
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
@@ -32,9 +35,11 @@
 #define PASSED_MOST   1024u      /* items that are no alarms, in one step */
 #define SWEEP_COUNT   32u        /* keys, and as many alarms, in one step */
 #define ORPHANED_SIZE (1u << 20) /* the sweep finds the others */
+#define REST_MS       50u        /* less than the time between two regular steps */
 
 struct alarms {
     uint64_t due_ms[GROUP_COUNT];
+    uint64_t done_ms;          /* when a step last left nothing that was due */
     uint32_t group, rechecked; /* the next to be searched, and the last that was searched anyway */
     struct kvs_buf orphaned; /* the keys of alarms whose heads storage has removed; KEY_SIZE each */
     struct kvs_buf swept[2]; /* the last alarm, and the last key */
@@ -357,6 +362,9 @@ enum kvs_upkeep alarms_step(struct database *db, struct kvs_txn *txn)
     if (!call_has_level(&s.call, KVS_LEVEL_REDIS_DEADLINES) || !kvs_clock_is_judged(db->host)) {
         return KVS_UPKEEP_DONE;
     }
+    if ((txn->flags & KVS_TXN_HAS_CLIENTS) != 0 && txn->now_ms - s.all->done_ms < REST_MS) {
+        return KVS_UPKEEP_DONE;
+    }
     kvs_arena_init(&s.call.arena, db->host, NULL, 0);
     db->is_rearranging = 1;
     is_done = orphans_delete(&s) &&
@@ -365,6 +373,7 @@ enum kvs_upkeep alarms_step(struct database *db, struct kvs_txn *txn)
         sweep(&s, 0);
         sweep(&s, 1);
     }
+    s.all->done_ms = is_done ? txn->now_ms : 0;
     db->is_rearranging = 0;
     kvs_arena_fini(&s.call.arena);
     if (call_has_failed(&s.call)) {
