@@ -295,7 +295,8 @@ static void clients_look(struct loop *l, int shrink)
     } else if (leisure->in_demand > 0) {
         leisure->in_demand--;
     }
-    leisure->has_clients = leisure->in_demand > 0 && shrink == SHRINK_NONE;
+    leisure->has_clients =
+        leisure->in_demand > 0 && shrink == SHRINK_NONE && l->waiting.first == NULL;
     turn_upkeep(l);
     leisure->request_count = 0;
 }
