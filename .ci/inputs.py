@@ -2,19 +2,25 @@
 """What the result of a test depends on. In doubt, that is every file of the checkout.
 
 Two kinds of files do not count: the script of a test in another folder, unless some
-script names it; and what is not C, for tests that start no servers."""
+script or plan names it; and what is not C, for tests that start no servers.
+
+As a program, it prints the Start of a run."""
 import hashlib
+import json
 import os
 import re
 import subprocess
-from dataclasses import dataclass
+import time
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 ONLY_END_TO_END = re.compile(
     r"dashboard/|deploy/|sdk/(java|javascript|python)/|tests/integration/.*\.(py|sh)$"
 )
 NAMED = re.compile(r"\b(\w+)\.(?:py|sh)\b|\b(?:import|from) (\w+)")
-VARIABLES = re.compile(r"CC$|CFLAGS$|REDIS|KVS_(?!JOBS$|STAGES$)")
+VARIABLES = re.compile(
+    r"CC$|CFLAGS$|REDIS|PYTEST_ADDOPTS$|JSON_MODULE$|KVS_(?!JOBS$|STAGES$)"
+)
 PACKAGES = re.compile(r"^([a-z0-9][a-z0-9.+-]+)", re.MULTILINE)
 
 
@@ -36,6 +42,20 @@ def git(*words: str) -> str:
     return subprocess.check_output(["git", *words], text=True)
 
 
+def file_names() -> list[str]:
+    listed = git("ls-files", "-z", "--cached", "--others", "--exclude-standard")
+    return sorted(filter(os.path.isfile, listed.split("\0")))
+
+
+@dataclass(frozen=True)
+class Start:
+    """The checkout before the programs were built. By default, that is now."""
+
+    at: float = field(default_factory=time.time)
+    commit: str = field(default_factory=lambda: git("rev-parse", "HEAD"))
+    names: list[str] = field(default_factory=file_names)
+
+
 def package_versions() -> str:
     """Of the compiler and the libraries. Installing another tool changes nothing."""
     try:
@@ -49,11 +69,12 @@ def package_versions() -> str:
 class Inputs:
     """Of the checkout that is the working directory."""
 
-    def __init__(self, tests: list[Test]) -> None:
-        listed = git("ls-files", "-z", "--cached", "--others", "--exclude-standard")
-        names = sorted(filter(os.path.isfile, listed.split("\0")))
-        self.files = {name: digest(Path(name).read_bytes()) for name in names}
-        self.commit = git("rev-parse", "HEAD")
+    def __init__(self, tests: list[Test], start: Start) -> None:
+        self.start = start
+        self.files = {
+            name: digest((digest(Path(name).read_bytes()), os.access(name, os.X_OK)))
+            for name in file_names()
+        }
         variables = sorted(v for v in os.environ.items() if VARIABLES.match(v[0]))
         self.machine = digest((package_versions(), variables))
         named = self.named_by_scripts()
@@ -66,7 +87,7 @@ class Inputs:
     def named_by_scripts(self) -> set[str]:
         named: set[str] = set()
         for file in map(Path, self.files):
-            if file.suffix in (".py", ".sh"):
+            if file.suffix in (".py", ".sh", ".toml"):
                 found = NAMED.findall(file.read_text(errors="replace"))
                 named |= {script or module for script, module in found} - {file.stem}
         return named
@@ -79,11 +100,17 @@ class Inputs:
             shared = self.of_all
         elif test.scripts or "integration" in test.labels:
             shared = self.of_shared
-        seeds = self.commit if test.name.endswith("_commit") else ""
+        seeds = self.start.commit if test.name.endswith("_commit") else ""
         return digest((test.name, shared, own, seeds, self.machine))
 
-    def have_changed(self, since: float) -> bool:
+    def have_changed(self) -> bool:
         try:
-            return any(os.stat(name).st_ctime > since for name in self.files)
+            return list(self.files) != self.start.names or any(
+                os.stat(name).st_ctime > self.start.at for name in self.files
+            )
         except FileNotFoundError:
             return True
+
+
+if __name__ == "__main__":
+    print(json.dumps(asdict(Start())))

@@ -2,14 +2,14 @@
 # SPDX-License-Identifier: MIT
 """Remembers which tests of a schedule have passed with which inputs, for .ci/run.
 
-    record.py SCHEDULE missing [PATTERN]   the tests that a release still needs
+    record.py SCHEDULE missing [PATTERN]   the tests that a release still needs, or those of a name
     record.py SCHEDULE unfinished          those that --full needs after the quick ones
     record.py SCHEDULE waiting SECONDS     the long tests that have waited longest
-    record.py SCHEDULE follow SINCE        copies the output of ctest, and records it
-    record.py SCHEDULE quick SINCE         records that the quick tests passed
+    record.py SCHEDULE follow START        copies the output of ctest, and records it
+    record.py SCHEDULE quick START         records that the quick tests passed
 
 SCHEDULE is a directory of ctest. The first three print a list for `ctest -I`, if any.
-SINCE is the Unix time before the build: once a file is newer, nothing counts as passed.
+START has what inputs.py printed before the build: once a file has changed, nothing counts as passed.
 `follow` fails if a test has failed in another way than by running out of time."""
 import json
 import os
@@ -20,11 +20,12 @@ import time
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
-from inputs import Inputs, Test
+from inputs import Inputs, Start, Test
 
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
 AFTER_QUICK = {"gate", "remaining", "sanitized", "job"}  # the other tests of --full
 RESULT = re.compile(r" *\d+/\d+ Test +#(\d+): (\S+) \.*[ *]+(\w+).* ([\d.]+) sec$")
+RECORDING = ("follow", "quick")
 KEYS_KEPT = 16  # for each test, so that checkouts do not displace each other
 UNKNOWN_S = 60.0
 
@@ -63,7 +64,8 @@ def tests_of(schedule: str) -> list[Test]:
     tests = []
     for number, test in enumerate(json.loads(listing.stdout)["tests"], 1):
         has = {one["name"]: one["value"] for one in test["properties"]}
-        scripts = [w for w in test.get("command", []) if w.endswith((".py", ".sh"))]
+        files = (word.split("::")[0] for word in test.get("command", []))
+        scripts = [file for file in files if file.endswith((".py", ".sh"))]
         tests.append(
             Test(
                 number,
@@ -114,13 +116,13 @@ def waiting(tests: list[Test], seconds: float) -> list[Test]:
     return chosen
 
 
-def follow(tests: list[Test], inputs: Inputs, since: float) -> int:
+def follow(tests: list[Test], inputs: Inputs) -> int:
     known = {(str(test.number), test.name): test for test in tests}
     outcomes = set()
     for line in sys.stdin.buffer:
         result = RESULT.match(line.decode(errors="replace"))
         if result and (test := known.get((result[1], result[2]))):
-            has_passed = result[3] == "Passed" and not inputs.have_changed(since)
+            has_passed = result[3] == "Passed" and not inputs.have_changed()
             note(test, inputs.key(test), has_passed, float(result[4]))
             outcomes.add(result[3])
         sys.stdout.buffer.write(line)
@@ -130,11 +132,12 @@ def follow(tests: list[Test], inputs: Inputs, since: float) -> int:
 
 def main(schedule: str, verb: str, argument: str = "") -> int:
     tests = tests_of(schedule)
-    inputs = Inputs(tests)
+    start = json.loads(Path(argument).read_text()) if verb in RECORDING else {}
+    inputs = Inputs(tests, Start(**start))
     if verb == "follow":
-        return follow(tests, inputs, float(argument))
+        return follow(tests, inputs)
     if verb == "quick":
-        for test in [] if inputs.have_changed(float(argument)) else tests:
+        for test in [] if inputs.have_changed() else tests:
             if is_quick(test):
                 note(test, inputs.key(test), True, None)
         return 0
@@ -142,8 +145,10 @@ def main(schedule: str, verb: str, argument: str = "") -> int:
         wanted = [test for test in tests if is_long(test)]
     elif verb == "unfinished":
         wanted = [test for test in tests if test.labels & AFTER_QUICK]
+    elif argument:
+        wanted = [test for test in tests if re.search(argument, test.name)]
     else:
-        wanted = [test for test in needed(tests) if re.search(argument, test.name)]
+        wanted = needed(tests)
     if not wanted:
         sys.exit("there is no such test")
     chosen = [test for test in wanted if inputs.key(test) not in load(test).passed]

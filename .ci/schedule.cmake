@@ -16,7 +16,9 @@ function(variant name properties)
   file(READ ${top}/build-${name}/tests/CTestTestfile.cmake tests)
   string(REPLACE "([=[" "([=[${name}/" tests "${tests}")
   string(REPLACE "]=] PROPERTIES " "]=] PROPERTIES ${properties} " tests "${tests}")
-  file(WRITE ${top}/build-ci/${name}/CTestTestfile.cmake "${tests}")
+  string(RANDOM draft) # another ctest may be reading the file
+  file(WRITE ${top}/build-ci/${name}/${draft} "${tests}")
+  file(RENAME ${top}/build-ci/${name}/${draft} ${top}/build-ci/${name}/CTestTestfile.cmake)
   subdirs(${top}/build-ci/${name})
 endfunction()
 

@@ -3,7 +3,6 @@
 import os
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import pytest
@@ -19,14 +18,14 @@ def checkout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("GIT_CONFIG_GLOBAL", os.devnull)
     write(".gitignore", "build")
     write("core/main.c", "")
-    schedule = ""
+    lines = ""
     for name, label in LABELS.items():
         write(f"tests/{name}/{name}.sh", f"test ! -e {name}-fails")
-        schedule += f"add_test({name} sh {tmp_path}/tests/{name}/{name}.sh)\n"
-        schedule += f"set_tests_properties({name} PROPERTIES LABELS {label})\n"
-    write("build/CTestTestfile.cmake", schedule)
-    commit = "git -c user.name=a -c user.email=a@b commit -q --allow-empty -m a"
-    subprocess.run(f"git init -q && {commit}", shell=True, check=True)
+        lines += f"add_test({name} sh {tmp_path}/tests/{name}/{name}.sh)\n"
+        lines += f"set_tests_properties({name} PROPERTIES LABELS {label})\n"
+    write("build/CTestTestfile.cmake", lines)
+    subprocess.run(["git", "init", "-q"], check=True)
+    commit()
 
 
 def write(name: str, text: str) -> None:
@@ -45,11 +44,30 @@ def names(listed: str) -> str:
     return "".join(list(LABELS)[int(n) - 1] for n in listed.split(",")[3:])
 
 
-def run(listed: str, status: int = 0, since: float = 0) -> None:
+def start() -> str:
+    words = [sys.executable, "-B", str(RECORD.with_name("inputs.py"))]
+    write("build/start", subprocess.check_output(words, text=True))
+    return "build/start"
+
+
+def commit() -> None:
+    words = "git -c user.name=a -c user.email=a@b commit -q --allow-empty -m a"
+    subprocess.run(words.split(), check=True)
+
+
+def schedule(tests: dict[str, str]) -> None:
+    lines = [
+        f'add_test({name} true)\nset_tests_properties({name} PROPERTIES LABELS "{labels}")'
+        for name, labels in tests.items()
+    ]
+    write("build/CTestTestfile.cmake", "\n".join(lines))
+
+
+def run(listed: str, status: int = 0, since: str = "") -> None:
     words = ["ctest", "-I", listed]
     said = subprocess.run(words, cwd="build", capture_output=True, text=True).stdout
     assert said.count(" Start ") == len(names(listed))
-    record("follow", since or time.time() + 60, lines=said, status=status)
+    record("follow", since or start(), lines=said, status=status)
 
 
 def test_a_run_continues_after_the_full_stage_and_after_a_failure() -> None:
@@ -78,13 +96,37 @@ def test_a_change_repeats_what_depends_on_it() -> None:
         write(file, former)
 
 
-def test_nothing_counts_if_a_file_has_changed_during_the_run() -> None:
-    run(record("missing"), since=1)
+def test_a_script_that_only_a_plan_names_counts_for_all() -> None:
+    write("tests/a/plan.toml", 'test = "c/c.sh"')
+    run(record("missing"))
+    write("tests/c/c.sh", "true")
     assert names(record("missing")) == "abc"
 
 
+@pytest.mark.parametrize("change", ["echo a >>", "rm", "chmod +x"])
+def test_nothing_counts_if_a_file_has_changed_since_the_build(change: str) -> None:
+    since = start()
+    listed = record("missing")
+    subprocess.run(change + " core/main.c", shell=True, check=True)
+    run(listed, since=since)
+    assert names(record("missing")) == "abc"
+
+
+def test_seeds_count_for_the_commit_that_was_built() -> None:
+    schedule({"sim_commit": "long", "b": "long"})
+    since = start()
+    commit()
+    run(record("missing"), since=since)
+    assert record("missing") == "0,0,1,1"
+
+
+def test_a_pattern_chooses_also_what_a_release_runs_in_another_build() -> None:
+    schedule({"unit": "asan", "unit2": "remaining"})
+    assert (record("missing"), record("missing", "^unit")) == ("0,0,1,2", "0,0,1,1,2")
+
+
 def test_long_tests_take_turns_if_they_fit() -> None:
-    record("follow", 1, lines="1/1 Test #2: b ....***Timeout 200.00 sec\n")
+    record("follow", start(), lines="1/1 Test #2: b ....***Timeout 200.00 sec\n")
     assert names(record("waiting", 300)) == "cb"
     assert names(record("waiting", 200)) == "c"
 
@@ -98,15 +140,13 @@ def test_a_long_test_waits_and_a_release_runs_it_once() -> None:
         "asan/d": "sanitized",
         "e": "asan;quick",
     }
-    lines = [
-        f'add_test({name} true)\nset_tests_properties({name} PROPERTIES LABELS "{labels}")'
-        for name, labels in tests.items()
-    ]
-    write("build/CTestTestfile.cmake", "\n".join(lines))
+    schedule(tests)
     assert record("missing") == "0,0,1,2,4,5,6"
     assert record("unfinished") == "0,0,1,5"
-    record("quick", 1)
+    since = start()
+    write("core/new.c", "")
+    record("quick", since)
     assert record("missing") == "0,0,1,2,4,5,6"
-    record("quick", time.time() + 60)
+    record("quick", start())
     assert record("missing") == "0,0,1,2,4,5"
     assert record("waiting", 300) == "0,0,1,2,3"

@@ -55,7 +55,8 @@ FILES = {
         echo "$name" >>~/ran
         try=$(grep -cx "$name" ~/ran)
         echo "try $try of $name"
-        awk -v name="$name" -v try="$try" '$1 == name { exit $(try + 1) }' ~/plan""",
+        ! grep -qx "$name edits" ~/plan || echo >>~/CMakeLists.txt
+        awk -v name="$name" -v try="$try" '$1 == name { exit $(try + 1) + 0 }' ~/plan""",
     # These replace functions of the real scripts.
     "packaging/dev.d/ctest.sh": "machine_is_busy() { false; }",
     "packaging/dev.d/lint.sh": 'verb_lint() { ~/dummy "$1"; }',
@@ -110,6 +111,10 @@ def test_the_full_stage_continues_but_the_gate_runs_all(run):
     assert repeated & {"analysis", "journal_kill", *ONLY_FULL} == {"asan/new_short"}
     assert {"style", "test_unit"} <= repeated
     assert run({}).tries - passed.tries == Counter(FINAL + FORGIVEN)
+
+
+def test_the_full_stage_fails_if_a_file_changes_meanwhile(run):
+    assert run({"new_plain": "edits"}, ".ci/run --full").returncode == 1
 
 
 def test_three_second_tries_are_named_at_the_end_and_kept(run):
