@@ -62,7 +62,7 @@ def count_regressions(this: Version, condition: str) -> int:
     for what in sorted(unseen):
         print(f"listed, but not seen this time: {what}")
     print(f"{condition}: {len(now) - len(untried)} commands compared, {count} wrong")
-    return count
+    return count + (len(untried) == len(now))
 
 
 if __name__ == "__main__":

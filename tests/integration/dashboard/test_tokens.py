@@ -24,9 +24,7 @@ def s(source: Path, build: Path) -> Iterator[Server]:
 
 
 def person(s: Server, name: str, role: str, **more: object) -> Visitor:
-    token = s.must("POST", "/v1/tokens", {"name": name, "role": role} | more)["token"]
-    bearer = {"Authorization": f"Bearer {token}"}
-    until("the token", lambda: s.ask("GET", "/v1/whoami", None, bearer)[0] == 200)
+    token = s.cluster.create_token(name, role, **more)
     visitor = Visitor(s, name, token)
     assert visitor.session["role"] == role and token not in str(vars(visitor)) + s.log()
     return visitor

@@ -82,11 +82,11 @@ got=$(KVS_ENDPOINTS=$gone offered kvsctl complete-words -- items get --endpoint 
 [ "$got" = notes ] || fail "with --endpoint it completes '$got', not 'notes'"
 
 for shell in bash fish zsh; do
-    if command -v "$shell" >/dev/null; then
-        "in_$shell"
-        echo "completion: $shell completes"
-    else
-        echo "completion: $shell is not installed: not tested"
-    fi
+    command -v "$shell" >/dev/null || {
+        echo "skipped: $shell is not installed"
+        exit 77
+    }
+    "in_$shell"
+    echo "completion: $shell completes"
 done
 server_stop

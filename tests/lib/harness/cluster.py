@@ -5,8 +5,9 @@ from __future__ import annotations
 import shutil
 import sys
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
+from functools import partial
 from string import ascii_lowercase
 from typing import Any
 
@@ -14,6 +15,7 @@ from .server import Server
 from .waiting import until
 
 RAFT, WAL = "plugins.consensus.raft.", "plugins.persistence.wal."
+UNKNOWN_TABLE = ("table_not_found", "not_ready")
 
 
 class Cluster:
@@ -60,7 +62,17 @@ class Cluster:
     def any(self) -> Server:
         return next(s for s in self.servers if s.runs())
 
+    def wait_for_all(self, what: str, condition: Callable[[Server], bool]) -> None:
+        for s in filter(Server.runs, self.servers):
+            until(f"{s.name} {what}", partial(condition, s))
+
     def create(self, table: str, **more: object) -> None:
+        """Returns when every server that runs knows the table."""
+
+        def knows(s: Server) -> bool:
+            status, page = s.ask("GET", f"/v1/tables/{table}/items?limit=1")
+            return status != 0 and page.get("code") not in UNKNOWN_TABLE
+
         def level() -> int:
             return int(self.any().ask("GET", "/v1/cluster")[1].get("feature_level", 0))
 
@@ -70,7 +82,20 @@ class Cluster:
         body = {"name": table, "partitions": 1, "replication_factor": len(self.servers)}
         until("the feature level", lambda: level() >= 6)
         until("a table", lambda: code() == "already_exists")
+        self.wait_for_all("knows " + table, knows)
         self.items[table] = {}
+
+    def create_token(self, name: str, role: str, **more: object) -> str:
+        """Returns it when every server that runs accepts it."""
+
+        def accepts(s: Server) -> bool:
+            bearer = {"Authorization": "Bearer " + token}
+            return s.ask("GET", "/v1/whoami", None, bearer)[0] == 200
+
+        body = {"name": name, "role": role} | more
+        token: str = self.any().must("POST", "/v1/tokens", body)["token"]
+        self.wait_for_all("accepts " + name, accepts)
+        return token
 
     def write(self, table: str, count: int = 3) -> None:
         for _ in range(count):
