@@ -186,6 +186,16 @@ static int64_t expected(const struct model *w, uint32_t i, uint32_t mode)
     return at;
 }
 
+static void check_seek(struct model *w, uint32_t i, uint32_t mode)
+{
+    int64_t at = expected(w, i, mode);
+    struct kvs_index_cursor c;
+
+    ops->seek(w->map, key_of(NULL, w->all[i]), mode, &c);
+    CHECK(c.entry == (at < 0 ? NULL : w->present[at]), "seek %s finds the wrong entry",
+          MODE_NAMES[mode]);
+}
+
 static void check_walk(struct model *w)
 {
     static const struct kvs_slice nothing = {NULL, 0};
@@ -215,10 +225,7 @@ static void check_walk(struct model *w)
         uint32_t i = (uint32_t)(kvs_random_next(&w->seed) % w->count);
 
         for (uint32_t mode = 0; mode < 4; mode++) {
-            at = expected(w, i, mode);
-            ops->seek(w->map, key_of(NULL, w->all[i]), mode, &c);
-            CHECK(c.entry == (at < 0 ? NULL : w->present[at]), "seek %s finds the wrong entry",
-                  MODE_NAMES[mode]);
+            check_seek(w, i, mode);
         }
     }
 }
@@ -302,6 +309,23 @@ static void del(struct model *w, uint32_t i)
     w->present[i] = NULL;
 }
 
+/* Goes on to the same key or a neighbour, as walks do, and now and then jumps. */
+static void wander(struct model *w, uint32_t puts_of_10)
+{
+    for (uint32_t n = 0, i = 0; n < w->count; n++) {
+        uint32_t draw = (uint32_t)kvs_random_next(&w->seed);
+
+        i = (draw % 64 == 0 ? draw >> 16 : i + w->count - 1 + (draw >> 6) % 4) % w->count;
+        if (ops->seek != NULL && (draw >> 8) % 2 == 0) {
+            check_seek(w, i, (draw >> 9) % 4);
+        } else {
+            CHECK(ops->get(w->map, key_of(NULL, w->all[i])) == w->present[i],
+                  "get is wrong after an operation on a neighbour");
+        }
+        (kvs_random_next(&w->seed) % 10 < puts_of_10 ? put : del)(w, i);
+    }
+}
+
 /* With every shape of keys, the index grows, changes, shrinks and becomes empty, and always agrees
  * with the model. */
 static void random_operations(void)
@@ -323,6 +347,8 @@ static void random_operations(void)
                     del(&w, i);
                 }
             }
+            check_all(&w);
+            wander(&w, PUTS_OF_10[phase]);
             check_all(&w);
         }
         for (uint32_t i = 0; i < w.count; i++) {

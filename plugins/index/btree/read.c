@@ -97,7 +97,7 @@ void btree_seek(struct kvs_index_map *m, struct kvs_slice key, uint32_t mode,
 {
     struct kvs_index_cursor *c = ret_cursor;
     int exact, backward = mode == KVS_INDEX_LE || mode == KVS_INDEX_LT;
-    struct path p;
+    struct finger room, *f;
     struct leaf *l;
     uint32_t at;
 
@@ -111,8 +111,9 @@ void btree_seek(struct kvs_index_map *m, struct kvs_slice key, uint32_t mode,
         cursor_set(c, l, backward ? l->h.count - 1u : 0);
         return;
     }
-    l = descend(m, key, &p);
-    at = node_search(&m->conf, &l->h, l->heads, l->entries, key, &exact);
+    f = locate_once(m, key, &room, &exact);
+    l = f->path.leaf;
+    at = f->at;
     if (backward) {
         /* Finds the last entry before the position. For KVS_INDEX_LE, this may also be the entry at
          * the position, if its key is equal. */

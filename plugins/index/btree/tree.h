@@ -37,13 +37,16 @@ struct finger {
 };
 
 struct fingers {
-    uint32_t oldest, hashes[FINGER_COUNT];
-    struct finger fingers[FINGER_COUNT];
+    uint32_t oldest, latest, hashes[FINGER_COUNT];
+    struct finger fingers[FINGER_COUNT + 1]; /* the last is that of locate_once */
 };
 
 /* Finds where a key is or belongs, in a map that is not empty. The result may be in `room`. */
 struct finger *locate(const struct kvs_index_map *m, struct kvs_slice key, struct finger *room,
                       int *ret_exact);
+/* The same if no write of the key is expected. It displaces none of the keys that `locate` knows. */
+struct finger *locate_once(const struct kvs_index_map *m, struct kvs_slice key, struct finger *room,
+                           int *ret_exact);
 
 /* Finds the leaf that contains the key, or into which it would be inserted. */
 static inline struct leaf *descend(const struct kvs_index_map *m, struct kvs_slice key,
