@@ -135,7 +135,8 @@ static void fake_status(void *self, struct kvs_consensus_status *st)
     memset(st, 0, sizeof *st);
     st->state = leads(m) ? KVS_CONSENSUS_LEADER : KVS_CONSENSUS_FOLLOWER;
     st->term = c->term;
-    st->applied_index = st->last_index = c->index;
+    st->applied_index = c->index;
+    st->last_index = c->index + m->unapplied;
     (void)snprintf(st->id, sizeof st->id, "%s", m->id);
     (void)snprintf(st->leader_id, sizeof st->leader_id, "%s",
                    c->leader < 0 ? "" : c->members[c->leader].id);

@@ -21,6 +21,7 @@ struct fake_member {
     uint32_t away;              /* disconnected from the others */
     uint32_t stalled;           /* the status says that it has stored nothing */
     uint32_t lags;              /* it applies commands, but is not told that a batch has ended */
+    uint32_t unapplied;         /* the status says that its log has so many more entries */
 };
 
 struct fake_cluster {

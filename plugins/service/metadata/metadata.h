@@ -194,7 +194,7 @@ struct metadata {
     const struct kvs_consensus_ops *consensus;
     void *consensus_self;
     struct meta_state state;  /* used by the consensus thread */
-    uint64_t published;       /* used by the consensus thread: version of the last view + 1 */
+    atomic_ullong published;  /* set by the consensus thread: version of the last view + 1 */
     atomic_ullong applied_ns; /* when a log entry was last applied on this server */
     /* When this server became leader; 0 after the first command since then. */
     atomic_ullong elected_ms;
@@ -682,7 +682,7 @@ kvs_handler_fn quorum_get, quorum_join, quorum_endpoints, quorum_add, quorum_rem
 /* tokens.c */
 kvs_handler_fn tokens_list, tokens_create, tokens_change, tokens_delete;
 /* Passes the cluster's tokens to the host. Called after each change of the view or of this server's
- * role. */
+ * role, and regularly until it has done so. */
 void tokens_tell(struct metadata *self);
 /* Asks a storage server for newer ones, unless this member knows that it is up to date. */
 void tokens_ask(struct metadata *self, uint64_t now);

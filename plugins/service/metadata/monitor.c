@@ -340,6 +340,9 @@ static void monitor_tick(void *arg)
     init_cluster(self);
     join_tick(self, now);
     outages_watch(self);
+    if (!self->tokens_told) {
+        tokens_tell(self);
+    }
     if (self->view != NULL && !self->draining) {
         name_self(self, now);
         clocks_tick(self, now);

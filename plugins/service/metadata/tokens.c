@@ -21,7 +21,7 @@
  *   block a token there, add its name to the server's file.
  * - Until a starting server has received the cluster's tokens, it rejects unknown ones with 503
  *   instead of 401. The state of a starting metadata server may be old, so its tokens are used only
- *   once there is a leader.
+ *   once there is a leader, and it has applied its whole log.
  * - A token expires by the clock of each server. It stays in the list for at least a day, and is
  *   removed when another token is created or deleted.
  * - Standalone config servers and dashboards use only their own file. */
@@ -61,19 +61,20 @@ int tokens_required(const struct metadata *self)
     return tokens_pass(self) != KVS_ESTATE;
 }
 
+/* A member hears of a leader before it learns what is committed. Until then, it has only its
+ * snapshot. The view of what it has applied may still be on its way to this loop. */
+static int has_caught_up(const struct metadata *self)
+{
+    struct kvs_consensus_status st = metadata_quorum(self);
+
+    return st.leader_id[0] != '\0' && st.applied_index >= st.last_index &&
+           atomic_load(&self->published) == self->view->state.version + 1;
+}
+
 void tokens_tell(struct metadata *self)
 {
-    struct kvs_consensus_status st;
-
-    if (self->view == NULL) {
-        return;
-    }
-    if (!self->tokens_told) {
-        memset(&st, 0, sizeof st);
-        self->consensus->status(self->consensus_self, &st);
-        self->tokens_told = st.leader_id[0] != '\0';
-    }
-    if (self->tokens_told) {
+    if (self->view != NULL && (self->tokens_told || has_caught_up(self))) {
+        self->tokens_told = 1;
         (void)tokens_pass(self);
     }
 }

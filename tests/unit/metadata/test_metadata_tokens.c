@@ -4,6 +4,7 @@
  * servers. */
 #include "kvs/support.h"
 #include "machine/state.h"
+#include "metadata.h"
 #include "metadata_members.h"
 
 #define HASH "7692c3ad3540bb803c020b3aee66cd8887123234ea0c6e7143c0add73ff431ed"
@@ -232,6 +233,25 @@ static void test_service__token__reaches_every_server(void **state)
     world_free(w);
 }
 
+/* Its snapshot may lack a token, which would get a final 401, or have one that was deleted. */
+static void test_service__restarted_member__waits_for_its_log(void **state)
+{
+    struct world *w = world_with_tokens(1);
+    struct metadata *member = w->services[0];
+
+    (void)state;
+    member->tokens_told = 0;
+    given.awaited = 1;
+    w->c.members[0].unapplied = 1;
+    fake_lead(&w->c, 0);
+    run(w, 500);
+    assert_true(given.awaited);
+    w->c.members[0].unapplied = 0; /* an entry that changes no view */
+    run(w, 500);
+    assert_false(given.awaited);
+    world_free(w);
+}
+
 /* A metadata server of an older release would lose the tokens when it becomes leader. */
 static void test_service__older_member__refuses_tokens(void **state)
 {
@@ -322,6 +342,7 @@ int main(void)
         cmocka_unit_test(test_state__tokens__survive_a_snapshot),
         cmocka_unit_test(test_state__deleted_tokens__leave_their_names),
         cmocka_unit_test(test_service__token__reaches_every_server),
+        cmocka_unit_test(test_service__restarted_member__waits_for_its_log),
         cmocka_unit_test(test_service__older_member__refuses_tokens),
         cmocka_unit_test(test_service__delta__has_changed_tokens),
         cmocka_unit_test(test_service__too_many_tokens__says_what_to_do),
