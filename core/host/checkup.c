@@ -30,7 +30,7 @@ static const struct {
     [KVS__PLUGIN_GONE] = {"plugin_gone", 1, "install it again, or remove it from the settings"},
     [KVS__DATA_GONE] =
         {"data_gone", 1,
-         "do not stop it. Put the directory back, or save the data with kvsctl backup"},
+         "do not stop it. Put the directory back, or save the data with kvsctl backup FOLDER"},
     [KVS__TOKENS_DROPPED] = {"tokens_dropped", 0,
                              "set node.access.tokens_file again, or delete tokens-required in its "
                              "data directory and reload it"},

@@ -81,8 +81,9 @@ static void say_empty(struct ctl *ctl)
     (void)printf("%s is healthy and empty. Create a table:\n", cluster_name(ctl));
     suggest(ctl, "kvsctl tables create notes");
     if (*archive != '\0') {
-        (void)printf("If it replaces a lost cluster, restore the tables instead:\n");
-        suggest(ctl, "kvsctl restore %s", quoted(ctl, shown(ctl, archive)));
+        (void)printf("If it replaces a lost cluster, restore that instead:\n");
+        suggest(ctl, "kvsctl restore %s --settings --tokens", quoted(ctl, shown(ctl, archive)));
+        (void)printf("For a bucket or a key, see 'Losing a region' in the manual.\n");
     }
 }
 

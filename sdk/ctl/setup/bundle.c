@@ -103,15 +103,24 @@ static int entries_check(const struct bundling *b, const char *name, struct kvs_
     return rc == 0 || setup_refuse(b->ctl, "%s/%s: %s", b->folder.path, name, err.msg);
 }
 
+/* The one that a name breaks which no bundle may have. */
+static const char *name_rule(const char *name)
+{
+    const char *base = strrchr(name, '/');
+
+    if (base == NULL || !is_plain_name(base + 1)) {
+        return "use up to 63 letters, digits and the signs ._-";
+    }
+    return is_settings_name(name) ? "kvsctl setup writes a file of that name itself"
+                                  : "settings must end in .yaml";
+}
+
 static int file_add(struct bundling *b, const char *name)
 {
     struct kvs_slice text;
 
     if (!is_bundle_name(name)) {
-        return setup_refuse(b->ctl,
-                            "rename %s/%s: use up to 63 letters, digits and ._- Settings must end "
-                            "in .yaml, and 10-setup.yaml is taken",
-                            b->folder.path, name);
+        return setup_refuse(b->ctl, "rename %s/%s: %s", b->folder.path, name, name_rule(name));
     }
     if (!setup_folder_read(&b->folder, name, &text)) {
         return 0;
