@@ -44,7 +44,7 @@ struct fingers {
 /* Finds where a key is or belongs, in a map that is not empty. The result may be in `room`. */
 struct finger *locate(const struct kvs_index_map *m, struct kvs_slice key, struct finger *room,
                       int *ret_exact);
-/* The same if no write of the key is expected. It displaces none of the keys that `locate` knows. */
+/* The same if no write of the key is expected. It displaces no finger of `locate`. */
 struct finger *locate_once(const struct kvs_index_map *m, struct kvs_slice key, struct finger *room,
                            int *ret_exact);
 
