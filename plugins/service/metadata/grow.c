@@ -351,7 +351,7 @@ static void suggest_separation(json_t *list, const struct metadata *self)
     int has_redis = 0;
 
     if (s->level < KVS_LEVEL_PROOF || s->settings[SETTING_SEPARATE_DATABASES] != UINT64_MAX ||
-        setting_get(s, SETTING_SEPARATE_DATABASES) || !self->tokens_told) {
+        setting_get(s, SETTING_SEPARATE_DATABASES)) {
         return;
     }
     for (uint32_t k = 0; k < s->table_count; k++) {

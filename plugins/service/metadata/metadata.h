@@ -281,7 +281,8 @@ struct metadata {
     uint64_t candidate_ns;
     uint32_t promotions; /* of members to voters, in progress */
     struct kvs_metric_ref *metrics[7];
-    uint32_t tokens_told; /* the host has the cluster's tokens */
+    uint32_t tokens_told;                   /* the host has the cluster's tokens */
+    uint64_t first_led_ns, first_led_index; /* when it first knew a leader, and its log then */
     struct token_question token_question;
     uint64_t tokens_heard; /* the version of the newest ones that a storage server has sent */
     pthread_mutex_t guide_lock;

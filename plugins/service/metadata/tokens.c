@@ -21,7 +21,7 @@
  *   block a token there, add its name to the server's file.
  * - Until a starting server has received the cluster's tokens, it rejects unknown ones with 503
  *   instead of 401. The state of a starting metadata server may be old, so its tokens are used only
- *   once there is a leader, and it has applied its whole log.
+ *   once there is a leader, and it has caught up.
  * - A token expires by the clock of each server. It stays in the list for at least a day, and is
  *   removed when another token is created or deleted.
  * - Standalone config servers and dashboards use only their own file. */
@@ -36,6 +36,8 @@
 #define TOKEN_BYTES    32u
 #define EXPIRES_MS_MAX (3650 * 86400000ull)
 #define TABLES_MAX     512u
+/* At most so long: a consensus plugin need not count as has_caught_up expects. */
+#define CATCH_UP_NS UINT64_C(5000000000)
 
 enum { ARG_NAME = 0 };
 
@@ -47,35 +49,46 @@ struct made {
     char token[sizeof TOKEN_PREFIX + (size_t)2 * TOKEN_BYTES];
 };
 
-/* Passes the cluster's tokens to the host. Returns KVS_ESTATE if this server does not require
- * tokens. */
-static int tokens_pass(const struct metadata *self)
-{
-    const struct meta_state *s = &self->view->state;
-
-    return kvs_tokens_set(self->host, s->tokens_version, state_tokens(s));
-}
-
+/* This only asks: the tokens of the view may be old. */
 int tokens_required(const struct metadata *self)
 {
-    return tokens_pass(self) != KVS_ESTATE;
+    return kvs_tokens_set(self->host, 0, kvs_slice(NULL, 0)) != KVS_ESTATE;
 }
 
-/* A member hears of a leader before it learns what is committed. Until then, it has only its
+/* Whether it has had all that a leader had committed, at some time since it started. */
+static int was_current(const struct metadata *self, uint64_t now)
+{
+    uint64_t age_ms = metadata_age_ms(self);
+
+    return self->leading || age_ms == UINT64_MAX ||
+           age_ms < (now - self->stops.started_ns) / NS_PER_MS;
+}
+
+/* A member hears of a leader before it learns what is committed. Until then, it has only a
  * snapshot. The view of what it has applied may still be on its way to this loop. */
-static int has_caught_up(const struct metadata *self)
+static int has_caught_up(struct metadata *self)
 {
     struct kvs_consensus_status st = metadata_quorum(self);
+    uint64_t now = kvs_mono_ns(self->host);
 
-    return st.leader_id[0] != '\0' && st.applied_index >= st.last_index &&
-           atomic_load(&self->published) == self->view->state.version + 1;
+    if (self->first_led_ns == 0 && st.leader_id[0] != '\0') {
+        self->first_led_ns = now;
+        self->first_led_index = st.last_index;
+    }
+    if (self->first_led_ns == 0 || now - self->first_led_ns > CATCH_UP_NS) {
+        return self->first_led_ns != 0;
+    }
+    return st.applied_index >= timing_at_most(self->first_led_index, st.last_index) &&
+           was_current(self, now) && atomic_load(&self->published) == self->view->state.version + 1;
 }
 
 void tokens_tell(struct metadata *self)
 {
     if (self->view != NULL && (self->tokens_told || has_caught_up(self))) {
+        const struct meta_state *s = &self->view->state;
+
         self->tokens_told = 1;
-        (void)tokens_pass(self);
+        (void)kvs_tokens_set(self->host, s->tokens_version, state_tokens(s));
     }
 }
 
@@ -366,7 +379,7 @@ static void create_on_view(struct metadata *self, struct kvs_request *req)
     }
     if (wrong != NULL) {
         metadata_problem(self, req, 400, "invalid_body", 0, "%s", wrong);
-    } else if (tokens_pass(self) == KVS_ESTATE) {
+    } else if (!tokens_required(self)) {
         metadata_problem(self, req, 409, "conflict", 0,
                          "this cluster accepts requests without a token, so a token would protect "
                          "nothing: first set node.access.tokens_file on all servers, for example "

@@ -165,9 +165,11 @@ static struct {
 static int on_tokens(void *ctx, uint64_t version, struct kvs_slice text)
 {
     (void)ctx;
-    given.awaited = text.ptr == NULL;
-    given.version = version;
-    (void)snprintf(given.text, sizeof given.text, "%.*s", (int)text.len, text.ptr);
+    if (text.ptr != NULL) {
+        given.awaited = 0;
+        given.version = version;
+        (void)snprintf(given.text, sizeof given.text, "%.*s", (int)text.len, text.ptr);
+    }
     return given.rc;
 }
 
@@ -233,21 +235,43 @@ static void test_service__token__reaches_every_server(void **state)
     world_free(w);
 }
 
-/* Its snapshot may lack a token, which would get a final 401, or have one that was deleted. */
-static void test_service__restarted_member__waits_for_its_log(void **state)
+/* As after a restart, the first member hears of a leader while an entry is not applied. */
+static struct world *world_catching_up(void)
 {
     struct world *w = world_with_tokens(1);
     struct metadata *member = w->services[0];
 
-    (void)state;
     member->tokens_told = 0;
+    member->first_led_ns = 0;
     given.awaited = 1;
     w->c.members[0].unapplied = 1;
     fake_lead(&w->c, 0);
     run(w, 500);
+    return w;
+}
+
+/* Its snapshot may lack a token, which would get a final 401, or have one that was deleted. */
+static void test_service__restarted_member__waits_for_its_log(void **state)
+{
+    struct world *w = world_catching_up();
+
+    (void)state;
+    assert_int_equal(ask(w, 0, "tokens.list", NULL, NULL), 200);
     assert_true(given.awaited);
-    w->c.members[0].unapplied = 0; /* an entry that changes no view */
+    w->c.index++; /* that entry changes no view, and the log has grown meanwhile */
     run(w, 500);
+    assert_false(given.awaited);
+    world_free(w);
+}
+
+static void test_service__log_that_seems_unapplied__delays_tokens_for_seconds(void **state)
+{
+    struct world *w = world_catching_up();
+
+    (void)state;
+    run(w, 3000);
+    assert_true(given.awaited);
+    run(w, 2000);
     assert_false(given.awaited);
     world_free(w);
 }
@@ -343,6 +367,7 @@ int main(void)
         cmocka_unit_test(test_state__deleted_tokens__leave_their_names),
         cmocka_unit_test(test_service__token__reaches_every_server),
         cmocka_unit_test(test_service__restarted_member__waits_for_its_log),
+        cmocka_unit_test(test_service__log_that_seems_unapplied__delays_tokens_for_seconds),
         cmocka_unit_test(test_service__older_member__refuses_tokens),
         cmocka_unit_test(test_service__delta__has_changed_tokens),
         cmocka_unit_test(test_service__too_many_tokens__says_what_to_do),
