@@ -139,11 +139,25 @@ static enum MHD_Result nth_visit(void *arg, enum MHD_ValueKind kind, const char 
     return MHD_YES;
 }
 
+/* This thread only looks at the headers. The request, with its arena, may belong to another one. */
+static _Thread_local int is_looking;
+
+int exchange_is_revoked(struct exchange *x)
+{
+    const struct kvs_host *host = x->server->rest->host;
+    int is_revoked;
+
+    is_looking = 1;
+    is_revoked = host->revoked(host->ctx, &x->req);
+    is_looking = 0;
+    return is_revoked;
+}
+
 /* Returns a header value that remains valid as long as the request. For a long poll, the value is
  * copied, because libmicrohttpd frees the memory of the connection; see park.c. */
 static struct kvs_slice lasting(struct exchange *x, struct kvs_slice value)
 {
-    return value.ptr == NULL || !kvs_may_rest(&x->req)
+    return value.ptr == NULL || is_looking || !kvs_may_rest(&x->req)
                ? value
                : kvs_slice(kvs_arena_strdup(&x->req.arena, value), value.len);
 }

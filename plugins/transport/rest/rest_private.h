@@ -261,6 +261,7 @@ void exchange_completed(void *arg, struct MHD_Connection *mhd, void **con_cls,
                         enum MHD_RequestTerminationCode how);
 /* Suspends the connections that wait for their response. Called after each run of the daemon. */
 void exchange_suspend_queued(struct server *s);
+int exchange_is_revoked(struct exchange *x); /* host->revoked, while the service has the request */
 /* Responds with this status, without waiting for the service any longer. */
 void exchange_late(struct exchange *x, uint32_t status);
 void exchange_resume(struct exchange *x); /* does nothing unless it is suspended */

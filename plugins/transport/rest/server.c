@@ -105,10 +105,9 @@ uint64_t server_patience_ms(const struct server *s)
 /* Checks a request that its service is working on. */
 static void check_waiting(struct connection *c, uint64_t age_ms)
 {
-    const struct kvs_host *host = c->server->rest->host;
     struct exchange *x = c->active;
 
-    if (!x->peer && host->revoked(host->ctx, &x->req)) {
+    if (!x->peer && exchange_is_revoked(x)) {
         exchange_late(x, 401);
     } else if (age_ms > x->answer_ms) {
         exchange_late(x, 504);
