@@ -63,11 +63,16 @@ class Cluster:
         return next(s for s in self.servers if s.runs())
 
     def wait_for_all(self, what: str, condition: Callable[[Server], bool]) -> None:
+        """Except for those that have ended, or that the cluster has lost."""
+
+        def is_settled(s: Server) -> bool:
+            return condition(s) or (s.name, "lost") in self.any().reasons()
+
         for s in filter(Server.runs, self.servers):
-            until(f"{s.name} {what}", partial(condition, s))
+            until(f"{s.name} {what}", partial(is_settled, s))
 
     def create(self, table: str, **more: object) -> None:
-        """Returns when every server that runs knows the table."""
+        """Returns when every server knows the table."""
 
         def knows(s: Server) -> bool:
             status, page = s.ask("GET", f"/v1/tables/{table}/items?limit=1")
@@ -86,7 +91,7 @@ class Cluster:
         self.items[table] = {}
 
     def create_token(self, name: str, role: str, **more: object) -> str:
-        """Returns it when every server that runs accepts it."""
+        """Returns it when every server accepts it."""
 
         def accepts(s: Server) -> bool:
             bearer = {"Authorization": "Bearer " + token}
