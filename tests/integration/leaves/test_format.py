@@ -86,11 +86,13 @@ def test_a_leaf_under_an_older_head_is_no_member(server):
     assert "damaged" in db("SMEMBERS", "s")
 
 
-def test_fields_expire(db):
+@pytest.mark.parametrize("left, head", [(2, b"\1\0\2"), (130, b"\1\2\x82\1")])
+def test_fields_expire(db, left, head):
+    """A few that are left move into the head."""
     db("HSET", "h", *twice(range(300)))
-    db("HPEXPIRE", "h", 1, "FIELDS", 298, *range(2, 300))
-    shortly("two fields are left", lambda: db.items()[b"h"][:3] == b"\1\2\2")
-    assert sorted(db("HKEYS", "h")) == [b"0", b"1"]
+    db("HPEXPIRE", "h", 1, "FIELDS", 300 - left, *range(left, 300))
+    shortly("the others are left", lambda: db.items()[b"h"].startswith(head))
+    assert sorted(map(int, db("HKEYS", "h"))) == list(range(left))
     db.check()
 
 
