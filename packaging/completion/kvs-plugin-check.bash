@@ -15,12 +15,12 @@ _kvs_plugin_check() {
             )
             return
             ;;
-        -o | --only | -s | --set) return ;;
+        -o | --only | -r | --release | -s | --set) return ;;
     esac
     case $word in
         -*)
             mapfile -t COMPREPLY < <(
-                compgen -W '--kind --only --set --with --help --usage --version' -- "$word"
+                compgen -W '--kind --only --release --set --with --help --usage --version' -- "$word"
             )
             ;;
         *)
