@@ -34,6 +34,48 @@ enum outcome setup_options_check(struct ctl *ctl, int is_archive)
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
+/* Anybody who can write to an archive can put a file without encryption into it. */
+static int setup_get(struct archive *a, const char *path, json_t **ret_head, struct kvs_error *err)
+{
+    struct kvs_buf frame, lines;
+    int rc;
+
+    kvs_buf_init(&frame, a->store->host, &store_memory);
+    lines = frame;
+    rc = store_get(a->store, path, &frame, err);
+    if (rc == 0 && kvs_key_first(a->store->keys) != 0 &&
+        kvs_envelope_size(kvs_buf_slice(&frame)) == 0) {
+        rc = kvs_err(err, KVS_ECORRUPT,
+                     "'%s' is not encrypted, so it may be forged. If you trust it, restore it with "
+                     "--no-tables and without a key",
+                     path);
+    }
+    rc = archive_decode(a->store, path, rc, kvs_buf_slice(&frame), ret_head, &lines, err);
+    kvs_buf_fini(&frame);
+    kvs_buf_fini(&lines);
+    return rc;
+}
+
+static const char *setup_moment(struct ctl *ctl, const json_t *setup)
+{
+    return moment_text(ctl, u_of(setup, "at") / 1000 * 1000);
+}
+
+/* Tells clusters apart by when their setup was archived, if it can be read. */
+static const char *cluster_remark(struct archive *a, const char *id, const char *own)
+{
+    const char *who = strcmp(id, own) == 0 ? "this cluster, as after a rebuild" : "another cluster";
+    char path[STORE_NAME_SIZE];
+    struct kvs_error err;
+    json_t *head = NULL;
+
+    if (setup_get(a, archive_setup(id, path), &head, &err) != 0) {
+        return who;
+    }
+    (void)json_array_append_new(a->ctl->documents, head);
+    return textf(a->ctl, "%s; archived at %s", who, setup_moment(a->ctl, head));
+}
+
 /* Asks the user to choose between clusters. */
 static enum outcome several_clusters(struct archive *a, const json_t *ids, const char *own)
 {
@@ -46,7 +88,7 @@ static enum outcome several_clusters(struct archive *a, const json_t *ids, const
 
         (void)advise(ctl, "%s  # %s",
                      again(ctl, textf(ctl, " --cluster %s", quoted(ctl, shown(ctl, id)))),
-                     strcmp(id, own) == 0 ? "this cluster, as after a rebuild" : "another cluster");
+                     cluster_remark(a, id, own));
     }
     return MISUSED;
 }
@@ -110,28 +152,6 @@ static enum outcome settings_check(struct archive *a)
         }
     }
     return DONE;
-}
-
-/* Anybody who can write to an archive can put a file without encryption into it. */
-static int setup_get(struct archive *a, const char *path, json_t **ret_head, struct kvs_error *err)
-{
-    struct kvs_buf frame, lines;
-    int rc;
-
-    kvs_buf_init(&frame, a->store->host, &store_memory);
-    lines = frame;
-    rc = store_get(a->store, path, &frame, err);
-    if (rc == 0 && kvs_key_first(a->store->keys) != 0 &&
-        kvs_envelope_size(kvs_buf_slice(&frame)) == 0) {
-        rc = kvs_err(err, KVS_ECORRUPT,
-                     "'%s' is not encrypted, so it may be forged. If you trust it, restore it with "
-                     "--no-tables and without a key",
-                     path);
-    }
-    rc = archive_decode(a->store, path, rc, kvs_buf_slice(&frame), ret_head, &lines, err);
-    kvs_buf_fini(&frame);
-    kvs_buf_fini(&lines);
-    return rc;
 }
 
 enum outcome setup_read(struct archive *a, const char *cluster)
@@ -226,7 +246,7 @@ enum outcome setup_restore_tokens(struct archive *a)
         return tokens == NULL ? DONE : ctl->outcome;
     }
     tell(ctl, "the cluster had %s at %s", plural(ctl, json_array_size(tokens), "token", "tokens"),
-         moment_text(ctl, u_of(a->setup, "at") / 1000 * 1000));
+         setup_moment(ctl, a->setup));
     json_array_foreach(tokens, i, token)
     {
         const char *name = s_of(token, "name");
