@@ -46,6 +46,22 @@ def test_two_secrets_never_leave(w: Workstation, name: str) -> None:
     assert w.setup("bundle", "shop", "localhost", status=1) == b""
 
 
+@pytest.mark.parametrize(
+    "name, rule",
+    [
+        ("standalone.d/my memory.yaml", "letters, digits"),
+        ("standalone.d/memory.yml", "must end in .yaml"),
+        ("standalone.d/10-setup.yaml", "writes a file of that name itself"),
+        ("files/s3 (copy)", "letters, digits"),
+    ],
+)
+def test_a_refused_name_gets_its_rule(w: Workstation, name: str, rule: str) -> None:
+    (w.folder / name).parent.mkdir(exist_ok=True)
+    (w.folder / name).write_text("{}")
+    w.setup("bundle", "shop", "localhost", status=1)
+    assert f"rename shop/{name}: " in w.said and rule in w.said
+
+
 def test_slips_in_the_credentials(w: Workstation) -> None:
     (w.folder / "tokens").write_text("")
     assert w.bundle() and "no administrator" in w.said
