@@ -54,6 +54,7 @@ static struct {
     int following;
     void (*keep)(struct kvs_slice text);
     void (*changed)(void);
+    void (*silent)(const char *why);
     pthread_mutex_t lock;
     pthread_cond_t wake;
     int stopping; /* guarded by: lock */
@@ -379,25 +380,37 @@ static void *follow(void *arg)
     }
     while (!is_stopping()) {
         const struct kvs_str_list *url = &served.conf.url;
+        /* After a failure it does not wait for a change, to see the end of the outage at once. */
+        const char *after = version[0] == '\0' || failures > 0 ? NULL : version;
         struct kvs_error err = {0};
+        char newest[64] = "";
         int rc;
 
         kvs_buf_clear(&text);
-        rc = ask(served.multi, url->items[turn % url->count], version[0] == '\0' ? NULL : version,
-                 WAIT_MS_MAX, &text, &err);
-        if (rc == 0 && version_of(text.ptr, version) == 0) {
+        rc = ask(served.multi, url->items[turn % url->count], after, WAIT_MS_MAX, &text, &err);
+        if (rc == 0 && version_of(text.ptr, newest) != 0) {
+            rc = kvs_err(&err, KVS_EPEER, "the response has no version");
+        }
+        if (rc == 0 || rc == KVS_ENOTFOUND) {
             failures = 0;
-            took(text.ptr, version);
+            served.silent(NULL);
+        }
+        if (rc == 0) {
+            if (strcmp(newest, version) != 0) {
+                memcpy(version, newest, sizeof version);
+                took(text.ptr, version);
+            }
             /* Another config server may still be one commit behind. Asking it immediately would
              * bring back the old version. */
             sleep_unless_stopped(CHANGE_MS);
-        } else if (rc == KVS_ENOTFOUND) {
-            failures = 0;
-        } else if (!is_stopping()) {
+        } else if (rc != KVS_ENOTFOUND && !is_stopping()) {
             turn++;
             if (failures++ == 0) {
                 KVS__LOG(KVS_LOG_WARN, "host", "config_server_silent", "error='%s' retrying=true",
                          err.msg);
+            }
+            if (failures > url->count) {
+                served.silent(err.msg);
             }
             sleep_unless_stopped(failures < 10 ? failures * 1000 : RETRY_MS_MAX);
         }
@@ -407,7 +420,7 @@ static void *follow(void *arg)
 }
 
 int kvs__served_follow(void (*keep)(struct kvs_slice text), void (*changed)(void),
-                       struct kvs_error *err)
+                       void (*silent)(const char *why), struct kvs_error *err)
 {
     int rc;
 
@@ -416,6 +429,7 @@ int kvs__served_follow(void (*keep)(struct kvs_slice text), void (*changed)(void
     }
     served.keep = keep;
     served.changed = changed;
+    served.silent = silent;
     served.multi = curl_multi_init();
     rc = served.multi == NULL ? ENOMEM : pthread_create(&served.thread, NULL, follow, NULL);
     if (rc != 0) {

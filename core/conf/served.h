@@ -34,9 +34,10 @@ const struct kvs__served_conf *kvs__served_now(void);
 
 /* Starts a thread that waits for new versions, if a config server is configured and there is no
  * such thread yet. keep(text) stores a version; changed() means that kvs__served_load would now
- * return different settings. Both are called on that thread. */
+ * return different settings; silent(why) that all URLs keep failing, or with NULL that one has
+ * responded. All are called on that thread. */
 int kvs__served_follow(void (*keep)(struct kvs_slice text), void (*changed)(void),
-                       struct kvs_error *err);
+                       void (*silent)(const char *why), struct kvs_error *err);
 void kvs__served_stop(void);
 
 #endif

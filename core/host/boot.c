@@ -134,6 +134,15 @@ static void on_served(void)
     on_ready_changed();
 }
 
+static void on_silence(const char *why)
+{
+    if (why == NULL) {
+        kvs__finding_clear(KVS__CONFIG_SILENT);
+    } else {
+        kvs__finding_set(KVS__CONFIG_SILENT, "gets no settings from the config server: %s", why);
+    }
+}
+
 static void keep_served(struct kvs_slice text)
 {
     struct kvs_error err = {0};
@@ -241,7 +250,7 @@ static int start_services(const struct kvs__node_conf *node, struct kvs_error *e
         return KVS_EFAILED;
     }
     clients_max_log();
-    return kvs__served_follow(keep_served, on_served, err);
+    return kvs__served_follow(keep_served, on_served, on_silence, err);
 }
 
 static int start(const struct kvs__node_conf *node, uint32_t threads, struct kvs_error *err)
@@ -299,7 +308,8 @@ static void reload(const struct kvs__run_args *args, struct kvs__conf *c,
     }
     kvs__watch_accept();
     kvs__reload(args, c, node);
-    if (kvs__served_follow(keep_served, on_served, &err) != 0) { /* config_server may be new */
+    /* config_server may be new */
+    if (kvs__served_follow(keep_served, on_served, on_silence, &err) != 0) {
         KVS__LOG(KVS_LOG_ERROR, "host", "config_server_silent", "error='%s'", err.msg);
     }
     if (notified) {

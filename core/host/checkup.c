@@ -43,6 +43,8 @@ static const struct {
                           "keep it outside of the data directory, with chmod o-rwx"},
     [KVS__RELOAD_FAILED] = {"not_reloaded", 0, "check its files, and reload it"},
     [KVS__RESTART_NEEDED] = {"restart_needed", 0, "if that is intended, restart it"},
+    [KVS__CONFIG_SILENT] = {"config_server_silent", 0,
+                            "start the config server, or correct config_server in its settings"},
 };
 
 static char texts[KVS__FINDING_COUNT][TEXT_SIZE]; /* "": not found; guarded by: lock */

@@ -224,6 +224,7 @@ enum kvs__finding {
     KVS__KEY_EXPOSED,
     KVS__RELOAD_FAILED,
     KVS__RESTART_NEEDED,
+    KVS__CONFIG_SILENT,
     KVS__FINDING_COUNT,
 };
 

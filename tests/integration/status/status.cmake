@@ -8,6 +8,7 @@ if(TARGET consensus-raft AND TARGET service-backup AND TARGET transport-resp AND
     kvs_pytest(refusals test_refusals.py)
   endif()
   kvs_pytest(restores test_restores.py LABELS short)
+  kvs_pytest(served test_served.py LABELS short threads)
   kvs_pytest(slips test_slips.py)
   kvs_pytest(stops test_stops.py)
 endif()
