@@ -14,11 +14,13 @@ START has what inputs.py printed before the build: once a file has changed, noth
 import json
 import os
 import re
+import select
 import subprocess
 import sys
 import time
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from inputs import Inputs, Start, Test
 
@@ -60,7 +62,10 @@ def note(test: Test, key: str, has_passed: bool, seconds: float | None) -> None:
 
 def tests_of(schedule: str) -> list[Test]:
     words = ["ctest", "--show-only=json-v1"]
-    listing = subprocess.run(words, cwd=schedule, capture_output=True, check=True)
+    with TemporaryDirectory() as aside:  # a listing overwrites the logs of a run
+        entry = f'subdirs("{os.path.abspath(schedule)}")'
+        Path(aside, "CTestTestfile.cmake").write_text(entry)
+        listing = subprocess.run(words, cwd=aside, capture_output=True, check=True)
     tests = []
     for number, test in enumerate(json.loads(listing.stdout)["tests"], 1):
         has = {one["name"]: one["value"] for one in test["properties"]}
@@ -131,6 +136,8 @@ def follow(tests: list[Test], inputs: Inputs) -> int:
 
 
 def main(schedule: str, verb: str, argument: str = "") -> int:
+    if verb == "follow":  # ctest_in first measures the load, and would count this one's
+        select.select([sys.stdin], [], [])
     tests = tests_of(schedule)
     start = json.loads(Path(argument).read_text()) if verb in RECORDING else {}
     inputs = Inputs(tests, Start(**start))
