@@ -156,11 +156,16 @@ class Run:
         return line
 
 
+def allow_many_sockets() -> None:
+    """For subscribers, and for the reserved ports of all servers that have run."""
+    most = min(resource.getrlimit(resource.RLIMIT_NOFILE)[1], 1 << 16)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+
+
 def main() -> int:
     args = arguments()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    most = min(resource.getrlimit(resource.RLIMIT_NOFILE)[1], 1 << 16)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))  # for the subscribers
+    allow_many_sockets()
     has_end = args.steps is not None or args.play
     end = time.monotonic() + (float("inf") if has_end else args.minutes * 60)
     seed, failures = args.seed, list[str]()

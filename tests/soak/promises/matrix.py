@@ -27,7 +27,7 @@ from conditions import CONDITIONS, set_scene  # noqa: E402
 from machines import Version  # noqa: E402
 from operations import add_servers  # noqa: E402
 from registry import JUDGES  # noqa: E402
-from soak import tree  # noqa: E402
+from soak import allow_many_sockets, tree  # noqa: E402
 from verdict import Failure  # noqa: E402
 from world import Options, World  # noqa: E402
 
@@ -153,6 +153,8 @@ def arguments() -> argparse.Namespace:
         text = f"only these; repeatable: {', '.join(known)}"
         add(f"--{name}", action="append", choices=known, metavar="NAME", help=text)
     add("--one", action="store_true", help="one operation and condition, by the seed")
+    text = "only the K-th of each N pairs of an operation and a condition"
+    add("--share", type=int, nargs=2, default=(1, 1), metavar=("K", "N"), help=text)
     add("--keys", action="store_true", help="encrypt disks, archives and backups")
     add("--jobs", type=int, default=1, help="so many clusters at a time")
     add("--patient", action="store_true", help="longer time limits, for a busy machine")
@@ -165,10 +167,15 @@ def arguments() -> argparse.Namespace:
 def main() -> int:
     args = arguments()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    allow_many_sockets()
     columns = [c for c in args.operation or OPERATIONS if c != UPGRADE or args.former]
     pairs = [*itertools.product(columns, args.condition or CONDITIONS)]
     if not pairs:
         sys.exit("promises: the upgrade needs --former")
+    nth, of = args.share
+    if not 1 <= nth <= of <= len(pairs):
+        sys.exit(f"promises: --share K N needs 1 <= K <= N <= {len(pairs)}")
+    pairs = pairs[nth - 1 :: of]
     if args.one:
         pairs = [random.Random(args.seed).choice(pairs)]
         args.keys |= args.seed % 4 >= 2 and args.version is None
