@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
 #
-# A machine of cluster.py, and the stand-ins for its commands. Each machine has a folder in $MACHINES, and one service at a time.
+# A machine of cluster.py, and the stand-ins for its commands. Each machine has a folder in $MACHINES, and one service at a time;
+# a config server may run beside that.
 #
 #   machine.sh boot MACHINE | ssh MACHINE COMMAND | sudo COMMAND | systemctl VERB [OPTION] UNIT
 set -euo pipefail
@@ -40,6 +41,10 @@ stop() { # SIGNAL
 
 unit=${*: -1}
 [ "$unit" != 'kvs@*' ] || unit=kvs@$(<"$home/instance")
+if [ "$1 $unit" = 'systemctl kvs@config' ] && [ -e "$home/instance" ] && [ "$(<"$home/instance")" != config ]; then
+    home+=/beside
+    mkdir -p "$home"
+fi
 case "$1 $2" in
 boot\ *) boot "$2" ;;
 ssh\ *) exec nsenter --target "$(<"$MACHINES/$2/init")" --net --mount --uts --pid \

@@ -196,6 +196,39 @@ def test_backups(c):
     assert c.items("orders") == c.items("orders-3") == {"42": "paid"}
 
 
+def test_settings_from_git(c):
+    def limits():
+        nodes = [c.get(f"nodes/{server.name}") for server in c.servers]
+        return {node.get("memory_limit_bytes", 0) >> 30 for node in nodes}
+
+    def commit(gib):
+        c.sh(
+            f"""echo 'plugins.service.storage.memory_limit: {gib}GiB' >settings/kvs.yaml
+            git -C settings add .
+            git -C settings -c user.name=a -c user.email=a@localhost commit -qm limit"""
+        )
+
+    text = Page("guides/settings-from-git.md").sections["In production"]
+    text = text.replace("https://git.example.org/settings.git", f"{c.reader}/settings")
+    start, status, point = re.findall(r"(?s)```bash\n(.*?)```", text)
+    c.sh("git init -q -b main settings")
+    commit(3)
+    c.sh(start)
+    c.patiently(lambda: c.sh(status))
+    c.sh(point)
+    c.follow(CHANGE)
+    c.restart(*c.servers)
+    c.until(limits, {3})
+    commit(5)
+    for verb in "validate settings", "refresh":
+        c.sh(status.replace("status", verb))
+    c.until(limits, {5})
+    c["kvs-1"].sh("systemctl stop kvs@config")
+    c.restart(c["kvs-2"])
+    c.wait_status("config server")
+    c.until(limits, {5})
+
+
 def test_two_servers_are_lost_without_an_operator(c):
     c.kvsctl("settings", "change", "--repair-after", "5s")
     c["kvs-2"].kill()
