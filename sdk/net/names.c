@@ -10,7 +10,9 @@
 
 #include "kvs/support.h"
 
-#define FRESH_NS 1000000000u
+#define FRESH_NS    1000000000u /* an older response is looked up again */
+#define STALE_NS    1500000000u /* an older one is used only if that takes longer than PATIENCE_MS */
+#define PATIENCE_MS 100u
 
 static const struct kvs_mem_tag TAG = {"transport.names"};
 
@@ -20,7 +22,9 @@ struct kvs_names_wait {
     const struct kvs_host *host;
     uint32_t loop;
     struct kvs_names_answer answer;
-    /* Called on `loop` with the result. NULL: the look-up was cancelled. */
+    struct kvs_names_answer stale; /* the result if `patience` ends first */
+    struct kvs_timer *patience;
+    /* Called on `loop` with the result. NULL: it was called, or the look-up was cancelled. */
     void (*cb)(void *arg, const struct kvs_names_answer *answer);
     void *arg;
 };
@@ -33,6 +37,7 @@ struct entry {
     struct kvs_names_answer known;  /* guarded by: lock; the last successful response */
     struct kvs_names_wait *waiting; /* guarded by: lock */
     uint64_t looked_ns;             /* guarded by: lock; when the last look-up ended */
+    uint64_t began_ns;              /* guarded by: lock; when the last look-up was submitted */
     uint32_t looking, has_ended;    /* guarded by: lock */
 };
 
@@ -60,14 +65,30 @@ static int system_look(const char *host, struct kvs_names_answer *ret)
     return rc;
 }
 
+static void deliver(struct kvs_names_wait *w, const struct kvs_names_answer *answer)
+{
+    void (*cb)(void *arg, const struct kvs_names_answer *answer) = w->cb;
+
+    kvs_names_forget(w);
+    if (cb != NULL) {
+        cb(w->arg, answer);
+    }
+}
+
+static void on_impatient(void *arg)
+{
+    struct kvs_names_wait *w = arg;
+
+    w->patience = NULL;
+    deliver(w, &w->stale);
+}
+
 static void on_answer(struct kvs_task *task)
 {
     struct kvs_names_wait *w = KVS_CONTAINER_OF(task, struct kvs_names_wait, task);
     const struct kvs_host *host = w->host;
 
-    if (w->cb != NULL) {
-        w->cb(w->arg, &w->answer);
-    }
+    deliver(w, &w->answer);
     kvs_free(host, &TAG, w, sizeof *w);
 }
 
@@ -158,14 +179,20 @@ static struct entry *entry_of(struct kvs_names *n, const char *host)
 static int find_locked(struct entry *e, struct kvs_names_answer *ret, struct kvs_names_wait *w,
                        uint64_t now_ns, int *ret_submit)
 {
-    int known = e->known.count > 0;
+    int is_worth_waiting;
 
-    *ret_submit = !e->looking && (!e->has_ended || now_ns - e->looked_ns > FRESH_NS);
-    e->looking |= (uint32_t)*ret_submit;
-    if (known || !e->looking) {
+    *ret_submit = !e->looking && (!e->has_ended || now_ns > e->looked_ns + FRESH_NS);
+    if (*ret_submit) {
+        e->looking = 1;
+        e->began_ns = now_ns;
+    }
+    is_worth_waiting = e->known.count == 0 || (now_ns > e->looked_ns + STALE_NS &&
+                                               now_ns < e->began_ns + PATIENCE_MS * 1000000ull);
+    if (!e->looking || !is_worth_waiting) {
         *ret = e->known;
         return 1;
     }
+    w->stale = e->known;
     w->next = e->waiting;
     e->waiting = w;
     return 0;
@@ -205,10 +232,13 @@ int kvs_names_find(struct kvs_names *n, const char *host, struct kvs_names_answe
     }
     if (filled != 0) {
         kvs_free(n->host, &TAG, w, sizeof *w);
-    } else {
-        *ret_wait = w;
+        return filled;
     }
-    return filled;
+    if (w->stale.count > 0) {
+        w->patience = n->host->timer_start(n->host->ctx, PATIENCE_MS, 0, on_impatient, w);
+    }
+    *ret_wait = w;
+    return 0;
 }
 
 int kvs_names_split(const char *url, char host[KVS_NAMES_HOST_SIZE], char port[8])
@@ -236,6 +266,7 @@ int kvs_names_split(const char *url, char host[KVS_NAMES_HOST_SIZE], char port[8
 void kvs_names_forget(struct kvs_names_wait *wait)
 {
     wait->cb = NULL;
+    kvs_timer_end(wait->host, &wait->patience);
 }
 
 struct kvs_names *kvs_names_new(const struct kvs_host *host, kvs_names_look_fn look,

@@ -6,9 +6,9 @@
  * event loop. If the name service does not respond, or no longer knows a name, the last known
  * addresses of the name are used.
  *
- * kvs_names_find() returns known addresses immediately. If they are older than a second, it also
- * starts a new look-up. So after a server has changed its address, the first attempt to connect may
- * still use the old one. */
+ * kvs_names_find() starts a new look-up if the last one is older than a second. A name that is in
+ * steady use gets its known addresses immediately. After a pause the server may have moved, so the
+ * caller waits for the look-up, but for no more than a tenth of a second. */
 #ifndef KVS_NAMES_H
 #define KVS_NAMES_H
 

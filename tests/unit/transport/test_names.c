@@ -76,18 +76,63 @@ static void test_names__peer_that_moves__is_found_and_an_outage_forgets_nobody(v
     }
     assert_int_equal(looked, 0);
     address = 8;
-    (void)kvs_mock_run(m, 2000);
+    (void)kvs_mock_run(m, 1100); /* a name in steady use does not wait */
     assert_int_equal(kvs_names_find(n, "peer", &a, on_found, &found, &wait), 1);
     (void)kvs_mock_run(m, 10);
     assert_int_equal(kvs_names_find(n, "peer", &a, on_found, &found, &wait), 1);
     assert_int_equal(first(&a), 8);
+    address = 9;
+    (void)kvs_mock_run(m, 2000); /* after a pause, not even the first attempt uses the old one */
+    assert_int_equal(kvs_names_find(n, "peer", &a, on_found, &found, &wait), 0);
+    (void)kvs_mock_run(m, 10);
+    assert_int_equal(found, 9);
     address = 0;
     for (int i = 0; i < 5; i++) { /* during an outage the last address is used */
+        found = 0;
         (void)kvs_mock_run(m, 2000);
-        assert_int_equal(kvs_names_find(n, "peer", &a, on_found, &found, &wait), 1);
-        assert_int_equal(first(&a), 8);
+        assert_int_equal(kvs_names_find(n, "peer", &a, on_found, &found, &wait), 0);
+        (void)kvs_mock_run(m, 10);
+        assert_int_equal(found, 9);
     }
     kvs_names_free(n);
+    kvs_mock_free(m);
+}
+
+static void on_counted(void *arg, const struct kvs_names_answer *answer)
+{
+    assert_int_equal(first(answer), 7);
+    ++*(uint32_t *)arg;
+}
+
+static void test_names__slow_name_service__each_caller_is_answered_once_and_soon(void **state)
+{
+    struct kvs_mock *m = kvs_mock_new(&(struct kvs_mock_conf){.seed = 1});
+    struct kvs_names *n = kvs_names_new(kvs_mock_host(m), look, NULL);
+    struct kvs_names_answer a;
+    struct kvs_names_wait *wait;
+    uint32_t answers = 0, wanted = 1;
+
+    (void)state;
+    kvs_mock_enter(m, 0);
+    address = 7;
+    assert_int_equal(kvs_names_find(n, "peer", &a, on_counted, &answers, &wait), 0);
+    (void)kvs_mock_run(m, 10);
+    for (uint32_t i = 0; i < 1000; i++) {
+        kvs_mock_work_time(m, i % 2 == 0 ? UINT64_C(200000000) : UINT64_C(5000000000));
+        (void)kvs_mock_run(m, i * 37 % 3000);
+        if (kvs_names_find(n, "peer", &a, on_counted, &answers, &wait) == 1) {
+            assert_int_equal(first(&a), 7);
+        } else if (i % 3 == 0) {
+            kvs_names_forget(wait);
+        } else {
+            wanted++;
+        }
+        (void)kvs_mock_run(m, 101);
+        assert_int_equal(answers, wanted);
+    }
+    assert_true(wanted > 100);
+    kvs_names_free(n);
+    (void)kvs_mock_run(m, 10);
     kvs_mock_free(m);
 }
 
@@ -95,6 +140,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_names__peer_that_moves__is_found_and_an_outage_forgets_nobody),
+        cmocka_unit_test(test_names__slow_name_service__each_caller_is_answered_once_and_soon),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
