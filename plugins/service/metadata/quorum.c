@@ -169,7 +169,9 @@ static void refused(struct quorum_op *op, int rc)
         break;
     case KVS_EBUSY:
         metadata_problem(self, op->req, 503, "busy", 1,
-                         "another change of the quorum is in progress");
+                         "another change of the quorum is in progress; if it adds a server that "
+                         "does not respond, it ends after %u s",
+                         CHANGE_TIMEOUT_MS / 1000);
         break;
     case KVS_ENOTSUP:
         metadata_problem(self, op->req, 409, "conflict", 0,
