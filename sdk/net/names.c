@@ -11,7 +11,7 @@
 #include "kvs/support.h"
 
 #define FRESH_NS    1000000000u /* an older response is looked up again */
-#define STALE_NS    1500000000u /* an older one is used only if that takes longer than PATIENCE_MS */
+#define STALE_NS    1500000000u /* an older one is used only if that exceeds PATIENCE_MS */
 #define PATIENCE_MS 100u
 
 static const struct kvs_mem_tag TAG = {"transport.names"};
