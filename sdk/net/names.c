@@ -11,7 +11,7 @@
 #include "kvs/support.h"
 
 #define FRESH_NS    1000000000u /* an older response is looked up again */
-#define STALE_NS    1500000000u /* an older one is used only if that exceeds PATIENCE_MS */
+#define STALE_NS    1500000000u /* with an older one, a call waits for that, up to PATIENCE_MS */
 #define PATIENCE_MS 100u
 
 static const struct kvs_mem_tag TAG = {"transport.names"};
@@ -177,7 +177,7 @@ static struct entry *entry_of(struct kvs_names *n, const char *host)
 /* Returns 1 with the last response in *ret. If a look-up has to end first, adds w to the entry's
  * list `waiting` and returns 0. Sets *ret_submit if the caller has to start a new look-up. */
 static int find_locked(struct entry *e, struct kvs_names_answer *ret, struct kvs_names_wait *w,
-                       uint64_t now_ns, int *ret_submit)
+                       uint64_t now_ns, uint64_t patience_ms, int *ret_submit)
 {
     int is_worth_waiting;
 
@@ -186,8 +186,9 @@ static int find_locked(struct entry *e, struct kvs_names_answer *ret, struct kvs
         e->looking = 1;
         e->began_ns = now_ns;
     }
-    is_worth_waiting = e->known.count == 0 || (now_ns > e->looked_ns + STALE_NS &&
-                                               now_ns < e->began_ns + PATIENCE_MS * 1000000ull);
+    is_worth_waiting =
+        e->known.count == 0 || (patience_ms > 0 && now_ns > e->looked_ns + STALE_NS &&
+                                now_ns < e->began_ns + patience_ms * 1000000u);
     if (!e->looking || !is_worth_waiting) {
         *ret = e->known;
         return 1;
@@ -198,9 +199,10 @@ static int find_locked(struct entry *e, struct kvs_names_answer *ret, struct kvs
     return 0;
 }
 
-int kvs_names_find(struct kvs_names *n, const char *host, struct kvs_names_answer *ret,
-                   void (*cb)(void *arg, const struct kvs_names_answer *answer), void *arg,
-                   struct kvs_names_wait **ret_wait)
+static int find(struct kvs_names *n, const char *host, uint64_t patience_ms,
+                struct kvs_names_answer *ret,
+                void (*cb)(void *arg, const struct kvs_names_answer *answer), void *arg,
+                struct kvs_names_wait **ret_wait)
 {
     struct addrinfo hints = {.ai_flags = AI_NUMERICHOST, .ai_socktype = SOCK_STREAM}, *info = NULL;
     struct kvs_names_wait *w;
@@ -224,7 +226,7 @@ int kvs_names_find(struct kvs_names *n, const char *host, struct kvs_names_answe
 
         /* No function of the host table is called while this lock is held. */
         (void)pthread_mutex_lock(&n->lock);
-        filled = find_locked(e, ret, w, now_ns, &submit);
+        filled = find_locked(e, ret, w, now_ns, patience_ms, &submit);
         (void)pthread_mutex_unlock(&n->lock);
     }
     if (submit) {
@@ -235,10 +237,27 @@ int kvs_names_find(struct kvs_names *n, const char *host, struct kvs_names_answe
         return filled;
     }
     if (w->stale.count > 0) {
-        w->patience = n->host->timer_start(n->host->ctx, PATIENCE_MS, 0, on_impatient, w);
+        w->patience = n->host->timer_start(n->host->ctx, patience_ms, 0, on_impatient, w);
     }
     *ret_wait = w;
     return 0;
+}
+
+int kvs_names_find(struct kvs_names *n, const char *host, struct kvs_names_answer *ret,
+                   void (*cb)(void *arg, const struct kvs_names_answer *answer), void *arg,
+                   struct kvs_names_wait **ret_wait)
+{
+    return find(n, host, 0, ret, cb, arg, ret_wait);
+}
+
+int kvs_names_find_fresh(struct kvs_names *n, const char *host, uint64_t timeout_ms,
+                         struct kvs_names_answer *ret,
+                         void (*cb)(void *arg, const struct kvs_names_answer *answer), void *arg,
+                         struct kvs_names_wait **ret_wait)
+{
+    int is_short = timeout_ms != 0 && timeout_ms / 4 < PATIENCE_MS;
+
+    return find(n, host, is_short ? timeout_ms / 4 : PATIENCE_MS, ret, cb, arg, ret_wait);
 }
 
 int kvs_names_split(const char *url, char host[KVS_NAMES_HOST_SIZE], char port[8])

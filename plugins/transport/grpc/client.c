@@ -443,7 +443,7 @@ static int is_full(const struct link *l)
     return l->idle == NULL && l->stream_count >= most;
 }
 
-static struct link *link_to(struct hub *hub, const char *endpoint)
+static struct link *link_to(struct hub *hub, const char *endpoint, uint64_t timeout_ms)
 {
     struct link *l = LIST_FIRST(&hub->links);
     char host[KVS_NAMES_HOST_SIZE];
@@ -462,7 +462,8 @@ static struct link *link_to(struct hub *hub, const char *endpoint)
     }
     (void)snprintf(l->endpoint, sizeof l->endpoint, "%s", endpoint);
     (void)kvs_names_split(endpoint, host, l->port); /* endpoint_of has checked it */
-    found = kvs_names_find(hub->grpc->names, host, &l->where, on_found, l, &l->finding);
+    found = kvs_names_find_fresh(hub->grpc->names, host, timeout_ms, &l->where, on_found, l,
+                                 &l->finding);
     if (found > 0) {
         connect_next(l);
     } else if (found < 0) {
@@ -594,7 +595,7 @@ static int outcall_send(struct outcall *o, struct kvs_call *call)
 
 static int call_begin(struct hub *hub, const char *endpoint, struct kvs_call *call)
 {
-    struct link *l = link_to(hub, endpoint);
+    struct link *l = link_to(hub, endpoint, call->timeout_ms);
     struct outcall *o;
 
     if (l == NULL) {

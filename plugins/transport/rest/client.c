@@ -523,7 +523,7 @@ static void on_found(void *arg, const struct kvs_names_answer *answer)
 static int find_and_send(struct outcall *o)
 {
     const struct kvs_host *host = o->client->rest->host;
-    uint64_t patience_ms = (uint64_t)CONNECT_TIMEOUT_MS;
+    uint64_t timeout_ms = o->call->timeout_ms, patience_ms = (uint64_t)CONNECT_TIMEOUT_MS;
     char name[KVS_NAMES_HOST_SIZE], port[8];
     struct kvs_names_answer answer;
     int found = kvs_names_split(o->url, name, port);
@@ -531,11 +531,12 @@ static int find_and_send(struct outcall *o)
     if (found != 0) {
         return found;
     }
-    found = kvs_names_find(o->client->rest->names, name, &answer, on_found, o, &o->wait);
+    found = kvs_names_find_fresh(o->client->rest->names, name, timeout_ms, &answer, on_found, o,
+                                 &o->wait);
     if (found != 0) {
         return found < 0 ? KVS_ENOMEM : answer.count == 0 ? KVS_EUNREACHABLE : send_to(o, &answer);
     }
-    patience_ms = o->call->timeout_ms < patience_ms ? o->call->timeout_ms : patience_ms;
+    patience_ms = timeout_ms != 0 && timeout_ms < patience_ms ? timeout_ms : patience_ms;
     o->patience = host->timer_start(host->ctx, patience_ms, 0, on_impatient, o);
     return 0;
 }

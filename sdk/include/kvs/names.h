@@ -6,9 +6,8 @@
  * event loop. If the name service does not respond, or no longer knows a name, the last known
  * addresses of the name are used.
  *
- * kvs_names_find() starts a new look-up if the last one is older than a second. A name that is in
- * steady use gets its known addresses immediately. After a pause the server may have moved, so the
- * caller waits for the look-up, but for no more than a tenth of a second. */
+ * kvs_names_find() returns known addresses immediately, and starts a new look-up if the last one is
+ * older than a second. */
 #ifndef KVS_NAMES_H
 #define KVS_NAMES_H
 
@@ -51,6 +50,13 @@ void kvs_names_free(struct kvs_names *n);
 int kvs_names_find(struct kvs_names *n, const char *host, struct kvs_names_answer *ret,
                    void (*cb)(void *arg, const struct kvs_names_answer *answer), void *arg,
                    struct kvs_names_wait **ret_wait);
+/* The same for a call with this timeout (0: none). After a pause in the use of a name, its server
+ * may have moved, so this waits for the look-up although addresses are known: for at most a quarter
+ * of the timeout, and a tenth of a second. */
+int kvs_names_find_fresh(struct kvs_names *n, const char *host, uint64_t timeout_ms,
+                         struct kvs_names_answer *ret,
+                         void (*cb)(void *arg, const struct kvs_names_answer *answer), void *arg,
+                         struct kvs_names_wait **ret_wait);
 /* Cancels a look-up. Called on the loop that started it. */
 void kvs_names_forget(struct kvs_names_wait *wait);
 /* Splits "scheme://host:port/path". An IPv6 address is returned without its brackets. The port is

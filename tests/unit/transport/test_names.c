@@ -77,20 +77,22 @@ static void test_names__peer_that_moves__is_found_and_an_outage_forgets_nobody(v
     assert_int_equal(looked, 0);
     address = 8;
     (void)kvs_mock_run(m, 1100); /* a name in steady use does not wait */
-    assert_int_equal(kvs_names_find(n, "peer", &a, on_found, &found, &wait), 1);
+    assert_int_equal(kvs_names_find_fresh(n, "peer", 0, &a, on_found, &found, &wait), 1);
     (void)kvs_mock_run(m, 10);
     assert_int_equal(kvs_names_find(n, "peer", &a, on_found, &found, &wait), 1);
     assert_int_equal(first(&a), 8);
     address = 9;
     (void)kvs_mock_run(m, 2000); /* after a pause, not even the first attempt uses the old one */
-    assert_int_equal(kvs_names_find(n, "peer", &a, on_found, &found, &wait), 0);
+    assert_int_equal(kvs_names_find_fresh(n, "peer", 0, &a, on_found, &found, &wait), 0);
     (void)kvs_mock_run(m, 10);
     assert_int_equal(found, 9);
+    (void)kvs_mock_run(m, 2000);
+    assert_int_equal(kvs_names_find(n, "peer", &a, on_found, &found, &wait), 1);
     address = 0;
     for (int i = 0; i < 5; i++) { /* during an outage the last address is used */
         found = 0;
         (void)kvs_mock_run(m, 2000);
-        assert_int_equal(kvs_names_find(n, "peer", &a, on_found, &found, &wait), 0);
+        assert_int_equal(kvs_names_find_fresh(n, "peer", 0, &a, on_found, &found, &wait), 0);
         (void)kvs_mock_run(m, 10);
         assert_int_equal(found, 9);
     }
@@ -118,16 +120,19 @@ static void test_names__slow_name_service__each_caller_is_answered_once_and_soon
     assert_int_equal(kvs_names_find(n, "peer", &a, on_counted, &answers, &wait), 0);
     (void)kvs_mock_run(m, 10);
     for (uint32_t i = 0; i < 1000; i++) {
+        static const uint32_t TIMEOUTS_MS[] = {0, 1, 4, 80, 400, 401, 5000};
+        uint32_t timeout_ms = TIMEOUTS_MS[i % (sizeof TIMEOUTS_MS / sizeof *TIMEOUTS_MS)];
+
         kvs_mock_work_time(m, i % 2 == 0 ? UINT64_C(200000000) : UINT64_C(5000000000));
         (void)kvs_mock_run(m, i * 37 % 3000);
-        if (kvs_names_find(n, "peer", &a, on_counted, &answers, &wait) == 1) {
+        if (kvs_names_find_fresh(n, "peer", timeout_ms, &a, on_counted, &answers, &wait) == 1) {
             assert_int_equal(first(&a), 7);
         } else if (i % 3 == 0) {
             kvs_names_forget(wait);
         } else {
             wanted++;
         }
-        (void)kvs_mock_run(m, 101);
+        (void)kvs_mock_run(m, timeout_ms == 0 || timeout_ms > 400 ? 101 : timeout_ms / 2);
         assert_int_equal(answers, wanted);
     }
     assert_true(wanted > 100);

@@ -2,6 +2,7 @@
  *
  * Calls of transport-rest to peers: each ends exactly once, whatever its callback does. */
 #include <netinet/in.h>
+#include <poll.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -111,10 +112,61 @@ static void test_call__callback_ends_calls__each_ends_once(void **state)
     curl_global_cleanup();
 }
 
+static int look(const char *host, struct kvs_names_answer *ret)
+{
+    struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+
+    (void)host;
+    memcpy(&ret->addresses[0].at, &at, sizeof at);
+    ret->addresses[ret->count++].len = sizeof at;
+    return 0;
+}
+
+static void on_ended(struct kvs_call *call, int rc)
+{
+    (void)rc;
+    w.ended[call - w.calls]++;
+}
+
+static void test_call__no_timeout_and_a_slow_name_service__reaches_the_peer(void **state)
+{
+    static const struct rest_conf CONF = {.tls = {"", "", "", ""}};
+    struct rest rest = {.conf = &CONF};
+    struct pollfd listener = {.events = POLLIN};
+    char peer[48];
+
+    (void)state;
+    memset(&w, 0, sizeof w);
+    listener.fd = peer_open();
+    (void)snprintf(peer, sizeof peer, "peer.test%s", strchr(w.peer, ':'));
+    w.mock = kvs_mock_new(&(struct kvs_mock_conf){.seed = 1});
+    rest.host = kvs_mock_host(w.mock);
+    rest.names = kvs_names_new(rest.host, look, NULL);
+    kvs_mock_work_time(w.mock, UINT64_C(300000000));
+    kvs_mock_enter(w.mock, 0);
+    w.client = client_new(&rest);
+    for (uint32_t i = 0; i < CALL_COUNT; i++) { /* the name is new, and then known but old */
+        w.calls[i] = (struct kvs_call){.peer = peer, .method = "items.get", .cb = on_ended};
+        assert_int_equal(client_call(w.client, &w.calls[i], NULL), 0);
+        (void)kvs_mock_run(w.mock, 3000);
+        kvs_mock_enter(w.mock, 0);
+        assert_int_equal(w.ended[i], 1);
+        assert_int_equal(poll(&listener, 1, 10000), 1);
+        (void)close(accept(listener.fd, NULL, NULL));
+    }
+    client_free(w.client);
+    kvs_mock_enter(w.mock, KVS_LOOP_NONE);
+    kvs_names_free(rest.names);
+    kvs_mock_free(w.mock);
+    (void)close(listener.fd);
+    curl_global_cleanup();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_call__callback_ends_calls__each_ends_once),
+        cmocka_unit_test(test_call__no_timeout_and_a_slow_name_service__reaches_the_peer),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
