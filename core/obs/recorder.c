@@ -92,7 +92,7 @@ static uint64_t row_offset(const struct sheet *s, uint32_t ring, uint64_t at_ms)
 
 static int row_write(struct sheet *s, uint32_t ring, const struct row *row, struct kvs_error *err)
 {
-    uint8_t bytes[ROW_SIZE];
+    uint8_t bytes[ROW_SIZE] = {0};
     struct kvs_slice slice = kvs_slice(bytes, sizeof bytes);
 
     kvs_put_u64(bytes, row->at_ms);

@@ -206,7 +206,7 @@ int kvs__loops_start(uint32_t count, struct kvs_error *err)
             kvs__loops_stop();
             return kvs_err_os(err, rc, "cannot start the thread of event loop %u", i);
         }
-        (void)snprintf(name, sizeof name, "kvs-loop-%u", i);
+        (void)snprintf(name, sizeof name, "kvs-loop-%u", i % KVS__LOOP_MAX);
         (void)pthread_setname_np(t->id, name);
     }
     kvs__load_init();

@@ -123,7 +123,7 @@ static const struct kvs_compression_ops *codec_by_id(struct wal *w, uint32_t id,
 static int read_stored_head(struct file *f, struct kvs_snapshot_info *info, uint32_t *ret_codec,
                             struct kvs_error *err)
 {
-    uint8_t h[SNAPSHOT_HEADER_SIZE];
+    uint8_t h[SNAPSHOT_HEADER_SIZE] = {0};
     struct kvs_reader from = kvs_read_begin(kvs_slice(h, sizeof h));
     uint32_t magic, crc, format, meta_len;
     uint64_t stream, offset;

@@ -67,7 +67,7 @@ static int head_read(const struct kvs_txn_item *item, struct notebook *ret)
 
 static int head_write(struct kvs_txn *txn, const struct notebook *n)
 {
-    char value[HEAD_SIZE];
+    char value[HEAD_SIZE] = "";
     const struct kvs_txn_item head = {n->head.key, kvs_slice(value, sizeof value),
                                       kvs_slice_str(HEAD_TYPE), n->head.expires_at_ms};
 

@@ -316,7 +316,7 @@ static enum outcome heads_sort(struct copy *c)
 
 static enum outcome lines_write(struct copy *c)
 {
-    char noted[ID_KEY_MAX], tag[VERSION_SIZE + 24] = "";
+    char noted[ID_KEY_MAX] = "", tag[VERSION_SIZE + 24] = "";
     struct kvs_slice name = kvs_slice(noted, 0);
     struct note sum = {0};
     struct sorted_record r;

@@ -98,7 +98,7 @@ static int disk_name(struct storage *s, struct kvs_error *err)
  * stays 0 (unknown). */
 static void note_get(struct storage *s, uint32_t clean_shutdown)
 {
-    char bytes[NOTE_SIZE + sizeof s->tried];
+    char bytes[NOTE_SIZE + sizeof s->tried] = "";
     struct kvs_reader in = kvs_read_begin(kvs_slice(bytes, 0));
     struct kvs_error err;
     uint64_t epoch;

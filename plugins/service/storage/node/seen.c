@@ -23,7 +23,7 @@ static int follows(const struct storage *s, const struct map *m)
 
 int seen_recall(struct storage *s, const struct map *first, struct kvs_error *err)
 {
-    char bytes[SEEN_SIZE];
+    char bytes[SEEN_SIZE] = "";
     struct kvs_reader in = kvs_read_begin(kvs_slice(bytes, 0));
     int rc = notes_get(s, SEEN_NAME, bytes, sizeof bytes, &in.rest.len, err);
 
