@@ -90,7 +90,7 @@ def replace_table(w: World, rng: Random) -> None:
         start_anew()
         w.kvsctl("backup", source, name, is_done=start_anew)
     else:
-        moment = w.record_moment()
+        moment = w.record_moment(table)
         source = wait_for_archive(w, name, moment)
         options += ["--at", moment, *w.archive.options]
     write_notes(w, table, rng, 200)

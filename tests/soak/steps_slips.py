@@ -189,7 +189,7 @@ def join_without_something(w: World, rng: Random) -> None:
 def rename_out_of_archive(w: World, rng: Random) -> None:
     table = rng.choice(notes(w))
     name = table.name
-    wait_for_archive(w, name, w.record_moment())
+    wait_for_archive(w, name, w.record_moment(table))
     rename(w, name, "memos", "unused")
     table.name = "memos"
     judge_slip(w, rng, [], "memos.*archived")

@@ -112,8 +112,10 @@ class World:
     def is_upgraded(self) -> bool:
         return all(s.version == self.options.version for s in self.servers)
 
-    def record_moment(self) -> int:
-        known = (t for t in self.serving() if t.is_archived and t.items is not None)
+    def record_moment(self, only: Table | None = None) -> int:
+        """A step names its own table: clients are writing to the others."""
+        tables = [only] if only else self.serving()
+        known = (t for t in tables if t.is_archived and t.items is not None)
         now_ms = time.time_ns() // 1_000_000 + 1
         self.moments += [(now_ms, copy.deepcopy(table)) for table in known]
         self.moments = [m for m in self.moments[-6:] if m[0] > now_ms - 60_000]
