@@ -53,8 +53,6 @@ int kvs__commands_stats(const char *name, struct kvs_method_stats *ret);
 /* See host->method_stats. */
 int kvs__router_stats(void *unused, const char *method, struct kvs_method_stats *ret);
 void kvs__router_fini(void);
-/* The i-th method, NULL after the last. */
-const struct kvs__route *kvs__router_method(uint32_t i);
 /* Finds the method of a request. Returns 0, or 1 with a response. */
 int kvs__router_route(struct kvs_request *req);
 

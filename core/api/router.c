@@ -238,11 +238,6 @@ int kvs__router_elsewhere(struct kvs_slice path, char ret_url[KVS__ELSEWHERE_SIZ
     return 0;
 }
 
-const struct kvs__route *kvs__router_method(uint32_t i)
-{
-    return i < route_n ? routes[i] : NULL;
-}
-
 /* The longest path of a method limits the depth, so recursion is safe. */
 static void step_free(struct step *s)
 {

@@ -12,7 +12,7 @@ guards_of() { # FOLDER
 
 # Sets $chosen to the options with which ctest runs what guards these folders.
 choose_tests() { # FOLDER..
-    local folder guards=() area='^tests/((unit|integration)/)?[^/]+' shared='^tests/(lib|worlds|data|lint|bench)'
+    local folder guards=() area='^tests/((unit|integration)/)?[^/]+' shared='^tests/(lib|data|lint|bench)'
     for folder in "$@"; do
         [ -d "$folder" ] || die "test takes --all and folders such as plugins/transport/resp; there is no folder '$folder'"
         folder=$(realpath --relative-to=. "$folder")

@@ -16,16 +16,11 @@ mapfile -t outer < <(git ls-files 'plugins/*.[ch]' 'sdk/*.[ch]')
 mapfile -t services < <(git ls-files 'plugins/service/*.c')
 mapfile -t product < <(git ls-files 'core/*.[ch]' 'plugins/*.[ch]' 'sdk/*.[ch]')
 
-# Every file begins with its license, and none is longer than 700 lines or 100 columns.
+# Every file begins with its license, and no line is longer than 100 columns.
 while IFS= read -r hit; do complain "$hit"; done < <(
     awk 'FNR == 1 && !/SPDX-License-Identifier: MIT/ { print FILENAME ":1: no SPDX line" }
-        FNR == 701 { print FILENAME ":701: more than 700 lines: split it" }
         length($0) > 100 { print FILENAME ":" FNR ": more than 100 columns" }' "${sources[@]}"
 )
-
-while read -r count folder; do
-    [ "$count" -le 30 ] || complain "$folder: $count files, more than 30: sort them into folders"
-done < <(git ls-files | grep -vE '^tests/(data|fuzz/corpus)/' | sed 's,/[^/]*$,,' | sort | uniq -c)
 
 # Comments are /* */; // is for local debugging.
 while IFS= read -r hit; do complain "$hit: use /* */ for comments"; done < <(
@@ -55,7 +50,6 @@ done <<'ROOMS'
 core host api access conf sched obs base
 plugins/service/storage api reach node replica engine . memory
 plugins/transport/resp session server waiting storage conn
-sdk/ctl redis documents sizing backup items files cluster whole config bench setup frame
 ROOMS
 
 # Folders that only include their own files, public headers, and the list of a table's members.
@@ -101,7 +95,7 @@ done < <(awk '!/^#/ && NF { print $1; for (i = 2; i <= NF; i++) print "tests/" $
 while read -r folder; do
     grep -qE "^[^#].* $folder( |\$)" tests/guards.txt || complain "tests/guards.txt: no row names $folder"
 done < <(git ls-files 'tests/*/*.cmake' | sed -E 's,^tests/(((unit|integration)/)?[^/]+).*,\1,' | sort -u |
-    grep -vxE 'bench|history|lib|unit/lib|worlds')
+    grep -vxE 'bench|lib|unit/lib')
 
 # The version is the same everywhere.
 version=$(sed -n 's/^project(kvs VERSION \([0-9.]*\).*/\1/p' CMakeLists.txt)

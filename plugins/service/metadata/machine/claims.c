@@ -3,7 +3,7 @@
  * The claims in the state machine (B7); see copy.h. */
 #include <string.h>
 
-#include "machine/machine.h"
+#include "machine.h"
 
 #define CLAIMS_BYTES_MAX (512u << 10)
 

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * The commands for copies; see restore.h and machine.h. table.create makes one if it has the member
+ * The commands for copies; see copy.h and machine.h. table.create makes one if it has the member
  * "restore", which is the same as in a snapshot, and rename.commit gives it its name.
  *
  * The table has all that is known about a restore. Its job only shows it, and is left out if there
  * are very many, so that they cannot keep a repair from starting. */
-#include "machine/machine.h"
+#include "machine.h"
 
 struct meta_table *state_public_table(const struct meta_state *s, const char *name)
 {

@@ -2,7 +2,7 @@
 """A server runs out of each resource in a random order, and its peers stop in the middle
 of their messages. Connected clients keep reading, and all recovers without a restart.
 
-KVS_SEED chooses other histories. ../access/test_stalls.py has directories and issuers."""
+KVS_SEED chooses other histories. ../../access/test_stalls.py has directories and issuers."""
 import contextlib
 import http.client
 import os
