@@ -7,7 +7,7 @@
  *   <data_dir>/tokens-required  the path of the tokens file, if the server has ever had one
  *   <data_dir>/facts    see facts.h
  *   <data_dir>/first-format  after an upgrade: the number in "format" before the first one
- *   <data_dir>/format   "kvs 9": the KVS_FEATURE_LEVEL of the newest kvsd that has opened it, which
+ *   <data_dir>/format   "kvs 10": the KVS_FEATURE_LEVEL of the newest kvsd that opened it, which
  *                       is raised before anything else is written. Higher numbers are refused. The
  *                       next line names the oldest release that can read it
  *   <data_dir>/node_id  the server that owns the data; it must match node.id */
@@ -33,7 +33,7 @@
 
 /* The first two releases wrote 1; 0.2.0 and 0.3.0 wrote 2. All refuse higher numbers. */
 #define FORMAT      ((int)KVS_FEATURE_LEVEL)
-#define FORMAT_READ "0.9.0" /* the oldest release that can read this format */
+#define FORMAT_READ "0.10.0" /* the oldest release that can read this format */
 #define IOV_AT_ONCE 512u
 
 struct kvs_file {

@@ -21,6 +21,7 @@ if(KVS_WERROR)
 endif()
 if(KVS_SANITIZE)
   add_compile_definitions(KVS_CHECKS) # additional checks, such as counters at exit
+  add_compile_definitions(KVS_DASSERTS)
 endif()
 if(KVS_SANITIZE STREQUAL "asan")
   add_compile_options(-fsanitize=address,undefined -fno-sanitize-recover=all)

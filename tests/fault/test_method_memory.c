@@ -340,7 +340,7 @@ static void storage_server_start(void)
             member(
                 MUST(
                     "nodes.register", 200, {NULL},
-                    "{'id':'b','rack':'b','incarnation':'b','endpoints':['http://b:1'],'level':9}"),
+                    "{'id':'b','rack':'b','incarnation':'b','endpoints':['http://b:1'],'level':10}"),
                 "node_epoch"),
             &epoch),
         0);

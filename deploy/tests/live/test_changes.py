@@ -6,7 +6,7 @@ import subprocess
 import pytest
 from release import PATIENCE_S, ROOT, image_values, is_ready, until
 
-RELEASED = "e18a5a12"
+RELEASED = "1d9dcfeb"
 SETTINGS = "cat /etc/kvs/conf.d/kvs.yaml"
 FORMS = pytest.mark.parametrize("metadata", [3, 0], ids=["separate", "combined"])
 

@@ -463,6 +463,19 @@ static inline void kvs_remember(const struct kvs_host *host, const char *name, c
         }                                                                                          \
     } while (0)
 
+/* Like KVS_ASSERT, but only in builds for tests, which define KVS_DASSERTS. Elsewhere the condition
+ * is compiled and never evaluated. `rule` is a string literal that names what must hold. */
+#ifdef KVS_DASSERTS
+#define KVS_DASSERT(host, rule, cond)                                                              \
+    do {                                                                                           \
+        if (KVS_UNLIKELY(!(cond))) {                                                               \
+            (host)->panic((host)->ctx, __FILE__, __LINE__, rule ": " #cond);                       \
+        }                                                                                          \
+    } while (0)
+#else
+#define KVS_DASSERT(host, rule, cond) ((void)sizeof((host) != NULL && (cond)))
+#endif
+
 static inline void *kvs_alloc(const struct kvs_host *host, const struct kvs_mem_tag *tag,
                               size_t size)
 {

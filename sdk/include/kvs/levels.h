@@ -91,4 +91,8 @@
 /* In clusters that began with it, a list that is written at once goes straight into blocks. */
 #define KVS_LEVEL_REDIS_PADDING 9u
 
+/* 0.10.0 */
+
+#define KVS_LEVEL_QUERIES 10u /* compound indexes, filters, selections, counts and patches */
+
 #endif

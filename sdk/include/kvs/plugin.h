@@ -66,7 +66,8 @@
  *        host->checkup and ->finding, kvs_key_is_stored, KVS_FILE_AWAITED. The kind `command`.
  *   1.8  `review`, host->remember and ->refilling_set. `packable` of procedures.
  *        kvs_audit_event.is_sign_in. New flags: KVS_METHOD_REPLACES_TABLES, _MAKES_CREDENTIALS and
- *        _SIGNS_IN; KVS_PARAM_SCOPE, _TABLE and _KEY; KVS_OPT_SHARED, _LISTENS and _PEERS. */
+ *        _SIGNS_IN; KVS_PARAM_SCOPE, _TABLE and _KEY; KVS_OPT_SHARED, _LISTENS and _PEERS.
+ *   1.9  KVS_DASSERT. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 
@@ -80,12 +81,12 @@ extern "C" {
 #endif
 
 #define KVS_ABI_MAJOR 1
-#define KVS_ABI_MINOR 8
+#define KVS_ABI_MINOR 9
 
 /* The feature level of this release. It rises with each release that stores or replicates something
  * that an earlier one would misread; kvs/levels.h lists what each level adds. A cluster has
  * the level that all its servers support. That never falls, and servers below it are refused. */
-#define KVS_FEATURE_LEVEL 9u
+#define KVS_FEATURE_LEVEL 10u
 
 /* Values are part of the ABI. */
 enum kvs_kind {
