@@ -335,15 +335,12 @@ static void storage_server_start(void)
     MUST("items.put", 201, {"table", "u", "key", "k"}, "v");
     MUST("items.put", 201, {"table", "u", "key", "n"}, "10");
     MUST("tokens.create", 201, {NULL}, "{'name':'old','role':'admin'}");
-    assert_int_equal(
-        kvs_u64_parse(
-            member(
-                MUST(
-                    "nodes.register", 200, {NULL},
-                    "{'id':'b','rack':'b','incarnation':'b','endpoints':['http://b:1'],'level':10}"),
-                "node_epoch"),
-            &epoch),
-        0);
+    assert_int_equal(kvs_u64_parse(member(MUST("nodes.register", 200, {NULL},
+                                               "{'id':'b','rack':'b','incarnation':'b','endpoints':"
+                                               "['http://b:1'],'level':10}"),
+                                          "node_epoch"),
+                                   &epoch),
+                     0);
     add_bytes(variable("$job"), member(MUST("nodes.drain", 202, {"id", "b"}, NULL), "id"));
     add(variable("$heartbeat"), "{\"id\":\"b\",\"node_epoch\":%u}", (unsigned)epoch);
     add(variable("$alter"),
