@@ -77,10 +77,45 @@ static int unknown_parameter(struct kvs_request *req, struct kvs_slice name)
                        kvs__shown(name, text), kvs_guess(name, words, guess));
 }
 
+static int is_ignored(const struct kvs_method *m, struct kvs_slice name)
+{
+    if ((m->flags & KVS_METHOD_FOREIGN) != 0) {
+        return 1;
+    }
+    return (m->flags & KVS_METHOD_RETIRED_PARAM) != 0 &&
+           kvs_slice_eq_str(name, m->params[m->param_count].name);
+}
+
+/* The place for the next value of parameter i, or NULL with a response. */
+static struct kvs_arg *arg_vacant(struct kvs_request *req, uint32_t i)
+{
+    const struct kvs_param *p = &req->method->params[i];
+    struct kvs_arg *arg = &req->args[i];
+    uint32_t count = 1;
+
+    if (arg->text.ptr == NULL) {
+        return arg;
+    }
+    if ((p->flags & KVS_PARAM_REPEAT) == 0) {
+        (void)bad_arg(req, p, "is given twice");
+        return NULL;
+    }
+    for (; arg->next != NULL; arg = arg->next) {
+        count++;
+    }
+    if (count == 64) {
+        (void)bad_arg(req, p, "occurs more than 64 times");
+        return NULL;
+    }
+    arg->next = kvs_arena_xcalloc(&req->arena, sizeof *arg);
+    return arg->next;
+}
+
 static int query_arg(struct kvs_request *req, struct kvs_slice raw_name, struct kvs_slice raw_value)
 {
     const struct kvs_method *m = req->method;
     struct kvs_slice name;
+    struct kvs_arg *arg;
     uint32_t i = 0;
 
     if (decode(req, raw_name, 1, &name) != 0) {
@@ -91,18 +126,19 @@ static int query_arg(struct kvs_request *req, struct kvs_slice raw_name, struct 
         i++;
     }
     if (i == m->param_count) {
-        return (m->flags & KVS_METHOD_FOREIGN) != 0 ? 0 : unknown_parameter(req, name);
+        return is_ignored(m, name) ? 0 : unknown_parameter(req, name);
     }
-    if (req->args[i].text.ptr != NULL) {
-        return bad_arg(req, &m->params[i], "is given twice");
-    }
-    if (decode(req, raw_value, 1, &req->args[i].text) != 0) {
+    arg = arg_vacant(req, i);
+    if (arg == NULL) {
         return 1;
     }
-    if (req->args[i].text.ptr == NULL) {
-        req->args[i].text.ptr = "";
+    if (decode(req, raw_value, 1, &arg->text) != 0) {
+        return 1;
     }
-    return check_arg(req, &m->params[i], &req->args[i]);
+    if (arg->text.ptr == NULL) {
+        arg->text.ptr = "";
+    }
+    return check_arg(req, &m->params[i], arg);
 }
 
 static int query_args(struct kvs_request *req, struct kvs_slice query)

@@ -86,6 +86,16 @@ static void put_param_schema(struct kvs_buf *b, const struct kvs_param *p)
     kvs_buf_append_str(b, "}");
 }
 
+/* One value or several; OpenAPI sends an array by repeating the parameter. */
+static void put_repeated_schema(struct kvs_buf *b, const struct kvs_param *p)
+{
+    kvs_buf_append_str(b, "{\"anyOf\":[");
+    put_param_schema(b, p);
+    kvs_buf_append_str(b, ",{\"type\":\"array\",\"items\":");
+    put_param_schema(b, p);
+    kvs_buf_append_str(b, "}]}");
+}
+
 static void put_params(struct kvs_buf *b, const struct kvs_method *m)
 {
     static const char *const PLACES[] = {"", "path", "query", "header"};
@@ -100,7 +110,11 @@ static void put_params(struct kvs_buf *b, const struct kvs_method *m)
         kvs_json_text(b, "in", PLACES[p->place & 3]);
         kvs_json_text(b, "description", p->help);
         kvs_buf_append_str(b, required ? ",\"required\":true,\"schema\":" : ",\"schema\":");
-        put_param_schema(b, p);
+        if (p->place == KVS_IN_QUERY && (p->flags & KVS_PARAM_REPEAT) != 0) {
+            put_repeated_schema(b, p);
+        } else {
+            put_param_schema(b, p);
+        }
         kvs_buf_append_str(b, "}");
     }
     kvs_buf_append_str(b, "]");

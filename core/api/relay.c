@@ -52,11 +52,13 @@ static struct kvs_slice target_make(struct kvs_request *req, const struct kvs_ho
         }
     }
     for (; i < m->param_count; i++) {
-        struct kvs_slice value = req->param(req, m->params[i].name, 0);
-
-        if (m->params[i].place == KVS_IN_QUERY && value.ptr != NULL) {
+        if (m->params[i].place != KVS_IN_QUERY ||
+            req->param(req, m->params[i].name, 0).ptr == NULL) {
+            continue;
+        }
+        for (const struct kvs_arg *a = &req->args[i]; a != NULL; a = a->next) {
             kvs_buf_printf(&b, "%c%s=", separator, m->params[i].name);
-            kvs_percent_encode(&b, value);
+            kvs_percent_encode(&b, a->text);
             separator = '&';
         }
     }

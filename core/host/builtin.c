@@ -235,7 +235,8 @@ static const struct kvs_schema SCHEMAS[] = {
      "{type: string, title: string, status: integer, code: string, detail: string, instance?: "
      "string, retryable: boolean, outcome?: 'not_applied'|'applied'|'unknown', leader?: string, "
      "role?: string, needs?: string, limit?: integer, retry_after_ms?: integer, "
-     "reason?: 'too_old'|'lost'|'new_table' (Why changes can no longer be read.)}"},
+     "reason?: 'too_old'|'lost'|'new_table'|'missing'|'exists'|'version'|'where' (Why changes can "
+     "no longer be read, or which condition has failed.)}"},
     {"Health", "{status: string}"},
     {"Readiness", "{ready: boolean, conditions: [{name: string, ok: boolean, reason?: string}], "
                   "restart_needed: [string]}"},

@@ -175,7 +175,7 @@ struct forward {
     struct kvs_call call; /* must be first */
     struct kvs_mock *mock;
     struct kvs_request *req;
-    struct kvs_call_arg args[KVS_METHOD_PARAM_MAX + 1];
+    struct kvs_call_arg args[2 * KVS_METHOD_PARAM_MAX + 1]; /* from the test, and defaults */
 };
 
 static void refuse(struct forward *f, int rc)
@@ -254,9 +254,10 @@ static void forward(struct kvs_mock *m, struct kvs_request *req, const char *pee
                                 .flags = KVS_CALL_FORWARDED,
                                 .cb = on_reply};
     for (uint32_t i = 0; i < req->method->param_count; i++) {
-        if (req->args[i].text.ptr != NULL) {
+        for (const struct kvs_arg *a = &req->args[i]; a != NULL && a->text.ptr != NULL;
+             a = a->next) {
             f->args[f->call.arg_count++] =
-                (struct kvs_call_arg){req->method->params[i].name, req->args[i].text};
+                (struct kvs_call_arg){req->method->params[i].name, a->text};
         }
     }
     if (KVS_HAS(req, forward_arg) && req->forward_arg != NULL) {

@@ -94,7 +94,8 @@ static void put_text(struct kvs_buf *b, const char *name, const char *text)
 static void compose(struct kvs_buf *b, const struct kvs_problem *p, const char *instance,
                     const char *detail)
 {
-    static const char *const REASONS[] = {NULL, "too_old", "lost", "new_table"};
+    static const char *const REASONS[] = {NULL,      "too_old", "lost",    "new_table",
+                                          "missing", "exists",  "version", "where"};
 
     kvs_buf_printf(b, "{\"type\":\"about:blank\",\"title\":\"%s\",\"status\":%" PRIu32,
                    title_of(p->status), p->status);
@@ -109,7 +110,7 @@ static void compose(struct kvs_buf *b, const struct kvs_problem *p, const char *
     }
     put_text(b, "role", p->role);
     put_text(b, "needs", p->needs);
-    put_text(b, "reason", REASONS[p->reason & 3]);
+    put_text(b, "reason", p->reason < KVS_ARRAY_COUNT(REASONS) ? REASONS[p->reason] : NULL);
     if (p->retry_after_ms != 0) {
         kvs_buf_printf(b, ",\"retry_after_ms\":%" PRIu64, p->retry_after_ms);
     }

@@ -74,8 +74,8 @@ enum kvs_param_type {
 };
 
 #define KVS_PARAM_REQUIRED 1u
-/* For a header that may occur several times; follow arg.next. A client or proxy may also join them
- * with commas, and then they are one value. */
+/* For a header or, since 1.9, a query parameter that may occur several times; follow arg.next. A
+ * client or proxy may also join headers with commas, and then they are one value. */
 #define KVS_PARAM_REPEAT 2u
 #define KVS_PARAM_REST   4u /* the last parameter of a path: includes slashes */
 /* For a header that is a list; repeated headers are joined with commas. */
@@ -182,6 +182,9 @@ struct kvs_schema {
  * refused. */
 #define KVS_METHOD_MAKES_CREDENTIALS 4096u
 #define KVS_METHOD_SIGNS_IN          8192u /* see kvs_audit_event.is_sign_in */
+/* Since 1.9. params[param_count] is a further query parameter, which is accepted and ignored. So a
+ * parameter that only older programs send needs none of the KVS_METHOD_PARAM_MAX places. */
+#define KVS_METHOD_RETIRED_PARAM 16384u
 
 struct kvs_request;
 typedef void kvs_handler_fn(void *self, struct kvs_request *req);
@@ -524,12 +527,18 @@ enum kvs_outcome {
     KVS_OUTCOME_UNKNOWN = 3,
 };
 
-/* Why changes can no longer be read (410). In JSON these are too_old, lost and new_table. */
+/* In JSON, a reason is the end of its name in lowercase, such as too_old. */
 enum kvs_reason {
     KVS_REASON_NONE = 0,
+    /* Why changes can no longer be read (410). */
     KVS_REASON_TOO_OLD = 1,   /* they were deleted because of their age */
     KVS_REASON_LOST = 2,      /* a replica that did not have them became leader */
     KVS_REASON_NEW_TABLE = 3, /* the cursor belongs to another table */
+    /* Which condition has failed (412). Since 1.9. */
+    KVS_REASON_MISSING = 4, /* the item does not exist */
+    KVS_REASON_EXISTS = 5,  /* it exists already */
+    KVS_REASON_VERSION = 6, /* it has another version */
+    KVS_REASON_WHERE = 7,   /* its value does not pass the filter */
 };
 
 /* Code words that tell clients what went wrong, by HTTP status. If `retryable` is set, the same
@@ -545,7 +554,7 @@ enum kvs_reason {
  *   409  conflict, exists, already_exists, not_a_number, not_enough_nodes, limit_reached,
  *        node_active, node_alive, node_not_active, last_replica, quorum_at_risk, foreign_cluster,
  *        offset_passed, stale_epoch, fenced, upgrade_unfinished, server_too_old, layout_changed,
- *        metadata_lost
+ *        metadata_lost, patch_failed
  *   410  changes_gone, response_not_kept, table_replaced
  *   412  precondition_failed           413  too_large
  *   414  target_too_long               415  unsupported_media
@@ -561,7 +570,7 @@ struct kvs_problem {
     uint32_t status;
     uint32_t outcome; /* enum kvs_outcome */
     uint32_t retryable;
-    uint32_t reason;    /* 410: enum kvs_reason */
+    uint32_t reason;    /* 410 and 412: enum kvs_reason */
     const char *code;   /* a word from the list above, such as "precondition_failed" */
     const char *leader; /* for 421: address of the leader; or NULL */
     /* For 413 and 429: the limit that was exceeded. For layout_changed: the number of partitions.
