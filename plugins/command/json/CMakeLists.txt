@@ -1,4 +1,3 @@
 # SPDX-License-Identifier: MIT
-kvs_plugin(KIND command NAME json
-  SOURCES arrays.c compare.c document.c get.c job.c json.c parse.c path.c reads.c scalars.c scan.c
-          select.c set.c text.c)
+kvs_plugin(KIND command NAME json LIBS kvs-json
+  SOURCES arrays.c command.c document.c get.c json.c reads.c scalars.c set.c)

@@ -30,13 +30,13 @@ static void values_insert(struct visit *v, const struct match *m)
         text = between(text.ptr - 1, end_of(text));
     }
     document_replace(&v->document, kvs_slice(next.ptr, 0), text);
-    kvs_resp_integer(v->job->call, count + in->count);
+    kvs_resp_integer(call_of(v->job), count + in->count);
 }
 
 static void insertion_run(struct job *j, struct insertion in, uint32_t first_value)
 {
     struct visit v = {TYPE_ARRAY, CHANGES, values_insert, .arg = &in};
-    const struct kvs_command_call *c = j->call;
+    const struct kvs_command_call *c = call_of(j);
     struct parsed given;
 
     if (!visit_begin(j, &v, c->argv[1], c->argv[2])) {
@@ -74,9 +74,9 @@ static void element_pop(struct visit *v, const struct match *m)
 
     if (element_find(v->job, m->value, index == count ? count - 1 : index, &element)) {
         document_remove(&v->document, element);
-        kvs_resp_string(v->job->call, element);
+        kvs_resp_string(call_of(v->job), element);
     } else {
-        kvs_resp_null(v->job->call);
+        kvs_resp_null(call_of(v->job));
     }
 }
 
@@ -114,7 +114,7 @@ static void array_trim(struct visit *v, const struct match *m)
         if (count > 0) {
             document_remove(&v->document, all);
         }
-        kvs_resp_integer(v->job->call, 0);
+        kvs_resp_integer(call_of(v->job), 0);
         return;
     }
     if (start > 0) {
@@ -123,7 +123,7 @@ static void array_trim(struct visit *v, const struct match *m)
     if (stop < count - 1) {
         document_remove(&v->document, between(end_of(last) + 1, end_of(all)));
     }
-    kvs_resp_integer(v->job->call, stop - start + 1);
+    kvs_resp_integer(call_of(v->job), stop - start + 1);
 }
 
 void cmd_arrtrim(struct job *j)
@@ -152,16 +152,16 @@ static void array_search(struct visit *v, const struct match *m)
 
     for (int64_t i = 0; i < stop && cursor_next(v->job, &c); i++) {
         if (i >= start && is_wanted(v->job, c.member.value, r->wanted.value)) {
-            kvs_resp_integer(v->job->call, i);
+            kvs_resp_integer(call_of(v->job), i);
             return;
         }
     }
-    kvs_resp_integer(v->job->call, -1);
+    kvs_resp_integer(call_of(v->job), -1);
 }
 
 void cmd_arrindex(struct job *j)
 {
-    const struct kvs_slice *argv = j->call->argv;
+    const struct kvs_slice *argv = call_of(j)->argv;
     struct range r = {0};
     struct visit v = {TYPE_ARRAY, 0, array_search, .arg = &r};
 

@@ -18,7 +18,7 @@ int document_load(struct job *j, struct kvs_slice key, struct document *ret)
             return 0;
         }
         if (checked.value.ptr == stored.bytes.ptr || kvs_slice_eq(checked.value, stored.bytes)) {
-            kvs_command_approve(j->call, key);
+            kvs_command_approve(call_of(j), key);
         }
     }
     *ret = (struct document){.job = j, .key = key, .root = checked.value};
@@ -29,9 +29,9 @@ static void document_store(const struct document *d)
 {
     struct job *j = d->job;
 
-    j->call->writes_json = 1;
-    if (!j->has_stopped && kvs_command_set(j->call, d->key, d->root)) {
-        kvs_command_approve(j->call, d->key);
+    call_of(j)->writes_json = 1;
+    if (!j->has_stopped && kvs_command_set(call_of(j), d->key, d->root)) {
+        kvs_command_approve(call_of(j), d->key);
     } else {
         job_refuse(j, NULL);
     }
@@ -98,7 +98,7 @@ void document_save(struct document *d)
 
 struct kvs_slice path_argument(const struct job *j, uint32_t index)
 {
-    return index < j->call->argc ? j->call->argv[index] : LITERAL(".");
+    return index < call_of(j)->argc ? call_of(j)->argv[index] : LITERAL(".");
 }
 
 static int has_type(const struct visit *v, size_t index)
@@ -134,7 +134,7 @@ static int missing_reply(struct visit *v, uint32_t null_flag, const char *error)
     if (!(v->flags & null_flag)) {
         return job_refuse(v->job, error);
     }
-    kvs_resp_null(v->job->call);
+    kvs_resp_null(call_of(v->job));
     return 0;
 }
 
@@ -184,7 +184,7 @@ int visit_begin(struct job *j, struct visit *v, struct kvs_slice key, struct kvs
 
 void visit_end(struct visit *v)
 {
-    struct kvs_command_call *c = v->job->call;
+    struct kvs_command_call *c = call_of(v->job);
 
     if (!v->path.is_legacy) {
         kvs_resp_array(c, v->matches.count);
@@ -210,7 +210,7 @@ void visit_end(struct visit *v)
 
 void visit_run(struct job *j, struct visit v)
 {
-    if (visit_begin(j, &v, j->call->argv[1], path_argument(j, 2))) {
+    if (visit_begin(j, &v, call_of(j)->argv[1], path_argument(j, 2))) {
         visit_end(&v);
     }
 }

@@ -117,19 +117,19 @@ static int paths_print(struct printer *p, struct wanted *all, size_t count, stru
 
 static struct kvs_slice *option_find(struct printer *p, uint32_t index)
 {
-    if (kvs_command_arg_is(p->job->call, index, "indent")) {
+    if (kvs_command_arg_is(call_of(p->job), index, "indent")) {
         return &p->indent;
     }
-    if (kvs_command_arg_is(p->job->call, index, "newline")) {
+    if (kvs_command_arg_is(call_of(p->job), index, "newline")) {
         return &p->newline;
     }
-    return kvs_command_arg_is(p->job->call, index, "space") ? &p->space : NULL;
+    return kvs_command_arg_is(call_of(p->job), index, "space") ? &p->space : NULL;
 }
 
 /* Returns the number of paths. */
 static size_t arguments_parse(struct printer *p, struct wanted *all)
 {
-    const struct kvs_command_call *c = p->job->call;
+    const struct kvs_command_call *c = call_of(p->job);
     size_t count = 0;
 
     for (uint32_t i = 2; i < c->argc && job_work(p->job, 0); i++) {
@@ -153,29 +153,29 @@ static size_t arguments_parse(struct printer *p, struct wanted *all)
 
 void cmd_get(struct job *j)
 {
-    struct wanted *all = job_alloc(j, (j->call->argc - 1) * sizeof *all);
+    struct wanted *all = job_alloc(j, (call_of(j)->argc - 1) * sizeof *all);
     struct printer p = {.job = j};
     size_t count = all == NULL ? 0 : arguments_parse(&p, all);
     struct document d;
 
-    if (count == 0 || !document_load(j, j->call->argv[1], &d)) {
+    if (count == 0 || !document_load(j, call_of(j)->argv[1], &d)) {
         return;
     }
     if (d.root.ptr == NULL) {
-        kvs_resp_null(j->call);
+        kvs_resp_null(call_of(j));
     } else if (count == 1 && all->path.steps == NULL && all->path.is_legacy && is_compact(&p)) {
-        kvs_resp_string(j->call, d.root);
+        kvs_resp_string(call_of(j), d.root);
     } else if (!(count == 1 ? path_print(&p, &all->path, d.root, 0)
                             : paths_print(&p, all, count, d.root))) {
         job_refuse(j, NO_SUCH_PATH);
     } else if (!j->has_stopped) {
-        kvs_resp_string(j->call, list_text(&p.out));
+        kvs_resp_string(call_of(j), list_text(&p.out));
     }
 }
 
 void cmd_mget(struct job *j)
 {
-    struct kvs_command_call *c = j->call;
+    struct kvs_command_call *c = call_of(j);
     struct printer p = {.job = j};
     struct path path;
 

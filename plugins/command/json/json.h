@@ -5,7 +5,9 @@
 #ifndef JSON_JSON_H
 #define JSON_JSON_H
 
-#include "path.h"
+#include "command.h"
+#include "json/edits.h"
+#include "json/path.h"
 
 struct document {
     struct job *job;

@@ -5,7 +5,7 @@
 
 static void count_reply(struct visit *v, const struct match *m)
 {
-    kvs_resp_integer(v->job->call, children_count(v->job, m->value));
+    kvs_resp_integer(call_of(v->job), children_count(v->job, m->value));
 }
 
 void cmd_arrlen(struct job *j)
@@ -22,7 +22,7 @@ void cmd_objlen(struct job *j)
 
 static void length_reply(struct visit *v, const struct match *m)
 {
-    kvs_resp_integer(v->job->call, (int64_t)string_decode(v->job, m->value).len);
+    kvs_resp_integer(call_of(v->job), (int64_t)string_decode(v->job, m->value).len);
 }
 
 void cmd_strlen(struct job *j)
@@ -34,9 +34,9 @@ static void names_reply(struct visit *v, const struct match *m)
 {
     struct kvs_slice object = type_of(m->value) == TYPE_OBJECT ? m->value : LITERAL("{}");
 
-    kvs_resp_array(v->job->call, (uint64_t)children_count(v->job, object));
+    kvs_resp_array(call_of(v->job), (uint64_t)children_count(v->job, object));
     for (struct cursor c = cursor_of(object); cursor_next(v->job, &c);) {
-        kvs_resp_string(v->job->call, string_decode(v->job, c.member.name));
+        kvs_resp_string(call_of(v->job), string_decode(v->job, c.member.name));
     }
 }
 
@@ -53,14 +53,14 @@ static void type_reply(struct visit *v, const struct match *m)
         [TYPE_NULL] = "null",     [TYPE_BOOLEAN] = "boolean", [TYPE_NUMBER] = "number",
         [TYPE_STRING] = "string", [TYPE_ARRAY] = "array",     [TYPE_OBJECT] = "object"};
 
-    kvs_resp_status(v->job->call,
+    kvs_resp_status(call_of(v->job),
                     number_is_integer(m->value) ? "integer" : NAMES[type_of(m->value)]);
 }
 
 void cmd_type(struct job *j)
 {
     if (job_has_resp3_shapes(j)) {
-        kvs_resp_array(j->call, 1);
+        kvs_resp_array(call_of(j), 1);
     }
     visit_run(j,
               (struct visit){TYPE_ANY, NULL_WITHOUT_KEY | NULL_WITHOUT_PATH, .each = type_reply});
@@ -73,17 +73,17 @@ void scalar_reply(struct job *j, struct kvs_slice value)
     int64_t integer;
 
     if (type_of(value) == TYPE_NULL) {
-        kvs_resp_null(j->call);
+        kvs_resp_null(call_of(j));
     } else if (type_of(value) == TYPE_BOOLEAN) {
-        kvs_resp_status(j->call, value.ptr[0] == 't' ? "true" : "false");
+        kvs_resp_status(call_of(j), value.ptr[0] == 't' ? "true" : "false");
     } else if (type_of(value) == TYPE_STRING) {
-        kvs_resp_string(j->call, string_decode(j, value));
+        kvs_resp_string(call_of(j), string_decode(j, value));
     } else if (kvs_i64_parse(value, &integer) == 0) {
-        kvs_resp_integer(j->call, integer);
+        kvs_resp_integer(call_of(j), integer);
     } else if (job_has_resp3_shapes(j) && job_work(j, WORK_PER_DOUBLE)) {
-        kvs_resp_double(j->call, number_value(j, value));
+        kvs_resp_double(call_of(j), number_value(j, value));
     } else if (job_work(j, value.len)) {
-        kvs_resp_string(j->call, value);
+        kvs_resp_string(call_of(j), value);
     }
 }
 
@@ -102,11 +102,11 @@ static void value_convert(struct job *j, struct kvs_slice value, uint32_t depth)
     if (depth > KVS_RESP_DEPTH_MAX) {
         job_refuse(j, "LIMIT the reply would be nested too deeply");
     }
-    kvs_resp_array(j->call, (uint64_t)children_count(j, value) * width + 1);
-    kvs_resp_status(j->call, c.has_names ? "{" : "[");
+    kvs_resp_array(call_of(j), (uint64_t)children_count(j, value) * width + 1);
+    kvs_resp_status(call_of(j), c.has_names ? "{" : "[");
     while (cursor_next(j, &c)) {
         if (has_pairs) {
-            kvs_resp_array(j->call, 2);
+            kvs_resp_array(call_of(j), 2);
         }
         if (c.has_names) {
             scalar_reply(j, c.member.name);
@@ -146,17 +146,17 @@ static struct shape shape_of(struct job *j, struct kvs_slice value)
 
 static void size_reply(struct visit *v, const struct match *m)
 {
-    kvs_resp_integer(v->job->call, (int64_t)m->value.len);
+    kvs_resp_integer(call_of(v->job), (int64_t)m->value.len);
 }
 
 static void fields_reply(struct visit *v, const struct match *m)
 {
-    kvs_resp_integer(v->job->call, is_container(m->value) ? shape_of(v->job, m->value).count : 1);
+    kvs_resp_integer(call_of(v->job), is_container(m->value) ? shape_of(v->job, m->value).count : 1);
 }
 
 static void depth_reply(struct visit *v, const struct match *m)
 {
-    kvs_resp_integer(v->job->call, shape_of(v->job, m->value).depth);
+    kvs_resp_integer(call_of(v->job), shape_of(v->job, m->value).depth);
 }
 
 void cmd_debug(struct job *j)
@@ -172,7 +172,7 @@ void cmd_debug(struct job *j)
         {"depth", 3, 3, depth_reply, "DEPTH <key>: the length of the longest path in a document"},
         {"help", 2, 2, NULL, "HELP: this list"},
     };
-    struct kvs_command_call *c = j->call;
+    struct kvs_command_call *c = call_of(j);
     size_t i = 0, count = KVS_ARRAY_COUNT(ROWS);
 
     while (i < count && !kvs_command_arg_is(c, 1, ROWS[i].name)) {

@@ -1,27 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
  * Commands that change numbers, strings and booleans. */
-#include <float.h>
 #include <inttypes.h>
 #include <math.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "json.h"
 
-#define NUMBER_SIZE  32u
 #define NOT_A_NUMBER "WRONGTYPE the argument is not a number"
-
-/* With as few digits as give the same value, and so that it does not become an integer. */
-static int double_print(double number, char *text)
-{
-    int len, digits = DBL_DIG;
-
-    do {
-        len = snprintf(text, NUMBER_SIZE, "%.*g", digits, number);
-    } while (digits++ < DBL_DECIMAL_DIG && strtod(text, NULL) != number);
-    return strpbrk(text, ".e") != NULL ? len : snprintf(text, NUMBER_SIZE, "%.1f", number);
-}
 
 /* Exact if both numbers and the result are integers of 64 bits with a sign. */
 static struct kvs_slice result_compute(struct job *j, struct kvs_slice a, struct kvs_slice b,
@@ -59,12 +45,12 @@ static void numbers_change(struct job *j, int multiplies)
     struct list results = {0};
     struct parsed given;
 
-    if (!text_parse(j, j->call->argv[3], NOT_A_NUMBER, &given) ||
+    if (!text_parse(j, call_of(j)->argv[3], NOT_A_NUMBER, &given) ||
         type_of(given.value) != TYPE_NUMBER) {
         job_refuse(j, NOT_A_NUMBER);
         return;
     }
-    if (!visit_begin(j, &v, j->call->argv[1], j->call->argv[2])) {
+    if (!visit_begin(j, &v, call_of(j)->argv[1], call_of(j)->argv[2])) {
         return;
     }
     list_append(j, &results, LITERAL("["));
@@ -80,9 +66,9 @@ static void numbers_change(struct job *j, int multiplies)
     }
     list_append(j, &results, LITERAL("]"));
     if (!job_has_resp3_shapes(j)) {
-        kvs_resp_string(j->call, v.path.is_legacy ? last : list_text(&results));
+        kvs_resp_string(call_of(j), v.path.is_legacy ? last : list_text(&results));
     } else if (!j->has_stopped) {
-        kvs_resp_array(j->call, v.matches.count);
+        kvs_resp_array(call_of(j), v.matches.count);
         for (struct cursor c = cursor_of(list_text(&results)); cursor_next(j, &c);) {
             scalar_reply(j, c.member.value);
         }
@@ -110,12 +96,12 @@ static void string_append(struct visit *v, const struct match *m)
     const struct suffix *s = v->arg;
 
     document_replace(&v->document, kvs_slice(end_of(m->value) - 1, 0), inside(s->string.value));
-    kvs_resp_integer(v->job->call, (int64_t)(string_decode(v->job, m->value).len + s->len));
+    kvs_resp_integer(call_of(v->job), (int64_t)(string_decode(v->job, m->value).len + s->len));
 }
 
 void cmd_strappend(struct job *j)
 {
-    const struct kvs_command_call *c = j->call;
+    const struct kvs_command_call *c = call_of(j);
     struct suffix s;
     struct visit v = {TYPE_STRING, CHANGES | CHOOSES_LAST, string_append, .arg = &s};
 
@@ -138,9 +124,9 @@ static void boolean_toggle(struct visit *v, const struct match *m)
 
     document_replace(&v->document, m->value, text);
     if (v->path.is_legacy) {
-        kvs_resp_string(v->job->call, text);
+        kvs_resp_string(call_of(v->job), text);
     } else {
-        kvs_resp_integer(v->job->call, is_true);
+        kvs_resp_integer(call_of(v->job), is_true);
     }
 }
 

@@ -10,49 +10,6 @@ static struct kvs_slice with_name(const struct match *m)
     return between(m->value.ptr - m->name_size, end_of(m->value));
 }
 
-/* Appends the result of a merge patch (RFC 7396). The target may be ABSENT. */
-static void patch_apply(struct job *j, struct list *out, struct kvs_slice target,
-                        struct kvs_slice patch)
-{
-    struct map changes;
-
-    if (type_of(patch) != TYPE_OBJECT) {
-        list_append(j, out, patch);
-        return;
-    }
-    if (target.ptr == NULL || type_of(target) != TYPE_OBJECT) {
-        target = LITERAL("{}");
-    }
-    if (!map_load(j, &changes, patch, children_count(j, target))) {
-        return;
-    }
-    list_append(j, out, LITERAL("{"));
-    for (struct cursor c = cursor_of(target); cursor_next(j, &c);) {
-        struct member *change = map_at(j, &changes, c.member.name);
-
-        if (change == NULL) {
-            return;
-        }
-        if (change->value.ptr == NULL) {
-            member_begin(j, out, c.member.name);
-            list_append(j, out, c.member.value);
-        } else if (type_of(change->value) != TYPE_NULL) {
-            member_begin(j, out, c.member.name);
-            patch_apply(j, out, c.member.value, change->value);
-        }
-        change->value = ABSENT;
-    }
-    for (uint32_t i = 0; i < changes.count && job_work(j, 0); i++) {
-        struct member added = changes.members[i];
-
-        if (added.value.ptr != NULL && type_of(added.value) != TYPE_NULL) {
-            member_begin(j, out, added.name);
-            patch_apply(j, out, ABSENT, added.value);
-        }
-    }
-    list_append(j, out, LITERAL("}"));
-}
-
 static struct kvs_slice value_make(struct job *j, enum mode mode, struct kvs_slice old,
                                    struct kvs_slice given)
 {
@@ -61,7 +18,7 @@ static struct kvs_slice value_make(struct job *j, enum mode mode, struct kvs_sli
     if (mode != MERGING) {
         return given;
     }
-    patch_apply(j, &out, old, given);
+    merge_apply(j, &out, old, given);
     return list_text(&out);
 }
 
@@ -150,26 +107,26 @@ static int document_set(struct document *d, const struct path *path, struct kvs_
 
 static void set_run(struct job *j, enum mode mode)
 {
-    const struct kvs_slice *argv = j->call->argv;
+    const struct kvs_slice *argv = call_of(j)->argv;
     struct document d;
     struct path path;
 
     if (path_parse(j, argv[2], &path) && document_load(j, argv[1], &d) &&
         document_set(&d, &path, argv[3], mode)) {
         document_save(&d);
-        kvs_resp_status(j->call, "OK");
+        kvs_resp_status(call_of(j), "OK");
     } else {
-        kvs_resp_null(j->call);
+        kvs_resp_null(call_of(j));
     }
 }
 
 void cmd_set(struct job *j)
 {
-    if (j->call->argc == 4) {
+    if (call_of(j)->argc == 4) {
         set_run(j, ALWAYS);
-    } else if (kvs_command_arg_is(j->call, 4, "nx")) {
+    } else if (kvs_command_arg_is(call_of(j), 4, "nx")) {
         set_run(j, IF_MISSING);
-    } else if (kvs_command_arg_is(j->call, 4, "xx")) {
+    } else if (kvs_command_arg_is(call_of(j), 4, "xx")) {
         set_run(j, IF_PRESENT);
     } else {
         job_refuse(j, SYNTAX_ERROR);
@@ -184,7 +141,7 @@ void cmd_merge(struct job *j)
 /* An error reply undoes nothing, so all documents are finished before the first is stored. */
 void cmd_mset(struct job *j)
 {
-    const struct kvs_command_call *c = j->call;
+    const struct kvs_command_call *c = call_of(j);
     struct document *documents;
     struct map keys;
 
@@ -193,7 +150,7 @@ void cmd_mset(struct job *j)
         return;
     }
     documents = job_alloc_zeroed(j, c->argc / 3 * sizeof *documents);
-    if (documents == NULL || !map_init(j, &keys, c->argc / 3)) {
+    if (documents == NULL || !map_make(j, &keys, c->argc / 3)) {
         return;
     }
     for (uint32_t i = 1; i < c->argc; i += 3) {
@@ -211,7 +168,7 @@ void cmd_mset(struct job *j)
     for (uint32_t i = 0; i < keys.count && job_work(j, 0); i++) {
         document_save(&documents[i]);
     }
-    kvs_resp_status(j->call, "OK");
+    kvs_resp_status(call_of(j), "OK");
 }
 
 /* ---- JSON.DEL and JSON.CLEAR ----------------------------------------------------------------- */
@@ -222,7 +179,7 @@ static int64_t matches_delete(struct document *d, const struct path *path)
     int64_t count = 0, outermost_count;
 
     if (path->steps == NULL) {
-        return KVS_DO(d->job->call, NULL, LITERAL("DEL"), d->key) || job_refuse(d->job, NULL);
+        return KVS_DO(call_of(d->job), NULL, LITERAL("DEL"), d->key) || job_refuse(d->job, NULL);
     }
     if (!path_select(d->job, path, d->root, TO_DELETE, &found) || found.fault != NULL) {
         return job_refuse(d->job, found.fault);
@@ -243,8 +200,8 @@ void cmd_del(struct job *j)
     struct document d;
     struct path path;
 
-    if (path_parse(j, path_argument(j, 2), &path) && document_load(j, j->call->argv[1], &d)) {
-        kvs_resp_integer(j->call, d.root.ptr == NULL ? 0 : matches_delete(&d, &path));
+    if (path_parse(j, path_argument(j, 2), &path) && document_load(j, call_of(j)->argv[1], &d)) {
+        kvs_resp_integer(call_of(j), d.root.ptr == NULL ? 0 : matches_delete(&d, &path));
     }
 }
 
@@ -270,7 +227,7 @@ void cmd_clear(struct job *j)
 {
     struct visit v = {TYPE_ANY, .flags = CHANGES | CHOOSES_NONE};
 
-    if (!visit_begin(j, &v, j->call->argv[1], path_argument(j, 2))) {
+    if (!visit_begin(j, &v, call_of(j)->argv[1], path_argument(j, 2))) {
         return;
     }
     for (size_t i = 0; i < v.matches.count && job_work(j, 0); i++) {
@@ -280,6 +237,6 @@ void cmd_clear(struct job *j)
             document_replace(&v.document, value, cleared);
         }
     }
-    kvs_resp_integer(j->call, document_apply(&v.document));
+    kvs_resp_integer(call_of(j), document_apply(&v.document));
     document_save(&v.document);
 }

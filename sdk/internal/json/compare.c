@@ -1,46 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
  * Compares values; see text.h. */
-#include <stdlib.h>
-
 #include "text.h"
-
-#define WORK_PER_NUMBER 64u
-
-double number_value(struct job *j, struct kvs_slice number)
-{
-    char small[64];
-    char *text = number.len < sizeof small ? small : job_alloc(j, number.len + 1);
-
-    if (text == NULL || !job_work(j, WORK_PER_NUMBER + number.len)) {
-        return 0;
-    }
-    memcpy(text, number.ptr, number.len);
-    text[number.len] = '\0';
-    return strtod(text, NULL);
-}
-
-int number_is_integer(struct kvs_slice number)
-{
-    int64_t with_sign;
-    uint64_t without;
-
-    return kvs_i64_parse(number, &with_sign) == 0 || kvs_u64_parse(number, &without) == 0;
-}
 
 static enum order order_of(int difference)
 {
     return difference < 0 ? LESS : difference > 0 ? GREATER : EQUAL;
-}
-
-static int has_only_digits(struct kvs_slice number)
-{
-    size_t i = 1; /* past a sign */
-
-    while (i < number.len && number.ptr[i] >= '0' && number.ptr[i] <= '9') {
-        i++;
-    }
-    return i == number.len;
 }
 
 /* Integers of any size are compared exactly, since they are often ids. */
@@ -49,7 +14,7 @@ static int numbers_compare(struct job *j, struct kvs_slice a, struct kvs_slice b
     int is_negative = a.ptr[0] == '-';
     double x, y;
 
-    if (is_negative == (b.ptr[0] == '-') && has_only_digits(a) && has_only_digits(b)) {
+    if (is_negative == (b.ptr[0] == '-') && number_has_only_digits(a) && number_has_only_digits(b)) {
         int difference = a.len == b.len ? kvs_slice_cmp(a, b) : (int)a.len - (int)b.len;
 
         return is_negative ? -difference : difference;

@@ -3,72 +3,39 @@
  * See job.h. */
 #include "job.h"
 
-#include <ctype.h>
+#include <stdarg.h>
+#include <stdio.h>
 
+#define ERROR_SIZE 320u
 #define LIST_SIZE_MIN 128u
 
-void job_run(const struct settings *settings, struct kvs_command_call *c,
-             void (*command)(struct job *j), uint32_t argc_max)
+int job_refusef(struct job *j, const char *format, ...)
 {
-    struct job j = {.call = c, .dialect = settings->dialect, .reply_at = c->reply->len};
+    char *error = j->has_stopped ? NULL : j->alloc(j->owner, ERROR_SIZE);
+    va_list args;
 
-    if (argc_max != 0 && c->argc > argc_max) {
-        job_refuse_arity(&j);
-    } else {
-        command(&j);
+    if (error != NULL) {
+        va_start(args, format);
+        (void)vsnprintf(error, ERROR_SIZE, format, args);
+        va_end(args);
     }
-    if (j.error != NULL) {
-        c->reply->len = j.reply_at;
-        kvs_resp_error(c, "%s", j.error);
-    }
-    if (j.error != NULL || !j.has_stopped) {
-        (void)c->spend(c, j.work / KVS_COMMAND_STEP_SIZE); /* it returns in either case */
-    }
-}
-
-/* For the result of kvs_command_printf, which is empty if the host has stopped the job. */
-static int refuse_with(struct job *j, struct kvs_slice error)
-{
-    return job_refuse(j, error.len == 0 ? NULL : error.ptr);
-}
-
-int job_forgive_type(struct job *j)
-{
-    if (j->error != NULL && strncmp(j->error, "WRONGTYPE", strlen("WRONGTYPE")) == 0) {
-        j->error = NULL;
-        j->has_stopped = 0;
-    }
-    return !j->has_stopped;
-}
-
-void job_refuse_arity(struct job *j)
-{
-    char name[KVS_COMMAND_NAME_SIZE_MAX + 1] = "";
-
-    for (size_t i = 0; i < j->call->argv[0].len && i < KVS_COMMAND_NAME_SIZE_MAX; i++) {
-        name[i] = (char)tolower((unsigned char)j->call->argv[0].ptr[i]);
-    }
-    refuse_with(
-        j, kvs_command_printf(j->call, "ERR wrong number of arguments for '%s' command", name));
+    return job_refuse(j, error);
 }
 
 void job_refuse_at(struct job *j, const char *what, size_t offset, const char *reason)
 {
-    if (!j->has_stopped) {
-        refuse_with(j, kvs_command_printf(j->call, "SYNTAXERR invalid %s at byte %zu: %s", what,
-                                          offset + 1, reason));
-    }
+    job_refusef(j, "SYNTAXERR invalid %s at byte %zu: %s", what, offset + 1, reason);
 }
 
 void job_report(struct job *j)
 {
     if (!j->has_stopped) {
-        j->has_stopped = !j->call->spend(j->call, j->work / KVS_COMMAND_STEP_SIZE);
+        j->has_stopped = !j->spend(j->owner, j->work);
         j->work = 0;
     }
 }
 
-static int job_hold(struct job *j, size_t size)
+int job_hold(struct job *j, size_t size)
 {
     if (size > JOB_MEMORY_MAX - j->held_bytes) {
         return job_refuse(j, "LIMIT the command needs more than 256 MiB of memory");
@@ -79,7 +46,7 @@ static int job_hold(struct job *j, size_t size)
 
 void *job_alloc(struct job *j, size_t size)
 {
-    void *p = job_hold(j, size) ? j->call->alloc(j->call, size) : NULL;
+    void *p = job_hold(j, size) ? j->alloc(j->owner, size) : NULL;
 
     j->has_stopped |= p == NULL;
     return p;
@@ -105,24 +72,6 @@ void *job_alloc_zeroed(struct job *j, size_t size)
     char *p = job_alloc(j, size);
 
     return p != NULL && fill(j, p, NULL, size) ? p : NULL;
-}
-
-int job_get(struct job *j, struct kvs_slice key, struct kvs_command_string *ret)
-{
-    if (j->has_stopped || !kvs_command_get(j->call, key, ret)) {
-        return job_refuse(j, NULL);
-    }
-    if (ret->error.len > 0) {
-        return refuse_with(
-            j, kvs_command_printf(j->call, "%.*s", (int)ret->error.len, ret->error.ptr));
-    }
-    return job_hold(j, ret->bytes.len);
-}
-
-int job_integer(struct job *j, uint32_t index, int64_t *value)
-{
-    return index >= j->call->argc || kvs_i64_parse(j->call->argv[index], value) == 0 ||
-           job_refuse(j, "WRONGTYPE the index is not an integer");
 }
 
 int list_grow(struct job *j, struct list *l, size_t size)

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: MIT
  *
- * A job is one run of a command: its limits, its memory and its first error.
+ * A job is one piece of work on JSON, such as a command or the test of a filter: its limits, its
+ * memory and its first error. Its owner supplies the memory, and decides how much work it may do.
  *
  * Once a job has stopped, its cursors end, its allocations fail and it stores nothing, so
  * callers need to check only where they would otherwise use a missing result. */
 #ifndef JSON_JOB_H
 #define JSON_JOB_H
 
-#include "kvs/command.h"
+#include "kvs/support.h"
 
 #define DEPTH_MAX          128u /* arrays and objects within each other */
 #define DOCUMENT_SIZE_MAX  KVS_VALUE_SIZE_MAX
@@ -20,35 +21,31 @@
 #define LITERAL(text) ((struct kvs_slice){(text), sizeof(text) - 1})
 #define ABSENT        ((struct kvs_slice){NULL, 0})
 
-#define SYNTAX_ERROR  "SYNTAXERR syntax error"
+/* As in Redis, an error begins with a code word. */
 #define NO_SUCH_PATH  "NONEXISTENT the path does not exist"
 #define NOT_AN_ARRAY  "WRONGTYPE the value at the path is not an array"
 #define OUT_OF_BOUNDS "OUTOFBOUNDARIES the array index is out of range"
 #define TOO_DEEP      "LIMIT a document can have at most 128 levels"
 #define TOO_LARGE     "LIMIT a document can have at most 16 MiB"
 
-/* Whose replies to give where RedisJSON and valkey-json differ; the manual's json.md lists that. */
-enum dialect { REDIS, VALKEY };
-
-struct settings {
-    uint32_t dialect, has_native_names;
-};
+/* REDIS and VALKEY: whose results to give where RedisJSON and valkey-json differ; the manual's
+ * json.md lists that. STRICT accepts only the paths of RFC 9535. */
+enum dialect { REDIS, VALKEY, STRICT };
 
 struct job {
-    struct kvs_command_call *call;
+    void *owner;
+    /* Returns memory that lasts as long as the results of the job, or NULL. */
+    void *(*alloc)(void *owner, size_t size);
+    /* Is told of further work, and returns 0 to stop the job. */
+    int (*spend)(void *owner, size_t work);
     enum dialect dialect;
-    size_t reply_at;   /* where its reply begins */
-    size_t work;       /* not yet reported to the host */
+    size_t work;       /* not yet reported to the owner */
     size_t held_bytes; /* allocations, and the strings that it has read */
     int has_stopped;
-    const char *error; /* its reply; NULL if the host has stopped it */
+    const char *error; /* NULL if the owner has stopped it */
     /* Large arrays and objects that the parser has seen, so that cursors need not scan them. */
     struct kvs_slice spans[SPAN_COUNT];
 };
-
-/* Runs a command that has at most so many words; 0 means any number. */
-void job_run(const struct settings *settings, struct kvs_command_call *c,
-             void (*command)(struct job *j), uint32_t argc_max);
 
 /* All functions that take a job return 0 or NULL if it has stopped. */
 static inline int job_refuse(struct job *j, const char *error)
@@ -60,16 +57,8 @@ static inline int job_refuse(struct job *j, const char *error)
     return 0;
 }
 
-/* Only Redis gives some replies another shape in version 3 of the protocol. */
-static inline int job_has_resp3_shapes(const struct job *j)
-{
-    return j->dialect == REDIS && j->call->protocol == 3;
-}
-
-/* Continues after WRONGTYPE from loading a document, which leaves nothing half done. */
-int job_forgive_type(struct job *j);
-void job_refuse_arity(struct job *j);
-/* For invalid input: `what` is "JSON" or "path". */
+int job_refusef(struct job *j, const char *format, ...) KVS_PRINTF(2, 3);
+/* For invalid input: `what` is a word such as "JSON" or "path". */
 void job_refuse_at(struct job *j, const char *what, size_t offset, const char *reason);
 void job_report(struct job *j);
 
@@ -82,12 +71,10 @@ static inline int job_work(struct job *j, size_t bytes)
     return !j->has_stopped;
 }
 
+/* Counts memory that the job uses, but has not allocated. */
+int job_hold(struct job *j, size_t size);
 void *job_alloc(struct job *j, size_t size);
 void *job_alloc_zeroed(struct job *j, size_t size);
-/* Reads a string. An error stops the job. */
-int job_get(struct job *j, struct kvs_slice key, struct kvs_command_string *ret);
-/* Leaves *value as it is if the command has no such argument. */
-int job_integer(struct job *j, uint32_t index, int64_t *value);
 
 /* Growing text, or a growing array, in the memory of the job. It starts as zero. */
 struct list {

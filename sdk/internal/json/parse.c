@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * Checks JSON with the reader of the SDK, and makes it compact; see text.h. Text that is compact
- * already, as all that this plugin has stored, is not copied. */
+ * already, as all that this library has written, is not copied. */
 #include "text.h"
 
 #define ESCAPE_SIZE_MAX 6u

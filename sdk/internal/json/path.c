@@ -12,14 +12,18 @@
  *   operand  "@" steps | "$" steps | string | number | "true" | "false" | "null"
  *
  * That is RFC 9535 without functions, and with the looser names of Redis and Valkey. Since != and !
- * hold for a missing member, text that a filter mistakes for a name would match everything. */
+ * hold for a missing member, text that a filter mistakes for a name would match everything.
+ * The dialect STRICT refuses whatever the RFC does not allow. */
 #include "path.h"
 
 #define INDEX_MAX ((int64_t)1 << 40) /* beyond any array, and far from an overflow */
+#define STRICT_INDEX_MAX (((uint64_t)1 << 53) - 1)
 
 struct parser {
     struct job *job;
+    const char *what; /* the name of the text in errors */
     const char *begin, *at, *end;
+    struct operand *last_operand;
     uint32_t step_count, nesting;
     int has_descent, is_vague;
 };
@@ -31,8 +35,19 @@ static struct condition *group_parse(struct parser *p, int is_any);
 
 static int refuse(struct parser *p, const char *reason)
 {
-    job_refuse_at(p->job, "path", (size_t)(p->at - p->begin), reason);
+    job_refuse_at(p->job, p->what, (size_t)(p->at - p->begin), reason);
     return 0;
+}
+
+static int refuse_from(struct parser *p, const char *from, const char *reason)
+{
+    p->at = from;
+    return refuse(p, reason);
+}
+
+static int is_strict(const struct parser *p)
+{
+    return p->job->dialect == STRICT;
 }
 
 static char peek(const struct parser *p)
@@ -113,18 +128,50 @@ static int arithmetic_check(struct parser *p, const char *name, struct step *s)
             continue;
         }
         if (c + 2 == p->at && (c[1] == '@' || c[1] == '$')) {
-            p->at = c;
-            return refuse(p, NO_ARITHMETIC);
+            return refuse_from(p, c, NO_ARITHMETIC);
         }
         s->may_be_arithmetic |= *c != '-' || c + 1 == p->at || is_digit(c[1]);
     }
     return 1;
 }
 
+/* The end of the letters, digits and underscores at which the parser stands. */
+static const char *word_end(const struct parser *p)
+{
+    const char *at = p->at;
+
+    while (at < p->end && (is_digit(*at) || *at == '_' || (unsigned char)*at >= 0x80 ||
+                           ((*at | ' ') >= 'a' && (*at | ' ') <= 'z'))) {
+        at++;
+    }
+    return at;
+}
+
+static int strict_name_parse(struct parser *p, struct step *s)
+{
+    const char *from = p->at;
+
+    p->at = word_end(p);
+    if (p->at == from) {
+        return refuse(p, "expected a name");
+    }
+    if (is_digit(*from)) {
+        return refuse_from(p, from, "write a position as [0], and a name like this as ['0a']");
+    }
+    if (peek(p) == '-') {
+        return refuse(p, p->nesting > 0 ? NO_ARITHMETIC : "write such names as ['a-b']");
+    }
+    s->kind = STEP_NAME;
+    return name_encode(p, between(from, p->at), &s->name);
+}
+
 static int name_parse(struct parser *p, struct step *s)
 {
     const char *from = p->at;
 
+    if (is_strict(p)) {
+        return strict_name_parse(p, s);
+    }
     if (!is_at_name(p) || is_space(peek(p))) {
         return refuse(p, "expected a name");
     }
@@ -152,7 +199,19 @@ static size_t escape_decode(struct kvs_slice text, char bytes[4], size_t *ret_le
     return 0;
 }
 
-/* Within single quotes, a backslash that begins no escape is an ordinary character. */
+/* The RFC allows no control character, and escapes only the quote that the string is in. */
+static int character_check(struct parser *p, char quote)
+{
+    if ((unsigned char)*p->at < ' ') {
+        return refuse(p, "a control character in a string must be escaped");
+    }
+    if (*p->at == '\\' && p->at + 1 < p->end && is_quote(p->at[1]) && p->at[1] != quote) {
+        return refuse(p, "invalid escape");
+    }
+    return 1;
+}
+
+/* Except in STRICT, within single quotes, a backslash that begins no escape is an ordinary character. */
 static int string_parse(struct parser *p, struct kvs_slice *ret)
 {
     struct list decoded = {0};
@@ -162,6 +221,9 @@ static int string_parse(struct parser *p, struct kvs_slice *ret)
         char bytes[4] = {*p->at};
         size_t len = 1, used = 1;
 
+        if (is_strict(p) && !character_check(p, quote)) {
+            return 0;
+        }
         if (take(p, "\\'")) {
             list_append(p->job, &decoded, LITERAL("'"));
             continue;
@@ -169,7 +231,7 @@ static int string_parse(struct parser *p, struct kvs_slice *ret)
         if (*p->at == '\\') {
             used = escape_decode(between(p->at, p->end), bytes, &len);
         }
-        if (used == 0 && quote == '"') {
+        if (used == 0 && (quote == '"' || is_strict(p))) {
             return refuse(p, "invalid escape");
         }
         list_append(p->job, &decoded, used == 0 ? LITERAL("\\") : kvs_slice(bytes, len));
@@ -182,6 +244,23 @@ static int string_parse(struct parser *p, struct kvs_slice *ret)
     return name_encode(p, list_text(&decoded), ret);
 }
 
+/* For the digits from `from` to the parser, and the sign before them. */
+static int index_check(struct parser *p, const char *from)
+{
+    uint64_t index;
+
+    if (from[-1] == '+') {
+        return refuse_from(p, from - 1, "a position has no plus sign");
+    }
+    if (*from == '0' && (p->at > from + 1 || from[-1] == '-')) {
+        return refuse_from(p, from, "a position has no leading zero");
+    }
+    if (kvs_u64_parse(between(from, p->at), &index) != 0 || index > STRICT_INDEX_MAX) {
+        return refuse_from(p, from, "the position is too large");
+    }
+    return 1;
+}
+
 static int index_parse(struct parser *p, int64_t *ret)
 {
     int is_negative = !take(p, "+") && take(p, "-");
@@ -192,7 +271,10 @@ static int index_parse(struct parser *p, int64_t *ret)
         index = index < INDEX_MAX ? index * 10 + (*p->at - '0') : index;
     }
     *ret = is_negative ? -index : index;
-    return p->at > from || refuse(p, "expected an array index");
+    if (p->at == from) {
+        return refuse(p, is_strict(p) ? "expected a position, or a name in quotes" : "expected an array index");
+    }
+    return !is_strict(p) || index_check(p, from);
 }
 
 /* ---- filters --------------------------------------------------------------------------------- */
@@ -203,6 +285,8 @@ static int operand_parse(struct parser *p, struct operand *o)
     struct kvs_json_reader reader;
     struct kvs_json_value literal;
 
+    o->earlier = p->last_operand;
+    p->last_operand = o;
     if (take(p, "@") || take(p, "$")) {
         o->kind = *from == '@' ? OPERAND_CURRENT : OPERAND_ROOT;
         return steps_parse(p, &o->steps);
@@ -210,13 +294,35 @@ static int operand_parse(struct parser *p, struct operand *o)
     if (is_quote(peek(p))) {
         return string_parse(p, &o->literal);
     }
+    if (is_strict(p) && word_end(p) > from && word_end(p) < p->end && *word_end(p) == '(') {
+        return refuse(p, "functions are not supported");
+    }
     kvs_json_begin(&reader, between(from, p->end), NULL);
     if (peek(p) <= ' ' || kvs_json_read(&reader, &literal) != 0 || literal.type > KVS_JSON_NUMBER) {
-        return refuse(p, "expected @, $, a string, a number, true, false or null");
+        return refuse(p, is_strict(p) ? "expected a path such as @.name, a string in quotes, a number, true, false or null" : "expected @, $, a string, a number, true, false or null");
     }
     p->at = reader.at;
     o->literal = between(from, p->at);
     return 1;
+}
+
+static const struct step *first_plural(const struct step *s)
+{
+    while (step_is(s, STEP_NAME) || step_is(s, STEP_INDEX)) {
+        s = s->next;
+    }
+    return s;
+}
+
+static int comparand_check(struct parser *p, const struct operand *o)
+{
+    const struct step *plural = first_plural(o->steps);
+
+    if (!is_strict(p) || plural == NULL) {
+        return 1;
+    }
+    return refuse_from(p, p->begin + plural->offset,
+                       "only a single value can be compared. To search an array, write @.tags[?@ == 'red']");
 }
 
 static int comparison_parse(struct parser *p, struct condition *c)
@@ -235,7 +341,7 @@ static int comparison_parse(struct parser *p, struct condition *c)
         if (take_spaced(p, OPERATORS[i].token)) {
             c->kind = CONDITION_COMPARES;
             c->orders = OPERATORS[i].orders;
-            return operand_parse(p, &c->right);
+            return operand_parse(p, &c->right) && comparand_check(p, &c->left) && comparand_check(p, &c->right);
         }
     }
     if (take(p, "=~")) {
@@ -248,6 +354,20 @@ static int comparison_parse(struct parser *p, struct condition *c)
     return c->left.kind != OPERAND_LITERAL || refuse(p, "expected a comparison");
 }
 
+static struct condition *factor_parse(struct parser *p);
+
+/* After the !. In the RFC, !@.a == 1 means neither of the two things that it might. */
+static struct condition *negation_parse(struct parser *p)
+{
+    const char *from = p->at;
+    struct condition *c = factor_parse(p);
+
+    if (c != NULL && is_strict(p) && *from != '(' && c->kind != CONDITION_EXISTS) {
+        refuse_from(p, from, "after !, a comparison needs parentheses");
+    }
+    return c;
+}
+
 static struct condition *factor_parse(struct parser *p)
 {
     struct condition *c = job_alloc_zeroed(p->job, sizeof *c);
@@ -257,10 +377,10 @@ static struct condition *factor_parse(struct parser *p)
         return NULL;
     }
     p->nesting++;
-    c->place = (uint32_t)(p->at - p->begin);
+    c->place = (uint32_t)(p->at - p->begin) + 1;
     if (take_spaced(p, "!")) {
         c->kind = CONDITION_NOT;
-        c->first = factor_parse(p);
+        c->first = negation_parse(p);
     } else if (take_spaced(p, "(")) {
         c = group_parse(p, 1);
         if (!take_spaced(p, ")")) {
@@ -313,9 +433,12 @@ static int slice_parse(struct parser *p, struct step *s, int has_start)
     if (take_spaced(p, ":") && is_at_index(p) && !index_parse(p, &s->stride)) {
         return 0;
     }
-    if (s->stride < 0 && p->job->dialect == REDIS) {
+    if (s->stride < 0 && p->job->dialect != VALKEY) {
         s->start = has_start ? s->start : INDEX_MAX;
         s->end = has_end ? s->end : -INDEX_MAX;
+    }
+    if (s->stride == 0 && is_strict(p)) { /* it selects nothing */
+        *s = (struct step){.kind = STEP_SLICE, .stride = 1};
     }
     return s->stride != 0 || refuse(p, "the step of a slice cannot be 0");
 }
@@ -362,7 +485,9 @@ static int step_parse(struct parser *p, struct step *s)
         p->has_descent |= p->nesting == 0;
         return peek(p) != '.' || refuse(p, "too many dots");
     }
-    take(p, ".");
+    if (take(p, ".") && is_strict(p) && peek(p) == '[') {
+        return refuse(p, "write no dot before a bracket");
+    }
     if (take(p, "[")) {
         return selectors_parse(p, s);
     }
@@ -379,7 +504,7 @@ static int step_find(struct parser *p, const struct step *last)
     const char *from = p->at;
 
     if (last != NULL && last->kind == STEP_DESCENT) {
-        int is_there = peek(p) == '[' || is_at_name(p);
+        int is_there = is_strict(p) || peek(p) == '[' || is_at_name(p);
 
         p->is_vague |= !is_there;
         return is_there;
@@ -391,7 +516,7 @@ static int step_find(struct parser *p, const struct step *last)
         return 1;
     }
     p->at = from;
-    if (p->nesting > 0 || !is_at_name(p)) {
+    if (p->nesting > 0 || is_strict(p) || !is_at_name(p)) {
         return 0;
     }
     /* Without its dot, [0]a is still clear; *a and [0]+1 are not. */
@@ -406,6 +531,7 @@ static int steps_parse(struct parser *p, struct step **ret)
 
     while (step_find(p, last)) {
         struct step *s = job_alloc_zeroed(p->job, sizeof *s);
+        uint32_t offset = (uint32_t)(p->at - p->begin);
 
         if (++p->step_count > PATH_STEPS_MAX) {
             return job_refuse(p->job, "LIMIT a path can have at most 256 steps");
@@ -413,6 +539,7 @@ static int steps_parse(struct parser *p, struct step **ret)
         if (s == NULL || !step_parse(p, s)) {
             return 0;
         }
+        s->offset = offset;
         /* In Valkey, a filter replaces a wildcard before it: [*][?(..)] means [?(..)]. */
         if (p->job->dialect == VALKEY && last != NULL && step_is(last, STEP_ALL) &&
             step_is(s, STEP_FILTER)) {
@@ -442,7 +569,7 @@ static int root_take(struct parser *p)
 
 int path_parse(struct job *j, struct kvs_slice text, struct path *ret)
 {
-    struct parser p = {.job = j, .begin = text.ptr, .at = text.ptr};
+    struct parser p = {.job = j, .what = "path", .begin = text.ptr, .at = text.ptr};
 
     *ret = (struct path){.is_legacy = 1};
     if (text.len > PATH_SIZE_MAX) {
@@ -466,10 +593,54 @@ int path_parse(struct job *j, struct kvs_slice text, struct path *ret)
 
 int path_is_plain(const struct path *path)
 {
-    for (const struct step *s = path->steps; s != NULL; s = s->next) {
-        if (!step_is(s, STEP_NAME) && !step_is(s, STEP_INDEX)) {
+    return first_plural(path->steps) == NULL;
+}
+
+static struct parser parser_of(struct job *j, struct kvs_slice text, const char *what)
+{
+    const char *begin = text.len == 0 ? "" : text.ptr;
+
+    job_work(j, text.len);
+    return (struct parser){.job = j, .what = what, .begin = begin, .at = begin, .end = begin + text.len};
+}
+
+uint32_t paths_parse(struct job *j, struct kvs_slice text, const char *what, uint32_t count_max,
+                     struct step **ret_paths)
+{
+    struct parser p = parser_of(j, text, what);
+    uint32_t count = 0;
+
+    spaces_skip(&p);
+    do {
+        if (count == count_max) {
+            job_refusef(j, "LIMIT a %s can have at most %u paths", what, count_max);
             return 0;
         }
+        if (!take(&p, "$")) {
+            refuse(&p, "expected a path such as $.name");
+            return 0;
+        }
+        if (!steps_parse(&p, &ret_paths[count++])) {
+            return 0;
+        }
+    } while (take_spaced(&p, ","));
+    if (p.at != p.end) {
+        refuse(&p, "expected a comma or a step; write unusual names as ['a name']");
     }
-    return 1;
+    return j->has_stopped ? 0 : count;
+}
+
+int filter_parse(struct job *j, struct kvs_slice text, struct filter *ret)
+{
+    struct parser p = parser_of(j, text, "filter");
+
+    ret->condition = group_parse(&p, 1);
+    ret->last_operand = p.last_operand;
+    if (ret->condition == NULL) {
+        return 0;
+    }
+    if (peek(&p) == '=') {
+        return refuse(&p, "to compare two values, write ==");
+    }
+    return p.at == p.end || refuse(&p, "expected &&, ||, or the end of the filter");
 }

@@ -25,6 +25,7 @@ struct step {
     struct step *next, *sibling;
     enum step_kind kind;
     int is_listed;
+    uint32_t offset; /* in the text of the path */
     struct kvs_slice name; /* a compact string */
     int may_be_arithmetic; /* the name is like a-1, in a filter and without quotes */
     int64_t index;
@@ -44,6 +45,7 @@ struct operand {
     struct kvs_slice literal;
     struct list found;  /* struct match: its values */
     const char *origin; /* the value from which they were found */
+    struct operand *earlier; /* in the same text */
 };
 
 struct condition {
@@ -65,6 +67,22 @@ int path_parse(struct job *j, struct kvs_slice text, struct path *ret);
 
 /* Whether it has only single names and indexes. */
 int path_is_plain(const struct path *path);
+
+/* Parses paths that begin with $ and are separated by commas. `what` names the text in errors. The
+ * first step of each path, which is NULL for the root, is stored in ret_paths. Returns their
+ * number. */
+uint32_t paths_parse(struct job *j, struct kvs_slice text, const char *what, uint32_t count_max,
+                     struct step **ret_paths);
+
+/* The expression of a filter, without [? and ]. In it, both @ and $ mean the document. */
+struct filter {
+    struct condition *condition;
+    struct operand *last_operand;
+};
+
+int filter_parse(struct job *j, struct kvs_slice text, struct filter *ret);
+/* Different jobs may test one filter, one after the other. */
+int filter_holds(struct job *j, const struct filter *f, struct kvs_slice root);
 
 struct match {
     struct kvs_slice value;

@@ -83,6 +83,24 @@ static int comparison_holds(struct job *j, struct kvs_slice a, uint32_t orders, 
     return (scalars_compare(j, a, b) & orders) != 0;
 }
 
+/* RFC 9535, 2.3.5.2.2. A value is ABSENT if its path has found nothing. */
+static int strict_comparison_holds(struct job *j, struct kvs_slice a, uint32_t orders, struct kvs_slice b)
+{
+    int are_alike = a.ptr != NULL && b.ptr != NULL && type_of(a) == type_of(b);
+    int are_equal;
+
+    if (are_alike && (type_of(a) == TYPE_NUMBER || type_of(a) == TYPE_STRING)) {
+        return (scalars_compare(j, a, b) & orders) != 0;
+    }
+    are_equal = are_alike ? values_equal(j, a, b) : a.ptr == NULL && b.ptr == NULL;
+    return are_equal ? (orders & EQUAL) != 0 : orders == (LESS | GREATER);
+}
+
+static struct kvs_slice found_single(const struct list *found)
+{
+    return found_count(found) == 0 ? ABSENT : found_value(found, 0);
+}
+
 static int operands_test(struct walk *w, struct condition *c, struct kvs_slice current)
 {
     /* In Redis, != also holds for a value that is missing or has another type. */
@@ -95,6 +113,9 @@ static int operands_test(struct walk *w, struct condition *c, struct kvs_slice c
         return found_count(left) > 0;
     }
     right = operand_find(w, &c->right, current);
+    if (w->job->dialect == STRICT) {
+        return job_work(w->job, 0) && strict_comparison_holds(w->job, found_single(left), c->orders, found_single(right));
+    }
     for (size_t a = 0; a < found_count(left) && !holds && job_work(w->job, 0); a++) {
         for (size_t b = 0; b < found_count(right) && !holds && job_work(w->job, 0); b++) {
             holds = comparison_holds(w->job, found_value(left, a), orders, found_value(right, b));
@@ -379,4 +400,15 @@ int path_select(struct job *j, const struct path *path, struct kvs_slice root, e
         repeats_drop(j, root, ret);
     }
     return !j->has_stopped;
+}
+
+int filter_holds(struct job *j, const struct filter *f, struct kvs_slice root)
+{
+    struct walk w = {.job = j, .root = root};
+
+    for (struct operand *o = f->last_operand; o != NULL && job_work(j, 0); o = o->earlier) {
+        o->found = (struct list){0}; /* its memory belonged to another job */
+        o->origin = NULL;
+    }
+    return condition_test(&w, f->condition, root) != 0 && !j->has_stopped;
 }

@@ -113,7 +113,7 @@ void member_begin(struct job *j, struct list *out, struct kvs_slice name)
     }
 }
 
-int map_init(struct job *j, struct map *m, size_t count_max)
+int map_make(struct job *j, struct map *m, size_t count_max)
 {
     *m = (struct map){.bits = slot_bits(count_max)};
     m->members = job_alloc(j, (count_max + 1) * sizeof *m->members);
@@ -139,7 +139,7 @@ struct member *map_at(struct job *j, struct map *m, struct kvs_slice name)
 
 int map_load(struct job *j, struct map *m, struct kvs_slice object, int64_t more)
 {
-    if (!map_init(j, m, (size_t)(children_count(j, object) + more))) {
+    if (!map_make(j, m, (size_t)(children_count(j, object) + more))) {
         return 0;
     }
     for (struct cursor c = cursor_of(object); cursor_next(j, &c);) {

@@ -160,7 +160,7 @@ struct map {
     uint32_t count, bits;
 };
 
-int map_init(struct job *j, struct map *m, size_t count_max);
+int map_make(struct job *j, struct map *m, size_t count_max);
 /* Finds a member, or adds one whose value is ABSENT. */
 struct member *map_at(struct job *j, struct map *m, struct kvs_slice name);
 /* Starts a map with the members of an object, and room for so many others. */
@@ -174,7 +174,17 @@ enum order { LESS = 1, EQUAL = 2, GREATER = 4 };
 enum order scalars_compare(struct job *j, struct kvs_slice a, struct kvs_slice b);
 /* The order of members does not matter, nor how a number is written. */
 int values_equal(struct job *j, struct kvs_slice a, struct kvs_slice b);
+
+/* ---- number.c -------------------------------------------------------------------------------- */
+
+#define NUMBER_SIZE 32u
+
 double number_value(struct job *j, struct kvs_slice number);
+/* With as few digits as give the same value, and so that it does not become an integer. Returns
+ * the length. */
+int double_print(double number, char text[NUMBER_SIZE]);
+/* Whether it has neither a fraction nor an exponent. */
+int number_has_only_digits(struct kvs_slice number);
 /* Whether it has only digits, and fits in 64 bits with or without a sign. */
 int number_is_integer(struct kvs_slice number);
 

@@ -1,0 +1,193 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * See forms.h. */
+#include "forms.h"
+
+#include "arena_job.h"
+#include "edits.h"
+#include "path.h"
+
+/* A value may take WORK_MAX, and so much for each of its bytes: while it is read, and afterwards. */
+#define WORK_MAX          (64u << 20)
+#define WORK_TO_READ_BYTE 16u
+#define WORK_TO_USE_BYTE  4u
+
+#define BYTE_ORDER_MARK "\xef\xbb\xbf"
+
+struct parsed_forms {
+    struct filter filter;
+    struct kvs_slice patch; /* compact; ABSENT if there is none */
+    enum patch_format patch_format;
+    struct list operations;
+    struct selection *selection;
+};
+
+static int begins_with(const char *text, const char *word)
+{
+    return text != NULL && strncmp(text, word, strlen(word)) == 0;
+}
+
+/* Reads a document. Like indexes, it ignores the byte order mark with which Windows saves files. */
+static int document_parse(struct arena_job *a, struct kvs_slice text, struct kvs_slice *ret)
+{
+    size_t mark = strlen(BYTE_ORDER_MARK);
+    struct parsed parsed;
+
+    if (text.len >= mark && memcmp(text.ptr, BYTE_ORDER_MARK, mark) == 0) {
+        text = between(text.ptr + mark, end_of(text));
+    }
+    arena_job_allow(a, WORK_MAX + WORK_TO_READ_BYTE * (uint64_t)text.len);
+    if (!text_parse(&a->job, text, NULL, &parsed)) {
+        return 0;
+    }
+    arena_job_allow(a, WORK_MAX + WORK_TO_USE_BYTE * (uint64_t)text.len);
+    *ret = parsed.value;
+    return 1;
+}
+
+static uint64_t cost_of(const struct arena_job *a, uint64_t bytes)
+{
+    uint64_t work = (a->spent + a->job.work) / WORK_TO_USE_BYTE;
+
+    return work > bytes ? work : bytes;
+}
+
+/* ---- parsing --------------------------------------------------------------------------------- */
+
+static int all_parse(struct arena_job *a, const struct forms *forms, struct parsed_forms *p)
+{
+    struct job *j = &a->job;
+
+    if (forms->where.len > FORM_SIZE_MAX || forms->select.len > FORM_SIZE_MAX) {
+        return job_refuse(j, "LIMIT `where` and `select` can have at most 4096 bytes each");
+    }
+    if (forms->where.ptr != NULL && !filter_parse(j, forms->where, &p->filter)) {
+        return 0;
+    }
+    if (forms->select.ptr != NULL) {
+        p->selection = selection_parse(j, forms->select);
+    }
+    if (forms->patch.ptr == NULL || j->has_stopped) {
+        return !j->has_stopped;
+    }
+    p->patch_format = forms->patch_format;
+    if (!document_parse(a, forms->patch, &p->patch)) {
+        return 0;
+    }
+    return p->patch_format == PATCH_MERGE || patch_parse(j, p->patch, &p->operations);
+}
+
+enum forms_outcome forms_parse(struct kvs_arena *arena, const struct forms *forms,
+                               struct parsed_forms **ret_parsed, struct forms_result *ret)
+{
+    struct parsed_forms *p;
+    struct arena_job a;
+    int is_valid;
+
+    arena_job_init(&a, arena, WORK_MAX);
+    p = job_alloc_zeroed(&a.job, sizeof *p);
+    is_valid = p != NULL && all_parse(&a, forms, p) && !a.job.has_stopped;
+    *ret = (struct forms_result){.cost = cost_of(&a, forms->patch.len)};
+    if (is_valid) {
+        *ret_parsed = p;
+        return FORMS_DONE;
+    }
+    if (a.job.error == NULL && !arena_job_is_exhausted(&a)) {
+        return FORMS_NO_MEMORY;
+    }
+    ret->detail = a.job.error != NULL ? arena_job_detail(&a) : "the patch takes too long to read";
+    return FORMS_MALFORMED;
+}
+
+/* ---- applying -------------------------------------------------------------------------------- */
+
+static enum forms_outcome failure_of(const struct arena_job *a, struct forms_result *ret)
+{
+    if (begins_with(a->job.error, MISFIT)) {
+        ret->detail = arena_job_detail(a);
+        return FORMS_MISFIT;
+    }
+    if (begins_with(a->job.error, TOO_DEEP)) {
+        ret->detail = "the result of the patch would have more than 128 levels";
+        return FORMS_MISFIT;
+    }
+    if (begins_with(a->job.error, OVERSIZE)) {
+        return FORMS_TOO_LARGE;
+    }
+    return a->job.error != NULL || arena_job_is_exhausted(a) ? FORMS_TOO_COSTLY : FORMS_NO_MEMORY;
+}
+
+static int is_not_json(const struct arena_job *a)
+{
+    return begins_with(a->job.error, "SYNTAXERR") || begins_with(a->job.error, TOO_DEEP);
+}
+
+static enum forms_outcome apply_without_json(const struct parsed_forms *p, struct forms_result *ret)
+{
+    if (p->filter.condition != NULL) {
+        return FORMS_UNMATCHED;
+    }
+    if (p->patch.ptr != NULL) {
+        ret->detail = "the value of the item is not JSON, or has more than 128 levels, so it cannot be patched";
+        return FORMS_MISFIT;
+    }
+    return FORMS_DONE;
+}
+
+static int value_patch(struct arena_job *a, const struct parsed_forms *p, uint64_t size_max,
+                       struct kvs_slice *value)
+{
+    struct job *j = &a->job;
+    struct list merged = {0};
+
+    if (p->patch_format == PATCH_MERGE) {
+        merge_apply(j, &merged, *value, p->patch);
+        *value = list_text(&merged);
+    } else if (patch_apply(j, &p->operations, size_max, value)) {
+        document_parse(a, *value, value); /* for its depth */
+    }
+    if (value->len > size_max) {
+        job_refuse(j, OVERSIZE);
+    }
+    return !j->has_stopped;
+}
+
+static enum forms_outcome apply(struct arena_job *a, const struct parsed_forms *p, struct kvs_slice value,
+                                uint64_t size_max, struct forms_result *ret)
+{
+    struct job *j = &a->job;
+
+    if (value.ptr == NULL) {
+        return apply_without_json(p, ret);
+    }
+    if (!document_parse(a, value, &value)) {
+        return is_not_json(a) ? apply_without_json(p, ret) : failure_of(a, ret);
+    }
+    if (p->filter.condition != NULL && !filter_holds(j, &p->filter, value)) {
+        return j->has_stopped ? failure_of(a, ret) : FORMS_UNMATCHED;
+    }
+    if (p->patch.ptr != NULL) {
+        a->allowed += WORK_TO_USE_BYTE * (uint64_t)p->patch.len;
+        if (!value_patch(a, p, size_max, &value)) {
+            return failure_of(a, ret);
+        }
+        ret->patched = value;
+    }
+    if (p->selection != NULL) {
+        ret->selected = selection_apply(j, p->selection, value);
+    }
+    return j->has_stopped ? failure_of(a, ret) : FORMS_DONE;
+}
+
+enum forms_outcome forms_apply(struct kvs_arena *arena, struct parsed_forms *parsed,
+                               struct kvs_slice value, uint64_t size_max, struct forms_result *ret)
+{
+    enum forms_outcome outcome;
+    struct arena_job a;
+
+    *ret = (struct forms_result){0};
+    arena_job_init(&a, arena, WORK_MAX);
+    outcome = apply(&a, parsed, value, size_max, ret);
+    ret->cost = cost_of(&a, value.len > ret->patched.len ? value.len : ret->patched.len);
+    return outcome;
+}

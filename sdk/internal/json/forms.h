@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Applies the `where`, the patch and the `select` of a request to the value of an item. This is all
+ * that the storage service needs of the library. */
+#ifndef JSON_FORMS_H
+#define JSON_FORMS_H
+
+#include "kvs/support.h"
+
+#define FORM_SIZE_MAX 4096u /* of `where` and of `select` */
+
+enum patch_format { PATCH_MERGE, PATCH_OPERATIONS }; /* RFC 7396 and RFC 6902 */
+
+/* The texts of a request. ptr is NULL for those that it lacks. */
+struct forms {
+    struct kvs_slice where, patch, select;
+    enum patch_format patch_format;
+};
+
+enum forms_outcome {
+    FORMS_DONE = 0,
+    FORMS_MALFORMED,  /* only from forms_parse */
+    FORMS_UNMATCHED,  /* the value does not pass the filter, or is not JSON */
+    FORMS_MISFIT,     /* the patch does not apply to the value */
+    FORMS_TOO_LARGE,  /* a result of the patch exceeds size_max */
+    FORMS_TOO_COSTLY, /* the work for this value would exceed about 30 ms */
+    FORMS_NO_MEMORY,
+};
+
+/* Its texts are static, or point into the arena or into the inputs. */
+struct forms_result {
+    struct kvs_slice patched;
+    struct kvs_slice selected; /* ptr is NULL without `select`, or if the value is not JSON */
+    const char *detail;        /* for FORMS_MALFORMED and FORMS_MISFIT: what is wrong, and where */
+    uint64_t cost; /* the bytes that were read or written; more if the forms are costly */
+};
+
+/* Parsed forms. They last as long as their arena and their texts, and belong to one thread at a
+ * time. */
+struct parsed_forms;
+
+enum forms_outcome forms_parse(struct kvs_arena *arena, const struct forms *forms,
+                               struct parsed_forms **ret_parsed, struct forms_result *ret);
+/* Tests the filter, applies the patch, and selects from the result. value.ptr is NULL for a value
+ * that counts as not JSON. The arena may be freed after each value. */
+enum forms_outcome forms_apply(struct kvs_arena *arena, struct parsed_forms *parsed,
+                               struct kvs_slice value, uint64_t size_max, struct forms_result *ret);
+
+#endif

@@ -1,0 +1,435 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * JSON Patch (RFC 6902), with the further operation `increment`; see edits.h.
+ *
+ * The value is copied once, and each operation then edits that text in place. So the memory of a
+ * patch does not grow with the number of its operations. */
+#include <inttypes.h>
+#include <math.h>
+#include <stdio.h>
+
+#include "edits.h"
+
+#define MOVED_PER_WORK 8u  /* memmove is faster than reading JSON */
+#define SHOWN_SIZE_MAX 120 /* of a pointer in an error */
+
+enum kind { ADD, REMOVE, REPLACE, MOVE, COPY, TEST, INCREMENT };
+
+static const char *const KINDS[] = {"add", "remove", "replace", "move", "copy", "test", "increment", NULL};
+
+struct operation {
+    enum kind kind;
+    uint32_t number;             /* from 1 */
+    struct kvs_slice path, from; /* JSON Pointers, as compact strings without their quotes */
+    struct kvs_slice value;
+};
+
+/* ---- parsing --------------------------------------------------------------------------------- */
+
+static int malformed(struct job *j, const struct operation *o, const char *reason)
+{
+    return job_refusef(j, "SYNTAXERR operation %u of the patch: %s", o->number, reason);
+}
+
+static struct kvs_slice member_of(struct job *j, struct kvs_slice object, struct kvs_slice name)
+{
+    struct kvs_slice value;
+
+    return member_seek(j, &object, name, &value) ? value_trim(j, value) : ABSENT;
+}
+
+/* RFC 6901. A compact string escapes neither / nor ~, so it need not be decoded. */
+static int pointer_take(struct kvs_slice string, struct kvs_slice *ret)
+{
+    if (string.ptr == NULL || type_of(string) != TYPE_STRING) {
+        return 0;
+    }
+    *ret = inside(string);
+    for (size_t i = 0; i < ret->len; i++) {
+        if (ret->ptr[i] == '~' && ret->ptr[i + 1] != '0' && ret->ptr[i + 1] != '1') {
+            return 0;
+        }
+    }
+    return ret->len == 0 || ret->ptr[0] == '/';
+}
+
+static int is_within(struct kvs_slice inner, struct kvs_slice outer)
+{
+    return inner.len > outer.len && inner.ptr[outer.len] == '/' &&
+           memcmp(inner.ptr, outer.ptr, outer.len) == 0;
+}
+
+static int is_too_long_to_add(struct kvs_slice number)
+{
+    int64_t integer;
+
+    return number_has_only_digits(number) && kvs_i64_parse(number, &integer) != 0;
+}
+
+static int value_check(struct job *j, const struct operation *o)
+{
+    if (o->value.ptr == NULL) {
+        return malformed(j, o, "`value` is missing");
+    }
+    if (o->kind == INCREMENT && type_of(o->value) != TYPE_NUMBER) {
+        return malformed(j, o, "the `value` of an increment must be a number");
+    }
+    if (o->kind == INCREMENT && is_too_long_to_add(o->value)) {
+        return malformed(j, o, "the `value` of an increment must fit in 64 bits");
+    }
+    return 1;
+}
+
+/* As the RFC demands, members that the operation does not use are ignored. */
+static int operation_parse(struct job *j, struct kvs_slice text, struct operation *o)
+{
+    struct kvs_slice name;
+    int kind;
+
+    if (type_of(text) != TYPE_OBJECT) {
+        return malformed(j, o, "it must be an object with `op` and `path`");
+    }
+    name = member_of(j, text, LITERAL("\"op\""));
+    kind = name.ptr != NULL && type_of(name) == TYPE_STRING ? kvs_word_index(inside(name), KINDS) : -1;
+    if (kind < 0) {
+        return malformed(j, o, "`op` must be add, remove, replace, move, copy, test or increment");
+    }
+    o->kind = (enum kind)kind;
+    if (!pointer_take(member_of(j, text, LITERAL("\"path\"")), &o->path)) {
+        return malformed(j, o, "`path` must be a JSON Pointer such as /a/0, in which ~ is written ~0");
+    }
+    if (o->kind == REMOVE) {
+        return o->path.len > 0 || malformed(j, o, "it cannot remove the whole value: delete the item");
+    }
+    if (o->kind != MOVE && o->kind != COPY) {
+        o->value = member_of(j, text, LITERAL("\"value\""));
+        return value_check(j, o);
+    }
+    if (!pointer_take(member_of(j, text, LITERAL("\"from\"")), &o->from)) {
+        return malformed(j, o, "`from` must be a JSON Pointer such as /a/0, in which ~ is written ~0");
+    }
+    if (o->kind == MOVE && is_within(o->path, o->from)) {
+        return malformed(j, o, "a value cannot be moved into itself");
+    }
+    return 1;
+}
+
+int patch_parse(struct job *j, struct kvs_slice patch, struct list *ret_operations)
+{
+    uint32_t count = 0;
+
+    if (type_of(patch) != TYPE_ARRAY) {
+        return job_refuse(j, "SYNTAXERR a JSON Patch must be an array of operations");
+    }
+    for (struct cursor c = cursor_of(patch); cursor_next(j, &c);) {
+        struct operation o = {.number = ++count};
+
+        if (count > PATCH_OPERATIONS_MAX) {
+            return job_refuse(j, "LIMIT a patch can have at most 1000 operations");
+        }
+        if (!operation_parse(j, c.member.value, &o)) {
+            return 0;
+        }
+        list_append(j, ret_operations, kvs_slice(&o, sizeof o));
+    }
+    return !j->has_stopped;
+}
+
+/* ---- finding places -------------------------------------------------------------------------- */
+
+struct editor {
+    struct job *job;
+    const struct operation *operation;
+    struct list text;
+    struct list name; /* the last token of a pointer, as a compact string */
+    size_t size_max;
+};
+
+/* Where a pointer leads. It is valid until the next edit. */
+struct place {
+    struct kvs_slice parent; /* loose, unless the value is ABSENT; ABSENT for the root */
+    struct kvs_slice value;  /* ABSENT if it could be added at the end of the parent */
+};
+
+static int misfit(struct editor *e, struct kvs_slice pointer, const char *reason)
+{
+    return job_refusef(e->job, MISFIT "operation %u of the patch (%s): \"%.*s\" %s",
+                       e->operation->number, KINDS[e->operation->kind],
+                       pointer.len < SHOWN_SIZE_MAX ? (int)pointer.len : SHOWN_SIZE_MAX, pointer.ptr,
+                       reason);
+}
+
+/* Removes the first token of a pointer, and stores it in e->name. */
+static int token_take(struct editor *e, struct kvs_slice *pointer)
+{
+    const char *p = pointer->ptr + 1, *slash = memchr(p, '/', pointer->len - 1);
+    const char *end = slash != NULL ? slash : end_of(*pointer);
+    size_t size = 0;
+    char *to;
+
+    e->name.size = 0;
+    to = list_extend(e->job, &e->name, (size_t)(end - p) + 2);
+    if (to == NULL) {
+        return 0;
+    }
+    to[size++] = '"';
+    for (; p < end; p++) {
+        char c = *p;
+
+        if (c == '~') {
+            c = *++p == '0' ? '~' : '/';
+        }
+        to[size++] = c;
+    }
+    to[size++] = '"';
+    e->name.size = size;
+    *pointer = between(end, end_of(*pointer));
+    return job_work(e->job, size);
+}
+
+/* Finds the element that e->name means. Returns 0 if it can be neither found nor appended. */
+static int element_place(struct editor *e, struct place *at)
+{
+    struct kvs_slice token = inside(list_text(&e->name));
+    uint64_t index;
+
+    if (!kvs_slice_eq(token, LITERAL("-"))) {
+        if (kvs_u64_parse(token, &index) != 0 || index > INT64_MAX || (token.len > 1 && token.ptr[0] == '0')) {
+            return 0;
+        }
+        if (element_seek(e->job, at->parent, (int64_t)index, &at->value)) {
+            return 1;
+        }
+        if ((int64_t)index != children_count(e->job, at->parent)) {
+            return 0;
+        }
+    }
+    at->parent = value_trim(e->job, at->parent);
+    return 1;
+}
+
+static int place_find(struct editor *e, struct kvs_slice pointer, struct place *ret)
+{
+    struct kvs_slice rest = pointer;
+
+    *ret = (struct place){.value = list_text(&e->text)};
+    while (rest.len > 0) {
+        struct kvs_slice outer = between(pointer.ptr, rest.ptr);
+
+        if (ret->value.ptr == NULL) {
+            return misfit(e, outer, "does not exist");
+        }
+        if (!is_container(ret->value)) {
+            return misfit(e, outer, "is neither an object nor an array");
+        }
+        if (!token_take(e, &rest)) {
+            return 0;
+        }
+        *ret = (struct place){.parent = ret->value};
+        if (type_of(ret->parent) == TYPE_OBJECT) {
+            member_seek(e->job, &ret->parent, list_text(&e->name), &ret->value);
+        } else if (!element_place(e, ret)) {
+            return misfit(e, between(pointer.ptr, rest.ptr), "is not a position in its array");
+        }
+    }
+    if (ret->value.ptr != NULL) {
+        ret->value = value_trim(e->job, ret->value);
+    }
+    return !e->job->has_stopped;
+}
+
+static int value_find(struct editor *e, struct kvs_slice pointer, struct place *ret)
+{
+    if (!place_find(e, pointer, ret)) {
+        return 0;
+    }
+    return ret->value.ptr != NULL || misfit(e, pointer, "does not exist");
+}
+
+static int is_in(const struct place *at, enum type type)
+{
+    return at->parent.ptr != NULL && type_of(at->parent) == type;
+}
+
+/* ---- edits ----------------------------------------------------------------------------------- */
+
+/* Replaces a part of the text with pieces that lie outside of it. */
+static int splice(struct editor *e, struct kvs_slice part, const struct kvs_slice *pieces, size_t count)
+{
+    size_t at = (size_t)(part.ptr - (const char *)e->text.ptr);
+    size_t tail = e->text.size - at - part.len, size = 0;
+    char *to;
+
+    for (size_t i = 0; i < count; i++) {
+        size += pieces[i].len;
+    }
+    if (size > part.len && at + size + tail > e->size_max) {
+        return job_refuse(e->job, OVERSIZE "a result of the patch is too large");
+    }
+    if (size > part.len && list_extend(e->job, &e->text, size - part.len) == NULL) {
+        return 0;
+    }
+    to = (char *)e->text.ptr + at;
+    if (size != part.len) {
+        memmove(to + size, to + part.len, tail);
+        job_work(e->job, tail / MOVED_PER_WORK);
+    }
+    for (size_t i = 0; i < count; i++) {
+        memcpy(to, pieces[i].ptr, pieces[i].len);
+        to += pieces[i].len;
+    }
+    e->text.size = at + size + tail;
+    return job_work(e->job, size);
+}
+
+/* Replaces the value at a place, or adds it to the end of its parent. */
+static int value_set(struct editor *e, const struct place *at, struct kvs_slice value)
+{
+    struct kvs_slice pieces[4];
+    size_t count = 0;
+
+    if (at->value.ptr != NULL) {
+        return splice(e, at->value, &value, 1);
+    }
+    if (inside(at->parent).len > 0) {
+        pieces[count++] = LITERAL(",");
+    }
+    if (is_in(at, TYPE_OBJECT)) {
+        pieces[count++] = list_text(&e->name);
+        pieces[count++] = LITERAL(":");
+    }
+    pieces[count++] = value;
+    return splice(e, kvs_slice(end_of(at->parent) - 1, 0), pieces, count);
+}
+
+static int value_add(struct editor *e, struct kvs_slice value)
+{
+    struct place at;
+
+    if (!place_find(e, e->operation->path, &at)) {
+        return 0;
+    }
+    if (is_in(&at, TYPE_ARRAY) && at.value.ptr != NULL) {
+        return splice(e, kvs_slice(at.value.ptr, 0), (struct kvs_slice[]){value, LITERAL(",")}, 2);
+    }
+    return value_set(e, &at, value);
+}
+
+/* Removes it with its name, and with one of the commas around it. */
+static int value_remove(struct editor *e, const struct place *at)
+{
+    const char *from = at->value.ptr, *to = end_of(at->value);
+
+    if (is_in(at, TYPE_OBJECT)) {
+        from -= e->name.size + 1;
+    }
+    if (from[-1] == ',') {
+        from--;
+    } else if (*to == ',') {
+        to++;
+    }
+    return splice(e, between(from, to), NULL, 0);
+}
+
+static int value_transfer(struct editor *e)
+{
+    const struct operation *o = e->operation;
+    struct list copy = {0};
+    struct place source;
+
+    if (!value_find(e, o->from, &source)) {
+        return 0;
+    }
+    if (o->kind == MOVE && kvs_slice_eq(o->from, o->path)) {
+        return 1;
+    }
+    list_append(e->job, &copy, source.value);
+    if (o->kind == MOVE && !value_remove(e, &source)) {
+        return 0;
+    }
+    return value_add(e, list_text(&copy));
+}
+
+/* Returns the length of the sum, or 0 if it is too large. */
+static int sum_print(struct job *j, struct kvs_slice a, struct kvs_slice b, char text[NUMBER_SIZE])
+{
+    int64_t x, y;
+    double sum;
+
+    if (kvs_i64_parse(a, &x) == 0 && kvs_i64_parse(b, &y) == 0) {
+        return __builtin_add_overflow(x, y, &x) ? 0 : snprintf(text, NUMBER_SIZE, "%" PRId64, x);
+    }
+    sum = number_value(j, a) + number_value(j, b);
+    job_work(j, WORK_PER_DOUBLE);
+    return isfinite(sum) ? double_print(sum, text) : 0;
+}
+
+static int value_increment(struct editor *e)
+{
+    const struct operation *o = e->operation;
+    struct kvs_slice old;
+    char sum[NUMBER_SIZE];
+    struct place at;
+    int len;
+
+    if (!place_find(e, o->path, &at)) {
+        return 0;
+    }
+    if (at.value.ptr == NULL && !is_in(&at, TYPE_OBJECT)) {
+        return misfit(e, o->path, "does not exist");
+    }
+    old = at.value.ptr != NULL ? at.value : LITERAL("0");
+    if (type_of(old) != TYPE_NUMBER) {
+        return misfit(e, o->path, "is not a number");
+    }
+    if (is_too_long_to_add(old)) {
+        return misfit(e, o->path, "is an integer of more than 64 bits");
+    }
+    len = sum_print(e->job, old, o->value, sum);
+    if (len == 0) {
+        return misfit(e, o->path, "would become too large for 64 bits");
+    }
+    return value_set(e, &at, kvs_slice(sum, (size_t)len));
+}
+
+static int operation_apply(struct editor *e)
+{
+    const struct operation *o = e->operation;
+    struct place at;
+
+    switch (o->kind) {
+    case ADD:
+        return value_add(e, o->value);
+    case REMOVE:
+        return value_find(e, o->path, &at) && value_remove(e, &at);
+    case REPLACE:
+        return value_find(e, o->path, &at) && value_set(e, &at, o->value);
+    case MOVE:
+    case COPY:
+        return value_transfer(e);
+    case INCREMENT:
+        return value_increment(e);
+    case TEST:
+        break;
+    }
+    if (!value_find(e, o->path, &at)) {
+        return 0;
+    }
+    return values_equal(e->job, at.value, o->value) || misfit(e, o->path, "has another value");
+}
+
+int patch_apply(struct job *j, const struct list *operations, size_t size_max, struct kvs_slice *value)
+{
+    const struct operation *all = operations->ptr;
+    struct editor e = {.job = j, .size_max = size_max};
+
+    list_append(j, &e.text, *value);
+    for (size_t i = 0; i < operations->size / sizeof *all && !j->has_stopped; i++) {
+        e.operation = &all[i];
+        operation_apply(&e);
+    }
+    if (!j->has_stopped) {
+        *value = list_text(&e.text);
+    }
+    return !j->has_stopped;
+}
