@@ -357,7 +357,11 @@ static int unpack(struct kvs_slice frame, struct kvs_buf *out)
         frame = kvs_slice(frame.ptr + used, frame.len - used);
     }
     (void)LZ4F_freeDecompressionContext(lz4);
-    return out->failed ? KVS_ENOMEM : wanted == 0 && frame.len == 0 ? 0 : KVS_ECORRUPT;
+    /* The codes of errors are not part of the stable interface of LZ4. */
+    if (out->failed || strcmp(LZ4F_getErrorName(wanted), "ERROR_allocation_failed") == 0) {
+        return KVS_ENOMEM;
+    }
+    return wanted == 0 && frame.len == 0 ? 0 : KVS_ECORRUPT;
 }
 
 /* Like unpack, for a frame that may be in an envelope. Sets err for KVS_ENOKEY. */
@@ -414,8 +418,8 @@ int archive_decode(const struct store *store, const char *path, int fetched, str
     return 0;
 }
 
-int archive_get(struct store *store, const char *path, json_t **ret_head, struct kvs_buf *lines,
-                struct kvs_error *err)
+static int get_once(struct store *store, const char *path, json_t **ret_head, struct kvs_buf *lines,
+                    struct kvs_error *err)
 {
     struct kvs_buf frame, unwanted;
     int rc;
@@ -428,6 +432,15 @@ int archive_get(struct store *store, const char *path, json_t **ret_head, struct
     kvs_buf_fini(&unwanted);
     kvs_buf_fini(&frame);
     return rc;
+}
+
+int archive_get(struct store *store, const char *path, json_t **ret_head, struct kvs_buf *lines,
+                struct kvs_error *err)
+{
+    int rc = get_once(store, path, ret_head, lines, err);
+
+    /* The file may have been garbled on its way. */
+    return rc == KVS_ECORRUPT ? get_once(store, path, ret_head, lines, err) : rc;
 }
 
 int series_end(struct store *store, const struct series *s, uint64_t *next, struct kvs_error *err)

@@ -112,7 +112,8 @@ uint64_t archive_key_of(const json_t *head);
 int archive_put(struct store *store, const char *path, json_t *take_head, struct kvs_slice lines,
                 enum store_mode mode, struct kvs_error *err) KVS_MUST_CHECK;
 /* Reads and checks a file. The lines after its head replace the contents of `lines`, which may be
- * NULL. Returns KVS_ENOTFOUND or KVS_ECORRUPT if it is missing or damaged, and KVS_ENOKEY. */
+ * NULL. Returns KVS_ENOTFOUND if the store says that it is missing, and KVS_ECORRUPT if it was read
+ * twice and is wrong. Other codes, such as KVS_ENOKEY, say nothing about the state of the file. */
 int archive_get(struct store *store, const char *path, json_t **ret_head, struct kvs_buf *lines,
                 struct kvs_error *err) KVS_MUST_CHECK;
 

@@ -12,6 +12,7 @@
 #define _GNU_SOURCE /* memmem */
 #include <poll.h>
 #include <stdio.h>
+#include <strings.h>
 
 #include <curl/curl.h>
 #include <gnutls/crypto.h>
@@ -56,6 +57,7 @@ struct request {
     int if_absent;
     struct kvs_buf *out;
     int is_for_file; /* the response is a file */
+    int has_length;  /* the response tells where it ends, so libcurl notices if it is cut */
 };
 
 /* Returns the text of the next element with this tag, and moves `xml` past it. ptr is NULL if there
@@ -96,13 +98,35 @@ static size_t on_bytes(char *bytes, size_t size, size_t count, void *arg)
     return r->out->failed ? 0 : size * count;
 }
 
-/* A response without a length ends with its connection, so only the XML shows that a list was cut.
+static int begins_with(struct kvs_slice line, const char *text)
+{
+    return line.len >= strlen(text) && strncasecmp(line.ptr, text, strlen(text)) == 0;
+}
+
+static size_t on_header(char *bytes, size_t size, size_t count, void *arg)
+{
+    struct kvs_slice line = kvs_slice(bytes, size * count);
+    struct request *r = arg;
+
+    if (begins_with(line, "HTTP/")) { /* later versions mark the end of every response */
+        r->has_length = !begins_with(line, "HTTP/1");
+    }
+    if (begins_with(line, "Content-Length:") || begins_with(line, "Transfer-Encoding:")) {
+        r->has_length = 1;
+    }
+    return line.len;
+}
+
+/* A response without a length ends with its connection, so only its content shows that it was cut.
  */
-static int is_cut(const struct request *r)
+static int is_cut(const struct request *r, long status)
 {
     struct kvs_slice xml = kvs_buf_slice(r->out);
 
-    return !r->is_for_file && xml_next(&xml, "<ListBucketResult").ptr != NULL &&
+    if (r->is_for_file) {
+        return status == 200 && !r->has_length && file_is_cut(kvs_buf_slice(r->out));
+    }
+    return xml_next(&xml, "<ListBucketResult").ptr != NULL &&
            xml_next(&xml, "</ListBucketResult>").ptr == NULL;
 }
 
@@ -187,6 +211,8 @@ static CURLcode transfer(struct s3 *s, struct request *r, long *ret_status)
     (void)curl_easy_setopt(c, CURLOPT_LOW_SPEED_TIME, STALL_S);
     (void)curl_easy_setopt(c, CURLOPT_WRITEFUNCTION, on_bytes);
     (void)curl_easy_setopt(c, CURLOPT_WRITEDATA, r);
+    (void)curl_easy_setopt(c, CURLOPT_HEADERFUNCTION, on_header);
+    (void)curl_easy_setopt(c, CURLOPT_HEADERDATA, r);
     (void)curl_easy_setopt(c, CURLOPT_XFERINFOFUNCTION, on_progress);
     (void)curl_easy_setopt(c, CURLOPT_XFERINFODATA, s);
     (void)curl_easy_setopt(c, CURLOPT_NOPROGRESS, 0L);
@@ -203,7 +229,7 @@ static CURLcode transfer(struct s3 *s, struct request *r, long *ret_status)
     code = curl_easy_perform(c);
     (void)curl_easy_getinfo(c, CURLINFO_RESPONSE_CODE, ret_status);
     curl_slist_free_all(headers);
-    return code == CURLE_OK && is_cut(r) ? CURLE_PARTIAL_FILE : code;
+    return code == CURLE_OK && is_cut(r, *ret_status) ? CURLE_PARTIAL_FILE : code;
 }
 
 static int says(const struct request *r, const char *code)
@@ -251,7 +277,7 @@ static int refused(const struct s3 *s, const struct request *r, long status, str
     if (says(r, "NoSuchBucket")) {
         return kvs_err(err, KVS_EACCES, "there is no bucket '%s' at %s", s->bucket, s->endpoint);
     }
-    if (says(r, "NoSuchKey")) {
+    if (says(r, "NoSuchKey") && status < 500 && strcmp(r->action, "list") != 0) {
         return kvs_err(err, KVS_ENOTFOUND, "cannot %s '%s': there is no such file", r->action,
                        r->name);
     }
@@ -324,6 +350,9 @@ static int request_send(struct s3 *s, struct request *r, long *ret_status, struc
     if (code != CURLE_OK) {
         return kvs_err(err, KVS_EUNREACHABLE, "cannot reach %s: %s", server,
                        curl_easy_strerror(code));
+    }
+    if (r->is_for_file && (status == 202 || status == 204 || status == 206)) {
+        return refused(s, r, status, err); /* the response is not the whole file */
     }
     return status / 100 == 2 ? 0 : refused(s, r, status, err);
 }

@@ -56,6 +56,11 @@ struct signing {
 /* Appends all headers of the request, such as "host: h", each followed by a NUL. */
 void sign_request(struct signing s, struct kvs_buf *lines);
 
+/* ---- cut.c ----------------------------------------------------------------------------------- */
+
+/* Whether these bytes may be only the beginning of a file of an archive. */
+int file_is_cut(struct kvs_slice bytes);
+
 /* ---- s3.c ------------------------------------------------------------------------------------ */
 
 /* The text of the first element with this tag, such as "<Code>"; empty if there is none. */

@@ -7,7 +7,9 @@
  * does not grow with `keep`. It reads manifests, and only lists the other files for verify.c.
  *
  *   the newest span lacks a file  a new series begins, with a backup
- *   an older span does            the status promises only the moments after it */
+ *   an older span does            the status promises only the moments after it
+ *   an older span lacks its key   the same, until the key is back
+ *   any other failure             the table is not verified, and keeps all its moments */
 #include "backup.h"
 
 /* What a check has found. */
@@ -109,15 +111,17 @@ static int check_listed(struct archiver *a, struct span *found, const struct tab
                         const struct chain *c, size_t i, struct kvs_error *err)
 {
     int rc = check_span(a, found, t, c, i, err);
-    struct chain left = {0};
+    struct chain left;
 
-    if (rc == KVS_ENOTFOUND &&
-        chain_read(a->store, &t->series, lowest_id_of(t), &left, NULL) == 0 &&
-        chain_backup(&left, 0).finished_ms > chain_backup(c, i).finished_ms) {
-        rc = 0;
+    if (rc != KVS_ENOTFOUND) {
+        return audit_confirm(a, rc, err);
+    }
+    rc = chain_read(a->store, &t->series, lowest_id_of(t), &left, err);
+    if (rc == 0 && chain_backup(&left, 0).finished_ms <= chain_backup(c, i).finished_ms) {
+        rc = KVS_ENOTFOUND; /* err still names the file */
     }
     chain_fini(&left);
-    return rc;
+    return audit_confirm(a, rc, err);
 }
 
 static int check_newest(struct archiver *a, struct table *t, const struct chain *c,
@@ -129,10 +133,13 @@ static int check_newest(struct archiver *a, struct table *t, const struct chain 
     int rc;
 
     kvs_buf_init(&found.files, a->host, &backup_memory);
-    rc = chain_backup(c, last).finished_ms < t->newest.finished_ms
-             ? kvs_err(err, KVS_ENOTFOUND, "'%s' is missing",
-                       series_manifest(&t->series, &t->newest, path))
-             : check_listed(a, &found, t, c, last, err);
+    if (chain_backup(c, last).finished_ms < t->newest.finished_ms) {
+        rc = kvs_err(err, KVS_ENOTFOUND, "'%s' is missing",
+                     series_manifest(&t->series, &t->newest, path));
+        rc = audit_confirm(a, rc, err);
+    } else {
+        rc = check_listed(a, &found, t, c, last, err);
+    }
     if (rc == 0) {
         table_set_backups(t, c);
         t->extent = found.extent;
@@ -166,8 +173,14 @@ static int check_older(struct archiver *a, struct table *t, const struct chain *
         kvs_buf_init(&found.files, a->host, &backup_memory);
         rc = check_listed(a, &found, t, c, i, err);
         kvs_buf_fini(&found.files);
-        t->lost_ms = is_loss(rc) || rc == KVS_ENOKEY ? t->audited_ms : t->lost_ms;
-        rc = rc == KVS_ENOKEY ? 0 : rc; /* a key may be destroyed on purpose */
+        if (is_loss(rc)) {
+            t->lost_ms = t->audited_ms;
+        } else if (rc == KVS_ENOKEY) {
+            t->locked_ms = t->audited_ms > t->locked_ms ? t->audited_ms : t->locked_ms;
+            rc = 0; /* a key may be destroyed on purpose */
+        } else if (rc == 0 && t->locked_ms == t->audited_ms) {
+            t->locked_ms = chain_backup(c, i - 1).finished_ms; /* the next audit checks that one */
+        }
     }
     if (chain_backup(c, i - 1).finished_ms <= t->lost_ms) {
         t->audited_ms = 0;
@@ -183,6 +196,17 @@ int audit_mark(struct archiver *a, struct kvs_error *err)
     return rc == KVS_ENOTFOUND ? archive_claim(a->store, err) : rc;
 }
 
+int audit_confirm(struct archiver *a, int rc, struct kvs_error *err)
+{
+    struct kvs_error why;
+    int mark_rc = is_loss(rc) ? audit_mark(a, &why) : 0;
+
+    if (mark_rc == 0) {
+        return rc;
+    }
+    return kvs_err(err, is_loss(mark_rc) ? KVS_EUNREACHABLE : mark_rc, "%s", why.msg);
+}
+
 int audit_table(struct archiver *a, struct table *t, struct kvs_error *err)
 {
     struct chain chain = {0};
@@ -196,5 +220,8 @@ int audit_table(struct archiver *a, struct table *t, struct kvs_error *err)
     rc = rc != 0 ? rc : check_newest(a, t, &chain, err);
     rc = rc != 0 ? rc : check_older(a, t, &chain, err);
     chain_fini(&chain);
+    if (rc != 0 && !is_loss(rc)) {
+        (void)kvs_err_wrap(err, NOT_VERIFIED);
+    }
     return rc;
 }

@@ -19,6 +19,8 @@
 #define CALL_MS    10000u
 #define KEYS_MAX   64u /* that the status names */
 
+#define NOT_VERIFIED "not verified" /* in front of the error of a check that has no result */
+
 struct backup_conf {
     struct store_conf store;
     struct kvs_str_list tables;
@@ -41,6 +43,7 @@ struct pass {
     uint64_t begun_ms;
     uint32_t is_due;              /* in this round */
     uint32_t failures, is_paused; /* the next file could not be read, and waits for an audit */
+    struct kvs_error error;       /* why, if there are failures */
 };
 
 /* What the manifest of a backup says about stored bytes; both are 0 before 0.9.0. */
@@ -86,6 +89,7 @@ struct table {
     uint64_t extent_ms; /* the end of the backup that has this extent */
     uint64_t wished_ms; /* an operator wants a backup that begins after this; or 0 */
     uint64_t lost_ms; /* backups that ended by then are pruned, or lack a file up to the next one */
+    uint64_t locked_ms; /* the end of the newest backup whose key is missing; or 0 */
     /* Audits. */
     uint64_t audited_ms; /* the end of the older backup that was checked last; or 0 */
     uint32_t needs_audit;
@@ -261,6 +265,13 @@ static inline char *files_path(const struct files *f, uint64_t number, char path
                                      : series_changes(&f->series, number, path);
 }
 
+/* Whether a file of the latest moment could not be read at the last attempt. */
+static inline int is_unverified(const struct table *t)
+{
+    return t->pass.failures > 0 && t->pass.backup_ms == t->newest.finished_ms;
+}
+
+/* Whether a file is missing or damaged. No other failure is a reason to give up any moments. */
 static inline int is_loss(int rc)
 {
     return rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT;
@@ -325,6 +336,9 @@ void copy_clear(struct copy *c);
 int audit_table(struct archiver *a, struct table *t, struct kvs_error *err) KVS_MUST_CHECK;
 /* Writes the mark of the archive again if it is gone, because no restore works without it. */
 int audit_mark(struct archiver *a, struct kvs_error *err) KVS_MUST_CHECK;
+/* Takes the result of a read, and returns it. A loss becomes another error if the archive as a
+ * whole is out of reach, as with a disk that is not mounted or a proxy that sends a login page. */
+int audit_confirm(struct archiver *a, int rc, struct kvs_error *err) KVS_MUST_CHECK;
 
 /* verify.c. Creates a file and reads it back, which overwrites a->changes. a->store->read_bytes is
  * then its size. */
@@ -334,7 +348,8 @@ int verify_put(struct archiver *a, const char *path, json_t *take_head, struct k
 void verify_offer(const struct archiver *a, struct table *t, struct kvs_buf *take_files);
 /* Returns whether verify_step has work with some table. */
 int verify_begin_round(struct archiver *a);
-/* Reads at most one file. If it is damaged, a new series begins. */
+/* Reads at most one file. If it is damaged, a new series begins. If it cannot be read, it is tried
+ * again after the next audit. */
 int verify_step(struct archiver *a, struct table *t, struct kvs_error *err) KVS_MUST_CHECK;
 
 /* keys.c. Gives the store the key for this turn, and encrypts the archive once that is allowed. */

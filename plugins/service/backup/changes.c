@@ -21,10 +21,11 @@ static const char EMPTY[] = "{\"changes\":[]";
 void table_set_backups(struct table *t, const struct chain *c)
 {
     size_t i = 0, count = chain_backup_count(c);
+    uint64_t unusable_ms = t->lost_ms > t->locked_ms ? t->lost_ms : t->locked_ms;
 
     do {
         t->oldest = chain_backup(c, i++);
-    } while (t->oldest.finished_ms != 0 && t->oldest.finished_ms <= t->lost_ms);
+    } while (t->oldest.finished_ms != 0 && t->oldest.finished_ms <= unusable_ms);
     t->newest = chain_backup(c, count - 1);
     t->own = chain_backup(c, count - chain_last(c)->backup_count);
 }
@@ -141,6 +142,7 @@ static int tail_read(struct archiver *a, const struct table *t, const struct ser
         rc = archive_get(a->store, series_changes(s, tail->file_count - 1, path), &tail->head,
                          &a->changes, err);
         tail->bytes = archive_number(tail->head, "bytes_before") + a->store->read_bytes;
+        rc = audit_confirm(a, rc, err);
     }
     if (archive_number(tail->head, "until") > tail->until_ms) {
         tail->until_ms = archive_number(tail->head, "until");

@@ -46,7 +46,7 @@ static json_t *table_status(const struct archiver *a, const struct table *t)
         (void)json_object_update_new(
             o,
             json_pack("{s:I, s:o*, s:o*}", "backup_began_at", (json_int_t)t->newest.begun_ms,
-                      "verified_at", if_known(t->verified_ms), "restore_bytes",
+                      "verified_at", if_known(is_unverified(t) ? 0 : t->verified_ms), "restore_bytes",
                       knows_extent(t) && t->extent.changes_bytes > 0
                           ? json_integer((json_int_t)t->extent.bytes + (json_int_t)tail_bytes_of(t))
                           : NULL));
@@ -121,6 +121,13 @@ void outcome_sum_up(struct archiver *a)
     }
     for (enum job job = 0; job < JOB_COUNT && o->error.code == 0; job++) {
         o->error = a->errors[job];
+    }
+    /* An audit clears its errors, although the budget may not allow another read yet. */
+    for (const struct table *t = a->tables; t != NULL && o->error.code == 0; t = t->next) {
+        if (is_unverified(t)) {
+            o->error = t->pass.error;
+            (void)kvs_err_wrap(&o->error, "check of %s", t->series.table);
+        }
     }
     o->overdue_ms = UINT64_MAX;
     o->safe_ms = a->tables != NULL || o->error.code == 0 ? kvs_now_ms(a->host) : o->safe_ms;

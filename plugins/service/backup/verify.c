@@ -3,11 +3,15 @@
  * Reads the archive back: each new file at once, and the files of the latest moment again in turn.
  *
  * For the latter, an audit leaves a list of files with each table. The tables take turns, file by
- * file, while the allowance lasts. It grows by verify_per_day, and holds that of an hour. */
+ * file, while the allowance lasts. It grows by verify_per_day, and holds that of an hour.
+ *
+ * A file that cannot be read is not damaged: the storage may be busy, or refuse the credentials. So
+ * the series goes on, and the status says that the table is not verified. In case the file never
+ * returns, the table gets another backup, with which the latest moment no longer needs it. */
 #include "backup.h"
 
 #define REQUEST_BYTES 4096u /* a request costs about as much as a download of this size */
-#define FAILURES_MAX  3u    /* of one file, with audits in between: then it counts as damaged */
+#define FAILURES_MAX  3u    /* of one file, with audits in between: then a backup is taken */
 #define HOUR_NS       3.6e12
 
 static int file_read(struct archiver *a, const char *path, struct kvs_error *err)
@@ -28,9 +32,13 @@ int verify_put(struct archiver *a, const char *path, json_t *take_head, struct k
         return rc;
     }
     rc = file_read(a, path, err);
-    return is_loss(rc)
-               ? kvs_err(err, rc, "the storage has accepted '%s', but has not kept it", path)
-               : rc;
+    if (is_loss(rc)) {
+        return kvs_err(err, rc, "the storage has accepted '%s', but has not kept it", path);
+    }
+    if (rc != 0) {
+        (void)kvs_err_wrap(err, NOT_VERIFIED);
+    }
+    return rc;
 }
 
 static int has_files(const struct table *t)
@@ -70,6 +78,16 @@ int verify_begin_round(struct archiver *a)
     return has_any && a->allowance > 0;
 }
 
+static void note_unreadable(struct table *t, struct kvs_error *err)
+{
+    (void)kvs_err_wrap(err, NOT_VERIFIED);
+    t->pass.error = *err;
+    t->pass.is_paused = 1;
+    if (++t->pass.failures == FAILURES_MAX && t->wished_ms < t->newest.begun_ms) {
+        t->wished_ms = t->newest.begun_ms;
+    }
+}
+
 int verify_step(struct archiver *a, struct table *t, struct kvs_error *err)
 {
     struct files *f = (struct files *)(void *)t->pass.files.ptr;
@@ -88,11 +106,13 @@ int verify_step(struct archiver *a, struct table *t, struct kvs_error *err)
         kvs_buf_fini(&t->pass.files);
         return 0;
     }
+    rc = audit_confirm(a, rc, err);
+    if (rc == KVS_ECORRUPT) {
+        series_begin(a, t, err->msg);
+        return rc;
+    }
     if (rc != 0) {
-        t->pass.is_paused = 1;
-        if (rc == KVS_ECORRUPT || ++t->pass.failures == FAILURES_MAX) {
-            series_begin(a, t, err->msg);
-        }
+        note_unreadable(t, err);
         return rc;
     }
     t->pass.failures = 0;

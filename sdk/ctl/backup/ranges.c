@@ -306,12 +306,19 @@ const json_t *range_definition(struct archive *a, const struct range *r)
 {
     char path[STORE_NAME_SIZE];
     json_t *head = NULL;
+    struct kvs_error err;
+    int rc;
 
-    if (r->definition == NULL &&
-        archive_get(a->store, series_changes(&r->series, range_end(r) - 1, path), &head, NULL,
-                    NULL) == 0) {
+    if (r->definition != NULL || a->unread.code != 0) {
+        return r->definition;
+    }
+    rc = archive_get(a->store, series_changes(&r->series, range_end(r) - 1, path), &head, NULL,
+                     &err);
+    if (rc == 0) {
         (void)json_array_append_new(a->ctl->documents, head);
         a->ranges[r - a->ranges].definition = json_object_get(head, "table");
+    } else if (rc != KVS_ENOTFOUND && rc != KVS_ECORRUPT && rc != KVS_ENOKEY) {
+        a->unread = err;
     }
     return r->definition;
 }
@@ -529,6 +536,9 @@ static enum outcome follow_back(struct archive *a, const char *table, uint64_t a
             return clusters_offer(a);
         }
         best = best == NULL || is_better(a, r, best, at_ms) ? r : best;
+    }
+    if (a->unread.code != 0) {
+        return archive_fail(a, a->unread.code, &a->unread);
     }
     *ret_range = best;
     return DONE;

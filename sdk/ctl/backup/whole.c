@@ -56,6 +56,9 @@ static enum fate fate_at_last(struct archive *a, const struct candidate *c)
 
 static void note_missing(struct archive *a, const char *table, const char *why)
 {
+    if (a->unread.code != 0) {
+        return; /* it may be there after all */
+    }
     ctl_warn(a->ctl, textf(a->ctl, "%s is left out: %s", table, why));
     (void)json_object_set_new(a->missing, table, json_null());
 }
@@ -307,6 +310,10 @@ const json_t *whole_tables(struct archive *a, uint64_t at_ms)
     }
     for (const struct candidate *c = all; c < all + count; c++) {
         judge(a, c, at_ms, tables);
+    }
+    if (a->unread.code != 0) {
+        (void)archive_fail(a, a->unread.code, &a->unread);
+        return NULL;
     }
     if (json_array_size(tables) == 0) {
         (void)fail(ctl, REFUSED, "%s has no table that can be restored%s%s", a->where,

@@ -131,11 +131,3 @@ def test_damaged_table_fails_alone(cluster, bucket):
     assert len(contents(west, "orders")) == 30 and contents(west, "banners")
     said = west.ctl("restore", *words, "orders", "--dry-run", "-o", "table")[1]
     assert "to write" in said and "in TMPDIR" in said, said
-
-
-def test_file_that_stays_unreadable_counts_as_damaged(cluster, bucket):
-    s, _ = with_orders(cluster, bucket, late_after="500ms")
-    assert s.ctl("archive", "backup", "orders")[0] == 0
-    name = files(bucket, "/items/")[-1]
-    bucket.mood = lambda request: (400, "Broken") if request.key == name else None
-    until("a new backup", lambda: len(files(bucket, "/backups/")) == 3)
