@@ -44,12 +44,12 @@ static json_t *table_status(const struct archiver *a, const struct table *t)
         (void)json_object_set_new(o, "until", json_integer((json_int_t)t->saved_ms));
         (void)json_object_set_new(o, "backup_at", json_integer((json_int_t)t->newest.finished_ms));
         (void)json_object_update_new(
-            o,
-            json_pack("{s:I, s:o*, s:o*}", "backup_began_at", (json_int_t)t->newest.begun_ms,
-                      "verified_at", if_known(is_unverified(t) ? 0 : t->verified_ms), "restore_bytes",
-                      knows_extent(t) && t->extent.changes_bytes > 0
-                          ? json_integer((json_int_t)t->extent.bytes + (json_int_t)tail_bytes_of(t))
-                          : NULL));
+            o, json_pack(
+                   "{s:I, s:o*, s:o*}", "backup_began_at", (json_int_t)t->newest.begun_ms,
+                   "verified_at", if_known(is_unverified(t) ? 0 : t->verified_ms), "restore_bytes",
+                   knows_extent(t) && t->extent.changes_bytes > 0
+                       ? json_integer((json_int_t)t->extent.bytes + (json_int_t)tail_bytes_of(t))
+                       : NULL));
     }
     return o;
 }

@@ -33,7 +33,9 @@ def error(s):
 
 def assert_recovers_whole(s, words, first, during):
     archived(s)
-    until("it is verified", lambda: "verified_at" in report(s)["orders"] and not error(s))
+    until(
+        "it is verified", lambda: "verified_at" in report(s)["orders"] and not error(s)
+    )
     assert "archive_gap" not in s.log() and report(s)["orders"]["from"] == first
     for moment in first, during:
         assert Restore(s.cluster, *words, "--at", str(moment), "--dry-run").end() == 0
@@ -141,7 +143,10 @@ def test_file_that_stays_unreadable_gets_a_backup_in_the_same_series(cluster):
     os.link(file, away := Path(words[0] + "-file"))
     (loop := Path(words[0] + "-loop")).symlink_to(file)
     loop.rename(file)  # a link to itself, which not even root can read
-    until("a backup", lambda: report(s)["orders"].get("backup_at", 0) > before["backup_at"])
+    until(
+        "a backup",
+        lambda: report(s)["orders"].get("backup_at", 0) > before["backup_at"],
+    )
     archived(s)
     assert Restore(s.cluster, *words, "--dry-run").end() == 0
     away.rename(file)
@@ -170,7 +175,10 @@ def test_moments_are_promised_again_when_their_key_returns(cluster):
     def use(*keys):
         file.write_text("".join(key + "\n" for key in keys))
         s.process.send_signal(signal.SIGHUP)
-        until("a reload", lambda: len(s.must("GET", "/v1/encryption")["keys"]) == len(keys))
+        until(
+            "a reload",
+            lambda: len(s.must("GET", "/v1/encryption")["keys"]) == len(keys),
+        )
 
     c, old, new = cluster(1), os.urandom(32).hex(), os.urandom(32).hex()
     file = Path(c.folder, "keys")
@@ -181,7 +189,9 @@ def test_moments_are_promised_again_when_their_key_returns(cluster):
     first = report(s)["orders"]["from"]
     use(new, old)
     assert s.ctl("encryption", "rewrite", "--drop-history")[0] == 0
-    use(new)
+    s.stop()  # a running server remembers the keys that its archive needs
+    file.write_text(new + "\n")
+    archived(started(c))
     until("fewer moments", lambda: report(s)["orders"].get("from", 0) > first)
     use(new, old)
     until("all moments", lambda: report(s)["orders"].get("from") == first)
@@ -192,7 +202,9 @@ def test_restore_does_not_take_a_failed_read_for_a_missing_moment(cluster, bucke
     s, words = with_orders(cluster(1), bucket)
     moment = str(report(s)["orders"]["until"])
     assert s.ctl("tables", "rename", "orders", "sales")[0] == 0
-    until("the new name", lambda: report(s).get("sales", {}).get("until", 0) > int(moment))
+    until(
+        "the new name", lambda: report(s).get("sales", {}).get("until", 0) > int(moment)
+    )
     fill(s, "sales", [20])
     written = now()
     until("a further file", lambda: report(s)["sales"]["until"] > written)
