@@ -10,7 +10,7 @@ AS_RELEASE = {"f57b77b": ["plugins.transport.rest.listen=127.0.0.1:{port}/0.1"]}
 VOLATILE = set("""instance created_at cluster_id seed expires_at registered_at heard_ms_ago incarnation
     node_epoch endpoints version retry_after_ms path abi help detail title summary now started_at term
     next build id origin memory_bytes last_index commit_index applied_index match_index map_version
-    feature_level former_leases_until next_table_id port at altered_at""".split())
+    feature_level first_level former_leases_until next_table_id port at altered_at""".split())
 HEADERS_LEFT_OUT = {"date", "content-length", "etag", "kvs-next", "kvs-partition", "kvs-request-id",
                     "kvs-expires-at", "kvs-map-version"}
 
