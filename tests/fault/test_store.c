@@ -48,9 +48,9 @@ static const struct wal_conf CONF = {.sync = WAL_SYNC_ALWAYS,
                                      .sync_interval_ms = 100,
                                      .segment_size = 8 * 512,
                                      .snapshot_interval_ms = 60000};
-static const struct secondary_def DEFS[] = {{"color", SECONDARY_STRING, 1, "/color"},
-                                            {"tag", SECONDARY_NUMBER, 2, ""},
-                                            {"late", SECONDARY_STRING, 3, "/late"}};
+static const struct secondary_def DEFS[] = {{"color", SECONDARY_STRING, 1, .path = "/color"},
+                                            {"tag", SECONDARY_NUMBER, 2, .path = ""},
+                                            {"late", SECONDARY_STRING, 3, .path = "/late"}};
 
 static const struct kvs_persistence_ops *wal_ops(void)
 {

@@ -10,10 +10,10 @@ const struct kvs_plugin *fuzz_btree_entry(void);
 const struct kvs_plugin *fuzz_lz4_entry(void);
 
 const struct secondary_def FUZZ_SECONDARIES[FUZZ_SECONDARY_COUNT] = {
-    {"tag", SECONDARY_STRING, 1, ""},
-    {"size", SECONDARY_NUMBER, 2, ""},
-    {"color", SECONDARY_STRING, 3, "/color"},
-    {"n", SECONDARY_NUMBER, 4, "/stats/n"},
+    {"tag", SECONDARY_STRING, 1, .path = ""},
+    {"size", SECONDARY_NUMBER, 2, .path = ""},
+    {"color", SECONDARY_STRING, 3, .path = "/color"},
+    {"n", SECONDARY_NUMBER, 4, .path = "/stats/n"},
 };
 
 void fuzz_fail(const char *what)

@@ -22,7 +22,8 @@ static int call_spend(void *call, size_t work)
 void job_run(const struct settings *settings, struct kvs_command_call *c,
              void (*command)(struct job *j), uint32_t argc_max)
 {
-    struct job j = {.owner = c, .alloc = call_alloc, .spend = call_spend, .dialect = settings->dialect};
+    struct job j = {
+        .owner = c, .alloc = call_alloc, .spend = call_spend, .dialect = settings->dialect};
     size_t reply_at = c->reply->len;
 
     if (argc_max != 0 && c->argc > argc_max) {

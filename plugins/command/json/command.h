@@ -4,8 +4,8 @@
 #ifndef JSON_COMMAND_H
 #define JSON_COMMAND_H
 
-#include "json/job.h"
 #include "kvs/command.h"
+#include "json/job.h"
 
 #define SYNTAX_ERROR "SYNTAXERR syntax error"
 

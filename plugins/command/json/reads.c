@@ -151,7 +151,8 @@ static void size_reply(struct visit *v, const struct match *m)
 
 static void fields_reply(struct visit *v, const struct match *m)
 {
-    kvs_resp_integer(call_of(v->job), is_container(m->value) ? shape_of(v->job, m->value).count : 1);
+    kvs_resp_integer(call_of(v->job),
+                     is_container(m->value) ? shape_of(v->job, m->value).count : 1);
 }
 
 static void depth_reply(struct visit *v, const struct match *m)

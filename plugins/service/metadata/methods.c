@@ -168,11 +168,13 @@ static const struct kvs_answer MAP_ANSWERS[] = {
     KVS_ANSWER((code), "application/json", (name), METADATA_MAP_VERSION, (text))
 
 static const struct kvs_answer TABLE_CREATED[] = {
-    KVS_ANSWER(201, "application/json", "Table", "Location " METADATA_MAP_VERSION, "the new table"),
+    KVS_ANSWER(201, "application/json", "Table", "Location KVS-Warning " METADATA_MAP_VERSION,
+               "the new table"),
 };
 static const struct kvs_answer TABLE_ANSWER[] = {ONE_ANSWER(200, "Table", "the table")};
 static const struct kvs_answer ALTER_ANSWER[] = {
-    ONE_ANSWER(200, "Table", "the table; with dry_run, `servers` is the plan of the split")};
+    KVS_ANSWER(200, "application/json", "Table", "KVS-Warning " METADATA_MAP_VERSION,
+               "the table; with dry_run, `servers` is the plan of the split")};
 static const struct kvs_answer TABLES_ANSWER[] = {
     ONE_ANSWER(200, "Tables", "the tables that the token covers, by name")};
 static const struct kvs_answer BEGIN_ANSWERS[] = {

@@ -5,8 +5,9 @@
 #include "table_settings.h"
 
 #define INDEXES                                                                                    \
-    "[{name: string, type?: 'string'|'number', id?: integer, path?: string (JSON Pointer; "        \
-    "without it the index is filled by KVS-Index)}]"
+    "[{name: string, type?: string /^(string|number)(, ?(string|number))*$/ (One for each path; "  \
+    "by default all are strings.), id?: integer, path?: string (Up to four paths such as "         \
+    "$.owner,$.tags[*], or a JSON Pointer. Without it, the index is filled by KVS-Index.)}]"
 #define MEMBER(name, schema, ...) #name "?: " schema ", "
 #define NO_MEMBER(...)
 #define ALTERABLE TABLE_SETTINGS(NO_MEMBER, MEMBER, MEMBER) "indexes?: " INDEXES

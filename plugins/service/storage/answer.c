@@ -78,6 +78,20 @@ int answer_too_new(struct storage *s, struct kvs_request *req, const struct tabl
     return 1;
 }
 
+int answer_below_level(struct storage *s, struct kvs_request *req, const struct table *t,
+                       uint32_t level, const char *what)
+{
+    if (t->limits.feature_level >= level) {
+        return 0;
+    }
+    kvs_refuse(req, 409, "upgrade_unfinished",
+               "%s needs feature level %u: upgrade the servers that GET /v1/cluster names in "
+               "feature_level_held_by",
+               what, level);
+    kvs_complete(s->host, req);
+    return 1;
+}
+
 int answer_misplaced(struct storage *s, struct kvs_request *req, const struct table *t,
                      const struct write_op *op)
 {

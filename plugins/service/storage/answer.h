@@ -18,6 +18,9 @@ void answer_unreadable(struct storage *s, struct kvs_request *req, int rc, const
  * long as the cluster may have any. Returns 0 if the write may be executed. */
 int answer_too_new(struct storage *s, struct kvs_request *req, const struct table *t,
                    const struct write_op *op);
+/* The same for a request that uses `what`, which needs this feature level. */
+int answer_below_level(struct storage *s, struct kvs_request *req, const struct table *t,
+                       uint32_t level, const char *what);
 /* The same for an item of Redis that a table with slots would cut off from what it belongs to. */
 int answer_misplaced(struct storage *s, struct kvs_request *req, const struct table *t,
                      const struct write_op *op);

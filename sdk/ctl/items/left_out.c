@@ -4,6 +4,7 @@
  * them, so the list comes from reading the whole table. */
 #include <math.h>
 
+#include "index_paths.h"
 #include "items/items.h"
 #include "pointer.h"
 
@@ -24,23 +25,29 @@ uint64_t left_out_count(const json_t *partitions, const char *index)
 }
 
 struct judge {
-    int wants_number;
-    uint32_t held; /* values of this item that the index holds */
+    int wants_number, has_members;
+    uint32_t held;  /* values of this item that the index holds */
+    size_t longest; /* of the strings among them */
+    struct kvs_slice texts[KVS_INDEX_KEYS_PER_ITEM_MAX + 1]; /* with has_members: those values */
     const char *reason;
 };
 
 /* Why the index cannot hold a value, or NULL. These are the rules of the storage service. */
-static const char *misfit(const struct judge *j, const struct kvs_json_value *v)
+static const char *misfit(struct judge *j, const struct kvs_json_value *v)
 {
     char text[KVS_INDEX_KEY_SIZE_MAX];
-    size_t len;
+    size_t len = 0;
 
     switch (v->type) {
     case KVS_JSON_STRING:
-        return j->wants_number ? "a string, in an index of numbers"
-               : kvs_json_unescape(v->text, text, sizeof text, &len) != 0
-                   ? "a string of more than 512 bytes"
-                   : NULL;
+        if (j->wants_number) {
+            return "a string, in an index of numbers";
+        }
+        if (kvs_json_unescape(v->text, text, sizeof text, &len) != 0) {
+            return "a string of more than 512 bytes";
+        }
+        j->longest = len > j->longest ? len : j->longest;
+        return NULL;
     case KVS_JSON_NUMBER: /* the rest of the document ends it */
         return !j->wants_number                       ? "a number, in an index of strings"
                : !isfinite(strtod(v->text.ptr, NULL)) ? "a number that is too large"
@@ -51,10 +58,22 @@ static const char *misfit(const struct judge *j, const struct kvs_json_value *v)
     case KVS_JSON_OBJECT:
         return "an object";
     case KVS_JSON_ARRAY:
-        return "an array within an array";
+        return j->has_members ? "an array, where the path has no [*]" : "an array within an array";
     default:
         return "not valid JSON, such as NaN or half of a surrogate pair";
     }
+}
+
+/* Paths that begin with $ give one entry for equal values. */
+static int is_repeated(struct judge *j, const struct kvs_json_value *v)
+{
+    for (uint32_t i = 0; i < j->held; i++) {
+        if (kvs_slice_eq(j->texts[i], v->text)) {
+            return 1;
+        }
+    }
+    j->texts[j->held] = v->text;
+    return 0;
 }
 
 static int judge_value(void *arg, const struct kvs_json_value *v)
@@ -65,18 +84,49 @@ static int judge_value(void *arg, const struct kvs_json_value *v)
         return 0;
     }
     j->reason = misfit(j, v);
+    if (j->reason == NULL && j->has_members && is_repeated(j, v)) {
+        return 0;
+    }
     if (j->reason == NULL && ++j->held > KVS_INDEX_KEYS_PER_ITEM_MAX) {
         j->reason = "more than 64 values";
     }
     return j->reason != NULL;
 }
 
+static const char *members_misfit(const struct index_paths *paths, const struct pointer_document *d)
+{
+    size_t size = 0;
+
+    for (uint32_t i = 0; i < paths->count; i++) {
+        struct judge j = {.wants_number = index_member_is_number(paths, i), .has_members = 1};
+
+        (void)pointer_follow(d, index_member_steps(paths, i), judge_value, &j);
+        if (j.reason != NULL || (i == 0 && j.held == 0)) {
+            return j.reason;
+        }
+        size += j.longest;
+    }
+    return size > KVS_INDEX_KEY_SIZE_MAX ? "strings of more than 512 bytes together" : NULL;
+}
+
 const char *left_out_reason(const json_t *index, const struct kvs_item *item)
 {
-    struct judge j = {.wants_number = strcmp(s_of(index, "type"), "number") == 0};
+    const char *path = s_of(index, "path"), *type = s_of(index, "type");
+    struct judge j = {.wants_number = strcmp(type, "number") == 0};
+    struct pointer_document d;
+    struct index_paths paths;
+    struct kvs_arena arena;
+    int rc;
 
-    if (*s_of(index, "path") != '\0' && pointer_document(item->value)) {
-        (void)pointer_each(item->value, s_of(index, "path"), judge_value, &j);
+    if (*path == '\0' || !pointer_open(item->value, &d)) {
+        return NULL;
     }
-    return j.reason;
+    if (!index_path_has_members(path)) {
+        (void)pointer_each(&d, path, judge_value, &j);
+        return j.reason;
+    }
+    kvs_arena_init(&arena, &ctl_heap, NULL, 0);
+    rc = index_paths_parse(&arena, path, type, &paths, NULL);
+    kvs_arena_fini(&arena);
+    return rc == 0 ? members_misfit(&paths, &d) : NULL;
 }

@@ -67,7 +67,7 @@
  *   1.8  `review`, host->remember and ->refilling_set. `packable` of procedures.
  *        kvs_audit_event.is_sign_in. New flags: KVS_METHOD_REPLACES_TABLES, _MAKES_CREDENTIALS and
  *        _SIGNS_IN; KVS_PARAM_SCOPE, _TABLE and _KEY; KVS_OPT_SHARED, _LISTENS and _PEERS.
- *   1.9  KVS_DASSERT. KVS_METHOD_RETIRED_PARAM, KVS_PARAM_REPEAT in queries, the reasons of a 412. */
+ *   1.9  KVS_DASSERT. KVS_METHOD_RETIRED_PARAM, KVS_PARAM_REPEAT in queries, reasons of a 412. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 

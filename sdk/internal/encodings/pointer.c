@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
- * Evaluates a JSON Pointer on the text of a value; see pointer.h. */
+ * Follows the paths of indexes through the text of a value; see pointer.h. */
 #include "pointer.h"
 
 #include <string.h>
+
+#include "index_paths.h"
+#include "json/marks.h"
 
 #define TOKEN_SIZE_MAX  256u /* longer than any token in a valid path */
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
@@ -96,20 +99,151 @@ static int skip_to_next(struct scan *s)
     return skip_value(s) && take(s, ',');
 }
 
-int pointer_document(struct kvs_slice json)
+static int is_closed(struct scan s)
 {
-    struct scan s;
-
-    if (json.len == 0) {
-        return 0;
-    }
-    s = scan_begin(json);
     if (!take(&s, '{') && !take(&s, '[')) {
         return 0;
     }
     while (skip_to_next(&s)) {
     }
     return (take(&s, '}') || take(&s, ']')) && peek(&s) == '\0' && s.at == s.end;
+}
+
+/* A faster is_closed for the object at which `s` stands, which also notes its members. It returns 0
+ * for all that is unusual. */
+static int members_note(struct scan s, struct pointer_document *d)
+{
+    struct carry carry = {0};
+    size_t depth = 0;
+
+    for (const char *block = s.at;; block += BLOCK_SIZE) {
+        struct marks m = marks_find(block, s.end);
+        uint64_t outside = ~strings_find(&carry, m);
+
+        if ((m.backslashes & outside) != 0) {
+            return 0;
+        }
+        for (uint64_t rest = (m.brackets | m.commas) & outside; rest != 0; rest &= rest - 1) {
+            const char *mark = block + __builtin_ctzll(rest);
+            int closes = *mark == '}' || *mark == ']';
+
+            depth = closes ? depth - 1 : depth + (*mark != ',');
+            if (depth == 0) {
+                s.at = mark + 1;
+                return peek(&s) == '\0' && s.at == s.end;
+            }
+            if (depth > 1 || closes) {
+                continue;
+            }
+            if (d->member_count == DOCUMENT_MEMBERS_MAX) {
+                return 0;
+            }
+            d->members[d->member_count++] = mark + 1;
+        }
+        if (s.end - block <= BLOCK_SIZE) {
+            return 0;
+        }
+    }
+}
+
+int pointer_open(struct kvs_slice json, struct pointer_document *ret)
+{
+    struct scan s;
+
+    ret->json = json;
+    ret->member_count = 0;
+    if (json.len == 0) {
+        return 0;
+    }
+    s = scan_begin(json);
+    if (peek(&s) == '{' && members_note(s, ret)) {
+        return 1;
+    }
+    ret->member_count = 0;
+    return is_closed(s);
+}
+
+/* ---- single steps ---------------------------------------------------------------------------- */
+
+/* If a member with that name begins here, moves to its value. Otherwise it stays in the member. */
+static int name_take(struct scan *s, struct kvs_slice name)
+{
+    const char *first = peek(s) == '"' ? s->at + 1 : s->end;
+    char text[TOKEN_SIZE_MAX];
+    size_t len;
+
+    if (first == s->end || (name.len > 0 && *first != name.ptr[0] && *first != '\\')) {
+        return 0;
+    }
+    if (!skip_string(s)) {
+        return 0;
+    }
+    if (kvs_json_unescape(kvs_slice(first, (size_t)(s->at - first - 1)), text, sizeof text, &len) !=
+        0) {
+        return 0;
+    }
+    return kvs_slice_eq(kvs_slice(text, len), name) && take(s, ':');
+}
+
+/* Moves from an object to the value of its first member with that name. Returns 0 if there is
+ * none. `noted` is the document if the object is its root, otherwise NULL. */
+static int into_object(struct scan *s, const struct pointer_document *noted, struct kvs_slice name)
+{
+    if (noted != NULL && noted->member_count > 0) {
+        for (uint32_t i = 0; i < noted->member_count; i++) {
+            s->at = noted->members[i];
+            if (name_take(s, name)) {
+                return 1;
+            }
+        }
+        return 0;
+    }
+    if (!take(s, '{')) {
+        return 0;
+    }
+    do {
+        if (name_take(s, name)) {
+            return 1;
+        }
+    } while (skip_to_next(s));
+    return 0;
+}
+
+/* A negative position counts from the end. */
+static int into_array(struct scan *s, int64_t position)
+{
+    if (!take(s, '[')) {
+        return 0;
+    }
+    if (position < 0) {
+        struct scan counting = *s;
+
+        do {
+            position++;
+        } while (skip_to_next(&counting));
+    }
+    while (position > 0 && skip_to_next(s)) {
+        position--;
+    }
+    return position == 0 && peek(s) != ']';
+}
+
+/* Reads the next value. What an array or object contains is not checked. */
+static struct kvs_json_value value_take(struct scan *s)
+{
+    const char *begin = s->at;
+    struct kvs_json_reader r;
+    struct kvs_json_value v;
+    struct kvs_slice text;
+
+    (void)skip_value(s);
+    text = kvs_slice(begin, (size_t)(s->at - begin));
+    kvs_json_begin(&r, text, NULL);
+    if (kvs_json_read(&r, &v) == 0 &&
+        (v.type == KVS_JSON_OBJECT || v.type == KVS_JSON_ARRAY || kvs_json_end(&r) == 0)) {
+        return v;
+    }
+    return (struct kvs_json_value){.type = POINTER_FLAWED, .text = text};
 }
 
 /* ---- the pointer ----------------------------------------------------------------------------- */
@@ -133,72 +267,32 @@ static const char *token_take(const char *pointer, char token[TOKEN_SIZE_MAX], s
     return pointer;
 }
 
-/* Moves to the value of the first member with that name. Returns 0 if there is none. */
-static int into_object(struct scan *s, struct kvs_slice token)
-{
-    do {
-        char text[TOKEN_SIZE_MAX];
-        const char *quote = peek(s) == '"' ? s->at : NULL;
-        size_t len;
-
-        if (quote != NULL && skip_string(s) &&
-            kvs_json_unescape(kvs_slice(quote + 1, (size_t)(s->at - quote - 2)), text, sizeof text,
-                              &len) == 0 &&
-            kvs_slice_eq(kvs_slice(text, len), token) && take(s, ':')) {
-            return 1;
-        }
-    } while (skip_to_next(s));
-    return 0;
-}
-
-static int into_array(struct scan *s, struct kvs_slice token)
+static int into_token(struct scan *s, const struct pointer_document *noted, struct kvs_slice token)
 {
     uint64_t index;
 
-    if (kvs_u64_parse(token, &index) != 0 || (token.len > 1 && token.ptr[0] == '0')) {
+    if (peek(s) != '[') {
+        return into_object(s, noted, token);
+    }
+    if (kvs_u64_parse(token, &index) != 0 || index > INT64_MAX ||
+        (token.len > 1 && token.ptr[0] == '0')) {
         return 0;
     }
-    while (index > 0 && skip_to_next(s)) {
-        index--;
-    }
-    return index == 0 && peek(s) != ']';
+    return into_array(s, (int64_t)index);
 }
 
-/* Reads the next value. What an array or object contains is not checked. */
-static struct kvs_json_value value_take(struct scan *s)
+int pointer_each(const struct pointer_document *d, const char *pointer, pointer_fn *fn, void *arg)
 {
-    const char *begin = s->at;
-    struct kvs_json_reader r;
-    struct kvs_json_value v;
-    struct kvs_slice text;
-
-    (void)skip_value(s);
-    text = kvs_slice(begin, (size_t)(s->at - begin));
-    kvs_json_begin(&r, text, NULL);
-    if (kvs_json_read(&r, &v) == 0 &&
-        (v.type == KVS_JSON_OBJECT || v.type == KVS_JSON_ARRAY || kvs_json_end(&r) == 0)) {
-        return v;
-    }
-    return (struct kvs_json_value){.type = POINTER_FLAWED, .text = text};
-}
-
-int pointer_each(struct kvs_slice json, const char *pointer,
-                 int (*fn)(void *arg, const struct kvs_json_value *v), void *arg)
-{
-    struct scan s = scan_begin(json);
+    struct scan s = scan_begin(d->json);
     struct kvs_json_value v;
     int rc = 0;
 
-    while (*pointer == '/') {
+    for (const struct pointer_document *noted = d; *pointer == '/'; noted = NULL) {
         char token[TOKEN_SIZE_MAX];
         size_t len;
-        int found;
 
         pointer = token_take(pointer, token, &len);
-        found = take(&s, '{')   ? into_object(&s, kvs_slice(token, len))
-                : take(&s, '[') ? into_array(&s, kvs_slice(token, len))
-                                : 0;
-        if (!found) {
+        if (!into_token(&s, noted, kvs_slice(token, len))) {
             return 0;
         }
     }
@@ -211,4 +305,56 @@ int pointer_each(struct kvs_slice json, const char *pointer,
         rc = fn(arg, &v);
     }
     return rc;
+}
+
+/* ---- steps ----------------------------------------------------------------------------------- */
+
+static int steps_follow(struct scan s, const struct pointer_document *noted, const uint8_t *step,
+                        pointer_fn *fn, void *arg);
+
+/* The length of a path bounds this recursion. */
+static int children_follow(struct scan s, const uint8_t *step, pointer_fn *fn, void *arg)
+{
+    int has_names = take(&s, '{'), rc = 0;
+
+    if (!has_names && !take(&s, '[')) {
+        return 0;
+    }
+    for (int more = 1; rc == 0 && more && peek(&s) != ']'; more = skip_to_next(&s)) {
+        if (!has_names || (peek(&s) == '"' && skip_string(&s) && take(&s, ':'))) {
+            rc = steps_follow(s, NULL, step, fn, arg);
+        }
+    }
+    return rc;
+}
+
+static int steps_follow(struct scan s, const struct pointer_document *noted, const uint8_t *step,
+                        pointer_fn *fn, void *arg)
+{
+    struct kvs_json_value v;
+
+    for (; *step != INDEX_STEP_END; noted = NULL) {
+        if (*step == INDEX_STEP_ALL) {
+            return children_follow(s, step + 1, fn, arg);
+        }
+        if (*step == INDEX_STEP_NAME) {
+            if (!into_object(&s, noted, kvs_slice(step + 2, step[1]))) {
+                return 0;
+            }
+            step += 2 + step[1];
+        } else {
+            if (!into_array(&s, (int32_t)kvs_get_u32(step + 1))) {
+                return 0;
+            }
+            step += 5;
+        }
+    }
+    v = value_take(&s);
+    return fn(arg, &v);
+}
+
+int pointer_follow(const struct pointer_document *d, const uint8_t *steps, pointer_fn *fn,
+                   void *arg)
+{
+    return steps_follow(scan_begin(d->json), d, steps, fn, arg);
 }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * Evaluates a JSON Pointer (RFC 6901) on the text of a value, as secondary indexes do. It allocates
- * nothing, so a version can be removed from an index even when the server is out of memory.
+ * Finds the values of a secondary index in the text of a document: by a JSON Pointer (RFC 6901), or
+ * by the steps of index_paths.h. It allocates nothing, so a version can be removed from an index
+ * even when the server is out of memory.
  *
  * Only the value at the pointer has to be valid JSON. Elsewhere the quotes and brackets must match,
  * so that NaN or half of a surrogate pair in one member does not hide the others. */
@@ -12,11 +13,25 @@
 
 #define POINTER_FLAWED UINT32_MAX /* as the type of a value: it is not valid JSON */
 
-/* Whether this is an object or array that is closed, with nothing after it. */
-int pointer_document(struct kvs_slice json);
-/* Calls fn with the value at the pointer in such a document, or with each element if it is an
- * array. Strings are not decoded. Stops when fn returns nonzero, and returns that value. */
-int pointer_each(struct kvs_slice json, const char *pointer,
-                 int (*fn)(void *arg, const struct kvs_json_value *v), void *arg);
+#define DOCUMENT_MEMBERS_MAX 64u
+
+/* It notes where the members of an object begin, so that several indexes need only one pass. */
+struct pointer_document {
+    struct kvs_slice json;
+    uint32_t member_count; /* 0: they are not noted */
+    const char *members[DOCUMENT_MEMBERS_MAX];
+};
+
+/* Gets a value, whose strings are not decoded. A result other than 0 ends the search, and is
+ * returned from it. */
+typedef int pointer_fn(void *arg, const struct kvs_json_value *v);
+
+/* Returns whether this is an object or array that is closed, with nothing after it. */
+int pointer_open(struct kvs_slice json, struct pointer_document *ret);
+/* Calls fn with the value at the pointer, or with each element if it is an array. */
+int pointer_each(const struct pointer_document *d, const char *pointer, pointer_fn *fn, void *arg);
+/* Calls fn with each value to which the steps of one member lead, even if it is an array. */
+int pointer_follow(const struct pointer_document *d, const uint8_t *steps, pointer_fn *fn,
+                   void *arg);
 
 #endif

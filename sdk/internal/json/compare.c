@@ -14,7 +14,8 @@ static int numbers_compare(struct job *j, struct kvs_slice a, struct kvs_slice b
     int is_negative = a.ptr[0] == '-';
     double x, y;
 
-    if (is_negative == (b.ptr[0] == '-') && number_has_only_digits(a) && number_has_only_digits(b)) {
+    if (is_negative == (b.ptr[0] == '-') && number_has_only_digits(a) &&
+        number_has_only_digits(b)) {
         int difference = a.len == b.len ? kvs_slice_cmp(a, b) : (int)a.len - (int)b.len;
 
         return is_negative ? -difference : difference;

@@ -22,7 +22,8 @@ void merge_apply(struct job *j, struct list *out, struct kvs_slice target, struc
 /* Reads the operations of a JSON Patch, which is a compact value, into a list. */
 int patch_parse(struct job *j, struct kvs_slice patch, struct list *ret_operations);
 /* *value is replaced only if all operations apply. It may then be deeper than DEPTH_MAX. */
-int patch_apply(struct job *j, const struct list *operations, size_t size_max, struct kvs_slice *value);
+int patch_apply(struct job *j, const struct list *operations, size_t size_max,
+                struct kvs_slice *value);
 
 /* ---- selection.c ----------------------------------------------------------------------------- */
 

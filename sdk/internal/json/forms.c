@@ -7,7 +7,7 @@
 #include "edits.h"
 #include "path.h"
 
-/* A value may take WORK_MAX, and so much for each of its bytes: while it is read, and afterwards. */
+/* A value may take WORK_MAX, and so much for each byte: while it is read, and afterwards. */
 #define WORK_MAX          (64u << 20)
 #define WORK_TO_READ_BYTE 16u
 #define WORK_TO_USE_BYTE  4u
@@ -128,7 +128,8 @@ static enum forms_outcome apply_without_json(const struct parsed_forms *p, struc
         return FORMS_UNMATCHED;
     }
     if (p->patch.ptr != NULL) {
-        ret->detail = "the value of the item is not JSON, or has more than 128 levels, so it cannot be patched";
+        ret->detail = "the value of the item is not JSON, or has more than 128 levels, so it "
+                      "cannot be patched";
         return FORMS_MISFIT;
     }
     return FORMS_DONE;
@@ -152,8 +153,8 @@ static int value_patch(struct arena_job *a, const struct parsed_forms *p, uint64
     return !j->has_stopped;
 }
 
-static enum forms_outcome apply(struct arena_job *a, const struct parsed_forms *p, struct kvs_slice value,
-                                uint64_t size_max, struct forms_result *ret)
+static enum forms_outcome apply(struct arena_job *a, const struct parsed_forms *p,
+                                struct kvs_slice value, uint64_t size_max, struct forms_result *ret)
 {
     struct job *j = &a->job;
 

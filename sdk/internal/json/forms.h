@@ -7,7 +7,8 @@
 
 #include "kvs/support.h"
 
-#define FORM_SIZE_MAX 4096u /* of `where` and of `select` */
+#define FORM_SIZE_MAX   4096u /* of `where` and of `select` */
+#define FORMS_ROOM_SIZE 8192u /* as the first chunk of an arena, this is enough for most values */
 
 enum patch_format { PATCH_MERGE, PATCH_OPERATIONS }; /* RFC 7396 and RFC 6902 */
 
@@ -16,6 +17,11 @@ struct forms {
     struct kvs_slice where, patch, select;
     enum patch_format patch_format;
 };
+
+static inline int forms_are_given(const struct forms *f)
+{
+    return f->where.ptr != NULL || f->patch.ptr != NULL || f->select.ptr != NULL;
+}
 
 enum forms_outcome {
     FORMS_DONE = 0,

@@ -6,7 +6,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#define ERROR_SIZE 320u
+#define ERROR_SIZE    320u
 #define LIST_SIZE_MIN 128u
 
 int job_refusef(struct job *j, const char *format, ...)

@@ -3,8 +3,7 @@
  * JSON Merge Patch (RFC 7396); see edits.h. */
 #include "edits.h"
 
-void merge_apply(struct job *j, struct list *out, struct kvs_slice target,
-                        struct kvs_slice patch)
+void merge_apply(struct job *j, struct list *out, struct kvs_slice target, struct kvs_slice patch)
 {
     struct map changes;
 

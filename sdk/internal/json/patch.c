@@ -15,7 +15,8 @@
 
 enum kind { ADD, REMOVE, REPLACE, MOVE, COPY, TEST, INCREMENT };
 
-static const char *const KINDS[] = {"add", "remove", "replace", "move", "copy", "test", "increment", NULL};
+static const char *const KINDS[] = {"add",  "remove", "replace",   "move",
+                                    "copy", "test",   "increment", NULL};
 
 struct operation {
     enum kind kind;
@@ -90,23 +91,27 @@ static int operation_parse(struct job *j, struct kvs_slice text, struct operatio
         return malformed(j, o, "it must be an object with `op` and `path`");
     }
     name = member_of(j, text, LITERAL("\"op\""));
-    kind = name.ptr != NULL && type_of(name) == TYPE_STRING ? kvs_word_index(inside(name), KINDS) : -1;
+    kind =
+        name.ptr != NULL && type_of(name) == TYPE_STRING ? kvs_word_index(inside(name), KINDS) : -1;
     if (kind < 0) {
         return malformed(j, o, "`op` must be add, remove, replace, move, copy, test or increment");
     }
     o->kind = (enum kind)kind;
     if (!pointer_take(member_of(j, text, LITERAL("\"path\"")), &o->path)) {
-        return malformed(j, o, "`path` must be a JSON Pointer such as /a/0, in which ~ is written ~0");
+        return malformed(j, o,
+                         "`path` must be a JSON Pointer such as /a/0, in which ~ is written ~0");
     }
     if (o->kind == REMOVE) {
-        return o->path.len > 0 || malformed(j, o, "it cannot remove the whole value: delete the item");
+        return o->path.len > 0 ||
+               malformed(j, o, "it cannot remove the whole value: delete the item");
     }
     if (o->kind != MOVE && o->kind != COPY) {
         o->value = member_of(j, text, LITERAL("\"value\""));
         return value_check(j, o);
     }
     if (!pointer_take(member_of(j, text, LITERAL("\"from\"")), &o->from)) {
-        return malformed(j, o, "`from` must be a JSON Pointer such as /a/0, in which ~ is written ~0");
+        return malformed(j, o,
+                         "`from` must be a JSON Pointer such as /a/0, in which ~ is written ~0");
     }
     if (o->kind == MOVE && is_within(o->path, o->from)) {
         return malformed(j, o, "a value cannot be moved into itself");
@@ -155,8 +160,8 @@ static int misfit(struct editor *e, struct kvs_slice pointer, const char *reason
 {
     return job_refusef(e->job, MISFIT "operation %u of the patch (%s): \"%.*s\" %s",
                        e->operation->number, KINDS[e->operation->kind],
-                       pointer.len < SHOWN_SIZE_MAX ? (int)pointer.len : SHOWN_SIZE_MAX, pointer.ptr,
-                       reason);
+                       pointer.len < SHOWN_SIZE_MAX ? (int)pointer.len : SHOWN_SIZE_MAX,
+                       pointer.ptr, reason);
 }
 
 /* Removes the first token of a pointer, and stores it in e->name. */
@@ -194,7 +199,8 @@ static int element_place(struct editor *e, struct place *at)
     uint64_t index;
 
     if (!kvs_slice_eq(token, LITERAL("-"))) {
-        if (kvs_u64_parse(token, &index) != 0 || index > INT64_MAX || (token.len > 1 && token.ptr[0] == '0')) {
+        if (kvs_u64_parse(token, &index) != 0 || index > INT64_MAX ||
+            (token.len > 1 && token.ptr[0] == '0')) {
             return 0;
         }
         if (element_seek(e->job, at->parent, (int64_t)index, &at->value)) {
@@ -254,7 +260,8 @@ static int is_in(const struct place *at, enum type type)
 /* ---- edits ----------------------------------------------------------------------------------- */
 
 /* Replaces a part of the text with pieces that lie outside of it. */
-static int splice(struct editor *e, struct kvs_slice part, const struct kvs_slice *pieces, size_t count)
+static int splice(struct editor *e, struct kvs_slice part, const struct kvs_slice *pieces,
+                  size_t count)
 {
     size_t at = (size_t)(part.ptr - (const char *)e->text.ptr);
     size_t tail = e->text.size - at - part.len, size = 0;
@@ -418,7 +425,8 @@ static int operation_apply(struct editor *e)
     return values_equal(e->job, at.value, o->value) || misfit(e, o->path, "has another value");
 }
 
-int patch_apply(struct job *j, const struct list *operations, size_t size_max, struct kvs_slice *value)
+int patch_apply(struct job *j, const struct list *operations, size_t size_max,
+                struct kvs_slice *value)
 {
     const struct operation *all = operations->ptr;
     struct editor e = {.job = j, .size_max = size_max};

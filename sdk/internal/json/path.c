@@ -16,7 +16,7 @@
  * The dialect STRICT refuses whatever the RFC does not allow. */
 #include "path.h"
 
-#define INDEX_MAX ((int64_t)1 << 40) /* beyond any array, and far from an overflow */
+#define INDEX_MAX        ((int64_t)1 << 40) /* beyond any array, and far from an overflow */
 #define STRICT_INDEX_MAX (((uint64_t)1 << 53) - 1)
 
 struct parser {
@@ -211,7 +211,7 @@ static int character_check(struct parser *p, char quote)
     return 1;
 }
 
-/* Except in STRICT, within single quotes, a backslash that begins no escape is an ordinary character. */
+/* Within single quotes, a backslash that begins no escape is a character, except in STRICT. */
 static int string_parse(struct parser *p, struct kvs_slice *ret)
 {
     struct list decoded = {0};
@@ -272,7 +272,8 @@ static int index_parse(struct parser *p, int64_t *ret)
     }
     *ret = is_negative ? -index : index;
     if (p->at == from) {
-        return refuse(p, is_strict(p) ? "expected a position, or a name in quotes" : "expected an array index");
+        return refuse(p, is_strict(p) ? "expected a position, or a name in quotes"
+                                      : "expected an array index");
     }
     return !is_strict(p) || index_check(p, from);
 }
@@ -299,7 +300,9 @@ static int operand_parse(struct parser *p, struct operand *o)
     }
     kvs_json_begin(&reader, between(from, p->end), NULL);
     if (peek(p) <= ' ' || kvs_json_read(&reader, &literal) != 0 || literal.type > KVS_JSON_NUMBER) {
-        return refuse(p, is_strict(p) ? "expected a path such as @.name, a string in quotes, a number, true, false or null" : "expected @, $, a string, a number, true, false or null");
+        return refuse(p, is_strict(p) ? "expected a path such as @.name, a string in quotes, a "
+                                        "number, true, false or null"
+                                      : "expected @, $, a string, a number, true, false or null");
     }
     p->at = reader.at;
     o->literal = between(from, p->at);
@@ -321,8 +324,9 @@ static int comparand_check(struct parser *p, const struct operand *o)
     if (!is_strict(p) || plural == NULL) {
         return 1;
     }
-    return refuse_from(p, p->begin + plural->offset,
-                       "only a single value can be compared. To search an array, write @.tags[?@ == 'red']");
+    return refuse_from(
+        p, p->begin + plural->offset,
+        "only a single value can be compared. To search an array, write @.tags[?@ == 'red']");
 }
 
 static int comparison_parse(struct parser *p, struct condition *c)
@@ -341,7 +345,8 @@ static int comparison_parse(struct parser *p, struct condition *c)
         if (take_spaced(p, OPERATORS[i].token)) {
             c->kind = CONDITION_COMPARES;
             c->orders = OPERATORS[i].orders;
-            return operand_parse(p, &c->right) && comparand_check(p, &c->left) && comparand_check(p, &c->right);
+            return operand_parse(p, &c->right) && comparand_check(p, &c->left) &&
+                   comparand_check(p, &c->right);
         }
     }
     if (take(p, "=~")) {
@@ -601,7 +606,8 @@ static struct parser parser_of(struct job *j, struct kvs_slice text, const char 
     const char *begin = text.len == 0 ? "" : text.ptr;
 
     job_work(j, text.len);
-    return (struct parser){.job = j, .what = what, .begin = begin, .at = begin, .end = begin + text.len};
+    return (struct parser){
+        .job = j, .what = what, .begin = begin, .at = begin, .end = begin + text.len};
 }
 
 uint32_t paths_parse(struct job *j, struct kvs_slice text, const char *what, uint32_t count_max,
@@ -613,7 +619,7 @@ uint32_t paths_parse(struct job *j, struct kvs_slice text, const char *what, uin
     spaces_skip(&p);
     do {
         if (count == count_max) {
-            job_refusef(j, "LIMIT a %s can have at most %u paths", what, count_max);
+            job_refusef(j, "LIMIT invalid %s: it can list at most %u paths", what, count_max);
             return 0;
         }
         if (!take(&p, "$")) {

@@ -25,7 +25,7 @@ struct step {
     struct step *next, *sibling;
     enum step_kind kind;
     int is_listed;
-    uint32_t offset; /* in the text of the path */
+    uint32_t offset;       /* in the text of the path */
     struct kvs_slice name; /* a compact string */
     int may_be_arithmetic; /* the name is like a-1, in a filter and without quotes */
     int64_t index;
@@ -43,8 +43,8 @@ struct operand {
     enum { OPERAND_LITERAL, OPERAND_CURRENT, OPERAND_ROOT } kind;
     struct step *steps;
     struct kvs_slice literal;
-    struct list found;  /* struct match: its values */
-    const char *origin; /* the value from which they were found */
+    struct list found;       /* struct match: its values */
+    const char *origin;      /* the value from which they were found */
     struct operand *earlier; /* in the same text */
 };
 

@@ -84,7 +84,8 @@ static int comparison_holds(struct job *j, struct kvs_slice a, uint32_t orders, 
 }
 
 /* RFC 9535, 2.3.5.2.2. A value is ABSENT if its path has found nothing. */
-static int strict_comparison_holds(struct job *j, struct kvs_slice a, uint32_t orders, struct kvs_slice b)
+static int strict_comparison_holds(struct job *j, struct kvs_slice a, uint32_t orders,
+                                   struct kvs_slice b)
 {
     int are_alike = a.ptr != NULL && b.ptr != NULL && type_of(a) == type_of(b);
     int are_equal;
@@ -114,7 +115,8 @@ static int operands_test(struct walk *w, struct condition *c, struct kvs_slice c
     }
     right = operand_find(w, &c->right, current);
     if (w->job->dialect == STRICT) {
-        return job_work(w->job, 0) && strict_comparison_holds(w->job, found_single(left), c->orders, found_single(right));
+        return job_work(w->job, 0) &&
+               strict_comparison_holds(w->job, found_single(left), c->orders, found_single(right));
     }
     for (size_t a = 0; a < found_count(left) && !holds && job_work(w->job, 0); a++) {
         for (size_t b = 0; b < found_count(right) && !holds && job_work(w->job, 0); b++) {

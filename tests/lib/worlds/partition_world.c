@@ -79,10 +79,10 @@ static const struct kvs_compression_ops *codec_by_id(const struct kvs_host *host
 }
 
 const struct secondary_def WORLD_SECONDARIES[WORLD_SECONDARY_COUNT] = {
-    {"tag", SECONDARY_STRING, 1, ""},
-    {"size", SECONDARY_NUMBER, 2, ""},
-    {"color", SECONDARY_STRING, 3, "/color"},
-    {"n", SECONDARY_NUMBER, 4, "/stats/n"},
+    {"tag", SECONDARY_STRING, 1, .path = ""},
+    {"size", SECONDARY_NUMBER, 2, .path = ""},
+    {"color", SECONDARY_STRING, 3, .path = "/color"},
+    {"n", SECONDARY_NUMBER, 4, .path = "/stats/n"},
 };
 
 void world_open(struct world *w, uint64_t seed, uint32_t flags, uint32_t index_count)
@@ -357,7 +357,8 @@ const char *world_keys(struct partition *p, uint32_t secondary, uint32_t descend
     size_t n = 0;
 
     buf[0] = '\0';
-    for (partition_seek_secondary(p, secondary, kvs_slice(NULL, 0), 0, descending, read, 0, &c);
+    for (partition_seek_range(p, &(struct cursor_range){secondary, .descending = descending}, read,
+                              0, &c);
          c.valid; partition_next(&c)) {
         n += (size_t)snprintf(buf + n, 512 - n, "%s%.*s", n == 0 ? "" : " ", (int)c.item.key.len,
                               c.item.key.ptr);

@@ -31,7 +31,7 @@ static int left_out; /* the last put reported that an index could not include al
 static const char *keys_at(struct world *w, uint32_t type, const char *path, struct kvs_slice value,
                            char text[512])
 {
-    struct secondary_def def = {"x", type, 9, ""};
+    struct secondary_def def = {"x", type, 9, .path = ""};
     struct item_view v;
     struct write_op op = op_put("k", "");
     struct kvs_error err;

@@ -100,8 +100,8 @@ static void look_at_index(struct partition *p, const struct state *states, uint3
         size_t before_len = 0;
         uint32_t n = 0;
 
-        for (partition_seek_secondary(p, def->id, kvs_slice(NULL, 0), 0, descending, read,
-                                      world_now(&m->w), &c);
+        for (partition_seek_range(p, &(struct cursor_range){def->id, .descending = descending},
+                                  read, world_now(&m->w), &c);
              c.valid; partition_next(&c)) {
             int order = kvs_slice_cmp(kvs_slice(before, before_len), c.position);
             uint32_t k;

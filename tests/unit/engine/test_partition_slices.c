@@ -250,7 +250,8 @@ static uint32_t found(struct world *w, uint32_t size)
 
     (void)snprintf(text, sizeof text, "%u", size);
     assert_int_equal(secondary_encode(SECONDARY_NUMBER, kvs_slice_str(text), encoded, &len), 0);
-    partition_seek_secondary(w->p, 2, kvs_slice(encoded, len), 0, 0, READ_COMMITTED, 0, &c);
+    partition_seek_range(w->p, &(struct cursor_range){2, .low = kvs_slice(encoded, len)},
+                         READ_COMMITTED, 0, &c);
     while (c.valid && (c.rests || kvs_slice_eq(c.secondary_key, kvs_slice(encoded, len)))) {
         n += !c.rests;
         partition_next(&c);

@@ -200,6 +200,70 @@ int members_known(const json_t *object, const char *const *words, const char **r
     return 0;
 }
 
+/* In a valid path, all commas outside of quotes separate members. */
+static uint32_t member_count_of(const char *path)
+{
+    uint32_t count = 1;
+    char quote = '\0';
+
+    for (const char *p = path; index_path_has_members(path) && *p != '\0'; p++) {
+        if (quote == '\0') {
+            count += *p == ',';
+            quote = *p == '"' || *p == '\'' ? *p : '\0';
+        } else if (*p == '\\' && p[1] != '\0') {
+            p++;
+        } else if (*p == quote) {
+            quote = '\0';
+        }
+    }
+    return count;
+}
+
+/* Reads the `type` of an index whose path is known. */
+static int parse_types(const json_t *v, struct meta_index *ix, struct kvs_error *err)
+{
+    uint32_t count = member_count_of(ix->path), given = 0;
+    struct kvs_slice rest = kvs_slice(json_string_value(v), json_string_length(v));
+
+    if (count > INDEX_MEMBERS_MAX) {
+        return kvs_err(err, KVS_EINVAL, "'path' of index '%s' can list at most %u paths", ix->name,
+                       INDEX_MEMBERS_MAX);
+    }
+    if (v == NULL) {
+        return 0;
+    }
+    if (count == 1) {
+        return parse_word(v, "type", INDEX_TYPES, &ix->type, err);
+    }
+    for (; rest.len > 0 && given < count; given++) {
+        int type = kvs_word_index(kvs_list_next(&rest, ','), INDEX_TYPES);
+
+        if (type < 0) {
+            break;
+        }
+        ix->type |= (uint32_t)type << given;
+    }
+    if (given < count || rest.len > 0) {
+        return kvs_err(err, KVS_EINVAL,
+                       "index '%s' has %u paths, so its 'type' must list as many of 'string' and "
+                       "'number', separated by commas",
+                       ix->name, count);
+    }
+    return 0;
+}
+
+static json_t *types_json(const struct meta_index *ix)
+{
+    char text[INDEX_MEMBERS_MAX * sizeof "string"] = "";
+    uint32_t count = member_count_of(ix->path);
+
+    for (uint32_t i = 0; i < count; i++) {
+        (void)snprintf(text + strlen(text), sizeof text - strlen(text), "%s%s", i == 0 ? "" : ",",
+                       INDEX_TYPES[ix->type >> i & 1]);
+    }
+    return json_string(text);
+}
+
 static int parse_index(const json_t *v, struct meta_index *ix, struct kvs_error *err)
 {
     const json_t *path = json_object_get(v, "path");
@@ -220,22 +284,22 @@ static int parse_index(const json_t *v, struct meta_index *ix, struct kvs_error 
         return kvs_err(err, KVS_EINVAL, "an index needs a 'name' of " NAME_FORM);
     }
     (void)copy_text(ix->name, sizeof ix->name, name);
-    if (type != NULL) {
-        rc = parse_word(type, "type", INDEX_TYPES, &ix->type, err);
-        if (rc != 0) {
-            return rc;
-        }
-    }
     if (path != NULL && !json_is_null(path)) {
         const char *text = json_string_value(path);
 
-        if (text == NULL || (text[0] != '/' && text[0] != '\0') ||
+        if (text != NULL && index_path_has_members(text) && strlen(text) >= sizeof ix->path) {
+            return kvs_err(err, KVS_EINVAL, "'path' of index '%s' can have at most %u bytes", name,
+                           INDEX_PATH_SIZE - 1);
+        }
+        if (text == NULL || (text[0] != '/' && text[0] != '\0' && !index_path_has_members(text)) ||
             copy_text(ix->path, sizeof ix->path, text) != 0) {
             return kvs_err(err, KVS_EINVAL,
-                           "'path' of index '%s' must be a JSON Pointer such as '/a/b'", name);
+                           "'path' of index '%s' must be a JSON Pointer such as '/a/b', or paths "
+                           "such as '$.a.b,$.c'",
+                           name);
         }
     }
-    return 0;
+    return parse_types(type, ix, err);
 }
 
 static const struct meta_index *spec_index(const struct meta_spec *spec, const char *name)
@@ -446,9 +510,27 @@ int spec_parse(const json_t *body, uint32_t mode, struct meta_spec *spec, char *
     return rc;
 }
 
+const char *spec_path_find(const json_t *body, int (*is_wanted)(const char *path))
+{
+    static const char *const LISTS[] = {"indexes", "add_indexes"};
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(LISTS); i++) {
+        const json_t *list = json_object_get(body, LISTS[i]);
+
+        for (size_t k = 0; k < json_array_size(list); k++) {
+            const char *path = json_string_value(json_object_get(json_array_get(list, k), "path"));
+
+            if (path != NULL && is_wanted(path)) {
+                return path;
+            }
+        }
+    }
+    return NULL;
+}
+
 uint32_t spec_level(const json_t *body)
 {
-    uint32_t level = 0;
+    uint32_t level = spec_path_find(body, index_path_has_members) != NULL ? KVS_LEVEL_QUERIES : 0;
 
     for (const struct table_setting *s = ROWS; s < ROWS_END; s++) {
         level = s->level > level && json_object_get(body, s->name) != NULL ? s->level : level;
@@ -518,8 +600,8 @@ static json_t *indexes_json(const struct meta_spec *spec)
 
     for (uint32_t i = 0; list != NULL && i < spec->index_count; i++) {
         const struct meta_index *ix = &spec->indexes[i];
-        json_t *o = json_pack("{s:s, s:s, s:i}", "name", ix->name, "type", INDEX_TYPES[ix->type],
-                              "id", (int)ix->id);
+        json_t *o = json_pack("{s:s, s:o, s:i}", "name", ix->name, "type", types_json(ix), "id",
+                              (int)ix->id);
 
         if (ix->path[0] != '\0') {
             (void)json_object_set_new(o, "path", json_string(ix->path));

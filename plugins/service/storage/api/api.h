@@ -12,6 +12,9 @@
 /* Writes an item: {"key":..,"partition_key":..,"value":..,...} */
 void render_item(struct kvs_buf *b, struct partition *p, const struct item_view *item,
                  int with_value);
+/* The same, with the member "json" in place of "value". */
+void render_selected(struct kvs_buf *b, struct partition *p, const struct item_view *item,
+                     struct kvs_slice selected);
 /* Writes a change: {"partition":..,"kind":"put","key":..,..} */
 void render_change(struct kvs_buf *b, struct partition *p, uint32_t partition,
                    const struct log_change *c, int with_value);
@@ -29,6 +32,23 @@ int not_json(const struct write_op *op, char buf[NOT_JSON_SIZE]);
 /* Whether the `Accept` header prefers NDJSON to JSON. If both have the same weight, the first one
  * counts. */
 int accepts_ndjson(struct kvs_slice accept);
+
+/* ---- forms.c --------------------------------------------------------------------------------- */
+
+#define MERGE_PATCH "application/merge-patch+json"
+#define JSON_PATCH  "application/json-patch+json"
+#define TOO_COSTLY                                                                                 \
+    "the filter or patch needs more than about 30 ms for one item: make it simpler, or the item "  \
+    "smaller"
+
+/* Returns 0, KVS_EINVAL with *ret_detail in the arena, or KVS_ENOMEM after failing the arena. */
+int forms_check(struct kvs_arena *arena, const struct forms *forms, const char **ret_detail);
+/* Refuses and completes a request whose forms are malformed, or that some servers of the cluster do
+ * not know yet. Returns 0 if they are valid, or if there are none. */
+int answer_bad_forms(struct storage *s, struct kvs_request *req, const struct table *t,
+                     const struct forms *forms);
+/* Gives valid forms to an operation, unless there are none. */
+void forms_attach(struct kvs_arena *arena, const struct forms *forms, struct write_op *op);
 
 /* ---- admit.c --------------------------------------------------------------------------------- */
 
@@ -143,6 +163,8 @@ struct cursor {
 
 /* Encodes a cursor in the arena. Returns NULL if out of memory. */
 const char *cursor_make(struct storage *s, struct kvs_arena *arena, const struct cursor *c);
+/* The same for a position that the client must not learn. */
+const char *cursor_make_secret(struct storage *s, struct kvs_arena *arena, const struct cursor *c);
 /* Decodes a cursor. Returns KVS_EINVAL if it was not issued by this cluster. The caller has to
  * check that it belongs to the query. */
 int cursor_read(struct storage *s, struct kvs_arena *arena, struct kvs_slice text,
@@ -171,8 +193,8 @@ int backup_work(struct part *part, uint64_t now_ms);
 
 /* ---- methods.c ------------------------------------------------------------------------------- */
 
-kvs_handler_fn items_put, items_get, items_delete, items_list, items_query, items_batch,
-    storage_status, storage_sizes, items_changes, changes_share;
+kvs_handler_fn items_put, items_patch, items_get, items_delete, items_list, items_query,
+    items_batch, storage_status, storage_sizes, items_changes, changes_share;
 
 kvs_handler_fn items_share, backup_begin, backup_page, backup_stop, tables_restore;
 kvs_handler_fn partitions_log, partitions_kept;
@@ -181,7 +203,7 @@ kvs_handler_fn procedures_run, procedures_read, procedures_prepare, storage_plac
 kvs_handler_fn large_keys_layouts, large_keys_describe, large_keys_load, large_keys_check,
     large_keys_repair;
 
-#define STORAGE_METHOD_COUNT 33u
+#define STORAGE_METHOD_COUNT 35u
 extern const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT];
 extern const struct kvs_schema STORAGE_SCHEMAS[];
 
@@ -198,7 +220,9 @@ enum {
     PUT_IDEMPOTENCY_KEY,
     PUT_CONTENT_TYPE,
     PUT_MAP_VERSION,
-    PUT_REAL_KEY
+    PUT_REAL_KEY,
+    PUT_WHERE,
+    PUT_RESTORE
 };
 /* The choices of `format` and `order`; those of `read` are READ_COMMITTED and so on. */
 enum item_format { FORMAT_RAW, FORMAT_ENVELOPE };
@@ -221,7 +245,8 @@ enum {
     GET_MAP_VERSION,
     GET_IF_MATCH,
     GET_WAIT,
-    GET_REAL_KEY
+    GET_REAL_KEY,
+    GET_SELECT
 };
 enum {
     DEL_TABLE,
@@ -231,42 +256,32 @@ enum {
     DEL_IF_MATCH,
     DEL_IDEMPOTENCY_KEY,
     DEL_MAP_VERSION,
-    DEL_REAL_KEY
+    DEL_REAL_KEY,
+    DEL_WHERE,
+    /* A patch has all those, too. */
+    PATCH_TTL,
+    PATCH_SELECT
 };
+enum { LIST_TABLE, LIST_PREFIX, LIST_START, LIST_END, LIST_PAGE };
+enum { QUERY_TABLE, QUERY_INDEX, QUERY_EQ, QUERY_FROM, QUERY_TO, QUERY_PREFIX, QUERY_PAGE };
+/* These follow from LIST_PAGE or QUERY_PAGE on. */
 enum {
-    LIST_TABLE,
-    LIST_PREFIX,
-    LIST_START,
-    LIST_END,
-    LIST_PARTITION_KEY,
-    LIST_VALUES,
-    LIST_LIMIT,
-    LIST_MAX_BYTES,
-    LIST_CURSOR,
-    LIST_READ,
-    LIST_MAX_LAG,
-    LIST_ACCEPT,
-    LIST_MAP_VERSION,
-    LIST_EXACT
+    PAGE_ORDER,
+    PAGE_PARTITION_KEY,
+    PAGE_EXACT,
+    PAGE_WHERE,
+    PAGE_SELECT,
+    PAGE_VALUES,
+    PAGE_COUNT,
+    PAGE_LIMIT,
+    PAGE_MAX_BYTES,
+    PAGE_MAX_EXAMINED,
+    PAGE_CURSOR,
+    PAGE_READ,
+    PAGE_ACCEPT,
+    PAGE_MAP_VERSION
 };
-enum {
-    QUERY_TABLE,
-    QUERY_INDEX,
-    QUERY_EQ,
-    QUERY_FROM,
-    QUERY_TO,
-    QUERY_ORDER,
-    QUERY_PARTITION_KEY,
-    QUERY_VALUES,
-    QUERY_LIMIT,
-    QUERY_MAX_BYTES,
-    QUERY_CURSOR,
-    QUERY_READ,
-    QUERY_MAX_LAG,
-    QUERY_ACCEPT,
-    QUERY_MAP_VERSION,
-    QUERY_EXACT
-};
+#define EXAMINED_MAX 100000u
 enum {
     BATCH_TABLE,
     BATCH_ATOMIC,

@@ -11,6 +11,7 @@
 #include <inttypes.h>
 
 #include "api/batch.h"
+#include "kvs/levels.h"
 #include "transaction.h"
 
 void batch_later(struct batch_request *b, void (*run)(struct kvs_task *task))
@@ -63,6 +64,7 @@ void group_done(struct group *g, int rc)
 struct slice {
     struct write_batch wb;
     struct group *g;
+    struct batch_loop *loop;
 };
 
 static void slice_end(struct group *g)
@@ -94,6 +96,13 @@ static void on_written(struct write_batch *wb, int rc)
     for (uint32_t i = 0; i < wb->count; i++) {
         s->g->undecided |= wb->ops[i].result == WRITE_UNDECIDED;
         s->g->anew |= !wb->replayed && wb->ops[i].kind != WRITE_GET;
+    }
+    s->loop->patched_bytes -= (int64_t)wb->patched_bytes;
+    if (s->loop->is_paused && s->loop->patched_bytes <= BATCH_PATCHED_MAX) {
+        const struct kvs_host *host = s->g->b->svc->host;
+
+        s->loop->is_paused = 0;
+        kvs_post(host, host->loop_current(host->ctx), &s->loop->task);
     }
     slice_failed(s, rc);
     slice_end(s->g);
@@ -138,14 +147,14 @@ static struct partition *part_for(const struct batch_request *b, uint32_t partit
 }
 
 /* Writes the next slice of a group. `work` limits its size. Returns 1 if there are more. */
-static int group_write(struct group *g, uint32_t *work)
+static int group_write(struct batch_loop *l, struct group *g, uint32_t *work)
 {
     struct storage *svc = g->b->svc;
     struct slice *s = kvs_arena_xcalloc(&g->arena, sizeof *s);
     struct partition *p = part_for(g->b, g->partition);
     int rc;
 
-    *s = (struct slice){g->wb, g};
+    *s = (struct slice){g->wb, g, l};
     s->wb.ops += g->given;
     s->wb.count -= g->given;
     s->wb.begin = g->place;
@@ -162,6 +171,7 @@ static int group_write(struct group *g, uint32_t *work)
         g->under_way--;
         g->is_cut = rc == KVS_ENOTLEADER && g->given > 0 && is_switching(g->b);
     } else {
+        l->patched_bytes += (int64_t)s->wb.patched_bytes;
         g->given += s->wb.count;
         g->place = s->wb.end;
         if (g->given < g->wb.count) {
@@ -191,7 +201,8 @@ static void loop_arrives(struct kvs_task *task)
     for (; g != NULL; g = next) {
         next = g->next; /* read this now: after this group, another loop may free it */
         l->groups = g;
-        if (must_wait(l->b, g->partition, task)) {
+        l->is_paused = l->patched_bytes > BATCH_PATCHED_MAX;
+        if (l->is_paused || must_wait(l->b, g->partition, task)) {
             return;
         }
         if (work != 0 && g->slices == 0) {
@@ -205,7 +216,7 @@ static void loop_arrives(struct kvs_task *task)
                                              g->slices == 0 ? g->size : 0) != GRANTED) {
             g->wb.verdict = REFUSED;
         }
-        if (work == 0 || group_write(g, &work)) {
+        if (work == 0 || group_write(l, g, &work)) {
             kvs_post(host, host->loop_current(host->ctx), task);
             return;
         }
@@ -500,6 +511,19 @@ static void refuse(struct batch_request *b, int rc, const char *detail)
     kvs_complete(b->svc->host, req);
 }
 
+static int mixes_keys(const struct batch_request *b, const struct table *t)
+{
+    if (!b->atomic || t->partition_count == 1 || t->limits.slot_ranges != 0) {
+        return 0;
+    }
+    for (uint32_t i = 1; i < b->count; i++) {
+        if (!kvs_slice_eq(placing_key(&b->ops[i].op), placing_key(&b->ops[0].op))) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 /* Called when all operations have been parsed and sorted by partition. */
 static void begin(struct batch_request *b, const struct table *t)
 {
@@ -507,6 +531,7 @@ static void begin(struct batch_request *b, const struct table *t)
         kvs_complete(b->svc->host, b->req);
         return;
     }
+    b->mixes_keys = (uint32_t)mixes_keys(b, t);
     for (uint32_t i = 0; i < b->count; i++) {
         struct operation *o = &b->ops[i];
 
@@ -561,6 +586,31 @@ static void inquire(struct batch_request *b, const struct table *t)
     inquiry_run(q, sort_and_begin, b);
 }
 
+/* J14: items.read needs only the role viewer, so nothing but its gets may be executed. */
+static int answer_not_a_read(struct batch_request *b, const struct table *t)
+{
+    if ((b->req->method->flags & KVS_METHOD_WRITE) != 0) {
+        return 0;
+    }
+    for (uint32_t i = 0; i < b->count; i++) {
+        if (b->ops[i].op.kind != WRITE_GET && b->ops[i].op.kind != 0) {
+            kvs_refuse(b->req, 400, "malformed",
+                       "operation %" PRIu32
+                       " is not a get: send a batch with writes to POST /v1/tables/%s/batch",
+                       i + 1, t->name);
+            kvs_complete(b->svc->host, b->req);
+            return 1;
+        }
+    }
+    return answer_below_level(b->svc, b->req, t, KVS_LEVEL_QUERIES, "batch/read");
+}
+
+static int answer_too_early(struct batch_request *b, const struct table *t)
+{
+    return b->has_new_forms && answer_below_level(b->svc, b->req, t, KVS_LEVEL_QUERIES,
+                                                  "a batch with a patch, where, select or json");
+}
+
 static void read_on(struct kvs_task *task);
 
 static void read_some(struct batch_request *b, const struct table *t)
@@ -572,7 +622,7 @@ static void read_some(struct batch_request *b, const struct table *t)
         batch_later(b, read_on);
     } else if (rc != 0) {
         refuse(b, rc, detail);
-    } else {
+    } else if (!answer_not_a_read(b, t) && !answer_too_early(b, t)) {
         inquire(b, t);
     }
 }

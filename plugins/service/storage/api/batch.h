@@ -20,6 +20,7 @@
 #define BATCH_SLICE_COUNT 500u
 #define BATCH_SLICE_SIZE  (256u << 10)
 #define BATCH_SLICE_WORK  512u /* for writing; see write_batch.work */
+#define BATCH_PATCHED_MAX (16 << 20)
 
 struct reading;
 
@@ -64,6 +65,10 @@ struct batch_loop {
     struct kvs_task task;
     struct batch_request *b;
     struct group *groups;
+    /* A small patch can write a large value. So the task pauses while the values that its patches
+     * have written, and that are not acknowledged yet, exceed BATCH_PATCHED_MAX. */
+    int64_t patched_bytes;
+    uint32_t is_paused;
 };
 
 struct batch_request {
@@ -79,8 +84,10 @@ struct batch_request {
     uint32_t has_begun;       /* a group was cut, so the request cannot start again elsewhere */
     struct batch_loop *loops; /* [loop_count] */
     uint32_t count, group_count, table_id, ndjson, atomic, acks;
-    uint32_t leaves_room;           /* B3: it fills a copy beside other tables */
-    enum verdict verdict;           /* of admit_together, for the groups on this server */
+    uint32_t has_new_forms; /* an operation needs KVS_LEVEL_QUERIES */
+    uint32_t mixes_keys;    /* J13: it is atomic, and its items share a partition only by chance */
+    uint32_t leaves_room;   /* B3: it fills a copy beside other tables */
+    enum verdict verdict;   /* of admit_together, for the groups on this server */
     uint64_t max_value_bytes, hash; /* hash: hash of all operations */
     uint64_t former_hash;
     uint64_t max_bytes;       /* maximum size of the response */

@@ -61,9 +61,12 @@ static void render_done(struct kvs_buf *out, const struct write_op *op)
     char text[NOT_JSON_SIZE];
 
     kvs_buf_append_str(out, "{\"status\":");
-    kvs_json_u64(out, STATUS[op->result]);
+    kvs_json_u64(out, op->selected.ptr != NULL ? 200 : STATUS[op->result]);
     put_version(out, op->result == WRITE_GOT ? op->got.version : op->version);
-    if (op->result == WRITE_GOT) {
+    if (op->result == WRITE_GOT && op->selected.ptr != NULL) {
+        kvs_buf_append_str(out, ",\"item\":");
+        render_selected(out, NULL, &op->got, op->selected);
+    } else if (op->result == WRITE_GOT) {
         kvs_buf_append_str(out, ",\"item\":");
         render_item(out, NULL, &op->got, 1);
     } else if (op->expires_at_ms != 0 && op->result != WRITE_DELETED) {
@@ -71,6 +74,10 @@ static void render_done(struct kvs_buf *out, const struct write_op *op)
     }
     if (op->kind == WRITE_ADD) {
         kvs_buf_printf(out, ",\"value\":\"%" PRId64 "\"", op->number);
+    }
+    if (op->kind == WRITE_PATCH && op->selected.ptr != NULL) {
+        kvs_buf_append_str(out, ",\"json\":");
+        kvs_buf_append(out, op->selected.ptr, op->selected.len);
     }
     if (op->not_indexed != NULL) {
         render_not_indexed(out, op->not_indexed);
@@ -118,8 +125,7 @@ static void render_result(struct batch_request *b, struct kvs_buf *out, const st
         problem_of(op, b->max_value_bytes, &problem, &detail);
         problem.outcome = op->kind == WRITE_GET ? KVS_OUTCOME_NONE : KVS_OUTCOME_NOT_APPLIED;
         problem.limit = op->result == WRITE_NO_ROOM ? b->max_bytes : problem.limit;
-        render_problem(b, out, &problem, detail,
-                       op->result == WRITE_PRECONDITION ? op->version : NONE);
+        render_problem(b, out, &problem, detail, problem.status == 412 ? op->version : NONE);
     }
 }
 
@@ -235,6 +241,12 @@ static void complete(struct batch_request *b)
     kvs_response_header(b->req, "KVS-Served-By", host->node_id);
     if (is_replayed(b)) {
         kvs_response_header(b->req, "KVS-Replayed", "true");
+    }
+    if (b->mixes_keys) {
+        kvs_response_header(b->req, "KVS-Warning",
+                            "mixed_partition_keys; the items of this atomic batch are in one "
+                            "partition only by chance, and a batch with other "
+                            "keys will be refused. Give them the same partition_key");
     }
     groups_fini(b);
     kvs_complete(host, b->req);

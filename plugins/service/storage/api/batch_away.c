@@ -29,7 +29,7 @@ static int results_take(struct group *g, struct kvs_slice reply)
         const char *begin = r.at;
 
         if (at == g->wb.count || kvs_json_read(&r, &v) != 0 || v.type != KVS_JSON_OBJECT ||
-            kvs_json_skip(&r, &v) != 0) {
+            kvs_json_skip_document(&r, &v) != 0) {
             return KVS_EPEER;
         }
         results[at++] = kvs_slice(begin, (size_t)(r.at - begin));

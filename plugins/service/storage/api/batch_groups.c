@@ -162,7 +162,7 @@ static void group_add(struct group *g, struct operation *o)
     o->position = g->wb.count++;
     g->wb.reads &= o->op.kind == WRITE_GET;
     g->wb.ops[o->position] = o->op;
-    if (o->op.kind == WRITE_PUT || o->op.kind == WRITE_ADD) {
+    if (o->op.kind == WRITE_PUT || o->op.kind == WRITE_ADD || o->op.kind == WRITE_PATCH) {
         g->size += o->op.key.len + o->op.value.len;
     }
 }

@@ -29,15 +29,24 @@ enum member {
     M_IF_VERSION,
     M_IF_ABSENT,
     M_BY,
+    /* These need KVS_LEVEL_QUERIES. */
+    M_WHERE,
+    M_SELECT,
+    M_JSON,
+    M_MERGE,
+    M_PATCH,
     M_COUNT,
 };
 
-#define EXPIRY (1u << M_TTL | 1u << M_EXPIRES_AT)
+#define EXPIRY   (1u << M_TTL | 1u << M_EXPIRES_AT)
+#define PATCHES  (1u << M_MERGE | 1u << M_PATCH)
+#define CONTENTS (1u << M_VALUE | 1u << M_VALUE_BASE64 | 1u << M_CONTENT_TYPE | 1u << M_INDEXES)
 
 static const char *const MEMBERS[] = {
     "op",      "key",          "key_base64",   "partition_key", "partition_key_base64",
     "value",   "value_base64", "content_type", "ttl",           "expires_at",
     "version", "indexes",      "if_version",   "if_absent",     "by",
+    "where",   "select",       "json",         "merge",         "patch",
     NULL};
 
 struct reading {
@@ -46,6 +55,8 @@ struct reading {
     struct kvs_json_reader r;
     struct kvs_json_reader indexes; /* positioned in the member `indexes`, after its brace */
     struct operation *op;
+    struct forms forms; /* of that operation */
+    struct kvs_slice json;
     const char *end;    /* end of the body */
     uint64_t latest_ms; /* from which deadlines are counted */
     /* seen: a bit for each enum member that was found; capacity: size of b->ops. */
@@ -105,11 +116,8 @@ static uint32_t kind_of(struct kvs_slice name)
     static const struct {
         const char *name;
         uint32_t kind;
-    } KINDS[] = {{"put", WRITE_PUT},
-                 {"delete", WRITE_DELETE},
-                 {"get", WRITE_GET},
-                 {"touch", WRITE_TOUCH},
-                 {"add", WRITE_ADD}};
+    } KINDS[] = {{"put", WRITE_PUT},     {"delete", WRITE_DELETE}, {"get", WRITE_GET},
+                 {"touch", WRITE_TOUCH}, {"add", WRITE_ADD},       {"patch", WRITE_PATCH}};
 
     for (size_t i = 0; i < KVS_ARRAY_COUNT(KINDS); i++) {
         if (kvs_slice_eq_str(name, KINDS[i].name)) {
@@ -196,8 +204,14 @@ static void take_scalar(struct reading *rd, enum member member, const struct kvs
             complain(rd, "`by` must be a 64-bit integer");
         }
         break;
-    case M_INDEXES:
-    case M_COUNT:
+    case M_WHERE:
+    case M_SELECT:
+        *(member == M_WHERE ? &rd->forms.where : &rd->forms.select) = v->text;
+        if (!is_string) {
+            complain(rd, "where and select must be strings");
+        }
+        break;
+    default:
         complain(rd, "indexes must be an object");
         break;
     }
@@ -310,11 +324,42 @@ static int take_indexes(struct reading *rd)
 
 /* ---- one operation --------------------------------------------------------------------------- */
 
+/* Takes the text of a member that is a document of the user, without decoding its strings. */
+static int take_document(struct reading *rd, struct kvs_slice *ret)
+{
+    struct kvs_json_reader raw = rd->r;
+    struct kvs_json_value v;
+    const char *begin = raw.at;
+    int rc;
+
+    raw.arena = NULL;
+    rc = kvs_json_read(&raw, &v) == 0 ? kvs_json_skip_document(&raw, &v) : -1;
+    rd->r.at = raw.at;
+    rd->r.wrong = raw.wrong;
+    while (begin < raw.at && (unsigned char)*begin <= ' ') {
+        begin++;
+    }
+    *ret = kvs_slice(begin, (size_t)(raw.at - begin));
+    return rc;
+}
+
+static void member_note(struct reading *rd, int member)
+{
+    if ((rd->seen & 1u << member) != 0 && rd->op->wrong == NULL) {
+        complain(rd, kvs_arena_printf(&rd->b->req->arena, "'%s' is given twice", MEMBERS[member]));
+    }
+    rd->seen |= 1u << member;
+}
+
 static int take_member(struct reading *rd, struct kvs_slice name)
 {
+    int member = kvs_word_index(name, MEMBERS);
     struct kvs_json_value v;
-    int member;
 
+    if (member >= M_JSON) {
+        member_note(rd, member);
+        return take_document(rd, member == M_JSON ? &rd->json : &rd->forms.patch);
+    }
     if (kvs_json_read(&rd->r, &v) != 0) {
         return -1;
     }
@@ -322,15 +367,11 @@ static int take_member(struct reading *rd, struct kvs_slice name)
         /* Report only the first error: an operation may have thousands. */
         return kvs_json_skip(&rd->r, &v);
     }
-    member = kvs_word_index(name, MEMBERS);
     if (member < 0) {
         complain_unknown(rd, name);
         return kvs_json_skip(&rd->r, &v);
     }
-    if ((rd->seen & 1u << member) != 0) {
-        complain(rd, kvs_arena_printf(&rd->b->req->arena, "'%s' is given twice", MEMBERS[member]));
-    }
-    rd->seen |= 1u << member;
+    member_note(rd, member);
     if (member == M_INDEXES && v.type == KVS_JSON_OBJECT) {
         rd->indexes = rd->r; /* read later, since their meaning depends on the other members */
         return kvs_json_skip(&rd->r, &v);
@@ -342,6 +383,60 @@ static int take_member(struct reading *rd, struct kvs_slice name)
 static int key_ok(struct kvs_slice key)
 {
     return key.len >= 1 && key.len <= KVS_KEY_SIZE_MAX;
+}
+
+static void take_json(struct reading *rd)
+{
+    struct write_op *w = &rd->op->op;
+
+    if (w->kind != WRITE_PUT) {
+        complain(rd, "only a put takes `json`");
+    } else if (w->value.ptr != NULL) {
+        complain(rd, "give either `json` or a value, not both");
+    }
+    w->value = rd->json;
+    if (w->content_type.ptr == NULL) {
+        w->content_type = kvs_slice_str("application/json");
+    }
+}
+
+static void take_patch(struct reading *rd)
+{
+    struct write_op *w = &rd->op->op;
+    uint32_t given = rd->seen & PATCHES;
+
+    if (w->kind != WRITE_PATCH) {
+        complain(rd, "only a patch takes `merge` or `patch`");
+    } else if (given == 0 || given == PATCHES) {
+        complain(rd, "a patch needs either `merge` (a JSON Merge Patch) or `patch` (a JSON Patch)");
+    } else if ((rd->seen & CONTENTS) != 0) {
+        complain(rd, "a patch takes no value, content_type or indexes");
+    }
+    rd->forms.patch_format = given == 1u << M_PATCH ? PATCH_OPERATIONS : PATCH_MERGE;
+    w->value = rd->forms.patch;
+    w->sets_expiry = (rd->seen & EXPIRY) != 0;
+}
+
+static void take_forms(struct reading *rd)
+{
+    struct write_op *w = &rd->op->op;
+    const char *detail;
+
+    if (w->kind == WRITE_PATCH || (rd->seen & PATCHES) != 0) {
+        take_patch(rd);
+    }
+    if (rd->forms.select.ptr != NULL && w->kind != WRITE_GET && w->kind != WRITE_PATCH) {
+        complain(rd, "only a get or a patch takes `select`");
+    }
+    if (rd->op->wrong != NULL) {
+        return;
+    }
+    if (forms_check(&rd->b->req->arena, &rd->forms, &detail) != 0) {
+        complain(rd, detail);
+        return;
+    }
+    forms_attach(&rd->b->req->arena, &rd->forms, w);
+    rd->b->has_new_forms |= rd->seen >= 1u << M_WHERE;
 }
 
 /* Completes an operation with everything that depends on several of its members. */
@@ -357,12 +452,15 @@ static void complete(struct reading *rd)
         (void)take_indexes(rd); /* cannot fail: the text was already skipped as valid JSON */
         rd->r = behind;
     }
+    if (w->kind != 0 && rd->json.ptr != NULL) {
+        take_json(rd);
+    }
     if (w->kind == 0) {
-        complain(rd, "op must be put, delete, get, touch or add");
+        complain(rd, "op must be put, patch, delete, get, touch or add");
     } else if (!key_ok(w->key) || (w->partition_key.ptr != NULL && !key_ok(w->partition_key))) {
         complain(rd, "key and partition_key must be 1 to 1024 bytes long");
     } else if (w->kind == WRITE_PUT && w->value.ptr == NULL) {
-        complain(rd, "a put needs value or value_base64");
+        complain(rd, "a put needs value, value_base64 or json");
     } else if (w->kind == WRITE_ADD && (w->value.ptr != NULL || w->index_count > 0)) {
         complain(rd, "an add takes `by`, not a value or indexes");
     } else if (w->kind == WRITE_TOUCH && (w->value.ptr != NULL || w->index_count > 0)) {
@@ -377,6 +475,7 @@ static void complete(struct reading *rd)
                t->ttl_ms != 0) {
         w->expires_at_ms = rd->latest_ms + t->ttl_ms;
     }
+    take_forms(rd);
     rd->op->partition =
         table_partition(t, w->partition_key.ptr != NULL ? w->partition_key : w->key);
 }
@@ -402,6 +501,8 @@ static int operation_new(struct reading *rd)
     rd->op = &b->ops[b->count++];
     memset(rd->op, 0, sizeof *rd->op);
     rd->seen = 0;
+    rd->forms = (struct forms){0};
+    rd->json = kvs_slice(NULL, 0);
     rd->indexes.at = NULL;
     return 0;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Methods for single items: get, put and delete; see api.h. */
+ * Methods for single items: get, put, patch and delete; see api.h. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -98,13 +98,19 @@ static void idempotency(struct write *w, struct kvs_slice key, uint32_t map_vers
     }
     /* Hash the arguments rather than the target: a forwarded request has a different target. */
     hash = kvs_hash64(req->body, req->method->verb);
+    if (w->op.kind == WRITE_PATCH) {
+        hash += (uint64_t)text_is_media(req->content_type, JSON_PATCH);
+    }
     for (uint32_t i = 0; i < req->method->param_count; i++) {
+        /* Retries must match across an upgrade, and `restore` once had the place of `where`. */
+        uint32_t place = w->op.kind == WRITE_PUT && i == PUT_RESTORE ? PUT_WHERE : i;
+
         if (i == map_version) {
             continue; /* differs between repeats of the same request */
         }
         for (const struct kvs_arg *a = &req->args[i]; a != NULL && a->text.ptr != NULL;
              a = a->next) {
-            hash = kvs_hash64(a->text, hash + i);
+            hash = kvs_hash64(a->text, hash + place);
         }
     }
     w->wb.idempotency_key = key;
@@ -212,6 +218,12 @@ static void answer_expiry(struct kvs_request *req, uint64_t expires_at_ms)
     }
 }
 
+static void answer_selected(struct kvs_request *req, struct kvs_slice selected)
+{
+    answer_inert(req);
+    kvs_respond(req, 200, "application/json", selected);
+}
+
 static void answer_write(struct write *w)
 {
     struct kvs_request *req = w->route.req;
@@ -234,6 +246,9 @@ static void answer_write(struct write *w)
             kvs_response_header(req, "KVS-Not-JSON",
                                 kvs_arena_xstrdup(&req->arena, kvs_slice_str(text)));
         }
+        if (w->op.selected.ptr != NULL) {
+            answer_selected(req, w->op.selected);
+        }
         break;
     case WRITE_DELETED:
         req->response.status = 204;
@@ -243,7 +258,7 @@ static void answer_write(struct write *w)
             kvs_effect_none(req); /* this is the result of the attempt that was in doubt */
         }
         problem_of(&w->op, w->max_value_bytes, &problem, &detail);
-        if (w->op.result == WRITE_PRECONDITION && w->op.version.epoch != 0) {
+        if (problem.status == 412 && w->op.version.epoch != 0) {
             kvs_response_header(req, "ETag", render_version(&req->arena, w->op.version));
         }
         kvs_problem(req, &problem, "%s", detail);
@@ -283,15 +298,22 @@ static void on_written(struct write_batch *wb, int rc)
     answer_write(w);
 }
 
+/* About how much a write adds until it is committed. A patch makes a whole new value. */
+static uint64_t write_size(const struct write_op *op, struct partition *p)
+{
+    uint64_t size = op->kind == WRITE_DELETE ? 0 : op->key.len + op->value.len;
+
+    return op->kind == WRITE_PATCH ? size + partition_present_size(p, op) : size;
+}
+
 static void write_run(struct route *r, const struct table *t, struct partition *p)
 {
     struct write *w = (struct write *)r;
     struct storage *s = r->svc;
-    uint64_t size = w->op.kind == WRITE_PUT ? w->op.key.len + w->op.value.len : 0;
     struct ticket ticket;
     int rc;
 
-    w->wb.verdict = admit(s, &w->ticket, size, &r->req->task);
+    w->wb.verdict = admit(s, &w->ticket, write_size(&w->op, p), &r->req->task);
     if (w->wb.verdict == WAIT) {
         return;
     }
@@ -379,7 +401,7 @@ static void write_go(struct write *w, const struct table *t)
     }
 }
 
-/* ---- put ------------------------------------------------------------------------------------- */
+/* ---- put, patch and delete ------------------------------------------------------------------- */
 
 static uint64_t expiry_of(const struct storage *s, const struct kvs_request *req, uint32_t arg,
                           const struct table *t)
@@ -392,6 +414,16 @@ static uint64_t expiry_of(const struct storage *s, const struct kvs_request *req
 static uint32_t acks_of(const struct kvs_request *req, uint32_t arg, const struct table *t)
 {
     return kvs_arg_given(req, arg) ? (uint32_t)req->args[arg].u : t->acks;
+}
+
+/* Returns 0 if the request was refused. */
+static int take_forms(struct write *w, const struct table *t, struct forms forms)
+{
+    if (answer_bad_forms(w->route.svc, w->route.req, t, &forms)) {
+        return 0;
+    }
+    forms_attach(&w->route.req->arena, &forms, &w->op);
+    return 1;
 }
 
 void items_put(void *self, struct kvs_request *req)
@@ -431,30 +463,60 @@ void items_put(void *self, struct kvs_request *req)
         answer_unreadable(s, req, rc, "KVS-Index must be name=value, both percent-encoded");
         return;
     }
+    if (!take_forms(w, t, (struct forms){.where = kvs_arg(req, PUT_WHERE)})) {
+        return;
+    }
     if (!answer_too_new(s, req, t, &w->op) && !answer_misplaced(s, req, t, &w->op) &&
         !answer_not_shared(s, req, t, &w->op)) {
         write_go(w, t);
     }
 }
 
-void items_delete(void *self, struct kvs_request *req)
+/* Reads the parameters that a delete and a patch share, and starts the write. */
+static void change_go(struct write *w, const struct table *t, struct forms forms)
 {
-    struct storage *s = self;
-    const struct table *t = route_table_early(s, req, DEL_MAP_VERSION);
-    struct write *w;
+    struct storage *s = w->route.svc;
+    struct kvs_request *req = w->route.req;
 
-    if (t == NULL || !take_real_key(s, req, DEL_KEY, DEL_REAL_KEY)) {
+    if (!take_real_key(s, req, DEL_KEY, DEL_REAL_KEY)) {
         return;
     }
-    w = write_new(s, req, WRITE_DELETE);
     w->op.key = kvs_arg(req, DEL_KEY);
     w->op.partition_key = kvs_arg(req, DEL_PARTITION_KEY);
     w->if_match = kvs_arg(req, DEL_IF_MATCH);
     w->wb.acks = acks_of(req, DEL_ACKS, t);
     idempotency(w, kvs_arg(req, DEL_IDEMPOTENCY_KEY), DEL_MAP_VERSION);
-    if (!answer_not_shared(s, req, t, &w->op)) {
+    forms.where = kvs_arg(req, DEL_WHERE);
+    if (take_forms(w, t, forms) && !answer_not_shared(s, req, t, &w->op)) {
         write_go(w, t);
     }
+}
+
+void items_delete(void *self, struct kvs_request *req)
+{
+    const struct table *t = route_table_early(self, req, DEL_MAP_VERSION);
+
+    if (t != NULL) {
+        change_go(write_new(self, req, WRITE_DELETE), t, (struct forms){0});
+    }
+}
+
+void items_patch(void *self, struct kvs_request *req)
+{
+    struct forms forms = {.patch = req->body, .select = kvs_arg(req, PATCH_SELECT)};
+    const struct table *t = route_table_early(self, req, DEL_MAP_VERSION);
+    struct write *w;
+
+    if (t == NULL) {
+        return;
+    }
+    forms.patch_format =
+        text_is_media(req->content_type, JSON_PATCH) ? PATCH_OPERATIONS : PATCH_MERGE;
+    w = write_new(self, req, WRITE_PATCH);
+    w->op.value = req->body;
+    w->op.sets_expiry = (uint32_t)kvs_arg_given(req, PATCH_TTL);
+    w->op.expires_at_ms = w->op.sets_expiry ? expiry_of(self, req, PATCH_TTL, t) : 0;
+    change_go(w, t, forms);
 }
 
 /* ---- get ------------------------------------------------------------------------------------- */
@@ -482,6 +544,36 @@ static void answer_value(struct kvs_request *req, const struct item_view *item)
     }
     answer_inert(req);
     kvs_respond(req, 200, type, kvs_slice(value, item->value.len));
+}
+
+/* J5. Returns 0 if the value is not JSON, so that it is returned as it is. */
+static int answer_selection(struct route *r, struct partition *p, const struct item_view *item)
+{
+    struct kvs_request *req = r->req;
+    struct parsed_forms *forms;
+    struct forms_result result;
+    struct kvs_buf b;
+    enum forms_outcome outcome = forms_parse(
+        &req->arena, &(struct forms){.select = kvs_arg(req, GET_SELECT)}, &forms, &result);
+
+    if (outcome == FORMS_DONE) {
+        outcome = forms_apply(&req->arena, forms, item_document(item), 0, &result);
+    }
+    if (outcome == FORMS_TOO_COSTLY) {
+        kvs_refuse(req, 413, "too_large", TOO_COSTLY);
+    } else if (outcome != FORMS_DONE) {
+        kvs_no_memory(req);
+    } else if (result.selected.ptr == NULL) {
+        return 0;
+    } else if (req->args[GET_FORMAT].u == FORMAT_ENVELOPE) {
+        kvs_buf_init(&b, r->svc->host, &envelope_memory);
+        render_selected(&b, p, item, result.selected);
+        kvs_respond_buf(req, 200, "application/json", &b);
+    } else {
+        answer_value(req, &(struct item_view){.value = result.selected,
+                                              .content_type = kvs_slice_str("application/json")});
+    }
+    return 1;
 }
 
 /* Redis may keep a string in pieces. If it could be one item, it is read as one, with the version
@@ -571,6 +663,34 @@ static int is_same(const struct kvs_request *req, const struct item_view *item)
            (must.ptr == NULL || kvs_tags_name(must, version_text(tag, item->version), 0));
 }
 
+static void answer_item(struct route *r, const struct table *t, struct partition *p,
+                        struct item_view *item)
+{
+    struct kvs_request *req = r->req;
+    struct kvs_slice match = kvs_arg(req, GET_IF_MATCH);
+    const char *tag = render_version(&req->arena, item->version);
+
+    kvs_response_header(req, "ETag", tag);
+    answer_expiry(req, item->expires_at_ms);
+    if (match.ptr != NULL && !kvs_tags_name(match, tag, 0)) {
+        kvs_problem(req,
+                    &(struct kvs_problem){
+                        .status = 412, .code = "precondition_failed", .reason = KVS_REASON_VERSION},
+                    "the item has a different version");
+        return;
+    }
+    if (kvs_arg_given(req, GET_SELECT) && answer_selection(r, p, item)) {
+        return;
+    }
+    if (t->ordered && pieces_join(r, p, versions_read(req, GET_READ), item) != 0) {
+        kvs_no_memory(req);
+    } else if (req->args[GET_FORMAT].u == FORMAT_ENVELOPE) {
+        answer_envelope(r, p, item);
+    } else {
+        answer_value(req, item);
+    }
+}
+
 static void get_run(struct route *r, const struct table *t, struct partition *p)
 {
     struct kvs_request *req = r->req;
@@ -599,20 +719,7 @@ static void get_run(struct route *r, const struct table *t, struct partition *p)
     if (!found) {
         kvs_refuse(req, 404, "not_found", "the table holds no item with this key");
     } else {
-        struct kvs_slice match = kvs_arg(req, GET_IF_MATCH);
-        const char *tag = render_version(&req->arena, item.version);
-
-        kvs_response_header(req, "ETag", tag);
-        answer_expiry(req, item.expires_at_ms);
-        if (match.ptr != NULL && !kvs_tags_name(match, tag, 0)) {
-            kvs_refuse(req, 412, "precondition_failed", "the item has a different version");
-        } else if (t->ordered && pieces_join(r, p, read, &item) != 0) {
-            kvs_no_memory(req);
-        } else if (req->args[GET_FORMAT].u == FORMAT_ENVELOPE) {
-            answer_envelope(r, p, &item);
-        } else {
-            answer_value(req, &item);
-        }
+        answer_item(r, t, p, &item);
     }
     if (is_certain) {
         kvs_complete(r->svc->host, req);
@@ -628,6 +735,10 @@ void items_get(void *self, struct kvs_request *req)
     struct wait *w;
 
     if (t == NULL || !take_real_key(s, req, GET_KEY, GET_REAL_KEY)) {
+        return;
+    }
+    if (kvs_arg_given(req, GET_SELECT) &&
+        answer_bad_forms(s, req, t, &(struct forms){.select = kvs_arg(req, GET_SELECT)})) {
         return;
     }
     if (req->args[GET_WAIT].u > 0) {

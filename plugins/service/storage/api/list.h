@@ -1,70 +1,193 @@
 /* SPDX-License-Identifier: MIT
  *
- * Shared by list.c, list_share.c and list_away.c: the state of a list or index query. */
+ * Lists and index queries, in a single order over all partitions.
+ *
+ *   list_query.c  turns the parameters into a query
+ *   list.c        asks the loops and the other servers for their shares, and responds
+ *   list_share.c  the share of one loop
+ *   list_away.c   the share of another server
+ *   list_page.c   merges the shares into a page
+ *
+ * A share has a row for each entry that it has passed, whether that matches or not. At first it
+ * reads a little more than its part of a page. If the merge runs out of its rows before the page is
+ * full, it is asked for more. So the work for a page does not grow with the number of loops. */
 #ifndef STORAGE_LIST_H
 #define STORAGE_LIST_H
 
 #include "api/api.h"
 
+#define EXAMINED_DEFAULT 10000u
+#define PAGE_COST_MAX    (16u << 20) /* see forms_result.cost */
+#define UNLIMITED        UINT64_MAX
+
+/* The size of some rows, or a limit for it. */
+enum measure { MEASURE_ITEMS, MEASURE_BYTES, MEASURE_ENTRIES, MEASURE_COST, MEASURE_COUNT };
+
+struct amount {
+    uint64_t of[MEASURE_COUNT];
+};
+
 /* A list or an index query. Its slices point into the request. */
 struct query {
     uint64_t naming;
-    uint32_t table_id, first_id, secondary_id, descending, with_value, read, ndjson, single,
-        partition;
-    uint64_t limit, max_bytes, now_ms, hash;
+    uint32_t table_id, first_id, with_value, read, ndjson, single, partition;
+    uint32_t counts;     /* J7: it returns the number of the matches instead of them */
+    uint32_t is_inexact; /* J13: it has a partition key, and does not say whether it is exact */
+    uint64_t now_ms, hash;
+    struct amount page; /* the limits of a page */
     /* Bounds: keys for a list, positions for an index query; ptr is NULL if there is none. */
     struct kvs_slice prefix, low, high;
-    struct kvs_slice owner; /* the partition key that items must have; ptr is NULL for any */
-    struct kvs_slice after; /* position from the cursor; ptr is NULL without a cursor */
-    const uint8_t *only;    /* [partition_count]: 1 if the partition is read here; NULL: all are */
+    struct cursor_range range; /* list_begin makes `low` and `high` of those */
+    struct kvs_slice owner;    /* the partition key that items must have; ptr is NULL for any */
+    struct forms forms;
 };
+
+/* Makes an upper bound at most `bound`, unless that is empty, as position_behind can make it. */
+static inline void high_lower(struct kvs_slice *high, struct kvs_slice bound)
+{
+    if (bound.len > 0 && (high->ptr == NULL || kvs_slice_cmp(bound, *high) < 0)) {
+        *high = bound;
+    }
+}
+
+/* J6: whether a page may end after an entry that it does not show. */
+static inline int query_is_bounded(const struct query *q)
+{
+    return q->page.of[MEASURE_ENTRIES] != UNLIMITED;
+}
+
+enum row_kind { ROW_MATCH, ROW_MISS, ROW_TOO_COSTLY };
 
 struct row {
     uint32_t position_at, position_len;
     uint32_t json_at, json_len;
+    uint32_t cost;
+    uint32_t kind; /* enum row_kind */
 };
+
+static inline void amount_add(struct amount *a, const struct row *row)
+{
+    a->of[MEASURE_ITEMS] += row->kind == ROW_MATCH;
+    a->of[MEASURE_BYTES] += row->json_len + (row->json_len > 0); /* with its separator */
+    a->of[MEASURE_ENTRIES]++;
+    a->of[MEASURE_COST] += row->cost;
+}
+
+/* No limit is 0, so an empty amount has reached none. */
+static inline int amount_reaches(const struct amount *a, const struct amount *limit)
+{
+    int reaches = 0;
+
+    for (uint32_t i = 0; i < MEASURE_COUNT; i++) {
+        reaches |= a->of[i] >= limit->of[i];
+    }
+    return reaches;
+}
 
 /* The rows that one loop or one other server contributes. */
 struct share {
     struct kvs_task task;
     struct list *list;
-    struct away away;     /* the call to another server; unused if away.call.peer is NULL */
+    uint32_t loop;
+    int owner; /* as from owner_of */
+    uint32_t partition_count;
+    const char *peer;     /* the address of another server */
+    struct away away;     /* the call to it */
     struct kvs_buf asked; /* the body of that call */
-    uint32_t loop, more, building, gone, not_leader, too_few, no_memory;
-    uint32_t
-        undecided; /* its first row may be an item that is being renewed; see partition_undecided */
+    /* What it may read since it was last asked, and what it has. */
+    struct amount quota, filled;
+    uint32_t is_short;   /* the merge has run out of its rows, so it is asked again */
+    uint32_t more;       /* there are entries after its rows */
+    uint32_t is_blocked; /* they cannot be read now, so the page ends after its rows */
+    /* Why the request fails. `undecided`: the first entry may be an item that is being renewed; see
+     * partition_undecided. */
+    uint32_t building, gone, not_leader, too_few, no_memory, undecided;
     struct kvs_buf json, positions, rows;
-    struct kvs_buf after;         /* if not empty, the next round continues after this position */
-    const struct row *next, *end; /* the rows that have not been merged yet */
+    struct kvs_buf after;   /* if not empty, the next round continues after this position */
+    const struct row *next; /* for the merge */
 };
 
 struct list {
     struct storage *svc;
     struct kvs_request *req;
     struct query q;
+    int *owners; /* [partition_count]: who reads each; OWNER_NONE if it is not part of the list */
+    uint32_t partition_count;
     struct gather gather;
-    uint32_t share_count, away; /* away: another server has requested the rows */
-    struct share *shares;       /* [share_count] */
+    uint32_t share_count;
+    uint32_t away_version;   /* of items.share, if another server has requested the rows; or 0 */
+    struct share *shares;    /* [share_count] */
+    struct share **of_loops; /* [loop_count]; NULL for a loop that has no partition to read */
 };
 
 extern const struct kvs_mem_tag list_memory;
 
-/* list.c. Answers a request of another server. The caller has set svc, req and q. Returns
- * KVS_ENOMEM if nothing was started. */
-int list_begin_away(struct list *l, const struct table *t);
+static inline size_t share_row_count(const struct share *sh)
+{
+    return sh->rows.len / sizeof(struct row);
+}
+
+static inline const struct row *share_rows(const struct share *sh)
+{
+    return (const struct row *)(const void *)sh->rows.ptr;
+}
+
+/* A buffer has no memory if all its pieces are empty. */
+static inline struct kvs_slice row_position(const struct share *sh, const struct row *row)
+{
+    return kvs_slice(row->position_len == 0 ? "" : sh->positions.ptr + row->position_at,
+                     row->position_len);
+}
+
+static inline struct kvs_slice row_json(const struct share *sh, const struct row *row)
+{
+    return kvs_slice(row->json_len == 0 ? "" : sh->json.ptr + row->json_at, row->json_len);
+}
+
+/* The position after which the share continues; ptr is NULL at the beginning of the range. */
+static inline struct kvs_slice share_after(const struct share *sh)
+{
+    return sh->after.len > 0 ? kvs_buf_slice(&sh->after) : sh->list->q.range.after;
+}
+
+/* list.c. Returns a list whose owners are all OWNER_NONE, or NULL after completing the request. */
+struct list *list_new(struct storage *s, struct kvs_request *req, const struct table *t,
+                      const struct query *q);
+/* Reads the partitions that have an owner, and completes the request. */
+void list_begin(struct list *l, const struct table *t);
 
 /* list_share.c. Reads the partitions of this loop. Returns 1 if it has to continue in another
  * round. */
 int share_run(struct share *sh);
 
-/* list_away.c */
-int node_leads(const struct table *t, uint32_t node);
-/* Makes a share that server `node` fills. Returns 0 or KVS_ENOMEM. */
-int share_make_away(struct share *sh, const struct table *t, const struct map *m, uint32_t node);
-/* Encodes the rows of a share as the response of items.share. */
-void share_encode(const struct share *sh, struct kvs_buf *b);
+/* list_page.c */
+struct page_row {
+    const struct share *share;
+    const struct row *row;
+};
+
+struct page {
+    struct kvs_buf rows; /* struct page_row; only the matches, unless they go to another server */
+    struct amount amount;
+    struct kvs_slice last; /* the position of the last entry */
+    uint32_t more, is_too_costly;
+    uint32_t short_count; /* so many shares have got a new quota, and the page is not valid */
+};
+
+/* The part of `total` that a share with `own` of `all` partitions will most likely not exceed. */
+struct amount quota_of(const struct amount *total, uint32_t own, uint32_t all);
+/* Merges the rows of the shares. The caller frees ret->rows, which may have failed. */
+void page_merge(struct list *l, struct page *ret);
+/* Sets the response for a client. */
+void page_respond(struct list *l, const struct page *page);
+
+/* list_away.c. Asks the owner of the share for its rows, and calls gather_answered. */
+void share_ask(struct share *sh);
+/* Sets the response of items.share. */
+void share_respond(struct list *l, const struct page *page);
 enum share_status { SHARE_OK = 0, SHARE_BUILDING = 1, SHARE_GONE = 2, SHARE_NOT_LEADER = 3 };
-/* Answers items.share without rows. */
-void share_refuse(struct storage *s, struct kvs_request *req, enum share_status status);
+/* Completes items.share without rows. */
+void share_refuse(struct storage *s, struct kvs_request *req, uint32_t version,
+                  enum share_status status);
 
 #endif

@@ -1,35 +1,37 @@
 /* SPDX-License-Identifier: MIT
  *
  * Reads the partitions of a list that other servers lead, with their method items.share; see
- * list.h.
+ * list.h. A query that needs nothing of version 3 is sent in version 2, which older servers know.
  *
  *   request                                  response
- *   u8   version, 2                          u8   version, 2
+ *   u8   version                             u8   version, as in the request
  *   u8   1: descending                       u8   1: there are more rows
  *   u8   1: with values                      u8   0: ok, 1: index is being built, 2: no such table,
  *   u8   1: read uncommitted                      3: not the leader
  *   u32  table, u32 secondary index          u8   0
- *   u64  rows, u64 bytes, u64 now (ms)       u32  number of rows
- *   4 x  u32 length (~0: absent), bytes:     per row  u32 length of its position, u32 of its JSON
- *        prefix, low, high, after            positions one after another, then JSON
- *   u32  number of partitions, u32 each */
+ *   u64  items, u64 bytes, u64 now (ms)      u32  number of rows
+ *   4 x  u32 length (~0: absent), bytes:     per row  u32 length of its position, u32 of its JSON;
+ *        prefix, low, high, after                     in version 3 also u32 cost, u8 kind
+ *   in version 3:                            positions one after another, then JSON
+ *   u64  entries, u64 cost
+ *   2 x  u32 length, bytes: where, select
+ *   in both:
+ *   u32  number of partitions, u32 each
+ *
+ * A limit of ~0 means that there is none. Without a limit for the items, they are only counted. */
 #include "api/list.h"
 
-#define VERSION     2u
-#define ANSWER_SIZE 8u
-#define ROW_SIZE    8u
+#define VERSION_PLAIN 2u
+#define VERSION_FORMS 3u
+#define ANSWER_SIZE   8u
+#define ROW_SIZE_MIN  8u
 
-int node_leads(const struct table *t, uint32_t node)
+static uint8_t version_of(const struct query *q)
 {
-    for (uint32_t i = 0; i < t->partition_count; i++) {
-        if (t->placements[i].leader == (int)node) {
-            return 1;
-        }
-    }
-    return 0;
+    return q->page.of[MEASURE_COST] == UNLIMITED ? VERSION_PLAIN : VERSION_FORMS;
 }
 
-/* ---- requests -------------------------------------------------------------------------------- */
+/* ---- asking another server ------------------------------------------------------------------- */
 
 static void put_slice(struct kvs_buf *b, struct kvs_slice s)
 {
@@ -37,16 +39,54 @@ static void put_slice(struct kvs_buf *b, struct kvs_slice s)
     kvs_buf_append(b, s.ptr, s.ptr == NULL ? 0 : s.len);
 }
 
-static int take_rows(struct share *sh, struct kvs_slice b)
+/* Whether the row counts towards a limit of the query, so that asking again must come to an end. */
+static int row_is_valid(const struct query *q, const struct row *row)
 {
-    struct kvs_reader in = kvs_read_begin(b);
+    return row->kind == ROW_MATCH || row->kind == ROW_TOO_COSTLY ||
+           (row->kind == ROW_MISS && query_is_bounded(q));
+}
+
+static int take_rows(struct share *sh, struct kvs_reader *in, uint32_t count)
+{
+    const struct query *q = &sh->list->q;
+    size_t positions = 0, json = 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        struct row row = {.position_at = (uint32_t)(sh->positions.len + positions),
+                          .json_at = (uint32_t)(sh->json.len + json)};
+
+        row.position_len = kvs_read_u32(in);
+        row.json_len = kvs_read_u32(in);
+        if (version_of(q) == VERSION_FORMS) {
+            row.cost = kvs_read_u32(in);
+            row.kind = kvs_read_u8(in);
+        }
+        if (!row_is_valid(q, &row)) {
+            return KVS_EPEER;
+        }
+        positions += row.position_len;
+        json += row.json_len;
+        kvs_buf_append(&sh->rows, &row, sizeof row);
+        amount_add(&sh->filled, &row);
+    }
+    if (in->failed || in->rest.len != positions + json) {
+        return KVS_EPEER;
+    }
+    kvs_buf_append(&sh->positions, kvs_read_bytes(in, positions).ptr, positions);
+    kvs_buf_append(&sh->json, in->rest.ptr, json);
+    sh->no_memory = sh->rows.failed || sh->positions.failed || sh->json.failed;
+    return 0;
+}
+
+static int take_answer(struct share *sh, struct kvs_slice reply)
+{
+    struct kvs_reader in = kvs_read_begin(reply);
     uint8_t version = kvs_read_u8(&in);
     uint8_t more = kvs_read_u8(&in);
     uint8_t status = (uint8_t)kvs_read_u16(&in);
-    uint32_t n = kvs_read_u32(&in);
-    size_t positions = 0, json = 0;
+    uint32_t count = kvs_read_u32(&in);
 
-    if (in.failed || version != VERSION) {
+    if (in.failed || version != version_of(&sh->list->q)) {
         return KVS_EPEER;
     }
     sh->more = more;
@@ -54,96 +94,123 @@ static int take_rows(struct share *sh, struct kvs_slice b)
     sh->gone = status == SHARE_GONE;
     sh->not_leader = status == SHARE_NOT_LEADER;
     /* If there are more rows, there must be at least one to continue after. */
-    if (n > in.rest.len / ROW_SIZE || (more && n == 0)) {
+    if (count > in.rest.len / ROW_SIZE_MIN || (more && count == 0)) {
         return KVS_EPEER;
     }
-    for (uint32_t i = 0; i < n; i++) {
-        struct row row = {.position_at = (uint32_t)positions, .json_at = (uint32_t)json};
-
-        row.position_len = kvs_read_u32(&in);
-        row.json_len = kvs_read_u32(&in);
-        positions += row.position_len;
-        json += row.json_len;
-        kvs_buf_append(&sh->rows, &row, sizeof row);
-    }
-    if (in.rest.len != positions + json) {
-        return KVS_EPEER;
-    }
-    kvs_buf_append(&sh->positions, kvs_read_bytes(&in, positions).ptr, positions);
-    kvs_buf_append(&sh->json, in.rest.ptr, json);
-    sh->no_memory = sh->rows.failed || sh->positions.failed || sh->json.failed;
-    return 0;
+    return take_rows(sh, &in, count);
 }
 
 static void on_answer(struct away *a, int rc)
 {
     struct share *sh = KVS_CONTAINER_OF(a, struct share, away);
+    size_t earlier_size = sh->rows.len;
 
-    if (rc != 0 || take_rows(sh, a->call.reply) != 0) {
-        kvs_buf_clear(&sh->rows);
-        /* Without a valid response, the server is treated like one that does not lead, so that the
-         * request is tried again. */
-        sh->not_leader = 1;
+    if (rc != 0 || take_answer(sh, a->call.reply) != 0) {
+        sh->rows.len = earlier_size;
+        /* Without a valid response, the page ends after the rows that the server gave before. If
+         * there are none, it is treated like one that does not lead, so that the request is tried
+         * again. */
+        sh->more = sh->is_blocked = earlier_size > 0;
+        sh->not_leader = earlier_size == 0;
         sh->too_few = rc == KVS_ENOREPLICAS;
     }
     gather_answered(&sh->list->gather);
 }
 
-int share_make_away(struct share *sh, const struct table *t, const struct map *m, uint32_t node)
+static void put_question(const struct share *sh, struct kvs_buf *b)
 {
-    const struct query *q = &sh->list->q;
-    struct kvs_buf *b = &sh->asked;
-    uint32_t n = 0;
+    const struct list *l = sh->list;
+    const struct query *q = &l->q;
 
-    kvs_buf_u8(b, VERSION);
-    kvs_buf_u8(b, (uint8_t)q->descending);
+    kvs_buf_u8(b, version_of(q));
+    kvs_buf_u8(b, (uint8_t)q->range.descending);
     kvs_buf_u8(b, (uint8_t)q->with_value);
     kvs_buf_u8(b, q->read == READ_UNCOMMITTED);
     kvs_buf_u32(b, q->table_id);
-    kvs_buf_u32(b, q->secondary_id);
-    kvs_buf_u64(b, q->limit);
-    kvs_buf_u64(b, q->max_bytes);
+    kvs_buf_u32(b, q->range.secondary_id);
+    kvs_buf_u64(b, sh->quota.of[MEASURE_ITEMS]);
+    kvs_buf_u64(b, sh->quota.of[MEASURE_BYTES]);
     kvs_buf_u64(b, q->now_ms);
     put_slice(b, q->prefix);
     put_slice(b, q->low);
     put_slice(b, q->high);
-    put_slice(b, q->after);
-    for (uint32_t i = 0; i < t->partition_count; i++) {
-        n += t->placements[i].leader == (int)node;
+    put_slice(b, share_after(sh));
+    if (version_of(q) == VERSION_FORMS) {
+        kvs_buf_u64(b, sh->quota.of[MEASURE_ENTRIES]);
+        kvs_buf_u64(b, sh->quota.of[MEASURE_COST]);
+        put_slice(b, q->forms.where);
+        put_slice(b, q->forms.select);
     }
-    kvs_buf_u32(b, n);
-    for (uint32_t i = 0; i < t->partition_count; i++) {
-        if (t->placements[i].leader == (int)node) {
+    kvs_buf_u32(b, sh->partition_count);
+    for (uint32_t i = 0; i < l->partition_count; i++) {
+        if (l->owners[i] == sh->owner) {
             kvs_buf_u32(b, i);
         }
     }
-    sh->away.answered = on_answer;
-    sh->away.call.peer = away_peer(sh->list->req, &m->nodes[node]);
-    sh->away.call.method = "items.share";
-    sh->away.call.args = &sh->away.naming.arg;
-    sh->away.call.arg_count = naming_tell(sh->list->svc, q->naming, &sh->away.naming);
-    sh->away.call.body = kvs_buf_slice(b);
-    sh->away.call.content_type = "application/octet-stream";
-    return b->failed ? KVS_ENOMEM : 0;
 }
 
-/* ---- responses ------------------------------------------------------------------------------- */
-
-void share_encode(const struct share *sh, struct kvs_buf *b)
+void share_ask(struct share *sh)
 {
-    const struct row *rows = (const struct row *)(const void *)sh->rows.ptr;
-    uint32_t n = (uint32_t)(sh->rows.len / sizeof *rows);
+    struct list *l = sh->list;
+    struct away *a = &sh->away;
 
-    kvs_buf_u8(b, VERSION);
-    kvs_buf_u8(b, (uint8_t)sh->more);
-    kvs_buf_u16(b, 0);
-    kvs_buf_u32(b, n);
-    for (uint32_t i = 0; i < n; i++) {
-        kvs_buf_u32(b, rows[i].position_len);
-        kvs_buf_u32(b, rows[i].json_len);
+    kvs_buf_clear(&sh->asked);
+    put_question(sh, &sh->asked);
+    if (sh->asked.failed || sh->after.failed) {
+        sh->no_memory = 1;
+        gather_answered(&l->gather);
+        return;
     }
-    kvs_buf_append(b, sh->positions.ptr, sh->positions.len);
-    kvs_buf_append(b, sh->json.ptr, sh->json.len);
+    a->answered = on_answer;
+    a->call = (struct kvs_call){.peer = sh->peer,
+                                .method = "items.share",
+                                .args = &a->naming.arg,
+                                .arg_count = naming_tell(l->svc, l->q.naming, &a->naming),
+                                .body = kvs_buf_slice(&sh->asked),
+                                .content_type = "application/octet-stream"};
+    gather_away(l->svc, a);
+}
+
+/* ---- answering another server ---------------------------------------------------------------- */
+
+void share_respond(struct list *l, const struct page *page)
+{
+    const struct page_row *rows = (const struct page_row *)(const void *)page->rows.ptr;
+    uint32_t count = (uint32_t)(page->rows.len / sizeof *rows);
+    struct kvs_buf b;
+
+    kvs_buf_init(&b, l->svc->host, &list_memory);
+    kvs_buf_u8(&b, (uint8_t)l->away_version);
+    kvs_buf_u8(&b, (uint8_t)page->more);
+    kvs_buf_u16(&b, SHARE_OK);
+    kvs_buf_u32(&b, count);
+    for (uint32_t i = 0; i < count; i++) {
+        kvs_buf_u32(&b, rows[i].row->position_len);
+        kvs_buf_u32(&b, rows[i].row->json_len);
+        if (l->away_version == VERSION_FORMS) {
+            kvs_buf_u32(&b, rows[i].row->cost);
+            kvs_buf_u8(&b, (uint8_t)rows[i].row->kind);
+        }
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        kvs_buf_append(&b, row_position(rows[i].share, rows[i].row).ptr, rows[i].row->position_len);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        kvs_buf_append(&b, row_json(rows[i].share, rows[i].row).ptr, rows[i].row->json_len);
+    }
+    kvs_respond_buf(l->req, 200, "application/octet-stream", &b);
+}
+
+void share_refuse(struct storage *s, struct kvs_request *req, uint32_t version,
+                  enum share_status status)
+{
+    struct kvs_writer w = kvs_write_begin(kvs_arena_xcalloc(&req->arena, ANSWER_SIZE), ANSWER_SIZE);
+
+    kvs_write_u8(&w, (uint8_t)version);
+    kvs_write_u8(&w, 0);
+    kvs_write_u8(&w, (uint8_t)status);
+    kvs_respond(req, 200, "application/octet-stream", kvs_slice(w.begin, ANSWER_SIZE));
+    kvs_complete(s->host, req);
 }
 
 static struct kvs_slice take_slice(struct kvs_reader *in)
@@ -153,90 +220,110 @@ static struct kvs_slice take_slice(struct kvs_reader *in)
     return len == UINT32_MAX ? kvs_slice(NULL, 0) : kvs_read_bytes(in, len);
 }
 
-static int read_query(struct kvs_reader *in, struct query *q)
+static int is_within(uint64_t limit, uint64_t most)
 {
-    uint8_t version = kvs_read_u8(in);
+    return limit >= 1 && limit <= most;
+}
 
-    q->descending = kvs_read_u8(in) == 1;
+static int query_is_valid(const struct query *q)
+{
+    const uint64_t *page = q->page.of;
+    size_t key_max = q->range.secondary_id == 0 ? KVS_KEY_SIZE_MAX : KVS_INDEX_MAP_KEY_MAX;
+
+    if (q->prefix.len > key_max || q->low.len > key_max || q->high.len > key_max) {
+        return 0;
+    }
+    if (query_is_bounded(q) ? !is_within(page[MEASURE_ENTRIES], EXAMINED_MAX)
+                            : q->counts || q->forms.where.ptr != NULL) {
+        return 0;
+    }
+    if (page[MEASURE_COST] != UNLIMITED && !is_within(page[MEASURE_COST], PAGE_COST_MAX)) {
+        return 0;
+    }
+    return q->counts || is_within(page[MEASURE_ITEMS], KVS_LIST_LIMIT_MAX);
+}
+
+static int read_query(struct kvs_reader *in, uint8_t version, struct query *q)
+{
+    uint64_t *page = q->page.of, bytes;
+
+    if (!in->failed && version != VERSION_PLAIN && version != VERSION_FORMS) {
+        return KVS_EFORMAT;
+    }
+    q->range.descending = kvs_read_u8(in) == 1;
     q->with_value = kvs_read_u8(in) == 1;
     q->read = kvs_read_u8(in) == 1 ? READ_UNCOMMITTED : READ_COMMITTED;
     q->table_id = kvs_read_u32(in);
-    q->secondary_id = kvs_read_u32(in);
-    q->limit = kvs_read_u64(in);
-    q->max_bytes = kvs_read_u64(in);
+    q->range.secondary_id = kvs_read_u32(in);
+    page[MEASURE_ITEMS] = kvs_read_u64(in);
+    bytes = kvs_read_u64(in);
+    page[MEASURE_BYTES] = bytes == 0                     ? 1
+                          : bytes < KVS_ANSWER_BYTES_MAX ? bytes
+                                                         : KVS_ANSWER_BYTES_MAX;
+    page[MEASURE_ENTRIES] = page[MEASURE_COST] = UNLIMITED;
+    q->counts = page[MEASURE_ITEMS] == UNLIMITED;
     q->now_ms = kvs_read_u64(in);
-    if (!in->failed && version != VERSION) {
-        return KVS_EFORMAT;
-    }
     q->prefix = take_slice(in);
     q->low = take_slice(in);
     q->high = take_slice(in);
-    q->after = take_slice(in);
-    return in->failed || q->limit == 0 || q->limit > KVS_LIST_LIMIT_MAX ? KVS_EINVAL : 0;
+    q->range.after = take_slice(in);
+    if (version == VERSION_FORMS) {
+        page[MEASURE_ENTRIES] = kvs_read_u64(in);
+        page[MEASURE_COST] = kvs_read_u64(in);
+        q->forms.where = take_slice(in);
+        q->forms.select = take_slice(in);
+    }
+    return !in->failed && query_is_valid(q) ? 0 : KVS_EINVAL;
 }
 
 /* Reads the numbers of the partitions, which follow the query. */
-static int read_partitions(struct kvs_reader *in, const struct table *t, uint8_t *only)
+static int read_partitions(struct kvs_reader *in, struct list *l)
 {
     for (uint32_t n = kvs_read_u32(in); n > 0; n--) {
         uint32_t number = kvs_read_u32(in);
 
-        if (in->failed || number >= t->partition_count) {
+        if (in->failed || number >= l->partition_count) {
             return KVS_EINVAL;
         }
-        only[number] = 1;
+        l->owners[number] = OWNER_HERE;
     }
     return kvs_read_done(in) ? 0 : KVS_EINVAL;
-}
-
-void share_refuse(struct storage *s, struct kvs_request *req, enum share_status status)
-{
-    struct kvs_writer w = kvs_write_begin(kvs_arena_xcalloc(&req->arena, ANSWER_SIZE), ANSWER_SIZE);
-
-    kvs_write_u8(&w, VERSION);
-    kvs_write_u8(&w, 0);
-    kvs_write_u8(&w, (uint8_t)status);
-    kvs_respond(req, 200, "application/octet-stream", kvs_slice(w.begin, ANSWER_SIZE));
-    kvs_complete(s->host, req);
 }
 
 void items_share(void *self, struct kvs_request *req)
 {
     struct storage *s = self;
     const struct loop *loop = loop_here(s);
-    struct list *l = kvs_arena_xcalloc(&req->arena, sizeof *l);
     struct kvs_reader in = kvs_read_begin(req->body);
+    uint8_t version = kvs_read_u8(&in);
+    struct query q = {0};
     const struct table *t;
-    uint8_t *only;
-    int rc;
+    const char *detail;
+    struct list *l;
+    int rc = read_query(&in, version, &q);
 
-    l->svc = s;
-    l->req = req;
-    rc = read_query(&in, &l->q);
+    if (rc == 0) {
+        rc = forms_check(&req->arena, &q.forms,
+                         &detail); /* a failure of the arena replaces the response */
+    }
     if (rc != 0) {
         peer_refuse(s, req, rc, "items.share");
         return;
     }
-    t = loop->map == NULL ? NULL : map_table_by_id(loop->map, l->q.table_id);
+    t = loop->map == NULL ? NULL : map_table_by_id(loop->map, q.table_id);
     if (t == NULL || naming_differs(req, t)) {
         /* One of the two maps is too old, so the other server should try again. */
-        share_refuse(s, req, SHARE_NOT_LEADER);
+        share_refuse(s, req, version, SHARE_NOT_LEADER);
         return;
     }
-    only = kvs_arena_calloc(&req->arena, t->partition_count);
-    if (only == NULL) {
-        kvs_complete(s->host, req);
+    l = list_new(s, req, t, &q);
+    if (l == NULL) {
         return;
     }
-    if (read_partitions(&in, t, only) != 0 || (l->q.secondary_id == 0 && !t->ordered)) {
+    if (read_partitions(&in, l) != 0 || (q.range.secondary_id == 0 && !t->ordered)) {
         peer_refuse(s, req, KVS_EINVAL, "items.share");
         return;
     }
-    l->q.only = only;
-    l->q.first_id = t->first_id;
-    l->q.naming = t->naming;
-    if (list_begin_away(l, t) != 0) {
-        kvs_no_memory(req);
-        kvs_complete(s->host, req);
-    }
+    l->away_version = version;
+    list_begin(l, t);
 }

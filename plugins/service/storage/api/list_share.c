@@ -2,137 +2,129 @@
  *
  * What one loop contributes to a list: a heap of cursors merges its partitions; see list.h. */
 #include "api/list.h"
+#include "api/list_heap.h"
 
-/* How often a cursor may stop after CURSOR_SKIP_MAX invisible entries before the loop does other
- * work. That is after about a millisecond. */
-#define RESTS_MAX   64u
-#define SKIPPED_MAX 4096u /* the same for items with other partition keys */
+/* The work of one round of the loop, which takes about a millisecond, in bytes of JSON. */
+#define ROUND_WORK     (512u << 10)
+#define WORK_PER_ENTRY 128u
+#define WORK_PER_REST  (64u * WORK_PER_ENTRY) /* for CURSOR_SKIP_MAX invisible entries */
 
-struct heap {
-    struct partition_cursor **at; /* [count], ordered as a heap by position */
-    uint32_t count;
-    int descending;
-};
-
-static int before(const struct heap *h, const struct partition_cursor *a,
-                  const struct partition_cursor *b)
-{
-    int c = kvs_slice_cmp(a->position, b->position);
-
-    return h->descending ? c > 0 : c < 0;
-}
-
-/* Puts c into the heap at i. Since c usually belongs near the leaves, smaller elements first move
- * up until a leaf is free, with one comparison per level. Then c moves up from that leaf. */
-static void sift(struct heap *h, uint32_t i, struct partition_cursor *c)
-{
-    uint32_t hole = i;
-
-    for (uint32_t child = 2 * hole + 1; child < h->count; child = 2 * hole + 1) {
-        if (child + 1 < h->count && before(h, h->at[child + 1], h->at[child])) {
-            child++;
-        }
-        h->at[hole] = h->at[child];
-        hole = child;
-    }
-    while (hole > i && before(h, c, h->at[(hole - 1) / 2])) {
-        h->at[hole] = h->at[(hole - 1) / 2];
-        hole = (hole - 1) / 2;
-    }
-    h->at[hole] = c;
-}
-
-static int past_end(const struct query *q, const struct partition_cursor *c)
-{
-    if (q->secondary_id == 0) {
-        return (q->prefix.len > 0 &&
-                (c->item.key.len < q->prefix.len ||
-                 memcmp(c->item.key.ptr, q->prefix.ptr, q->prefix.len) != 0)) ||
-               (q->high.ptr != NULL && kvs_slice_cmp(c->item.key, q->high) >= 0);
-    }
-    return q->descending ? q->low.ptr != NULL && kvs_slice_cmp(c->secondary_key, q->low) < 0
-                         : q->high.ptr != NULL && kvs_slice_cmp(c->secondary_key, q->high) >= 0;
-}
-
-static void seek(struct partition *p, const struct share *sh, struct partition_cursor *c)
+/* Appends the JSON of a row, if it needs any. */
+static void item_judge(struct share *sh, struct parsed_forms *forms,
+                       const struct partition_cursor *c, struct row *row)
 {
     const struct query *q = &sh->list->q;
-    struct kvs_slice from = q->descending ? q->high : q->low;
-    struct kvs_slice position = sh->after.len > 0 ? kvs_buf_slice(&sh->after) : q->after;
-    uint32_t after = position.ptr != NULL;
+    struct forms_result result = {0};
+    enum forms_outcome outcome = FORMS_DONE;
+    char room[FORMS_ROOM_SIZE];
+    struct kvs_arena arena;
 
-    if (q->secondary_id != 0) {
-        partition_seek_secondary(p, q->secondary_id, after ? position : from,
-                                 after || q->descending, q->descending, q->read, q->now_ms, c);
-    } else if (after) {
-        partition_seek_after(p, position, q->read, q->now_ms, c);
-    } else {
-        partition_seek(p, from, q->read, q->now_ms, c);
+    kvs_arena_init(&arena, sh->list->svc->host, room, sizeof room);
+    if (forms != NULL) {
+        outcome = forms_apply(&arena, forms, item_document(&c->item), 0, &result);
     }
+    row->cost += (uint32_t)result.cost;
+    row->kind = outcome == FORMS_DONE         ? ROW_MATCH
+                : outcome == FORMS_TOO_COSTLY ? ROW_TOO_COSTLY
+                                              : ROW_MISS;
+    sh->no_memory |= outcome == FORMS_NO_MEMORY;
+    if (row->kind == ROW_MATCH && !q->counts && result.selected.ptr != NULL) {
+        render_selected(&sh->json, c->p, &c->item, result.selected);
+    } else if (row->kind == ROW_MATCH && !q->counts) {
+        render_item(&sh->json, c->p, &c->item, (int)q->with_value);
+    }
+    kvs_arena_fini(&arena);
 }
 
-static void put_row(struct share *sh, const struct query *q, const struct partition_cursor *c)
+static int is_foreign(const struct query *q, const struct partition_cursor *c)
+{
+    return q->owner.ptr != NULL && !kvs_slice_eq(c->item.partition_key, q->owner);
+}
+
+/* Returns the work that this has taken. */
+static uint64_t row_add(struct share *sh, struct parsed_forms *forms,
+                        const struct partition_cursor *c)
 {
     struct row row = {.position_at = (uint32_t)sh->positions.len,
                       .position_len = (uint32_t)c->position.len,
-                      .json_at = (uint32_t)sh->json.len};
+                      .json_at = (uint32_t)sh->json.len,
+                      .cost = (uint32_t)c->position.len,
+                      .kind = ROW_MISS};
 
-    kvs_buf_append(&sh->positions, c->position.ptr, c->position.len);
-    render_item(&sh->json, c->p, &c->item, (int)q->with_value);
+    if (!is_foreign(&sh->list->q, c)) {
+        item_judge(sh, forms, c, &row);
+    }
     row.json_len = (uint32_t)sh->json.len - row.json_at;
+    kvs_buf_append(&sh->positions, c->position.ptr, c->position.len);
     kvs_buf_append(&sh->rows, &row, sizeof row);
+    amount_add(&sh->filled, &row);
+    sh->is_blocked = row.kind == ROW_TOO_COSTLY;
+    return (uint64_t)row.cost + row.json_len;
 }
 
-/* Writes the rows of this loop. Returns 1 if it has to continue in another round, because it has
- * skipped many invisible entries. */
-static int walk(struct share *sh, struct heap *h)
+/* Writes the rows of this loop. Returns 1 if it has to continue in another round. */
+static int walk(struct share *sh, struct parsed_forms *forms, struct heap *h)
 {
     const struct query *q = &sh->list->q;
-    uint64_t n = sh->rows.len / sizeof(struct row);
-    uint32_t skipped = 0;
+    uint64_t work = 0;
 
-    for (uint32_t i = h->count / 2; i > 0; i--) {
-        sift(h, i - 1, h->at[i - 1]);
-    }
+    heap_order(h);
     while (h->count > 0) {
-        struct partition_cursor *c = h->at[0];
+        struct partition_cursor *c = h->at[0].source;
 
         if (c->undecided) { /* the page ends before this item */
-            sh->more = n > 0;
-            sh->undecided = n == 0;
+            sh->more = sh->is_blocked = share_row_count(sh) > 0;
+            sh->undecided = share_row_count(sh) == 0;
             return 0;
         }
-        if (c->rests || (q->owner.ptr != NULL && !kvs_slice_eq(c->item.partition_key, q->owner))) {
-            skipped += c->rests ? SKIPPED_MAX / RESTS_MAX : 1;
-            if (skipped > SKIPPED_MAX) {
-                kvs_buf_clear(&sh->after);
-                kvs_buf_append(&sh->after, c->position.ptr, c->position.len);
-                return !sh->after.failed;
-            }
-        } else if (n == q->limit || (n > 0 && sh->json.len >= q->max_bytes)) {
+        if (c->rests) {
+            work += WORK_PER_REST;
+        } else if (is_foreign(q, c) && !query_is_bounded(q)) {
+            work += WORK_PER_ENTRY;
+        } else if (sh->is_blocked || amount_reaches(&sh->filled, &sh->quota)) {
             sh->more = 1;
             return 0;
         } else {
-            put_row(sh, q, c);
-            n++;
+            work += WORK_PER_ENTRY + row_add(sh, forms, c);
+        }
+        if (work > ROUND_WORK) {
+            kvs_buf_clear(&sh->after);
+            kvs_buf_append(&sh->after, c->position.ptr, c->position.len);
+            return 1;
         }
         partition_next(c);
-        if (!c->valid || past_end(q, c)) {
-            c = h->at[--h->count];
-        }
-        if (h->count > 0) {
-            sift(h, 0, c);
+        if (c->valid) {
+            heap_advance(h, c->position);
+        } else {
+            heap_pop(h);
         }
     }
     return 0;
 }
 
+/* Each round parses the forms anew, because it cannot share them with other loops. */
+static int walk_with_forms(struct share *sh, struct heap *h)
+{
+    const struct forms *texts = &sh->list->q.forms;
+    struct parsed_forms *forms = NULL;
+    struct forms_result result;
+    struct kvs_arena arena;
+    int more = 0;
+
+    kvs_arena_init(&arena, sh->list->svc->host, NULL, 0);
+    if (h->count > 0 && forms_are_given(texts) &&
+        forms_parse(&arena, texts, &forms, &result) != FORMS_DONE) {
+        sh->no_memory = 1; /* they have been valid before */
+    } else {
+        more = walk(sh, forms, h);
+    }
+    kvs_arena_fini(&arena);
+    return more;
+}
+
 static int is_asked(const struct share *sh, const struct table *t, uint32_t i)
 {
-    const struct query *q = &sh->list->q;
-
-    return loop_of(sh->list->svc, t->id, i) == sh->loop && (!q->single || i == q->partition) &&
-           (q->only == NULL || q->only[i]);
+    return sh->list->owners[i] == OWNER_HERE && loop_of(sh->list->svc, t->id, i) == sh->loop;
 }
 
 static int may_read(const struct share *sh, const struct part *part)
@@ -172,7 +164,9 @@ static int cursors(struct share *sh, const struct table *t, struct partition_cur
                    struct heap *h)
 {
     const struct query *q = &sh->list->q;
+    struct cursor_range range = q->range;
 
+    range.after = share_after(sh);
     for (uint32_t i = 0; i < t->partition_count; i++) {
         struct partition_cursor *c = &room[h->count];
         struct partition *p;
@@ -186,13 +180,13 @@ static int cursors(struct share *sh, const struct table *t, struct partition_cur
             return 0;
         }
         p = t->parts[i]->partition;
-        if (q->secondary_id != 0 && partition_secondary_state(p, q->secondary_id) != 2) {
+        if (range.secondary_id != 0 && partition_secondary_state(p, range.secondary_id) != 2) {
             sh->building = 1;
             return 0;
         }
-        seek(p, sh, c);
-        if (c->valid && !past_end(q, c)) {
-            h->at[h->count++] = c;
+        partition_seek_range(p, &range, q->read, q->now_ms, c);
+        if (c->valid) {
+            h->at[h->count++] = (struct heap_entry){c->position, c};
         }
     }
     return 1;
@@ -204,7 +198,7 @@ int share_run(struct share *sh)
     const struct kvs_host *host = s->host;
     const struct loop *l = &s->loops[sh->loop];
     const struct table *t = l->map == NULL ? NULL : map_table_by_id(l->map, sh->list->q.table_id);
-    struct heap h = {.descending = (int)sh->list->q.descending};
+    struct heap h = {.descending = sh->list->q.range.descending};
     struct partition_cursor *room;
     size_t bytes, n;
     int more = 0;
@@ -214,19 +208,20 @@ int share_run(struct share *sh)
         sh->not_leader = !sh->gone;
         return 0;
     }
-    n = t->partition_count / host->loop_count + 2;
+    KVS_ASSERT(host, t->partition_count == sh->list->partition_count);
+    n = sh->partition_count;
     bytes = n * (sizeof *room + sizeof *h.at);
     room = kvs_alloc(host, &list_memory, bytes);
     if (room == NULL) {
         sh->no_memory = 1;
         return 0;
     }
-    h.at = (struct partition_cursor **)(void *)(room + n);
+    h.at = (struct heap_entry *)(void *)(room + n);
     if (cursors(sh, t, room, &h)) {
-        more = walk(sh, &h);
+        more = walk_with_forms(sh, &h);
         sh->not_leader |= !may_tell(sh, t);
     }
     kvs_free(host, &list_memory, room, bytes);
-    sh->no_memory = sh->json.failed || sh->positions.failed || sh->rows.failed || sh->after.failed;
+    sh->no_memory |= sh->json.failed || sh->positions.failed || sh->rows.failed || sh->after.failed;
     return more && !sh->not_leader && !sh->no_memory;
 }

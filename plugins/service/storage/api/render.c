@@ -138,19 +138,19 @@ static void put_index(void *arg, const struct item_index *key)
     }
 }
 
-void render_item(struct kvs_buf *b, struct partition *p, const struct item_view *item,
-                 int with_value)
+static void put_names(struct kvs_buf *b, const struct item_view *item)
 {
-    struct indexes x = {b, NULL};
-
     kvs_buf_append_str(b, "{");
     kvs_json_bytes_member(b, "key", item->key);
     kvs_buf_append_str(b, ",");
     kvs_json_bytes_member(b, "partition_key", item->partition_key);
-    if (with_value) {
-        kvs_buf_append_str(b, ",");
-        kvs_json_bytes_member(b, "value", item->value);
-    }
+}
+
+/* Writes what follows the value. */
+static void put_properties(struct kvs_buf *b, struct partition *p, const struct item_view *item)
+{
+    struct indexes x = {b, NULL};
+
     kvs_buf_append_str(b, ",\"content_type\":");
     kvs_json_str(b, item->content_type.len == 0 ? kvs_slice_str("application/octet-stream")
                                                 : item->content_type);
@@ -167,6 +167,26 @@ void render_item(struct kvs_buf *b, struct partition *p, const struct item_view 
     kvs_buf_append_str(b, ",\"indexes\":{");
     partition_item_indexes(p, item, put_index, &x);
     kvs_buf_append_str(b, x.last != NULL ? "]}}" : "}}");
+}
+
+void render_item(struct kvs_buf *b, struct partition *p, const struct item_view *item,
+                 int with_value)
+{
+    put_names(b, item);
+    if (with_value) {
+        kvs_buf_append_str(b, ",");
+        kvs_json_bytes_member(b, "value", item->value);
+    }
+    put_properties(b, p, item);
+}
+
+void render_selected(struct kvs_buf *b, struct partition *p, const struct item_view *item,
+                     struct kvs_slice selected)
+{
+    put_names(b, item);
+    kvs_buf_append_str(b, ",\"json\":");
+    kvs_buf_append(b, selected.ptr, selected.len);
+    put_properties(b, p, item);
 }
 
 /* Writes the values of indexes that have no path. A change lists no others, since they can be
@@ -230,78 +250,79 @@ void render_change(struct kvs_buf *b, struct partition *p, uint32_t partition,
 
 /* ---- problems -------------------------------------------------------------------------------- */
 
+/* J9, for WRITE_PRECONDITION. */
+static uint32_t reason_of(const struct write_op *op)
+{
+    if (op->version.epoch == 0) {
+        return KVS_REASON_MISSING;
+    }
+    return op->if_absent ? KVS_REASON_EXISTS : KVS_REASON_VERSION;
+}
+
 void problem_of(const struct write_op *op, uint64_t max_value_bytes, struct kvs_problem *ret,
                 const char **ret_detail)
 {
+    static const struct {
+        struct kvs_problem problem;
+        const char *detail;
+    } PROBLEMS[] = {
+        [WRITE_NOT_FOUND] = {{.status = 404, .code = "not_found"},
+                             "the table holds no item with this key"},
+        [WRITE_PRECONDITION] =
+            {{.status = 412, .code = "precondition_failed"},
+             "the condition is not met: the item has a different version, does not exist, "
+             "or already exists"},
+        [WRITE_TOO_LARGE] = {{.status = 413, .code = "too_large"},
+                             "the value is larger than the table's max_value_bytes"},
+        [WRITE_LIMIT] =
+            {{.status = 507, .code = "table_full"},
+             "the table has reached its max_items or max_bytes: delete items or raise the limit"},
+        [WRITE_FORBIDDEN] = {{.status = 403, .code = "forbidden"}, SHARED_LIBRARIES},
+        [WRITE_BAD_INDEX] = {{.status = 400, .code = "malformed"}, "an index key is not valid"},
+        [WRITE_CONFLICT] = {{.status = 409, .code = "conflict"},
+                            "another operation of this atomic batch failed, so none took effect"},
+        [WRITE_NO_MEMORY] = {{.status = 507, .code = "no_memory", .retryable = 1},
+                             "the server is out of memory"},
+        [WRITE_NO_SPACE] =
+            {{.status = 507, .code = "no_space", .retryable = 1, .retry_after_ms = 1000},
+             DISK_FULL},
+        [WRITE_NO_ROOM] =
+            {{.status = 413, .code = "too_large"},
+             "this item does not fit into the response: request fewer items, or raise max_bytes"},
+        [WRITE_BUSY] = {{.status = 503, .code = "busy", .retryable = 1, .retry_after_ms = 1000},
+                        "the gets of the batches in progress use all the memory reserved for them"},
+        [WRITE_UNDECIDED] =
+            {{.status = 503, .code = "not_committed", .retryable = 1, .retry_after_ms = 100},
+             UNDECIDED},
+        [WRITE_NOT_NUMBER] = {{.status = 409, .code = "not_a_number"},
+                              "the value is not an integer, or the sum needs more than 64 bits"},
+        [WRITE_OVER_MEMORY] =
+            {{.status = 507, .code = "memory_limit", .retryable = 1, .retry_after_ms = 1000},
+             "items, indexes and responses remembered under an Idempotency-Key (at most a quarter) "
+             "have reached the memory_limit of this server: delete items or raise the limit"},
+        [WRITE_UNMATCHED] = {{.status = 412,
+                              .code = "precondition_failed",
+                              .reason = KVS_REASON_WHERE},
+                             "the condition is not met: the value of the item does not pass "
+                             "`where`, or is not JSON"},
+        [WRITE_PATCH_FAILED] = {{.status = 409, .code = "patch_failed"},
+                                "the patch does not fit the value"},
+        [WRITE_TOO_COSTLY] = {{.status = 413, .code = "too_large"}, TOO_COSTLY},
+    };
+
     *ret = (struct kvs_problem){.status = 500, .code = "internal"};
     *ret_detail = "";
-    switch (op->result) {
-    case WRITE_NOT_FOUND:
-        *ret = (struct kvs_problem){.status = 404, .code = "not_found"};
-        *ret_detail = "the table holds no item with this key";
-        break;
-    case WRITE_PRECONDITION:
-        *ret = (struct kvs_problem){.status = 412, .code = "precondition_failed"};
-        *ret_detail = "the condition is not met: the item has a different version, does not exist, "
-                      "or already exists";
-        break;
-    case WRITE_TOO_LARGE:
-        *ret = (struct kvs_problem){.status = 413, .code = "too_large", .limit = max_value_bytes};
-        *ret_detail = "the value is larger than the table's max_value_bytes";
-        break;
-    case WRITE_LIMIT:
-        *ret = (struct kvs_problem){.status = 507, .code = "table_full"};
-        *ret_detail =
-            "the table has reached its max_items or max_bytes: delete items or raise the limit";
-        break;
-    case WRITE_FORBIDDEN:
-        *ret = (struct kvs_problem){.status = 403, .code = "forbidden"};
-        *ret_detail = SHARED_LIBRARIES;
-        break;
-    case WRITE_BAD_INDEX:
-        *ret = (struct kvs_problem){.status = 400, .code = "malformed"};
-        *ret_detail = op->detail == NULL ? "an index key is not valid" : op->detail;
-        break;
-    case WRITE_CONFLICT:
-        *ret = (struct kvs_problem){.status = 409, .code = "conflict"};
-        *ret_detail = "another operation of this atomic batch failed, so none took effect";
-        break;
-    case WRITE_NO_MEMORY:
-        *ret = (struct kvs_problem){.status = 507, .code = "no_memory", .retryable = 1};
-        *ret_detail = "the server is out of memory";
-        break;
-    case WRITE_NO_SPACE:
-        *ret = (struct kvs_problem){
-            .status = 507, .code = "no_space", .retryable = 1, .retry_after_ms = 1000};
-        *ret_detail = DISK_FULL;
-        break;
-    case WRITE_NO_ROOM:
-        *ret = (struct kvs_problem){.status = 413, .code = "too_large"};
-        *ret_detail =
-            "this item does not fit into the response: request fewer items, or raise max_bytes";
-        break;
-    case WRITE_BUSY:
-        *ret = (struct kvs_problem){
-            .status = 503, .code = "busy", .retryable = 1, .retry_after_ms = 1000};
-        *ret_detail = "the gets of the batches in progress use all the memory reserved for them";
-        break;
-    case WRITE_UNDECIDED:
-        *ret = (struct kvs_problem){
-            .status = 503, .code = "not_committed", .retryable = 1, .retry_after_ms = 100};
-        *ret_detail = UNDECIDED;
-        break;
-    case WRITE_NOT_NUMBER:
-        *ret = (struct kvs_problem){.status = 409, .code = "not_a_number"};
-        *ret_detail = "the value is not an integer, or the sum needs more than 64 bits";
-        break;
-    case WRITE_OVER_MEMORY:
-        *ret = (struct kvs_problem){
-            .status = 507, .code = "memory_limit", .retryable = 1, .retry_after_ms = 1000};
-        *ret_detail =
-            "items, indexes and responses remembered under an Idempotency-Key (at most a quarter) "
-            "have reached the memory_limit of this server: delete items or raise the limit";
-        break;
-    default:
-        break;
+    if (op->result >= KVS_ARRAY_COUNT(PROBLEMS) || PROBLEMS[op->result].detail == NULL) {
+        return;
+    }
+    *ret = PROBLEMS[op->result].problem;
+    *ret_detail = PROBLEMS[op->result].detail;
+    if (op->result == WRITE_PRECONDITION) {
+        ret->reason = reason_of(op);
+    } else if (op->result == WRITE_TOO_LARGE) {
+        ret->limit = max_value_bytes;
+    } else if ((op->result == WRITE_BAD_INDEX || op->result == WRITE_PATCH_FAILED) &&
+               op->detail != NULL) {
+        *ret_detail = op->detail;
     }
 }

@@ -63,12 +63,25 @@ static void stand_at(struct partition_cursor *c, const struct item *it)
     }
 }
 
+static int is_past_end(const struct partition_cursor *c)
+{
+    const struct entry *e = c->at.entry;
+    int order;
+
+    if (c->end.ptr == NULL) {
+        return 0;
+    }
+    order = kvs_slice_cmp(c->secondary != 0 ? kvs_slice(e->key, e->len) : item_name(c->at.entry),
+                          c->end);
+    return c->descending ? order < 0 : order >= 0;
+}
+
 /* Moves the cursor to the first entry that the reader may see, starting with the current one. */
 static void settle(struct partition_cursor *c)
 {
     c->valid = 0;
     c->rests = c->undecided = 0;
-    for (uint32_t skipped = 0; c->at.entry != NULL; skipped++) {
+    for (uint32_t skipped = 0; c->at.entry != NULL && !is_past_end(c); skipped++) {
         const struct item *it = behind(c);
 
         if (it != NULL) {
@@ -112,25 +125,32 @@ void partition_seek_after(struct partition *p, struct kvs_slice position, uint32
     settle(ret_c);
 }
 
-void partition_seek_secondary(struct partition *p, uint32_t secondary_id, struct kvs_slice position,
-                              uint32_t after, uint32_t descending, uint32_t read, uint64_t now_ms,
-                              struct partition_cursor *ret_c)
+void partition_seek_range(struct partition *p, const struct cursor_range *range, uint32_t read,
+                          uint64_t now_ms, struct partition_cursor *ret_c)
 {
-    struct secondary *s = secondary_find(p, secondary_id);
-    uint32_t mode;
+    const struct secondary *s = secondary_find(p, range->secondary_id);
+    struct kvs_slice from = range->descending ? range->high : range->low;
+    uint32_t mode = range->descending ? KVS_INDEX_LT : KVS_INDEX_GE;
 
     cursor_begin(ret_c, p, read, now_ms);
-    if (s == NULL) {
+    if (range->secondary_id != 0 && s == NULL) {
         return;
     }
-    ret_c->secondary = secondary_id;
-    ret_c->descending = descending;
-    if (descending) {
-        mode = after || position.len == 0 ? KVS_INDEX_LT : KVS_INDEX_LE;
-    } else {
-        mode = after ? KVS_INDEX_GT : KVS_INDEX_GE;
+    if (range->high.ptr != NULL && range->high.len == 0) {
+        return; /* to an index, an empty bound would mean that there is none */
     }
-    p->conf.ordered->seek(s->map, position, mode, &ret_c->at);
+    if (range->after.ptr != NULL) {
+        from = range->after;
+        mode = range->descending ? KVS_INDEX_LT : KVS_INDEX_GT;
+    }
+    ret_c->secondary = range->secondary_id;
+    ret_c->descending = range->descending;
+    ret_c->end = range->descending ? range->low : range->high;
+    if (range->secondary_id != 0) {
+        p->conf.ordered->seek(s->map, from, mode, &ret_c->at);
+    } else {
+        p->conf.index->seek(p->index, from, mode, &ret_c->at);
+    }
     settle(ret_c);
 }
 

@@ -9,6 +9,8 @@
 #include "partition_private.h"
 
 #define ENTRY_OVERHEAD 32u /* about what an entry of an index takes besides its value and name */
+/* Patches fill a batch only so far, which leaves room for the other operations and the response. */
+#define PATCHED_BATCH_MAX (40u << 20)
 
 /* The version of the item that is visible at this level, or NULL if it does not exist or has
  * expired. */
@@ -25,6 +27,13 @@ struct item *op_present(struct partition *p, const struct write_op *op, uint64_t
     return seen(p, op, READ_UNCOMMITTED, now_ms);
 }
 
+uint64_t partition_present_size(struct partition *p, const struct write_op *op)
+{
+    const struct item *it = op_present(p, op, kvs_now_ms(p->host));
+
+    return it == NULL ? 0 : it->value_len;
+}
+
 static int conditions_hold(struct write_op *op, const struct item *it)
 {
     op->version = it == NULL ? (struct version){0} : (struct version){it->epoch, it->offset};
@@ -37,7 +46,7 @@ static int conditions_hold(struct write_op *op, const struct item *it)
 
 int op_would_run(const struct partition *p, struct write_op *op, const struct item *it)
 {
-    return conditions_hold(op, it) &&
+    return conditions_hold(op, it) && (op->kind != WRITE_PATCH || it != NULL) &&
            (op->kind != WRITE_PUT || op->value.len <= p->conf.limits.max_value_bytes);
 }
 
@@ -108,7 +117,8 @@ static uint32_t commit_version(struct partition *p, struct batch *b, struct writ
         item_discard(p, fresh);
         return WRITE_OVER_MEMORY;
     }
-    rc = secondaries_add(p, fresh, op->kind == WRITE_PUT ? &left_out : NULL);
+    rc = secondaries_add(p, fresh,
+                         op->kind == WRITE_PUT || op->kind == WRITE_PATCH ? &left_out : NULL);
     if (rc == 0) {
         rc = indexes_say(p, op, left_out, arena);
         if (rc == 0) {
@@ -179,6 +189,32 @@ static uint32_t op_put(struct partition *p, struct batch *b, struct write_op *op
     return result;
 }
 
+/* Gives the version whose properties are in v->parts another value, and makes its record a put. */
+static void version_rewrite(const struct partition *p, const struct write_op *op,
+                            struct kvs_slice value, struct version_change *v)
+{
+    v->parts.key = op->key;
+    v->parts.partition_key = op->partition_key;
+    v->parts.value = value;
+    v->parts.offset = p->leo;
+    v->parts.epoch = p->conf.leader_epoch;
+    v->record = (struct record){.kind = RECORD_PUT,
+                                .key = op->key,
+                                .partition_key = own_partition_key(op),
+                                .content_type = v->parts.content_type,
+                                .indexes = v->parts.indexes,
+                                .value = value,
+                                .expires_at_ms = v->parts.expires_at_ms};
+}
+
+/* The size of the batch with this record. When the batch was opened, what the record takes from the
+ * existing item was not counted. */
+static size_t size_with(const struct batch *b, const struct record *r)
+{
+    return b->buf.len + r->key.len + r->partition_key.len + r->content_type.len + r->indexes.len +
+           r->value.len + RECORD_SIZE_EXTRA;
+}
+
 /* Adds to a number. The record is a put with the sum and all other properties of the item. */
 static uint32_t op_add(struct partition *p, struct batch *b, struct write_op *op,
                        const struct item *it, struct kvs_arena *arena)
@@ -187,7 +223,6 @@ static uint32_t op_add(struct partition *p, struct batch *b, struct write_op *op
         .success = it == NULL ? WRITE_CREATED : WRITE_REPLACED,
         .parts = {.content_type = kvs_slice_str("text/plain"), .expires_at_ms = op->expires_at_ms}};
     char room[KVS_KEY_SIZE_MAX];
-    size_t bytes;
     int64_t sum = 0;
 
     if (it != NULL) {
@@ -201,23 +236,8 @@ static uint32_t op_add(struct partition *p, struct batch *b, struct write_op *op
     if (over_limits(p, op, it)) {
         return WRITE_LIMIT;
     }
-    v.parts.key = op->key;
-    v.parts.partition_key = op->partition_key;
-    v.parts.value = op->value;
-    v.parts.offset = p->leo;
-    v.parts.epoch = p->conf.leader_epoch;
-    v.record = (struct record){.kind = RECORD_PUT,
-                               .key = op->key,
-                               .partition_key = own_partition_key(op),
-                               .content_type = v.parts.content_type,
-                               .indexes = v.parts.indexes,
-                               .value = op->value,
-                               .expires_at_ms = v.parts.expires_at_ms};
-    /* When the batch was opened, the properties of the existing item were not counted, so check
-     * that they fit. */
-    bytes = v.parts.indexes.len + v.parts.content_type.len + op->key.len + op->partition_key.len +
-            RECORD_SIZE_EXTRA;
-    if (op->value.ptr == NULL || b->buf.len + bytes > KVS_BATCH_SIZE_MAX) {
+    version_rewrite(p, op, op->value, &v);
+    if (op->value.ptr == NULL || size_with(b, &v.record) > KVS_BATCH_SIZE_MAX) {
         return WRITE_NO_MEMORY;
     }
     op->number = sum;
@@ -290,33 +310,108 @@ static int room_take(_Atomic int64_t *room, int64_t n)
     return 0;
 }
 
-/* Copies the item, because item and index may be gone when the response is written. */
-static uint32_t op_get(struct partition *p, const struct write_batch *wb, struct write_op *op,
-                       const struct item *it)
+/* Copies a value for the response into op->got. Returns WRITE_NONE, or why that is impossible. */
+static uint32_t value_return(const struct write_batch *wb, struct write_op *op,
+                             struct kvs_slice value)
 {
-    struct kvs_arena *arena = wb->arena;
-    struct item_view *v = &op->got;
-    struct indexes_copy copy = {.arena = arena, .end = &v->indexes};
-    char room[KVS_KEY_SIZE_MAX];
+    int64_t size = (int64_t)value.len;
 
-    if (wb->room != NULL && !room_take(wb->room, it->value_len)) {
+    if (wb->room != NULL && !room_take(wb->room, size)) {
         return WRITE_NO_ROOM;
     }
-    if (wb->room != NULL && !room_take(wb->node_room, it->value_len)) {
-        (void)atomic_fetch_add_explicit(wb->room, it->value_len, memory_order_relaxed);
+    if (wb->room != NULL && !room_take(wb->node_room, size)) {
+        (void)atomic_fetch_add_explicit(wb->room, size, memory_order_relaxed);
         return WRITE_BUSY;
     }
-    p->work += it->value_len / WRITE_WORK_SIZE;
-    item_view_fill(p, it, v, room);
-    v->key = op->key;
-    v->partition_key = op->partition_key.len > 0 ? op->partition_key : op->key;
-    v->value.ptr = kvs_arena_strdup(arena, v->value);
-    v->content_type.ptr = kvs_arena_strdup(arena, v->content_type);
-    v->item = NULL;
-    return v->value.ptr == NULL || v->content_type.ptr == NULL ||
-                   secondaries_each(p, it, index_copy, &copy) != 0
-               ? WRITE_NO_MEMORY
-               : WRITE_GOT;
+    op->got.value = kvs_slice(kvs_arena_strdup(wb->arena, value), value.len);
+    return op->got.value.ptr == NULL ? WRITE_NO_MEMORY : WRITE_NONE;
+}
+
+/* Copies the item, because item and index may be gone when the response is written. */
+static uint32_t op_get(struct partition *p, const struct write_batch *wb, struct write_op *op,
+                       const struct item *it, struct kvs_slice selected)
+{
+    struct kvs_arena *arena = wb->arena;
+    struct item_view *v = &op->got, item;
+    struct indexes_copy copy = {.arena = arena, .end = &v->indexes};
+    struct key_visit visit = {p, index_copy, &copy, .skips_compound = 1};
+    char room[KVS_KEY_SIZE_MAX];
+    uint32_t refusal;
+
+    item_view_fill(p, it, &item, room);
+    refusal = value_return(wb, op, selected.ptr != NULL ? selected : item.value);
+    if (refusal != WRITE_NONE) {
+        return refusal;
+    }
+    p->work += v->value.len / WRITE_WORK_SIZE;
+    if (selected.ptr != NULL) {
+        op->selected = v->value;
+    }
+    *v = (struct item_view){
+        .key = op->key,
+        .partition_key = op->partition_key.len > 0 ? op->partition_key : op->key,
+        .value = v->value,
+        .content_type = {kvs_arena_strdup(arena, item.content_type), item.content_type.len},
+        .version = item.version,
+        .expires_at_ms = item.expires_at_ms};
+    return v->content_type.ptr == NULL || secondary_keys_visit(it, &visit) != 0 ? WRITE_NO_MEMORY
+                                                                                : WRITE_GOT;
+}
+
+/* A patch is admitted like a put of its result, whose size was only estimated until now. So a cache
+ * may not have made enough room for it, and catches up afterwards. */
+static uint32_t patch_admit(struct partition *p, const struct write_batch *wb,
+                            const struct write_op *op, const struct item *it,
+                            struct version_change *v)
+{
+    const struct table_limits *l = &p->conf.limits;
+    struct write_op put = {.key = op->key, .value = v->parts.value};
+    uint64_t size = put.key.len + put.value.len;
+    enum verdict verdict =
+        wb->verdict == GRANTED ? account_ask(p->conf.account, FOR_WRITE, size) : wb->verdict;
+
+    if (verdict == ONLY_SMALLER && put.value.len < it->value_len) {
+        v->bound = it;
+    } else if (verdict != GRANTED && verdict != WAIT) {
+        return WRITE_OVER_MEMORY;
+    }
+    if (disk_is_full(p)) {
+        return WRITE_NO_SPACE;
+    }
+    if (over_limits(p, &put, it) && !(partition_may_evict(p) && size <= l->max_bytes)) {
+        return WRITE_LIMIT;
+    }
+    return WRITE_NONE;
+}
+
+/* J11: the record is a put of the result, with the other properties of the item. */
+static uint32_t op_patch(struct partition *p, struct batch *b, struct write_batch *wb,
+                         struct write_op *op, struct item *it, const struct forms_result *made)
+{
+    struct version_change v = {.success = WRITE_REPLACED};
+    char room[KVS_KEY_SIZE_MAX];
+    uint32_t result;
+
+    version_parts(p, it, &v.parts, room);
+    if (op->sets_expiry) {
+        v.parts.expires_at_ms = op->expires_at_ms;
+    }
+    version_rewrite(p, op, made->patched, &v);
+    if (size_with(b, &v.record) > PATCHED_BATCH_MAX) {
+        return WRITE_TOO_COSTLY;
+    }
+    result = patch_admit(p, wb, op, it, &v);
+    if (result == WRITE_NONE && made->selected.ptr != NULL) {
+        result = value_return(wb, op, made->selected);
+        op->selected = op->got.value;
+    }
+    if (result != WRITE_NONE) {
+        return result;
+    }
+    change_count(p, it);
+    op->expires_at_ms = v.parts.expires_at_ms;
+    wb->patched_bytes += made->patched.len;
+    return commit_version(p, b, op, &v, wb->arena);
 }
 
 int disk_is_full(const struct partition *p)
@@ -347,21 +442,12 @@ uint32_t op_write(struct partition *p, struct batch *b, struct write_op *op, str
     return op->kind == WRITE_PUT ? op_put(p, b, op, it, NULL, arena) : op_touch(p, b, op, it);
 }
 
-uint32_t op_run(struct partition *p, struct batch *b, const struct write_batch *wb,
-                struct write_op *op, uint64_t now_ms)
+/* Executes any operation but a patch, once all its conditions hold. */
+static uint32_t op_apply(struct partition *p, struct batch *b, const struct write_batch *wb,
+                         struct write_op *op, struct item *it, struct kvs_slice selected)
 {
-    struct item *it = op_present(p, op, now_ms);
     int adds = op->kind == WRITE_PUT || op->kind == WRITE_ADD;
 
-    if (op->kind == WRITE_GET) {
-        get_count(p, it);
-    }
-    if (!conditions_hold(op, it)) {
-        return it == NULL && op->kind == WRITE_DELETE ? WRITE_NOT_FOUND : WRITE_PRECONDITION;
-    }
-    if (op->spares_part && it != NULL && it->type == TYPE_PART) {
-        return WRITE_FORBIDDEN;
-    }
     if (adds && wb->verdict != GRANTED) {
         int shrinks = op->kind == WRITE_PUT && it != NULL && op->value.len < it->value_len;
 
@@ -379,7 +465,65 @@ uint32_t op_run(struct partition *p, struct batch *b, const struct write_batch *
     if (it == NULL && !adds) {
         return WRITE_NOT_FOUND;
     }
-    return op->kind == WRITE_GET ? op_get(p, wb, op, it) : op_write(p, b, op, it, wb->arena);
+    return op->kind == WRITE_GET ? op_get(p, wb, op, it, selected)
+                                 : op_write(p, b, op, it, wb->arena);
+}
+
+static uint32_t op_apply_forms(struct partition *p, struct batch *b, struct write_batch *wb,
+                               struct write_op *op, struct item *it)
+{
+    struct evaluation e;
+    uint32_t result = evaluation_init(&e, p, op->forms, it);
+
+    if (result == WRITE_NONE && op->kind == WRITE_PATCH) {
+        result = op_patch(p, b, wb, op, it, &e.result);
+    } else if (result == WRITE_NONE) {
+        result = op_apply(p, b, wb, op, it, e.result.selected);
+    }
+    evaluation_fini(&e, op, wb->arena);
+    return result;
+}
+
+uint32_t op_run(struct partition *p, struct batch *b, struct write_batch *wb, struct write_op *op,
+                uint64_t now_ms)
+{
+    struct item *it = op_present(p, op, now_ms);
+    int holds = conditions_hold(op, it);
+
+    if (op->kind == WRITE_GET) {
+        get_count(p, it);
+    }
+    if (it == NULL && (op->kind == WRITE_DELETE || op->kind == WRITE_PATCH)) {
+        return WRITE_NOT_FOUND;
+    }
+    if (!holds) {
+        return WRITE_PRECONDITION;
+    }
+    if (op->spares_part && it != NULL && it->type == TYPE_PART) {
+        return WRITE_FORBIDDEN;
+    }
+    if (op->forms != NULL && it != NULL) {
+        return op_apply_forms(p, b, wb, op, it);
+    }
+    return op_apply(p, b, wb, op, it, kvs_slice(NULL, 0));
+}
+
+static uint32_t op_get_with_forms(struct partition *p, const struct write_batch *wb,
+                                  struct write_op *op, const struct item *it)
+{
+    struct forms forms = *op->forms;
+    struct evaluation e;
+    uint32_t result;
+
+    if (wb->replayed) {
+        forms.where = kvs_slice(NULL, 0);
+    }
+    result = evaluation_init(&e, p, &forms, it);
+    if (result == WRITE_NONE) {
+        result = op_get(p, wb, op, it, e.result.selected);
+    }
+    evaluation_fini(&e, op, wb->arena);
+    return result;
 }
 
 uint32_t op_read(struct partition *p, const struct write_batch *wb, struct write_op *op,
@@ -392,9 +536,14 @@ uint32_t op_read(struct partition *p, const struct write_batch *wb, struct write
         return WRITE_UNDECIDED;
     }
     get_count(p, it);
-    return !conditions_hold(op, it) ? WRITE_PRECONDITION
-           : it == NULL             ? WRITE_NOT_FOUND
-                                    : op_get(p, wb, op, it);
+    if (!wb->replayed && !conditions_hold(op, it)) {
+        return WRITE_PRECONDITION;
+    }
+    if (it == NULL) {
+        return WRITE_NOT_FOUND;
+    }
+    return op->forms != NULL ? op_get_with_forms(p, wb, op, it)
+                             : op_get(p, wb, op, it, kvs_slice(NULL, 0));
 }
 
 int op_changed(uint32_t result)

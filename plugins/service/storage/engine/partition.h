@@ -31,13 +31,16 @@
 #define KVS_STORAGE_PARTITION_H
 
 #include "../memory/account.h"
+#include "index_paths.h"
 #include "kvs/batch.h"
 #include "kvs/compression.h"
 #include "kvs/index.h"
 #include "kvs/persistence.h"
 #include "kvs/support.h"
 #include "layout/name.h"
+#include "layout/position.h"
 #include "seal/seal.h"
+#include "json/forms.h"
 
 struct partition;
 
@@ -47,15 +50,14 @@ struct version {
     uint64_t offset;
 };
 
-enum secondary_type { SECONDARY_STRING = 1, SECONDARY_NUMBER = 2 };
-
 /* A secondary index of a table. Its values are either given with the item (then path is empty), or
  * taken from the item's JSON value. */
 struct secondary_def {
     char name[KVS_TABLE_NAME_SIZE_MAX + 1];
-    uint32_t type;  /* enum secondary_type */
-    uint32_t id;    /* unique in the table, never reused */
-    char path[256]; /* JSON Pointer (RFC 6901), or "" if values are given with the item */
+    uint32_t type;              /* enum secondary_type */
+    uint32_t id;                /* unique in the table, never reused */
+    char path[INDEX_PATH_SIZE]; /* "" if values are given with the item */
+    struct index_paths members; /* if the path is no JSON Pointer. COMPOUND has several */
 };
 
 struct table_limits {
@@ -173,7 +175,8 @@ enum write_kind {
     WRITE_DELETE = 2,
     WRITE_TOUCH = 3,
     WRITE_GET = 4,
-    WRITE_ADD = 5, /* adds to an integer value; a missing item counts as 0 */
+    WRITE_ADD = 5,   /* adds to an integer value; a missing item counts as 0 */
+    WRITE_PATCH = 6, /* applies forms->patch, and writes the result as a put */
 };
 
 /* The result of an operation; the service converts it to a status. */
@@ -199,6 +202,10 @@ enum write_result {
     WRITE_BUSY,
     WRITE_UNDECIDED, /* a get of a batch with `reads`; see partition_undecided */
     WRITE_FORBIDDEN, /* see `spares_part` */
+    /* These occur from KVS_LEVEL_QUERIES on. */
+    WRITE_UNMATCHED,    /* the value does not pass forms->where; `version` is the current one */
+    WRITE_PATCH_FAILED, /* the patch does not fit the value; see `detail` */
+    WRITE_TOO_COSTLY,   /* the forms need too much work for this value */
 };
 
 struct index_value { /* a value for an index, given with an item */
@@ -225,6 +232,9 @@ struct item_view { /* an item that was read; valid until control returns to the 
     const struct item_index *indexes; /* the keys of a copied item, whose `item` is NULL */
 };
 
+/* The value for forms_apply. ptr is NULL for a part of a large key, which is no value itself. */
+struct kvs_slice item_document(const struct item_view *item);
+
 struct write_op {
     uint32_t kind; /* enum write_kind */
     uint32_t if_absent;
@@ -234,21 +244,29 @@ struct write_op {
     /* Out: version of the new record; after WRITE_PRECONDITION the current one. */
     struct version version;
     struct kvs_slice key, partition_key; /* partition_key.ptr is NULL if it equals the key */
-    struct kvs_slice value;
+    struct kvs_slice value; /* of a PATCH: its text, which counts as its size at first */
     struct kvs_slice content_type;
-    uint64_t expires_at_ms;            /* PUT, TOUCH; for ADD only if it creates the item */
+    /* PUT, TOUCH; for ADD only if it creates the item; for PATCH only with `sets_expiry`. */
+    uint64_t expires_at_ms;
+    const struct forms *forms; /* valid ones, or NULL */
+    /* Out, in the arena: what forms->select has left of the value; otherwise ptr is NULL. */
+    struct kvs_slice selected;
     int64_t number;                    /* ADD: the amount to add; out: the sum */
     const struct index_value *indexes; /* [index_count] */
     uint32_t index_count;
     uint32_t if_present;  /* the item must exist */
     struct item_view got; /* WRITE_GET: copied into the batch's arena, so it is valid in cb */
-    const char *detail;   /* after WRITE_BAD_INDEX: what is wrong; static or in the arena */
+    const char *detail;   /* what is wrong, for some results; static or in the arena */
     /* Out: names of the indexes that could not store a value, "a, b"; or NULL. */
     const char *not_indexed;
     int32_t failed;       /* for the caller: the code with which the write failed */
     uint32_t spares_part; /* refuse it if the present item has KVS_PART_TYPE */
     uint32_t place;       /* see write_batch.root */
+    uint32_t sets_expiry;
 };
+
+/* The length of the value that the operation would replace; 0 if there is none. */
+uint64_t partition_present_size(struct partition *p, const struct write_op *op);
 
 /* Whether `type` can be returned as a Content-Type. */
 #define CONTENT_TYPE_RULE "content_type must be printable ASCII of at most 128 bytes"
@@ -272,7 +290,8 @@ struct write_batch {
      * is not enough for all operations, `more` is set, and `count` becomes the number of completed
      * ones, at least one. Atomic writes ignore this limit. */
     uint32_t *work;
-    uint32_t more; /* out: some operations remain */
+    uint32_t more;          /* out: some operations remain */
+    uint64_t patched_bytes; /* out: the size of the values that patches have written */
     /* When to call cb. 0 (acks=none): immediately; 1 (acks=leader): when the write is durable on
      * this server; 2 (acks=all): when it is committed. */
     uint32_t acks;
@@ -495,6 +514,7 @@ struct partition_cursor {
      * it. */
     uint32_t undecided;
     uint64_t now_ms;
+    struct kvs_slice end;  /* see cursor_range; ptr is NULL if there is none */
     struct item_view item; /* the current item, if valid */
     /* Where to continue: a name; for a secondary index, the value followed by a name. */
     struct kvs_slice position;
@@ -510,27 +530,24 @@ void partition_seek(struct partition *p, struct kvs_slice key, uint32_t read, ui
                     struct partition_cursor *ret_c);
 void partition_seek_after(struct partition *p, struct kvs_slice position, uint32_t read,
                           uint64_t now_ms, struct partition_cursor *ret_c);
-/* Starts at a position in a secondary index: a value (see partition_position), optionally followed
- * by a name. There need not be an entry with that position. If `after` is set, the walk starts
- * strictly after it, in the direction of the walk. An empty position means the beginning. */
-void partition_seek_secondary(struct partition *p, uint32_t secondary_id, struct kvs_slice position,
-                              uint32_t after, uint32_t descending, uint32_t read, uint64_t now_ms,
-                              struct partition_cursor *ret_c);
-/* Appends the position of a value, as in `secondary_key` of a cursor. */
-void partition_position(struct kvs_buf *b, uint32_t type, struct kvs_slice encoded);
+
+/* The positions from `low` up to, but without `high`. There need be no entries at these bounds, and
+ * ptr is NULL for one that is missing. The slices must outlast the cursor. */
+struct cursor_range {
+    uint32_t secondary_id; /* 0: the primary index, whose positions are names */
+    uint32_t descending;
+    struct kvs_slice low, high;
+    struct kvs_slice after; /* if it is given, the walk begins after it, in its direction */
+};
+
+void partition_seek_range(struct partition *p, const struct cursor_range *range, uint32_t read,
+                          uint64_t now_ms, struct partition_cursor *ret_c);
 void partition_next(struct partition_cursor *c);
 
-/* Encodes an index value so that memcmp orders it. buf has KVS_INDEX_KEY_SIZE_MAX bytes. Returns
- * KVS_EINVAL if the text is not a number or too long. */
-int secondary_encode(uint32_t type, struct kvs_slice text, char *buf, size_t *ret_len);
-
-/* Calls fn for each key of an item in secondary indexes, grouped by index. p may be NULL if the
- * item is a copy. */
+/* Calls fn for each key of an item in secondary indexes, grouped by index. It leaves compound
+ * indexes out. p may be NULL if the item is a copy. */
 void partition_item_indexes(struct partition *p, const struct item_view *item,
                             void (*fn)(void *arg, const struct item_index *key), void *arg);
-/* Decodes an index value: the string, or the shortest decimal form of the number. buf has 512
- * bytes. */
-struct kvs_slice secondary_decode(uint32_t type, struct kvs_slice encoded, char *buf);
 
 /* ---- waiting (watch.c) ----------------------------------------------------------------------- */
 

@@ -1,188 +1,17 @@
 /* SPDX-License-Identifier: MIT
  *
- * Secondary indexes: values given with an item or found in its JSON value.
+ * Secondary indexes: their definitions and entries. secondary_keys.c finds the values of an item.
  *
  * The composite key of an entry is the value followed by the name of the item, so entries are
  * sorted by value and then by key. Entries are reference-counted: versions of an item that have the
  * same value share an entry. So a reader has to check that the visible version has the value.
  *
  * Values that an index cannot store (too long, too many, wrong type) are left out and reported to
- * the client. The write and other indexes are not affected.
- *
- *   string   bytes with 0x00 written as 0x00 0xff, then 0x00 0x01, then the name
- *   number   eight bytes of an IEEE 754 double, with the sign encoded for memcmp; two bytes for the
- *            difference between a 64-bit integer and that double; then the name */
-#include <inttypes.h>
-#include <math.h>
-#include <stdio.h>
-#include <stdlib.h>
-
+ * the client. The write and other indexes are not affected. */
 #include "kvs/method.h"
 #include "partition_private.h"
-#include "pointer.h"
 
-/* ---- encoding of values ---------------------------------------------------------------------- */
-
-#define NUMBER_SIZE 10u
-
-/* Writes a double in a form that memcmp orders, then `rest`: by how much an encoded integer exceeds
- * that double. */
-static void encode_number(double d, uint32_t rest, char out[NUMBER_SIZE])
-{
-    uint64_t bits;
-
-    d = d == 0 ? 0 : d; /* -0 and 0 are the same number */
-    memcpy(&bits, &d, sizeof bits);
-    bits = (bits >> 63) != 0 ? ~bits : bits | 1ULL << 63;
-    for (int i = 0; i < 8; i++) {
-        out[i] = (char)(bits >> (56 - 8 * i));
-    }
-    out[8] = (char)(rest >> 8);
-    out[9] = (char)rest;
-}
-
-static double decode_number(const char in[NUMBER_SIZE], uint32_t *ret_rest)
-{
-    uint64_t bits = 0;
-    double d;
-
-    for (int i = 0; i < 8; i++) {
-        bits = bits << 8 | (uint8_t)in[i];
-    }
-    bits = (bits >> 63) != 0 ? bits & ~(1ULL << 63) : ~bits;
-    memcpy(&d, &bits, sizeof d);
-    *ret_rest = (uint32_t)(uint8_t)in[8] << 8 | (uint8_t)in[9];
-    return d;
-}
-
-/* The nearest double above or below a positive one. */
-static double next_to(double d, int above)
-{
-    uint64_t bits;
-
-    memcpy(&bits, &d, sizeof bits);
-    bits = above ? bits + 1 : bits - 1;
-    memcpy(&d, &bits, sizeof d);
-    return d;
-}
-
-/* Encodes an integer of up to 64 bits as the largest double that does not exceed it, and the
- * difference, which is less than 2^11. */
-static void encode_integer(uint64_t magnitude, int negative, char out[NUMBER_SIZE])
-{
-    double d = (double)magnitude;
-
-    if (negative) {
-        if (d < 0x1p64 && (uint64_t)d < magnitude) {
-            d = next_to(d, 1);
-        }
-        encode_number(-d, d < 0x1p64 ? (uint32_t)((uint64_t)d - magnitude) : 0, out);
-        return;
-    }
-    if (d >= 0x1p64 || (uint64_t)d > magnitude) {
-        d = next_to(d, 0);
-    }
-    encode_number(d, (uint32_t)(magnitude - (uint64_t)d), out);
-}
-
-static int is_digit(char c)
-{
-    return c >= '0' && c <= '9';
-}
-
-/* Encodes the JSON number at the beginning of a text. Returns KVS_EINVAL if it is outside the range
- * of a double. */
-static int encode_text(const char *text, char out[NUMBER_SIZE])
-{
-    int negative = *text == '-';
-    const char *at = text + negative;
-    uint64_t magnitude = 0;
-    double d;
-
-    while (is_digit(*at) && magnitude <= (UINT64_MAX - 9) / 10) {
-        magnitude = magnitude * 10 + (uint64_t)(*at++ - '0');
-    }
-    if (is_digit(*at) && magnitude == UINT64_MAX / 10 && *at <= '5') {
-        magnitude = magnitude * 10 + (uint64_t)(*at++ - '0');
-    }
-    if (!is_digit(*at) && *at != '.' && *at != 'e' && *at != 'E' &&
-        (!negative || magnitude <= 1ULL << 63)) {
-        encode_integer(magnitude, negative, out);
-        return 0;
-    }
-    d = strtod(text, NULL);
-    if (!isfinite(d)) {
-        return KVS_EINVAL;
-    }
-    encode_number(d, 0, out);
-    return 0;
-}
-
-int secondary_encode(uint32_t type, struct kvs_slice text, char *buf, size_t *ret_len)
-{
-    char number[64], *end;
-
-    if (type == SECONDARY_STRING) {
-        if (text.len > KVS_INDEX_KEY_SIZE_MAX) {
-            return KVS_EINVAL;
-        }
-        if (text.len > 0) {
-            memcpy(buf, text.ptr, text.len);
-        }
-        *ret_len = text.len;
-        return 0;
-    }
-    if (text.len == 0 || text.len >= sizeof number) {
-        return KVS_EINVAL;
-    }
-    memcpy(number, text.ptr, text.len);
-    number[text.len] = '\0';
-    if (strspn(number, "0123456789+-.eE") < text.len) {
-        return KVS_EINVAL; /* strtod() would also accept hexadecimal numbers and nan */
-    }
-    (void)strtod(number, &end);
-    *ret_len = NUMBER_SIZE;
-    return *end != '\0' ? KVS_EINVAL : encode_text(number + (number[0] == '+'), buf);
-}
-
-struct kvs_slice secondary_decode(uint32_t type, struct kvs_slice encoded, char *buf)
-{
-    uint32_t rest = 0;
-    double d;
-
-    if (type == SECONDARY_STRING) {
-        return encoded;
-    }
-    d = encoded.len == NUMBER_SIZE ? decode_number(encoded.ptr, &rest) : 0;
-    /* A double cannot represent all integers of this size. */
-    if (fabs(d) >= 0x1p53 && fabs(d) < 0x1p64) {
-        (void)snprintf(buf, 40, "%s%" PRIu64, d < 0 ? "-" : "",
-                       d < 0 ? (uint64_t)-d - rest : (uint64_t)d + rest);
-        return kvs_slice_str(buf);
-    }
-    for (int digits = 15; digits <= 17; digits++) {
-        (void)snprintf(buf, 40, "%.*g", digits, d);
-        if (strtod(buf, NULL) == d) { /* NOLINT: exact equality is intended */
-            break;
-        }
-    }
-    return kvs_slice_str(buf);
-}
-
-void partition_position(struct kvs_buf *b, uint32_t type, struct kvs_slice encoded)
-{
-    if (type == SECONDARY_NUMBER) {
-        kvs_buf_append(b, encoded.ptr, encoded.len);
-        return;
-    }
-    for (size_t i = 0; i < encoded.len; i++) {
-        kvs_buf_append(b, &encoded.ptr[i], 1);
-        if (encoded.ptr[i] == '\0') {
-            kvs_buf_append(b, "\xff", 1);
-        }
-    }
-    kvs_buf_append(b, "\0\1", 2);
-}
+/* ---- entries --------------------------------------------------------------------------------- */
 
 static struct kvs_slice composite(struct partition *p, uint32_t type, struct kvs_slice encoded,
                                   struct kvs_slice key, size_t *ret_prefix_len)
@@ -193,104 +22,6 @@ static struct kvs_slice composite(struct partition *p, uint32_t type, struct kvs
     kvs_buf_append(&p->scratch, key.ptr, key.len);
     return p->scratch.failed ? kvs_slice(NULL, 0) : kvs_buf_slice(&p->scratch);
 }
-
-/* ---- keys of an item ------------------------------------------------------------------------- */
-
-struct visit {
-    struct partition *p;
-    int (*fn)(void *arg, struct secondary *s, struct kvs_slice encoded);
-    void *arg;
-    uint32_t at, count; /* the index whose path is being read, and the number of keys found there */
-    uint32_t left_out;  /* bit i is set if index i could not store a value */
-};
-
-/* Encodes a value that was found at a path, and passes it to v->fn. Null counts as absent. */
-static int visit_value(void *arg, const struct kvs_json_value *value)
-{
-    struct visit *v = arg;
-    struct secondary *s = v->p->secondaries[v->at];
-    char key[KVS_INDEX_KEY_SIZE_MAX];
-    size_t len = NUMBER_SIZE;
-    int rc = KVS_EINVAL;
-
-    if (value->type == KVS_JSON_NULL) {
-        return 0;
-    }
-    if (s->def.type == SECONDARY_STRING && value->type == KVS_JSON_STRING) {
-        rc = kvs_json_unescape(value->text, key, sizeof key, &len);
-    } else if (s->def.type == SECONDARY_STRING &&
-               (value->type == KVS_JSON_TRUE || value->type == KVS_JSON_FALSE)) {
-        rc = secondary_encode(SECONDARY_STRING,
-                              kvs_slice_str(value->type == KVS_JSON_TRUE ? "true" : "false"), key,
-                              &len);
-    } else if (s->def.type == SECONDARY_NUMBER && value->type == KVS_JSON_NUMBER) {
-        /* encode_text reads only the number; the rest of the document follows it. */
-        rc = encode_text(value->text.ptr, key);
-    }
-    if (rc != 0 || v->count == KVS_INDEX_KEYS_PER_ITEM_MAX) {
-        v->left_out |= 1u << v->at;
-        return 0;
-    }
-    v->count++;
-    v->p->work++;
-    return v->fn(v->arg, s, kvs_slice(key, len));
-}
-
-/* Converts a number from journal format 1, which had only the double: adds a difference of 0. */
-static struct kvs_slice with_rest(struct kvs_slice encoded, char number[NUMBER_SIZE])
-{
-    memset(number, 0, NUMBER_SIZE);
-    memcpy(number, encoded.ptr, encoded.len);
-    return kvs_slice(number, NUMBER_SIZE);
-}
-
-/* Visits every key of a version, always in the same order. Keys that cannot be stored are left
- * out. */
-static int each_key(const struct item *it, struct visit *v)
-{
-    struct partition *p = v->p;
-    char room[KVS_KEY_SIZE_MAX], number[NUMBER_SIZE];
-    struct item_parts parts;
-    struct kvs_slice encoded;
-    uint32_t id;
-    int rc = 0;
-
-    if (p->secondary_count == 0 || (it->flags & ITEM_TOMBSTONE) != 0) {
-        return 0;
-    }
-    item_parts(it, &parts, room);
-    while (parts.indexes.len > 0 && rc == 0 && index_key_take(&parts.indexes, &id, &encoded) == 0) {
-        struct secondary *s = secondary_find(p, id);
-
-        p->work++;
-        if (s != NULL && s->def.type == SECONDARY_NUMBER && encoded.len == sizeof(double)) {
-            encoded = with_rest(encoded, number);
-        }
-        rc = s == NULL ? 0 : v->fn(v->arg, s, encoded); /* s is NULL if the index was dropped */
-    }
-    if (rc != 0 || p->path_count == 0 || !pointer_document(parts.value)) {
-        return rc;
-    }
-    for (v->at = 0; v->at < p->secondary_count && rc == 0; v->at++) {
-        const char *path = p->secondaries[v->at]->def.path;
-
-        v->count = 0;
-        if (path[0] != '\0') {
-            rc = pointer_each(parts.value, path, visit_value, v);
-        }
-    }
-    return rc;
-}
-
-int secondaries_each(struct partition *p, const struct item *it,
-                     int (*fn)(void *arg, struct secondary *s, struct kvs_slice encoded), void *arg)
-{
-    struct visit v = {.p = p, .fn = fn, .arg = arg};
-
-    return each_key(it, &v);
-}
-
-/* ---- entries --------------------------------------------------------------------------------- */
 
 static size_t entry_size(const struct entry *e)
 {
@@ -401,8 +132,8 @@ static void count_left_out(const struct change *c, uint32_t left_out, int is_add
 
 static int add_all(struct change *c, uint32_t *ret_left_out)
 {
-    struct visit v = {.p = c->p, .fn = add_one, .arg = c};
-    int rc = each_key(c->it, &v);
+    struct key_visit v = {.p = c->p, .fn = add_one, .arg = c};
+    int rc = secondary_keys_visit(c->it, &v);
 
     if (ret_left_out != NULL) {
         *ret_left_out |= v.left_out;
@@ -430,9 +161,9 @@ int secondary_add(struct partition *p, struct secondary *s, const struct item *i
 void secondaries_remove(struct partition *p, const struct item *it)
 {
     struct change c = {.p = p, .it = it, .limit = UINT32_MAX};
-    struct visit v = {.p = p, .fn = remove_one, .arg = &c};
+    struct key_visit v = {.p = p, .fn = remove_one, .arg = &c};
 
-    (void)each_key(it, &v);
+    (void)secondary_keys_visit(it, &v);
     count_left_out(&c, v.left_out, 0);
 }
 
@@ -671,10 +402,6 @@ int partition_secondaries_set(struct partition *p, const struct secondary_def *d
         if (secondary_find(p, defs[k].id) == NULL) {
             rc = secondary_new(p, &defs[k], err);
         }
-    }
-    p->path_count = 0;
-    for (uint32_t i = 0; i < p->secondary_count; i++) {
-        p->path_count += p->secondaries[i]->def.path[0] != '\0';
     }
     partition_post(p);
     return rc;

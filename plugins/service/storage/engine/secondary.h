@@ -9,6 +9,23 @@
 struct item;
 struct secondary;
 
+/* ---- secondary_keys.c ------------------------------------------------------------------------ */
+
+/* A result other than 0 ends the visit, and is returned from it. */
+typedef int secondary_key_fn(void *arg, struct secondary *s, struct kvs_slice encoded);
+
+struct key_visit {
+    struct partition *p;
+    secondary_key_fn *fn;
+    void *arg;
+    uint32_t skips_compound;
+    uint32_t left_out; /* out: bit i is set if index i could not store a value */
+};
+
+/* Visits every key of a version, always in the same order. */
+int secondary_keys_visit(const struct item *it, struct key_visit *v);
+int secondaries_each(struct partition *p, const struct item *it, secondary_key_fn *fn, void *arg);
+
 /* ---- secondary.c ----------------------------------------------------------------------------- */
 
 /* Adds the entries of a version to every index. In *ret_left_out, which may be NULL, bit i is set
@@ -27,11 +44,6 @@ void secondaries_free(struct partition *p);
 /* Adds the entries of a version to one index. After KVS_ENOMEM, nothing has changed. */
 int secondary_add(struct partition *p, struct secondary *s, const struct item *it);
 struct secondary *secondary_find(const struct partition *p, uint32_t id);
-/* Calls fn for every secondary key of a version. Stops when fn returns nonzero, and returns that
- * value. */
-int secondaries_each(struct partition *p, const struct item *it,
-                     int (*fn)(void *arg, struct secondary *s, struct kvs_slice encoded),
-                     void *arg);
 /* Whether the index has an entry for this key of a version. */
 int secondary_finds(struct partition *p, const struct secondary *s, const struct item *it,
                     struct kvs_slice encoded);

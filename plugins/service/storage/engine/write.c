@@ -176,21 +176,45 @@ static int remember(struct partition *p, struct batch *b, struct write_batch *wb
     return rc;
 }
 
+/* Whether the operation was refused because of the item, and not for lack of space. */
+static int is_refused(const struct write_op *op)
+{
+    switch (op->result) {
+    case WRITE_NOT_FOUND:
+    case WRITE_PRECONDITION:
+    case WRITE_NOT_NUMBER:
+    case WRITE_UNMATCHED:
+    case WRITE_PATCH_FAILED:
+    case WRITE_TOO_COSTLY:
+        return 1;
+    default:
+        return op->result == WRITE_TOO_LARGE && op->kind == WRITE_PATCH;
+    }
+}
+
 /* Whether this response is final, so that a repeated request gets it again. It is final if
  * something was changed, or if a condition failed, because the client may already rely on that. If
- * there was no space, a repeated request may still succeed. */
+ * there was no space, a repeated request may still succeed. A get counts only if it can fail the
+ * writes of its batch. */
 static int decided(const struct write_batch *wb)
 {
     for (uint32_t i = 0; i < wb->count; i++) {
         const struct write_op *op = &wb->ops[i];
 
-        if (op->kind != WRITE_GET &&
-            (op_changed(op->result) || op->result == WRITE_NOT_FOUND ||
-             op->result == WRITE_PRECONDITION || op->result == WRITE_NOT_NUMBER)) {
+        if ((op->kind != WRITE_GET || wb->atomic) && (op_changed(op->result) || is_refused(op))) {
             return 1;
         }
     }
     return wb->claim != 0;
+}
+
+/* J12: the items of gets are not remembered, but a failed condition is. */
+static int reads_again(const struct write_batch *wb, const struct write_op *op)
+{
+    if (op->kind != WRITE_GET || op->result == WRITE_CONFLICT) {
+        return 0;
+    }
+    return !is_refused(op) || (op->result == WRITE_NOT_FOUND && !wb->atomic);
 }
 
 /* Sets the partition key of the operation if its item was written in journal format 1, which
@@ -344,9 +368,8 @@ static int replay_answer(struct partition *p, struct write_batch *wb)
         return 0;
     }
     if (rc == 0) {
-        /* Results of gets are not remembered, so read again. */
         for (uint32_t i = 0; i < wb->count; i++) {
-            if (wb->ops[i].kind == WRITE_GET) {
+            if (reads_again(wb, &wb->ops[i])) {
                 wb->ops[i].result = op_read(p, wb, &wb->ops[i], READ_UNCOMMITTED);
                 reads++;
             }
@@ -420,8 +443,10 @@ int partition_write(struct partition *p, struct write_batch *wb)
     for (uint32_t i = 0; i < wb->count; i++) {
         wb->ops[i].result = WRITE_NONE;
         wb->ops[i].not_indexed = NULL;
+        wb->ops[i].selected = kvs_slice(NULL, 0);
     }
     wb->replayed = wb->more = 0;
+    wb->patched_bytes = 0;
     wb->end = wb->begin;
     if (kvs_arena_failed(wb->arena)) {
         return KVS_ENOMEM; /* the operations may be incomplete */

@@ -8,10 +8,10 @@
 
 #define FLOW_NS UINT64_C(1000000000) /* rates are averages over at least this time */
 
-static const char *const READS[] = {"items.get", "items.list", "items.query", "commands.read",
-                                    NULL};
-static const char *const WRITES[] = {"items.put", "items.delete", "items.batch", "commands.write",
-                                     NULL};
+static const char *const READS[] = {"items.get",  "items.list",    "items.query",
+                                    "items.read", "commands.read", NULL};
+static const char *const WRITES[] = {"items.put",   "items.patch",    "items.delete",
+                                     "items.batch", "commands.write", NULL};
 
 static const struct kvs_metric METRICS[STORAGE_METRIC_COUNT] = {
     [METRIC_ITEMS] = KVS_METRIC("kvs_storage_items", GAUGE, "",

@@ -66,15 +66,31 @@ static void read_settings(struct map *m, const json_t *o)
         setting_at(o, "replica_move_bytes_per_second", MOVE_BYTES_PER_SECOND);
 }
 
+static int read_members(struct storage *s, struct secondary_def *d, const char *types)
+{
+    struct kvs_arena arena;
+    int rc;
+
+    kvs_arena_init(&arena, s->host, NULL, 0);
+    rc = index_paths_parse(&arena, d->path, types, &d->members, NULL);
+    kvs_arena_fini(&arena);
+    if (d->members.count > 1) {
+        d->type = SECONDARY_COMPOUND;
+    }
+    return rc;
+}
+
 static int read_secondaries(struct storage *s, struct table *t, const json_t *list)
 {
+    int rc = 0;
+
     t->secondary_count = (uint32_t)json_array_size(list);
     t->secondaries =
         kvs_calloc(s->host, &storage_service, (t->secondary_count + 1) * sizeof *t->secondaries);
     if (t->secondaries == NULL) {
         return KVS_ENOMEM;
     }
-    for (uint32_t i = 0; i < t->secondary_count; i++) {
+    for (uint32_t i = 0; i < t->secondary_count && rc == 0; i++) {
         const json_t *o = json_array_get(list, i);
         struct secondary_def *d = &t->secondaries[i];
 
@@ -82,8 +98,9 @@ static int read_secondaries(struct storage *s, struct table *t, const json_t *li
         d->type = strcmp(text_at(o, "type"), "number") == 0 ? SECONDARY_NUMBER : SECONDARY_STRING;
         (void)snprintf(d->name, sizeof d->name, "%s", text_at(o, "name"));
         (void)snprintf(d->path, sizeof d->path, "%s", text_at(o, "path"));
+        rc = index_path_has_members(d->path) ? read_members(s, d, text_at(o, "type")) : 0;
     }
-    return 0;
+    return rc;
 }
 
 static int index_ordered(struct storage *s, const char *name)

@@ -20,7 +20,13 @@
 #define OF_SLOTS    0x20u
 #define RESULT_MASK 0x1fu
 
-KVS_STATIC_ASSERT(WRITE_FORBIDDEN < (HOMED & RESULT_MASK), "a result is not a mark");
+#define WITH_TEXT 0x1cu /* in place of a result; from KVS_LEVEL_QUERIES on */
+
+#define TEXT_SIZE_MAX  (64u << 10)
+#define TEXTS_SIZE_MAX (4u << 20) /* a response that has reached this size gets no further text */
+
+KVS_STATIC_ASSERT(WRITE_TOO_COSTLY < WITH_TEXT, "a result is not a mark");
+KVS_STATIC_ASSERT(WITH_TEXT < (HOMED & RESULT_MASK), "nor is WITH_TEXT another one");
 
 /* ---- homes ----------------------------------------------------------------------------------- */
 
@@ -70,8 +76,21 @@ static void put_elsewhere(struct kvs_buf *b, uint64_t count)
     }
 }
 
+/* What the response to a patch has beside its result; ptr is NULL if there is nothing. */
+static struct kvs_slice text_of(const struct write_op *op)
+{
+    if (op->result == WRITE_PATCH_FAILED) {
+        return kvs_slice_str(op->detail);
+    }
+    return op->kind == WRITE_PATCH && op->result == WRITE_REPLACED ? op->selected
+                                                                   : kvs_slice(NULL, 0);
+}
+
 static void result_put(const struct partition *p, const struct write_op *op, struct kvs_buf *b)
 {
+    struct kvs_slice text = text_of(op);
+    int has_text = text.len > 0 && text.len <= TEXT_SIZE_MAX && b->len < TEXTS_SIZE_MAX;
+    uint32_t result = has_text ? WITH_TEXT : op->result;
     char *room = kvs_buf_reserve(b, ANSWER_OF_ONE_MAX);
     struct kvs_writer w;
 
@@ -80,10 +99,10 @@ static void result_put(const struct partition *p, const struct write_op *op, str
     }
     w = kvs_write_begin(room, ANSWER_OF_ONE_MAX);
     if (has_homes(p)) {
-        home_put(&w, p, op->result | (op->kind == WRITE_ADD ? HAS_SUM : 0),
+        home_put(&w, p, result | (op->kind == WRITE_ADD ? HAS_SUM : 0),
                  op->partition_key.ptr != NULL ? op->partition_key : op->key);
     } else {
-        kvs_write_u8(&w, (uint8_t)op->result);
+        kvs_write_u8(&w, (uint8_t)result);
     }
     kvs_write_varint(&w, op->version.epoch);
     kvs_write_varint(&w, op->version.offset);
@@ -92,6 +111,10 @@ static void result_put(const struct partition *p, const struct write_op *op, str
         kvs_write_varint(&w, (uint64_t)op->number);
     }
     b->len += kvs_written(&w);
+    if (has_text) {
+        kvs_buf_u8(b, (uint8_t)op->result);
+        kvs_buf_sized(b, text);
+    }
 }
 
 void results_put(const struct partition *p, const struct write_batch *wb, struct kvs_buf *b)
@@ -109,8 +132,11 @@ void results_put(const struct partition *p, const struct write_batch *wb, struct
     put_elsewhere(b, wb->end > at ? wb->end - at : 0);
 }
 
-static void result_read(struct kvs_reader *in, uint32_t bits, uint32_t former, struct write_op *op)
+/* Returns the text of the result; ptr is NULL if it has none. */
+static struct kvs_slice result_read(struct kvs_reader *in, uint32_t bits, uint32_t former,
+                                    struct write_op *op)
 {
+    struct kvs_slice text = {NULL, 0};
     uint64_t expires_at_ms;
 
     if ((bits & HAS_HOME) != 0) {
@@ -120,9 +146,27 @@ static void result_read(struct kvs_reader *in, uint32_t bits, uint32_t former, s
     op->version.epoch = (uint32_t)kvs_read_varint(in);
     op->version.offset = kvs_read_varint(in);
     expires_at_ms = former ? op->expires_at_ms : kvs_read_varint(in);
+    if (op->result == WITH_TEXT) {
+        op->result = kvs_read_u8(in);
+        text = kvs_read_sized(in);
+    }
     op->expires_at_ms = op->result <= WRITE_TOUCHED ? expires_at_ms : op->expires_at_ms;
     if (op->kind == WRITE_ADD) {
         op->number = (int64_t)kvs_read_varint(in);
+    }
+    return text;
+}
+
+/* A copy, because the response may be forgotten before the request is answered. Without memory for
+ * it, the retry still learns that it has taken effect. */
+static void text_give(struct kvs_slice text, struct write_op *op, struct kvs_arena *arena)
+{
+    const char *copy = text.ptr == NULL ? NULL : kvs_arena_strdup(arena, text);
+
+    if (op->result == WRITE_PATCH_FAILED) {
+        op->detail = copy;
+    } else if (copy != NULL) {
+        op->selected = kvs_slice(copy, text.len);
     }
 }
 
@@ -139,12 +183,14 @@ int results_give(struct kvs_slice results, uint32_t former, struct write_batch *
         if (bits == ELSEWHERE) {
             at += kvs_read_varint(&in);
         } else if (at == answer_place(wb, i)) {
-            result_read(&in, bits, former, &wb->ops[i++]);
+            struct write_op *op = &wb->ops[i++];
+
+            text_give(result_read(&in, bits, former, op), op, wb->arena);
             at++;
         } else { /* the parent has run it, and a sibling has its item */
             struct write_op other = {.kind = wb->root.ptr[at++] % 2 != 0 ? WRITE_ADD : WRITE_PUT};
 
-            result_read(&in, bits, former, &other);
+            (void)result_read(&in, bits, former, &other);
         }
         if (i < wb->count && at > answer_place(wb, i)) {
             return KVS_EREUSED; /* the first attempt had other operations here */
@@ -199,6 +245,10 @@ static int64_t batch_sift(struct kvs_reader in, const struct homes *homes, struc
         is_own = home_read(&in, bits, homes);
         for (uint32_t i = (bits & HAS_SUM) != 0 ? 4 : 3; i > 0; i--) {
             (void)kvs_read_varint(&in);
+        }
+        if ((bits & RESULT_MASK) == WITH_TEXT) {
+            (void)kvs_read_u8(&in);
+            (void)kvs_read_sized(&in);
         }
         if ((bits & HAS_HOME) == 0 || in.failed) {
             return -1;

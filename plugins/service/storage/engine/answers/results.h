@@ -5,6 +5,8 @@
  *   a claim   nothing
  *   a batch   [WHOLE], then for each place of its root, in order, one of:
  *               u8 result, [u8 home], varints epoch, offset, expires_at_ms, [the sum of an add]
+ *               the same with the result WITH_TEXT, then u8 result, varint length, bytes: what a
+ *                 patch has selected, or why it has failed (J12)
  *               ELSEWHERE, varint: so many operations ran in other partitions
  *   a call    [HOMED, u8 flags, u8 home], then its response (calls/repeats.c)
  *

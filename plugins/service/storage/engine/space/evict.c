@@ -168,9 +168,10 @@ static uint32_t evict(struct partition *p, struct need need, uint32_t max)
 
 /* ---- for a write ----------------------------------------------------------------------------- */
 
+/* For a patch, this is without the value that it changes. */
 static struct need need_of(const struct write_op *op)
 {
-    if (op->kind != WRITE_PUT && op->kind != WRITE_ADD) {
+    if (op->kind != WRITE_PUT && op->kind != WRITE_ADD && op->kind != WRITE_PATCH) {
         return (struct need){0};
     }
     return (struct need){1, op->key.len + (op->kind == WRITE_ADD ? NUMBER_LEN_MAX : op->value.len)};
@@ -202,6 +203,9 @@ static struct need growth_of(struct partition *p, struct write_batch *wb)
         uint64_t had = it == NULL ? 0 : item_key_bytes(it) + it->value_len;
         struct need n = need_of(&wb->ops[i]);
 
+        if (wb->ops[i].kind == WRITE_PATCH && it != NULL) {
+            n.bytes += it->value_len;
+        }
         if (!op_would_run(p, &wb->ops[i], it) || !can_fit(p, n)) {
             if (wb->atomic) {
                 return (struct need){0};

@@ -1,0 +1,217 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Merges the rows of the shares into a page, and decides which shares have to read more; see
+ * list.h. */
+#include "api/list.h"
+#include "api/list_heap.h"
+
+#define SPARE_BYTES (16u << 10)
+
+/* ---- quotas ---------------------------------------------------------------------------------- */
+
+static uint64_t root_of(uint64_t n)
+{
+    uint64_t root = 1;
+
+    while ((root + 1) * (root + 1) <= n) {
+        root++;
+    }
+    return root;
+}
+
+/* Items are spread by a hash, so a number of rows gets two standard deviations beyond its mean. */
+struct amount quota_of(const struct amount *total, uint32_t own, uint32_t all)
+{
+    struct amount quota = *total;
+
+    for (uint32_t i = 0; i < MEASURE_COUNT && own < all; i++) {
+        uint64_t mean, likely;
+
+        if (total->of[i] == UNLIMITED) {
+            continue;
+        }
+        mean = (total->of[i] * own + all - 1) / all;
+        likely = i == MEASURE_ITEMS || i == MEASURE_ENTRIES ? mean + root_of(4 * mean)
+                                                            : mean + mean / 4 + SPARE_BYTES;
+        quota.of[i] = likely < total->of[i] ? likely : total->of[i];
+    }
+    return quota;
+}
+
+/* The short shares divide what the page lacked when each ran out. A quota is at least what the
+ * share had last, which bounds the rounds if the entries lie in few partitions. */
+static void quotas_divide(struct list *l, uint32_t short_count)
+{
+    for (struct share *sh = l->shares; sh < l->shares + l->share_count; sh++) {
+        struct amount lacking = sh->quota;
+
+        if (!sh->is_short) {
+            continue;
+        }
+        sh->quota = quota_of(&lacking, 1, short_count);
+        for (uint32_t i = 0; i < MEASURE_COUNT; i++) {
+            uint64_t twice = 2 * sh->filled.of[i];
+
+            if (sh->quota.of[i] < twice) {
+                sh->quota.of[i] = twice < lacking.of[i] ? twice : lacking.of[i];
+            }
+        }
+    }
+}
+
+/* ---- merging --------------------------------------------------------------------------------- */
+
+static void share_runs_out(struct share *sh, struct page *page)
+{
+    const struct amount *limit = &sh->list->q.page;
+
+    sh->is_short = 1;
+    page->short_count++;
+    for (uint32_t i = 0; i < MEASURE_COUNT; i++) {
+        sh->quota.of[i] = limit->of[i] == UNLIMITED ? UNLIMITED : limit->of[i] - page->amount.of[i];
+    }
+}
+
+static void page_add(const struct list *l, struct page *page, const struct share *sh,
+                     const struct row *row)
+{
+    if (l->away_version != 0 || row->json_len > 0) {
+        kvs_buf_append(&page->rows, &(struct page_row){sh, row}, sizeof(struct page_row));
+    }
+    amount_add(&page->amount, row);
+    page->last = row_position(sh, row);
+    page->is_too_costly = row->kind == ROW_TOO_COSTLY;
+}
+
+/* After a share has run out, the merge goes on without it. So it finds all shares that can be short
+ * of rows for this page: with more rows, the page can only end earlier. */
+static void rows_merge(struct list *l, struct heap *h, struct page *page)
+{
+    int has_ended = 0;
+
+    while (h->count > 0 && !has_ended) {
+        struct share *sh = h->at[0].source;
+
+        page_add(l, page, sh, sh->next++);
+        has_ended = page->is_too_costly || amount_reaches(&page->amount, &l->q.page);
+        if (sh->next < share_rows(sh) + share_row_count(sh)) {
+            heap_advance(h, row_position(sh, sh->next));
+            continue;
+        }
+        heap_pop(h);
+        has_ended |= sh->more && sh->is_blocked;
+        page->more |= sh->more;
+        if (sh->more && !has_ended) {
+            share_runs_out(sh, page);
+        }
+    }
+    page->more |= h->count > 0;
+}
+
+void page_merge(struct list *l, struct page *ret)
+{
+    struct heap h = {.at = kvs_arena_xcalloc(&l->req->arena, l->share_count * sizeof *h.at),
+                     .descending = l->q.range.descending};
+
+    *ret = (struct page){0};
+    kvs_buf_init(&ret->rows, l->svc->host, &list_memory);
+    for (struct share *sh = l->shares; sh < l->shares + l->share_count; sh++) {
+        sh->is_short = 0;
+        sh->next = share_rows(sh);
+        if (share_row_count(sh) > 0) {
+            h.at[h.count++] = (struct heap_entry){row_position(sh, sh->next), sh};
+        }
+    }
+    heap_order(&h);
+    rows_merge(l, &h, ret);
+    quotas_divide(l, ret->short_count);
+}
+
+/* ---- the response ---------------------------------------------------------------------------- */
+
+static void put_items(const struct list *l, const struct page *page, struct kvs_buf *b)
+{
+    const struct page_row *rows = (const struct page_row *)(const void *)page->rows.ptr;
+    size_t count = page->rows.len / sizeof *rows;
+
+    (void)kvs_buf_reserve(b, page->amount.of[MEASURE_BYTES] + 256);
+    kvs_buf_append_str(b, l->q.ndjson ? "" : "{\"items\":[");
+    for (size_t i = 0; i < count; i++) {
+        struct kvs_slice json = row_json(rows[i].share, rows[i].row);
+
+        kvs_buf_append_str(b, i > 0 && !l->q.ndjson ? "," : "");
+        kvs_buf_append(b, json.ptr, json.len);
+        kvs_buf_append_str(b, l->q.ndjson ? "\n" : "");
+    }
+    kvs_buf_append_str(b, l->q.ndjson ? "" : "]");
+}
+
+static const char *next_make(struct list *l, const struct page *page)
+{
+    struct cursor c = {.query = l->q.hash,
+                       .table_id = l->q.first_id,
+                       .secondary_id = l->q.range.secondary_id,
+                       .position = page->last};
+
+    return query_is_bounded(&l->q) ? cursor_make_secret(l->svc, &l->req->arena, &c)
+                                   : cursor_make(l->svc, &l->req->arena, &c);
+}
+
+static void put_headers(struct list *l, const struct page *page, const char *next)
+{
+    if (query_is_bounded(&l->q)) {
+        kvs_response_header(l->req, "KVS-Examined",
+                            render_number(&l->req->arena, page->amount.of[MEASURE_ENTRIES]));
+    }
+    if (next != NULL) {
+        kvs_response_header(l->req, "KVS-Next", next);
+    }
+}
+
+static void put_members(const struct list *l, const struct page *page, const char *next,
+                        struct kvs_buf *b)
+{
+    if (query_is_bounded(&l->q)) {
+        kvs_buf_append_str(b, ",\"examined\":");
+        kvs_json_u64(b, page->amount.of[MEASURE_ENTRIES]);
+    }
+    if (next != NULL) {
+        kvs_json_text(b, "next", next);
+    }
+    kvs_buf_append_str(b, "}\n");
+}
+
+/* If the arena fails, the host replaces the response. */
+void page_respond(struct list *l, const struct page *page)
+{
+    struct kvs_request *req = l->req;
+    const char *next;
+    struct kvs_buf b;
+
+    if (page->is_too_costly) {
+        kvs_refuse(req, 413, "too_large", TOO_COSTLY);
+        return;
+    }
+    next = page->more ? next_make(l, page) : NULL;
+    kvs_buf_init(&b, l->svc->host, &list_memory);
+    if (l->q.counts) {
+        kvs_buf_append_str(&b, "{\"count\":");
+        kvs_json_u64(&b, page->amount.of[MEASURE_ITEMS]);
+    } else {
+        put_items(l, page, &b);
+    }
+    if (l->q.ndjson) {
+        put_headers(l, page, next);
+    }
+    if (l->q.counts || !l->q.ndjson) {
+        put_members(l, page, next, &b);
+    }
+    if (l->q.is_inexact) {
+        kvs_response_header(req, "KVS-Warning",
+                            "inexact_partition_key; the page also has items of other partition "
+                            "keys, which share the partition. "
+                            "Add exact=true to leave them out, or exact=false to keep them");
+    }
+    kvs_response_header(req, "Vary", "Accept");
+    kvs_respond_buf(req, 200, l->q.ndjson ? NDJSON : "application/json", &b);
+}

@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Applies the filter, patch and selection of an operation to the value of an item; see
+ * partition_private.h. */
+#include "kvs/procedure.h"
+#include "partition_private.h"
+
+struct kvs_slice item_document(const struct item_view *item)
+{
+    return kvs_slice_eq_str(item->content_type, KVS_PART_TYPE) ? kvs_slice(NULL, 0) : item->value;
+}
+
+uint32_t evaluation_init(struct evaluation *e, struct partition *p, const struct forms *forms,
+                         const struct item *it)
+{
+    static const uint32_t RESULTS[] = {[FORMS_DONE] = WRITE_NONE,
+                                       [FORMS_UNMATCHED] = WRITE_UNMATCHED,
+                                       [FORMS_MISFIT] = WRITE_PATCH_FAILED,
+                                       [FORMS_TOO_LARGE] = WRITE_TOO_LARGE,
+                                       [FORMS_TOO_COSTLY] = WRITE_TOO_COSTLY,
+                                       [FORMS_NO_MEMORY] = WRITE_NO_MEMORY};
+    struct parsed_forms *parsed;
+    enum forms_outcome outcome;
+    char room[KVS_KEY_SIZE_MAX];
+    struct item_view item;
+
+    kvs_arena_init(&e->arena, p->host, e->room, sizeof e->room);
+    outcome = forms_parse(&e->arena, forms, &parsed, &e->result);
+    KVS_ASSERT(p->host, outcome != FORMS_MALFORMED);
+    if (outcome == FORMS_DONE) {
+        p->work += e->result.cost / WRITE_WORK_SIZE;
+        item_view_fill(p, it, &item, room);
+        outcome = forms_apply(&e->arena, parsed, item_document(&item),
+                              p->conf.limits.max_value_bytes, &e->result);
+        p->work += e->result.cost / WRITE_WORK_SIZE;
+    }
+    return RESULTS[outcome];
+}
+
+void evaluation_fini(struct evaluation *e, struct write_op *op, struct kvs_arena *arena)
+{
+    if (e->result.detail != NULL) {
+        op->detail = kvs_arena_xstrdup(arena, kvs_slice_str(e->result.detail));
+    }
+    kvs_arena_fini(&e->arena);
+}

@@ -1,0 +1,307 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The keys of an item in secondary indexes: those given with it, and those that paths find in its
+ * JSON value; see secondary.h. Nothing here allocates memory. */
+#include "kvs/hashing.h"
+#include "partition_private.h"
+#include "pointer.h"
+
+#define ENOUGH 1 /* ends the search in a document; errors are negative */
+
+enum fit { FITS, IS_NULL, HAS_WRONG_TYPE, IS_TOO_LONG };
+
+struct key {
+    size_t len;
+    char bytes[KVS_INDEX_KEY_SIZE_MAX];
+};
+
+/* The visit of one index with a path. */
+struct search {
+    struct key_visit *visit;
+    struct secondary *index;
+    uint32_t count; /* of the values that it has stored */
+    int has_left_out;
+    int rc; /* the last result of visit->fn */
+};
+
+static enum fit key_make(uint32_t type, const struct kvs_json_value *value, struct key *ret)
+{
+    int is_boolean = value->type == KVS_JSON_TRUE || value->type == KVS_JSON_FALSE;
+
+    if (value->type == KVS_JSON_NULL) {
+        return IS_NULL;
+    }
+    if (type == SECONDARY_NUMBER) {
+        ret->len = INDEX_NUMBER_SIZE;
+        /* It reads only the number; the rest of the document follows that. */
+        return value->type == KVS_JSON_NUMBER &&
+                       secondary_encode_number(value->text.ptr, ret->bytes) == 0
+                   ? FITS
+                   : HAS_WRONG_TYPE;
+    }
+    if (is_boolean) {
+        (void)secondary_encode(type, kvs_slice_str(value->type == KVS_JSON_TRUE ? "true" : "false"),
+                               ret->bytes, &ret->len);
+        return FITS;
+    }
+    if (value->type != KVS_JSON_STRING) {
+        return HAS_WRONG_TYPE;
+    }
+    return kvs_json_unescape(value->text, ret->bytes, sizeof ret->bytes, &ret->len) == 0
+               ? FITS
+               : IS_TOO_LONG;
+}
+
+static struct kvs_slice key_slice(const struct key *k)
+{
+    return kvs_slice(k->bytes, k->len);
+}
+
+static int key_pass(struct search *s, struct kvs_slice encoded)
+{
+    s->visit->p->work++;
+    s->rc = s->visit->fn(s->visit->arg, s->index, encoded);
+    return s->rc;
+}
+
+/* ---- a JSON Pointer -------------------------------------------------------------------------- */
+
+static int on_pointed(void *arg, const struct kvs_json_value *value)
+{
+    struct search *s = arg;
+    struct key key;
+    enum fit fit = key_make(s->index->def.type, value, &key);
+
+    if (fit == IS_NULL) {
+        return 0;
+    }
+    if (fit != FITS || s->count == KVS_INDEX_KEYS_PER_ITEM_MAX) {
+        s->has_left_out = 1;
+        return 0;
+    }
+    s->count++;
+    return key_pass(s, key_slice(&key));
+}
+
+/* ---- members (J1, J2) ------------------------------------------------------------------------ */
+
+struct members {
+    struct search *search;
+    const struct index_paths *paths;
+    uint32_t at; /* the member that is being read */
+    enum fit fits[INDEX_MEMBERS_MAX];
+    struct key keys[INDEX_MEMBERS_MAX];
+    /* The distinct values of the plural member. */
+    struct {
+        uint64_t hash;
+        struct kvs_json_value value;
+    } seen[KVS_INDEX_KEYS_PER_ITEM_MAX];
+    int has_plural_value; /* also one that is too long */
+};
+
+static uint32_t member_type(const struct members *m, uint32_t i)
+{
+    return index_member_is_number(m->paths, i) ? SECONDARY_NUMBER : SECONDARY_STRING;
+}
+
+static int strings_fit(const struct members *m)
+{
+    size_t size = 0;
+
+    for (uint32_t i = 0; i < m->paths->count; i++) {
+        if (m->fits[i] == IS_TOO_LONG) {
+            return 0;
+        }
+        if (m->fits[i] == FITS && member_type(m, i) == SECONDARY_STRING) {
+            size += m->keys[i].len;
+        }
+    }
+    return size <= KVS_INDEX_KEY_SIZE_MAX;
+}
+
+/* Passes the entry for the present values of the members on. */
+static int entry_pass(struct members *m)
+{
+    char position[POSITION_SIZE_MAX];
+    size_t len = 0;
+
+    if (!strings_fit(m)) {
+        m->search->has_left_out = 1;
+        return 0;
+    }
+    if (m->paths->count == 1) {
+        return key_pass(m->search, key_slice(&m->keys[0]));
+    }
+    for (uint32_t i = 0; i < m->paths->count; i++) {
+        if (i > 0) {
+            position[len++] = m->fits[i] == FITS ? MEMBER_PRESENT : MEMBER_MISSING;
+        }
+        if (m->fits[i] == FITS) {
+            len += position_of_value(member_type(m, i), key_slice(&m->keys[i]), position + len);
+        }
+    }
+    return key_pass(m->search, kvs_slice(position, len));
+}
+
+static int on_single(void *arg, const struct kvs_json_value *value)
+{
+    struct members *m = arg;
+
+    m->fits[m->at] = key_make(member_type(m, m->at), value, &m->keys[m->at]);
+    m->search->has_left_out |= m->fits[m->at] != FITS && m->fits[m->at] != IS_NULL;
+    return 0;
+}
+
+static int is_repeated(const struct members *m, uint64_t hash)
+{
+    struct key earlier;
+
+    for (uint32_t i = 0; i < m->search->count; i++) {
+        if (m->seen[i].hash == hash &&
+            key_make(member_type(m, m->at), &m->seen[i].value, &earlier) == FITS &&
+            kvs_slice_eq(key_slice(&earlier), key_slice(&m->keys[m->at]))) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+static int on_plural(void *arg, const struct kvs_json_value *value)
+{
+    struct members *m = arg;
+    struct search *s = m->search;
+    uint64_t hash;
+
+    (void)on_single(m, value);
+    m->has_plural_value |= m->fits[m->at] == FITS || m->fits[m->at] == IS_TOO_LONG;
+    if (m->fits[m->at] != FITS) {
+        return 0;
+    }
+    hash = kvs_hash64(key_slice(&m->keys[m->at]), 0);
+    if (is_repeated(m, hash)) {
+        return 0;
+    }
+    if (s->count == KVS_INDEX_KEYS_PER_ITEM_MAX) {
+        s->has_left_out = 1;
+        return ENOUGH;
+    }
+    m->seen[s->count].hash = hash;
+    m->seen[s->count++].value = *value;
+    return entry_pass(m);
+}
+
+static void member_read(struct members *m, const struct pointer_document *d, uint32_t i,
+                        pointer_fn *fn)
+{
+    m->at = i;
+    m->fits[i] = IS_NULL;
+    (void)pointer_follow(d, index_member_steps(m->paths, i), fn, m);
+}
+
+static void members_search(struct search *s, const struct pointer_document *d)
+{
+    const struct index_paths *paths = &s->index->def.members;
+    struct members m; /* too large to be zeroed for each item */
+    int others_have_left_out;
+
+    m.search = s;
+    m.paths = paths;
+    m.has_plural_value = 0;
+    for (uint32_t i = 0; i < paths->count; i++) {
+        if (i != paths->plural) {
+            member_read(&m, d, i, on_single);
+        }
+        if (i == 0 && paths->plural != 0 && m.fits[0] != FITS) {
+            return;
+        }
+    }
+    /* An item without a first member does not belong in the index, whatever its others are. */
+    others_have_left_out = s->has_left_out;
+    s->has_left_out = 0;
+    member_read(&m, d, paths->plural, on_plural);
+    s->has_left_out |= others_have_left_out && (paths->plural != 0 || m.has_plural_value);
+    if (!m.has_plural_value && paths->plural != 0) {
+        (void)entry_pass(&m);
+    }
+}
+
+/* ---- all keys -------------------------------------------------------------------------------- */
+
+/* Converts a number from journal format 1, which had only the double: adds a difference of 0. */
+static struct kvs_slice with_rest(struct kvs_slice encoded, char number[INDEX_NUMBER_SIZE])
+{
+    memset(number, 0, INDEX_NUMBER_SIZE);
+    memcpy(number, encoded.ptr, encoded.len);
+    return kvs_slice(number, INDEX_NUMBER_SIZE);
+}
+
+static int given_visit(struct kvs_slice given, struct key_visit *v)
+{
+    char number[INDEX_NUMBER_SIZE];
+    struct kvs_slice encoded;
+    uint32_t id;
+    int rc = 0;
+
+    while (given.len > 0 && rc == 0 && index_key_take(&given, &id, &encoded) == 0) {
+        struct secondary *s = secondary_find(v->p, id);
+
+        v->p->work++;
+        if (s != NULL && s->def.type == SECONDARY_NUMBER && encoded.len == sizeof(double)) {
+            encoded = with_rest(encoded, number);
+        }
+        rc = s == NULL ? 0 : v->fn(v->arg, s, encoded); /* s is NULL if the index was dropped */
+    }
+    return rc;
+}
+
+static int is_searched(const struct key_visit *v, const struct secondary_def *def)
+{
+    return def->path[0] != '\0' && !(v->skips_compound && def->type == SECONDARY_COMPOUND);
+}
+
+static int found_visit(struct kvs_slice value, struct key_visit *v)
+{
+    struct pointer_document d;
+    int is_open = 0;
+
+    for (uint32_t i = 0; i < v->p->secondary_count; i++) {
+        struct search s = {.visit = v, .index = v->p->secondaries[i]};
+
+        if (!is_searched(v, &s.index->def)) {
+            continue;
+        }
+        if (!is_open && !pointer_open(value, &d)) {
+            return 0;
+        }
+        is_open = 1;
+        if (s.index->def.members.count > 0) {
+            members_search(&s, &d);
+        } else {
+            (void)pointer_each(&d, s.index->def.path, on_pointed, &s);
+        }
+        v->left_out |= (uint32_t)s.has_left_out << i;
+        if (s.rc != 0) {
+            return s.rc;
+        }
+    }
+    return 0;
+}
+
+int secondary_keys_visit(const struct item *it, struct key_visit *v)
+{
+    char room[KVS_KEY_SIZE_MAX];
+    struct item_parts parts;
+    int rc;
+
+    if (v->p->secondary_count == 0 || (it->flags & ITEM_TOMBSTONE) != 0) {
+        return 0;
+    }
+    item_parts(it, &parts, room);
+    rc = given_visit(parts.indexes, v);
+    return rc != 0 ? rc : found_visit(parts.value, v);
+}
+
+int secondaries_each(struct partition *p, const struct item *it, secondary_key_fn *fn, void *arg)
+{
+    return secondary_keys_visit(it, &(struct key_visit){.p = p, .fn = fn, .arg = arg});
+}
