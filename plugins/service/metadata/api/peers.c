@@ -180,6 +180,7 @@ static uint64_t renew_lease(struct metadata *self, uint32_t slot)
         w->map_version < w->unled_version) {
         return 0;
     }
+    KVS_DASSERT(self->host, "R14", lease_ms <= metadata_session_timeout(self));
     end_ns = kvs_mono_ns(self->host) + lease_ms * 1000000u;
     w->lease_end_ns = end_ns > w->lease_end_ns ? end_ns : w->lease_end_ns;
     return lease_ms;

@@ -131,12 +131,18 @@ static void change_apply(struct meta_work *w, const struct alter_change *c)
         p->unawaited_epoch = p->probation_epoch;
         roster_note_others(p, p->leader, ON_PASSING_OVER);
     }
+    KVS_DASSERT(w->s->host, "R3",
+                p->leader >= 0 &&
+                    state_slot_in(c->isr, (uint8_t)c->isr_count, (uint32_t)p->leader));
     p->probation_epoch = 0;
     roster_isr_set(p, c->isr, c->isr_count, t->spec.min_isr);
     if (!partition_settle(w, t, p, &before)) {
         p->partition_epoch++;
         t->changed = w->s->version + 1;
     }
+    KVS_DASSERT(w->s->host, "R5",
+                before.partition_epoch == c->partition_epoch &&
+                    p->partition_epoch != c->partition_epoch);
 }
 
 /* R21. If the successor has registered again, its log is unknown, and the leader starts over. */

@@ -35,6 +35,22 @@ uint32_t table_highest_epoch(const struct meta_table *t)
     return highest;
 }
 
+/* Epochs beyond EPOCH_FIRST_MAX may wrap around, so nothing is asserted about their order. */
+static inline int is_above(uint32_t later, uint32_t epoch)
+{
+    return later > epoch || epoch > EPOCH_FIRST_MAX;
+}
+
+int table_leads_above(const struct meta_table *t, uint32_t epoch)
+{
+    for (uint32_t i = 0; i < t->spec.partitions; i++) {
+        if (t->partitions[i].leader >= 0 && !is_above(t->partitions[i].leader_epoch, epoch)) {
+            return 0;
+        }
+    }
+    return 1;
+}
+
 void table_epochs_raise(struct meta_work *w, struct meta_table *t, uint32_t epoch)
 {
     for (uint32_t i = 0; i < t->spec.partitions; i++) {
@@ -180,6 +196,7 @@ static void elect_unclean(struct meta_work *w, const struct meta_table *t, struc
         slot = choose_in(w, t, p, IN_ANY);
     }
     if (slot >= 0) {
+        KVS_DASSERT(w->s->host, "R7", t->spec.unclean_recovery != RECOVERY_MANUAL);
         lead_unclean(w, p, slot);
     }
 }
@@ -204,6 +221,9 @@ static void elect(struct meta_work *w, const struct meta_table *t, struct meta_p
     if (p->elr_restarted) {
         probation_begin(w, p);
     }
+    KVS_DASSERT(w->s->host, "R21",
+                !p->elr_restarted || w->level < KVS_LEVEL_PROOF || p->probation_epoch != 0 ||
+                    p->leader_epoch > EPOCH_FIRST_MAX);
     partition_leader_set(w, p, slot);
 }
 
@@ -231,6 +251,17 @@ int state_move_waits(const struct meta_table *t, const struct meta_partition *p)
 {
     return p->handed && move_ready(p, t->spec.min_isr) && p->leader >= 0 &&
            state_slot_in(p->target, p->target_count, (uint32_t)p->leader);
+}
+
+static inline int has_new_replicas_in_sync(const struct meta_partition *p)
+{
+    for (int i = p->replica_count - p->adding_count; i < p->replica_count; i++) {
+        if (state_slot_in(p->target, p->target_count, p->replicas[i]) &&
+            !state_is_in(p, p->replicas[i], IN_ISR)) {
+            return 0;
+        }
+    }
+    return 1;
 }
 
 /* R12, R14: completes the move when it is ready. A leader that is being removed hands over first.
@@ -265,6 +296,10 @@ static int move_settle(struct meta_work *w, const struct meta_table *t, struct m
         return 0;
     }
     KVS_ASSERT(w->s->host, state_count_in(p, IN_ISR) >= min_isr); /* R12 */
+    KVS_DASSERT(w->s->host, "R12", has_new_replicas_in_sync(p));
+    KVS_DASSERT(w->s->host, "R14",
+                p->target_count >= p->replica_count || w->finishing || w->level < KVS_LEVEL_RULES);
+    KVS_DASSERT(w->s->host, "R22", !state_drops_kept(p, p->target, p->target_count));
     roster_keep(p, p->target, p->target_count);
     memset(p->target, 0, sizeof p->target);
     p->target_count = p->adding_count = p->handed = 0;
@@ -334,6 +369,9 @@ static void assert_settled(const struct meta_work *w, const struct meta_table *t
 
     KVS_ASSERT(host, state_count_in(p, IN_ISR) < isr_needed(w, t, p) ||
                          state_count_in(p, IN_ELR) == 0); /* R6 */
+    KVS_DASSERT(host, "R17",
+                p->leader_epoch == before->leader_epoch ||
+                    is_above(p->leader_epoch, before->leader_epoch));
     if (p->leader >= 0) {
         uint32_t state = w->s->nodes[p->leader].state;
 

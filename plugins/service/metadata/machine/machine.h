@@ -78,6 +78,8 @@ int move_ready(const struct meta_partition *p, uint32_t min_isr);
 int partition_settle(struct meta_work *w, struct meta_table *t, struct meta_partition *p,
                      const struct meta_partition *before);
 uint32_t table_highest_epoch(const struct meta_table *t);
+/* For assertions: whether every partition that has a leader is in an epoch above `epoch`. */
+int table_leads_above(const struct meta_table *t, uint32_t epoch);
 /* R17: lets all partitions of a table continue in an epoch above `epoch`. */
 void table_epochs_raise(struct meta_work *w, struct meta_table *t, uint32_t epoch);
 /* R6, R7: updates all partitions after a change of the table, because a new min ISR or policy may

@@ -46,6 +46,20 @@ static void isr_end(const struct meta_work *w, struct meta_partition *p, uint32_
     roster_isr_set(p, kept.at, kept.count, min_isr);
 }
 
+/* What holds for a replica once the session of its node has ended. */
+static void assert_distrusted(const struct meta_work *w, const struct meta_partition *p,
+                              uint32_t slot, const struct evidence *e)
+{
+    const struct kvs_host *host = w->s->host;
+
+    KVS_DASSERT(host, "R3", !state_is_in(p, slot, IN_ISR));
+    KVS_DASSERT(host, "R8", e->loss != LOSS_ALL || !state_is_in(p, slot, IN_ELR));
+    KVS_DASSERT(host, "R20", e->loss != LOSS_CERTAIN || !state_is_in(p, slot, IN_ELR));
+    KVS_DASSERT(host, "R21",
+                !e->is_restart || w->level < KVS_LEVEL_PROOF || !state_is_in(p, slot, IN_ELR) ||
+                    p->elr_restarted);
+}
+
 /* Updates every partition that has a replica on the node, and applies the rules that follow.
  * `ended` is NULL unless the session has ended. */
 static void node_settle(struct meta_work *w, uint32_t slot, const struct evidence *ended)
@@ -73,6 +87,7 @@ static void node_settle(struct meta_work *w, uint32_t slot, const struct evidenc
                     p->leader_epoch = epoch_after(w, p->leader_epoch);
                 }
                 trust_update(w, t, i, slot, ended);
+                assert_distrusted(w, p, slot, ended);
             }
             (void)partition_settle(w, t, p, &before);
         }
@@ -267,6 +282,7 @@ int node_register(struct meta_work *w, const json_t *cmd, uint64_t *ret_epoch)
     r.fresh.lacks = n->lacks; /* until it has told its plugins */
     memcpy(r.fresh.redis_prefix, n->redis_prefix, sizeof n->redis_prefix);
     r.fresh.state = r.fresh.drain != 0 ? NODE_DRAINING : NODE_ACTIVE;
+    KVS_DASSERT(s->host, "R9", r.fresh.node_epoch > n->node_epoch);
     *n = r.fresh;
     if (restart && w->level >= KVS_LEVEL_RULES) { /* R17: tables may be missing from this state */
         s->dropped_epoch = epoch_after(w, s->dropped_epoch) - 1;

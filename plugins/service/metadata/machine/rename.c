@@ -173,6 +173,7 @@ int rename_commit(struct meta_work *w, const json_t *cmd)
     for (uint32_t i = 0; i < count; i++) {
         name_set(w, tables[i], r.sides[i].name);
         table_epochs_raise(w, tables[i], epoch);
+        KVS_DASSERT(s->host, "N3", table_leads_above(tables[i], epoch));
         tables[i]->changed = s->version + 1;
         epoch = table_highest_epoch(tables[i]);
     }

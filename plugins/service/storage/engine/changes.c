@@ -115,11 +115,13 @@ static int take_batch(struct partition *p, const struct kvs_batch_header *h,
     char *owned;
     int rc = batch_unpack(p, h, &payload, &owned, NULL);
 
+    KVS_DASSERT(p->host, "C8", h->base_offset <= r->at.offset);
     if (rc == 0) {
         rc = take_records(h, payload, r);
     }
     kvs_free(p->host, &storage_batches, owned, (size_t)h->raw_size + 1);
     if (rc == 0) {
+        KVS_DASSERT(p->host, "C4, C7", r->at.offset == h->base_offset + h->count);
         r->is_within_unit = (h->flags & KVS_BATCH_CONTINUED) != 0;
         r->room -= (int64_t)h->total_size + h->raw_size + (int64_t)h->count * LOOK_BYTES;
     }
@@ -180,6 +182,7 @@ void partition_copy_on(struct partition *p, struct kvs_slice prefix, struct copi
     struct kvs_slice begin = name_from(prefix, room);
     struct kvs_index_cursor at;
 
+    KVS_DASSERT(p->host, "C5", r->at.offset == p->hw);
     p->conf.index->seek(p->index, c->len == 0 ? begin : kvs_slice(c->name, c->len),
                         c->len == 0 ? KVS_INDEX_GE : KVS_INDEX_GT, &at);
     while (at.entry != NULL && r->room > 0) {

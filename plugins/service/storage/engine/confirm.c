@@ -62,6 +62,7 @@ int partition_confirm(struct partition *p, void (*done)(void *arg, int rc), void
                                .since_ns = kvs_mono_ns(p->host),
                                .done = done,
                                .arg = arg};
+    KVS_DASSERT(p->host, "R14", c->offset >= p->served);
     STAILQ_INSERT_TAIL(&p->confirmations, c, next);
     batch_hurry(p);
     return 0;

@@ -67,6 +67,7 @@ int item_remove(struct partition *p, struct batch *b, const struct item *it)
     struct item *tombstone;
 
     KVS_ASSERT(p->host, p->role == PARTITION_LEADER); /* R16 */
+    KVS_DASSERT(p->host, "S4", !p->conf.limits.is_frozen);
     item_parts(it, &parts, room);
     r.key = parts.key;
     r.partition_key = parts.partition_key;

@@ -136,6 +136,7 @@ uint32_t partition_role(const struct partition *p)
 
 static void memory_truncate(struct partition *p, uint64_t offset)
 {
+    KVS_DASSERT(p->host, "R10", offset >= p->hw);
     waiters_lose(p, offset);
     roll_back(p, offset);
     epochs_truncate(p, offset);
@@ -295,6 +296,7 @@ int partition_lead(struct partition *p, uint32_t epoch)
         (void)unit_cut(p);
         return KVS_EBUSY;
     }
+    KVS_DASSERT(p->host, "R19", !unit_is_open(p));
     rc = epoch_note(p, epoch, p->leo);
     if (rc != 0) {
         return rc;

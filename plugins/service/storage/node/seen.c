@@ -107,6 +107,7 @@ void seen_note(struct storage *s, struct map *m)
     if (m->history.count == 0 || s->stopped) {
         return;
     }
+    KVS_DASSERT(s->host, "R23", follows(s, m));
     s->seen.version = (json_int_t)m->version;
     s->seen.era = m->history.eras[m->history.count - 1].id;
     s->seen.next_table_id = m->next_table_id;

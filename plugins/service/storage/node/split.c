@@ -32,6 +32,7 @@ json_t *split_report(const struct storage *s)
         lacks_space |= r->lacks_space;
         ready += level_ns != 0 && now_ns < level_ns + READY_NS;
         if (parent->freeze != 0 && cut >> 32 == parent->freeze) {
+            KVS_DASSERT(s->host, "S5", (uint32_t)cut >= parent->freeze);
             cuts = cuts == NULL ? json_array() : cuts;
             (void)json_array_append_new(cuts,
                                         json_pack("[I, I]", (json_int_t)child_parent(t, parent, i),

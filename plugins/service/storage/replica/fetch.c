@@ -245,6 +245,10 @@ static void visit_one(struct fetch_share *sh, const struct fetch_position *at)
         waits_fetched(part, sh->fetch->id, sh->fetch->is_idle);
     }
     if (e.status == FETCH_OK) {
+        /* Only a log that is the beginning of this one confirms anything. */
+        KVS_DASSERT(part->svc->host, "R10",
+                    at->offset == 0 ||
+                        partition_epoch_at(part->partition, at->offset - 1) <= at->last_epoch);
         lead_fetched(part, sh->fetch->id, sh->fetch->node_epoch, at->offset, sh->fetch->is_full);
     }
     if (e.status == FETCH_OK && sh->fetch->shrink != SHRINK_NONE) {

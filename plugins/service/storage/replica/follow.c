@@ -224,6 +224,7 @@ static void call(struct fetcher *f, uint32_t wait_ms)
 {
     const struct loop *l = &f->svc->loops[f->loop];
 
+    KVS_DASSERT(f->svc->host, "R18", f->call.positions.len == 0 || !is_cut(f));
     f->call.node_epoch = l->node_epoch;
     f->call.shrink = account_shrink(&f->svc->account);
     f->call.wait_ms = wait_ms;
@@ -349,6 +350,8 @@ static int fate_meet(struct fetcher *f, struct part *part, const struct fetch_en
     }
     switch (fate) {
     case FATE_TRUNCATE:
+        KVS_DASSERT(part->svc->host, "R10", fork >= partition_hw(p));
+        KVS_DASSERT(part->svc->host, "S3", part_table(part)->parent_id == 0);
         rc = partition_truncate(p, fork);
         return rc == 0 && !partition_busy(p) ? KVS_EPEER : rc; /* it had nothing to truncate */
     case FATE_KEEP_APART:

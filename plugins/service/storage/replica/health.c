@@ -39,6 +39,7 @@ enum fate part_fate_after(const struct part *part, enum fate_answer answer, uint
                              : partition_readable(part->partition) ? LOG_WHOLE
                                                                    : LOG_PARTIAL,
                       .answer = answer};
+    enum fate fate;
 
     if (m->feature_level >= KVS_LEVEL_PROOF) {
         f.unclean_epoch = pl->unclean_epoch;
@@ -49,7 +50,12 @@ enum fate part_fate_after(const struct part *part, enum fate_answer answer, uint
         f.cut_epoch = partition_epoch_at(part->partition, fork);
         f.committed_epoch = partition_now(part->partition).epoch;
     }
-    return fate_of(&f);
+    fate = fate_of(&f);
+    KVS_DASSERT(part->svc->host, "R20", fate != FATE_LEAD || part_whole(part));
+    KVS_DASSERT(part->svc->host, "R22",
+                fate != FATE_TRUNCATE || !f.is_synced || f.last_epoch <= f.unclean_epoch ||
+                    f.cut_epoch >= f.unawaited_epoch);
+    return fate;
 }
 
 enum fate part_fate(const struct part *part)

@@ -14,6 +14,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "following.h"
 #include "replica/replica.h"
 
 #define ALTER_RETRY_NS 500000000u
@@ -66,6 +67,15 @@ static int is_witnessed(const struct leader *lead, uint32_t in_sync)
     return in_sync > 1 && lead->count - in_sync < lead->min_isr && !lead->is_alone;
 }
 
+/* S4: whether this leader has written more than the first record of an epoch that is frozen. */
+static inline int wrote_in_freeze(const struct part *part)
+{
+    const struct table *t = part_table(part);
+
+    return t != NULL && t->freeze != 0 && part->leader_epoch >= t->freeze &&
+           partition_leo(part->partition) > partition_epoch_start(part->partition) + 1;
+}
+
 void lead_advance(struct part *part)
 {
     const struct leader *lead = part->lead;
@@ -81,6 +91,7 @@ void lead_advance(struct part *part)
             hw = r->match;
         }
     }
+    KVS_DASSERT(part->svc->host, "S4", !wrote_in_freeze(part));
     partition_refuse_all(part->partition, in_sync < lead->min_isr); /* R2 */
     /* A record that too few can store would never be committed, nor the deletes behind it. */
     partition_followers_full(part->partition, full > 0 && in_sync - full < lead->min_isr);
@@ -91,11 +102,15 @@ void lead_advance(struct part *part)
         hw > partition_hw(part->partition) && hw > partition_epoch_start(part->partition)) {
         KVS_ASSERT(part->svc->host, holders(part, hw) >= lead->min_isr); /* R1 */
         partition_hw_set(part->partition, hw);
+        KVS_DASSERT(part->svc->host, "R11",
+                    partition_now(part->partition).epoch == part->leader_epoch);
         fetch_hw_moved(part);
         if (partition_may_expire_more(part->partition)) {
             part_work_soon(part);
         }
     }
+    KVS_DASSERT(part->svc->host, "R21",
+                lead->probation_epoch == 0 || !partition_may_read(part->partition, READ_COMMITTED));
     if (partition_knows_committed(part->partition)) {
         part_stale_set(part, 0);
     }
@@ -171,6 +186,7 @@ static void replicas_read(struct loop *l, struct part *part, const struct table 
     const struct placement *pl = &t->placements[part->number];
     struct leader *lead = part->lead;
 
+    KVS_DASSERT(part->svc->host, "R5", !keep || pl->partition_epoch > lead->partition_epoch);
     replicas_place(l, part, t, keep);
     for (uint32_t i = 0; i < lead->count; i++) {
         lead->replicas[i].in_isr = (uint32_t)in_map_isr(l->map, pl, lead->replicas[i].id);
@@ -415,6 +431,12 @@ void lead_fetched(struct part *part, const char *id, uint64_t node_epoch, uint64
     if (!r->in_isr && !part->lead->altering && may_enter(part, r, now) &&
         probation_allows(part, r, now)) {
         KVS_ASSERT(part->svc->host, offset >= partition_hw(part->partition)); /* R4 */
+        KVS_DASSERT(part->svc->host, "R4",
+                    offset > partition_epoch_start(part->partition) ||
+                        offset == partition_leo(part->partition));
+        KVS_DASSERT(part->svc->host, "R21",
+                    part->lead->probation_epoch == 0 ||
+                        offset > partition_epoch_start(part->partition));
         r->adding = 1;
         alter_begin(part);
     }
@@ -540,6 +562,7 @@ static uint32_t mark_leaving(struct part *part, const struct cluster_settings *c
         if (r->in_isr && !r->removing && r->is_left_out && r->node_epoch != 0) {
             r->removing = 1;
             leaving++;
+            KVS_DASSERT(part->svc->host, "R18", in_sync - leaving >= lead->min_isr);
         }
     }
     return leaving;

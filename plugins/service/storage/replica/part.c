@@ -126,6 +126,7 @@ static int part_new(struct storage *s, struct partition_conf *conf, struct table
     conf->leader_epoch = t->placements[i].leader_epoch;
     conf->replicated = t->placements[i].replica_count > 1 || t->parent_id != 0;
     conf->on_progress_arg = part;
+    KVS_DASSERT(s->host, "R11", !conf->replicated || part->stale);
     rc = partition_new(conf, &part->partition, err);
     if (rc != 0) {
         part_free(s, part);

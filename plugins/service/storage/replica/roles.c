@@ -39,8 +39,20 @@ int part_whole(const struct part *part)
     return !part_is_lost(part) && !part_is_damaged(part) && partition_readable(part->partition);
 }
 
+/* R14: whether a leader would answer a strong read although its lease has ended. Another thread
+ * may renew the lease meanwhile, so its end is read twice. */
+static inline int reads_without_lease(const struct part *part)
+{
+    uint64_t end_ns = part->svc->lease_until_ns;
+
+    return part->lead != NULL && kvs_mono_ns(part->svc->host) >= end_ns &&
+           partition_may_read(part->partition, READ_COMMITTED) &&
+           part->svc->lease_until_ns == end_ns;
+}
+
 int part_may_read(const struct part *part, uint32_t read)
 {
+    KVS_DASSERT(part->svc->host, "R14", !reads_without_lease(part));
     if (read != READ_ANY) {
         return partition_may_read(part->partition, read);
     }
@@ -83,6 +95,7 @@ static void role_enter(struct part *part, enum part_role role)
     if (role == ROLE_ELECTED || role == ROLE_FOLLOWER) {
         KVS_ASSERT(host, map_has_session(l->map, l->node_epoch)); /* R9 */
     }
+    KVS_DASSERT(host, "R24", (!leads && role != ROLE_FOLLOWER) || kvs_clock_is_judged(host));
     if (!leads && part->lead != NULL) {
         kvs_free(host, &storage_service, part->lead, sizeof *part->lead);
         part->lead = NULL;
@@ -123,6 +136,11 @@ static void lead_try(struct loop *l, struct part *part)
     if (t == NULL || partition_lead(part->partition, part->epoch_wanted) != 0) {
         return; /* on_round tries again: appends are in progress, or memory ran out */
     }
+    /* No other process has led in this epoch. */
+    KVS_DASSERT(host, "R17",
+                partition_epoch_start(part->partition) == 0 ||
+                    partition_epoch_at(part->partition, partition_epoch_start(part->partition) -
+                                                            1) < part->epoch_wanted);
     part->leader_epoch = part->epoch_wanted;
     if (part->lead == NULL) {
         part->lead = kvs_xcalloc(host, &storage_service, sizeof *part->lead);
@@ -252,6 +270,7 @@ void roles_take(struct loop *l, const struct table *t, struct part *part)
     if (pl == NULL || part->closed || part->waits || part_is_damaged(part)) {
         return;
     }
+    KVS_DASSERT(l->svc->host, "S4", t->freeze == 0 || !part_may_read(part, READ_ANY));
     part->adding = pl->adding;
     part->rests = 0;
     if (t->parent_id != 0) {

@@ -140,6 +140,7 @@ static int take_positions(struct feed *f, struct kvs_reader *in, uint64_t count)
         return KVS_ESTATE;
     }
     for (uint32_t i = 0; i < f->part_count; i++) {
+        KVS_DASSERT(f->svc->host, "S8", f->copied != NULL || !f->parts[i].from_now);
         if (i % children == 0) {
             f->parts[i].at.epoch = (uint32_t)kvs_read_varint(in);
             f->parts[i].at.offset = kvs_read_varint(in);

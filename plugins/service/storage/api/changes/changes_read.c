@@ -57,6 +57,9 @@ static void take(void *arg, const struct log_change *c)
     struct feed_share *sh = k->share;
     const struct feed *f = sh->feed;
 
+    /* No change comes before the first item of a copy. */
+    KVS_DASSERT(f->svc->host, "C5",
+                c->kind == CHANGE_COPY || k->reader.copied == NULL || k->reader.copied->len > 0);
     if (c->key.len < f->prefix.len ||
         (f->prefix.len > 0 && memcmp(c->key.ptr, f->prefix.ptr, f->prefix.len) != 0)) {
         return;
@@ -173,6 +176,12 @@ static int take_changes(struct feed_share *sh, struct feed_part *d, struct parti
     k.reader.copied = feed_is_copying(d) ? sh->feed->copied : NULL;
     rc = batches == NULL ? partition_changes(p, &k.reader)
                          : partition_changes_of(p, batches, sh->read_end, &k.reader);
+    KVS_DASSERT(sh->feed->svc->host, "C1",
+                k.reader.at.offset <= partition_hw(p) ||
+                    (batches != NULL && k.reader.at.offset <= sh->read_end));
+    KVS_DASSERT(sh->feed->svc->host, "C2", k.reader.at.offset >= d->at.offset);
+    KVS_DASSERT(sh->feed->svc->host, "C6",
+                batches != NULL || partition_follows(p, k.reader.at) == 0);
     count_taken(sh, &k);
     d->at = k.reader.at;
     sh->is_within_unit = k.reader.is_within_unit;
@@ -290,11 +299,14 @@ static int look_at(struct feed_share *sh, struct feed_part *d)
     if (p == NULL) {
         return 0;
     }
-    if (d->from_now && begin_at_end(sh, d, part)) {
-        return 1;
-    }
     if (d->from_now) {
-        return 0;
+        if (begin_at_end(sh, d, part)) {
+            return 1;
+        }
+        if (d->from_now) {
+            return 0;
+        }
+        KVS_DASSERT(sh->feed->svc->host, "C13", d->at.offset == partition_hw(p));
     }
     rc = partition_follows(p, d->at);
     if (rc == KVS_ECONFLICT) {
@@ -342,6 +354,7 @@ static void on_woken(struct partition_watch *w)
 
 static void share_rest(struct feed_share *sh)
 {
+    KVS_DASSERT(sh->feed->svc->host, "C10", sh->state == SHARE_READING && sh->done == sh->count);
     share_enter(sh, SHARE_WATCHING);
     for (uint32_t i = 0; i < sh->count; i++) {
         struct feed_part *d = sh->parts[i];

@@ -46,6 +46,7 @@ static int record_sift(const struct partition *p, const struct sieve *sieve, str
         return KVS_ECORRUPT;
     }
     if (!is_kept(sieve, ret_r)) {
+        KVS_DASSERT(p->host, "S7", ret_r->kind != RECORD_ANSWER && ret_r->kind != RECORD_REPLY);
         return 0;
     }
     if (ret_r->kind == RECORD_ANSWER && !ret_r->former &&

@@ -286,6 +286,10 @@ static void answer(struct question *q, const struct kvs_slice *batches)
         d.end = end;
     }
     if (rc == 0) {
+        KVS_DASSERT(q->svc->host, "S3", d.next <= partition_hw(part->partition));
+        KVS_DASSERT(q->svc->host, "S5",
+                    cut_epoch == 0 || (cut_epoch >= q->freeze &&
+                                       partition_now(part->partition).epoch >= cut_epoch));
         respond(q, DIVIDE_OK, part->leader_epoch, cut_epoch, &d);
     } else if (rc == KVS_ENOTFOUND && batches == NULL) {
         read_begin(q, part, end);
