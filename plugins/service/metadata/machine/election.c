@@ -36,7 +36,7 @@ uint32_t table_highest_epoch(const struct meta_table *t)
 }
 
 /* Epochs beyond EPOCH_FIRST_MAX may wrap around, so nothing is asserted about their order. */
-static inline int is_above(uint32_t later, uint32_t epoch)
+static int is_above(uint32_t later, uint32_t epoch)
 {
     return later > epoch || epoch > EPOCH_FIRST_MAX;
 }
@@ -253,7 +253,7 @@ int state_move_waits(const struct meta_table *t, const struct meta_partition *p)
            state_slot_in(p->target, p->target_count, (uint32_t)p->leader);
 }
 
-static inline int has_new_replicas_in_sync(const struct meta_partition *p)
+__attribute__((unused)) static int has_new_replicas_in_sync(const struct meta_partition *p)
 {
     for (int i = p->replica_count - p->adding_count; i < p->replica_count; i++) {
         if (state_slot_in(p->target, p->target_count, p->replicas[i]) &&

@@ -50,12 +50,10 @@ static void isr_end(const struct meta_work *w, struct meta_partition *p, uint32_
 static void assert_distrusted(const struct meta_work *w, const struct meta_partition *p,
                               uint32_t slot, const struct evidence *e)
 {
-    const struct kvs_host *host = w->s->host;
-
-    KVS_DASSERT(host, "R3", !state_is_in(p, slot, IN_ISR));
-    KVS_DASSERT(host, "R8", e->loss != LOSS_ALL || !state_is_in(p, slot, IN_ELR));
-    KVS_DASSERT(host, "R20", e->loss != LOSS_CERTAIN || !state_is_in(p, slot, IN_ELR));
-    KVS_DASSERT(host, "R21",
+    KVS_DASSERT(w->s->host, "R3", !state_is_in(p, slot, IN_ISR));
+    KVS_DASSERT(w->s->host, "R8", e->loss != LOSS_ALL || !state_is_in(p, slot, IN_ELR));
+    KVS_DASSERT(w->s->host, "R20", e->loss != LOSS_CERTAIN || !state_is_in(p, slot, IN_ELR));
+    KVS_DASSERT(w->s->host, "R21",
                 !e->is_restart || w->level < KVS_LEVEL_PROOF || !state_is_in(p, slot, IN_ELR) ||
                     p->elr_restarted);
 }

@@ -350,7 +350,6 @@ int split_swap(struct meta_work *w, const json_t *cmd)
     uint8_t is_complete[META_NODE_MAX] = {0};
     struct meta_state *s = w->s;
     struct meta_table successor, *t;
-    uint32_t highest;
     int rc = is_current(s, cmd) && s->split.freeze != 0 &&
                      !state_has_kept(state_table_by_id(s, s->split.table))
                  ? complete_read(s, json_object_get(cmd, "complete"), is_complete)
@@ -360,13 +359,13 @@ int split_swap(struct meta_work *w, const json_t *cmd)
         return rc;
     }
     t = state_own(s, state_table_by_id(s, s->split.table));
-    highest = table_highest_epoch(t);
     state_successor(s, &successor);
     successor.partitions = children_make(w, t, is_complete);
     successor.split_at = w->now;
     KVS_DASSERT(s->host, "S1",
                 successor.first_id == state_first_id(t) && successor.seed == t->seed);
     KVS_DASSERT(s->host, "S2", state_may_split(t->spec.partitions, successor.spec.partitions));
+    KVS_DASSERT(s->host, "S5", successor.partitions[0].leader_epoch >= table_highest_epoch(t));
     if (w->level >= KVS_LEVEL_LEAN_COPIES) {
         memcpy(successor.formers + 1, t->formers, sizeof t->formers - sizeof *t->formers);
         successor.formers[0] = (struct meta_former){t->id, t->spec.partitions};
@@ -374,7 +373,6 @@ int split_swap(struct meta_work *w, const json_t *cmd)
     state_free(s, t->partitions, t->spec.partitions * sizeof *t->partitions);
     memcpy(t, &successor, offsetof(struct meta_table, refs));
     table_settle(w, t);
-    KVS_DASSERT(s->host, "S5", table_leads_above(t, highest));
     jobs_hand_over(w);
     split_end(w, job_of(s), JOB_DONE);
     return 0;

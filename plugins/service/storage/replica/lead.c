@@ -68,7 +68,7 @@ static int is_witnessed(const struct leader *lead, uint32_t in_sync)
 }
 
 /* S4: whether this leader has written more than the first record of an epoch that is frozen. */
-static inline int wrote_in_freeze(const struct part *part)
+__attribute__((unused)) static int wrote_in_freeze(const struct part *part)
 {
     const struct table *t = part_table(part);
 

@@ -41,7 +41,7 @@ int part_whole(const struct part *part)
 
 /* R14: whether a leader would answer a strong read although its lease has ended. Another thread
  * may renew the lease meanwhile, so its end is read twice. */
-static inline int reads_without_lease(const struct part *part)
+__attribute__((unused)) static int reads_without_lease(const struct part *part)
 {
     uint64_t end_ns = part->svc->lease_until_ns;
 
