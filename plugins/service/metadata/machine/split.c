@@ -255,12 +255,15 @@ int split_freeze(struct meta_work *w, const json_t *cmd)
 {
     struct meta_state *s = w->s;
     struct meta_table *t;
+    uint32_t highest;
 
     if (!is_current(s, cmd) || s->split.freeze != 0) {
         return KVS_ESTATE;
     }
     t = state_own(s, state_table_by_id(s, s->split.table));
-    table_epochs_raise(w, t, table_highest_epoch(t));
+    highest = table_highest_epoch(t);
+    table_epochs_raise(w, t, highest);
+    KVS_DASSERT(s->host, "S4", table_leads_above(t, highest));
     t->changed = s->version + 1;
     s->split.freeze = t->partitions[0].leader_epoch;
     s->split.percent = PERCENT_ALL - 1;
@@ -359,6 +362,10 @@ int split_swap(struct meta_work *w, const json_t *cmd)
     state_successor(s, &successor);
     successor.partitions = children_make(w, t, is_complete);
     successor.split_at = w->now;
+    KVS_DASSERT(s->host, "S1",
+                successor.first_id == state_first_id(t) && successor.seed == t->seed);
+    KVS_DASSERT(s->host, "S2", state_may_split(t->spec.partitions, successor.spec.partitions));
+    KVS_DASSERT(s->host, "S5", successor.partitions[0].leader_epoch >= table_highest_epoch(t));
     if (w->level >= KVS_LEVEL_LEAN_COPIES) {
         memcpy(successor.formers + 1, t->formers, sizeof t->formers - sizeof *t->formers);
         successor.formers[0] = (struct meta_former){t->id, t->spec.partitions};
