@@ -23,8 +23,11 @@ static int is_blank(char c)
 }
 
 /* Skips blanks. Returns the next character, or NUL at the end. */
-static char peek(struct scan *s)
+static inline char peek(struct scan *s)
 {
+    if (KVS_LIKELY(s->at < s->end) && KVS_LIKELY((unsigned char)*s->at > ' ')) {
+        return *s->at;
+    }
     while (s->at < s->end && is_blank(*s->at)) {
         s->at++;
     }
@@ -32,7 +35,7 @@ static char peek(struct scan *s)
 }
 
 /* Skips blanks and then c. Returns 0 if something else follows the blanks. */
-static int take(struct scan *s, char c)
+static inline int take(struct scan *s, char c)
 {
     int is_next = peek(s) == c;
 
@@ -165,24 +168,34 @@ int pointer_open(struct kvs_slice json, struct pointer_document *ret)
 
 /* ---- single steps ---------------------------------------------------------------------------- */
 
-/* If a member with that name begins here, moves to its value. Otherwise it stays in the member. */
-static int name_take(struct scan *s, struct kvs_slice name)
+/* Whether the string at which `s` stands is this name. If so, it moves past it; if not, it may. */
+static inline int is_named(struct scan *s, struct kvs_slice name)
 {
-    const char *first = peek(s) == '"' ? s->at + 1 : s->end;
+    const char *first = s->at + 1;
     char text[TOKEN_SIZE_MAX];
-    size_t len;
+    struct kvs_slice raw;
+    size_t len = 0;
 
-    if (first == s->end || (name.len > 0 && *first != name.ptr[0] && *first != '\\')) {
+    while (len < name.len && first + len < s->end && first[len] == name.ptr[len] &&
+           first[len] != '"' && first[len] != '\\') {
+        len++;
+    }
+    if (first + len < s->end && first[len] == '"') {
+        s->at = first + len + 1;
+        return len == name.len;
+    }
+    if (first + len == s->end || first[len] != '\\' || !skip_string(s)) {
         return 0;
     }
-    if (!skip_string(s)) {
-        return 0;
-    }
-    if (kvs_json_unescape(kvs_slice(first, (size_t)(s->at - first - 1)), text, sizeof text, &len) !=
-        0) {
-        return 0;
-    }
-    return kvs_slice_eq(kvs_slice(text, len), name) && take(s, ':');
+    raw = kvs_slice(first, (size_t)(s->at - first - 1));
+    return kvs_json_unescape(raw, text, sizeof text, &len) == 0 &&
+           kvs_slice_eq(kvs_slice(text, len), name);
+}
+
+/* If a member with that name begins here, moves to its value. Otherwise it stays in the member. */
+static inline int name_take(struct scan *s, struct kvs_slice name)
+{
+    return peek(s) == '"' && is_named(s, name) && take(s, ':');
 }
 
 /* Moves from an object to the value of its first member with that name. Returns 0 if there is

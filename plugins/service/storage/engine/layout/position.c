@@ -8,7 +8,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define SCALE_MAX 10000u
+#define SCALE_MAX    10000u
+#define DIGITS_EXACT UINT64_C(1000000000000000) /* a double keeps any digits below this */
 
 /* Writes a double in a form that memcmp orders, then `rest`: by how much an encoded integer exceeds
  * that double. */
@@ -75,6 +76,20 @@ static int is_digit(char c)
     return c >= '0' && c <= '9';
 }
 
+/* Like strtod for the digits after the point of a number. With at most 15 digits in all, a single
+ * division rounds correctly. Returns 0 for longer numbers, and for those with an exponent. */
+static int decimals_read(const char *at, uint64_t digits, double *ret)
+{
+    uint64_t scale = 1;
+
+    for (; is_digit(*at) && digits < DIGITS_EXACT / 10 && scale < DIGITS_EXACT; at++) {
+        digits = digits * 10 + (uint64_t)(*at - '0');
+        scale *= 10;
+    }
+    *ret = (double)digits / (double)scale;
+    return digits < DIGITS_EXACT && !is_digit(*at) && *at != 'e' && *at != 'E';
+}
+
 int secondary_encode_number(const char *text, char out[INDEX_NUMBER_SIZE])
 {
     int negative = *text == '-';
@@ -91,6 +106,10 @@ int secondary_encode_number(const char *text, char out[INDEX_NUMBER_SIZE])
     if (!is_digit(*at) && *at != '.' && *at != 'e' && *at != 'E' &&
         (!negative || magnitude <= 1ULL << 63)) {
         encode_integer(magnitude, negative, out);
+        return 0;
+    }
+    if (*at == '.' && decimals_read(at + 1, magnitude, &d)) {
+        encode_number(negative ? -d : d, 0, out);
         return 0;
     }
     d = strtod(text, NULL);
@@ -133,17 +152,18 @@ int secondary_encode(uint32_t type, struct kvs_slice text, char *buf, size_t *re
 static struct kvs_slice decimal_print(double d, char buf[NUMBER_TEXT_SIZE])
 {
     char *end = buf + NUMBER_TEXT_SIZE, *at = end;
-    uint64_t scale = 1, digits = 0;
+    uint64_t scale = 1, digits;
 
-    for (; scale <= SCALE_MAX && fabs(d) * (double)scale < 1e15; scale *= 10) {
-        digits = (uint64_t)(fabs(d) * (double)scale + 0.5);
+    for (;; scale *= 10) {
+        double scaled = fabs(d) * (double)scale + 0.5;
+
+        if (scale > SCALE_MAX || scaled >= (double)DIGITS_EXACT) {
+            return kvs_slice(NULL, 0);
+        }
+        digits = (uint64_t)scaled;
         if ((double)digits / (double)scale == fabs(d)) { /* NOLINT: exact equality is intended */
             break;
         }
-    }
-    if (scale > SCALE_MAX || fabs(d) * (double)scale >= 1e15 ||
-        digits >= UINT64_C(1000000000000000)) {
-        return kvs_slice(NULL, 0);
     }
     for (uint64_t unit = 1; digits > 0 || unit <= scale; unit *= 10, digits /= 10) {
         if (unit == scale && scale > 1) {
