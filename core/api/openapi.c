@@ -89,7 +89,7 @@ static void put_param_schema(struct kvs_buf *b, const struct kvs_param *p)
 /* One value or several; OpenAPI sends an array by repeating the parameter. */
 static void put_repeated_schema(struct kvs_buf *b, const struct kvs_param *p)
 {
-    kvs_buf_append_str(b, "{\"anyOf\":[");
+    kvs_buf_append_str(b, "{\"oneOf\":[");
     put_param_schema(b, p);
     kvs_buf_append_str(b, ",{\"type\":\"array\",\"items\":");
     put_param_schema(b, p);

@@ -99,7 +99,7 @@ static struct text *variable(const char *name)
 /* The value of a variable, or the text with double quotes. */
 static struct kvs_slice expand(const char *text, char to[512])
 {
-    if (text != NULL && text[0] == '$') {
+    if (text != NULL && text[0] == '$' && text[1] != '.') {
         return kvs_slice(variable(text)->bytes, variable(text)->len);
     }
     (void)snprintf(to, 512, "%s", text == NULL ? "" : text);
@@ -180,6 +180,14 @@ static void with_pieces(void *self, struct kvs_request *req)
     req->method->handler(self, req);
 }
 
+static const char *type_of(const struct sample *s)
+{
+    if (strcmp(s->method, "items.patch") == 0) {
+        return s->body[0] == '[' ? "application/json-patch+json" : "application/merge-patch+json";
+    }
+    return s->body == NULL ? NULL : "application/json";
+}
+
 static const struct kvs_mock_answer *ask(const struct sample *s)
 {
     const char *params[KVS_ARRAY_COUNT(s->params)] = {NULL};
@@ -198,8 +206,7 @@ static const struct kvs_mock_answer *ask(const struct sample *s)
     method = *m;
     method.handler = with_pieces;
     pieces.method = m;
-    return kvs_mock_request(server.mock, &method, self, params, expand(s->body, body),
-                            s->body == NULL ? NULL : "application/json");
+    return kvs_mock_request(server.mock, &method, self, params, expand(s->body, body), type_of(s));
 }
 
 static struct kvs_slice must(const struct sample *s)
@@ -326,7 +333,8 @@ static void storage_server_start(void)
     standalone_start(&server);
     MUST("configuration.set", 200, {NULL}, "{'session_timeout':'10m'}");
     MUST("tables.create", 201, {NULL},
-         "{'name':'t','partitions':2,'indexes':[{'name':'color','path':'/color'},{'name':'tag'}]}");
+         "{'name':'t','partitions':2,'indexes':[{'name':'color','path':'/color'},{'name':'tag'},"
+         "{'name':'pair','path':'$.color,$.n','type':'string,number'}]}");
     MUST("items.batch", 200, {T},
          "[{'op':'put','key':'a','value':'{\\'color\\':\\'red\\'}','indexes':{'tag':'x'}},"
          "{'op':'put','key':'b','value':'2','indexes':{'tag':['x','y']}},"

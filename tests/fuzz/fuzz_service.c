@@ -7,6 +7,8 @@
 
 #include <sodium.h>
 
+#include "kvs/levels.h"
+
 static const struct storage_conf CONF = {
     .idempotency_window_ms = 600000, .idempotency_keys_max = 1000, .waiting_max = 100};
 
@@ -30,21 +32,22 @@ void fuzz_service_open(struct fuzz_service *f)
         sealer_init(&f->s->loops[i].sealer, f->s->host, i, &f->s->sealers);
     }
     memcpy(f->secondaries, FUZZ_SECONDARIES, sizeof f->secondaries);
-    f->table = (struct table){.id = 1,
-                              .first_id = 1,
-                              .partition_count = 3,
-                              .root_count = 3,
-                              .secondary_count = FUZZ_SECONDARY_COUNT,
-                              .acks = 2,
-                              .ordered = 1,
-                              .name = "t",
-                              .seed = 7,
-                              .limits = {.max_value_bytes = 1 << 20},
-                              .compression = "lz4",
-                              .index = "btree",
-                              .secondaries = f->secondaries,
-                              .placements = f->placements,
-                              .parts = f->parts};
+    f->table =
+        (struct table){.id = 1,
+                       .first_id = 1,
+                       .partition_count = 3,
+                       .root_count = 3,
+                       .secondary_count = FUZZ_SECONDARY_COUNT,
+                       .acks = 2,
+                       .ordered = 1,
+                       .name = "t",
+                       .seed = 7,
+                       .limits = {.max_value_bytes = 1 << 20, .feature_level = KVS_LEVEL_QUERIES},
+                       .compression = "lz4",
+                       .index = "btree",
+                       .secondaries = f->secondaries,
+                       .placements = f->placements,
+                       .parts = f->parts};
     f->tables[0] = &f->table;
     for (uint32_t i = 0; i < 3; i++) {
         f->placements[i] = (struct placement){.replica_count = 1, .isr_count = 1};

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
  * Messages between storage servers for a client's request. The first byte chooses: 0 a request of
- * items.share; 1 the answer to one, for a list; 2 the same for an index query; others the answer to
- * forwarded operations of a batch. The client's response has a status, and that of a batch is JSON.
- */
+ * items.share; 1 the answer to one, for a list; 2 the same for an index query, and 4 for a filtered
+ * list; others the answer to forwarded operations of a batch. The client's response has a status,
+ * and that of a batch is JSON. */
 #include <jansson.h>
 
 #include "fuzz_service.h"
@@ -77,7 +77,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     open_two(nodes);
     reply = kvs_slice("[]", 2);
     reply_status = 503;
-    if (data[0] <= 2) {
+    if (data[0] <= 2 || data[0] == 4) {
         put_some();
     }
     reply = kvs_slice(data + 1, size - 1);
@@ -93,6 +93,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     case 2:
         (void)fuzz_ask(&f, "items.query",
                        (const char *[]){"table", "t", "index", "color", "limit", "3", NULL},
+                       kvs_slice("", 0), NULL);
+        break;
+    case 4:
+        (void)fuzz_ask(&f, "items.list",
+                       (const char *[]){"table", "t", "where", "@", "max_examined", "9", NULL},
                        kvs_slice("", 0), NULL);
         break;
     default:

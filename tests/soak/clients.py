@@ -20,6 +20,7 @@ PAUSE_S = 0.05  # between the operations of a client
 OPERATIONS_MIN = 5  # of each client in each step
 REGISTER_OPERATIONS = 150  # of one client; then it goes on to new keys
 CUSTOMERS = 8
+JSON_PATCH = "application/json-patch+json"
 ENQUEUE = (
     "if redis.call('sadd', KEYS[1], ARGV[1]) == 1 then "
     "redis.call('lpush', KEYS[2], ARGV[1]) redis.call('publish', 'news', ARGV[1]) end"
@@ -133,6 +134,33 @@ def shop(w: World, rng: Random) -> Iterator[None]:
         add = {"op": "add", "key": customer, "by": 1, "partition_key": customer}
         w.batch("orders", [put, add], atomic=True)
         orders |= {key: value, customer: str(count)}
+        time.sleep(PAUSE_S)
+        yield
+
+
+@client
+def storekeeper(w: World, rng: Random) -> Iterator[None]:
+    """Takes from a stock with a conditional patch, and refills it when it is empty."""
+    orders, is_possible = w.tables["orders"].items, False
+    assert orders is not None
+    while not is_possible:
+        is_possible = w.has_queries()
+        time.sleep(PAUSE_S)
+        yield
+    while True:
+        key = f"stock-{rng.randrange(3)}"
+        left = json.loads(orders.get(key, '{"n":0}'))["n"] - 1
+        answer = w.http(
+            f"PATCH /v1/tables/orders/items/{key}?where=@.n%3E0&select=$.n",
+            json.dumps([{"op": "increment", "path": "/n", "value": -1}]),
+            {"Content-Type": JSON_PATCH, "Idempotency-Key": secrets.token_hex(16)},
+            also=[404, 412] * (left < 0),
+        )
+        if answer.status != 200:
+            w.batch("orders", [{"op": "put", "key": key, "json": {"n": (left := 5)}}])
+        else:
+            check(answer.json() == {"n": left}, f"{key} is {answer.body!r}, not {left}")
+        orders[key] = f'{{"n":{left}}}'
         time.sleep(PAUSE_S)
         yield
 

@@ -2,6 +2,7 @@
 """What must be true after every step."""
 from __future__ import annotations
 
+import json
 import shlex
 from collections.abc import Mapping
 from random import Random
@@ -70,6 +71,22 @@ def tables_have_their_items(w: World, rng: Random) -> None:
             for index in table.indexes:
                 wrong = difference(w.items(table.name, index), indexed)
                 check(not wrong, f"the index {index} of {table.name}: {wrong}")
+
+
+@judge
+def filters_find_their_items(w: World, rng: Random) -> None:
+    for table in w.serving() if w.has_queries() else []:
+        if table.items is None:
+            continue
+        least = rng.randrange(w.step + 1)
+        numbers = {k: json.loads(v)["n"] for k, v in table.items.items() if v[0] == "{"}
+        expected = {key: str(n) for key, n in numbers.items() if n >= least}
+        query = {"where": f"@.n>={least}", "select": "$.n", "order": "desc"}
+        index = rng.choice(["", *table.indexes])
+        pages = w.pages(table.name, index, max_examined=500, limit=300, **query)
+        found = {i["key"]: str(i["json"]["n"]) for page in pages for i in page["items"]}
+        wrong = difference(found, expected)
+        check(not wrong, f"{table.name} with {query} and the index {index!r}: {wrong}")
 
 
 @judge

@@ -33,6 +33,7 @@ class Answer:
 def refusal(what: str, problem: dict[str, Any]) -> Failure:
     text = f"{what}: {problem['status']} {problem['code']}: {problem['detail']}"
     is_passing = problem["retryable"] and problem["status"] != 507
+    is_passing |= problem["code"] == "upgrade_unfinished"  # a server's map can lag
     return NotYet(text) if is_passing else Refused(text)
 
 

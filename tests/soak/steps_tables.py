@@ -14,7 +14,7 @@ from verdict import check, soon
 from world import Table, World
 
 NOTES = ("notes-1", "notes-2")
-INDEX = "n:number:/n"
+INDEX, COMPOUND_INDEX = "n:number:/n", "n:number,string:$.n,$.of"
 REDIS = ("--partitions", 1, "--max-value-bytes", "16MiB")
 EVICT = ("--when-full", "evict")
 
@@ -104,7 +104,8 @@ def edit_notes(w: World, rng: Random) -> None:
 @step(notes)
 def change_index(w: World, rng: Random) -> None:
     table = rng.choice(notes(w))
-    option = ("--drop-index", "n") if table.indexes else ("--add-index", INDEX)
+    index = COMPOUND_INDEX if w.has_queries() else INDEX
+    option = ("--drop-index", "n") if table.indexes else ("--add-index", index)
     table.indexes ^= {"n"}
 
     def is_done() -> bool:

@@ -28,7 +28,7 @@ NEEDS = {
         GET /v1/tables/{table}/partitions, GET /v1/nodes, GET /v1/nodes/{id}, GET /v1/cluster, GET /v1/events,
         GET /v1/cluster/archives, GET /v1/cluster/can-stop, POST /v1/cluster/can-stop, GET /v1/whoami,
         GET /v1/outages, GET /v1/configuration, GET /v1/nodes/{id}/snapshot, GET /v1/jobs, GET /v1/jobs/{id}, GET /v1/quorum,
-        GET /v1/tables/{table}/items/{key}, GET /v1/tables/{table}/items,
+        GET /v1/tables/{table}/items/{key}, GET /v1/tables/{table}/items, POST /v1/tables/{table}/batch/read,
         GET /v1/tables/{table}/indexes/{index}/items, GET /v1/tables/{table}/backup, GET /v1/tables/{table}/changes,
         POST /v1/tables/{table}/backup, DELETE /v1/tables/{table}/backup, POST /v1/tables/{table}/procedures/{procedure}/read,
         GET /v1/tables/{table}/keys/layouts, POST /v1/tables/{table}/keys/describe, POST /v1/tables/{table}/keys/check,
@@ -40,6 +40,7 @@ NEEDS = {
         GET /encrypt/status, POST /encrypt, POST /encrypt/{name}/{profiles}""",
     "writer": """
         PUT /v1/tables/{table}/items/{key}, DELETE /v1/tables/{table}/items/{key}, POST /v1/tables/{table}/batch,
+        PATCH /v1/tables/{table}/items/{key},
         POST /v1/tables/{table}/procedures/{procedure}/run, POST /v1/tables/{table}/keys/load""",
     "operator": """
         GET /v1/requests, POST /v1/tables, PATCH /v1/tables/{table}, DELETE /v1/tables/{table}, POST /v1/tables/{table}/rename,

@@ -201,7 +201,29 @@ ITEMS = [
     Row("DELETE", T + "/items/new?ttl=1h", 400, "unknown_parameter"),
     Row("DELETE", "/v1/tables/none/items/k", 404, "table_not_found"),
     Row("POST", K, 405, "method_not_allowed", "x", has=["Allow"]),
-    Row("PATCH", K, 405, "method_not_allowed", "x", has=["Allow"]),
+    Row("PATCH", K, 415, "unsupported_media", "x"),
+]
+
+MERGE, STEPS = [("Content-Type", "application/merge-patch+json")], [("Content-Type", "application/json-patch+json")]
+DOC = T + "/items/doc"
+DOCUMENTS = [
+    put("doc", {"n": 1, "s": "a"}, headers=[JSON]),
+    Row("PATCH", DOC + "?ttl=1h", 204, None, {"s": None}, MERGE, has=[*ITEM, "ETag", "KVS-Expires-At"]),
+    Row("PATCH", DOC + "?select=$.n", 200, None, [{"op": "increment", "path": "/n", "value": 2}], STEPS, members={"n": 3}),
+    Row("PATCH", DOC + "?where=@.n==1", 412, "precondition_failed", {}, MERGE, members={"reason": "where"}),
+    Row("PATCH", DOC, 409, "patch_failed", [{"op": "remove", "path": "/s"}], STEPS),
+    Row("PATCH", DOC, 400, "malformed", {}, STEPS),
+    Row("PATCH", DOC, 413, "too_large", {"s": "x" * 990}, MERGE, members={"limit": 1000}),
+    Row("PATCH", T + "/items/none", 404, "not_found", {}, MERGE),
+    get(DOC + "?select=$", members={"n": 3}),
+    get(T + "/items?where=@.n==3&select=$.n&order=desc", members={"items.0.json.n": 3, "examined": lambda n: n > 1}),
+    get(T + "/items?where=@.n==3", headers=[("Accept", "application/x-ndjson")], has=["KVS-Examined"]),
+    get(T + "/items?prefix=doc&count=true&partition_key=doc", members={"count": 1}, has=["KVS-Warning"]),
+    get(T + "/items?where=n", 400, "malformed"),
+    batch([{"op": "patch", "key": "doc", "merge": {"n": 4}, "select": "$"}], members={"0.json.n": 4}),
+    Row("POST", T + "/batch/read", 200, None, [{"op": "get", "key": "doc", "select": "$.n"}], [JSON], members={"0.item.json.n": 4}),
+    Row("POST", T + "/batch/read", 400, "malformed", [{"op": "delete", "key": "doc"}], [JSON]),
+    Row("DELETE", DOC + "?where=@.n==4", 204),
 ]
 
 LISTS = [
@@ -496,7 +518,7 @@ def main():
     c = server.connect()
     document = openapi.Document(expect(c.ask("GET", "/openapi.json"), 200).json())
     count = 0
-    for row in TABLES + ITEMS + LISTS + BATCHES + CHANGES + BACKUPS + PROCEDURES + CLUSTER + RENAMES + FULL:
+    for row in TABLES + ITEMS + DOCUMENTS + LISTS + BATCHES + CHANGES + BACKUPS + PROCEDURES + CLUSTER + RENAMES + FULL:
         row.run(c, document)
         count += 1
     map_stands_still(c, document)

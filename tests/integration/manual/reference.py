@@ -63,9 +63,11 @@ PATH_VALUES = {"procedure": "transfer", "table": "notes", "key": "fox", "index":
 # What an example needs beyond its path: a query, and options of curl.
 EXAMPLES = {
     "items.put": ("?ttl=1h", """--json '{"color": "red"}'"""),
+    "items.patch": ("", """-H 'Content-Type: application/merge-patch+json' -d '{"seen": true}'"""),
     "items.list": ("?prefix=f&limit=10", ""),
     "items.query": ("?eq=red", ""),
     "items.batch": ("", """--json '[{"op": "put", "key": "owl", "value": "grey"}, {"op": "get", "key": "owl"}]'"""),
+    "items.read": ("", """--json '[{"op": "get", "key": "owl"}, {"op": "get", "key": "fox"}]'"""),
     "items.changes": ("?after=start", ""),
     "procedures.run": ("?partition_key=bank", "-d 'alice bob 0'"),
     "procedures.read": ("?partition_key=bank", "-d 'alice bob'"),
@@ -125,10 +127,12 @@ def example(method: Json) -> str:
 def kind(schema: Json) -> str:
     if "enum" in schema:
         text = ", ".join(f"`{json.dumps(value).strip(chr(34))}`" for value in schema["enum"])
+    elif "oneOf" in schema:
+        text = " or ".join(kind(choice) for choice in schema["oneOf"])
     elif "ms|s|m" in schema.get("pattern", ""):
         text = "duration"
     else:
-        types = schema.get("type", "object")
+        types = schema.get("type", "object" if schema.keys() - {"description"} else "any JSON")
         text = types if isinstance(types, str) else " or ".join(types)
         if schema.get("maximum", 2**53) < 2**53:
             text += f" {schema.get('minimum', 0)} to {schema['maximum']}"

@@ -201,7 +201,7 @@ refusals() {
     request OPTIONS /v1/tables/t/items/k
     expect 204 Allow
     request PATCH /v1/tables/t/items/k -d v
-    expect 405 Allow
+    expect 415
     head -c 1048576 /dev/zero >"$work/large"
     request PUT /v1/tables/t/items/large --data-binary "@$work/large"
     expect 201 # exactly the maximum size of the table

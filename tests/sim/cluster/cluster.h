@@ -70,6 +70,7 @@ struct conf {
     uint32_t clocks;     /* a minority of the clocks jumps (clocks.c) */
     uint32_t keys;       /* storage servers encrypt their files (keys.c) */
     uint32_t splits;     /* tables are split (split.c) */
+    uint32_t queries;    /* clients use filters and patches (pass.c, counts.c) */
     uint32_t restores;   /* tables are restored (restores.c) */
     uint32_t renames;    /* two tables exchange their names (renames.c) */
     uint32_t zones;      /* the servers are in three zones */

@@ -6,7 +6,9 @@
  *
  *   a repeated add has the sum that it had before
  *   no two adds have the same sum
- *   at the end, each counter is the number of its adds that have succeeded */
+ *   at the end, each counter is the number of its adds that have succeeded
+ *
+ * With conf.queries, a counter is the member n of a document, and an add is a patch. */
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdlib.h>
@@ -19,7 +21,14 @@
 #define BATCHES_MAX 1024u
 #define ADDS_MAX    32768u /* to one counter */
 #define THINK_MS    300u
-#define OP_SIZE     48u
+#define OP_SIZE     128u
+
+#define PUT "{\"op\":\"put\",\"key\":\"p%u\",\"value\":\"\"}"
+#define ADD "{\"op\":\"add\",\"key\":\"c%u\",\"by\":1}"
+#define PATCH                                                                                      \
+    "{\"op\":\"patch\",\"key\":\"c%u\",\"where\":\"@.id\",\"select\":\"$.n\","                     \
+    "\"patch\":[{\"op\":\"increment\",\"path\":\"/n\",\"value\":1}]}"
+#define INDEX ",\"indexes\":[{\"name\":\"sums\",\"path\":\"$.id,$.n\",\"type\":\"string,number\"}]"
 
 struct operation {
     uint32_t counter;
@@ -50,7 +59,9 @@ struct counts {
 static void sum_take(struct sent *b, uint32_t i, const json_t *result)
 {
     const char *text = json_string_value(json_object_get(result, "value"));
-    uint32_t sum = text == NULL ? 0 : (uint32_t)strtoul(text, NULL, 10);
+    const json_t *selected = json_object_get(json_object_get(result, "json"), "n");
+    uint32_t sum =
+        text == NULL ? (uint32_t)json_integer_value(selected) : (uint32_t)strtoul(text, NULL, 10);
     struct operation *o = &b->ops[i];
     struct counts *all = b->all;
 
@@ -115,8 +126,9 @@ static struct sent *batch_draw(struct counts *all, uint32_t count)
         o->is_add = world_random(all->world, 4) > 0;
         *at++ = o == b->ops ? '[' : ',';
         at += snprintf(at, OP_SIZE,
-                       o->is_add ? "{\"op\":\"add\",\"key\":\"c%u\",\"by\":1}"
-                                 : "{\"op\":\"put\",\"key\":\"p%u\",\"value\":\"\"}",
+                       !o->is_add                  ? PUT
+                       : all->world->conf->queries ? PATCH
+                                                   : ADD,
                        o->counter);
     }
     *at = ']';
@@ -149,16 +161,51 @@ static void on_created(struct exchange *x, int rc)
     ((struct counts *)x->arg)->has_answer = rc == 0 && (x->status == 201 || x->status == 409);
 }
 
+static void on_put(struct exchange *x, int rc)
+{
+    ((struct counts *)x->arg)->has_answer |= rc == 0 && (x->status == 201 || x->status == 412);
+}
+
+/* Returns a text that lasts as long as the world. */
+static const char *numbered(const char *before, uint32_t n, const char *after)
+{
+    char *text = world_alloc(32);
+
+    (void)snprintf(text, 32, "%s%u%s", before, n, after);
+    return text;
+}
+
+#define PARAMS(...)                                                                                \
+    memcpy(world_alloc(sizeof((const char *[]){__VA_ARGS__, NULL})),                               \
+           (const char *[]){__VA_ARGS__, NULL}, sizeof((const char *[]){__VA_ARGS__, NULL}))
+
+static void documents_put(struct world *w)
+{
+    for (uint32_t i = 0; i < COUNTERS; i++) {
+        const char **params =
+            PARAMS("table", "counts", "key", numbered("c", i, ""), "If-None-Match", "*");
+        const char *value = numbered("{\"id\":\"c", i, "\",\"n\":0}");
+
+        for (w->counts->has_answer = 0; !w->counts->has_answer; world_run(w, 200)) {
+            wire_ask(w, world_server(w), "items.put", params, value, "application/json", on_put,
+                     w->counts);
+        }
+    }
+}
+
 void counts_begin(struct world *w)
 {
     struct counts *all = w->counts = world_alloc(sizeof *all);
     char *spec = world_alloc(256);
 
     all->world = w;
-    table_spec(w, "counts", "", spec, 256);
+    table_spec(w, "counts", w->conf->queries ? INDEX : "", spec, 256);
     while (!all->has_answer) {
         wire_ask(w, 0, "tables.create", NULL, spec, "application/json", on_created, all);
         world_run(w, 500);
+    }
+    if (w->conf->queries) {
+        documents_put(w);
     }
     all->until = w->now + w->conf->seconds * 1000 * MS;
     world_after(w, 0, act, all);
@@ -181,6 +228,32 @@ static void on_counter(struct exchange *x, int rc)
     all->has_answer = 1;
 }
 
+static void on_found(struct exchange *x, int rc)
+{
+    if (rc != 0 || x->status != 200) {
+        return;
+    }
+    if (!kvs_slice_eq_str(x->reply, "{\"count\":1,\"examined\":1}")) {
+        world_fail(x->world, "%s is not indexed with its %s adds: %.*s", x->params[5], x->params[7],
+                   (int)x->reply.len, x->reply.ptr);
+    }
+    ((struct counts *)x->arg)->has_answer = 1;
+}
+
+static void counter_ask(struct world *w, uint32_t i)
+{
+    const char *key = numbered("c", i, ""), *sum = numbered("", w->counts->added[i], "");
+
+    if (w->conf->queries) {
+        wire_ask(w, world_server(w), "items.query",
+                 PARAMS("table", "counts", "index", "sums", "eq", key, "eq", sum, "count", "true"),
+                 NULL, NULL, on_found, w->counts);
+    } else {
+        wire_ask(w, world_server(w), "items.get", PARAMS("table", "counts", "key", key), NULL, NULL,
+                 on_counter, w->counts);
+    }
+}
+
 void counts_judge(struct world *w)
 {
     struct counts *all = w->counts;
@@ -199,12 +272,8 @@ void counts_judge(struct world *w)
         }
     }
     for (uint32_t i = 0; i < COUNTERS; i++) {
-        const char **params = world_alloc(5 * sizeof *params);
-        const char key[] = {'c', (char)('0' + i), '\0'};
-
-        memcpy(params, (const char *[]){"table", "counts", "key", strdup(key)}, 4 * sizeof *params);
         for (all->has_answer = 0; !all->has_answer; world_run(w, 50)) {
-            wire_ask(w, world_server(w), "items.get", params, NULL, NULL, on_counter, all);
+            counter_ask(w, i);
         }
     }
 }

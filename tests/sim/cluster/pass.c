@@ -4,7 +4,7 @@
  *
  * Invariant 8: items that exist during the whole pass are returned exactly once, whatever else is
  * written and whoever answers. If a page fails, it is requested again from another server with the
- * same cursor. */
+ * same cursor. With conf.queries, a filter lets only those items pass. */
 #include <inttypes.h>
 #include <jansson.h>
 
@@ -16,7 +16,7 @@
 struct pass {
     struct world *world;
     const char *table;
-    const char *params[7];
+    const char *params[15];
     char limit[8], cursor[1024], key[16];
     uint32_t stone, seen[STONES];
     uint32_t passes;
@@ -47,6 +47,11 @@ static void page_take(struct pass *p, const json_t *page)
 
         if (key != NULL && strncmp(key, "stone", 5) == 0) {
             p->seen[(uint32_t)(key[5] - '0') % STONES]++;
+        } else if (p->world->conf->queries) {
+            world_fail(p->world, "the filter for table %s let %s pass", p->table, key);
+        }
+        if (p->world->conf->queries && json_object_size(json_object_get(item, "json")) != 1) {
+            world_fail(p->world, "the selection of %s has other members", key);
         }
     }
     (void)snprintf(p->cursor, sizeof p->cursor, "%s", next == NULL ? "" : next);
@@ -72,7 +77,9 @@ static void on_page(struct exchange *x, int rc)
         rc != 0 || x->status != 200 ? NULL : json_loadb(x->reply.ptr, x->reply.len, 0, NULL);
 
     if (page == NULL) {
-        if (x->status >= 400 && x->status < 500 && x->status != 429) {
+        /* 409: that server has not heard of the feature level yet */
+        if (x->status >= 400 && x->status < 500 && x->status != 429 &&
+            (x->status != 409 || !p->world->conf->queries)) {
             world_fail(p->world, "reading table %s was refused: %.*s", p->table, (int)x->reply.len,
                        x->reply.ptr);
         }
@@ -91,13 +98,19 @@ static void on_page(struct exchange *x, int rc)
 static void page_ask(void *arg)
 {
     struct pass *p = arg;
+    const char *query[] = {"where", "@.stays == true", "select", "$.stays", "order",
+                           "desc",  "max_examined",    "5"};
+    const char **at = p->params;
 
-    p->params[0] = "table";
-    p->params[1] = p->table;
-    p->params[2] = "limit";
-    p->params[3] = p->limit;
-    p->params[4] = p->cursor[0] == '\0' ? NULL : "cursor";
-    p->params[5] = p->cursor;
+    *at++ = "table";
+    *at++ = p->table;
+    *at++ = "limit";
+    *at++ = p->limit;
+    for (size_t i = 0; p->world->conf->queries && i < KVS_ARRAY_COUNT(query); i++) {
+        *at++ = query[i];
+    }
+    *at++ = p->cursor[0] == '\0' ? NULL : "cursor";
+    *at = p->cursor;
     wire_ask(p->world, world_server(p->world), "items.list", p->params, NULL, NULL, on_page, p);
 }
 
@@ -124,7 +137,8 @@ static void stone_put(void *arg)
     p->params[1] = p->table;
     p->params[2] = "key";
     p->params[3] = p->key;
-    wire_ask(p->world, world_server(p->world), "items.put", p->params, "stays", "text/plain",
+    wire_ask(p->world, world_server(p->world), "items.put", p->params,
+             p->world->conf->queries ? "{\"stays\":true,\"more\":1}" : "stays", "text/plain",
              on_put, p);
 }
 
