@@ -47,6 +47,7 @@ static void read_problem(struct record *rec, struct kvs_result *r, struct kvs_sl
 
     r->problem = member(rec, o, "code");
     r->detail = detail_of(rec, o);
+    r->reason = json_is_string(json_object_get(o, "reason")) ? member(rec, o, "reason") : NULL;
     r->retry_after_ms = after < 0 || after > 3600000 ? 0 : (uint64_t)after;
     f->retry_after_ms = r->retry_after_ms;
     f->outcome = fate_named(member(rec, o, "outcome"));
@@ -149,6 +150,23 @@ static int item_member(struct record *rec, struct kvs_item *item, struct kvs_sli
     return 0;
 }
 
+/* Reads the member "json", which has what `select` has chosen. */
+static int read_selected(struct kvs_json_reader *r, struct kvs_item *item)
+{
+    const char *begin = r->at;
+    struct kvs_json_value v;
+
+    if (kvs_json_read(r, &v) != 0 || kvs_json_skip_document(r, &v) != 0) {
+        return KVS_EPEER;
+    }
+    while (*begin == ' ' || *begin == '\t' || *begin == '\r' || *begin == '\n') {
+        begin++;
+    }
+    item->value = kvs_slice(begin, (size_t)(r->at - begin));
+    item->content_type = "application/json";
+    return 0;
+}
+
 /* Reads the members of an object whose opening bracket was already read. */
 static int read_item(struct record *rec, struct kvs_json_reader *r, struct kvs_item *item)
 {
@@ -156,14 +174,22 @@ static int read_item(struct record *rec, struct kvs_json_reader *r, struct kvs_i
     struct kvs_json_value v;
     struct kvs_slice name;
     uint32_t n = 0;
-    int more, rc = 0;
+    int more, rc = 0, is_selected = 0;
 
     *item = (struct kvs_item){.version = NULL};
     while (rc == 0 && (more = kvs_json_member(r, &n, &name)) > 0) {
+        if (kvs_slice_eq_str(name, "json")) {
+            is_selected = 1;
+            rc = read_selected(r, item);
+            continue;
+        }
         rc = kvs_json_read(r, &v) != 0 ? KVS_EPEER : item_member(rec, item, name, &v);
         if (rc == 0 && kvs_json_skip(r, &v) != 0) {
             rc = KVS_EPEER;
         }
+    }
+    if (is_selected) {
+        item->content_type = "application/json"; /* whatever the type of the whole value is */
     }
     if (item->change != 0 && item->partition_key.ptr == NULL) {
         item->partition_key = item->key; /* changes omit a partition key that equals the key */
@@ -226,7 +252,7 @@ int answer_page(struct record *rec, struct kvs_slice json)
     struct kvs_json_value v;
     struct kvs_slice name;
     uint32_t n = 0;
-    int more, rc, has_items = 0;
+    int more, rc = 0, has_items = 0;
 
     kvs_json_begin(&r, json, &rec->arena);
     if (kvs_json_read(&r, &v) != 0 || v.type != KVS_JSON_OBJECT) {
@@ -240,6 +266,11 @@ int answer_page(struct record *rec, struct kvs_slice json)
             (kvs_slice_eq_str(name, "items") || kvs_slice_eq_str(name, "changes"))) {
             has_items = 1;
             rc = read_items(rec, &r);
+        } else if (v.type == KVS_JSON_NUMBER && kvs_slice_eq_str(name, "count")) {
+            has_items = 1;
+            rec->count = number_of(&v);
+        } else if (v.type == KVS_JSON_NUMBER && kvs_slice_eq_str(name, "examined")) {
+            rec->examined = number_of(&v);
         } else {
             if (v.type == KVS_JSON_STRING && kvs_slice_eq_str(name, "next")) {
                 rec->r.next = kvs_arena_strdup(&rec->arena, v.text);
@@ -286,6 +317,9 @@ static int line_member(struct record *rec, struct kvs_result *r, struct kvs_json
     struct kvs_json_value v;
     const char *begin;
 
+    if (kvs_slice_eq_str(name, "json")) {
+        return read_selected(reader, &r->item);
+    }
     if (kvs_json_read(reader, &v) != 0) {
         return KVS_EPEER;
     }

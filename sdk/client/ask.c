@@ -112,10 +112,10 @@ int kvs_ask_run(struct kvs_client *c, const struct kvs_ask *ask, struct kvs_resu
 
 /* ---- tables ---------------------------------------------------------------------------------- */
 
-static int ask_of_table(struct kvs_client *c, const char *verb, const char *table,
-                        struct kvs_slice body, struct kvs_result **ret_result)
+int ask_of_table(struct kvs_client *c, const char *table, const struct kvs_ask *how,
+                 struct kvs_result **ret_result)
 {
-    struct kvs_ask ask = {.verb = verb, .body = body};
+    struct kvs_ask ask = *how;
     struct kvs_buf path;
     int rc;
 
@@ -134,7 +134,7 @@ static int table_exists(struct kvs_client *c, const char *json)
     json_t *settings = json == NULL ? NULL : json_loads(json, 0, NULL);
     const char *name = json_string_value(json_object_get(settings, "name"));
     int exists = name != NULL && *name != '\0' &&
-                 ask_of_table(c, "GET", name, kvs_slice(NULL, 0), NULL) == 0;
+                 ask_of_table(c, name, &(struct kvs_ask){.verb = "GET"}, NULL) == 0;
 
     json_decref(settings);
     return exists;
@@ -159,10 +159,12 @@ int kvs_table_create(struct kvs_client *c, const char *json, struct kvs_result *
 int kvs_table_change(struct kvs_client *c, const char *table, const char *json,
                      struct kvs_result **ret_result)
 {
-    return ask_of_table(c, "PATCH", table, kvs_slice_str(json), ret_result);
+    const struct kvs_ask ask = {.verb = "PATCH", .body = kvs_slice_str(json)};
+
+    return ask_of_table(c, table, &ask, ret_result);
 }
 
 int kvs_table_delete(struct kvs_client *c, const char *table, struct kvs_result **ret_result)
 {
-    return ask_of_table(c, "DELETE", table, kvs_slice(NULL, 0), ret_result);
+    return ask_of_table(c, table, &(struct kvs_ask){.verb = "DELETE"}, ret_result);
 }

@@ -124,6 +124,7 @@ static void batch_done(struct batch *b)
         r->fate = bad->fate;
         r->problem = bad->problem;
         r->detail = bad->detail;
+        r->reason = bad->reason;
         r->request_id = bad->request_id;
         r->endpoint = bad->endpoint;
         r->retry_after_ms = bad->retry_after_ms;
@@ -348,13 +349,14 @@ static void make_path(struct call *call, const struct part *p)
     struct kvs_buf path;
 
     kvs_buf_init(&path, &client_heap, &client_memory);
-    path_of_table(&path, b->call->table, "/batch");
+    path_of_table(&path, b->call->table, b->call->retry.write ? "/batch" : "/batch/read");
     if ((b->flags & KVS_BATCH_ALL_OR_NONE) != 0) {
         query_bytes(&path, "atomic", kvs_slice_str("true"));
     }
     query_bytes(&path, "max_bytes", kvs_slice_str(p->rest > 0 ? REST_BYTES_MAX : NULL));
     query_bytes(&path, "acks", kvs_slice_str(acks_name(b->acks)));
     call->path = record_text(call->record, kvs_buf_slice(&path));
+    call->read_path = b->call->retry.write ? NULL : call->path;
     call->no_memory |= path.failed != 0;
     kvs_buf_fini(&path);
 }

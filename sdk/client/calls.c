@@ -157,8 +157,10 @@ static void forget_answer(struct call *call)
     kvs_buf_clear(&call->record->body);
     r->item = (struct kvs_item){.version = NULL};
     r->problem = r->detail = r->request_id = "";
+    r->reason = NULL;
     r->status = 0;
     r->retry_after_ms = 0;
+    call->warning = NULL;
     call->map_version = 0;
     call->placed = call->too_big = 0;
 }
@@ -358,6 +360,10 @@ static int is_misdirected(const struct call *call)
 {
     const char *problem = call->record->r.problem;
 
+    if (call->path == call->read_path && call->read_path != NULL &&
+        strcmp(problem, "resource_not_found") == 0) {
+        return 0; /* the server may only be too old */
+    }
     return (call->flags & CALL_ITEMS) != 0 && call->facts.status == 404 && !call->placed &&
            strcmp(call->verb, "HEAD") != 0 &&
            (strcmp(problem, "resource_not_found") == 0 ||
@@ -376,6 +382,7 @@ static void look_at_problem(struct call *call)
     }
     if (is_misdirected(call)) {
         server_has_no_items(call->asked, wire_now_ms());
+        call->path = call->read_path == NULL ? call->path : call->read_path;
         f->status = 421;
         f->outcome = KVS_FATE_NOT_APPLIED;
     } else if (f->foreign && f->status >= 502 && f->status <= 504) {
@@ -460,6 +467,11 @@ static int64_t poll_again(const struct call *call, uint64_t now)
     return wire_now_ns() - call->began_ns < POLL_QUICK_MS * UINT64_C(1000000) ? POLL_PAUSE_MS : 0;
 }
 
+static int is_final(const struct call *call)
+{
+    return call->final_problem != NULL && strcmp(call->record->r.problem, call->final_problem) == 0;
+}
+
 static void note_end(struct call *call, uint64_t now)
 {
     struct server *s = call->asked;
@@ -500,12 +512,15 @@ void call_ended(struct call *call)
     if (is_our_fault(call)) {
         return;
     }
+    if (call->warning != NULL) {
+        client_warn(c, call->warning);
+    }
     if (f->end == TRY_ANSWERED && !retry_is_success(f->status)) {
         look_at_problem(call);
     } else if (f->end == TRY_ANSWERED && call->read != NULL) {
         rc = call->read(call);
     }
-    if (rc == 0) {
+    if (rc == 0 && !is_final(call)) {
         again = poll_again(call, now);
         again = again != RETRY_END ? again
                                    : retry_next(&call->retry, &c->budget, f, now, client_dice(c));
@@ -521,7 +536,7 @@ void call_ended(struct call *call)
         follow_want(c);
     }
     tell(call, again);
-    if (dots_fall_back(call)) {
+    if (dots_fall_back(call) || read_fall_back(call)) {
         rest(call, CALL_PAUSED, now);
     } else if (again == RETRY_END) {
         conclude(call, rc);

@@ -4,7 +4,9 @@
  *
  *   items.c batch.c pages.c ask.c   functions of the API: convert arguments to requests, and
  *                                   responses to results
- *   lock.c update.c                 built from those: locks, and read-modify-write
+ *   lock.c update.c ranges.c        built from those: locks, read-modify-write, full pages and
+ *   indexes.c                       counts, adding and dropping indexes
+ *   where.c                         inserts values into a filter
  *   process.c                       forks and interruptions
  *   calls.c choose.c state.c        run a call from its first attempt to the last
  *   follow.c                        the map, fetched when it is missing or outdated
@@ -62,6 +64,7 @@ struct record {
     struct kvs_arena arena;
     struct kvs_buf body;
     struct record *parts, *next; /* records that own strings of this result */
+    uint64_t count, examined;    /* members of a page, or 0 */
     char first[768];             /* first chunk of the arena */
 };
 
@@ -85,7 +88,7 @@ int record_keep(struct record *rec, struct kvs_slice *bytes);
  * does not name one; ret_leader may be NULL. */
 void answer_problem(struct record *rec, struct kvs_slice json, struct facts *f,
                     const char **ret_leader);
-/* Reads a page: {"items":[..],"next":".."}, or {"changes":[..],"next":".."}. Returns 0, KVS_EPEER
+/* Reads a page: {"items":[..],"next":".."}, or the same with "changes" or "count". Returns 0, KVS_EPEER
  * or KVS_ENOMEM. */
 int answer_page(struct record *rec, struct kvs_slice json);
 /* Reads an item in the form of JSON into the result. Returns 0, KVS_EPEER or KVS_ENOMEM. */
@@ -149,6 +152,9 @@ struct call {
     /* The request. Its strings are in the arena of the record. */
     const char *verb, *path;
     const char *older_path; /* for servers that refuse `path`, see dots_avoid; or NULL */
+    const char *read_path;  /* the path, if it is that of /batch/read; see read_fall_back */
+    /* An error that must not be retried, although it is temporary; or NULL. */
+    const char *final_problem;
     struct kvs_slice body;
     /* sent_headers: those of this attempt over HTTP/1.1, followed by `headers`. */
     struct curl_slist *headers, *sent_headers;
@@ -191,6 +197,7 @@ struct call {
     int placed;           /* the response names a partition, so it comes from a storage server */
     int headed;           /* all headers have arrived */
     int too_big, no_memory;
+    const char *warning;       /* KVS-Warning of this attempt; or NULL */
     const char *refusal;       /* the detail of the last 5xx; or NULL */
     const char *breakdown;     /* server and reason of the last failed connection; or NULL */
     char why[CURL_ERROR_SIZE]; /* the reason if there was no response */
@@ -445,8 +452,9 @@ void wire_wake(struct kvs_client *c, uint64_t at_ns);
 /* ---- client.c -------------------------------------------------------------------------------- */
 
 /* How many idempotency keys are tried in order to find one that belongs to the item's partition. */
-#define CLIENT_KEY_TRIES  256u
-#define CLIENT_SPARE_KEYS 256u
+#define CLIENT_KEY_TRIES    256u
+#define CLIENT_SPARE_KEYS   256u
+#define CLIENT_WARNINGS_MAX 32u /* different codes; further ones are not reported */
 
 struct kvs_client {
     struct kvs_client_conf conf; /* with the defaults filled in */
@@ -467,6 +475,7 @@ struct kvs_client {
     uint64_t random, key_number;
     char key_suffix[18];
     uint64_t spare_keys[CLIENT_SPARE_KEYS]; /* numbers of unused keys, by partition; 0: none */
+    uint32_t warned[CLIENT_WARNINGS_MAX], warned_count; /* hashes of the codes of warnings */
     uint32_t polled; /* the user polls the descriptor, so the timer must be set */
     uint32_t turning;
     uint32_t turn; /* for choosing between equivalent servers */
@@ -488,6 +497,8 @@ int client_seed(struct kvs_client *c, struct kvs_error *err);
 void token_refresh(struct kvs_client *c, uint64_t now_ns); /* before each attempt */
 /* The timeout of a call that has asked for this one; 0 is the default. */
 uint64_t client_timeout_ms(const struct kvs_client *c, uint64_t timeout_ms);
+/* Reports a KVS-Warning, unless one with the same code was reported before. */
+void client_warn(struct kvs_client *c, const char *warning);
 uint32_t client_dice(struct kvs_client *c);
 /* Creates an idempotency key that is unique among all clients. If possible, it hashes to
  * `partition`, so that the server can store it in the same commit as the write. -1 means any
@@ -522,9 +533,18 @@ void path_of_table(struct kvs_buf *b, const char *table, const char *rest);
 const char *acks_name(uint32_t acks);
 const char *read_name(uint32_t read);
 const char *ttl_text(uint64_t ttl_ms, char buf[32]);
+/* The members of `clauses`, which may be NULL. */
+const char *where_of(const struct kvs_clauses *clauses);
+const char *select_of(const struct kvs_clauses *clauses);
+/* Replaces *clauses, unless it is NULL, with a copy in the arena. Returns nonzero if out of
+ * memory. */
+int clauses_keep(struct record *rec, const struct kvs_clauses **clauses);
+/* What is wrong with them, or NULL. */
+const char *clauses_wrong(const struct kvs_clauses *clauses);
+int op_is_patch(const struct kvs_op *op);
 /* Checks an operation. Returns 0, or a code and stores the reason in rec. */
 int op_check(struct record *rec, const char *table, const struct kvs_op *op);
-/* Starts a new call as a get, put or delete. */
+/* Starts a new call as a get, put, patch or delete. */
 void item_start(struct call *call, const char *table, const struct kvs_op *op);
 /* Sets path and headers of a request for an item, which only HTTP/1.1 needs. */
 void item_over_http(struct call *call);
@@ -532,6 +552,9 @@ void item_over_http(struct call *call);
 void dots_avoid(struct call *call);
 /* Called after an attempt. Returns 1 if the server is too old for that, and the key is back. */
 int dots_fall_back(struct call *call);
+/* Called after a failed attempt. Returns 1 if the cluster may be too old for /batch/read, and the
+ * path is now /batch. */
+int read_fall_back(struct call *call);
 /* Appends an operation as a line of a batch. kept_indexes: see single_start. */
 void line_write(struct kvs_buf *b, const struct kvs_op *op, struct kvs_slice kept_indexes);
 /* Sets the idempotency key of a call, or creates one. */
@@ -541,5 +564,24 @@ void call_key(struct call *call, const char *idempotency_key);
  * object `indexes` of the item that it replaces; usually empty. */
 int single_start(struct kvs_client *c, const char *table, const struct kvs_op *op,
                  struct kvs_slice kept_indexes, kvs_done_fn done, void *arg);
+
+/* ---- ask.c ----------------------------------------------------------------------------------- */
+
+/* Like kvs_ask_run, with the path of this table. */
+int ask_of_table(struct kvs_client *c, const char *table, const struct kvs_ask *how,
+                 struct kvs_result **ret_result);
+
+/* ---- pages.c --------------------------------------------------------------------------------- */
+
+enum page_kind { PAGE_ITEMS, PAGE_CHANGES, PAGE_COUNT };
+
+/* Starts the request of a page. *ret_call is valid until `done` is called. */
+int page_start(struct kvs_client *c, const char *table, const struct kvs_query *q,
+               const char *cursor, enum page_kind kind, kvs_done_fn done, void *arg,
+               struct call **ret_call);
+/* Whether the server has come closer to the end of the range with this page. */
+int page_has_progress(const struct kvs_result *page);
+/* The error for a server that keeps sending pages without progress. */
+struct kvs_result *page_stuck(void);
 
 #endif

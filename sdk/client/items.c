@@ -2,6 +2,7 @@
  *
  * Functions for single items: convert operations to requests, and responses to results; see
  * kvs/client.h. */
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "client_private.h"
@@ -46,6 +47,21 @@ const char *read_name(uint32_t read)
     static const char *const NAMES[] = {NULL, "uncommitted", "any"};
 
     return NAMES[read <= KVS_READ_ANY ? read : 0];
+}
+
+const char *where_of(const struct kvs_clauses *clauses)
+{
+    return clauses == NULL ? NULL : clauses->where;
+}
+
+const char *select_of(const struct kvs_clauses *clauses)
+{
+    return clauses == NULL ? NULL : clauses->select;
+}
+
+int op_is_patch(const struct kvs_op *op)
+{
+    return op->kind == KVS_OP_MERGE || op->kind == KVS_OP_PATCH;
 }
 
 /* Adds the values of indexes as headers "name=value", both percent-encoded. Starts with the last
@@ -100,6 +116,8 @@ static void item_path(struct call *call, const struct kvs_op *op)
     if (op->kind == KVS_OP_GET && (op->flags & OP_ENVELOPE) != 0) {
         query_bytes(&b, "format", kvs_slice_str("envelope"));
     }
+    query_bytes(&b, "where", kvs_slice_str(where_of(op->clauses)));
+    query_bytes(&b, "select", kvs_slice_str(select_of(op->clauses)));
     call->path = record_text(call->record, kvs_buf_slice(&b));
     call->no_memory |= b.failed || *call->path == '\0';
     kvs_buf_fini(&b);
@@ -132,6 +150,11 @@ void item_over_http(struct call *call)
     dots_avoid(call);
     if (op->kind != KVS_OP_GET || op->wait_ms > 0) {
         condition(call, op);
+    }
+    if (op_is_patch(op)) {
+        call_header(call, "Content-Type",
+                    op->kind == KVS_OP_MERGE ? "application/merge-patch+json"
+                                             : "application/json-patch+json");
     }
     if (op->kind == KVS_OP_PUT) {
         call_header(call, "Content-Type", op->content_type);
@@ -221,7 +244,63 @@ int dots_fall_back(struct call *call)
     return 1;
 }
 
+int read_fall_back(struct call *call)
+{
+    const char *problem = call->record->r.problem, *query, *path;
+
+    if (call->read_path == NULL || call->path != call->read_path || call->facts.status == 421) {
+        return 0;
+    }
+    if (strcmp(problem, "resource_not_found") != 0 && strcmp(problem, "upgrade_unfinished") != 0) {
+        return 0;
+    }
+    query = call->path + strcspn(call->path, "?");
+    path =
+        kvs_arena_printf(&call->record->arena, "%.*s%s",
+                         (int)((size_t)(query - call->path) - strlen("/read")), call->path, query);
+    if (path == NULL) {
+        return 0;
+    }
+    call->path = path;
+    return 1;
+}
+
 /* ---- validation ------------------------------------------------------------------------------ */
+
+const char *clauses_wrong(const struct kvs_clauses *clauses)
+{
+    const char *where = where_of(clauses), *select = select_of(clauses);
+
+    if (where != NULL && *where == '\0') {
+        return "the filter is empty. If it comes from kvs_where, check its format and size";
+    }
+    if (select != NULL && *select == '\0') {
+        return "select is empty";
+    }
+    if (!kvs_utf8_valid(kvs_slice_str(where)) || !kvs_utf8_valid(kvs_slice_str(select))) {
+        return "where and select must be UTF-8";
+    }
+    return NULL;
+}
+
+/* A patch becomes a part of a batch's line, so it must be exactly one JSON value. */
+static int patch_check(struct record *rec, struct kvs_slice patch)
+{
+    struct kvs_json_reader r;
+    struct kvs_json_value v;
+    uint64_t line, column;
+
+    kvs_json_begin(&r, patch.ptr == NULL ? kvs_slice("", 0) : patch, NULL);
+    if (kvs_json_read(&r, &v) == 0 && kvs_json_skip_document(&r, &v) == 0 &&
+        kvs_json_end(&r) == 0) {
+        return 0;
+    }
+    kvs_json_place(&r, &line, &column);
+    rec->r.problem = "malformed";
+    record_fail(rec, KVS_EINVAL, "the patch is not JSON: line %" PRIu64 ", column %" PRIu64 ": %s",
+                line, column, r.wrong);
+    return KVS_EINVAL;
+}
 
 static const char *wrong_with(const char *table, const struct kvs_op *op)
 {
@@ -230,7 +309,7 @@ static const char *wrong_with(const char *table, const struct kvs_op *op)
     if (table == NULL || *table == '\0' || strlen(table) > KVS_TABLE_NAME_SIZE_MAX) {
         return "the name of a table must have 1 to 64 characters";
     }
-    if (op->kind < KVS_OP_GET || op->kind > KVS_OP_ADD) {
+    if (op->kind < KVS_OP_GET || op->kind > KVS_OP_PATCH) {
         return "the kind of the operation is missing or invalid";
     }
     if (op->key.len == 0 || op->key.len > KVS_KEY_SIZE_MAX ||
@@ -254,10 +333,13 @@ static const char *wrong_with(const char *table, const struct kvs_op *op)
         return "only a put can have the condition that the item is absent";
     }
     if ((op->flags & OP_ENVELOPE) != 0 && op->kind == KVS_OP_GET &&
-        (op->if_version != NULL || (op->flags & KVS_OP_IF_ABSENT) != 0)) {
+        (op->if_version != NULL || (op->flags & KVS_OP_IF_ABSENT) != 0 || op->clauses != NULL)) {
         return "an update takes no condition: check the item in its function";
     }
-    return NULL;
+    if (select_of(op->clauses) != NULL && op->kind != KVS_OP_GET && !op_is_patch(op)) {
+        return "only a get or a patch can have select";
+    }
+    return clauses_wrong(op->clauses);
 }
 
 int op_check(struct record *rec, const char *table, const struct kvs_op *op)
@@ -274,7 +356,7 @@ int op_check(struct record *rec, const char *table, const struct kvs_op *op)
         record_fail(rec, KVS_EINVAL, "%s", wrong);
         return KVS_EINVAL;
     }
-    return 0;
+    return op_is_patch(op) ? patch_check(rec, op->value) : 0;
 }
 
 /* ---- calls ----------------------------------------------------------------------------------- */
@@ -292,6 +374,9 @@ static int read_value(struct call *call)
 
     if (call->facts.status == 304) { /* no value was sent, so item.value.ptr stays NULL */
         return 0;
+    }
+    if (call->facts.status == 204 && op_is_patch(call->op)) {
+        return read_version(call);
     }
     call->record->r.item.value = body->len == 0 ? kvs_slice("", 0) : kvs_buf_slice(body);
     return read_version(call);
@@ -335,6 +420,24 @@ static const char *const *keep_index(struct call *call, const char *const *index
     return copy;
 }
 
+int clauses_keep(struct record *rec, const struct kvs_clauses **clauses)
+{
+    struct kvs_slice where = kvs_slice_str(where_of(*clauses));
+    struct kvs_slice select = kvs_slice_str(select_of(*clauses));
+    struct kvs_clauses *copy;
+
+    if (*clauses == NULL) {
+        return 0;
+    }
+    copy = kvs_arena_alloc(&rec->arena, sizeof *copy);
+    if (copy == NULL || record_keep(rec, &where) != 0 || record_keep(rec, &select) != 0) {
+        return 1;
+    }
+    *copy = (struct kvs_clauses){.where = where.ptr, .select = select.ptr};
+    *clauses = copy;
+    return 0;
+}
+
 /* Copies what a request needs of an operation into call->op. */
 static void keep_op(struct call *call, const struct kvs_op *from)
 {
@@ -347,12 +450,11 @@ static void keep_op(struct call *call, const struct kvs_op *from)
     }
     *op = *from;
     call->no_memory |= record_keep(rec, &op->key) | record_keep(rec, &op->partition_key) |
-                       record_keep(rec, &op->value);
+                       record_keep(rec, &op->value) | clauses_keep(rec, &op->clauses);
     op->if_version =
         from->if_version == NULL ? NULL : record_text(rec, kvs_slice_str(from->if_version));
-    op->ttl_ms = 0;
+    op->ttl_ms = op->kind == KVS_OP_PUT || op_is_patch(op) ? ttl_left(from) : 0;
     if (op->kind == KVS_OP_PUT) {
-        op->ttl_ms = ttl_left(from);
         op->content_type = from->content_type == NULL
                                ? "application/octet-stream"
                                : record_text(rec, kvs_slice_str(from->content_type));
@@ -364,7 +466,11 @@ static void keep_op(struct call *call, const struct kvs_op *from)
 
 static void make_request(struct call *call, const char *table, const struct kvs_op *op)
 {
-    static const char *const VERBS[] = {"", "GET", "PUT", "DELETE"};
+    static const char *const VERBS[] = {[KVS_OP_GET] = "GET",
+                                        [KVS_OP_PUT] = "PUT",
+                                        [KVS_OP_DELETE] = "DELETE",
+                                        [KVS_OP_MERGE] = "PATCH",
+                                        [KVS_OP_PATCH] = "PATCH"};
 
     call->verb = VERBS[op->kind];
     call->flags |= CALL_ITEMS;
@@ -372,6 +478,9 @@ static void make_request(struct call *call, const char *table, const struct kvs_
     keep_op(call, op);
     if (call->no_memory) {
         return;
+    }
+    if (op_is_patch(op) || where_of(op->clauses) != NULL || select_of(op->clauses) != NULL) {
+        call->flags |= CALL_ALONE; /* the messages of a shared connection cannot express these */
     }
     if (op->kind == KVS_OP_GET) {
         call->read = read_value;
@@ -390,6 +499,9 @@ static void make_request(struct call *call, const char *table, const struct kvs_
     if (op->kind == KVS_OP_PUT) {
         call->read = read_version;
         call->body = call->op->value.ptr == NULL ? kvs_slice("", 0) : call->op->value;
+    } else if (op_is_patch(op)) {
+        call->read = read_value;
+        call->body = call->op->value;
     }
 }
 
@@ -485,4 +597,26 @@ int kvs_item_swap(struct kvs_client *c, const char *table, struct kvs_slice key,
                               .if_version = version};
 
     return kvs_item_run(c, table, &op, ret_result);
+}
+
+int kvs_item_increment(struct kvs_client *c, const char *table, const struct kvs_op *op,
+                       const char *path, int64_t by, struct kvs_result **ret_result)
+{
+    struct kvs_op patch = *op;
+    struct kvs_buf b;
+    int rc = KVS_ENOMEM;
+
+    kvs_buf_init(&b, &client_heap, &client_memory);
+    kvs_buf_append_str(&b, "[{\"op\":\"increment\",\"path\":");
+    kvs_json_str(&b, kvs_slice_str(path));
+    kvs_buf_printf(&b, ",\"value\":%" PRId64 "}]", by);
+    patch.kind = KVS_OP_PATCH;
+    patch.value = kvs_buf_slice(&b);
+    if (b.failed) {
+        result_hand_over(record_no_memory(), ret_result);
+    } else {
+        rc = kvs_item_run(c, table, &patch, ret_result);
+    }
+    kvs_buf_fini(&b);
+    return rc;
 }

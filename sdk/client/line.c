@@ -57,9 +57,25 @@ static void put_value(struct kvs_buf *b, struct kvs_slice value)
     }
 }
 
+/* op_check has made sure that the patch is JSON, in which a line break is white space. */
+static void put_patch(struct kvs_buf *b, const struct kvs_op *op)
+{
+    size_t at;
+
+    kvs_buf_append_str(b, op->kind == KVS_OP_MERGE ? ",\"merge\":" : ",\"patch\":");
+    at = b->len;
+    kvs_buf_append(b, op->value.ptr, op->value.len);
+    for (; at < b->len; at++) {
+        if (b->ptr[at] == '\n' || b->ptr[at] == '\r') {
+            b->ptr[at] = ' ';
+        }
+    }
+}
+
 void line_write(struct kvs_buf *b, const struct kvs_op *op, struct kvs_slice kept_indexes)
 {
-    static const char *const NAMES[] = {"", "get", "put", "delete", "touch", "add"};
+    static const char *const NAMES[] = {"",      "get", "put",   "delete",
+                                        "touch", "add", "patch", "patch"};
     char ttl[32];
 
     kvs_buf_printf(b, "{\"op\":\"%s\",", NAMES[op->kind]);
@@ -75,6 +91,9 @@ void line_write(struct kvs_buf *b, const struct kvs_op *op, struct kvs_slice kep
         put_indexes(b, op, kept_indexes);
         kvs_buf_append_str(b, (op->flags & KVS_OP_IF_ABSENT) != 0 ? ",\"if_absent\":true" : "");
     }
+    if (op_is_patch(op)) {
+        put_patch(b, op);
+    }
     if (op->kind == KVS_OP_ADD && (op->by != 0 || (op->flags & KVS_OP_BY_ZERO) != 0)) {
         kvs_buf_printf(b, ",\"by\":%" PRId64, op->by);
     }
@@ -84,5 +103,7 @@ void line_write(struct kvs_buf *b, const struct kvs_op *op, struct kvs_slice kep
         put_text(b, "ttl", ttl_text(op->ttl_ms, ttl));
     }
     put_text(b, "if_version", op->if_version);
+    put_text(b, "where", where_of(op->clauses));
+    put_text(b, "select", select_of(op->clauses));
     kvs_buf_append_str(b, "}\n");
 }

@@ -248,6 +248,9 @@ static struct kvs_result *take(struct kvs_lease *l, const struct kvs_op *op)
         return result_refusal(KVS_EINVAL, "malformed",
                               "the ttl of a lock must be between 1 second and 1 day");
     }
+    if (op->clauses != NULL) {
+        return result_refusal(KVS_EINVAL, "malformed", "a lock takes no where or select");
+    }
     for (uint32_t late = 0; late < LATE_GRANTS_MAX; late++) {
         struct kvs_result *r = create_item(l, op, until_ms);
 

@@ -19,7 +19,7 @@ static void query_number(struct kvs_buf *b, const char *name, uint64_t value)
 }
 
 static void page_path(struct call *call, const char *table, const struct kvs_query *q,
-                      const char *cursor)
+                      const char *cursor, enum page_kind kind)
 {
     struct kvs_buf b;
 
@@ -29,20 +29,30 @@ static void page_path(struct call *call, const char *table, const struct kvs_que
         kvs_percent_encode(&b, kvs_slice_str(q->index));
         kvs_buf_append_str(&b, "/items");
         query_bytes(&b, "eq", q->eq);
+        for (const char *const *eq = q->eq_list; eq != NULL && *eq != NULL; eq++) {
+            query_bytes(&b, "eq", kvs_slice_str(*eq));
+        }
+        query_bytes(&b, "prefix", q->prefix.len == 0 ? kvs_slice(NULL, 0) : q->prefix);
         query_bytes(&b, "from", q->from);
         query_bytes(&b, "to", q->to);
-        query_bytes(&b, "order", kvs_slice_str(q->descending ? "desc" : NULL));
     } else {
         query_bytes(&b, "prefix", q->prefix);
         query_bytes(&b, "start", q->start);
         query_bytes(&b, "end", q->end);
     }
+    query_bytes(&b, "order", kvs_slice_str(q->descending ? "desc" : NULL));
+    query_bytes(&b, "where", kvs_slice_str(where_of(q->clauses)));
     query_bytes(&b, "partition_key", q->partition_key);
     query_bytes(&b, "exact", kvs_slice_str(q->exact ? "true" : NULL));
-    query_bytes(&b, "values", kvs_slice_str(q->without_values ? "false" : NULL));
     query_bytes(&b, "read", kvs_slice_str(read_name(q->read)));
-    query_number(&b, "limit", q->page_items == 0 ? KVS_LIST_LIMIT_MAX : q->page_items);
-    query_number(&b, "max_bytes", q->page_bytes);
+    if (kind == PAGE_COUNT) {
+        query_bytes(&b, "count", kvs_slice_str("true"));
+    } else {
+        query_bytes(&b, "select", kvs_slice_str(select_of(q->clauses)));
+        query_bytes(&b, "values", kvs_slice_str(q->without_values ? "false" : NULL));
+        query_number(&b, "limit", q->page_items == 0 ? KVS_LIST_LIMIT_MAX : q->page_items);
+        query_number(&b, "max_bytes", q->page_bytes);
+    }
     query_bytes(&b, "cursor", kvs_slice_str(cursor));
     call->path = record_text(call->record, kvs_buf_slice(&b));
     call->no_memory |= b.failed != 0;
@@ -75,33 +85,44 @@ static int read_page(struct call *call)
 }
 
 /* A bound that does not apply must not select all items. */
-static int query_check(struct record *rec, const struct kvs_query *q)
+static const char *query_wrong(const struct kvs_query *q)
 {
     if (q->index != NULL && *q->index == '\0') {
-        rec->r.problem = "malformed";
-        record_fail(rec, KVS_EINVAL, "the name of the index is empty");
-        return KVS_EINVAL;
+        return "the name of the index is empty";
     }
-    if (q->index == NULL ? q->eq.ptr == NULL && q->from.len + q->to.len == 0 && !q->descending
-                         : q->prefix.len + q->start.len + q->end.len == 0) {
+    if (q->index == NULL &&
+        (q->eq.ptr != NULL || q->eq_list != NULL || q->from.len + q->to.len > 0)) {
+        return "eq, from and to need an index. For a range of keys, use start and end";
+    }
+    if (q->index != NULL && q->start.len + q->end.len > 0) {
+        return "start and end are for keys. For a range of an index, use from and to";
+    }
+    if (q->eq_list != NULL && (q->eq.ptr != NULL || q->eq_list[0] == NULL)) {
+        return "eq_list must have a value, and does not go with eq";
+    }
+    return clauses_wrong(q->clauses);
+}
+
+static int query_check(struct record *rec, const struct kvs_query *q)
+{
+    const char *wrong = query_wrong(q);
+
+    if (wrong == NULL) {
         return 0;
     }
     rec->r.problem = "malformed";
-    record_fail(rec, KVS_EINVAL,
-                "use eq, from, to and descending with an index, and prefix, "
-                "start and end without one");
+    record_fail(rec, KVS_EINVAL, "%s", wrong);
     return KVS_EINVAL;
 }
 
-/* Starts the request of a page. *ret_call is valid until `done` is called. */
-static int page_start(struct kvs_client *c, const char *table, const struct kvs_query *q,
-                      const char *cursor, int of_changes, kvs_done_fn done, void *arg,
-                      struct call **ret_call)
+int page_start(struct kvs_client *c, const char *table, const struct kvs_query *q,
+               const char *cursor, enum page_kind kind, kvs_done_fn done, void *arg,
+               struct call **ret_call)
 {
     struct call *call;
     int rc;
 
-    call = call_new(c, of_changes ? 0 : q->timeout_ms, done, arg, &rc);
+    call = call_new(c, kind == PAGE_CHANGES ? 0 : q->timeout_ms, done, arg, &rc);
     if (call == NULL) {
         return rc;
     }
@@ -113,7 +134,11 @@ static int page_start(struct kvs_client *c, const char *table, const struct kvs_
                                         q->partition_key.len);
     }
     call->read = read_page;
-    (of_changes ? changes_path : page_path)(call, table, q, cursor);
+    if (kind == PAGE_CHANGES) {
+        changes_path(call, table, q, cursor);
+    } else {
+        page_path(call, table, q, cursor, kind);
+    }
     *ret_call = call;
     call_start(call, query_check(call->record, q));
     return 0;
@@ -125,7 +150,24 @@ int kvs_page_start(struct kvs_client *c, const char *table, const struct kvs_que
     static const struct kvs_query all = {.index = NULL};
     struct call *call;
 
-    return page_start(c, table, query == NULL ? &all : query, cursor, 0, done, arg, &call);
+    return page_start(c, table, query == NULL ? &all : query, cursor, PAGE_ITEMS, done, arg, &call);
+}
+
+int page_has_progress(const struct kvs_result *page)
+{
+    return page->item_count > 0 || ((const struct record *)(const void *)page)->examined > 0;
+}
+
+struct kvs_result *page_stuck(void)
+{
+    struct record *rec = record_new();
+
+    if (rec == NULL) {
+        return record_no_memory();
+    }
+    rec->r.problem = "no_answer";
+    record_fail(rec, KVS_ETIMEDOUT, "the server sent no item in time, only empty pages");
+    return &rec->r;
 }
 
 /* ---- iterators ------------------------------------------------------------------------------- */
@@ -163,6 +205,33 @@ static void page_done(void *arg, struct kvs_result *take_result)
     }
 }
 
+/* Replaces q->eq_list with a copy. Returns nonzero if out of memory. */
+static int keep_eq_list(struct record *rec, struct kvs_query *q)
+{
+    const char **copy;
+    size_t count = 0;
+
+    if (q->eq_list == NULL) {
+        return 0;
+    }
+    while (q->eq_list[count] != NULL) {
+        count++;
+    }
+    copy = kvs_arena_alloc(&rec->arena, (count + 1) * sizeof *copy);
+    if (copy == NULL) {
+        return 1;
+    }
+    for (size_t i = 0; i < count; i++) {
+        copy[i] = kvs_arena_strdup(&rec->arena, kvs_slice_str(q->eq_list[i]));
+        if (copy[i] == NULL) {
+            return 1;
+        }
+    }
+    copy[count] = NULL;
+    q->eq_list = copy;
+    return 0;
+}
+
 int kvs_iter_begin(struct kvs_client *c, const char *table, const struct kvs_query *query,
                    struct kvs_iter **ret_iter)
 {
@@ -185,7 +254,8 @@ int kvs_iter_begin(struct kvs_client *c, const char *table, const struct kvs_que
     failed = record_keep(it->texts, &it->query.prefix) | record_keep(it->texts, &it->query.start) |
              record_keep(it->texts, &it->query.end) | record_keep(it->texts, &it->query.eq) |
              record_keep(it->texts, &it->query.partition_key) |
-             record_keep(it->texts, &it->query.from) | record_keep(it->texts, &it->query.to);
+             record_keep(it->texts, &it->query.from) | record_keep(it->texts, &it->query.to) |
+             clauses_keep(it->texts, &it->query.clauses) | keep_eq_list(it->texts, &it->query);
     if (failed) {
         kvs_iter_end(it);
         return KVS_ENOMEM;
@@ -231,8 +301,9 @@ static int ask(struct kvs_iter *it)
     if (it->coming == NULL) {
         return KVS_ENOMEM;
     }
-    rc = page_start(it->client, it->table, &it->query, next_cursor(it), it->of_changes, page_done,
-                    it->coming, &it->coming->call);
+    rc = page_start(it->client, it->table, &it->query, next_cursor(it),
+                    it->of_changes ? PAGE_CHANGES : PAGE_ITEMS, page_done, it->coming,
+                    &it->coming->call);
     if (rc != 0) {
         free(it->coming);
         it->coming = NULL;
@@ -326,16 +397,9 @@ static int turn_page(struct kvs_iter *it, uint64_t until_ms)
  * in time. */
 static int no_item(struct kvs_iter *it)
 {
-    struct record *rec = record_new();
-
-    if (rec == NULL) {
-        return KVS_ENOMEM;
-    }
-    rec->r.problem = "no_answer";
-    record_fail(rec, KVS_ETIMEDOUT, "the server sent no item in time, only empty pages");
     kvs_result_free(it->failed);
-    it->failed = &rec->r;
-    return KVS_ETIMEDOUT;
+    it->failed = page_stuck();
+    return it->failed->code;
 }
 
 /* Returns the time at which kvs_iter_next has to return. */
@@ -365,6 +429,9 @@ int kvs_iter_next(struct kvs_iter *it, const struct kvs_item **ret_item)
         }
         /* For lists, each page has its own timeout. */
         rc = turn_page(it, it->of_changes ? until_ms : UINT64_MAX);
+        if (rc == 0 && !it->of_changes && page_has_progress(it->now)) {
+            until_ms = 0; /* a filter may hide the items of many pages */
+        }
     }
     if (rc == 0) {
         *ret_item = &it->now->items[it->at++];

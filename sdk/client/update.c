@@ -129,7 +129,8 @@ static int run_round(struct update *u, kvs_update_fn change, void *arg,
 {
     const struct kvs_op get = {.kind = KVS_OP_GET,
                                .flags = OP_ENVELOPE | (u->op->flags & KVS_OP_IF_ABSENT),
-                               .if_version = u->op->if_version, /* op_check refuses both */
+                               .if_version = u->op->if_version, /* op_check refuses conditions */
+                               .clauses = u->op->clauses,
                                .key = u->op->key,
                                .partition_key = u->op->partition_key,
                                .timeout_ms = time_left_ms(u)};

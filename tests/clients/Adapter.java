@@ -6,6 +6,7 @@ import java.io.IOException;
 import java.io.InputStreamReader;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.Collections;
 import java.util.HashMap;
 import java.util.HexFormat;
@@ -15,7 +16,9 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.TimeUnit;
+import java.util.logging.Logger;
 import kvs.client.Batch;
 import kvs.client.Change;
 import kvs.client.Client;
@@ -24,12 +27,15 @@ import kvs.client.Json;
 import kvs.client.KvsException;
 import kvs.client.Lock;
 import kvs.client.Option;
+import kvs.client.Page;
+import kvs.client.Patch;
 import kvs.client.Table;
 import kvs.client.Watch;
 
 /** Makes the suite's calls with the Java client: see README.md. */
 final class Adapter {
     private static final long SOON_MS = 200; // until a call is interrupted, or its client closed
+    private static final Logger LOGGER = Logger.getLogger("kvs");
 
     /** A call of the suite: ["put", "k", "v", {"ttl": "1h"}]. */
     private static final class Call {
@@ -65,11 +71,13 @@ final class Adapter {
     }
 
     private final Client client;
+    private final List<String> warnings = new CopyOnWriteArrayList<>();
 
     private Adapter(Map<String, Object> question) {
         List<String> endpoints =
                 list(question.get("endpoints")).stream().map(String::valueOf).toList();
         client = Client.connect(String.join(",", endpoints), toOptions(question));
+        LOGGER.setFilter(line -> !warnings.add(line.getMessage()));
     }
 
     @SuppressWarnings("unchecked")
@@ -96,6 +104,9 @@ final class Adapter {
         if (!(result instanceof Item item)) {
             return result;
         }
+        if (item.data() == null) { // after a patch without select
+            return item.version();
+        }
         if (item.value() instanceof byte[] bytes) {
             return Map.of("bytes", HexFormat.of().formatHex(bytes));
         }
@@ -113,6 +124,7 @@ final class Adapter {
         error.put("code", e.code);
         error.put("outcome", e.outcome == null ? null : e.outcome.name().toLowerCase(Locale.ROOT));
         error.put("version", e.version);
+        error.put("reason", e.condition);
         error.put("keyed", e.idempotencyKey != null);
         error.put("key", e.idempotencyKey);
         error.put("detail", e.getMessage());
@@ -149,6 +161,9 @@ final class Adapter {
             case "end":
                 return Option.end(value);
             case "eq":
+                if (value instanceof List<?> all) {
+                    return Option.eq(all.get(0), all.get(1), all.subList(2, all.size()).toArray());
+                }
                 return Option.eq(value);
             case "exact":
                 return Option.exact();
@@ -162,6 +177,14 @@ final class Adapter {
                 return Option.ifVersion((String) value);
             case "indexes":
                 return Option.indexes(map(value));
+            case "limit":
+                return Option.limit(((Long) value).intValue());
+            case "select":
+                return Option.select((String) value);
+            case "where":
+                return Option.where((String) value);
+            case "prefix":
+                return Option.prefix((String) value);
             case "max_answer":
                 return Option.maxAnswer(((Long) value).intValue());
             case "page_size":
@@ -172,7 +195,8 @@ final class Adapter {
                 return Option.start(value);
             case "timeout":
             case "wait":
-                return Option.timeout(duration(value));
+                return value instanceof Boolean ? Option.withoutWaiting()
+                                                : Option.timeout(duration(value));
             case "token":
                 return Option.token((String) value);
             case "token_file":
@@ -190,6 +214,9 @@ final class Adapter {
 
     private Object run(Call call) {
         Table table = client.table((String) call.options.getOrDefault("table", "t"));
+        if (call.options.get("within") instanceof String key) {
+            table = table.within(key);
+        }
         switch (call.name) {
             case "get":
                 return table.get(call.text(0), call.more());
@@ -238,8 +265,50 @@ final class Adapter {
                 soon(client::close);
                 return attempt(call.operands.get(0));
             default:
+                return runForDocuments(table, call);
+        }
+    }
+
+    private Object runForDocuments(Table table, Call call) {
+        String index = (String) call.options.get("index");
+        switch (call.name) {
+            case "patch":
+                return table.patch(call.text(0), Json.read(call.text(1)), call.more());
+            case "increment":
+                return table.patch(
+                        call.text(0), Patch.increment(call.text(1), call.number(2)), call.more());
+            case "pages":
+                return pages(table, index, call);
+            case "count":
+                return index == null ? table.count(call.more()) : table.count(index, call.more());
+            case "add_index":
+                table.addIndex(call.text(0), call.text(1), call.more());
+                return true;
+            case "drop_index":
+                table.dropIndex(call.text(0));
+                return true;
+            case "where":
+                return Option.where(call.text(0), call.operands.get(1)).value();
+            case "warnings":
+                return warnings.stream().filter(line -> line.contains(call.text(0))).count();
+            default:
                 throw new IllegalArgumentException(call.name);
         }
+    }
+
+    private static Map<String, Object> pages(Table table, String index, Call call) {
+        List<Object> keys = new ArrayList<>();
+        List<Object> values = new ArrayList<>();
+        String cursor = (String) call.options.get("cursor");
+        do {
+            Option[] more = Arrays.copyOf(call.more(), call.more().length + 1);
+            more[more.length - 1] = Option.cursor(cursor);
+            Page page = index == null ? table.page(more) : table.page(index, more);
+            keys.add(page.items().stream().map(Item::key).toList());
+            page.items().forEach(item -> values.add(shown(item)));
+            cursor = page.next();
+        } while (cursor != null && keys.size() < call.number(0));
+        return Map.of("keys", keys, "values", values, "next", cursor == null ? false : cursor);
     }
 
     private static List<String> slowList(Table table, long pauseMs) {
@@ -270,17 +339,21 @@ final class Adapter {
                 return batch.get(call.text(0), call.more());
             case "put":
                 return batch.put(call.text(0), call.text(1), call.more());
+            case "patch":
+                return batch.patch(call.text(0), Json.read(call.text(1)), call.more());
             case "delete":
                 return batch.delete(call.text(0), call.more());
             case "touch":
                 return batch.touch(call.text(0), call.moreWithTtl());
             default:
-                return batch.add(call.text(0), call.number(1));
+                return batch.add(call.text(0), call.number(1), call.more());
         }
     }
 
     private List<String> watch(Table table, Call call) {
-        Watch watch = table.watch((String) call.options.getOrDefault("prefix", ""), call.more());
+        Map<String, Object> options = new HashMap<>(call.options);
+        String prefix = (String) options.remove("prefix");
+        Watch watch = table.watch(prefix == null ? "" : prefix, toOptions(options));
         all(call.options.get("do"));
         List<String> changes = new ArrayList<>();
         while (changes.size() < call.number(0)) {

@@ -13,11 +13,17 @@
 
 #define OPERATIONS_MAX 16
 #define INDEXES_MAX    8
+#define MEMBERS_MAX    4
 #define SOON_US        200000 /* until a call is interrupted */
 
 static const char *text(const json_t *o, const char *name)
 {
     return json_string_value(json_object_get(o, name));
+}
+
+static uint32_t number(const json_t *o, const char *name)
+{
+    return (uint32_t)json_integer_value(json_object_get(o, name));
 }
 
 static struct kvs_slice slice(const json_t *v)
@@ -71,9 +77,10 @@ json_t *shown_error(const struct kvs_result *r)
 {
     static const char *const OUTCOMES[] = {NULL, "not_applied", "applied", "unknown"};
 
-    return json_pack("{s:s, s:s, s:s?, s:s?, s:b, s:s, s:s}", "error", class_of(r), "code",
-                     r->problem, "outcome", OUTCOMES[r->fate], "version", r->item.version, "keyed",
-                     *r->idempotency_key != '\0', "key", r->idempotency_key, "detail", r->detail);
+    return json_pack("{s:s, s:s, s:s?, s:s?, s:s?, s:b, s:s, s:s}", "error", class_of(r), "code",
+                     r->problem, "outcome", OUTCOMES[r->fate], "version", r->item.version, "reason",
+                     r->reason, "keyed", *r->idempotency_key != '\0', "key", r->idempotency_key,
+                     "detail", r->detail);
 }
 
 json_t *shown_value(const struct kvs_item *item)
@@ -106,6 +113,9 @@ static json_t *shown(const struct kvs_result *r, uint32_t kind)
         return shown_value(&r->item);
     case KVS_OP_PUT:
         return json_string(r->item.version);
+    case KVS_OP_MERGE:
+    case KVS_OP_PATCH:
+        return r->item.value.ptr == NULL ? json_string(r->item.version) : shown_value(&r->item);
     case KVS_OP_ADD:
         return json_integer(strtoll(r->item.value.ptr, NULL, 10));
     default:
@@ -118,6 +128,7 @@ static json_t *shown(const struct kvs_result *r, uint32_t kind)
 /* An operation and the data it points to. */
 struct call {
     struct kvs_op op;
+    struct kvs_clauses clauses;
     const char *indexes[2 * INDEXES_MAX + 1];
     char value[64];
 };
@@ -150,6 +161,20 @@ static uint64_t ttl_ms(const char *ttl)
                                       : strtoull(ttl, NULL, 10) * 3600000;
 }
 
+/* C has no `within`: each call names the partition key. */
+static struct kvs_slice partition_key_of(const json_t *more)
+{
+    const json_t *within = json_object_get(more, "within");
+
+    return slice(within != NULL ? within : json_object_get(more, "partition_key"));
+}
+
+static const struct kvs_clauses *take_clauses(struct kvs_clauses *to, const json_t *more)
+{
+    *to = (struct kvs_clauses){.where = text(more, "where"), .select = text(more, "select")};
+    return to->where == NULL && to->select == NULL ? NULL : to;
+}
+
 /* ["put", "k", "v", {"ttl": "1h"}] */
 static void take_call(struct call *call, const json_t *words)
 {
@@ -161,6 +186,7 @@ static void take_call(struct call *call, const json_t *words)
         {"put", "text/plain", KVS_OP_PUT},
         {"put_json", "application/json", KVS_OP_PUT},
         {"put_bytes", NULL, KVS_OP_PUT},
+        {"patch", NULL, KVS_OP_MERGE},
         {"delete", NULL, KVS_OP_DELETE},
         {"touch", NULL, KVS_OP_TOUCH},
         {"add", NULL, KVS_OP_ADD},
@@ -184,7 +210,11 @@ static void take_call(struct call *call, const json_t *words)
         op->content_type = text(more, "content_type");
     }
     op->ttl_ms = ttl_ms(op->kind == KVS_OP_TOUCH ? json_string_value(operand) : text(more, "ttl"));
-    op->partition_key = slice(json_object_get(more, "partition_key"));
+    if (op->kind == KVS_OP_MERGE && *op->value.ptr == '[') {
+        op->kind = KVS_OP_PATCH;
+    }
+    op->clauses = take_clauses(&call->clauses, more);
+    op->partition_key = partition_key_of(more);
     op->if_version = text(more, "if_version");
     op->idempotency_key = text(more, "idempotency_key");
     op->flags = json_is_true(json_object_get(more, "if_absent")) ? KVS_OP_IF_ABSENT : 0;
@@ -205,6 +235,9 @@ static json_t *batch(struct kvs_client *c, const json_t *words, uint32_t flags)
     for (size_t i = 0; i < count; i++) {
         take_call(&calls[i], json_array_get(words, i + 1));
         ops[i] = calls[i].op;
+        if (text(more, "within") != NULL) {
+            ops[i].partition_key = partition_key_of(more);
+        }
     }
     ops[0].idempotency_key = text(more, "idempotency_key");
     (void)kvs_batch_run(c, "t", ops, count, flags, &r);
@@ -231,27 +264,168 @@ static struct kvs_slice bound(const json_t *more, const char *name, char to[24])
     return kvs_slice_str(to);
 }
 
+/* A query and the data it points to. */
+struct query {
+    struct kvs_query q;
+    struct kvs_clauses clauses;
+    const char *eq[MEMBERS_MAX + 1];
+    char numbers[3][24];
+};
+
+static void take_query(struct query *to, const char *index, const json_t *more)
+{
+    const json_t *eq = json_object_get(more, "eq");
+    struct kvs_query *q = &to->q;
+
+    *to = (struct query){.q.index = index};
+    *(index != NULL ? &q->from : &q->start) = bound(more, "start", to->numbers[0]);
+    *(index != NULL ? &q->to : &q->end) = bound(more, "end", to->numbers[1]);
+    q->eq = bound(more, "eq", to->numbers[2]);
+    for (size_t i = 0; i < json_array_size(eq); i++) {
+        to->eq[i] = json_string_value(json_array_get(eq, i));
+        q->eq_list = to->eq;
+    }
+    q->prefix = slice(json_object_get(more, "prefix"));
+    q->partition_key = partition_key_of(more);
+    q->exact = json_is_true(json_object_get(more, "exact")) || text(more, "within") != NULL;
+    q->descending = json_is_true(json_object_get(more, "descending"));
+    q->page_items = number(more, "page_size") + number(more, "limit");
+    q->clauses = take_clauses(&to->clauses, more);
+}
+
+/* Returns `take_success`, or the error. */
+static json_t *unless_failed(struct kvs_result *take_r, json_t *take_success)
+{
+    json_t *out = take_success;
+
+    if (take_r->code != 0) {
+        json_decref(take_success);
+        out = shown_error(take_r);
+    }
+    kvs_result_free(take_r);
+    return out;
+}
+
+static json_t *pages(struct kvs_client *c, const json_t *words)
+{
+    const json_t *more = json_array_get(words, 2);
+    json_int_t most = json_integer_value(json_array_get(words, 1));
+    json_t *keys = json_array(), *values = json_array();
+    struct kvs_result *r = NULL;
+    struct query query;
+
+    take_query(&query, text(more, "index"), more);
+    do {
+        struct kvs_result *before = r;
+        json_t *some = json_array();
+
+        (void)kvs_page_run(c, "t", &query.q, r == NULL ? text(more, "cursor") : r->next, &r);
+        kvs_result_free(before);
+        for (const struct kvs_item *i = r->items; json_array_size(some) < r->item_count; i++) {
+            (void)json_array_append_new(some, json_stringn(i->key.ptr, i->key.len));
+            (void)json_array_append_new(values, shown_value(i));
+        }
+        (void)json_array_append_new(keys, some);
+    } while (r->code == 0 && r->next != NULL && --most > 0);
+    return unless_failed(
+        r, json_pack("{s:o, s:o, s:s?}", "keys", keys, "values", values, "next", r->next));
+}
+
+static json_t *count_items(struct kvs_client *c, const json_t *words)
+{
+    const json_t *more = json_array_get(words, 1);
+    struct kvs_result *r;
+    struct query query;
+    uint64_t count = 0;
+
+    take_query(&query, text(more, "index"), more);
+    (void)kvs_count_run(c, "t", &query.q, &count, &r);
+    return unless_failed(r, json_integer((json_int_t)count));
+}
+
+static json_t *change_index(struct kvs_client *c, const json_t *words)
+{
+    const char *name = json_string_value(json_array_get(words, 1));
+    const char *definition = json_string_value(json_array_get(words, 2));
+    int waits = !json_is_false(json_object_get(json_array_get(words, 3), "wait"));
+    struct kvs_result *r;
+
+    if (definition == NULL) {
+        (void)kvs_table_drop_index(c, "t", name, &r);
+    } else {
+        (void)kvs_table_add_index(c, "t", name, definition, waits ? 0 : KVS_ADD_INDEX_NO_WAIT, &r);
+    }
+    return unless_failed(r, json_true());
+}
+
+static json_t *increment(struct kvs_client *c, const json_t *words)
+{
+    struct kvs_result *r;
+    struct call call;
+    json_t *out;
+
+    take_call(&call, words);
+    (void)kvs_item_increment(c, "t", &call.op, call.op.value.ptr,
+                             json_integer_value(json_array_get(words, 3)), &r);
+    out = shown(r, KVS_OP_PATCH);
+    kvs_result_free(r);
+    return out;
+}
+
+/* The format must be a literal, so this knows the filters that the suite uses. */
+static json_t *where(struct kvs_client *c, const json_t *words)
+{
+    const char *template = json_string_value(json_array_get(words, 1));
+    const json_t *v = json_array_get(words, 2);
+    char filter[128];
+
+    (void)c;
+    if (strcmp(template, "@.a == '{}'") == 0) {
+        (void)kvs_where(filter, sizeof filter, "@.a == '%s'", json_string_value(v));
+    } else if (json_is_string(v)) {
+        (void)kvs_where(filter, sizeof filter, "@['\\'{}'] == %s", json_string_value(v));
+    } else if (json_is_integer(v)) {
+        (void)kvs_where(filter, sizeof filter, "@.a < %lld", (long long)json_integer_value(v));
+    } else {
+        (void)kvs_where(filter, sizeof filter, "@.a < %g", json_real_value(v));
+    }
+    return *filter == '\0' ? json_pack("{s:s}", "error", "InvalidRequest") : json_string(filter);
+}
+
+static json_t *logged; /* the warnings of the current client */
+
+static void on_warning(void *arg, const char *warning)
+{
+    (void)arg;
+    (void)json_array_append_new(logged, json_string(warning));
+}
+
+static json_t *warnings(struct kvs_client *c, const json_t *words)
+{
+    json_int_t count = 0;
+
+    (void)c;
+    for (size_t i = 0; i < json_array_size(logged); i++) {
+        count += strstr(json_string_value(json_array_get(logged, i)),
+                        json_string_value(json_array_get(words, 1))) != NULL;
+    }
+    return json_integer(count);
+}
+
 static json_t *list(struct kvs_client *c, const json_t *words, int by_index)
 {
     const json_t *more = json_array_get(words, json_array_size(words) - 1);
-    char numbers[3][24];
-    struct kvs_slice start = bound(more, "start", numbers[0]), end = bound(more, "end", numbers[1]);
-    struct kvs_query q = {.page_items =
-                              (uint32_t)json_integer_value(json_object_get(more, "page_size"))};
     const struct kvs_item *item;
     json_t *keys = json_array();
     struct kvs_iter *it;
+    struct query query;
     int rc;
 
-    *(by_index ? &q.from : &q.start) = start;
-    *(by_index ? &q.to : &q.end) = end;
-    q.eq = bound(more, "eq", numbers[2]);
-    q.partition_key = slice(json_object_get(more, "partition_key"));
-    q.exact = json_is_true(json_object_get(more, "exact"));
-    q.descending = json_is_true(json_object_get(more, "descending"));
-    q.index = by_index ? json_string_value(json_array_get(words, 1)) : NULL;
-    q.prefix = by_index ? q.prefix : slice(json_array_get(words, 1));
-    if (kvs_iter_begin(c, "t", &q, &it) != 0) {
+    take_query(&query, by_index ? json_string_value(json_array_get(words, 1)) : NULL, more);
+    if (!by_index) {
+        query.q.prefix = slice(json_array_get(words, 1));
+    }
+    if (kvs_iter_begin(c, "t", &query.q, &it) != 0) {
         abort();
     }
     while ((rc = kvs_iter_next(it, &item)) == 0 && item != NULL) {
@@ -468,6 +642,7 @@ static json_t *lock(struct kvs_client *c, const json_t *words)
 {
     const json_t *more = json_array_get(words, 2);
     const struct kvs_op op = {.key = slice(json_array_get(words, 1)),
+                              .partition_key = partition_key_of(more),
                               .ttl_ms = duration_ms(more, "ttl", 0),
                               .wait_ms = duration_ms(more, "wait", UINT64_MAX)};
     struct kvs_lease *lease;
@@ -517,11 +692,23 @@ static json_t *run(struct kvs_client *c, const json_t *words)
     static const struct {
         const char *name;
         json_t *(*run)(struct kvs_client *c, const json_t *words);
-    } CALLS[] = {{"request", request},   {"wait", wait_for},
-                 {"watch", watch},       {"lock", lock},
-                 {"together", together}, {"many", many},
-                 {"fork", forked},       {"interrupted", interrupted},
-                 {"update", update},     {"create_table", create_table}};
+    } CALLS[] = {{"request", request},
+                 {"wait", wait_for},
+                 {"watch", watch},
+                 {"lock", lock},
+                 {"together", together},
+                 {"many", many},
+                 {"fork", forked},
+                 {"interrupted", interrupted},
+                 {"update", update},
+                 {"create_table", create_table},
+                 {"pages", pages},
+                 {"count", count_items},
+                 {"add_index", change_index},
+                 {"drop_index", change_index},
+                 {"increment", increment},
+                 {"where", where},
+                 {"warnings", warnings}};
     const char *name = json_string_value(json_array_get(words, 0));
     const json_t *more = json_array_get(words, json_array_size(words) - 1);
     const char *table = text(more, "table");
@@ -553,11 +740,6 @@ static json_t *run(struct kvs_client *c, const json_t *words)
     return out;
 }
 
-static uint32_t number(const json_t *o, const char *name)
-{
-    return (uint32_t)json_integer_value(json_object_get(o, name));
-}
-
 static struct kvs_client *connect_as(const json_t *question)
 {
     char endpoints[512] = "";
@@ -580,7 +762,8 @@ static struct kvs_client *connect_as(const json_t *question)
                                        .key_file = text(question, "key_file"),
                                        .timeout_ms = number(question, "timeout"),
                                        .try_timeout_ms = number(question, "try_timeout"),
-                                       .answer_bytes_max = number(question, "max_answer")),
+                                       .answer_bytes_max = number(question, "max_answer"),
+                                       .on_warning = on_warning),
                        &c, &err) != 0) {
         (void)fprintf(stderr, "%s\n", err.msg);
         exit(1);
@@ -598,6 +781,8 @@ int main(void)
 
         if (json_object_get(question, "endpoints") != NULL) {
             kvs_client_free(c);
+            json_decref(logged);
+            logged = json_array();
             c = connect_as(question);
         }
         out = run_all(c, json_object_get(question, "calls"));
@@ -608,5 +793,6 @@ int main(void)
         json_decref(question);
     }
     kvs_client_free(c);
+    json_decref(logged);
     return 0;
 }

@@ -37,6 +37,7 @@ json_t *shown(const kvs::error &e)
     r.detail = e.what();
     r.idempotency_key = e.idempotency_key.c_str();
     r.item.version = e.version.empty() ? nullptr : e.version.c_str();
+    r.reason = e.reason.empty() ? nullptr : e.reason.c_str();
     return shown_error(&r);
 }
 
@@ -81,14 +82,122 @@ json_t *lock(kvs_client *c, const kvs::table &table, const std::string &key, con
     return json_pack("{s:s}", "error", "LockLost");
 }
 
+std::optional<std::string> bound(const json_t *v)
+{
+    if (v == nullptr) {
+        return {};
+    }
+    return json_is_integer(v) ? std::to_string(json_integer_value(v)) : text(v);
+}
+
+kvs::range range_of(const json_t *more)
+{
+    const json_t *eq = json_object_get(more, "eq");
+    kvs::range r;
+
+    for (size_t i = 0; i < json_array_size(eq); i++) {
+        r.eq.push_back(text(json_array_get(eq, i)));
+    }
+    if (json_is_string(eq)) {
+        r.eq.push_back(text(eq));
+    }
+    r.index = text(json_object_get(more, "index"));
+    r.prefix = text(json_object_get(more, "prefix"));
+    r.start = bound(json_object_get(more, "start"));
+    r.end = bound(json_object_get(more, "end"));
+    r.descending = json_is_true(json_object_get(more, "descending"));
+    r.where = text(json_object_get(more, "where"));
+    r.select = text(json_object_get(more, "select"));
+    r.partition_key = text(json_object_get(more, "partition_key"));
+    return r;
+}
+
+json_t *pages(const kvs::table &table, json_int_t most, const json_t *more)
+{
+    const json_int_t limit = json_integer_value(json_object_get(more, "limit"));
+    std::vector<kvs::page> all;
+    std::string cursor = text(json_object_get(more, "cursor"));
+
+    do {
+        all.push_back(table.page(range_of(more), limit == 0 ? 100 : limit, cursor));
+        cursor = all.back().next;
+    } while (!cursor.empty() && --most > 0);
+    json_t *keys = json_array(), *values = json_array();
+
+    for (const kvs::page &page : all) {
+        json_t *some = json_array();
+
+        for (const kvs::item &item : page.items) {
+            json_array_append_new(some, json_string(item.key.c_str()));
+            json_array_append_new(values, shown(item));
+        }
+        json_array_append_new(keys, some);
+    }
+    return json_pack("{s:o, s:o, s:s?}", "keys", keys, "values", values, "next",
+                     cursor.empty() ? nullptr : cursor.c_str());
+}
+
+json_t *patched(const std::optional<kvs::item> &item)
+{
+    return item && item->value.empty() ? json_string(item->version.c_str()) : shown(item);
+}
+
+std::string where(const std::string &filter, const json_t *v)
+{
+    if (json_is_string(v)) {
+        return kvs::where(filter, text(v));
+    }
+    if (json_is_integer(v)) {
+        return kvs::where(filter, json_integer_value(v));
+    }
+    return kvs::where(filter, json_real_value(v));
+}
+
+// The calls for ranges and indexes. Returns NULL for others.
+json_t *run_query(const kvs::table &table, const json_t *words)
+{
+    const json_t *more = json_array_get(words, json_array_size(words) - 1);
+    const std::string name = text(json_array_get(words, 0)), first = text(json_array_get(words, 1));
+
+    if (name == "pages") {
+        return pages(table, json_integer_value(json_array_get(words, 1)), more);
+    }
+    if (name == "count") {
+        return json_integer(table.count(range_of(more)));
+    }
+    if (name == "query" && json_object_get(more, "where") != nullptr) {
+        kvs::range r = range_of(more);
+
+        r.index = first;
+        return keys_of(table.find(r));
+    }
+    if (name == "add_index") {
+        table.add_index(first, text(json_array_get(words, 2)),
+                        !json_is_false(json_object_get(more, "wait")));
+        return json_true();
+    }
+    if (name == "drop_index") {
+        table.drop_index(first);
+        return json_true();
+    }
+    if (name == "where") {
+        return json_string(where(first, json_array_get(words, 2)).c_str());
+    }
+    return nullptr;
+}
+
 json_t *run(kvs_client *c, const json_t *words)
 {
     const json_t *more = json_array_get(words, json_array_size(words) - 1);
     const json_t *operand = json_array_get(words, 2);
     const std::string name = text(json_array_get(words, 0)), key = text(json_array_get(words, 1));
-    const kvs::table table(c, "t");
+    const std::string within = text(json_object_get(more, "within"));
+    const kvs::table whole(c, "t"), table = within.empty() ? whole : whole.within(within);
     kvs::options o;
 
+    if (json_t *out = run_query(table, words)) {
+        return out;
+    }
     if (name == "batch" && json_array_size(words) == 2 && text(json_array_get(more, 0)) == "add" &&
         json_array_size(more) == 3 && json_is_integer(json_array_get(more, 2))) {
         const json_int_t by = json_integer_value(json_array_get(more, 2));
@@ -96,7 +205,7 @@ json_t *run(kvs_client *c, const json_t *words)
 
         return json_pack("[I]", std::stoll(r->results[0]->item.value.ptr));
     }
-    if (name == "lock" && has_only(more, {"ttl", "wait", "do", "fence"})) {
+    if (name == "lock" && has_only(more, {"ttl", "wait", "do", "fence", "within"})) {
         return lock(c, table, key, more);
     }
     if (name == "touch_until") {
@@ -104,7 +213,8 @@ json_t *run(kvs_client *c, const json_t *words)
 
         return json_boolean(table.touch_until(key, std::chrono::system_clock::time_point(deadline)));
     }
-    if (!has_only(more, {"if_absent", "as_put", "if_version", "partition_key", "idempotency_key"})) {
+    if (!has_only(more, {"if_absent", "as_put", "if_version", "partition_key", "idempotency_key",
+                         "within", "where", "select"})) {
         return nullptr;
     }
     o.if_absent = json_is_true(json_object_get(more, "if_absent"));
@@ -112,6 +222,16 @@ json_t *run(kvs_client *c, const json_t *words)
     o.if_version = text(json_object_get(more, "if_version"));
     o.partition_key = text(json_object_get(more, "partition_key"));
     o.idempotency_key = text(json_object_get(more, "idempotency_key"));
+    o.where = text(json_object_get(more, "where"));
+    o.select = text(json_object_get(more, "select"));
+    if (name == "patch") {
+        return patched(table.patch(key, text(operand), o));
+    }
+    if (name == "increment") {
+        const json_int_t by = json_integer_value(json_array_get(words, 3));
+
+        return patched(table.patch(key, kvs::increment(text(operand), by), o));
+    }
     if (name == "get") {
         return shown(table.get(key, o));
     }
@@ -133,7 +253,7 @@ json_t *run(kvs_client *c, const json_t *words)
         return json_integer(
             table.add(key, json_is_integer(operand) ? json_integer_value(operand) : 1, o));
     }
-    return name == "list" ? keys_of(table.list(key)) : nullptr;
+    return name == "list" && o.where.empty() ? keys_of(table.list(key)) : nullptr;
 }
 
 } // namespace

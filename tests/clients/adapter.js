@@ -23,6 +23,8 @@ const OPERANDS = {
 };
 
 let kvs;
+const warnings = [];
+console.warn = (message) => warnings.push(message);
 
 /** Splits a call into its name, its operands and its options. */
 function parse([name, ...operands]) {
@@ -37,12 +39,20 @@ function parse([name, ...operands]) {
 /** Converts a result to the form that the suite compares. */
 function shown(result) {
   if (result instanceof kvs.KvsError) {
-    const { name, code, outcome, version, idempotencyKey: key } = result;
+    const {
+      name,
+      code,
+      outcome,
+      version,
+      reason,
+      idempotencyKey: key,
+    } = result;
     return {
       error: name,
       code,
       outcome,
       version,
+      reason,
       key,
       keyed: !!key,
       detail: result.message,
@@ -51,6 +61,7 @@ function shown(result) {
   if (result instanceof Error) throw result;
   if (Array.isArray(result)) return result.map(shown);
   if (!(result instanceof kvs.Item)) return result ?? null;
+  if (!result.data) return result.version; // after a patch without select
   const { value, contentType } = result;
   if (value instanceof Uint8Array)
     return { bytes: Buffer.from(value).toString('hex') };
@@ -69,6 +80,15 @@ class Calls {
       maxAnswer: max_answer,
     });
     this.table = this.client.table('t');
+    warnings.length = 0;
+  }
+
+  tableFor(options) {
+    const { table: name, within } = options;
+    delete options.table;
+    delete options.within;
+    const table = name ? this.client.table(name) : this.table;
+    return within ? table.within(within) : table;
   }
 
   /** Resolves to the result of a call, or to its error. */
@@ -77,9 +97,7 @@ class Calls {
     Object.assign(options, more);
     try {
       if (this[name]) return await this[name](operands, options);
-      const table = options.table
-        ? this.client.table(options.table)
-        : this.table;
+      const table = this.tableFor(options);
       const result = await table[name](...operands, options);
       if (name !== 'list' && name !== 'query') return result;
       const keys = [];
@@ -98,6 +116,47 @@ class Calls {
 
   request(operands) {
     return this.client.request(...operands);
+  }
+
+  patch([key, text], options) {
+    return this.tableFor(options).patch(key, JSON.parse(text), options);
+  }
+
+  increment([key, path, by], options) {
+    return this.tableFor(options).patch(key, kvs.increment(path, by), options);
+  }
+
+  async pages([most], { index, cursor, ...options }) {
+    const table = this.tableFor(options);
+    const keys = [];
+    const values = [];
+    do {
+      const page = await table.page(index, { ...options, cursor });
+      keys.push(page.items.map(({ key }) => key));
+      values.push(...shown(page.items));
+      cursor = page.next;
+    } while (cursor && keys.length < most);
+    return { keys, values, next: cursor };
+  }
+
+  count(_, { index, ...options }) {
+    return this.tableFor(options).count(index, options);
+  }
+
+  add_index([name, definition], options) {
+    return this.table.addIndex(name, definition, options).then(() => true);
+  }
+
+  drop_index([name]) {
+    return this.table.dropIndex(name).then(() => true);
+  }
+
+  where([template, value]) {
+    return kvs.where(template, value);
+  }
+
+  warnings([words]) {
+    return warnings.filter((message) => message.includes(words)).length;
   }
 
   async slow_list([pauseMs]) {
@@ -122,12 +181,17 @@ class Calls {
   }
 
   update([key, suffix], options) {
-    return this.table.update(key, (item) => item.value + suffix, options);
+    return this.tableFor(options).update(
+      key,
+      (item) => item.value + suffix,
+      options,
+    );
   }
 
   batch(operations, { atomic, whole, ...more }) {
-    const batch = this.table.batch({ atomic });
+    const batch = this.tableFor(more).batch({ atomic });
     for (const { name, operands, options } of operations.map(parse)) {
+      if (name === 'patch') operands[1] = JSON.parse(operands[1]);
       batch[name](...operands, options);
     }
     return batch.run(more).catch((e) => (whole ? e : (e.results ?? e)));
@@ -150,7 +214,7 @@ class Calls {
       while (options.untilLost && !lock.signal.aborted) await sleep(10);
       return options.fence ? [lock.fence] : this.all(options.do);
     };
-    return this.table.lock(key, work, options);
+    return this.tableFor(options).lock(key, work, options);
   }
 
   together(calls) {

@@ -7,6 +7,7 @@ import asyncio
 import ctypes
 import inspect
 import json
+import logging
 import os
 import signal
 import sys
@@ -27,6 +28,13 @@ class Interrupted(BaseException):
     """Like KeyboardInterrupt."""
 
 
+class Warnings(logging.Handler):
+    messages: list[str] = []
+
+    def emit(self, record: logging.LogRecord) -> None:
+        self.messages.append(record.getMessage())
+
+
 def shown(result: Any) -> Any:
     """Converts a result to the form that the suite compares."""
     if isinstance(result, kvs.Error):
@@ -35,11 +43,14 @@ def shown(result: Any) -> Any:
             "code": result.code,
             "outcome": result.outcome,
             "version": result.version,
+            "reason": result.reason,
             "keyed": bool(result.idempotency_key),
             "key": result.idempotency_key,
             "detail": str(result),
         }
     if isinstance(result, kvs.Item):
+        if result.data is None:  # after a patch without select
+            return result.version
         value = result.value
         if isinstance(value, bytes):
             return {"bytes": value.hex()}
@@ -84,6 +95,11 @@ class Calls:
         module = kvs.asyncio if IS_ASYNC else kvs
         self.client = module.connect(question["endpoints"], **options)
         self.table = self.client.table("t")
+        Warnings.messages.clear()
+
+    def table_for(self, options: dict[str, Any]) -> Any:
+        table = self.client.table(options.pop("table", "t"))
+        return table.within(options.pop("within")) if "within" in options else table
 
     async def attempt(self, words: list[Any]) -> Any:
         """Returns the result of a call, or its error."""
@@ -94,7 +110,7 @@ class Calls:
                 return await finished(self.table.put(args[0], READ[name](args[1])))
             if hasattr(self, name):
                 return await getattr(self, name)(*args, **options)
-            table = self.client.table(options.pop("table", "t"))
+            table = self.table_for(options)
             result = await finished(getattr(table, name)(*args, **options))
             if name not in ("list", "query"):
                 return result
@@ -112,6 +128,39 @@ class Calls:
     async def request(self, *args: Any) -> Any:
         return await finished(self.client.request(*args))
 
+    async def patch(self, key: str, patch: str, **options: Any) -> Any:
+        table = self.table_for(options)
+        return await finished(table.patch(key, json.loads(patch), **options))
+
+    async def increment(self, key: str, path: str, by: int, **options: Any) -> Any:
+        table = self.table_for(options)
+        return await finished(table.patch(key, kvs.increment(path, by), **options))
+
+    async def pages(self, most: int, cursor: Any = None, **options: Any) -> Any:
+        table = self.table_for(options)
+        keys, values = [], []
+        for _ in range(most):
+            page = await finished(table.page(cursor=cursor, **options))
+            keys.append([item.key for item in page.items])
+            values += shown(page.items)
+            if (cursor := page.next) is None:
+                break
+        return {"keys": keys, "values": values, "next": cursor}
+
+    async def add_index(self, name: str, definition: str, **options: Any) -> bool:
+        await finished(self.table.add_index(name, definition, **options))
+        return True
+
+    async def drop_index(self, name: str) -> bool:
+        await finished(self.table.drop_index(name))
+        return True
+
+    async def where(self, template: str, value: Any) -> str:
+        return kvs.where(template, value)
+
+    async def warnings(self, words: str) -> int:
+        return sum(words in message for message in Warnings.messages)
+
     async def slow_list(self, pause_ms: int) -> list[Any]:
         items = self.table.list()
         first = await anext(items) if IS_ASYNC else next(items)
@@ -125,7 +174,9 @@ class Calls:
 
     async def update(self, key: str, suffix: str, **options: Any) -> Any:
         return await finished(
-            self.table.update(key, lambda item: item.value + suffix, **options)
+            self.table_for(options).update(
+                key, lambda item: item.value + suffix, **options
+            )
         )
 
     async def batch(
@@ -135,9 +186,11 @@ class Calls:
         whole: bool = False,
         **options: Any,
     ) -> Any:
-        batch = self.table.batch(atomic=atomic)
+        batch = self.table_for(options).batch(atomic=atomic)
         for kind, *operands in operations:
             more = operands.pop() if isinstance(operands[-1], dict) else {}
+            if kind == "patch":
+                operands[1] = json.loads(operands[1])
             getattr(batch, kind)(*operands, **more)
         try:
             return await finished(batch.run(**options))
@@ -177,7 +230,7 @@ class Calls:
                 return [in_child(release)]
             return [lock.fence] if fence else await self.all(do)
 
-        lock = self.table.lock(key, **options)
+        lock = self.table_for(options).lock(key, **options)
         if IS_ASYNC:
             async with lock:
                 return await work()
@@ -222,6 +275,7 @@ class Calls:
 
 
 async def main() -> None:
+    logging.getLogger("kvs").addHandler(Warnings(logging.WARNING))
     calls = None
     for line in sys.stdin:
         question = json.loads(line)

@@ -3,6 +3,9 @@
 import {
   connect,
   ConditionFailed,
+  increment,
+  where,
+  type Page,
   type Item,
 } from '../../sdk/javascript/dist/index.js';
 
@@ -39,6 +42,17 @@ export async function allowed(): Promise<void> {
     .run();
   if (new Error() instanceof ConditionFailed) console.log(sum, exact, changed);
 
+  const page: Page<Order> = await orders.within('eu').page('mine', {
+    eq: ['ann', 5],
+    where: where`@.total > ${total ?? 0}`,
+    cursor: null,
+  });
+  await orders.page({ prefix: 'a', cursor: page.next });
+  await orders.patch('42', { total: await orders.count() });
+  await orders.patch('42', [increment('/total'), { op: 'remove', path: '/a' }]);
+
+  // @ts-expect-error: not a literal
+  where('@.a == {}', { b: 1 });
   // @ts-expect-error: not an order
   await orders.put('42', { customer: 'ann' });
   // @ts-expect-error: seconds or milliseconds?

@@ -76,6 +76,8 @@ void reply_header(struct call *call, struct kvs_slice name, struct kvs_slice v)
         r->not_indexed = record_text(call->record, v);
     } else if (is(name, "KVS-Not-JSON")) {
         r->not_json = record_text(call->record, v);
+    } else if (is(name, "KVS-Warning")) {
+        call->warning = record_text(call->record, v);
     } else if (is(name, "Content-Length")) {
         uint64_t n;
 

@@ -100,6 +100,9 @@ struct kvs_client_conf {
     /* A file whose first word is the token, instead of `token`; or NULL. It is read again every
      * second while requests are sent, so that it can be replaced before it expires. */
     const char *token_file;
+    /* Gets the warnings of servers about a likely mistake in the program, "CODE; a sentence", once
+     * for each code. NULL: they are printed on standard error. Since 0.10. */
+    void (*on_warning)(void *arg, const char *warning);
 };
 
 /* In C++: kvs_client_conf conf{}; conf.size = sizeof conf; conf.token = ..; */
@@ -139,14 +142,15 @@ uint32_t kvs_client_wait(struct kvs_client *c, int timeout_ms);
 /* An item. Only the members that the call returns are set. */
 struct kvs_item {
     struct kvs_slice key, partition_key; /* for lists and batches */
-    struct kvs_slice value;              /* ptr is NULL if it was not requested */
-    const char *content_type;            /* or NULL */
-    const char *version;    /* identifies the write that created it, such as "3-1042"; or NULL */
-    uint64_t expires_at_ms; /* Unix time; 0: never */
-    struct kvs_slice json;  /* for lists: the item as JSON, as in the API, on one line */
-    uint32_t change;        /* enum kvs_change; 0: this is not a change */
-    uint32_t partition;     /* for a change */
-    uint64_t written_at_ms; /* for a change; Unix time */
+    /* ptr is NULL if it was not requested. With `select`, JSON with the selected members. */
+    struct kvs_slice value;
+    const char *content_type; /* or NULL */
+    const char *version;      /* identifies the write that created it, such as "3-1042"; or NULL */
+    uint64_t expires_at_ms;   /* Unix time; 0: never */
+    struct kvs_slice json;    /* for lists: the item as JSON, as in the API, on one line */
+    uint32_t change;          /* enum kvs_change; 0: this is not a change */
+    uint32_t partition;       /* for a change */
+    uint64_t written_at_ms;   /* for a change; Unix time */
     uint64_t reserved[2];
 };
 
@@ -191,13 +195,16 @@ struct kvs_result {
     /* After a put: names of the indexes that could not store the value, "a, b"; or NULL. */
     const char *not_indexed;
     const char *not_json; /* after a put: why a value sent as JSON is not valid JSON; or NULL */
+    /* Why a condition failed: "missing", "exists", "version" or "where"; or NULL. Since 0.10. */
+    const char *reason;
 };
 
 /* Codes of all calls, also returned by the blocking ones:
  *
  *   KVS_ENOTFOUND      no such item ("not_found") or table ("table_not_found")
- *   KVS_EPRECONDITION  the condition of the write failed; item.version has the actual version
- *   KVS_ECONFLICT      the state of the cluster does not allow the request (409)
+ *   KVS_EPRECONDITION  the condition of the write failed; see reason and item.version
+ *   KVS_ECONFLICT      the state of the cluster does not allow the request (409), or a patch does
+ *                      not fit the value ("patch_failed")
  *   KVS_EINVAL         the request is malformed
  *   KVS_ETOOBIG        something is larger than a limit
  *   KVS_ETOOMANY       a limit on the number of something was reached
@@ -251,6 +258,10 @@ enum kvs_op_kind {
     KVS_OP_DELETE = 3,
     KVS_OP_TOUCH = 4,
     KVS_OP_ADD = 5, /* the result's value is the sum; ttl_ms is only for new items */
+    /* These change a part of a JSON value, completely or not at all. `value` is the patch. The item
+     * keeps its deadline unless the operation has one. Since 0.10. */
+    KVS_OP_MERGE = 6, /* JSON Merge Patch (RFC 7396): {"status":"closed","draft":null} */
+    KVS_OP_PATCH = 7, /* JSON Patch (RFC 6902): [{"op":"remove","path":"/draft"}] */
 };
 
 enum kvs_read {
@@ -274,6 +285,22 @@ enum kvs_acks {
 #define KVS_OP_AS_PUT    2u /* kvs_item_update: keep nothing of the item. Since 0.4 */
 #define KVS_OP_BY_ZERO   4u /* add: if `by` is 0, add 0. Since 0.5 */
 
+/* What an operation or a query does with JSON values. NULL stands for none. Since 0.10; older
+ * libraries ignore it. */
+struct kvs_clauses {
+    /* A filter, such as @.status == "open"; kvs_where inserts values safely. A query returns only
+     * the items that match. An operation on another item gets KVS_EPRECONDITION. A get can have a
+     * filter only in a batch. */
+    const char *where;
+    /* For queries, gets and patches: the members to return, such as "$.title,$.author.name". */
+    const char *select;
+    uint64_t reserved[4]; /* must be 0 */
+};
+
+#ifndef __cplusplus
+#define KVS_CLAUSES(...) (&(const struct kvs_clauses){__VA_ARGS__})
+#endif
+
 /* An operation on an item. Members that are 0 or NULL have their default. */
 struct kvs_op {
     uint32_t kind;        /* enum kvs_op_kind */
@@ -293,9 +320,9 @@ struct kvs_op {
     const char *idempotency_key;
     uint64_t timeout_ms;    /* default: the client's */
     int64_t by;             /* add: the amount; 0 means 1, unless KVS_OP_BY_ZERO is set */
-    uint64_t expires_at_ms; /* put, touch, add: Unix time, instead of ttl_ms */
+    uint64_t expires_at_ms; /* except for get and delete: Unix time, instead of ttl_ms */
     uint64_t wait_ms;       /* get: see kvs_item_run */
-    uint64_t reserved[1];   /* must be 0 */
+    const struct kvs_clauses *clauses; /* KVS_CLAUSES(.where = "@.seats > 0"); or NULL */
 };
 
 /* Runs an operation on one item. A get with wait_ms waits at most that long for the item to exist.
@@ -330,20 +357,24 @@ int kvs_batch_start(struct kvs_client *c, const char *table, const struct kvs_op
 
 /* Selects and orders items. If all members are zero, it selects the whole table, ordered by key. */
 struct kvs_query {
-    struct kvs_slice prefix;        /* keys with this prefix */
+    struct kvs_slice prefix;        /* keys, or values of an index, with this prefix */
     struct kvs_slice start, end;    /* start <= key < end */
     struct kvs_slice partition_key; /* only the partition of this key */
-    const char *index;         /* use this index instead of the key; with eq, or with from and to */
+    const char *index;         /* use this index instead of the key; with eq, prefix, from, to */
     struct kvs_slice eq;       /* items with this value; ptr is NULL for any value */
     struct kvs_slice from, to; /* from <= value < to */
-    uint32_t descending;       /* 1: begin with the largest value; only for indexes */
+    uint32_t descending;       /* 1: begin with the largest value or key */
     uint32_t without_values;   /* 1: return only keys and versions */
     uint32_t read;             /* enum kvs_read */
     uint32_t page_items;       /* 1 .. KVS_LIST_LIMIT_MAX; 0: the maximum */
     uint64_t page_bytes;       /* approximate; 0: 1 MiB */
-    uint64_t timeout_ms;  /* time to wait for the next page that has items; default: the client's */
-    uint64_t exact;       /* 1: only the items with this partition_key, not all of its partition */
-    uint64_t reserved[3]; /* must be 0 */
+    uint64_t timeout_ms; /* time to wait for the next page that has items; default: the client's */
+    uint64_t exact;      /* 1: only the items with this partition_key, not all of its partition */
+    const struct kvs_clauses *clauses; /* or NULL */
+    /* For a compound index, instead of eq: values for its first members, "a", "b", .., NULL. The
+     * range or prefix applies to the member after those. Since 0.10. */
+    const char *const *eq_list;
+    uint64_t reserved[1]; /* must be 0 */
 };
 
 /* Iterates over items. The iterator requests the next page while you process the current one. A
@@ -488,6 +519,48 @@ typedef int (*kvs_update_fn)(void *arg, const struct kvs_item *item, struct kvs_
  * the codes of kvs_item_run; KVS_EINVAL if `op` has a condition. */
 int kvs_item_update(struct kvs_client *c, const char *table, const struct kvs_op *op,
                     kvs_update_fn change, void *arg, struct kvs_result **ret_result);
+
+/* ---- since 0.10 ------------------------------------------------------------------------------ */
+
+/* Writes a filter into buf[size], and returns buf. Like snprintf, but each argument becomes a JSON
+ * literal. None can change the meaning of the filter, so they may come from a user:
+ *
+ *   .clauses = KVS_CLAUSES(.where = kvs_where(buf, sizeof buf, "@.status == %s", status))
+ *
+ * The conversions are %s and %.*s (NULL becomes null), %d and %u also with l and ll, %zu, %g and
+ * %%. Do not put quotes around them. If the format is invalid or the filter does not fit, the
+ * result is "", which every call refuses with KVS_EINVAL. size must not be 0. */
+const char *kvs_where(char *buf, size_t size, const char *format, ...) KVS_PRINTF(3, 4);
+
+/* Adds to the number at `path`, a JSON Pointer such as "/seats". A missing member counts as 0. `op`
+ * is used as for KVS_OP_PATCH, without its kind and value. To get the sum, give it a `select`. */
+int kvs_item_increment(struct kvs_client *c, const char *table, const struct kvs_op *op,
+                       const char *path, int64_t by, struct kvs_result **ret_result);
+
+/* Reads one page of query->page_items items (0: 100), with as many requests as that takes. Only the
+ * last page has fewer. The result has `items`, `item_count` and `next`.
+ *
+ * cursor is `next` of the previous page; NULL or "" for the first one. The query must stay the
+ * same, except for page_items and select. With a partition_key, it is always exact. */
+int kvs_page_run(struct kvs_client *c, const char *table, const struct kvs_query *query,
+                 const char *cursor, struct kvs_result **ret_result);
+/* Counts the items of a query; with a partition_key, only those with that key. The servers visit
+ * each of them, so the time grows with the range. This is not a snapshot. */
+int kvs_count_run(struct kvs_client *c, const char *table, const struct kvs_query *query,
+                  uint64_t *ret_count, struct kvs_result **ret_result);
+
+#define KVS_ADD_INDEX_NO_WAIT 1u
+
+/* Adds a secondary index, and waits until it is built, however long that takes. If the table
+ * already has the same one, that is no error, and needs no administrator's token.
+ *
+ * definition has the members to index, and after a colon their types, by default string:
+ * "$.customer", "$.tags[*]", "$.status,$.total:string,number". */
+int kvs_table_add_index(struct kvs_client *c, const char *table, const char *name,
+                        const char *definition, uint32_t flags, struct kvs_result **ret_result);
+/* Removes a secondary index. If there is none, that is no error. */
+int kvs_table_drop_index(struct kvs_client *c, const char *table, const char *name,
+                         struct kvs_result **ret_result);
 
 #ifdef __cplusplus
 }

@@ -31,6 +31,7 @@
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -87,7 +88,7 @@ class error : public std::runtime_error
     explicit error(const kvs_result &r)
         : std::runtime_error(r.detail), code(r.code), fate(static_cast<kvs_fate>(r.fate)),
           problem(text(r.problem)), version(text(r.item.version)), request_id(text(r.request_id)),
-          idempotency_key(text(r.idempotency_key))
+          idempotency_key(text(r.idempotency_key)), reason(text(r.reason))
     {
     }
     error(int rc, const std::string &detail) : std::runtime_error(detail), code(rc)
@@ -97,6 +98,7 @@ class error : public std::runtime_error
     int code; // enum kvs_code
     kvs_fate fate = KVS_FATE_NONE;
     std::string problem, version, request_id, idempotency_key;
+    std::string reason; // why a condition failed: "missing", "exists", "version" or "where"
 };
 
 struct item {
@@ -128,7 +130,112 @@ struct options {
     // For writes of items, instead of ttl; it may be in the past. Prefer it to a ttl of
     // `deadline - now`, which can happen to be 0 or no_expiry.
     std::optional<std::chrono::system_clock::time_point> expires_at = {};
+    std::string where = {};  // write only if the JSON value matches this filter; see kvs::where
+    std::string select = {}; // get and patch return only these members: "$.title,$.author.name"
 };
+
+// A string, number, bool or nullptr as a JSON literal.
+template <typename T> std::string literal(const T &value)
+{
+    std::string out(64, '\0');
+
+    if constexpr (std::is_same_v<T, bool>) {
+        return value ? "true" : "false";
+    } else if constexpr (std::is_null_pointer_v<T>) {
+        return "null";
+    } else if constexpr (std::is_integral_v<T>) {
+        static_assert(!std::is_same_v<T, char>, "pass a string or a number");
+        return std::to_string(value);
+    } else if constexpr (std::is_floating_point_v<T>) {
+        (void)kvs_where(out.data(), out.size(), "%g", static_cast<double>(value));
+    } else {
+        const bytes s = slice(std::string_view(value));
+
+        out.resize(6 * s.len + 3);
+        (void)kvs_where(out.data(), out.size(), "%.*s", static_cast<int>(s.len), s.ptr);
+    }
+    out.resize(out.find('\0'));
+    if (out.empty()) {
+        throw error(KVS_EINVAL, "JSON cannot represent this value");
+    }
+    return out;
+}
+
+// Returns a filter in which each {} is replaced by a value, as a JSON literal. No value can change
+// the meaning of the filter, so it may come from a user: where("@.status == {}", status)
+template <typename... T> std::string where(std::string_view filter, const T &...values)
+{
+    const std::vector<std::string> literals{literal(values)...};
+    std::string out;
+    std::size_t count = 0;
+    char quote = 0; // that of the string which is open
+
+    for (std::size_t at = 0; at < filter.size(); at++) {
+        const char c = filter[at];
+
+        if (quote == 0 && filter.substr(at, 2) == "{}") {
+            out += count < literals.size() ? literals[count] : "";
+            count++;
+            at++;
+            continue;
+        }
+        out += c;
+        if (quote != 0 && c == '\\' && at + 1 < filter.size()) {
+            out += filter[++at];
+        } else if (c == quote) {
+            quote = 0;
+        } else if (quote == 0 && (c == '"' || c == '\'')) {
+            quote = c;
+        }
+    }
+    if (count != literals.size() || out.empty()) {
+        throw error(KVS_EINVAL, "a filter must not be empty, and needs one {} for each value, "
+                                "without quotes around it");
+    }
+    return out;
+}
+
+// A JSON Patch that adds to the number at `path`, a JSON Pointer. A missing member counts as 0.
+template <typename Number = int> std::string increment(std::string_view path, Number by = 1)
+{
+    return R"([{"op":"increment","path":)" + literal(path) + R"(,"value":)" + literal(by) + "}]";
+}
+
+// Selects and orders items for table::find, page and count. Empty members select everything. With
+// C++20: {.index = "inbox", .eq = {"u3", "open"}, .descending = true}
+struct range {
+    std::string index = {}; // empty: the items are ordered and bounded by their keys
+    // Values for the first members of the index. The bounds apply to the member after those.
+    std::vector<std::string> eq = {};
+    std::string prefix = {};
+    std::optional<std::string> start = {}, end = {}; // start <= key or value < end
+    bool descending = false;
+    std::string where = {}, select = {}; // as in options
+    std::string partition_key = {};      // only the items with this one
+};
+
+// One page of a range.
+struct page {
+    std::vector<item> items;
+    std::string next; // the cursor of the next page; empty if this is the last one
+};
+
+// The partition key of a call that has asked for one, on a table that may be within another.
+inline std::string partition_key_within(const std::string &within, const std::string &asked)
+{
+    if (!within.empty() && !asked.empty() && within != asked) {
+        throw error(KVS_EINVAL, "this table is within another partition key");
+    }
+    return within.empty() ? asked : within;
+}
+
+// A JSON object is a merge patch, and an array a JSON Patch.
+inline kvs_op_kind kind_of_patch(std::string_view patch)
+{
+    const std::size_t at = patch.find_first_not_of(" \t\r\n");
+
+    return at != patch.npos && patch[at] == '[' ? KVS_OP_PATCH : KVS_OP_MERGE;
+}
 
 // An operation together with the data that it points to.
 class operation
@@ -140,6 +247,13 @@ class operation
     {
         op_.kind = static_cast<std::uint32_t>(kind);
         op_.by = by;
+    }
+
+    // Gives it the partition key of table::within, unless that is empty.
+    operation &within(const std::string &partition_key)
+    {
+        o_.partition_key = partition_key_within(partition_key, o_.partition_key);
+        return *this;
     }
 
     // The result points into this object, and is valid until the object is moved.
@@ -163,6 +277,9 @@ class operation
         op_.timeout_ms = static_cast<std::uint64_t>(o_.timeout.count());
         op_.flags = (o_.if_absent ? KVS_OP_IF_ABSENT : 0) | (o_.as_put ? KVS_OP_AS_PUT : 0);
         op_.flags |= op_.kind == KVS_OP_ADD ? KVS_OP_BY_ZERO : 0;
+        clauses_.where = given(o_.where);
+        clauses_.select = given(o_.select);
+        op_.clauses = o_.where.empty() && o_.select.empty() ? nullptr : &clauses_;
         return op_;
     }
 
@@ -170,6 +287,7 @@ class operation
     std::string key_, value_;
     options o_;
     kvs_op op_{};
+    kvs_clauses clauses_{};
 };
 
 inline item item_of(const kvs_item &i)
@@ -267,7 +385,8 @@ class items
 class batch
 {
   public:
-    batch(kvs_client *c, std::string table) : c_(c), table_(std::move(table))
+    batch(kvs_client *c, std::string table, std::string within = {})
+        : c_(c), table_(std::move(table)), within_(std::move(within))
     {
     }
 
@@ -278,6 +397,10 @@ class batch
     batch &put(std::string_view key, std::string_view value, options o = {})
     {
         return append({KVS_OP_PUT, key, value, std::move(o)});
+    }
+    batch &patch(std::string_view key, std::string_view patch, options o = {})
+    {
+        return append({kind_of_patch(patch), key, patch, std::move(o)});
     }
     batch &erase(std::string_view key, options o = {})
     {
@@ -304,12 +427,12 @@ class batch
   private:
     batch &append(operation o)
     {
-        operations_.push_back(std::move(o));
+        operations_.push_back(std::move(o.within(within_)));
         return *this;
     }
 
     kvs_client *c_;
-    std::string table_;
+    std::string table_, within_;
     std::deque<operation> operations_;
 };
 
@@ -358,18 +481,31 @@ class table
     {
     }
 
-    // Does not throw.
+    // Returns a table whose calls all have this partition key. Its lists and queries return only
+    // the items with that key.
+    table within(const std::string &partition_key) const
+    {
+        table view = *this;
+
+        if (partition_key.empty()) {
+            throw error(KVS_EINVAL, "the partition key is empty");
+        }
+        view.within_ = partition_key_within(within_, partition_key);
+        return view;
+    }
+
+    // Does not throw, unless the operation contradicts within().
     result run(operation o) const
     {
         kvs_result *r;
 
-        (void)kvs_item_run(c_, name_.c_str(), &o.get(), &r);
+        (void)kvs_item_run(c_, name_.c_str(), &o.within(within_).get(), &r);
         return result(r);
     }
 
     std::optional<item> get(std::string_view key, options o = {}) const
     {
-        const std::string apart = o.partition_key;
+        const std::string apart = partition_key_within(within_, o.partition_key);
         const result r = found(run({KVS_OP_GET, key, {}, std::move(o)}));
 
         return item_at(r ? &r->item : nullptr, key, apart);
@@ -378,6 +514,17 @@ class table
     std::string put(std::string_view key, std::string_view value, options o = {}) const
     {
         return text(checked(run({KVS_OP_PUT, key, value, std::move(o)}))->item.version);
+    }
+    // Changes a part of a JSON value, completely or not at all. A JSON object is merged into the
+    // value (RFC 7396), and an array is a JSON Patch (RFC 6902); see also kvs::increment. Returns
+    // the item with its new version, or nothing if it does not exist. Only with `select` does the
+    // result have a value. If the patch does not fit the value, the problem is "patch_failed".
+    std::optional<item> patch(std::string_view key, std::string_view patch, options o = {}) const
+    {
+        const std::string apart = partition_key_within(within_, o.partition_key);
+        const result r = found(run({kind_of_patch(patch), key, patch, std::move(o)}));
+
+        return item_at(r ? &r->item : nullptr, key, apart);
     }
     // Changes an item that others may change at the same time, and returns the new value. `change`
     // gets what get() returns, and returns the new value, or nothing to leave the item as it is. It
@@ -389,7 +536,7 @@ class table
     {
         std::optional<std::string> value;
         std::exception_ptr thrown; // must not pass through the C library
-        const std::string apart = o.partition_key;
+        const std::string apart = partition_key_within(within_, o.partition_key);
         auto step = [&](const kvs_item *now, bytes *ret_value) noexcept {
             try {
                 const std::optional<item> old = item_at(now, key, apart);
@@ -409,7 +556,7 @@ class table
 
         o.timeout = o.timeout.count() == 0 ? timeout_ : o.timeout;
         operation put(KVS_OP_PUT, key, {}, std::move(o));
-        (void)kvs_item_update(c_, name_.c_str(), &put.get(), call, &step, &r);
+        (void)kvs_item_update(c_, name_.c_str(), &put.within(within_).get(), call, &step, &r);
         (void)checked(result(r));
         if (thrown) {
             std::rethrow_exception(thrown);
@@ -436,9 +583,10 @@ class table
     std::int64_t add(std::string_view key, std::int64_t by = 1, options o = {}) const
     {
         // Adding 0 only reads.
-        return by == 0 ? current(key, o)
-                       : std::stoll(text(
-                             checked(run({KVS_OP_ADD, key, {}, std::move(o), by}))->item.value));
+        return by == 0 && o.where.empty()
+                   ? current(key, o)
+                   : std::stoll(
+                         text(checked(run({KVS_OP_ADD, key, {}, std::move(o), by}))->item.value));
     }
 
     items list(std::string_view prefix = {}) const
@@ -446,7 +594,7 @@ class table
         kvs_query q{};
 
         q.prefix = prefix.empty() ? bytes{} : slice(prefix);
-        return items(c_, name_, q);
+        return query(q);
     }
     items query(const std::string &index, std::string_view eq) const
     {
@@ -454,11 +602,70 @@ class table
 
         q.index = index.c_str();
         q.eq = slice(eq);
-        return items(c_, name_, q);
+        return query(q);
     }
     items query(const kvs_query &q) const
     {
-        return items(c_, name_, q);
+        const std::string apart = partition_key_within(within_, text(q.partition_key));
+        kvs_query placed = q;
+
+        if (!within_.empty()) {
+            placed.partition_key = slice(apart);
+            placed.exact = 1;
+        }
+        return items(c_, name_, placed);
+    }
+    items find(const range &r) const
+    {
+        return with_query(r, [&](const kvs_query &q) { return items(c_, name_, q); });
+    }
+    // Only the last page has fewer than `limit` items. cursor is `next` of the previous page, which
+    // must have had the same range, apart from `select`.
+    kvs::page page(const range &r, std::uint32_t limit = 100, const std::string &cursor = {}) const
+    {
+        const result got = checked(with_query(r, [&](kvs_query q) {
+            kvs_result *raw;
+
+            q.page_items = limit;
+            (void)kvs_page_run(c_, name_.c_str(), &q, cursor.c_str(), &raw);
+            return result(raw);
+        }));
+        kvs::page out{{}, text(got->next)};
+
+        for (std::size_t i = 0; i < got->item_count; i++) {
+            out.items.push_back(item_of(got->items[i]));
+        }
+        return out;
+    }
+    // The servers visit each item, so the time grows with the range. This is not a snapshot.
+    std::uint64_t count(const range &r = {}) const
+    {
+        std::uint64_t sum = 0;
+
+        (void)checked(with_query(r, [&](const kvs_query &q) {
+            kvs_result *raw;
+
+            (void)kvs_count_run(c_, name_.c_str(), &q, &sum, &raw);
+            return result(raw);
+        }));
+        return sum;
+    }
+
+    // See kvs_table_add_index and kvs_table_drop_index.
+    void add_index(const std::string &index, const std::string &definition, bool wait = true) const
+    {
+        kvs_result *r;
+
+        (void)kvs_table_add_index(c_, name_.c_str(), index.c_str(), definition.c_str(),
+                                  wait ? 0 : KVS_ADD_INDEX_NO_WAIT, &r);
+        (void)checked(result(r));
+    }
+    void drop_index(const std::string &index) const
+    {
+        kvs_result *r;
+
+        (void)kvs_table_drop_index(c_, name_.c_str(), index.c_str(), &r);
+        (void)checked(result(r));
     }
 
     // Returns the changes of the table: those after the cursor, or from now on if there is none.
@@ -471,6 +678,10 @@ class table
         kvs_query q{};
         kvs_iter *it;
 
+        if (!within_.empty()) {
+            throw error(KVS_EINVAL,
+                        "a watch follows all partition keys: call it on the table itself");
+        }
         q.prefix = prefix.empty() ? bytes{} : slice(prefix);
         q.timeout_ms = static_cast<std::uint64_t>(timeout.count());
         if (int rc =
@@ -489,7 +700,7 @@ class table
                    std::string_view value = {}, options o = {}) const
     {
         operation what(KVS_OP_PUT, key, value, std::move(o));
-        kvs_op op = what.get();
+        kvs_op op = what.within(within_).get();
         kvs_lease *l;
         kvs_result *r;
 
@@ -501,10 +712,40 @@ class table
 
     kvs::batch batch() const
     {
-        return {c_, name_};
+        return {c_, name_, within_};
     }
 
   private:
+    // Calls `use` with the query for a range.
+    template <typename Use>
+    auto with_query(const range &r, Use use) const -> decltype(use(kvs_query{}))
+    {
+        const auto given = [](const std::string &s) { return s.empty() ? nullptr : s.c_str(); };
+        const std::string apart = partition_key_within(within_, r.partition_key);
+        std::vector<const char *> eq;
+        kvs_clauses clauses{};
+        kvs_query q{};
+
+        for (const std::string &value : r.eq) {
+            if (value.find('\0') != value.npos) {
+                throw error(KVS_EINVAL, "a value of eq contains a NUL");
+            }
+            eq.push_back(value.c_str());
+        }
+        eq.push_back(nullptr);
+        clauses.where = given(r.where);
+        clauses.select = given(r.select);
+        q.clauses = &clauses;
+        q.index = given(r.index);
+        q.eq_list = r.eq.empty() ? nullptr : eq.data();
+        q.prefix = r.prefix.empty() ? bytes{} : slice(r.prefix);
+        (r.index.empty() ? q.start : q.from) = r.start ? slice(*r.start) : bytes{};
+        (r.index.empty() ? q.end : q.to) = r.end ? slice(*r.end) : bytes{};
+        q.descending = r.descending;
+        q.partition_key = apart.empty() ? bytes{} : slice(apart);
+        q.exact = !apart.empty();
+        return use(q);
+    }
     static result checked(result r)
     {
         if (!r) {
@@ -542,6 +783,7 @@ class table
     kvs_client *c_;
     std::string name_;
     std::chrono::milliseconds timeout_; // for update
+    std::string within_;                // the partition key of all calls, or empty
 };
 
 class client

@@ -14,20 +14,40 @@ interface Rule {
   refuses?: string[];
 }
 
-const WRITE = ['partitionKey', 'idempotencyKey', 'signal'];
+const WRITE = ['where', 'partitionKey', 'idempotencyKey', 'signal'];
 const CONTENT = ['ttl', 'indexes', 'contentType'];
 const CONDITIONS = ['ifVersion', 'ifAbsent'];
 const HINTS = [...CONTENT, 'read', 'timeout'];
 const RANGE = ['start', 'end', 'partitionKey', 'exact'];
-const LIST = [...RANGE, 'values', 'pageSize', 'signal'];
+const FILTER = ['where', 'select'];
+const LIST = [
+  ...RANGE,
+  ...FILTER,
+  'descending',
+  'values',
+  'pageSize',
+  'signal',
+];
+const COUNT = [
+  'eq',
+  'prefix',
+  'start',
+  'end',
+  'partitionKey',
+  'where',
+  'signal',
+];
+const PAGE = ['descending', 'select', 'values', 'limit', 'cursor'];
 
 const RULES = {
-  get: { takes: ['partitionKey', 'signal'], refuses: [] },
+  get: { takes: ['select', 'partitionKey', 'signal'], refuses: ['where'] },
+  'batch.get': { takes: [...FILTER, 'partitionKey', 'signal'], refuses: [] },
   wait: {
     takes: ['version', 'timeout', 'partitionKey', 'signal'],
-    refuses: CONDITIONS,
+    refuses: [...CONDITIONS, 'where'],
   },
   put: { takes: [...CONTENT, ...CONDITIONS, ...WRITE], ignores: [] },
+  patch: { takes: ['ifVersion', 'select', 'ttl', ...WRITE], ignores: [] },
   update: {
     takes: [...CONTENT, 'asPut', 'partitionKey', 'signal'],
     ignores: [],
@@ -41,14 +61,18 @@ const RULES = {
     ignores: [...HINTS, 'partitionKey'],
   },
   list: { takes: LIST, ignores: HINTS },
-  query: { takes: ['eq', 'descending', ...LIST], ignores: HINTS },
+  query: { takes: ['eq', 'prefix', ...LIST], ignores: HINTS },
+  page: { takes: [...COUNT, ...PAGE], ignores: [...HINTS, 'exact'] },
+  count: { takes: COUNT, ignores: [...HINTS, ...PAGE, 'exact'] },
+  addIndex: { takes: ['wait', 'signal'], ignores: [] },
+  dropIndex: { takes: ['signal'], ignores: [] },
   watch: {
     takes: ['after', 'values', 'signal'],
-    refuses: [...RANGE, 'cursor'],
+    refuses: [...RANGE, 'cursor', 'where'],
   },
   lock: {
     takes: ['ttl', 'wait', 'value', 'signal'],
-    refuses: ['ifVersion', 'partitionKey'],
+    refuses: ['ifVersion', 'partitionKey', 'where'],
   },
   table: {
     takes: ['timeout', 'read', 'acks', 'signal'],
@@ -74,7 +98,7 @@ export function checkOptions(
   const rule: Rule = RULES[method];
   const known = () => `Options of ${method}: ${rule.takes.join(', ')}`;
   // keys.map(table.get) passes a number, and a read has no condition to lose.
-  if (method === 'get' && typeof options === 'number') return;
+  if (method.endsWith('get') && typeof options === 'number') return;
   if (Object.prototype.toString.call(options) !== '[object Object]') {
     throw new InvalidRequest(`the options are not an object. ${known()}`);
   }
@@ -88,7 +112,7 @@ export function checkOptions(
 
 // What a list or query selects; see "Arguments" in sdk/client/protocol.md.
 
-type Bounds = Record<string, unknown>;
+export type Bounds = Record<string, unknown>;
 
 const isObject = (value: unknown): value is object =>
   typeof value === 'object' && value !== null && !ArrayBuffer.isView(value);
@@ -141,14 +165,31 @@ export function boundOf(bound: unknown): unknown {
   return forms.at(-1);
 }
 
-/** The bounds of a list or query. If they select nothing, `asText` is tried. */
+/** Whether this `eq` has a value for each of several members of an index. */
+export function isCompound(eq: unknown): eq is unknown[] {
+  if (!Array.isArray(eq) || eq.length === 0) return false;
+  return [...eq].every(
+    (one) => one !== null && one !== undefined && !Array.isArray(one),
+  );
+}
+
+/** The bounds of a list or query. If they select nothing, or if a compound
+ * `eq` is refused, `asText` is tried. */
 export class Selection {
   readonly bounds: Bounds;
   readonly asText?: Bounds;
+  readonly isCompound: boolean = false;
   private readonly ambiguous?: object;
 
   /** `name` is the parameter that has one value: eq or prefix. */
   constructor(name: string, value: unknown, others: Bounds) {
+    if (isCompound(value)) {
+      const each = value.map((one) => (isObject(one) ? formsOf(one)[0] : one));
+      this.bounds = { [name]: each, ...others };
+      this.asText = { [name]: String(value), ...others };
+      this.isCompound = true;
+      return;
+    }
     const [stored, text] = isObject(value) ? formsOf(value) : [value];
     this.bounds = { [name]: stored, ...others };
     if (text !== undefined) {
@@ -167,22 +208,27 @@ export class Selection {
     eq: unknown,
     from: unknown,
     to: unknown,
-    descending?: boolean,
+    prefix: unknown,
   ): Selection {
-    if (Array.isArray(eq)) {
+    if (Array.isArray(eq) && !isCompound(eq)) {
       // It is no error, because items may hold that text.
       warnOnce(
-        'an array as eq selects items by its text: query each value separately',
+        'an array as eq selects items by its text, because it is empty or lacks a value',
       );
+      eq = String(eq);
     }
-    return new Selection('eq', Array.isArray(eq) ? String(eq) : eq, {
+    return new Selection('eq', eq, {
       from: boundOf(from),
       to: boundOf(to),
-      order: descending ? 'desc' : undefined,
+      prefix: boundOf(prefix),
     });
   }
 
-  warnFoundAsText(): void {
-    warnAsText(this.ambiguous!);
+  /** `refusal`: why the values of a compound `eq` were not accepted. */
+  warnAsText(refusal?: Error): void {
+    if (!refusal) return warnAsText(this.ambiguous!);
+    warnOnce(
+      `an array as eq selects items by its text, because its values were refused: ${refusal.message}`,
+    );
   }
 }

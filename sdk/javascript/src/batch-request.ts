@@ -4,7 +4,7 @@ import type { Operation } from './operation.js';
 import { Reply } from './reply.js';
 import { Request } from './request.js';
 import type { Table } from './table.js';
-import { query } from './values.js';
+import { fromJson, query } from './values.js';
 
 /** How many requests with an unknown outcome a client remembers. */
 const UNRESOLVED_MAX = 10_000;
@@ -38,7 +38,9 @@ export class BatchRequest {
       atomic: options.atomic || undefined,
       max_bytes: options.isRest ? REST_BYTES_MAX : undefined,
     });
-    this.request = new Request('POST', `${table.path}/batch${parameters}`, {
+    const onlyReads = operations.every(({ kind }) => kind === 'get');
+    const path = `${table.path}/batch${onlyReads ? '/read' : ''}${parameters}`;
+    this.request = new Request('POST', path, {
       headers: [['Content-Type', 'application/x-ndjson']],
       body: operations.map(({ line }) => line).join(''),
       routingKey: operations[0]!.routingKey,
@@ -68,7 +70,9 @@ export class BatchRequest {
       } else if (!failure) {
         operation.result = error;
       } else if (failure.code === 'not_found' && operation.kind !== 'put') {
-        operation.result = operation.kind === 'get' ? null : false;
+        operation.result = ['get', 'patch'].includes(operation.kind)
+          ? null
+          : false;
       } else {
         operation.result = this.errorOf(index, failure);
       }
@@ -116,7 +120,8 @@ export class BatchRequest {
 
   private parse(reply: Reply): Reply | undefined {
     const text = reply.text.trimEnd().replaceAll('\n', ',');
-    const lines: any[] = JSON.parse(`[${text}]`);
+    const selects = this.operations.some(({ members }) => members.select);
+    const lines: any[] = (selects ? fromJson : JSON.parse)(`[${text}]`);
     if (lines.length !== this.operations.length) {
       throw new Error('there is no result for each operation');
     }

@@ -6,6 +6,7 @@
 
 import { checkOptions } from './arguments.js';
 import { BatchRequest } from './batch-request.js';
+import { encodePatch, type Patch } from './documents.js';
 import {
   BatchFailed,
   InvalidRequest,
@@ -16,7 +17,9 @@ import type { TableLayout } from './map.js';
 import { Operation, type Kind } from './operation.js';
 import type {
   CallOptions,
-  Named,
+  Conditional,
+  GetOptions,
+  PatchOptions,
   PutOptions,
   TouchOptions,
   VersionOptions,
@@ -39,7 +42,8 @@ const DIVIDED = '4294967295-1';
 const WHOLE = '4294967295-0';
 
 /** Any number of operations in one call. Those on the same partition take
- * effect in order, the others in any order. The methods are those of Table. */
+ * effect in order, the others in any order. The methods are those of Table,
+ * and all of them accept `where`. */
 export class Batch {
   /** @internal */
   readonly operations: Operation[] = [];
@@ -54,8 +58,8 @@ export class Batch {
     return this.operations.length;
   }
 
-  get(key: Key, options: Named = {}): this {
-    return this.append('get', key, options, {});
+  get(key: Key, options: GetOptions & Conditional = {}): this {
+    return this.append('get', key, options, { select: options?.select });
   }
 
   put(key: Key, value: unknown, options: PutOptions = {}): this {
@@ -70,12 +74,21 @@ export class Batch {
     return this.append('put', key, options, members, data);
   }
 
+  patch(key: Key, patch: Patch, options: PatchOptions = {}): this {
+    const encoded = encodePatch(patch);
+    const { select, ifVersion, ttl } = options;
+    const members = { select, if_version: ifVersion, ttl: ttlText(ttl) };
+    this.append('patch', key, options, members);
+    this.operations.at(-1)!.patch = encoded;
+    return this;
+  }
+
   delete(key: Key, options: VersionOptions = {}): this {
     const members = { if_version: options.ifVersion };
     return this.append('delete', key, options, members);
   }
 
-  touch(key: Key, ttl?: Duration | 'none', options: Named = {}): this {
+  touch(key: Key, ttl?: Duration | 'none', options: Conditional = {}): this {
     if (ttl === undefined) ttl = (options as TouchOptions).ttl;
     return this.append('touch', key, options, { ttl: ttlText(ttl) });
   }
@@ -112,12 +125,20 @@ export class Batch {
     const results = this.operations.map(({ result }) => result);
     const failed = results.filter((result) => result instanceof KvsError);
     if (failed.length === 0) return results;
-    const { code, status, version, message } = cause ?? failed[0]!;
+    const { code, status, version, reason, message } = cause ?? failed[0]!;
     // A get has no outcome, but the writes that it has made fail have one.
     const outcome = cause
       ? (cause.outcome ?? failed.find((error) => error.outcome)?.outcome)
       : failed[0]!.outcome;
-    const facts = { code, outcome, status, version, idempotencyKey, results };
+    const facts = {
+      code,
+      outcome,
+      status,
+      version,
+      reason,
+      idempotencyKey,
+      results,
+    };
     throw new BatchFailed(
       `batch in ${table.name}: ${failed.length} of ${this.length} operations ` +
         `failed: ${message}. error.results has all`,
@@ -128,12 +149,13 @@ export class Batch {
   private append(
     kind: Kind,
     key: Key,
-    options: Named,
+    options: Conditional,
     members: Record<string, unknown>,
     value?: Data,
   ): this {
-    checkOptions(kind, options);
-    const { partitionKey } = options;
+    checkOptions(kind === 'get' ? 'batch.get' : kind, options);
+    const partitionKey = this.table.checkWithin(options.partitionKey);
+    members.where = options.where;
     const operation = new Operation(kind, key, partitionKey, members, value);
     operation.number = this.operations.length;
     this.operations.push(operation);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 import { checkOptions } from './arguments.js';
 import { AccessDenied, InvalidRequest, KvsError, NotFound } from './errors.js';
+import { defineIndex } from './indexes.js';
 import type {
   CallOptions,
   ConnectOptions,
@@ -68,7 +69,9 @@ export class Client {
       ...others,
       name: checkTableName(name),
       ttl: ttlText(ttl),
-      indexes: indexes && Object.entries(indexes).map(defineIndex),
+      indexes:
+        indexes &&
+        Object.entries(indexes).map((index) => defineIndex(...index)),
     };
     try {
       return await this.request('POST', '/v1/tables', body, {
@@ -136,11 +139,6 @@ function checkTableName(name: string): string {
   if (/^[a-z][a-z0-9_-]{0,63}$/.test(name ?? '')) return name;
   const rule = 'use up to 64 of a-z, 0-9, _ and -, beginning with a letter';
   throw new InvalidRequest(`invalid table name '${name}': ${rule}`);
-}
-
-function defineIndex([name, where]: [string, string]): object {
-  const [path, type = 'string'] = where.split(':');
-  return { name, type, path: path || undefined };
 }
 
 function parseBody(reply: Reply): void {

@@ -4,6 +4,14 @@
 export { Client } from './client.js';
 export { Table } from './table.js';
 export * from './options.js';
+export {
+  increment,
+  where,
+  type Literal,
+  type Patch,
+  type PatchStep,
+} from './documents.js';
+export type { Page } from './pages.js';
 export { Lock } from './lock.js';
 export { Batch } from './batch.js';
 export { Item, type Duration, type Key } from './values.js';

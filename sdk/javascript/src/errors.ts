@@ -14,6 +14,8 @@ export class KvsError extends Error {
   status = 0;
   /** If a condition failed: the item's current version. */
   version?: string;
+  /** If a condition failed: "missing", "exists", "version" or "where". */
+  reason?: string;
   /** The server that was asked last. */
   endpoint = '';
   /** Identifies the request in the server's log. */
@@ -39,8 +41,8 @@ export class AccessDenied extends KvsError {}
 /** No such table, index or path. A missing item is not an error: `get` returns
  * null. */
 export class NotFound extends KvsError {}
-/** The item does not meet `ifAbsent` or `ifVersion`; `version` is its current
- * version. */
+/** The item does not meet `ifAbsent`, `ifVersion` or `where`; see `reason` and
+ * `version`. */
 export class ConditionFailed extends KvsError {}
 /** Changes after this cursor are no longer kept: begin again with `{ after:
  * 'start' }`. With the code "table_replaced", begin the list or query again. */
@@ -50,6 +52,9 @@ export class LockLost extends KvsError {}
 /** Conflicts with the current state: the table already exists, or the value is
  * not a counter. */
 export class Conflict extends KvsError {}
+/** The patch does not fit the value, or that is not JSON. Nothing was
+ * changed. */
+export class PatchFailed extends Conflict {}
 /** A value, batch or response exceeds its limit. */
 export class TooLarge extends KvsError {}
 /** The server's disk or memory is full. Deletes still work. */

@@ -39,11 +39,12 @@ class Stopwatch {
 class Renewal extends Operation {
   constructor(
     key: Key,
+    partitionKey: Key | undefined,
     ttl: number,
     version: string | undefined,
     readonly sent: Stopwatch,
   ) {
-    super('touch', key, undefined, {
+    super('touch', key, partitionKey, {
       ttl: durationOf(ttl),
       if_version: version,
     });
@@ -187,7 +188,13 @@ export class Lock {
     const { transport } = this.table.session;
     const renewal =
       this.renewal ??
-      new Renewal(this.key, this.ttl, this.version, new Stopwatch(transport));
+      new Renewal(
+        this.key,
+        this.table.partitionKey,
+        this.ttl,
+        this.version,
+        new Stopwatch(transport),
+      );
     const table = this.table.withTimeout(Math.min(timeout, this.table.timeout));
     const key = renewal.result?.idempotencyKey;
     await new BatchRequest(table, [renewal], { key }).send();

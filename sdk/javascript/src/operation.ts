@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+import { checkText, type EncodedPatch } from './documents.js';
+import type { Reply } from './reply.js';
 import { fromUtf8, toUtf8 } from './text.js';
 import {
   escape,
@@ -12,7 +14,7 @@ import {
   type Key,
 } from './values.js';
 
-export type Kind = 'get' | 'put' | 'delete' | 'touch' | 'add';
+export type Kind = 'get' | 'put' | 'patch' | 'delete' | 'touch' | 'add';
 
 /** Servers refuse a larger batch. */
 const LINE_MAX = 16 << 20;
@@ -26,6 +28,7 @@ export class Operation {
   result?: any;
   /** Its place in a batch, from 0. */
   number = 0;
+  patch?: EncodedPatch;
   readonly routingKey: Uint8Array;
   private encoded?: string;
 
@@ -37,6 +40,8 @@ export class Operation {
     readonly members: Record<string, any> = {},
     readonly value?: Data,
   ) {
+    checkText('where', members.where);
+    checkText('select', members.select);
     const bytes = keyBytes(key);
     this.routingKey =
       partitionKey === undefined ? bytes : keyBytes(partitionKey);
@@ -59,6 +64,11 @@ export class Operation {
     return Boolean(members.indexes || members.expires_at);
   }
 
+  /** The body of a request for this operation alone. */
+  get body(): Data | undefined {
+    return this.patch?.json ?? this.value;
+  }
+
   get line(): string {
     if (this.encoded) return this.encoded;
     // As text, a control character takes six bytes: a bitmap may fit only in
@@ -73,7 +83,27 @@ export class Operation {
     if (this.partitionKey) putBytes(line, 'partition_key', this.partitionKey);
     if (this.value !== undefined) putValue(line, 'value', this.value);
     const mayHaveBigint = this.kind === 'add' || this.members.indexes;
-    return `${mayHaveBigint ? toJson(line) : JSON.stringify(line)}\n`;
+    const text = mayHaveBigint ? toJson(line) : JSON.stringify(line);
+    if (!this.patch) return `${text}\n`;
+    return `${text.slice(0, -1)},"${this.patch.member}":${this.patch.json}}\n`;
+  }
+
+  /** Returns the item in the response to a get or patch that was sent alone. */
+  itemIn(reply: Reply): Item {
+    const members = {
+      version: reply.version,
+      content_type: reply.headers['content-type'],
+      expires_at: Number(reply.headers['kvs-expires-at'] ?? 0),
+    };
+    return this.itemOf(members, reply.status === 204 ? undefined : reply.body);
+  }
+
+  /** Such responses do not repeat the keys. */
+  private itemOf(members: Record<string, unknown>, data?: Uint8Array): Item {
+    putBytes(members, 'key', this.key);
+    if (this.partitionKey)
+      putBytes(members, 'partition_key', this.partitionKey);
+    return new Item(members, data);
   }
 
   /** Returns the result that a line of the response contains. */
@@ -83,6 +113,8 @@ export class Operation {
         return new Item(line.item);
       case 'put':
         return line.version;
+      case 'patch':
+        return this.itemOf(line);
       case 'add':
         return fromJson(line.value);
       default:

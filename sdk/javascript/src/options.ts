@@ -42,7 +42,7 @@ export interface TableSettings {
   ifAbsent?: boolean;
   /** Secondary indexes, with the path of the indexed member in JSON values: `{
    * customer: '/customer', total: '/total:number' }`. With the path '', `put`
-   * specifies the values to index. */
+   * specifies the values to index. `Table.addIndex` has more forms. */
   indexes?: Record<string, string>;
   /** Time to live of items that are written without a ttl. */
   ttl?: Duration | 'none';
@@ -59,7 +59,19 @@ export interface Named {
   partitionKey?: Key;
 }
 
-export interface WriteOptions extends Named {
+export interface GetOptions extends Named {
+  /** Return only these members of a JSON value: '$.title,$.author.name'. */
+  select?: string;
+}
+
+export interface Conditional extends Named {
+  /** A filter on the JSON value, such as '@.status == "open"'. Only items that
+   * match are read. A write to another item rejects with ConditionFailed. The
+   * function `where` inserts values safely. */
+  where?: string;
+}
+
+export interface WriteOptions extends Conditional {
   /** From an OutcomeUnknown error: repeats that write safely. */
   idempotencyKey?: string;
 }
@@ -85,6 +97,11 @@ export interface PutOptions extends VersionOptions, TouchOptions {
   contentType?: string;
 }
 
+export interface PatchOptions extends VersionOptions, GetOptions {
+  /** Default: the item keeps its deadline. */
+  ttl?: Duration | 'none';
+}
+
 export type UpdateOptions = Pick<
   PutOptions,
   'ttl' | 'indexes' | 'contentType' | 'partitionKey'
@@ -93,22 +110,46 @@ export type UpdateOptions = Pick<
   asPut?: boolean;
 };
 
-export interface ListOptions extends Named, CallOptions {
+export interface ListOptions extends GetOptions, Conditional, CallOptions {
   /** Only the items with this partitionKey, not their whole partition. */
   exact?: boolean;
   /** First key, or first value of the index. */
   start?: Key | number | bigint;
   /** End of the range, exclusive. */
   end?: Key | number | bigint;
+  descending?: boolean;
   /** false: keys and versions only. */
   values?: boolean;
   pageSize?: number;
 }
 
+export type IndexValue = Key | number | bigint | boolean;
+
 export interface QueryOptions extends ListOptions {
-  /** Only items with this value. */
-  eq?: Key | number | bigint | boolean;
-  descending?: boolean;
+  /** Only items with this value. For a compound index, an array with values for
+   * its first members; the range or prefix then applies to the next member. */
+  eq?: IndexValue | readonly IndexValue[];
+  /** Only items whose value begins with this; without an index, whose key
+   * does. */
+  prefix?: Key;
+}
+
+export interface PageOptions extends Omit<QueryOptions, 'exact' | 'pageSize'> {
+  /** Default 100. */
+  limit?: number;
+  /** `next` of the previous page; null or '' for the first one. All other
+   * options except `limit` and `select` must stay the same. */
+  cursor?: string | null;
+}
+
+export type CountOptions = Pick<
+  QueryOptions,
+  'eq' | 'prefix' | 'start' | 'end' | 'where' | 'partitionKey' | 'signal'
+>;
+
+export interface AddIndexOptions extends CallOptions {
+  /** false: do not wait until the index is built. */
+  wait?: boolean;
 }
 
 export interface WaitOptions extends Named, CallOptions {

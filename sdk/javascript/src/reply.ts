@@ -178,6 +178,7 @@ export class Reply {
   ): errors.KvsError {
     const { code, status, endpoint, problem } = this;
     let Class = this.fatal ?? classOf(status);
+    if (code === 'patch_failed') Class = errors.PatchFailed;
     let advice = ADVICE[code] ?? '';
     if (outcome === 'unknown') {
       Class = errors.OutcomeUnknown;
@@ -191,6 +192,7 @@ export class Reply {
       status,
       endpoint,
       idempotencyKey,
+      reason: problem.reason,
       requestId: this.headers['kvs-request-id'] ?? '',
       version: this.version || undefined,
     });

@@ -12,6 +12,8 @@ export const LONG_POLL_MAX = 30_000;
 const ITEM_PATH =
   /^\/v1\/(?:tables\/([^/]+)\/(?:items|indexes|batch|backup|changes)\b|restore\b)/;
 
+const READ_PATH = /^\/v1\/tables\/[^/?]+\/batch\/read\b/;
+
 /** An item whose key has the segment "." or "..": what precedes the key, the
  * key, and a query. */
 const DOT_KEY =
@@ -49,6 +51,9 @@ export interface RequestOptions {
    * timeout. */
   wait?: number;
   parse?: Parser;
+  /** The code of an error that must not be retried, although it is
+   * temporary. */
+  finalCode?: string;
 }
 
 /** What to send, and what is known about it across attempts. */
@@ -64,6 +69,7 @@ export class Request {
   doubt: boolean;
   path: string;
   private olderPath?: string;
+  private readonly readPath?: string;
 
   constructor(
     readonly verb: string,
@@ -71,6 +77,7 @@ export class Request {
     readonly options: RequestOptions = {},
   ) {
     [this.path, this.olderPath] = avoidDots(path);
+    this.readPath = READ_PATH.test(path) ? path : undefined;
     const match = ITEM_PATH.exec(path);
     this.table = match ? (match[1] ?? '') : undefined;
     this.isWrite = verb !== 'GET' && verb !== 'HEAD';
@@ -88,9 +95,25 @@ export class Request {
     return this.repeatable && routingKey !== undefined && !wait;
   }
 
+  get isBatchRead(): boolean {
+    return this.path === this.readPath;
+  }
+
+  /** For when a server was not too old for /batch/read, but stores no items. */
+  undoReadFallback(): void {
+    this.path = this.readPath ?? this.path;
+  }
+
   /** Returns true if the server is too old for the path, which is then
    * changed. */
   fallBack(reply: Reply): boolean {
+    const isUnknown = ['resource_not_found', 'upgrade_unfinished'].includes(
+      reply.code,
+    );
+    if (this.isBatchRead && isUnknown) {
+      this.path = this.path.replace('/batch/read', '/batch');
+      return true;
+    }
     if (!this.olderPath || reply.code !== 'unknown_parameter') return false;
     this.path = this.olderPath;
     this.olderPath = undefined;

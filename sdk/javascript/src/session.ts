@@ -46,6 +46,7 @@ export class Session {
   private readonly budget: RetryBudget;
   private readonly loader: MapLoader;
   private readonly warned = new Set<string>();
+  private readonly warnedCodes = new Set<string>();
 
   constructor(
     readonly transport: Transport,
@@ -97,6 +98,14 @@ export class Session {
     );
   }
 
+  /** Logs a KVS-Warning, once for each code. */
+  private passOnWarning(warning?: string): void {
+    const code = warning?.split(';', 1)[0];
+    if (!code || this.warnedCodes.has(code)) return;
+    this.warnedCodes.add(code);
+    console.warn(`kvs: ${warning}`);
+  }
+
   /** Resolves to a successful response, or rejects with a KvsError. `left` is
    * for requests of a call that has already used a part of its timeout. */
   async call(
@@ -119,7 +128,9 @@ export class Session {
       const reply = await this.attempt(call);
       const verdict = this.examine(call, reply);
       if (verdict.ok) return reply;
-      if (request.fallBack(verdict)) continue;
+      if (verdict.status !== 421 && request.fallBack(verdict)) continue;
+      if (verdict.code === request.options.finalCode)
+        return conclude(request, reply);
       causes.note(verdict);
       const maySendAgain = request.repeatable || !request.doubt;
       const pause = maySendAgain
@@ -235,13 +246,15 @@ export class Session {
     let verdict = reply;
     reply.endpoint = call.server!.url;
     this.loader.observe(reply);
+    this.passOnWarning(reply.headers['kvs-warning']);
     if (reply.ok) {
       try {
         verdict = request.options.parse?.(reply) ?? reply;
       } catch (e) {
         reply.reject(e as Error);
       }
-    } else if (request.table !== undefined && isMisdirected(reply)) {
+    } else if (request.table !== undefined && isMisdirected(request, reply)) {
+      request.undoReadFallback();
       call.server!.recordNoItems(now());
       reply.status = 421;
     }
@@ -259,7 +272,9 @@ export class Session {
 
 /** Whether a 404 says nothing about the item, because it comes from a server
  * that stores no items or is not kvs. */
-function isMisdirected(reply: Reply): boolean {
+function isMisdirected(request: Request, reply: Reply): boolean {
+  // The server may only be too old.
+  if (request.isBatchRead && reply.code === 'resource_not_found') return false;
   return (
     reply.status === 404 &&
     !reply.headers['kvs-partition'] &&

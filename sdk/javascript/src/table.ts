@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: MIT
-import { boundOf, checkOptions, Selection } from './arguments.js';
+import { boundOf, checkOptions, isCompound } from './arguments.js';
 import { BatchRequest } from './batch-request.js';
 import { Batch } from './batch.js';
 import type { Scope } from './cancel.js';
+import type { Patch } from './documents.js';
 import {
   ConditionFailed,
   InvalidRequest,
@@ -11,13 +12,18 @@ import {
   TooLarge,
   Unavailable,
 } from './errors.js';
+import { addIndex, defineIndex, dropIndex, waitUntilBuilt } from './indexes.js';
 import { Lock } from './lock.js';
 import { Operation } from './operation.js';
 import type {
+  AddIndexOptions,
   CallOptions,
+  CountOptions,
+  GetOptions,
   ListOptions,
   LockOptions,
-  Named,
+  PageOptions,
+  PatchOptions,
   PutOptions,
   QueryOptions,
   TableOptions,
@@ -28,8 +34,9 @@ import type {
   WatchOptions,
   WriteOptions,
 } from './options.js';
+import { Range, type Page } from './pages.js';
 import type { Reply } from './reply.js';
-import { LONG_POLL_MAX, pageParser, Request } from './request.js';
+import { LONG_POLL_MAX, Request } from './request.js';
 import type { Session } from './session.js';
 import { WriteSharing } from './share.js';
 import { now, type Header } from './transport.js';
@@ -41,7 +48,6 @@ import {
   Item,
   keyBytes,
   milliseconds,
-  putBytes,
   query,
   type Duration,
   type Key,
@@ -80,18 +86,37 @@ export class Table<T = any> {
     readonly timeout: number,
     /** @internal */
     readonly scope: Scope,
+    /** From `within`. @internal */
+    readonly partitionKey?: Key,
   ) {
     this.path = `/v1/tables/${name}`;
     this.sharing = new WriteSharing(this);
   }
 
+  /** Returns a Table whose calls all have this partition key. Its lists and
+   * queries return only the items with that key. */
+  within(partitionKey: Key): Table<T> {
+    keyBytes(partitionKey);
+    const { session, name, options, timeout, scope } = this;
+    return new Table(
+      session,
+      name,
+      options,
+      timeout,
+      scope,
+      this.checkWithin(partitionKey),
+    );
+  }
+
   /** Resolves to the item, or null if it does not exist. */
   async get(
     key: Key,
-    options: Named & CallOptions = {},
+    options: GetOptions & CallOptions = {},
   ): Promise<Item<T> | null> {
     checkOptions('get', options);
-    const operation = new Operation('get', key, options.partitionKey);
+    const partitionKey = this.checkWithin(options.partitionKey);
+    const { select } = options;
+    const operation = new Operation('get', key, partitionKey, { select });
     const reply = await this.withSignal(options.signal).sendAlone(operation);
     return makeItem(reply, operation);
   }
@@ -103,7 +128,7 @@ export class Table<T = any> {
     checkOptions('wait', options);
     const { version, timeout = '30s', partitionKey, signal } = options;
     const table = this.withSignal(signal);
-    const operation = new Operation('get', key, partitionKey);
+    const operation = new Operation('get', key, this.checkWithin(partitionKey));
     const end = now() + milliseconds(timeout);
     for (let began = now(); began < end; began = now()) {
       const wait = Math.min(LONG_POLL_MAX, end - began);
@@ -125,6 +150,18 @@ export class Table<T = any> {
     return this.write(this.batch().put(key, value, options), options);
   }
 
+  /** Changes a part of a JSON value, completely or not at all. Resolves to the
+   * item with its new version, or to null if it does not exist. Only with
+   * `select` does the result have a value. Rejects with PatchFailed if the
+   * patch does not fit the value. */
+  async patch(
+    key: Key,
+    patch: Patch,
+    options: PatchOptions & CallOptions = {},
+  ): Promise<Item<Partial<T>> | null> {
+    return this.write(this.batch().patch(key, patch, options), options);
+  }
+
   /** Changes an item that others may change at the same time. Resolves to the
    * new value.
    *
@@ -143,7 +180,11 @@ export class Table<T = any> {
     checkOptions('update', given);
     const { asPut, ...options } = given;
     const table = this.withSignal(options.signal);
-    const read = new Operation('get', key, options.partitionKey);
+    const read = new Operation(
+      'get',
+      key,
+      this.checkWithin(options.partitionKey),
+    );
     const giveUpAt = now() + (this.timeout * 2) / 3;
     let deadline = now() + this.timeout;
     for (;;) {
@@ -231,25 +272,71 @@ export class Table<T = any> {
    * in the meantime may or may not be included. */
   list(prefix?: Key, options: ListOptions = {}): AsyncGenerator<Item<T>, void> {
     checkOptions('list', options);
-    const selection = Selection.ofKeys(prefix, options.start, options.end);
-    return this.iterate('/items', selection, options);
+    return new Range<T>(this, undefined, { ...options, prefix }).items(
+      options.pageSize,
+    );
   }
 
-  /** Iterates over the items with the value `eq`, or in the range from `start`
-   * to `end`, in the order of that value. */
+  /** Iterates over the items with the value `eq`, in the range from `start` to
+   * `end`, or whose value begins with `prefix`, in the order of that value. */
   query(
     index: string,
     options: QueryOptions = {},
   ): AsyncGenerator<Item<T>, void> {
     checkOptions('query', options);
-    if (!index) throw new InvalidRequest('the name of the index is empty');
-    const { eq, start: from, end: to, descending } = options;
-    const hasRange = from !== undefined || to !== undefined;
-    if (eq === null || ('eq' in options && eq === undefined && !hasRange)) {
-      throw new InvalidRequest(`eq is ${eq}. To get all items, leave it out`);
-    }
-    const selection = Selection.ofIndex(eq, from, to, descending);
-    return this.iterate(`/indexes/${escape(index)}/items`, selection, options);
+    return new Range<T>(this, index ?? '', options).items(options.pageSize);
+  }
+
+  /** Resolves to one page of a `query`, or without an index, of a `list`. Only
+   * the last page has fewer than `limit` items. */
+  page(options?: PageOptions): Promise<Page<T>>;
+  page(index: string, options?: PageOptions): Promise<Page<T>>;
+  async page(
+    first?: string | PageOptions,
+    second?: PageOptions,
+  ): Promise<Page<T>> {
+    const [index, options] = indexAndOptions('page', first, second);
+    return new Range<T>(this, index, options).page(options);
+  }
+
+  /** Counts the items of a `query`, or without an index, of a `list`. The
+   * servers visit each of them, so the time grows with the range. This is not a
+   * snapshot. */
+  count(options?: CountOptions): Promise<number>;
+  count(index: string, options?: CountOptions): Promise<number>;
+  async count(
+    first?: string | CountOptions,
+    second?: CountOptions,
+  ): Promise<number> {
+    const [index, options] = indexAndOptions('count', first, second);
+    return new Range(this, index, {
+      ...options,
+      select: undefined,
+      values: undefined,
+    }).count();
+  }
+
+  /** Adds a secondary index, and waits until it is built, however long that
+   * takes. If the table already has the same one, that is no error, and needs
+   * no administrator's token.
+   *
+   * `definition` has the members to index, and after a colon their types, by
+   * default string: '$.customer', '$.tags[*]', '$.status,$.total:string,number'. */
+  async addIndex(
+    name: string,
+    definition: string,
+    options: AddIndexOptions = {},
+  ): Promise<void> {
+    checkOptions('addIndex', options);
+    const table = this.withSignal(options.signal);
+    await addIndex(table, defineIndex(name, definition));
+    if (options.wait ?? true) await waitUntilBuilt(table, name);
+  }
+
+  /** Removes a secondary index. If there is none, that is no error. */
+  async dropIndex(name: string, options: CallOptions = {}): Promise<void> {
+    checkOptions('dropIndex', options);
+    await dropIndex(this.withSignal(options.signal), name);
   }
 
   /** Follows the changes of a table: `for await (const change of await
@@ -257,6 +344,11 @@ export class Table<T = any> {
    * cursor have been discarded. */
   async watch(prefix?: Key, options: WatchOptions = {}): Promise<Watch<T>> {
     checkOptions('watch', options);
+    if (this.partitionKey) {
+      throw new InvalidRequest(
+        'a watch follows all partition keys: call it on the table itself',
+      );
+    }
     const { after = '', values = true, signal } = options;
     if (prefix === undefined) prefix = (options as { prefix?: Key }).prefix;
     const parameters = query({ values, prefix: boundOf(prefix) });
@@ -300,6 +392,7 @@ export class Table<T = any> {
       this.options,
       timeout,
       this.scope,
+      this.partitionKey,
     );
   }
 
@@ -313,13 +406,36 @@ export class Table<T = any> {
       this.options,
       this.timeout,
       scope,
+      this.partitionKey,
     );
   }
 
   /** @internal */
   forLock(scope: Scope): Table {
     const options = { acks: 'all' } as const;
-    return new Table(this.session, this.name, options, this.timeout, scope);
+    return new Table(
+      this.session,
+      this.name,
+      options,
+      this.timeout,
+      scope,
+      this.partitionKey,
+    );
+  }
+
+  /** Returns the partition key of a call that has asked for this one.
+   * @internal */
+  checkWithin(asked: Key | undefined): Key | undefined {
+    const own = this.partitionKey;
+    if (own === undefined) return asked;
+    if (
+      asked === undefined ||
+      escape(keyBytes(asked)) === escape(keyBytes(own))
+    )
+      return own;
+    throw new InvalidRequest(
+      'this Table is within another partition key: leave out partitionKey',
+    );
   }
 
   /** Sends a write alone, or in one request with other writes of the same turn
@@ -331,7 +447,7 @@ export class Table<T = any> {
     const { idempotencyKey, signal } = options;
     const operation = batch.operations[0]!;
     const leader = this.session.map.leader(this.name, operation.routingKey);
-    const isLarge = (operation.value?.length ?? 0) > SHARED_SIZE_MAX;
+    const isLarge = (operation.body?.length ?? 0) > SHARED_SIZE_MAX;
     if (!leader || isLarge || signal || idempotencyKey !== undefined) {
       return this.withSignal(signal).writeAlone(operation, idempotencyKey);
     }
@@ -349,6 +465,7 @@ export class Table<T = any> {
     const shared = this.session.unresolved.get(key ?? '') ?? [];
     if (shared.length === 0 && !operation.needsBatch) {
       const reply = await this.sendAlone(operation, { key });
+      if (operation.kind === 'patch') return makeItem(reply, operation);
       return operation.kind === 'put' ? reply!.version : reply !== undefined;
     }
     const same = shared.find(({ line }) => line === operation.line);
@@ -358,8 +475,8 @@ export class Table<T = any> {
     return result;
   }
 
-  /** Sends a get, put or delete. Resolves to undefined if the item does not
-   * exist. */
+  /** Sends a get, put, patch or delete. Resolves to undefined if the item does
+   * not exist. */
   private async sendAlone(
     operation: Operation,
     { key, unless, wait, envelope }: ItemRequestOptions = {},
@@ -371,12 +488,14 @@ export class Table<T = any> {
       read: kind === 'get' ? this.options.read : undefined,
       acks: kind === 'get' ? undefined : this.options.acks,
       format: envelope ? 'envelope' : undefined,
+      where: members.where,
+      select: members.select,
     });
     const path = `${this.path}/items/${escape(operation.key)}${parameters}`;
     const parse = envelope ? parseEnvelope : checkVersion;
     const request = new Request(kind.toUpperCase(), path, {
-      headers: itemHeaders(members, unless),
-      body: operation.value,
+      headers: itemHeaders(operation, unless),
+      body: operation.body,
       routingKey: operation.routingKey,
       keyed: kind !== 'get',
       key,
@@ -394,69 +513,22 @@ export class Table<T = any> {
       throw e;
     }
   }
+}
 
-  private async *iterate(
-    rest: string,
-    selection: Selection,
-    options: ListOptions,
-  ): AsyncGenerator<Item<T>, void> {
-    let isEmpty = true;
-    for await (const item of this.pages(rest, selection.bounds, options)) {
-      isEmpty = false;
-      yield item;
-    }
-    if (!isEmpty || !selection.asText) return;
-    try {
-      for await (const item of this.pages(rest, selection.asText, options)) {
-        selection.warnFoundAsText();
-        yield item;
-      }
-    } catch (e) {
-      // An index of numbers refuses the text.
-      if (!(e instanceof InvalidRequest)) throw e;
-    }
+/** Checks the arguments of a method whose index is optional. */
+function indexAndOptions(
+  method: 'page' | 'count',
+  first: string | PageOptions | undefined,
+  second: PageOptions | undefined,
+): [string | undefined, PageOptions & QueryOptions] {
+  const hasIndex = typeof first === 'string' || second !== undefined;
+  const options = (hasIndex ? second : first) ?? {};
+  checkOptions(method, options);
+  if (Array.isArray(options.eq) && !isCompound(options.eq)) {
+    throw new InvalidRequest('eq is empty or lacks a value');
   }
-
-  private async *pages(
-    rest: string,
-    bounds: Record<string, unknown>,
-    {
-      partitionKey,
-      exact,
-      values = true,
-      pageSize = 1000,
-      signal,
-    }: ListOptions,
-  ): AsyncGenerator<Item<T>, void> {
-    const table = this.withSignal(signal);
-    const parameters = query({
-      ...bounds,
-      partition_key: partitionKey,
-      exact: exact ? true : undefined,
-      values: values ? undefined : false,
-      limit: pageSize,
-      read: this.options.read,
-    });
-    const options = {
-      routingKey:
-        partitionKey === undefined ? undefined : keyBytes(partitionKey),
-      parse: pageParser(Item, 'items'),
-    };
-    let cursor = '';
-    let deadline = now() + this.timeout; // for the next item: pages may be empty
-    for (;;) {
-      const path = this.path + rest + parameters + cursor;
-      const request = new Request('GET', path, options);
-      const { elements, next } = (await table.call(request, deadline - now()))
-        .value;
-      if (elements.length > 0) {
-        yield* elements;
-        deadline = now() + this.timeout;
-      }
-      if (!next) return;
-      cursor = `&cursor=${escape(next)}`;
-    }
-  }
+  const exact = options.partitionKey !== undefined;
+  return [hasIndex ? (first as string) : undefined, { ...options, exact }];
 }
 
 /** Whether a write that shared a request was not applied, and would fare better
@@ -465,14 +537,15 @@ export class Table<T = any> {
 function isWorthRepeatingAlone(error: KvsError): boolean {
   // This may be due to another write, or to the form of a batch.
   if (error instanceof InvalidRequest || error instanceof TooLarge) return true;
+  if (error.code === 'upgrade_unfinished') return true;
   if (error instanceof ConditionFailed) return !error.version;
   return error instanceof Unavailable && error.outcome === 'not_applied';
 }
 
-function itemHeaders(members: Record<string, any>, unless?: string): Header[] {
+function itemHeaders({ members, patch }: Operation, unless?: string): Header[] {
   const headers: Header[] = [];
-  if (members.content_type)
-    headers.push(['Content-Type', members.content_type]);
+  const contentType = patch?.contentType ?? members.content_type;
+  if (contentType) headers.push(['Content-Type', contentType]);
   if (members.if_absent || unless === '*') {
     headers.push(['If-None-Match', '*']);
   } else if (unless) {
@@ -493,17 +566,6 @@ function parseEnvelope(reply: Reply): void {
   if (!reply.value.version) throw new Error('it has no version');
 }
 
-function makeItem(
-  reply: Reply | undefined,
-  { key, partitionKey }: Operation,
-): Item | null {
-  if (!reply) return null;
-  const json = {
-    version: reply.version,
-    content_type: reply.headers['content-type'],
-    expires_at: Number(reply.headers['kvs-expires-at'] ?? 0),
-  };
-  putBytes(json, 'key', key);
-  if (partitionKey) putBytes(json, 'partition_key', partitionKey);
-  return new Item(json, reply.body);
+function makeItem(reply: Reply | undefined, operation: Operation): Item | null {
+  return reply ? operation.itemIn(reply) : null;
 }

@@ -50,20 +50,24 @@ export class Item<T = any> {
   constructor(
     o: any,
     /** The value as stored; undefined if it was not requested. */
-    readonly data = bytesOf(o, 'value'),
+    readonly data = 'json' in o
+      ? toUtf8(toJson(o.json, false))
+      : bytesOf(o, 'value'),
   ) {
     this.keyBytes = bytesOf(o, 'key') ?? new Uint8Array();
     this.key = o.key ?? fromUtf8(this.keyBytes);
     this.partitionKey =
       o.partition_key ?? fromUtf8(bytesOf(o, 'partition_key') ?? this.keyBytes);
-    this.contentType = o.content_type ?? '';
+    this.contentType =
+      'json' in o ? 'application/json' : (o.content_type ?? '');
     this.version = o.version ?? '';
     this.expiresAt = o.expires_at ? new Date(o.expires_at) : undefined;
     this.indexes = o.indexes ?? {};
+    if ('json' in o) this.decoded = { value: o.json };
   }
 
   /** A string, bytes or parsed JSON, by contentType. Integers beyond 2^53 are
-   * bigint. */
+   * bigint. With `select`, it has only the selected members. */
   get value(): T {
     this.decoded ??= {
       value:
@@ -170,14 +174,15 @@ export function decode(data: Uint8Array, contentType: string): unknown {
 // prefix.
 const MARK = `bigint ${Math.random()} `;
 
-export function toJson(value: unknown): string {
+/** Unless `isStrict`, a number that is too large becomes null. */
+export function toJson(value: unknown, isStrict = true): string {
   let marked = false;
   const text = JSON.stringify(value, (_, v) => {
     if (typeof v === 'bigint') {
       marked = true;
       return MARK + v;
     }
-    if (typeof v === 'number' && !Number.isFinite(v))
+    if (isStrict && typeof v === 'number' && !Number.isFinite(v))
       throw new InvalidRequest(`${v} cannot be stored as JSON`);
     if (typeof v === 'object' && v !== null) checkObject(v);
     return v;
@@ -266,12 +271,15 @@ export function ttlText(ttl?: Duration | 'none'): string | undefined {
   return ttl === undefined || ttl === 'none' ? ttl : `${milliseconds(ttl)}ms`;
 }
 
-/** Returns "?a=b&c=d", without undefined parameters. */
+/** Returns "?a=b&c=d", without undefined parameters. An array repeats its
+ * parameter. */
 export function query(parameters: Record<string, unknown>): string {
-  const given = Object.entries(parameters).filter(
-    ([, value]) => value !== undefined,
-  );
-  return given
-    .map(([name, value], i) => `${i ? '&' : '?'}${name}=${escape(value)}`)
-    .join('');
+  let text = '';
+  for (const [name, given] of Object.entries(parameters)) {
+    if (given === undefined) continue;
+    for (const value of Array.isArray(given) ? given : [given]) {
+      text += `${text ? '&' : '?'}${name}=${escape(value)}`;
+    }
+  }
+  return text;
 }

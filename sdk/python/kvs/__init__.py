@@ -29,6 +29,7 @@ from typing import (
 
 from . import asyncio as _aio
 from ._blocking import BlockingPool, run
+from ._documents import increment, where
 from ._errors import (
     AccessDenied,
     BatchFailed,
@@ -40,12 +41,14 @@ from ._errors import (
     LockLost,
     NotFound,
     OutcomeUnknown,
+    PatchFailed,
     ServerFailed,
     StorageFull,
     TooLarge,
     Unavailable,
 )
 from ._lock import Lock
+from ._pages import Page
 from ._session import Sessions
 from ._values import Duration, Item, Key
 from ._watch import Change, Watch
@@ -73,6 +76,8 @@ __all__ = [
     "LockLost",
     "NotFound",
     "OutcomeUnknown",
+    "Page",
+    "PatchFailed",
     "ServerFailed",
     "StorageFull",
     "Table",
@@ -80,6 +85,8 @@ __all__ = [
     "Unavailable",
     "Watch",
     "connect",
+    "increment",
+    "where",
 ]
 
 
@@ -171,13 +178,23 @@ class Table:
     get = _blocking(_aio.Table.get)
     wait = _blocking(_aio.Table.wait)
     put = _blocking(_aio.Table.put)
+    patch = _blocking(_aio.Table.patch)
     update = _blocking(_aio.Table.update)
     delete = _blocking(_aio.Table.delete)
     touch = _blocking(_aio.Table.touch)
     add = _blocking(_aio.Table.add)
     list = _blocking_iterator(_aio.Table.list)
     query = _blocking_iterator(_aio.Table.query)
+    page = _blocking(_aio.Table.page)
+    count = _blocking(_aio.Table.count)
+    add_index = _blocking(_aio.Table.add_index)
+    drop_index = _blocking(_aio.Table.drop_index)
     watch = _blocking(_aio.Table.watch)
+
+    def within(self, partition_key: Key) -> Table:
+        return Table(self.inner.within(partition_key))
+
+    within.__doc__ = _aio.Table.within.__doc__
 
     def lock(
         self,

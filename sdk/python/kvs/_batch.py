@@ -13,6 +13,7 @@ import time
 from typing import TYPE_CHECKING, Any, Dict, Iterator, List, Mapping, Optional, TypeVar
 
 from . import _errors
+from ._documents import Patch, encode_patch
 from ._errors import Error
 from ._map import TableLayout
 from ._operation import Operation
@@ -43,7 +44,8 @@ class SharedKey(str):
 
 class Batch:
     """Any number of operations in one call. Those on the same partition take effect in
-    order, the others in any order. The methods are those of Table."""
+    order, the others in any order. The methods are those of Table, and all of them
+    accept `where`."""
 
     # For a single write that may share a request.
     _deadline = 0.0
@@ -58,12 +60,22 @@ class Batch:
         return len(self.operations)
 
     def _append(self: B, operation: Operation) -> B:
+        self.table._place(operation)
         operation.number = len(self.operations)
         self.operations.append(operation)
         return self
 
-    def get(self: B, key: Key, *, partition_key: Optional[Key] = None) -> B:
-        return self._append(Operation("get", key, partition_key))
+    def get(
+        self: B,
+        key: Key,
+        *,
+        select: Optional[str] = None,
+        where: Optional[str] = None,
+        partition_key: Optional[Key] = None,
+    ) -> B:
+        return self._append(
+            Operation("get", key, partition_key, select=select, where=where)
+        )
 
     def put(
         self: B,
@@ -76,6 +88,7 @@ class Batch:
         indexes: Optional[Mapping[str, Any]] = None,
         content_type: Optional[str] = None,
         partition_key: Optional[Key] = None,
+        where: Optional[str] = None,
     ) -> B:
         data, content_type = encode(value, content_type)
         operation = Operation(
@@ -88,7 +101,31 @@ class Batch:
             if_absent=if_absent or None,
             if_version=if_version,
             indexes=indexes,
+            where=where,
         )
+        return self._append(operation)
+
+    def patch(
+        self: B,
+        key: Key,
+        patch: Patch,
+        *,
+        where: Optional[str] = None,
+        select: Optional[str] = None,
+        if_version: Optional[str] = None,
+        ttl: Optional[Duration] = None,
+        partition_key: Optional[Key] = None,
+    ) -> B:
+        operation = Operation(
+            "patch",
+            key,
+            partition_key,
+            where=where,
+            select=select,
+            if_version=if_version,
+            ttl=ttl_text(ttl),
+        )
+        operation.patch = encode_patch(patch)
         return self._append(operation)
 
     def delete(
@@ -97,9 +134,10 @@ class Batch:
         *,
         if_version: Optional[str] = None,
         partition_key: Optional[Key] = None,
+        where: Optional[str] = None,
     ) -> B:
         return self._append(
-            Operation("delete", key, partition_key, if_version=if_version)
+            Operation("delete", key, partition_key, if_version=if_version, where=where)
         )
 
     def touch(
@@ -108,8 +146,11 @@ class Batch:
         ttl: Optional[Duration] = None,
         *,
         partition_key: Optional[Key] = None,
+        where: Optional[str] = None,
     ) -> B:
-        return self._append(Operation("touch", key, partition_key, ttl=ttl_text(ttl)))
+        return self._append(
+            Operation("touch", key, partition_key, ttl=ttl_text(ttl), where=where)
+        )
 
     def add(
         self: B,
@@ -118,11 +159,12 @@ class Batch:
         *,
         ttl: Optional[Duration] = None,
         partition_key: Optional[Key] = None,
+        where: Optional[str] = None,
     ) -> B:
         if by is None:
             raise _errors.InvalidRequest("the amount is None. To add 1, leave it out")
         return self._append(
-            Operation("add", key, partition_key, by=by, ttl=ttl_text(ttl))
+            Operation("add", key, partition_key, by=by, ttl=ttl_text(ttl), where=where)
         )
 
     async def run(self, *, idempotency_key: Optional[str] = None) -> List[Any]:
@@ -152,6 +194,7 @@ class Batch:
             outcome=cause.outcome or next(outcomes, None),
             status=cause.status,
             version=cause.version,
+            reason=cause.reason,
             idempotency_key=idempotency_key,
         )
 
@@ -163,6 +206,8 @@ class Batch:
             reply = await self.table._send_alone(operation, key=key)
             if operation.kind == "put":
                 return reply and reply.version
+            if operation.kind == "patch":
+                return reply and operation.item_in(reply)
             return reply is not None
         operation = next((o for o in shared if o.line == operation.line), operation)
         operations = shared if operation in shared else [operation]
@@ -320,9 +365,10 @@ class BatchRequest:
         self._is_rest = is_rest
         self._successes: Dict[int, Any] = {}
         self._failures: Dict[int, Reply] = {}
+        only_reads = all(operation.kind == "get" for operation in operations)
         path = table_path(
             table.name,
-            "/batch",
+            "/batch/read" if only_reads else "/batch",
             acks=table.acks,
             atomic="true" if atomic else None,
             max_bytes=str(REST_BYTES_MAX) if is_rest else None,
@@ -358,7 +404,7 @@ class BatchRequest:
             elif index not in self._failures:
                 operation.result = error
             elif self._failures[index].code == "not_found" and operation.kind != "put":
-                operation.result = None if operation.kind == "get" else False
+                operation.result = None if operation.kind in ("get", "patch") else False
             else:
                 operation.result = self._error(index)
         return error

@@ -18,6 +18,7 @@ class Error(Exception):
     outcome          of a write: "not_applied", "applied" or "unknown"; None for reads
     status           HTTP status of the last response; 0 if there was none
     version          if a condition failed: the item's current version
+    reason           if a condition failed: "missing", "exists", "version" or "where"
     endpoint         the server that was asked last
     request_id       identifies the request in the server's log
     idempotency_key  pass it to the same write to repeat it safely
@@ -28,6 +29,7 @@ class Error(Exception):
     outcome: Optional[str] = None
     status: int = 0
     version: Optional[str] = None
+    reason: Optional[str] = None
     endpoint: str = ""
     request_id: str = ""
     idempotency_key: Optional[str] = None
@@ -54,7 +56,8 @@ class NotFound(Error):
 
 
 class ConditionFailed(Error):
-    """The item does not meet `if_absent` or `if_version`; see `version`."""
+    """The item does not meet `if_absent`, `if_version` or `where`; see `reason` and
+    `version`."""
 
 
 class ChangesGone(Error):
@@ -68,6 +71,10 @@ class LockLost(Error):
 
 class Conflict(Error):
     """The table already exists, the value is not a counter, or the like."""
+
+
+class PatchFailed(Conflict):
+    """The patch does not fit the value, or that is not JSON. Nothing was changed."""
 
 
 class TooLarge(Error):

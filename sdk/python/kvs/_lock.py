@@ -174,6 +174,7 @@ class Lock:
         key = None
         if self._renewal is None:
             self._renewal = _Renewal(self._key, self._ttl, self._version)
+            self._table._place(self._renewal)
             self._renewal_sent = _now()
         else:
             key = self._renewal.result.idempotency_key

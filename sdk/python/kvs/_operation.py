@@ -3,9 +3,11 @@
 
 from __future__ import annotations
 
-from typing import Any, Callable, Dict, Optional
+from typing import Any, Callable, Dict, Optional, Tuple
 
 from . import _errors
+from ._documents import PATCH_TYPES, check_text
+from ._reply import Reply
 from ._values import Item, Key, key_bytes, key_text, put_base64, put_bytes, to_json
 
 _LINE_MAX = 16 << 20  # servers refuse a larger batch
@@ -15,6 +17,7 @@ class Operation:
     """What to do with one item.
 
     members  its other members in a line of a batch, by name; None stands for absent
+    patch    of a patch: its kind, which is a key of PATCH_TYPES, and its JSON
     number   its place in a batch, from 0
     result   the result of the operation, or the error it failed with
     """
@@ -23,6 +26,7 @@ class Operation:
         "the call was interrupted", outcome=_errors.UNKNOWN
     )
     number = 0
+    patch: Optional[Tuple[str, str]] = None
     _line = b""
 
     def __init__(
@@ -33,12 +37,17 @@ class Operation:
         self.partition_key = (
             None if partition_key is None else key_bytes(partition_key, "partition key")
         )
-        self.routing_key = self.partition_key or self.key
         self.members = members
+        for name in ("where", "select"):
+            check_text(name, members.get(name))
 
     def __str__(self) -> str:
         number = f" #{self.number}" if self.number else ""
         return f"{self.kind}{number} of {key_text(self.key)!r}"
+
+    @property
+    def routing_key(self) -> bytes:
+        return self.partition_key or self.key
 
     @property
     def needs_batch(self) -> bool:
@@ -46,6 +55,13 @@ class Operation:
         return self.kind in ("touch", "add") or bool(
             self.members.get("indexes") or self.members.get("expires_at")
         )
+
+    @property
+    def content(self) -> Tuple[Optional[bytes], Optional[str]]:
+        """The body and content type of a request for this operation alone."""
+        if self.patch is not None:
+            return self.patch[1].encode(), PATCH_TYPES[self.patch[0]]
+        return self.members.get("value"), self.members.get("content_type")
 
     @property
     def line(self) -> bytes:
@@ -64,7 +80,23 @@ class Operation:
                 put(line, name, value)
             elif value is not None:
                 line[name] = value
-        return to_json(line).encode() + b"\n"
+        text = to_json(line)
+        if self.patch is not None:
+            text = f'{text[:-1]},"{self.patch[0]}":{self.patch[1]}}}'
+        return text.encode() + b"\n"
+
+    def item_in(self, reply: Reply) -> Item:
+        """Returns the item in the response to a get or patch that was sent alone."""
+        members = {
+            "version": reply.version,
+            "content_type": reply.headers.get("content-type"),
+            "expires_at": int(reply.headers.get("kvs-expires-at", 0)),
+        }
+        return self._item(members, None if reply.status == 204 else reply.body)
+
+    def _item(self, members: Dict[str, Any], data: Optional[bytes] = None) -> Item:
+        key, partition_key = key_text(self.key), key_text(self.routing_key)
+        return Item(dict(members, key=key, partition_key=partition_key), data)
 
     def parse_success(self, line: Dict[str, Any]) -> Any:
         """Returns the result that a line of the response contains."""
@@ -72,6 +104,8 @@ class Operation:
             return line["version"]
         if self.kind == "get":
             return Item(line["item"])
+        if self.kind == "patch":
+            return self._item(line)
         if self.kind == "add":
             return int(line["value"])
         return True

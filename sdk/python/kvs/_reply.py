@@ -148,6 +148,8 @@ class Reply:
     def error(self, what: str, outcome: Optional[str], key: Optional[str]) -> Error:
         """Returns the exception to raise if there are no more attempts."""
         kind = self.fatal or _errors.of_status(self.status)
+        if self.code == "patch_failed":
+            kind = _errors.PatchFailed
         advice = _ADVICE.get(self.code, "")
         if outcome == UNKNOWN:
             kind = _errors.OutcomeUnknown
@@ -165,5 +167,6 @@ class Reply:
             endpoint=self.endpoint,
             idempotency_key=key,
             version=self.version or None,
+            reason=self.problem.get("reason"),
             request_id=self.headers.get("kvs-request-id", ""),
         )

@@ -17,6 +17,7 @@ LONG_POLL_MAX = 30.0
 _ITEM_PATH = re.compile(
     r"/v1/(tables/([^/]+)/(items|indexes|batch|backup|changes)\b|restore\b)"
 )
+_READ_PATH = re.compile(r"/v1/tables/[^/?]+/batch/read\b")
 # A path whose key has the segment "." or "..". Groups: start, key, query.
 _DOT_KEY = re.compile(
     r"(/v1/tables/[^/?]+/items/)"
@@ -41,10 +42,12 @@ class Request:
     doubt        an attempt, or an earlier call with the same key, may have been applied
     abandoned    the caller is gone, so there must be no further attempt
     name         what errors call it, instead of its verb and path
+    final_code   the code of an error that must not be retried, although it is temporary
     """
 
     abandoned = False
     name = ""
+    final_code: Optional[str] = None
 
     def __init__(
         self,
@@ -64,6 +67,7 @@ class Request:
         self.table = (match[2] or "") if match else None
         self.verb = verb
         self.path, self._older_path = _avoid_dots(path)
+        self._read_path = path if _READ_PATH.match(path) else None
         self.routing_key = routing_key
         self.body = body
         self.is_write = verb not in ("GET", "HEAD")
@@ -87,12 +91,24 @@ class Request:
         """Whether an attempt may be given up for one at a new leader."""
         return self.repeatable and self.routing_key is not None and not self.wait
 
+    @property
+    def is_batch_read(self) -> bool:
+        return self.path == self._read_path
+
     def fall_back(self, reply: Reply) -> bool:
         """Returns True if the server is too old for the path, which is then changed."""
+        is_unknown = reply.code in ("resource_not_found", "upgrade_unfinished")
+        if self.is_batch_read and is_unknown:
+            self.path = self.path.replace("/batch/read", "/batch", 1)
+            return True
         if self._older_path is None or reply.code != "unknown_parameter":
             return False
         self.path, self._older_path = self._older_path, None
         return True
+
+    def undo_read_fallback(self) -> None:
+        """For when a server was not too old for /batch/read, but stores no items."""
+        self.path = self._read_path or self.path
 
     def add_header(self, name: str, value: Optional[str]) -> None:
         if value is not None:
@@ -134,11 +150,13 @@ def format_header(name: str, value: str) -> str:
 
 
 def table_path(table: str, rest: str = "", **parameters: Any) -> str:
-    """Returns a path below a table, with the parameters that are not None."""
+    """Returns a path below a table, with the parameters that are not None. A list
+    repeats its parameter."""
     query = "&".join(
         f"{name}={quote(value, safe='')}"
-        for name, value in parameters.items()
-        if value is not None
+        for name, given in parameters.items()
+        if given is not None
+        for value in (given if isinstance(given, list) else [given])
     )
     return f"/v1/tables/{table}{rest}{'?' if query else ''}{query}"
 

@@ -71,6 +71,7 @@ class Session:
         self._loader = MapLoader(self.map, self.pool, settings.token, self._budget)
         self._warned: Set[Tuple[str, str]] = set()
         self._warned_types: Set[type] = set()
+        self._warned_codes: Set[str] = set()
 
     def warn_as_text(self, bound: object, advice: str) -> None:
         """Logs once for each type. It is no error: items may hold that very text."""
@@ -103,6 +104,13 @@ class Session:
                 why,
             )
 
+    def _pass_on_warning(self, warning: str) -> None:
+        """Logs a KVS-Warning, once for each code."""
+        code = warning.partition(";")[0]
+        if code not in self._warned_codes:
+            self._warned_codes.add(code)
+            logger.warning("%s", warning)
+
     async def call(
         self, request: Request, timeout: float, deadline: Optional[float] = None
     ) -> Reply:
@@ -128,8 +136,10 @@ class Session:
             verdict = self._examine(request, server, reply)
             if verdict.ok:
                 return reply
-            if request.fall_back(verdict):
+            if verdict.status != 421 and request.fall_back(verdict):
                 continue
+            if verdict.code == request.final_code:
+                return _conclude(request, reply)
             causes.note(verdict)
             redirect = None
             if verdict.status == 421:
@@ -232,6 +242,8 @@ class Session:
             self.warn_not_indexed(request.table, indexes.split(", "))
         if request.table and (why := reply.headers.get("kvs-not-json")):
             self.warn_not_json(request.table, why)
+        if warning := reply.headers.get("kvs-warning"):
+            self._pass_on_warning(warning)
         verdict = reply
         if reply.ok and request.parse is not None:
             try:
@@ -240,7 +252,8 @@ class Session:
                 if is_from_signal_handler(error):
                     raise
                 reply.reject(error)
-        elif request.table is not None and _is_misdirected(reply):
+        elif request.table is not None and _is_misdirected(request, reply):
+            request.undo_read_fallback()
             server.record_no_items(time.monotonic())
             reply.status = 421
         if request.is_write:
@@ -254,9 +267,11 @@ def _too_late(detail: str) -> Reply:
     return reply
 
 
-def _is_misdirected(reply: Reply) -> bool:
+def _is_misdirected(request: Request, reply: Reply) -> bool:
     """Whether a 404 says nothing about the item, because it comes from a server that
     stores no items or is not kvs."""
+    if request.is_batch_read and reply.code == "resource_not_found":
+        return False  # the server may only be too old
     return (
         reply.status == 404
         and "kvs-partition" not in reply.headers

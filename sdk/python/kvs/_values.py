@@ -26,6 +26,7 @@ _DURATION = re.compile(r"([0-9]+)(ms|s|m|h|d)")
 to_json = json.JSONEncoder(
     ensure_ascii=False, allow_nan=False, separators=(",", ":")
 ).encode
+_any_json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
 _LONG_KEY = "\udcff\x01\x01"  # see "Values" in protocol.md
 _LAST_MS = 253402300799_999  # end of the year 9999
 
@@ -35,7 +36,7 @@ class Item:
 
     key, partition_key  text. Bytes that are not UTF-8 are escaped ("surrogateescape")
     value               str, bytes or parsed JSON, depending on content_type; None if
-                        not requested
+                        not requested. With `select`, the selected members
     data                the value as stored, in bytes
     version             identifies the write that created it, such as "3-1042"
     expires_at          a datetime in UTC, or None
@@ -47,6 +48,10 @@ class Item:
         self.partition_key = _text(o, "partition_key", self.key)
         self.data = _bytes(o, "value") if data is None else data
         self.content_type: str = o.get("content_type") or ""
+        if "json" in o:
+            # The escape of half a surrogate pair is the same in Python and JSON.
+            self.data = _any_json(o["json"]).encode("utf-8", "backslashreplace")
+            self.content_type = JSON
         self.version: str = o.get("version") or ""
         self.indexes: Dict[str, Any] = o.get("indexes") or {}
         self.expires_at = time_of(o.get("expires_at"))

@@ -14,6 +14,7 @@ The module kvs has the same methods for threads: they call these, and block."""
 from __future__ import annotations
 
 import contextlib
+import copy
 import json
 import re
 import ssl
@@ -21,13 +22,15 @@ import time
 from typing import Any, AsyncIterator, Callable, Dict, List, Mapping, Optional, Union
 from urllib.parse import quote
 
-from . import _errors
+from . import _errors, _indexes, _pages
 from ._batch import Batch as Batch
+from ._documents import Patch, check_text
 from ._lock import Lock as Lock
 from ._operation import Operation
+from ._pages import Page as Page
 from ._reply import Reply
-from ._request import LONG_POLL_MAX, Request, page_parser, table_path
-from ._selection import Selection
+from ._request import LONG_POLL_MAX, Request, table_path
+from ._selection import check_eq
 from ._session import Sessions, Settings
 from ._streams import StreamPool
 from ._token import Token
@@ -39,7 +42,6 @@ from ._values import (
     decode,
     encode,
     key_bytes,
-    key_text,
     milliseconds,
     seconds,
     ttl_text,
@@ -49,8 +51,7 @@ from ._watch import Watch as Watch
 SHARED_SIZE_MAX = 64 << 10  # bytes; larger values are sent in a request of their own
 _TABLE_NAME = re.compile(r"[a-z][a-z0-9_-]{0,63}")
 _PATH = re.compile(r"/[!-~]*")
-_VERBS = {"get": "GET", "put": "PUT", "delete": "DELETE"}
-_ANY: Any = object()  # as the value in a query
+_ANY = _pages.ANY
 
 
 def connect(
@@ -159,7 +160,8 @@ class Client:
                    change them, use request("PATCH", "/v1/tables/orders", {"ttl": "1h"})
         indexes    secondary indexes, with the path of the indexed member in JSON
                    values: {"customer": "/customer", "total": "/total:number"}. With the
-                   path "", `put` specifies the values to index
+                   path "", `put` specifies the values to index. Table.add_index has
+                   more forms
         ttl        time to live of items that are written without a ttl
         settings   any other member of POST /v1/tables, such as partitions= and
                    replication_factor=
@@ -168,7 +170,7 @@ class Client:
         if ttl is not None:
             settings["ttl"] = ttl_text(ttl)
         if indexes is not None:
-            settings["indexes"] = [_define_index(*index) for index in indexes.items()]
+            settings["indexes"] = [_indexes.define(*index) for index in indexes.items()]
         try:
             return dict(
                 await self.request("POST", "/v1/tables", settings, repeatable=if_absent)
@@ -221,9 +223,13 @@ class Table:
     partition_key    items with the same one are in the same partition; part of their
                      identity
     exact            list or query only the items with this partition_key, and not their
-                     whole partition
+                     whole partition. `page` and `count` always do
     if_version       write only if the item still has this version, otherwise raise
                      ConditionFailed
+    where            a filter on the JSON value, such as '@.status == "open"': read only
+                     the items that match, or write only if the item does. kvs.where
+                     inserts values safely
+    select           return only these members of the value: "$.title,$.author.name"
     idempotency_key  from an OutcomeUnknown exception: repeats that write safely
     """
 
@@ -240,15 +246,29 @@ class Table:
         self.timeout = timeout or calls.settings.timeout
         self.acks = acks
         self._read = read
+        self._partition_key: Optional[bytes] = None
 
     def __repr__(self) -> str:
         return f"<kvs table {self.name!r}>"
 
+    def within(self, partition_key: Key) -> Table:
+        """Returns a Table whose calls all have this partition key. Its lists and
+        queries return only the items with that key."""
+        table = copy.copy(self)
+        table._partition_key = self._check_within(
+            key_bytes(partition_key, "partition key")
+        )
+        return table
+
     async def get(
-        self, key: Key, *, partition_key: Optional[Key] = None
+        self,
+        key: Key,
+        *,
+        select: Optional[str] = None,
+        partition_key: Optional[Key] = None,
     ) -> Optional[Item]:
         """Returns the item, or None if it does not exist."""
-        operation = Operation("get", key, partition_key)
+        operation = self._place(Operation("get", key, partition_key, select=select))
         return _make_item(await self._send_alone(operation), operation)
 
     async def wait(
@@ -262,7 +282,7 @@ class Table:
         """Waits until the item exists, or with `version` until it changes or is
         deleted; with version="*" until it is deleted. After that, or when the timeout
         is over, returns what `get` returns."""
-        operation = Operation("get", key, partition_key)
+        operation = self._place(Operation("get", key, partition_key))
         end = time.monotonic() + (seconds(timeout) or 0.0)
         while (began := time.monotonic()) < end:
             wait = min(LONG_POLL_MAX, end - began)
@@ -285,6 +305,7 @@ class Table:
         indexes: Optional[Mapping[str, Any]] = None,
         content_type: Optional[str] = None,
         partition_key: Optional[Key] = None,
+        where: Optional[str] = None,
         idempotency_key: Optional[str] = None,
     ) -> str:
         """Writes the item and returns its version.
@@ -301,8 +322,41 @@ class Table:
             indexes=indexes,
             content_type=content_type,
             partition_key=partition_key,
+            where=where,
         )
         return str(await self._write(write, idempotency_key))
+
+    async def patch(
+        self,
+        key: Key,
+        patch: Patch,
+        *,
+        where: Optional[str] = None,
+        select: Optional[str] = None,
+        if_version: Optional[str] = None,
+        ttl: Optional[Duration] = None,
+        partition_key: Optional[Key] = None,
+        idempotency_key: Optional[str] = None,
+    ) -> Optional[Item]:
+        """Changes a part of a JSON value, completely or not at all. Returns the item
+        with its new version, or None if it does not exist. Only with `select` does the
+        result have a value. Raises PatchFailed if the patch does not fit the value.
+
+        patch  a dict is merged into the value, and None removes a member (RFC 7396).
+               A list is a JSON Patch (RFC 6902); see also kvs.increment
+        ttl    default: the item keeps its deadline
+        """
+        write = self.batch().patch(
+            key,
+            patch,
+            where=where,
+            select=select,
+            if_version=if_version,
+            ttl=ttl,
+            partition_key=partition_key,
+        )
+        item: Optional[Item] = await self._write(write, idempotency_key)
+        return item
 
     async def update(
         self,
@@ -327,7 +381,7 @@ class Table:
         """
         give_up_at = time.monotonic() + self.timeout * 2 / 3
         deadline = self._deadline()
-        read = Operation("get", key, partition_key)
+        read = self._place(Operation("get", key, partition_key))
         while True:
             reply = await self._until(deadline)._send_alone(read, envelope=True)
             old = None if reply is None else Item(reply.value)
@@ -369,11 +423,12 @@ class Table:
         *,
         if_version: Optional[str] = None,
         partition_key: Optional[Key] = None,
+        where: Optional[str] = None,
         idempotency_key: Optional[str] = None,
     ) -> bool:
         """Deletes the item. Returns False if it did not exist."""
         write = self.batch().delete(
-            key, if_version=if_version, partition_key=partition_key
+            key, if_version=if_version, partition_key=partition_key, where=where
         )
         return bool(await self._write(write, idempotency_key))
 
@@ -383,10 +438,11 @@ class Table:
         ttl: Optional[Duration] = None,
         *,
         partition_key: Optional[Key] = None,
+        where: Optional[str] = None,
         idempotency_key: Optional[str] = None,
     ) -> bool:
         """Sets a new time to live. Returns False if the item does not exist."""
-        write = self.batch().touch(key, ttl, partition_key=partition_key)
+        write = self.batch().touch(key, ttl, partition_key=partition_key, where=where)
         return bool(await self._write(write, idempotency_key))
 
     async def add(
@@ -396,11 +452,14 @@ class Table:
         *,
         ttl: Optional[Duration] = None,
         partition_key: Optional[Key] = None,
+        where: Optional[str] = None,
         idempotency_key: Optional[str] = None,
     ) -> int:
         """Increments a counter and returns the new value. A missing item counts as 0;
         ttl only applies if the item is created. Retries do not count twice."""
-        write = self.batch().add(key, by, ttl=ttl, partition_key=partition_key)
+        write = self.batch().add(
+            key, by, ttl=ttl, partition_key=partition_key, where=where
+        )
         return int(await self._write(write, idempotency_key))
 
     def batch(self, *, atomic: bool = False) -> Batch:
@@ -416,6 +475,9 @@ class Table:
         *,
         start: Optional[Key] = None,
         end: Optional[Key] = None,
+        descending: bool = False,
+        where: Optional[str] = None,
+        select: Optional[str] = None,
         partition_key: Optional[Key] = None,
         exact: bool = False,
         values: bool = True,
@@ -424,8 +486,11 @@ class Table:
         """Iterates over the items in the order of their keys, or over those from
         `start` to `end`. This is not a snapshot: items written or deleted in the
         meantime may or may not be included."""
-        bounds = {"prefix": prefix, "start": start, "end": end}
-        return self._iterate("/items", bounds, partition_key, exact, values, page_size)
+        rest, given = _pages.range_of(
+            self, None, _ANY, prefix, start, end, partition_key, exact
+        )
+        given.update(_pages.form_of(descending, where, select, values), limit=page_size)
+        return _pages.iterate(self, rest, given)
 
     def query(
         self,
@@ -434,23 +499,92 @@ class Table:
         eq: Any = _ANY,
         start: Any = None,
         end: Any = None,
+        prefix: Optional[Key] = None,
         descending: bool = False,
+        where: Optional[str] = None,
+        select: Optional[str] = None,
         partition_key: Optional[Key] = None,
         exact: bool = False,
         values: bool = True,
         page_size: int = 1000,
     ) -> AsyncIterator[Item]:
-        """Iterates over the items with the value `eq`, or in the range from `start` to
-        `end`, in the order of that value."""
-        if not index:
-            raise _errors.InvalidRequest("the name of the index is empty")
-        if eq is None and start is None and end is None:
-            raise _errors.InvalidRequest("eq is None. To get all items, leave it out")
-        eq = None if eq is _ANY else eq
-        order = "desc" if descending else None
-        bounds = {"eq": eq, "from": start, "to": end, "order": order}
-        path = f"/indexes/{quote(index, safe='')}/items"
-        return self._iterate(path, bounds, partition_key, exact, values, page_size)
+        """Iterates over the items with the value `eq`, in the range from `start` to
+        `end`, or whose value begins with `prefix`, in the order of that value.
+
+        For a compound index, `eq` is a tuple with values for its first members. The
+        range or prefix then applies to the member after those."""
+        rest, given = _pages.range_of(
+            self, index or "", eq, prefix, start, end, partition_key, exact
+        )
+        given.update(_pages.form_of(descending, where, select, values), limit=page_size)
+        return _pages.iterate(self, rest, given)
+
+    async def page(
+        self,
+        index: Optional[str] = None,
+        *,
+        eq: Any = _ANY,
+        start: Any = None,
+        end: Any = None,
+        prefix: Optional[Key] = None,
+        descending: bool = False,
+        where: Optional[str] = None,
+        select: Optional[str] = None,
+        partition_key: Optional[Key] = None,
+        values: bool = True,
+        limit: int = 100,
+        cursor: Optional[str] = None,
+    ) -> Page:
+        """Returns one page of a `query`, or without an index, of a `list`. Only the
+        last page has fewer than `limit` items.
+
+        cursor  `next` of the previous page; None or "" for the first one. All other
+                arguments except `limit` and `select` must stay the same
+        """
+        check_eq(eq)
+        exact = partition_key is not None
+        rest, given = _pages.range_of(
+            self, index, eq, prefix, start, end, partition_key, exact
+        )
+        given.update(_pages.form_of(descending, where, select, values))
+        return await _pages.page(self, rest, given, cursor, limit)
+
+    async def count(
+        self,
+        index: Optional[str] = None,
+        *,
+        eq: Any = _ANY,
+        start: Any = None,
+        end: Any = None,
+        prefix: Optional[Key] = None,
+        where: Optional[str] = None,
+        partition_key: Optional[Key] = None,
+    ) -> int:
+        """Counts the items of a `query`, or without an index, of a `list`. The servers
+        visit each of them, so the time grows with the range. This is not a snapshot."""
+        check_eq(eq)
+        exact = partition_key is not None
+        rest, given = _pages.range_of(
+            self, index, eq, prefix, start, end, partition_key, exact
+        )
+        given.update(where=check_text("where", where))
+        return await _pages.count(self, rest, given)
+
+    async def add_index(self, name: str, definition: str, *, wait: bool = True) -> None:
+        """Adds a secondary index. If the table already has the same one, that is no
+        error, and needs no administrator's token.
+
+        definition  the members to index, and after a colon their types, by default
+                    string: "$.customer", "$.tags[*]", "$.status,$.total:string,number"
+        wait        return only when the index is built, however long that takes
+        """
+        await _indexes.add(self, _indexes.define(name, definition))
+        if wait:
+            await _indexes.wait_until_built(self, name)
+
+    async def drop_index(self, name: str) -> None:
+        """Removes a secondary index. If there is none, that is no error."""
+        await _indexes.drop(self, name)
 
     async def watch(
         self,
@@ -464,6 +598,10 @@ class Table:
         It begins after the cursor `after`; after="start" begins with all existing
         items. Raises ChangesGone if the changes after the cursor have been discarded.
         """
+        if self._partition_key is not None:
+            raise _errors.InvalidRequest(
+                "a watch follows all partition keys: call it on the table itself"
+            )
         path = table_path(
             self.name,
             "/changes",
@@ -494,16 +632,33 @@ class Table:
         on_lost  called when the lock is lost; the end of `with` raises LockLost
         """
         table = Table(self.calls, self.name, self.timeout, read=None, acks="all")
+        table._partition_key = self._partition_key
         return Lock(table, key, ttl, wait, value, on_lost)
 
     def _deadline(self) -> float:
         return time.monotonic() + self.timeout
 
     def _with_timeout(self, timeout: float) -> Table:
-        return Table(self.calls, self.name, max(timeout, 0.001), self._read, self.acks)
+        table = copy.copy(self)
+        table.timeout = max(timeout, 0.001)
+        return table
 
     def _until(self, deadline: float) -> Table:
         return self._with_timeout(deadline - time.monotonic())
+
+    def _check_within(self, partition_key: Optional[bytes]) -> Optional[bytes]:
+        """Returns the partition key of a call that has asked for this one."""
+        if self._partition_key is None:
+            return partition_key
+        if partition_key not in (None, self._partition_key):
+            raise _errors.InvalidRequest(
+                "this Table is within another partition key: leave out partition_key"
+            )
+        return self._partition_key
+
+    def _place(self, operation: Operation) -> Operation:
+        operation.partition_key = self._check_within(operation.partition_key)
+        return operation
 
     async def _write(self, write: Batch, idempotency_key: Optional[str]) -> Any:
         """Sends a write in one request with other concurrent writes, or alone if it has
@@ -511,7 +666,7 @@ class Table:
         operation = write.operations[0]
         session = self.calls.current()
         leader = session.map.leader(self.name, operation.routing_key)
-        is_large = len(operation.members.get("value", b"")) > SHARED_SIZE_MAX
+        is_large = len(operation.content[0] or b"") > SHARED_SIZE_MAX
         if leader is None or idempotency_key is not None or is_large:
             return await write.run_one(idempotency_key)
         deadline = write._deadline = self._deadline()
@@ -539,7 +694,7 @@ class Table:
         wait: float = 0.0,
         envelope: bool = False,
     ) -> Optional[Reply]:
-        """Sends a get, put or delete. Returns None if the item does not exist.
+        """Sends a get, put, patch or delete. Returns None if the item does not exist.
 
         key       idempotency key
         unless    the version that the item must no longer have
@@ -555,14 +710,17 @@ class Table:
             read=self._read if is_get else None,
             acks=None if is_get else self.acks,
             format="envelope" if envelope else None,
+            where=members.get("where"),
+            select=members.get("select"),
         )
+        body, content_type = operation.content
         parse = _parse_envelope if envelope else _check_version
         request = Request(
-            _VERBS[operation.kind],
+            operation.kind.upper(),
             path,
             routing_key=operation.routing_key,
-            body=members.get("value"),
-            content_type=members.get("content_type"),
+            body=body,
+            content_type=content_type,
             keyed=not is_get,
             key=key,
             wait=wait,
@@ -578,55 +736,6 @@ class Table:
                 return None
             raise
 
-    async def _iterate(
-        self,
-        rest: str,
-        bounds: Dict[str, Any],
-        partition_key: Optional[Key],
-        exact: bool,
-        values: bool,
-        limit: int,
-    ) -> AsyncIterator[Item]:
-        given = dict(
-            bounds,
-            partition_key=partition_key,
-            exact="true" if exact else None,
-            read=self._read,
-            limit=limit,
-            values=None if values else "false",
-        )
-        selection = Selection(given, self.calls.current())
-        is_empty = True
-        async for item in self._pages(rest, selection.as_stored):
-            is_empty = False
-            yield item
-        if is_empty and selection.as_text != selection.as_stored:
-            # An index of numbers refuses the text.
-            with contextlib.suppress(_errors.InvalidRequest):
-                async for item in self._pages(rest, selection.as_text):
-                    selection.warn_found_as_text()
-                    yield item
-
-    async def _pages(self, rest: str, encoded: Dict[str, bytes]) -> AsyncIterator[Item]:
-        first_path = path = table_path(self.name, rest, **encoded)
-        deadline = self._deadline()  # for the next item: pages may be empty
-        while True:
-            request = Request(
-                "GET",
-                path,
-                routing_key=encoded.get("partition_key") or None,
-                parse=page_parser(Item, "items"),
-            )
-            reply = await self.calls.current().call(request, self.timeout, deadline)
-            items, cursor = reply.value
-            for item in items:
-                yield item
-            if cursor is None:
-                return
-            if items:
-                deadline = self._deadline()
-            path = f"{first_path}&cursor={quote(cursor, safe='')}"
-
 
 def _check_table_name(name: str) -> str:
     if not _TABLE_NAME.fullmatch(name):
@@ -637,20 +746,14 @@ def _check_table_name(name: str) -> str:
     return name
 
 
-def _define_index(name: str, where: str) -> Dict[str, str]:
-    path, _, kind = where.partition(":")
-    definition = {"name": name, "type": kind or "string"}
-    if path:
-        definition["path"] = path
-    return definition
-
-
 def _is_worth_repeating_alone(error: _errors.Error) -> bool:
     """Whether a write that shared a request was not applied, and would fare better
     alone: it is then retried until its deadline, and older servers report the item's
     version if a condition fails. A refusal may be due to another write, or to the
     form of a batch."""
     if isinstance(error, (_errors.InvalidRequest, _errors.TooLarge)):
+        return True
+    if error.code == "upgrade_unfinished":
         return True
     if isinstance(error, _errors.ConditionFailed):
         return not error.version
@@ -678,13 +781,4 @@ def _check_version(reply: Reply) -> None:
 
 
 def _make_item(reply: Optional[Reply], operation: Operation) -> Optional[Item]:
-    if reply is None:
-        return None
-    members = {
-        "key": key_text(operation.key),
-        "partition_key": key_text(operation.routing_key),
-        "version": reply.version,
-        "content_type": reply.headers.get("content-type"),
-        "expires_at": int(reply.headers.get("kvs-expires-at", 0)),
-    }
-    return Item(members, reply.body)
+    return None if reply is None else operation.item_in(reply)

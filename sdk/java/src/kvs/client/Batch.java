@@ -42,7 +42,7 @@ public final class Batch {
      * Adds a {@link Table#get}. Its result is an {@code Optional<Item>}.
      *
      * @param key of the item
-     * @param more partitionKey
+     * @param more partitionKey, select, where
      * @return this batch
      */
     public Batch get(String key, Option... more) {
@@ -54,7 +54,7 @@ public final class Batch {
      *
      * @param key of the item
      * @param value to store
-     * @param more ttl, ifAbsent, ifVersion, partitionKey, indexes, contentType
+     * @param more ttl, ifAbsent, ifVersion, partitionKey, indexes, contentType, where
      * @return this batch
      */
     public Batch put(String key, Object value, Option... more) {
@@ -62,10 +62,22 @@ public final class Batch {
     }
 
     /**
+     * Adds a {@link Table#patch}. Its result is an {@code Optional<Item>}.
+     *
+     * @param key of the item
+     * @param patch a Map or a List
+     * @param more where, select, ifVersion, ttl, partitionKey
+     * @return this batch
+     */
+    public Batch patch(String key, Object patch, Option... more) {
+        return append(Operation.patch(key, patch, Kind.PATCH.parse(more)));
+    }
+
+    /**
      * Adds a {@link Table#delete}. Its result is whether the item existed.
      *
      * @param key of the item
-     * @param more ifVersion, partitionKey
+     * @param more ifVersion, partitionKey, where
      * @return this batch
      */
     public Batch delete(String key, Option... more) {
@@ -76,7 +88,7 @@ public final class Batch {
      * Adds a {@link Table#touch}. Its result is whether the item exists.
      *
      * @param key of the item
-     * @param more ttl, partitionKey
+     * @param more ttl, partitionKey, where
      * @return this batch
      */
     public Batch touch(String key, Option... more) {
@@ -88,7 +100,7 @@ public final class Batch {
      *
      * @param key of the counter
      * @param by the amount
-     * @param more ttl, partitionKey
+     * @param more ttl, partitionKey, where
      * @return this batch
      */
     public Batch add(String key, long by, Option... more) {
@@ -130,6 +142,7 @@ public final class Batch {
     }
 
     private Batch append(Operation operation) {
+        table.place(operation.options);
         operation.line(); // so that it is checked now, and later changes of the value do not count
         operations.add(operation);
         return this;

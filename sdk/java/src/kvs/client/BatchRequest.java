@@ -43,7 +43,9 @@ final class BatchRequest {
         Query query = new Query().add("acks", table.acks);
         query.add("atomic", form == Form.ATOMIC ? true : null);
         query.add("max_bytes", form == Form.REST ? REST_BYTES_MAX : null);
-        request = new Request("POST", table.path() + "/batch" + query);
+        boolean onlyReads = operations.stream().allMatch(operation -> operation.kind == Kind.GET);
+        request =
+                new Request("POST", table.path() + (onlyReads ? "/batch/read" : "/batch") + query);
         request.setBody(new Values.Encoded(body.toByteArray(), "application/x-ndjson"));
         request.routingKey = operations.get(0).routingKey();
         request.useKey(key);
@@ -163,7 +165,7 @@ final class BatchRequest {
         if (kind == Kind.PUT || !failures[index].code().equals("not_found")) {
             return errorOf(index);
         }
-        return kind == Kind.GET ? Optional.empty() : Boolean.FALSE;
+        return kind == Kind.GET || kind == Kind.PATCH ? Optional.empty() : Boolean.FALSE;
     }
 
     private KvsException errorOf(int index) {

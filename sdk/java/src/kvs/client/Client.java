@@ -93,7 +93,7 @@ public final class Client implements AutoCloseable {
      * @param settings as in POST /v1/tables: partitions, replication_factor, ttl and so on.
      *         "indexes" maps names to the path of the indexed member in JSON values, such as
      *         "/customer" or "/total:number". With the path "", {@link Table#put} specifies the
-     *         values to index
+     *         values to index. {@link Table#addIndex} has more forms
      * @return the settings in effect
      */
     public Map<String, Object> createTable(String name, Map<String, ?> settings) {
@@ -169,14 +169,7 @@ public final class Client implements AutoCloseable {
     }
 
     private static Map<String, Object> defineIndex(Map.Entry<?, ?> index) {
-        String[] pathAndType = String.valueOf(index.getValue()).split(":", 2);
-        Map<String, Object> definition = new LinkedHashMap<>();
-        definition.put("name", index.getKey());
-        definition.put("type", pathAndType.length == 2 ? pathAndType[1] : "string");
-        if (!pathAndType[0].isEmpty()) {
-            definition.put("path", pathAndType[0]);
-        }
-        return definition;
+        return Indexes.define(index.getKey(), String.valueOf(index.getValue()));
     }
 
     private static Reply parseBody(Reply reply) {

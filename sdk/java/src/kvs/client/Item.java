@@ -11,7 +11,8 @@ import java.util.Map;
  *
  * @param key as text. Bytes that are not UTF-8 are represented as in {@link Values#keyOf}
  * @param partitionKey the key, unless the item was written with another one
- * @param data the value as stored; null if it was not requested
+ * @param data the value as stored; null if it was not requested. With {@link Option#select},
+ *         the selected members
  * @param contentType of the value
  * @param version identifies the write that created it, such as "3-1042"
  * @param expiresAt null if it does not expire
@@ -51,6 +52,10 @@ public record Item(String key, String partitionKey, byte[] data, String contentT
         String partitionKey = keyOr(json, "partition_key", key);
         byte[] data = Values.getBytes(json, "value");
         String contentType = (String) json.getOrDefault("content_type", "");
+        if (json.containsKey("json")) {
+            data = Json.write(json.get("json")).getBytes(UTF_8);
+            contentType = "application/json";
+        }
         String version = (String) json.getOrDefault("version", "");
         Instant expiresAt = time(json.get("expires_at"));
         Map<String, Object> indexes = Json.object(json.getOrDefault("indexes", Map.of()));

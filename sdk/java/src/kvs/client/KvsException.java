@@ -19,8 +19,8 @@ public final class KvsException extends RuntimeException {
          */
         NOT_FOUND(404),
         /**
-         * The item does not meet ifAbsent or ifVersion; {@link KvsException#version} is its
-         * current version.
+         * The item does not meet ifAbsent, ifVersion or where; see {@link KvsException#condition}
+         * and {@link KvsException#version}.
          */
         CONDITION_FAILED(412),
         /**
@@ -31,8 +31,8 @@ public final class KvsException extends RuntimeException {
         /** The lock could not be renewed in time, or its item was changed. */
         LOCK_LOST,
         /**
-         * Conflicts with the current state: the table already exists, or the value is not a
-         * counter.
+         * Conflicts with the current state: the table already exists, the value is not a counter,
+         * or a patch does not fit it. The last has the code "patch_failed".
          */
         CONFLICT(409),
         /** A value, batch or response exceeds its limit. */
@@ -91,6 +91,8 @@ public final class KvsException extends RuntimeException {
     public final int status;
     /** If a condition failed: the item's current version, or null if it does not exist. */
     public final String version;
+    /** Why a condition failed: "missing", "exists", "version" or "where". Otherwise null. */
+    public final String condition;
     /** The server that was asked last. */
     public final String endpoint;
     /** Identifies the request in the server's log. */
@@ -108,6 +110,7 @@ public final class KvsException extends RuntimeException {
         code = last.code();
         status = last.status;
         version = last.version();
+        condition = status == 412 && last.problem.get("reason") instanceof String why ? why : null;
         endpoint = last.endpoint;
         requestId = last.headers.getOrDefault("kvs-request-id", "");
         idempotencyKey = key;
@@ -137,6 +140,7 @@ public final class KvsException extends RuntimeException {
         code = cause.code;
         status = cause.status;
         version = cause.version;
+        condition = cause.condition;
         endpoint = cause.endpoint;
         requestId = cause.requestId;
         idempotencyKey = key;

@@ -189,7 +189,7 @@ public final class Lock implements AutoCloseable {
         Options options = new Options();
         options.ttl = ttl + "ms";
         options.ifVersion = version;
-        Operation touch = new Operation(Kind.TOUCH, key, options);
+        Operation touch = new Operation(Kind.TOUCH, key, table.place(options));
         Table limited = table.withTimeout(Math.min(timeout, table.timeout));
         new BatchRequest(limited, List.of(touch), renewalKey, BatchRequest.Form.PLAIN)
                 .send(limited.deadline());

@@ -16,12 +16,13 @@ import kvs.client.Options.Name;
 final class Operation {
     /** What to do, and the options that are allowed for it. */
     enum Kind {
-        GET(Name.PARTITION_KEY),
+        GET(Name.PARTITION_KEY, Name.SELECT, Name.WHERE),
         PUT(Name.TTL, Name.IF_ABSENT, Name.IF_VERSION, Name.PARTITION_KEY, Name.INDEXES,
-                Name.CONTENT_TYPE),
-        DELETE(Name.IF_VERSION, Name.PARTITION_KEY),
-        TOUCH(Name.TTL, Name.PARTITION_KEY),
-        ADD(Name.TTL, Name.PARTITION_KEY);
+                Name.CONTENT_TYPE, Name.WHERE),
+        PATCH(Name.WHERE, Name.SELECT, Name.IF_VERSION, Name.TTL, Name.PARTITION_KEY),
+        DELETE(Name.IF_VERSION, Name.PARTITION_KEY, Name.WHERE),
+        TOUCH(Name.TTL, Name.PARTITION_KEY, Name.WHERE),
+        ADD(Name.TTL, Name.PARTITION_KEY, Name.WHERE);
 
         final String text = name().toLowerCase(Locale.ROOT);
         private final Name[] inBatch;
@@ -50,6 +51,7 @@ final class Operation {
     final byte[] keyBytes;
     final Options options;
     Values.Encoded value; // of a put
+    Object patch; // see Patch.check
     Long by; // of an add
     Long expiresAt; // of an update, instead of a ttl
     String replacedVersion; // of an update: makes servers skip index entries that they compute
@@ -70,6 +72,12 @@ final class Operation {
         return operation;
     }
 
+    static Operation patch(String key, Object patch, Options options) {
+        Operation operation = new Operation(Kind.PATCH, key, options);
+        operation.patch = Patch.check(patch);
+        return operation;
+    }
+
     static Operation add(String key, long by, Options options) {
         Operation operation = new Operation(Kind.ADD, key, options);
         operation.by = by;
@@ -84,6 +92,16 @@ final class Operation {
     boolean needsBatch() {
         return kind == Kind.TOUCH || kind == Kind.ADD || options.indexes != null
                 || expiresAt != null;
+    }
+
+    /** Returns the body of a request for this put or patch alone. */
+    Values.Encoded body() {
+        if (patch == null) {
+            return value;
+        }
+        boolean isMerge = patch instanceof Map;
+        return Values.encode(
+                patch, isMerge ? "application/merge-patch+json" : "application/json-patch+json");
     }
 
     /** Returns the operation as a line of a batch. */
@@ -132,6 +150,9 @@ final class Operation {
         putIfSet(members, "indexes", options.indexes);
         putIfSet(members, "expires_at", expiresAt);
         putIfSet(members, "version", replacedVersion);
+        putIfSet(members, "where", options.where);
+        putIfSet(members, "select", options.select);
+        putIfSet(members, patch instanceof Map ? "merge" : "patch", patch);
         members.values().removeIf(Objects::isNull);
         return members;
     }
@@ -150,6 +171,10 @@ final class Operation {
                 return Optional.of(Item.of(Json.object(response.get("item"))));
             case PUT:
                 return Objects.requireNonNull(writtenVersion, "it has no version");
+            case PATCH:
+                Values.putBytes(response, "key", keyBytes);
+                Values.putBytes(response, "partition_key", routingKey());
+                return Optional.of(Item.of(response));
             case ADD:
                 return Long.valueOf((String) response.get("value"));
             default:

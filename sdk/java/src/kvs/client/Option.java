@@ -3,6 +3,9 @@ package kvs.client;
 
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.List;
 import java.util.Map;
 import javax.net.ssl.SSLContext;
 import kvs.client.Options.Name;
@@ -113,6 +116,90 @@ public record Option(String name, Object value) {
     }
 
     /**
+     * Selects the items with these values for the first members of a compound index. A range or
+     * prefix then applies to the member after those.
+     *
+     * @param first the value of the first member
+     * @param second that of the second
+     * @param more those of further members
+     * @return the option
+     */
+    public static Option eq(Object first, Object second, Object... more) {
+        List<Object> others = new ArrayList<>();
+        others.add(second);
+        Collections.addAll(others, more == null ? new Object[] {null} : more);
+        return Name.EQ.of(new Options.Compound(first, others));
+    }
+
+    /**
+     * Selects the items whose value in the index begins with a text; without an index, whose key
+     * does.
+     *
+     * @param text the beginning
+     * @return the option
+     */
+    public static Option prefix(String text) {
+        return Name.PREFIX.of(text);
+    }
+
+    /**
+     * Filters by the JSON value: {@code where("@.status == {} && @.priority >= {}", status, 3)}.
+     * Only items that match are read. A write to another item throws CONDITION_FAILED.
+     *
+     * @param filter a filter expression of JSONPath, with {} in place of each value
+     * @param values are inserted as JSON literals. None can change the meaning of the filter, so
+     *         they may come from a user
+     * @return the option
+     */
+    public static Option where(String filter, Object... values) {
+        Object[] all = values == null ? new Object[] {null} : values;
+        return Name.WHERE.of(filter == null ? null : Filter.format(filter, all));
+    }
+
+    /**
+     * Returns only some members of a JSON value.
+     *
+     * @param paths for example "$.title,$.author.name"; "$" for the whole value
+     * @return the option
+     */
+    public static Option select(String paths) {
+        return Name.SELECT.of(paths);
+    }
+
+    /**
+     * Sets the size of a {@link Table#page}.
+     *
+     * @param items by default 100
+     * @return the option
+     */
+    public static Option limit(int items) {
+        if (items < 1) {
+            throw KvsException.invalid("the limit must be at least 1, not " + items);
+        }
+        return Name.PAGE_LIMIT.of(items);
+    }
+
+    /**
+     * Continues after an earlier page. All other options except limit and select must stay the
+     * same.
+     *
+     * @param next from {@link Page#next}; null or "" for the first page
+     * @return the option
+     */
+    public static Option cursor(String next) {
+        return Name.CURSOR.of(next);
+    }
+
+    /**
+     * Makes {@link Table#addIndex} return before the index is built.
+     *
+     * @return the option
+     */
+    public static Option withoutWaiting() {
+        return Name.WAIT.of(false);
+    }
+
+    /**
      * Sets the start of a range, inclusive.
      *
      * @param value a key, or a value of the index
@@ -133,7 +220,7 @@ public record Option(String name, Object value) {
     }
 
     /**
-     * Begins with the largest value of the index.
+     * Begins with the largest value of the index, or the largest key.
      *
      * @return the option
      */

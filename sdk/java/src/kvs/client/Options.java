@@ -6,6 +6,7 @@ import java.nio.file.Path;
 import java.util.Calendar;
 import java.util.Collection;
 import java.util.Date;
+import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
@@ -23,6 +24,7 @@ final class Options {
         AFTER("after"),
         AS_PUT("asPut"),
         CONTENT_TYPE("contentType"),
+        CURSOR("cursor"),
         END("end"),
         EQ("eq"),
         EXACT("exact"),
@@ -33,10 +35,13 @@ final class Options {
         LIMIT("pageSize"),
         MAX_ANSWER("maxAnswer"),
         ORDER("descending"),
+        PAGE_LIMIT("limit"),
         PARTITION_KEY("partitionKey"),
+        PREFIX("prefix"),
         READ("read"),
         REPEATABLE("repeatable"),
         RETRIES_PER_SECOND("retriesPerSecond"),
+        SELECT("select"),
         START("start"),
         TIMEOUT("timeout"),
         TLS("tls"),
@@ -46,7 +51,9 @@ final class Options {
         TTL("ttl"),
         VALUE("value"),
         VALUES("withoutValues"),
-        VERSION("version");
+        VERSION("version"),
+        WAIT("withoutWaiting"),
+        WHERE("where");
 
         private final String method;
         private final String text = name().toLowerCase(Locale.ROOT);
@@ -60,6 +67,9 @@ final class Options {
         }
     }
 
+    /** The values for several members of a compound index. */
+    record Compound(Object first, List<Object> more) {}
+
     Option[] given = {};
 
     // Items
@@ -71,16 +81,23 @@ final class Options {
     Map<String, Object> indexes;
     String contentType;
     boolean asPut;
+    String where;
+    String select;
 
     // Lists and queries
     Object eq;
     boolean hasEq; // even if it is null
+    List<Object> moreEq = List.of(); // for the members after the first
+    String prefix;
     boolean exact;
     Object start;
     Object end;
     boolean descending;
     boolean withValues = true;
     int pageSize = 1000;
+    int limit = 100;
+    String cursor = "";
+    boolean waitsForIndex = true;
 
     // Waiting, changes and locks
     String version;
@@ -154,6 +171,48 @@ final class Options {
         return selector(given);
     }
 
+    /** Refuses a {@code where} or {@code select} that a server could take for none. */
+    private static String text(Name name, Object given) {
+        if (given instanceof String text && !text.isEmpty()) {
+            return text;
+        }
+        throw KvsException.invalid(name.method + " is null or empty");
+    }
+
+    /** For calls that never compare the text of a collection. */
+    void refuseContainerAsEq() {
+        if (isContainer(eq)) {
+            throw KvsException.invalid(eq + " cannot select items: pass its values as in eq(a, b)");
+        }
+    }
+
+    private static Object member(Object given) {
+        if (given == null || isContainer(given)) {
+            throw KvsException.invalid(given + " cannot select items: use text, bytes or a number");
+        }
+        return selector(given);
+    }
+
+    private void setEq(Object given) {
+        if (eq != null && !Objects.deepEquals(eq, given)) {
+            Session.LOG.log(Level.WARNING, "eq is given twice: only the last one counts");
+        }
+        hasEq = true;
+        if (given instanceof Compound values) {
+            eq = member(values.first);
+            moreEq = values.more.stream().map(Options::member).toList();
+            return;
+        }
+        if (isContainer(given) && !hasWarnedOfContainer) { // items may hold that text
+            hasWarnedOfContainer = true;
+            Session.LOG.log(Level.WARNING,
+                    "a collection or Optional as eq selects items by its toString(): "
+                            + "query each value separately, or for a compound index, write eq(a, b)");
+        }
+        eq = selector(given);
+        moreEq = List.of();
+    }
+
     private void set(Name name, Object given) {
         switch (name) {
             case ACKS:
@@ -168,21 +227,14 @@ final class Options {
             case CONTENT_TYPE:
                 contentType = (String) given;
                 break;
+            case CURSOR:
+                cursor = Objects.requireNonNullElse((String) given, "");
+                break;
             case END:
                 end = bound(given);
                 break;
             case EQ:
-                if (eq != null && !Objects.deepEquals(eq, given)) {
-                    Session.LOG.log(Level.WARNING, "eq is given twice: only the last one counts");
-                }
-                if (isContainer(given) && !hasWarnedOfContainer) { // items may hold that text
-                    hasWarnedOfContainer = true;
-                    Session.LOG.log(Level.WARNING,
-                            "a collection or Optional as eq selects items by its toString(): "
-                                    + "query each value separately");
-                }
-                eq = selector(given);
-                hasEq = true;
+                setEq(given);
                 break;
             case EXACT:
                 exact = true;
@@ -208,8 +260,14 @@ final class Options {
             case ORDER:
                 descending = "desc".equals(given);
                 break;
+            case PAGE_LIMIT:
+                limit = (int) given;
+                break;
             case PARTITION_KEY:
                 partitionKey = Values.keyBytes(given);
+                break;
+            case PREFIX:
+                prefix = (String) given;
                 break;
             case READ:
                 read = (String) given;
@@ -219,6 +277,9 @@ final class Options {
                 break;
             case RETRIES_PER_SECOND:
                 retriesPerSecond = (double) given;
+                break;
+            case SELECT:
+                select = text(name, given);
                 break;
             case START:
                 start = bound(given);
@@ -249,6 +310,12 @@ final class Options {
                 break;
             case VERSION:
                 version = (String) given;
+                break;
+            case WAIT:
+                waitsForIndex = (boolean) given;
+                break;
+            case WHERE:
+                where = text(name, given);
                 break;
             default:
                 throw new AssertionError(name);

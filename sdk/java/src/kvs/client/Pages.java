@@ -3,6 +3,7 @@ package kvs.client;
 
 import java.util.ArrayDeque;
 import java.util.Iterator;
+import java.util.List;
 import java.util.Map;
 import java.util.Queue;
 import java.util.function.Function;
@@ -14,16 +15,17 @@ class Pages<T> implements Iterator<T> {
      *
      * @param cursorParameter the name of the parameter for the cursor
      * @param routingKey the partition key of all elements, or null
-     * @param listName the name of the list in the response
+     * @param parser returns the elements of a response
      */
-    record Source<T>(String path, String cursorParameter, byte[] routingKey, String listName,
-            Function<Map<String, Object>, T> parser) {}
+    record Source<T>(String path, String cursorParameter, byte[] routingKey,
+            Function<Map<String, Object>, List<T>> parser) {}
 
     final Table table;
     final Queue<T> page = new ArrayDeque<>();
     String pageCursor; // with which this page was requested
     String nextCursor; // "" for the first page, null after the last one
-    private final Source<T> source;
+    Source<T> source;
+    private Long deadline; // shared by pages that make no progress; or null
 
     Pages(Table table, Source<T> source, String cursor) {
         this.table = table;
@@ -31,11 +33,17 @@ class Pages<T> implements Iterator<T> {
         this.nextCursor = cursor;
     }
 
+    /** Returns a parser for responses that have a list of this name. */
+    static <T> Function<Map<String, Object>, List<T>> listOf(
+            String name, Function<Map<String, Object>, T> element) {
+        return json -> Json.list(json.get(name)).stream().map(element).toList();
+    }
+
     @Override
     public boolean hasNext() {
-        long deadline = table.deadline(); // for the next element: pages may be empty
+        deadline = null;
         while (page.isEmpty() && nextCursor != null) {
-            fetch(0, deadline);
+            fetchNext();
         }
         return !page.isEmpty();
     }
@@ -46,8 +54,15 @@ class Pages<T> implements Iterator<T> {
         return page.remove();
     }
 
+    final void fetchNext() {
+        if (deadline == null) {
+            deadline = table.deadline();
+        }
+        fetch(0, deadline);
+    }
+
     /** Fetches the next page. The server may wait up to {@code waitMs} until it is not empty. */
-    final void fetch(long waitMs, long deadline) {
+    final void fetch(long waitMs, long until) {
         String path = source.path;
         if (!nextCursor.isEmpty()) {
             path += "&" + source.cursorParameter + "=" + Values.escape(Values.bytesOf(nextCursor));
@@ -56,7 +71,7 @@ class Pages<T> implements Iterator<T> {
         request.routingKey = source.routingKey;
         request.waitMs = waitMs;
         request.parser = this::parse;
-        Reply reply = table.session.call(request, table.timeout, deadline);
+        Reply reply = table.session.call(request, table.timeout, until);
         if (!reply.isSuccess()) {
             throw request.error(reply);
         }
@@ -65,7 +80,10 @@ class Pages<T> implements Iterator<T> {
     private Reply parse(Reply reply) {
         Map<String, Object> json = reply.json();
         String next = (String) json.get("next");
-        page.addAll(Json.list(json.get(source.listName)).stream().map(source.parser).toList());
+        page.addAll(source.parser.apply(json));
+        if (!page.isEmpty() || json.get("examined") instanceof Long examined && examined > 0) {
+            deadline = null;
+        }
         pageCursor = nextCursor;
         nextCursor = next;
         return reply;

@@ -16,6 +16,7 @@ final class Request {
 
     private static final Pattern ITEM_PATH = Pattern.compile(
             "/v1/(?:tables/([^/]+)/(?:items|indexes|batch|backup|changes)\\b|restore\\b)");
+    private static final Pattern READ_PATH = Pattern.compile("/v1/tables/[^/?]+/batch/read\\b");
     // An item whose key has the segment "." or "..": what precedes the key, the key, and a query.
     private static final Pattern DOT_KEY = Pattern.compile("(/v1/tables/[^/?]+/items/)"
                     + "((?:[^/?]*%(?:2f|5c))?(?:\\.|%2e){1,2}(?:%(?:2f|5c)[^/?]*)?)(?:\\?(.*))?",
@@ -30,6 +31,7 @@ final class Request {
     String name; // what errors call it; null: its verb and path
     boolean isHarmlessTwice; // even without a key
     boolean doubt; // an attempt, or an earlier call with the same key, may have been applied
+    String finalCode; // of an error that must not be retried, although it is temporary
     long waitMs; // for long polls: how long the server may wait, before the timeout
     /**
      * Reads a successful response, and throws any RuntimeException if it is invalid. Returns it, or
@@ -39,6 +41,7 @@ final class Request {
 
     private String path;
     private String olderPath; // for servers that refuse the path; or null
+    private final String readPath; // the path, if it is that of /batch/read; or null
     private final StringBuilder headers = new StringBuilder();
     private byte[] body = {};
 
@@ -48,6 +51,7 @@ final class Request {
         isWrite = !verb.equals("GET") && !verb.equals("HEAD");
         Matcher items = ITEM_PATH.matcher(path);
         table = items.lookingAt() ? Objects.requireNonNullElse(items.group(1), "") : null;
+        readPath = READ_PATH.matcher(path).lookingAt() ? path : null;
         avoidDots();
     }
 
@@ -66,8 +70,23 @@ final class Request {
         path = item.group(1) + "-?" + query + "&real_key=" + value;
     }
 
+    boolean isBatchRead() {
+        return path.equals(readPath);
+    }
+
+    /** For when a server was not too old for /batch/read, but stores no items. */
+    void undoReadFallback() {
+        path = Objects.requireNonNullElse(readPath, path);
+    }
+
     /** Returns true if the server is too old for the path, which is then changed. */
     boolean fallBack(Reply reply) {
+        boolean isUnknown = reply.code().equals("resource_not_found")
+                || reply.code().equals("upgrade_unfinished");
+        if (isBatchRead() && isUnknown) {
+            path = path.replaceFirst("/batch/read", "/batch");
+            return true;
+        }
         if (olderPath == null || !reply.code().equals("unknown_parameter")) {
             return false;
         }

@@ -34,6 +34,7 @@ final class Session {
     private final String keyPrefix = Long.toUnsignedString(new SecureRandom().nextLong(), 36);
     private final AtomicLong keyNumber = new AtomicLong();
     private final Set<String> warned = ConcurrentHashMap.newKeySet();
+    private final Set<String> warnedCodes = ConcurrentHashMap.newKeySet();
 
     Session(String endpoints, Options options) {
         map = new ClusterMap(endpoints);
@@ -67,6 +68,13 @@ final class Session {
         }
     }
 
+    /** Logs a KVS-Warning, once for each code. */
+    private void passOnWarning(String warning) {
+        if (warning != null && warnedCodes.add(warning.split(";", 2)[0])) {
+            LOG.log(Level.WARNING, warning);
+        }
+    }
+
     /** Returns the deadline of a call that begins now. */
     static long deadline(long callTimeout) {
         return Clock.now() + Math.min(callTimeout, TIMEOUT_MS_MAX);
@@ -93,8 +101,11 @@ final class Session {
             if (verdict.isSuccess() || request.doubt && !request.isRepeatable()) {
                 return reply;
             }
-            if (request.fallBack(verdict)) {
+            if (verdict.status != 421 && request.fallBack(verdict)) {
                 continue;
+            }
+            if (verdict.code().equals(request.finalCode)) {
+                return reply;
             }
             causes.note(verdict);
             Server leader = verdict.status == 421 ? map.learn(verdict.problem.get("leader")) : null;
@@ -196,13 +207,15 @@ final class Session {
         Reply verdict = reply;
         reply.endpoint = server.url;
         loader.observe(reply);
+        passOnWarning(reply.headers.get("kvs-warning"));
         if (reply.isSuccess()) {
             try {
                 verdict = request.parser.apply(reply);
             } catch (RuntimeException e) {
                 reply.reject(e);
             }
-        } else if (request.table != null && isMisdirected(reply)) {
+        } else if (request.table != null && isMisdirected(request, reply)) {
+            request.undoReadFallback();
             server.recordNoItems();
             reply.status = 421;
         }
@@ -214,7 +227,10 @@ final class Session {
      * Whether a 404 says nothing about the item, because it comes from a server that stores no
      * items or is not kvs.
      */
-    private static boolean isMisdirected(Reply reply) {
+    private static boolean isMisdirected(Request request, Reply reply) {
+        if (request.isBatchRead() && reply.code().equals("resource_not_found")) {
+            return false; // the server may only be too old
+        }
         if (reply.status != 404 || reply.headers.containsKey("kvs-partition")) {
             return false;
         }

@@ -2,6 +2,7 @@
 package kvs.client;
 
 import java.time.Instant;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -46,9 +47,15 @@ public final class Table {
     final String name;
     final long timeout;
     final String acks;
-    private final String read;
+    final String read;
+    final byte[] partitionKey; // from within; or null
 
     Table(Session session, String name, long timeout, String read, String acks) {
+        this(session, name, timeout, read, acks, null);
+    }
+
+    private Table(Session session, String name, long timeout, String read, String acks,
+            byte[] partitionKey) {
         if (!NAME.matcher(name).matches()) {
             String rule = "use up to 64 of a-z, 0-9, _ and -, beginning with a letter";
             throw KvsException.invalid("invalid table name '" + name + "': " + rule);
@@ -58,17 +65,31 @@ public final class Table {
         this.timeout = timeout;
         this.read = read;
         this.acks = acks;
+        this.partitionKey = partitionKey;
+    }
+
+    /**
+     * Gives all calls one partition key. Lists and queries return only the items with that key.
+     *
+     * @param key the partition key, such as the id of a tenant
+     * @return another view of this table
+     */
+    public Table within(String key) {
+        Options options = new Options();
+        options.partitionKey = Values.keyBytes(key);
+        return new Table(session, name, timeout, read, acks, place(options).partitionKey);
     }
 
     /**
      * Reads an item.
      *
      * @param key of the item
-     * @param more partitionKey
+     * @param more partitionKey, select
      * @return the item, if it exists
      */
     public Optional<Item> get(String key, Option... more) {
-        return get(new Operation(Kind.GET, key, Kind.GET.parse(more)));
+        Options options = Options.parse("get", more, Name.PARTITION_KEY, Name.SELECT);
+        return get(new Operation(Kind.GET, key, options));
     }
 
     /**
@@ -103,11 +124,29 @@ public final class Table {
      *
      * @param key of the item
      * @param value to store
-     * @param more ttl, ifAbsent, ifVersion, partitionKey, indexes, contentType, idempotencyKey
+     * @param more ttl, ifAbsent, ifVersion, partitionKey, indexes, contentType, where,
+     *         idempotencyKey
      * @return the item's new version
      */
     public String put(String key, Object value, Option... more) {
         return (String) write(Operation.put(key, value, Kind.PUT.parseWithKey(more)));
+    }
+
+    /**
+     * Changes a part of a JSON value, completely or not at all.
+     *
+     * @param key of the item
+     * @param patch a Map is merged into the value, and null removes a member (RFC 7396). A List is
+     *         a JSON Patch (RFC 6902); see also {@link Patch#increment}
+     * @param more where, select, ifVersion, ttl (by default the item keeps its deadline),
+     *         partitionKey, idempotencyKey
+     * @return the item with its new version, if it exists. Only with select does it have a value
+     * @throws KvsException CONFLICT with the code "patch_failed" if the patch does not fit the
+     *         value
+     */
+    @SuppressWarnings("unchecked")
+    public Optional<Item> patch(String key, Object patch, Option... more) {
+        return (Optional<Item>) write(Operation.patch(key, patch, Kind.PATCH.parseWithKey(more)));
     }
 
     /**
@@ -154,7 +193,7 @@ public final class Table {
      * Deletes an item.
      *
      * @param key of the item
-     * @param more ifVersion, partitionKey, idempotencyKey
+     * @param more ifVersion, partitionKey, where, idempotencyKey
      * @return false if it did not exist
      */
     public boolean delete(String key, Option... more) {
@@ -165,7 +204,7 @@ public final class Table {
      * Sets a new time to live, by default the table's.
      *
      * @param key of the item
-     * @param more ttl, partitionKey, idempotencyKey
+     * @param more ttl, partitionKey, where, idempotencyKey
      * @return false if the item does not exist
      */
     public boolean touch(String key, Option... more) {
@@ -177,7 +216,7 @@ public final class Table {
      *
      * @param key of the counter
      * @param by the amount
-     * @param more ttl (only if the item is created), partitionKey, idempotencyKey
+     * @param more ttl (only if the item is created), partitionKey, where, idempotencyKey
      * @return the new value
      */
     public long add(String key, long by, Option... more) {
@@ -207,39 +246,100 @@ public final class Table {
      * Lists items in the order of their keys.
      *
      * @param prefix of the keys; "" for all
-     * @param more start, end, partitionKey, exact, withoutValues, pageSize
+     * @param more start, end, descending, where, select, partitionKey, exact, withoutValues,
+     *         pageSize
      * @return the items
      */
     public Items list(String prefix, Option... more) {
-        Options options = Options.parse("list", more, Name.START, Name.END, Name.PARTITION_KEY,
-                Name.EXACT, Name.VALUES, Name.LIMIT);
-        Query query = new Query();
-        query.add("prefix", prefix.isEmpty() ? null : prefix);
-        query.add("start", options.start);
-        query.add("end", options.end);
-        return items("/items", query, options);
+        Options options = Options.parse("list", more, Name.START, Name.END, Name.ORDER, Name.WHERE,
+                Name.SELECT, Name.PARTITION_KEY, Name.EXACT, Name.VALUES, Name.LIMIT);
+        options.prefix = prefix.isEmpty() ? null : prefix;
+        return new Range(this, null, options).items();
     }
 
     /**
      * Finds items by a secondary index, in the order of its values.
      *
      * @param index its name
-     * @param more eq, or start and end; descending, partitionKey, exact, withoutValues, pageSize
+     * @param more eq, start, end, prefix, descending, where, select, partitionKey, exact,
+     *         withoutValues, pageSize
      * @return the items
      */
     public Items query(String index, Option... more) {
-        Options options = Options.parse("query", more, Name.EQ, Name.START, Name.END, Name.ORDER,
-                Name.PARTITION_KEY, Name.EXACT, Name.VALUES, Name.LIMIT);
-        if (options.hasEq && options.eq == null && options.start == null && options.end == null) {
-            throw KvsException.invalid("eq is null. To get all items, leave it out");
+        Options options = Options.parse("query", more, Name.EQ, Name.START, Name.END, Name.PREFIX,
+                Name.ORDER, Name.WHERE, Name.SELECT, Name.PARTITION_KEY, Name.EXACT, Name.VALUES,
+                Name.LIMIT);
+        return new Range(this, Objects.requireNonNullElse(index, ""), options).items();
+    }
+
+    /**
+     * Reads one page of a {@link #list}. Only the last page has fewer items than the limit.
+     *
+     * @param more limit, cursor, prefix, start, end, descending, where, select, partitionKey,
+     *         withoutValues
+     * @return the items, and the cursor of the next page
+     */
+    public Page page(Option... more) {
+        return new Range(this, null, pageOptions(more)).page();
+    }
+
+    /**
+     * Reads one page of a {@link #query}. Only the last page has fewer items than the limit.
+     *
+     * @param index its name
+     * @param more eq, and those of {@link #page(Option...)}
+     * @return the items, and the cursor of the next page
+     */
+    public Page page(String index, Option... more) {
+        return new Range(this, Objects.requireNonNullElse(index, ""), pageOptions(more)).page();
+    }
+
+    /**
+     * Counts the items of a {@link #list}. The servers visit each of them, so the time grows with
+     * the range. This is not a snapshot.
+     *
+     * @param more prefix, start, end, where, partitionKey
+     * @return their number
+     */
+    public long count(Option... more) {
+        return new Range(this, null, countOptions(more)).count();
+    }
+
+    /**
+     * Counts the items of a {@link #query}.
+     *
+     * @param index its name
+     * @param more eq, and those of {@link #count(Option...)}
+     * @return their number
+     */
+    public long count(String index, Option... more) {
+        return new Range(this, Objects.requireNonNullElse(index, ""), countOptions(more)).count();
+    }
+
+    /**
+     * Adds a secondary index, and waits until it is built, however long that takes. If the table
+     * already has the same one, that is no error, and needs no administrator's token.
+     *
+     * @param index its name
+     * @param definition the members to index, and after a colon their types, by default string:
+     *         "$.customer", "$.tags[*]", "$.status,$.total:string,number"
+     * @param more withoutWaiting
+     */
+    public void addIndex(String index, String definition, Option... more) {
+        Options options = Options.parse("addIndex", more, Name.WAIT);
+        Indexes.add(this, index, definition);
+        if (options.waitsForIndex) {
+            Indexes.waitUntilBuilt(this, index);
         }
-        Query query = new Query();
-        query.add("eq", options.eq);
-        query.add("from", options.start);
-        query.add("to", options.end);
-        query.add("order", options.descending ? "desc" : null);
-        return items(
-                "/indexes/" + Values.escape(Values.keyBytes(index)) + "/items", query, options);
+    }
+
+    /**
+     * Removes a secondary index. If there is none, that is no error.
+     *
+     * @param index its name
+     */
+    public void dropIndex(String index) {
+        Indexes.drop(this, index);
     }
 
     /**
@@ -252,6 +352,10 @@ public final class Table {
      */
     public Watch watch(String prefix, Option... more) {
         Options options = Options.parse("watch", more, Name.AFTER, Name.VALUES);
+        if (partitionKey != null) {
+            throw KvsException.invalid(
+                    "a watch follows all partition keys: call it on the table itself");
+        }
         Query query = new Query();
         query.add("values", options.withValues);
         query.add("prefix", prefix.isEmpty() ? null : prefix);
@@ -274,7 +378,7 @@ public final class Table {
         if (!ttl.matches()) {
             throw KvsException.invalid("a lock needs a ttl, because its holder may die");
         }
-        Table table = new Table(session, name, timeout, null, "all");
+        Table table = new Table(session, name, timeout, null, "all", partitionKey);
         long waitMs = options.timeoutOr(Long.MAX_VALUE);
         return Lock.acquire(table, key, options.value, Long.parseLong(ttl.group(1)), waitMs);
     }
@@ -294,7 +398,37 @@ public final class Table {
     }
 
     Table withTimeout(long ms) {
-        return new Table(session, name, ms, read, acks);
+        return new Table(session, name, ms, read, acks, partitionKey);
+    }
+
+    /** Gives the options of a call the partition key from {@link #within}. */
+    Options place(Options options) {
+        if (partitionKey == null) {
+            return options;
+        }
+        if (options.partitionKey != null && !Arrays.equals(options.partitionKey, partitionKey)) {
+            throw KvsException.invalid(
+                    "this Table is within another partition key: leave out partitionKey");
+        }
+        options.partitionKey = partitionKey;
+        return options;
+    }
+
+    private static Options pageOptions(Option[] given) {
+        return exactly(Options.parse("page", given, Name.PAGE_LIMIT, Name.CURSOR, Name.EQ,
+                Name.PREFIX, Name.START, Name.END, Name.ORDER, Name.WHERE, Name.SELECT,
+                Name.PARTITION_KEY, Name.VALUES));
+    }
+
+    private static Options countOptions(Option[] given) {
+        return exactly(Options.parse("count", given, Name.EQ, Name.PREFIX, Name.START, Name.END,
+                Name.WHERE, Name.PARTITION_KEY));
+    }
+
+    private static Options exactly(Options options) {
+        options.refuseContainerAsEq();
+        options.exact = options.partitionKey != null;
+        return options;
     }
 
     private Optional<Item> get(Operation get) {
@@ -312,7 +446,7 @@ public final class Table {
 
     /** Returns the result of a write, as it would be in a batch. */
     private Object write(Operation operation) {
-        Options options = operation.options;
+        Options options = place(operation.options);
         if (operation.needsBatch()) {
             new BatchRequest(
                     this, List.of(operation), options.idempotencyKey, BatchRequest.Form.PLAIN)
@@ -330,12 +464,15 @@ public final class Table {
         if (operation.kind == Kind.DELETE) {
             return send(request) != null;
         }
-        request.setBody(operation.value);
-        return send(request).version();
+        request.setBody(operation.body());
+        Reply reply = send(request);
+        return operation.kind == Kind.PATCH ? makeItem(reply, operation) : reply.version();
     }
 
     private Request itemRequest(Operation operation, Query query) {
-        query.add("partition_key", operation.options.partitionKey);
+        query.add("partition_key", place(operation.options).partitionKey);
+        query.add("where", operation.options.where);
+        query.add("select", operation.options.select);
         if (operation.kind == Kind.GET) {
             query.add("read", read);
         } else {
@@ -367,17 +504,6 @@ public final class Table {
         return reply;
     }
 
-    private Items items(String rest, Query query, Options options) {
-        query.add("partition_key", options.partitionKey);
-        query.add("values", options.withValues ? null : false);
-        query.add("exact", options.exact ? true : null);
-        query.add("limit", options.pageSize);
-        query.add("read", read);
-        String first = path() + rest + query;
-        var source = new Pages.Source<>(first, "cursor", options.partitionKey, "items", Item::of);
-        return () -> new Pages<>(this, source, "");
-    }
-
     private static String entityTag(String version) {
         return version == null || version.equals("*") ? version : '"' + version + '"';
     }
@@ -392,14 +518,15 @@ public final class Table {
         return checkVersion(reply);
     }
 
-    private static Optional<Item> makeItem(Reply reply, Operation get) {
+    private static Optional<Item> makeItem(Reply reply, Operation operation) {
         if (reply == null) {
             return Optional.empty();
         }
-        byte[] given = get.options.partitionKey;
-        String partitionKey = given == null ? get.key : Values.keyOf(given);
+        byte[] given = operation.options.partitionKey;
+        String partitionKey = given == null ? operation.key : Values.keyOf(given);
         Instant expiresAt = Item.time(reply.headers.get("kvs-expires-at"));
-        return Optional.of(new Item(get.key, partitionKey, reply.body, reply.contentType(),
+        byte[] data = reply.status == 204 ? null : reply.body;
+        return Optional.of(new Item(operation.key, partitionKey, data, reply.contentType(),
                 reply.version(), expiresAt, Map.of()));
     }
 }

@@ -10,7 +10,7 @@ import java.util.Iterator;
  */
 public final class Watch extends Pages<Change> implements Iterable<Change> {
     Watch(Table table, String path, String after) {
-        super(table, new Source<>(path, "after", null, "changes", Change::of), after);
+        super(table, new Source<>(path, "after", null, listOf("changes", Change::of)), after);
         if (after.isEmpty()) {
             fetch(0, table.deadline());
         }

@@ -1,0 +1,12 @@
+// SPDX-License-Identifier: MIT
+package kvs.client;
+
+import java.util.List;
+
+/**
+ * One page of a list or query.
+ *
+ * @param items in the order of the list or query
+ * @param next the {@link Option#cursor} of the next page, or null if this is the last one
+ */
+public record Page(List<Item> items, String next) {}

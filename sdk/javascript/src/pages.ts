@@ -1,0 +1,180 @@
+// SPDX-License-Identifier: MIT
+// Reads lists and queries page by page; see "Pages" in sdk/client/protocol.md.
+
+import { Selection, type Bounds } from './arguments.js';
+import { checkText } from './documents.js';
+import { InvalidRequest, KvsError } from './errors.js';
+import { itemsPath } from './indexes.js';
+import type { PageOptions, QueryOptions } from './options.js';
+import type { Reply } from './reply.js';
+import { Request } from './request.js';
+import type { Table } from './table.js';
+import { now } from './transport.js';
+import { fromJson, Item, keyBytes, query, type Key } from './values.js';
+
+/** Items in one response. */
+const LIMIT_MAX = 1000;
+
+/** One page of a list or query. */
+export interface Page<T = any> {
+  items: Item<T>[];
+  /** The cursor of the next page, or null if this is the last one. */
+  next: string | null;
+}
+
+/** The items that a list or query selects. */
+export class Range<T> {
+  private readonly table: Table;
+  private readonly path: string;
+  private readonly selection: Selection;
+  private readonly common: Bounds;
+
+  /** Without an index, this is a range of keys. */
+  constructor(table: Table, index: string | undefined, options: QueryOptions) {
+    const { partitionKey, exact, descending, values = true } = options;
+    this.table = table.withSignal(options.signal);
+    this.path =
+      table.path + (index === undefined ? '/items' : itemsPath(index));
+    this.selection = selectionOf(index, options);
+    this.common = {
+      order: descending ? 'desc' : undefined,
+      where: checkText('where', options.where),
+      select: checkText('select', options.select),
+      partition_key: table.checkWithin(partitionKey),
+      exact: exact || table.partitionKey ? true : undefined,
+      values: values ? undefined : false,
+      read: table.options.read,
+    };
+  }
+
+  /** Yields all items. See Selection for why there may be a second try. */
+  async *items(pageSize = 1000): AsyncGenerator<Item<T>, void> {
+    const { selection } = this;
+    let isEmpty = true;
+    let refusal: KvsError | undefined;
+    try {
+      for await (const item of this.each(selection.bounds, pageSize)) {
+        isEmpty = false;
+        yield item;
+      }
+    } catch (e) {
+      if (!isEmpty || !selection.isCompound || !isAboutForm(e)) throw e;
+      refusal = e;
+    }
+    if (!isEmpty || !selection.asText) return;
+    if (selection.isCompound && !refusal) return;
+    try {
+      for await (const item of this.each(selection.asText, pageSize)) {
+        selection.warnAsText(refusal);
+        yield item;
+      }
+      if (refusal) selection.warnAsText(refusal);
+    } catch (e) {
+      // An index of numbers refuses the text.
+      if (!(e instanceof InvalidRequest)) throw e;
+      if (refusal) throw refusal;
+    }
+  }
+
+  async page({ limit = 100, cursor }: PageOptions): Promise<Page<T>> {
+    if (!Number.isInteger(limit) || limit < 1) {
+      throw new InvalidRequest(`the limit must be at least 1, not ${limit}`);
+    }
+    const reader = this.reader(this.selection.bounds, cursor || undefined);
+    const items: Item<T>[] = [];
+    while (reader.hasMore && items.length < limit) {
+      const missing = Math.min(LIMIT_MAX, limit - items.length);
+      items.push(...(await reader.fetch({ limit: missing })).items);
+    }
+    return { items, next: reader.cursor ?? null };
+  }
+
+  async count(): Promise<number> {
+    const reader = this.reader(this.selection.bounds);
+    let total = 0;
+    while (reader.hasMore) total += (await reader.fetch({ count: true })).count;
+    return total;
+  }
+
+  private async *each(
+    bounds: Bounds,
+    limit: number,
+  ): AsyncGenerator<Item<T>, void> {
+    const reader = this.reader(bounds);
+    while (reader.hasMore) yield* (await reader.fetch({ limit })).items;
+  }
+
+  private reader(bounds: Bounds, cursor?: string): PageReader {
+    const parameters = { ...bounds, ...this.common };
+    return new PageReader(this.table, this.path, parameters, cursor);
+  }
+}
+
+/** Requests the pages of one range, one after the other. */
+class PageReader {
+  hasMore = true;
+  private deadline?: number;
+
+  constructor(
+    private readonly table: Table,
+    private readonly path: string,
+    private readonly parameters: Bounds,
+    public cursor?: string,
+  ) {}
+
+  async fetch(more: { limit: number } | { count: true }): Promise<any> {
+    const { table, parameters, cursor } = this;
+    const partitionKey = parameters.partition_key as Key | undefined;
+    const path = this.path + query({ ...parameters, ...more, cursor });
+    const request = new Request('GET', path, {
+      routingKey:
+        partitionKey === undefined ? undefined : keyBytes(partitionKey),
+      parse:
+        'count' in more ? parseCount : (reply) => parseItems(reply, parameters),
+    });
+    // Pages that make no progress share one timeout.
+    this.deadline ??= now() + table.timeout;
+    const page = (await table.call(request, this.deadline - now())).value;
+    if (page.items?.length > 0 || page.examined > 0) this.deadline = undefined;
+    this.cursor = page.next || undefined;
+    this.hasMore = this.cursor !== undefined;
+    return page;
+  }
+}
+
+function selectionOf(
+  index: string | undefined,
+  options: QueryOptions,
+): Selection {
+  const { eq, start, end, prefix } = options;
+  if (index === undefined) {
+    if (eq !== undefined)
+      throw new InvalidRequest('eq needs the name of an index');
+    return Selection.ofKeys(prefix, start, end);
+  }
+  const hasRange = start !== undefined || end !== undefined;
+  if (eq === null || ('eq' in options && eq === undefined && !hasRange)) {
+    throw new InvalidRequest(`eq is ${eq}. To get all items, leave it out`);
+  }
+  return Selection.ofIndex(eq, start, end, prefix);
+}
+
+function isAboutForm(e: unknown): e is KvsError {
+  return (
+    e instanceof KvsError &&
+    (e.status === 400 || e.code === 'upgrade_unfinished')
+  );
+}
+
+function parseItems(reply: Reply, { select }: Bounds): void {
+  const page = (select ? fromJson : JSON.parse)(reply.text);
+  reply.value = {
+    ...page,
+    items: page.items.map((json: any) => new Item(json)),
+  };
+}
+
+function parseCount(reply: Reply): void {
+  reply.value = JSON.parse(reply.text);
+  if (!Number.isInteger(reply.value.count)) throw new Error('it has no count');
+}

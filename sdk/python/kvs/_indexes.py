@@ -1,0 +1,105 @@
+# SPDX-License-Identifier: MIT
+"""Defines, adds and drops secondary indexes."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import re
+import time
+from typing import TYPE_CHECKING, Any, Callable, Dict, Optional
+from urllib.parse import quote
+
+from . import _errors
+from ._reply import Reply
+from ._request import Request, table_path
+from ._values import JSON, to_json
+
+if TYPE_CHECKING:
+    from .asyncio import Table
+
+Index = Dict[str, Any]
+
+FIRST_PAUSE = 0.02  # seconds between the checks of a new index; doubles each time
+PAUSE_MAX = 1.0
+
+# A quoted name may contain a colon, but a bracket follows it.
+_PATHS_AND_TYPES = re.compile(r"(\$.*):([\w, ]*)", re.DOTALL)
+
+
+def define(name: str, definition: str) -> Index:
+    """Converts "PATH:TYPE" to an index of the API."""
+    if definition.startswith("$"):
+        match = _PATHS_AND_TYPES.fullmatch(definition)
+        path, types = match.groups() if match else (definition, "")
+    else:
+        path, _, types = definition.partition(":")
+        types = types or "string"
+    index = {"name": name, "type": types, "path": path}
+    return {member: text for member, text in index.items() if text or member == "name"}
+
+
+def items_path(index: str) -> str:
+    if not index:
+        raise _errors.InvalidRequest("the name of the index is empty")
+    return f"/indexes/{quote(index, safe='')}/items"
+
+
+async def add(table: Table, index: Index) -> None:
+    def is_same(found: Optional[Index]) -> bool:
+        if found is None or (found.get("path") or None) != index.get("path"):
+            return False
+        if "type" in index:
+            return bool(found["type"] == index["type"])
+        return "number" not in found["type"]
+
+    await _change(table, {"add_indexes": [index]}, index["name"], is_same)
+
+
+async def drop(table: Table, name: str) -> None:
+    await _change(table, {"drop_indexes": [name]}, name, lambda found: found is None)
+
+
+async def wait_until_built(table: Table, name: str) -> None:
+    path = table_path(table.name, items_path(name), limit="1", values="false")
+    known_by = table._deadline()  # storage servers learn of the index a little later
+    pause = FIRST_PAUSE
+    while True:
+        request = Request("GET", path)
+        request.final_code = "index_building"
+        try:
+            await table.calls.current().call(request, table.timeout)
+            return
+        except _errors.Error as error:
+            is_new = error.code == "index_not_found" and time.monotonic() < known_by
+            if error.code != "index_building" and not is_new:
+                raise
+        await table.calls.current().pool.sleep(pause)
+        pause = min(PAUSE_MAX, pause * 2)
+
+
+async def _change(
+    table: Table,
+    change: Dict[str, Any],
+    name: str,
+    is_done: Callable[[Optional[Index]], bool],
+) -> None:
+    """A refusal is no error if the table already is as it should be. That makes the
+    request safe to repeat."""
+    path = table_path(table.name)
+    body = to_json(change).encode()
+    request = Request("PATCH", path, body=body, content_type=JSON, repeatable=True)
+    try:
+        await table.calls.current().call(request, table.timeout)
+    except _errors.Error as refusal:
+        if 400 <= refusal.status < 500:
+            with contextlib.suppress(_errors.Error):
+                read = Request("GET", path, parse=_parse_indexes)
+                reply = await table.calls.current().call(read, table.timeout)
+                if is_done(reply.value.get(name)):
+                    return
+        raise
+
+
+def _parse_indexes(reply: Reply) -> None:
+    reply.value = {index["name"]: index for index in json.loads(reply.body)["indexes"]}
