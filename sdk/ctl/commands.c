@@ -159,6 +159,7 @@ static const struct {
     {"set", "items", "put"},
     {"put", "items", "put"},
     {"write", "items", "put"},
+    {"patch", "items", "patch"},
     {"incr", "items", "add"},
     {"expire", "items", "touch"},
     {"touch", "items", "touch"},

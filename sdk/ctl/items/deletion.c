@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Deleting many items: the confirmation, and kvsctl items delete --prefix.
+ * Deleting many items: the confirmation, and kvsctl items delete with --prefix or --where.
  *
  * The items are listed twice, to count and to delete them, so the memory needed does not depend on
  * their number. */
@@ -92,7 +92,8 @@ static enum outcome count_item(struct deletion *d, const struct kvs_item *item)
     return DONE;
 }
 
-/* Sends the collected deletes. An item that has disappeared in the meantime is no failure. */
+/* Sends the collected deletes. It is no failure if an item has disappeared in the meantime, or no
+ * longer matches the filter. */
 static enum outcome flush(struct deletion *d)
 {
     struct ctl *ctl = d->ctl;
@@ -111,7 +112,8 @@ static enum outcome flush(struct deletion *d)
         d->progress.done += one->code == 0;
         if (one->code == 0 && ctl->output == OUTPUT_NAME) {
             (void)printf("%s\n", key_text(ctl, d->ops[i].key));
-        } else if (one->code != 0 && bad == NULL && strcmp(one->problem, "not_found") != 0) {
+        } else if (one->code != 0 && bad == NULL && one->code != KVS_EPRECONDITION &&
+                   strcmp(one->problem, "not_found") != 0) {
             bad = one;
         }
     }
@@ -163,23 +165,36 @@ static enum outcome delete_all(struct deletion *d)
     return how;
 }
 
+static const char *which_text(struct ctl *ctl, const struct kvs_op *op)
+{
+    const char *where = option_text(ctl, "where");
+
+    if (op->key.ptr == NULL) {
+        return textf(ctl, "where %s", where);
+    }
+    return textf(ctl, "with the prefix '%s'%s%s", key_text(ctl, op->key),
+                 where == NULL ? "" : " where ", where == NULL ? "" : where);
+}
+
 enum outcome deletion_by_prefix(struct ctl *ctl, const struct kvs_op *op)
 {
     const char *table = ctl->line.words[0];
     struct deletion *d = kvs_arena_alloc(&ctl->arena, sizeof *d);
     enum outcome how;
 
-    *d = (struct deletion){
-        .ctl = ctl,
-        .like = *op,
-        .query = {.prefix = op->key, .partition_key = op->partition_key, .without_values = 1}};
+    *d = (struct deletion){.ctl = ctl,
+                           .like = *op,
+                           .query = {.prefix = op->key,
+                                     .partition_key = op->partition_key,
+                                     .without_values = 1,
+                                     .clauses = op->clauses}};
     kvs_arena_init(&d->keys, &ctl_heap, NULL, 0);
     progress_begin(&d->progress, table, "items", 0);
     how = each_item(d, count_item);
     if (how == DONE && d->progress.total > 0) {
         how = deletion_confirm(
             ctl, textf(ctl, "%s of %s", plural(ctl, d->progress.total, "item", "items"), table),
-            textf(ctl, "with the prefix '%s'", key_text(ctl, op->key)));
+            which_text(ctl, op));
         how = how == DONE ? delete_all(d) : how;
     }
     kvs_arena_fini(&d->keys);

@@ -7,11 +7,16 @@
 #include "frame/ctl.h"
 
 #define OPTION_CONFIRM "confirm", "TABLE", "the table's name, to skip the prompt", OPTION_TEXT
+#define OPTION_SELECT                                                                              \
+    "select", "PATHS", "only these members, as in '$.title,$.author.name'", OPTION_TEXT
+
+/* The options --where and --select; NULL if there is neither. */
+const struct kvs_clauses *clauses_of(struct ctl *ctl);
 
 /* Has the user confirm a deletion with the name of the table, the first word of the command. The
  * message is "deletes `what` on CLUSTER `more`". Returns DONE, or MISUSED after printing why. */
 enum outcome deletion_confirm(struct ctl *ctl, const char *what, const char *more);
-/* kvsctl items delete TABLE --prefix. The key of `op` is the prefix. */
+/* kvsctl items delete TABLE with --prefix or --where. The key of `op` is the prefix, if any. */
 enum outcome deletion_by_prefix(struct ctl *ctl, const struct kvs_op *op);
 
 /* Prints the warnings in the response to a request for a table, which may be NULL. */

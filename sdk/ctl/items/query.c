@@ -72,7 +72,8 @@ static void say_head(struct ctl *ctl, size_t count, int more)
 {
     const char *table = ctl->line.words[0];
     int some = option_set(ctl, "prefix") || option_set(ctl, "start") || option_set(ctl, "end") ||
-               option_set(ctl, "partition-key") || ctl->line.word_count > 1;
+               option_set(ctl, "partition-key") || option_set(ctl, "where") ||
+               ctl->line.word_count > 1;
 
     if (count == 0) {
         (void)printf("%s: %s %s.\n", cluster_name(ctl),
@@ -153,6 +154,36 @@ static int knows_exact(struct ctl *ctl, const char *table, struct kvs_slice part
     return ctl_peek(ctl, NULL, path, 1000) != NULL;
 }
 
+static enum outcome fail_query(struct ctl *ctl, const struct kvs_query *q,
+                               const struct kvs_result *r)
+{
+    need_memory(r != NULL);
+    if (strcmp(r->problem, "index_not_found") == 0) {
+        return no_index(ctl, ctl->line.words[0], q->index);
+    }
+    return fail_result(ctl, r);
+}
+
+static enum outcome count_run(struct ctl *ctl, const struct kvs_query *q)
+{
+    enum outcome how = DONE;
+    struct kvs_result *r;
+    uint64_t count;
+
+    if (option_set(ctl, "limit") || option_set(ctl, "select")) {
+        return fail(ctl, MISUSED, "--count does not go with --limit or --select");
+    }
+    if (kvs_count_run(ctl->client, ctl->line.words[0], q, &count, &r) != 0) {
+        how = fail_query(ctl, q, r);
+    } else if (ctl->output_given && ctl->output == OUTPUT_JSON) {
+        (void)printf("{\"count\":%" PRIu64 "}\n", count);
+    } else {
+        (void)printf("%" PRIu64 "\n", count);
+    }
+    kvs_result_free(r);
+    return how;
+}
+
 static enum outcome run(struct ctl *ctl, struct kvs_query *q)
 {
     const char *table = ctl->line.words[0];
@@ -163,19 +194,20 @@ static enum outcome run(struct ctl *ctl, struct kvs_query *q)
 
     q->read = (uint32_t)option_number(ctl, "read", KVS_READ_COMMITTED);
     q->partition_key = kvs_slice_str(option_text(ctl, "partition-key"));
+    q->descending = (uint32_t)option_number(ctl, "order", 0);
+    q->clauses = clauses_of(ctl);
+    if (option_set(ctl, "count")) {
+        return count_run(ctl, q);
+    }
     q->exact = q->partition_key.ptr != NULL && knows_exact(ctl, table, q->partition_key);
-    q->without_values = ctl->output == OUTPUT_NAME;
+    q->without_values = ctl->output == OUTPUT_NAME && !option_set(ctl, "select");
     q->page_items = for_people(ctl) && !option_set(ctl, "all")
                         ? (uint32_t)(limit == 0 || limit > SHOWN_MAX ? SHOWN_MAX + 1 : limit)
                         : 0;
     need_memory(kvs_iter_begin(ctl->client, table, q, &it) == 0);
     rc = for_people(ctl) ? list_for_people(ctl, it, limit) : list_for_programs(ctl, it, limit);
     if (rc != 0) {
-        const struct kvs_result *r = kvs_iter_result(it);
-
-        need_memory(r != NULL);
-        how = strcmp(r->problem, "index_not_found") == 0 ? no_index(ctl, table, q->index)
-                                                         : fail_result(ctl, r);
+        how = fail_query(ctl, q, kvs_iter_result(it));
     }
     kvs_iter_end(it);
     return how;
@@ -256,23 +288,44 @@ static enum outcome left_out_run(struct ctl *ctl)
     return how;
 }
 
+/* The values of --eq, which end with NULL; NULL if there are none. */
+static const char *const *eq_list_of(struct ctl *ctl)
+{
+    const char **values = kvs_arena_alloc(&ctl->arena, (OPTIONS_MAX + 1) * sizeof *values);
+    size_t n = 0, at = 0;
+
+    while ((values[n] = option_next(ctl, "eq", &at)) != NULL) {
+        n++;
+    }
+    return n == 0 ? NULL : values;
+}
+
 static enum outcome query_run(struct ctl *ctl)
 {
+    static const char *const NOT_FOR_LEFT_OUT[] = {"prefix", "where", "select", "count"};
     struct kvs_query q = {.index = ctl->line.words[1],
-                          .eq = kvs_slice_str(option_text(ctl, "eq")),
+                          .eq_list = eq_list_of(ctl),
+                          .prefix = kvs_slice_str(option_text(ctl, "prefix")),
                           .from = kvs_slice_str(option_text(ctl, "from")),
-                          .to = kvs_slice_str(option_text(ctl, "to")),
-                          .descending = (uint32_t)option_number(ctl, "order", 0)};
+                          .to = kvs_slice_str(option_text(ctl, "to"))};
 
     if (!option_set(ctl, "left-out")) {
         return run(ctl, &q);
     }
-    if (q.eq.ptr != NULL || q.from.ptr != NULL || q.to.ptr != NULL || option_set(ctl, "order")) {
+    if (q.eq_list != NULL || q.from.ptr != NULL || q.to.ptr != NULL || option_set(ctl, "order")) {
         return fail(ctl, MISUSED, "--left-out does not go with --eq, --from, --to or --order");
+    }
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(NOT_FOR_LEFT_OUT); i++) {
+        if (option_set(ctl, NOT_FOR_LEFT_OUT[i])) {
+            return fail(ctl, MISUSED, "--left-out does not go with --%s", NOT_FOR_LEFT_OUT[i]);
+        }
     }
     return left_out_run(ctl);
 }
 
+#define OPTION_ORDER "order", "asc|desc", "desc: largest first", OPTION_CHOICE
+#define OPTION_WHERE "where", "FILTER", "only values that match, as in '@.total > 10'", OPTION_TEXT
+#define OPTION_COUNT "count", NULL, "print only the number of items", OPTION_FLAG
 #define OPTION_LIMIT "limit", "N", "at most this many items", OPTION_NUMBER
 #define OPTION_PLACE                                                                               \
     "partition-key", "KEY", "only items written with this partition key", OPTION_TEXT
@@ -281,6 +334,10 @@ static const struct option_row LIST_OPTIONS[] = {
     {"prefix", "KEY", "keys that start with this", OPTION_TEXT},
     {"start", "KEY", "start at this key", OPTION_TEXT},
     {"end", "KEY", "stop before this key", OPTION_TEXT},
+    {OPTION_ORDER},
+    {OPTION_WHERE},
+    {OPTION_SELECT},
+    {OPTION_COUNT},
     {OPTION_LIMIT},
     {OPTION_PLACE},
     {OPTION_READ},
@@ -289,10 +346,16 @@ static const struct option_row LIST_OPTIONS[] = {
 };
 
 static const struct option_row QUERY_OPTIONS[] = {
-    {"eq", "VALUE", "exactly this value", OPTION_TEXT},
+    {"eq", "VALUE",
+     "exactly this value; for a compound index,\nrepeat it for each of the first members",
+     OPTION_TEXT},
     {"from", "VALUE", "at least this value", OPTION_TEXT},
     {"to", "VALUE", "less than this value", OPTION_TEXT},
-    {"order", "asc|desc", "desc: largest first", OPTION_CHOICE},
+    {"prefix", "VALUE", "values that start with this", OPTION_TEXT},
+    {OPTION_ORDER},
+    {OPTION_WHERE},
+    {OPTION_SELECT},
+    {OPTION_COUNT},
     {"left-out", NULL, "the items that it cannot hold, and why", OPTION_FLAG},
     {OPTION_LIMIT},
     {OPTION_PLACE},
@@ -303,11 +366,13 @@ static const struct option_row QUERY_OPTIONS[] = {
 const struct command QUERY_COMMANDS[] = {
     {"items", "list", "TABLE", "list items by key", LIST_OPTIONS,
      "kvsctl items list notes --prefix f\n"
-     "kvsctl items list notes --prefix f -o json | jq -r .key",
+     "kvsctl items list notes --prefix f -o json | jq -r .key\n"
+     "kvsctl items list desk --where '@.status == \"open\"' --count",
      list_run, 0, "--prefix "},
     {"items", "query", "TABLE INDEX", "find items by a secondary index", QUERY_OPTIONS,
      "kvsctl items query notes color --eq red\n"
-     "kvsctl items query products price --from 10 --to 20 --order desc",
+     "kvsctl items query products price --from 10 --to 20 --order desc\n"
+     "kvsctl items query desk inbox --eq ann --eq open --select '$.title'",
      query_run, 0, "--eq "},
     {.noun = NULL},
 };

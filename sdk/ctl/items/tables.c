@@ -207,7 +207,9 @@ static const struct option_row CREATE_OPTIONS[] = {
     {"durability", "always|interval",
      "interval: faster, but a power failure of\nall replicas loses the last 100 ms", OPTION_CHOICE},
     {"ttl", "24h|none", "delete items after this time", OPTION_TTL},
-    {"index", "NAME:TYPE[:PATH]", "index the string or number at this JSON Pointer", OPTION_TEXT},
+    {"index", "NAME:TYPE[:PATH]",
+     "index the string or number at /a/b, $.a.b or\n$.tags[*]; commas join up to four members",
+     OPTION_TEXT},
     {"max-value-bytes", "1MiB", "refuse larger values", OPTION_BYTES},
     {"max-items", "N", "limit for the whole table; 0: none", OPTION_NUMBER},
     {"max-bytes", "1GiB", "limit for the whole table; 0: none", OPTION_BYTES},
@@ -264,12 +266,30 @@ static const struct option_row CHANGE_OPTIONS[] = {
     {NULL, NULL, NULL, 0},
 };
 
-/* The path in "color:string:/color", or "". */
-static const char *path_in(const char *index)
-{
-    const char *type = strchr(index, ':'), *path = type == NULL ? NULL : strchr(type + 1, ':');
+struct definition {
+    const char *type, *path; /* "" if it is missing */
+};
 
-    return path == NULL ? "" : path + 1;
+/* Reads what follows the name in "color:string:/color". A path with $ may also come before its
+ * types, as in the clients: "inbox:$.a,$.b:string,number". */
+static struct definition definition_in(struct ctl *ctl, const char *index)
+{
+    const char *first = index + strcspn(index, ":"), *colon;
+
+    first += *first == ':';
+    colon = *first == '$' ? strrchr(first, ':') : strchr(first, ':');
+    if (*first == '$' && (colon == NULL || strchr(colon, ']') != NULL)) {
+        return (struct definition){.type = "", .path = first}; /* a quoted name may have a colon */
+    }
+    if (colon == NULL) {
+        return (struct definition){.type = first, .path = ""};
+    }
+    if (*first == '$') {
+        return (struct definition){.type = colon + 1,
+                                   .path = textf(ctl, "%.*s", (int)(colon - first), first)};
+    }
+    return (struct definition){.type = textf(ctl, "%.*s", (int)(colon - first), first),
+                               .path = colon + 1};
 }
 
 /* Explains that without a path an index is not filled from values. */
@@ -281,7 +301,7 @@ static void explain_indexes(struct ctl *ctl, const char *option)
     while (!ctl->quiet && (index = option_next(ctl, option, &at)) != NULL) {
         int len = (int)strcspn(index, ":");
 
-        if (*path_in(index) == '\0') {
+        if (*definition_in(ctl, index).path == '\0') {
             (void)printf("Index %.*s has no path, so name its entries when you write an item:\n",
                          len, index);
             suggest(ctl, "kvsctl items put %s KEY VALUE --index %.*s=WORD", ctl->line.words[0], len,
@@ -293,13 +313,10 @@ static void explain_indexes(struct ctl *ctl, const char *option)
 /* Converts an index such as "color:string:/color", "color" or "price:number" to JSON. */
 static json_t *index_of(struct ctl *ctl, const char *value)
 {
-    size_t name = strcspn(value, ":"),
-           type = value[name] == ':' ? strcspn(value + name + 1, ":") : 0;
-    const char *path = path_in(value);
+    struct definition d = definition_in(ctl, value);
 
-    return json_pack("{s:s%, s:s*, s:s*}", "name", value, name, "type",
-                     type == 0 ? NULL : textf(ctl, "%.*s", (int)type, value + name + 1), "path",
-                     *path == '\0' ? NULL : path);
+    return json_pack("{s:s%, s:s*, s:s*}", "name", value, strcspn(value, ":"), "type",
+                     *d.type == '\0' ? NULL : d.type, "path", *d.path == '\0' ? NULL : d.path);
 }
 
 /* Converts the options of the command to JSON. They have the names of the API, but with dashes. */
@@ -456,13 +473,15 @@ const struct command TABLES_COMMANDS[] = {
     {"tables", "create", "TABLE", "create a table (name: a-z, 0-9, -, _)", CREATE_OPTIONS,
      "kvsctl tables create notes\n"
      "kvsctl tables create notes --partitions 4 --index color:string:/color\n"
+     "kvsctl tables create desk --index 'inbox:string,number:$.owner,$.created'\n"
      "kvsctl tables create carts --ttl 24h --replication-factor 3",
      create_run, 0, NULL},
     {"tables", "change", "TABLE", "change settings or indexes of a table", CHANGE_OPTIONS,
      "kvsctl tables change carts --ttl 48h\n"
      "kvsctl tables change carts --replication-factor 3\n"
      "kvsctl tables change carts --partitions 16\n"
-     "kvsctl tables change notes --add-index legs:number:/legs --drop-index color",
+     "kvsctl tables change notes --add-index legs:number:/legs --drop-index color\n"
+     "kvsctl tables change desk --add-index 'tags:string:$.tags[*]'",
      change_run, 0, NULL},
     {"tables", "rename", "TABLE NEW", "rename a table, or replace another", RENAME_OPTIONS,
      "kvsctl tables rename notes memos\n"
