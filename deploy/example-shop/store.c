@@ -302,33 +302,25 @@ json_t *store_cart_add(struct store *s, const char *visitor, const char *product
  * puts products back. */
 static int stock_take(struct store *s, const char *product, json_int_t count)
 {
-    struct kvs_slice key = kvs_slice_str(product);
-    int code;
+    char enough[64], text[64];
+    const struct kvs_op op = {
+        .key = kvs_slice_str(product),
+        .clauses =
+            KVS_CLAUSES(.where = kvs_where(enough, sizeof enough, "@ >= %lld", (long long)count))};
+    struct kvs_result *r;
+    /* The value is a bare number, so its path is empty. */
+    int code = kvs_item_increment(s->client, STOCK, &op, "", -count, &r);
 
-    do { /* repeated if another request changed the stock in the meantime */
-        struct kvs_result *read, *written = NULL;
-        char text[64];
-
-        code = kvs_item_get(s->client, STOCK, key, &read);
-        if (code == KVS_ENOTFOUND) {
-            code = 0; /* a product without a stock never runs out */
-        } else if (code != 0) {
-            (void)fail(s, 503, read->detail);
-        } else if (atoll(read->body.ptr) < count) {
-            (void)snprintf(text, sizeof text, "not enough in stock: %s", product);
-            (void)fail(s, 409, text);
-            code = KVS_ECONFLICT;
-        } else {
-            (void)snprintf(text, sizeof text, "%lld", atoll(read->body.ptr) - count);
-            code = kvs_item_swap(s->client, STOCK, key, read->item.version, kvs_slice_str(text),
-                                 &written);
-            if (code != 0) {
-                (void)fail(s, 503, written->detail);
-            }
-        }
-        kvs_result_free(written);
-        kvs_result_free(read);
-    } while (code == KVS_EPRECONDITION);
+    if (code == KVS_ENOTFOUND) {
+        code = 0; /* a product without a stock never runs out */
+    } else if (code == KVS_EPRECONDITION) {
+        (void)snprintf(text, sizeof text, "not enough in stock: %s", product);
+        (void)fail(s, 409, text);
+        code = KVS_ECONFLICT;
+    } else if (code != 0) {
+        (void)fail(s, 503, r->detail);
+    }
+    kvs_result_free(r);
     return code;
 }
 
@@ -373,7 +365,8 @@ static int stock_take_all(struct store *s, json_t *cart)
 /* Computes the order for a cart at the current prices. */
 static json_t *bill(struct store *s, json_t *cart)
 {
-    json_t *products = store_products(s, NULL), *lines = json_array(), *count;
+    const struct kvs_query prices = {.clauses = KVS_CLAUSES(.select = "$.price")};
+    json_t *products = collect(s, PRODUCTS, &prices), *lines = json_array(), *count;
     json_int_t total = 0;
     const char *id;
 
@@ -467,6 +460,7 @@ json_t *store_orders(struct store *s, const char *visitor)
     (void)snprintf(prefix, sizeof prefix, "%s/order/", visitor);
     return collect(s, VISITORS,
                    &(struct kvs_query){.partition_key = kvs_slice_str(visitor),
+                                       .exact = 1,
                                        .prefix = kvs_slice_str(prefix)});
 }
 

@@ -13,8 +13,9 @@
  * lost. The batch can be atomic because all items of a visitor are in one partition.
  *
  * The stock cannot be part of that batch, because it is in other partitions. An order first takes
- * its products from the stock, and puts them back if it fails. If the shop crashes in between,
- * these products are missing from the stock, but none is sold twice.
+ * its products from the stock, each with a patch that applies only if enough is left, and puts them
+ * back if it fails. If the shop crashes in between, these products are missing from the stock, but
+ * none is sold twice.
  *
  * The caller frees the returned JSON values. A function that returns NULL has failed, and
  * store_error() says why.
