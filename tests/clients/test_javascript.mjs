@@ -57,11 +57,57 @@ test('finds the keys of a table that was split', () => {
   }
 });
 
-test('an array as eq causes one warning', (t) => {
+test('an array as eq of a simple index causes one warning', async (t) => {
   const warn = t.mock.method(console, 'warn', () => {});
-  table.query('tag', { eq: ['a', 'b'] });
-  table.query('tag', { eq: ['a', 'b'] });
+  await client
+    .table('t')
+    .query('tag', { eq: ['a', 'b'] })
+    .next();
+  await client
+    .table('t')
+    .query('tag', { eq: ['a', 'b'] })
+    .next();
   assert.equal(warn.mock.callCount(), 1);
+});
+
+test('filters, patches and within refuse what could be misread', async () => {
+  const mine = table.within('mine');
+  assert.equal(
+    kvs.where`@.a == ${'"'} && @.b < ${2n ** 64n}`,
+    '@.a == "\\"" && @.b < 18446744073709551616',
+  );
+  for (const call of [
+    () => kvs.where('@.a == {}', undefined),
+    () => kvs.where('@.a == {}', ['a']),
+    () => kvs.where('@.a == {}', NaN),
+    () => kvs.where`@.a == "${'a'}"`,
+    () => table.delete('k', { where: null }),
+    () => table.get('k', { where: '@.a' }),
+    () => table.patch('k', '{"a":1}'),
+    () => table.page('tag', { eq: [] }),
+    () => table.page('tag', { eq: ['a', undefined] }),
+    () => table.page({ limit: 0 }),
+    () => mine.get('k', { partitionKey: 'yours' }),
+    () => mine.watch(),
+  ]) {
+    await assert.rejects(async () => call(), kvs.InvalidRequest, String(call));
+  }
+});
+
+test('selections keep large integers, and a failed patch has a class', async () => {
+  const big = 2n ** 62n + 1n;
+  const mine = table.within('large');
+  await mine.put('k', { n: big });
+  const [patched] = await mine
+    .batch()
+    .patch('k', kvs.increment('/n', 2n), { select: '$.n' })
+    .run();
+  assert.deepEqual(patched.value, { n: big + 2n });
+  assert.deepEqual((await mine.page({ select: '$' })).items[0].value, {
+    n: big + 2n,
+  });
+  await assert.rejects(mine.patch('k', kvs.increment('/a/b')), kvs.PatchFailed);
+  await mine.delete('k');
 });
 
 test('objects select what they have stored, or cause a warning', async (t) => {
@@ -435,7 +481,10 @@ test('the README says what works', async () => {
     await ask('/logout', 'POST');
     console.log((await ask('/')).includes('Log in'));
     server.close();`);
-  assert.match(said, /^10 \d+-\d+ \d{4}-.*\n(42 10 .*\n)put 45\nfalse\n$/);
+  assert.match(
+    said,
+    /^10 \d+-\d+ \d{4}-.*\n(42 10 .*\n){ title: 'Printer' } null 1\n1 \d+-\d+\nput 45\nfalse\n$/,
+  );
   assert.equal(visits, 'visit 1, visit 2\ntrue\n');
 });
 

@@ -461,6 +461,77 @@ class Processes(unittest.TestCase):
             self.assertEqual((item.value, item.content_type), (new, new_kind))
 
 
+class Documents(unittest.TestCase):
+    def setUp(self):
+        self.client = kvs.connect(URL)
+        self.addCleanup(self.client.close)
+        self.client.create_table("desk", partitions=2)
+        self.addCleanup(self.client.delete_table, "desk")
+        self.desk = self.client.table("desk")
+
+    def test_a_help_desk_pages_through_more_than_one_response_holds(self):
+        desk, lowest, cursor, titles = self.desk, 1, None, []
+        batch = desk.within("org7").batch()
+        for i in range(2400):
+            ticket = {"tenant": "org7", "assignee": "u3", "status": "open"}
+            batch.put(f"t{i}", dict(ticket, created=i, priority=i % 2, title=i))
+        batch.run()
+        desk.add_index(
+            "inbox",
+            "$.tenant,$.assignee,$.status,$.created:string,string,string,number",
+        )
+        org = desk.within("org7")
+        mine = ("org7", "u3", "open")
+        for limit in (20, 1100, 1100):
+            page = org.page(
+                "inbox",
+                eq=mine,
+                descending=True,
+                select="$.title",
+                limit=limit,
+                cursor=cursor,
+                where=kvs.where("@.priority >= {}", lowest),
+            )
+            titles.append([item.value["title"] for item in page.items])
+            cursor = page.next
+        self.assertEqual([len(some) for some in titles], [20, 1100, 80])
+        self.assertEqual(sum(titles, []), list(range(2399, 0, -2)))
+        self.assertEqual((cursor, org.count("inbox", eq=mine)), (None, 2400))
+
+    def test_a_failed_patch_has_a_class_and_a_result_has_its_keys(self):
+        mine = self.desk.within("mine")
+        mine.put("k", {"n": 2**62})
+        item = mine.patch("k", [kvs.increment("/n")], select="$")
+        self.assertEqual(
+            (item.key, item.partition_key, item.value),
+            ("k", "mine", {"n": 2**62 + 1}),
+        )
+        self.assertRaises(kvs.PatchFailed, mine.patch, "k", kvs.increment("/a/b"))
+
+    def test_a_lock_is_renewed_within_its_partition_key(self):
+        mine = self.desk.within("mine")
+        with mine.lock("l", ttl="3s"):
+            first = mine.get("l").version
+            self.assertIsNotNone(mine.wait("l", first))
+
+    def test_what_could_be_misread_is_refused(self):
+        desk, mine = self.desk, self.desk.within("mine")
+        for call in (
+            lambda: kvs.where("@.a == {}"),
+            lambda: kvs.where("@.a == {}", ["a"]),
+            lambda: kvs.where("@.a == {}", float("nan")),
+            lambda: desk.delete("k", where=False),
+            lambda: desk.patch("k", '{"a": 1}'),
+            lambda: desk.page("i", eq=()),
+            lambda: desk.count("i", eq=("a", None)),
+            lambda: desk.page(limit=0),
+            lambda: mine.get("k", partition_key="yours"),
+            lambda: mine.count(partition_key="yours"),
+            mine.watch,
+        ):
+            self.assertRaises(kvs.InvalidRequest, call)
+
+
 class Readme(unittest.TestCase):
     def test_says_what_works(self):
         text = (HERE / "../../sdk/python/README.md").read_text()
@@ -470,7 +541,9 @@ class Readme(unittest.TestCase):
                 exec(code.replace("http://127.0.0.1:9200", URL), known)
         self.assertRegex(
             said.getvalue(),
-            r"10 \d+-\d+ \d{4}-.*\n42 10 .*\n\['43'\]\nput 45\nTrue\n",
+            r"10 \d+-\d+ \d{4}-.*\n42 10 .*\n"
+            r"\[{'title': 'Printer'}\] None 1\n1 \d+-\d+\n"
+            r"\['43'\]\nput 45\nTrue\n",
         )
         known["client"].close()
 

@@ -40,6 +40,7 @@ example 'imported 2 of 2' import countries < <(printf 'de\tGermany\nfr\tFrance\n
 example $'red\n  apple {"color":"red","price":3}\n  cherry {"color":"red","price":12}
 from 3 on, dearest first\n  cherry {"color":"red","price":12}\n  lemon {"color":"yellow","price":4}
   apple {"color":"red","price":3}' query
+example "$(printf '%s\n' '4 tickets' '{"title":"Printer '{5,4,2,1}'"}' '3 tickets' '{"title":"Printer '{4,2,1}'"}')" desk
 example '500 writes, 0 failed' many 500
 create_table '{"name": "news", "partitions": 1}'
 put news a 1
