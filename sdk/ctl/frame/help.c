@@ -15,7 +15,7 @@ static const char TOP[] =
     "      top                                                 watch it live\n"
     "      outages                                             past outages\n"
     "      check                                               do all replicas agree?\n"
-    "Data  items           put get show add touch delete       single items\n"
+    "Data  items           put get show patch add touch delete single items\n"
     "                      list query                          many items\n"
     "      tables          list show create change rename delete\n"
     "      import export                                       a table as JSON lines\n"

@@ -322,7 +322,10 @@ struct kvs_op {
     int64_t by;             /* add: the amount; 0 means 1, unless KVS_OP_BY_ZERO is set */
     uint64_t expires_at_ms; /* except for get and delete: Unix time, instead of ttl_ms */
     uint64_t wait_ms;       /* get: see kvs_item_run */
-    const struct kvs_clauses *clauses; /* KVS_CLAUSES(.where = "@.seats > 0"); or NULL */
+    __extension__ union {
+        const struct kvs_clauses *clauses; /* KVS_CLAUSES(.where = "@.seats > 0"); or NULL */
+        uint64_t reserved[1];              /* its name before 0.10 */
+    };
 };
 
 /* Runs an operation on one item. A get with wait_ms waits at most that long for the item to exist.
