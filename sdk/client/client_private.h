@@ -88,8 +88,8 @@ int record_keep(struct record *rec, struct kvs_slice *bytes);
  * does not name one; ret_leader may be NULL. */
 void answer_problem(struct record *rec, struct kvs_slice json, struct facts *f,
                     const char **ret_leader);
-/* Reads a page: {"items":[..],"next":".."}, or the same with "changes" or "count". Returns 0, KVS_EPEER
- * or KVS_ENOMEM. */
+/* Reads a page: {"items":[..],"next":".."}, or the same with "changes" or "count".
+ * Returns 0, KVS_EPEER or KVS_ENOMEM. */
 int answer_page(struct record *rec, struct kvs_slice json);
 /* Reads an item in the form of JSON into the result. Returns 0, KVS_EPEER or KVS_ENOMEM. */
 int answer_item(struct record *rec, struct kvs_slice json);

@@ -226,7 +226,7 @@ static void take_call(struct call *call, const json_t *words)
 static json_t *batch(struct kvs_client *c, const json_t *words, uint32_t flags)
 {
     static struct call calls[OPERATIONS_MAX];
-    struct kvs_op ops[OPERATIONS_MAX];
+    struct kvs_op ops[OPERATIONS_MAX] = {{0}};
     const json_t *more = json_array_get(words, json_array_size(words) - 1);
     size_t count = json_array_size(words) - (json_is_object(more) ? 2 : 1);
     json_t *out = json_array();
