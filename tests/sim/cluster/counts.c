@@ -233,7 +233,7 @@ static void on_found(struct exchange *x, int rc)
     if (rc != 0 || x->status != 200) {
         return;
     }
-    if (!kvs_slice_eq_str(x->reply, "{\"count\":1,\"examined\":1}")) {
+    if (!kvs_slice_eq_str(x->reply, "{\"count\":1,\"examined\":1}\n")) {
         world_fail(x->world, "%s is not indexed with its %s adds: %.*s", x->params[5], x->params[7],
                    (int)x->reply.len, x->reply.ptr);
     }

@@ -102,8 +102,9 @@ def test_a_full_server_still_filters(cluster):
     c.servers[0].start()
     c.create("desk", compression="none")
     t, stored = Table(c.any()), []
-    for key in (f"{i:03}" for i in range(200)):
-        t.served("PUT", "/items/" + key, {})
+    empty = [{"op": "put", "key": f"{i:03}", "json": {}} for i in range(200)]
+    t.served("POST", "/batch", empty)
+    for key in (put["key"] for put in empty):
         if (status := t.patch(key, {"text": "x" * 300_000})[0]) != 204:
             break
         stored.append(key)

@@ -21,5 +21,6 @@ def test_pages_and_patches(cluster, loops, partitions, crowd):
         model.read()
     server.stop()
     server.start()
+    server.must("GET", "/readyz")
     for _ in range(5):
         model.read()
