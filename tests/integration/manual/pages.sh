@@ -44,6 +44,11 @@ value_is quotes 42 '{"status": "paid", "total": 10}'
 ! kvsctl lock thumbnails nightly -- true 2>"$work/out" || fail "a cache holds a lock"
 grep -q when_full=refuse "$work/out" || fail "a lock in a cache: $(cat "$work/out")"
 
+run_page queries
+printed '{"count":2,"examined":2}' '{"votes":1}' '{"votes":0}' '"json":{"title":"Laptop"}' '"json":{"status":"open"}'
+
+python3 -B "$source_dir/tests/integration/manual/modelling.py" "$source_dir" "$url"
+
 run_page guarantees
 value_is stock coffee 4
 returns 0 'refused partly lost 503:not_applied 429:not_applied lost 504:unknown' \
