@@ -39,8 +39,8 @@ static const struct sample SAMPLES[] = {
     {"items.put", 412, {T, "key", "a", "If-Match", "'9-9'"}, "v"},
     {"items.put", 400, {T, "key", "a", "KVS-Index", "tga=z"}, "v"},
     {"items.delete", 204, {T, "key", "a", "Idempotency-Key", "k"}, NULL},
-    {"items.patch", 200, {T, "key", "a", "where", "@.color", "select", "$.n", "Idempotency-Key", "k"},
-     "{'n':1}"},
+    {"items.patch", 200,
+     {T, "key", "a", "where", "@.color", "select", "$.n", "Idempotency-Key", "k"}, "{'n':1}"},
     {"items.patch", 409, {T, "key", "b"}, "[{'op':'remove','path':'/x'}]"},
     {"items.delete", 412, {T, "key", "a", "where", "@.color=='blue'"}, NULL},
     {"items.get", 200, {T, "key", "a"}, NULL},
@@ -61,7 +61,8 @@ static const struct sample SAMPLES[] = {
      "{'op':'put','key':'q','partition_key':'z','value':'2'},"
      "{'op':'get','key':'p','partition_key':'z'}]"},
     {"items.batch", 200, {T, "Idempotency-Key", "k"},
-     "[{'op':'patch','key':'a','patch':[{'op':'increment','path':'/n','value':2}],'select':'$.n'}]"},
+     "[{'op':'patch','key':'a','patch':[{'op':'increment','path':'/n','value':2}],"
+     "'select':'$.n'}]"},
     {"items.batch", 400, {T}, "[{'op':"},
     {"items.read", 200, {T}, "[{'op':'get','key':'a','select':'$.color'}]"},
     {"items.changes", 200, {T, "after", "start"}, NULL},
