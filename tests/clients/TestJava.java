@@ -6,6 +6,7 @@ import static kvs.client.Option.partitionKey;
 import static kvs.client.Option.start;
 import static kvs.client.Option.timeout;
 import static kvs.client.Option.ttl;
+import static kvs.client.Option.where;
 import static kvs.client.Option.withoutValues;
 
 import java.io.IOException;
@@ -148,6 +149,16 @@ final class TestJava {
         table.query("tag", eq("a"), eq("b"));
         logger.setFilter(null);
         check(lines, List.of("eq is given twice: only the last one counts"));
+    }
+
+    private static void aSecondWhereIsRefused(Table table) {
+        String said = "";
+        try {
+            table.delete("k", where("@.a"), where("@.b"));
+        } catch (KvsException e) {
+            said = e.getMessage();
+        }
+        check(said.contains("where is given twice"), true);
     }
 
     private static void objectsSelectWhatTheyHaveStored(Table table) {
@@ -316,6 +327,7 @@ final class TestJava {
         wrongArguments(client, table);
         aValueThatFitsNoIndexIsLoggedOnce(client.table("t"));
         aSecondEqIsLogged(client.table("t"));
+        aSecondWhereIsRefused(client.table("t"));
         objectsSelectWhatTheyHaveStored(client.table("t"));
         manyAtOnce(client, table);
         concurrentUpdatesAllCount(client, table);

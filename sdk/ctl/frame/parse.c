@@ -356,6 +356,17 @@ static enum outcome check_names(struct ctl *ctl)
     return DONE;
 }
 
+/* For other options, the last one counts. A condition must not be dropped in that way. */
+static enum outcome check_once(struct ctl *ctl, const char *name, const char *advice)
+{
+    size_t at = 0;
+
+    if (option_next(ctl, name, &at) != NULL && option_next(ctl, name, &at) != NULL) {
+        return fail(ctl, MISUSED, "--%s is given twice. %s", name, advice);
+    }
+    return DONE;
+}
+
 static enum outcome check_words(struct ctl *ctl)
 {
     const struct line *line = &ctl->line;
@@ -399,6 +410,10 @@ static enum outcome settle(struct ctl *ctl)
     if (line->command == NULL) {
         (void)fail(ctl, MISUSED, "%s needs a verb:", line->noun);
         return show_verbs(ctl, line->noun);
+    }
+    if (check_once(ctl, "where", "Join the filters with &&") != DONE ||
+        check_once(ctl, "select", "Join the paths with commas") != DONE) {
+        return MISUSED;
     }
     return check_words(ctl);
 }

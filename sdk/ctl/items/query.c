@@ -288,7 +288,17 @@ static enum outcome left_out_run(struct ctl *ctl)
     return how;
 }
 
-/* The values of --eq, which end with NULL; NULL if there are none. */
+static int index_has_one_member(struct ctl *ctl)
+{
+    const json_t *table =
+        ctl_peek(ctl, NULL, path_of(ctl, "/v1/tables/%s", ctl->line.words[0]), ctl->timeout_ms);
+    const json_t *index = find_in(json_object_get(table, "indexes"), "name", ctl->line.words[1]);
+
+    return index != NULL && strchr(s_of(index, "type"), ',') == NULL;
+}
+
+/* The values of --eq, which end with NULL; NULL if there are none. For an index with one member,
+ * the last one counts, as with other options. */
 static const char *const *eq_list_of(struct ctl *ctl)
 {
     const char **values = kvs_arena_alloc(&ctl->arena, (OPTIONS_MAX + 1) * sizeof *values);
@@ -296,6 +306,9 @@ static const char *const *eq_list_of(struct ctl *ctl)
 
     while ((values[n] = option_next(ctl, "eq", &at)) != NULL) {
         n++;
+    }
+    if (n > 1 && index_has_one_member(ctl)) {
+        return values + n - 1;
     }
     return n == 0 ? NULL : values;
 }

@@ -159,10 +159,12 @@ function selectionOf(
   return Selection.ofIndex(eq, start, end, prefix);
 }
 
+/** Whether the index has only one member, or compound indexes cannot exist yet. */
 function isAboutForm(e: unknown): e is KvsError {
   return (
     e instanceof KvsError &&
-    (e.status === 400 || e.code === 'upgrade_unfinished')
+    (e.message.includes("'eq' is given twice") ||
+      e.code === 'upgrade_unfinished')
   );
 }
 

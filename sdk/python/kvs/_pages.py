@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 ANY: Any = object()  # as the value in a query
 LIMIT_MAX = 1000  # items in one response
+_ONE_MEMBER = "'eq' is given twice"  # what servers say of an index with one member
 
 
 @dataclass(frozen=True)
@@ -149,7 +150,9 @@ async def iterate(
             is_empty = False
             yield item
     except _errors.Error as refusal:
-        is_about_form = refusal.status == 400 or refusal.code == "upgrade_unfinished"
+        is_about_form = (
+            _ONE_MEMBER in str(refusal) or refusal.code == "upgrade_unfinished"
+        )
         if not (is_empty and is_about_form and selection.eq_count > 1):
             raise
         try:

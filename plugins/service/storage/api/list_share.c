@@ -59,7 +59,8 @@ static uint64_t row_add(struct share *sh, struct parsed_forms *forms,
     kvs_buf_append(&sh->rows, &row, sizeof row);
     amount_add(&sh->filled, &row);
     sh->is_blocked = row.kind == ROW_TOO_COSTLY;
-    return (uint64_t)row.cost + row.json_len;
+    /* Even a row without its value has read that for the item's `indexes`. */
+    return (uint64_t)row.cost + row.json_len + (row.json_len > 0 ? c->item.value.len : 0);
 }
 
 /* Writes the rows of this loop. Returns 1 if it has to continue in another round. */

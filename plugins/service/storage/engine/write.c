@@ -370,7 +370,12 @@ static int replay_answer(struct partition *p, struct write_batch *wb)
     if (rc == 0) {
         for (uint32_t i = 0; i < wb->count; i++) {
             if (reads_again(wb, &wb->ops[i])) {
-                wb->ops[i].result = op_read(p, wb, &wb->ops[i], READ_UNCOMMITTED);
+                /* Items may have grown, so that their selections would block the loop. */
+                int is_too_much =
+                    wb->ops[i].forms != NULL && p->work - begun > WRITE_ATOMIC_WORK_MAX;
+
+                wb->ops[i].result =
+                    is_too_much ? WRITE_NO_ROOM : op_read(p, wb, &wb->ops[i], READ_UNCOMMITTED);
                 reads++;
             }
         }

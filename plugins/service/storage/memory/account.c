@@ -240,6 +240,11 @@ int account_is_full_of_replies(const struct account *a)
     return sum_read(&a->replies) > marks_of(account_limit(a), 0).replies;
 }
 
+int account_takes_selections(const struct account *a)
+{
+    return sum_read(&a->remembered) < marks_of(account_limit(a), 0).selections;
+}
+
 static enum verdict judge_write(const struct balance *b, uint64_t size)
 {
     uint64_t least = write_least_bytes(size);

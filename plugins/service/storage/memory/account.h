@@ -91,6 +91,8 @@ enum verdict account_ask(struct account *a, enum purpose why, uint64_t size);
 
 /* Whether the responses to numbered calls exceed their share. */
 int account_is_full_of_replies(const struct account *a);
+/* Whether a long selection may be remembered. It must not displace the results of other writes. */
+int account_takes_selections(const struct account *a);
 
 /* Whether there are caches, or expired data is in the way, and so much can be reserved at the
  * latest when they have given way. */

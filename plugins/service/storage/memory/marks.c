@@ -3,9 +3,10 @@
  * Computes the thresholds; see marks.h. */
 #include "marks.h"
 
-#define RESERVE_MIN          (4u << 20)
-#define RECENT_WITHOUT_LIMIT (256u << 20)
-#define LIMIT_MAX            (MARK_NEVER / 2) /* so that no level passes MARK_NEVER */
+#define RESERVE_MIN              (4u << 20)
+#define RECENT_WITHOUT_LIMIT     (256u << 20)
+#define SELECTIONS_WITHOUT_LIMIT (256u << 20)
+#define LIMIT_MAX                (MARK_NEVER / 2) /* so that no level passes MARK_NEVER */
 
 static uint64_t at_least_reserve(uint64_t bytes)
 {
@@ -23,6 +24,7 @@ struct marks marks_of(uint64_t limit, uint64_t container)
                               .ceiling = MARK_NEVER,
                               .fatal = fatal,
                               .remembered = MARK_NEVER,
+                              .selections = SELECTIONS_WITHOUT_LIMIT,
                               .replies = MARK_NEVER,
                               .reserve = RESERVE_MIN,
                               .response = MARK_NEVER,
@@ -37,6 +39,7 @@ struct marks marks_of(uint64_t limit, uint64_t container)
                           .process = limit + limit / 3,
                           .cache_floor = limit / 10,
                           .remembered = limit / 4,
+                          .selections = limit / 8,
                           .replies = at_least_reserve(limit / 16),
                           .overdraft = limit / 8,
                           .reserve = at_least_reserve(limit / 32),

@@ -24,6 +24,7 @@ struct marks {
     uint64_t process;     /* what the process needs; 0: unknown */
     uint64_t cache_floor; /* caches keep this much */
     uint64_t remembered;  /* remembered responses get this much at most */
+    uint64_t selections;  /* once they have this much, they keep no long selections */
     uint64_t replies;     /* beyond this much for those to numbered calls, such calls wait */
     uint64_t overdraft;   /* beyond `refuse`, while memory is being freed */
     uint64_t reserve;     /* work in progress gets this much, however full the server is */

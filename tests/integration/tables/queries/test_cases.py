@@ -112,6 +112,34 @@ def test_a_full_server_still_filters(cluster):
     assert keys(t, where="@.text", select="$.none") == stored
 
 
+def test_selections_displace_no_other_responses(cluster):
+    c = cluster(1, "plugins.service.storage.memory_limit=32MiB")
+    c.servers[0].start()
+    c.create("desk")
+    t = Table(c.any())
+    t.served("PUT", "/items/long", {"text": "x" * 60_000})
+
+    def add(key, select):
+        return t.patch("long", increment("/n"), {"Idempotency-Key": key}, select=select)
+
+    for i in range(300):
+        assert add(str(i), "$")[0] == 200
+    assert c.any().metric("kvs_storage_idempotency_bytes") < 5 << 20
+    assert (add("0", "$")[1]["n"], add("299", "$")[0]) == (1, 204)
+    assert add("short", "$.n")[1] == add("short", "$.n")[1] == {"n": 301}
+
+
+def test_a_repeated_batch_limits_the_work_of_its_gets(new_table):
+    t, retry = new_table(), {"Idempotency-Key": "once"}
+    t.served("PUT", "/items/a", {"n": 1})
+    batch = [{"op": "put", "key": "b", "value": ""}]
+    batch += [{"op": "get", "key": "a", "select": "$.n"}] * 300
+    t.served("POST", "/batch", batch, retry)
+    t.served("PUT", "/items/a", {"n": 2, "more": [1] * 300_000})
+    results = t.served("POST", "/batch", batch, retry)[1]
+    assert [results[i]["status"] for i in (0, 1, -1)] == [201, 200, 413]
+
+
 def test_a_page_ends_after_16_mib(new_table):
     t = new_table(partitions=4)
     for i in range(40):

@@ -22,8 +22,9 @@
 
 #define WITH_TEXT 0x1cu /* in place of a result; from KVS_LEVEL_QUERIES on */
 
-#define TEXT_SIZE_MAX  (64u << 10)
-#define TEXTS_SIZE_MAX (4u << 20) /* a response that has reached this size gets no further text */
+#define TEXT_SIZE_SMALL 256u /* about what a remembered response takes anyway */
+#define TEXT_SIZE_MAX   (64u << 10)
+#define TEXTS_SIZE_MAX  (4u << 20) /* a response that has reached this size gets no further text */
 
 KVS_STATIC_ASSERT(WRITE_TOO_COSTLY < WITH_TEXT, "a result is not a mark");
 KVS_STATIC_ASSERT(WITH_TEXT < (HOMED & RESULT_MASK), "nor is WITH_TEXT another one");
@@ -86,10 +87,18 @@ static struct kvs_slice text_of(const struct write_op *op)
                                                                    : kvs_slice(NULL, 0);
 }
 
+static int text_fits(const struct partition *p, struct kvs_slice text, const struct kvs_buf *b)
+{
+    if (text.len == 0 || text.len > TEXT_SIZE_MAX || b->len >= TEXTS_SIZE_MAX) {
+        return 0;
+    }
+    return text.len <= TEXT_SIZE_SMALL || account_takes_selections(p->conf.account);
+}
+
 static void result_put(const struct partition *p, const struct write_op *op, struct kvs_buf *b)
 {
     struct kvs_slice text = text_of(op);
-    int has_text = text.len > 0 && text.len <= TEXT_SIZE_MAX && b->len < TEXTS_SIZE_MAX;
+    int has_text = text_fits(p, text, b);
     uint32_t result = has_text ? WITH_TEXT : op->result;
     char *room = kvs_buf_reserve(b, ANSWER_OF_ONE_MAX);
     struct kvs_writer w;

@@ -179,6 +179,14 @@ final class Options {
         throw KvsException.invalid(name.method + " is null or empty");
     }
 
+    /** For other options, the last one counts. A condition must not be dropped in that way. */
+    private static String once(String former, Name name, Object given, String advice) {
+        if (former != null) {
+            throw KvsException.invalid(name.method + " is given twice: " + advice);
+        }
+        return text(name, given);
+    }
+
     /** For calls that never compare the text of a collection. */
     void refuseContainerAsEq() {
         if (isContainer(eq)) {
@@ -279,7 +287,7 @@ final class Options {
                 retriesPerSecond = (double) given;
                 break;
             case SELECT:
-                select = text(name, given);
+                select = once(select, name, given, "join the paths with commas");
                 break;
             case START:
                 start = bound(given);
@@ -315,7 +323,7 @@ final class Options {
                 waitsForIndex = (boolean) given;
                 break;
             case WHERE:
-                where = text(name, given);
+                where = once(where, name, given, "join the filters with &&");
                 break;
             default:
                 throw new AssertionError(name);
