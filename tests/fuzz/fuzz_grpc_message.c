@@ -10,6 +10,7 @@
 
 #include "grpc_private.h"
 #include "kvs/mock.h"
+#include "kvs/v1/documents.pb-c.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -23,14 +24,39 @@ static void check(int holds, const char *what)
     }
 }
 
-static void check_json(struct kvs_slice text, struct kvs_arena *arena)
+static void check_json(struct kvs_slice text)
 {
     struct kvs_json_reader r;
     struct kvs_json_value v;
 
-    kvs_json_begin(&r, text, arena);
-    check(kvs_json_read(&r, &v) == 0 && kvs_json_skip(&r, &v) == 0 && kvs_json_end(&r) == 0,
+    kvs_json_begin(&r, text, NULL);
+    check(kvs_json_read(&r, &v) == 0 && kvs_json_skip_document(&r, &v) == 0 &&
+              kvs_json_end(&r) == 0,
           "the body of a request is not JSON");
+}
+
+/* Whether Documents/Write refuses this message before it makes a body. */
+static int has_invalid_json(const ProtobufCMessage *m, struct kvs_arena *arena)
+{
+    const Kvs__V1__WriteRequest *write = (const void *)m;
+
+    if (m->descriptor != &kvs__v1__write_request__descriptor) {
+        return 0;
+    }
+    for (size_t i = 0; i < write->n_operations; i++) {
+        const ProtobufCMessage *operation = &write->operations[i]->base;
+
+        for (unsigned k = 0; k < operation->descriptor->n_fields; k++) {
+            const ProtobufCFieldDescriptor *f = &operation->descriptor->fields[k];
+            struct kvs_slice text = field_text(operation, f, arena);
+            struct kvs_json_reader r;
+
+            if (field_is_json(f) && text.ptr != NULL && !text_is_json(text, &r)) {
+                return 1;
+            }
+        }
+    }
+    return 0;
 }
 
 /* The transport unpacks some messages itself, and must read the same as protobuf-c. */
@@ -68,13 +94,13 @@ static void on_request(const struct rpc *rpc, struct kvs_slice bytes)
 
         check(text.len <= bytes.len + 32, "a parameter is longer than its message");
         if (rpc->body != NULL && strcmp(f->name, rpc->body) == 0 &&
-            f->type == PROTOBUF_C_TYPE_MESSAGE) {
+            f->type == PROTOBUF_C_TYPE_MESSAGE && !has_invalid_json(m, &arena)) {
             struct kvs_buf b;
 
             kvs_buf_init(&b, host, &grpc_memory);
             message_json(&b, m, f);
             check(!b.failed, "out of memory");
-            check_json(kvs_buf_slice(&b), &arena);
+            check_json(kvs_buf_slice(&b));
             kvs_buf_fini(&b);
         }
         if (strcmp(f->name, "indexes") == 0) {

@@ -6,7 +6,7 @@ endif()
 # Generates the structures and descriptors of the public services, which transcode.c uses, and the
 # descriptions of all services for server reflection. Warnings are disabled for generated sources.
 set(proto_dir ${PROJECT_SOURCE_DIR}/sdk/proto)
-set(described kvs/v1/items.proto kvs/v1/tables.proto kvs/v1/cluster.proto)
+set(described kvs/v1/items.proto kvs/v1/documents.proto kvs/v1/tables.proto kvs/v1/cluster.proto)
 set(protos ${described} kvs/v1/peer.proto grpc/health/v1/health.proto
   grpc/reflection/v1/reflection.proto grpc/reflection/v1alpha/reflection.proto)
 list(TRANSFORM protos PREPEND ${proto_dir}/ OUTPUT_VARIABLE proto_files)
@@ -33,5 +33,5 @@ target_link_libraries(grpc-messages PUBLIC PkgConfig::PROTOBUF_C)
 
 kvs_plugin(KIND transport NAME grpc
   SOURCES grpc.c message.c state.c link.c intake.c server.c client.c tls.c rpc.c service.c transcode.c from_json.c peer.c
-    pipeline.c health.c
+    documents.c pipeline.c health.c
   LIBS kvs::net grpc-messages PkgConfig::NGHTTP2 PkgConfig::PROTOBUF_C PkgConfig::GNUTLS)

@@ -267,6 +267,37 @@ static int json_value(struct kvs_json_reader *r, const ProtobufCFieldDescriptor 
     return 0;
 }
 
+/* Writes the text of the next value as it is, without decoding its strings and numbers. */
+static int json_verbatim(struct kvs_json_reader *r, uint32_t number, struct kvs_buf *b)
+{
+    struct kvs_json_reader raw = *r;
+    struct kvs_json_value v;
+    const char *begin = r->at;
+
+    raw.arena = NULL;
+    if (kvs_json_read(&raw, &v) != 0 || kvs_json_skip_document(&raw, &v) != 0) {
+        return -1;
+    }
+    r->at = raw.at;
+    field_put_bytes(b, number, kvs_slice(begin, (size_t)(r->at - begin)));
+    return 0;
+}
+
+/* Reads the value of a member. `f` is NULL if the message has no field for it. */
+static int json_member(struct kvs_json_reader *r, const ProtobufCFieldDescriptor *f, int base64,
+                       struct kvs_buf *b)
+{
+    struct kvs_json_value v;
+
+    if (f != NULL && field_is_json(f)) {
+        return json_verbatim(r, f->id, b);
+    }
+    if (kvs_json_read(r, &v) != 0) {
+        return -1;
+    }
+    return f == NULL ? kvs_json_skip_document(r, &v) : json_value(r, f, &v, base64, b);
+}
+
 /* Whether this member has occurred before. A second one would write the field twice, which
  * protobuf-c rejects in some messages. */
 static int comes_again(const ProtobufCMessageDescriptor *d, const ProtobufCFieldDescriptor *f,
@@ -284,7 +315,6 @@ static int json_message(struct kvs_json_reader *r, const ProtobufCMessageDescrip
 {
     static const char BASE64[] = "_base64";
     uint64_t seen = 0;
-    struct kvs_json_value v;
     struct kvs_slice name;
     uint32_t count = 0;
     int more;
@@ -296,8 +326,7 @@ static int json_message(struct kvs_json_reader *r, const ProtobufCMessageDescrip
 
         name.len -= base64 ? suffix : 0;
         f = field_named(d, name);
-        if ((f != NULL && comes_again(d, f, &seen)) || kvs_json_read(r, &v) != 0 ||
-            (f == NULL ? kvs_json_skip(r, &v) : json_value(r, f, &v, base64, b)) != 0) {
+        if ((f != NULL && comes_again(d, f, &seen)) || json_member(r, f, base64, b) != 0) {
             return -1;
         }
     }

@@ -8,7 +8,7 @@
  *   intake.c    incoming requests: headers and messages
  *   server.c    passes requests to the host, and sends responses and trailers
  *   rpc.c       the table of gRPC methods; service.c: public ones, pipeline.c: Items/Pipeline,
- *               peer.c: kvs.v1.Peer, health.c: health and reflection
+ *               documents.c: kvs.v1.Documents, peer.c: kvs.v1.Peer, health.c: health and reflection
  *   transcode.c from messages to parameters and JSON; from_json.c: from JSON to messages
  *   client.c    calls to peers
  *   tls.c       certificates and GnuTLS sessions
@@ -319,13 +319,14 @@ typedef struct kvs_slice param_fn(struct kvs_request *req, const char *name, uin
 /* How a gRPC method is implemented; see rpc.c. */
 struct rpc {
     const char *path;   /* "/kvs.v1.Items/Put" */
-    const char *method; /* "items.put" */
+    const char *method; /* "items.put"; NULL if `serve` chooses it */
     const ProtobufCMessageDescriptor *request, *reply;
     const char *body, *value, *list;
-    uint64_t size_max; /* maximum size of a request message; 0: the configured size */
-    uint32_t many;     /* the client sends a stream of messages, each handled when it arrives */
-    uint32_t greets;   /* the response headers are sent before there is a reply */
-    param_fn *param;   /* the parameters of the request to the host */
+    uint64_t size_max;    /* maximum size of a request message; 0: the configured size */
+    uint32_t many;        /* the client sends a stream of messages, each handled when it arrives */
+    uint32_t greets;      /* the response headers are sent before there is a reply */
+    uint32_t has_headers; /* the reply has fields for headers beside those of a JSON body */
+    param_fn *param;      /* the parameters of the request to the host */
     void (*serve)(struct stream *st);  /* called when a request message is complete */
     void (*answer)(struct stream *st); /* called when the host has answered st->req */
     /* Called when everything was sent, if more may follow; or NULL. */
@@ -494,6 +495,8 @@ int stream_unpack(struct stream *st, struct kvs_slice bytes);
 const ProtobufCFieldDescriptor *reply_field(const struct stream *st, const char *header);
 /* Writes the fields of the reply that come from the status and the headers. */
 void reply_headers(const struct stream *st, struct kvs_buf *b);
+/* Calls this method of the host with the parameters and the body that st->message has. */
+void request_make(struct stream *st, const char *method);
 void unary_serve(struct stream *st);
 void unary_answer(struct stream *st);
 void pages_serve(struct stream *st);
@@ -504,6 +507,12 @@ void watch_answer(struct stream *st);
 void watch_more(struct stream *st);
 /* Return the parameters of requests to the host. Most come from the fields of the message. */
 param_fn field_param, page_param, watch_param, changes_param;
+
+/* ---- documents.c ----------------------------------------------------------------------------- */
+
+void documents_page_serve(struct stream *st);
+void documents_read_serve(struct stream *st);
+void documents_write_serve(struct stream *st);
 
 /* ---- pipeline.c ------------------------------------------------------------------------------ */
 
@@ -529,6 +538,13 @@ const ProtobufCFieldDescriptor *field_named(const ProtobufCMessageDescriptor *d,
 /* The value of a field as the text of a parameter; ptr is NULL if it is not set. */
 struct kvs_slice field_text(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f,
                             struct kvs_arena *arena);
+/* The nth value of a repeated field of bytes; ptr is NULL if there are fewer. */
+struct kvs_slice field_element(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f,
+                               uint32_t nth);
+/* Whether a field contains JSON as text; see transcode.c. */
+int field_is_json(const ProtobufCFieldDescriptor *f);
+/* Whether a text is exactly one JSON value. If not, the reader says what is wrong, and where. */
+int text_is_json(struct kvs_slice text, struct kvs_json_reader *ret_reader);
 /* Returns the nth value of the map `indexes`, counted over all names. Returns 0 if there are
  * fewer. */
 int message_index(const ProtobufCMessage *m, uint32_t nth, struct kvs_slice *ret_name,

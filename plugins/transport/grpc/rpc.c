@@ -9,6 +9,7 @@
 #include "grpc_private.h"
 #include "kvs/procedure.h"
 #include "kvs/v1/cluster.pb-c.h"
+#include "kvs/v1/documents.pb-c.h"
 #include "kvs/v1/items.pb-c.h"
 #include "kvs/v1/tables.pb-c.h"
 
@@ -26,6 +27,10 @@
     .path = (path_), .method = (method_), .request = &kvs__v1__##request_##__descriptor,           \
     .reply = &kvs__v1__item__descriptor, .size_max = KEYED_SIZE_MAX, .param = page_param,          \
     .serve = pages_serve, .answer = pages_answer, .more = pages_more
+#define DOCUMENTS(path_, request_, reply_, size_, serve_)                                          \
+    .path = (path_), .request = &kvs__v1__##request_##__descriptor,                                \
+    .reply = &kvs__v1__##reply_##__descriptor, .size_max = (size_), .param = field_param,          \
+    .serve = (serve_), .answer = unary_answer, .has_headers = 1
 
 #define REFLECTION(path_)                                                                          \
     .path = (path_), .size_max = KEYED_SIZE_MAX, .many = 1, .serve = reflection_serve
@@ -99,5 +104,13 @@ const struct rpc RPCS[] = {
      .serve = unary_serve,
      .answer = watch_answer,
      .more = watch_more},
+    {DOCUMENTS("/kvs.v1.Documents/Page", page_request, page_reply, KEYED_SIZE_MAX,
+               documents_page_serve)},
+    {DOCUMENTS("/kvs.v1.Documents/Read", read_request, document_results, BATCH_SIZE_MAX,
+               documents_read_serve),
+     .method = "items.read", .body = "gets", .list = "results"},
+    {DOCUMENTS("/kvs.v1.Documents/Write", write_request, document_results, BATCH_SIZE_MAX,
+               documents_write_serve),
+     .method = "items.batch", .body = "operations", .list = "results"},
     {.path = NULL},
 };

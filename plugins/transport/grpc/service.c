@@ -29,7 +29,7 @@
 
 /* ---- parameters ------------------------------------------------------------------------------ */
 
-enum how { HOW_SAME, HOW_TAG, HOW_STAR, HOW_NOT, HOW_INDEX };
+enum how { HOW_SAME, HOW_TAG, HOW_STAR, HOW_NOT, HOW_INDEX, HOW_EACH };
 
 /* Parameters whose field has a different name or form. */
 static const struct alias {
@@ -91,6 +91,7 @@ static struct kvs_slice alias_text(struct kvs_slice text, uint32_t how, struct k
 
 static struct place param_place(const ProtobufCMessageDescriptor *d, const char *name)
 {
+    const ProtobufCFieldDescriptor *same;
     char text[64];
 
     for (size_t i = 0; i < KVS_ARRAY_COUNT(ALIASES); i++) {
@@ -102,7 +103,12 @@ static struct place param_place(const ProtobufCMessageDescriptor *d, const char 
             return (struct place){f, a->how};
         }
     }
-    return (struct place){field_named(d, canonical(name, text)), HOW_SAME};
+    same = field_named(d, canonical(name, text));
+    if (same != NULL && same->label == PROTOBUF_C_LABEL_REPEATED &&
+        same->type == PROTOBUF_C_TYPE_BYTES) {
+        return (struct place){same, HOW_EACH};
+    }
+    return (struct place){same, HOW_SAME};
 }
 
 static struct place header_place(const ProtobufCMessageDescriptor *d, const char *name)
@@ -184,6 +190,9 @@ __attribute__((noinline)) static struct kvs_slice param_text(struct stream *st, 
     if (at.field != NULL && at.how == HOW_INDEX) {
         return index_text(st, &req->arena, nth);
     }
+    if (at.field != NULL && at.how == HOW_EACH) {
+        return field_element(st->message, at.field, nth);
+    }
     return at.field == NULL || nth > 0
                ? kvs_slice(NULL, 0)
                : alias_text(field_text(st->message, at.field, &req->arena), at.how, &req->arena);
@@ -200,7 +209,7 @@ struct kvs_slice field_param(struct kvs_request *req, const char *name, uint32_t
         return param_text(st, name, nth);
     }
     st->param_at = i;
-    if ((st->fields_sent & b->field_bits[i]) == 0 || (nth > 0 && b->places[i].how != HOW_INDEX)) {
+    if ((st->fields_sent & b->field_bits[i]) == 0) {
         return kvs_slice(NULL, 0);
     }
     return param_text(st, name, nth);
@@ -245,20 +254,20 @@ static void body_make(struct stream *st, struct kvs_slice *ret_body, struct kvs_
     *ret_type = kvs_slice_str("application/json");
 }
 
-static void request_make(struct stream *st)
+void request_make(struct stream *st, const char *method)
 {
     struct kvs_slice body, type;
 
     stream_request_begin(st);
     st->param_at = 0;
     body_make(st, &body, &type);
-    stream_request(st, st->rpc->method, st->rpc->param, body, type);
+    stream_request(st, method, st->rpc->param, body, type);
 }
 
 void unary_serve(struct stream *st)
 {
     if (st->message != NULL || stream_unpack(st, kvs_slice(st->in.data, st->in.len)) == 0) {
-        request_make(st);
+        request_make(st, st->rpc->method);
     }
 }
 
@@ -351,6 +360,9 @@ void unary_answer(struct stream *st)
         put_value(st);
     } else if (r->body.len > 0) {
         rc = put_json(st, r->body, st->rpc->list);
+        if (st->rpc->has_headers) {
+            reply_headers(st, &st->out);
+        }
     } else {
         reply_headers(st, &st->out);
     }
@@ -420,7 +432,7 @@ void pages_serve(struct stream *st)
 void pages_more(struct stream *st)
 {
     stream_owe(st, KVS_VALUE_SIZE_MAX); /* a page may consist of a single item of this size */
-    request_make(st);
+    request_make(st, st->rpc->method);
 }
 
 /* Converts a JSON object into a message, and appends it. */
@@ -525,7 +537,7 @@ static int is_draining(struct stream *st)
 void watch_more(struct stream *st)
 {
     if (!is_draining(st)) {
-        request_make(st);
+        request_make(st, st->rpc->method);
     }
 }
 

@@ -9,6 +9,8 @@
  *   enum              the value's name without the enum's prefix, in lower case; 0 means not set
  *   map               object
  *   string            in replies also {"subject": .., "text": ..}, joined by a blank
+ *   string json, merge or patch      the JSON value that it contains, with its text unchanged
+ *   DocumentGet                      an operation of a batch, with "op": "get"
  *   { repeated values }              array          IndexValues
  *   { oneof, nothing else }          its value      IndexValue; {"base64": ..} is its bytes
  *
@@ -200,6 +202,7 @@ static union value value_at(const void *where, const ProtobufCFieldDescriptor *f
         memcpy(&data, where, sizeof data);
         v.bytes = kvs_slice(data.len == 0 ? "" : (const char *)data.data, data.len);
         break;
+    case PROTOBUF_C_TYPE_INT64:
     case PROTOBUF_C_TYPE_UINT64:
         memcpy(&v.u, where, sizeof v.u);
         break;
@@ -246,6 +249,7 @@ static size_t element_size(const ProtobufCFieldDescriptor *f)
         return sizeof(ProtobufCBinaryData);
     case PROTOBUF_C_TYPE_MESSAGE:
     case PROTOBUF_C_TYPE_STRING:
+    case PROTOBUF_C_TYPE_INT64:
     case PROTOBUF_C_TYPE_UINT64:
     case PROTOBUF_C_TYPE_DOUBLE:
         return 8;
@@ -320,7 +324,7 @@ struct kvs_slice field_text(const ProtobufCMessage *m, const ProtobufCFieldDescr
     case PROTOBUF_C_TYPE_BYTES:
         return v.bytes;
     case PROTOBUF_C_TYPE_BOOL:
-        return kvs_slice_str("true");
+        return kvs_slice_str(v.u != 0 ? "true" : "false");
     case PROTOBUF_C_TYPE_ENUM:
         kvs_buf_init(&b, arena->host, &grpc_memory);
         enum_text(&b, f->descriptor, v.u);
@@ -330,6 +334,12 @@ struct kvs_slice field_text(const ProtobufCMessage *m, const ProtobufCFieldDescr
     default:
         return kvs_slice_str(kvs_arena_xprintf(arena, "%" PRIu64, v.u));
     }
+}
+
+struct kvs_slice field_element(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f,
+                               uint32_t nth)
+{
+    return nth < count_of(m, f) ? element_at(m, f, nth).bytes : kvs_slice(NULL, 0);
 }
 
 /* ---- from messages to JSON ------------------------------------------------------------------- */
@@ -360,6 +370,22 @@ int message_is_map(const ProtobufCFieldDescriptor *f)
     }
     len = strlen(d->short_name);
     return d->n_fields == 2 && len > 5 && strcmp(d->short_name + len - 5, "Entry") == 0;
+}
+
+int field_is_json(const ProtobufCFieldDescriptor *f)
+{
+    static const char *const NAMES[] = {"json", "merge", "patch", NULL};
+
+    return f->type == PROTOBUF_C_TYPE_STRING && kvs_word_index(kvs_slice_str(f->name), NAMES) >= 0;
+}
+
+int text_is_json(struct kvs_slice text, struct kvs_json_reader *ret_reader)
+{
+    struct kvs_json_value v;
+
+    kvs_json_begin(ret_reader, text, NULL);
+    return kvs_json_read(ret_reader, &v) == 0 && kvs_json_skip_document(ret_reader, &v) == 0 &&
+           kvs_json_end(ret_reader) == 0;
 }
 
 static void json_put_field(struct kvs_buf *b, const ProtobufCMessage *m,
@@ -431,6 +457,10 @@ static void json_put_message(struct kvs_buf *b, const ProtobufCMessage *m)
         return;
     }
     kvs_buf_append_str(b, "{");
+    if (strcmp(d->short_name, "DocumentGet") == 0) {
+        kvs_buf_append_str(b, "\"op\":\"get\"");
+        lead = ",";
+    }
     for (unsigned i = 0; i < d->n_fields; i++) {
         if (is_set(m, &d->fields[i])) {
             kvs_buf_append_str(b, lead);
@@ -460,6 +490,9 @@ static void json_put_value(struct kvs_buf *b, const ProtobufCFieldDescriptor *f,
         break;
     case PROTOBUF_C_TYPE_DOUBLE:
         json_put_double(b, v.d);
+        break;
+    case PROTOBUF_C_TYPE_INT64:
+        kvs_buf_printf(b, "%" PRId64, (int64_t)v.u);
         break;
     default:
         kvs_json_u64(b, v.u);
@@ -516,6 +549,9 @@ static void json_put_field(struct kvs_buf *b, const ProtobufCMessage *m,
         json_put_map(b, m, f);
     } else if (f->label == PROTOBUF_C_LABEL_REPEATED) {
         json_put_list(b, m, f);
+    } else if (field_is_json(f)) {
+        /* documents.c has checked that this is one value, so it cannot add members. */
+        kvs_buf_append_str(b, value_of(m, f).text);
     } else {
         json_put_value(b, f, value_of(m, f));
     }

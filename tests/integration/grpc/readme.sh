@@ -13,17 +13,17 @@ server_start --set plugins.transport.grpc.listen=127.0.0.1:0
 port=$(jq -r '.endpoints.grpc[0] | split(":") | last' "$data/endpoints.json")
 sed -e "s/localhost:9300/localhost:$port/" -e "s|/tmp/|$work/|g" "$source_dir/sdk/proto/README.md" |
     awk -v to="$work/block" '/^```/ { n++; next } n % 2 { print > (to (n + 1) / 2) }'
-[ -s "$work/block9" ] || fail "the README has blocks that this test does not know"
+[ -s "$work/block11" ] || fail "the README has blocks that this test does not know"
 
 cd "$source_dir"
-shown=([3]='"aGVsbG8="' [5]="b'hello from Python'" [7]='c hello from node')
+shown=([3]='"aGVsbG8="' [5]="b'hello from Python'" [7]='c hello from node' [11]='200 {"status":"closed"}')
 if command -v protoc-gen-go-grpc >/dev/null && [ -e /usr/share/gocode/src/google.golang.org/grpc ]; then # half a gigabyte that nothing else here needs
     shown[9]='hello from Go <nil>'
 else
     echo "without Go"
 fi
 skipped=0
-for n in "${!shown[@]}"; do # 1 starts a server; 2, 4 and 6 download or create what the next one needs
+for n in "${!shown[@]}"; do # 1 starts a server; the even ones download or create what the next one needs
     bash -e "$work/block$((n - 1))" >"$work/out" 2>&1 || {
         echo "skipped: $(head -n 1 "$work/block$((n - 1))"): $(tail -n 1 "$work/out")"
         skipped=77

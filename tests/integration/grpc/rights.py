@@ -14,9 +14,9 @@ target, descriptors, root, *limited = sys.argv[1:]
 c = Client(target, descriptors)
 ROLES = ['none', 'viewer', 'writer', 'operator', 'admin', 'peer']
 NEEDS = {'kvs.v1.' + method: role for role, methods in {
-    'viewer': 'Items/Get Items/List Items/Query Items/Changes Items/ReadProcedure Tables/List Tables/Get Tables/Partitions '
+    'viewer': 'Documents/Page Documents/Read Items/Get Items/List Items/Query Items/Changes Items/ReadProcedure Tables/List Tables/Get Tables/Partitions '
               'Cluster/Get Cluster/Nodes Cluster/Quorum Cluster/Configuration Cluster/Watch',
-    'writer': 'Items/Put Items/Delete Items/Batch Items/Pipeline Items/RunProcedure',
+    'writer': 'Documents/Write Items/Put Items/Delete Items/Batch Items/Pipeline Items/RunProcedure',
     'operator': 'Tables/Alter Tables/Drop Tables/Create',
     'peer': 'Peer/Call Peer/Calls',
 }.items() for method in methods.split()}
@@ -24,7 +24,7 @@ NEEDS = {'kvs.v1.' + method: role for role, methods in {
 
 def fields_of(path: str, table: str) -> dict[str, object]:
     samples = dict(table=table, key=b'k', index='i', procedure='p', spec=dict(name=table, partitions=1), patch=dict(ttl='1h'), method='tables.list',
-                   put=dict(table=table, key=b'k'), operations=[dict(op='OP_PUT', key=b'k')], version=1)
+                   put=dict(table=table, key=b'k'), operations=[dict(op='OP_PUT', key=b'k')], gets=[dict(key=b'k')], version=1)
     return {name: value for name, value in samples.items() if name in c.method(path).input_type.fields_by_name}
 
 

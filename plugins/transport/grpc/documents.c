@@ -1,0 +1,129 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The service Documents; see documents.proto. It follows the rules of service.c, but refuses a
+ * request of which some part would be lost on its way to the host: a field that this server does
+ * not know, a bound that the chosen method lacks, or a text that is not one JSON value. */
+#include <inttypes.h>
+
+#include "grpc_private.h"
+#include "kvs/v1/documents.pb-c.h"
+
+/* Each check returns 1 after it has put its refusal into `req`. */
+
+static int has_unknown_field(struct kvs_request *req, const ProtobufCMessage *m)
+{
+    if (m->n_unknown_fields == 0) {
+        return 0;
+    }
+    kvs_refuse(req, 400, "unknown_member",
+               "this server does not know field %" PRIu32 " of %s. Leave it out, or upgrade the "
+               "server",
+               m->unknown_fields[0].tag, m->descriptor->short_name);
+    return 1;
+}
+
+static int has_foreign_bound(struct kvs_request *req, const Kvs__V1__PageRequest *page)
+{
+    int has_index = page->index[0] != '\0';
+
+    if (has_index && (page->start.len > 0 || page->end.len > 0)) {
+        kvs_refuse(req, 400, "malformed",
+                   "'start' and 'end' bound the keys, so they cannot be used with 'index'. Use "
+                   "'from_value' and 'to_value'");
+        return 1;
+    }
+    if (!has_index && (page->n_eq > 0 || page->from_value.len > 0 || page->to_value.len > 0)) {
+        kvs_refuse(req, 400, "malformed",
+                   "'eq', 'from_value' and 'to_value' need 'index'. To bound the keys, use 'start' "
+                   "and 'end'");
+        return 1;
+    }
+    return 0;
+}
+
+static int has_invalid_json(struct kvs_request *req, const ProtobufCMessage *operation, size_t at)
+{
+    const ProtobufCMessageDescriptor *d = operation->descriptor;
+
+    for (const ProtobufCFieldDescriptor *f = d->fields; f < d->fields + d->n_fields; f++) {
+        struct kvs_json_reader r;
+        struct kvs_slice text;
+        uint64_t line, column;
+
+        if (!field_is_json(f)) {
+            continue;
+        }
+        text = field_text(operation, f, &req->arena);
+        if (text.ptr == NULL || text_is_json(text, &r)) {
+            continue;
+        }
+        kvs_json_place(&r, &line, &column);
+        kvs_refuse(req, 400, "malformed_json",
+                   "operations[%zu].%s is not JSON: line %" PRIu64 ", column %" PRIu64 ": %s", at,
+                   f->name, line, column, r.wrong);
+        return 1;
+    }
+    return 0;
+}
+
+/* Returns the message, or NULL if the stream has ended. Afterwards st->req can take a refusal. */
+static const void *unpacked(struct stream *st)
+{
+    if (stream_unpack(st, kvs_slice(st->in.data, st->in.len)) != 0) {
+        return NULL;
+    }
+    stream_request_begin(st);
+    if (has_unknown_field(&st->req, st->message)) {
+        stream_end_problem(st);
+        return NULL;
+    }
+    return st->message;
+}
+
+void documents_page_serve(struct stream *st)
+{
+    const Kvs__V1__PageRequest *page = unpacked(st);
+
+    if (page == NULL) {
+        return;
+    }
+    if (has_foreign_bound(&st->req, page)) {
+        stream_end_problem(st);
+        return;
+    }
+    request_make(st, page->index[0] == '\0' ? "items.list" : "items.query");
+}
+
+void documents_read_serve(struct stream *st)
+{
+    const Kvs__V1__ReadRequest *read = unpacked(st);
+
+    if (read == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < read->n_gets; i++) {
+        if (has_unknown_field(&st->req, &read->gets[i]->base)) {
+            stream_end_problem(st);
+            return;
+        }
+    }
+    request_make(st, st->rpc->method);
+}
+
+void documents_write_serve(struct stream *st)
+{
+    const Kvs__V1__WriteRequest *write = unpacked(st);
+
+    if (write == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < write->n_operations; i++) {
+        const ProtobufCMessage *operation = &write->operations[i]->base;
+
+        if (has_unknown_field(&st->req, operation) || has_invalid_json(&st->req, operation, i)) {
+            stream_end_problem(st);
+            return;
+        }
+    }
+    request_make(st, st->rpc->method);
+}
