@@ -5,6 +5,7 @@ import { CSV_HEAD, csvOf } from '../lib/items/csv.ts';
 import { isSorted } from '../lib/items/indexes.ts';
 import { stringifyExact } from '../lib/items/json.ts';
 import { unpercent } from '../lib/items/keys.ts';
+import type { Question } from '../lib/items/question.ts';
 import { isPart, withoutParts } from './redis/collections.ts';
 import { callJson } from './http.ts';
 import { itemName, listPath, nameMembers, readPage, type NameMembers, type Page } from './items.ts';
@@ -26,9 +27,9 @@ export const ITEMS_MAX = 100_000; // for more, use kvsctl
 const PAGE_SIZE = 500;
 
 export type Format = 'ndjson' | 'csv';
-type Question = Readonly<Record<string, string>>; // the query, as in the address of the page
 
-/* Passes the first `left` items to `take`, page by page. Returns true if there are no more. */
+/* Passes the first `left` items to `take`, page by page. Returns true if there are no more.
+ * The items are whole, even if the list shows only some of their members. */
 export async function eachPage(
   table: string,
   raw: Question,
@@ -41,7 +42,7 @@ export async function eachPage(
   let cursor: string | undefined = '';
 
   while (cursor !== undefined) {
-    const path = listPath(table, { ...raw, cursor }, PAGE_SIZE);
+    const path = listPath(table, { ...raw, cursor, select: '' }, PAGE_SIZE);
     const page: Page = sift(await readPage(`${path}&values=${values}`, seen));
 
     take(page.items.slice(0, left));
@@ -124,11 +125,12 @@ export async function exportItems(
     return { items, next: hasParts ? undefined : page.next };
   }
 
-  const whole = await eachPage(table.name, raw, true, take, ITEMS_MAX, sift);
+  const question = raw['by'] ? raw : { ...raw, order: '' }; // `sift` needs the parts to come last
+  const whole = await eachPage(table.name, question, true, take, ITEMS_MAX, sift);
   const prefix = binary(unpercent(raw['prefix'] ?? ''));
   const items = await withLargeKeys(table, all, listed, {
     prefix,
-    whole: whole && !raw['by'],
+    whole: whole && !raw['by'] && !raw['where'],
     hasParts,
   });
   const lines = items.map((item) => (format === 'csv' ? csvOf(item) : `${stringifyExact(item)}\n`));
@@ -147,12 +149,14 @@ interface Deletion extends NameMembers {
 export async function deletionsOf(
   table: string,
   raw: Question,
+  goOn: (found: number) => void = () => {}, // throws to end the search
 ): Promise<{ deletions: Deletion[]; whole: boolean }> {
   const deletions: Deletion[] = [];
   const take = (items: Item[]): void => {
     for (const item of items) {
       deletions.push({ op: 'delete', ...nameMembers(itemName(item)), if_version: item.version });
     }
+    goOn(deletions.length);
   };
   const whole = await eachPage(table, raw, false, take, ITEMS_MAX, withoutParts);
 

@@ -3,6 +3,7 @@
  * All requests to the server are sent here, and every failure becomes a Problem. The server accepts
  * changes only with the header KVS-Dashboard, which pages of other sites cannot set. */
 import { signal } from '@preact/signals';
+import { parseExact } from '../lib/items/json.ts';
 import type { Session } from './types.ts';
 
 const TIMEOUT_MS = 20_000;
@@ -16,6 +17,7 @@ interface ProblemBody {
   retryable?: boolean;
   retry_after_ms?: number;
   outcome?: string;
+  reason?: string;
 }
 
 export class Problem extends Error {
@@ -24,6 +26,7 @@ export class Problem extends Error {
   readonly request: string;
   readonly retryAfterMs: number;
   readonly outcome: string;
+  readonly reason: string; // which condition failed
 
   constructor(body: ProblemBody, request = '') {
     super(body.detail ?? 'The server gave no reason.');
@@ -32,6 +35,7 @@ export class Problem extends Error {
     this.request = request || (body.instance ?? '');
     this.retryAfterMs = body.retry_after_ms ?? 0;
     this.outcome = body.outcome ?? '';
+    this.reason = body.reason ?? '';
   }
 }
 
@@ -49,6 +53,7 @@ export interface Options {
   body?: BodyInit;
   headers?: Record<string, string>;
   long?: boolean; // the request may take minutes
+  exact?: boolean; // large integers in the response become BigInt
 }
 
 async function problemOf(answer: Response): Promise<Problem> {
@@ -116,10 +121,14 @@ export async function call(method: string, path: string, options: Options = {}):
 
 export async function callJson<T>(method: string, path: string, options?: Options): Promise<T> {
   const answer = await call(method, path, options);
-  const data = answer.status === 204 ? undefined : await answer.json();
+  const parse = options?.exact ? parseExact : JSON.parse;
+  const data = (answer.status === 204 ? undefined : parse(await answer.text())) as
+    { warnings?: string[] } | undefined;
+  const header = answer.headers.get('KVS-Warning')?.replace(/^\w+; */, ''); // without its code
+  const listed = Array.isArray(data?.warnings) ? data.warnings : undefined;
 
-  if (method !== 'GET' && !path.includes('dry_run=true') && Array.isArray(data?.warnings)) {
-    warnings.value = data.warnings;
+  if (method !== 'GET' && !path.includes('dry_run=true') && (listed || header)) {
+    warnings.value = [...(listed ?? []), ...(header ? [header] : [])];
   }
   return data as T;
 }

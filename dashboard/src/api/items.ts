@@ -3,7 +3,8 @@
  * Items by name. A name is the percent-encoded key, with the partition key if that is different. */
 import { call, callJson, Problem } from './http.ts';
 import { decode, fromBase64, nameOf, toBase64, unpercent } from '../lib/items/keys.ts';
-import { parseExact, parseJson } from '../lib/items/json.ts';
+import { faultOf, parseExact, parseJson, placeOf } from '../lib/items/json.ts';
+import { questionPath, type Question } from '../lib/items/question.ts';
 import type { Item } from './types.ts';
 
 const EMPTY_PAGES_MAX = 50;
@@ -16,6 +17,8 @@ export interface ItemName {
 export interface Page {
   items: Item[];
   next?: string;
+  count?: number; // in place of the items, if it was requested
+  examined?: number; // entries, with a filter or a count
 }
 
 export interface Found {
@@ -71,7 +74,7 @@ export async function readPage(path: string, seen = new Set<string>()): Promise<
     return !seen.has(name) && seen.add(name);
   };
 
-  return { ...page, items: page.items.filter(isNew) };
+  return { ...page, items: (page.items ?? []).filter(isNew) };
 }
 
 /* A page may be empty although others follow. Continues until there is something to show. */
@@ -113,19 +116,13 @@ export interface Put {
   indexes: Record<string, string[]>; // values for indexes without a path
 }
 
-const PAGE_SIZE = 50;
+export const PAGE_SIZE = 50;
 
 /* The path that requests the items described by the page's address. */
-export function listPath(
-  table: string,
-  raw: Readonly<Record<string, string>>,
-  limit = PAGE_SIZE,
-): string {
-  const names = raw['by'] ? ['eq', 'from', 'to', 'order', 'cursor'] : ['prefix', 'cursor'];
-  const query = names.filter((n) => raw[n]).map((n) => `&${n}=${raw[n]}`);
-  const source = raw['by'] ? `indexes/${raw['by']}/items` : 'items';
+export function listPath(table: string, raw: Question, limit = PAGE_SIZE): string {
+  const more = ['order', 'select', 'cursor'].filter((n) => raw[n]).map((n) => `${n}=${raw[n]}`);
 
-  return `/v1/tables/${table}/${source}?limit=${limit}${query.join('')}`;
+  return questionPath(table, raw, `limit=${limit}`, ...more);
 }
 
 /* Detects the content type of a value for which the user gave none. */
@@ -157,9 +154,10 @@ export function nameMembers(name: ItemName): NameMembers {
 
 /* Writes an item with a batch of one operation, which can contain any key and several index values.
  * In a PUT or DELETE, browsers would resolve the key "..", and could not repeat a header. */
-async function write(table: string, operation: NameMembers & { op: string }): Promise<void> {
+async function write(table: string, operation: string): Promise<void> {
   const [result] = await callJson<Result[]>('POST', `/v1/tables/${table}/batch`, {
-    json: [operation],
+    body: `[${operation}]`,
+    headers: { 'Content-Type': 'application/json' },
   });
 
   if (result && result.status >= 400) {
@@ -179,13 +177,35 @@ export async function putItem(table: string, name: ItemName, put: Put): Promise<
     ...(Object.keys(put.indexes).length > 0 ? { indexes: put.indexes } : {}),
   };
 
-  await write(table, operation);
+  await write(table, JSON.stringify(operation));
+}
+
+export type PatchKind = 'merge' | 'patch';
+
+/* The text of the patch is sent unchanged, so that its numbers keep their digits. */
+export async function patchItem(
+  table: string,
+  name: ItemName,
+  kind: PatchKind,
+  text: string,
+  where: string,
+): Promise<void> {
+  const fault = faultOf(text);
+  const rest = JSON.stringify({ op: 'patch', ...nameMembers(name), where: where || undefined });
+
+  if (fault !== null) {
+    throw new Problem({
+      code: 'patch',
+      detail: `the patch is not valid JSON: see ${placeOf(text, fault)}`,
+    });
+  }
+  await write(table, `{"${kind}":${text},${rest.slice(1)}`);
 }
 
 export async function deleteItem(table: string, name: ItemName, version: string): Promise<void> {
   const operation = { op: 'delete', ...nameMembers(name), if_version: version };
 
-  await write(table, operation);
+  await write(table, JSON.stringify(operation));
 }
 
 /* Uses the variables that kvsctl has, and works if they are not set. */

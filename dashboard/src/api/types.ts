@@ -107,7 +107,7 @@ export interface Node {
 
 export interface Index {
   name: string;
-  type: 'string' | 'number';
+  type: string; // 'string' or 'number' for each member, separated by commas
   path?: string;
 }
 
@@ -305,6 +305,7 @@ export interface Item {
   partition_key_base64?: string;
   value?: string;
   value_base64?: string;
+  json?: unknown; // the selected members, in place of the value
   content_type?: string;
   version: string;
   expires_at?: number | null;

@@ -4,7 +4,7 @@
 import { useSignal } from '@preact/signals';
 import { useMemo } from 'preact/hooks';
 import type { LoadTest } from '../api/types.ts';
-import { count, fixed, latency, many, sentence } from '../lib/format.ts';
+import { count, latency, many, sentence } from '../lib/format.ts';
 import {
   compared,
   lasting,
@@ -122,8 +122,8 @@ function Latency({ run, other }: Props) {
               {b !== undefined && <i class="b" style={{ left: place(b) }} />}
               {a !== undefined && <i style={{ left: place(a) }} />}
             </div>
-            <span class="num">{a === undefined ? '' : fixed(a)}</span>
-            <span class="num faint">{b === undefined ? '' : fixed(b)}</span>
+            <span class="num">{a === undefined ? '' : latency(a)}</span>
+            <span class="num faint">{b === undefined ? '' : latency(b)}</span>
             <span class={word?.slower ? 'warn' : word?.text === 'the same' ? 'faint' : ''}>
               {word?.text}
             </span>

@@ -76,9 +76,6 @@ export function exactBytes(n: number): string {
   return `${count(n)} ${UNITS[unit]}`;
 }
 
-/* Always two decimals, so that columns are aligned. */
-export const fixed = (n: number) => grouped(n.toFixed(2));
-
 /* "0.05 ms", "25 ms", "1.2 s". */
 export function latency(ms: number): string {
   if (ms > 0 && ms < 0.01) {

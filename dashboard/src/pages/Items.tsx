@@ -9,6 +9,7 @@ import { itemName, listPath, loadPage, type ItemName, type Page } from '../api/i
 import { refresh, usePoll } from '../api/poll.ts';
 import { isDatabase, useKeyCount } from '../api/redis/procedure.ts';
 import { loadLargest, loadSized, type SizedPage } from '../api/redis/sizes.ts';
+import { scanAgain, useScan } from '../api/scan.ts';
 import { useFigures } from '../api/tables.ts';
 import type { Table } from '../api/types.ts';
 import { Batch } from '../components/items/Batch.tsx';
@@ -19,10 +20,12 @@ import { ItemDetail } from '../components/items/ItemDetail.tsx';
 import { ItemForm } from '../components/items/ItemForm.tsx';
 import { ItemList } from '../components/items/ItemList.tsx';
 import { Query } from '../components/items/Query.tsx';
+import { Count, Filtered, Refused } from '../components/items/Scans.tsx';
 import { Keys } from '../components/redis/Keys.tsx';
 import { NewCollection } from '../components/redis/MemberForms.tsx';
 import { Empty, Loaded } from '../components/State.tsx';
 import { isSorted } from '../lib/items/indexes.ts';
+import { conditionsOf } from '../lib/items/question.ts';
 import { may } from '../lib/access.ts';
 import { count, many } from '../lib/format.ts';
 import { go, here, href, hrefRaw, route } from '../lib/route.ts';
@@ -44,7 +47,7 @@ interface ContentsProps {
 
 /* Identifies the search in an address, whichever page of its results is shown. */
 const searchOf = (raw: Readonly<Record<string, string>>) =>
-  ['table', 'by', 'prefix', 'match', 'eq', 'from', 'to'].map((n) => raw[n] ?? '').join(' ');
+  [raw['table'], raw['by'], raw['match'], raw['order'], ...conditionsOf(raw)].join(' ');
 
 /* If a search finds a single item, that item opens. This happens only once per search, so that later
  * writes by others do not change what is open. */
@@ -82,8 +85,10 @@ function usePage(table: Table, listed: boolean, sized: boolean) {
 function Contents({ table, mode }: ContentsProps) {
   const raw = route.value.raw;
   const listed = isSorted(table) || raw['by'] !== undefined; // otherwise items are only found by their whole key
-  const hasKeys = isDatabase(table) && !raw['by'];
-  const answer = usePage(table, listed, hasKeys);
+  const filtered = listed && Boolean(raw['where']);
+  const hasKeys = isDatabase(table) && !raw['by'] && !raw['select'] && !filtered;
+  const answer = usePage(table, listed && !filtered, hasKeys);
+  const scan = useScan(filtered ? listPath(table.name, raw) : null);
   const chosen = { key: raw['key'] ?? '', partitionKey: raw['pkey'] ?? '' };
   /* The list already shows this error, so the detail does not. */
   const silent = !answer.data && answer.error?.code === 'node_unreachable';
@@ -92,7 +97,22 @@ function Contents({ table, mode }: ContentsProps) {
   const changed = () => {
     reload();
     refresh('keys '); // too costly to repeat for the changes of others
+    scanAgain();
   };
+
+  function list() {
+    if (filtered) {
+      return <Filtered table={table} scan={scan} />;
+    }
+    if (raw['select'] && answer.error?.status === 400) {
+      return <Refused error={answer.error} />;
+    }
+    return hasKeys ? (
+      <Keys table={table} page={answer} />
+    ) : (
+      <ItemList table={table} answer={answer} />
+    );
+  }
 
   useChanges(table.name, reload);
   useOnly(answer.data);
@@ -109,12 +129,12 @@ function Contents({ table, mode }: ContentsProps) {
       <Beside
         back={hrefRaw('items', { ...raw, key: '', pkey: '' })}
         list={
-          listed &&
-          (hasKeys ? (
-            <Keys table={table} page={answer} />
-          ) : (
-            <ItemList table={table} answer={answer} />
-          ))
+          listed && (
+            <>
+              {raw['count'] && <Count table={table} />}
+              {list()}
+            </>
+          )
         }
         detail={
           detail && (
@@ -163,7 +183,7 @@ export function Items() {
       {label}
     </button>
   );
-  const some = ['prefix', 'eq', 'from', 'to'].some((n) => route.value.raw[n]);
+  const some = conditionsOf(route.value.raw).length > 0;
 
   useEffect(() => {
     if (named) {
@@ -194,6 +214,7 @@ export function Items() {
             {keys === undefined ? act('batch', 'Run a batch') : act('collection', 'New collection')}
           </>
         )}
+        {table && !may('writer') && keys === undefined && act('batch', 'Get several items')}
         {keys !== undefined && (
           <a class="btn" href={href('console', { table: table?.name })}>
             Console

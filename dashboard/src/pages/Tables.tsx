@@ -111,6 +111,7 @@ function List({ tables, chosen }: { tables: Table[]; chosen: string }) {
             ? 'Loading the figures of all tables …'
             : find && many(list.length, 'match', 'matches')}
         </span>
+        <span class="quiet note">Memory counts one replica of each partition.</span>
       </div>
       <div class="table-row th">
         {COLUMNS.map(([column, label]) => (

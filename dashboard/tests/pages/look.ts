@@ -39,6 +39,41 @@ const cutTexts = (page: Page) =>
       .map((e) => e.textContent),
   );
 
+/* Fields and buttons of forms that reach beyond what is shown, or are too narrow to be used. */
+export const cutFields = (page: Page) =>
+  page.evaluate(() => {
+    const NARROWEST = 56;
+    const ARROW_AND_PADDING = 36;
+    const pen = document.createElement('canvas').getContext('2d')!;
+
+    function isCut(field: HTMLElement): boolean {
+      const { left, right, width } = field.getBoundingClientRect();
+      let edge = document.documentElement.clientWidth;
+
+      for (let e = field.parentElement; e; e = e.parentElement) {
+        if (getComputedStyle(e).overflowX !== 'visible') {
+          edge = Math.min(edge, e.getBoundingClientRect().right);
+        }
+      }
+      if (left < 0 || right > edge + 1) {
+        return true;
+      }
+      if (field instanceof HTMLSelectElement) {
+        pen.font = getComputedStyle(field).font;
+        return (
+          pen.measureText(field.selectedOptions[0]?.text ?? '').width + ARROW_AND_PADDING > width
+        );
+      }
+      return !field.matches('button, [type=radio], [type=checkbox]') && width < NARROWEST;
+    }
+
+    return [
+      ...document.querySelectorAll<HTMLInputElement>('form :is(input, select, textarea, button)'),
+    ]
+      .filter((field) => field.checkVisibility() && isCut(field))
+      .map((field) => field.name || (field.labels?.[0] ?? field).textContent);
+  });
+
 /* there: what the page shows once it has all its answers. */
 async function lookAt(page: Page, there: string): Promise<string[]> {
   const address = new URL(page.url()).hash;
@@ -67,6 +102,7 @@ async function lookAt(page: Page, there: string): Promise<string[]> {
       .filter((v) => v.impact === 'serious' || v.impact === 'critical')
       .map((v) => `${address}: ${v.id}: ${v.nodes.map((n) => n.html).join(' ')}`),
     ...(await cutTexts(page)).map((text) => `${address}: no room for ${text}`),
+    ...(await cutFields(page)).map((name) => `${address}: the field ${name} is cut off`),
     ...(over > 0 ? [`${address}: ${over} pixels wider than the window`] : []),
     ...(detailOver ? [`${address}: the details scroll sideways`] : []),
   ];

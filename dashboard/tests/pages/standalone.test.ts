@@ -38,7 +38,7 @@ test('make a table, put an item, find it by key and by index, change it, delete 
   expect(await page.getByLabel('Replicas', { exact: true }).inputValue()).toBe('2');
   await page.getByLabel('Replicas', { exact: true }).fill('1');
   await page.getByLabel('Name', { exact: true }).nth(1).fill('by_total');
-  await page.getByLabel('Member, as a JSON pointer').fill('/total');
+  await page.getByLabel('Path').fill('/total');
   await page.getByLabel('Type').selectOption('number');
   await page.getByRole('button', { name: 'Create table' }).click();
   await page.getByRole('link', { name: 'Show items' }).click();
@@ -102,7 +102,7 @@ test('a full table takes items again when its limit is raised, and gets an index
   await page.getByLabel('Maximum number of items').fill('2,000');
   await page.getByRole('button', { name: 'Add an index' }).click();
   await page.getByLabel('Name', { exact: true }).fill('by_size');
-  await page.getByLabel('Member, as a JSON pointer').fill('/size');
+  await page.getByLabel('Path').fill('/size');
   await page.getByLabel('Type').selectOption('number');
   await page.getByRole('button', { name: 'Save' }).click();
   await see(page, /^2,000 items/);

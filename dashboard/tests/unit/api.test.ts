@@ -205,7 +205,7 @@ test('an address holds the question, also for keys that are no text', () => {
   expect(parse('').page).toBe('overview');
   expect(listPath('carts', route.raw)).toBe('/v1/tables/carts/items?limit=50&prefix=%00%FF');
   expect(listPath('carts', { by: 'total', from: '1', prefix: 'x' })).toBe(
-    '/v1/tables/carts/indexes/total/items?limit=50&from=1',
+    '/v1/tables/carts/indexes/total/items?limit=50&from=1&prefix=x',
   );
   expect(itemPath('carts', { key: 'a%2Fb', partitionKey: 'p' })).toBe(
     '/v1/tables/carts/items/a%2Fb?partition_key=p',

@@ -25,7 +25,7 @@ test('a rare event does not look like none', () => {
 
 test('only servers without a limit need a scale', () => {
   expect(scaleOf([{ bytes: 28, limit: 900 }])).toBe(0);
-  expect(scaleOf([{ bytes: 28, limit: 0 }])).toBe(30);
+  expect(scaleOf([{ bytes: 28, limit: 0 }])).toBe(60);
 });
 
 test('a share ends at 100 %', () => {

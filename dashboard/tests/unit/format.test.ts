@@ -3,7 +3,6 @@ import { expect, test } from 'vitest';
 import {
   bytes,
   exactBytes,
-  fixed,
   latency,
   listed,
   many,
@@ -38,7 +37,6 @@ test('numbers and sizes', () => {
     '1.24 s',
     '12 s',
   ]);
-  expect([4916.5, 3.871].map(fixed)).toEqual(['4,916.50', '3.87']);
 });
 
 test('a form gives back the size it was given', () => {

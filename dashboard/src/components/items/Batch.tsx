@@ -7,28 +7,45 @@ import { operationsOf } from '../../api/batch.ts';
 import { callJson } from '../../api/http.ts';
 import { refresh } from '../../api/poll.ts';
 import { itemBytes, itemText } from '../../api/items.ts';
+import { scanAgain } from '../../api/scan.ts';
 import type { Item, Table } from '../../api/types.ts';
+import { may } from '../../lib/access.ts';
 import { useDraft } from '../../lib/draft.ts';
 import { count, many } from '../../lib/format.ts';
+import { stringifyExact } from '../../lib/items/json.ts';
 import { hexRows } from '../../lib/items/keys.ts';
 import { Form } from '../Form.tsx';
 import { Icon } from '../Icon.tsx';
 
 const EXAMPLE = `{"op":"put","key":"a","value":"1","content_type":"text/plain"}
 {"op":"touch","key":"b","ttl":"1h"}
-{"op":"delete","key":"c"}`;
+{"op":"patch","key":"c","merge":{"status":"closed"}}
+{"op":"delete","key":"d","where":"@.draft == true"}`;
+const GETS = `{"op":"get","key":"a"}
+{"op":"get","key":"b","select":"$.title"}`;
 
 interface Result {
   status: number;
   version?: string;
   item?: Item; // of a get
+  json?: unknown; // what a patch has selected
   problem?: { detail?: string };
 }
 
 const VALUE_SHOWN = 2000;
 
-function Outcome({ result: { status, version, item, problem } }: { result: Result }) {
-  const value = item && (itemText(item) ?? hexRows(itemBytes(item), VALUE_SHOWN / 16).join('\n'));
+function valueOf({ item, json }: Result): string | undefined {
+  const selected = item ? item.json : json;
+
+  if (selected !== undefined) {
+    return stringifyExact(selected);
+  }
+  return item && (itemText(item) ?? hexRows(itemBytes(item), VALUE_SHOWN / 16).join('\n'));
+}
+
+function Outcome({ result }: { result: Result }) {
+  const { status, version, problem } = result;
+  const value = valueOf(result);
 
   return (
     <>
@@ -69,15 +86,21 @@ export function Batch({ table, onDone }: { table: Table; onDone: () => void }) {
   const text = useSignal(draft.of('operations'));
   const atomic = useSignal(false);
   const results = useSignal<Result[]>([]);
+  const writes = may('writer');
 
   async function run(): Promise<void> {
     results.value = [];
     results.value = await callJson<Result[]>(
       'POST',
-      `/v1/tables/${table.name}/batch?atomic=${atomic.value}`,
-      { body: operationsOf(text.value), headers: { 'Content-Type': 'application/json' } },
+      `/v1/tables/${table.name}/${writes ? 'batch' : 'batch/read'}?atomic=${atomic.value}`,
+      {
+        body: operationsOf(text.value),
+        headers: { 'Content-Type': 'application/json' },
+        exact: true,
+      },
     );
     refresh(`/v1/tables/${table.name}/`);
+    scanAgain();
   }
 
   return (
@@ -91,12 +114,14 @@ export function Batch({ table, onDone }: { table: Table; onDone: () => void }) {
     >
       <h2>Batch</h2>
       <label>
-        <span>Operations, one per line: put, delete, get, touch, add</span>
+        <span>
+          Operations, one per line: {writes ? 'put, patch, delete, get, touch, add' : 'get'}
+        </span>
         <textarea
           name="operations"
           rows={10}
           spellcheck={false}
-          placeholder={EXAMPLE}
+          placeholder={writes ? EXAMPLE : GETS}
           required
           value={text.value}
           onInput={(e) => (text.value = e.currentTarget.value)}

@@ -5,11 +5,12 @@ import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import { deleteAll, deletionsOf, exportItems, ITEMS_MAX, type Format } from '../../api/bulk.ts';
 import { refresh } from '../../api/poll.ts';
+import { scanAgain } from '../../api/scan.ts';
 import type { Table } from '../../api/types.ts';
 import { useAction } from '../../lib/action.ts';
 import { verb } from '../../lib/cluster/health.ts';
 import { count, many, manyFirst } from '../../lib/format.ts';
-import { route } from '../../lib/route.ts';
+import { route, text } from '../../lib/route.ts';
 import { save } from '../../lib/save.ts';
 import { Confirm } from '../Confirm.tsx';
 import { Form } from '../Form.tsx';
@@ -19,6 +20,17 @@ import { Trouble } from '../State.tsx';
 interface Props {
   table: Table;
   onDone: () => void;
+}
+
+function Filter() {
+  const where = text(route.value, 'where');
+
+  return where ? (
+    <>
+      {' '}
+      Only items that pass the filter <code>{where}</code> are included.
+    </>
+  ) : null;
 }
 
 export function ExportForm({ table, onDone }: Props) {
@@ -39,6 +51,10 @@ export function ExportForm({ table, onDone }: Props) {
   return (
     <Form act="Export" said={told.value} onAct={run} onClose={onDone}>
       <h2>Export these items</h2>
+      <p class="quiet">
+        The file has the whole value of each item.
+        <Filter />
+      </p>
       <Segments
         label="Format"
         name="format"
@@ -58,20 +74,32 @@ export function DeleteForm({ table, onDone }: Props) {
   const found = useSignal<Awaited<ReturnType<typeof deletionsOf>> | null>(null);
   const told = useSignal('');
   const counting = useAction();
+  const soFar = useSignal(0);
   const n = found.value?.deletions.length ?? 0;
   const whole = found.value?.whole;
 
-  useEffect(
-    () =>
-      void counting.run(async () => {
-        found.value = await deletionsOf(table.name, route.value.raw);
-      }),
-    [],
-  );
+  useEffect(() => {
+    let closed = false;
+
+    void counting.run(async () => {
+      found.value = await deletionsOf(table.name, route.value.raw, (items) => {
+        if (closed) {
+          throw new Error('the form was closed');
+        }
+        soFar.value = items;
+      });
+    });
+    return () => void (closed = true);
+  }, []);
   if (told.value || n === 0) {
     return (
       <>
-        <p role="status">{told.value || (found.value ? 'No item was found.' : 'Counting …')}</p>
+        {!counting.error && (
+          <p role="status">
+            {told.value ||
+              (found.value ? 'No item was found.' : `Counting: ${count(soFar.value)} so far …`)}
+          </p>
+        )}
         <Trouble error={counting.error} />
         <div class="acts">
           <button class="btn" onClick={onDone}>
@@ -91,6 +119,7 @@ export function DeleteForm({ table, onDone }: Props) {
         const deleted = await deleteAll(table.name, found.value!.deletions);
 
         refresh(`/v1/tables/${table.name}/`);
+        scanAgain();
         told.value =
           deleted === n
             ? `${many(n, 'item')} deleted.`
@@ -101,6 +130,7 @@ export function DeleteForm({ table, onDone }: Props) {
         Delete {whole ? 'all' : 'the first'} {many(n, 'item')} found in {table.name}?
       </b>{' '}
       This cannot be undone.
+      <Filter />
       {!whole && ' More items match; they are not deleted.'}
     </Confirm>
   );

@@ -30,6 +30,7 @@ import { Confirm } from '../Confirm.tsx';
 import { Copy } from '../Copy.tsx';
 import { Icon } from '../Icon.tsx';
 import { ItemForm } from './ItemForm.tsx';
+import { PatchForm } from './PatchForm.tsx';
 import { ExpireKey, RenameKey } from '../redis/KeyForms.tsx';
 import { Members } from '../redis/Members.tsx';
 import { Failed, Loading } from '../State.tsx';
@@ -96,9 +97,16 @@ function Facts({ table, found }: { table: Table; found: Found }) {
   );
 }
 
+/* The value, if it is a JSON object or array. */
+function documentOf({ item }: Found) {
+  const text = itemText(item);
+
+  return text !== null && /^\s*[[{]/.test(text) ? parseJson(text) : undefined;
+}
+
 function Value({ table, found }: { table: Table; found: Found }) {
   const text = itemText(found.item);
-  const json = text !== null && /^\s*[[{]/.test(text) ? parseJson(text) : undefined;
+  const json = documentOf(found);
 
   if (json !== undefined) {
     return (
@@ -128,7 +136,7 @@ function Value({ table, found }: { table: Table; found: Found }) {
 export function ItemDetail({ table, name, onChange }: Props) {
   const answer = usePoll<Found>(itemPath(table.name, name), 5000, () => loadItem(table.name, name));
   const nodes = useNodes();
-  const mode = useSignal<'' | 'edit' | 'delete' | 'rename' | 'expire'>('');
+  const mode = useSignal<'' | 'edit' | 'patch' | 'delete' | 'rename' | 'expire'>('');
   const label = readable(keyBytes(name));
   const found = answer.data;
 
@@ -171,6 +179,7 @@ export function ItemDetail({ table, name, onChange }: Props) {
   const kind = kindOf(found.item);
   const mayChange = may('writer') && !isPart(found.item); // a key changes as a whole
   const isKey = mayChange && isDatabase(table) && !isDigest(name);
+  const isDocument = !kind && !isDigest(name) && documentOf(found) !== undefined;
   const close = () => (mode.value = '');
   const curl = !endpoint
     ? ''
@@ -198,6 +207,12 @@ export function ItemDetail({ table, name, onChange }: Props) {
           <b>Delete {label}?</b> This cannot be undone.
         </Confirm>
       )}
+      {mode.value === 'patch' && (
+        <>
+          <PatchForm table={table} name={name} onClose={close} onChange={onChange} />
+          <Value table={table} found={found} />
+        </>
+      )}
       {mode.value === 'rename' && (
         <RenameKey table={table} name={name} onClose={close} onChange={onChange} />
       )}
@@ -211,6 +226,11 @@ export function ItemDetail({ table, name, onChange }: Props) {
               <button class="btn" onClick={() => (mode.value = 'edit')}>
                 <Icon name="edit" />
                 Edit
+              </button>
+            )}
+            {mayChange && isDocument && (
+              <button class="btn" onClick={() => (mode.value = 'patch')}>
+                Patch
               </button>
             )}
             {isKey && (

@@ -10,6 +10,7 @@ import type { Table } from '../../api/types.ts';
 import { mayManage } from '../../lib/access.ts';
 import { many } from '../../lib/format.ts';
 import { readable, unpercent } from '../../lib/items/keys.ts';
+import { isCompound } from '../../lib/items/members.ts';
 import { go, href, hrefRaw, route } from '../../lib/route.ts';
 import { moveBetweenRows } from '../../lib/rows.ts';
 import { Empty, Loaded } from '../State.tsx';
@@ -19,14 +20,14 @@ const sameName = (a: ItemName, b: ItemName) => a.key === b.key && a.partitionKey
 
 interface ListProps {
   page: SizedPage;
+  by: string; // the index whose values get a column
   chosen: ItemName;
   before: string[]; // cursors of the previous pages
 }
 
-function List({ page: whole, chosen, before }: ListProps) {
+function List({ page: whole, by, chosen, before }: ListProps) {
   const raw = route.value.raw;
   const page = raw['parts'] ? whole : withoutParts(whole);
-  const by = raw['by'] ?? '';
   const sized = whole.items.some((item) => item.memory !== undefined);
   const turn = (cursor: string | undefined) =>
     go(hrefRaw('items', { ...raw, cursor, key: '', pkey: '' }));
@@ -93,6 +94,13 @@ function None({ table }: { table: Table }) {
   if (raw['cursor']) {
     return <Empty title="No more items" act={all} />;
   }
+  if (raw['where']) {
+    return (
+      <Empty title="No item passes this filter" act={all}>
+        Text needs quotes, and case matters. A value that is not JSON passes no filter.
+      </Empty>
+    );
+  }
   if (raw['by']) {
     return (
       <Empty title={`No matching items in index ${raw['by']}`} act={all}>
@@ -138,13 +146,15 @@ export function ItemList({ table, answer }: { table: Table; answer: Answer<Sized
   const { raw } = route.value;
   const chosen = { key: raw['key'] ?? '', partitionKey: raw['pkey'] ?? '' };
   const before = useRef<string[]>([]);
+  const index = table.indexes.find((i) => i.name === raw['by']);
+  const by = index && !isCompound(index) ? index.name : ''; // items omit compound indexes
 
   before.current = turned(before.current, raw['cursor'] ?? '');
   return (
     <Loaded answer={answer}>
       {(page) =>
-        page.items.length > 0 ? (
-          <List page={page} chosen={chosen} before={before.current} />
+        page.items.length > 0 || page.next ? (
+          <List page={page} by={by} chosen={chosen} before={before.current} />
         ) : (
           <None table={table} />
         )

@@ -6,7 +6,7 @@ import { kindOf } from '../../api/redis/collections.ts';
 import type { SizedItem } from '../../api/redis/sizes.ts';
 import { now } from '../../lib/connection.ts';
 import { bytes, many, span } from '../../lib/format.ts';
-import { preview } from '../../lib/items/json.ts';
+import { preview, stringifyExact } from '../../lib/items/json.ts';
 import { readable, unpercent } from '../../lib/items/keys.ts';
 import { hrefRaw, route } from '../../lib/route.ts';
 
@@ -44,7 +44,7 @@ interface RowProps {
 
 export function ItemRow({ item, sized, by, within, chosen, stop }: RowProps) {
   const name = itemName(item);
-  const text = itemText(item);
+  const text = item.json === undefined ? itemText(item) : stringifyExact(item.json);
   const left = item.expires_at ? item.expires_at - now.value : null;
   const address = hrefRaw('items', { ...route.value.raw, key: name.key, pkey: name.partitionKey });
   const key = readable(unpercent(name.key));

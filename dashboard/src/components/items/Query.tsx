@@ -1,23 +1,33 @@
 /* SPDX-License-Identifier: MIT
  *
  * Chooses items by key or by an index. In an ordered table, a key also finds the keys that
- * begin with it. A Redis database also takes a pattern. */
+ * begin with it. A Redis database also takes a pattern. The values of other tables can be filtered. */
 import { useEffect, useState } from 'preact/hooks';
 import { isDatabase } from '../../api/redis/procedure.ts';
+import { scanAgain } from '../../api/scan.ts';
 import type { Table } from '../../api/types.ts';
 import { isSorted } from '../../lib/items/indexes.ts';
 import { percent, readable, typed, unpercent } from '../../lib/items/keys.ts';
-import { go, hrefRaw, route } from '../../lib/route.ts';
+import { membersOf } from '../../lib/items/members.ts';
+import { EQUALS } from '../../lib/items/question.ts';
+import { encode, go, hrefRaw, route, text } from '../../lib/route.ts';
 import { TableChoice } from '../tables/TableChoice.tsx';
 
-type Fields = Record<'prefix' | 'key' | 'pkey' | 'eq' | 'from' | 'to', string>;
+const BYTES = ['prefix', 'key', 'pkey', ...EQUALS, 'from', 'to'] as const; // \x7f is a byte
+const TEXTS = ['where', 'select'] as const; // they have escapes of their own
 
-const NAMES = ['prefix', 'key', 'pkey', 'eq', 'from', 'to'] as const;
+type Name = (typeof BYTES)[number];
+type Fields = Record<Name | (typeof TEXTS)[number], string>;
+
+const BOUNDS: Partial<Fields> = { from: 'From', to: 'Below', prefix: 'Begins with' };
 
 function fieldsOf(raw: Readonly<Record<string, string>>): Fields {
   const all: Record<string, string | undefined> = { ...raw, prefix: raw['match'] ?? raw['prefix'] };
 
-  return Object.fromEntries(NAMES.map((n) => [n, readable(unpercent(all[n] ?? ''))])) as Fields;
+  return Object.fromEntries([
+    ...BYTES.map((n) => [n, readable(unpercent(all[n] ?? ''))]),
+    ...TEXTS.map((n) => [n, text({ page: '', raw }, n)]),
+  ]) as Fields;
 }
 
 export function Query({ tables, table }: { tables: Table[]; table: Table }) {
@@ -32,10 +42,29 @@ export function Query({ tables, table }: { tables: Table[]; table: Table }) {
     setFields(fieldsOf(raw));
   }, [raw]);
 
-  const input = (name: keyof Fields, label: string, className = '', placeholder = '') => (
-    <label class={className}>
+  /* The members that have a value are fixed, and the bounds apply to the one after them. */
+  const members = membersOf(table.indexes.find((i) => i.name === by) ?? { type: 'string' });
+  const gap = members.findIndex((_, i) => fields[EQUALS[i]!] === '');
+  const fixed = gap < 0 ? members.length : gap;
+  const bounded = members[fixed];
+  const bounds: Name[] = !bounded
+    ? []
+    : bounded.type === 'string'
+      ? ['from', 'to', 'prefix']
+      : ['from', 'to'];
+  const filters = by !== '' || (isSorted(table) && !isDatabase(table));
+
+  const input = (
+    name: keyof Fields,
+    label: string,
+    className = '',
+    placeholder = '',
+    disabled = false,
+  ) => (
+    <label key={name} class={className}>
       <span>{label}</span>
       <input
+        disabled={disabled}
         class="mono"
         spellcheck={false}
         autocapitalize="none"
@@ -47,31 +76,36 @@ export function Query({ tables, table }: { tables: Table[]; table: Table }) {
     </label>
   );
 
-  function find(chosen: string): void {
+  function find(chosen: string, counts: boolean): void {
     if (chosen !== table.name) {
       go(hrefRaw('items', { table: chosen })); // the user typed another table and pressed Enter
       return;
     }
-    const used = by
-      ? (['eq', 'from', 'to'] as const)
-      : isSorted(table)
-        ? (['prefix'] as const)
-        : (['key', 'pkey'] as const);
-    const prefix = isDatabase(table) ? fields.prefix.replace(/\*$/, '') : fields.prefix;
+    const keys: Name[] = isSorted(table) ? ['prefix'] : ['key', 'pkey'];
+    const used = by ? [...EQUALS.slice(0, fixed), ...bounds] : keys;
+    const prefix = !by && isDatabase(table) ? fields.prefix.replace(/\*$/, '') : fields.prefix;
     const values =
       !by && isDatabase(table) && /[*?[]/.test(prefix)
         ? [['match', percent(typed(fields.prefix))]]
         : used.map((n) => [n, percent(typed({ ...fields, prefix }[n]))]);
 
-    go(
-      hrefRaw('items', {
-        table: table.name,
-        view: raw['view'],
-        by,
-        order: by && order,
-        ...Object.fromEntries(values),
+    const address = hrefRaw('items', {
+      table: table.name,
+      view: raw['view'],
+      by,
+      ...Object.fromEntries(values),
+      ...(filters && {
+        order,
+        where: encode(fields.where.trim()),
+        select: encode(fields.select.trim()),
+        count: counts ? '1' : '',
       }),
-    );
+    });
+
+    if (address === location.hash) {
+      scanAgain();
+    }
+    go(address);
   }
 
   return (
@@ -79,7 +113,10 @@ export function Query({ tables, table }: { tables: Table[]; table: Table }) {
       class="query"
       onSubmit={(e) => {
         e.preventDefault();
-        find(String(new FormData(e.currentTarget).get('table')));
+        find(
+          String(new FormData(e.currentTarget).get('table')),
+          e.submitter?.getAttribute('name') === 'count',
+        );
       }}
     >
       <TableChoice
@@ -90,11 +127,17 @@ export function Query({ tables, table }: { tables: Table[]; table: Table }) {
       {table.indexes.length > 0 && (
         <label>
           <span>Find by</span>
-          <select value={by} onChange={(e) => setBy(e.currentTarget.value)}>
+          <select
+            value={by}
+            onChange={(e) => {
+              setBy(e.currentTarget.value);
+              setFields({ ...fieldsOf({}), where: fields.where, select: fields.select });
+            }}
+          >
             <option value="">key</option>
             {table.indexes.map((i) => (
               <option key={i.name} value={i.name}>
-                {i.name} ({i.type})
+                {i.name} ({i.type.replaceAll(',', ', ')})
               </option>
             ))}
           </select>
@@ -102,16 +145,18 @@ export function Query({ tables, table }: { tables: Table[]; table: Table }) {
       )}
       {by ? (
         <>
-          {input('eq', 'Equals', 'bound')}
-          {input('from', 'From', 'bound')}
-          {input('to', 'Below', 'bound')}
-          <label>
-            <span>Order</span>
-            <select value={order} onChange={(e) => setOrder(e.currentTarget.value)}>
-              <option value="">ascending</option>
-              <option value="desc">descending</option>
-            </select>
-          </label>
+          {members.map((m, i) =>
+            input(
+              EQUALS[i]!,
+              members.length > 1 ? `${m.path} equals` : 'Equals',
+              'bound',
+              '',
+              i > fixed,
+            ),
+          )}
+          {bounds.map((name) =>
+            input(name, BOUNDS[name]!, 'bound', members.length > 1 ? bounded!.path : ''),
+          )}
         </>
       ) : isDatabase(table) ? (
         input('prefix', 'Key, prefix or pattern', 'grow', 'user:*:cart')
@@ -123,7 +168,29 @@ export function Query({ tables, table }: { tables: Table[]; table: Table }) {
           {input('pkey', 'Partition key', 'bound', 'same as the key')}
         </>
       )}
-      <button class="btn main">Find</button>
+      {filters && (
+        <label>
+          <span>Order</span>
+          <select value={order} onChange={(e) => setOrder(e.currentTarget.value)}>
+            <option value="">ascending</option>
+            <option value="desc">descending</option>
+          </select>
+        </label>
+      )}
+      {filters ? (
+        <div class="filters">
+          {input('where', 'Filter', 'grow', '@.status == "open" && @.total > 10')}
+          {input('select', 'Members to show', 'some', 'all, or $.title,$.status')}
+          <div class="acts">
+            <button class="btn main">Find</button>
+            <button class="btn" name="count">
+              Count
+            </button>
+          </div>
+        </div>
+      ) : (
+        <button class="btn main">Find</button>
+      )}
     </form>
   );
 }

@@ -5,6 +5,7 @@ import { useState } from 'preact/hooks';
 import type { Index } from '../../api/types.ts';
 import { count, many } from '../../lib/format.ts';
 import type { Json } from '../../lib/items/json.ts';
+import { beginsWith } from '../../lib/items/members.ts';
 import { href } from '../../lib/route.ts';
 
 const SHOWN = 100; // members at once
@@ -22,7 +23,7 @@ interface Props {
 const escape = (name: string) => name.replaceAll('~', '~0').replaceAll('/', '~1');
 
 function Leaf({ value, path = '', table, indexes }: Props) {
-  const index = indexes.find((i) => i.path === path);
+  const index = indexes.find((i) => beginsWith(i, path));
   const text = typeof value === 'string' ? JSON.stringify(value) : String(value);
 
   return (

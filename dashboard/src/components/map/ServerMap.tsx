@@ -74,9 +74,9 @@ interface LegendProps {
 
 function scaleText(servers: { limit: number }[], scale: number): string {
   if (servers.some((s) => s.limit > 0)) {
-    return `A full bar is the server's memory limit${scale ? `, or ${bytes(scale)} if it has none` : ''}.`;
+    return `A full bar is the server's memory limit${scale ? ', if it has one' : ''}.`;
   }
-  return scale ? `No memory limit is set. A full bar is ${bytes(scale)}.` : '';
+  return scale ? 'No memory limit is set, so the bars only compare sizes.' : '';
 }
 
 /* Pointing at a table shows where it is. */
@@ -104,7 +104,13 @@ function Legend({ layout, scale, splitTable, onPoint }: LegendProps) {
           {layout.tables.length > 0 ? other : 'memory'} <small>{bytes(layout.otherBytes)}</small>
         </span>
       )}
-      <span class="scale">{scale}</span>
+      <span class="scale">
+        {scale && (
+          <>
+            <span>Sizes count all replicas.</span> <span>{scale}</span>
+          </>
+        )}
+      </span>
     </p>
   );
 }

@@ -24,7 +24,9 @@ export interface Look {
 const signed = (n: number, text: string) => `${n < 0 ? '−' : '+'}${text}`;
 
 const memoryText = (s: Storage) =>
-  s.isMeasured ? `${bytes(s.bytes)}${s.limit ? ` of ${bytes(s.limit)}` : ''}` : 'memory unknown';
+  s.isMeasured
+    ? `${bytes(s.bytes)}${s.limit ? ` of ${bytes(s.limit)}` : ', no limit'}`
+    : 'memory unknown';
 const heldText = (s: Storage) => `${many(s.leaders, 'leader')}, ${many(s.replicas, 'replica')}`;
 
 const movesText = ({ arriving, leaving }: Storage) =>
@@ -47,7 +49,7 @@ function Memory({ s, look, change }: { s: Storage; look: Look; change: number })
   const tone = (i: number) => (look.pointed === undefined || look.pointed === i ? '' : 'faded');
 
   return (
-    <div class="fill-bar">
+    <div class={`fill-bar ${s.limit ? '' : 'unlimited'}`}>
       {s.tables.map((n, i) => (
         <i key={i} class={tone(i)} data-colour={i} style={{ width: share(n) }} />
       ))}

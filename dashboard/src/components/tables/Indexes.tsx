@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 import { useEffect, useRef } from 'preact/hooks';
 import type { Index } from '../../api/types.ts';
+import { membersOf } from '../../lib/items/members.ts';
 import { Icon } from '../Icon.tsx';
 
 function IndexFields({
@@ -13,6 +14,16 @@ function IndexFields({
   onRemove: () => void;
 }) {
   const name = useRef<HTMLInputElement>(null);
+  const members = membersOf(x);
+  const setType = (at: number, type: string) =>
+    onChange({ type: members.map((m, i) => (i === at ? type : m.type)).join(',') });
+  const setPath = (path: string) =>
+    onChange({
+      path,
+      type: membersOf({ ...x, path })
+        .map((m) => m.type)
+        .join(','),
+    });
 
   useEffect(() => {
     if (!x.name) {
@@ -30,25 +41,25 @@ function IndexFields({
           onInput={(e) => onChange({ name: e.currentTarget.value })}
         />
       </label>
-      <label>
-        <span>Member, as a JSON pointer</span>
+      <label class="path">
+        <span>Path</span>
         <input
           class="mono"
-          placeholder="/customer"
+          placeholder="$.customer"
+          spellcheck={false}
           value={x.path ?? ''}
-          onInput={(e) => onChange({ path: e.currentTarget.value })}
+          onInput={(e) => setPath(e.currentTarget.value)}
         />
       </label>
-      <label>
-        <span>Type</span>
-        <select
-          value={x.type}
-          onChange={(e) => onChange({ type: e.currentTarget.value as Index['type'] })}
-        >
-          <option value="string">string</option>
-          <option value="number">number</option>
-        </select>
-      </label>
+      {members.map((m, i) => (
+        <label key={i} class="type">
+          <span>{members.length > 1 ? `Type of ${m.path}` : 'Type'}</span>
+          <select value={m.type} onChange={(e) => setType(i, e.currentTarget.value)}>
+            <option value="string">string</option>
+            <option value="number">number</option>
+          </select>
+        </label>
+      ))}
       <button
         type="button"
         class="btn bare"
@@ -70,7 +81,13 @@ export function Indexes({
 }) {
   return (
     <fieldset class="indexes">
-      <legend>Secondary indexes find items by a member of their JSON value</legend>
+      <legend>Secondary indexes find items by members of their JSON value</legend>
+      {indexes.length > 0 && (
+        <p class="quiet">
+          A path names up to four members, such as <code>$.owner,$.created</code>. For all elements
+          of an array, write <code>$.tags[*]</code>. Without a path, clients set the values.
+        </p>
+      )}
       {indexes.map((x, i) => (
         <IndexFields
           key={i}

@@ -34,7 +34,11 @@ function figuresOf(past: Past, table: string): Figures[] {
       ],
     },
     { title: 'Errors', kind: 'rate', lines: [['failed', line('errors', sum)]] },
-    { title: 'Memory', kind: 'bytes', lines: [['all replicas', line('memory', sum)]] },
+    {
+      title: 'Memory of all replicas',
+      kind: 'bytes',
+      lines: [['all replicas', line('memory', sum)]],
+    },
   ];
   const hit: Figures = { title: 'Gets that hit', kind: 'share', lines: [['found', hits]] };
   const evicted: Figures = { title: 'Evictions', kind: 'rate', lines: [['items', evictions]] };

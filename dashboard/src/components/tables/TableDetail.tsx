@@ -13,6 +13,7 @@ import type { Table } from '../../api/types.ts';
 import { may } from '../../lib/access.ts';
 import { partitionsOf, partitionsText } from '../../lib/cluster/map.ts';
 import { bytes, count, many, perSecond } from '../../lib/format.ts';
+import { membersOf } from '../../lib/items/members.ts';
 import { go, href } from '../../lib/route.ts';
 import { BackupButton } from './Backup.tsx';
 import { Confirm } from '../Confirm.tsx';
@@ -93,7 +94,7 @@ function Facts({ table }: { table: Table }) {
       ) : (
         <Fact name="Keys">{count(keys)}</Fact>
       )}
-      <Fact name="Memory of one copy">{figureText(f, 'memory')}</Fact>
+      <Fact name="Memory of one replica">{figureText(f, 'memory')}</Fact>
       {f && f.usage.length > 0 && <Traffic table={table} figures={f} />}
     </dl>
   );
@@ -127,7 +128,12 @@ function Settings({ table }: { table: Table }) {
             <div key={i.name}>
               <a href={href('items', { table: table.name, by: i.name })}>{i.name}</a>{' '}
               <span class="quiet">
-                {i.path ? <code>{i.path}</code> : 'values set by clients'}, {i.type}
+                {membersOf(i).map((m, at) => (
+                  <span key={at}>
+                    {at > 0 && '; '}
+                    {m.path ? <code>{m.path}</code> : 'values set by clients'}, {m.type}
+                  </span>
+                ))}
                 {built(f?.sums.building.get(i.name))}
                 {leftOut(f?.sums.leftOut.get(i.name))}
               </span>

@@ -20,7 +20,10 @@ export const mean: Join = (v) => sum(v) / v.length;
 export const has = (line: Line) => line.some((v) => v !== null);
 
 export const UP = 'process_resident_memory_bytes'; // every server that is up reports it
-const METHODS = { read: ['get', 'list', 'query'], write: ['put', 'delete', 'batch'] };
+const METHODS = {
+  read: ['get', 'list', 'query', 'read'],
+  write: ['put', 'patch', 'delete', 'batch'],
+};
 type Kind = keyof typeof METHODS;
 
 /* A Redis command counts like a request for an item. */

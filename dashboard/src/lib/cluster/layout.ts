@@ -171,11 +171,12 @@ export function layoutOf(sources: Sources): Layout {
 export const otherBytes = (s: Storage): number =>
   Math.max(0, s.bytes - s.tables.reduce((a, b) => a + b, 0));
 
-/* The bytes of a full bar for the servers that have no limit, or 0 if there are none. */
+/* The bytes that the width of a tile stands for if its server has no limit, or 0 if all have one.
+ * Such a bar takes at most half of the width, so that it does not look like a full server. */
 export function scaleOf(servers: Pick<Storage, 'bytes' | 'limit'>[]): number {
   const unlimited = servers.filter((s) => s.limit === 0).map((s) => s.bytes);
 
-  return unlimited.length > 0 ? sizeTicks(Math.max(1, ...unlimited)).at(-1)! : 0;
+  return unlimited.length > 0 ? 2 * sizeTicks(Math.max(1, ...unlimited)).at(-1)! : 0;
 }
 
 export function toleranceText({ tolerates, nodes }: Cluster): string {

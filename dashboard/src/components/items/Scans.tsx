@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The progress and the result of a search with a filter, and of a count. */
+import type { Problem } from '../../api/http.ts';
+import { scanAgain, useScan, type Scan } from '../../api/scan.ts';
+import type { Table } from '../../api/types.ts';
+import { count, many } from '../../lib/format.ts';
+import { questionPath } from '../../lib/items/question.ts';
+import { route } from '../../lib/route.ts';
+import { Failed, Loading, Trouble } from '../State.tsx';
+import { ItemList } from './ItemList.tsx';
+
+function Status({ scan, text }: { scan: Scan; text: string }) {
+  return (
+    <p class="scan">
+      <span role="status">{text}</span>
+      {scan.running && scan.progress && (
+        <button class="btn" onClick={scan.stop}>
+          Stop
+        </button>
+      )}
+    </p>
+  );
+}
+
+const examinedText = (n: number) => `${many(n, 'entry', 'entries')} examined`;
+
+/* An index can have several entries for one item, and a count has all of them. */
+export function Count({ table }: { table: Table }) {
+  const { raw } = route.value;
+  const scan = useScan(questionPath(table.name, raw, 'count=true'));
+  const { count: n = 0, examined = 0, next } = scan.progress ?? {};
+  const found = raw['by']
+    ? many(n, 'matching index entry', 'matching index entries')
+    : many(n, 'matching item');
+
+  if (scan.error) {
+    return scan.error.status === 400 ? null : <Trouble error={scan.error} />; // the list says why
+  }
+  if (scan.running) {
+    return (
+      <Status scan={scan} text={`Counting: ${count(n)} so far, ${examinedText(examined)} …`} />
+    );
+  }
+  return (
+    <Status scan={scan} text={next ? `Stopped at ${found}. There may be more.` : `${found}.`} />
+  );
+}
+
+/* The server's message names the field, and the place in it. */
+export function Refused({ error }: { error: Problem }) {
+  return (
+    <Trouble error={error}>
+      <span class="quiet">
+        A filter looks like <code>@.status == "open" && @.total &gt; 10</code>, and a list of
+        members like <code>$.title,$.owner.name</code>.
+      </span>
+    </Trouble>
+  );
+}
+
+export function Filtered({ table, scan }: { table: Table; scan: Scan }) {
+  const { progress, running, error } = scan;
+
+  if (error?.status === 400) {
+    return <Refused error={error} />;
+  }
+  if (!progress) {
+    return error ? <Failed error={error} onRetry={scanAgain} /> : <Loading />;
+  }
+  const sums = `${count(progress.items.length)} found, ${examinedText(progress.examined)}`;
+
+  return (
+    <>
+      <Status scan={scan} text={running ? `Searching: ${sums} …` : `${sums}.`} />
+      <Trouble error={error} />
+      {(!running || progress.items.length > 0) && (
+        <ItemList table={table} answer={{ data: progress, at: 0 }} />
+      )}
+    </>
+  );
+}

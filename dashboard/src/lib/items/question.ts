@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Which items an address of the page Items asks for. The list, the count, the export and the
+ * deletion all take their parameters from here, so they concern the same items. */
+
+/* The values of the address, which are percent-encoded. */
+export type Question = Readonly<Record<string, string>>;
+
+/* An address has each name once, so each member of an index has a name of its own. */
+export const EQUALS = ['eq', 'eq2', 'eq3', 'eq4'] as const;
+
+/* The parameters of the API that leave items out, each as name=value. */
+export function conditionsOf(raw: Question): string[] {
+  const given = (...names: string[]) => names.filter((n) => raw[n]).map((n) => `${n}=${raw[n]}`);
+
+  if (!raw['by']) {
+    return given('prefix', 'where');
+  }
+  const gap = EQUALS.findIndex((name) => !raw[name]);
+  const fixed = EQUALS.slice(0, gap < 0 ? undefined : gap).map((name) => `eq=${raw[name]}`);
+
+  return [...fixed, ...given('from', 'to', 'prefix', 'where')];
+}
+
+/* The path of a request for these items, with further parameters. */
+export function questionPath(table: string, raw: Question, ...more: string[]): string {
+  const source = raw['by'] ? `indexes/${raw['by']}/items` : 'items';
+
+  return `/v1/tables/${table}/${source}?${[...more, ...conditionsOf(raw)].join('&')}`;
+}
