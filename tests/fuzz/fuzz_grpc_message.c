@@ -140,6 +140,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (const struct rpc *rpc = RPCS; rpc->path != NULL; rpc++) {
         count += rpc->request != NULL;
     }
+    check(count > 0, "there is no method");
     wanted = size == 0 ? 0 : data[0] % count;
     for (const struct rpc *rpc = RPCS; size > 0 && rpc->path != NULL; rpc++) {
         if (rpc->request != NULL && wanted-- == 0) {

@@ -25,7 +25,7 @@ import { Keys } from '../components/redis/Keys.tsx';
 import { NewCollection } from '../components/redis/MemberForms.tsx';
 import { Empty, Loaded } from '../components/State.tsx';
 import { isSorted } from '../lib/items/indexes.ts';
-import { conditionsOf } from '../lib/items/question.ts';
+import { criteriaOf } from '../lib/items/question.ts';
 import { may } from '../lib/access.ts';
 import { count, many } from '../lib/format.ts';
 import { go, here, href, hrefRaw, route } from '../lib/route.ts';
@@ -47,7 +47,7 @@ interface ContentsProps {
 
 /* Identifies the search in an address, whichever page of its results is shown. */
 const searchOf = (raw: Readonly<Record<string, string>>) =>
-  [raw['table'], raw['by'], raw['match'], raw['order'], ...conditionsOf(raw)].join(' ');
+  [raw['table'], raw['by'], raw['match'], raw['order'], ...criteriaOf(raw)].join(' ');
 
 /* If a search finds a single item, that item opens. This happens only once per search, so that later
  * writes by others do not change what is open. */
@@ -183,7 +183,7 @@ export function Items() {
       {label}
     </button>
   );
-  const some = conditionsOf(route.value.raw).length > 0;
+  const some = criteriaOf(route.value.raw).length > 0;
 
   useEffect(() => {
     if (named) {

@@ -45,7 +45,7 @@ const FORMS: [string, ...(string | RegExp)[]][] = [
   ['users', 'New user'],
   ['users', 'Delete viewer'],
   ['users', 'New token'],
-  ['users', /Change the limit|no limit|100/],
+  ['users', /100/],
 ];
 
 const stage = new Stage(() => startJoined(['kvs-1', 'kvs-2'], ['plugins.procedure.redis={}']));

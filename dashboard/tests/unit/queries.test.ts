@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { listPath } from '../../src/api/items.ts';
 import { beginsWith, membersOf } from '../../src/lib/items/members.ts';
-import { conditionsOf } from '../../src/lib/items/question.ts';
+import { criteriaOf } from '../../src/lib/items/question.ts';
 
 test('commas separate the members of an index, except in quotes and pointers', () => {
   expect(membersOf({ path: `$['a,\\'b'], $.c[*],$["d,"]`, type: 'string,number' })).toEqual([
@@ -30,6 +30,6 @@ test('an address becomes the parameters of a list or a query', () => {
   expect(
     listPath('t', { by: 'i', eq: 'a', eq2: 'b', prefix: 'c', where: 'w', order: 'desc' }),
   ).toBe('/v1/tables/t/indexes/i/items?limit=50&order=desc&eq=a&eq=b&prefix=c&where=w');
-  expect(conditionsOf({ by: 'i', eq: 'a', eq3: 'c' })).toEqual(['eq=a']);
-  expect(conditionsOf({ eq: 'a', from: 'b', select: 's', where: 'w' })).toEqual(['where=w']);
+  expect(criteriaOf({ by: 'i', eq: 'a', eq3: 'c' })).toEqual(['eq=a']);
+  expect(criteriaOf({ eq: 'a', from: 'b', select: 's', where: 'w' })).toEqual(['where=w']);
 });

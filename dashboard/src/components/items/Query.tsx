@@ -8,7 +8,7 @@ import { scanAgain } from '../../api/scan.ts';
 import type { Table } from '../../api/types.ts';
 import { isSorted } from '../../lib/items/indexes.ts';
 import { percent, readable, typed, unpercent } from '../../lib/items/keys.ts';
-import { membersOf } from '../../lib/items/members.ts';
+import { isCompound, membersOf, type Member } from '../../lib/items/members.ts';
 import { EQUALS } from '../../lib/items/question.ts';
 import { encode, go, hrefRaw, route, text } from '../../lib/route.ts';
 import { TableChoice } from '../tables/TableChoice.tsx';
@@ -52,6 +52,8 @@ export function Query({ tables, table }: { tables: Table[]; table: Table }) {
     : bounded.type === 'string'
       ? ['from', 'to', 'prefix']
       : ['from', 'to'];
+  const labelOf = (member: Member, word: string) =>
+    members.length > 1 ? `${member.path} ${word.toLowerCase()}` : word;
   const filters = by !== '' || (isSorted(table) && !isDatabase(table));
 
   const input = (
@@ -137,7 +139,7 @@ export function Query({ tables, table }: { tables: Table[]; table: Table }) {
             <option value="">key</option>
             {table.indexes.map((i) => (
               <option key={i.name} value={i.name}>
-                {i.name} ({i.type.replaceAll(',', ', ')})
+                {i.name} ({isCompound(i) ? 'compound' : i.type})
               </option>
             ))}
           </select>
@@ -145,18 +147,8 @@ export function Query({ tables, table }: { tables: Table[]; table: Table }) {
       )}
       {by ? (
         <>
-          {members.map((m, i) =>
-            input(
-              EQUALS[i]!,
-              members.length > 1 ? `${m.path} equals` : 'Equals',
-              'bound',
-              '',
-              i > fixed,
-            ),
-          )}
-          {bounds.map((name) =>
-            input(name, BOUNDS[name]!, 'bound', members.length > 1 ? bounded!.path : ''),
-          )}
+          {members.map((m, i) => input(EQUALS[i]!, labelOf(m, 'Equals'), 'member', '', i > fixed))}
+          {bounds.map((name) => input(name, labelOf(bounded!, BOUNDS[name]!), 'member'))}
         </>
       ) : isDatabase(table) ? (
         input('prefix', 'Key, prefix or pattern', 'grow', 'user:*:cart')

@@ -10,7 +10,7 @@ export type Question = Readonly<Record<string, string>>;
 export const EQUALS = ['eq', 'eq2', 'eq3', 'eq4'] as const;
 
 /* The parameters of the API that leave items out, each as name=value. */
-export function conditionsOf(raw: Question): string[] {
+export function criteriaOf(raw: Question): string[] {
   const given = (...names: string[]) => names.filter((n) => raw[n]).map((n) => `${n}=${raw[n]}`);
 
   if (!raw['by']) {
@@ -26,5 +26,5 @@ export function conditionsOf(raw: Question): string[] {
 export function questionPath(table: string, raw: Question, ...more: string[]): string {
   const source = raw['by'] ? `indexes/${raw['by']}/items` : 'items';
 
-  return `/v1/tables/${table}/${source}?${[...more, ...conditionsOf(raw)].join('&')}`;
+  return `/v1/tables/${table}/${source}?${[...more, ...criteriaOf(raw)].join('&')}`;
 }
