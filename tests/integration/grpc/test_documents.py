@@ -11,9 +11,12 @@ from client import PATIENCE, problem
 
 S = grpc.StatusCode
 PAGE, READ, WRITE = (f"kvs.v1.Documents/{name}" for name in ("Page", "Read", "Write"))
-INBOX = dict(name="inbox", path="$.assignee,$.status,$.created", type="string,string,number")
+INBOX = dict(
+    name="inbox", path="$.assignee,$.status,$.created", type="string,string,number"
+)
 TICKETS = {
-    b"t%02d" % n: dict(assignee=f"u{n % 2}", status=["open", "closed", ""][n % 3], created=n)
+    b"t%02d"
+    % n: dict(assignee=f"u{n % 2}", status=["open", "closed", ""][n % 3], created=n)
     for n in range(60)
 }
 
@@ -47,7 +50,9 @@ def tickets(**wanted):
 
 @pytest.fixture(autouse=True)
 def desk(c):
-    c.unary("kvs.v1.Tables/Create", spec=dict(name="desk", partitions=4, indexes=[INBOX]))
+    c.unary(
+        "kvs.v1.Tables/Create", spec=dict(name="desk", partitions=4, indexes=[INBOX])
+    )
     results = write(c, *(put(key, json.dumps(t)) for key, t in TICKETS.items())).results
     assert [r.status for r in results] == [201] * len(TICKETS)
 
@@ -57,15 +62,26 @@ def test_pages_of_a_list(c):
     assert keys(c, prefix=b"t1", order="ORDER_DESC", limit=3) == list(TICKETS)[19:9:-1]
     assert keys(c, start=b"t05", end=b"t07") == [b"t05", b"t06"]
     item = c.unary(PAGE, table="desk", limit=1).items[0]
-    assert (json.loads(item.value), item.content_type) == (TICKETS[b"t00"], "application/json")
-    assert c.unary(PAGE, table="desk", keys_only=True).items[0].WhichOneof("payload") is None
+    assert (json.loads(item.value), item.content_type) == (
+        TICKETS[b"t00"],
+        "application/json",
+    )
+    assert (
+        c.unary(PAGE, table="desk", keys_only=True).items[0].WhichOneof("payload")
+        is None
+    )
 
 
 def test_pages_of_a_compound_index(c):
     mine = dict(index="inbox", eq=[b"u1", b"open"])
-    assert keys(c, **mine, order="ORDER_DESC", limit=3) == tickets(assignee="u1", status="open")[::-1]
+    assert (
+        keys(c, **mine, order="ORDER_DESC", limit=3)
+        == tickets(assignee="u1", status="open")[::-1]
+    )
     assert keys(c, **mine, from_value=b"9", to_value=b"21") == [b"t09", b"t15"]
-    assert keys(c, index="inbox", eq=[b"u1"], prefix=b"cl") == tickets(assignee="u1", status="closed")
+    assert keys(c, index="inbox", eq=[b"u1"], prefix=b"cl") == tickets(
+        assignee="u1", status="closed"
+    )
     assert keys(c, index="inbox", eq=[b"u1", b""]) == tickets(assignee="u1", status="")
 
 
@@ -73,8 +89,17 @@ def test_filters_counts_and_empty_pages(c):
     found = pages(c, where="@.created == 59", select="$.created", max_examined=8)
     assert [item.json for page in found for item in page.items] == ['{"created":59}']
     assert not found[0].items and sum(page.examined for page in found) == 60
-    counted = pages(c, index="inbox", eq=[b"u0"], where='@.status == "open"', count=True, max_examined=8)
-    assert sum(page.count for page in counted) == 10 and not any(page.items for page in counted)
+    counted = pages(
+        c,
+        index="inbox",
+        eq=[b"u0"],
+        where='@.status == "open"',
+        count=True,
+        max_examined=8,
+    )
+    assert sum(page.count for page in counted) == 10 and not any(
+        page.items for page in counted
+    )
 
 
 @pytest.mark.parametrize(
@@ -91,7 +116,12 @@ def test_json_passes_unchanged(c, text):
     assert write(c, put(b"x", text)).results[0].status == 201
     assert stored(c, b"x") == text.encode()
     assert c.unary(PAGE, table="desk", prefix=b"x", select="$").items[0].json == text
-    assert c.unary(READ, table="desk", gets=[dict(key=b"x", select="$")]).results[0].item.json == text
+    assert (
+        c.unary(READ, table="desk", gets=[dict(key=b"x", select="$")])
+        .results[0]
+        .item.json
+        == text
+    )
 
 
 def test_read(c):
@@ -137,19 +167,34 @@ def test_failed_conditions_have_a_reason(c):
         (412, reason) for reason in ("missing", "exists", "version", "where")
     ]
     again = dict(key=b"t00", value=b"1", if_absent=True)
-    batch = c.unary("kvs.v1.Items/Batch", table="desk", operations=[dict(op="OP_PUT", **again)])
+    batch = c.unary(
+        "kvs.v1.Items/Batch", table="desk", operations=[dict(op="OP_PUT", **again)]
+    )
     assert batch.results[0].problem.reason == "exists"
-    assert problem(c.fails("kvs.v1.Items/Put", S.FAILED_PRECONDITION, table="desk", **again))["reason"] == "exists"
+    assert (
+        problem(
+            c.fails("kvs.v1.Items/Put", S.FAILED_PRECONDITION, table="desk", **again)
+        )["reason"]
+        == "exists"
+    )
 
 
 def test_atomic_writes_and_retries(c):
     plan = dict(key=b"plan", partition_key=b"org")
     write(c, dict(op="OP_PUT", json='{"seats":1}', **plan))
-    take = dict(op="OP_PATCH", patch='[{"op":"increment","path":"/seats","value":-1}]', **plan)
+    take = dict(
+        op="OP_PATCH", patch='[{"op":"increment","path":"/seats","value":-1}]', **plan
+    )
     take.update(where="@.seats > 0", select="$.seats")
 
     def book(name):
-        return write(c, take, put(name, "{}", partition_key=b"org"), atomic=True, idempotency_key=name)
+        return write(
+            c,
+            take,
+            put(name, "{}", partition_key=b"org"),
+            atomic=True,
+            idempotency_key=name,
+        )
 
     first, retry, other = book(b"ann"), book(b"ann"), book(b"bob")
     assert first.results[0].json == '{"seats":0}' and first.results == retry.results
@@ -161,7 +206,9 @@ def test_atomic_writes_and_retries(c):
 @pytest.mark.parametrize("path", [WRITE, "kvs.v1.Items/Batch"])
 @pytest.mark.parametrize("by", [-1, 1 << 40, -(1 << 63)])
 def test_add_takes_64_bits_with_a_sign(c, path, by):
-    assert c.unary(path, table="desk", operations=[dict(op="OP_ADD", key=b"n", by=by)]).results[0].value == str(by)
+    assert c.unary(
+        path, table="desk", operations=[dict(op="OP_ADD", key=b"n", by=by)]
+    ).results[0].value == str(by)
 
 
 @pytest.mark.parametrize("field", ["json", "merge", "patch"])
@@ -169,7 +216,9 @@ def test_add_takes_64_bits_with_a_sign(c, path, by):
 def test_text_that_is_not_one_json_value_changes_nothing(c, field, text):
     operations = [put(b"new", "1"), dict(op="OP_PUT", key=b"x", **{field: text})]
     error = c.fails(WRITE, S.INVALID_ARGUMENT, table="desk", operations=operations)
-    assert f"operations[1].{field} is not JSON: line 1, column" in problem(error)["detail"]
+    assert (
+        f"operations[1].{field} is not JSON: line 1, column" in problem(error)["detail"]
+    )
     assert keys(c) == list(TICKETS)
 
 
@@ -193,8 +242,14 @@ def test_unknown_fields_are_refused(c):
     field_99 = b"\x98\x06\x01"
     page = c.request(PAGE, dict(table="desk"))
     read = c.request(READ, dict(table="desk", gets=[dict(key=b"t00")]))
-    delete = c.request(WRITE, dict(table="desk", operations=[dict(op="OP_DELETE", key=b"t00")]))
-    for path, request, part in ((PAGE, page, page), (READ, read, read.gets[0]), (WRITE, delete, delete.operations[0])):
+    delete = c.request(
+        WRITE, dict(table="desk", operations=[dict(op="OP_DELETE", key=b"t00")])
+    )
+    for path, request, part in (
+        (PAGE, page, page),
+        (READ, read, read.gets[0]),
+        (WRITE, delete, delete.operations[0]),
+    ):
         part.MergeFromString(field_99)
         with pytest.raises(grpc.RpcError, match="does not know field 99"):
             c.call(path)(request, timeout=PATIENCE)
@@ -214,9 +269,13 @@ def test_warnings(c):
 
     listed = c.stream("kvs.v1.Items/List", table="desk", partition_key=b"t00")
     assert list(listed)
-    assert dict(listed.trailing_metadata())["kvs-warning"].startswith("inexact_partition_key; ")
+    assert dict(listed.trailing_metadata())["kvs-warning"].startswith(
+        "inexact_partition_key; "
+    )
     alter = "kvs.v1.Tables/Alter"
-    starred = dict(table="desk", patch=dict(add_indexes=[dict(name="sku", path="/lines/*/sku")]))
+    starred = dict(
+        table="desk", patch=dict(add_indexes=[dict(name="sku", path="/lines/*/sku")])
+    )
     _, call = c.call(alter).with_call(c.request(alter, starred), timeout=PATIENCE)
     assert dict(call.trailing_metadata())["kvs-warning"].startswith("star_in_pointer; ")
 
@@ -225,6 +284,9 @@ def test_compound_indexes_in_the_other_services(c):
     tags = dict(name="tags", path="$.tags[*],$['a,b']", type="string,number")
     c.unary("kvs.v1.Tables/Alter", table="desk", patch=dict(add_indexes=[tags]))
     indexes = c.unary("kvs.v1.Tables/Get", table="desk").indexes
-    assert [dict(name=i.name, path=i.path, type=i.type) for i in indexes] == [INBOX, tags]
+    assert [dict(name=i.name, path=i.path, type=i.type) for i in indexes] == [
+        INBOX,
+        tags,
+    ]
     found = c.stream("kvs.v1.Items/Query", table="desk", index="inbox", eq=b"u1")
     assert sorted(item.key for item in found) == tickets(assignee="u1")
