@@ -180,23 +180,28 @@ export async function putItem(table: string, name: ItemName, put: Put): Promise<
   await write(table, JSON.stringify(operation));
 }
 
-export type PatchKind = 'merge' | 'patch';
-
-/* The text of the patch is sent unchanged, so that its numbers keep their digits. */
+/* The text of the patch is sent unchanged, so that its numbers keep their digits. An array is a
+ * JSON Patch, because any merge patch but an object would replace the whole value. */
 export async function patchItem(
   table: string,
   name: ItemName,
-  kind: PatchKind,
   text: string,
   where: string,
 ): Promise<void> {
   const fault = faultOf(text);
+  const kind = { '{': 'merge', '[': 'patch' }[text.trimStart().charAt(0)];
   const rest = JSON.stringify({ op: 'patch', ...nameMembers(name), where: where || undefined });
 
   if (fault !== null) {
     throw new Problem({
       code: 'patch',
       detail: `the patch is not valid JSON: see ${placeOf(text, fault)}`,
+    });
+  }
+  if (!kind) {
+    throw new Problem({
+      code: 'patch',
+      detail: 'a patch must be an object or an array. To replace the whole value, use Edit',
     });
   }
   await write(table, `{"${kind}":${text},${rest.slice(1)}`);

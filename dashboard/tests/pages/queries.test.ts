@@ -145,8 +145,10 @@ test('a patch keeps its digits and the changes of others, and obeys its conditio
   await page.getByLabel('Only if').fill('@.n == 0');
   await button(page, 'Apply').click();
   await button(page, 'Patch').click();
-  await page.getByText('JSON Patch').click();
-  await page.getByLabel('Operations').fill('[{"op": "increment", "path": "/n", "value": 2}]');
+  await page.getByLabel('Members to set').fill('null');
+  await button(page, 'Apply').click();
+  await page.getByText('must be an object or an array').waitFor();
+  await page.getByLabel('Members to set').fill(' [{"op": "increment", "path": "/n", "value": 2}]');
   await button(page, 'Apply').click();
   await button(page, 'Patch').waitFor();
   expect((await ask<Item>('patched/items/t00000?format=envelope')).value).toBe(

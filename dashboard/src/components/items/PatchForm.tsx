@@ -4,21 +4,16 @@
  * the changes of others to the rest are kept, and so is the expiry. */
 import { useSignal } from '@preact/signals';
 import { useRef } from 'preact/hooks';
-import { patchItem, type ItemName, type PatchKind } from '../../api/items.ts';
+import { patchItem, type ItemName } from '../../api/items.ts';
 import type { Table } from '../../api/types.ts';
 import { useDraft } from '../../lib/draft.ts';
 import { Form } from '../Form.tsx';
 import { Kept } from '../Kept.tsx';
-import { Segments } from '../Segments.tsx';
 import { Trouble } from '../State.tsx';
 
-const KINDS = {
-  merge: { label: 'Members to set; null removes a member', example: '{"status": "closed"}' },
-  patch: {
-    label: 'Operations: add, remove, replace, move, copy, test, increment',
-    example: '[{"op": "increment", "path": "/seats", "value": -1}]',
-  },
-};
+const EXAMPLES = `{"status": "closed", "draft": null}
+or
+[{"op": "increment", "path": "/seats", "value": -1}]`;
 const REASONS: Record<string, string> = {
   where: 'Nothing was changed, because the value does not pass the filter.',
   missing: 'Nothing was changed, because the item no longer exists.',
@@ -34,11 +29,10 @@ interface Props {
 export function PatchForm({ table, name, onClose, onChange }: Props) {
   const form = useRef<HTMLFormElement>(null);
   const draft = useDraft(`patch ${table.name} ${name.key} ${name.partitionKey}`, form);
-  const kind = useSignal(draft.of('kind', 'merge') as PatchKind);
   const text = useSignal(draft.of('text'));
 
   async function apply(fields: FormData): Promise<void> {
-    await patchItem(table.name, name, kind.value, text.value, String(fields.get('where')).trim());
+    await patchItem(table.name, name, text.value, String(fields.get('where')).trim());
     draft.end();
     onClose();
     onChange();
@@ -55,27 +49,17 @@ export function PatchForm({ table, name, onClose, onChange }: Props) {
     >
       <Kept draft={draft} onDone={onClose} />
       <label>
-        <span>{KINDS[kind.value].label}</span>
+        <span>Members to set, as an object, or a JSON Patch, as an array</span>
         <textarea
           name="text"
           rows={4}
           required
           spellcheck={false}
-          placeholder={KINDS[kind.value].example}
+          placeholder={EXAMPLES}
           value={text.value}
           onInput={(e) => (text.value = e.currentTarget.value)}
         />
       </label>
-      <Segments
-        label="Kind of patch"
-        name="kind"
-        value={kind.value}
-        options={[
-          ['merge', 'Merge patch'],
-          ['patch', 'JSON Patch'],
-        ]}
-        onChange={(to) => (kind.value = to)}
-      />
       <label>
         <span>Only if the value passes this filter</span>
         <input
