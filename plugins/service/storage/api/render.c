@@ -268,10 +268,8 @@ void problem_of(const struct write_op *op, uint64_t max_value_bytes, struct kvs_
     } PROBLEMS[] = {
         [WRITE_NOT_FOUND] = {{.status = 404, .code = "not_found"},
                              "the table holds no item with this key"},
-        [WRITE_PRECONDITION] =
-            {{.status = 412, .code = "precondition_failed"},
-             "the condition is not met: the item has a different version, does not exist, "
-             "or already exists"},
+        [WRITE_PRECONDITION] = {{.status = 412, .code = "precondition_failed"},
+                                "the condition is not met: the item has a different version"},
         [WRITE_TOO_LARGE] = {{.status = 413, .code = "too_large"},
                              "the value is larger than the table's max_value_bytes"},
         [WRITE_LIMIT] =
@@ -319,6 +317,11 @@ void problem_of(const struct write_op *op, uint64_t max_value_bytes, struct kvs_
     *ret_detail = PROBLEMS[op->result].detail;
     if (op->result == WRITE_PRECONDITION) {
         ret->reason = reason_of(op);
+        if (ret->reason != KVS_REASON_VERSION) {
+            *ret_detail = ret->reason == KVS_REASON_EXISTS
+                              ? "the condition is not met: the item already exists"
+                              : "the condition is not met: the item does not exist";
+        }
     } else if (op->result == WRITE_TOO_LARGE) {
         ret->limit = max_value_bytes;
     } else if ((op->result == WRITE_BAD_INDEX || op->result == WRITE_PATCH_FAILED) &&
