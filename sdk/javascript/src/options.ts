@@ -126,6 +126,8 @@ export interface ListOptions extends GetOptions, Conditional, CallOptions {
 export type IndexValue = Key | number | bigint | boolean;
 
 export interface QueryOptions extends ListOptions {
+  /** The largest values of the index come first. */
+  descending?: boolean;
   /** Only items with this value. For a compound index, an array with values for
    * its first members; the range or prefix then applies to the next member. */
   eq?: IndexValue | readonly IndexValue[];
