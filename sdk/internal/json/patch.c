@@ -249,7 +249,11 @@ static int value_find(struct editor *e, struct kvs_slice pointer, struct place *
     if (!place_find(e, pointer, ret)) {
         return 0;
     }
-    return ret->value.ptr != NULL || misfit(e, pointer, "does not exist");
+    if (ret->value.ptr == NULL) {
+        (void)misfit(e, pointer, "does not exist");
+        return 0;
+    }
+    return 1;
 }
 
 static int is_in(const struct place *at, enum type type)

@@ -6,7 +6,7 @@
 
 /* The work of one round of the loop, which takes about a millisecond, in bytes of JSON. */
 #define ROUND_WORK     (512u << 10)
-#define WORK_PER_ENTRY 128u
+#define WORK_PER_ENTRY UINT64_C(128)
 #define WORK_PER_REST  (64u * WORK_PER_ENTRY) /* for CURSOR_SKIP_MAX invisible entries */
 
 /* Appends the JSON of a row, if it needs any. */
