@@ -107,6 +107,9 @@ void raft_link_up(struct raft_link *l, const struct raft_hello *peer)
     l->level = peer->level;
     l->why[0] = l->told[0] = '\0';
     KVS_LOG(l->self->host, KVS_LOG_INFO, "peer_connected", "peer='%s'", link_name(l));
+    if (l->trying[0] != '\0') {
+        raft_moved_note(l->self, l->address, l->trying);
+    }
     l->reported.seen_index = UINT64_MAX;
     raft_link_report(l); /* rule 24: before any message about votes */
     while (l->pending != NULL) {
@@ -207,6 +210,7 @@ static void link_connect(struct raft_link *l, const struct sockaddr *addr)
 static int link_connect_again(struct raft_link *l)
 {
     if (l->reached.ss_family != AF_UNSPEC) {
+        l->trying[0] = '\0';
         link_connect(l, (const struct sockaddr *)&l->reached);
     }
     return l->reached.ss_family != AF_UNSPEC;
@@ -281,14 +285,18 @@ static int address_literal(const char *host_port, struct sockaddr_storage *ret_a
                : KVS_ENOTFOUND;
 }
 
-/* The address to try next. If a member has moved, the cluster's list still has its old address,
- * while the member itself reports the new one. Both addresses are tried in turn. This is safe,
- * since a peer must prove its id anyway. */
+/* The address to try next. A member that has moved tells its new address when it connects. That
+ * one, the last one that has worked and the one in the cluster's list are tried in turn. This is
+ * safe, since a peer must prove its id anyway. */
 static const char *link_address(const struct raft_link *l)
 {
     const struct raft_conn *c = raft_net_hears(l->self, l->id);
+    const char *moved = raft_moved_to(l->self, l->address);
 
-    return c != NULL && l->attempts % 2 == 0 ? c->peer.address : l->address;
+    if (c != NULL && l->attempts % 2 == 0) {
+        return c->peer.address;
+    }
+    return moved != NULL && l->attempts % 4 != 3 ? moved : l->address;
 }
 
 static void link_begin(struct raft_link *l)
@@ -305,6 +313,7 @@ static void link_begin(struct raft_link *l)
     }
     /* The address was validated when it was received. */
     (void)raft_address_split(link_address(l), peer, host_port);
+    (void)snprintf(l->trying, sizeof l->trying, "%s@%s", peer, host_port);
     if (address_literal(host_port, &addr) == 0) {
         link_connect(l, (const struct sockaddr *)&addr);
         return;
@@ -411,10 +420,15 @@ static struct raft_link *link_ready(struct raft_plugin *self, const struct raft_
 void raft_link_report(struct raft_link *l)
 {
     struct raft_report report = raft_progress_report(l->self, l->instance);
+    uint64_t now_ns = kvs_mono_ns(l->self->host);
+    int is_due =
+        l->level >= KVS_LEVEL_RAFT_PULSE && now_ns - l->reported_ns >= LINK_PULSE_MS * 1000000u;
     struct raft_out *out;
 
-    if (l->state != LINK_UP || l->level < KVS_LEVEL_RAFT_REPORTS || l->queued > LINK_QUEUED_MAX ||
-        memcmp(&report, &l->reported, sizeof report) == 0) {
+    if (l->state != LINK_UP || l->level < KVS_LEVEL_RAFT_REPORTS || l->queued > LINK_QUEUED_MAX) {
+        return;
+    }
+    if (!is_due && memcmp(&report, &l->reported, sizeof report) == 0) {
         return;
     }
     out = raft_calloc(1, sizeof *out);
@@ -423,6 +437,7 @@ void raft_link_report(struct raft_link *l)
         return;
     }
     l->reported = report;
+    l->reported_ns = now_ns;
     link_push(l, out);
 }
 

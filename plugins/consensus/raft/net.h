@@ -44,6 +44,7 @@
 #define LINK_KEEP_MS      10000u /* how long a link to a non-member is kept after its last use */
 #define LINK_RETRY_MIN_MS 50u
 #define LINK_RETRY_MAX_MS 1000u
+#define LINK_PULSE_MS     UINT64_C(1000) /* how often an unchanged report is repeated */
 #define LINK_WHY_SIZE     256u
 
 struct raft_plugin;
@@ -96,11 +97,12 @@ struct raft_link {
     struct raft_link *next;
     raft_id id;
     char peer[RAFT_ID_SIZE], address[RAFT_ADDRESS_SIZE]; /* address: "id@host:port" */
+    char trying[RAFT_ADDRESS_SIZE]; /* the address of this attempt; "": `reached` */
     enum raft_link_state state;
     uint32_t wanted, removed, resolving; /* resolving: a look-up is running */
     uint32_t attempts, refused;          /* refused: enum raft_refusal in the last response */
     uint32_t level;                      /* of the peer, while the link is up */
-    uint64_t retry_ns, used_ns, instance;
+    uint64_t retry_ns, used_ns, reported_ns, instance;
     uint64_t answered;           /* the last round of confirm.c that the peer has answered */
     struct raft_report reported; /* the last report that was sent over it */
     uint64_t resolve_ns;         /* when the look-up started */
@@ -192,7 +194,8 @@ void raft_link_down(struct raft_link *l, uint32_t refused, const char *fmt, ...)
 void raft_link_sent(struct raft_link *l, const struct raft_out *out);
 /* Sends FRAME_ASK or FRAME_ANSWER over a link that is up. It may be lost like any message. */
 void raft_link_round(struct raft_link *l, uint32_t type, const struct raft_round *round);
-/* Sends a report if the link is up and the peer knows reports, unless it has got the same one. */
+/* Sends a report if the link is up and the peer knows reports, unless it has just got the same
+ * one. */
 void raft_link_report(struct raft_link *l);
 void raft_link_remove(struct raft_link *l);
 int raft_link_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *m,

@@ -95,6 +95,14 @@ struct kvs_consensus_status {
     struct kvs_member members[KVS_CONSENSUS_MEMBER_MAX];
 };
 
+/* Another member with which this one cannot exchange messages. Since 1.9. */
+struct kvs_broken_link {
+    char id[64];
+    char why[128];        /* such as "connect: connection refused" */
+    uint32_t is_stranger; /* it responds, but has another data directory than the member had */
+    uint32_t reserved;
+};
+
 struct kvs_consensus_ops {
     uint32_t size;
     uint32_t reserved;
@@ -148,6 +156,10 @@ struct kvs_consensus_ops {
      * NULL; voters are then not moved between zones. */
     int (*member_demote)(void *self, const char *id, struct kvs_proposal *p);
     /* --- end of 1.5 --- */
+    /* Lists the broken links of this member, whether it leads or not, and returns their number.
+     * Thread-safe. May be NULL; the status then knows only the links of the leader. */
+    uint32_t (*broken_links)(void *self, struct kvs_broken_link ret[KVS_CONSENSUS_MEMBER_MAX]);
+    /* --- end of 1.9 --- */
 };
 
 #endif

@@ -93,6 +93,7 @@
 
 /* 0.10.0 */
 
-#define KVS_LEVEL_QUERIES 10u /* compound indexes, filters, selections, counts and patches */
+#define KVS_LEVEL_QUERIES    10u /* compound indexes, filters, selections, counts and patches */
+#define KVS_LEVEL_RAFT_PULSE 10u /* members repeat their reports, so that silence means a fault */
 
 #endif

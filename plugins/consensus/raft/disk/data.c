@@ -5,10 +5,11 @@
  *   consensus/identity    text: format, id of the server that owns the log, instance of this
  *                         directory, cluster, and whether the first start is complete
  *   consensus/peers       text: format, and "id instance" of each initial member it has met
+ *   consensus/moved       text; see moved.c
  *   consensus/progress    see progress.c
  *   consensus/log/        the library's segments, snapshots and term files
  *
- * Both texts end with a line that has their checksum, except those of 0.4 and before. No other
+ * The texts end with a line that has their checksum, except those of 0.4 and before. No other
  * member has them, so each has a copy beside it.
  *
  * The library needs files of its own, so all paths are below host->data_dir.
@@ -34,7 +35,6 @@
 #define IDENTITY_OLD  "kvs-consensus 1\nid " /* format 1, of a single voter without a network */
 #define PEERS_PATH    "consensus/peers"
 #define PEERS_HEAD    "kvs-consensus-peers 1\n"
-#define TEXT_MAX      8192u
 #define CHECK_FORMAT  "#%08" PRIx32 "\n"
 #define CHECK_LEN     10u
 
@@ -55,7 +55,7 @@ static const char *path_of(const struct raft_plugin *self, const char *name,
     return path;
 }
 
-static int file_read(struct raft_plugin *self, const char *name, char text[TEXT_MAX],
+static int file_read(struct raft_plugin *self, const char *name, char text[RAFT_TEXT_SIZE],
                      struct kvs_error *err)
 {
     char path[RAFT_PATH_SIZE];
@@ -65,7 +65,7 @@ static int file_read(struct raft_plugin *self, const char *name, char text[TEXT_
     if (fd < 0) {
         return io_error(err, "open", path);
     }
-    n = read(fd, text, TEXT_MAX - 1);
+    n = read(fd, text, RAFT_TEXT_SIZE - 1);
     (void)close(fd);
     if (n < 0) {
         return io_error(err, "read", path);
@@ -88,10 +88,10 @@ static int file_write(struct raft_plugin *self, const char *name, const char *te
     return errno == 0 ? 0 : io_error(err, "write", path);
 }
 
-static int text_write(struct raft_plugin *self, const char *name, const char *text,
-                      struct kvs_error *err)
+int raft_text_write(struct raft_plugin *self, const char *name, const char *text,
+                    struct kvs_error *err)
 {
-    char checked[TEXT_MAX + CHECK_LEN], copy[48];
+    char checked[RAFT_TEXT_SIZE + CHECK_LEN], copy[48];
     int rc;
 
     (void)snprintf(checked, sizeof checked, "%s" CHECK_FORMAT, text,
@@ -115,11 +115,10 @@ static int check_strip(char *text)
     return 1;
 }
 
-/* Reads a text or its copy, and repairs the other one. *ret_is_checked: it had a checksum. */
-static int text_read(struct raft_plugin *self, const char *name, char text[TEXT_MAX],
-                     int *ret_is_checked, struct kvs_error *err)
+int raft_text_read(struct raft_plugin *self, const char *name, char text[RAFT_TEXT_SIZE],
+                   int *ret_is_checked, struct kvs_error *err)
 {
-    char other[TEXT_MAX], copy[48];
+    char other[RAFT_TEXT_SIZE], copy[48];
     int rc = file_read(self, name, text, err), is_good = rc == 0 && check_strip(text), has_copy;
 
     (void)snprintf(copy, sizeof copy, "%s.copy", name);
@@ -129,11 +128,11 @@ static int text_read(struct raft_plugin *self, const char *name, char text[TEXT_
         return rc;
     }
     if (!is_good) {
-        memcpy(text, other, TEXT_MAX);
+        memcpy(text, other, RAFT_TEXT_SIZE);
     }
     KVS_LOG(self->host, KVS_LOG_WARN, "file_damaged", "file=%s effect='it is written again'",
             is_good ? copy : name);
-    return text_write(self, name, text, err);
+    return raft_text_write(self, name, text, err);
 }
 
 /* ---- identity -------------------------------------------------------------------------------- */
@@ -184,16 +183,16 @@ int raft_data_save(struct raft_plugin *self, struct kvs_error *err)
         text, sizeof text,
         IDENTITY_HEAD "id %s\ninstance %016" PRIx64 "\ncluster %016" PRIx64 "\nstate %s\n",
         self->id, identity->instance, identity->cluster, identity->formed ? "member" : "forming");
-    return text_write(self, IDENTITY_PATH, text, err);
+    return raft_text_write(self, IDENTITY_PATH, text, err);
 }
 
 /* ---- peers ----------------------------------------------------------------------------------- */
 
 static int peers_load(struct raft_plugin *self, struct kvs_error *err)
 {
-    char text[TEXT_MAX];
+    char text[RAFT_TEXT_SIZE];
     const char *at = text + sizeof PEERS_HEAD - 1;
-    int is_checked, rc = text_read(self, PEERS_PATH, text, &is_checked, err), n;
+    int is_checked, rc = raft_text_read(self, PEERS_PATH, text, &is_checked, err), n;
 
     self->peer_count = 0;
     if (rc == KVS_ENOTFOUND) {
@@ -213,19 +212,19 @@ static int peers_load(struct raft_plugin *self, struct kvs_error *err)
         at += n;
         self->peer_count++;
     }
-    return rc != 0 || is_checked ? rc : text_write(self, PEERS_PATH, text, err);
+    return rc != 0 || is_checked ? rc : raft_text_write(self, PEERS_PATH, text, err);
 }
 
 static int peers_save(struct raft_plugin *self, struct kvs_error *err)
 {
-    char text[TEXT_MAX] = PEERS_HEAD;
+    char text[RAFT_TEXT_SIZE] = PEERS_HEAD;
     size_t len = sizeof PEERS_HEAD - 1;
 
     for (uint32_t i = 0; i < self->peer_count; i++) {
         len += (size_t)snprintf(text + len, sizeof text - len, "%s %016" PRIx64 "\n",
                                 self->peers[i].id, self->peers[i].instance);
     }
-    return text_write(self, PEERS_PATH, text, err);
+    return raft_text_write(self, PEERS_PATH, text, err);
 }
 
 int raft_data_meet(struct raft_plugin *self, const char *id, uint64_t instance,
@@ -280,7 +279,7 @@ int raft_data_restore(struct raft_plugin *self, struct kvs_error *err)
 
 int raft_data_open(struct raft_plugin *self, struct kvs_error *err)
 {
-    char text[TEXT_MAX];
+    char text[RAFT_TEXT_SIZE];
     int is_checked, rc = make_dir(self, DIR_PATH, err);
     int n = snprintf(self->dir, sizeof self->dir, "%s/" LOG_PATH, self->host->data_dir);
 
@@ -292,7 +291,7 @@ int raft_data_open(struct raft_plugin *self, struct kvs_error *err)
     if (rc != 0) {
         return rc;
     }
-    rc = text_read(self, IDENTITY_PATH, text, &is_checked, err);
+    rc = raft_text_read(self, IDENTITY_PATH, text, &is_checked, err);
     rc = rc != 0 ? rc : identity_parse(self, text, err);
     if (rc != 0 && rc != KVS_ENOTFOUND) {
         return rc;
