@@ -177,6 +177,7 @@ struct archiver {
     struct kvs_buf report, reply; /* reply: to the last report */
     struct outcome shown;
     uint32_t is_active, is_in_turn, is_fetching, is_reporting, is_late;
+    uint64_t readiness_due_ns;
     struct kvs_metric_ref *age, *late, *failures;
     void (*drained)(void *arg);
     void *drained_arg;

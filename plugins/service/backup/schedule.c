@@ -16,6 +16,7 @@
 #define LAG_TURNS    3u   /* in units of changes_every: from there, the status names a lag */
 #define LAG_MS_MIN   10000u
 #define WAIT_MS_MAX  5000u
+#define READINESS_MS 5000u /* how often a server that stands by checks its credentials */
 
 static const struct kvs_metric AGE = KVS_METRIC(
     "kvs_backup_age_seconds", GAUGE, "",
@@ -204,6 +205,53 @@ static void on_map(struct kvs_call *call, int rc)
     a->host->queue_submit(a->host->ctx, a->queue, &a->work);
 }
 
+static void readiness_tell(const struct archiver *a, const char *text)
+{
+    if (a->host->finding != NULL) {
+        a->host->finding(a->host->ctx,
+                         &(struct kvs_finding){
+                             .name = "archive_would_stop",
+                             .text = text,
+                             .advice = "give it the credentials of the bucket before it leads"});
+    }
+}
+
+static void readiness_run(struct kvs_work *work)
+{
+    struct archiver *a = KVS_CONTAINER_OF(work, struct archiver, work);
+    char text[64 + KVS_ERROR_MSG_SIZE] = "";
+    struct kvs_error err = {0};
+    struct store *store = NULL;
+
+    if (store_open(a->host, &a->conf->store, &a->stop, &store, &err) != 0) {
+        (void)snprintf(text, sizeof text, "could not write the archive as the metadata leader: %s",
+                       err.msg);
+    }
+    store_close(store);
+    readiness_tell(a, text);
+}
+
+static void readiness_done(struct kvs_work *work)
+{
+    struct archiver *a = KVS_CONTAINER_OF(work, struct archiver, work);
+
+    end_turn(a, retry_ms(a));
+}
+
+/* A server that stands by now and then spends a turn on finding its credentials. */
+static int readiness_begin(struct archiver *a)
+{
+    uint64_t now = kvs_mono_ns(a->host);
+
+    if (a->is_active || a->consensus == NULL || now < a->readiness_due_ns) {
+        return 0;
+    }
+    a->readiness_due_ns = now + READINESS_MS * UINT64_C(1000000);
+    a->work = (struct kvs_work){.reply_loop = HOME, .run = readiness_run, .done = readiness_done};
+    a->host->queue_submit(a->host->ctx, a->queue, &a->work);
+    return 1;
+}
+
 /* Starts or stops archiving on this server, when it gains or loses the lead. */
 static void choose_role(struct archiver *a)
 {
@@ -213,6 +261,7 @@ static void choose_role(struct archiver *a)
         KVS_LOG(a->host, KVS_LOG_INFO, is_active ? "archiving" : "standing_by", "to='%s'",
                 a->conf->store.where);
         turn_forget(a);
+        readiness_tell(a, ""); /* the reports of an active server have its errors */
         free(a->shown.tables);
         a->outcome = (struct outcome){.safe_ms = kvs_now_ms(a->host), .overdue_ms = UINT64_MAX};
         a->shown = a->outcome;
@@ -241,7 +290,7 @@ static void begin_turn(void *arg)
     /* A wrong clock would date backups wrongly, and delete those that it takes to be old. */
     a->is_fetching = a->is_active && kvs_clock_is_judged(a->host) &&
                      a->host->call(a->host->ctx, &a->map_call, NULL) == 0;
-    a->is_in_turn = a->is_fetching;
+    a->is_in_turn = a->is_fetching || readiness_begin(a);
     if (!a->is_in_turn) {
         end_turn(a, retry_ms(a));
     }
