@@ -40,6 +40,7 @@ static enum outcome run(struct ctl *ctl, int argc, char **argv)
     }
     if ((c->flags & COMMAND_LOCAL) == 0) {
         how = session_open(ctl);
+        how = how == DONE ? machines_resolve(ctl) : how;
     }
     return how != DONE ? how : c->run(ctl);
 }

@@ -5,7 +5,8 @@
 
 #include "cluster/cluster.h"
 
-#define PAUSE_US 500000u
+#define PAUSE_US  500000u
+#define ANSWER_US 4000000u /* the leader waits up to 3 s for signs of life */
 
 static const char *words_joined(struct ctl *ctl, const char *between)
 {
@@ -73,18 +74,28 @@ static const char *obstacle(struct ctl *ctl, const struct kvs_result *r, const j
                : NULL;
 }
 
+/* The last question still gets the time that an answer needs. */
+static uint64_t ms_left(uint64_t end_us)
+{
+    uint64_t now_us = mono_us();
+
+    return end_us > now_us + ANSWER_US ? (end_us - now_us) / 1000 : ANSWER_US / 1000;
+}
+
 enum outcome can_stop_run(struct ctl *ctl)
 {
     int waits = option_set(ctl, "wait");
-    const struct kvs_ask ask = {
+    struct kvs_ask ask = {
         .verb = waits ? "POST" : "GET",
         .path = path_of(ctl, "/v1/cluster/can-stop?nodes=%s", words_joined(ctl, ","))};
+    uint64_t end_us = option_set(ctl, "timeout") ? mono_us() + ctl->timeout_ms * 1000 : UINT64_MAX;
     const char *told = "";
 
     for (;;) {
         struct kvs_result *r = ctl_run(ctl, &ask);
         json_t *answer = json_loadb(r->body.ptr, r->body.len, 0, NULL);
-        const char *why = waits ? obstacle(ctl, r, answer, *told != '\0') : NULL;
+        int has_time = waits && mono_us() + PAUSE_US < end_us;
+        const char *why = has_time ? obstacle(ctl, r, answer, *told != '\0') : NULL;
         enum outcome how = why == NULL ? put_answer(ctl, r, answer) : LATER;
 
         json_decref(answer);
@@ -97,5 +108,8 @@ enum outcome can_stop_run(struct ctl *ctl)
         }
         told = why;
         (void)usleep(PAUSE_US);
+        if (end_us != UINT64_MAX) {
+            ask.timeout_ms = ms_left(end_us);
+        }
     }
 }

@@ -333,7 +333,8 @@ static const struct option_row REMOVE_OPTIONS[] = {
 
 static const struct option_row STOP_OPTIONS[] = {
     {"wait", NULL,
-     "wait for a yes; then they count as stopping for a\nminute, or until they have restarted",
+     "wait for a yes, or until --timeout; then they count as\nstopping for a minute, or until they "
+     "have restarted",
      OPTION_FLAG},
     {NULL, NULL, NULL, 0},
 };

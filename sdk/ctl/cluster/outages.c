@@ -53,6 +53,41 @@ static const char *what_text(struct ctl *ctl, const json_t *outage)
                  *of == '\0' ? "" : " of ", of);
 }
 
+/* Whether `member` is the time for which the server of `node` was missing in the quorum. */
+static int is_same_failure(const json_t *member, const json_t *node)
+{
+    return strcmp(s_of(member, "code"), "member_lost") == 0 &&
+           strcmp(s_of(node, "code"), "lost") == 0 &&
+           strcmp(s_of(member, "subject"), s_of(node, "subject")) == 0 &&
+           u_of(member, "began_at") <= u_of(node, "ended_at") &&
+           u_of(node, "began_at") <= u_of(member, "ended_at");
+}
+
+/* A server with both roles has an entry for each of them. People get one line for both. */
+static void roles_merge(json_t *outages)
+{
+    for (size_t i = json_array_size(outages); i-- > 0;) {
+        const json_t *member = json_array_get(outages, i);
+        json_t *node;
+        size_t k;
+
+        json_array_foreach(outages, k, node)
+        {
+            if (!is_same_failure(member, node)) {
+                continue;
+            }
+            if (u_of(member, "began_at") < u_of(node, "began_at")) {
+                (void)json_object_set(node, "began_at", json_object_get(member, "began_at"));
+            }
+            if (u_of(member, "ended_at") > u_of(node, "ended_at")) {
+                (void)json_object_set(node, "ended_at", json_object_get(member, "ended_at"));
+            }
+            (void)json_array_remove(outages, i);
+            break;
+        }
+    }
+}
+
 static void put_table(struct ctl *ctl, const json_t *outages)
 {
     struct table t;
@@ -91,6 +126,7 @@ static enum outcome outages_run(struct ctl *ctl)
         (void)printf("%s: no outages%s.\n", cluster_name(ctl),
                      since == 0 ? " are recorded" : recent);
     } else {
+        roles_merge(outages);
         (void)printf("%s: %s%s, latest first.\n", cluster_name(ctl),
                      plural(ctl, json_array_size(outages), "problem", "problems"), recent);
         put_table(ctl, outages);

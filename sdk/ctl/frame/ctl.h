@@ -117,6 +117,8 @@ struct line {
 
 /* Returns DONE, or MISUSED after printing the reason. */
 enum outcome line_parse(struct ctl *ctl, int argc, char **argv);
+/* Replaces the names of machines with the ids of their servers. Needs the session. */
+enum outcome machines_resolve(struct ctl *ctl);
 /* The value of the last option with this name, or NULL. */
 const char *option_text(const struct ctl *ctl, const char *name);
 int option_set(const struct ctl *ctl, const char *name);

@@ -471,7 +471,7 @@ static enum outcome no_such(struct ctl *ctl, const struct kvs_result *r)
     const char *from = strchr(r->detail, '\''), *to = from == NULL ? NULL : strchr(from + 1, '\'');
     const json_t *list;
     struct kvs_slice name;
-    const char *near;
+    const char *near, *verb = ctl->line.command->verb;
 
     if (strcmp(r->problem, "not_found") == 0 && ctl->missing != NULL) {
         return fail(ctl, MISSING, "%s", ctl->missing);
@@ -482,7 +482,10 @@ static enum outcome no_such(struct ctl *ctl, const struct kvs_result *r)
         }
         name = kvs_slice(from + 1, (size_t)(to - from - 1));
         list = json_object_get(ctl_peek(ctl, NULL, THINGS[k].path, 1000), THINGS[k].list);
-        near = nearest_in(ctl, list, THINGS[k].name, name);
+        /* The ids of servers are all alike, and the wrong one must not be removed or stopped. */
+        near = k == 0 || (verb != NULL && strcmp(verb, "show") == 0)
+                   ? nearest_in(ctl, list, THINGS[k].name, name)
+                   : NULL;
         if (near != NULL) {
             return fail(ctl, MISSING, "%s. Did you mean '%s'?", r->detail, near);
         }
