@@ -277,6 +277,7 @@ static void clock_on_leader(struct metadata *self, struct kvs_request *req)
         clocks_heard(self, id == NULL ? "" : id, json_object_get(body, "clock"));
         checkups_heard(self, id == NULL ? "" : id, json_object_get(body, "checkup"));
         stops_heard(self, id == NULL ? "" : id, json_object_get(body, "uptime_ms"));
+        links_heard(self, id == NULL ? "" : id, json_object_get(body, "broken_links"));
         metadata_reply(self, req, 200, clocks_response(self));
     }
     json_decref(body);
@@ -305,9 +306,9 @@ static void on_reported(struct kvs_call *call, int rc)
 static void report(struct metadata *self, uint64_t now)
 {
     struct clocks *c = &self->clocks;
-    json_t *body = json_pack("{s:s, s:o, s:o*, s:o}", "id", self->host->node_id, "uptime_ms",
-                             stops_uptime(self), "checkup", checkups_own(self), "clock",
-                             clock_report(&c->link, self->host));
+    json_t *body = json_pack("{s:s, s:o, s:o*, s:o*, s:o}", "id", self->host->node_id, "uptime_ms",
+                             stops_uptime(self), "checkup", checkups_own(self), "broken_links",
+                             links_report(self), "clock", clock_report(&c->link, self->host));
 
     c->sent_ns = now;
     c->body = json_dumps(body, JSON_COMPACT);

@@ -496,7 +496,7 @@ static void look_lost(struct look *l, uint32_t slot, const struct node_share *sh
     if (l->self->nodes[slot].failed_epoch == n->node_epoch) {
         look_add(l, severity, n->id, "lost", "is out of service: a write to its disk has failed",
                  "check its log, its disk and its other warnings before you restart it");
-    } else {
+    } else if (!look_stranger(l, severity, n->id, "lost")) {
         look_add(l, severity, n->id, "lost", "is down, or cannot reach the metadata servers",
                  advice != NULL ? advice : "check its log and start it");
     }

@@ -32,9 +32,13 @@ void look_members(struct look *l);
 /* What to do about a storage server that a new quorum has left behind; or NULL. */
 const char *stranded_advice(const struct metadata *self, const char *id);
 
-void look_archives(struct look *l); /* archived.c */
-void look_checkups(struct look *l); /* checkups.c */
-void look_plugins(struct look *l);  /* plugins.c */
+/* Reports that a server is lost because it has another data directory. Returns 0 if it has not. */
+int look_stranger(struct look *l, const char *severity, const char *id, const char *code);
+
+void look_quorum_links(struct look *l, const struct kvs_consensus_status *st); /* links.c */
+void look_archives(struct look *l);                                            /* archived.c */
+void look_checkups(struct look *l);                                            /* checkups.c */
+void look_plugins(struct look *l);                                             /* plugins.c */
 
 /* ---- for all files of the status ------------------------------------------------------------- */
 

@@ -64,10 +64,29 @@ const char *stranded_advice(const struct metadata *self, const char *id)
                : NULL;
 }
 
+int look_stranger(struct look *l, const char *severity, const char *id, const char *code)
+{
+    char advice[192 + META_NODE_ID_SIZE];
+
+    if (!l->self->leading || !links_find_stranger(l->self, id)) {
+        return 0;
+    }
+    (void)snprintf(advice, sizeof advice,
+                   "put its data directory back. If that is lost, take the server out of the "
+                   "quorum, so that it can join as a new one: kvsctl quorum remove %s",
+                   id);
+    look_add(l, severity, id, code, "runs with another data directory, so the quorum refuses it",
+             advice);
+    return 1;
+}
+
 static void add_lost(struct look *l, const char *id, int leaderless)
 {
     char advice[160 + META_NODE_ID_SIZE] = "check its log and start it";
 
+    if (look_stranger(l, "warn", id, "member_lost")) {
+        return;
+    }
     if (!leaderless && was_removed(&l->self->view->state, id)) {
         (void)snprintf(advice, sizeof advice,
                        "it was removed as a storage server. If it will not return, remove it from "
@@ -136,4 +155,5 @@ void look_members(struct look *l)
         }
     }
     look_stalled(l, &st);
+    look_quorum_links(l, &st);
 }

@@ -16,6 +16,18 @@ enum fate { STAYS, ASKS, STOPPING, DOWN, SILENT, BEHIND, FULL };
 static const char *const FATES[] = {
     "", "", "is stopping", "is down", "does not respond", "is catching up", "has a full disk"};
 
+/* What a restart would do to a server, by the findings of its checkup. */
+enum risk { RISK_NONE, RISK_STAYS_DOWN, RISK_LOSES_DATA };
+
+static const struct {
+    const char *code;
+    enum risk risk;
+} RISKS[] = {
+    {"key_missing", RISK_LOSES_DATA}, {"keys_unreadable", RISK_LOSES_DATA},
+    {"data_gone", RISK_LOSES_DATA},   {"settings_invalid", RISK_STAYS_DOWN},
+    {"plugin_gone", RISK_STAYS_DOWN}, {"trail_failing", RISK_STAYS_DOWN},
+};
+
 struct question {
     uint64_t asked_ns, commit_index;
     struct kvs_slice answer;
@@ -25,9 +37,12 @@ struct judging {
     struct metadata *self;
     const struct kvs_request *req;
     json_t *asked, *turns; /* by id */
+    json_t *needed;        /* by id: for what a server is needed that could not come back */
     json_t *reasons, *warnings;
+    struct kvs_consensus_status quorum;
     int takes_room;               /* one of them can write, so a full server is no substitute */
     uint8_t fates[META_NODE_MAX]; /* enum fate, by slot */
+    uint8_t risks[META_NODE_MAX]; /* enum risk, by slot */
 };
 
 /* ---- turns ----------------------------------------------------------------------------------- */
@@ -210,58 +225,145 @@ static enum fate fate_of_voter(const struct judging *j, const struct kvs_member 
                : fate;
 }
 
+/* *ret_finding is the one with the highest risk. */
+static enum risk risk_of(const struct metadata *self, const char *id, const json_t **ret_finding)
+{
+    const json_t *findings = json_object_get(checkup_of(self, id), "findings");
+
+    for (size_t k = 0; k < KVS_ARRAY_COUNT(RISKS); k++) {
+        for (size_t i = 0; i < json_array_size(findings); i++) {
+            *ret_finding = json_array_get(findings, i);
+            if (json_is_true(json_object_get(*ret_finding, "fault")) &&
+                strcmp(status_text(*ret_finding, "code"), RISKS[k].code) == 0) {
+                return RISKS[k].risk;
+            }
+        }
+    }
+    return RISK_NONE;
+}
+
+struct server {
+    const char *id;
+    uint32_t place; /* its slot, or its index in the quorum */
+    enum risk risk;
+};
+
 /* The voters, or the replicas of a partition. */
 struct group {
     uint32_t size, needs, remaining, asking;
-    uint32_t full; /* in sync, but unable to write */
+    uint32_t full;  /* in sync, but unable to write */
+    uint32_t sound; /* those that stay, and would keep their data through a restart */
     enum fate absence;
-    const char *absent; /* one that would help, or NULL */
+    const char *absent;     /* one that would help, or NULL */
+    const char *apart[2];   /* two that stay, but do not reach each other; or NULL */
+    struct server riskiest; /* of those that ask */
+    struct server staying[META_SLOT_MAX];
 };
 
-static void group_add(struct group *g, const char *id, enum fate fate)
+KVS_STATIC_ASSERT(META_SLOT_MAX >= KVS_CONSENSUS_MEMBER_MAX, "a group has room for the voters");
+
+static void group_add(struct group *g, struct server s, enum fate fate)
 {
-    g->remaining += fate == STAYS;
+    if (fate == STAYS) {
+        g->staying[g->remaining++] = s;
+    }
+    g->sound += (fate == STAYS || fate == FULL) && s.risk != RISK_LOSES_DATA;
     g->asking += fate == ASKS;
+    if (fate == ASKS && s.risk > g->riskiest.risk) {
+        g->riskiest = s;
+    }
     if (fate > ASKS && g->absent == NULL) {
-        g->absent = id;
+        g->absent = s.id;
         g->absence = fate;
     }
 }
 
-enum cost { NOTHING, UNAVOIDABLE, WRITES, EVERYTHING, COSTS };
+typedef int follows_fn(const struct metadata *self, struct server follower, struct server leader);
+
+static int voter_follows(const struct metadata *self, struct server follower, struct server leader)
+{
+    return links_join(self, follower.id, leader.id);
+}
+
+static int replica_follows(const struct metadata *self, struct server follower,
+                           struct server leader)
+{
+    return !evidence_misses(self, follower.place, leader.place) &&
+           !evidence_misses(self, leader.place, follower.place) &&
+           reach_missing(self, leader.place) == NULL;
+}
+
+/* Of those that stay, only the best leader and its followers remain. */
+static void group_connect(struct group *g, const struct metadata *self, follows_fn *follows)
+{
+    uint32_t most = 0;
+
+    for (uint32_t i = 0; g->asking > 0 && most < g->remaining && i < g->remaining; i++) {
+        uint32_t count = 0;
+
+        for (uint32_t k = 0; k < g->remaining; k++) {
+            if (k == i || follows(self, g->staying[k], g->staying[i])) {
+                count++;
+            } else {
+                g->apart[0] = g->staying[k].id;
+                g->apart[1] = g->staying[i].id;
+            }
+        }
+        most = count > most ? count : most;
+    }
+    if (most == g->remaining) {
+        g->apart[0] = NULL;
+    }
+    g->remaining = most;
+}
+
+enum cost { NOTHING, UNAVOIDABLE, NO_RETURN, WRITES, EVERYTHING, COSTS };
 
 static enum cost cost_of(const struct group *g)
 {
-    if (g->asking == 0 || g->remaining >= g->needs) {
+    if (g->asking == 0) {
         return NOTHING;
     }
+    if (g->remaining >= g->needs) {
+        return g->riskiest.risk == RISK_LOSES_DATA && g->sound == 0 ? NO_RETURN : NOTHING;
+    }
     if (g->remaining + 1 >= g->size) {
-        return UNAVOIDABLE;
+        return g->riskiest.risk != RISK_NONE ? NO_RETURN : UNAVOIDABLE;
     }
     return g->remaining + g->full > 0 ? WRITES : EVERYTHING;
+}
+
+static struct server node_at(const struct judging *j, uint32_t slot)
+{
+    return (struct server){j->self->view->state.nodes[slot].id, slot, (enum risk)j->risks[slot]};
 }
 
 static struct group replicas_of(const struct judging *j, const struct meta_table *t,
                                 const struct meta_partition *p)
 {
     struct group g = {.size = state_final_count(p), .needs = t->spec.min_isr};
-    uint32_t eligible = 0;
 
     for (uint8_t r = 0; r < p->replica_count; r++) {
         uint32_t slot = p->replicas[r];
         enum fate fate = (enum fate)j->fates[slot];
-        const char *id = j->self->view->state.nodes[slot].id;
 
         if (state_is_in(p, slot, IN_ISR)) {
-            group_add(&g, id, fate);
+            group_add(&g, node_at(j, slot), fate);
             g.full += fate == FULL;
-        } else if (fate == ASKS) {
-            eligible += (uint32_t)state_is_in(p, slot, IN_ELR);
-        } else {
-            group_add(&g, id, fate == STAYS ? BEHIND : fate);
+        } else if (fate != ASKS) {
+            group_add(&g, node_at(j, slot), fate == STAYS ? BEHIND : fate);
         }
     }
-    g.asking += g.remaining == 0 ? eligible : 0; /* complete, although not in sync */
+    for (uint8_t r = 0; g.remaining == 0 && r < p->replica_count; r++) {
+        uint32_t slot = p->replicas[r];
+
+        /* It is complete, although it is not in sync. */
+        if (j->fates[slot] == ASKS && !state_is_in(p, slot, IN_ISR) &&
+            state_is_in(p, slot, IN_ELR)) {
+            group_add(&g, node_at(j, slot), ASKS);
+        }
+    }
+    group_connect(&g, j->self, replica_follows);
     return g;
 }
 
@@ -278,23 +380,32 @@ static void tell(json_t *list, const char *code, const char *subject, json_t *ta
 
 static json_t *with_cause(const char *text, const struct group *g)
 {
+    if (g->apart[0] != NULL) {
+        return json_sprintf("%s: %s cannot reach %s", text, g->apart[0], g->apart[1]);
+    }
     return g->absent == NULL ? json_sprintf("%s: stop fewer servers at once", text)
                              : json_sprintf("%s: %s %s", text, g->absent, FATES[g->absence]);
 }
 
 static void judge_quorum(struct judging *j)
 {
-    struct kvs_consensus_status st = metadata_quorum(j->self);
+    const json_t *unused;
     struct group g = {0};
 
-    for (uint32_t i = 0; i < st.member_count; i++) {
-        if (st.members[i].role == KVS_ROLE_VOTER) {
+    for (uint32_t i = 0; i < j->quorum.member_count; i++) {
+        const struct kvs_member *m = &j->quorum.members[i];
+
+        if (m->role == KVS_ROLE_VOTER) {
             g.size++;
-            group_add(&g, st.members[i].id, fate_of_voter(j, &st.members[i]));
+            group_add(&g, (struct server){m->id, i, risk_of(j->self, m->id, &unused)},
+                      fate_of_voter(j, m));
         }
     }
     g.needs = g.size / 2 + 1;
-    if (cost_of(&g) == UNAVOIDABLE) {
+    group_connect(&g, j->self, voter_follows);
+    if (cost_of(&g) == NO_RETURN) {
+        (void)json_object_set_new(j->needed, g.riskiest.id, json_string("the metadata"));
+    } else if (cost_of(&g) == UNAVOIDABLE) {
         tell(j->warnings, "not_redundant", "quorum",
              json_sprintf("has only %s, so the metadata is unavailable meanwhile",
                           g.size == 1 ? "one voter" : "two voters"));
@@ -315,6 +426,9 @@ static void judge_table(struct judging *j, const struct meta_table *t)
 
         counts[cost_of(&g)]++;
         last[cost_of(&g)] = g;
+        if (cost_of(&g) == NO_RETURN) {
+            (void)json_object_set_new(j->needed, g.riskiest.id, json_string(name));
+        }
     }
     for (enum cost cost = EVERYTHING; cost >= WRITES; cost--) {
         if (counts[cost] > 0) {
@@ -335,7 +449,23 @@ static void judge_table(struct judging *j, const struct meta_table *t)
     }
 }
 
-/* A fault may keep the server from coming back, but a restart may also be its cure. */
+static void tell_needed(struct judging *j)
+{
+    const json_t *finding = NULL;
+    const char *id;
+    json_t *what;
+
+    json_object_foreach(j->needed, id, what)
+    {
+        (void)risk_of(j->self, id, &finding);
+        tell(j->reasons, "no_return", id,
+             json_sprintf("could not come back, and no other server could take its place for %s. "
+                          "Mend its fault first: %s",
+                          json_string_value(what), status_text(finding, "advice")));
+    }
+}
+
+/* These are only warnings, because a restart may also be the cure of a fault. */
 static void tell_faults(struct judging *j, const char *id)
 {
     json_t *f;
@@ -349,18 +479,62 @@ static void tell_faults(struct judging *j, const char *id)
     }
 }
 
-/* Also a storage server that was removed. */
-static int is_known(const struct metadata *self, const char *id)
+static int is_present(const struct judging *j, const char *id)
 {
-    const struct meta_state *s = &self->view->state;
-    struct kvs_consensus_status st = metadata_quorum(self);
+    const struct meta_state *s = &j->self->view->state;
 
+    return state_node(s, id, NULL) != NULL || quorum_member(&j->quorum, id) != NULL ||
+           state_member(s, id) != NULL;
+}
+
+static const struct meta_node *removed_find(const struct meta_state *s, const char *id)
+{
     for (uint32_t slot = 0; slot < s->node_count; slot++) {
-        if (strcmp(s->nodes[slot].id, id) == 0) {
-            return 1;
+        if (s->nodes[slot].state == NODE_REMOVED && strcmp(s->nodes[slot].id, id) == 0) {
+            return &s->nodes[slot];
         }
     }
-    return quorum_member(&st, id) != NULL || state_member(s, id) != NULL;
+    return NULL;
+}
+
+/* The server that now has the address of a removed one, or NULL. */
+static const struct meta_node *heir_of(const struct meta_state *s, const struct meta_node *removed)
+{
+    const char *url = endpoint_http(removed->endpoints, removed->endpoint_count);
+
+    for (uint32_t slot = 0; url != NULL && slot < s->node_count; slot++) {
+        const struct meta_node *n = &s->nodes[slot];
+        const char *own = endpoint_http(n->endpoints, n->endpoint_count);
+
+        if (n->state != NODE_REMOVED && own != NULL && strcmp(own, url) == 0) {
+            return n;
+        }
+    }
+    return NULL;
+}
+
+/* The process of a removed server may end. But a script that still has its id would stop whichever
+ * server runs on that machine now. Returns 0 after responding. */
+static int absent_admit(struct judging *j, struct kvs_request *req, const char *id)
+{
+    const struct meta_state *s = &j->self->view->state;
+    const struct meta_node *removed = removed_find(s, id);
+    const struct meta_node *heir = removed == NULL ? NULL : heir_of(s, removed);
+
+    if (removed == NULL) {
+        metadata_problem(j->self, req, 404, "node_not_found", 0, "there is no server '%s'", id);
+        return 0;
+    }
+    if (heir != NULL) {
+        metadata_problem(j->self, req, 404, "node_not_found", 0,
+                         "'%s' was removed, and the server '%s' now runs at its address", id,
+                         heir->id);
+        return 0;
+    }
+    tell(j->warnings, "removed", id,
+         json_string("was removed from the cluster. If its machine runs another server now, ask "
+                     "about that one"));
+    return 1;
 }
 
 /* Returns 0 after responding. */
@@ -368,12 +542,14 @@ static int asked_read(struct judging *j, struct kvs_request *req)
 {
     for (struct kvs_slice left = kvs_arg(req, 0); left.len > 0;) {
         struct kvs_slice word = kvs_list_next(&left, ',');
-        char id[META_NODE_ID_SIZE];
+        char id[META_NODE_ID_SIZE + 1]; /* a longer word must not be cut to an id */
         uint32_t slot = 0;
 
         (void)snprintf(id, sizeof id, "%.*s", (int)word.len, word.ptr);
-        if (strlen(id) != word.len || !is_known(j->self, id)) {
-            metadata_problem(j->self, req, 404, "node_not_found", 0, "there is no server '%s'", id);
+        if (memchr(word.ptr, '\0', word.len) != NULL) {
+            id[0] = '\0';
+        }
+        if (!is_present(j, id) && !absent_admit(j, req, id)) {
             return 0;
         }
         (void)json_object_set_new(j->asked, id, json_true());
@@ -407,12 +583,16 @@ static void judge(struct judging *j, struct kvs_request *req)
     int is_yes;
 
     for (uint32_t slot = 0; slot < s->node_count; slot++) {
+        const json_t *unused;
+
         j->fates[slot] = (uint8_t)fate_of_node(j, slot);
+        j->risks[slot] = (uint8_t)risk_of(self, s->nodes[slot].id, &unused);
     }
     judge_quorum(j);
     for (uint32_t k = 0; k < s->table_count; k++) {
         judge_table(j, s->tables[k]);
     }
+    tell_needed(j);
     is_yes = json_array_size(j->reasons) == 0;
     body = json_pack("{s:b, s:O, s:O}", "can_stop", is_yes, "reasons", j->reasons, "warnings",
                      j->warnings);
@@ -443,7 +623,9 @@ static void when_heard(struct metadata *self, struct kvs_request *req)
         metadata_wait(self, req, UINT64_MAX, LOOK_MS, when_heard, when_heard);
         return;
     }
+    j.quorum = metadata_quorum(self);
     j.asked = json_object();
+    j.needed = json_object();
     j.turns = turns_lasting(self);
     j.reasons = json_array();
     j.warnings = json_array();
@@ -451,6 +633,7 @@ static void when_heard(struct metadata *self, struct kvs_request *req)
         judge(&j, req);
     }
     json_decref(j.asked);
+    json_decref(j.needed);
     json_decref(j.turns);
     json_decref(j.reasons);
     json_decref(j.warnings);
