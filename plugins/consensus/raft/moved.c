@@ -81,7 +81,10 @@ void raft_moved_note(struct raft_plugin *self, const char *listed, const char *r
     const char *known = raft_moved_to(self, listed);
     uint32_t kept = 0;
 
-    if (strcmp(reached, known != NULL ? known : listed) == 0 || !is_member(self, listed)) {
+    if (strcmp(reached, known != NULL ? known : listed) == 0) {
+        return;
+    }
+    if (strcmp(reached, listed) != 0 && !is_member(self, listed)) {
         return;
     }
     for (uint32_t i = 0; i < self->move_count; i++) {

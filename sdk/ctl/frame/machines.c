@@ -57,6 +57,18 @@ static int is_named(const struct ctl *ctl, const char *noun, const char *verb)
            (verb == NULL || (c->verb != NULL && strcmp(c->verb, verb) == 0));
 }
 
+/* A command that is repeated must not hit the successor of a server that had this id. In
+ * doubt, it is taken for such an id. */
+static int was_removed(struct ctl *ctl, const char *id)
+{
+    const struct kvs_ask ask = {.path = path_of(ctl, "/v1/nodes/%s", id)};
+    struct kvs_result *r = ctl_run(ctl, &ask);
+    int was = r->status != 404 || strstr(r->detail, "it was removed") != NULL;
+
+    kvs_result_free(r);
+    return was;
+}
+
 /* Returns `word` unless it names a machine; NULL after failing. */
 static const char *id_of(struct ctl *ctl, struct servers *s, const char *word)
 {
@@ -79,12 +91,15 @@ static const char *id_of(struct ctl *ctl, struct servers *s, const char *word)
     (void)json_array_append_new(ctl->documents, found);
     servers_add(found, wants_member ? NULL : s->nodes, word);
     servers_add(found, wants_member || wants_any ? s->members : NULL, word);
+    if (json_array_size(found) == 0 || was_removed(ctl, word)) {
+        return word;
+    }
     if (json_array_size(found) > 1) {
         (void)fail(ctl, MISSING, "the machine %s has several servers. Use their ids: %s", word,
                    list_text(ctl, found, "id", ", "));
         return NULL;
     }
-    return json_array_size(found) == 0 ? word : s_of(json_array_get(found, 0), "id");
+    return s_of(json_array_get(found, 0), "id");
 }
 
 /* The same for a list with commas. */
@@ -153,7 +168,8 @@ enum outcome machines_resolve(struct ctl *ctl)
 {
     struct servers s = {0};
 
-    if (is_named(ctl, "quorum", "add")) { /* that server is new */
+    /* The server of `quorum add` is new, and FROM and TO of `config` are labels. */
+    if (is_named(ctl, "quorum", "add") || is_named(ctl, "config", NULL)) {
         return DONE;
     }
     return words_resolve(ctl, &s) && options_resolve(ctl, &s) ? DONE : ctl->outcome;

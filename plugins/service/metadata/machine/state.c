@@ -247,6 +247,19 @@ struct meta_node *state_node(const struct meta_state *s, const char *id, uint32_
     return NULL;
 }
 
+const struct meta_node *state_node_removed(const struct meta_state *s, const char *id)
+{
+    if (state_node(s, id, NULL) != NULL) {
+        return NULL;
+    }
+    for (uint32_t i = 0; i < s->node_count; i++) {
+        if (strcmp(s->nodes[i].id, id) == 0) {
+            return &s->nodes[i];
+        }
+    }
+    return NULL;
+}
+
 uint32_t state_active_nodes(const struct meta_state *s)
 {
     uint32_t n = 0;

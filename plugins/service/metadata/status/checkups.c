@@ -14,12 +14,13 @@ static const struct kvs_mem_tag TAG = {"metadata.checkups"};
 
 void checkups_init(struct checkups *c)
 {
-    *c = (struct checkups){json_object(), json_object(), json_object(), 0};
+    *c = (struct checkups){json_object(), json_object(), json_object(), json_object(), 0};
 }
 
 void checkups_fini(struct checkups *c)
 {
     json_decref(c->servers);
+    json_decref(c->former);
     json_decref(c->calls);
     json_decref(c->refusals);
 }
@@ -62,6 +63,7 @@ void checkups_heard(struct metadata *self, const char *id, json_t *checkup)
 {
     if (json_is_object(checkup)) {
         (void)json_object_set(self->checkups.servers, id, checkup);
+        (void)json_object_del(self->checkups.former, id);
     }
 }
 
@@ -100,6 +102,13 @@ static int is_unheard(const struct metadata *self, const json_t *checkup)
            status_mono_ms(self) - json_integer_value(checkup) > UNHEARD_MS;
 }
 
+static void former_keep(struct metadata *self, const char *id, json_t *checkup)
+{
+    if (json_is_object(checkup)) {
+        (void)json_object_set(self->checkups.former, id, checkup);
+    }
+}
+
 void checkups_tick(struct metadata *self)
 {
     const struct meta_state *s = &self->view->state;
@@ -112,7 +121,12 @@ void checkups_tick(struct metadata *self)
         json_t *known =
             id == NULL || is_stale(self, id) ? NULL : json_object_get(self->checkups.servers, id);
 
-        if (id != NULL && is_up(s, &st, id) && (known != NULL || own != NULL)) {
+        if (id == NULL) {
+            continue;
+        }
+        if (!is_up(s, &st, id)) {
+            former_keep(self, id, known);
+        } else if (known != NULL || own != NULL) {
             (void)json_object_set_new(
                 kept, id, known != NULL ? json_incref(known) : json_integer(status_mono_ms(self)));
         }
@@ -127,6 +141,11 @@ const json_t *checkup_of(const struct metadata *self, const char *id)
     const json_t *checkup = json_object_get(self->checkups.servers, id);
 
     return self->leading && json_is_object(checkup) ? checkup : NULL;
+}
+
+const json_t *checkup_former(const struct metadata *self, const char *id)
+{
+    return json_object_get(self->checkups.former, id);
 }
 
 int checkups_are_due(const struct metadata *self)

@@ -16,6 +16,7 @@ struct metadata;
 
 struct checkups {
     json_t *servers;  /* by id: the last checkup in this term; or a number, since when it is due */
+    json_t *former;   /* by id: the last checkup of a server that is no longer heard */
     json_t *calls;    /* by "TABLE-ID MARK": when that procedure was last called there */
     json_t *refusals; /* likewise, on a server that lacks it */
     uint32_t is_noting;
@@ -33,6 +34,8 @@ void checkups_tick(struct metadata *self); /* the leader calls it once a second 
 int checkups_are_due(const struct metadata *self);
 /* NULL if the server is down, or has not told any. */
 const json_t *checkup_of(const struct metadata *self, const char *id);
+/* The last one of a server that is down, or only cut off; or NULL. */
+const json_t *checkup_former(const struct metadata *self, const char *id);
 int checkup_has_plugin(const json_t *checkup, const char *kind, const char *name);
 void checkups_suggest(json_t *list, const struct metadata *self);
 int names_have(const json_t *names, const char *name);

@@ -43,16 +43,6 @@ static void look_stalled(struct look *l, const struct kvs_consensus_status *st)
     }
 }
 
-static int was_removed(const struct meta_state *s, const char *id)
-{
-    for (uint32_t i = 0; i < s->node_count; i++) {
-        if (s->nodes[i].state == NODE_REMOVED && strcmp(s->nodes[i].id, id) == 0) {
-            return state_node(s, id, NULL) == NULL;
-        }
-    }
-    return 0;
-}
-
 const char *stranded_advice(const struct metadata *self, const char *id)
 {
     struct kvs_consensus_status st = metadata_quorum(self);
@@ -87,7 +77,7 @@ static void add_lost(struct look *l, const char *id, int leaderless)
     if (look_stranger(l, "warn", id, "member_lost")) {
         return;
     }
-    if (!leaderless && was_removed(&l->self->view->state, id)) {
+    if (!leaderless && state_node_removed(&l->self->view->state, id) != NULL) {
         (void)snprintf(advice, sizeof advice,
                        "it was removed as a storage server. If it will not return, remove it from "
                        "the quorum, too: kvsctl quorum remove %s",

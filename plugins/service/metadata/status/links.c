@@ -82,11 +82,17 @@ int links_find_stranger(const struct metadata *self, const char *id)
     return 0;
 }
 
-/* Returns the link if it has been broken for a while, although the leader reaches both ends. */
+static int votes(const struct kvs_member *m)
+{
+    return m->role == KVS_ROLE_VOTER && m->online;
+}
+
+/* Returns a link between voters if it has been broken for a while, although the leader reaches
+ * both. */
 static const json_t *lasting(const struct metadata *self, const struct kvs_member *m,
                              const struct kvs_member *other)
 {
-    const json_t *link = m->online && other->online ? broken(self, m->id, other->id) : NULL;
+    const json_t *link = votes(m) && votes(other) ? broken(self, m->id, other->id) : NULL;
     json_int_t since = json_integer_value(json_object_get(link, "since"));
 
     return status_mono_ms(self) - since >= LASTING_MS ? link : NULL;

@@ -16,17 +16,9 @@ enum fate { STAYS, ASKS, STOPPING, DOWN, SILENT, BEHIND, FULL };
 static const char *const FATES[] = {
     "", "", "is stopping", "is down", "does not respond", "is catching up", "has a full disk"};
 
-/* What a restart would do to a server, by the findings of its checkup. */
-enum risk { RISK_NONE, RISK_STAYS_DOWN, RISK_LOSES_DATA };
-
-static const struct {
-    const char *code;
-    enum risk risk;
-} RISKS[] = {
-    {"key_missing", RISK_LOSES_DATA}, {"keys_unreadable", RISK_LOSES_DATA},
-    {"data_gone", RISK_LOSES_DATA},   {"settings_invalid", RISK_STAYS_DOWN},
-    {"plugin_gone", RISK_STAYS_DOWN}, {"trail_failing", RISK_STAYS_DOWN},
-};
+/* With these findings, a restart loses the data of a server. Other faults can be corrected
+ * afterwards, and a new pod may even be their cure. */
+static const char *const LOSSES[] = {"key_missing", "keys_unreadable", "data_gone", NULL};
 
 struct question {
     uint64_t asked_ns, commit_index;
@@ -37,12 +29,12 @@ struct judging {
     struct metadata *self;
     const struct kvs_request *req;
     json_t *asked, *turns; /* by id */
-    json_t *needed;        /* by id: for what a server is needed that could not come back */
+    json_t *needed;        /* by id: for what a server is needed that would lose its data */
     json_t *reasons, *warnings;
     struct kvs_consensus_status quorum;
     int takes_room;               /* one of them can write, so a full server is no substitute */
     uint8_t fates[META_NODE_MAX]; /* enum fate, by slot */
-    uint8_t risks[META_NODE_MAX]; /* enum risk, by slot */
+    uint8_t are_fragile[META_NODE_MAX]; /* by slot: a restart would lose its data */
 };
 
 /* ---- turns ----------------------------------------------------------------------------------- */
@@ -225,38 +217,39 @@ static enum fate fate_of_voter(const struct judging *j, const struct kvs_member 
                : fate;
 }
 
-/* *ret_finding is the one with the highest risk. */
-static enum risk risk_of(const struct metadata *self, const char *id, const json_t **ret_finding)
+/* The finding by which a restart would lose its data, or NULL. A server that is not heard may still
+ * run. */
+static const json_t *loss_of(const struct metadata *self, const char *id)
 {
-    const json_t *findings = json_object_get(checkup_of(self, id), "findings");
+    const json_t *checkup = checkup_of(self, id), *f;
+    size_t i;
 
-    for (size_t k = 0; k < KVS_ARRAY_COUNT(RISKS); k++) {
-        for (size_t i = 0; i < json_array_size(findings); i++) {
-            *ret_finding = json_array_get(findings, i);
-            if (json_is_true(json_object_get(*ret_finding, "fault")) &&
-                strcmp(status_text(*ret_finding, "code"), RISKS[k].code) == 0) {
-                return RISKS[k].risk;
-            }
+    checkup = checkup != NULL ? checkup : checkup_former(self, id);
+    json_array_foreach(json_object_get(checkup, "findings"), i, f)
+    {
+        if (kvs_word_index(kvs_slice_str(status_text(f, "code")), LOSSES) >= 0) {
+            return f;
         }
     }
-    return RISK_NONE;
+    return NULL;
 }
 
 struct server {
     const char *id;
     uint32_t place; /* its slot, or its index in the quorum */
-    enum risk risk;
+    int is_fragile;
 };
 
 /* The voters, or the replicas of a partition. */
 struct group {
     uint32_t size, needs, remaining, asking;
-    uint32_t full;  /* in sync, but unable to write */
-    uint32_t sound; /* those that stay, and would keep their data through a restart */
+    uint32_t full;      /* in sync, but unable to write */
+    uint32_t is_doomed; /* `fragile` counts as down, but may have the last copy in its memory */
+    uint32_t sound;     /* those that stay, and would keep their data through a restart */
     enum fate absence;
-    const char *absent;     /* one that would help, or NULL */
-    const char *apart[2];   /* two that stay, but do not reach each other; or NULL */
-    struct server riskiest; /* of those that ask */
+    const char *absent;   /* one that would help, or NULL */
+    const char *apart[2]; /* two that stay, but do not reach each other; or NULL */
+    const char *fragile;  /* one that asks, and would lose its data; or NULL */
     struct server staying[META_SLOT_MAX];
 };
 
@@ -267,10 +260,10 @@ static void group_add(struct group *g, struct server s, enum fate fate)
     if (fate == STAYS) {
         g->staying[g->remaining++] = s;
     }
-    g->sound += (fate == STAYS || fate == FULL) && s.risk != RISK_LOSES_DATA;
+    g->sound += (fate == STAYS || fate == FULL) && !s.is_fragile;
     g->asking += fate == ASKS;
-    if (fate == ASKS && s.risk > g->riskiest.risk) {
-        g->riskiest = s;
+    if (fate == ASKS && s.is_fragile) {
+        g->fragile = s.id;
     }
     if (fate > ASKS && g->absent == NULL) {
         g->absent = s.id;
@@ -289,8 +282,7 @@ static int replica_follows(const struct metadata *self, struct server follower,
                            struct server leader)
 {
     return !evidence_misses(self, follower.place, leader.place) &&
-           !evidence_misses(self, leader.place, follower.place) &&
-           reach_missing(self, leader.place) == NULL;
+           !evidence_misses(self, leader.place, follower.place);
 }
 
 /* Of those that stay, only the best leader and its followers remain. */
@@ -321,21 +313,24 @@ enum cost { NOTHING, UNAVOIDABLE, NO_RETURN, WRITES, EVERYTHING, COSTS };
 
 static enum cost cost_of(const struct group *g)
 {
+    if (g->is_doomed) {
+        return NO_RETURN;
+    }
     if (g->asking == 0) {
         return NOTHING;
     }
     if (g->remaining >= g->needs) {
-        return g->riskiest.risk == RISK_LOSES_DATA && g->sound == 0 ? NO_RETURN : NOTHING;
+        return g->fragile != NULL && g->sound == 0 ? NO_RETURN : NOTHING;
     }
     if (g->remaining + 1 >= g->size) {
-        return g->riskiest.risk != RISK_NONE ? NO_RETURN : UNAVOIDABLE;
+        return g->fragile != NULL ? NO_RETURN : UNAVOIDABLE;
     }
     return g->remaining + g->full > 0 ? WRITES : EVERYTHING;
 }
 
 static struct server node_at(const struct judging *j, uint32_t slot)
 {
-    return (struct server){j->self->view->state.nodes[slot].id, slot, (enum risk)j->risks[slot]};
+    return (struct server){j->self->view->state.nodes[slot].id, slot, j->are_fragile[slot]};
 }
 
 static struct group replicas_of(const struct judging *j, const struct meta_table *t,
@@ -361,6 +356,14 @@ static struct group replicas_of(const struct judging *j, const struct meta_table
         if (j->fates[slot] == ASKS && !state_is_in(p, slot, IN_ISR) &&
             state_is_in(p, slot, IN_ELR)) {
             group_add(&g, node_at(j, slot), ASKS);
+        }
+    }
+    for (uint8_t r = 0; g.sound == 0 && r < p->replica_count; r++) {
+        struct server s = node_at(j, p->replicas[r]);
+
+        if (j->fates[s.place] == DOWN && s.is_fragile && json_object_get(j->asked, s.id) != NULL) {
+            g.fragile = s.id;
+            g.is_doomed = 1;
         }
     }
     group_connect(&g, j->self, replica_follows);
@@ -389,7 +392,6 @@ static json_t *with_cause(const char *text, const struct group *g)
 
 static void judge_quorum(struct judging *j)
 {
-    const json_t *unused;
     struct group g = {0};
 
     for (uint32_t i = 0; i < j->quorum.member_count; i++) {
@@ -397,14 +399,14 @@ static void judge_quorum(struct judging *j)
 
         if (m->role == KVS_ROLE_VOTER) {
             g.size++;
-            group_add(&g, (struct server){m->id, i, risk_of(j->self, m->id, &unused)},
+            group_add(&g, (struct server){m->id, i, loss_of(j->self, m->id) != NULL},
                       fate_of_voter(j, m));
         }
     }
     g.needs = g.size / 2 + 1;
     group_connect(&g, j->self, voter_follows);
     if (cost_of(&g) == NO_RETURN) {
-        (void)json_object_set_new(j->needed, g.riskiest.id, json_string("the metadata"));
+        (void)json_object_set_new(j->needed, g.fragile, json_string("the metadata"));
     } else if (cost_of(&g) == UNAVOIDABLE) {
         tell(j->warnings, "not_redundant", "quorum",
              json_sprintf("has only %s, so the metadata is unavailable meanwhile",
@@ -427,7 +429,7 @@ static void judge_table(struct judging *j, const struct meta_table *t)
         counts[cost_of(&g)]++;
         last[cost_of(&g)] = g;
         if (cost_of(&g) == NO_RETURN) {
-            (void)json_object_set_new(j->needed, g.riskiest.id, json_string(name));
+            (void)json_object_set_new(j->needed, g.fragile, json_string(name));
         }
     }
     for (enum cost cost = EVERYTHING; cost >= WRITES; cost--) {
@@ -451,17 +453,15 @@ static void judge_table(struct judging *j, const struct meta_table *t)
 
 static void tell_needed(struct judging *j)
 {
-    const json_t *finding = NULL;
     const char *id;
     json_t *what;
 
     json_object_foreach(j->needed, id, what)
     {
-        (void)risk_of(j->self, id, &finding);
         tell(j->reasons, "no_return", id,
-             json_sprintf("could not come back, and no other server could take its place for %s. "
+             json_sprintf("would lose its data, and no other server could take its place for %s. "
                           "Mend its fault first: %s",
-                          json_string_value(what), status_text(finding, "advice")));
+                          json_string_value(what), status_text(loss_of(j->self, id), "advice")));
     }
 }
 
@@ -487,16 +487,6 @@ static int is_present(const struct judging *j, const char *id)
            state_member(s, id) != NULL;
 }
 
-static const struct meta_node *removed_find(const struct meta_state *s, const char *id)
-{
-    for (uint32_t slot = 0; slot < s->node_count; slot++) {
-        if (s->nodes[slot].state == NODE_REMOVED && strcmp(s->nodes[slot].id, id) == 0) {
-            return &s->nodes[slot];
-        }
-    }
-    return NULL;
-}
-
 /* The server that now has the address of a removed one, or NULL. */
 static const struct meta_node *heir_of(const struct meta_state *s, const struct meta_node *removed)
 {
@@ -518,7 +508,7 @@ static const struct meta_node *heir_of(const struct meta_state *s, const struct 
 static int absent_admit(struct judging *j, struct kvs_request *req, const char *id)
 {
     const struct meta_state *s = &j->self->view->state;
-    const struct meta_node *removed = removed_find(s, id);
+    const struct meta_node *removed = state_node_removed(s, id);
     const struct meta_node *heir = removed == NULL ? NULL : heir_of(s, removed);
 
     if (removed == NULL) {
@@ -583,10 +573,8 @@ static void judge(struct judging *j, struct kvs_request *req)
     int is_yes;
 
     for (uint32_t slot = 0; slot < s->node_count; slot++) {
-        const json_t *unused;
-
         j->fates[slot] = (uint8_t)fate_of_node(j, slot);
-        j->risks[slot] = (uint8_t)risk_of(self, s->nodes[slot].id, &unused);
+        j->are_fragile[slot] = loss_of(self, s->nodes[slot].id) != NULL;
     }
     judge_quorum(j);
     for (uint32_t k = 0; k < s->table_count; k++) {

@@ -5,7 +5,7 @@
  * They may if the voters and the replicas in sync that remain are enough. Only servers count that
  * have been heard since the question, that are not stopping, and that can reach a common leader.
  * Where one absence is too many even with all servers up, no wait would help: there, one may be
- * absent, with a warning. That does not hold for a server that could not come back.
+ * absent, with a warning. That does not hold for a server that would lose its data.
  *
  * A POST that gets a yes also gives the servers a *turn*: they count as stopping until they have
  * restarted, or for STOP_TURN_MS. The leader notes that at once, so the next question sees it, and

@@ -162,6 +162,22 @@ def test_a_single_server_needs_its_directory(cluster):
     assert (status, json.loads(said)["reasons"][0]["code"]) == (8, "no_return")
 
 
+def test_a_server_that_is_cut_off_keeps_its_last_key(cluster):
+    c = cluster(3, QUICK, transports=["grpc"], has_keys=True)
+    links = Links(c)
+    filled(c.__enter__(), "single", replication_factor=1)
+    holder = c.leader("single")
+    leader, other = (s for s in c.servers if s is not holder)
+    leader.must("POST", "/v1/quorum/transfer", {"id": leader.name})
+    holder.set_keys(secrets.token_hex(32))
+    named(leader, "key_missing")
+    links.cut(holder, leader), links.cut(holder, other)
+    until("it is lost", lambda: leader.reasons() >= {(holder.name, "lost")})
+    until("its findings are gone", lambda: "key_missing" not in str(leader.reasons()))
+    reasons = leader.must("GET", "/v1/cluster/can-stop?nodes=" + holder.name)["reasons"]
+    assert [reason["code"] for reason in reasons] == ["no_return"]
+
+
 def test_a_new_disk_is_named_and_listed_once(cluster):
     c = cluster(3).__enter__()
     filled(c, "notes")
@@ -201,6 +217,14 @@ def test_a_removed_id_gets_no_plain_yes(cluster, source, build):
     status, said = a.ctl("nodes", "can-stop", "old")
     assert status == 3 and "'new' now runs at its address" in said
     new.stop()
+
+
+def test_a_removed_id_is_not_taken_for_a_machine(cluster, source, build):
+    (a,) = filled(cluster(1).__enter__())
+    settings = "node.id=127.0.0.1", f"plugins.service.storage.metadata=[{a.url}]"
+    old = Single((source, build), *settings, config="storage")
+    assert [a.ctl("nodes", "remove", "127.0.0.1")[0] for _ in range(2)] == [0, 3]
+    old.stop()
 
 
 def test_a_follower_without_credentials_is_named(cluster, tmp_path):
