@@ -51,8 +51,9 @@ containers:
     envFrom:
       - {prefix: OLD_, configMapRef: {name: {{ include "kvs.name" .root }}-release, optional: true}}
     env:
+      {{- /* Kubernetes expands $(NAME) in a value, and turns $$ into $. */}}
       {{- range $name, $value := .env }}
-      - {name: {{ $name }}, value: {{ quote $value }}}
+      - {name: {{ $name }}, value: {{ quote $value | replace "$" "$$" }}}
       {{- end }}
       - name: KVS_TOKEN
         valueFrom: {secretKeyRef: {name: {{ include "kvs.secret" .root }}, key: {{ .token }}-token, optional: true}}
