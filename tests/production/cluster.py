@@ -68,11 +68,13 @@ class Machine:
         shutil.copytree(self.cluster.source / "etc", self.etc)
         for folder in self.etc / "conf.d", etc / "haproxy", self.home / "lib/kvs":
             folder.mkdir(parents=True)
+        (self.home / "lib/haproxy").mkdir()
         for file in "/etc/ld.so.cache", "/etc/hosts":
             shutil.copy(file, etc)
         (etc / "nsswitch.conf").write_text("hosts: files\n")
-        (etc / "group").write_text("kvs:x:0:\n")
-        (etc / "passwd").write_text("kvs:x:0:0::/:/bin/false\n")
+        (etc / "group").write_text("kvs:x:0:\nhaproxy:x:0:\n")
+        accounts = (f"{name}:x:0:0::/:/bin/false\n" for name in ("kvs", "haproxy"))
+        (etc / "passwd").write_text("".join(accounts))
         threads = {"node": {"threads": self.cluster.loops}}
         (self.etc / "conf.d/processors.yaml").write_text(json.dumps(threads))
 

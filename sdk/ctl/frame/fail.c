@@ -9,6 +9,7 @@
 
 #include "download/download.h"
 #include "frame/ctl.h"
+#include "frame/probe.h"
 
 int fails_as_json(const struct ctl *ctl)
 {
@@ -514,6 +515,11 @@ enum outcome fail_result(struct ctl *ctl, const struct kvs_result *r)
         return nobody_answers(ctl);
     }
     if (r->code == KVS_EACCES && how == LATER) {
+        const char *cause = probe_certificate(ctl, r->endpoint);
+
+        if (cause != NULL) {
+            return fail(ctl, how, "cannot connect to %s. %s", r->endpoint, cause);
+        }
         (void)fail(ctl, how, "%s", r->detail);
         if (option_set(ctl, "endpoint") && ctl->ca_file == NULL) {
             explain(ctl,

@@ -90,6 +90,8 @@ int systemctl_run(const struct applying *a, const char *verb, const char *option
                   const char **ret_said);
 int kvsd_run(const struct applying *a, const char *etc, int joins, const char *option,
              const char **ret_said);
+/* environment.c. Returns the variables of kvs@NAME, by their names. */
+json_t *service_environment(const struct applying *a, int joins);
 /* Reads what --print-config has printed. */
 json_t *settings_parse(struct ctl *ctl, const char *said);
 /* Adds what a program has printed to a failure. Returns 0. */
@@ -125,6 +127,9 @@ struct readiness {
     const json_t *restart_needed; /* the paths of settings */
 };
 
+/* The one address on which the server listens, or NULL. The name of the machine may lead elsewhere
+ * here: Debian gives it the address 127.0.1.1. */
+const char *own_address(const struct applying *a);
 /* Asks /readyz, with the ca.pem of that folder. Prints nothing. */
 struct readiness machine_ask(const struct applying *a, const char *ca_folder, const char *machine);
 

@@ -260,3 +260,92 @@ const char *certificate_flaw(struct ctl *ctl, struct kvs_slice ca, struct kvs_sl
     gnutls_x509_trust_list_deinit(trusted, 1);
     return flaw;
 }
+
+/* ---- what GnuTLS accepts, and other libraries do not ----------------------------------------- */
+
+#define CHAIN_MAX    10u
+#define RSA_BITS_MIN 2048u
+
+struct certificates {
+    gnutls_x509_crt_t *list;
+    unsigned count;
+};
+
+static struct certificates certificates_read(struct kvs_slice text)
+{
+    gnutls_datum_t pem = datum_of(text);
+    struct certificates all = {0};
+
+    if (gnutls_x509_crt_list_import2(&all.list, &all.count, &pem, PEM, 0) < 0) {
+        return (struct certificates){0};
+    }
+    return all;
+}
+
+static gnutls_x509_crt_t issuer_among(struct certificates all, gnutls_x509_crt_t c)
+{
+    for (unsigned i = 0; i < all.count; i++) {
+        if (gnutls_x509_crt_check_issuer(c, all.list[i])) {
+            return all.list[i];
+        }
+    }
+    return NULL;
+}
+
+static int has_extension(gnutls_x509_crt_t c, const char *oid)
+{
+    return gnutls_x509_crt_get_extension_by_oid(c, oid, 0, NULL, &(size_t){0}, NULL) !=
+           GNUTLS_E_REQUESTED_DATA_NOT_AVAILABLE;
+}
+
+static const char *link_doubt(gnutls_x509_crt_t c, int is_root, int is_ca)
+{
+    unsigned bits = 0, is_critical = 0;
+
+    if (gnutls_x509_crt_get_pk_algorithm(c, &bits) == GNUTLS_PK_RSA && bits < RSA_BITS_MIN) {
+        return "or one of its CAs has an RSA key of less than 2048 bits, which OpenSSL refuses";
+    }
+    if (!is_ca && !has_extension(c, GNUTLS_X509EXT_OID_SAN)) {
+        return "has its name only as the subject, so Go and browsers refuse it. Have it issued "
+               "with a subjectAltName";
+    }
+    if (!is_root && !has_extension(c, GNUTLS_X509EXT_OID_AUTHORITY_KEY_ID)) {
+        return "or one of its CAs lacks an authorityKeyIdentifier, so Python 3.13 and later "
+               "refuse it";
+    }
+    (void)gnutls_x509_crt_get_basic_constraints(c, &is_critical, NULL, NULL);
+    if (is_ca && (!is_critical || !has_extension(c, GNUTLS_X509EXT_OID_KEY_USAGE))) {
+        return "has a CA without keyUsage, or without critical basicConstraints, so Python 3.13 "
+               "and later refuse it";
+    }
+    return NULL;
+}
+
+static const char *chain_doubt(struct certificates trusted, struct certificates sent)
+{
+    gnutls_x509_crt_t c = sent.count == 0 ? NULL : sent.list[0];
+    const char *doubt = NULL;
+
+    for (unsigned depth = 0; c != NULL && depth < CHAIN_MAX; depth++) {
+        int is_root = gnutls_x509_crt_check_issuer(c, c) != 0;
+        gnutls_x509_crt_t issuer = issuer_among(trusted, c);
+
+        doubt = doubt != NULL ? doubt : link_doubt(c, is_root, depth > 0);
+        if (is_root && issuer != NULL) {
+            return doubt;
+        }
+        c = issuer != NULL ? issuer : issuer_among(sent, c);
+    }
+    return "does not lead to a root in ca.pem, so HAProxy, Node.js, redis-cli and other clients "
+           "with OpenSSL refuse it. Add the root that has issued your intermediate CA to ca.pem";
+}
+
+const char *certificate_doubt(struct kvs_slice ca, struct kvs_slice chain)
+{
+    struct certificates trusted = certificates_read(ca), sent = certificates_read(chain);
+    const char *doubt = chain_doubt(trusted, sent);
+
+    list_free(trusted.list, trusted.count);
+    list_free(sent.list, sent.count);
+    return doubt;
+}

@@ -126,9 +126,10 @@ static int entry_remove(const char *path, const struct stat *st, int type, struc
     return remove(path);
 }
 
+/* Not with FTW_MOUNT: on an overlay, files can have another device than their folder. */
 void draft_end(const struct applying *a)
 {
-    (void)nftw(a->draft, entry_remove, 4, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
+    (void)nftw(a->draft, entry_remove, 4, FTW_DEPTH | FTW_PHYS);
 }
 
 int draft_begin(struct applying *a)
@@ -181,6 +182,10 @@ static int certificate_check(const struct applying *a)
     flaw = certificate_flaw(a->ctl, ca, chain, a->machine);
     if (flaw != NULL) {
         return setup_refuse(a->ctl, "the certificate %s %s", path, flaw);
+    }
+    flaw = certificate_doubt(ca, chain);
+    if (flaw != NULL) {
+        ctl_warn(a->ctl, textf(a->ctl, "the certificate %s %s", path, flaw));
     }
     flaw = json_array_size(balancer) == 0
                ? NULL

@@ -281,7 +281,7 @@ static int stopped_check(const struct applying *a)
         return setup_refuse(a->ctl, "the server gets new addresses, so stop it first (process %d)",
                             (int)a->data.pid);
     }
-    return !any_address(a->machine, port, can_connect) ||
+    return !any_address(own_address(a) != NULL ? own_address(a) : a->machine, port, can_connect) ||
            setup_refuse(a->ctl,
                         "port %s of %s is taken. If that is this server, stop it, and set "
                         "KVS_DATA_DIR as for its start",

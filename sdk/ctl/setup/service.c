@@ -4,51 +4,48 @@
  * started: only the cluster knows whether it can stop, and only its operator why it has. */
 #include <unistd.h>
 
+#include "frame/probe.h"
 #include "setup/apply.h"
 
-#define ASK_MS    3000u
 #define READY_MS  60000u
 #define RELOAD_US 500000u
 #define PAUSE_US  200000u
 
-static struct readiness readiness_read(struct ctl *ctl, const struct kvs_result *r)
+static struct readiness readiness_read(struct ctl *ctl, long status, const char *text)
 {
-    const json_t *body = setup_keep(ctl, json_loadb(r->body.ptr, r->body.len, 0, NULL));
+    const json_t *body = setup_keep(ctl, json_loads(text, 0, NULL));
     const json_t *conditions = json_object_get(body, "conditions");
-    const char *reasons = "";
+    const char *reasons = "",
+               *other = status == 0 ? text : textf(ctl, "it responds with %ld", status);
 
     for (size_t i = 0; i < json_array_size(conditions); i++) {
         const char *reason = s_of(json_array_get(conditions, i), "reason");
 
         reasons = *reason == '\0' ? reasons : textf(ctl, "%s; %s", reasons, reason);
     }
-    return (struct readiness){.is_ready = r->status == 200,
-                              .why_not =
-                                  *reasons != '\0' ? reasons + 2 : textf(ctl, "%s", r->detail),
+    return (struct readiness){.is_ready = status == 200,
+                              .why_not = *reasons != '\0' ? reasons + 2 : other,
                               .restart_needed = json_object_get(body, "restart_needed")};
+}
+
+const char *own_address(const struct applying *a)
+{
+    static const unsigned char ANY[16];
+    const char *listen = s_of(a->description, "listen");
+    unsigned char address[16];
+    unsigned len = ip_parse(listen, address);
+
+    return len > 0 && memcmp(address, ANY, len) != 0 ? listen : NULL;
 }
 
 struct readiness machine_ask(const struct applying *a, const char *ca_folder, const char *machine)
 {
     struct ctl *ctl = a->ctl;
-    const char *url = machine_url(ctl, a->description, machine);
-    struct kvs_result *r = NULL;
-    struct kvs_client *client;
-    struct kvs_error err;
-    struct readiness found;
+    const char *url = textf(ctl, "%s/readyz", machine_url(ctl, a->description, machine)), *text;
+    const char *address = strcmp(machine, a->machine) == 0 ? own_address(a) : NULL;
+    long status = probe_get(ctl, url, address, disk_path(ctl, ca_folder, "ca.pem"), &text);
 
-    if (kvs_client_new(KVS_CLIENT_CONF(.endpoints = url,
-                                       .ca_file = disk_path(ctl, ca_folder, "ca.pem"),
-                                       .timeout_ms = ASK_MS, .fail_fast = 1),
-                       &client, &err) != 0) {
-        return (struct readiness){.why_not = textf(ctl, "%s", err.msg)};
-    }
-    (void)kvs_ask_run(client, &(struct kvs_ask){.path = "/readyz", .server = url}, &r);
-    need_memory(r != NULL);
-    found = readiness_read(ctl, r);
-    kvs_result_free(r);
-    kvs_client_free(client);
-    return found;
+    return readiness_read(ctl, status, text);
 }
 
 static int systemctl(const struct applying *a, const char *verb, const char *option, int joins)

@@ -120,6 +120,8 @@ int certificate_renew(struct ctl *ctl, const struct key_pair *ca, const json_t *
 /* Returns NULL, or why a client that trusts `ca` would refuse this chain for this name. */
 const char *certificate_flaw(struct ctl *ctl, struct kvs_slice ca, struct kvs_slice chain,
                              const char *name);
+/* For a chain without such a flaw. Returns NULL, or which stricter clients refuse it, and why. */
+const char *certificate_doubt(struct kvs_slice ca, struct kvs_slice chain);
 
 /* ---- folder.c, derived.c, bundle.c ----------------------------------------------------------- */
 

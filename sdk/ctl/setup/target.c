@@ -105,26 +105,25 @@ int target_find(struct applying *a)
 /* ---- programs -------------------------------------------------------------------------------- */
 
 /* In a child: takes the user and the environment of the service, and leaves the terminal. */
-static int service_enter(const struct applying *a, const char *variables)
+static int service_enter(const struct applying *a, json_t *variables)
 {
+    const char *name;
+    json_t *value;
+
     if (a->download != NULL) {
         return setsid() >= 0 && setenv("KVS_DATA_DIR", a->download_data, 0) == 0;
     }
     (void)clearenv();
-    for (struct kvs_slice left = kvs_slice_str(variables); left.len > 0;) {
-        char *word = kvs_arena_strdup(&a->ctl->arena, kvs_list_next(&left, ' '));
-
-        word[strcspn(word, "\n")] = '\0';
-        if (strchr(word, '=') != NULL) {
-            (void)putenv(word);
-        }
+    json_object_foreach(variables, name, value)
+    {
+        (void)setenv(name, json_string_value(value), 1);
     }
     return setsid() >= 0 && chdir("/") == 0 && become(a->user, a->group) &&
            prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0;
 }
 
 /* With variables, it runs as the service. */
-static int run(const struct applying *a, const char *const *words, const char *variables,
+static int run(const struct applying *a, const char *const *words, json_t *variables,
                const char **ret_said)
 {
     struct kvs_slice said;
@@ -162,17 +161,11 @@ int systemctl_run(const struct applying *a, const char *verb, const char *option
 int kvsd_run(const struct applying *a, const char *etc, int joins, const char *option,
              const char **ret_said)
 {
-    const char *instance = instance_of(a, joins), *of_unit = "";
+    const char *instance = instance_of(a, joins);
     const char *const words[] = {a->kvsd, "-c", textf(a->ctl, "%s/%s.yaml", etc, instance), option,
                                  NULL};
 
-    if (a->download == NULL && !systemctl_run(a, "show", "-PEnvironment", joins, &of_unit)) {
-        of_unit = "";
-    }
-    return run(a, words,
-               textf(a->ctl, "PATH=/usr/local/bin:/usr/bin:/bin KVS_DATA_DIR=/var/lib/kvs/%s %s",
-                     instance, of_unit),
-               ret_said);
+    return run(a, words, service_environment(a, joins), ret_said);
 }
 
 json_t *settings_parse(struct ctl *ctl, const char *said)

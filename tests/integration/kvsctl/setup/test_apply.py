@@ -216,3 +216,34 @@ def test_it_is_killed_before_each_rename(w: Workstation, is_update: bool) -> Non
         if done.returncode != -9:
             break
     assert done.returncode == 0 and count > 10
+
+
+@pytest.mark.parametrize("anchor", ["root", "issuing"])
+@pytest.mark.parametrize(
+    "names", ["subjectAltName=DNS:localhost", "keyUsage=digitalSignature"]
+)
+def test_warnings_agree_with_openssl(w: Workstation, anchor: str, names: str) -> None:
+    def issue(name: str, issuer: str, *extensions: str) -> None:
+        (w.home / "more").write_text("\n".join(extensions))
+        by = f"-CA {issuer}.pem -CAkey {issuer}.key" if issuer else f"-key {name}.key"
+        script = f"""umask 077; openssl ecparam -name prime256v1 -genkey -out {name}.key
+            openssl req -new -key {name}.key -subj /CN={name} |
+            openssl x509 -req -extfile more -out {name}.pem {by}"""
+        w.run("sh", "-ec", script)
+
+    authority = "basicConstraints=critical,CA:TRUE", "keyUsage=keyCertSign"
+    issue("root", "", *authority)
+    issue("issuing", "root", *authority)
+    issue("localhost", "issuing", names)
+    w.run(
+        "sh",
+        "-c",
+        f"cat issuing.pem >>localhost.pem; mkdir own; cp {anchor}.pem own/ca.pem",
+    )
+    w.new("own")
+    files = "--certificate", w.home / "localhost.pem", "--key", w.home / "localhost.key"
+    w.apply(w.bundle(*map(str, files), folder="own"))
+    lacks_root, lacks_name = "root in ca.pem" in w.said, "subjectAltName" in w.said
+    verify = "openssl verify -CAfile own/ca.pem -untrusted issuing.pem localhost.pem"
+    w.run(*verify.split(), status=2 * lacks_root)
+    assert lacks_root or lacks_name == ("subjectAltName" not in names)

@@ -100,3 +100,26 @@ def test_derived_files_follow_the_machines(w: Workstation) -> None:
     assert "server one one" in own and haproxy.read_text() == own
     said = w.run("sh", "-ec", ". shop/env; echo $KVS_ENDPOINTS").decode()
     assert said == f"https://one:{w.ports[0]},https://two:{w.ports[0]}\n"
+
+
+def test_env_follows_a_moved_folder(w: Workstation) -> None:
+    w.bundle()
+    token = (w.folder / "admin.token").read_text().strip()
+    (w.folder / "admin.token").write_text(token + "\r\n")
+    moved = w.folder.rename(w.home / "new place")
+    line = '. "$0/env"; echo "$KVS_TOKEN $KVS_CA_FILE"'
+    assert w.run("bash", "-euc", line, moved).decode() == f"{token} {moved}/ca.pem\n"
+    w.run("dash", "-c", line, moved)
+    assert "kvsctl setup new" in w.said
+
+
+@pytest.mark.skipif(not shutil.which("haproxy"), reason="needs HAProxy")
+def test_haproxy_accepts_its_file(w: Workstation) -> None:
+    w.new("shop", "--balancer", "lb.test,::1")
+    for name in "localhost", "127.0.0.1":
+        w.bundle(name=name)
+    file = w.folder / "haproxy.cfg"
+    text = file.read_text().replace("/etc/haproxy/kvs-ca.pem", "shop/ca.pem")
+    file.write_text(text)
+    w.run("haproxy", "-c", "-f", file)
+    assert text.count("v6only") == 4 and text.count("resolvers dns init") == 2
