@@ -71,6 +71,7 @@ class Machine:
         (self.home / "lib/haproxy").mkdir()
         for file in "/etc/ld.so.cache", "/etc/hosts":
             shutil.copy(file, etc)
+        (etc / "resolv.conf").touch()
         (etc / "nsswitch.conf").write_text("hosts: files\n")
         (etc / "group").write_text("kvs:x:0:\nhaproxy:x:0:\n")
         accounts = (f"{name}:x:0:0::/:/bin/false\n" for name in ("kvs", "haproxy"))

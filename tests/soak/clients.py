@@ -157,7 +157,8 @@ def storekeeper(w: World, rng: Random) -> Iterator[None]:
             also=[404, 412] * (left < 0),
         )
         if answer.status != 200:
-            w.batch("orders", [{"op": "put", "key": key, "json": {"n": (left := 5)}}])
+            w.batch("orders", [{"op": "put", "key": key, "value": '{"n":5}'}])
+            left = 5
         else:
             check(answer.json() == {"n": left}, f"{key} is {answer.body!r}, not {left}")
         orders[key] = f'{{"n":{left}}}'

@@ -34,6 +34,8 @@ class Links:
 
     def move(self, s):
         """From its next start on, the server has another address for Raft."""
+        if (s, "raft") in self.sockets:
+            self.tell(s, "raft", "heal")  # or it would keep dead connections open
         port = reserve()
         s.raft = self.put_before(s, "raft", port)
         s.settings = [x for x in s.settings if not x.startswith(RAFT + "listen")]
