@@ -528,8 +528,13 @@ static const struct kvs_method METHODS[] = {
 static const struct kvs_schema SCHEMAS[] = {
     {"Caller", "{name?: string, " CALLER "}"},
     {"Pass", "{token: string, name: string, " CALLER ", expires_in_ms: integer}"},
-    {"Login", "{name?: string, password?: string, with?: string, code?: string, "
-              "redirect_uri?: string, verifier?: string, nonce?: string}"},
+    {"Login",
+     "{name?: string (The user's name, to sign in with a password.), password?: string (The user's "
+     "password.), with?: string (To sign in with a code: the plugin that was named in GET "
+     "/v1/login/url.), code?: string (The authorization code that the browser has brought back "
+     "from the issuer.), redirect_uri?: string (The same address as in GET /v1/login/url.), "
+     "verifier?: string (The random text whose hash was the `challenge` in GET /v1/login/url.), "
+     "nonce?: string (The same nonce as in GET /v1/login/url.)}"},
     {"LoginWays", "{password: boolean, browser: [string]}"},
     {"LoginUrl", "{url: string}"},
     {NULL, NULL},

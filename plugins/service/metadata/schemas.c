@@ -5,16 +5,22 @@
 #include "table_settings.h"
 
 #define INDEXES                                                                                    \
-    "[{name: string, type?: string /^(string|number)(, ?(string|number))*$/ (One for each path; "  \
-    "by default all are strings.), id?: integer, path?: string (Up to four paths such as "         \
+    "[{name: string (The name by which queries refer to the index.), type?: string "               \
+    "/^(string|number)(, ?(string|number))*$/ (The type of the values at each path. Default: "     \
+    "string.), id?: integer (The number that the server has given to the index.), path?: string "  \
+    "(Up to four paths such as "                                                                   \
     "$.owner,$.tags[*], or a JSON Pointer. Without it, the index is filled by KVS-Index.)}]"
 #define MEMBER(name, schema, ...) #name "?: " schema ", "
 #define NO_MEMBER(...)
-#define ALTERABLE TABLE_SETTINGS(NO_MEMBER, MEMBER, MEMBER) "indexes?: " INDEXES
+#define ALTERABLE                                                                                  \
+    TABLE_SETTINGS(NO_MEMBER, MEMBER, MEMBER)                                                      \
+    "indexes?: " INDEXES " (All secondary indexes of the table.)"
 /* The name of the first member is missing in SPEC and TOKEN. It is added where they are used,
  * because that member is optional in requests ("partitions?: "), but not in responses. */
 #define SPEC                                                                                       \
-    "integer 1..4096, name: string /^[a-z][a-z0-9_-]{0,63}$/, " TABLE_SETTINGS(                    \
+    "integer 1..4096 (The number of partitions. Default: the cluster setting "                     \
+    "default_partitions.), name: string /^[a-z][a-z0-9_-]{0,63}$/ (The name of the table: up to "  \
+    "64 lowercase letters, digits, - and _, beginning with a letter.), " TABLE_SETTINGS(           \
         MEMBER, NO_MEMBER, NO_MEMBER) ALTERABLE
 #define FIRST_EPOCH                                                                                \
     "first_epoch?: integer 1..4000000000 (for restores: new versions have at least this epoch, "   \
@@ -26,10 +32,12 @@
     "integer, read_p50_ms?: number, read_p99_ms?: number, write_p50_ms?: number, write_p99_ms?: "  \
     "number, sync_ms?: number (How long its disk takes to make a write durable.)"
 #define TOKEN                                                                                      \
-    "string (globs separated by commas; *: all), deny?: string (Redis commands that it may not "   \
-    "run, separated by commas), channels?: string (patterns of its only Redis channels), name: "   \
-    "string ..63, role: "                                                                          \
-    "'viewer'|'writer'|'operator'|'admin'"
+    "string (The tables that the token may use, as globs separated by commas. * matches all "      \
+    "tables.), deny?: string (Redis commands that it may not "                                     \
+    "run, separated by commas), channels?: string (Patterns of the Redis channels that the token " \
+    "may use.), name: string ..63 (The name of the token in logs and lists.), role: "              \
+    "'viewer'|'writer'|'operator'|'admin' (What the token may do. Each role includes the roles "   \
+    "before it.)"
 #define RATE                                                                                       \
     "rate?: integer|null (requests per second on each server, 1 to 1000000; null: unlimited)"
 #define TOKEN_SHOWN "tables: " TOKEN ", created: string, expires_at: integer|null, " RATE
@@ -39,15 +47,19 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
     {"TableSpec",
      "{partitions?: " SPEC ", " FIRST_EPOCH ", " ROOTS
      ", seed?: string (for restores: the `hash.seed` of the table that it will replace)}"},
-    {"TableName", "{name: string ..64, keep_as?: string ..64 (The name that a table gets if it has "
-                  "`name` now. Without it, "
-                  "`name` must be free.), id?: integer (Of the table. With it, a repeated request "
-                  "changes nothing.)}"},
+    {"TableName",
+     "{name: string ..64 (The new name of the table.), keep_as?: string ..64 (If another table has "
+     "the new name, that table is renamed to this. Without `keep_as`, the new name must be free.), "
+     "id?: integer (The id of the table. With it, a repeated request "
+     "changes nothing.)}"},
     {"TablePatch",
      "{" ALTERABLE ", add_indexes?: " INDEXES
-     ", drop_indexes?: [string], replication_factor?: integer 1..9 (A job adds or "
-     "removes replicas.), partitions?: integer 1..256 (A job splits the table to 2 to 8 times as "
-     "many; the present number cancels it. Only `servers` may come with it.), servers?: [string] "
+     " (Secondary indexes to add to the existing ones.), drop_indexes?: [string] (The names of "
+     "secondary indexes to delete.), replication_factor?: integer 1..9 (The new number of replicas "
+     "of each partition. A job adds or removes replicas.), partitions?: integer 1..256 (The new "
+     "number of partitions, 2 to 8 times the present number. A job splits the table. The present "
+     "number cancels a running split. The only other field allowed with it is `servers`.), "
+     "servers?: [string] "
      "(Where the new partitions go; default: anywhere.), " FIRST_EPOCH "}"},
     {"Table",
      "{id: integer, state?: string, created_at?: integer, ttl_ms?: integer, hash: "
@@ -77,29 +89,36 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "values. Without it, room is not checked in advance.), "
      "leader_epoch?: integer (The highest in the backup.), existing?: 'fill'|'replace'|'refuse' "
      "(What to do if a table has the name. Default: fill, for which it must be empty.), "
-     "partitions?: integer 1..4096, replication_factor?: integer 1..9, seed?: string, "
+     "partitions?: integer 1..4096 (The number of partitions. Default: as in the backup.), "
+     "replication_factor?: integer 1..9 (The number of replicas. Default: as in the backup.), "
+     "seed?: string (The `hash.seed` of the table that the copy will replace.), "
      "source?: string ..32 (The same for the restores of one command. If that is repeated before "
      "its end, they return what is verified or done.), "
      "once?: boolean (The source is never used for another restore.), timeout_ms?: integer "
      "1000..3600000 (The copy is deleted if nobody gets the restore for so "
      "long. Default: 120000.), "
-     "owner?: string (Of a claim.), digest?: string (A verified copy is returned only if its "
+     "owner?: string (The owner of the caller's claim on the table.), digest?: string (A verified "
+     "copy is returned only if its "
      "record has the same.), sizes?: " SIZES ", placement?: [[integer]] (From a plan.), "
      "planned_tables?: integer (How many tables the dry runs before would add.), "
      "planned?: [Portion] (The `servers` of the dry run for the table before.), lenient?: boolean "
      "(A dry run beside existing tables only warns of items and of room.)}"},
-    {"RestoreEnd", "{keep_as?: string ..64 (The name that a table gets if it has the wanted one. "
-                   "Without it, that table must be empty.), hold?: boolean (Only mark the copy as "
-                   "verified.), more?: boolean (Other restores of its source follow.), owner?: "
-                   "string, record?: RestoreRecord}"},
+    {"RestoreEnd",
+     "{keep_as?: string ..64 (The name that a table gets if it has the wanted one. "
+     "Without it, that table must be empty.), hold?: boolean (Only mark the copy as "
+     "verified.), more?: boolean (Other restores of its source follow.), owner?: string (The owner "
+     "of the caller's claim on the table.), record?: RestoreRecord (What was restored. It is kept "
+     "with the copy, so that a repeated command can recognize it.)}"},
     {"RestoreRecord", "{digest: string ..32 (Chosen by the caller; equal for equal contents.), "
                       "items?: integer, as_of?: integer, backup_at?: integer, changes?: integer, "
                       "left_out?: integer (Tables that the command could not read.)}"},
-    {"ClaimSpec",
-     "{tables: [{name: string}], by?: string ..200 (What others are told about the caller.)}"},
+    {"ClaimSpec", "{tables: [{name: string}] (The tables to claim, each as an object with its "
+                  "`name`.), by?: string ..200 (What others are told about the caller.)}"},
     {"Claim", "{lapses_in_ms: integer}"},
-    {"RestorePlanSpec", "{tables: [{name: string, replication_factor: integer 1..9, index_count?: "
-                        "integer, sizes: " SIZES "}]}"},
+    {"RestorePlanSpec",
+     "{tables: [{name: string, replication_factor: integer 1..9, index_count?: "
+     "integer, sizes: " SIZES "}] (The tables to place, each with its `name`, `replication_factor` "
+     "and `sizes`, and optionally its `index_count`.)}"},
     {"RestorePlan", "{placements: [[[integer]]], fits: boolean (With room to spare.)}"},
     {"ArchiveWish", "{after: integer}"},
     {"Restore",
@@ -141,13 +160,18 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "and how many of the items each has.), left_out?: [{index: string, items: integer}] (Indexes "
      "that cannot hold a value of some items.)}"},
     {"Preferred", "{partitions: integer, led_by_preferred: integer}"},
-    {"Reassignment", "{replicas: [string]}"},
+    {"Reassignment", "{replicas: [string] (The ids of the servers that will hold the partition. "
+                     "The first is the preferred leader.)}"},
     {"Rebuild", "{accept_data_loss?: boolean (continue without absent servers, and set aside "
                 "tables created since the loss), "
                 "decline?: boolean (begin as a new cluster instead)}"},
-    {"Recovery", "{accept_data_loss: true}"},
-    {"Release", "{partition_epoch: integer}"},
-    {"UncleanElection", "{node?: string|null, accept_data_loss: true}"},
+    {"Recovery",
+     "{accept_data_loss: true (Confirms that the newer changes of the metadata are given up.)}"},
+    {"Release", "{partition_epoch: integer (The `partition_epoch` that the partition had when the "
+                "caller read it.)}"},
+    {"UncleanElection",
+     "{node?: string|null (The server whose replica becomes the leader. By default, kvs chooses "
+     "one.), accept_data_loss: true (Confirms that acknowledged writes may be lost.)}"},
     {"Job",
      "{id: integer, kind: "
      "'drain'|'remove'|'reassign'|'replicate'|'balance'|'repair'|'split'|'restore', "
@@ -167,9 +191,11 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
                 "leads: integer, leads_after: integer, memory_bytes?: integer, "
                 "memory_bytes_after?: integer}]}"},
     {"Jobs", "{next?: string, jobs: [Job]}"},
-    {"QuorumMember", "{id: string, address: string (host:port of its consensus listener), role?: "
-                     "'voter'|'standby'}"},
-    {"QuorumTransfer", "{id?: string}"},
+    {"QuorumMember", "{id: string (The id of the new metadata server.), address: string (host:port "
+                     "of its consensus listener), role?: 'voter'|'standby' (A standby keeps a copy "
+                     "of the metadata, but does not vote. Default: voter.)}"},
+    {"QuorumTransfer",
+     "{id?: string (The voter that becomes the leader. By default, kvs chooses one.)}"},
     {"Node",
      "{id: string, state: 'active'|'fenced'|'draining'|'removed', rack: string, endpoints: "
      "[string], node_epoch?: integer, incarnation?: string, registered_at?: integer, "
@@ -227,10 +253,12 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "requests because of it.), table_count?: integer, tables?: [string], "
      "crashes?: integer (With the code crashed: how often in a row.), "
      "began_earlier?: boolean (No metadata leader saw when it began.)}]}"},
-    {"TokenSpec", "{tables?: " TOKEN
-                  ", expires?: string|null (a lifetime, such as 90d), expires_at?: integer|null "
-                  "(instead of expires), sha256?: string (of a token that exists already; no new "
-                  "one is made), created?: string (the day on which that one was), " RATE "}"},
+    {"TokenSpec",
+     "{tables?: " TOKEN
+     ", expires?: string|null (a lifetime, such as 90d), expires_at?: integer|null "
+     "(The expiry time in Unix milliseconds, instead of `expires`.), sha256?: string (The hash of "
+     "an existing token. The server accepts that token instead of making a new one.), created?: "
+     "string (With `sha256`: the day on which the existing token was created.), " RATE "}"},
     {"TokenPatch", "{" RATE "}"},
     {"Token", "{" TOKEN_SHOWN "}"},
     {"NewToken", "{" TOKEN_SHOWN ", token?: string (unless sha256 was given)}"},
