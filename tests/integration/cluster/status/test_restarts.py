@@ -75,11 +75,12 @@ class Trial:
 
     def storage_link(self):
         """The status knows only of links that replicas use."""
-        leaders = {s.name for s in self.c.servers}
-        until(
-            "balance",
-            lambda: {p["leader"] for p in self.c.partitions("three")} == leaders,
-        )
+
+        def all_lead():
+            self.c.any().ask("POST", "/v1/tables/three/elect-preferred")
+            return len({p["leader"] for p in self.c.partitions("three")}) == 3
+
+        until("each server leads", all_lead)
         return self.cut(["rest", "grpc"], "cut_off")
 
     def lose_keys(self, lose, code):
