@@ -286,9 +286,9 @@ static int address_literal(const char *host_port, struct sockaddr_storage *ret_a
 }
 
 /* The address to try next. A member that has moved tells its new address when it connects. That
- * one, the last one that has worked and the one in the cluster's list are tried in turn. This is
- * safe, since a peer must prove its id anyway. */
-static const char *link_address(const struct raft_link *l)
+ * one or else the leader's hint, the last one that has worked and the one in the cluster's list are
+ * tried in turn. This is safe, since a peer must prove its id anyway. */
+static const char *link_address(const struct raft_link *l, char hint[RAFT_ADDRESS_SIZE])
 {
     const struct raft_conn *c = raft_net_hears(l->self, l->id);
     const char *moved = raft_moved_to(l->self, l->address);
@@ -296,13 +296,16 @@ static const char *link_address(const struct raft_link *l)
     if (c != NULL && l->attempts % 2 == 0) {
         return c->peer.address;
     }
+    if (l->attempts % 4 == 2 && raft_moved_hint(l->self, l->peer, hint)) {
+        return hint;
+    }
     return moved != NULL && l->attempts % 4 != 3 ? moved : l->address;
 }
 
 static void link_begin(struct raft_link *l)
 {
     struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
-    char host[RAFT_ADDRESS_SIZE], peer[RAFT_ID_SIZE], host_port[128];
+    char host[RAFT_ADDRESS_SIZE], hint[RAFT_ADDRESS_SIZE], peer[RAFT_ID_SIZE], host_port[128];
     struct sockaddr_storage addr;
     const char *port;
     int rv;
@@ -312,7 +315,7 @@ static void link_begin(struct raft_link *l)
         return;
     }
     /* The address was validated when it was received. */
-    (void)raft_address_split(link_address(l), peer, host_port);
+    (void)raft_address_split(link_address(l, hint), peer, host_port);
     (void)snprintf(l->trying, sizeof l->trying, "%s@%s", peer, host_port);
     if (address_literal(host_port, &addr) == 0) {
         link_connect(l, (const struct sockaddr *)&addr);

@@ -102,3 +102,47 @@ void raft_moved_note(struct raft_plugin *self, const char *listed, const char *r
     KVS_LOG(self->host, KVS_LOG_INFO, "peer_moved", "peer='%s'", reached);
     moves_save(self);
 }
+
+/* ---- hints of the leader --------------------------------------------------------------------- */
+
+/* The caller holds the lock. */
+static char *hint_find(struct raft_plugin *self, const char *id)
+{
+    size_t len = strlen(id);
+
+    for (uint32_t i = 0; i < KVS_CONSENSUS_MEMBER_MAX; i++) {
+        if (strncmp(self->hints[i], id, len) == 0 && self->hints[i][len] == '@') {
+            return self->hints[i];
+        }
+    }
+    return NULL;
+}
+
+void raft_moved_hint_op(void *arg, const char *id, const char *address)
+{
+    char hint[RAFT_ADDRESS_SIZE], peer[RAFT_ID_SIZE], host_port[128], *place;
+    struct raft_plugin *self = arg;
+
+    (void)snprintf(hint, sizeof hint, "%s@%s", id, address);
+    if (raft_address_split(hint, peer, host_port) != 0) {
+        return;
+    }
+    (void)pthread_mutex_lock(&self->lock);
+    place = hint_find(self, peer);
+    place = place != NULL ? place : self->hints[self->hint_count++ % KVS_CONSENSUS_MEMBER_MAX];
+    memcpy(place, hint, strlen(hint) + 1);
+    (void)pthread_mutex_unlock(&self->lock);
+}
+
+int raft_moved_hint(struct raft_plugin *self, const char *id, char ret[RAFT_ADDRESS_SIZE])
+{
+    const char *hint;
+
+    (void)pthread_mutex_lock(&self->lock);
+    hint = hint_find(self, id);
+    if (hint != NULL) {
+        memcpy(ret, hint, RAFT_ADDRESS_SIZE);
+    }
+    (void)pthread_mutex_unlock(&self->lock);
+    return hint != NULL;
+}

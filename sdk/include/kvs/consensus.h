@@ -159,6 +159,9 @@ struct kvs_consensus_ops {
     /* Lists the broken links of this member, whether it leads or not, and returns their number.
      * Thread-safe. May be NULL; the status then knows only the links of the leader. */
     uint32_t (*broken_links)(void *self, struct kvs_broken_link ret[KVS_CONSENSUS_MEMBER_MAX]);
+    /* Tells this member the host:port at which the leader reaches another one, so that two members
+     * that have both moved find each other. Thread-safe. May be NULL. */
+    void (*address_hint)(void *self, const char *id, const char *address);
     /* --- end of 1.9 --- */
 };
 

@@ -272,13 +272,17 @@ static void clock_on_leader(struct metadata *self, struct kvs_request *req)
 {
     json_t *body = metadata_body(self, req);
     const char *id = json_string_value(json_object_get(body, "id"));
+    const json_t *links = json_object_get(body, "broken_links");
+    json_t *response;
 
     if (body != NULL) {
         clocks_heard(self, id == NULL ? "" : id, json_object_get(body, "clock"));
         checkups_heard(self, id == NULL ? "" : id, json_object_get(body, "checkup"));
         stops_heard(self, id == NULL ? "" : id, json_object_get(body, "uptime_ms"));
         links_heard(self, id == NULL ? "" : id, json_object_get(body, "broken_links"));
-        metadata_reply(self, req, 200, clocks_response(self));
+        response = clocks_response(self);
+        (void)json_object_set_new(response, "hints", links_hints(self, links));
+        metadata_reply(self, req, 200, response);
     }
     json_decref(body);
 }
@@ -297,6 +301,7 @@ static void on_reported(struct kvs_call *call, int rc)
         json_t *response = json_loadb(call->reply.ptr, call->reply.len, 0, NULL);
 
         clock_take(&c->link, self->host, response, c->sent_ns, metadata_session_timeout(self));
+        links_hints_take(self, json_object_get(response, "hints"));
         c->sent_ns = c->link.term == term ? c->sent_ns : 0; /* a new leader needs the echo */
         json_decref(response);
     }

@@ -65,6 +65,38 @@ void links_heard(struct metadata *self, const char *id, json_t *report)
     json_decref(kept);
 }
 
+json_t *links_hints(const struct metadata *self, const json_t *report)
+{
+    struct kvs_consensus_status st = metadata_quorum(self);
+    json_t *hints = report == NULL ? NULL : json_object();
+
+    for (uint32_t i = 0; i < st.member_count; i++) {
+        const struct kvs_member *m = &st.members[i];
+
+        if (m->online && json_object_get(report, m->id) != NULL) {
+            (void)json_object_set_new(hints, m->id, json_string(m->address));
+        }
+    }
+    return hints;
+}
+
+void links_hints_take(const struct metadata *self, json_t *hints)
+{
+    const struct kvs_consensus_ops *c = self->consensus;
+    const char *id;
+    json_t *address;
+
+    if (!KVS_HAS(c, address_hint) || c->address_hint == NULL) {
+        return;
+    }
+    json_object_foreach(hints, id, address)
+    {
+        if (json_is_string(address)) {
+            c->address_hint(self->consensus_self, id, json_string_value(address));
+        }
+    }
+}
+
 int links_join(const struct metadata *self, const char *id, const char *other)
 {
     return broken(self, id, other) == NULL && broken(self, other, id) == NULL;

@@ -154,6 +154,19 @@ def test_all_voters_move(cluster):
     assert {m["address"] for m in members} == {s.raft for s in c.servers}
 
 
+def test_two_voters_that_move_together_find_each_other(cluster):
+    c = cluster(3, transports=["grpc"])
+    links = Links(c)
+    filled(c.__enter__(), "notes")
+    leader, *others = followers_of(c)
+    kill(*others)
+    for s in others:
+        links.move(s)
+    for s in others:
+        s.start()
+    until("a yes", lambda: ask(c, leader)["can_stop"])
+
+
 def test_a_single_server_needs_its_directory(cluster):
     (s,) = filled(cluster(1, QUICK).__enter__(), "notes")
     assert s.ctl("nodes", "can-stop", "127.0.0.1")[0] == 0, "by its machine"
