@@ -176,16 +176,18 @@ def test_a_single_server_needs_its_directory(cluster):
     assert (status, json.loads(said)["reasons"][0]["code"]) == (8, "no_return")
 
 
-def test_a_server_that_is_cut_off_keeps_its_last_key(cluster):
+def test_a_server_that_falls_silent_keeps_its_last_key(cluster):
+    """The process is paused, because cutting its links can stall the proxies for long
+    enough to cause an election, and a new leader has not heard the finding."""
     c = cluster(3, QUICK, transports=["grpc"], has_keys=True)
-    links = Links(c)
     filled(c.__enter__(), "single", replication_factor=1)
     holder = c.leader("single")
-    leader, other = (s for s in c.servers if s is not holder)
+    leader = next(s for s in c.servers if s is not holder)
     leader.must("POST", "/v1/quorum/transfer", {"id": leader.name})
     holder.set_keys(secrets.token_hex(32))
     named(leader, "key_missing")
-    links.cut(holder, leader), links.cut(holder, other)
+    holder.process.send_signal(signal.SIGSTOP)
+    c.stack.callback(holder.process.send_signal, signal.SIGCONT)
     until("it is lost", lambda: leader.reasons() >= {(holder.name, "lost")})
     until("its findings are gone", lambda: "key_missing" not in str(leader.reasons()))
     reasons = leader.must("GET", "/v1/cluster/can-stop?nodes=" + holder.name)["reasons"]
