@@ -135,6 +135,12 @@ static void refuse(struct kvs_request *req, int rc)
 {
     int sent = rc == KVS_ETIMEDOUT || rc == KVS_EPEER || rc == KVS_ECANCELED;
 
+    if (rc == KVS_ETOOBIG) {
+        kvs_problem_code(req, rc,
+                         "the request is too large to be passed on to the leader: see "
+                         "message_size_max of transport-grpc");
+        return;
+    }
     kvs_problem(
         req,
         &(struct kvs_problem){.status = sent ? 504 : 503,

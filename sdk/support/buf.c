@@ -7,7 +7,9 @@
 
 #include "kvs/support.h"
 
-#define BUF_CAP_MIN 256u
+#define BUF_HUGE_SIZE  (32u << 20)
+#define BUF_HUGE_SPARE (1u << 20)
+#define BUF_CAP_MIN    256u
 
 void kvs_buf_init(struct kvs_buf *b, const struct kvs_host *host, const struct kvs_mem_tag *tag)
 {
@@ -47,6 +49,10 @@ static int buf_resize(struct kvs_buf *b, size_t need)
             return KVS_ENOMEM;
         }
         cap *= 2;
+    }
+    /* A buffer that gets one huge value is unlikely to get much more. */
+    if (need > BUF_HUGE_SIZE && need / 2 > b->cap && cap - need > BUF_HUGE_SPARE) {
+        cap = need + BUF_HUGE_SPARE;
     }
     if (b->ptr == NULL) {
         grown = (char *)kvs_alloc(b->host, b->tag, cap);

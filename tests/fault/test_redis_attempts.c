@@ -29,7 +29,7 @@ static const char WRITES[] =
     "getex s EX 9|getset s 2|incr s|incrby s 2|incrbyfloat s 0.5|mset s 1 n 2|msetnx n 1|"
     "psetex n 9000 1|set s 2|setex s 9 1|setnx n 1|setrange s 1 x|bitfield s SET u8 0 7|"
     "bitop NOT n s|setbit s 9 1|pfadd n a|pfmerge n|delifeq s 1|msetex 1 n 1 EX 9|hdel h f|"
-    "hincrby h f 1|hincrbyfloat h f 1|hmset h g 1|hset h g 1|hsetnx h g 1|"
+    "hincrby h f 1|hincrbyfloat h f 1|hmset h g 1|hset h g 1|hsetnx h g 1|hsetrange h f 1 2|"
     "hsetex h EX 100 FIELDS 2 f 1 g 2|hexpire h 200 FIELDS 1 f|hexpireat h 4000000000 FIELDS 1 f|"
     "hpexpire v 300000 FIELDS 1 f|hpexpireat v 1 FIELDS 1 f|hpersist v FIELDS 1 f|"
     "hgetex h EX 100 FIELDS 1 f|"

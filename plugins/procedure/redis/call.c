@@ -75,6 +75,14 @@ uint64_t call_clock(struct call *c)
     return call_check(c, used_ns == KVS_PACE_STOP ? FAILURE_CANCELED : 0) ? used_ns : 0;
 }
 
+void call_expect_long(struct call *c)
+{
+    if (KVS_HAS(c->txn, expect_long) && c->txn->expect_long != NULL) {
+        c->txn->expect_long(c->txn);
+        (void)call_clock(c);
+    }
+}
+
 int call_has_time(struct call *c)
 {
     struct request *r = c->request;

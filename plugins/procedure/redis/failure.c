@@ -12,8 +12,9 @@
 static const char *const TEXTS[FAILURE_COUNT] = {
     [FAILURE_READ_ONLY] = "NOPERM this token or request may only read",
     [FAILURE_VALUE_SIZE] = "ERR string exceeds maximum allowed size: see max_value_bytes of the "
-                           "table. With 16MiB there, only APPEND, SETRANGE and the commands for "
-                           "bits go up to 512MiB",
+                           "table. If that is 16MiB, strings and the values of hash fields may "
+                           "have 128MiB, and APPEND, SETRANGE and the commands for bits go up to "
+                           "512MiB",
     [FAILURE_DISK_FULL] = "MISCONF the disk is full, so nothing was written; DEL still works",
     [FAILURE_DAMAGED] = "ERR this key is damaged, or was written by a newer version of kvs",
     [FAILURE_UNKNOWN_TYPE] = WRONG_TYPE ": its type needs a newer version of kvs",
@@ -113,7 +114,7 @@ void reply_failure(struct request *r)
         break;
     case FAILURE_REPLY_SIZE:
         reply_error(&r->out, "ERR the reply would exceed %u MiB, so nothing was done: ask for less",
-                    REPLY_SIZE_MAX >> 20);
+                    r->unit.reply_size_max >> 20);
         break;
     case FAILURE_WORDED:
         reply_line(&r->out, '-', kvs_slice_str(r->db->unit_texts.error));

@@ -143,6 +143,9 @@ static void execute(struct request *r, const struct taken *t, const struct kvs_s
         if (r->unit.need.kind != NOTE_ASK) {
             r->unit.command_at = t->bytes.ptr;
         }
+        if (is_alone && !r->unit.is_measured && !command_is(c.command, RUNS_SCRIPT)) {
+            c.out->measured_from = at + MEASURED_FROM;
+        }
         call_execute(&c);
         error_note(r, at);
         if (r->abridgement.into != NULL && is_alone) {
@@ -355,15 +358,16 @@ static void preview(struct request *r, struct kvs_slice later)
 static int units_run(struct request *r, struct kvs_slice *commands, size_t output_max)
 {
     int is_one_unit = r->kind == 0 || r->kind == FRAME_EXEC, may_join = 1;
+    uint32_t removes_at_once = 0, is_measured = 0;
     size_t len = commands->len;
 
     while (commands->len > 0 || is_one_unit) {
         struct kvs_slice rest = *commands;
-        uint32_t removes_at_once = r->unit.outcome == UNIT_AT_ONCE;
         enum form form;
 
         unit_begin(r);
         r->unit.removes_at_once = removes_at_once;
+        r->unit.is_measured = is_measured;
         form = is_one_unit ? execute_all(r, &rest) : execute_first(r, &rest, may_join);
         if (form == FORM_MALFORMED) {
             r->unit.failure = FAILURE_CANCELED;
@@ -385,6 +389,10 @@ static int units_run(struct request *r, struct kvs_slice *commands, size_t outpu
         case UNIT_EARLY: /* the removal may be among the earlier units */
             return commands->len < len ? 0 : KVS_EBUSY;
         case UNIT_AT_ONCE:
+            removes_at_once = 1;
+            continue;
+        case UNIT_MEASURED:
+            is_measured = 1;
             continue;
         case UNIT_SPLIT:
             may_join = 0;
@@ -394,6 +402,7 @@ static int units_run(struct request *r, struct kvs_slice *commands, size_t outpu
             return 0;
         case UNIT_KEPT:
         case UNIT_REFUSED:
+            removes_at_once = is_measured = 0;
             *commands = rest;
         }
         if (form == FORM_TRANSACTION) {

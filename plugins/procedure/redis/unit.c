@@ -15,6 +15,7 @@ static void savepoint_restore(struct request *r, const struct savepoint *to)
 {
     r->out.buf->len = to->output_len;
     r->out.is_over = 0;
+    r->out.measured_from = r->out.measured_size = 0;
     r->notes.len = to->notes_len;
     r->effects.len = to->effects_len;
     r->abridgement.reads.len = to->reads_len;
@@ -29,7 +30,9 @@ void unit_begin(struct request *r)
         r->kind != FRAME_SUBSCRIBER) {
         notifications_load(r->db, r->txn);
     }
-    r->unit = (struct unit){.start = savepoint_of(r), .reply_at = r->out.buf->len};
+    r->unit = (struct unit){
+        .start = savepoint_of(r), .reply_at = r->out.buf->len, .reply_size_max = REPLY_SIZE_MAX};
+    r->out.measured_from = 0;
     r->out.len_max = r->out.buf->len + REPLY_SIZE_MAX;
     buf_init(&r->unit.need.body, r->db);
 }
@@ -42,8 +45,11 @@ static enum failure failure_at_end(const struct request *r)
     if (u->failure != FAILURE_NONE) {
         return u->failure;
     }
-    if (r->out.is_over || size > REPLY_SIZE_MAX) {
+    if (r->out.is_over || size + r->out.measured_size > u->reply_size_max) {
         return FAILURE_REPLY_SIZE;
+    }
+    if (r->out.measured_size > 0) {
+        return FAILURE_MEASURED;
     }
     return u->need.kind == NOTE_ASK ? FAILURE_PUBLISH_REFUSED : FAILURE_NONE;
 }
@@ -55,6 +61,8 @@ static enum unit_outcome outcome_of_failure(const struct unit *u)
         return UNIT_EARLY;
     case FAILURE_OWN_REMOVAL:
         return UNIT_AT_ONCE;
+    case FAILURE_MEASURED:
+        return UNIT_MEASURED;
     default:
         return u->is_series ? UNIT_SPLIT : UNIT_REFUSED;
     }
@@ -63,6 +71,7 @@ static enum unit_outcome outcome_of_failure(const struct unit *u)
 static enum unit_outcome unit_drop(struct request *r, enum unit_outcome outcome)
 {
     struct unit *u = &r->unit;
+    size_t reply_size = r->out.buf->len - u->start.output_len + r->out.measured_size;
 
     r->txn->undo(r->txn);
     drafts_drop(r);
@@ -84,6 +93,8 @@ static enum unit_outcome unit_drop(struct request *r, enum unit_outcome outcome)
         }
     } else if (outcome == UNIT_NEEDS) {
         note_add(r, u->need.kind, &u->need.body);
+    } else if (outcome == UNIT_MEASURED) {
+        (void)kvs_buf_reserve(r->out.buf, reply_size); /* the request notices a failure */
     }
     return outcome;
 }

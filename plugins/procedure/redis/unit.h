@@ -35,6 +35,7 @@ enum failure {
     FAILURE_WORDED,  /* see unit_fail */
     FAILURE_REMOVAL, /* these two have no reply; see store/removals.c */
     FAILURE_OWN_REMOVAL,
+    FAILURE_MEASURED, /* nor has this; see replies.c */
     FAILURE_COUNT
 };
 
@@ -48,6 +49,7 @@ enum unit_outcome {
     UNIT_SPLIT,      /* dropped; its commands run one by one */
     UNIT_EARLY,      /* dropped; it is sent again, until a removal has ended */
     UNIT_AT_ONCE,    /* dropped; it runs again with removes_at_once */
+    UNIT_MEASURED,   /* dropped; its reply fits, so it runs again with is_measured */
     UNIT_CANCELED,   /* dropped with the whole request, which storage may repeat */
 };
 
@@ -76,8 +78,9 @@ struct savepoint {
 
 struct unit {
     struct savepoint start;
-    size_t reply_at;      /* in the output; the replies to MULTI and its commands come before */
-    enum failure failure; /* the first one */
+    size_t reply_at; /* in the output; the replies to MULTI and its commands come before */
+    uint32_t reply_size_max;
+    enum failure failure;      /* the first one */
     enum unit_outcome outcome; /* a command may choose how it is kept; unit_end decides */
     const char
         *command_at; /* in the input: its last command, or the first that needs a clearance */
@@ -88,7 +91,7 @@ struct unit {
     uint64_t replaced;     /* the same for each string that store/loans.c has written */
     const struct command *crossing; /* with which it has left its slot, or NULL; see slots.c */
     uint32_t slot_plus_one;         /* 0: it has used no key yet */
-    uint32_t removes_at_once;
+    uint32_t removes_at_once, is_measured;
     uint32_t has_written;
     uint32_t is_read;   /* it is one command that could as well run again; see abridge.c */
     uint32_t only_adds; /* all its writes so far were those of commands that add data */

@@ -610,6 +610,10 @@ int client_call(struct hub *hub, struct kvs_call *call, struct kvs_error *err)
     char endpoint[128];
     int rc = hub->stopped ? KVS_ESTATE : endpoint_of(call->peer, endpoint);
 
+    if (rc == 0 && (call->flags & KVS_CALL_FORWARDED) != 0 &&
+        call->body.len > hub->grpc->conf->message_size_max) {
+        rc = KVS_ETOOBIG; /* the peer would refuse it, and the caller would try again */
+    }
     rc = rc != 0 ? rc : call_begin(hub, endpoint, call);
     if (rc == KVS_EUNREACHABLE) { /* all stream ids of the link are used: try with a new link */
         rc = call_begin(hub, endpoint, call);

@@ -28,7 +28,7 @@ static const struct kvs_opt options[] = {
      "Maximum number of open connections; further ones are refused."},
     {"streams_max", KVS_OPT_INT, 0, "1000", 1, 100000, AT(streams_max), NULL,
      "Maximum number of concurrent calls on one connection; clients queue further ones."},
-    {"message_size_max", KVS_OPT_BYTES, 0, "80MiB", 1 << 20, 1 << 30, AT(message_size_max), NULL,
+    {"message_size_max", KVS_OPT_BYTES, 0, "176MiB", 1 << 20, 1 << 30, AT(message_size_max), NULL,
      "Maximum size of a message between servers, in either direction; public methods have lower "
      "limits. Larger ones get status 8 (RESOURCE_EXHAUSTED)."},
     {"bodies_size_max", KVS_OPT_BYTES, 0, "1GiB", 1 << 20, INT64_MAX, AT(bodies_size_max), NULL,

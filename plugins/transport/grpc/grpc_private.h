@@ -569,6 +569,15 @@ int json_to_message(struct kvs_slice text, const ProtobufCMessageDescriptor *d, 
  * knows the secret of the cluster. */
 int peer_admit(struct stream *st);
 void peer_serve(struct stream *st);
+
+/* The unit of the limits on what one connection holds. Only servers send longer messages. */
+static inline uint64_t link_budget(const struct stream *st)
+{
+    const uint64_t of_client = 80u << 20, of_peer = st->hub->grpc->conf->message_size_max;
+
+    return st->rpc->serve == peer_serve || of_peer < of_client ? of_peer : of_client;
+}
+
 void peer_answer(struct stream *st);
 
 /* ---- client.c -------------------------------------------------------------------------------- */

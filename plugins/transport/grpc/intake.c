@@ -120,6 +120,15 @@ static int bodies_full(const struct stream *st, size_t more)
                grpc->conf->bodies_size_max;
 }
 
+/* Long values that another server forwards must not keep out its heartbeats and fetches. */
+static int link_is_full(const struct stream *st, size_t more)
+{
+    if (st->rpc->serve == peer_serve && st->in.len + more <= BODY_SMALL) {
+        return 0;
+    }
+    return st->link->held + more > 2 * link_budget(st);
+}
+
 /* Takes the next bytes of a request. If the request has a single message, it is handled when the
  * client has sent everything. If it has many (rpc->many), each is handled when it is complete. */
 static int take_messages(struct stream *st, struct kvs_slice bytes)
@@ -129,8 +138,7 @@ static int take_messages(struct stream *st, struct kvs_slice bytes)
     size_t taken;
     int rc = 0;
 
-    if (st->link->held + bytes.len > 2 * grpc->conf->message_size_max ||
-        bodies_full(st, bytes.len)) {
+    if (link_is_full(st, bytes.len) || bodies_full(st, bytes.len)) {
         return KVS_ETOOMANY;
     }
     while (rc == 0 && bytes.len > 0 && !stream_is_ended(st)) {

@@ -52,10 +52,27 @@ void peer_serve(struct stream *st)
                    p->content_type);
 }
 
+/* The caller would take a message that it cannot accept for a lost server, and try again. */
+static void response_refuse(struct kvs_request *req)
+{
+    int may_write = (req->method->flags & KVS_METHOD_WRITE) != 0;
+
+    kvs_problem(
+        req,
+        &(struct kvs_problem){.status = 413,
+                              .code = "too_large",
+                              .outcome = may_write ? KVS_OUTCOME_UNKNOWN : KVS_OUTCOME_NONE},
+        "the response is too large to be passed on by another server: see "
+        "message_size_max of transport-grpc");
+}
+
 void peer_answer(struct stream *st)
 {
     struct kvs_response *r = &st->req.response;
 
+    if (st->req.forwarded && r->body.len > st->hub->grpc->conf->message_size_max) {
+        response_refuse(&st->req);
+    }
     peer_response_write(&st->out, r);
     if (st->out.failed) {
         stream_end(st, GRPC_RESOURCE_EXHAUSTED, "out of memory");

@@ -591,7 +591,7 @@ static int owes_too_much(const struct stream *st)
     size_t size = st->req.response.body.len;
 
     return size > LARGE_ANSWER && st->rpc->more != pages_more &&
-           st->link->owed + size > 4 * st->hub->grpc->conf->message_size_max;
+           st->link->owed + size > 4 * link_budget(st);
 }
 
 static void on_done(struct kvs_request *req)

@@ -21,7 +21,7 @@
 
 #define CONNECT_TIMEOUT_MS 2000L
 #define CONNECTION_AGE_S   45L /* less than the idle_timeout of a server, which is 60 s */
-#define REPLY_SIZE_MAX     ((size_t)7 * KVS_VALUE_SIZE_MAX) /* in JSON, a byte may take six */
+#define REPLY_SIZE_MAX     PEER_BODY_SIZE_MAX /* also enough for a value whose bytes take six in JSON */
 #define HEADERS_MAX        16u
 #define PEER_LEN_MAX       250u
 

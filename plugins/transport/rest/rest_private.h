@@ -384,7 +384,7 @@ void linger_sweep(struct server *s, uint64_t now, uint64_t limit_ms);
 
 /* ---- peer.c ---------------------------------------------------------------------------------- */
 
-#define PEER_BODY_SIZE_MAX (80u << 20) /* enough for the largest batch and its arguments */
+#define PEER_BODY_SIZE_MAX (176u << 20) /* enough for a Redis command with the longest value */
 
 int peer_is(const struct exchange *x);
 /* Reads arguments and body of a peer call, and finds the method. If it returns nonzero, the

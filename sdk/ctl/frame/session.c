@@ -10,7 +10,7 @@
 
 #define TOKEN_MAX (64u << 10)
 /* A page may have the longest value, with every byte escaped. */
-#define ANSWER_BYTES_MAX (UINT64_C(7) * KVS_VALUE_SIZE_MAX)
+#define ANSWER_BYTES_MAX (UINT64_C(11) * KVS_VALUE_SIZE_MAX) /* the longest reply of Redis fits */
 
 static enum outcome read_token(struct ctl *ctl, const char *path)
 {

@@ -16,7 +16,7 @@ static const char *const LOSS_TEXTS[LOSS_COUNT] = {
     "has idempotent producers",
     "has functions",
     "is a JSON document in an unknown encoding (copy it from its server instead)",
-    "has a member above 16 MiB, or a string above 512 MiB",
+    "has a member above 16 MiB, a hash value above 128 MiB, or a string above 512 MiB",
     "is in a database above the setting `databases` (see --db)"};
 
 /* ---- which keys ------------------------------------------------------------------------------ */
@@ -344,6 +344,7 @@ void move_probe(struct move *m)
                      (side_knows(t, "FCALL") ? 0 : 1u << LOSS_FUNCTIONS) |
                      (keeps_field_deadlines(t) ? 0 : 1u << LOSS_FIELD_DEADLINES);
         t->has_field_deadlines = !move_lacks(m, LOSS_FIELD_DEADLINES);
+        t->has_long_fields = t->kind == &KVS_SIDE && side_knows(t, "HSETRANGE");
         t->clock_ms = side_clock_ms(t);
     } else if (option_text(m->ctl, "format") == NULL) {
         m->lacking = 1u << LOSS_FIELD_DEADLINES;
@@ -443,6 +444,10 @@ static int fits_into(const struct side *s, const struct key *key, const struct k
     size_t total = key->name.len;
 
     for (size_t i = 0; key->kind != KIND_STRING && i < count; i++) {
+        if (key->kind == KIND_HASH && i == 1 && is_long_field(s, words[i])) {
+            total += PIECE_BYTES;
+            continue;
+        }
         if (words[i].len > s->kind->member_bytes_max) {
             return 0;
         }

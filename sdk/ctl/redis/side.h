@@ -13,6 +13,7 @@
 #define CTL_REDIS_SIDE_H
 
 #include "redis/keys.h"
+#include "redis_items.h"
 #include "redis_slots.h"
 
 #define DATABASES_MAX 1024u   /* in use at a time */
@@ -142,9 +143,10 @@ struct side {
     uint32_t selected;
     uint64_t used_us;
     int is_cluster_node, is_other_kvs, has_field_deadlines, has_transactions;
-    int counts_keys;    /* its INFO has counted keys, and a scan has found no other databases */
-    const char *client; /* CLIENT INFO of the connection that writes; "": unknown; or NULL */
-    int is_in_doubt;    /* that was lost during a write, which may still arrive */
+    int has_long_fields; /* it is kvs, and knows HSETRANGE */
+    int counts_keys;     /* its INFO has counted keys, and a scan has found no other databases */
+    const char *client;  /* CLIENT INFO of the connection that writes; "": unknown; or NULL */
+    int is_in_doubt;     /* that was lost during a write, which may still arrive */
     /* kvs. */
     const char *prefix; /* of its tables */
     struct kvs_buf replies, output, stamp;
@@ -250,6 +252,12 @@ int side_is_unavailable(struct side *s, struct reply r);
 void side_refused(struct side *s, struct reply r, const char *act, const struct key *key);
 /* Appends "key 'fox' in database 3". */
 void key_describe(struct kvs_buf *b, const struct key *key);
+
+/* Whether this value of a hash field has to be written in pieces, and can be. */
+static inline int is_long_field(const struct side *s, struct kvs_slice value)
+{
+    return s->has_long_fields && value.len > PIECE_BYTES && value.len <= LONG_VALUE_SIZE_MAX;
+}
 
 /* ---- side_kvs.c ------------------------------------------------------------------------------ */
 

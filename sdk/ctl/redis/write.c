@@ -117,6 +117,9 @@ static void judge(struct writer *w, struct reply command, struct reply reply, in
     struct key key = key_of(w, command);
     int is_group = kvs_slice_eq_str(name, "XGROUP"), is_library = key.kind == KIND_LIBRARY;
 
+    if (kvs_slice_eq_str(name, "HSETRANGE") && reply_says(reply, "offset is out of range")) {
+        return; /* the field has expired since its first piece */
+    }
     if (reply.type != '-') {
         if (kvs_slice_eq_str(name, "XCLAIM")) {
             set_unclaimed(w, &key, 1);
@@ -525,6 +528,41 @@ static void put_of_stream(struct writer *w, enum part part, const struct kvs_sli
     }
 }
 
+static void put_member(struct writer *w, const struct kvs_slice *words, size_t count)
+{
+    if (has_field_deadline(&w->key, count)) {
+        commands_add(&w->deadlines, "HPEXPIREAT ? ? FIELDS 1 ?",
+                     WORDS(w->key.name, words[2], words[0]));
+        count = 2;
+    }
+    for (size_t i = 0; i < count; i++) {
+        word_add(&w->members, words[i]);
+    }
+    w->word_count += count;
+    w->length++;
+    if (w->key.kind == KIND_STREAM) {
+        close_command(w);
+    }
+}
+
+/* A request to kvs cannot hold such a value whole. */
+static void put_long_field(struct writer *w, const struct kvs_slice *words, size_t count)
+{
+    struct kvs_slice value = words[1];
+    struct kvs_slice first[] = {words[0], kvs_slice(value.ptr, PIECE_BYTES), words[count - 1]};
+    char text[ID_SIZE];
+
+    make_room(w, first, 2);
+    put_member(w, first, count);
+    for (size_t at = PIECE_BYTES; at < value.len; at += PIECE_BYTES) {
+        struct kvs_slice piece = kvs_slice(value.ptr + at, least(value.len - at, PIECE_BYTES));
+
+        make_room(w, &piece, 1);
+        commands_add(&w->draft, "HSETRANGE ? ? ? ?",
+                     WORDS(w->key.name, words[0], number_word(at, text), piece));
+    }
+}
+
 static void on_part(struct sink *s, enum part part, const struct kvs_slice *words, size_t count)
 {
     struct writer *w = (struct writer *)s;
@@ -542,6 +580,10 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
         put_piece(w, words[0]);
         return;
     }
+    if (w->key.kind == KIND_HASH && is_long_field(w->side, words[1])) {
+        put_long_field(w, words, count);
+        return;
+    }
     make_room(w, words, count);
     if (part != PART_MEMBER) {
         put_of_stream(w, part, words);
@@ -553,19 +595,7 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
         w->side->kind->create(w->side, w->db);
         commands_add(&w->draft, "FUNCTION LOAD REPLACE ?", words);
     } else {
-        if (has_field_deadline(&w->key, count)) {
-            commands_add(&w->deadlines, "HPEXPIREAT ? ? FIELDS 1 ?",
-                         WORDS(w->key.name, words[2], words[0]));
-            count = 2;
-        }
-        for (size_t i = 0; i < count; i++) {
-            word_add(&w->members, words[i]);
-        }
-        w->word_count += count;
-        w->length++;
-        if (w->key.kind == KIND_STREAM) {
-            close_command(w);
-        }
+        put_member(w, words, count);
     }
 }
 

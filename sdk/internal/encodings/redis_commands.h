@@ -125,6 +125,7 @@
     X(hscan, -3, READS, 1, 1, 1, cmd_scan_members, OF_HASH) \
     X(hset, -4, ADDS | JOINS, 1, 1, 1, cmd_hset, 0) \
     X(hsetnx, 4, ADDS | JOINS, 1, 1, 1, cmd_hset, ONLY_NEW) \
+    X(hsetrange, 5, ADDS | YIELDS, 1, 1, 1, cmd_hsetrange, 0) \
     X(hstrlen, 3, READS, 1, 1, 1, cmd_hstrlen, 0) \
     X(hvals, 2, READS, 1, 1, 1, cmd_hgetall, NO_NAMES) \
     X(hgetdel, -5, FREES, 1, 1, 1, cmd_hgetdel, 0) \

@@ -57,6 +57,11 @@
 #define FRAME_TRAILER_SIZE    8u
 #define CURSOR_PARTITION_BITS 8u /* the lowest of a cursor of SCAN name its partition */
 
+/* With a long value (redis_items.h), a command, a transaction or a reply may have the first size.
+ * The second then takes the place of KVS_PROCEDURE_INPUT_MAX and KVS_PROCEDURE_OUTPUT_MAX. */
+#define LONG_UNIT_SIZE_MAX  (160u << 20)
+#define LONG_FRAME_SIZE_MAX (LONG_UNIT_SIZE_MAX + (2u << 20))
+
 enum frame_kind {
     /* Each command is a unit. One that is tried again has the context of its NOTE_BLOCK. */
     FRAME_PIPELINE = 1,

@@ -95,15 +95,18 @@ int head_parts_read(struct kvs_slice key, struct kvs_slice content_type, struct 
     }
     format = kvs_read_u8(&r);
     form = kvs_read_u8(&r);
-    if (type == NULL || (format != HEAD_FORMAT && format != HEAD_FORMAT_DEADLINES) ||
-        form == HEAD_PACKED || form > HEAD_WITH_SELECTION) {
+    if (type == NULL || format < HEAD_FORMAT || format > HEAD_FORMAT_BOTH || form == HEAD_PACKED ||
+        form > HEAD_WITH_SELECTION) {
         return 0;
     }
     count = kvs_read_varint(&r) * type->entries_per_member;
     varints_skip(&r, type->field_count);
-    if (format == HEAD_FORMAT_DEADLINES) {
+    if (format_has_deadlines(format)) {
         count += 2 * kvs_read_varint(&r);
         varints_skip(&r, 2);
+    }
+    if (format_has_long_values(format)) {
+        count += kvs_read_varint(&r);
     }
     ret->id_at = value.len - r.rest.len;
     (void)kvs_read_bytes(&r, ENTRY_SPACE_AT - PREFIX_SIZE);

@@ -32,8 +32,24 @@
 #define HEAD_PREFIX           "application/x.redis-" /* then the name of a type */
 #define HEAD_FORMAT           1u                     /* the first byte of a head */
 #define HEAD_FORMAT_DEADLINES 2u           /* that of a hash in which some fields expire */
+#define HEAD_FORMAT_LONG      3u           /* that of a hash with long values */
+#define HEAD_FORMAT_BOTH      4u           /* that of a hash with deadlines and long values */
 #define PIECE_SIZE            1024u        /* of a string in pieces */
 #define PIECES_ADVISED_ABOVE  (256u << 10) /* bytes of a string whose parts are changed */
+
+/* A value that does not fit into an item is long. A command can write or read one of this size. */
+#define LONG_VALUE_SIZE_MAX     (128u << 20)
+#define REDIS_LEVEL_LONG_VALUES KVS_LEVEL_QUERIES
+
+static inline int format_has_deadlines(uint8_t format)
+{
+    return format == HEAD_FORMAT_DEADLINES || format == HEAD_FORMAT_BOTH;
+}
+
+static inline int format_has_long_values(uint8_t format)
+{
+    return format == HEAD_FORMAT_LONG || format == HEAD_FORMAT_BOTH;
+}
 
 /* The second byte of a head: where its entries are. */
 enum head_form {

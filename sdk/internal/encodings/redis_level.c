@@ -62,12 +62,16 @@ static int has_leaves(struct kvs_slice key, struct kvs_slice content_type, struc
 static uint32_t head_level(struct kvs_reader *key, struct kvs_slice type, struct kvs_slice value)
 {
     struct kvs_reader r = kvs_read_begin(value);
-    uint8_t layout;
+    uint8_t format, layout;
 
     if (read_literal(key, LONG_PREFIX)) {
         (void)kvs_read_sized(&r);
     }
-    if (kvs_read_u8(&r) == HEAD_FORMAT_DEADLINES) {
+    format = kvs_read_u8(&r);
+    if (format_has_long_values(format)) {
+        return REDIS_LEVEL_LONG_VALUES;
+    }
+    if (format_has_deadlines(format)) {
         return KVS_LEVEL_REDIS_DEADLINES;
     }
     layout = kvs_read_u8(&r);
@@ -103,8 +107,12 @@ uint32_t redis_level_of(struct kvs_slice key, struct kvs_slice content_type, str
     struct kvs_reader name = kvs_read_begin(key), type = kvs_read_begin(content_type);
 
     if (read_literal(&type, HEAD_PREFIX)) {
-        return has_leaves(key, content_type, value) ? KVS_LEVEL_REDIS_LEAVES
-                                                    : head_level(&name, type.rest, value);
+        uint32_t level = head_level(&name, type.rest, value);
+
+        if (level < KVS_LEVEL_REDIS_LEAVES && has_leaves(key, content_type, value)) {
+            return KVS_LEVEL_REDIS_LEAVES;
+        }
+        return level;
     }
     return kvs_slice_eq_str(content_type, KVS_PART_TYPE) ? part_level(&name) : 0;
 }

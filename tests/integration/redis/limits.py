@@ -23,7 +23,7 @@ def malformed_input_ends_the_connection():
 
 def a_client_that_sends_too_much_learns_why():
     c = server.client()
-    c.refuses("a command may have 32 MiB", "SET", "kept", b"x" * (40 << 20))
+    c.refuses("a command may have 32 MiB", "RPUSH", "list", b"x" * (40 << 20))
     check(c.is_closed(), "the connection stays open")
     c.close()
 

@@ -59,7 +59,7 @@ static const struct rule RULES[COMMAND_COUNT_MAX] = {
     HASH(hdel, REMOVES, NULL),         HASH(hgetdel, REMOVES, "hdel"),
     HASH(hincrby, WRITES, NULL),       HASH(hincrbyfloat, WRITES, NULL),
     HASH(hmset, WRITES, "hset"),       HASH(hset, WRITES, NULL),
-    HASH(hsetnx, WRITES, "hset"),
+    HASH(hsetnx, WRITES, "hset"),      HASH(hsetrange, WRITES, "hset"),
 
     SET(sadd, WRITES, NULL),           SET(sdiffstore, WRITES, NULL),
     SET(sinterstore, WRITES, NULL),    SET(spop, REMOVES, NULL),

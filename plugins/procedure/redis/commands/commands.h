@@ -7,6 +7,9 @@
 #include "redis_restrictions.h"
 #include "store/store.h"
 
+/* A pop of more members removes them only when it knows that its reply fits. */
+#define POP_FEW 1024u
+
 /* The type that the row of a command names. */
 static inline enum type call_type(const struct call *c)
 {
@@ -23,7 +26,7 @@ int glob_matches(struct call *c, struct kvs_slice pattern, struct kvs_slice text
 #define WRONG_FIELD_COUNT                                                                          \
     "ERR numfields should be greater than 0 and match the provided number of fields"
 
-void reply_field(struct out *o, const struct field *f);
+void reply_field(struct collection *k, const struct field *f);
 
 /* ---- info.c, server.c ------------------------------------------------------------------------ */
 

@@ -207,10 +207,12 @@ void cmd_hgetex(struct call *c)
     }
     reply_array(c->out, c->argc - e.first);
     for (uint32_t i = e.first; i < c->argc; i++) {
-        if (field_find(&e.hash, c->argv[i], &f) && e.options != 0) {
+        int is_found = field_find(&e.hash, c->argv[i], &f);
+
+        reply_field(&e.hash, &f);
+        if (is_found && e.options != 0) {
             (void)field_edit(&e, &f);
         }
-        reply_field(c->out, &f);
     }
     edit_end(&e);
 }

@@ -10,12 +10,17 @@ static int hash_open(struct call *c, struct collection *ret)
     return collection_open(c, c->argv[1], TYPE_HASH, ret);
 }
 
-void reply_field(struct out *o, const struct field *f)
+static struct pair entry_of(const struct field *f)
+{
+    return (struct pair){f->name, f->value};
+}
+
+void reply_field(struct collection *k, const struct field *f)
 {
     if (f->value.ptr != NULL) {
-        reply_bulk(o, f->value);
+        reply_field_value(k, entry_of(f));
     } else {
-        reply_null(o);
+        reply_null(k->call->out);
     }
 }
 
@@ -24,7 +29,7 @@ static void field_get(struct collection *k, struct kvs_slice name)
     struct field f;
 
     (void)field_find(k, name, &f);
-    reply_field(k->call->out, &f);
+    reply_field(k, &f);
 }
 
 void cmd_hget(struct call *c)
@@ -65,7 +70,7 @@ void cmd_hstrlen(struct call *c)
     struct field f;
 
     if (hash_open(c, &k)) {
-        reply_count(c->out, field_find(&k, c->argv[2], &f) ? f.value.len : 0);
+        reply_count(c->out, field_find(&k, c->argv[2], &f) ? field_len(&k, entry_of(&f)) : 0);
     }
 }
 
@@ -97,7 +102,7 @@ void cmd_hgetall(struct call *c)
             reply_bulk(c->out, w.name);
         }
         if (!call_has(c, NO_VALUES)) {
-            reply_bulk(c->out, w.value);
+            reply_field_value(&k, (struct pair){w.name, w.value});
         }
     }
     reply_head_at(c->out, at, c->variant == 0 ? AS_MAP : AS_ARRAY, count);
@@ -178,10 +183,12 @@ void cmd_hgetdel(struct call *c)
     }
     reply_array(c->out, c->argc - 4);
     for (uint32_t i = 4; i < c->argc; i++) {
-        if (field_find(&k, c->argv[i], &f)) {
+        int is_found = field_find(&k, c->argv[i], &f);
+
+        reply_field(&k, &f);
+        if (is_found) {
             field_delete(&k, &f);
         }
-        reply_field(c->out, &f);
     }
     collection_save(&k);
 }
@@ -190,6 +197,52 @@ static void field_change(struct collection *k, const struct field *f, struct kvs
 {
     field_put(k, f, value, f->at_ms);
     collection_save(k);
+}
+
+/* Returns the new length of a value that is not long yet. */
+static uint64_t short_value_write(struct collection *k, const struct field *f, uint64_t offset,
+                                  struct kvs_slice bytes)
+{
+    size_t len = offset + bytes.len > f->value.len ? offset + bytes.len : f->value.len;
+    char *room = call_alloc(k->call, len + 1);
+
+    if (room == NULL) {
+        return 0;
+    }
+    if (f->value.len > 0) {
+        memcpy(room, f->value.ptr, f->value.len);
+    }
+    memcpy(room + offset, bytes.ptr, bytes.len);
+    field_change(k, f, kvs_slice(room, len));
+    return len;
+}
+
+/* With this, a long value can be sent in requests of a size that HTTP allows. */
+void cmd_hsetrange(struct call *c)
+{
+    struct long_value v;
+    struct collection k;
+    struct field f;
+    int64_t offset;
+    int is_long;
+
+    if (!arg_integer(c, 3, &offset) || !hash_open(c, &k)) {
+        return;
+    }
+    is_long = field_find(&k, c->argv[2], &f) && long_value_find(&k, entry_of(&f), &v);
+    if (offset < 0 || (uint64_t)offset > (is_long ? v.len : f.value.len)) {
+        (void)refuse(c, "ERR offset is out of range: it must not be beyond the end of the value");
+        return;
+    }
+    if (!is_long) {
+        reply_count(c->out, short_value_write(&k, &f, (uint64_t)offset, c->argv[4]));
+        return;
+    }
+    if (call_check(c, c->txn->value_size_max < KVS_VALUE_SIZE_MAX ? FAILURE_VALUE_SIZE : 0)) {
+        long_value_write(&k, f.name, &v, (uint64_t)offset, c->argv[4]);
+        collection_save(&k);
+        reply_count(c->out, v.len);
+    }
 }
 
 void cmd_hincrby(struct call *c)

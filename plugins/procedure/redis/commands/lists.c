@@ -110,9 +110,12 @@ static uint64_t pop(struct collection *k, enum end end, uint64_t count)
     for (int more = count > 0 && walk_inward(&w, k, end); more;
          more = ++n < count && walk_next(&w)) {
         reply_bulk(k->call->out, w.value);
-        if (removes) {
+        if (removes && count <= POP_FEW) {
             (void)remove_outer(k, end, &w, 1);
         }
+    }
+    if (removes && count > POP_FEW && !reply_is_dropped(k->call)) {
+        list_remove_some(k, end, n);
     }
     if (takes_all) {
         k->count = 0;

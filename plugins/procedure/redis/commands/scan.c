@@ -12,10 +12,11 @@
  * keys or earlier ones, so it misses none. */
 #include "commands.h"
 
-#define SLOTS         4096u
-#define NUMBER_BITS   46u /* of a cursor: Lua and cjson write only 14 digits */
-#define COUNT_DEFAULT 10
-#define COUNT_MAX     100000
+#define SLOTS            4096u
+#define NUMBER_BITS      46u /* of a cursor: Lua and cjson write only 14 digits */
+#define COUNT_DEFAULT    10
+#define COUNT_MAX        100000
+#define ENTRY_FRAME_SIZE 64u /* at most so many bytes of the protocol surround an entry */
 
 struct position {
     uint64_t cursor; /* 0: none */
@@ -41,6 +42,7 @@ struct scan {
     struct kvs_slice pattern, type; /* ptr is NULL if there is none */
     int64_t count;
     uint32_t without_values;
+    struct page *page; /* of SCAN; KEYS has none */
 };
 
 static int option_parse(struct call *c, uint32_t i, struct scan *s)
@@ -88,41 +90,44 @@ static int is_wanted(struct call *c, const struct scan *s, struct kvs_slice name
 /* Completes a reply whose elements begin at `at`. */
 static void reply_page(struct call *c, size_t at, uint64_t count, uint64_t cursor)
 {
-    struct kvs_buf *b = c->out->buf;
-    char text[NUMBER_TEXT_SIZE], head[2 * NUMBER_TEXT_SIZE];
-    size_t end, len;
+    char text[NUMBER_TEXT_SIZE];
+    size_t end;
 
     reply_head_at(c->out, at, AS_ARRAY, count);
-    end = b->len;
+    end = c->out->buf->len;
     reply_array(c->out, 2);
     reply_bulk(c->out, integer_text((int64_t)cursor, text));
-    if (!b->failed) {
-        len = b->len - end;
-        memcpy(head, b->ptr + end, len);
-        memmove(b->ptr + at + len, b->ptr + at, end - at);
-        memcpy(b->ptr + at, head, len);
-    }
+    reply_move_before(c->out, at, end);
 }
 
 /* ---- collections ----------------------------------------------------------------------------- */
 
-static uint64_t reply_entry(struct call *c, const struct scan *s, enum type type,
-                            const struct walk *w)
+static uint64_t reply_entry(struct collection *k, const struct scan *s, struct pair e)
 {
     char text[NUMBER_TEXT_SIZE];
 
-    reply_bulk(c->out, w->name);
-    if (type == TYPE_SET || s->without_values) {
+    reply_bulk(k->call->out, e.name);
+    if (k->type == TYPE_SET || s->without_values) {
         return 1;
     }
-    reply_bulk(c->out, type == TYPE_ZSET ? double_text(score_of(w->value), text) : w->value);
+    if (k->type == TYPE_ZSET) {
+        reply_bulk(k->call->out, double_text(score_of(e.value), text));
+    } else {
+        reply_field_value(k, e);
+    }
     return 2;
+}
+
+static size_t entry_reply_size(struct collection *k, const struct scan *s, struct pair e)
+{
+    return ENTRY_FRAME_SIZE + e.name.len + (s->without_values ? 0 : field_len(k, e));
 }
 
 void cmd_scan_members(struct call *c)
 {
     enum type type = call_type(c);
     size_t at = c->out->buf->len;
+    struct page page = page_begin(c, 0);
     uint64_t count = 0, last = 0;
     struct collection k;
     struct scan s;
@@ -135,9 +140,17 @@ void cmd_scan_members(struct call *c)
     }
     more = k.is_spread ? walk_hashed(&w, &k, s.cursor, WALK_FLEETING) : walk_all(&w, &k, NAMED, 0);
     for (; more && (!k.is_spread || s.count > 0 || walk_hash(&w) == last); more = walk_next(&w)) {
-        count += is_wanted(c, &s, w.name) && !field_is_expired(&k, w.name)
-                     ? reply_entry(c, &s, type, &w)
-                     : 0;
+        struct pair e = {w.name, w.value};
+
+        if (is_wanted(c, &s, e.name) && !field_is_expired(&k, e.name)) {
+            /* A cursor cannot point into a head, or between two names with one hash. */
+            int must = !k.is_spread || walk_hash(&w) == last;
+
+            if (!page_takes(&page, entry_reply_size(&k, &s, e), must) && !must) {
+                break;
+            }
+            count += reply_entry(&k, &s, e);
+        }
         last = walk_hash(&w);
         s.count--;
     }
@@ -313,6 +326,9 @@ static uint64_t reply_keys(struct call *c, const struct scan *s, struct kvs_slic
 
         if (is_in_reach(c, at->item.key) && !is_spent(&item, c->txn->now_ms) &&
             is_wanted(c, s, key) && (s->type.ptr == NULL || type_is_named(c, &item, s->type))) {
+            if (s->page != NULL && !page_takes(s->page, ENTRY_FRAME_SIZE + key.len, 0)) {
+                break;
+            }
             reply_bulk(c->out, key);
             count++;
         }
@@ -336,6 +352,7 @@ void cmd_scan(struct call *c)
 {
     size_t begin = c->out->buf->len;
     struct kvs_txn_cursor at;
+    struct page page = page_begin(c, 0);
     struct position *slot;
     struct scan s;
     uint64_t count;
@@ -344,6 +361,7 @@ void cmd_scan(struct call *c)
     if (!cursor_parse(c, 1, &s) || !options_parse(c, 1, &s)) {
         return;
     }
+    s.page = &page;
     slot = slot_find(c->request->db, s.cursor);
     count = reply_keys(c, &s, slot == NULL ? kvs_slice(NULL, 0) : kvs_slice(slot->key, slot->len),
                        &at, &more);

@@ -199,25 +199,27 @@ void cmd_spop(struct call *c)
     k.is_changed = count > 0;
     for (uint64_t i = 0; i < count; i++) {
         reply_bulk(c->out, chosen[i].name);
-        if (k.count > 0) {
-            entry_delete(&k, NAMED, chosen[i].name);
-        }
+    }
+    for (uint64_t i = 0; i < count && k.count > 0 && !reply_is_dropped(c); i++) {
+        entry_delete(&k, NAMED, chosen[i].name);
     }
     collection_save(&k);
 }
 
-static void reply_chosen(struct out *o, enum type type, struct pair p, int with_value)
+static void reply_chosen(struct collection *k, struct pair p, int with_value)
 {
+    struct out *o = k->call->out;
+
     if (!with_value) {
         reply_bulk(o, p.name);
-    } else if (type == TYPE_ZSET) {
+    } else if (k->type == TYPE_ZSET) {
         reply_scored(o, (struct scored){p.name, score_of(p.value)});
     } else {
         if (o->protocol == 3) {
             reply_array(o, 2);
         }
         reply_bulk(o, p.name);
-        reply_bulk(o, p.value);
+        reply_field_value(k, p);
     }
 }
 
@@ -245,6 +247,6 @@ void cmd_random_members(struct call *c)
         reply_null(c->out);
     }
     for (uint64_t i = 0; i < count && call_spend(c, 1); i++) {
-        reply_chosen(c->out, type, chosen[i], with_values);
+        reply_chosen(&k, chosen[i], with_values);
     }
 }

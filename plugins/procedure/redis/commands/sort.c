@@ -83,7 +83,7 @@ static struct kvs_slice look_up(struct sort *s, struct kvs_slice pattern, struct
     }
     return v.type == TYPE_HASH && collection_of(c, &v, &k) &&
                    field_find(&k, kvs_slice(arrow + 2, (size_t)(end - arrow - 2)), &f)
-               ? f.value
+               ? field_join(&k, (struct pair){f.name, f.value})
                : none;
 }
 

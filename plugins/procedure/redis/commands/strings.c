@@ -24,14 +24,33 @@ static void string_change(struct call *c, const struct value *v, struct kvs_slic
 static void string_set(struct call *c, struct kvs_slice key, struct kvs_slice bytes,
                        uint64_t expires_at_ms)
 {
-    value_write(c, &(struct kvs_txn_item){
-                       .key = item_key(c, key), .value = bytes, .expires_at_ms = expires_at_ms});
+    struct kvs_txn_item item = {
+        .key = item_key(c, key), .value = bytes, .expires_at_ms = expires_at_ms};
+
+    if (KVS_LIKELY(bytes.len + key.len <= KVS_VALUE_SIZE_MAX / 2)) {
+        value_write(c, &item);
+        return;
+    }
+    if (bytes.len > KVS_VALUE_SIZE_MAX) {
+        (void)call_check(c, bytes.len > LONG_VALUE_SIZE_MAX ? FAILURE_VALUE_SIZE : 0);
+        (void)call_check(c, c->txn->value_size_max < KVS_VALUE_SIZE_MAX ? FAILURE_VALUE_SIZE : 0);
+        (void)call_check(c, call_has_level(c, REDIS_LEVEL_LONG_VALUES) ? 0 : FAILURE_OLD_SERVERS);
+    }
+    string_put(c, &item);
+}
+
+/* Like value_open, but leaves a string in its pieces. */
+static int string_find(struct call *c, struct kvs_slice key, struct value *ret)
+{
+    return !value_find(c, key, ret) || is_string(ret->type) || refuse(c, WRONG_TYPE);
 }
 
 static void reply_string(struct call *c, const struct value *v)
 {
     if (v->type == TYPE_STRING) {
         reply_bulk(c->out, v->item.value);
+    } else if (v->type == TYPE_PIECES) {
+        reply_pieces(c, v);
     } else {
         reply_null(c->out);
     }
@@ -43,7 +62,7 @@ void cmd_get(struct call *c)
 {
     struct value v;
 
-    if (value_open(c, c->argv[1], TYPE_STRING, &v)) {
+    if (string_find(c, c->argv[1], &v)) {
         reply_string(c, &v);
     }
 }
@@ -58,7 +77,6 @@ void cmd_mget(struct call *c)
             keys_foresee(c->txn, c->argv + i, c->argc - i);
         }
         (void)value_find(c, c->argv[i], &v);
-        value_join(c, &v);
         reply_string(c, &v);
     }
 }
@@ -87,7 +105,11 @@ void cmd_getrange(struct call *c)
         stop = 0; /* unlike the ranges of lists */
     }
     len = indexes_cover(start, stop, len, &first);
-    reply_bulk(c->out, len == 0 ? kvs_slice("", 0) : string_range(&s, first, len));
+    if (len == 0) {
+        reply_text(c->out, "");
+    } else {
+        reply_string_range(&s, first, len);
+    }
 }
 
 /* ---- comparisons ----------------------------------------------------------------------------- */
@@ -302,7 +324,7 @@ void cmd_getset(struct call *c)
 {
     struct value v;
 
-    if (value_open(c, c->argv[1], TYPE_STRING, &v)) {
+    if (string_find(c, c->argv[1], &v)) {
         reply_string(c, &v);
         string_set(c, c->argv[1], c->argv[2], 0);
     }
@@ -312,7 +334,7 @@ void cmd_getdel(struct call *c)
 {
     struct value v;
 
-    if (value_open(c, c->argv[1], TYPE_STRING, &v)) {
+    if (string_find(c, c->argv[1], &v)) {
         reply_string(c, &v);
         value_delete(c, v.item.key);
     }
@@ -340,7 +362,7 @@ void cmd_getex(struct call *c)
     int64_t at_ms = 0;
 
     if (!set_options_parse(c, 2, &o) || !deadline_of(c, &o, &at_ms) ||
-        !value_open(c, c->argv[1], TYPE_STRING, &v)) {
+        !string_find(c, c->argv[1], &v)) {
         return;
     }
     reply_string(c, &v);
@@ -413,6 +435,9 @@ void cmd_msetex(struct call *c)
 
 static void overwrite(struct call *c, struct string *s, uint64_t offset, struct kvs_slice part)
 {
+    if (part.len > KVS_VALUE_SIZE_MAX) {
+        call_expect_long(c);
+    }
     if (string_grow(s, offset + part.len)) {
         string_write(s, offset, part);
         string_save(s);

@@ -245,7 +245,8 @@ static const char *command_take(const struct interpreter *it, struct call *c)
 static int execute(lua_State *lua)
 {
     struct interpreter *it = interpreter_of(lua);
-    struct out out = {scratch_begin(lua), it->protocol, 0, REPLY_SIZE_MAX};
+    struct out out = {
+        .buf = scratch_begin(lua), .protocol = it->protocol, .len_max = REPLY_SIZE_MAX};
     struct call c = {.request = it->call->request, .out = &out, .place = CALL_IN_SCRIPT};
     const char *wrong = arguments_take(lua, &c);
 

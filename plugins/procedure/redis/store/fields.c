@@ -101,6 +101,13 @@ void field_schedule(struct collection *k, const struct field *f, uint64_t at_ms)
 
 void field_put(struct collection *k, const struct field *f, struct kvs_slice value, uint64_t at_ms)
 {
+    if (KVS_UNLIKELY(k->long_item_count > 0) && f->is_stored) {
+        long_value_delete(k, f->name);
+    }
+    if (KVS_UNLIKELY(field_needs_pieces(k->call, f->name, value.len))) {
+        long_value_put(k, f->name, value);
+        value = kvs_slice("", 0);
+    }
     if (f->value.ptr != NULL) {
         entry_replace(k, f->name, value, f->value.len);
     } else {
@@ -112,6 +119,9 @@ void field_put(struct collection *k, const struct field *f, struct kvs_slice val
 
 void field_delete(struct collection *k, const struct field *f)
 {
+    if (KVS_UNLIKELY(k->long_item_count > 0)) {
+        long_value_delete(k, f->name);
+    }
     entry_delete(k, NAMED, f->name);
     k->count--;
     field_schedule(k, f, 0);
@@ -209,6 +219,9 @@ int fields_keep_rest(struct collection *k)
     struct collection copy;
     uint64_t count;
 
+    if (k->long_item_count > 0) {
+        return 0;
+    }
     if (!has_ranks(k) || k->count > SIFTED_MOST || (count = fields_count(k)) > k->count / 2 ||
         !has_room_to_spare(c) || !fields_sift(k, left, count)) {
         return 0;

@@ -115,6 +115,9 @@ void string_read(struct string *s, uint64_t offset, char *to, size_t len)
     for (size_t done = 0; done < len;) {
         struct kvs_slice bytes = string_at(s, offset + done, len - done);
 
+        if (len > KVS_VALUE_SIZE_MAX && call_has_failed(s->k.call)) {
+            return; /* nobody will read the bytes */
+        }
         memcpy(to + done, bytes.ptr, bytes.len);
         done += bytes.len;
     }
@@ -129,13 +132,39 @@ struct kvs_slice string_range(struct string *s, uint64_t offset, uint64_t len)
     if (first.len == len) {
         return first;
     }
-    c->out->is_over |= len > REPLY_SIZE_MAX;
+    if (len > KVS_VALUE_SIZE_MAX) {
+        c->out->is_over |= len > reply_widen(c);
+    }
     copy = call_has_failed(c) ? NULL : call_alloc(c, len);
     if (copy == NULL) {
         return kvs_slice("", 0);
     }
     string_read(s, offset, copy, len);
     return kvs_slice(copy, len);
+}
+
+void reply_string_range(struct string *s, uint64_t offset, uint64_t len)
+{
+    char *room;
+
+    if (s->v.type != TYPE_PIECES) {
+        reply_bulk(s->k.call->out, string_range(s, offset, len));
+        return;
+    }
+    room = reply_room(s->k.call, len);
+    if (room != NULL) {
+        string_read(s, offset, room, len);
+    }
+}
+
+void reply_pieces(struct call *c, const struct value *v)
+{
+    struct string s;
+
+    s.v = *v;
+    if (string_of(c, &s)) {
+        reply_string_range(&s, 0, s.len);
+    }
 }
 
 void value_join(struct call *c, struct value *v)
@@ -269,6 +298,36 @@ void string_save(struct string *s)
     } else {
         value_write(s->k.call, &s->v.item);
     }
+}
+
+/* Whether a string can only be written in pieces. A long key takes room in its item, too. */
+static int is_beyond_item(const struct call *c, const struct kvs_txn_item *item)
+{
+    size_t key_size = item->key.len > KVS_KEY_SIZE_MAX ? KVS_VARINT_SIZE_MAX + item->key.len : 0;
+
+    return item->value.len > PIECE_SIZE && item->value.len + key_size > KVS_VALUE_SIZE_MAX &&
+           c->txn->value_size_max >= KVS_VALUE_SIZE_MAX &&
+           (item->value.len > KVS_VALUE_SIZE_MAX || call_has_level(c, REDIS_LEVEL_LONG_VALUES));
+}
+
+void string_put(struct call *c, const struct kvs_txn_item *item)
+{
+    struct string s;
+
+    if (KVS_LIKELY(!is_beyond_item(c, item))) {
+        value_write(c, item);
+        return;
+    }
+    if (!call_check(c, item->value.len > STRING_SIZE_MAX ? FAILURE_VALUE_SIZE : 0)) {
+        return;
+    }
+    call_expect_long(c);
+    s.v = (struct value){.type = TYPE_PIECES};
+    s.len = item->value.len;
+    collection_new(c, item->key, TYPE_PIECES, &s.k);
+    s.k.expires_at_ms = item->expires_at_ms;
+    string_write(&s, 0, item->value);
+    string_save(&s);
 }
 
 void string_replace(const struct string *s, struct kvs_slice bytes)

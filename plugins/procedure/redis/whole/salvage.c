@@ -10,6 +10,7 @@
 struct salvage {
     struct survey survey; /* must be first */
     struct collection to;
+    uint32_t lacks_long_items; /* so an empty field may have had a long value */
 };
 
 /* Returns 0 if the member was there. */
@@ -26,6 +27,40 @@ static int member_add(struct collection *k, enum space space, struct kvs_slice n
     return 1;
 }
 
+static uint64_t long_items_count(struct collection *k)
+{
+    const char first[] = {LONG_RECORD};
+    uint64_t count = 0;
+    struct walk w;
+
+    for (int more = walk_from(&w, k, kvs_slice(first, sizeof first), 0); more;
+         more = walk_next(&w)) {
+        count++;
+    }
+    return count;
+}
+
+/* Gives a field its long value. Returns 0 if that is lost, or may be. */
+static int long_value_salvage(struct salvage *s, struct stored_entry *e)
+{
+    struct collection of = *s->survey.of;
+    struct pair named = {e->name, e->value};
+    struct long_value v;
+
+    if (e->value.len > 0) {
+        return 1;
+    }
+    of.long_item_count = 1; /* the head may be older than the value */
+    if (!long_value_find(&of, named, &v)) {
+        return !s->lacks_long_items;
+    }
+    if (!long_value_is_whole(&of, v)) {
+        return 0;
+    }
+    e->value = field_join(&of, named);
+    return 1;
+}
+
 /* If all fields had a deadline, one that has lost its own gets the last. */
 static void field_salvage(struct salvage *s, struct stored_entry e)
 {
@@ -33,8 +68,14 @@ static void field_salvage(struct salvage *s, struct stored_entry e)
     uint64_t at_ms;
 
     if (e.space == NAMED) {
+        if (!long_value_salvage(s, &e)) {
+            return;
+        }
         (void)field_find(&s->to, e.name, &f);
         field_put(&s->to, &f, e.value, s->survey.of->deadlines.end_ms);
+        return;
+    }
+    if (e.name.ptr[0] == LONG_RECORD || e.name.ptr[0] == LONG_PIECE) {
         return;
     }
     if (is_ordinal(e.name)) {
@@ -162,6 +203,7 @@ int collection_salvage(struct collection *k)
     memcpy(s.to.fields, k->fields, sizeof k->fields);
     collection_spread(&s.to);
     cleaner_note_id(k->call->request->db, s.to.id); /* in case that it is not saved */
+    s.lacks_long_items = k->long_item_count > 0 && long_items_count(k) != k->long_item_count;
     survey_run(&s.survey);
     k->blocks = (struct blocks){0}; /* the records of groups are in none */
     for (int more = k->type == TYPE_STREAM && groups_all(&r, k); more; more = records_next(&r)) {

@@ -14,6 +14,18 @@
 
 /* ---- the survey ------------------------------------------------------------------------------ */
 
+static int is_of_long_value(const struct stored_entry *e)
+{
+    if (e->name.len == 0) {
+        return 0;
+    }
+    if (e->name.ptr[0] == LONG_PIECE) {
+        return e->value.len > 0 && e->value.len <= LONG_PIECE_SIZE;
+    }
+    return e->name.ptr[0] == LONG_RECORD && is_ordinal(e->value) &&
+           long_value_of(e->value).len - 1 < LONG_VALUE_SIZE_MAX;
+}
+
 /* Whether a collection of this type can have the entry. */
 static int is_possible(enum type type, const struct stored_entry *e)
 {
@@ -21,7 +33,7 @@ static int is_possible(enum type type, const struct stored_entry *e)
     case TYPE_SET:
         return e->space == NAMED;
     case TYPE_HASH:
-        return e->space == NAMED || is_ordinal(e->name) ||
+        return e->space == NAMED || is_ordinal(e->name) || is_of_long_value(e) ||
                (e->name.len > 0 && e->name.ptr[0] == BY_FIELD && is_ordinal(e->value));
     case TYPE_ZSET:
         return e->space == NAMED ? e->value.len == sizeof(double) && !isnan(score_of(e->value))
@@ -153,6 +165,7 @@ void survey_run(struct survey *s)
 struct audit {
     struct survey survey; /* must be first */
     uint64_t member_count, balance, misfit_count;
+    uint64_t long_item_count, piece_size; /* the latter is a balance, too */
 };
 
 static uint64_t hash_of(struct kvs_slice name, uint64_t number)
@@ -173,6 +186,23 @@ static void deadline_audit(struct audit *a, struct kvs_slice name, struct kvs_sl
     a->balance += hash_of(name, at_ms);
     a->misfit_count += at_ms < k->deadlines.first_ms || !entry_exists(k, name) ||
                        (k->deadlines.end_ms != 0 && at_ms > k->deadlines.end_ms);
+}
+
+static void long_value_audit(struct audit *a, const struct stored_entry *e)
+{
+    struct collection *k = a->survey.of;
+    struct long_value v = long_value_of(e->value);
+    struct kvs_slice named;
+
+    a->long_item_count++;
+    if (e->name.ptr[0] == LONG_PIECE) {
+        a->piece_size -= e->value.len;
+        return;
+    }
+    a->piece_size += v.len;
+    a->misfit_count += !long_value_is_whole(k, v);
+    a->misfit_count +=
+        !entry_get(k, NAMED, kvs_slice(e->name.ptr + 1, e->name.len - 1), &named) || named.len > 0;
 }
 
 static void record_audit(struct audit *a, struct kvs_slice name)
@@ -201,6 +231,8 @@ static void entry_audit(struct survey *s, const struct stored_entry *e)
                           : 0;
     } else if (k->type == TYPE_ZSET) {
         a->balance -= hash_of(rest, number);
+    } else if (k->type == TYPE_HASH && is_of_long_value(e)) {
+        long_value_audit(a, e);
     } else if (k->type == TYPE_HASH) {
         deadline_audit(a, e->name, e->value);
     } else if (!is_ordinal(e->name)) {
@@ -255,7 +287,8 @@ int collection_verify(struct collection *k, const struct head_parts *told, struc
     }
     /* The two records of a pending message are removed in different steps. */
     if (part_census_cmp(&s->census, told) != 0 || a.misfit_count > 0 || !leaves_agree(s) ||
-        (a.balance != 0 && !has_removal(k)) ||
+        (a.balance != 0 && !has_removal(k)) || a.piece_size != 0 ||
+        a.long_item_count != k->long_item_count ||
         memcmp(s->block_counts, k->blocks.count, sizeof s->block_counts) != 0) {
         return kvs_err(err, KVS_ECORRUPT, "its parts are incomplete, or of different moments");
     }

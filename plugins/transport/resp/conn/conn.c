@@ -65,6 +65,14 @@ int buffers_are_full(const struct conn *c, uint64_t backlog_max)
            r->conf->buffers_size_max;
 }
 
+int buffers_have_room(const struct conn *c, size_t size)
+{
+    const struct resp *r = c->hub->resp;
+
+    return atomic_load_explicit(&r->buffer_bytes, memory_order_relaxed) + size <=
+           r->conf->buffers_size_max;
+}
+
 int conn_is_congested(const struct conn *c)
 {
     size_t waiting = c->lent.rest.len + c->output.len - c->sent;

@@ -383,6 +383,8 @@ void conn_flush_weighed(struct conn *c); /* the same, right after conn_weigh has
 void conn_receive(struct conn *c);       /* what the socket has, up to READ_SIZE */
 /* Whether all connections together hold too much. Backlogs count up to backlog_max. */
 int buffers_are_full(const struct conn *c, uint64_t backlog_max);
+/* Whether the connections together may hold so much more. */
+int buffers_have_room(const struct conn *c, size_t size);
 /* Removes the bytes before *used, unless that means moving more than it frees. */
 void buffer_compact(struct kvs_buf *b, size_t *used);
 /* Counts its buffers. Returns 0 if one has run out of memory. */

@@ -136,6 +136,10 @@ static void word_put(struct kvs_buf *b, struct kvs_slice word)
                       HEX[] = "0123456789abcdef";
 
     kvs_buf_append_str(b, " \"");
+    if (word.len > COMMAND_SIZE_MAX) { /* to escape a long value would hold up the loop */
+        kvs_buf_printf(b, "(%zu bytes)", word.len);
+        word.len = 0;
+    }
     for (size_t i = 0; i < word.len; i++) {
         unsigned char byte = (unsigned char)word.ptr[i];
         const char *special = memchr(PLAIN, byte, sizeof PLAIN - 1);

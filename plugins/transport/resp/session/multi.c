@@ -26,7 +26,7 @@ void multi_weigh(const struct multi *m, struct weight *w)
 void multi_end(struct multi *m)
 {
     m->state = MULTI_NONE;
-    m->flags = m->count = m->is_sent = 0;
+    m->flags = m->count = m->is_sent = m->has_long_value = 0;
     kvs_buf_fini(&m->queued);
     kvs_buf_fini(&m->rows);
     kvs_buf_fini(&m->watches);
@@ -54,14 +54,17 @@ static int is_allowed(const struct local *l)
 int multi_queue(const struct local *l, struct kvs_slice bytes)
 {
     struct multi *m = l->conn->multi;
+    uint32_t size_max;
 
     if (!is_allowed(l)) {
         reply_error(l->out, "ERR Command '%s' not allowed inside a transaction",
                     l->command->id == CMD_client ? "client|reply" : l->command->name);
         return 0;
     }
-    if (m->queued.len + m->watches.len + bytes.len > COMMAND_SIZE_MAX) {
-        reply_error(l->out, "ERR a transaction may have %u MiB", COMMAND_SIZE_MAX >> 20);
+    m->has_long_value |= bytes.len > KVS_VALUE_SIZE_MAX && takes_long_values(l->command);
+    size_max = m->has_long_value ? LONG_UNIT_SIZE_MAX : COMMAND_SIZE_MAX;
+    if (m->queued.len + m->watches.len + bytes.len > size_max) {
+        reply_error(l->out, "ERR a transaction may have %u MiB", size_max >> 20);
         return 0;
     }
     if (m->state == MULTI_QUEUING) {

@@ -103,6 +103,48 @@ static int lines_convert(struct conn *c)
     return len > 0 && !c->in.failed;
 }
 
+int takes_long_values(const struct command *command)
+{
+    static const enum command_id ALL[] = {
+        CMD_set,     CMD_setex,  CMD_psetex,    CMD_setnx,   CMD_getset, CMD_mset,   CMD_msetnx,
+        CMD_msetex,  CMD_append, CMD_setrange,  CMD_hset,    CMD_hmset,  CMD_hsetnx, CMD_hsetex,
+        CMD_restore, CMD_eval,   CMD_hsetrange, CMD_evalsha, CMD_fcall};
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(ALL); i++) {
+        if (command == &COMMANDS[ALL[i]]) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* Refuses the first command, whose size is above COMMAND_SIZE_MAX, unless it may be so large and
+ * there is room for it and its frame. Returns 0 if it has refused it. */
+static int long_command_admit(struct conn *c, size_t size)
+{
+    size_t arrived = c->in.len - c->in_at;
+
+    if (c->scanner.seen == 0 || !takes_long_values(command_at(c, c->in_at, &c->scanner))) {
+        protocol_error(c, "invalid bulk length: a command may have 32 MiB, unless it writes a "
+                          "string or the value of a hash field");
+        return 0;
+    }
+    if (arrived >= size || c->in.cap - c->in_at >= size) {
+        return 1;
+    }
+    if (!buffers_have_room(c, 2 * size - arrived)) {
+        c->is_interrupted = admit(c) == NULL;
+        conn_refuse(c, BUFFERS_FULL);
+        return 0;
+    }
+    /* A client gets the memory only when it has begun to send the value. To double the buffer
+     * several times would copy it, and take up to twice as much. */
+    if (arrived > READ_AHEAD_MAX) {
+        (void)kvs_buf_reserve(&c->in, size - arrived); /* the pump notices a failure */
+    }
+    return 1;
+}
+
 /* Scans the first command. Returns whether it is complete. */
 static int first_scan(struct conn *c)
 {
@@ -121,6 +163,11 @@ static int first_scan(struct conn *c)
     } else if (result == SCAN_MORE && c->in.len - c->in_at > STRANGER_SIZE_MAX &&
                admit(c) != NULL) {
         protocol_error(c, "unauthenticated bulk length");
+    } else if (KVS_UNLIKELY(c->scanner.awaited > COMMAND_SIZE_MAX ||
+                            c->scanner.len > COMMAND_SIZE_MAX)) {
+        size_t size = c->scanner.awaited > c->scanner.len ? c->scanner.awaited : c->scanner.len;
+
+        return long_command_admit(c, size) && result == SCAN_DONE;
     }
     return result == SCAN_DONE;
 }

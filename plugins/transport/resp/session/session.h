@@ -51,6 +51,8 @@ void session_insert(struct conn *c, struct kvs_slice command);
 void session_refuse(struct conn *c, size_t len, const char *error);
 void session_reply_set(struct conn *c, enum reply_mode reply);
 
+/* Whether the command may be larger than COMMAND_SIZE_MAX. Accepts NULL. */
+int takes_long_values(const struct command *command);
 int session_may_mix(const struct conn *c); /* whether it may send a FRAME_MIXED */
 
 static inline const struct command *command_at(const struct conn *c, size_t at,
@@ -160,6 +162,7 @@ struct multi {
     struct kvs_buf rows;   /* a struct row for each */
     uint32_t flags, count; /* of all of them */
     struct kvs_buf watches;
+    uint32_t has_long_value;   /* so it may be larger */
     uint32_t is_sent;          /* a further EXEC is only a repetition */
     uint32_t watched_database; /* CHANNELS_DB: several */
 };

@@ -3,6 +3,7 @@
  * Reads commands and their arguments; see resp.h. The input is not trusted. */
 #include <ctype.h>
 
+#include "redis_frame.h"
 #include "resp.h"
 
 #define LENGTH_DIGITS_MAX 11u
@@ -93,10 +94,11 @@ static inline enum scan_result argument_scan(struct scanner *s, struct kvs_slice
     if (len < 0) {
         return refuse(s, "invalid bulk length");
     }
-    if (at + (size_t)len + 2 > COMMAND_SIZE_MAX) {
-        return refuse(s, "invalid bulk length: a command may have 32 MiB");
+    if (at + (size_t)len + 2 > LONG_UNIT_SIZE_MAX) {
+        return refuse(s, "invalid bulk length: a value may have 128 MiB, and its command 160 MiB");
     }
     if (at + (size_t)len + 2 > bytes.len) {
+        s->awaited = (uint32_t)(at + (size_t)len + 2);
         return SCAN_MORE;
     }
     if (memcmp(bytes.ptr + at + (size_t)len, "\r\n", 2) != 0) {

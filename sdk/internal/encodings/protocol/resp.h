@@ -7,17 +7,19 @@
 
 #include "kvs/support.h"
 
-#define COMMAND_SIZE_MAX (32u << 20)
+#define COMMAND_SIZE_MAX (32u << 20) /* unless it has a long value; see LONG_UNIT_SIZE_MAX */
 #define ARGUMENTS_MAX    (1u << 21)
 #define INLINE_SIZE_MAX  (64u << 10) /* of a command that is sent as a line of words */
 #define NUMBER_TEXT_SIZE 32u
+#define MOVED_SIZE_MAX   96u
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
 /* Finds the end of a command, an array of strings, which may arrive in pieces. Zero it before each
  * command. */
 struct scanner {
-    size_t len; /* of the part that was scanned */
+    size_t len;       /* of the part that was scanned */
+    uint32_t awaited; /* after SCAN_MORE: the command has at least this size, as far as known */
     uint32_t count, seen;
     uint32_t name_at, name_len;
     const char *wrong; /* after SCAN_WRONG: a static text */
@@ -61,7 +63,14 @@ struct out {
     uint32_t protocol; /* 2 or 3 */
     uint32_t is_over;  /* strings were left out, because buf would have exceeded len_max */
     size_t len_max;    /* 0: no limit */
+    /* Once buf is longer than this, large strings are only measured: they are left out, and their
+     * size is taken from len_max. 0: never. */
+    size_t measured_from;
+    size_t measured_size; /* of those strings */
 };
+
+/* Whether a string of this size is left out, because it is too much or only measured. */
+int reply_omits(struct out *o, size_t len);
 
 /* Version 2 writes all of them as arrays. The count of a map is that of its pairs. */
 enum aggregate { AS_ARRAY = '*', AS_MAP = '%', AS_SET = '~', AS_PUSH = '>' };
@@ -69,6 +78,8 @@ enum aggregate { AS_ARRAY = '*', AS_MAP = '%', AS_SET = '~', AS_PUSH = '>' };
 void reply_head(struct out *o, enum aggregate kind, uint64_t count);
 /* For a count that is known only afterwards: inserts the head where o->buf ended before. */
 void reply_head_at(struct out *o, size_t at, enum aggregate kind, uint64_t count);
+/* Moves what was written since `end`, at most MOVED_SIZE_MAX bytes, to the offset `at`. */
+void reply_move_before(struct out *o, size_t at, size_t end);
 /* `kind` is + or -. Line breaks in the text become spaces. */
 void reply_line(struct out *o, char kind, struct kvs_slice text);
 /* The message begins with a code, such as ERR. */

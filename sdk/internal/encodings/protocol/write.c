@@ -8,8 +8,9 @@
 
 #include "resp.h"
 
-#define HEAD_SIZE_MAX 24u /* a kind, a number and a line break */
-#define MESSAGE_SIZE  1024u
+#define HEAD_SIZE_MAX     24u /* a kind, a number and a line break */
+#define MESSAGE_SIZE      1024u
+#define MEASURED_SIZE_MIN 1024u /* to copy a shorter string costs less than to find it again */
 
 struct kvs_slice integer_text(int64_t v, char text[NUMBER_TEXT_SIZE])
 {
@@ -144,19 +145,26 @@ void reply_head(struct out *o, enum aggregate kind, uint64_t count)
     }
 }
 
-void reply_head_at(struct out *o, size_t at, enum aggregate kind, uint64_t count)
+void reply_move_before(struct out *o, size_t at, size_t end)
 {
-    size_t end = o->buf->len, len;
-    char head[HEAD_SIZE_MAX];
+    size_t len = o->buf->len - end;
+    char head[MOVED_SIZE_MAX];
 
-    reply_head(o, kind, count);
     if (o->buf->failed) {
         return;
     }
-    len = o->buf->len - end;
+    KVS_ASSERT(o->buf->host, len <= sizeof head);
     memcpy(head, o->buf->ptr + end, len);
     memmove(o->buf->ptr + at + len, o->buf->ptr + at, end - at);
     memcpy(o->buf->ptr + at, head, len);
+}
+
+void reply_head_at(struct out *o, size_t at, enum aggregate kind, uint64_t count)
+{
+    size_t end = o->buf->len;
+
+    reply_head(o, kind, count);
+    reply_move_before(o, at, end);
 }
 
 static int fits(struct out *o, size_t len)
@@ -196,12 +204,27 @@ void reply_int(struct out *o, int64_t v)
     head_append(o, ':', v);
 }
 
+int reply_omits(struct out *o, size_t len)
+{
+    if (!fits(o, len)) {
+        return 1;
+    }
+    if (len < MEASURED_SIZE_MIN || o->measured_from == 0 || o->buf->len <= o->measured_from) {
+        return 0;
+    }
+    o->measured_size += len;
+    o->len_max -= len;
+    return 1;
+}
+
 void reply_bulk(struct out *o, struct kvs_slice bytes)
 {
-    char *begin =
-        fits(o, bytes.len) ? kvs_buf_reserve(o->buf, HEAD_SIZE_MAX + bytes.len + 2) : NULL;
-    char *at;
+    char *begin, *at;
 
+    if (reply_omits(o, bytes.len)) {
+        return;
+    }
+    begin = kvs_buf_reserve(o->buf, HEAD_SIZE_MAX + bytes.len + 2);
     if (begin == NULL) {
         return;
     }

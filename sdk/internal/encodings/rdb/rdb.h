@@ -15,8 +15,8 @@
 #include "rdb/payload.h"
 #include "rdb/words.h"
 
-#define RDB_WORK_BYTES (16u << 10) /* between two calls of rdb_user.allows */
-#define RDB_STRING_MAX (64u << 20) /* of a name, a member or a pack */
+#define RDB_WORK_BYTES (16u << 10)  /* between two calls of rdb_user.allows */
+#define RDB_STRING_MAX (128u << 20) /* of a name, a member or a pack */
 
 enum rdb_code {
     RDB_STRING = 0,

@@ -4,13 +4,13 @@
 #include "dumps.h"
 
 /* The pending entries of a group take more memory than their part of the payload. */
-#define HELD_SIZE_MAX (2 * (size_t)REPLY_SIZE_MAX)
+#define HELD_PER_REPLY_BYTE 2u
 
 static int allows(void *call, size_t held_bytes)
 {
     struct call *c = call;
 
-    c->out->is_over |= held_bytes > HELD_SIZE_MAX;
+    c->out->is_over |= held_bytes / HELD_PER_REPLY_BYTE > c->request->unit.reply_size_max;
     return (held_bytes <= c->allocated || call_hold(c, held_bytes - c->allocated)) &&
            call_spend(c, STEPS_PER_LOOK / 4);
 }
@@ -62,13 +62,18 @@ static void hash_dump(struct collection *k, struct sink *to)
 
     for (int more = walk_all(&w, k, NAMED, WALK_FLEETING); more; more = walk_next(&w)) {
         uint64_t at_ms = field_deadline(k, w.name);
+        struct kvs_slice value;
 
-        if (at_ms == 0) {
-            to->part(to, PART_MEMBER, (struct kvs_slice[]){w.name, w.value}, 2);
-        } else if (at_ms > k->call->txn->now_ms) {
-            to->part(to, PART_MEMBER,
-                     (struct kvs_slice[]){w.name, w.value, integer_text((int64_t)at_ms, text)}, 3);
+        if (at_ms != 0 && at_ms <= k->call->txn->now_ms) {
+            continue;
         }
+        value = field_join(k, (struct pair){w.name, w.value});
+        if (call_has_failed(k->call)) {
+            return;
+        }
+        to->part(to, PART_MEMBER,
+                 (struct kvs_slice[]){w.name, value, integer_text((int64_t)at_ms, text)},
+                 at_ms == 0 ? 2 : 3);
     }
 }
 
@@ -90,6 +95,9 @@ void cmd_dump(struct call *c)
         return;
     }
     value_join(c, &v);
+    if (call_has_failed(c)) {
+        return;
+    }
     to = dump_begin(c);
     to->begin(
         to, &(struct key){.kind = WAYS[v.type].kind, .may_have_deadlines = has_deadlines(&v.item)});

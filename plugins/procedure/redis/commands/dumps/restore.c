@@ -202,19 +202,16 @@ const struct pair *repeat_find(struct call *c, const struct pair *all, uint64_t 
 
 /* ---- writing --------------------------------------------------------------------------------- */
 
-static void string_restore(struct call *c, struct kvs_txn_item item)
+/* Writes the long values of a new hash, and leaves their members empty. */
+static void long_values_restore(struct collection *k, const struct contents *from)
 {
-    struct string s;
+    for (uint64_t i = 0; i < from->count; i++) {
+        struct pair *m = &from->members[i];
 
-    if (item.value.len <= KVS_VALUE_SIZE_MAX) {
-        value_write(c, &item);
-        return;
-    }
-    string_new(c, c->argv[1], &s);
-    s.v.item.expires_at_ms = item.expires_at_ms;
-    if (string_grow(&s, item.value.len)) {
-        string_write(&s, 0, item.value);
-        string_save(&s);
+        if (field_needs_pieces(k->call, m->name, m->value.len)) {
+            long_value_put(k, m->name, m->value);
+            m->value = kvs_slice("", 0);
+        }
     }
 }
 
@@ -272,6 +269,7 @@ static void collection_restore(struct call *c, struct kvs_slice key, uint64_t ex
     } else if (k.type == TYPE_STREAM) {
         stream_restore(&k, from, payload_lacks_counts(c->argv[3]));
     } else {
+        long_values_restore(&k, from);
         entries_fill(&k, NAMED, from->members, from->count);
         k.count = from->count;
         deadlines_restore(&k, from->timed);
@@ -330,10 +328,8 @@ void cmd_restore(struct call *c)
         (void)refuse(c, "BUSYKEY Target key name already exists.");
         return;
     }
-    if (c->argv[3].len >= LONG_SIZE && KVS_HAS(c->txn, expect_long) &&
-        c->txn->expect_long != NULL) {
-        c->txn->expect_long(c->txn);
-        (void)call_clock(c);
+    if (c->argv[3].len >= LONG_SIZE) {
+        call_expect_long(c);
     }
     if (!contents_read(c, c->argv[3], 0, &all)) {
         return;
@@ -347,8 +343,7 @@ void cmd_restore(struct call *c)
     } else if (all.kind == KIND_STRING || all.kind == KIND_DOCUMENT) {
         struct kvs_slice type = kvs_slice_str(all.kind == KIND_DOCUMENT ? "application/json" : "");
 
-        string_restore(c,
-                       (struct kvs_txn_item){v.item.key, all.members[0].name, type, expires_at_ms});
+        string_put(c, &(struct kvs_txn_item){v.item.key, all.members[0].name, type, expires_at_ms});
     } else {
         collection_restore(c, v.item.key, expires_at_ms, &all);
     }

@@ -7,6 +7,7 @@
 #include "streams.h"
 
 #define CLAIM_COUNT    100 /* that XAUTOCLAIM takes by default */
+#define PENDING_WRITES 3u  /* a pending entry has two records, and may leave another consumer */
 #define CLAIM_ATTEMPTS 10u /* pending entries that it looks at, for each that it may take */
 
 /* Opens the stream at argument i and a group of it. `where` ends the message for a missing one. */
@@ -33,7 +34,8 @@ static int reading_open(struct call *c, const struct reading *r, uint32_t i, str
 }
 
 /* Delivers entries that the group has not had. Returns 0, without a reply, if there are none. */
-static int deliver_new(struct group *g, const struct reading *r, struct kvs_slice key)
+static int deliver_new(struct group *g, const struct reading *r, struct kvs_slice key,
+                       struct page *page)
 {
     struct call *c = g->stream->call;
     struct id first;
@@ -42,6 +44,9 @@ static int deliver_new(struct group *g, const struct reading *r, struct kvs_slic
     size_t at;
 
     if (!stream_from(&w, g->stream, g->last, KVS_WALK_AFTER)) {
+        return 0;
+    }
+    if (!page_takes_entry(page, w.value, 1)) { /* so that one backlog does not hide the others */
         return 0;
     }
     c->overdraws = !r->needs_no_ack;
@@ -58,14 +63,16 @@ static int deliver_new(struct group *g, const struct reading *r, struct kvs_slic
             (void)pending_find(g, id, &p); /* it is there if the group was set back */
             pending_give(g, &(struct pending){id, c->txn->now_ms, 1, p.owner});
         }
-    } while (++n != (uint64_t)r->pop.count && stream_next(&w));
+    } while (++n != (uint64_t)r->pop.count && stream_next(&w) &&
+             page_takes_entry(page, w.value, 0));
     reply_head_at(c->out, at, AS_ARRAY, n);
     g->own.is_changed = 1;
     return 1;
 }
 
-/* Delivers the consumer's pending entries behind an id once more. */
-static void deliver_again(struct group *g, struct id after, uint64_t count)
+/* Delivers the consumer's pending entries behind an id once more. If there are any, it delivers at
+ * least one, because an empty list tells the client that it has caught up. */
+static void deliver_again(struct group *g, struct id after, uint64_t count, struct page *page)
 {
     struct call *c = g->stream->call;
     size_t at = c->out->buf->len;
@@ -76,8 +83,12 @@ static void deliver_again(struct group *g, struct id after, uint64_t count)
     for (int more = pendings_from(&r, g, &g->own, after, KVS_WALK_AFTER); more;
          more = ++n != count && records_next(&r)) {
         struct pending p = pending_at(&r, g);
+        int exists = stream_get(g->stream, p.id, &fields);
 
-        if (stream_get(g->stream, p.id, &fields)) {
+        if (!page_takes_entry(page, exists ? fields : kvs_slice("", 0), n == 0) && n > 0) {
+            break;
+        }
+        if (exists) {
             reply_entry(c->out, p.id, fields);
             pending_give(g, &(struct pending){p.id, c->txn->now_ms, p.delivery_count + 1, p.owner});
         } else {
@@ -115,6 +126,7 @@ static int reading_check(struct call *c, const struct reading *r)
 
 void cmd_xreadgroup(struct call *c)
 {
+    struct page page = page_begin(c, PENDING_WRITES);
     size_t begin = c->out->buf->len;
     uint64_t count = 0;
     struct collection k;
@@ -125,15 +137,18 @@ void cmd_xreadgroup(struct call *c)
     if (!reading_parse(c, &r) || !reading_check(c, &r)) {
         return;
     }
+    if (r.needs_no_ack) {
+        page.write_count = 0;
+    }
     for (uint32_t i = r.first_key, at = i + r.pop.key_count;
          at < c->argc && reading_open(c, &r, i, &k, &g); i++, at++) {
         group_enter(&g, r.consumer);
         if (id_parse(c->argv[at], 0, &id)) {
             reply_stream_key(c->out, c->argv[i]);
-            deliver_again(&g, id, (uint64_t)r.pop.count);
+            deliver_again(&g, id, (uint64_t)r.pop.count, &page);
             count++;
         } else {
-            count += (uint64_t)deliver_new(&g, &r, c->argv[i]);
+            count += (uint64_t)deliver_new(&g, &r, c->argv[i], &page);
         }
         group_save(&g);
     }
@@ -322,9 +337,10 @@ struct claim {
     int64_t delivered_ms, delivery_count; /* to set; negative: as for a delivery */
     uint32_t is_forced, wants_ids;
     struct id last;
+    struct page *page; /* of XAUTOCLAIM; XCLAIM has none */
 };
 
-enum outcome { LEFT, CLAIMED, VANISHED };
+enum outcome { LEFT, CLAIMED, VANISHED, BEYOND_PAGE };
 
 /* Replies with the entry if it is claimed. One that was deleted is no longer pending. */
 static enum outcome claim_one(struct group *g, const struct claim *how, struct pending p)
@@ -332,15 +348,20 @@ static enum outcome claim_one(struct group *g, const struct claim *how, struct p
     struct call *c = g->stream->call;
     int is_pending = p.owner.ptr != NULL;
     struct kvs_slice fields;
+    int exists = stream_get(g->stream, p.id, &fields);
 
-    if (!stream_get(g->stream, p.id, &fields)) {
+    if (exists && (is_pending ? !is_idle(c, &p, how->idle_ms) : !how->is_forced)) {
+        return LEFT;
+    }
+    if (how->page != NULL &&
+        !page_takes_entry(how->page, exists && !how->wants_ids ? fields : kvs_slice("", 0), 0)) {
+        return BEYOND_PAGE;
+    }
+    if (!exists) {
         if (is_pending) {
             pending_remove(g, &p);
         }
         return VANISHED;
-    }
-    if (is_pending ? !is_idle(c, &p, how->idle_ms) : !how->is_forced) {
-        return LEFT;
     }
     p.delivered_ms =
         (uint64_t)how->delivered_ms < c->txn->now_ms ? (uint64_t)how->delivered_ms : c->txn->now_ms;
@@ -443,24 +464,20 @@ static int autoclaim_parse(struct call *c, struct claim *how, struct id *start, 
 static void reply_autoclaim(struct call *c, size_t at, struct id next, struct kvs_buf *take_gone)
 {
     struct out *o = c->out;
-    size_t len = o->buf->len - at;
-    char *claimed = call_alloc(c, len);
+    size_t end = o->buf->len;
 
-    if (claimed != NULL &&
-        call_check(c, take_gone->failed || o->buf->failed ? FAILURE_MEMORY : 0)) {
-        memcpy(claimed, o->buf->ptr + at, len);
-        o->buf->len = at;
-        reply_array(o, 3);
-        reply_id(o, next);
-        kvs_buf_append(o->buf, claimed, len);
-        kvs_buf_append(o->buf, take_gone->ptr, take_gone->len);
-    }
+    reply_array(o, 3);
+    reply_id(o, next);
+    reply_move_before(o, at, end);
+    kvs_buf_append(o->buf, take_gone->ptr, take_gone->len);
+    (void)call_check(c, take_gone->failed ? FAILURE_MEMORY : 0);
     kvs_buf_fini(take_gone);
 }
 
 void cmd_xautoclaim(struct call *c)
 {
-    struct claim how = {.delivered_ms = -1, .delivery_count = -1};
+    struct page page = page_begin(c, PENDING_WRITES);
+    struct claim how = {.delivered_ms = -1, .delivery_count = -1, .page = &page};
     uint64_t counts[VANISHED + 1] = {0}, attempts;
     size_t at = c->out->buf->len;
     int64_t count = CLAIM_COUNT;
@@ -484,9 +501,13 @@ void cmd_xautoclaim(struct call *c)
         struct pending p = pending_at(&r, &g);
         enum outcome outcome = claim_one(&g, &how, p);
 
+        if (outcome == BEYOND_PAGE) {
+            break;
+        }
         counts[outcome]++;
         if (outcome == VANISHED) {
             reply_id(&gone, p.id);
+            page.aside_size = ids.len;
         }
     }
     id = more ? pending_at(&r, &g).id : ID_MIN;

@@ -3,6 +3,9 @@
  * The entries of streams; see streams.h. */
 #include "streams.h"
 
+#define UNCOUNTED_SIZE_MAX (64u << 10) /* see page_takes_entry */
+#define WORD_FRAME_SIZE    16u         /* at most so many bytes of the protocol surround a word */
+
 #define BLOCK_SIZE   4096u  /* bytes that ~ trims at a time, unless those are too many entries */
 #define LIMIT_BLOCKS 100u   /* the default LIMIT */
 #define LIMIT_MAX    10000u /* and at most */
@@ -456,6 +459,19 @@ void reply_entry(struct out *o, struct id id, struct kvs_slice fields)
         reply_bulk(o, kvs_read_sized(&r));
     }
     reply_head_at(o, at, AS_ARRAY, count);
+}
+
+int page_takes_entry(struct page *p, struct kvs_slice fields, int must)
+{
+    struct kvs_reader r = kvs_read_begin(fields);
+    size_t size = 2 * ID_TEXT_SIZE + fields.len;
+
+    /* In a small entry, a miscount is covered by the spare room of the page. */
+    while (fields.len > UNCOUNTED_SIZE_MAX && r.rest.len > 0) {
+        (void)kvs_read_sized(&r);
+        size += WORD_FRAME_SIZE;
+    }
+    return page_takes(p, size, must);
 }
 
 void reply_entries(struct collection *k, struct id from, struct id to, uint32_t way, uint64_t count)

@@ -84,6 +84,8 @@ int reading_parse(struct call *c, struct reading *ret);
 
 void reply_id(struct out *o, struct id id);
 void reply_entry(struct out *o, struct id id, struct kvs_slice fields);
+/* Whether an entry with these fields belongs to the page; see page_takes. */
+int page_takes_entry(struct page *p, struct kvs_slice fields, int must);
 /* Replies with up to `count` entries between two ids, in this direction; 0 means all. */
 void reply_entries(struct collection *k, struct id from, struct id to, uint32_t way,
                    uint64_t count);

@@ -107,18 +107,28 @@ static int ids_resolve(struct call *c, uint32_t key_count, struct kvs_slice *arg
 }
 
 /* Replies with the key at i and its entries behind an id, if there are any. */
-static int reply_news(struct call *c, uint32_t i, struct kvs_slice after, uint64_t count)
+static int reply_news(struct page *page, uint32_t i, struct kvs_slice after, uint64_t count)
 {
+    struct call *c = page->call;
     struct collection k;
+    uint64_t n = 0;
     struct walk w;
     struct id id;
+    size_t at;
 
     if (!reader_open(c, i, &k) || !id_parse(after, 0, &id) || !id_step(&id, 1) ||
         !stream_from(&w, &k, id, 0)) {
         return 0;
     }
+    if (!page_takes_entry(page, w.value, 1)) { /* so that one backlog does not hide the others */
+        return 0;
+    }
     reply_stream_key(c->out, c->argv[i]);
-    reply_entries(&k, id, ID_MAX, 0, count);
+    at = c->out->buf->len;
+    do {
+        reply_entry(c->out, id_named(w.name), w.value);
+    } while (++n != count && stream_next(&w) && page_takes_entry(page, w.value, 0));
+    reply_head_at(c->out, at, AS_ARRAY, n);
     return 1;
 }
 
@@ -126,6 +136,7 @@ void cmd_xread(struct call *c)
 {
     struct kvs_slice *argv = call_alloc(c, c->argc * sizeof *argv);
     size_t at = c->out->buf->len;
+    struct page page = page_begin(c, 0);
     uint64_t count = 0;
     struct reading r;
 
@@ -134,7 +145,7 @@ void cmd_xread(struct call *c)
         return;
     }
     for (uint32_t i = r.first_key; i + r.pop.key_count < c->argc; i++) {
-        count += (uint64_t)reply_news(c, i, argv[i + r.pop.key_count], (uint64_t)r.pop.count);
+        count += (uint64_t)reply_news(&page, i, argv[i + r.pop.key_count], (uint64_t)r.pop.count);
     }
     if (count > 0) {
         reply_streams_at(c->out, at, count);

@@ -1,0 +1,108 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Keeps replies within their limit; see redis.h.
+ *
+ * A command that may return less ends its page in time. Any other is refused, and should find that
+ * out cheaply. So beyond MEASURED_FROM, its first attempt only adds up the sizes of large strings
+ * (struct out). If they fit, the unit runs again and copies them. */
+#include "redis.h"
+#include "redis_items.h"
+
+#define PAGE_SPARE      (1u << 20) /* for what surrounds a page, and for notes */
+#define PAGE_LOOK_COUNT 1024u      /* entries between two looks at the time and the memory */
+#define PAGE_TIME_PART  8u         /* of commands.timeout */
+#define WRITE_COST      320u       /* bytes of memory for a small write, until it is committed */
+
+size_t reply_widen(struct call *c)
+{
+    struct request *r = c->request;
+
+    if (!call_has_level(c, REDIS_LEVEL_LONG_VALUES)) {
+        return REPLY_SIZE_MAX;
+    }
+    r->out.len_max += LONG_UNIT_SIZE_MAX - r->unit.reply_size_max;
+    r->unit.reply_size_max = LONG_UNIT_SIZE_MAX;
+    if (c->out != &r->out) {
+        c->out->len_max = LONG_UNIT_SIZE_MAX;
+    }
+    return LONG_UNIT_SIZE_MAX;
+}
+
+char *reply_room(struct call *c, size_t len)
+{
+    struct out *o = c->out;
+    char *room;
+
+    if (len > KVS_VALUE_SIZE_MAX) {
+        (void)reply_widen(c);
+    }
+    if (reply_omits(o, len)) {
+        return NULL;
+    }
+    if (len > KVS_VALUE_SIZE_MAX) {
+        call_expect_long(c);
+    }
+    if (call_has_failed(c) || kvs_buf_reserve(o->buf, NUMBER_TEXT_SIZE + len) == NULL) {
+        return NULL;
+    }
+    kvs_buf_printf(o->buf, "$%zu\r\n", len);
+    room = o->buf->ptr + o->buf->len;
+    o->buf->len += len;
+    kvs_buf_append_str(o->buf, "\r\n");
+    return room;
+}
+
+struct page page_begin(struct call *c, uint64_t write_count)
+{
+    c->out->measured_from = 0;
+    return (struct page){.call = c, .write_count = write_count};
+}
+
+static int has_room_for(const struct out *o, size_t size)
+{
+    return o->len_max == 0 || o->buf->len + size + PAGE_SPARE <= o->len_max;
+}
+
+/* Whether the page has had its share of a limit that would refuse the whole unit. */
+static int page_is_costly(const struct page *p)
+{
+    struct call *c = p->call;
+    const struct budget *b = &c->request->unit.budget;
+    uint64_t writes = p->count * p->write_count;
+    uint64_t limit_ns = c->request->db->redis->conf->command_timeout_ms * 1000000;
+
+    if (writes > c->txn->writes_max / 2) {
+        return 1;
+    }
+    if (!server_has_room(c->request->db, writes * WRITE_COST)) {
+        return 1;
+    }
+    if (b->is_penalized) {
+        limit_ns /= PENALTY_PART;
+    }
+    return c->place != CALL_IN_SCRIPT && b->has_looked &&
+           call_clock(c) > b->scripts_ns + b->began_ns + limit_ns / PAGE_TIME_PART;
+}
+
+int page_takes(struct page *p, size_t size, int must)
+{
+    const struct out *o = p->call->out;
+
+    size += p->aside_size;
+    must |= p->count == 0;
+    if (p->count > 0 && p->count % PAGE_LOOK_COUNT == 0 && !p->is_full) {
+        p->is_full = (uint32_t)page_is_costly(p);
+    }
+    p->is_full |= !has_room_for(o, size);
+    if (p->is_full && !must) {
+        return 0;
+    }
+    if (!has_room_for(o, size)) {
+        (void)reply_widen(p->call);
+    }
+    if (!has_room_for(o, size) && p->count > 0) {
+        return 0;
+    }
+    p->count++;
+    return 1;
+}
