@@ -4,7 +4,10 @@
  *
  * The real procedure-redis executes the example, line by line, so the plugin gets true replies. It
  * is given copies of the rows with the function `intercept`. Before a line takes effect, that
- * makes each attempt of the current check, and has it undone. */
+ * makes each attempt of the current check, and has it undone.
+ *
+ * A command without a key is the argument of a row KEYLESS, and the mock runs its steps. Its plugin
+ * keeps its state from line to line, and is told that all keys have changed. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -16,13 +19,20 @@
 #define USES_MAX      100000u /* of call, spend and alloc in one run */
 #define LATE_USES_MAX 500u    /* after one has failed */
 #define PATH_SIZE     4096u
+#define KEYS_MAX      256u
+#define KEYLESS       "kvs-plugin-check.keyless"
 
 static const struct kvs_mem_tag output_memory = {"check.output"};
 
 static struct world world;
-static struct kvs_command rows[KVS_COMMAND_COUNT_MAX];
+static struct kvs_command rows[KVS_COMMAND_COUNT_MAX + 1];
 static uint8_t is_used[KVS_COMMAND_COUNT_MAX];
 static struct kvs_buf shown; /* the words of the last run */
+
+/* For commands without a key. An attempt works on a copy of the definitions. */
+static struct kvs_mock_command keyless;
+static struct kvs_command_key keys[KEYS_MAX];
+static struct kvs_buf definitions, attempted_definitions;
 
 /* Makes the nth attempt, from 0. Returns whether another one follows. */
 static int (*attempt)(struct kvs_command_call *c, uint32_t nth);
@@ -61,6 +71,62 @@ static struct kvs_slice answer(void *arg, const struct kvs_slice *argv, uint32_t
     return c->call(c, argv, argc, &reply) ? reply : kvs_slice_str("-ERR the call has failed\r\n");
 }
 
+/* Tells the plugin's state of all keys, and lists them for the mock in the order of their names. */
+static void keys_list(struct kvs_command_call *c)
+{
+    const struct kvs_command_ops *ops = check.plugin->ops;
+    struct kvs_resp all = {0}, name, type;
+
+    keyless.key_count = 0;
+    (void)KVS_DO(c, &all, kvs_slice_str("KEYS"), kvs_slice_str("*")); /* or it finds none */
+    while (all.number > 0 && kvs_resp_next(&all.text, 2, &name) &&
+           KVS_DO(c, &type, kvs_slice_str("TYPE"), name.text)) {
+        struct kvs_command_key *key = &keys[keyless.key_count];
+
+        CHECK(keyless.key_count++ < KEYS_MAX, "the example may have at most %u keys", KEYS_MAX);
+        *key = (struct kvs_command_key){.name = name.text};
+        key->position = kvs_command_printf(c, "=%.*s", (int)name.text.len, name.text.ptr);
+        if (keyless.state != NULL && ops->changed != NULL) {
+            ops->changed(keyless.state, key);
+        }
+        key->type = kvs_command_printf(c, "%.*s", (int)type.text.len, type.text.ptr).ptr;
+    }
+}
+
+static void keyless_prepare(struct kvs_command_call *c, struct kvs_mock_command *test)
+{
+    keys_list(c);
+    kvs_buf_clear(&attempted_definitions);
+    kvs_buf_append(&attempted_definitions, definitions.ptr, definitions.len);
+    test->definitions = is_undone ? &attempted_definitions : &definitions;
+    test->keys = keys;
+    test->key_count = keyless.key_count;
+    test->state = keyless.state;
+}
+
+/* What an attempt has read may be undone, so its state must not last. */
+static void keyless_settle(struct kvs_command_call *c, struct kvs_mock_command *test)
+{
+    uint64_t use_count = test->use_count;
+
+    keyless.state = test->state;
+    keys_list(c);
+    test->key_count = keyless.key_count;
+    (void)kvs_mock_command_upkeep(test); /* any wish is fine */
+    if (is_undone) {
+        kvs_mock_command_close(test);
+    }
+    keyless.state = test->state;
+    test->use_count = use_count;
+}
+
+static int has_steps(void)
+{
+    const struct kvs_command_ops *ops = check.plugin->ops;
+
+    return KVS_HAS(ops, memory) && ops->scan != NULL;
+}
+
 /* Returns how often it has used call, spend and alloc. */
 static uint64_t run(struct kvs_command_call *c, struct kvs_mock_command test,
                     const struct kvs_slice *argv, uint32_t argc)
@@ -75,19 +141,31 @@ static uint64_t run(struct kvs_command_call *c, struct kvs_mock_command test,
     test.arg = c;
     test.now_ms = c->now_ms;
     test.fail_at = test.fail_at == 0 ? USES_MAX : test.fail_at;
+    if (has_steps()) {
+        keyless_prepare(c, &test);
+    }
     CHECK(kvs_mock_command_run(&test, argv, argc, c->reply) != KVS_ECORRUPT,
-          "the reply is not one value of RESP%u:%.*s", test.protocol == 3 ? 3u : 2u, (int)shown.len,
-          shown.ptr);
+          "the reply is not one value of RESP%u%s:%.*s", test.protocol == 3 ? 3u : 2u,
+          has_steps() ? ", or a step uses what it may not" : "", (int)shown.len, shown.ptr);
     CHECK(test.use_count < test.fail_at + LATE_USES_MAX,
           "it goes on after call, spend or alloc has failed:%.*s", (int)shown.len, shown.ptr);
+    if (has_steps()) {
+        keyless_settle(c, &test);
+    }
     return test.use_count;
 }
 
 static void intercept(void *self, struct kvs_command_call *c)
 {
+    const struct kvs_command_ops *ops = check.plugin->ops;
+
     (void)self;
-    for (uint32_t i = 0; i < KVS_ARRAY_COUNT(rows) && rows[i].name != NULL; i++) {
-        is_used[i] |= (uint8_t)kvs_command_arg_is(c, 0, rows[i].name);
+    if (kvs_command_arg_is(c, 0, KEYLESS)) {
+        c->argv++;
+        c->argc--;
+    }
+    for (uint32_t i = 0; i < ops->command_count; i++) {
+        is_used[i] |= (uint8_t)kvs_command_arg_is(c, 0, kvs_command_at(ops, i)->name);
     }
     is_undone = attempt_count != UINT32_MAX;
     if (!is_undone) {
@@ -98,18 +176,36 @@ static void intercept(void *self, struct kvs_command_call *c)
     (void)c->alloc(c, SIZE_MAX); /* it fails, and so undoes the attempt */
 }
 
+static int is_keyless(struct kvs_slice line)
+{
+    const struct kvs_command_ops *ops = check.plugin->ops;
+    const struct kvs_slice name = kvs_list_next(&line, ' ');
+    const struct kvs_command_call words = {.argc = 1, .argv = &name};
+
+    for (uint32_t i = 0; i < ops->command_count; i++) {
+        if (kvs_command_arg_is(&words, 0, kvs_command_at(ops, i)->name)) {
+            return kvs_command_at(ops, i)->first_key == 0;
+        }
+    }
+    return 0;
+}
+
 static void line_run(const struct kvs_procedure_ops *redis, void *state,
                      struct kvs_mock_partition *partition, struct kvs_slice line)
 {
     struct kvs_error err = {0};
-    struct kvs_buf output;
+    struct kvs_buf input, output;
 
     kvs_buf_init(&output, world.host, &output_memory);
+    input = output;
+    kvs_buf_append_str(&input, is_keyless(line) ? KEYLESS " " : "");
+    kvs_buf_append(&input, line.ptr, line.len);
     attempt_count = 0;
     do {
         is_undone = 0;
         kvs_buf_clear(&output);
-        CHECK(redis->run(state, kvs_mock_txn_begin(partition, 0, 0), line, &output, &err) == 0,
+        CHECK(redis->run(state, kvs_mock_txn_begin(partition, 0, 0), kvs_buf_slice(&input), &output,
+                         &err) == 0,
               "the example '%.*s' is refused: %s", (int)line.len, line.ptr, err.msg);
         kvs_buf_append(&output, "", 1);
         output.ptr[strcspn(output.ptr, "\r")] = '\0';
@@ -118,7 +214,30 @@ static void line_run(const struct kvs_procedure_ops *redis, void *state,
     } while (is_undone);
     CHECK(output.ptr[0] != '-', "the example '%.*s' gets %s", (int)line.len, line.ptr,
           output.ptr + 1);
+    kvs_buf_fini(&input);
     kvs_buf_fini(&output);
+}
+
+/* Returns their number. */
+static uint32_t rows_copy(const struct kvs_command_ops *ops, int attempt_writes)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < ops->command_count; i++) {
+        if (kvs_command_at(ops, i)->first_key == 0) {
+            continue;
+        }
+        rows[count] = *kvs_command_at(ops, i);
+        rows[count].run = intercept;
+        if (attempt_writes) {
+            rows[count].effect = KVS_COMMAND_ADDS;
+        }
+        count++;
+    }
+    if (count < ops->command_count) {
+        rows[count++] = (struct kvs_command){KEYLESS, -2, 1, 1, 1, KVS_COMMAND_ADDS, intercept};
+    }
+    return count;
 }
 
 static void example_run(int (*make_attempt)(struct kvs_command_call *c, uint32_t nth),
@@ -134,13 +253,7 @@ static void example_run(int (*make_attempt)(struct kvs_command_call *c, uint32_t
 
     CHECK(kvs_commands_check(ops, &err) == 0, "%s", err.msg);
     CHECK(ops->command_count <= KVS_COMMAND_COUNT_MAX, "it has too many commands");
-    for (copy.command_count = 0; copy.command_count < ops->command_count; copy.command_count++) {
-        rows[copy.command_count] = *kvs_command_at(ops, copy.command_count);
-        rows[copy.command_count].run = intercept;
-        if (attempt_writes) {
-            rows[copy.command_count].effect = KVS_COMMAND_ADDS;
-        }
-    }
+    copy.command_count = rows_copy(ops, attempt_writes);
     attempt = make_attempt;
     world_open(&world, 1, 1, 0);
     world_init(&world, check_conf(check.plugin, check.sets, check.set_count));
@@ -149,11 +262,16 @@ static void example_run(int (*make_attempt)(struct kvs_command_call *c, uint32_t
     world_start(&world);
     kvs_mock_enter(world.mock, 0);
     kvs_buf_init(&shown, world.host, &output_memory);
+    definitions = attempted_definitions = shown;
+    keyless.ops = ops;
     partition = kvs_mock_partition_new(world.mock);
     state = redis->open(self);
     for (struct kvs_slice lines = kvs_slice_str(ops->example); lines.len > 0;) {
         line_run(redis, state, partition, kvs_list_next(&lines, '\n'));
     }
+    kvs_mock_command_close(&keyless);
+    kvs_buf_fini(&definitions);
+    kvs_buf_fini(&attempted_definitions);
     redis->close(state);
     plugin->fini(self);
     kvs_mock_partition_free(partition);
@@ -211,9 +329,11 @@ static int with_other_key(struct kvs_command_call *c, uint32_t nth)
 
 static void check_example(void)
 {
+    const struct kvs_command_ops *ops = check.plugin->ops;
+
     example_run(in_resp3, 0);
-    for (uint32_t i = 0; i < KVS_ARRAY_COUNT(rows) && rows[i].name != NULL; i++) {
-        CHECK(is_used[i], "the example does not use '%s'", rows[i].name);
+    for (uint32_t i = 0; i < ops->command_count; i++) {
+        CHECK(is_used[i], "the example does not use '%s'", kvs_command_at(ops, i)->name);
     }
 }
 

@@ -1,11 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
  * Runs a command of a plugin; see kvs_mock_command_run. */
-#include "kvs/command.h"
-
 #include <stdlib.h>
 
-#include "kvs/mock.h"
+#include "command_run.h"
 
 #define ALLOC_SIZE_MAX ((size_t)4 << 30)
 
@@ -15,14 +13,7 @@ struct block {
     _Alignas(16) char bytes[];
 };
 
-struct run {
-    struct kvs_command_call call;
-    struct kvs_mock_command *test;
-    struct block *blocks;
-    int has_failed;
-};
-
-static struct run *run_use(struct kvs_command_call *c)
+struct run *kvs_mock__run_use(struct kvs_command_call *c)
 {
     struct run *r = KVS_CONTAINER_OF(c, struct run, call);
 
@@ -46,11 +37,11 @@ static void *block_add(struct run *r, size_t size)
 static int run_call(struct kvs_command_call *c, const struct kvs_slice *argv, uint32_t argc,
                     struct kvs_slice *ret_reply)
 {
-    struct run *r = run_use(c);
+    struct run *r = kvs_mock__run_use(c);
     struct kvs_slice reply;
     char *copy;
 
-    if (r->has_failed) {
+    if (!run_may(r, r->may_use_keys)) {
         return 0;
     }
     reply = r->test->answer(r->test->arg, argv, argc);
@@ -63,7 +54,7 @@ static int run_call(struct kvs_command_call *c, const struct kvs_slice *argv, ui
 
 static int run_spend(struct kvs_command_call *c, uint64_t steps)
 {
-    struct run *r = run_use(c);
+    struct run *r = kvs_mock__run_use(c);
 
     r->test->step_count += steps;
     r->has_failed |= (r->test->step_max != 0 && r->test->step_count > r->test->step_max) ||
@@ -73,7 +64,7 @@ static int run_spend(struct kvs_command_call *c, uint64_t steps)
 
 static void *run_alloc(struct kvs_command_call *c, size_t size)
 {
-    return block_add(run_use(c), size);
+    return block_add(kvs_mock__run_use(c), size);
 }
 
 static const struct kvs_command *row_find(const struct kvs_command_ops *ops,
@@ -87,32 +78,56 @@ static const struct kvs_command *row_find(const struct kvs_command_ops *ops,
     return NULL;
 }
 
+void kvs_mock__run_begin(struct run *r, struct kvs_mock_command *test, struct kvs_buf *reply)
+{
+    *r = (struct run){.call = {.size = sizeof r->call,
+                               .protocol = test->protocol == 3 ? 3 : 2,
+                               .now_ms = test->now_ms,
+                               .reply = reply,
+                               .call = run_call,
+                               .spend = run_spend,
+                               .alloc = run_alloc},
+                      .test = test,
+                      .may_use_keys = 1};
+    test->use_count = test->step_count = 0;
+}
+
+void kvs_mock__run_release(struct run *r)
+{
+    for (struct block *next; r->blocks != NULL; r->blocks = next) {
+        next = r->blocks->next;
+        free(r->blocks);
+    }
+}
+
 int kvs_mock_command_run(struct kvs_mock_command *test, const struct kvs_slice *argv, uint32_t argc,
                          struct kvs_buf *reply)
 {
-    struct run r = {{sizeof r.call, argc, test->protocol == 3 ? 3 : 2, 0, argv, test->now_ms, reply,
-                     run_call, run_spend, run_alloc, NULL, NULL, NULL},
-                    .test = test};
-    const struct kvs_command *row = row_find(test->ops, &r.call);
+    const struct kvs_command *row;
     size_t at = reply->len;
     struct kvs_slice rest;
     struct kvs_resp value;
+    struct run r;
 
-    test->use_count = test->step_count = 0;
+    kvs_mock__run_begin(&r, test, reply);
+    r.call.argv = argv;
+    r.call.argc = argc;
+    row = row_find(test->ops, &r.call);
     if (row == NULL) {
         return KVS_ENOTFOUND;
     }
     if (row->arity < 0 ? argc < (uint32_t)-row->arity : argc != (uint32_t)row->arity) {
         return KVS_EINVAL;
     }
-    row->run(test->self, &r.call);
-    for (struct block *next; r.blocks != NULL; r.blocks = next) {
-        next = r.blocks->next;
-        free(r.blocks);
+    if (row->first_key == 0) {
+        kvs_mock__steps_run(&r, row);
+    } else {
+        row->run(test->self, &r.call);
     }
+    kvs_mock__run_release(&r);
     if (r.has_failed || reply->failed || reply->len > KVS_COMMAND_REPLY_SIZE_MAX) {
         reply->len = at;
-        return KVS_ECANCELED;
+        return r.has_bug ? KVS_ECORRUPT : KVS_ECANCELED;
     }
     rest = reply->len > at ? kvs_slice(reply->ptr + at, reply->len - at) : kvs_slice("", 0);
     return kvs_resp_next(&rest, r.call.protocol, &value) && rest.len == 0 ? 0 : KVS_ECORRUPT;

@@ -39,7 +39,29 @@ static int is_within(int32_t number, int32_t least)
     return number >= least && number <= WORDS_MAX;
 }
 
-static const char *row_fault(const struct kvs_command *row)
+static int has_steps(const struct kvs_command_ops *ops)
+{
+    return KVS_HAS(ops, memory) && ops->scan != NULL && ops->merge != NULL && ops->finish != NULL;
+}
+
+static const char *keyless_fault(const struct kvs_command_ops *ops, const struct kvs_command *row)
+{
+    if (!has_steps(ops)) {
+        return "it must declare a key, unless its plugin has the functions scan, merge and finish";
+    }
+    if (row->last_key != 0 || row->key_step != 0) {
+        return "without a key, first_key, last_key and key_step are 0";
+    }
+    if (!is_within(row->arity, -WORDS_MAX) || row->arity == 0) {
+        return "its arity counts the name";
+    }
+    if (ops->open != NULL && ops->close == NULL) {
+        return "its plugin has the function open, but not close";
+    }
+    return NULL;
+}
+
+static const char *row_fault(const struct kvs_command_ops *ops, const struct kvs_command *row)
 {
     if (row->name == NULL || !is_name(row->name)) {
         return "a name has at most 31 of the characters a-z 0-9 . _ - and begins with a letter";
@@ -49,6 +71,9 @@ static const char *row_fault(const struct kvs_command *row)
     }
     if (row->effect > KVS_COMMAND_ADDS) {
         return "its effect must be KVS_COMMAND_READS, _FREES or _ADDS";
+    }
+    if (row->first_key == 0) {
+        return keyless_fault(ops, row);
     }
     if (!is_within(row->arity, -WORDS_MAX) || abs(row->arity) < 2) {
         return "its arity counts the name and at least one key";
@@ -76,7 +101,7 @@ int kvs_commands_check(const struct kvs_command_ops *ops, struct kvs_error *err)
     }
     for (uint32_t i = 0; i < ops->command_count; i++) {
         const struct kvs_command *row = kvs_command_at(ops, i);
-        const char *fault = row_fault(row);
+        const char *fault = row_fault(ops, row);
 
         if (fault != NULL) {
             return kvs_err(err, KVS_EINVAL, "command '%.64s': %s",

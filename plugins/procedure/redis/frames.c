@@ -2,6 +2,7 @@
  *
  * Reads the input of a request, and acts on each kind of frame; see redis_frame.h. */
 #include "commands/changes.h"
+#include "plugins/plugins.h"
 #include "store/topics.h"
 
 /* A leader of the channels that was replaced would give messages to nobody, while the subscribers
@@ -45,6 +46,8 @@ static int run_commands(struct request *r, struct kvs_slice *commands)
         return relocate_run(r);
     case FRAME_PACK:
         return pack_run(r);
+    case FRAME_STEP:
+        return step_frame_run(r, commands);
     case FRAME_WAIT:
         blocked_wait(r);
         return 0;

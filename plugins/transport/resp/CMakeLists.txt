@@ -11,7 +11,7 @@ kvs_plugin(KIND transport NAME resp
     waiting/blocked.c waiting/subscriber.c waiting/tracking.c
     server/about.c server/audit.c server/beliefs.c server/cluster.c server/describe.c server/monitor.c server/slowlog.c server/stats.c server/traffic.c
     session/pump.c session/moves.c session/session.c session/jobs.c session/multi.c session/local.c session/login.c session/caching.c session/clients.c
-    session/route.c session/shares.c session/held.c session/ahead.c session/fanout.c
+    session/route.c session/shares.c session/held.c session/ahead.c session/fanout.c session/steps.c session/merge.c
   LIBS kvs::net redis-protocol PkgConfig::GNUTLS)
 if(TARGET transport-resp-objects)
   target_include_directories(transport-resp-objects PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})

@@ -10,7 +10,10 @@
  * It runs on the leader of its keys, and must not block. All loops share `self`. Within `call` and
  * `spend` the loop may serve others and change its thread, so hold no lock there.
  *
- * Every server with transport-resp or procedure-redis must load the plugin. */
+ * Every server with transport-resp or procedure-redis must load the plugin.
+ *
+ * Since 1.9, a command may have no key. It then works on all partitions of the database, in steps,
+ * and its plugin may keep state and definitions. See "commands without a key" below. */
 #ifndef KVS_COMMAND_H
 #define KVS_COMMAND_H
 
@@ -27,6 +30,9 @@ extern "C" {
 #define KVS_COMMAND_REPLY_SIZE_MAX (64u << 20)
 #define KVS_COMMAND_STEP_SIZE      512u /* to parse or copy so many bytes is a step for `spend` */
 
+#define KVS_COMMAND_DEFINITION_NAME_SIZE_MAX 512u
+#define KVS_COMMAND_POSITION_SIZE_MAX        1024u
+
 enum kvs_command_effect {
     KVS_COMMAND_READS = 0, /* it cannot write, and needs only the role viewer */
     KVS_COMMAND_FREES = 1, /* it leaves less data than it found, so it works with a full memory */
@@ -39,6 +45,22 @@ struct kvs_command_string {
     struct kvs_slice error; /* the message, such as for a key of another type; or empty */
     uint32_t is_approved;   /* see kvs_command_approve */
     uint32_t reserved;
+};
+
+/* What `walk` or `find` has found, or what `changed` is told. */
+struct kvs_command_key {
+    struct kvs_slice name; /* ptr is NULL if there is no such key */
+    /* Its place in the stored order. It is never empty, and the same on every server. Compare
+     * positions with kvs_slice_cmp. Names above 1,024 bytes are not in the order of names. */
+    struct kvs_slice position;
+    const char *type;       /* "string", "hash" and so on; NULL in `changed` */
+    uint64_t expires_at_ms; /* the earliest deadline of the key or one of its fields; 0: none */
+};
+
+/* A named value that a plugin has stored in a database; see `define`. */
+struct kvs_command_definition {
+    struct kvs_slice name; /* ptr is NULL if there is no such definition */
+    struct kvs_slice value;
 };
 
 /* One run of a command. The host creates it, and later versions append to it.
@@ -72,6 +94,32 @@ struct kvs_command_call {
     int (*get)(struct kvs_command_call *c, struct kvs_slice key, struct kvs_command_string *ret);
     int (*set)(struct kvs_command_call *c, struct kvs_slice key, struct kvs_slice bytes);
     void (*approve)(struct kvs_command_call *c, struct kvs_slice key);
+    /* --- end of 1.8 --- */
+    /* The rest is for commands without a key. The table below says which step may use what. */
+    struct kvs_slice plan;    /* what `run` has appended to `result` */
+    struct kvs_slice cursor;  /* what the last slice has appended to `next`; at first empty */
+    struct kvs_slice partial; /* what one slice has appended to `result` */
+    struct kvs_buf *result, *next;
+    void *state; /* of this partition, from `open`; NULL if there is none */
+
+    /* Finds the first key of the partition that has this prefix and lies behind the position
+     * `after`, which is empty to start at the beginning. `find` looks at one position. What they
+     * return is valid until the step ends. */
+    int (*walk)(struct kvs_command_call *c, struct kvs_slice prefix, struct kvs_slice after,
+                struct kvs_command_key *ret);
+    int (*find)(struct kvs_command_call *c, struct kvs_slice position, struct kvs_command_key *ret);
+    /* Whether the slice or the upkeep has time for more. A result of 0 is not a failure. */
+    int (*has_time)(struct kvs_command_call *c);
+    /* How much of its memory_limit the server uses, in percent; 0 if it has no limit. */
+    uint32_t (*memory_percent)(struct kvs_command_call *c);
+
+    /* Finds the plugin's first definition whose name follows `after`, which is empty to start at
+     * the beginning. It is valid until the step ends. */
+    int (*definition)(struct kvs_command_call *c, struct kvs_slice after,
+                      struct kvs_command_definition *ret);
+    /* Stores a definition, or deletes it if value.ptr is NULL. The name must not be empty.
+     * Definitions are replicated and backed up, are never evicted, and end with FLUSHDB. */
+    int (*define)(struct kvs_command_call *c, struct kvs_slice name, struct kvs_slice value);
 };
 
 struct kvs_command {
@@ -80,7 +128,7 @@ struct kvs_command {
     int32_t arity; /* the number of words, with the name; negative: at least so many */
     /* The index in argv of the first key, at least 1, and of the last one (negative: from the end),
      * and the step between them. A call that ends before its first key, such as one for HELP, can
-     * use no keys. */
+     * use no keys. All three are 0 for a command without a key. */
     int32_t first_key, last_key, key_step;
     uint32_t effect; /* enum kvs_command_effect */
     void (*run)(void *self, struct kvs_command_call *c);
@@ -95,6 +143,41 @@ struct kvs_command_names {
     const char *type, *content_type; /* SCAN TYPE with this name lists such strings; or NULL */
 };
 
+/* ---- commands without a key ---------------------------------------------------------------------
+ *
+ * Such a command has steps. Each gets the client's `argv`, is atomic, and may be run again.
+ *
+ *   step    runs on                   gets             appends to       may use
+ *   run     the first partition                        result: a plan   definition, define
+ *   scan    each partition's leader,  plan, cursor,    result, next     call, get, set, walk, find,
+ *           until `next` stays empty  state                             has_time, memory_percent
+ *   merge   the client's server, for  plan, partial    result, which it
+ *           each slice, in any order                   may also rewrite
+ *   finish  the client's server       plan, result     reply
+ *
+ * All may use `spend` and `alloc`. If the command writes, `finish` runs on the first partition, and
+ * may use `definition` and `define`. A step that appends to `reply` ends the command with that: so
+ * `run` need not make a plan, and any step can give an error.
+ *
+ * One call of `scan` is a slice. It works until `has_time` returns 0, but always makes progress. It
+ * may use any key of its partition, with the client's rights. That does not count as a use for
+ * eviction. Its result is only passed on when all earlier writes to the partition are committed.
+ * The next slice may run on another leader, so a cursor should hold a position. A plan and a cursor
+ * can come from any client that may read the database, so check them like other input.
+ *
+ * The command as a whole is neither atomic nor a snapshot. If a partition fails or commands.timeout
+ * passes, the client gets an error. After a split, `result` is emptied, and all slices start again
+ * with the same plan. The command is refused in transactions, in scripts, over HTTP, and for
+ * callers that are denied SCAN. */
+
+/* When `upkeep` should be called again. */
+enum kvs_command_upkeep {
+    KVS_COMMAND_IDLE = 0,   /* in a tenth of a second */
+    KVS_COMMAND_BUSY = 1,   /* soon, but clients go first */
+    KVS_COMMAND_URGENT = 2, /* at once, as to free memory */
+    KVS_COMMAND_CLOSE = 3,  /* never: the state is no longer needed */
+};
+
 struct kvs_command_ops {
     uint32_t size;
     uint32_t command_count, command_size; /* sizeof(struct kvs_command) */
@@ -105,6 +188,29 @@ struct kvs_command_ops {
     const char *example;
     /* --- end of 1.7 --- */
     void (*names)(void *self, struct kvs_command_names *names); /* may be NULL */
+    /* --- end of 1.8 --- */
+    /* The further steps of all commands without a key. They are NULL if there is no such row. */
+    void (*scan)(void *self, struct kvs_command_call *c);
+    void (*merge)(void *self, struct kvs_command_call *c);
+    void (*finish)(void *self, struct kvs_command_call *c);
+
+    /* State for a partition, such as an index. These may be NULL, but `open` needs `close`.
+     *
+     * The first slice on a leader calls `open`, which returns NULL if out of memory. Only one
+     * thread at a time uses a state. `close` frees it, perhaps on the main thread: when the server
+     * no longer leads, after writes were rolled back, after FLUSHDB, or at the wish of `upkeep`. */
+    void *(*open)(void *self);
+    void (*close)(void *state);
+    /* Does a small piece of work in the background, and returns an enum kvs_command_upkeep. It may
+     * use what `scan` may, with all rights, but cannot write. Its functions fail after 20 ms. */
+    int (*upkeep)(void *self, struct kvs_command_call *c);
+    /* Tells of a key that is being written, deleted, expired or evicted, by any protocol. The write
+     * may yet be undone without notice, so this means only that the key must be read again. For the
+     * same reason, a slice that has written must not keep what it reads. The notice of a key that
+     * has expired can come late, so mind its deadline. */
+    void (*changed)(void *state, const struct kvs_command_key *key);
+    /* What the plugin allocates with this tag counts against memory_limit. */
+    const struct kvs_mem_tag *memory;
 };
 
 /* Initializes struct kvs_command_ops with an array of rows. */

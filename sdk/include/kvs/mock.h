@@ -208,6 +208,7 @@ void kvs_mock_partition_observe(struct kvs_mock_partition *p, const struct kvs_p
 
 /* A test of commands (kvs/command.h), which plays the built-in ones. It needs no fake host. */
 struct kvs_command_ops;
+struct kvs_command_key;
 struct kvs_buf;
 struct kvs_mock_command {
     const struct kvs_command_ops *ops;
@@ -221,11 +222,26 @@ struct kvs_mock_command {
     /* If not 0: `call`, `spend` and `alloc` fail from their nth use, or after so many steps. */
     uint64_t fail_at, step_max;
     uint64_t use_count, step_count; /* of the last run */
+
+    /* For commands without a key, which get one partition. */
+    const struct kvs_command_key *keys; /* [key_count], in the order of their positions */
+    uint32_t key_count;
+    uint32_t slice_length;       /* `has_time` returns 1 so many times in each slice */
+    uint32_t memory_percent;     /* what that function returns */
+    uint32_t slice_count;        /* of the last run */
+    struct kvs_buf *definitions; /* keeps them between runs; it begins empty */
+    void *state;                 /* from `open`, or NULL; pass it to `changed` of the plugin */
+    void (*between_slices)(
+        void *arg); /* may be NULL; it may change the keys, and close the state */
 };
 /* Runs a command and appends its reply. Returns 0; KVS_ENOTFOUND or KVS_EINVAL for a wrong name or
- * arity; KVS_ECANCELED if it was made to fail; or KVS_ECORRUPT unless it wrote one value. */
+ * arity; KVS_ECANCELED if it was made to fail; or KVS_ECORRUPT unless it wrote one value.
+ * Of a command without a key, it runs all steps. One that uses what it may not is KVS_ECORRUPT. */
 int kvs_mock_command_run(struct kvs_mock_command *test, const struct kvs_slice *argv, uint32_t argc,
                          struct kvs_buf *reply);
+/* Calls `upkeep` if there is a state, and returns its result. The state may be closed then. */
+int kvs_mock_command_upkeep(struct kvs_mock_command *test);
+void kvs_mock_command_close(struct kvs_mock_command *test); /* closes the state, if there is one */
 
 #ifdef __cplusplus
 }

@@ -110,7 +110,14 @@ enum frame_kind {
     /* From kvsctl, and like that. It converts some collections to leaves. The array has the number
      * of members that it has packed; the cursor; and the number of keys that it has skipped. */
     FRAME_PACK = 18,
+    /* One step of a plugin's command without a key; see kvs/command.h. It has only that command.
+     * The context is a u8 of enum command_step; the sized plan; and the cursor of a STEP_SCAN or
+     * the result for a STEP_FINISH. A reply ends the command. Otherwise there is a NOTE_PLAN, a
+     * NOTE_SLICE, or both: with one partition, a STEP_RUN that only reads has the first slice. */
+    FRAME_STEP = 19,
 };
+
+enum command_step { STEP_RUN = 1, STEP_SCAN = 2, STEP_FINISH = 3 };
 
 enum addition_kind {
     /* u64 id of a line; u32 number of the connection in it; u32 number of this frame, so that it
@@ -192,6 +199,8 @@ enum note_kind {
     /* For the audit trail: the u32 offset, among the commands of the frame, of one that has had no
      * effect for lack of rights; since 0.8, its error. A leader of 0.6 sends none. */
     NOTE_DENIED = 23,
+    NOTE_PLAN = 24,  /* u64 time in ms that the whole command may take; the plan */
+    NOTE_SLICE = 25, /* the sized next cursor; the partial result */
 };
 
 /* A number for the id or the address of a server; never 0. */

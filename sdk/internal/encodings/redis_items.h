@@ -15,6 +15,7 @@
 #define ESCAPED_PREFIX      "\377\001"     /* then a key of Redis that is empty or begins with FF */
 #define LONG_PREFIX         "\377\001\001" /* then the SHA-256 of a key that is too long */
 #define KEYS_END            "\377\002"     /* all keys of Redis are below this */
+#define DEFINITION_PREFIX   "\377\003"     /* then a command plugin, a zero byte, and a name */
 #define ALARM_PREFIX        "\377a"        /* see store/alarms.c */
 #define MARKER_PREFIX       "\377c" /* then an id; the value is the key of the collection's head */
 #define ENTRY_PREFIX        "\377m" /* then an id, a space, and a name */

@@ -128,6 +128,12 @@ with_command() {
     (cd "$work" && bash -euc "$(block sh)") >"$work/rate.log" 2>&1 ||
         { cat "$work/rate.log" >&2 && fail "building as commands.md says failed"; }
     echo "ok: a command"
+    {
+        "${CMAKE:-cmake}" -S "$KVS/share/kvs/template/keyless" -B "$work/keyless" -DCMAKE_PREFIX_PATH="$KVS" &&
+            "${CMAKE:-cmake}" --build "$work/keyless" &&
+            "$KVS/bin/kvs-plugin-check" "$work/keyless/command-prefix.so"
+    } >"$work/keyless.log" 2>&1 || { cat "$work/keyless.log" >&2 && fail "the commands without a key are refused"; }
+    echo "ok: commands without a key"
 }
 
 # The flags of a service are in the installed headers. ../access/test_flags.py tests what they do.

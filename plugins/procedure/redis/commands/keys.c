@@ -2,6 +2,7 @@
  *
  * Commands for keys of any type. */
 #include "commands.h"
+#include "plugins/plugins.h"
 #include "streams/streams.h"
 
 #define FLUSH_COUNT 2048u /* keys that FLUSHDB deletes at a time */
@@ -46,8 +47,8 @@ void cmd_dbsize(struct call *c)
     reply_count(c->out, is_counted_elsewhere(c) ? 0 : counts.items);
 }
 
-/* Deletes the parts with this prefix that imports have left. Returns 0 if there are more. */
-static int imports_flush(struct call *c, const char *prefix, uint32_t *count)
+/* Deletes the parts with this prefix, which belong to no key. Returns 0 if there are more. */
+static int parts_flush(struct call *c, const char *prefix, uint32_t *count)
 {
     struct kvs_txn_cursor at;
 
@@ -74,6 +75,7 @@ void cmd_flushdb(struct call *c)
         (void)refuse(c, SYNTAX_ERROR);
         return;
     }
+    states_outdate(c->request->db);
     for (int more = c->txn->seek(c->txn, &at, kvs_slice("", 0), kvs_slice(NULL, 0), 0);
          more && kvs_slice_cmp(at.item.key, kvs_slice_str(KEYS_END)) < 0 && !call_has_failed(c);
          more = c->txn->next(c->txn, &at)) {
@@ -83,8 +85,8 @@ void cmd_flushdb(struct call *c)
         }
         value_delete(c, at.item.key);
     }
-    if (!imports_flush(c, KVS_LEASE_PREFIX, &count) ||
-        !imports_flush(c, KVS_WAITING_PREFIX, &count)) {
+    if (!parts_flush(c, KVS_LEASE_PREFIX, &count) || !parts_flush(c, KVS_WAITING_PREFIX, &count) ||
+        !parts_flush(c, DEFINITION_PREFIX, &count)) {
         c->request->unit.outcome = UNIT_UNFINISHED;
         return;
     }

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "kvs/command.h"
 #include "node/node.h"
 #include "transaction.h"
 
@@ -21,6 +22,16 @@ static uint64_t count_procedures(void *svc)
                          host->each(host->ctx, KVS_KIND_PROCEDURE, i, &name, &found, &self) == 0;
          i++) {
         const struct kvs_procedure_ops *ops = found;
+
+        if (KVS_HAS(ops, memory) && ops->memory != NULL) {
+            bytes += host->memory_used(host->ctx, ops->memory);
+        }
+    }
+    /* The state of a command plugin lives within that of a procedure. */
+    for (uint32_t i = 0; host->memory_used != NULL &&
+                         host->each(host->ctx, KVS_KIND_COMMAND, i, &name, &found, &self) == 0;
+         i++) {
+        const struct kvs_command_ops *ops = found;
 
         if (KVS_HAS(ops, memory) && ops->memory != NULL) {
             bytes += host->memory_used(host->ctx, ops->memory);

@@ -329,6 +329,7 @@ struct conn {
     struct multi *multi;
     struct ahead *ahead; /* these two are NULL until a database with partitions needs them */
     struct fanout *fanout;
+    struct steps *steps; /* NULL until it sends a plugin's command without a key */
 };
 
 static inline uint32_t partition_count(const struct conn *c) /* of its database */

@@ -16,6 +16,7 @@
  * If a frame fails, each of its commands gets the error. The connection stays open: some clients
  * would otherwise send the commands again, and an INCR could count twice. */
 #include "shares.h"
+#include "steps.h"
 
 #define FLUSHDB  "*1\r\n$7\r\nflushdb\r\n"
 #define EXEC     "*1\r\n$4\r\nexec\r\n"
@@ -271,6 +272,7 @@ void job_end(struct conn *c)
     if (c->fanout != NULL) {
         fanout_end(c);
     }
+    steps_end(c);
     if (call == NULL) {
         return;
     }

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "shares.h"
+#include "steps.h"
 
 #define HELD_INPUT_MAX (255u << 20) /* READ_AHEAD_MAX while the client has to read */
 #define STALL_MS       60000u       /* for a handshake, and for a client that must read */
@@ -250,6 +251,9 @@ static void parts_weigh(const struct conn *c, struct weight *w)
     }
     if (c->fanout != NULL) {
         fanout_weigh(c->fanout, w);
+    }
+    if (c->steps != NULL) {
+        steps_weigh(c->steps, w);
     }
 }
 

@@ -7,6 +7,7 @@
  * answered here, one at a time: those about the connection, those that MULTI queues, and wrong
  * ones. */
 #include "shares.h"
+#include "steps.h"
 
 #define STRANGER_SIZE_MAX (17u << 10) /* of a command before the token is known */
 #define ARGV_SMALL        16u
@@ -302,6 +303,9 @@ static struct stretch stretch_find(struct conn *c, const struct command *first, 
             break;
         }
         next = command_at(c, c->in_at + all.len, &s);
+        if (next != NULL && command_has_steps(next)) {
+            break;
+        }
         is_alike = !all.is_open && is_for_frame(c, next, s.count) &&
                    frame_class(next) == frame_class(first);
         if ((!is_alike && !(is_mixable && next != NULL && command_takes(next, s.count) &&
@@ -330,6 +334,8 @@ static void fan_out(struct conn *c, const struct command *command)
     if (refusal != NULL) {
         audit_command(c, input_at(c, c->in_at), kvs_slice_str(refusal));
         session_refuse(c, c->scanner.len, refusal);
+    } else if (command_has_steps(command)) {
+        steps_begin(c, command);
     } else if (c->in_at + c->scanner.len == c->in.len || !ahead_begin(c)) {
         fanout_begin(c, command);
     }
@@ -352,7 +358,7 @@ static int frame_send(struct conn *c, const struct command *first)
     if (is_routed) {
         partition = route_alone(c, first, c->in.ptr + c->in_at, c->scanner.count);
     }
-    if (partition == ROUTE_SEVERAL) {
+    if (partition == ROUTE_SEVERAL || command_has_steps(first)) {
         fan_out(c, first);
         return 1;
     }

@@ -6,6 +6,7 @@
  *   session.c  takes commands from the input, and decides what goes into a frame
  *   jobs.c     the kinds of jobs for them, and which follows which
  *   route.c    the partition of a command;  shares.h  commands for several partitions at once
+ *   steps.h    the commands of plugins that have no key
  *   multi.c    MULTI and WATCH, up to EXEC
  *   local.c    commands about the connection;  caching.c  CLIENT TRACKING
  *   clients.c  CLIENT LIST, KILL and UNBLOCK, which visit all loops */

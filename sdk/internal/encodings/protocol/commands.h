@@ -69,6 +69,7 @@ static inline const char *command_method(const struct command *c)
 struct plugin_command {
     struct command command; /* must be first */
     const struct kvs_command *row;
+    const struct kvs_command_ops *ops;
     const char *plugin; /* its name */
     void *self;
     char method[sizeof METHOD_PREFIX + KVS_COMMAND_NAME_SIZE_MAX];
@@ -103,6 +104,12 @@ const struct command *command_find(const struct command_index *index, struct kvs
 static inline int command_is(const struct command *c, uint32_t flags)
 {
     return (c->flags & flags) == flags;
+}
+
+/* Whether it is a plugin's command without a key, which needs frames of the kind FRAME_STEP. */
+static inline int command_has_steps(const struct command *c)
+{
+    return command_is(c, FROM_PLUGIN) && c->first_key == 0;
 }
 
 static inline int command_takes(const struct command *c, uint32_t argc)

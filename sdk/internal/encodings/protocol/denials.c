@@ -20,6 +20,9 @@ static int is_denied(const char *restrictions, const struct command *c, struct k
     if (c->id == CMD_flushall && restrictions_deny(restrictions, DENIABLE[CMD_flushdb], none)) {
         return 1;
     }
+    if (command_has_steps(c) && restrictions_deny(restrictions, DENIABLE[CMD_scan], none)) {
+        return 1; /* it can walk through all keys */
+    }
     /* They would show the messages of other channels. */
     if ((c->id == CMD_monitor || (c->id == CMD_slowlog && is_word(next, "get"))) &&
         restrictions_read(kvs_slice_str(restrictions)).channels.ptr != NULL) {

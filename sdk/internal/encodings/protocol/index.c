@@ -83,6 +83,9 @@ static int row_add(struct command_index *index, struct plugin_command added, str
                                   .first_key = row->first_key,
                                   .last_key = row->last_key,
                                   .key_step = row->key_step};
+    if (command_has_steps(&p->command)) {
+        p->command.flags |= NO_MULTI;
+    }
     index_put(index, &p->command, old);
     return 0;
 }
@@ -120,6 +123,7 @@ int command_index_init(struct command_index *index, const struct kvs_host *host,
         const struct kvs_command_ops *ops = found;
         int rc = kvs_commands_check(ops, err);
 
+        added.ops = ops;
         for (uint32_t k = 0; rc == 0 && k < ops->command_count; k++) {
             added.row = kvs_command_at(ops, k);
             rc = row_add(index, added, err);

@@ -93,7 +93,8 @@ static int txn_hold(struct kvs_txn *txn, uint64_t bytes)
 static void txn_memory(struct kvs_txn *txn, struct kvs_txn_memory *ret)
 {
     struct transaction *t = transaction_of(txn);
-    struct balance b = balance_of(t);
+    /* Upkeep claims nothing, since nothing would settle its claim. */
+    struct balance b = t->call->is_upkeep ? account_balance(t->p->conf.account) : balance_of(t);
 
     *ret = (struct kvs_txn_memory){b.used, account_limit(t->p->conf.account), b.room};
 }
@@ -101,7 +102,7 @@ static void txn_memory(struct kvs_txn *txn, struct kvs_txn_memory *ret)
 void room_offer(struct transaction *t)
 {
     t->txn.hold = txn_hold;
-    t->txn.memory = t->call->is_upkeep ? NULL : txn_memory;
+    t->txn.memory = txn_memory;
 }
 
 void room_settle(struct transaction *t, int has_ended)

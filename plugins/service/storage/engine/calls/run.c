@@ -44,12 +44,13 @@ void transaction_scope(struct transaction *t, struct kvs_slice partition_key)
 
     lookups_forget(t);
     t->call->partition_key = partition_key;
-    t->txn.flags &= ~(of_slots | KVS_TXN_RANKED);
+    t->txn.flags &= ~(of_slots | KVS_TXN_RANKED | KVS_TXN_KEYED);
     t->txn.partition = 0;
     t->txn.partition_count = 1;
     t->shares_parts = partition_key.ptr != NULL && p->conf.limits.has_plain_calls &&
                       p->conf.limits.feature_level >= KVS_LEVEL_SHARED_PARTS;
     if (partition_key.ptr != NULL) {
+        t->txn.flags |= KVS_TXN_KEYED;
         return;
     }
     t->txn.flags |= p->conf.limits.txn_flags & of_slots;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * Runs the commands of other plugins; see kvs/command.h. To the built-in commands that it calls,
+ * Runs the commands of other plugins; see plugins.h. To the built-in commands that it calls,
  * such a command is a script. Slots, limits, WATCH and notifications all follow from those. */
-#include "store/store.h"
+#include "plugins.h"
 
 KVS_STATIC_ASSERT(KVS_COMMAND_REPLY_SIZE_MAX == REPLY_SIZE_MAX, "as failure.c says");
 
@@ -12,17 +12,6 @@ struct inner_reply {
     struct inner_reply *next;
     struct kvs_buf buf;
 };
-
-struct run {
-    struct kvs_command_call told;
-    struct call *call;
-    struct inner_reply *replies;
-};
-
-static struct run *run_of(struct kvs_command_call *told)
-{
-    return KVS_CONTAINER_OF(told, struct run, told);
-}
 
 static int run_spend(struct kvs_command_call *told, uint64_t steps)
 {
@@ -42,11 +31,21 @@ static void *run_alloc(struct kvs_command_call *told, size_t size)
                : NULL;
 }
 
+int run_blame(struct run *run, const char *fault)
+{
+    unit_fail(run->call->request, "ERR '%s' has a bug, and was undone: %s",
+              run->call->command->name, fault);
+    return 0;
+}
+
 /* Returns why the plugin may not execute it, or NULL. */
-static const char *inner_fault(const struct call *c, const struct call *inner)
+static const char *inner_fault(const struct run *run, const struct call *inner)
 {
     const struct command *command = inner->command;
 
+    if (!run->may_use_keys) {
+        return "but without a key, only scan and upkeep can call commands";
+    }
     if (command == NULL) {
         return "which is not a built-in command";
     }
@@ -56,9 +55,8 @@ static const char *inner_fault(const struct call *c, const struct call *inner)
     if ((command->flags & (NO_SCRIPT | CHANNELS)) != 0 || command->id == CMD_flushdb) {
         return "which plugins cannot use";
     }
-    return command_is(command, FREES) && !command_is(c->command, FREES)
-               ? "but its row says KVS_COMMAND_READS"
-               : NULL;
+    return command_is(command, FREES) && !run->may_write ? "but its row says KVS_COMMAND_READS"
+                                                         : NULL;
 }
 
 /* Also one that a plugin hides from clients. */
@@ -79,14 +77,15 @@ static const struct command *built_in_find(const struct call *c, struct kvs_slic
 }
 
 /* A plugin cannot catch these refusals, so no command is done by half. */
-static int inner_admit(struct call *c, struct call *inner)
+static int inner_admit(struct run *run, struct call *inner)
 {
+    struct call *c = run->call;
     struct kvs_slice name = inner->argc > 0 ? inner->argv[0] : kvs_slice("", 0);
     struct request *r = c->request;
     const char *fault;
 
     inner->command = built_in_find(c, name);
-    if ((fault = inner_fault(c, inner)) != NULL) {
+    if ((fault = inner_fault(run, inner)) != NULL) {
         unit_fail(r, "ERR '%s' has a bug, and was undone: it calls '%.*s', %s", c->command->name,
                   (int)(name.len < KEY_SHOWN_MAX ? name.len : KEY_SHOWN_MAX), name.ptr, fault);
         return 0;
@@ -130,7 +129,7 @@ static int inner_run(struct kvs_command_call *told, const struct kvs_slice *argv
     for (uint32_t i = 0; i < argc; i++) {
         words[i] = argv[i].len > 0 ? argv[i] : kvs_slice("", 0); /* NULL would mean none */
     }
-    if (!inner_admit(c, &inner)) {
+    if (!inner_admit(run, &inner)) {
         return 0;
     }
     c->variant &= has_only_first_key(c, &inner) ? UINT32_MAX : ~(uint32_t)ONLY_FIRST_KEY;
@@ -197,23 +196,51 @@ static int is_one_reply(const struct out *o, size_t at)
     return kvs_resp_next(&rest, o->protocol, &value) && rest.len == 0;
 }
 
+void run_begin(struct run *run, struct call *c)
+{
+    *run = (struct run){.told = {.size = sizeof run->told,
+                                 .argc = c->argc,
+                                 .protocol = c->out->protocol,
+                                 .argv = c->argv,
+                                 .now_ms = c->txn->now_ms,
+                                 .reply = c->out->buf,
+                                 .call = run_call,
+                                 .spend = run_spend,
+                                 .alloc = run_alloc,
+                                 .get = run_get,
+                                 .set = run_set,
+                                 .approve = run_approve},
+                        .call = c,
+                        .reply_at = c->out->buf->len,
+                        .may_use_keys = 1,
+                        .may_write = (uint32_t)command_is(c->command, FREES)};
+}
+
+void run_end(struct run *run, int needs_reply)
+{
+    struct call *c = run->call;
+
+    for (; run->replies != NULL; run->replies = run->replies->next) {
+        kvs_buf_fini(&run->replies->buf);
+    }
+    if (run_spend(&run->told, 0) && needs_reply && !is_one_reply(c->out, run->reply_at)) {
+        (void)run_blame(run, "its reply is not one RESP value");
+    }
+    if (call_has_failed(c)) {
+        c->out->buf->len = run->reply_at;
+    }
+}
+
 void cmd_plugin(struct call *c)
 {
     const struct plugin_command *p = command_plugin(c->command);
-    struct run run = {{sizeof run.told, c->argc, c->out->protocol, 0, c->argv, c->txn->now_ms,
-                       c->out->buf, run_call, run_spend, run_alloc, run_get, run_set, run_approve},
-                      .call = c};
-    size_t at = c->out->buf->len;
+    struct run run;
 
+    if (command_has_steps(c->command)) {
+        step_execute(c);
+        return;
+    }
+    run_begin(&run, c);
     p->row->run(p->self, &run.told);
-    for (; run.replies != NULL; run.replies = run.replies->next) {
-        kvs_buf_fini(&run.replies->buf);
-    }
-    if (run_spend(&run.told, 0) && !is_one_reply(c->out, at)) {
-        unit_fail(c->request, "ERR '%s' has a bug, and was undone: its reply is not one RESP value",
-                  c->command->name);
-    }
-    if (call_has_failed(c)) {
-        c->out->buf->len = at;
-    }
+    run_end(&run, 1);
 }
