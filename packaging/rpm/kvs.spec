@@ -20,6 +20,7 @@ BuildRequires: cmake >= 3.25, gcc, ninja-build, pkgconfig, protobuf-c-compiler, 
 BuildRequires: gnutls-devel, jansson-devel, jemalloc-devel, libcurl-devel, libfyaml-devel, libgit2-devel
 BuildRequires: libmicrohttpd-devel, libnghttp2-devel, libsodium-devel, libtool-ltdl-devel, libuv-devel
 BuildRequires: libjose-devel, lz4-devel, openldap-devel, protobuf-c-devel, raft-devel, xxhash-devel, zlib-devel
+BuildRequires: libstemmer-devel, utf8proc-devel
 
 %description
 The server kvsd with plugins for transports, compression, persistence, indexes,

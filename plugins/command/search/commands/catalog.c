@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The stored schemas of a database, and the plans that carry them to its partitions; see
+ * commands.h. Each index is one definition, under its name. */
+#include "commands.h"
+
+int catalog_read(struct step *s, struct catalog *ret)
+{
+    struct kvs_slice after = {"", 0};
+
+    /* Only a merge of two databases can store more. Those behind the limit are not seen. */
+    for (ret->count = 0; ret->count < INDEX_COUNT_MAX; ret->count++) {
+        if (!s->call->definition(s->call, after, &ret->all[ret->count])) {
+            return step_fail(s);
+        }
+        after = ret->all[ret->count].name;
+        if (after.ptr == NULL) {
+            break;
+        }
+    }
+    return 1;
+}
+
+struct kvs_command_definition *catalog_find(const struct step *s, struct catalog *catalog)
+{
+    for (uint32_t i = 0; i < catalog->count; i++) {
+        if (kvs_slice_eq(catalog->all[i].name, s->call->argv[1])) {
+            return &catalog->all[i];
+        }
+    }
+    return NULL;
+}
+
+void plan_write(struct step *s, const struct catalog *catalog, struct plan plan)
+{
+    struct kvs_buf *b = s->call->result;
+
+    kvs_buf_u8(b, (uint8_t)plan.action);
+    kvs_buf_u64(b, s->call->now_ms);
+    kvs_buf_varint(b, catalog->count * sizeof(uint64_t));
+    for (uint32_t i = 0; i < catalog->count; i++) {
+        kvs_buf_u64(b, schema_id(catalog->all[i].value));
+    }
+    kvs_buf_sized(b, plan.stored);
+    kvs_buf_varint(b, plan.page.kept_count);
+    kvs_buf_varint(b, plan.page.total_max);
+    kvs_buf_varint(b, plan.page.offset);
+    kvs_buf_varint(b, plan.page.limit);
+    kvs_buf_u8(b, plan.page.has_contents);
+    kvs_buf_u8(b, plan.page.has_sort_keys);
+    kvs_buf_u8(b, plan.page.is_sorted_again);
+}
+
+int plan_read(struct step *s, struct plan *ret)
+{
+    struct kvs_reader r = kvs_read_begin(s->call->plan);
+    uint8_t action = kvs_read_u8(&r);
+
+    ret->census.time_ms = kvs_read_u64(&r);
+    ret->census.ids = kvs_read_sized(&r);
+    ret->stored = kvs_read_sized(&r);
+    ret->page.kept_count = kvs_read_varint(&r);
+    ret->page.total_max = kvs_read_varint(&r);
+    ret->page.offset = kvs_read_varint(&r);
+    ret->page.limit = kvs_read_varint(&r);
+    ret->page.has_contents = kvs_read_u8(&r);
+    ret->page.has_sort_keys = kvs_read_u8(&r);
+    ret->page.is_sorted_again = kvs_read_u8(&r);
+    if (r.failed || action >= ACTION_END || s->call->argc < 2) {
+        (void)refuse(s, "ERR this server does not understand the plan of the command. Use the same "
+                        "version of kvs on all servers");
+        return 0;
+    }
+    ret->action = (enum action)action;
+    return 1;
+}

@@ -1,0 +1,189 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * FT.INFO; see commands.h. It counts the documents as a query would, so it waits for the build of
+ * the index, and never reports one in progress. Clients read some members by their places. */
+#include "commands.h"
+
+/* A result has a u64 for each. */
+enum figure { DOCUMENTS, FAILURES, FIGURE_COUNT };
+
+int info_run(struct step *s, struct catalog *catalog)
+{
+    const struct kvs_command_definition *found = catalog_find(s, catalog);
+
+    if (found == NULL) {
+        return refuse(s, "Unknown index name");
+    }
+    plan_write(s, catalog, (struct plan){.action = ACTION_COUNT, .stored = found->value});
+    return 1;
+}
+
+int count_scan(struct step *s, const struct plan *plan)
+{
+    uint64_t figures[FIGURE_COUNT] = {0};
+    const struct row *row;
+    struct schema schema;
+    struct walk w;
+
+    if (!schema_parse(s, plan->stored, &schema)) {
+        return 0;
+    }
+    if (!walk_begin(s, &schema, state_index(s, &schema), NULL, s->call->cursor, &w)) {
+        return 0;
+    }
+    while (walk_next(s, &w, &row) && row != NULL) {
+        figures[row->is_failed ? FAILURES : DOCUMENTS]++;
+    }
+    if (s->has_failed) {
+        return 0;
+    }
+    for (int i = 0; i < FIGURE_COUNT; i++) {
+        kvs_buf_u64(s->call->result, figures[i]);
+    }
+    if (w.stage != WALK_DONE) {
+        kvs_buf_append(s->call->next, w.position.ptr, w.position.len);
+    }
+    return 1;
+}
+
+static void figures_add(uint64_t figures[FIGURE_COUNT], struct kvs_slice result)
+{
+    struct kvs_reader r = kvs_read_begin(result);
+
+    for (int i = 0; i < FIGURE_COUNT; i++) {
+        figures[i] += kvs_read_u64(&r);
+    }
+}
+
+int count_merge(struct step *s, const struct plan *plan)
+{
+    uint64_t figures[FIGURE_COUNT] = {0};
+
+    (void)plan;
+    figures_add(figures, kvs_buf_slice(s->call->result));
+    figures_add(figures, s->call->partial);
+    kvs_buf_clear(s->call->result);
+    for (int i = 0; i < FIGURE_COUNT; i++) {
+        kvs_buf_u64(s->call->result, figures[i]);
+    }
+    return 1;
+}
+
+/* ---- the reply ------------------------------------------------------------------------------- */
+
+static void text_member(struct kvs_command_call *c, const char *name, struct kvs_slice value)
+{
+    text_reply(c, name);
+    kvs_resp_string(c, value);
+}
+
+static void number_member(struct kvs_command_call *c, const char *name, uint64_t value)
+{
+    text_reply(c, name);
+    kvs_resp_integer(c, (int64_t)value);
+}
+
+static void list_member(struct kvs_command_call *c, const char *name, struct arguments list)
+{
+    text_reply(c, name);
+    kvs_resp_array(c, (uint64_t)(list.end - list.at));
+    for (; arguments_remain(&list); list.at++) {
+        kvs_resp_string(c, *list.at);
+    }
+}
+
+static uint64_t option_count(const struct field *f)
+{
+    if (f->type == FIELD_VECTOR) {
+        return f->algorithm == ALGORITHM_HNSW ? 6 : 4;
+    }
+    return f->type == FIELD_TAG || f->type == FIELD_TEXT;
+}
+
+static void options_reply(struct kvs_command_call *c, const struct field *f)
+{
+    if (f->type == FIELD_TAG) {
+        text_member(c, "SEPARATOR", f->separator);
+    } else if (f->type == FIELD_TEXT) {
+        text_member(c, "WEIGHT", f->weight);
+    } else if (f->type == FIELD_VECTOR) {
+        text_member(c, "algorithm", kvs_slice_str(ALGORITHM_NAMES[f->algorithm]));
+        text_member(c, "data_type", kvs_slice_str(ELEMENT_NAMES[f->element]));
+        number_member(c, "dim", f->dimensions);
+        text_member(c, "distance_metric", kvs_slice_str(METRIC_NAMES[f->metric]));
+        if (f->algorithm == ALGORITHM_HNSW) {
+            number_member(c, "M", f->edge_count);
+            number_member(c, "ef_construction", f->construction_count);
+        }
+    }
+}
+
+/* In RESP2, the flags follow the pairs. In RESP3, they are a member. */
+static void field_reply(struct kvs_command_call *c, const struct field *f)
+{
+    uint64_t pair_count = 3 + option_count(f), flag_count = (uint64_t)__builtin_popcount(f->flags);
+
+    if (c->protocol == 2) {
+        kvs_resp_array(c, 2 * pair_count + flag_count);
+    } else {
+        kvs_resp_map(c, pair_count + 1);
+    }
+    text_member(c, "identifier", f->identifier);
+    text_member(c, "attribute", f->name);
+    text_member(c, "type", kvs_slice_str(TYPE_NAMES[f->type]));
+    options_reply(c, f);
+    if (c->protocol != 2) {
+        text_reply(c, "flags");
+        kvs_resp_array(c, flag_count);
+    }
+    for (uint32_t i = 0; FLAG_NAMES[i] != NULL; i++) {
+        if ((f->flags & 1u << i) != 0) {
+            text_reply(c, FLAG_NAMES[i]);
+        }
+    }
+}
+
+static void definition_reply(struct kvs_command_call *c, const struct schema *schema)
+{
+    int has_language = strcmp(schema->language, "english") != 0;
+
+    kvs_resp_map(c, has_language ? 4 : 3);
+    text_member(c, "key_type", kvs_slice_str(schema->is_json ? "JSON" : "HASH"));
+    list_member(c, "prefixes", schema->prefixes);
+    if (has_language) {
+        text_member(c, "default_language", kvs_slice_str(schema->language));
+    }
+    text_member(c, "default_score", schema->score);
+}
+
+int count_finish(struct step *s, const struct plan *plan)
+{
+    struct kvs_command_call *c = s->call;
+    uint64_t figures[FIGURE_COUNT] = {0};
+    struct schema schema;
+
+    if (!schema_parse(s, plan->stored, &schema)) {
+        return 0;
+    }
+    figures_add(figures, kvs_buf_slice(c->result));
+    kvs_resp_map(c, schema.stop_words.at != NULL ? 9 : 8);
+    text_member(c, "index_name", c->argv[1]);
+    text_reply(c, "index_options");
+    kvs_resp_array(c, 0);
+    text_reply(c, "index_definition");
+    definition_reply(c, &schema);
+    text_reply(c, "attributes");
+    kvs_resp_array(c, schema.field_count);
+    for (uint32_t i = 0; i < schema.field_count; i++) {
+        field_reply(c, &schema.fields[i]);
+    }
+    number_member(c, "num_docs", figures[DOCUMENTS]);
+    number_member(c, "hash_indexing_failures", figures[FAILURES]);
+    number_member(c, "indexing", 0);
+    text_reply(c, "percent_indexed");
+    kvs_resp_double(c, 1);
+    if (schema.stop_words.at != NULL) {
+        list_member(c, "stopwords_list", schema.stop_words);
+    }
+    return 1;
+}

@@ -1,0 +1,199 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Schemas, and how a key becomes a row.
+ *
+ *   schema.c  reads the words of FT.CREATE
+ *   row.c     reads a key, and decodes its fields
+ *   path.c    the paths of fields in JSON documents
+ *   words.c   divides texts into words, and folds and stems these
+ *   vector.c  decodes vectors, and measures distances */
+#ifndef SEARCH_DOCUMENTS_H
+#define SEARCH_DOCUMENTS_H
+
+#include "search.h"
+
+#define FIELD_COUNT_MAX  256u
+#define PREFIX_COUNT_MAX 64u
+#define DIMENSIONS_MAX   32768u
+#define SCHEMA_SIZE_MAX  (64u << 10)
+
+/* ---- path.c ---------------------------------------------------------------------------------- */
+
+struct path {
+    struct path_part {
+        enum { PART_MEMBER, PART_ELEMENT, PART_ALL } kind;
+        struct kvs_slice name;
+        int64_t index; /* negative: from the end */
+    } * parts;
+    uint32_t count;
+};
+
+/* Texts of JSON values. */
+struct values {
+    const struct kvs_slice *all;
+    size_t count;
+};
+
+int path_parse(struct step *s, struct kvs_slice text, struct path *ret);
+/* Checks that the text is a JSON object or array, and notes its members in the step. */
+int json_open(struct step *s, struct kvs_slice text, int *ret_is_document);
+/* For the document that was opened last. The values are valid until the next call. */
+int path_follow(struct step *s, const struct path *path, struct kvs_slice document,
+                struct values *ret);
+/* Replaces the arrays among the values that path_follow has just found by their elements. */
+int values_flatten(struct step *s, struct values *values);
+/* Decodes a JSON string, given with its quotes. The result is valid until the next call. */
+int json_string(struct step *s, struct kvs_slice value, struct kvs_slice *ret);
+
+/* ---- schema.c -------------------------------------------------------------------------------- */
+
+enum field_type { FIELD_TAG, FIELD_NUMERIC, FIELD_GEO, FIELD_TEXT, FIELD_VECTOR };
+enum element_type { FLOAT32, FLOAT64, FLOAT16, BFLOAT16, INT8, UINT8 };
+enum metric { METRIC_L2, METRIC_IP, METRIC_COSINE };
+enum algorithm { ALGORITHM_FLAT, ALGORITHM_HNSW };
+
+/* The bit 1 << n has the name FLAG_NAMES[n]. */
+enum field_flag {
+    CASE_SENSITIVE = 1,
+    SORTABLE = 2,
+    UNNORMALIZED = 4,
+    NO_STEM = 8,
+    NO_INDEX = 16,
+    SUFFIX_TRIE = 32,
+    INDEX_EMPTY = 64,
+    INDEX_MISSING = 128,
+};
+
+/* Indexed by those enums. Each list ends with NULL. */
+extern const char *const TYPE_NAMES[],
+    *const ELEMENT_NAMES[], *const METRIC_NAMES[], *const ALGORITHM_NAMES[], *const FLAG_NAMES[];
+
+struct field {
+    struct kvs_slice identifier; /* the field of a hash, or a path */
+    struct kvs_slice name;       /* in queries */
+    struct path path;
+    uint32_t number; /* in its schema */
+    enum field_type type;
+    uint32_t flags;
+    struct kvs_slice separator; /* of tags: one byte, or empty */
+    struct kvs_slice weight;    /* of a text; only FT.INFO shows it */
+    uint32_t dimensions;
+    enum element_type element;
+    enum metric metric;
+    enum algorithm algorithm;
+    uint64_t edge_count, construction_count; /* M and EF_CONSTRUCTION; only FT.INFO shows them */
+};
+
+/* It is stored as u8 1, a random u64 id, and the sized words of FT.CREATE after the name. That is a
+ * released format, so later versions must accept these words with the same meaning. */
+struct schema {
+    struct kvs_slice stored;
+    uint64_t id;
+    uint32_t is_json;
+    struct arguments prefixes; /* at least one */
+    const char *language;
+    struct kvs_slice score;
+    struct arguments stop_words;         /* `at` is NULL for the usual ones */
+    struct kvs_slice *folded_stop_words; /* the same, folded and sorted */
+    struct field *fields;
+    uint32_t field_count;
+};
+
+void schema_store(struct kvs_buf *to, uint64_t id, struct arguments words);
+uint64_t schema_id(struct kvs_slice stored);
+/* The schema points into `stored`, and into the memory of the step. */
+int schema_parse(struct step *s, struct kvs_slice stored, struct schema *ret);
+const struct field *field_find(const struct schema *schema, struct kvs_slice name); /* or NULL */
+
+static inline int field_has(const struct field *f, enum field_flag flag)
+{
+    return (f->flags & (uint32_t)flag) != 0;
+}
+
+/* ---- words.c --------------------------------------------------------------------------------- */
+
+static inline int is_word_byte(char c)
+{
+    return (unsigned char)c >= 0x80 || c == '_' || (c >= '0' && c <= '9') ||
+           ((c | 0x20) >= 'a' && (c | 0x20) <= 'z');
+}
+
+/* Removes the word at the beginning of a text, and returns it with its escapes. It may be empty. */
+struct kvs_slice word_take(struct kvs_slice *text);
+void fold_append(struct kvs_buf *to, struct kvs_slice text);
+void unescape_append(struct kvs_buf *to, struct kvs_slice text, int folds);
+int language_find(struct step *s, struct kvs_slice name, const char **ret);
+/* For a folded word. The stem is valid until the next call. */
+int word_stem(struct step *s, const char *language, struct kvs_slice word, struct kvs_slice *ret);
+int stop_words_prepare(struct step *s, struct schema *schema);
+int is_stop_word(const struct schema *schema, struct kvs_slice folded);
+struct kvs_slice blanks_trim(struct kvs_slice text);
+
+/* ---- vector.c -------------------------------------------------------------------------------- */
+
+size_t vector_given_size(const struct field *f); /* as clients send it */
+size_t vector_size(const struct field *f);       /* decoded: as doubles or floats */
+/* These write vector_size bytes, and return whether the input is such a vector. */
+int vector_of_bytes(const struct field *f, struct kvs_slice bytes, char *to);
+int vector_of_json(const struct field *f, struct kvs_slice array, char *to);
+double vector_distance(const struct field *f, const char *a, const char *b);
+
+/* ---- row.c ----------------------------------------------------------------------------------- */
+
+#define LATITUDE_MAX 85.05112878
+
+/* A document as an index sees it. Behind `ends` follow the position and the fields. A field that
+ * the document lacks is empty. Any other begins with a sized text to sort by, and then has:
+ *
+ *   TAG      sized tags
+ *   NUMERIC  doubles
+ *   GEO      pairs of doubles: longitude and latitude
+ *   TEXT     a sized word and its sized stem, which is empty if it is the same. Each value ends
+ *            with an empty word, whose stem is not empty if the value is
+ *   VECTOR   decoded vectors */
+struct row {
+    struct kvs_slice position; /* must be first; see struct set */
+    uint64_t expires_at_ms;    /* from then on, the key must be read again; 0: never */
+    uint32_t size;             /* with all that follows */
+    uint16_t field_count;
+    uint8_t is_failed;   /* a field has the wrong type, so no query finds the document */
+    uint8_t is_unlisted; /* it has too many terms for the posting lists; see index.c */
+    uint32_t ends[];     /* [field_count + 1]: offsets from the beginning of the row */
+};
+
+/* Reads a key. *ret is NULL if it is no document, and otherwise valid until the next call. The row
+ * has a text to sort by for fields that are SORTABLE, and for `sorted`, which may be NULL. */
+int row_read(struct step *s, const struct schema *schema, const struct kvs_command_key *key,
+             const struct field *sorted, const struct row **ret);
+/* The same for the key at a position, if there is one. */
+int row_find(struct step *s, const struct schema *schema, struct kvs_slice position,
+             const struct field *sorted, const struct row **ret);
+/* Reads a string, and opens it with json_open. ret->ptr is NULL if it is no document. */
+int document_open(struct step *s, struct kvs_slice key, struct kvs_slice *ret);
+
+static inline struct kvs_slice row_field(const struct row *row, const struct field *f)
+{
+    uint32_t begin = row->ends[f->number];
+
+    return kvs_slice((const char *)row + begin, row->ends[f->number + 1] - begin);
+}
+
+/* What follows the text to sort by. */
+static inline struct kvs_reader row_values(const struct row *row, const struct field *f)
+{
+    struct kvs_reader r = kvs_read_begin(row_field(row, f));
+
+    (void)kvs_read_sized(&r);
+    return r;
+}
+
+static inline double double_take(struct kvs_reader *r)
+{
+    uint64_t bits = kvs_read_u64(r);
+    double number;
+
+    memcpy(&number, &bits, sizeof number);
+    return number;
+}
+
+#endif

@@ -1,0 +1,340 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The indexes of one partition; see index.h. A partition cannot read the schemas, which are stored
+ * in the first one. It learns from each plan which indexes there are.
+ *
+ * In the background, it frees dropped indexes, reads marked keys, and goes on building. Nothing
+ * depends on that: a query does itself what it needs. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "index.h"
+
+#define CLOCK_SKEW_MS 60000u /* a census from further in the future counts as one of now */
+#define REST_MS       5000u  /* after a key was too long for the upkeep */
+#define RECOUNT_MS    10000u
+#define FREED_AT_ONCE 64u
+
+struct state {
+    struct search *search;
+    struct index *indexes, *dropped;
+    uint64_t census_ms, ids[INDEX_COUNT_MAX]; /* of the newest census */
+    uint32_t id_count;
+};
+
+/* ---- the status of the cluster --------------------------------------------------------------- */
+
+/* Other loops do the same, so this repeats until its text was the latest. */
+static void missing_report(struct search *search)
+{
+    const struct kvs_host *host = search->host;
+    uint64_t count;
+
+    do {
+        char text[200] = "";
+
+        count = atomic_load_explicit(&search->missing_count, memory_order_seq_cst);
+        if (count > 0) {
+            (void)snprintf(text, sizeof text,
+                           "lacks memory for its search indexes, which leave out %" PRIu64
+                           " keys. Searches are still right, but read those keys one by one",
+                           count);
+        }
+        host->finding(host->ctx,
+                      &(struct kvs_finding){.name = "search_index_incomplete",
+                                            .advice = "raise memory_limit, delete keys, or drop "
+                                                      "an index with FT.DROPINDEX",
+                                            .text = text,
+                                            .is_fault = 1});
+    } while (count != atomic_load_explicit(&search->missing_count, memory_order_seq_cst));
+}
+
+static void missing_set(struct search *search, struct index *index, uint64_t count)
+{
+    if (count == index->missing_count) {
+        return;
+    }
+    (void)atomic_fetch_add_explicit(&search->missing_count, count - index->missing_count,
+                                    memory_order_seq_cst);
+    index->missing_count = count;
+    if (search->host->finding != NULL) {
+        missing_report(search);
+    }
+}
+
+/* ---- which indexes there are ----------------------------------------------------------------- */
+
+void *state_open(void *self)
+{
+    struct search *search = self;
+    struct state *state = kvs_calloc(search->host, &search_memory, sizeof *state);
+
+    if (state != NULL) {
+        state->search = search;
+    }
+    return state;
+}
+
+static int is_listed(const struct state *state, uint64_t id)
+{
+    for (uint32_t i = 0; i < state->id_count; i++) {
+        if (state->ids[i] == id) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* Leaves those that are broken or not listed to the upkeep. */
+static void indexes_sweep(struct state *state)
+{
+    for (struct index **at = &state->indexes; *at != NULL;) {
+        struct index *index = *at;
+
+        if (!index->is_broken && is_listed(state, index->id)) {
+            at = &index->next;
+            continue;
+        }
+        missing_set(state->search, index, 0);
+        *at = index->next;
+        index->next = state->dropped;
+        state->dropped = index;
+    }
+}
+
+static void dropped_free_some(struct state *state, size_t count)
+{
+    struct index *next = state->dropped->next;
+
+    if (index_free_some(state->dropped, count)) {
+        state->dropped = next;
+    }
+}
+
+void state_close(void *closed)
+{
+    struct state *state = closed;
+
+    state->id_count = 0;
+    indexes_sweep(state);
+    while (state->dropped != NULL) {
+        dropped_free_some(state, SIZE_MAX);
+    }
+    kvs_free(state->search->host, &search_memory, state, sizeof *state);
+}
+
+void state_follow(struct step *s, struct census census)
+{
+    struct kvs_reader ids = kvs_read_begin(census.ids);
+    struct state *state = s->call->state;
+    uint64_t now_ms = s->call->now_ms;
+
+    if (state == NULL) {
+        return;
+    }
+    if (census.time_ms >= state->census_ms || state->census_ms > now_ms + CLOCK_SKEW_MS) {
+        state->census_ms = census.time_ms > now_ms + CLOCK_SKEW_MS ? now_ms : census.time_ms;
+        for (state->id_count = 0; ids.rest.len > 0 && state->id_count < INDEX_COUNT_MAX;) {
+            state->ids[state->id_count++] = kvs_read_u64(&ids);
+        }
+    }
+    indexes_sweep(state);
+}
+
+struct index *state_index(struct step *s, const struct schema *schema)
+{
+    struct state *state = s->call->state;
+    struct index *index;
+
+    if (state == NULL || !is_listed(state, schema->id)) {
+        return NULL;
+    }
+    for (index = state->indexes; index != NULL; index = index->next) {
+        if (index->id != schema->id || index->is_broken) {
+            continue;
+        }
+        if (kvs_slice_eq(index->stored, schema->stored)) {
+            return index;
+        }
+        index->is_broken = 1; /* one of the two plans was made up */
+    }
+    index = index_new(s->search->host, schema);
+    if (index != NULL) {
+        index->next = state->indexes;
+        state->indexes = index;
+    }
+    return index;
+}
+
+void state_changed(void *state, const struct kvs_command_key *key)
+{
+    for (struct index *index = ((struct state *)state)->indexes; index != NULL;
+         index = index->next) {
+        for (uint32_t i = 0; i < index->prefix_count; i++) {
+            if (has_prefix(key->name, index->prefixes[i])) {
+                index_mark(index, key->position);
+                break;
+            }
+        }
+    }
+}
+
+/* ---- upkeep ---------------------------------------------------------------------------------- */
+
+/* These do one kind of work for an index, until that is done or the step is late. */
+
+static int rows_shed(struct step *s, struct index *index, const struct schema *schema)
+{
+    index->counted.len = index->counted_ms = 0;
+    for (uint32_t count = 1; index_shed(s, index, schema); count++) {
+        if (!step_spend(s, WORK_PER_US)) {
+            return 0;
+        }
+        if (s->is_late ||
+            (count % FREED_AT_ONCE == 0 && s->call->memory_percent(s->call) < SHED_FROM_PERCENT)) {
+            break;
+        }
+    }
+    return 1;
+}
+
+static int marks_clear(struct step *s, struct index *index, const struct schema *schema)
+{
+    struct position position;
+
+    do {
+        if (!index_refresh(s, index, schema, kvs_slice("", 0), &position)) {
+            return 0;
+        }
+    } while (position.len > 0 && !index->is_broken && !s->is_late);
+    return 1;
+}
+
+static int build_continue(struct step *s, struct index *index, const struct schema *schema)
+{
+    const struct row *row;
+    struct kvs_slice built;
+    struct walk w;
+
+    index->counted.len = index->counted_ms = 0;
+    if (!step_keep(s, position_slice(&index->built), &built)) {
+        return 0;
+    }
+    if (!walk_begin(s, schema, index, NULL, built, &w)) {
+        return 0;
+    }
+    do {
+        if (!walk_next(s, &w, &row)) {
+            return 0;
+        }
+    } while (row != NULL);
+    return 1;
+}
+
+/* Counts the keys that the index does not cover. */
+static int missing_count(struct step *s, struct index *index, const struct schema *schema)
+{
+    struct key_walk keys;
+
+    if (index->counted.len == 0) {
+        index->counted = index->built;
+        index->counted_so_far = 0;
+    }
+    if (!keys_begin(s, schema, position_slice(&index->counted), &keys)) {
+        return 0;
+    }
+    while (keys.key.name.ptr != NULL) {
+        index->counted_so_far++;
+        position_set(&index->counted, keys.key.position);
+        if (s->is_late) {
+            return 1;
+        }
+        if (!keys_next(s, &keys)) {
+            return 0;
+        }
+    }
+    missing_set(s->search, index, index->counted_so_far);
+    index->counted.len = 0;
+    index->counted_ms = s->call->now_ms;
+    return 1;
+}
+
+typedef int work_fn(struct step *s, struct index *index, const struct schema *schema);
+
+/* Returns NULL if there is nothing to do. */
+static work_fn *work_choose(const struct step *s, const struct index *index, uint32_t percent)
+{
+    uint64_t now_ms = s->call->now_ms;
+
+    if (percent >= SHED_FROM_PERCENT && index->rows.count + index->marks.count > 0) {
+        return rows_shed;
+    }
+    if (now_ms < index->rests_until_ms && now_ms + REST_MS >= index->rests_until_ms) {
+        return NULL;
+    }
+    if (index->marks.count > 0) {
+        return marks_clear;
+    }
+    if (index->is_complete) {
+        return NULL;
+    }
+    if (percent < BUILD_BELOW_PERCENT) {
+        return build_continue;
+    }
+    return now_ms - index->counted_ms >= RECOUNT_MS ? missing_count : NULL;
+}
+
+static int indexes_work(struct step *s, struct state *state, uint32_t percent)
+{
+    int wish = KVS_COMMAND_IDLE;
+
+    for (struct index *index = state->indexes; index != NULL; index = index->next) {
+        work_fn *work = work_choose(s, index, percent);
+        struct schema schema;
+
+        if (index->is_complete) {
+            missing_set(s->search, index, 0);
+        }
+        if (work == NULL) {
+            continue;
+        }
+        if (s->is_late && wish != KVS_COMMAND_IDLE) {
+            break;
+        }
+        if (!schema_parse(s, index->stored, &schema) || !work(s, index, &schema)) {
+            index->rests_until_ms = s->call->now_ms + REST_MS;
+            break;
+        }
+        if (work == rows_shed) {
+            return KVS_COMMAND_URGENT; /* that may have been enough */
+        }
+        if (work_choose(s, index, percent) != NULL || s->is_late) {
+            wish = KVS_COMMAND_BUSY;
+        }
+    }
+    return wish;
+}
+
+int state_upkeep(void *self, struct kvs_command_call *c)
+{
+    struct state *state = c->state;
+    uint32_t percent = c->memory_percent(c);
+    struct step s;
+    int wish;
+
+    indexes_sweep(state);
+    if (state->dropped != NULL) {
+        do {
+            dropped_free_some(state, FREED_AT_ONCE);
+        } while (state->dropped != NULL && c->has_time(c));
+        return percent >= SHED_FROM_PERCENT ? KVS_COMMAND_URGENT : KVS_COMMAND_BUSY;
+    }
+    if (state->indexes == NULL) {
+        return KVS_COMMAND_CLOSE;
+    }
+    step_begin(&s, self, c);
+    s.is_slice = 1;
+    wish = indexes_work(&s, state, percent);
+    step_end(&s);
+    return wish;
+}

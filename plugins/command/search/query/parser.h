@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * What the files that parse a query share; see query.h. A function that parses an operand may yield
+ * NULL: the operand consists of stop words, and is left out. */
+#ifndef SEARCH_PARSER_H
+#define SEARCH_PARSER_H
+
+#include "query.h"
+
+#define NODE_COUNT_MAX 32768u
+
+struct parser {
+    struct step *step;
+    const struct query_options *options;
+    struct query *query;
+    struct kvs_slice all, rest; /* the text, and what has not been read */
+    uint32_t node_count;
+};
+
+/* ---- tokens.c -------------------------------------------------------------------------------- */
+
+int syntax_error(struct parser *p, const char *why); /* returns 0 */
+void blanks_skip(struct parser *p);
+int text_skip(struct parser *p, const char *text);   /* whether it was next; never an error */
+int text_expect(struct parser *p, const char *text); /* blanks may precede it */
+/* Reads a name after its $, and looks it up. */
+int parameter_take(struct parser *p, struct kvs_slice *ret_value);
+/* Reads a value within brackets or braces, or a parameter for it. */
+int value_take(struct parser *p, struct kvs_slice *ret);
+/* Reads a name after its @. The field must be one that can be searched. */
+int field_name_take(struct parser *p, const struct field **ret);
+int field_resolve(struct parser *p, struct kvs_slice name, const struct field **ret);
+int field_expect(struct parser *p, const struct field *f, enum field_type type);
+
+struct node *node_new(struct parser *p, enum node_kind kind); /* NULL if the step has to end */
+void node_adopt(struct node *parent, struct node *child);
+struct node *node_negate(struct parser *p, struct node *child); /* like node_new */
+
+/* Operands that one operator joins. It is zero at first. */
+struct operands {
+    struct node *node; /* the only one, or their parent; or NULL */
+    uint32_t count;
+};
+
+int operands_add(struct parser *p, struct operands *list, enum node_kind kind, struct node *n);
+
+static inline int next_is(const struct parser *p, char c)
+{
+    return p->rest.len > 0 && p->rest.ptr[0] == c;
+}
+
+/* ---- terms.c, predicates.c, attributes.c ----------------------------------------------------- */
+
+int term_is_next(const struct parser *p);
+/* A word, a pattern, a phrase, or * for all documents. */
+int term_take(struct parser *p, const struct scope *scope, struct node **ret);
+int tags_take(struct parser *p, const struct field *f, struct node **ret); /* after the brace */
+
+/* After an @. Yields a node, or else the scope of the operand that follows. */
+int predicate_take(struct parser *p, struct node **ret, const struct scope **ret_scope);
+int missing_take(struct parser *p, struct node **ret); /* after "ismissing(" */
+int vector_take(struct parser *p, struct node *n);     /* the parameter for n->field */
+
+int attributes_take(struct parser *p, struct node *n); /* after the brace; n may be NULL */
+int nearest_take(struct parser *p);                    /* after the bracket */
+
+#endif

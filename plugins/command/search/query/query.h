@@ -1,0 +1,125 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Queries: their syntax, and which rows they match.
+ *
+ *   parse.c       and, or, not and parentheses
+ *   terms.c       words, phrases and tags
+ *   predicates.c  what follows the name of a field
+ *   attributes.c  what follows an arrow: KNN, and attributes in braces
+ *   tokens.c      what all of those need; parser.h has it
+ *   match.c       the only place that decides whether a row matches
+ *
+ * A query is a tree, but its depth is the client's choice, so nothing here is recursive. */
+#ifndef SEARCH_QUERY_H
+#define SEARCH_QUERY_H
+
+#include "documents/documents.h"
+
+#define DISTANCE_COUNT_MAX 8u  /* that a query returns for each document */
+#define NEAR_COUNT_MAX     64u /* words to which SLOP or INORDER applies together */
+
+enum node_kind {
+    NODE_AND,
+    NODE_OR,
+    NODE_NOT,
+    NODE_PHRASE, /* its children are words, but it is matched as a whole */
+    NODE_ALL,
+    NODE_WORD,
+    NODE_EMPTY_TEXT,
+    NODE_TAG,
+    NODE_NUMBER,
+    NODE_CIRCLE,
+    NODE_VECTOR,
+    NODE_MISSING,
+};
+
+enum pattern_kind { EXACT, BEGINS, ENDS, CONTAINS, WILDCARD };
+
+/* A bit for each TEXT field in which words are looked for. */
+struct scope {
+    uint64_t bits[FIELD_COUNT_MAX / 64];
+};
+
+static inline int scope_has(const struct scope *scope, uint32_t number)
+{
+    return (scope->bits[number / 64] >> number % 64 & 1) != 0;
+}
+
+static inline void scope_add(struct scope *scope, uint32_t number)
+{
+    scope->bits[number / 64] |= UINT64_C(1) << number % 64;
+}
+
+/* SLOP and INORDER. */
+struct nearness {
+    int64_t slop; /* other words that may lie between; negative: any number */
+    uint32_t is_ordered;
+};
+
+struct node {
+    enum node_kind kind;
+    struct node *parent, *first, *last, *next;
+    const struct field *field;
+    const struct scope *scope; /* of words and phrases */
+    enum pattern_kind pattern;
+    struct kvs_slice text; /* of a word or tag, folded; a decoded vector */
+    struct kvs_slice stem; /* of a word; empty if only the word itself counts */
+    double low, high;      /* of a number, inclusive; of a distance, only `high` */
+    double longitude, latitude;
+    struct kvs_slice distance_name; /* under which the distance is returned; or empty */
+    struct nearness nearness;       /* of an AND */
+    uint32_t is_positional;         /* it is a word, or an OR of such nodes */
+    uint32_t has_words;             /* it is, or has, a word outside of any NOT */
+    /* For candidates.c. */
+    uint64_t cost;
+    const struct node *cheapest; /* child */
+    size_t lists_begin, lists_end;
+};
+
+/* What the options of FT.SEARCH say about the text of a query. */
+struct query_options {
+    struct arguments parameters; /* names and values in turn */
+    uint64_t dialect;
+    const char *language;
+    uint32_t is_verbatim, keeps_stop_words;
+    struct nearness nearness;
+    struct scope scope;
+};
+
+struct query {
+    const struct schema *schema;
+    struct node *root;    /* NULL: nothing matches */
+    struct node *nearest; /* the vector of KNN, or NULL. It is not part of the tree */
+    uint64_t nearest_count;
+    struct node *distances[DISTANCE_COUNT_MAX]; /* the vectors that have a distance_name */
+    uint32_t distance_count;
+};
+
+int query_parse(struct step *s, const struct schema *schema, const struct query_options *options,
+                struct kvs_slice text, struct query *ret);
+/* Adds FILTER or GEOFILTER, whose arguments begin with the name of the field. */
+int query_restrict(struct step *s, struct query *q, struct arguments filter);
+
+/* If the step fails meanwhile, the result is meaningless. */
+int query_matches(struct step *s, const struct query *q, const struct row *row);
+/* Returns whether the row has a vector for this node, and the distance of the nearest one. */
+int row_distance(struct step *s, const struct node *n, const struct row *row, double *ret);
+
+/* Visit all nodes of a tree, each after its children. */
+static inline struct node *node_first(struct node *n)
+{
+    while (n->first != NULL) {
+        n = n->first;
+    }
+    return n;
+}
+
+static inline struct node *node_next(const struct node *n, const struct node *root)
+{
+    if (n == root) {
+        return NULL;
+    }
+    return n->next != NULL ? node_first(n->next) : n->parent;
+}
+
+#endif
