@@ -55,6 +55,25 @@ static void fetch_ahead(const struct leaf *l, uint32_t at)
     __builtin_prefetch((const char *)l->entries[at] + 64);
 }
 
+/* A long walk would otherwise wait for the memory at the beginning of each leaf. */
+static void fetch_following(const struct leaf *l, uint32_t at)
+{
+    uint32_t far = at + FAR_AHEAD;
+
+    if (at + 1 < l->h.count) {
+        fetch_ahead(l, at + 1);
+    }
+    if (far + FAR_AHEAD == l->h.count && l->next != NULL) {
+        __builtin_prefetch(l->next);
+        __builtin_prefetch(l->next->entries);
+    }
+    if (far < l->h.count) {
+        fetch_ahead(l, far);
+    } else if (l->next != NULL && far - l->h.count < l->next->h.count) {
+        fetch_ahead(l->next, far - l->h.count);
+    }
+}
+
 void btree_next(struct kvs_index_cursor *c)
 {
     struct leaf *l = cursor_leaf(c);
@@ -66,11 +85,9 @@ void btree_next(struct kvs_index_cursor *c)
     if (at == l->h.count) {
         l = l->next;
         at = 0;
-    } else if (at + 1 < l->h.count) {
-        fetch_ahead(l, at + 1);
-        if (at + FAR_AHEAD < l->h.count) {
-            fetch_ahead(l, at + FAR_AHEAD);
-        }
+    }
+    if (l != NULL) {
+        fetch_following(l, at);
     }
     cursor_set(c, l, at);
 }

@@ -12,14 +12,14 @@
 
 static uint64_t digest_of(const struct item *it)
 {
-    uint64_t fields[3] = {it->offset, it->epoch, item_expires_at(it)};
+    uint64_t fields[3] = {item_offset(it), item_epoch(it), item_expires_at(it)};
     char room[KVS_KEY_SIZE_MAX];
     struct item_parts parts;
 
     item_parts(it, &parts, room);
-    return XXH3_64bits_withSeed(
-        item_name(it).ptr, it->name_len,
-        XXH3_64bits_withSeed(parts.value.ptr, it->value_len, XXH3_64bits(fields, sizeof fields)));
+    return XXH3_64bits_withSeed(item_name(it).ptr, item_name_len(it),
+                                XXH3_64bits_withSeed(parts.value.ptr, item_value_len(it),
+                                                     XXH3_64bits(fields, sizeof fields)));
 }
 
 struct digest {

@@ -17,7 +17,7 @@ static void step(struct partition_cursor *c)
 
 static struct item *version_whole(const struct partition *p, struct item *v)
 {
-    while (v != NULL && item_pending(p, v) && v->offset >= partition_whole_end(p)) {
+    while (v != NULL && item_pending(p, v) && item_offset(v) >= partition_whole_end(p)) {
         v = version_older(p, v);
     }
     return v;
@@ -40,7 +40,7 @@ static const struct item *behind(struct partition_cursor *c)
         c->undecided = c->read == READ_COMMITTED && version_undecided(c->p, newest, c->now_ms);
         return NULL;
     }
-    if (c->secondary != 0 && newest->offset >= c->p->purged &&
+    if (c->secondary != 0 && item_offset(newest) >= c->p->purged &&
         !secondary_has(c->p, it, secondary_find(c->p, c->secondary),
                        kvs_slice(e->key, e->prefix_len))) {
         return NULL; /* the value belongs to another version of the item */

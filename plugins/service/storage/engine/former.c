@@ -119,7 +119,7 @@ void former_look(struct partition *p, const struct item *fresh)
     char room[KVS_KEY_SIZE_MAX];
     struct item_parts parts;
 
-    if (((fresh->flags & ITEM_TOMBSTONE) != 0) == (fresh->partition_key_len == 0)) {
+    if (((fresh->flags & ITEM_TOMBSTONE) != 0) == (item_partition_key_len(fresh) == 0)) {
         return;
     }
     item_parts(fresh, &parts, room);

@@ -31,17 +31,18 @@ uint64_t partition_present_size(struct partition *p, const struct write_op *op)
 {
     const struct item *it = op_present(p, op, kvs_now_ms(p->host));
 
-    return it == NULL ? 0 : it->value_len;
+    return it == NULL ? 0 : item_value_len(it);
 }
 
 static int conditions_hold(struct write_op *op, const struct item *it)
 {
-    op->version = it == NULL ? (struct version){0} : (struct version){it->epoch, it->offset};
+    op->version =
+        it == NULL ? (struct version){0} : (struct version){item_epoch(it), item_offset(it)};
     if ((op->if_absent && it != NULL) || (op->if_present && it == NULL)) {
         return 0;
     }
-    return !op->if_match ||
-           (it != NULL && it->epoch == op->if_version.epoch && it->offset == op->if_version.offset);
+    return !op->if_match || (it != NULL && item_epoch(it) == op->if_version.epoch &&
+                             item_offset(it) == op->if_version.offset);
 }
 
 int op_would_run(const struct partition *p, struct write_op *op, const struct item *it)
@@ -53,7 +54,7 @@ int op_would_run(const struct partition *p, struct write_op *op, const struct it
 static int over_limits(const struct partition *p, const struct write_op *op, const struct item *it)
 {
     const struct table_limits *l = &p->conf.limits;
-    uint64_t had = it == NULL ? 0 : item_key_bytes(it) + it->value_len;
+    uint64_t had = it == NULL ? 0 : item_key_bytes(it) + item_value_len(it);
     uint64_t bytes = p->key_bytes + p->value_bytes - had + op->key.len + op->value.len;
 
     if (p->is_overdrawn || (l->evicts && p->parts_leaving > 0)) {
@@ -135,8 +136,8 @@ static uint32_t commit_version(struct partition *p, struct batch *b, struct writ
     record_put(&b->buf, &v->record);
     b->append.count++;
     b->adds |= op->kind != WRITE_DELETE;
-    op->version.epoch = fresh->epoch;
-    op->version.offset = fresh->offset;
+    op->version.epoch = item_epoch(fresh);
+    op->version.offset = item_offset(fresh);
     return v->success;
 }
 
@@ -370,7 +371,7 @@ static uint32_t patch_admit(struct partition *p, const struct write_batch *wb,
     enum verdict verdict =
         wb->verdict == GRANTED ? account_ask(p->conf.account, FOR_WRITE, size) : wb->verdict;
 
-    if (verdict == ONLY_SMALLER && put.value.len < it->value_len) {
+    if (verdict == ONLY_SMALLER && put.value.len < item_value_len(it)) {
         v->bound = it;
     } else if (verdict != GRANTED && verdict != WAIT) {
         return WRITE_OVER_MEMORY;
@@ -449,7 +450,7 @@ static uint32_t op_apply(struct partition *p, struct batch *b, const struct writ
     int adds = op->kind == WRITE_PUT || op->kind == WRITE_ADD;
 
     if (adds && wb->verdict != GRANTED) {
-        int shrinks = op->kind == WRITE_PUT && it != NULL && op->value.len < it->value_len;
+        int shrinks = op->kind == WRITE_PUT && it != NULL && op->value.len < item_value_len(it);
 
         if (!shrinks || wb->verdict != ONLY_SMALLER) {
             return WRITE_OVER_MEMORY;

@@ -31,8 +31,13 @@ static void purge_one(struct partition *p)
     struct pending e = *pending_at(p, p->purged);
 
     if (p->purged + LOOK_AHEAD < p->hw) {
-        __builtin_prefetch(pending_at(p, p->purged + LOOK_AHEAD)->item);
-        __builtin_prefetch(pending_at(p, p->purged + LOOK_AHEAD)->previous);
+        const struct pending *ahead = pending_at(p, p->purged + LOOK_AHEAD);
+
+        __builtin_prefetch(ahead->item);
+        if (ahead->previous != NULL) {
+            __builtin_prefetch(ahead->previous);
+            slabs_prefetch(ahead->previous);
+        }
     }
     p->purged++;
     p->work += e.item != NULL;
@@ -46,7 +51,7 @@ static void purge_one(struct partition *p)
         if (KVS_UNLIKELY(p->copy.state != COPY_NONE)) {
             copy_rescue(p, e.previous);
         }
-        p->work += e.previous->value_len / WRITE_WORK_SIZE;
+        p->work += item_value_len(e.previous) / WRITE_WORK_SIZE;
         item_drop(p, e.previous);
     }
     if (e.item != NULL) {

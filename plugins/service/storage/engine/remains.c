@@ -129,7 +129,7 @@ static int remains_seek(struct kvs_remains *told, struct kvs_slice key, uint32_t
     for (; at.entry != NULL; r->p->conf.index->next(&at)) {
         const struct item *it = at.entry;
 
-        if ((it->flags & ITEM_TOMBSTONE) == 0 && it->partition_key_len == 0) {
+        if ((it->flags & ITEM_TOMBSTONE) == 0 && item_partition_key_len(it) == 0) {
             item_tell(r->p, it, ret, r->room);
             return 1;
         }

@@ -42,9 +42,12 @@ void ring_slim(struct partition *p)
     }
 }
 
-static int in_expiry(const struct item *it)
+static void expiry_forget(struct partition *p, struct item *it)
 {
-    return (it->flags & (ITEM_EXPIRES | ITEM_TOMBSTONE)) == ITEM_EXPIRES;
+    if (p->expiry != NULL && item_is_expiring(it) &&
+        p->conf.ordered->get(p->expiry, item_expiry_key(it)) == it) {
+        (void)p->conf.ordered->del(p->expiry, item_expiry_key(it));
+    }
 }
 
 int version_apply(struct partition *p, struct item *fresh)
@@ -57,12 +60,12 @@ int version_apply(struct partition *p, struct item *fresh)
     }
     /* First do everything that can fail: the entry in the expiry index, then a new key in the
      * index. */
-    if (p->expiry != NULL && in_expiry(fresh) &&
+    if (p->expiry != NULL && item_is_expiring(fresh) &&
         p->conf.ordered->put(p->expiry, fresh, &old) != 0) {
         return KVS_ENOMEM;
     }
     if (p->conf.index->put(p->index, fresh, &old) != 0) {
-        if (p->expiry != NULL && in_expiry(fresh)) {
+        if (p->expiry != NULL && item_is_expiring(fresh)) {
             (void)p->conf.ordered->del(p->expiry, item_expiry_key(fresh));
         }
         return KVS_ENOMEM;
@@ -71,10 +74,7 @@ int version_apply(struct partition *p, struct item *fresh)
     if (previous != NULL) {
         previous->flags |= ITEM_SUPERSEDED;
         fresh->uses = (fresh->flags & ITEM_TOMBSTONE) != 0 ? 0 : previous->uses;
-        if (p->expiry != NULL && in_expiry(previous) &&
-            p->conf.ordered->get(p->expiry, item_expiry_key(previous)) == previous) {
-            (void)p->conf.ordered->del(p->expiry, item_expiry_key(previous));
-        }
+        expiry_forget(p, previous);
         counters_add(p, previous, -1);
     }
     counters_add(p, fresh, 1);
@@ -486,14 +486,6 @@ int partition_write(struct partition *p, struct write_batch *wb)
     return rc != 0 ? rc : wait_or_answer(p, wb);
 }
 
-static void expiry_forget(struct partition *p, struct item *it)
-{
-    if (p->expiry != NULL && (it->flags & (ITEM_EXPIRES | ITEM_TOMBSTONE)) == ITEM_EXPIRES &&
-        p->conf.ordered->get(p->expiry, item_expiry_key(it)) == it) {
-        (void)p->conf.ordered->del(p->expiry, item_expiry_key(it));
-    }
-}
-
 static void roll_back_one(struct partition *p, struct pending *e)
 {
     void *old;
@@ -512,7 +504,7 @@ static void roll_back_one(struct partition *p, struct pending *e)
     counters_add(p, e->item, -1);
     if (e->previous == NULL) {
         (void)p->conf.index->del(p->index, item_name(e->item));
-    } else if ((e->previous->flags & ITEM_TOMBSTONE) != 0 && e->previous->offset < p->purged) {
+    } else if ((e->previous->flags & ITEM_TOMBSTONE) != 0 && item_offset(e->previous) < p->purged) {
         /* The previous version is a delete that was purged in the meantime, so the key no longer
          * exists. */
         (void)p->conf.index->del(p->index, item_name(e->item));
@@ -521,8 +513,7 @@ static void roll_back_one(struct partition *p, struct pending *e)
         (void)p->conf.index->put(p->index, e->previous, &old); /* replacing an entry never fails */
         e->previous->flags &= (uint8_t)~ITEM_SUPERSEDED;
         counters_add(p, e->previous, 1);
-        if (p->expiry != NULL &&
-            (e->previous->flags & (ITEM_EXPIRES | ITEM_TOMBSTONE)) == ITEM_EXPIRES &&
+        if (p->expiry != NULL && item_is_expiring(e->previous) &&
             p->conf.ordered->put(p->expiry, e->previous, &old) != 0) {
             p->expiry_dirty = 1;
         }

@@ -103,7 +103,7 @@ static const struct kvs_txn_item *version_tell(const struct partition *p, const 
 {
     struct item_parts parts;
 
-    if (it == NULL || (it->flags & ITEM_TOMBSTONE) != 0 || it->partition_key_len > 0) {
+    if (it == NULL || (it->flags & ITEM_TOMBSTONE) != 0 || item_partition_key_len(it) > 0) {
         return NULL;
     }
     version_parts(p, it, &parts, room);

@@ -158,8 +158,9 @@ static int item_check(struct check *c, struct kvs_index_cursor *at)
         item_tell(p, it, &k.head, room);
         k.layout = layout_of(&c->layouts, &k.head, &role);
     }
-    if (it->partition_key_len > 0) {
-        scope = kvs_slice(name.ptr + name.len - it->partition_key_len, it->partition_key_len);
+    if (item_partition_key_len(it) > 0) {
+        scope =
+            kvs_slice(name.ptr + name.len - item_partition_key_len(it), item_partition_key_len(it));
     }
     if (role == ITEM_DESCRIBED) {
         int rc = head_check(c, &k, scope);

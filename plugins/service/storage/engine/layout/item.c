@@ -5,7 +5,7 @@
 
 #include "partition_private.h"
 
-#define HEAD offsetof(struct item, data)
+#define EXTRA_MASK ((1u << NARROW_EPOCH_BITS) - 1)
 
 struct shared_value {
     uint64_t refs;
@@ -19,21 +19,13 @@ static size_t own_value_size(size_t len)
 
 uint64_t item_expires_at(const struct item *it)
 {
-    uint64_t v = 0;
-
-    if ((it->flags & ITEM_EXPIRES) == 0) {
-        return 0;
-    }
-    for (size_t i = 0; i < 8; i++) {
-        v = v << 8 | (uint8_t)it->data[i];
-    }
-    return v;
+    return (it->flags & ITEM_EXPIRES) == 0 ? 0 : __builtin_bswap64(kvs_get_u64(item_data(it)));
 }
 
 /* The end of the name, where the explicit keys of secondary indexes begin. */
 static const char *behind_name(const struct item *it)
 {
-    return it->data + item_name_at(it) + it->name_len;
+    return item_data(it) + item_name_at(it) + item_name_len(it);
 }
 
 /* Where the value is, or the pointer to it. */
@@ -60,12 +52,12 @@ static struct shared_value *shared_at(const char *place)
 
 size_t item_size(const struct item *it)
 {
-    return (size_t)(value_place(it) - (const char *)it) + it->value_len;
+    return (size_t)(value_place(it) - (const char *)it) + item_value_len(it);
 }
 
 size_t item_own_size(const struct item *it)
 {
-    return (size_t)(value_place(it) - (const char *)it) + own_value_size(it->value_len);
+    return (size_t)(value_place(it) - (const char *)it) + own_value_size(item_value_len(it));
 }
 
 void item_parts(const struct item *it, struct item_parts *ret, char room[KVS_KEY_SIZE_MAX])
@@ -74,9 +66,9 @@ void item_parts(const struct item *it, struct item_parts *ret, char room[KVS_KEY
 
     /* A memset of the whole would be half of the cost of this function. */
     ret->partition_key = ret->indexes = ret->content_type = kvs_slice(NULL, 0);
-    ret->key = name_key(item_name(it), it->partition_key_len, room);
-    if (it->partition_key_len > 0) {
-        ret->partition_key = kvs_slice(p - it->partition_key_len, it->partition_key_len);
+    ret->key = name_key(item_name(it), item_partition_key_len(it), room);
+    if (item_partition_key_len(it) > 0) {
+        ret->partition_key = kvs_slice(p - item_partition_key_len(it), item_partition_key_len(it));
     }
     if ((it->flags & ITEM_INDEXES) != 0) {
         ret->indexes = kvs_slice(p + 2, kvs_get_u16(p));
@@ -86,11 +78,11 @@ void item_parts(const struct item *it, struct item_parts *ret, char room[KVS_KEY
         ret->content_type = kvs_slice(p + 1, (uint8_t)*p);
         p += 1 + ret->content_type.len;
     }
-    ret->shared = it->value_len < SHARED_SIZE_MIN ? NULL : shared_at(p);
-    ret->value = kvs_slice(ret->shared != NULL ? ret->shared->bytes : p, it->value_len);
+    ret->shared = item_value_len(it) < SHARED_SIZE_MIN ? NULL : shared_at(p);
+    ret->value = kvs_slice(ret->shared != NULL ? ret->shared->bytes : p, item_value_len(it));
     ret->expires_at_ms = item_expires_at(it);
-    ret->offset = it->offset;
-    ret->epoch = it->epoch;
+    ret->offset = item_offset(it);
+    ret->epoch = item_epoch(it);
     ret->tombstone = (it->flags & ITEM_TOMBSTONE) != 0;
 }
 
@@ -128,13 +120,45 @@ static void own_free(const struct kvs_host *host, struct slabs *slabs, struct it
     }
 }
 
+static int is_narrow(const struct item_parts *parts, size_t name_len, size_t partition_key_len)
+{
+    return partition_key_len == 0 && parts->epoch >> NARROW_EPOCH_BITS == 0 &&
+           name_len >> NARROW_NAME_BITS == 0 && parts->value.len >> NARROW_VALUE_BITS == 0 &&
+           parts->offset >> NARROW_OFFSET_BITS == 0;
+}
+
+/* Returns the end of the header. Its flags and its type are zero. */
+static char *header_write(struct item *it, const struct item_parts *parts, size_t name_len,
+                          size_t partition_key_len)
+{
+    struct narrow_header *narrow = (struct narrow_header *)it;
+    struct wide_header *wide = (struct wide_header *)it;
+
+    if (KVS_LIKELY(is_narrow(parts, name_len, partition_key_len))) {
+        *it = (struct item){.extra = parts->epoch & EXTRA_MASK};
+        narrow->numbers =
+            (parts->offset << NARROW_VALUE_BITS | parts->value.len) << NARROW_NAME_BITS | name_len;
+        return (char *)(narrow + 1);
+    }
+    *it = (struct item){.is_wide = 1, .extra = partition_key_len & EXTRA_MASK};
+    wide->offset = parts->offset;
+    wide->epoch = parts->epoch;
+    wide->value_len = (uint32_t)parts->value.len;
+    wide->name_len = (uint16_t)name_len;
+    return (char *)(wide + 1);
+}
+
 struct item *item_new(const struct kvs_host *host, struct slabs *slabs,
                       const struct item_parts *parts, int type)
 {
     char room[NAME_SIZE_MAX];
     struct kvs_slice name = name_make(parts->key, parts->partition_key, room);
     int alone = parts->partition_key.len == 0 || kvs_slice_eq(parts->partition_key, parts->key);
-    size_t size = HEAD + (parts->expires_at_ms != 0 ? 8 : 0) + name.len +
+    size_t partition_key_len = alone ? 0 : parts->partition_key.len;
+    size_t header_size = is_narrow(parts, name.len, partition_key_len)
+                             ? sizeof(struct narrow_header)
+                             : sizeof(struct wide_header);
+    size_t size = header_size + (parts->expires_at_ms != 0 ? 8 : 0) + name.len +
                   (parts->indexes.len > 0 ? 2 + parts->indexes.len : 0) +
                   (type < 0 ? 1 + parts->content_type.len : 0) + own_value_size(parts->value.len);
     struct shared_value *shared;
@@ -146,20 +170,13 @@ struct item *item_new(const struct kvs_host *host, struct slabs *slabs,
     if (it == NULL) {
         return NULL;
     }
-    p = it->data;
-    it->offset = parts->offset;
-    it->epoch = parts->epoch;
-    it->value_len = (uint32_t)parts->value.len;
-    it->name_len = (uint16_t)name.len;
-    it->partition_key_len = alone ? 0 : parts->partition_key.len & 0x1fffu;
-    it->uses = it->is_spared = 0;
+    p = header_write(it, parts, name.len, partition_key_len);
     it->type = type < 0 ? 0 : (uint8_t)type;
     it->flags = (uint8_t)(packed | (parts->tombstone ? ITEM_TOMBSTONE : 0));
     if (parts->expires_at_ms != 0) {
         it->flags |= ITEM_EXPIRES;
-        for (int shift = 56; shift >= 0; shift -= 8) {
-            *p++ = (char)(parts->expires_at_ms >> shift);
-        }
+        kvs_put_u64(p, __builtin_bswap64(parts->expires_at_ms));
+        p += sizeof(uint64_t);
     }
     p = put(p, name);
     if (parts->indexes.len > 0) {
@@ -186,10 +203,10 @@ struct item *item_new(const struct kvs_host *host, struct slabs *slabs,
 void item_free(const struct kvs_host *host, struct slabs *slabs, struct item *it)
 {
     struct shared_value *shared =
-        it->value_len < SHARED_SIZE_MIN ? NULL : shared_at(value_place(it));
+        item_value_len(it) < SHARED_SIZE_MIN ? NULL : shared_at(value_place(it));
 
     if (shared != NULL && --shared->refs == 0) {
-        kvs_free(host, &storage_items, shared, sizeof *shared + it->value_len);
+        kvs_free(host, &storage_items, shared, sizeof *shared + item_value_len(it));
     }
     own_free(host, slabs, it);
 }

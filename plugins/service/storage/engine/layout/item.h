@@ -2,7 +2,8 @@
  *
  * A version of an item.
  *
- *   header        22 bytes
+ *   header        12 bytes, or 22 if it is wide: one of its numbers is large, or it has a partition
+ *                 key
  *   [expiry]      8 bytes big-endian, if ITEM_EXPIRES. Expiry and name are adjacent, because
  *                 together they are the item's key in the expiry index
  *   name          key and partition key: name.h
@@ -32,20 +33,82 @@
 
 #define SHARED_SIZE_MIN 8192u
 
+/* The beginning of a header. The functions below read the numbers that follow it. */
 struct item {
-    uint64_t offset;
-    uint32_t epoch;
-    uint32_t value_len;
-    uint16_t name_len;
-    uint16_t partition_key_len : 13;  /* 0: the partition key equals the key */
-    uint16_t uses : 2, is_spared : 1; /* see evict.c, pack.c */
-    uint8_t type;                     /* number of the interned content type */
     uint8_t flags;
-    char data[];
-    /* An alignment of 8 would cost two more bytes on average. */
-} __attribute__((packed, aligned(SLAB_ALIGN)));
+    uint8_t type;                     /* number of the interned content type */
+    uint16_t uses : 2, is_spared : 1; /* see evict.c, pack.c */
+    uint16_t is_wide : 1;
+    uint16_t extra : 12; /* the epoch; or if it is wide, the length of the partition key */
+} __attribute__((packed));
 
-KVS_STATIC_ASSERT(offsetof(struct item, data) == 22, "the cost of an item");
+#define NARROW_EPOCH_BITS  12u
+#define NARROW_NAME_BITS   8u
+#define NARROW_VALUE_BITS  13u
+#define NARROW_OFFSET_BITS 43u
+
+struct narrow_header {
+    struct item item;
+    uint64_t numbers; /* from the lowest bits: the lengths of name and value, and the offset */
+} __attribute__((packed));
+
+struct wide_header {
+    struct item item;
+    uint64_t offset;
+    uint32_t epoch, value_len;
+    uint16_t name_len;
+} __attribute__((packed));
+
+KVS_STATIC_ASSERT(sizeof(struct narrow_header) == 12, "the cost of a usual item");
+KVS_STATIC_ASSERT(sizeof(struct wide_header) == 22, "the cost of any other");
+KVS_STATIC_ASSERT(KVS_KEY_SIZE_MAX < 1u << NARROW_EPOCH_BITS, "a partition key fits `extra`");
+
+static inline uint64_t narrow_numbers(const struct item *it)
+{
+    return ((const struct narrow_header *)it)->numbers;
+}
+
+static inline const struct wide_header *wide_header_of(const struct item *it)
+{
+    return (const struct wide_header *)it;
+}
+
+static inline uint64_t item_offset(const struct item *it)
+{
+    return it->is_wide ? wide_header_of(it)->offset
+                       : narrow_numbers(it) >> (NARROW_NAME_BITS + NARROW_VALUE_BITS);
+}
+
+static inline uint32_t item_epoch(const struct item *it)
+{
+    return it->is_wide ? wide_header_of(it)->epoch : it->extra;
+}
+
+static inline uint32_t item_value_len(const struct item *it)
+{
+    return it->is_wide
+               ? wide_header_of(it)->value_len
+               : (uint32_t)(narrow_numbers(it) >> NARROW_NAME_BITS) % (1u << NARROW_VALUE_BITS);
+}
+
+static inline uint32_t item_name_len(const struct item *it)
+{
+    return it->is_wide ? wide_header_of(it)->name_len
+                       : (uint32_t)narrow_numbers(it) % (1u << NARROW_NAME_BITS);
+}
+
+/* 0: the partition key equals the key. */
+static inline uint32_t item_partition_key_len(const struct item *it)
+{
+    return it->is_wide ? it->extra : 0u;
+}
+
+/* What follows the header. */
+static inline const char *item_data(const struct item *it)
+{
+    return (const char *)it +
+           (it->is_wide ? sizeof(struct wide_header) : sizeof(struct narrow_header));
+}
 
 /* The contents of an item. The slices point into it. */
 struct item_parts {
@@ -64,20 +127,26 @@ static inline size_t item_name_at(const struct item *it)
 
 static inline struct kvs_slice item_name(const struct item *it)
 {
-    return kvs_slice(it->data + item_name_at(it), it->name_len);
+    return kvs_slice(item_data(it) + item_name_at(it), item_name_len(it));
+}
+
+/* Whether this version belongs into the expiry index while it is the newest. */
+static inline int item_is_expiring(const struct item *it)
+{
+    return (it->flags & (ITEM_EXPIRES | ITEM_TOMBSTONE)) == ITEM_EXPIRES;
 }
 
 /* Expiry and name, which together are the item's key in the expiry index. Only for items with
  * ITEM_EXPIRES. */
 static inline struct kvs_slice item_expiry_key(const struct item *it)
 {
-    return kvs_slice(it->data, 8u + it->name_len);
+    return kvs_slice(item_data(it), 8u + item_name_len(it));
 }
 
 /* The size of key and partition key, as counted for limits. */
 static inline uint64_t item_key_bytes(const struct item *it)
 {
-    return (uint64_t)it->name_len - it->partition_key_len - 2;
+    return (uint64_t)item_name_len(it) - item_partition_key_len(it) - 2;
 }
 
 /* Counts a read or a change, for evict.c. */

@@ -113,7 +113,7 @@ static uint32_t kind_of(const struct slabs *s, size_t size)
     size_t kind = COUNT_MAX + 1;
 
     if (size <= SLAB_BLOCK_MAX) {
-        return ROOM / aligned > COUNT_MAX ? 0 : (uint32_t)(ROOM / aligned);
+        return (uint32_t)(ROOM / aligned < COUNT_MAX ? ROOM / aligned : COUNT_MAX);
     }
     for (size += LINK_SIZE; size > step * 2 * STEPS; step *= 2) {
         kind += STEPS;
@@ -169,6 +169,15 @@ static char *block_fresh(struct slab *slab)
     return block + LINK_SIZE;
 }
 
+/* After overwrites of random keys, each open slab has only a block or two, far from the last. */
+static void slab_prefetch(const struct slab *slab)
+{
+    if (slab != NULL) {
+        __builtin_prefetch((const char *)slab + slab->free);
+        __builtin_prefetch(slab->next);
+    }
+}
+
 void *slabs_alloc(struct slabs *s, size_t size)
 {
     uint32_t kind = kind_of(s, size);
@@ -195,6 +204,7 @@ void *slabs_alloc(struct slabs *s, size_t size)
     s->spare[kind]--;
     if (++slab->used == slab->count) {
         list_remove(s, slab);
+        slab_prefetch(s->open[kind]);
     }
     return block;
 }

@@ -11,7 +11,7 @@
 #include "kvs/host.h"
 
 #define SLAB_BLOCK_MAX 504u /* larger blocks, up to 9 KiB, need a wide slab */
-#define SLAB_ALIGN     4u   /* alignment of blocks */
+#define SLAB_ALIGN     2u   /* alignment of blocks */
 
 struct slabs;
 
@@ -23,6 +23,12 @@ void slabs_widen(struct slabs *s);
  * this size to fill a slab, or there is no memory. */
 void *slabs_alloc(struct slabs *s, size_t size);
 void slabs_free(struct slabs *s, void *block, size_t size);
+/* Loads what slabs_free will need for a small block. Any other pointer does no harm. */
+static inline void slabs_prefetch(const void *block)
+{
+    __builtin_prefetch((const char *)block - (uintptr_t)block % KVS_PAGE_SIZE);
+}
+
 /* Whether the slab of this block should be emptied. Such a slab hands out no more blocks. */
 int slabs_is_leaving(struct slabs *s, const void *block, size_t size);
 /* The bytes of all slabs, and of their unused blocks. */

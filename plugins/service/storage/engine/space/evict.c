@@ -200,11 +200,11 @@ static struct need growth_of(struct partition *p, struct write_batch *wb)
 
     for (uint32_t i = 0; i < wb->count; i++) {
         const struct item *it = op_present(p, &wb->ops[i], now_ms);
-        uint64_t had = it == NULL ? 0 : item_key_bytes(it) + it->value_len;
+        uint64_t had = it == NULL ? 0 : item_key_bytes(it) + item_value_len(it);
         struct need n = need_of(&wb->ops[i]);
 
         if (wb->ops[i].kind == WRITE_PATCH && it != NULL) {
-            n.bytes += it->value_len;
+            n.bytes += item_value_len(it);
         }
         if (!op_would_run(p, &wb->ops[i], it) || !can_fit(p, n)) {
             if (wb->atomic) {

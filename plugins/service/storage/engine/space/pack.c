@@ -25,8 +25,8 @@ static void look_at(void *step, void *entry)
     struct item *it = entry;
 
     s->seen++;
-    if ((it->flags & (ITEM_PACKED | ITEM_TOMBSTONE)) == ITEM_PACKED && it->offset < s->p->purged &&
-        !it->is_spared && s->count < STEP_MAX &&
+    if ((it->flags & (ITEM_PACKED | ITEM_TOMBSTONE)) == ITEM_PACKED &&
+        item_offset(it) < s->p->purged && !it->is_spared && s->count < STEP_MAX &&
         slabs_is_leaving(s->p->slabs, it, item_own_size(it))) {
         it->is_spared = 1; /* a scan may visit it twice */
         s->items[s->count++] = it;
