@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * Parts of the state that are text: API tokens (tokens.c), outages (outages.c), the archives
- * that are expected (archives.c), turns (stops.h), and the prefixes of Redis databases
- * (databases.c).
+ * that are expected (archives.c), turns (stops.h), the servers that a restart would cost their
+ * data (losses.c), and the prefixes of Redis databases (databases.c).
  *
  *   {"op":"token.create","line":"shop writer <hash> 2026-01-02 orders-*\n"}
  *   {"op":"token.limit","name","rate":n}           0: unlimited
@@ -11,6 +11,7 @@
  *   {"op":"archives.expect","archives":{place: archive,..}}       replaces all of them
  *   {"op":"archived.note","tables":[id..]}         until archives.expect has "forgets":true
  *   {"op":"turns.note","turns":{id: turn,..}}      replaces all of them
+ *   {"op":"losses.note","losses":{id: loss,..}}    replaces all of them
  *   {"op":"prefixes.note","nodes":{id: prefix,..}}
  *
  * Current outages are stored by name. `began` adds outages, and replaces those that got worse.
@@ -336,6 +337,24 @@ int turns_note(struct meta_work *w, const json_t *cmd)
         return KVS_EINVAL;
     }
     object_write(&w->s->turns, turns);
+    return 0;
+}
+
+/* ---- losses ---------------------------------------------------------------------------------- */
+
+json_t *state_losses(const struct meta_state *s)
+{
+    return object_read(&s->losses);
+}
+
+int losses_note(struct meta_work *w, const json_t *cmd)
+{
+    const json_t *losses = json_object_get(cmd, "losses");
+
+    if (!json_is_object(losses)) {
+        return KVS_EINVAL;
+    }
+    object_write(&w->s->losses, losses);
     return 0;
 }
 

@@ -620,6 +620,7 @@ static int load_rest(struct meta_state *s, const json_t *root)
     rc = rc != 0 ? rc : load_buf(&s->outages, json_object_get(root, "outages"));
     rc = rc != 0 ? rc : load_buf(&s->archives, json_object_get(root, "archives"));
     rc = rc != 0 ? rc : load_buf(&s->turns, json_object_get(root, "turns"));
+    rc = rc != 0 ? rc : load_buf(&s->losses, json_object_get(root, "losses"));
     rc = rc != 0 ? rc : load_buf(&s->claims, json_object_get(root, "claims"));
     return rc == 0 ? load_buf(&s->lasting, json_object_get(root, "lasting")) : rc;
 }

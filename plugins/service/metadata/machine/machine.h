@@ -235,6 +235,7 @@ int archived_note(struct meta_work *w, const json_t *cmd);
 json_t *object_read(const struct kvs_buf *text);
 void object_write(struct kvs_buf *to, const json_t *o);
 int turns_note(struct meta_work *w, const json_t *cmd);
+int losses_note(struct meta_work *w, const json_t *cmd);
 int prefixes_note(struct meta_work *w, const json_t *cmd);
 void prefixes_add(struct meta_state *s, const char *list); /* separated by commas; or NULL */
 /* fitness.c */

@@ -32,6 +32,7 @@
  *    "rebuilt":N,"interim_id":"..","plan":"<text>",   likewise; see rebuild.c
  *    "interim_tables":N,"offerers":"<lines>","declined":true,       likewise
  *    "split":{..},                                    likewise; see split.c
+ *    "losses":"<object>",                             likewise
  *    "archives":"<object>","turns":"<object>","claims":"<object>"}  likewise
  *
  * A partition is a string of decimal numbers separated by spaces: leader slot + 1 (0: none), leader
@@ -333,6 +334,7 @@ char *state_save(const struct meta_state *s)
     text_save(root, "lasting", &s->lasting);
     text_save(root, "archives", &s->archives);
     text_save(root, "turns", &s->turns);
+    text_save(root, "losses", &s->losses);
     text_save(root, "claims", &s->claims);
     if (s->has_declined) {
         (void)json_object_set_new(root, "declined", json_true());

@@ -15,7 +15,7 @@
  *   nodes.fence member.endpoints level.raise                                     nodes.c
  *   node.state                                         node.fence, as release f57b77b called it
  *   token.create token.limit token.delete outages.note archives.expect           lines.c
- *   archived.note prefixes.note turns.note                                       lines.c
+ *   archived.note prefixes.note turns.note losses.note                           lines.c
  *   procedure.note                                                               fitness.c
  *   history.doubt history.accept                                                 eras.c
  *   rebuild.await rebuild.decline rebuild.piece rebuild.apply                    rebuild.c
@@ -42,7 +42,8 @@ static const size_t BUF_OFFSETS[] = {
     offsetof(struct meta_state, outages),  offsetof(struct meta_state, lasting),
     offsetof(struct meta_state, archives), offsetof(struct meta_state, offerers),
     offsetof(struct meta_state, plan),     offsetof(struct meta_state, prefixes),
-    offsetof(struct meta_state, turns),    offsetof(struct meta_state, claims)};
+    offsetof(struct meta_state, turns),    offsetof(struct meta_state, claims),
+    offsetof(struct meta_state, losses)};
 
 static struct kvs_buf *buf_at(struct meta_state *s, size_t i)
 {
@@ -622,6 +623,7 @@ static const struct meta_op {
     {"procedure.note", KVS_LEVEL_PROCEDURES, procedure_note, NULL},
     {"prefixes.note", KVS_LEVEL_PROCEDURES, prefixes_note, NULL},
     {"turns.note", KVS_LEVEL_STOPS, turns_note, NULL},
+    {"losses.note", KVS_LEVEL_LOSSES, losses_note, NULL},
     {"restore.note", KVS_LEVEL_RESTORES, restore_note, NULL},
     {"restore.claim", KVS_LEVEL_CLAIMS, restore_claim, NULL},
     {"restore.end", KVS_LEVEL_RESTORES, restore_end, NULL},

@@ -14,7 +14,7 @@ static const struct kvs_mem_tag TAG = {"metadata.checkups"};
 
 void checkups_init(struct checkups *c)
 {
-    *c = (struct checkups){json_object(), json_object(), json_object(), json_object(), 0};
+    *c = (struct checkups){json_object(), json_object(), json_object(), json_object(), 0, 0};
 }
 
 void checkups_fini(struct checkups *c)
@@ -118,11 +118,15 @@ void checkups_tick(struct metadata *self)
     checkups_heard(self, self->host->node_id, own);
     for (uint32_t i = 0; i < s->node_count + s->member_count; i++) {
         const char *id = clocks_server(s, i);
-        json_t *known =
-            id == NULL || is_stale(self, id) ? NULL : json_object_get(self->checkups.servers, id);
+        json_t *known;
 
         if (id == NULL) {
             continue;
+        }
+        known = json_object_get(self->checkups.servers, id);
+        if (is_stale(self, id)) {
+            former_keep(self, id, known);
+            known = NULL;
         }
         if (!is_up(s, &st, id)) {
             former_keep(self, id, known);
@@ -143,9 +147,11 @@ const json_t *checkup_of(const struct metadata *self, const char *id)
     return self->leading && json_is_object(checkup) ? checkup : NULL;
 }
 
-const json_t *checkup_former(const struct metadata *self, const char *id)
+const json_t *checkup_latest(const struct metadata *self, const char *id)
 {
-    return json_object_get(self->checkups.former, id);
+    const json_t *checkup = checkup_of(self, id);
+
+    return checkup != NULL ? checkup : json_object_get(self->checkups.former, id);
 }
 
 int checkups_are_due(const struct metadata *self)

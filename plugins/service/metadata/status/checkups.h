@@ -3,6 +3,7 @@
  * What the leader learns about the plugins, keys and files of the servers. All runs on loop 0.
  *
  *   checkups.c   keeps what they tell; their own findings, and how they differ from each other
+ *   losses.c     which of them would lose their data in a restart
  *   plugins.c    compares their plugins with what the tables use
  *
  * Only what is proven to fail is a reason. What is unknown, or allowed but probably not intended,
@@ -19,7 +20,7 @@ struct checkups {
     json_t *former;   /* by id: the last checkup of a server that is no longer heard */
     json_t *calls;    /* by "TABLE-ID MARK": when that procedure was last called there */
     json_t *refusals; /* likewise, on a server that lacks it */
-    uint32_t is_noting;
+    uint32_t is_noting, is_noting_losses;
 };
 
 void checkups_init(struct checkups *c);
@@ -34,11 +35,16 @@ void checkups_tick(struct metadata *self); /* the leader calls it once a second 
 int checkups_are_due(const struct metadata *self);
 /* NULL if the server is down, or has not told any. */
 const json_t *checkup_of(const struct metadata *self, const char *id);
-/* The last one of a server that is down, or only cut off; or NULL. */
-const json_t *checkup_former(const struct metadata *self, const char *id);
+/* The last one in this term, also of a server that is down or cut off; or NULL. */
+const json_t *checkup_latest(const struct metadata *self, const char *id);
 int checkup_has_plugin(const json_t *checkup, const char *kind, const char *name);
 void checkups_suggest(json_t *list, const struct metadata *self);
 int names_have(const json_t *names, const char *name);
+
+/* The servers that a restart would cost their data, as in state_losses. Only for the leader. A new
+ * reference. */
+json_t *losses_known(const struct metadata *self);
+void losses_tick(struct metadata *self); /* puts them into the state */
 
 /* `calls` is that member of a heartbeat of the server. */
 void plugins_called(struct metadata *self, const char *id, const json_t *calls);

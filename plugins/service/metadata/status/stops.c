@@ -16,10 +16,6 @@ enum fate { STAYS, ASKS, STOPPING, DOWN, SILENT, BEHIND, FULL };
 static const char *const FATES[] = {
     "", "", "is stopping", "is down", "does not respond", "is catching up", "has a full disk"};
 
-/* With these findings, a restart loses the data of a server. Other faults can be corrected
- * afterwards, and a new pod may even be their cure. */
-static const char *const LOSSES[] = {"key_missing", "keys_unreadable", "data_gone", NULL};
-
 struct question {
     uint64_t asked_ns, commit_index;
     struct kvs_slice answer;
@@ -29,6 +25,7 @@ struct judging {
     struct metadata *self;
     const struct kvs_request *req;
     json_t *asked, *turns; /* by id */
+    json_t *losses;        /* see losses_known */
     json_t *needed;        /* by id: for what a server is needed that would lose its data */
     json_t *reasons, *warnings;
     struct kvs_consensus_status quorum;
@@ -217,21 +214,9 @@ static enum fate fate_of_voter(const struct judging *j, const struct kvs_member 
                : fate;
 }
 
-/* The finding by which a restart would lose its data, or NULL. A server that is not heard may still
- * run. */
-static const json_t *loss_of(const struct metadata *self, const char *id)
+static int is_fragile(const struct judging *j, const char *id)
 {
-    const json_t *checkup = checkup_of(self, id), *f;
-    size_t i;
-
-    checkup = checkup != NULL ? checkup : checkup_former(self, id);
-    json_array_foreach(json_object_get(checkup, "findings"), i, f)
-    {
-        if (kvs_word_index(kvs_slice_str(status_text(f, "code")), LOSSES) >= 0) {
-            return f;
-        }
-    }
-    return NULL;
+    return json_object_get(j->losses, id) != NULL;
 }
 
 struct server {
@@ -399,8 +384,7 @@ static void judge_quorum(struct judging *j)
 
         if (m->role == KVS_ROLE_VOTER) {
             g.size++;
-            group_add(&g, (struct server){m->id, i, loss_of(j->self, m->id) != NULL},
-                      fate_of_voter(j, m));
+            group_add(&g, (struct server){m->id, i, is_fragile(j, m->id)}, fate_of_voter(j, m));
         }
     }
     g.needs = g.size / 2 + 1;
@@ -461,7 +445,8 @@ static void tell_needed(struct judging *j)
         tell(j->reasons, "no_return", id,
              json_sprintf("would lose its data, and no other server could take its place for %s. "
                           "Mend its fault first: %s",
-                          json_string_value(what), status_text(loss_of(j->self, id), "advice")));
+                          json_string_value(what),
+                          status_text(json_object_get(j->losses, id), "advice")));
     }
 }
 
@@ -574,7 +559,7 @@ static void judge(struct judging *j, struct kvs_request *req)
 
     for (uint32_t slot = 0; slot < s->node_count; slot++) {
         j->fates[slot] = (uint8_t)fate_of_node(j, slot);
-        j->are_fragile[slot] = loss_of(self, s->nodes[slot].id) != NULL;
+        j->are_fragile[slot] = (uint8_t)is_fragile(j, s->nodes[slot].id);
     }
     judge_quorum(j);
     for (uint32_t k = 0; k < s->table_count; k++) {
@@ -613,6 +598,7 @@ static void when_heard(struct metadata *self, struct kvs_request *req)
     }
     j.quorum = metadata_quorum(self);
     j.asked = json_object();
+    j.losses = losses_known(self);
     j.needed = json_object();
     j.turns = turns_lasting(self);
     j.reasons = json_array();
@@ -621,6 +607,7 @@ static void when_heard(struct metadata *self, struct kvs_request *req)
         judge(&j, req);
     }
     json_decref(j.asked);
+    json_decref(j.losses);
     json_decref(j.needed);
     json_decref(j.turns);
     json_decref(j.reasons);

@@ -18,15 +18,28 @@ QUICK = "node.reload_interval=100ms"
 SEEDS = range(1, 1 + int(os.environ.get("SEED_COUNT", "1")))
 
 
-def ask(c, s):
+def ask_among(servers, s):
     """Each server is asked, because some may be cut off from the metadata leader."""
 
     def attempt():
         path = "/v1/cluster/can-stop?nodes=" + s.name
-        answers = (other.ask("GET", path) for other in c.servers if other.runs())
+        answers = (other.ask("GET", path) for other in servers if other.runs())
         return next((answer for status, answer in answers if status == 200), None)
 
     return until("an answer", attempt)
+
+
+def ask(c, s):
+    return ask_among(c.servers, s)
+
+
+def hand_over(s):
+    def leads():
+        s.ask("POST", "/v1/quorum/transfer", {"id": s.name})
+        status, quorum = s.ask("GET", "/v1/quorum")
+        return status == 200 and quorum["leader"] == s.name
+
+    until(f"{s.name} leads", leads)
 
 
 def leader_of(c):
@@ -177,21 +190,30 @@ def test_a_single_server_needs_its_directory(cluster):
 
 
 def test_a_server_that_falls_silent_keeps_its_last_key(cluster):
-    """The process is paused, because cutting its links can stall the proxies for long
-    enough to cause an election, and a new leader has not heard the finding."""
+    """Also a leader knows of the lost key that has never heard from that server."""
     c = cluster(3, QUICK, transports=["grpc"], has_keys=True)
     filled(c.__enter__(), "single", replication_factor=1)
     holder = c.leader("single")
-    leader = next(s for s in c.servers if s is not holder)
-    leader.must("POST", "/v1/quorum/transfer", {"id": leader.name})
+    leader, heir = (s for s in c.servers if s is not holder)
+
+    def refusals():
+        return [reason["code"] for reason in ask_among((leader, heir), holder)["reasons"]]
+
+    hand_over(leader)
+    keys = Path(holder.data + ".keys").read_text()
     holder.set_keys(secrets.token_hex(32))
     named(leader, "key_missing")
     holder.process.send_signal(signal.SIGSTOP)
     c.stack.callback(holder.process.send_signal, signal.SIGCONT)
     until("it is lost", lambda: leader.reasons() >= {(holder.name, "lost")})
     until("its findings are gone", lambda: "key_missing" not in str(leader.reasons()))
-    reasons = leader.must("GET", "/v1/cluster/can-stop?nodes=" + holder.name)["reasons"]
-    assert [reason["code"] for reason in reasons] == ["no_return"]
+    assert refusals() == ["no_return"]
+    hand_over(heir)
+    assert refusals() == ["no_return"]
+
+    holder.set_keys(*keys.split())
+    holder.process.send_signal(signal.SIGCONT)
+    until("a yes", lambda: not refusals())
 
 
 def test_a_new_disk_is_named_and_listed_once(cluster):
