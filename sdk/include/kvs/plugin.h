@@ -50,8 +50,7 @@
  *        kvs_txn.hold, KVS_PUT_OVERDRAWS, `memory` of kvs_txn and of procedures, host->memory_*.
  *        kvs_txn.table, .caller_tables, .foresee and .expect_long, KVS_PUT_REFILLS,
  *        `get_many` of indexes, `garbage` of procedures.
- *        host->count_commands, KVS_REQUEST_COMMANDS.
- *        host->reload_on_change. KVS_CAP_ANY_THREAD.
+ *        host->count_commands, KVS_REQUEST_COMMANDS. host->reload_on_change. KVS_CAP_ANY_THREAD.
  *   1.5  kvs/levels.h. host->clock_zero_ms. `salvage_remains` of persistence plugins, `mend` of
  *        procedures. kvs_credential_remove. `flags` of codecs. `streams` of services.
  *        host->memory_max. KVS_REQUEST_TIMED and _SAME_ARGS. KVS_UPKEEP_AT_LEISURE.
@@ -67,7 +66,8 @@
  *   1.8  `review`, host->remember and ->refilling_set. `packable` of procedures.
  *        kvs_audit_event.is_sign_in. New flags: KVS_METHOD_REPLACES_TABLES, _MAKES_CREDENTIALS and
  *        _SIGNS_IN; KVS_PARAM_SCOPE, _TABLE and _KEY; KVS_OPT_SHARED, _LISTENS and _PEERS.
- *   1.9  KVS_DASSERT. KVS_METHOD_RETIRED_PARAM, KVS_PARAM_REPEAT in queries, reasons of a 412. */
+ *   1.9  KVS_DASSERT. KVS_METHOD_RETIRED_PARAM, KVS_PARAM_REPEAT in queries, reasons of a 412.
+ *        `broken_links` and `address_hint` of consensus plugins. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 
