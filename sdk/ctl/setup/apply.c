@@ -93,9 +93,8 @@ static int files_render(struct applying *a)
             *f = (struct setup_file){OWN_SETTINGS,
                                      settings_text(a->ctl, a->description, a->etc, a->id, a->join)};
         } else if (is_settings_name(f->name)) {
-            f->text =
-                text_replace(a->ctl, text_replace(a->ctl, f->text, "@MACHINE@", a->machine, 0),
-                             "@ETC@", a->etc, 0);
+            f->text = text_replace(a->ctl, text_replace(a->ctl, f->text, "@MACHINE@", a->machine),
+                                   "@ETC@", a->etc);
         }
         if (f->text.len > SETUP_FILE_MAX) {
             return setup_refuse(a->ctl, "%s would be larger than 1 MiB", f->name);

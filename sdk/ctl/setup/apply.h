@@ -14,7 +14,7 @@
  *   folder, machine, serial   of its bundle
  *   id, join                  of the server; "" if it has founded the cluster
  *   settings                  the paths in use, for when kvsd cannot read its files any more
- *   files                     for each file that was written, the checksums of its lines
+ *   files                     for each file that was written, its record; see lines.c
  *   unfinished                the run has not renamed all files; `files` has the former lines, too
  *   unstarted                 the server still has to be started with these files */
 #ifndef CTL_SETUP_APPLY_H
@@ -97,6 +97,29 @@ json_t *settings_parse(struct ctl *ctl, const char *said);
 /* Adds what a program has printed to a failure. Returns 0. */
 int said_explain(struct ctl *ctl, const char *said);
 
+/* ---- lines.c --------------------------------------------------------------------------------- */
+
+/* In all of these, `name` is that of the file in the bundle. */
+
+struct line_set {
+    struct kvs_slice *lines; /* sorted; they point into the text */
+    size_t count;
+};
+
+struct kvs_slice line_next(struct kvs_slice *text);
+/* Empty lines do not count, and neither do the comments among credentials. */
+int line_counts(const char *name, struct kvs_slice line);
+void line_set_init(struct line_set *set, const char *name, struct kvs_slice text);
+void line_set_fini(struct line_set *set);
+int line_set_has(const struct line_set *set, struct kvs_slice line);
+
+json_t *record_new(const char *name, struct kvs_slice text);
+/* Whether the record of this text would know its lines, and not only the whole. */
+int record_would_list(const char *name, struct kvs_slice text);
+/* The record may be NULL. */
+int record_has_line(const json_t *record, struct kvs_slice line);
+int record_has_whole(const json_t *record, struct kvs_slice text);
+
 /* ---- the other steps ------------------------------------------------------------------------- */
 
 int role_choose(struct applying *a);
@@ -106,15 +129,14 @@ int draft_check(struct applying *a);
 void draft_end(const struct applying *a);
 /* Reads a file as it will be after this run. */
 int future_read(const struct applying *a, const char *path, struct kvs_slice *ret);
-/* With is_path, only where `old` is not part of a longer path. A NUL follows the result. */
+/* A NUL follows the result. */
 struct kvs_slice text_replace(struct ctl *ctl, struct kvs_slice text, const char *old,
-                              const char *fresh, int is_path);
+                              const char *fresh);
 
 /* Refuses a secret that would cut a member off. */
 int secret_check(const struct applying *a);
 int losses_check(const struct applying *a);
-/* The checksums of the lines of a text, as the names of an object. */
-json_t *line_sums(struct ctl *ctl, struct kvs_slice text);
+int is_credential(const char *name); /* of a file of the bundle */
 
 int install_files(struct applying *a);
 int sums_write(const struct applying *a);

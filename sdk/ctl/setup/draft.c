@@ -11,13 +11,15 @@
 
 #include "setup/apply.h"
 
+#define NAME_SIZE 100u /* of a file in a bundle */
+
 static int is_path_letter(char c)
 {
     return isalnum((unsigned char)c) || c == '.' || c == '_' || c == '/';
 }
 
 struct kvs_slice text_replace(struct ctl *ctl, struct kvs_slice text, const char *old,
-                              const char *fresh, int is_path)
+                              const char *fresh)
 {
     const char *from = text.ptr, *end = text.ptr + text.len, *at;
     struct kvs_buf b;
@@ -27,13 +29,9 @@ struct kvs_slice text_replace(struct ctl *ctl, struct kvs_slice text, const char
     }
     kvs_buf_init(&b, &ctl_heap, &ctl_memory);
     while ((at = memmem(from, (size_t)(end - from), old, strlen(old))) != NULL) {
-        const char *next = at + strlen(old);
-        int is_part = (at > text.ptr && is_path_letter(at[-1])) ||
-                      (next < end && (is_path_letter(*next) || *next == '-'));
-
         kvs_buf_append(&b, from, (size_t)(at - from));
-        kvs_buf_append_str(&b, is_path && is_part ? old : fresh);
-        from = next;
+        kvs_buf_append_str(&b, fresh);
+        from = at + strlen(old);
     }
     kvs_buf_append(&b, from, (size_t)(end - from));
     return kvs_arena_keep(&ctl->arena, &b);
@@ -55,29 +53,46 @@ int future_read(const struct applying *a, const char *path, struct kvs_slice *re
     return disk_read(a->ctl, path, ret);
 }
 
-static struct kvs_slice path_redirect(const struct applying *a, struct kvs_slice text,
-                                      const char *name)
+/* Whether the text begins with the whole name of a file that this run writes or removes. */
+static int names_managed(const struct applying *a, const char *text, const char *end)
 {
-    const char *path = disk_path(a->ctl, a->etc, name);
+    char name[NAME_SIZE];
+    size_t len = 0;
 
-    return memmem(text.ptr, text.len, path, strlen(path)) == NULL
-               ? text
-               : text_replace(a->ctl, text, path, disk_path(a->ctl, a->draft, name), 1);
+    for (; text < end && (is_path_letter(*text) || *text == '-'); text++) {
+        if (len == sizeof name - 1) {
+            return 0;
+        }
+        name[len++] = *text;
+    }
+    name[len] = '\0';
+    return is_managed(a, name);
 }
 
+/* It takes one pass, because each copy of the text lasts as long as the command. */
 static struct kvs_slice redirected(const struct applying *a, struct kvs_slice text)
 {
-    const char *name;
-    json_t *unused;
+    const char *etc = disk_path(a->ctl, a->etc, ""), *end = text.ptr + text.len;
+    const char *copied = text.ptr, *at = text.ptr;
+    struct kvs_buf b;
 
-    for (size_t i = 0; i < a->files.count; i++) {
-        text = path_redirect(a, text, a->files.list[i].name);
+    kvs_buf_init(&b, &ctl_heap, &ctl_memory);
+    for (; (at = memmem(at, (size_t)(end - at), etc, strlen(etc))) != NULL; at++) {
+        if (at < copied || (at > text.ptr && is_path_letter(at[-1]))) {
+            continue;
+        }
+        if (names_managed(a, at + strlen(etc), end)) {
+            kvs_buf_append(&b, copied, (size_t)(at - copied));
+            kvs_buf_printf(&b, "%s/", a->draft);
+            copied = at + strlen(etc);
+        }
     }
-    json_object_foreach(json_object_get(a->sums, "files"), name, unused)
-    {
-        text = path_redirect(a, text, name);
+    if (copied == text.ptr) {
+        kvs_buf_fini(&b);
+        return text;
     }
-    return text;
+    kvs_buf_append(&b, copied, (size_t)(end - copied));
+    return kvs_arena_keep(&a->ctl->arena, &b);
 }
 
 static int put(const struct applying *a, const char *name, struct kvs_slice text)
@@ -162,7 +177,7 @@ static int kvsd_ask(const struct applying *a, const char *option, const char **r
 {
     int ok = kvsd_run(a, a->draft, is_joiner(a), option, ret_said);
 
-    *ret_said = text_replace(a->ctl, kvs_slice_str(*ret_said), a->draft, a->etc, 0).ptr;
+    *ret_said = text_replace(a->ctl, kvs_slice_str(*ret_said), a->draft, a->etc).ptr;
     if (!ok) {
         (void)setup_refuse(a->ctl,
                            "the server could not run with this bundle, so nothing was changed:");

@@ -94,8 +94,8 @@ static json_t *sums_make(const struct applying *a)
     json_t *files = json_object(), *settings = json_object();
 
     for (size_t i = 0; i < a->files.count; i++) {
-        (void)json_object_set(files, a->files.list[i].name,
-                              line_sums(a->ctl, a->files.list[i].text));
+        (void)json_object_set_new(files, a->files.list[i].name,
+                                  record_new(a->files.list[i].name, a->files.list[i].text));
     }
     for (size_t i = 0; i < KVS_ARRAY_COUNT(SETTINGS); i++) {
         (void)json_object_set(settings, SETTINGS[i], json_object_get(a->after, SETTINGS[i]));

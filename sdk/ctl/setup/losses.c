@@ -8,14 +8,12 @@
 
 #include "setup/apply.h"
 
-#define SUM_LEN 16
-
 static const struct credential {
     const char *name, *setting;
 } CREDENTIALS[] = {
     {"keys", KEY_FILE}, {"tokens", TOKENS_FILE}, {"users", USERS_FILE}, {"cluster", SECRET_FILE}};
 
-static int is_credential(const char *name)
+int is_credential(const char *name)
 {
     for (size_t i = 0; i < KVS_ARRAY_COUNT(CREDENTIALS); i++) {
         if (strcmp(CREDENTIALS[i].name, name) == 0) {
@@ -23,38 +21,6 @@ static int is_credential(const char *name)
         }
     }
     return 0;
-}
-
-static struct kvs_slice line_next(struct kvs_slice *text)
-{
-    struct kvs_slice line = kvs_list_next(text, '\n');
-
-    line.len -= line.len > 0 && line.ptr[line.len - 1] == '\r';
-    return line;
-}
-
-static int is_entry(struct kvs_slice line)
-{
-    return line.len > 0 && line.ptr[0] != '#';
-}
-
-static const char *line_sum(struct ctl *ctl, struct kvs_slice line)
-{
-    return textf(ctl, "%.*s", SUM_LEN, sha256_text(ctl, line));
-}
-
-json_t *line_sums(struct ctl *ctl, struct kvs_slice text)
-{
-    json_t *sums = setup_keep(ctl, json_object());
-
-    while (text.len > 0) {
-        struct kvs_slice line = line_next(&text);
-
-        if (line.len > 0) {
-            (void)json_object_set_new(sums, line_sum(ctl, line), json_true());
-        }
-    }
-    return sums;
 }
 
 static const json_t *written_of(const struct applying *a, const char *name)
@@ -67,25 +33,29 @@ static int overwrites(const struct applying *a)
     return option_set(a->ctl, "overwrite");
 }
 
-/* Returns the lines that would be lost, as a script for sed: "2p;5p". */
+/* Returns the lines that would be lost, as a script for sed: "2p;5p". Except for credentials, it
+ * ends after the first. */
 static const char *lost_lines(const struct applying *a, const char *name, struct kvs_slice present,
                               struct kvs_slice future)
 {
-    const json_t *kept = line_sums(a->ctl, future);
     const json_t *own =
         strcmp(name, "keys") == 0 || may_have_keys(a, name) ? NULL : written_of(a, name);
+    struct line_set kept;
     struct kvs_buf b;
 
+    if (present.len == 0 || record_has_whole(own, present)) {
+        return NULL;
+    }
+    line_set_init(&kept, name, future);
     kvs_buf_init(&b, &ctl_heap, &ctl_memory);
-    for (size_t number = 1; present.len > 0; number++) {
+    for (size_t number = 1; present.len > 0 && (b.len == 0 || is_credential(name)); number++) {
         struct kvs_slice line = line_next(&present);
-        const char *sum =
-            (is_credential(name) ? is_entry(line) : line.len > 0) ? line_sum(a->ctl, line) : NULL;
 
-        if (sum != NULL && !has(kept, sum) && !has(own, sum)) {
+        if (line_counts(name, line) && !line_set_has(&kept, line) && !record_has_line(own, line)) {
             kvs_buf_printf(&b, "%s%zup", b.len > 0 ? ";" : "", number);
         }
     }
+    line_set_fini(&kept);
     return b.len == 0 ? NULL : kvs_arena_keep(&a->ctl->arena, &b).ptr;
 }
 
@@ -134,6 +104,11 @@ static int lines_check(const struct applying *a, const char *name, const char *p
                            "%s has entries that the bundle lacks. Drop them with --overwrite, or "
                            "add them to the folder:",
                            path);
+    } else if (!record_would_list(name, present)) {
+        return setup_refuse(ctl,
+                            "%s is not as `kvsctl setup` has written it, and would lose lines. "
+                            "Move your changes into the folder, then use --overwrite",
+                            path);
     } else {
         return setup_refuse(
             ctl,
@@ -152,33 +127,47 @@ static int deletions_check(const struct applying *a, const char *name)
 {
     const char *path = disk_path(a->ctl, a->etc, name);
     struct kvs_slice present, future = files_get(&a->files, name);
-    int ok = disk_read(a->ctl, path, &present);
-    const json_t *here = line_sums(a->ctl, present);
+    struct line_set here;
+    int ok = 1;
 
-    while (ok && present.ptr != NULL && future.len > 0 && !flag_of(a->sums, "unfinished")) {
-        struct kvs_slice line = line_next(&future);
-        const char *sum = line_sum(a->ctl, line), *text = kvs_arena_strdup(&a->ctl->arena, line);
-
-        ok = !is_entry(line) || has(here, sum) || !has(written_of(a, name), sum) ||
-             setup_refuse(a->ctl,
-                          "'%.*s' was deleted from %s. Delete it from the folder, too, or bring it "
-                          "back with --overwrite",
-                          (int)strcspn(text, " \t"), text, path);
+    if (!disk_read(a->ctl, path, &present)) {
+        return 0;
     }
+    if (present.ptr == NULL || flag_of(a->sums, "unfinished")) {
+        return 1;
+    }
+    line_set_init(&here, name, present);
+    while (ok && future.len > 0) {
+        struct kvs_slice line = line_next(&future);
+
+        if (line_counts(name, line) && !line_set_has(&here, line) &&
+            record_has_line(written_of(a, name), line)) {
+            const char *text = kvs_arena_strdup(&a->ctl->arena, line);
+
+            ok = setup_refuse(a->ctl,
+                              "'%.*s' was deleted from %s. Delete it from the folder, too, or "
+                              "bring it back with --overwrite",
+                              (int)strcspn(text, " \t"), text, path);
+        }
+    }
+    line_set_fini(&here);
     return ok;
 }
 
 /* A server sends its first secret, and accepts all. */
-static int accepts(struct ctl *ctl, struct kvs_slice receiver, struct kvs_slice sender)
+static int accepts(struct kvs_slice receiver, struct kvs_slice sender)
 {
-    while (sender.len > 0) {
-        struct kvs_slice line = line_next(&sender);
+    struct kvs_slice first = kvs_slice("", 0);
+    struct line_set accepted;
+    int is_accepted;
 
-        if (is_entry(line)) {
-            return has(line_sums(ctl, receiver), line_sum(ctl, line));
-        }
+    while (sender.len > 0 && !line_counts("cluster", first)) {
+        first = line_next(&sender);
     }
-    return 0;
+    line_set_init(&accepted, "cluster", receiver);
+    is_accepted = line_set_has(&accepted, first);
+    line_set_fini(&accepted);
+    return is_accepted;
 }
 
 int secret_check(const struct applying *a)
@@ -191,7 +180,7 @@ int secret_check(const struct applying *a)
         return 0;
     }
     if (!a->data.has_peers || present.len == 0 ||
-        (accepts(a->ctl, present, future) && accepts(a->ctl, future, present))) {
+        (accepts(present, future) && accepts(future, present))) {
         return 1;
     }
     if (!has(a->sums, "folder")) {

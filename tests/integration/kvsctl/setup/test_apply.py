@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """kvsctl setup apply, on a download."""
+import hashlib
 import io
 import itertools
 import json
@@ -93,6 +94,59 @@ def test_changes_on_the_machine_are_not_lost(w: Workstation) -> None:
     (w.etc / "cluster").chmod(0o644)
     w.apply(bundle, "--overwrite")
     assert contents(w.etc) == before and not (w.etc / "cluster").stat().st_mode & 0o77
+
+
+def test_changes_to_a_long_file_are_not_lost(w: Workstation) -> None:
+    """Its record has no checksum for each line."""
+    file = w.folder / "files/list"
+    for first in 0, 500:
+        file.write_text("".join(f"{n}\n" for n in range(first, first + 1000)))
+        w.apply(w.bundle())
+    append(w.etc / "files/list", "mine\n")
+    w.refused("would lose lines", w.bundle())
+    append(file, "mine\nmore\n")
+    w.apply(w.bundle())
+    file.unlink()
+    w.apply(w.bundle())
+    assert not (w.etc / "files/list").exists()
+
+
+def test_the_record_of_an_earlier_release_is_read(w: Workstation) -> None:
+    """Up to 0.9.0, it had a checksum for each line of every file."""
+    lines = [str(n) for n in range(1000)]
+    (w.folder / "files/list").write_text("\n".join(lines))
+    w.apply(w.bundle())
+    sums = json.loads((w.etc / "setup.sums").read_text())
+    hashes = (hashlib.sha256(line.encode()).hexdigest() for line in lines)
+    sums["files"]["files/list"] = {digits[:16]: True for digits in hashes}
+    (w.etc / "setup.sums").write_text(json.dumps(sums))
+    (w.folder / "files/list").write_text("other")
+    w.apply(w.bundle())
+
+
+@pytest.mark.parametrize("shape", ["short lines", "many paths"])
+def test_it_grows_no_faster_than_the_bundle(w: Workstation, shape: str) -> None:
+    def peak_bytes(bundle: bytes) -> int:
+        words = "setup", "apply", "--first", "--download", w.top
+        w.run("time", "-f%M", "-opeak", w.bin / "kvsctl", *words, given=bundle)
+        return int((w.home / "peak").read_text()) * 1024
+
+    def fill(first: int) -> None:
+        lines = "".join(f"#{n:x}\n" for n in range(first, first + 140000))
+        if shape == "short lines":
+            (w.folder / "files/list").write_text(lines)
+            return
+        for n in range(100):
+            (w.folder / f"files/{n}").write_text("")
+        paths = "".join(f"# @ETC@/files/{n}\n" for n in range(100))
+        (w.folder / "standalone.d/long.yaml").write_text(paths + lines + "node: {}")
+
+    usual = peak_bytes(w.bundle())
+    for first in 0, 9000:
+        fill(first)
+        grown = peak_bytes(bundle := w.bundle()) - usual
+        assert os.environ.get("KVS_SANITIZE") or grown < 20 * len(bundle)
+        assert (w.etc / "setup.sums").stat().st_size < len(bundle) / 10
 
 
 def test_no_key_is_dropped(w: Workstation) -> None:
