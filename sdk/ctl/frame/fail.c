@@ -515,12 +515,16 @@ enum outcome fail_result(struct ctl *ctl, const struct kvs_result *r)
         return nobody_answers(ctl);
     }
     if (r->code == KVS_EACCES && how == LATER) {
-        const char *cause = probe_certificate(ctl, r->endpoint);
+        struct probed found = probe_certificate(ctl, r->endpoint);
 
-        if (cause != NULL) {
-            return fail(ctl, how, "cannot connect to %s. %s", r->endpoint, cause);
+        if (found.flaw != NULL) {
+            return fail(ctl, how, "cannot connect to %s. %s", r->endpoint, found.flaw);
         }
         (void)fail(ctl, how, "%s", r->detail);
+        if (found.unknown_issuer != NULL) {
+            explain(ctl, textf(ctl, "The server's certificate has an unknown issuer: '%s'.",
+                               found.unknown_issuer));
+        }
         if (option_set(ctl, "endpoint") && ctl->ca_file == NULL) {
             explain(ctl,
                     "For this endpoint, kvsctl has used the CAs of the system. To use your own:");

@@ -56,9 +56,9 @@ static const char *flaw_of(struct ctl *ctl, gnutls_x509_crt_t c, const char *hos
     return NULL;
 }
 
-static const char *flaw_in(struct ctl *ctl, const struct curl_slist *facts, const char *host)
+/* Returns NULL if these facts have no certificate. */
+static gnutls_x509_crt_t certificate_new(const struct curl_slist *facts)
 {
-    const char *flaw = NULL;
     gnutls_x509_crt_t c;
     gnutls_datum_t pem;
 
@@ -70,21 +70,74 @@ static const char *flaw_in(struct ctl *ctl, const struct curl_slist *facts, cons
     }
     pem.data = (unsigned char *)facts->data + strlen(PEM_LABEL);
     pem.size = (unsigned)(strlen(facts->data) - strlen(PEM_LABEL));
-    if (gnutls_x509_crt_import(c, &pem, GNUTLS_X509_FMT_PEM) == 0) {
-        flaw = flaw_of(ctl, c, host);
+    if (gnutls_x509_crt_import(c, &pem, GNUTLS_X509_FMT_PEM) != 0) {
+        gnutls_x509_crt_deinit(c);
+        return NULL;
     }
-    gnutls_x509_crt_deinit(c);
-    return flaw;
+    return c;
 }
 
-const char *probe_certificate(struct ctl *ctl, const char *url)
+static gnutls_x509_trust_list_t trust_list_new(const struct ctl *ctl)
+{
+    gnutls_x509_trust_list_t trusted = NULL;
+
+    need_memory(gnutls_x509_trust_list_init(&trusted, 0) == 0);
+    /* If they cannot be read, no issuer is known. */
+    if (ctl->ca_file == NULL) {
+        (void)gnutls_x509_trust_list_add_system_trust(trusted, 0, 0);
+    } else {
+        (void)gnutls_x509_trust_list_add_trust_file(trusted, ctl->ca_file, NULL,
+                                                    GNUTLS_X509_FMT_PEM, 0, 0);
+    }
+    return trusted;
+}
+
+static const char *issuer_name(struct ctl *ctl, gnutls_x509_crt_t c)
+{
+    char name[256] = "";
+
+    if (gnutls_x509_crt_get_issuer_dn(c, name, &(size_t){sizeof name}) < 0) {
+        return "";
+    }
+    return shown(ctl, textf(ctl, "%s", name));
+}
+
+/* Follows the chain until a trusted CA has issued a link. */
+static struct probed chain_judge(struct ctl *ctl, const struct curl_certinfo *chain,
+                                 const char *host)
+{
+    gnutls_x509_trust_list_t trusted = trust_list_new(ctl);
+    struct probed found = {0};
+    int is_anchored = 0;
+
+    for (int i = 0; i < chain->num_of_certs && found.flaw == NULL && !is_anchored; i++) {
+        gnutls_x509_crt_t c = certificate_new(chain->certinfo[i]), issuer;
+
+        if (c == NULL) {
+            continue;
+        }
+        found.flaw = flaw_of(ctl, c, i == 0 ? host : NULL);
+        is_anchored =
+            gnutls_x509_trust_list_get_issuer(trusted, c, &issuer, GNUTLS_TL_GET_COPY) == 0;
+        found.unknown_issuer = is_anchored ? NULL : issuer_name(ctl, c);
+        if (is_anchored) {
+            found.flaw = found.flaw != NULL ? found.flaw : flaw_of(ctl, issuer, NULL);
+            gnutls_x509_crt_deinit(issuer);
+        }
+        gnutls_x509_crt_deinit(c);
+    }
+    gnutls_x509_trust_list_deinit(trusted, 1);
+    return found;
+}
+
+struct probed probe_certificate(struct ctl *ctl, const char *url)
 {
     struct curl_certinfo *chain = NULL;
-    const char *flaw = NULL;
+    struct probed found = {0};
     CURL *easy;
 
     if (url == NULL || strncmp(url, "https://", strlen("https://")) != 0) {
-        return NULL;
+        return found;
     }
     easy = easy_new(url);
     /* The connection ends after the handshake, so nothing is entrusted to this server. */
@@ -95,11 +148,11 @@ const char *probe_certificate(struct ctl *ctl, const char *url)
     if (curl_easy_perform(easy) == CURLE_OK) {
         (void)curl_easy_getinfo(easy, CURLINFO_CERTINFO, &chain);
     }
-    for (int i = 0; chain != NULL && i < chain->num_of_certs && flaw == NULL; i++) {
-        flaw = flaw_in(ctl, chain->certinfo[i], i == 0 ? host_of(ctl, url) : NULL);
+    if (chain != NULL) {
+        found = chain_judge(ctl, chain, host_of(ctl, url));
     }
     curl_easy_cleanup(easy);
-    return flaw;
+    return found;
 }
 
 /* ---- requests -------------------------------------------------------------------------------- */

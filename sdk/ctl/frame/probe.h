@@ -6,9 +6,13 @@
 
 #include "frame/ctl.h"
 
-/* Returns what is wrong with the time or the name in the certificate of an https URL, as a
- * sentence. NULL: neither, or that is unknown. */
-const char *probe_certificate(struct ctl *ctl, const char *url);
+/* What is wrong with the certificates of an https URL. NULL: not this, or that is unknown. */
+struct probed {
+    const char *flaw;           /* in their times or the name, as a sentence */
+    const char *unknown_issuer; /* the name of the CA at which they end, if it is not trusted */
+};
+
+struct probed probe_certificate(struct ctl *ctl, const char *url);
 
 /* Gets `url` from the server at `address`, or else at the URL's host. Returns the status, and the
  * body in *ret_text; or 0, and why there is no response. */

@@ -188,7 +188,7 @@ static int kvsd_ask(const struct applying *a, const char *option, const char **r
 static int certificate_check(const struct applying *a)
 {
     const char *path = s_of(a->after, "plugins.transport.rest.tls.certificate"), *flaw;
-    const json_t *balancer = json_object_get(a->description, "balancer");
+    const json_t *balancer = json_object_get(a->description, "balancer"), *doubts;
     struct kvs_slice chain, ca = files_get(&a->files, "ca.pem");
 
     if (!future_read(a, path, &chain)) {
@@ -198,9 +198,9 @@ static int certificate_check(const struct applying *a)
     if (flaw != NULL) {
         return setup_refuse(a->ctl, "the certificate %s %s", path, flaw);
     }
-    flaw = certificate_doubt(ca, chain);
-    if (flaw != NULL) {
-        ctl_warn(a->ctl, textf(a->ctl, "the certificate %s %s", path, flaw));
+    doubts = certificate_doubts(a->ctl, ca, chain);
+    for (size_t i = 0; i < json_array_size(doubts); i++) {
+        ctl_warn(a->ctl, textf(a->ctl, "the certificate %s %s", path, text_at(doubts, i)));
     }
     flaw = json_array_size(balancer) == 0
                ? NULL

@@ -5,7 +5,7 @@
  *   on the workstation   folder.c, bundle.c; derived.c writes env and haproxy.cfg
  *   in between           tar.c, and description.c for what a bundle says about its machine
  *   on the machine       see apply.h
- *   for all              disk.c, certificates.c
+ *   for all              disk.c, certificates.c, chain.c
  *
  * Unless stated otherwise, a function that returns int returns 1, or 0 after it has printed the
  * reason and set ctl->outcome. All memory lasts as long as the command. */
@@ -117,11 +117,14 @@ int authority_make(struct ctl *ctl, const char *name, struct key_pair *ca);
  * the certificates in `ca`, the one that belongs to its key signs. */
 int certificate_renew(struct ctl *ctl, const struct key_pair *ca, const json_t *names,
                       uint64_t lifetime_s, struct key_pair *server);
-/* Returns NULL, or why a client that trusts `ca` would refuse this chain for this name. */
-const char *certificate_flaw(struct ctl *ctl, struct kvs_slice ca, struct kvs_slice chain,
+
+/* ---- chain.c: the texts continue "the certificate FILE" -------------------------------------- */
+
+/* Returns NULL, or why a server that trusts `ca` would refuse the chain `sent` for this name. */
+const char *certificate_flaw(struct ctl *ctl, struct kvs_slice ca, struct kvs_slice sent,
                              const char *name);
-/* For a chain without such a flaw. Returns NULL, or which stricter clients refuse it, and why. */
-const char *certificate_doubt(struct kvs_slice ca, struct kvs_slice chain);
+/* For a chain without such a flaw. Returns a list: which stricter clients refuse it, and why. */
+json_t *certificate_doubts(struct ctl *ctl, struct kvs_slice ca, struct kvs_slice sent);
 
 /* ---- folder.c, derived.c, bundle.c ----------------------------------------------------------- */
 

@@ -197,7 +197,9 @@ def test_a_server_that_falls_silent_keeps_its_last_key(cluster):
     leader, heir = (s for s in c.servers if s is not holder)
 
     def refusals():
-        return [reason["code"] for reason in ask_among((leader, heir), holder)["reasons"]]
+        return [
+            reason["code"] for reason in ask_among((leader, heir), holder)["reasons"]
+        ]
 
     hand_over(leader)
     keys = Path(holder.data + ".keys").read_text()
