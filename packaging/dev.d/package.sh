@@ -113,17 +113,18 @@ package_root() { # ROOT
     as_root tee "$1/etc/apt/apt.conf.d/test" <<<'APT::Install-Recommends "false"; APT::Get::Assume-Yes "true";' >/dev/null
     as_root tee "$1/etc/dpkg/dpkg.cfg.d/test" <<<force-unsafe-io >/dev/null
     as_root chroot "$1" sh -c 'apt-get -q update && apt-get -q install git &&
-        apt-get -q install --download-only /kvs/build/packages/*.deb build-essential cmake debhelper' >"$1.log" 2>&1 ||
+        apt-get -q install --download-only /kvs/build/packages/*.deb build-essential cmake debhelper dnsmasq haproxy procps' >"$1.log" 2>&1 ||
         die "apt-get failed: see $1.log"
 }
 
-# Boots that system, which runs package_inside.sh.
+# Boots a cluster of such systems, and then the system itself, which runs package_inside.sh.
 package_test() {
     local root status=0
-    install_missing debootstrap systemd-container
+    install_missing debootstrap iproute2 procps systemd-container
     root=$(mktemp -d)
     chmod 755 "$root"
     package_root "$root"
+    as_root bash packaging/dev.d/package_reboot.sh "$root" || die "a cluster does not come back from a power cut"
     as_root tee "$root/etc/systemd/system/test.service" >/dev/null <<'UNIT'
 [Unit]
 SuccessAction=exit

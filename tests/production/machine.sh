@@ -58,7 +58,7 @@ sudo\ *) exec "${@:2}" ;;
 'systemctl disable') [ "$unit" != "kvs@$(cat "$home/instance" 2>/dev/null)" ] || stop TERM ;;
 'systemctl stop') stop TERM ;;
 'systemctl kill') if [ "$3" = --signal=KILL ]; then stop KILL; else send "${3#*=}"; fi ;;
-'systemctl restart')
+'systemctl restart' | 'systemctl reload-or-restart')
     stop TERM
     start "$unit"
     ;;
