@@ -27,9 +27,19 @@ function moduleOf({ apiVersion, kind }) {
   return `${models}/${apiVersion}/${kind}`;
 }
 
+// The check before an upgrade must see the settings that the pods get. Kubernetes expands $(NAME) and $$ in variables.
+function checkSettings(manifests) {
+  const job = manifests.find((m) => m.kind === 'Job' && m.metadata.name.endsWith('-check-upgrade'));
+  const pods = manifests.find((m) => m.kind === 'StatefulSet' && m.metadata.name.endsWith('-storage'));
+  const { value } = job.spec.template.spec.containers[0].env.find(({ name }) => name === 'SETTINGS_storage');
+  const expanded = value.replace(/\$\$|\$\(\w+\)/g, (found) => (found === '$$' ? '$' : 'a variable'));
+  assert.equal(`${expanded}\n`, pods.spec.template.metadata.annotations['kvs/settings']);
+}
+
 // The TypeScript compiler checks the members, and the models check their values.
 async function check(files) {
   const manifests = files.flatMap(read);
+  files.map(read).forEach(checkSettings);
   const folder = mkdtempSync(join(here, 'node_modules', '.check-'));
   try {
     const lines = manifests.map(

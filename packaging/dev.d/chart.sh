@@ -38,6 +38,11 @@ chart_render() { # DIR
         --set-json 'access.plugins={"audit": {}, "certificate": {}},access.grants=["viewer * certificate user cn:*"]' >"$1/access.yaml"
     # After `helm upgrade --reuse-values` from the released chart, newer values are missing.
     helm template kvs $CHART --set-json shop=null,redis=null,encryption=null,hooks=null >"$1/reused.yaml"
+    # shellcheck disable=SC2016
+    helm template kvs $CHART --set-json 'storage.settings.node.rack="$$ $(NAME) $${A} \"\\\n\u0001"' >"$1/signs.yaml"
+    if helm template kvs $CHART --set-json 'storage.settings.node.rack="\u007f"' >/dev/null 2>&1; then
+        die "the chart accepts settings that Helm cannot write"
+    fi
 }
 
 chart_live() { # OPTIONS OF PYTEST

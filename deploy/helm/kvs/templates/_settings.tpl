@@ -1,10 +1,10 @@
 {{- /* SPDX-License-Identifier: MIT
 
 The settings of each kind of server, which kvsd merges over the file for that kind in the image,
-/etc/kvs/KIND.yaml. */ -}}
+/etc/kvs/KIND.yaml. When toYaml fails, it returns nothing. */ -}}
 {{- define "kvs.settings" -}}
 {{- mustMergeOverwrite (include "kvs.settings.common" . | fromYaml) (include (printf "kvs.settings.%s" .kind) .root | fromYaml)
-      .values.settings | toYaml }}
+      .values.settings | toYaml | required (printf "%s.settings has a control character that Helm cannot write" .kind) }}
 {{- end }}
 
 {{- /* Pods of charts up to 0.8.0 read the config map of their kind. While one of them is left, it keeps its content. */ -}}
