@@ -30,6 +30,7 @@ function moduleOf({ apiVersion, kind }) {
 // The check before an upgrade must see the settings that the pods get. Kubernetes expands $(NAME) and $$ in variables.
 function checkSettings(manifests) {
   const job = manifests.find((m) => m.kind === 'Job' && m.metadata.name.endsWith('-check-upgrade'));
+  if (job === undefined) return;
   const pods = manifests.find((m) => m.kind === 'StatefulSet' && m.metadata.name.endsWith('-storage'));
   const { value } = job.spec.template.spec.containers[0].env.find(({ name }) => name === 'SETTINGS_storage');
   const expanded = value.replace(/\$\$|\$\(\w+\)/g, (found) => (found === '$$' ? '$' : 'a variable'));

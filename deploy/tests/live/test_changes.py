@@ -4,7 +4,7 @@ import json
 import subprocess
 
 import pytest
-from release import PATIENCE_S, ROOT, image_values, is_ready, until
+from release import CHART, PATIENCE_S, ROOT, SMALL, image_values, is_ready, until
 
 RELEASED = "1d9dcfeb"
 SETTINGS = "cat /etc/kvs/conf.d/kvs.yaml"
@@ -87,6 +87,16 @@ def test_a_needed_server_is_forced_to_stop(kvs):
     until(lambda: "can-stop" in kvs.shell("ps", "kvs-storage-2"))
     kvs.kubectl("exec kvs-storage-2 -- killall kvsd")
     until(lambda: needed not in kvs.kubectl("get pods -o json"))
+
+
+def test_installation_right_after_an_uninstall(kvs):
+    """A stateful set that has failed to create a pod pauses for up to many minutes."""
+    kvs.install()
+    kvs.helm("uninstall kvs")
+    kvs.helm("install kvs --wait", CHART, "--set", f"{SMALL},{image_values(kvs.image)}")
+    until(kvs.is_healthy)
+    assert "notes" in kvs.ctl("tables list")
+    assert not kvs.get("events --field-selector=reason=FailedCreate")["items"]
 
 
 def test_stuck_rollouts(kvs):
