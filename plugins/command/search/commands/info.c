@@ -156,6 +156,22 @@ static void definition_reply(struct kvs_command_call *c, const struct schema *sc
     text_member(c, "default_score", schema->score);
 }
 
+/* Clients such as node-redis 4 fail unless the members that follow these have their places. */
+static const char *const UNMEASURED[] = {"max_doc_id",
+                                         "num_terms",
+                                         "num_records",
+                                         "inverted_sz_mb",
+                                         "vector_index_sz_mb",
+                                         "total_inverted_index_blocks",
+                                         "offset_vectors_sz_mb",
+                                         "doc_table_size_mb",
+                                         "sortable_values_size_mb",
+                                         "key_table_size_mb",
+                                         "records_per_doc_avg",
+                                         "bytes_per_record_avg",
+                                         "offsets_per_term_avg",
+                                         "offset_bits_per_record_avg"};
+
 int count_finish(struct step *s, const struct plan *plan)
 {
     struct kvs_command_call *c = s->call;
@@ -166,7 +182,7 @@ int count_finish(struct step *s, const struct plan *plan)
         return 0;
     }
     figures_add(figures, kvs_buf_slice(c->result));
-    kvs_resp_map(c, schema.stop_words.at != NULL ? 9 : 8);
+    kvs_resp_map(c, KVS_ARRAY_COUNT(UNMEASURED) + (schema.stop_words.at != NULL ? 11 : 10));
     text_member(c, "index_name", c->argv[1]);
     text_reply(c, "index_options");
     kvs_resp_array(c, 0);
@@ -178,10 +194,17 @@ int count_finish(struct step *s, const struct plan *plan)
         field_reply(c, &schema.fields[i]);
     }
     number_member(c, "num_docs", figures[DOCUMENTS]);
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(UNMEASURED); i++) {
+        number_member(c, UNMEASURED[i], 0);
+    }
     number_member(c, "hash_indexing_failures", figures[FAILURES]);
     number_member(c, "indexing", 0);
     text_reply(c, "percent_indexed");
     kvs_resp_double(c, 1);
+    text_reply(c, "gc_stats");
+    kvs_resp_map(c, 0);
+    text_reply(c, "cursor_stats");
+    kvs_resp_map(c, 0);
     if (schema.stop_words.at != NULL) {
         list_member(c, "stopwords_list", schema.stop_words);
     }

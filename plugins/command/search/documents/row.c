@@ -172,7 +172,7 @@ static int field_begin(const struct draft *d, const struct field *f, struct kvs_
 
     if (!has_text || (!field_has(f, SORTABLE) && f != d->sorted)) {
         first = kvs_slice("", 0);
-    } else if (field_has(f, SORTABLE) && !field_has(f, UNNORMALIZED | CASE_SENSITIVE)) {
+    } else if (field_has(f, SORTABLE) && !field_has(f, UNNORMALIZED)) {
         kvs_buf_clear(&s->word);
         fold_append(&s->word, first);
         first = kvs_buf_slice(&s->word);

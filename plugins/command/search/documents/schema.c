@@ -219,7 +219,15 @@ static int field_take(struct step *s, struct arguments *a, const struct schema *
     if (f->type == FIELD_VECTOR && !vector_options_take(s, a, f)) {
         return 0;
     }
-    return field_options_take(s, a, f);
+    if (!field_options_take(s, a, f)) {
+        return 0;
+    }
+    /* As in Redis, only the texts and tags of hashes are folded for sorting. */
+    if (field_has(f, SORTABLE) &&
+        (schema->is_json || f->type == FIELD_NUMERIC || field_has(f, CASE_SENSITIVE))) {
+        f->flags |= UNNORMALIZED;
+    }
+    return 1;
 }
 
 static int fields_take(struct step *s, struct arguments *a, struct schema *schema)
