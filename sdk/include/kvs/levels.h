@@ -96,5 +96,7 @@
 #define KVS_LEVEL_QUERIES    10u /* compound indexes, filters, selections, counts and patches */
 #define KVS_LEVEL_RAFT_PULSE 10u /* members repeat their reports, so that silence means a fault */
 #define KVS_LEVEL_LOSSES     10u /* the state knows which servers a restart would cost their data */
+/* Command plugins store definitions, and FLUSHDB deletes them. */
+#define KVS_LEVEL_DEFINITIONS 10u
 
 #endif

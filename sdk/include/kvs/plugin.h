@@ -67,7 +67,8 @@
  *        kvs_audit_event.is_sign_in. New flags: KVS_METHOD_REPLACES_TABLES, _MAKES_CREDENTIALS and
  *        _SIGNS_IN; KVS_PARAM_SCOPE, _TABLE and _KEY; KVS_OPT_SHARED, _LISTENS and _PEERS.
  *   1.9  KVS_DASSERT. KVS_METHOD_RETIRED_PARAM, KVS_PARAM_REPEAT in queries, reasons of a 412.
- *        `broken_links` and `address_hint` of consensus plugins. */
+ *        `broken_links` and `address_hint` of consensus plugins. KVS_TXN_KEYED.
+ *        Commands without a key, with their steps, state and definitions. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 

@@ -86,9 +86,13 @@ static uint32_t head_level(struct kvs_reader *key, struct kvs_slice type, struct
 
 static uint32_t part_level(struct kvs_reader *key)
 {
+    struct kvs_slice prefix = kvs_read_bytes(key, PREFIX_SIZE);
     char space;
 
-    if (!read_literal(key, ENTRY_PREFIX)) {
+    if (kvs_slice_eq_str(prefix, DEFINITION_PREFIX)) {
+        return KVS_LEVEL_DEFINITIONS;
+    }
+    if (!kvs_slice_eq_str(prefix, ENTRY_PREFIX)) {
         return 0;
     }
     (void)kvs_read_bytes(key, ENTRY_SPACE_AT - PREFIX_SIZE);

@@ -11,7 +11,7 @@
 #include "redis_items.h"
 #include "redis_leaves.h"
 
-#define REDIS_LEVEL_MAX KVS_LEVEL_REDIS_LEAVES /* no item needs a higher one */
+#define REDIS_LEVEL_MAX KVS_LEVEL_DEFINITIONS /* no item needs a higher one */
 
 /* The feature level that the type and the encoding of the item need; 0: any. */
 uint32_t redis_level_of(struct kvs_slice key, struct kvs_slice content_type,

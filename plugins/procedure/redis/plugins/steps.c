@@ -5,9 +5,9 @@
 #include "plugins.h"
 
 /* All partitions get their slices at once, and they may share one loop. */
-#define ROUND_NS     1500000u
-#define SLICE_NS_MIN 100000u
-#define SLICE_NS_MAX 750000u
+#define ROUND_NS     1000000u
+#define SLICE_NS_MIN 60000u
+#define SLICE_NS_MAX 500000u
 
 /* What a step appends to. */
 struct buffers {

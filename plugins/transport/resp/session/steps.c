@@ -89,6 +89,7 @@ static void step_send(struct conn *c, uint32_t partition, struct kvs_slice rest)
     call->place = (struct place){partition, s->partition_count};
     call->may_write = (uint32_t)command_is(s->command, FREES);
     call->is_counted = 1;
+    call->gives_way = s->step == STEP_SCAN && rest.len > 0; /* this loop may answer it at once */
     s->open_count++;
     call_send(call);
 }

@@ -150,7 +150,7 @@ void frame_begin_with_facts(struct call *call, enum frame_kind kind, struct kvs_
     call->kind = kind;
     call_aim(call, c == NULL || (1u << kind & FOR_CHANNELS) != 0 ? CHANNELS_DB : c->database, 0);
     call->may_write = call->needs_all = call->is_counted = call->is_delayed = 0;
-    call->is_unreported = 0;
+    call->is_unreported = call->gives_way = 0;
     call->may_create = 1;
     call->wait_ms = call->intent = 0;
 }
@@ -644,6 +644,8 @@ void call_send(struct call *call)
     call->first_ns = call->has_created = call->is_in_doubt = call->is_outdated = 0;
     if (call->is_delayed) {
         pause_for(call, 1);
+    } else if (call->gives_way) {
+        pause_for(call, 0);
     } else {
         frame_send(call);
     }

@@ -74,6 +74,7 @@ struct call {
     uint32_t member_number; /* that it had then */
     uint64_t wait_ms;
     uint32_t is_delayed; /* it is sent after a short pause, so that a series cannot hold the loop */
+    uint32_t gives_way;  /* it is sent in the next round of the loop, for the same reason */
     /* `error` is NULL if `output` is valid; otherwise it is the text of an error reply. */
     void (*done)(struct call *call, struct kvs_slice output, const char *error);
     struct loan *loan;        /* keeps a large `output`, or NULL; valid in `done` */
