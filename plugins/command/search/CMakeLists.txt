@@ -22,7 +22,7 @@ endif()
 
 kvs_plugin(KIND command NAME search LIBS ${STEMMER_LIBRARY} ${UTF8PROC_LIBRARY} m
   SOURCES search.c step.c
-    commands/catalog.c commands/contents.c commands/hits.c commands/indexes.c commands/info.c
+    commands/bound.c commands/catalog.c commands/contents.c commands/hits.c commands/indexes.c commands/info.c
     commands/request.c commands/results.c
     index/candidates.c index/index.c index/keys.c index/set.c index/state.c index/walk.c
     query/attributes.c query/match.c query/parse.c query/predicates.c query/terms.c query/tokens.c

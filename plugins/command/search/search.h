@@ -12,7 +12,7 @@
 #include "kvs/binary.h"
 #include "kvs/command.h"
 
-#define INDEX_COUNT_MAX 64u
+#define INDEX_COUNT_MAX 1024u
 #define SHOWN_SIZE_MAX  100u /* of a client's word in a message */
 
 /* The two arguments for %.*s. */

@@ -149,7 +149,8 @@ static inline int world_run(struct world *w, struct kvs_slice line, const char *
 
 #define WORLD_INDEX                                                                                \
     "FT.CREATE\ti\tON\tJSON\tPREFIX\t3\ta:\tc:\ta:00\tSCHEMA\t$.tags[*]\tAS\ttag\tTAG\t"           \
-    "INDEXMISSING\t$.n\tAS\tn\tNUMERIC\t$.text\tAS\ttext\tTEXT\t$.title\tAS\ttitle\tTEXT\tNOSTEM\t" \
+    "INDEXMISSING\t$.n\tAS\tn\tNUMERIC\t$.text\tAS\ttext\tTEXT\t$."                                \
+    "title\tAS\ttitle\tTEXT\tNOSTEM\t"                                                             \
     "SORTABLE\t$.at\tAS\tat\tGEO\t$.v\tAS\tv\tVECTOR\tFLAT\t6\tTYPE\tINT8\tDIM\t2\t"               \
     "DISTANCE_METRIC\tL2"
 

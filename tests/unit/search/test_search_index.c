@@ -17,8 +17,9 @@ static const struct kvs_mem_tag memory = {"test"};
 
 /* Two of them differ only behind the length of a term. */
 #define LONG "llllllllllllllllllllllllllllllllllllllllllllllllllllllllllllllllllllll"
-static const char *const WORDS[] = {"walk", "walks", "Walking", "wall",   "the",    "gold", "golden",
-                                    "öl",   "ÖL",    "r2",      "rivers", LONG "a", LONG "b"};
+static const char *const WORDS[] = {"walk",   "walks",  "Walking", "wall", "the",
+                                    "gold",   "golden", "öl",      "ÖL",   "r2",
+                                    "rivers", LONG "a", LONG "b"};
 
 struct trial {
     struct world *world;
@@ -81,8 +82,9 @@ static void key_change(uint32_t number)
 
 static void condition_append(struct kvs_buf *b)
 {
-    static const char *const OTHERS[] = {"wal*", "*en",           "@tag:{t1*}",    "ismissing(@tag)",
-                                         LONG "a*", "@tag:{t0|t77}", "@n:[(5 +inf]", "@at:[10 50 300 km]"};
+    static const char *const OTHERS[] = {
+        "wal*",    "*en",           "@tag:{t1*}",   "ismissing(@tag)",
+        LONG "a*", "@tag:{t0|t77}", "@n:[(5 +inf]", "@at:[10 50 300 km]"};
     uint32_t number = roll(280);
 
     kvs_buf_append_str(b, roll(8) == 0 ? "-" : "");
@@ -109,7 +111,7 @@ static void condition_append(struct kvs_buf *b)
 
 static void search_make(struct kvs_buf *b)
 {
-    static const char *const OPTIONS[] = {"NOCONTENT",          "SORTBY\tn",
+    static const char *const OPTIONS[] = {"NOCONTENT",           "SORTBY\tn",
                                           "SORTBY\ttitle\tDESC", "SORTBY\ttext\tWITHSORTKEYS",
                                           "RETURN\t1\tn",        "VERBATIM\tNOCONTENT"};
     uint32_t groups = 1 + roll(2);
@@ -145,7 +147,9 @@ static void index_disturb(void *arg)
         w->test.memory_percent = 0;
     }
     if (roll(4) == 0) {
+        w->test.now_ms -= 4; /* the upkeep leaves an index alone that a slice has just used */
         (void)kvs_mock_command_upkeep(&w->test);
+        w->test.now_ms += 4;
     }
 }
 

@@ -4,12 +4,33 @@
  * commands.h. Each index is one definition, under its name. */
 #include "commands.h"
 
+#define USUAL_COUNT 16u
+
+/* Makes room for the usual number of indexes, or else for all. */
+static int catalog_grow(struct step *s, struct catalog *catalog)
+{
+    size_t count = catalog->count == 0 ? USUAL_COUNT : INDEX_COUNT_MAX;
+    struct kvs_command_definition *all = s->call->alloc(s->call, count * sizeof *all);
+
+    if (all == NULL) {
+        return step_fail(s);
+    }
+    if (catalog->count > 0) {
+        memcpy(all, catalog->all, catalog->count * sizeof *all);
+    }
+    catalog->all = all;
+    return 1;
+}
+
 int catalog_read(struct step *s, struct catalog *ret)
 {
     struct kvs_slice after = {"", 0};
 
     /* Only a merge of two databases can store more. Those behind the limit are not seen. */
     for (ret->count = 0; ret->count < INDEX_COUNT_MAX; ret->count++) {
+        if ((ret->count == 0 || ret->count == USUAL_COUNT) && !catalog_grow(s, ret)) {
+            return 0;
+        }
         if (!s->call->definition(s->call, after, &ret->all[ret->count])) {
             return step_fail(s);
         }

@@ -7,6 +7,7 @@
  *   info.c      FT.INFO
  *   request.c   the options of FT.SEARCH
  *   hits.c      its slices;  contents.c  what it returns of a document
+ *   bound.c     lets a slice leave out what earlier ones have surpassed
  *   results.c   merges what the slices have found, and replies */
 #ifndef SEARCH_COMMANDS_H
 #define SEARCH_COMMANDS_H
@@ -35,7 +36,7 @@ struct plan {
 };
 
 struct catalog {
-    struct kvs_command_definition all[INDEX_COUNT_MAX];
+    struct kvs_command_definition *all; /* it has room for one more, unless it is full */
     uint32_t count;
 };
 
@@ -86,8 +87,8 @@ int request_parse(struct step *s, struct kvs_slice stored, struct request *ret);
 
 /* ---- hits.c, contents.c, results.c ----------------------------------------------------------- */
 
-/* A partial result, like the merged one, is a u64 number of matches, and then the best of them in
- * their order. Each has a sized order, and a sized body with these sized fields:
+/* A partial result is a u64 number of matches, and then the best of them.
+ * Each has a sized order, and a sized body with these sized fields:
  *
  *   key
  *   the order for page.is_sorted_again
@@ -101,6 +102,14 @@ int request_parse(struct step *s, struct kvs_slice stored, struct request *ret);
 int contents_append(struct step *s, const struct request *r, struct kvs_slice key,
                     const double *distances, struct kvs_buf *to);
 #define NUMBER_SIZE 32u
+
+/* ---- bound.c --------------------------------------------------------------------------------- */
+
+/* An order up to which the sampled hits are at least `kept_count`; empty if there are too few. */
+struct kvs_slice samples_bound(struct kvs_slice samples, uint64_t kept_count);
+/* Appends the samples of the former hits and of these, whose orders are sorted. */
+void samples_append(struct kvs_buf *to, struct kvs_slice former, const struct kvs_slice *orders,
+                    size_t count, uint64_t kept_count);
 
 static inline void text_reply(struct kvs_command_call *c, const char *text)
 {

@@ -3,16 +3,15 @@
  * One slice of FT.SEARCH: it counts the matches, and returns the best of them; see commands.h.
  *
  * The contents of a hit are read in the slice that has found it, so they are what has matched. To
- * read few in vain, the cursor carries a *bound*: the partition has returned enough hits up to that
- * order, so later ones are only counted. The cursor has the sized position, the sized bound, and
- * how many hits were returned since the bound was set, with the sized highest order among them. */
+ * read few in vain, a slice only counts the matches behind a *bound*: an order up to which its
+ * partition has found enough. The cursor has the sized position, and then the samples from which
+ * bound.c derives that. */
 #include <math.h>
 #include <stdio.h>
 
 #include "commands.h"
 
-#define HITS_MAX       256u  /* of a slice, since their contents take time, too */
-#define BOUND_SIZE_MAX 4096u /* a longer order is not worth carrying along */
+#define HITS_MAX 256u /* of a slice, since their contents take time, too */
 
 struct hit {
     struct kvs_slice order; /* must be first */
@@ -24,8 +23,8 @@ struct hit {
 
 struct slice {
     struct request request;
-    struct kvs_slice bound, highest; /* empty: there is none yet */
-    uint64_t returned_count;
+    struct kvs_slice samples; /* of the earlier slices */
+    struct kvs_slice bound;   /* empty: there is none yet */
     uint64_t match_count;
     struct kvs_buf order, hits;
 };
@@ -214,8 +213,11 @@ static int row_offer(struct step *s, struct slice *slice, const struct row *row,
 
 /* ---- the result ------------------------------------------------------------------------------ */
 
-static void sort_key_append(struct kvs_buf *to, const struct hit *hit)
+/* Redis marks a number with #, unless it has had to read that from a hash as a text. */
+static void sort_key_append(struct kvs_buf *to, const struct request *r, const struct hit *hit)
 {
+    int is_text =
+        r->sort_field != NULL && !r->schema.is_json && !field_has(r->sort_field, SORTABLE);
     char text[NUMBER_SIZE] = "";
 
     if (hit->sort_text.ptr != NULL) {
@@ -225,7 +227,7 @@ static void sort_key_append(struct kvs_buf *to, const struct hit *hit)
         return;
     }
     if (!isnan(hit->sort_number)) {
-        (void)snprintf(text, sizeof text, "#%.17g", hit->sort_number);
+        (void)snprintf(text, sizeof text, "%c%.17g", is_text ? '$' : '#', hit->sort_number);
     }
     kvs_buf_sized(to, kvs_slice_str(text));
 }
@@ -250,7 +252,7 @@ static int hit_append(struct step *s, const struct request *r, const struct hit 
     kvs_buf_sized(body, key.name);
     kvs_buf_sized(body, hit->second_order);
     if (r->page.has_sort_keys) {
-        sort_key_append(body, hit);
+        sort_key_append(body, r, hit);
     } else {
         kvs_buf_sized(body, kvs_slice("", 0));
     }
@@ -278,29 +280,20 @@ static int result_write(struct step *s, struct slice *slice)
     return goes_on;
 }
 
-static void cursor_write(struct step *s, struct slice *slice, struct kvs_slice position)
+static int cursor_write(struct step *s, const struct slice *slice, struct kvs_slice position)
 {
-    const struct kvs_slice none = {"", 0};
-    size_t count = hit_count(slice);
+    struct kvs_slice *orders = step_alloc(s, hit_count(slice), sizeof *orders);
 
-    if (count > 0 && kvs_slice_cmp(hits_of(slice)[count - 1].order, slice->highest) > 0) {
-        slice->highest = hits_of(slice)[count - 1].order;
+    if (orders == NULL) {
+        return 0;
     }
-    slice->returned_count += count;
-    if (slice->returned_count >= slice->request.page.kept_count) {
-        if (slice->bound.len == 0 || kvs_slice_cmp(slice->highest, slice->bound) < 0) {
-            slice->bound = slice->highest;
-        }
-        slice->highest = none;
-    }
-    if (slice->highest.len == 0 || slice->highest.len > BOUND_SIZE_MAX) {
-        slice->highest = none;
-        slice->returned_count = 0;
+    for (size_t i = 0; i < hit_count(slice); i++) {
+        orders[i] = hits_of(slice)[i].order;
     }
     kvs_buf_sized(s->call->next, position);
-    kvs_buf_sized(s->call->next, slice->bound.len > BOUND_SIZE_MAX ? none : slice->bound);
-    kvs_buf_varint(s->call->next, slice->returned_count);
-    kvs_buf_sized(s->call->next, slice->highest);
+    samples_append(s->call->next, slice->samples, orders, hit_count(slice),
+                   slice->request.page.kept_count);
+    return 1;
 }
 
 static int slice_run(struct step *s, struct slice *slice)
@@ -312,9 +305,8 @@ static int slice_run(struct step *s, struct slice *slice)
     const struct row *row;
     struct walk w;
 
-    slice->bound = kvs_read_sized(&cursor);
-    slice->returned_count = kvs_read_varint(&cursor);
-    slice->highest = kvs_read_sized(&cursor);
+    slice->samples = cursor.rest;
+    slice->bound = samples_bound(slice->samples, r->page.kept_count);
     if (!walk_begin(s, &r->schema, index, &r->query, after, &w)) {
         return 0;
     }
@@ -327,8 +319,8 @@ static int slice_run(struct step *s, struct slice *slice)
         return 0;
     }
     hits_trim(slice);
-    if (w.stage != WALK_DONE) {
-        cursor_write(s, slice, w.position);
+    if (w.stage != WALK_DONE && !cursor_write(s, slice, w.position)) {
+        return 0;
     }
     return result_write(s, slice);
 }

@@ -41,13 +41,13 @@ struct index {
     struct kvs_slice prefixes[PREFIX_COUNT_MAX]; /* within that */
     uint32_t prefix_count;
     uint32_t is_complete;
-    uint32_t is_broken; /* it has run out of memory, and must not be used again */
+    uint32_t is_broken; /* it is dropped, or has run out of memory; it is not used again */
     struct position built;
     struct set rows, terms;
     struct set unlisted; /* rows that are in no other posting list */
     struct set marks;    /* positions whose keys must be read again */
     /* For state.c. */
-    uint64_t rests_until_ms;
+    uint64_t used_ms, rests_until_ms;
     struct position counted;
     uint64_t counted_so_far, counted_ms, missing_count;
 };

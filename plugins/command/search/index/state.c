@@ -12,14 +12,15 @@
 
 #define CLOCK_SKEW_MS 60000u /* a census from further in the future counts as one of now */
 #define REST_MS       5000u  /* after a key was too long for the upkeep */
+#define IN_USE_MS     3u     /* after a slice, which does the work of the upkeep itself */
 #define RECOUNT_MS    10000u
 #define FREED_AT_ONCE 64u
 
 struct state {
     struct search *search;
     struct index *indexes, *dropped;
-    uint64_t census_ms, ids[INDEX_COUNT_MAX]; /* of the newest census */
-    uint32_t id_count;
+    uint64_t census_ms; /* of the newest census */
+    struct kvs_buf ids; /* the same */
 };
 
 /* ---- the status of the cluster --------------------------------------------------------------- */
@@ -71,27 +72,28 @@ void *state_open(void *self)
 
     if (state != NULL) {
         state->search = search;
+        kvs_buf_init(&state->ids, search->host, &search_memory);
     }
     return state;
 }
 
 static int is_listed(const struct state *state, uint64_t id)
 {
-    for (uint32_t i = 0; i < state->id_count; i++) {
-        if (state->ids[i] == id) {
+    for (size_t at = 0; at + sizeof id <= state->ids.len; at += sizeof id) {
+        if (kvs_get_u64(state->ids.ptr + at) == id) {
             return 1;
         }
     }
     return 0;
 }
 
-/* Leaves those that are broken or not listed to the upkeep. */
+/* Leaves those that are no longer used to the upkeep. */
 static void indexes_sweep(struct state *state)
 {
     for (struct index **at = &state->indexes; *at != NULL;) {
         struct index *index = *at;
 
-        if (!index->is_broken && is_listed(state, index->id)) {
+        if (!index->is_broken) {
             at = &index->next;
             continue;
         }
@@ -100,6 +102,16 @@ static void indexes_sweep(struct state *state)
         index->next = state->dropped;
         state->dropped = index;
     }
+}
+
+static void ids_set(struct state *state, struct kvs_slice ids)
+{
+    kvs_buf_fini(&state->ids);
+    kvs_buf_append(&state->ids, ids.ptr, ids.len); /* without memory, none is listed */
+    for (struct index *index = state->indexes; index != NULL; index = index->next) {
+        index->is_broken |= !is_listed(state, index->id);
+    }
+    indexes_sweep(state);
 }
 
 static void dropped_free_some(struct state *state, size_t count)
@@ -115,8 +127,7 @@ void state_close(void *closed)
 {
     struct state *state = closed;
 
-    state->id_count = 0;
-    indexes_sweep(state);
+    ids_set(state, kvs_slice("", 0));
     while (state->dropped != NULL) {
         dropped_free_some(state, SIZE_MAX);
     }
@@ -125,20 +136,19 @@ void state_close(void *closed)
 
 void state_follow(struct step *s, struct census census)
 {
-    struct kvs_reader ids = kvs_read_begin(census.ids);
     struct state *state = s->call->state;
     uint64_t now_ms = s->call->now_ms;
 
-    if (state == NULL) {
+    if (state == NULL || census.ids.len > INDEX_COUNT_MAX * sizeof(uint64_t)) {
         return;
     }
-    if (census.time_ms >= state->census_ms || state->census_ms > now_ms + CLOCK_SKEW_MS) {
-        state->census_ms = census.time_ms > now_ms + CLOCK_SKEW_MS ? now_ms : census.time_ms;
-        for (state->id_count = 0; ids.rest.len > 0 && state->id_count < INDEX_COUNT_MAX;) {
-            state->ids[state->id_count++] = kvs_read_u64(&ids);
-        }
+    if (census.time_ms < state->census_ms && state->census_ms <= now_ms + CLOCK_SKEW_MS) {
+        return;
     }
-    indexes_sweep(state);
+    state->census_ms = census.time_ms > now_ms + CLOCK_SKEW_MS ? now_ms : census.time_ms;
+    if (!kvs_slice_eq(census.ids, kvs_buf_slice(&state->ids))) {
+        ids_set(state, census.ids);
+    }
 }
 
 struct index *state_index(struct step *s, const struct schema *schema)
@@ -154,6 +164,7 @@ struct index *state_index(struct step *s, const struct schema *schema)
             continue;
         }
         if (kvs_slice_eq(index->stored, schema->stored)) {
+            index->used_ms = s->call->now_ms;
             return index;
         }
         index->is_broken = 1; /* one of the two plans was made up */
@@ -265,6 +276,7 @@ typedef int work_fn(struct step *s, struct index *index, const struct schema *sc
 static work_fn *work_choose(const struct step *s, const struct index *index, uint32_t percent)
 {
     uint64_t now_ms = s->call->now_ms;
+    int is_in_use = now_ms - index->used_ms < IN_USE_MS;
 
     if (percent >= SHED_FROM_PERCENT && index->rows.count + index->marks.count > 0) {
         return rows_shed;
@@ -272,14 +284,14 @@ static work_fn *work_choose(const struct step *s, const struct index *index, uin
     if (now_ms < index->rests_until_ms && now_ms + REST_MS >= index->rests_until_ms) {
         return NULL;
     }
-    if (index->marks.count > 0) {
+    if (index->marks.count > 0 && !is_in_use) {
         return marks_clear;
     }
     if (index->is_complete) {
         return NULL;
     }
     if (percent < BUILD_BELOW_PERCENT) {
-        return build_continue;
+        return is_in_use ? NULL : build_continue;
     }
     return now_ms - index->counted_ms >= RECOUNT_MS ? missing_count : NULL;
 }

@@ -276,6 +276,9 @@ static int leaf_matches(struct step *s, const struct schema *schema, const struc
     struct kvs_reader values;
     double distance;
 
+    if (n->field != NULL && field_has(n->field, NO_INDEX)) {
+        return 0; /* as in Redis, such a field is only for sorting */
+    }
     switch (n->kind) {
     case NODE_ALL:
         return 1;

@@ -27,7 +27,7 @@ int text_expect(struct parser *p, const char *text); /* blanks may precede it */
 int parameter_take(struct parser *p, struct kvs_slice *ret_value);
 /* Reads a value within brackets or braces, or a parameter for it. */
 int value_take(struct parser *p, struct kvs_slice *ret);
-/* Reads a name after its @. The field must be one that can be searched. */
+/* Reads a name after its @. */
 int field_name_take(struct parser *p, const struct field **ret);
 int field_resolve(struct parser *p, struct kvs_slice name, const struct field **ret);
 int field_expect(struct parser *p, const struct field *f, enum field_type type);

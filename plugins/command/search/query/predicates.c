@@ -214,7 +214,9 @@ static int scope_take(struct parser *p, const struct field *f, const struct scop
         if (!field_expect(p, f, FIELD_TEXT)) {
             return 0;
         }
-        scope_add(scope, f->number);
+        if (!field_has(f, NO_INDEX)) {
+            scope_add(scope, f->number);
+        }
         if (!text_skip(p, "|")) {
             return 1;
         }

@@ -89,10 +89,6 @@ int field_resolve(struct parser *p, struct kvs_slice name, const struct field **
         (void)refuse(p->step, "ERR Unknown field '%.*s'", SHOWN(name));
         return 0;
     }
-    if (field_has(f, NO_INDEX)) {
-        (void)refuse(p->step, "ERR the field '%.*s' is not indexed: it has NOINDEX", SHOWN(name));
-        return 0;
-    }
     *ret = f;
     return 1;
 }
