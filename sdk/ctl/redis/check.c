@@ -80,6 +80,7 @@ struct checker {
     uint64_t memory_bytes;
     int has_rewriters, has_scripters, has_listers;
     int lacks_json, has_json_calls, is_valkey_json;
+    int has_search_calls;
     uint64_t unusable_count;    /* of documents */
     uint64_t long_tagged_count; /* of keys */
     uint64_t advised_db;        /* the last one that needs pieces, plus 1 */
@@ -165,6 +166,21 @@ static int is_json_command(struct kvs_slice name)
     return name.len > strlen("json.") && strncasecmp(name.ptr, "json.", strlen("json.")) == 0;
 }
 
+/* Whether it is a command of command-search. kvsctl itself sends the last two. */
+static int is_search_command(struct kvs_slice name, int *ret_is_own)
+{
+    static const char *const NAMES[] = {"ft.create", "ft.dropindex", "ft.search", "ft.info",
+                                        "ft._list"};
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(NAMES); i++) {
+        if (name.len == strlen(NAMES[i]) && strncasecmp(name.ptr, NAMES[i], name.len) == 0) {
+            *ret_is_own = i + 2 >= KVS_ARRAY_COUNT(NAMES);
+            return 1;
+        }
+    }
+    return 0;
+}
+
 /* Whether its JSON commands, if any, are those of valkey-json. A service may hide its modules. */
 static int is_valkey_json(const char *info)
 {
@@ -184,6 +200,7 @@ static void check_commands(struct checker *c)
     while (r.text.len > 0 && is_fine(&m->trouble)) {
         struct kvs_slice name = info_next(&r.text, &value);
         uint64_t calls = info_number(value, "calls");
+        int is_own;
 
         if (!has_prefix(name, "cmdstat_") || calls == 0) {
             continue;
@@ -195,7 +212,9 @@ static void check_commands(struct checker *c)
         if (is_json_command(name)) {
             c->has_json_calls |= calls > info_number(value, "failed_calls"); /* as probes do */
         }
-        if (!(c->lacks_json && is_json_command(name)) && !kvs_has(m, name)) {
+        if (is_search_command(name, &is_own)) {
+            c->has_search_calls |= !is_own;
+        } else if (!(c->lacks_json && is_json_command(name)) && !kvs_has(m, name)) {
             struct kvs_slice sub = name, parent = kvs_list_next(&sub, '|');
             int is_operators = kvs_word_index(name, OF_OPERATORS) >= 0 ||
                                kvs_word_index(parent, OF_OPERATORS) >= 0;
@@ -328,6 +347,16 @@ static void check_documents(struct checker *c)
     }
 }
 
+static void check_indexes(struct checker *c)
+{
+    struct move *m = c->move;
+    int uses_search = indexes_check(m, c->notes) > 0 || c->has_search_calls;
+
+    if (uses_search && !side_knows(m->target, "FT._LIST")) {
+        note(c, "it uses search, whose commands are a plugin in kvs: " SEARCH_PLUGIN_ADVICE);
+    }
+}
+
 /* What a cluster allows on one node, and a table with slots refuses. */
 static void check_slots(struct checker *c)
 {
@@ -432,6 +461,7 @@ enum outcome check_redis_run(struct ctl *ctl)
         acl_check(m, c.notes);
         check_keys(&c, info);
         check_documents(&c);
+        check_indexes(&c);
     }
     if (m->source->is_cluster_node) {
         check_slots(&c);

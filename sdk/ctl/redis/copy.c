@@ -201,6 +201,7 @@ static void file_write(struct move *m, const char *path)
         (m->pattern == NULL ? move_warn : move_note)(
             m, NULL, "kvs has changed meanwhile, so the file may not be of a single moment");
     }
+    indexes_copy(m);
     error = rdb_file_end(m->sink);
     if (error != 0 || (is_fine(&m->trouble) && rename(temporary, path) != 0)) {
         m->trouble.how = DONE;
@@ -321,6 +322,7 @@ static void carry_out(struct move *m, FILE *file, const char *path)
     } else {
         writer_prepare(m->sink);
         copy_once(m);
+        indexes_copy(m);
     }
     writer_flush(m->sink);
     writer_free(m->sink);

@@ -146,6 +146,7 @@ static void sweep(struct follower *f)
         read_names(m, m->source, m->routes[i].from, copy_keys, f);
     }
     writer_flush(m->sink);
+    indexes_copy(m);
     m->progress.subject = NULL;
     f->first = f->has_copied ? f->first : m->tally;
     for (size_t i = 0; f->has_swept && i < m->route_count; i++) {
@@ -365,6 +366,7 @@ static void complete_switch(struct follower *f)
     }
     read_libraries(m);
     writer_flush(m->sink);
+    indexes_copy(m);
     check_replicas(f);
 }
 

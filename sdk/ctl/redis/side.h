@@ -276,6 +276,10 @@ void side_await_commit(struct side *s, const struct database *d);
 int side_call(struct side *s, struct place at, enum run run, struct kvs_slice input,
               struct kvs_buf *to);
 
+/* Executes a plugin's command without a key, and returns its reply, which is valid until the next
+ * command. Nothing is merged: a read gets no slices, and a write one in each partition. */
+struct reply side_step_through(struct side *s, uint32_t db, enum run run, struct kvs_slice command);
+
 /* ---- divide.c -------------------------------------------------------------------------------- */
 
 uint32_t side_slot_ranges(struct side *s, uint32_t db); /* of kvs; see struct database */

@@ -110,6 +110,57 @@ int side_call(struct side *s, struct place at, enum run run, struct kvs_slice in
     return call(s, at.db, "POST", count == 1 ? method : route, run, input, to);
 }
 
+/* Sends one step, and keeps its plan. If the command goes on, the reply has no type. */
+static struct reply step_call(struct side *s, struct place at, enum run run, enum command_step step,
+                              struct kvs_slice command, struct kvs_buf *plan)
+{
+    struct kvs_buf context, frame;
+    struct output o = {0};
+    struct kvs_slice body;
+    enum note_kind kind;
+
+    buf_begin(&context);
+    buf_begin(&frame);
+    kvs_buf_u8(&context, (uint8_t)step);
+    kvs_buf_sized(&context, kvs_buf_slice(plan));
+    frame_head(&frame, FRAME_STEP, 2, kvs_slice("", 0), kvs_buf_slice(&context));
+    kvs_buf_append(&frame, command.ptr, command.len);
+    kvs_buf_clear(&s->replies);
+    if (!side_call(s, at, run, kvs_buf_slice(&frame), &s->replies)) {
+        side_unconfirmed(s);
+    }
+    kvs_buf_fini(&context);
+    kvs_buf_fini(&frame);
+    if (!is_fine(s->trouble) || !output_read(kvs_buf_slice(&s->replies), &o)) {
+        return (struct reply){.text = {"", 0}};
+    }
+    while (note_next(&o.notes, &kind, &body)) {
+        if (kind == NOTE_PLAN && body.len > sizeof(uint64_t)) {
+            kvs_buf_append(plan, body.ptr + sizeof(uint64_t), body.len - sizeof(uint64_t));
+        }
+    }
+    return reply_next(&o.replies);
+}
+
+struct reply side_step_through(struct side *s, uint32_t db, enum run run, struct kvs_slice command)
+{
+    struct kvs_buf plan;
+    struct reply r;
+
+    buf_begin(&plan);
+    r = step_call(s, (struct place){db, 0}, run, STEP_RUN, command, &plan);
+    for (uint32_t i = 0; run != RUN_READ && i < side_partition_count(s, db); i++) {
+        if (r.type == 0 && is_fine(s->trouble)) {
+            r = step_call(s, (struct place){db, i}, run, STEP_SCAN, command, &plan);
+        }
+    }
+    if (r.type == 0 && is_fine(s->trouble)) {
+        r = step_call(s, (struct place){db, 0}, run, STEP_FINISH, command, &plan);
+    }
+    kvs_buf_fini(&plan);
+    return r;
+}
+
 /* The count depends on all writes so far, so its response waits for them. */
 void side_await_commit(struct side *s, const struct database *d)
 {

@@ -269,6 +269,21 @@ static void report(struct comparison *c, const struct key *key, const char *what
     kvs_buf_fini(&b);
 }
 
+static void index_report(void *comparison, uint32_t db, const char *name, const char *how)
+{
+    struct comparison *c = comparison;
+
+    c->different++;
+    if (c->shown != NULL) {
+        (void)json_array_append_new(c->shown,
+                                    json_pack("{s:I, s:s, s:s}", "database", (json_int_t)db,
+                                              "index", name, "difference", how));
+        return;
+    }
+    live(c->move->ctl, "");
+    (void)printf("index '%s' in database %" PRIu32 " %s\n", name, db, how);
+}
+
 static void compare(void *comparison, uint32_t db, const struct kvs_slice *names, size_t count)
 {
     struct comparison *c = comparison;
@@ -425,6 +440,7 @@ enum outcome verify_run(struct ctl *ctl)
                          "that must be JSON with --as-json";
     }
     compare_all(&c, UINT64_MAX);
+    indexes_compare(m, index_report, &c);
     move_note_unused_patterns(m);
     how = move_close(m);
     if (how == DONE && !for_people(ctl)) {
