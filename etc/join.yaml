@@ -28,7 +28,7 @@ plugins:
       listen: ${KVS_IP:-127.0.0.1}:0
     #resp: {listen: 127.0.0.1:6379}   # the Redis protocol: install kvs-redis, and uncomment the next two lines, too
   #procedure: {redis: {}}
-  #command: {json: {}}
+  #command: {json: {}, search: {}}
   compression:
     lz4: {}
     zlib: {level: 6}

@@ -30,7 +30,7 @@ plugins:
       listen: 127.0.0.1:0             # a free port: other clients need a fixed one, such as 127.0.0.1:9300
     #resp: {listen: 127.0.0.1:6379}   # the Redis protocol: install kvs-redis, and uncomment the next two lines, too
   #procedure: {redis: {}}
-  #command: {json: {}}
+  #command: {json: {}, search: {}}
   compression:
     lz4: {}
     zlib: {level: 6}

@@ -31,7 +31,7 @@ plugins:
       #tls: {certificate: /etc/kvs/server.pem, key: /etc/kvs/server.key, peer_ca: /etc/kvs/ca.pem}
     #resp: {listen: 127.0.0.1:6379}   # the Redis protocol: install kvs-redis, and uncomment the next two lines, too
   #procedure: {redis: {}}
-  #command: {json: {}}
+  #command: {json: {}, search: {}}
   compression:
     lz4: {}
     zlib: {level: 6}

@@ -164,6 +164,8 @@ verb_run() {
     [ ! -e build/lib/kvs/plugins/transport-resp.so ] ||
         set -- --set "plugins.transport.resp.listen=127.0.0.1:$(redis_port)" --set 'plugins.procedure.redis={}' \
             --set 'plugins.command.json={}' "$@"
+    [ ! -e build/lib/kvs/plugins/transport-resp.so ] || [ ! -e build/lib/kvs/plugins/command-search.so ] ||
+        set -- --set 'plugins.command.search={}' "$@"
     for argument; do arguments+=("$(with_dashboard "$argument")"); done
     build/bin/kvsd -c etc/standalone.yaml --set "node.data_dir=$data" "${arguments[@]}" &
     run_pid=$! # not local: traps outlive this function

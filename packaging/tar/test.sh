@@ -34,6 +34,7 @@ start() {
     rest=$(sed -n 's/.*--endpoint //p' "$root/tmp/said")
     pages=$(sed -n 's/^  dashboard *\([^,]*\),.*/\1/p' "$root/tmp/said")
     [ "$(redis-cli -u "$redis" incr visits)" = "$1" ] || fail "INCR did not reply $1"
+    redis-cli -u "$redis" module list | grep -qx search || fail "the plugin command-search is not loaded"
     echo "${root##*/}: the first write succeeded after $(((${EPOCHREALTIME/./} - began) / 1000)) ms"
 }
 

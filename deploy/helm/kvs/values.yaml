@@ -65,6 +65,9 @@ storage:
 redis:
   enabled: false
   json: true # JSON.SET and the other JSON commands, unless `image.tag` names a version before 0.8
+  # FT.SEARCH and the other search commands, which need 0.10. With null, a new installation has them, and an upgrade changes nothing.
+  # If `image.tag` is not a version number, set true to have them.
+  search: null
 
 # The web interface of the cluster, with a login: 0 or 1.
 dashboard:

@@ -29,7 +29,7 @@ plugins:
     # The Redis protocol. `start` moves only this default address: to a KVS_IP on loopback, or to a free port if it is taken.
     resp: {listen: 127.0.0.1:6379}
   procedure: {redis: {}}
-  command: {json: {}}
+  command: {json: {}, search: {}}
   compression:
     lz4: {}
     zlib: {level: 6}

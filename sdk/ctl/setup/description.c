@@ -243,7 +243,8 @@ struct kvs_slice settings_text(struct ctl *ctl, const json_t *o, const char *etc
     if (flag_of(o, "redis")) {
         transport_put(&w, "resp:  # the Redis protocol, in the package kvs-redis", "rediss",
                       PORT_RESP);
-        kvs_buf_append_str(&w.b, "  procedure: {redis: {}}\n  command: {json: {}}\n");
+        kvs_buf_printf(&w.b, "  procedure: {redis: {}}\n  command: {json: {}%s}\n",
+                       flag_of(o, "search") ? ", search: {}" : "");
     }
     kvs_buf_printf(&w.b,
                    "  consensus:\n"

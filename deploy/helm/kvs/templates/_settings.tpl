@@ -82,6 +82,19 @@ plugins:
       {{- end }}
 {{- end }}
 
+{{- /* Not empty if the storage servers load command-search. A server before 0.10 does not start with that. So without `redis.search`,
+only a new installation gets it, if its tag is known to be new enough, and an upgrade keeps what the servers have. */ -}}
+{{- define "kvs.settings.search" -}}
+{{- $tag := toString (.Values.image.tag | default .Chart.AppVersion) }}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-storage" (include "kvs.name" .)) }}
+{{- $isKnown := or (not .Values.image.tag) (regexMatch "^v?[0-9]+[.][0-9]+" $tag) }}
+{{- $isLoaded := regexMatch "(?m)^    search:" (dig "spec" "template" "metadata" "annotations" "kvs/settings" "" $set) }}
+{{- if and .Values.image.tag (regexMatch "^v?0[.][0-9]([^0-9]|$)" $tag) }}
+{{- else if kindIs "bool" .Values.redis.search }}{{ ternary "yes" "" .Values.redis.search }}
+{{- else if and $isKnown (or (not $set) $isLoaded) }}yes
+{{- end }}
+{{- end }}
+
 {{- define "kvs.settings.storage" -}}
 node:
   rack: ${ZONE:-}
@@ -105,9 +118,16 @@ plugins:
       {{- end }}
   procedure:
     redis: {}
-      {{- if not (or (eq (toString .Values.redis.json) "false") (regexMatch "^v?0[.][0-7]([^0-9]|$)" (toString .Values.image.tag))) }}
+      {{- $hasJson := not (or (eq (toString .Values.redis.json) "false") (regexMatch "^v?0[.][0-7]([^0-9]|$)" (toString .Values.image.tag))) }}
+      {{- $hasSearch := include "kvs.settings.search" . }}
+      {{- if or $hasJson $hasSearch }}
   command:
+        {{- if $hasJson }}
     json: {}
+        {{- end }}
+        {{- if $hasSearch }}
+    search: {}
+        {{- end }}
       {{- end }}
     {{- end }}
   service:
