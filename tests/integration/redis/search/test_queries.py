@@ -1,0 +1,178 @@
+# SPDX-License-Identifier: MIT
+"""What each kind of query finds. Keys are letters, and so a result is a word."""
+import json
+import math
+import os
+import re
+import shutil
+import struct
+import subprocess
+
+import pytest
+from searching import cluster_of, keys, must, refused, search
+
+
+def test_words(r):
+    must(r, "FT.CREATE i SCHEMA t TEXT INDEXEMPTY u TEXT NOSTEM x TEXT NOINDEX")
+    r("HSET", "a", "t", "The quick foxes were running", "u", "Straße walks")
+    r("HSET", "b", "t", "runs: fox, very quick", "x", "hidden")
+    r("HSET", "c", "t", "", "u", r"e\-mail running")
+    cases = {
+        "fox": "ab",
+        "RUN": "ab",
+        "running": "abc",
+        "walk": "",
+        "STRASSE": "a",
+        r"e\-mail": "c",
+        "the": "",
+        "the fox -very": "a",
+        '"quick foxes"': "a",
+        '"the quick fox"': "",
+        "qui*": "ab",
+        "*xes | *ery*": "ab",
+        "w'f?x'": "b",
+        "@u:running | very": "bc",
+        "@t|u:(running walks)": "a",
+        "fox ~hidden": "ab",
+        "hidden | @x:hidden": "",
+        '@t:""': "c",
+        "(fox quick)=>{$slop: 0}": "a",
+        "(fox quick)=>{$inorder: true}": "b",
+    }
+    assert {query: keys(r, query) for query in cases} == cases
+    assert keys(r, "fox", "VERBATIM") == "b"
+    assert keys(r, "running", "INFIELDS", 1, "u") == "c"
+    assert keys(r, "fox", "INKEYS", 2, "b", "c") == "b"
+    first = {"@t:very running": "b", "-fox very": "ac", "@u:mail|walks": "a"}
+    assert {query: keys(r, query, "DIALECT", 1) for query in first} == first
+
+
+def test_languages_and_stop_words(r):
+    must(r, "FT.CREATE i LANGUAGE german STOPWORDS 1 Die SCHEMA t TEXT")
+    r("HSET", "a", "t", "die Häuser the")
+    assert [keys(r, word) for word in ("haus", "die", "the")] == ["a", "", "a"]
+
+
+def test_tags_numbers_and_places(r):
+    must(
+        r,
+        "FT.CREATE i SCHEMA t TAG INDEXMISSING c TAG SEPARATOR ; CASESENSITIVE"
+        " weight NUMERIC at GEO",
+    )
+    r("HSET", "a", "t", "Dark Blue , x@y.z", "weight", -1.5, "at", "13.4,52.5")
+    r("HSET", "b", "t", "red", "c", "A,b;C", "weight", 7, "at", "2.35,48.86")
+    r("HSET", "c", "weight", "inf")
+    r("HSET", "d", "t", "red", "weight", "heavy")
+    cases = {
+        "@t:{dark blue | RED}": "ab",
+        r"@t:{x\@y\.z}": "a",
+        '@t:{"x@y.z"}': "a",
+        "@t:{re*}": "b",
+        r"@c:{A\,b}": "b",
+        "@c:{c}": "",
+        "ismissing(@t)": "c",
+        "@weight:[(-1.5 7]": "b",
+        "@weight:[7] | @weight<0": "ab",
+        "@weight>7": "c",
+        "@weight:[(inf inf]": "",
+        "@weight!=7": "ac",
+        "@at:[13 52 100 km]": "a",
+        "@at:[13 52 600 mi]": "ab",
+    }
+    assert {query: keys(r, query) for query in cases} == cases
+    assert keys(r, "*", "FILTER", "weight", 0, "(inf") == "b"
+    assert keys(r, "*", "GEOFILTER", "at", 2, 49, 50, "km") == "b"
+    assert keys(r, "*", "SORTBY", "t", "DESC") == "bac"
+    assert keys(r, "*", "SORTBY", "weight", "DESC", "LIMIT", 1, 5) == "ba"
+    info = r("FT.INFO", "i")
+    assert (info[9], info[39]) == (3, 1), "node-redis reads them by their places"
+
+
+def test_json_documents(r):
+    must(
+        r,
+        "FT.CREATE i ON JSON SCHEMA $.parts[*].n AS n NUMERIC $['on'] AS on TAG"
+        " $.names AS name TEXT $.parts[-1].id AS last TAG",
+    )
+    a = {"parts": [{"n": 1}, {"n": 5, "id": "x,y"}], "on": True, "names": ["p q", "r"]}
+    r("JSON.SET", "a", "$", json.dumps(a))
+    r("SET", "b", '{"on": false, "names": "caf\\u00e9", "parts": null}')
+    r.pipeline([("SET", "c", "[1]"), ("SET", "d", "{"), ("SET", "e", '{"on": 1}')])
+    cases = {"*": "abc", "@n:[4 6]": "a", "@on:{false}": "b", "café": "b"}
+    cases |= {r"@last:{x\,y}": "a", '"p q"': "a", '"q r"': ""}
+    assert {query: keys(r, query) for query in cases} == cases
+    returned = "RETURN", 5, "n", "$.names", "AS", "all", "last"
+    first = [b"n", b"1", b"all", b'["p q","r"]', b"last", b"x,y"]
+    assert search(r, "i", "@n:[1 1]", *returned) == [1, b"a", first]
+    assert search(r, "i", "@n:[1 1]", *returned, "DIALECT", 3)[2][1] == b"[1,5]"
+
+
+@pytest.mark.parametrize(
+    "kind, code",
+    dict(FLOAT32="f", FLOAT64="d", FLOAT16="e", BFLOAT16="", INT8="b", UINT8="B").items(),
+)
+def test_vectors(r, kind, code):
+    def packed(numbers):
+        if code:
+            return struct.pack(f"<{len(numbers)}{code}", *numbers)
+        return b"".join(struct.pack("<f", n)[2:] for n in numbers)
+
+    def dot(a, b):
+        return sum(x * y for x, y in zip(a, b))
+
+    metrics = {
+        "L2": lambda a, b: math.dist(a, b) ** 2,
+        "IP": lambda a, b: 1 - dot(a, b),
+        "COSINE": lambda a, b: 1 - dot(a, b) / math.hypot(*a) / math.hypot(*b),
+    }
+    vectors = {k: [(i * i + ord(k) * i) % 11 for i in range(19)] for k in "abcde"}
+    point = list(range(19))
+    r.pipeline([("HSET", k, "v", packed(v), "n", -ord(k)) for k, v in vectors.items()])
+    for name, distance in metrics.items():
+        form = f"HNSW 6 TYPE {kind} DIM 19 DISTANCE_METRIC {name}"
+        must(r, f"FT.CREATE i SCHEMA n NUMERIC v VECTOR {form}")
+        wanted = sorted((distance(v, point), k) for k, v in vectors.items())[:3]
+        nearest = "*=>[KNN 3 @v $p AS d]", "PARAMS", 2, "p", packed(point)
+        reply = search(r, "i", *nearest, "RETURN", 1, "d")
+        assert [k.decode() for k in reply[1::2]] == [k for _, k in wanted]
+        found = [float(fields[1]) for fields in reply[2::2]]
+        assert found == pytest.approx([d for d, _ in wanted], abs=1e-5)
+        by_key = "".join(sorted(k for _, k in wanted))
+        assert keys(r, *nearest, "SORTBY", "n", "DESC") == by_key
+        within = f"@v:[VECTOR_RANGE {wanted[-1][0] + 1e-4} $p]"
+        assert keys(r, within, *nearest[1:]) == by_key
+        must(r, "FT.DROPINDEX i")
+
+
+def test_errors_name_what_is_not_supported(r):
+    must(r, "FT.CREATE i SCHEMA t TEXT")
+    cases = {
+        "FT.SEARCH i a WITHSCORES": "WITHSCORES",
+        "FT.SEARCH i %word%": "fuzzy",
+        "FT.SEARCH i a DIALECT 4": "DIALECT 4",
+        "FT.SEARCH i a LIMIT 9999 2": "results_max",
+        "FT.SEARCH i @t:{a}": "its type is TEXT",
+        "FT.SEARCH i (a": "Syntax error",
+        "FT.AGGREGATE i *": "FT.AGGREGATE",
+        "FT.CREATE i SCHEMA t TEXT": "Index already exists",
+        "FT.CREATE j FILTER 1 SCHEMA t TEXT": "FILTER",
+        "FT.CREATE j SCHEMA t GEOSHAPE": "GEOSHAPE",
+        "FT.CREATE j SCHEMA t TEXT PHONETIC dm:en": "PHONETIC",
+        "FT.CREATE j ON JSON SCHEMA $..t AS t TEXT": "$..t",
+    }
+    assert [line for line in cases if not refused(r(*line.split()), cases[line])] == []
+    assert r("FT._LIST") == [b"i"]
+
+
+@pytest.mark.skipif(not shutil.which("redis-cli"), reason="there is no redis-cli")
+def test_the_page_of_the_manual(source, build):
+    """A comment after a command is a part of what it prints."""
+    page = (source / "sdk/manual/search.md").read_text(encoding="utf-8")
+    with cluster_of(source, build, 1) as c:
+        c.servers[0].redis()
+        port = c.servers[0].ports["resp"]
+        name = f'redis-cli() {{ command redis-cli -e -p {port} "$@"; }}\n'
+        env = {"PATH": os.environ["PATH"]}
+        for line in "".join(re.findall(r"```sh\n(.*?)```", page, re.S)).splitlines():
+            said = subprocess.check_output(["bash", "-c", name + line], env=env, text=True)
+            assert line.partition(" # ")[2] in " ".join(said.split()), line

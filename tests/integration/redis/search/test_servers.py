@@ -1,0 +1,117 @@
+# SPDX-License-Identifier: MIT
+"""Answers stay complete and right, whatever happens to the servers and tables."""
+import signal
+
+import resp
+from harness import kvsctl, until
+from searching import SLOTS, cluster_of, must, refused, search
+
+INDEX = "FT.CREATE i PREFIX 1 k: SCHEMA kind TAG n NUMERIC text TEXT"
+INCOMPLETE = "search_index_incomplete"
+
+
+def fill(r, numbers, word_count=1):
+    def words(n):
+        return " ".join(f"w{n}x{i}" for i in range(word_count))
+
+    hashes = [("HSET", f"k:{n}", "kind", n % 3, "n", n, "text", words(n)) for n in numbers]
+    assert r.pipeline(hashes) == [3] * len(hashes)
+
+
+def found(r):
+    """The numbers of the keys of one kind."""
+    options = "NOCONTENT", "SORTBY", "n", "LIMIT", 0, 10000
+    return [int(key[2:]) for key in search(r, "i", "@kind:{1}", *options)[1:]]
+
+
+def test_a_full_server_gives_up_its_index_before_it_refuses_writes(source, build):
+    def index_size():
+        return server.metric("kvs_memory_bytes", 'tag="command.search"')
+
+    def is_incomplete():
+        return INCOMPLETE in {code for _, code in server.reasons()}
+
+    def is_stored(n):
+        return r("SET", f"ballast:{n}", "x" * 100_000) == "OK"
+
+    limit = "plugins.service.storage.memory_limit=48MiB"
+    with cluster_of(source, build, 1, limit) as c:
+        server, wanted = c.servers[0], list(range(1, 3000, 3))
+        r = server.redis()
+        must(r, INDEX)
+        fill(r, range(3000), word_count=50)
+        assert found(r) == wanted and index_size() > 8_000_000
+        # So much fits only in the place of the index.
+        for n in range(400):
+            until("room for a write", lambda: is_stored(n))
+        until("the status tells of it", is_incomplete)
+        assert index_size() < 8_000_000 and found(r) == wanted
+        r.pipeline([("DEL", f"ballast:{n}") for n in range(400)])
+        until("the index is complete again", lambda: not is_incomplete())
+        assert index_size() > 8_000_000 and found(r) == wanted
+        must(r, "FT.DROPINDEX i")
+        until("its memory is free", lambda: index_size() == 0)
+
+
+def test_evicted_keys_leave_the_index_and_it_stays(source, build):
+    with cluster_of(source, build, 1) as c:
+        c.create("redis-0", max_items=300, when_full="evict", partitions=1)
+        r = c.servers[0].redis()
+        must(r, INDEX)
+        for first in range(0, 1500, 100):
+            fill(r, range(first, first + 100))
+            assert isinstance(r("FT.SEARCH", "i", "*"), list)
+        until("the table is within its limit", lambda: r("DBSIZE") <= 300)
+        left = sorted(int(key[2:]) for key in r("KEYS", "*"))
+        assert found(r) == [n for n in left if n % 3 == 1] != []
+
+
+def test_indexes_travel_with_backups_and_exports(source, build, tmp_path):
+    with cluster_of(source, build, 1) as c:
+        c.create("redis-0", **SLOTS)
+        server, wanted = c.servers[0], list(range(1, 300, 3))
+        r = server.redis()
+        must(r, INDEX)
+        fill(r, range(300))
+        kvsctl(server, "backup", str(tmp_path / "backup"), "redis-0")
+        lines = server.kvsctl("export", "redis-0", text=True).stdout
+        fill(r, range(300, 400))
+        assert len(found(r)) > len(wanted)
+        kvsctl(server, "restore", str(tmp_path / "backup"), "redis-0", "--replace")
+        until("the former keys", lambda: r("DBSIZE") == 300)
+        assert found(r) == wanted
+
+        must(r, "FLUSHDB")
+        assert refused(r("FT.SEARCH", "i", "*"), "No such index")
+        assert server.ctl("import", "redis-0", lines=lines)[0] == 0
+        assert found(r) == wanted
+
+
+def test_answers_are_right_or_errors_through_a_failover_and_a_split(source, build):
+    def is_answered():
+        reply = r("FT.SEARCH", "i", "@kind:{1}", "LIMIT", 0, 0)
+        assert isinstance(reply, resp.Error) or reply == [len(wanted)]
+        return isinstance(reply, list)
+
+    def is_in_sync():
+        return all(len(p["isr"]) == 3 for p in c.partitions("redis-0"))
+
+    with cluster_of(source, build, 3) as c:
+        c.create("redis-0", **SLOTS)
+        until("all are in sync", is_in_sync)
+        leader, wanted = c.leader("redis-0"), list(range(1, 6000, 3))
+        other = next(s for s in c.servers if s is not leader)
+        r = other.redis()
+        must(r, INDEX)
+        fill(r, range(6000))
+        assert is_answered()
+        leader.stop(signal.SIGKILL)
+        until("an answer", is_answered)
+        must(r, f"DEL k:{wanted.pop()}")
+        leader.start()
+        until("all are in sync", is_in_sync)
+        kvsctl(other, "tables", "change", "redis-0", "--partitions", "8")
+        until("the split", lambda: is_answered() and len(c.partitions("redis-0")) == 8)
+        assert found(r) == wanted
+        must(r, "FT.DROPINDEX i DD")
+        assert r("DBSIZE") == 0
