@@ -15,9 +15,21 @@ static int may_deliver(struct request *r, struct kvs_slice commands)
     return !delivers || !KVS_HAS(r->txn, confirm) || r->txn->confirm(r->txn);
 }
 
-static int run_commands(struct request *r, struct kvs_slice *commands)
+static int run_subscriber(struct request *r, struct kvs_slice *commands)
 {
     size_t len = commands->len;
+    int rc;
+
+    if (!subscriber_begin(r, commands->len == 0)) {
+        return 0;
+    }
+    rc = pipeline_run(r, commands);
+    subscriber_end(r, len - commands->len);
+    return rc;
+}
+
+static int run_commands(struct request *r, struct kvs_slice *commands)
+{
     int rc;
 
     if (!may_deliver(r, *commands)) {
@@ -52,12 +64,7 @@ static int run_commands(struct request *r, struct kvs_slice *commands)
         blocked_wait(r);
         return 0;
     case FRAME_SUBSCRIBER:
-        if (!subscriber_begin(r, commands->len == 0)) {
-            return 0;
-        }
-        rc = pipeline_run(r, commands);
-        subscriber_end(r, len - commands->len);
-        return rc;
+        return run_subscriber(r, commands);
     case FRAME_LEAVE:
         subscriber_leave(r);
         return 0;

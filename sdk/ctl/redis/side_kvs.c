@@ -125,6 +125,7 @@ static struct reply step_call(struct side *s, struct place at, enum run run, enu
     kvs_buf_sized(&context, kvs_buf_slice(plan));
     frame_head(&frame, FRAME_STEP, 2, kvs_slice("", 0), kvs_buf_slice(&context));
     kvs_buf_append(&frame, command.ptr, command.len);
+    need_memory(frame.ptr != NULL);
     kvs_buf_clear(&s->replies);
     if (!side_call(s, at, run, kvs_buf_slice(&frame), &s->replies)) {
         side_unconfirmed(s);

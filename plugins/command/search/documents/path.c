@@ -188,7 +188,7 @@ static int members_choose(struct step *s, const struct path_part *part, struct k
     int64_t index = part->index < 0 ? count + part->index : part->index;
     struct kvs_slice name;
 
-    if (count == 0) {
+    if (all == NULL || count == 0) {
         return 1;
     }
     if (part->kind == PART_ELEMENT && all->name.ptr == NULL && index >= 0 && index < count) {

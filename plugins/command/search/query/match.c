@@ -276,22 +276,20 @@ static int leaf_matches(struct step *s, const struct schema *schema, const struc
     struct kvs_reader values;
     double distance;
 
-    if (n->field != NULL && field_has(n->field, NO_INDEX)) {
+    if (n->kind == NODE_ALL) {
+        return 1;
+    }
+    if (n->field == NULL) {
+        return text_matches(s, schema, n, row);
+    }
+    if (field_has(n->field, NO_INDEX)) {
         return 0; /* as in Redis, such a field is only for sorting */
     }
-    switch (n->kind) {
-    case NODE_ALL:
-        return 1;
-    case NODE_WORD:
-    case NODE_PHRASE:
-    case NODE_EMPTY_TEXT:
-        return text_matches(s, schema, n, row);
-    case NODE_MISSING:
+    if (n->kind == NODE_MISSING) {
         return row_field(row, n->field).len == 0;
-    case NODE_VECTOR:
+    }
+    if (n->kind == NODE_VECTOR) {
         return row_distance(s, n, row, &distance) && distance <= n->high;
-    default:
-        break;
     }
     values = row_values(row, n->field);
     while (values.rest.len > 0 && step_spend(s, 1)) {

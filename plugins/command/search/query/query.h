@@ -59,7 +59,7 @@ struct nearness {
 struct node {
     enum node_kind kind;
     struct node *parent, *first, *last, *next;
-    const struct field *field;
+    const struct field *field; /* NULL for words, phrases and operators */
     const struct scope *scope; /* of words and phrases */
     enum pattern_kind pattern;
     struct kvs_slice text; /* of a word or tag, folded; a decoded vector */

@@ -45,7 +45,8 @@ static int until_take(struct parser *p, const char *ends, struct kvs_slice *ret)
             return 1;
         }
     }
-    return syntax_error(p, "a closing quote or brace is missing");
+    (void)syntax_error(p, "a closing quote or brace is missing");
+    return 0;
 }
 
 /* The opening quote has been read. */

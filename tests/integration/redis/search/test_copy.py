@@ -58,7 +58,9 @@ def describing(port, description):
     def serve():
         with contextlib.suppress(OSError):
             while True:
-                ends = listener.accept()[0], socket.create_connection(("127.0.0.1", port))
+                ends = listener.accept()[0], socket.create_connection(
+                    ("127.0.0.1", port)
+                )
                 for arguments in (*ends, True), (*ends[::-1], False):
                     threading.Thread(target=carry, args=arguments, daemon=True).start()
 

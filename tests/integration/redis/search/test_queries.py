@@ -109,7 +109,9 @@ def test_json_documents(r):
 
 @pytest.mark.parametrize(
     "kind, code",
-    dict(FLOAT32="f", FLOAT64="d", FLOAT16="e", BFLOAT16="", INT8="b", UINT8="B").items(),
+    dict(
+        FLOAT32="f", FLOAT64="d", FLOAT16="e", BFLOAT16="", INT8="b", UINT8="B"
+    ).items(),
 )
 def test_vectors(r, kind, code):
     def packed(numbers):
@@ -174,5 +176,7 @@ def test_the_page_of_the_manual(source, build):
         name = f'redis-cli() {{ command redis-cli -e -p {port} "$@"; }}\n'
         env = {"PATH": os.environ["PATH"]}
         for line in "".join(re.findall(r"```sh\n(.*?)```", page, re.S)).splitlines():
-            said = subprocess.check_output(["bash", "-c", name + line], env=env, text=True)
+            said = subprocess.check_output(
+                ["bash", "-c", name + line], env=env, text=True
+            )
             assert line.partition(" # ")[2] in " ".join(said.split()), line

@@ -14,7 +14,9 @@ def fill(r, numbers, word_count=1):
     def words(n):
         return " ".join(f"w{n}x{i}" for i in range(word_count))
 
-    hashes = [("HSET", f"k:{n}", "kind", n % 3, "n", n, "text", words(n)) for n in numbers]
+    hashes = [
+        ("HSET", f"k:{n}", "kind", n % 3, "n", n, "text", words(n)) for n in numbers
+    ]
     assert r.pipeline(hashes) == [3] * len(hashes)
 
 
