@@ -8,7 +8,8 @@
 #include "check.h"
 #include "kvs/index.h"
 
-#define KEY_COUNT 3000u
+#define KEY_COUNT   3000u
+#define LARGE_COUNT 40000u /* an index may work differently when it is large */
 
 static const char *const MODE_NAMES[] = {"GE", "GT", "LE", "LT"};
 
@@ -24,9 +25,9 @@ static const struct kvs_mem_tag tag = {"check.index"};
 struct model {
     struct world host;
     struct kvs_index_map *map;
-    struct entry *all[KEY_COUNT]; /* every key that can occur, sorted */
+    struct entry *all[LARGE_COUNT]; /* every key that can occur, sorted */
     /* [i] is the entry in the index with the key of all[i], or NULL. */
-    struct entry *present[KEY_COUNT];
+    struct entry *present[LARGE_COUNT];
     uint32_t count;
     uint64_t seed;
 };
@@ -102,10 +103,10 @@ static int is_counted(void *arg, const void *entry)
     return ((const struct entry *)entry)->tag == 0;
 }
 
-static void model_open(struct model *w, uint64_t seed, uint32_t shape)
+static void model_open_with(struct model *w, uint64_t seed, uint32_t shape, uint32_t n)
 {
     struct kvs_index_conf conf = {.key_of = key_of, .tag = &tag};
-    uint32_t n = shape == 4 ? 300 : KEY_COUNT, unique = 0;
+    uint32_t unique = 0;
 
     memset(w, 0, sizeof *w);
     w->seed = seed * 0x9e3779b97f4a7c15u + 1;
@@ -130,6 +131,11 @@ static void model_open(struct model *w, uint64_t seed, uint32_t shape)
         }
     }
     w->count = unique;
+}
+
+static void model_open(struct model *w, uint64_t seed, uint32_t shape)
+{
+    model_open_with(w, seed, shape, shape == 4 ? 300 : KEY_COUNT);
 }
 
 static void model_close(struct model *w)
@@ -361,6 +367,48 @@ static void random_operations(void)
     }
 }
 
+/* Looks up keys, which are close to each other or far apart, and then writes them. */
+static void write_many(struct model *w, uint32_t puts_of_10)
+{
+    uint32_t first = (uint32_t)(kvs_random_next(&w->seed) % w->count), at[KVS_INDEX_MANY_MAX];
+    uint32_t reach = kvs_random_next(&w->seed) % 2 == 0 ? 100 : w->count;
+    struct kvs_slice keys[KVS_INDEX_MANY_MAX];
+    void *got[KVS_INDEX_MANY_MAX];
+
+    for (uint32_t i = 0; i < KVS_INDEX_MANY_MAX; i++) {
+        at[i] = (first + (uint32_t)(kvs_random_next(&w->seed) % reach)) % w->count;
+        keys[i] = key_of(NULL, w->all[at[i]]);
+    }
+    ops->get_many(w->map, keys, KVS_INDEX_MANY_MAX, got);
+    for (uint32_t i = 0; i < KVS_INDEX_MANY_MAX; i++) {
+        CHECK(got[i] == w->present[at[i]],
+              "get_many finds another entry than the one that was put");
+    }
+    for (uint32_t i = 0; i < KVS_INDEX_MANY_MAX; i++) {
+        (kvs_random_next(&w->seed) % 10 < puts_of_10 ? put : del)(w, at[i]);
+    }
+}
+
+/* What an index remembers from get_many must not mislead the writes that follow. */
+static void writes_after_many(void)
+{
+    static const uint32_t PUTS_OF_10[] = {9, 5, 10, 1};
+    const struct kvs_index_ops *o = check.plugin->ops;
+
+    for (uint32_t shape = 0; shape < 2 && KVS_HAS(o, get_many) && o->get_many != NULL; shape++) {
+        struct model w;
+
+        model_open_with(&w, 21 + shape, shape, LARGE_COUNT);
+        for (size_t phase = 0; phase < KVS_ARRAY_COUNT(PUTS_OF_10); phase++) {
+            for (uint32_t n = 0; n < w.count / 8; n++) {
+                write_many(&w, PUTS_OF_10[phase]);
+            }
+            check_all(&w);
+        }
+        model_close(&w);
+    }
+}
+
 /* Keys are added in ascending and in descending order, and deleted from either end. The index
  * always agrees with the model. */
 static void keys_in_order(void)
@@ -548,6 +596,7 @@ const struct check_case check_index_cases[] = {
     {"seek, next and prev exist if and only if KVS_INDEX_CAP_ORDERED is set", capabilities},
     {"random operations give the same results as a sorted array", random_operations},
     {"ascending and descending keys give the same results as a sorted array", keys_in_order},
+    {"writes after get_many give the same results as a sorted array", writes_after_many},
     {"the same key replaces, and the old entry may be freed", same_key},
     {"a deleted entry may be freed", deleted_freed},
     {"each stops when its callback returns nonzero", each_stopped},

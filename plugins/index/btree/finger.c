@@ -2,22 +2,8 @@
  *
  * Remembers where the last few keys were searched; see tree.h. A write usually follows a read of
  * the same key, and then needs no second descent. Nor do keys that are visited in their order, as
- * when a range is deleted. */
+ * when a range is deleted, or keys that get_many has just looked up. */
 #include "tree.h"
-
-static uint32_t hash_of(struct kvs_slice key)
-{
-    uint64_t word = 0, middle = 0;
-
-    if (key.len >= sizeof word) {
-        memcpy(&word, key.ptr + key.len - sizeof word, sizeof word);
-        memcpy(&middle, key.ptr + (key.len - sizeof word) * 2 / 3, sizeof word);
-    }
-    for (size_t i = 0; key.len < sizeof word && i < key.len; i++) {
-        word = word << 8 | (uint8_t)key.ptr[i];
-    }
-    return (uint32_t)((word + 31 * middle + key.len) * UINT64_C(0x9e3779b97f4a7c15) >> 32);
-}
 
 static int compare(const struct kvs_index_map *m, const void *entry, struct kvs_slice key)
 {
@@ -64,11 +50,67 @@ static struct finger *latest_follow(const struct kvs_index_map *m, struct kvs_sl
     return NULL;
 }
 
+/* Sets the finger without a descent, if a trail leads to the key. Returns whether one does. */
+static int trail_follow(const struct kvs_index_map *m, struct finger *f, struct kvs_slice key,
+                        int *ret_exact)
+{
+    struct trails *all = m->trails;
+    const struct finger *trail;
+    uint32_t hash = hash_of(key), found = 0;
+    struct leaf *l;
+
+    /* Without a branch, so that the compiler compares several hashes at once. If two are equal, the
+     * trail is probably a wrong one, which does no harm. */
+    for (uint32_t i = 0; i < TRAIL_COUNT; i++) {
+        found |= (0u - (uint32_t)(all->hashes[i] == hash)) & (TRAIL_COUNT + i);
+    }
+    trail = &all->fingers[found % TRAIL_COUNT];
+    all->followed = found;
+    if (found == 0 || trail->shape != m->shape) {
+        return 0;
+    }
+    l = trail->path.leaf;
+    f->at = node_search_loaded(&m->conf, &l->h, l->heads, l->entries, key, ret_exact);
+    /* Outside of its entries, the key may belong into a neighbour by now. */
+    if (!*ret_exact && (f->at == 0 || f->at == l->h.count)) {
+        return 0;
+    }
+    f->shape = m->shape;
+    f->path.leaf = l;
+    f->path.depth = trail->path.depth;
+    memcpy(f->path.step, trail->path.step, trail->path.depth * sizeof *f->path.step);
+    return 1;
+}
+
+void trail_foresee(const struct kvs_index_map *m)
+{
+    const struct finger *next;
+    const struct path *p;
+
+    if (m->trails == NULL || m->trails->followed == 0) {
+        return;
+    }
+    next = &m->trails->fingers[(m->trails->followed + 1) % TRAIL_COUNT];
+    p = &next->path;
+    if (next->shape != m->shape || p->depth == 0) {
+        return;
+    }
+    __builtin_prefetch(&p->step[p->depth - 1].node->weights[p->step[p->depth - 1].at]);
+    for (uint32_t at = next->at; at < p->leaf->h.count; at += LINE_SIZE / sizeof(void *)) {
+        __builtin_prefetch(&p->leaf->entries[at]);
+    }
+    __builtin_prefetch(&p->leaf->entries[p->leaf->h.count]);
+}
+
 static struct finger *finger_set(const struct kvs_index_map *m, struct finger *f,
                                  struct kvs_slice key, int *ret_exact)
 {
-    struct leaf *l = descend(m, key, &f->path);
+    struct leaf *l;
 
+    if (m->trails != NULL && trail_follow(m, f, key, ret_exact)) {
+        return f;
+    }
+    l = descend(m, key, &f->path);
     f->at = node_search(&m->conf, &l->h, l->heads, l->entries, key, ret_exact);
     f->shape = m->shape;
     return f;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Reads the entries of a tree in order, from a key or from a rank; see btree.c. */
+ * Reads the entries of a tree in order, from a key or from a rank, or several at once; see btree.c. */
 #include "tree.h"
 
 /* ---- walking --------------------------------------------------------------------------------- */
@@ -202,4 +202,106 @@ void btree_seek_rank(struct kvs_index_map *m, uint64_t rank, struct kvs_index_cu
         at++;
     }
     cursor_set(c, l, at);
+}
+
+/* ---- several keys ---------------------------------------------------------------------------- */
+
+/* Chooses where the path of each key is stored. */
+static void trails_begin(const struct kvs_index_map *m, const struct kvs_slice *keys,
+                         uint32_t count, struct finger *room, struct finger **ret_fingers)
+{
+    struct trails *all = m->trails;
+
+    for (uint32_t i = 0; i < count; i++) {
+        ret_fingers[i] = room;
+        if (all != NULL) {
+            uint32_t at = all->next++ % TRAIL_COUNT;
+
+            all->hashes[at] = hash_of(keys[i]);
+            ret_fingers[i] = &all->fingers[at];
+        }
+    }
+}
+
+/* All keys descend level by level, so what one needs next is loaded while the others search. */
+static void leaves_find(const struct kvs_index_map *m, const struct kvs_slice *keys, uint32_t count,
+                        struct finger *const *fingers, struct head **nodes)
+{
+    struct head *const *children[KVS_INDEX_MANY_MAX];
+    uint32_t depth = 0;
+    int exact;
+
+    for (uint32_t i = 0; i < count; i++) {
+        nodes[i] = m->root;
+    }
+    for (; !nodes[0]->is_leaf; depth++) { /* all leaves have the same depth */
+        for (uint32_t i = 0; i < count; i++) {
+            struct inner *n = (struct inner *)(void *)nodes[i];
+            uint32_t at =
+                node_search_loaded(&m->conf, &n->h, n->heads, n->separators, keys[i], &exact);
+
+            at += exact != 0;
+            fingers[i]->path.step[depth].node = n;
+            fingers[i]->path.step[depth].at = at;
+            children[i] = &n->children[at];
+            __builtin_prefetch(children[i]);
+        }
+        for (uint32_t i = 0; i < count; i++) {
+            nodes[i] = *children[i];
+#pragma GCC unroll 8
+            for (size_t line = 0; line < offsetof(struct leaf, entries); line += LINE_SIZE) {
+                __builtin_prefetch((const char *)nodes[i] + line);
+            }
+        }
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        fingers[i]->shape = m->shape;
+        fingers[i]->path.depth = depth;
+        fingers[i]->path.leaf = (struct leaf *)(void *)nodes[i];
+    }
+}
+
+void btree_get_many(const struct kvs_index_map *m, const struct kvs_slice *keys, uint32_t count,
+                    void **ret_entries)
+{
+    struct finger room, *fingers[KVS_INDEX_MANY_MAX];
+    struct head *nodes[KVS_INDEX_MANY_MAX];
+    void *const *places[KVS_INDEX_MANY_MAX];
+    int exact;
+
+    memset((void *)ret_entries, 0, count * sizeof *ret_entries);
+    if (m->root == NULL || count == 0) {
+        return;
+    }
+    trails_begin(m, keys, count, &room, fingers);
+    leaves_find(m, keys, count, fingers, nodes);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct leaf *l = (const struct leaf *)(void *)nodes[i];
+        uint32_t at = node_guess(&l->h, l->heads, keys[i]);
+        int may_exist = at < l->h.count && l->heads[at] == head_of(keys[i], l->h.skip);
+
+        fingers[i]->at = at;
+        places[i] = may_exist ? &l->entries[at] : NULL;
+        __builtin_prefetch(&l->entries[at]);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        if (places[i] != NULL) {
+            char *entry = ret_entries[i] = *places[i];
+
+            __builtin_prefetch(entry);
+            __builtin_prefetch(entry + LINE_SIZE);
+            __builtin_prefetch(entry + 2 * (size_t)LINE_SIZE);
+        }
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        const struct leaf *l = (const struct leaf *)(void *)nodes[i];
+
+        if (places[i] != NULL &&
+            !kvs_slice_eq(m->conf.key_of(m->conf.arg, ret_entries[i]), keys[i])) {
+            uint32_t at =
+                node_search_loaded(&m->conf, &l->h, l->heads, l->entries, keys[i], &exact);
+
+            ret_entries[i] = exact ? l->entries[at] : NULL;
+        }
+    }
 }

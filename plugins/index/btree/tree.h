@@ -6,8 +6,10 @@
 
 #include "node.h"
 
+#define LINE_SIZE    64u /* of the cache */
 #define DEPTH_MAX    16u
 #define FINGER_COUNT 4u
+#define TRAIL_COUNT  (2 * KVS_INDEX_MANY_MAX)
 
 struct kvs_index_map {
     const struct kvs_host *host;
@@ -17,6 +19,7 @@ struct kvs_index_map {
     int (*is_counted)(void *arg, const void *entry); /* NULL: all entries are */
     uint64_t shape;          /* counts the nodes that were created or freed */
     struct fingers *fingers; /* NULL while the map is small */
+    struct trails *trails;   /* the same */
 };
 
 /* The path from the root to a leaf. In step[i], it continues with child `at` of `node`. */
@@ -41,12 +44,39 @@ struct fingers {
     struct finger fingers[FINGER_COUNT + 1]; /* the last is that of locate_once */
 };
 
+/* The paths of the keys that get_many has found last. Writes of these keys often follow. */
+struct trails {
+    uint32_t next, hashes[TRAIL_COUNT];
+    uint32_t followed; /* not 0: a trail has led to the last key; its number modulo TRAIL_COUNT */
+    struct finger fingers[TRAIL_COUNT];
+};
+
+static inline uint32_t hash_of(struct kvs_slice key)
+{
+    uint64_t word = 0, middle = 0, first = 0;
+
+    if (key.len >= sizeof word) {
+        memcpy(&word, key.ptr + key.len - sizeof word, sizeof word);
+        memcpy(&middle, key.ptr + (key.len - sizeof word) * 2 / 3, sizeof word);
+        memcpy(&first, key.ptr, sizeof word);
+    }
+    for (size_t i = 0; key.len < sizeof word && i < key.len; i++) {
+        word = word << 8 | (uint8_t)key.ptr[i];
+    }
+    return (uint32_t)((word + 31 * middle + 61 * first + key.len) * UINT64_C(0x9e3779b97f4a7c15) >>
+                      32);
+}
+
 /* Finds where a key is or belongs, in a map that is not empty. The result may be in `room`. */
 struct finger *locate(const struct kvs_index_map *m, struct kvs_slice key, struct finger *room,
                       int *ret_exact);
 /* The same if no write of the key is expected. It displaces no finger of `locate`. */
 struct finger *locate_once(const struct kvs_index_map *m, struct kvs_slice key, struct finger *room,
                            int *ret_exact);
+
+/* Called for an insert or a delete. If a trail has led there, the key of the next trail will
+ * probably have the same fate, so this loads what that would change. */
+void trail_foresee(const struct kvs_index_map *m);
 
 /* Finds the leaf that contains the key, or into which it would be inserted. */
 static inline struct leaf *descend(const struct kvs_index_map *m, struct kvs_slice key,
@@ -123,6 +153,8 @@ static inline void path_weigh(const struct path *p, int change)
 
 /* ---- read.c: functions of struct kvs_index_ops ----------------------------------------------- */
 
+void btree_get_many(const struct kvs_index_map *m, const struct kvs_slice *keys, uint32_t count,
+                    void **ret_entries);
 int btree_each(const struct kvs_index_map *m, int (*fn)(void *arg, void *entry), void *arg);
 void btree_next(struct kvs_index_cursor *c);
 void btree_prev(struct kvs_index_cursor *c);
