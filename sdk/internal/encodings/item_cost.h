@@ -6,6 +6,6 @@
 
 /* Bytes of memory besides its key and value: its header, the rounding of its size, and its place in
  * the primary key index. The test leaves/test_fitting.py compares this with a server. */
-#define ITEM_COST 40u
+#define ITEM_COST 30u
 
 #endif

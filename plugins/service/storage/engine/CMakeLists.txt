@@ -3,7 +3,7 @@
 add_library(storage-engine STATIC layout/name.c layout/item.c layout/slab.c layout/record.c layout/position.c
   calls/fiber.c calls/long.c calls/parts.c calls/reads.c calls/repeats.c calls/room.c calls/run.c calls/states.c calls/turns.c calls/writes.c
   keys/ids.c keys/inspect.c keys/layouts.c keys/load.c
-  partition.c secondary.c secondary_keys.c build.c write.c operation.c documents.c confirm.c expire.c space/clean.c space/evict.c
+  partition.c secondary.c secondary_keys.c build.c write.c operation.c documents.c confirm.c expire.c expiry.c space/clean.c space/evict.c
   ../memory/account.c ../memory/marks.c space/posting.c space/skew.c
   commit.c seal/seal.c purge.c unit.c
   space/pack.c watch.c changes.c snapshot.c copy.c cursor.c check.c replay.c salvage.c remains.c former.c epochs.c replica.c

@@ -13,30 +13,6 @@
 #define ROUND_MIN 512u
 #define ROUND_MAX 65536u
 
-static int expiry_add_visit(void *arg, void *entry)
-{
-    struct partition *p = arg;
-    const struct item *it = entry;
-    void *old;
-
-    if ((it->flags & (ITEM_EXPIRES | ITEM_TOMBSTONE)) != ITEM_EXPIRES) {
-        return 0;
-    }
-    return p->conf.ordered->put(p->expiry, entry, &old);
-}
-
-static struct item *expiry_first(struct partition *p)
-{
-    struct kvs_index_cursor c;
-
-    if (p->expiry_dirty) { /* entries are missing for lack of memory */
-        p->expiry_dirty = p->conf.index->each(p->index, expiry_add_visit, p) != 0;
-        partition_post(p);
-    }
-    p->conf.ordered->seek(p->expiry, kvs_slice(NULL, 0), KVS_INDEX_GE, &c);
-    return c.entry;
-}
-
 struct item *expired_first(struct partition *p, uint64_t now_ms)
 {
     struct item *it = p->expiry == NULL || p->failed != 0 ? NULL : expiry_first(p);

@@ -42,14 +42,6 @@ void ring_slim(struct partition *p)
     }
 }
 
-static void expiry_forget(struct partition *p, struct item *it)
-{
-    if (p->expiry != NULL && item_is_expiring(it) &&
-        p->conf.ordered->get(p->expiry, item_expiry_key(it)) == it) {
-        (void)p->conf.ordered->del(p->expiry, item_expiry_key(it));
-    }
-}
-
 int version_apply(struct partition *p, struct item *fresh)
 {
     struct item *previous;
@@ -58,25 +50,16 @@ int version_apply(struct partition *p, struct item *fresh)
     if (ring_reserve(p, 1) != 0) {
         return KVS_ENOMEM;
     }
-    /* First do everything that can fail: the entry in the expiry index, then a new key in the
-     * index. */
-    if (p->expiry != NULL && item_is_expiring(fresh) &&
-        p->conf.ordered->put(p->expiry, fresh, &old) != 0) {
-        return KVS_ENOMEM;
-    }
     if (p->conf.index->put(p->index, fresh, &old) != 0) {
-        if (p->expiry != NULL && item_is_expiring(fresh)) {
-            (void)p->conf.ordered->del(p->expiry, item_expiry_key(fresh));
-        }
         return KVS_ENOMEM;
     }
     previous = old;
     if (previous != NULL) {
         previous->flags |= ITEM_SUPERSEDED;
         fresh->uses = (fresh->flags & ITEM_TOMBSTONE) != 0 ? 0 : previous->uses;
-        expiry_forget(p, previous);
         counters_add(p, previous, -1);
     }
+    expiry_replace(p, previous, fresh);
     counters_add(p, fresh, 1);
     if (KVS_UNLIKELY(p->deletes != NULL) && (fresh->flags & ITEM_TOMBSTONE) != 0) {
         deletes_note(p->deletes, item_name(fresh));
@@ -500,7 +483,7 @@ static void roll_back_one(struct partition *p, struct pending *e)
     if (KVS_UNLIKELY(p->former != NULL)) {
         former_revive(p, e->item, p->leo);
     }
-    expiry_forget(p, e->item);
+    expiry_replace(p, e->item, e->previous);
     counters_add(p, e->item, -1);
     if (e->previous == NULL) {
         (void)p->conf.index->del(p->index, item_name(e->item));
@@ -513,10 +496,6 @@ static void roll_back_one(struct partition *p, struct pending *e)
         (void)p->conf.index->put(p->index, e->previous, &old); /* replacing an entry never fails */
         e->previous->flags &= (uint8_t)~ITEM_SUPERSEDED;
         counters_add(p, e->previous, 1);
-        if (p->expiry != NULL && item_is_expiring(e->previous) &&
-            p->conf.ordered->put(p->expiry, e->previous, &old) != 0) {
-            p->expiry_dirty = 1;
-        }
     }
     item_drop(p, e->item);
 }

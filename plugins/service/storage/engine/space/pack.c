@@ -68,10 +68,8 @@ static void move(struct partition *p, struct item *it)
     }
     memcpy(copy, it, item_own_size(it));
     (void)p->conf.index->put(p->index, copy, &old); /* replacing never fails */
-    if ((it->flags & ITEM_EXPIRES) != 0 && p->expiry != NULL &&
-        p->conf.ordered->get(p->expiry, item_expiry_key(it)) == it) {
-        (void)p->conf.ordered->put(p->expiry, copy, &old);
-    }
+    expiry_replace(p, it, copy);
+    expiry_settle(p);
     slabs_free(p->slabs, it, item_own_size(it));
 }
 

@@ -54,6 +54,7 @@ static void post(struct partition *p, struct holding now)
 
 void partition_post(struct partition *p)
 {
+    expiry_settle(p);
     p->posted_item_bytes = p->item_bytes;
     post(p, partition_holding(p));
 }
