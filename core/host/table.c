@@ -72,6 +72,13 @@ static uint32_t table_loop_load(void *ctx, uint32_t loop)
     return kvs__loop_load(loop);
 }
 
+static uint32_t table_loop_thread(void *ctx, uint32_t loop)
+{
+    (void)ctx;
+    KVS__ASSERT(loop < kvs__loop_count());
+    return kvs__loop_thread(loop);
+}
+
 static void table_post(void *ctx, uint32_t loop, struct kvs_task *task)
 {
     (void)ctx;
@@ -419,6 +426,7 @@ void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
         .processor_ns = table_processor_ns,
         .wake = kvs_waits_wake,
         .loop_load = table_loop_load,
+        .loop_thread = table_loop_thread,
         .reload_on_change = reload_on_change,
         .memory_used = memory_used,
         .memory_max_bytes = memory_max(i),

@@ -373,6 +373,30 @@ void mux_sweep(struct kvs_client *c);  /* frees the connections that were closed
 void mux_disown(struct kvs_client *c); /* see wire_disown */
 void mux_close(struct kvs_client *c);
 
+/* ---- lanes.c --------------------------------------------------------------------------------- */
+
+#define LANES_MAX       64u /* the most event loops that a server can have */
+#define LANE_PLACES_MAX 4096u
+
+/* Event loops are counted from 1 here, as on the wire; 0 means unknown. */
+struct lanes {
+    struct link *links[LANES_MAX + 1]; /* by loop, without the server's first link */
+    struct link *opening;              /* its loop is not known yet */
+    uint32_t count;                    /* of `links` */
+    uint32_t last_loop;                /* the greatest that a reply has named */
+    uint32_t miss_count;               /* new links in a row whose loop already had one */
+    uint32_t peak, former_peak;        /* of the calls in progress, in this period and the last */
+    uint64_t period_end_ns, open_after_ms;
+    uint8_t loops[LANE_PLACES_MAX]; /* by a hash of table and partition */
+};
+
+/* A reply has named the loop of this call's partition. */
+void lanes_learn(const struct call *call, uint64_t loop);
+/* The loop of this call's partition, as far as it is known. Its server must have lanes. */
+uint32_t lanes_loop(const struct call *call);
+/* How many links besides the first one the server of this call should have now. */
+uint32_t lanes_wanted(const struct call *call);
+
 /* ---- plain.c --------------------------------------------------------------------------------- */
 
 struct conn;

@@ -28,6 +28,7 @@ void map_fini(struct map *m)
 {
     tables_free(m->tables, m->table_count);
     for (uint32_t i = 0; i < m->server_count; i++) {
+        free(m->servers[i]->lanes);
         free(m->servers[i]);
     }
     free(m->servers);

@@ -39,6 +39,8 @@ struct server {
     struct plain *plain;    /* the connections of plain.c to this server */
     struct link *link;      /* shared connection of mux.c, or NULL */
     uint64_t link_after_ms; /* no other shared connection is opened before this time */
+    struct lanes *lanes;    /* further shared connections, or NULL; see lanes.c */
+    uint32_t shared_count;  /* calls on all of these connections */
     char unready[MAP_UNREADY_MAX][MAP_ADDRESS_SIZE]; /* addresses that addresses.c skips */
     uint32_t unready_count;
 };

@@ -16,7 +16,7 @@
 
 /* Fields of PipelineRequest and PipelineReply. */
 enum { ID = 1, PUT = 2, GET = 3, DELETE = 4 };
-enum { STATUS = 2, CONTENT_TYPE = 7, REQUEST_ID = 8, PROBLEM = 10, VALUE = 15 };
+enum { STATUS = 2, CONTENT_TYPE = 7, REQUEST_ID = 8, PROBLEM = 10, VALUE = 15, LOOP = 16 };
 
 static void call_answer(struct stream *st);
 
@@ -93,6 +93,17 @@ void pipeline_serve(struct stream *pipeline)
 
 /* ---- replies --------------------------------------------------------------------------------- */
 
+/* Whether the call had to go to another thread, so that another connection would cost less. */
+static int has_crossed(const struct stream *st)
+{
+    const struct kvs_host *host = st->hub->grpc->host;
+    uint32_t best = (uint32_t)st->req.best_loop_plus_one - 1;
+
+    return best != KVS_LOOP_NONE && best != st->hub->loop && KVS_HAS(host, loop_thread) &&
+           host->loop_thread != NULL &&
+           host->loop_thread(host->ctx, best) != host->loop_thread(host->ctx, st->hub->loop);
+}
+
 static void put_reply(struct kvs_buf *b, const struct stream *st)
 {
     const struct kvs_response *r = &st->req.response;
@@ -103,6 +114,9 @@ static void put_reply(struct kvs_buf *b, const struct stream *st)
         return;
     }
     reply_headers(st, b);
+    if (has_crossed(st)) {
+        field_put_varint(b, LOOP, st->req.best_loop_plus_one);
+    }
     field_put_bytes(b, REQUEST_ID, kvs_slice_str(st->req.id));
     if (r->status < 400 && r->content_type != NULL) {
         field_put_bytes(b, CONTENT_TYPE, kvs_slice_str(r->content_type));

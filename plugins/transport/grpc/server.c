@@ -274,6 +274,10 @@ static void open_response(struct stream *st)
     if (nothing) { /* the response consists only of trailers */
         memcpy(nv + n, st->trailers, st->trailer_count * sizeof *nv);
         n += st->trailer_count;
+    } else if (st->rpc->serve == pipeline_serve) {
+        const char *loop = kvs_arena_xprintf(&st->arena, "%u", st->hub->loop + 1);
+
+        nv[n++] = (nghttp2_nv)NV("kvs-loop", loop, strlen(loop));
     }
     (void)nghttp2_submit_response(st->link->h2, st->id, nv, n, nothing ? NULL : &data);
     link_touch(st->link);

@@ -28,6 +28,7 @@ enum {
     NOT_INDEXED = 12,
     NOT_JSON = 13,
     VALUE = 15,
+    LOOP = 16,
 };
 
 /* The field numbers of the request in a call, and of the fields in the request; 0 if the request
@@ -258,6 +259,9 @@ int message_read(struct call *call, struct kvs_slice message)
             break;
         case NOT_JSON:
             rec->r.not_json = record_text(rec, f.bytes);
+            break;
+        case LOOP:
+            lanes_learn(call, f.v);
             break;
         case PROBLEM:
         case VALUE:

@@ -11,6 +11,9 @@
  * address may belong to another cluster, for example behind a tunnel. The second one is the
  * pipeline, which older servers refuse.
  *
+ * A busy client opens further links to the same server, so that several of its cores can work; see
+ * lanes.c. The server's system chooses their event loops, so one that repeats a loop is closed.
+ *
  * If a reply is not understood, the request is sent again over HTTP/1.1 within the same attempt. So
  * only requests that may be repeated use links. If a request times out, and the link was silent the
  * whole time, the link is closed.
@@ -30,12 +33,13 @@
 #define OUT_SIZE        (64u << 10)
 #define WINDOW          (16 << 20)
 /* After this much time without data, the connection may have been closed. */
-#define QUIET_NS  1000000000u
-#define AGAIN_MS  10000u /* delay after a connection has failed */
-#define READS_MAX 3u
-#define SOON_NS   10000000u
-#define EARLY_MIN 16u   /* fewer calls are not worth a system call of their own */
-#define SLOTS     1024u /* a power of two, so that ids can continue after an overflow */
+#define QUIET_NS        1000000000u
+#define AGAIN_MS        10000u /* delay after a connection has failed */
+#define READS_MAX       3u
+#define SOON_NS         10000000u
+#define EARLY_MIN       16u   /* fewer calls are not worth a system call of their own */
+#define MISSES_PER_LOOP 8u    /* so many tries for each loop almost always reach a missing one */
+#define SLOTS           1024u /* a power of two, so that ids can continue after an overflow */
 
 struct link {
     struct link *next;
@@ -49,6 +53,7 @@ struct link {
     int32_t question, pipeline; /* stream ids: Cluster/Get, Items/Pipeline; 0: ended */
     int is_known;               /* the server belongs to this cluster */
     int is_open;                /* the server has accepted the pipeline */
+    uint32_t loop;              /* the server's event loop, counted from 1; 0: unknown */
     struct kvs_buf answer;      /* response to Cluster/Get */
     struct kvs_buf asked;       /* requests for the pipeline, beginning at asked_at */
     size_t asked_at;
@@ -75,6 +80,7 @@ static void detach(struct call *call)
 {
     *slot(call->link, call->link_id) = NULL;
     call->link->call_count--;
+    call->link->server->shared_count--;
     call->link = NULL;
 }
 
@@ -97,15 +103,28 @@ static void close_easy(struct link *l)
     }
 }
 
+/* Keeps further calls from finding this link. */
+static void link_hide(const struct link *l)
+{
+    struct lanes *lanes = l->server->lanes;
+
+    if (l->server->link == l) {
+        l->server->link = NULL;
+    } else if (lanes != NULL && lanes->opening == l) {
+        lanes->opening = NULL;
+    } else if (lanes != NULL && lanes->links[l->loop] == l) {
+        lanes->links[l->loop] = NULL;
+        lanes->count--;
+    }
+}
+
 static void link_end(struct link *l)
 {
     if (l->ended) {
         return;
     }
     l->ended = 1;
-    if (l->server->link == l) {
-        l->server->link = NULL;
-    }
+    link_hide(l);
     close_easy(l);
     if (l->fd >= 0) {
         wire_close_socket(l->client, l->fd);
@@ -123,9 +142,7 @@ static void link_end(struct link *l)
 static void link_leave(struct link *l)
 {
     l->leaving = l->is_dirty = 1;
-    if (l->server->link == l) {
-        l->server->link = NULL;
-    }
+    link_hide(l);
 }
 
 static void link_free(struct link *l)
@@ -199,11 +216,15 @@ static int on_header(nghttp2_session *h2, const nghttp2_frame *frame, const uint
                      void *arg)
 {
     struct link *l = arg;
+    uint64_t loop;
 
     (void)h2;
-    (void)value;
-    (void)value_len;
     (void)flags;
+    if (frame->hd.stream_id == l->pipeline && !l->is_open &&
+        kvs_slice_eq_str(kvs_slice(name, name_len), "kvs-loop") &&
+        kvs_u64_parse(kvs_slice(value, value_len), &loop) == 0 && loop <= LANES_MAX) {
+        l->loop = (uint32_t)loop;
+    }
     if (frame->hd.stream_id == l->question &&
         kvs_slice_eq_str(kvs_slice(name, name_len), "kvs-problem-bin")) {
         /* Storage servers refuse this request up to 0.5, or if they cannot relay it. The link is
@@ -478,15 +499,15 @@ static int set_up(struct link *l)
            SET(l->easy, CURLOPT_CONNECTTIMEOUT_MS, (long)AGAIN_MS);
 }
 
-static void link_open(struct kvs_client *c, struct server *s)
+/* Returns NULL if it fails. */
+static struct link *link_open(struct kvs_client *c, struct server *s)
 {
     const char *host = strstr(s->url, "://") + 3;
     size_t len = *host == '[' ? strcspn(host, "]") + 1 : strcspn(host, ":");
     struct link *l = calloc(1, sizeof *l);
 
-    s->link_after_ms = wire_now_ms() + AGAIN_MS;
     if (l == NULL) {
-        return;
+        return NULL;
     }
     (void)snprintf(l->authority, sizeof l->authority, "%.*s:%s", (int)len, host, s->grpc_port);
     l->client = c;
@@ -501,11 +522,11 @@ static void link_open(struct kvs_client *c, struct server *s)
         curl_multi_add_handle(c->wire.multi, l->easy) != CURLM_OK) {
         curl_easy_cleanup(l->easy);
         free(l);
-        return;
+        return NULL;
     }
     l->next = c->wire.links;
     c->wire.links = l;
-    s->link = l;
+    return l;
 }
 
 int mux_opened(struct kvs_client *c, CURL *easy, CURLcode code)
@@ -570,6 +591,100 @@ static int has_room(const struct link *l, uint64_t now_ns)
            (l->call_count > 0 || now_ns < l->heard_ns + QUIET_NS || is_quiet(l));
 }
 
+static int is_stale(const struct link *l, uint64_t now_ns)
+{
+    return l->call_count == 0 && now_ns > l->heard_ns + CLIENT_IDLE_MS_MAX * CLIENT_NS_PER_MS;
+}
+
+/* The link that was being opened is ready. */
+static void lane_adopt(struct server *s)
+{
+    struct lanes *all = s->lanes;
+    struct link *l = all->opening;
+
+    if (l->loop != 0 && l->loop != s->link->loop && all->links[l->loop] == NULL) {
+        all->links[l->loop] = l;
+        all->opening = NULL;
+        all->count++;
+        all->open_after_ms = all->miss_count = 0;
+        return;
+    }
+    link_leave(l);
+    if (++all->miss_count < MISSES_PER_LOOP * all->last_loop) {
+        all->open_after_ms = 0;
+    }
+}
+
+static struct link *link_of_loop(const struct server *s, uint32_t loop)
+{
+    return loop == s->link->loop ? s->link : s->lanes->links[loop];
+}
+
+/* Opens or closes lanes, if the server should have more or fewer. */
+static void lanes_adjust(const struct call *call, uint32_t loop)
+{
+    struct server *s = call->asked;
+    struct lanes *all = s->lanes;
+    uint32_t wanted = lanes_wanted(call);
+
+    if (is_ready(all->opening)) {
+        lane_adopt(s);
+    }
+    for (uint32_t i = LANES_MAX; i > 0 && all->count > 2 * wanted; i--) {
+        if (all->links[i] != NULL) {
+            link_leave(all->links[i]);
+        }
+    }
+    if (loop == 0 || all->count >= wanted || link_of_loop(s, loop) != NULL ||
+        wire_now_ms() < all->open_after_ms) {
+        return;
+    }
+    if (all->opening != NULL) {
+        link_leave(all->opening); /* it did not become ready */
+    }
+    all->open_after_ms = wire_now_ms() + AGAIN_MS;
+    all->opening = link_open(call->client, s);
+}
+
+/* The loops without a link are dealt out to the links in turn, so that all have the same work. */
+static struct link *link_for_loop(const struct server *s, uint32_t loop)
+{
+    uint32_t turn = 0;
+
+    if (link_of_loop(s, loop) != NULL) {
+        return link_of_loop(s, loop);
+    }
+    for (uint32_t i = 1; i < loop; i++) {
+        turn += link_of_loop(s, i) == NULL;
+    }
+    turn %= s->lanes->count + 1;
+    for (uint32_t i = 1; i <= LANES_MAX && turn > 0; i++) {
+        if (s->lanes->links[i] != NULL && --turn == 0) {
+            return s->lanes->links[i];
+        }
+    }
+    return s->link;
+}
+
+static struct link *link_choose(const struct call *call)
+{
+    const struct server *s = call->asked;
+    struct link *l;
+    uint32_t loop;
+
+    if (s->lanes == NULL) {
+        return s->link;
+    }
+    loop = lanes_loop(call);
+    lanes_adjust(call, loop);
+    l = loop == 0 ? s->link : link_for_loop(s, loop);
+    if (l != s->link && is_stale(l, call->began_ns)) {
+        link_leave(l);
+        return s->link;
+    }
+    return l != s->link && has_room(l, call->began_ns) ? l : s->link;
+}
+
 int mux_takes(const struct call *call)
 {
     struct server *s = call->asked;
@@ -579,8 +694,7 @@ int mux_takes(const struct call *call)
         (call->flags & (CALL_DIRECT | CALL_ALONE)) != CALL_DIRECT) {
         return 0;
     }
-    if (is_ready(l) && l->call_count == 0 &&
-        call->began_ns > l->heard_ns + CLIENT_IDLE_MS_MAX * CLIENT_NS_PER_MS) {
+    if (is_ready(l) && is_stale(l, call->began_ns)) {
         link_leave(l);
         l = NULL;
     }
@@ -588,14 +702,16 @@ int mux_takes(const struct call *call)
         if (l != NULL) {
             link_leave(l); /* this link did not become ready */
         }
-        link_open(call->client, s);
+        s->link_after_ms = wire_now_ms() + AGAIN_MS;
+        s->link = link_open(call->client, s);
+        l = NULL;
     }
     return is_ready(l) && has_room(l, call->began_ns);
 }
 
 int mux_send(struct call *call)
 {
-    struct link *l = call->asked->link;
+    struct link *l = link_choose(call);
 
     do {
         l->last_id++;
@@ -614,6 +730,7 @@ int mux_send(struct call *call)
     call->sent = 1;
     *slot(l, l->last_id) = call;
     l->call_count++;
+    l->server->shared_count++;
     l->client->wire.unsent_count++;
     l->is_dirty = 1;
     if (l->is_waiting) {

@@ -8,6 +8,9 @@ foreach(test test_client_mock test_client_calls test_client_pages test_client_sh
 endforeach()
 kvs_scripts(installed.sh live.sh)
 kvs_scripts(failover.sh ALONE)
+if(TARGET consensus-raft AND TARGET transport-rest AND TARGET transport-grpc)
+  kvs_pytest(lanes test_lanes.py)
+endif()
 # The example shop with a real server.
 if(TARGET example-shop AND TARGET service-storage AND TARGET transport-rest)
   kvs_scripts(shop.sh LABELS short)
