@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "api/sample.h"
+#include "base/huge.h"
 #include "base/mem.h"
 #include "base/notify.h"
 #include "base/pages.h"
@@ -377,6 +378,9 @@ static void run(const struct kvs__run_args *args, struct kvs__conf *c, struct kv
         }
         watchdog_pulse(watchdog_us / 1000);
         kvs__history_pulse();
+        if (node->huge_pages) {
+            kvs__huge_pulse();
+        }
         while (read(signal_fd, &info, sizeof info) == (ssize_t)sizeof info) {
             if (info.ssi_signo != SIGHUP) {
                 KVS__LOG(KVS_LOG_INFO, "host", "stopping", "signal=%s",

@@ -25,6 +25,10 @@ const struct kvs_opt kvs__node_opts[] = {
      "Event loops: a number, or auto for one per processor that the server may use."},
     {"share_threads", KVS_OPT_BOOL, 0, "true", 0, 0, AT(share_threads), NULL,
      "Whether event loops share a thread until it is saturated. That saves processor time."},
+    {"huge_pages", KVS_OPT_BOOL, 0, "true", 0, 0, AT(huge_pages), NULL,
+     "Whether a server with more than 256 MiB joins its resident memory into huge pages, which "
+     "makes look-ups faster. It does so only if the system's setting for transparent huge pages is "
+     "madvise."},
     {"shutdown_timeout", KVS_OPT_DURATION, KVS_OPT_RELOAD, "30s", 100, 3600000,
      AT(shutdown_timeout_ms), NULL,
      "How long a graceful shutdown may take before the process is terminated."},
