@@ -209,7 +209,8 @@ struct kvs_command_ops {
      * same reason, a slice that has written must not keep what it reads. The notice of a key that
      * has expired can come late, so mind its deadline. */
     void (*changed)(void *state, const struct kvs_command_key *key);
-    /* What the plugin allocates with this tag counts against memory_limit. */
+    /* What the plugin allocates with this tag counts against memory_limit. `upkeep` should give it
+     * up from a `memory_percent` of 95. A write that lacks room waits up to 2 seconds for that. */
     const struct kvs_mem_tag *memory;
 };
 

@@ -175,10 +175,11 @@ int account_shrink(const struct account *a)
 int account_can_free(const struct account *a, uint64_t bytes)
 {
     struct balance b = balance_of(a);
-    uint64_t expired = b.used + bytes > b.marks.refuse ? sum_read(&a->expired) : 0;
-    uint64_t least = left_of(b.least, expired);
+    uint64_t freed =
+        b.used + bytes > b.marks.refuse ? sum_read(&a->expired) + sum_read(&a->derived) : 0;
+    uint64_t least = left_of(b.least, freed);
 
-    return (has_caches(a) || expired != 0) && least <= b.marks.refuse &&
+    return (has_caches(a) || freed != 0) && least <= b.marks.refuse &&
            least + bytes <= b.marks.ceiling;
 }
 

@@ -43,6 +43,7 @@ struct account {
     _Atomic uint64_t all, remembered, leaving, cached, incoming; /* the sums of struct holding */
     _Atomic uint64_t replies, expired;                           /* the same */
     _Atomic uint64_t procedures; /* the last result of count_procedures */
+    _Atomic uint64_t derived;    /* the part of that which an upkeep frees on a full server */
     _Atomic uint64_t grown;      /* towards the next marks.step */
     /* Work in progress: running calls, and batches on their way to the disk. */
     _Atomic uint64_t claimed, flight;
@@ -94,8 +95,8 @@ int account_is_full_of_replies(const struct account *a);
 /* Whether a long selection may be remembered. It must not displace the results of other writes. */
 int account_takes_selections(const struct account *a);
 
-/* Whether there are caches, or expired data is in the way, and so much can be reserved at the
- * latest when they have given way. */
+/* Whether there are caches, or expired or derived data is in the way, and so much can be reserved
+ * at the latest when they have given way. */
 int account_can_free(const struct account *a, uint64_t bytes);
 /* Whether account_reserve would succeed now. */
 int account_has_room(const struct account *a, uint64_t bytes, uint64_t left_to_others);

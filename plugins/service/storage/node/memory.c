@@ -12,8 +12,9 @@
 
 static uint64_t count_procedures(void *svc)
 {
-    const struct kvs_host *host = ((const struct storage *)svc)->host;
-    uint64_t bytes = 0;
+    struct storage *s = svc;
+    const struct kvs_host *host = s->host;
+    uint64_t bytes = 0, derived = 0;
     const char *name;
     const void *found;
     void *self;
@@ -27,17 +28,18 @@ static uint64_t count_procedures(void *svc)
             bytes += host->memory_used(host->ctx, ops->memory);
         }
     }
-    /* The state of a command plugin lives within that of a procedure. */
+    /* The state of a command plugin lives within that of a procedure, and gives way to writes. */
     for (uint32_t i = 0; host->memory_used != NULL &&
                          host->each(host->ctx, KVS_KIND_COMMAND, i, &name, &found, &self) == 0;
          i++) {
         const struct kvs_command_ops *ops = found;
 
         if (KVS_HAS(ops, memory) && ops->memory != NULL) {
-            bytes += host->memory_used(host->ctx, ops->memory);
+            derived += host->memory_used(host->ctx, ops->memory);
         }
     }
-    return bytes;
+    atomic_store_explicit(&s->account.derived, derived, memory_order_relaxed);
+    return bytes + derived;
 }
 
 static void report_excess(const struct kvs_host *host, uint64_t limit, uint64_t container)

@@ -33,9 +33,6 @@ def test_a_full_server_gives_up_its_index_before_it_refuses_writes(source, build
     def is_incomplete():
         return INCOMPLETE in {code for _, code in server.reasons()}
 
-    def is_stored(n):
-        return r("SET", f"ballast:{n}", "x" * 100_000) == "OK"
-
     limit = "plugins.service.storage.memory_limit=48MiB"
     with cluster_of(source, build, 1, limit) as c:
         server, wanted = c.servers[0], list(range(1, 3000, 3))
@@ -45,7 +42,7 @@ def test_a_full_server_gives_up_its_index_before_it_refuses_writes(source, build
         assert found(r) == wanted and index_size() > 8_000_000
         # So much fits only in the place of the index.
         for n in range(400):
-            until("room for a write", lambda: is_stored(n))
+            assert r("SET", f"ballast:{n}", "x" * 100_000) == "OK"
         until("the status tells of it", is_incomplete)
         assert index_size() < 8_000_000 and found(r) == wanted
         r.pipeline([("DEL", f"ballast:{n}") for n in range(400)])
