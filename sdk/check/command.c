@@ -30,7 +30,7 @@ static uint8_t is_used[KVS_COMMAND_COUNT_MAX];
 static struct kvs_buf shown; /* the words of the last run */
 
 /* For commands without a key. An attempt works on a copy of the definitions. */
-static struct kvs_mock_command keyless;
+static struct kvs_mock_steps keyless;
 static struct kvs_command_key keys[KEYS_MAX];
 static struct kvs_buf definitions, attempted_definitions;
 
@@ -93,31 +93,26 @@ static void keys_list(struct kvs_command_call *c)
     }
 }
 
-static void keyless_prepare(struct kvs_command_call *c, struct kvs_mock_command *test)
+/* Like kvs_mock_command_run. What an attempt has read may be undone, so its state must not last. */
+static int keyless_run(struct kvs_command_call *c, struct kvs_mock_command *test,
+                       const struct kvs_slice *argv, uint32_t argc)
 {
+    int rc;
+
     keys_list(c);
     kvs_buf_clear(&attempted_definitions);
     kvs_buf_append(&attempted_definitions, definitions.ptr, definitions.len);
-    test->definitions = is_undone ? &attempted_definitions : &definitions;
-    test->keys = keys;
-    test->key_count = keyless.key_count;
-    test->state = keyless.state;
-}
-
-/* What an attempt has read may be undone, so its state must not last. */
-static void keyless_settle(struct kvs_command_call *c, struct kvs_mock_command *test)
-{
-    uint64_t use_count = test->use_count;
-
-    keyless.state = test->state;
+    keyless.command = *test;
+    keyless.definitions = is_undone ? &attempted_definitions : &definitions;
+    keyless.keys = keys;
+    rc = kvs_mock_steps_run(&keyless, argv, argc, c->reply);
+    *test = keyless.command;
     keys_list(c);
-    test->key_count = keyless.key_count;
-    (void)kvs_mock_command_upkeep(test); /* any wish is fine */
+    (void)kvs_mock_steps_upkeep(&keyless); /* any wish is fine */
     if (is_undone) {
-        kvs_mock_command_close(test);
+        kvs_mock_steps_close(&keyless);
     }
-    keyless.state = test->state;
-    test->use_count = use_count;
+    return rc;
 }
 
 static int has_steps(void)
@@ -131,6 +126,8 @@ static int has_steps(void)
 static uint64_t run(struct kvs_command_call *c, struct kvs_mock_command test,
                     const struct kvs_slice *argv, uint32_t argc)
 {
+    int rc;
+
     kvs_buf_clear(&shown);
     for (uint32_t i = 0; i < argc; i++) {
         kvs_buf_printf(&shown, " '%.*s'", (int)(argv[i].len < 40 ? argv[i].len : 40), argv[i].ptr);
@@ -141,17 +138,13 @@ static uint64_t run(struct kvs_command_call *c, struct kvs_mock_command test,
     test.arg = c;
     test.now_ms = c->now_ms;
     test.fail_at = test.fail_at == 0 ? USES_MAX : test.fail_at;
-    if (has_steps()) {
-        keyless_prepare(c, &test);
-    }
-    CHECK(kvs_mock_command_run(&test, argv, argc, c->reply) != KVS_ECORRUPT,
-          "the reply is not one value of RESP%u%s:%.*s", test.protocol == 3 ? 3u : 2u,
-          has_steps() ? ", or a step uses what it may not" : "", (int)shown.len, shown.ptr);
+    rc = has_steps() ? keyless_run(c, &test, argv, argc)
+                     : kvs_mock_command_run(&test, argv, argc, c->reply);
+    CHECK(rc != KVS_ECORRUPT, "the reply is not one value of RESP%u%s:%.*s",
+          test.protocol == 3 ? 3u : 2u, has_steps() ? ", or a step uses what it may not" : "",
+          (int)shown.len, shown.ptr);
     CHECK(test.use_count < test.fail_at + LATE_USES_MAX,
           "it goes on after call, spend or alloc has failed:%.*s", (int)shown.len, shown.ptr);
-    if (has_steps()) {
-        keyless_settle(c, &test);
-    }
     return test.use_count;
 }
 
@@ -263,13 +256,13 @@ static void example_run(int (*make_attempt)(struct kvs_command_call *c, uint32_t
     kvs_mock_enter(world.mock, 0);
     kvs_buf_init(&shown, world.host, &output_memory);
     definitions = attempted_definitions = shown;
-    keyless.ops = ops;
+    keyless.command.ops = ops;
     partition = kvs_mock_partition_new(world.mock);
     state = redis->open(self);
     for (struct kvs_slice lines = kvs_slice_str(ops->example); lines.len > 0;) {
         line_run(redis, state, partition, kvs_list_next(&lines, '\n'));
     }
-    kvs_mock_command_close(&keyless);
+    kvs_mock_steps_close(&keyless);
     kvs_buf_fini(&definitions);
     kvs_buf_fini(&attempted_definitions);
     redis->close(state);

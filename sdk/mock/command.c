@@ -100,8 +100,8 @@ void kvs_mock__run_release(struct run *r)
     }
 }
 
-int kvs_mock_command_run(struct kvs_mock_command *test, const struct kvs_slice *argv, uint32_t argc,
-                         struct kvs_buf *reply)
+static int command_run(struct kvs_mock_command *test, struct kvs_mock_steps *steps,
+                       const struct kvs_slice *argv, uint32_t argc, struct kvs_buf *reply)
 {
     const struct kvs_command *row;
     size_t at = reply->len;
@@ -110,6 +110,7 @@ int kvs_mock_command_run(struct kvs_mock_command *test, const struct kvs_slice *
     struct run r;
 
     kvs_mock__run_begin(&r, test, reply);
+    r.steps = steps;
     r.call.argv = argv;
     r.call.argc = argc;
     row = row_find(test->ops, &r.call);
@@ -117,6 +118,9 @@ int kvs_mock_command_run(struct kvs_mock_command *test, const struct kvs_slice *
         return KVS_ENOTFOUND;
     }
     if (row->arity < 0 ? argc < (uint32_t)-row->arity : argc != (uint32_t)row->arity) {
+        return KVS_EINVAL;
+    }
+    if (row->first_key == 0 && steps == NULL) {
         return KVS_EINVAL;
     }
     if (row->first_key == 0) {
@@ -131,4 +135,16 @@ int kvs_mock_command_run(struct kvs_mock_command *test, const struct kvs_slice *
     }
     rest = reply->len > at ? kvs_slice(reply->ptr + at, reply->len - at) : kvs_slice("", 0);
     return kvs_resp_next(&rest, r.call.protocol, &value) && rest.len == 0 ? 0 : KVS_ECORRUPT;
+}
+
+int kvs_mock_command_run(struct kvs_mock_command *test, const struct kvs_slice *argv, uint32_t argc,
+                         struct kvs_buf *reply)
+{
+    return command_run(test, NULL, argv, argc, reply);
+}
+
+int kvs_mock_steps_run(struct kvs_mock_steps *test, const struct kvs_slice *argv, uint32_t argc,
+                       struct kvs_buf *reply)
+{
+    return command_run(&test->command, test, argv, argc, reply);
 }

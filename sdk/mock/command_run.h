@@ -10,6 +10,7 @@
 struct run {
     struct kvs_command_call call;
     struct kvs_mock_command *test;
+    struct kvs_mock_steps *steps; /* the one around `test`, or NULL */
     struct block *blocks;
     uint32_t has_failed, has_bug;
     uint32_t may_use_keys, may_use_definitions, may_write;

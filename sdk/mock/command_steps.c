@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Runs the steps of a command without a key, in one partition; see kvs_mock_command_run. Each
+ * Runs the steps of a command without a key, in one partition; see kvs_mock_steps_run. Each
  * definition is a sized name and a sized value, and they are kept in the order of their names. */
 #include "command_run.h"
 #include "kvs/binary.h"
@@ -20,7 +20,7 @@ static int step_copy(struct kvs_command_call *c, struct kvs_slice *bytes)
 /* ---- keys ------------------------------------------------------------------------------------ */
 
 /* The index of the first key whose position is not below this one. */
-static uint32_t key_seek(const struct kvs_mock_command *test, struct kvs_slice position)
+static uint32_t key_seek(const struct kvs_mock_steps *test, struct kvs_slice position)
 {
     uint32_t low = 0, high = test->key_count;
 
@@ -38,7 +38,7 @@ static uint32_t key_seek(const struct kvs_mock_command *test, struct kvs_slice p
 
 static int key_tell(struct run *r, uint32_t index, struct kvs_command_key *ret)
 {
-    *ret = r->test->keys[index];
+    *ret = r->steps->keys[index];
     return step_copy(&r->call, &ret->name) && step_copy(&r->call, &ret->position);
 }
 
@@ -51,8 +51,8 @@ static int run_walk(struct kvs_command_call *c, struct kvs_slice prefix, struct 
     if (!run_may(r, r->may_use_keys)) {
         return 0;
     }
-    for (uint32_t i = key_seek(r->test, after); i < r->test->key_count; i++) {
-        const struct kvs_command_key *key = &r->test->keys[i];
+    for (uint32_t i = key_seek(r->steps, after); i < r->steps->key_count; i++) {
+        const struct kvs_command_key *key = &r->steps->keys[i];
 
         if (!kvs_slice_eq(key->position, after) && key->name.len >= prefix.len &&
             kvs_slice_eq(kvs_slice(key->name.ptr, prefix.len), prefix)) {
@@ -66,13 +66,13 @@ static int run_find(struct kvs_command_call *c, struct kvs_slice position,
                     struct kvs_command_key *ret)
 {
     struct run *r = kvs_mock__run_use(c);
-    uint32_t i = key_seek(r->test, position);
+    uint32_t i = key_seek(r->steps, position);
 
     *ret = (struct kvs_command_key){0};
     if (!run_may(r, r->may_use_keys)) {
         return 0;
     }
-    if (i == r->test->key_count || !kvs_slice_eq(r->test->keys[i].position, position)) {
+    if (i == r->steps->key_count || !kvs_slice_eq(r->steps->keys[i].position, position)) {
         return 1;
     }
     return key_tell(r, i, ret);
@@ -91,7 +91,7 @@ static int run_has_time(struct kvs_command_call *c)
 
 static uint32_t run_memory_percent(struct kvs_command_call *c)
 {
-    return KVS_CONTAINER_OF(c, struct run, call)->test->memory_percent;
+    return KVS_CONTAINER_OF(c, struct run, call)->steps->memory_percent;
 }
 
 /* ---- definitions ----------------------------------------------------------------------------- */
@@ -115,7 +115,7 @@ static int run_definition(struct kvs_command_call *c, struct kvs_slice after,
                           struct kvs_command_definition *ret)
 {
     struct run *r = kvs_mock__run_use(c);
-    struct kvs_reader all = kvs_read_begin(kvs_buf_slice(r->test->definitions));
+    struct kvs_reader all = kvs_read_begin(kvs_buf_slice(r->steps->definitions));
     struct kvs_command_definition d;
 
     *ret = (struct kvs_command_definition){0};
@@ -134,7 +134,7 @@ static int run_definition(struct kvs_command_call *c, struct kvs_slice after,
 static int run_define(struct kvs_command_call *c, struct kvs_slice name, struct kvs_slice value)
 {
     struct run *r = kvs_mock__run_use(c);
-    struct kvs_buf *former = r->test->definitions, all;
+    struct kvs_buf *former = r->steps->definitions, all;
     struct kvs_reader rest = kvs_read_begin(kvs_buf_slice(former));
     struct kvs_command_definition d, added = {name, value};
     int is_name = name.len > 0 && name.len <= KVS_COMMAND_DEFINITION_NAME_SIZE_MAX;
@@ -179,7 +179,7 @@ static void steps_offer(struct run *r)
 static int step_run(struct run *r, void (*function)(void *self, struct kvs_command_call *c),
                     struct kvs_buf *result)
 {
-    struct kvs_buf *definitions = r->test->definitions, former;
+    struct kvs_buf *definitions = r->steps->definitions, former;
     size_t reply_at = r->call.reply->len;
 
     kvs_buf_init(&former, definitions->host, definitions->tag);
@@ -203,26 +203,26 @@ static int step_run(struct run *r, void (*function)(void *self, struct kvs_comma
 
 static int slice_run(struct run *r, struct kvs_buf *partial, struct kvs_buf *result)
 {
-    struct kvs_mock_command *test = r->test;
+    struct kvs_mock_steps *test = r->steps;
 
     if (test->slice_count++ > 0 && test->between_slices != NULL) {
-        test->between_slices(test->arg);
+        test->between_slices(test->command.arg);
     }
-    if (test->state == NULL && test->ops->open != NULL) {
-        test->state = test->ops->open(test->self);
+    if (test->state == NULL && test->command.ops->open != NULL) {
+        test->state = test->command.ops->open(test->command.self);
     }
     kvs_buf_clear(partial);
     r->call.state = test->state;
-    r->call.now_ms = test->now_ms;
+    r->call.now_ms = test->command.now_ms;
     r->time_left = test->slice_length;
     r->may_use_keys = 1;
-    if (!step_run(r, test->ops->scan, partial)) {
+    if (!step_run(r, test->command.ops->scan, partial)) {
         return 0;
     }
     r->call.state = NULL;
     r->call.partial = kvs_buf_slice(partial);
     r->may_use_keys = 0;
-    return step_run(r, test->ops->merge, result);
+    return step_run(r, test->command.ops->merge, result);
 }
 
 void kvs_mock__steps_run(struct run *r, const struct kvs_command *row)
@@ -233,7 +233,7 @@ void kvs_mock__steps_run(struct run *r, const struct kvs_command *row)
     kvs_buf_init(&plan, r->call.reply->host, r->call.reply->tag);
     cursor = next = partial = result = plan;
     steps_offer(r);
-    r->test->slice_count = 0;
+    r->steps->slice_count = 0;
     r->call.next = &next;
     r->may_use_keys = 0;
     r->may_use_definitions = 1;
@@ -241,7 +241,7 @@ void kvs_mock__steps_run(struct run *r, const struct kvs_command *row)
     goes_on = step_run(r, row->run, &plan) && plan.len > 0;
     r->call.plan = kvs_buf_slice(&plan);
     r->may_use_definitions = 0;
-    while (goes_on && (r->test->slice_count == 0 || next.len > 0)) {
+    while (goes_on && (r->steps->slice_count == 0 || next.len > 0)) {
         kvs_buf_fini(&cursor);
         cursor = next;
         kvs_buf_init(&next, cursor.host, cursor.tag);
@@ -259,33 +259,34 @@ void kvs_mock__steps_run(struct run *r, const struct kvs_command *row)
     kvs_buf_fini(&result);
 }
 
-int kvs_mock_command_upkeep(struct kvs_mock_command *test)
+int kvs_mock_steps_upkeep(struct kvs_mock_steps *test)
 {
     struct kvs_buf reply;
     struct run r;
     int wish;
 
-    if (test->state == NULL || test->ops->upkeep == NULL) {
+    if (test->state == NULL || test->command.ops->upkeep == NULL) {
         return KVS_COMMAND_IDLE;
     }
     kvs_buf_init(&reply, test->definitions->host, test->definitions->tag);
-    kvs_mock__run_begin(&r, test, &reply);
+    kvs_mock__run_begin(&r, &test->command, &reply);
+    r.steps = test;
     steps_offer(&r);
     r.call.state = test->state;
     r.time_left = test->slice_length;
-    wish = test->ops->upkeep(test->self, &r.call);
+    wish = test->command.ops->upkeep(test->command.self, &r.call);
     kvs_mock__run_release(&r);
     kvs_buf_fini(&reply);
     if (wish == KVS_COMMAND_CLOSE) {
-        kvs_mock_command_close(test);
+        kvs_mock_steps_close(test);
     }
     return wish;
 }
 
-void kvs_mock_command_close(struct kvs_mock_command *test)
+void kvs_mock_steps_close(struct kvs_mock_steps *test)
 {
     if (test->state != NULL) {
-        test->ops->close(test->state);
+        test->command.ops->close(test->state);
         test->state = NULL;
     }
 }

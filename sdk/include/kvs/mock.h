@@ -208,7 +208,6 @@ void kvs_mock_partition_observe(struct kvs_mock_partition *p, const struct kvs_p
 
 /* A test of commands (kvs/command.h), which plays the built-in ones. It needs no fake host. */
 struct kvs_command_ops;
-struct kvs_command_key;
 struct kvs_buf;
 struct kvs_mock_command {
     const struct kvs_command_ops *ops;
@@ -222,8 +221,16 @@ struct kvs_mock_command {
     /* If not 0: `call`, `spend` and `alloc` fail from their nth use, or after so many steps. */
     uint64_t fail_at, step_max;
     uint64_t use_count, step_count; /* of the last run */
+};
+/* Runs a command and appends its reply. Returns 0; KVS_ENOTFOUND or KVS_EINVAL for a wrong name or
+ * arity; KVS_ECANCELED if it was made to fail; or KVS_ECORRUPT unless it wrote one value. */
+int kvs_mock_command_run(struct kvs_mock_command *test, const struct kvs_slice *argv, uint32_t argc,
+                         struct kvs_buf *reply);
 
-    /* For commands without a key, which get one partition. */
+/* A test of a plugin that has commands without a key. They get one partition. */
+struct kvs_command_key;
+struct kvs_mock_steps {
+    struct kvs_mock_command command;
     const struct kvs_command_key *keys; /* [key_count], in the order of their positions */
     uint32_t key_count;
     uint32_t slice_length;       /* `has_time` returns 1 so many times in each slice */
@@ -231,17 +238,16 @@ struct kvs_mock_command {
     uint32_t slice_count;        /* of the last run */
     struct kvs_buf *definitions; /* keeps them between runs; it begins empty */
     void *state;                 /* from `open`, or NULL; pass it to `changed` of the plugin */
-    void (*between_slices)(
-        void *arg); /* may be NULL; it may change the keys, and close the state */
+    /* May be NULL. It gets `command.arg`, and may change the keys and close the state. */
+    void (*between_slices)(void *arg);
 };
-/* Runs a command and appends its reply. Returns 0; KVS_ENOTFOUND or KVS_EINVAL for a wrong name or
- * arity; KVS_ECANCELED if it was made to fail; or KVS_ECORRUPT unless it wrote one value.
- * Of a command without a key, it runs all steps. One that uses what it may not is KVS_ECORRUPT. */
-int kvs_mock_command_run(struct kvs_mock_command *test, const struct kvs_slice *argv, uint32_t argc,
-                         struct kvs_buf *reply);
+/* Like kvs_mock_command_run, which returns KVS_EINVAL for a command without a key. This runs all
+ * its steps, and returns KVS_ECORRUPT if one uses what it may not. */
+int kvs_mock_steps_run(struct kvs_mock_steps *test, const struct kvs_slice *argv, uint32_t argc,
+                       struct kvs_buf *reply);
 /* Calls `upkeep` if there is a state, and returns its result. The state may be closed then. */
-int kvs_mock_command_upkeep(struct kvs_mock_command *test);
-void kvs_mock_command_close(struct kvs_mock_command *test); /* closes the state, if there is one */
+int kvs_mock_steps_upkeep(struct kvs_mock_steps *test);
+void kvs_mock_steps_close(struct kvs_mock_steps *test); /* closes the state, if there is one */
 
 #ifdef __cplusplus
 }

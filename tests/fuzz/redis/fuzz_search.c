@@ -63,8 +63,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     world_list(w);
     world_require(world_run(w, kvs_slice_str(WORLD_INDEX), NULL) == 0);
-    w->test.step_max = STEP_MAX;
-    w->test.protocol = 2 + size % 2;
+    w->test.command.step_max = STEP_MAX;
+    w->test.command.protocol = 2 + size % 2;
     for (; lines.len > 0 && count < LINE_COUNT_MAX; count++) {
         struct kvs_slice line = kvs_list_next(&lines, '\n');
 
@@ -80,7 +80,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         if (!lacks_argument(w, line) && begins_with(line, "FT.SEARCH\t")) {
             search_compare(w, line, &expected);
         }
-        (void)kvs_mock_command_upkeep(&w->test);
+        (void)kvs_mock_steps_upkeep(&w->test);
     }
     kvs_buf_fini(&search);
     kvs_buf_fini(&expected);

@@ -17,7 +17,7 @@ const struct kvs_plugin *kvs_plugin_entry(void);
 
 struct world {
     struct kvs_mock *mock;
-    struct kvs_mock_command test;
+    struct kvs_mock_steps test;
     int64_t results_max; /* the settings of the plugin */
     struct kvs_buf definitions, reply, answer;
     struct document {
@@ -37,7 +37,7 @@ static inline void world_require(int holds)
 
 static inline int world_has(const struct world *w, const struct document *d)
 {
-    return d->text.len > 0 && (d->expires_at_ms == 0 || d->expires_at_ms > w->test.now_ms);
+    return d->text.len > 0 && (d->expires_at_ms == 0 || d->expires_at_ms > w->test.command.now_ms);
 }
 
 /* To be called after the documents or the time have changed. */
@@ -63,7 +63,7 @@ static inline void world_put(struct world *w, uint32_t number, struct kvs_slice 
     kvs_buf_append(&d->text, text.ptr, text.len);
     d->expires_at_ms = expires_at_ms;
     if (w->test.state != NULL) {
-        w->test.ops->changed(w->test.state, &key);
+        w->test.command.ops->changed(w->test.state, &key);
     }
 }
 
@@ -106,20 +106,19 @@ static inline struct world *world_new(const struct kvs_host *own_host)
                        'a' + (int)(3 * i / WORLD_KEYS_MAX), i);
         w->documents[i].text = w->definitions;
     }
-    w->test = (struct kvs_mock_command){.ops = plugin->ops,
-                                        .answer = world_answer,
-                                        .arg = w,
-                                        .now_ms = 1000000,
-                                        .keys = w->keys,
-                                        .definitions = &w->definitions};
-    world_require(plugin->init(kvs_mock_host(w->mock), &w->results_max, &w->test.self, NULL) == 0);
+    w->test = (struct kvs_mock_steps){
+        .command = {.ops = plugin->ops, .answer = world_answer, .arg = w, .now_ms = 1000000},
+        .keys = w->keys,
+        .definitions = &w->definitions};
+    world_require(
+        plugin->init(kvs_mock_host(w->mock), &w->results_max, &w->test.command.self, NULL) == 0);
     return w;
 }
 
 static inline void world_free(struct world *w)
 {
-    kvs_mock_command_close(&w->test);
-    kvs_plugin_entry()->fini(w->test.self);
+    kvs_mock_steps_close(&w->test);
+    kvs_plugin_entry()->fini(w->test.command.self);
     kvs_mock_free(w->mock);
     for (uint32_t i = 0; i < WORLD_KEYS_MAX; i++) {
         kvs_buf_fini(&w->documents[i].text);
@@ -131,7 +130,7 @@ static inline void world_free(struct world *w)
 }
 
 /* Runs words that tabs separate, and `last` behind them unless that is NULL. Returns like
- * kvs_mock_command_run, with the reply in w->reply. */
+ * kvs_mock_steps_run, with the reply in w->reply. */
 static inline int world_run(struct world *w, struct kvs_slice line, const char *last)
 {
     struct kvs_slice argv[WORLD_WORDS_MAX + 1];
@@ -144,7 +143,7 @@ static inline int world_run(struct world *w, struct kvs_slice line, const char *
         argv[argc++] = kvs_slice_str(last);
     }
     kvs_buf_clear(&w->reply);
-    return kvs_mock_command_run(&w->test, argv, argc, &w->reply);
+    return kvs_mock_steps_run(&w->test, argv, argc, &w->reply);
 }
 
 #define WORLD_INDEX                                                                                \

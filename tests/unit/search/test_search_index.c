@@ -77,7 +77,7 @@ static void key_change(uint32_t number)
         document_append(&trial.line);
     }
     world_put(trial.world, number, kvs_buf_slice(&trial.line),
-              roll(10) == 0 ? trial.world->test.now_ms + 1 + roll(50) : 0);
+              roll(10) == 0 ? trial.world->test.command.now_ms + 1 + roll(50) : 0);
 }
 
 static void condition_append(struct kvs_buf *b)
@@ -140,16 +140,17 @@ static void index_disturb(void *arg)
     uint32_t how = roll(200);
 
     if (how == 0) {
-        kvs_mock_command_close(&w->test);
+        kvs_mock_steps_close(&w->test);
     } else if (how < 4) {
         w->test.memory_percent = 90 + roll(7);
     } else if (how < 12) {
         w->test.memory_percent = 0;
     }
     if (roll(4) == 0) {
-        w->test.now_ms -= 4; /* the upkeep leaves an index alone that a slice has just used */
-        (void)kvs_mock_command_upkeep(&w->test);
-        w->test.now_ms += 4;
+        w->test.command.now_ms -=
+            4; /* the upkeep leaves an index alone that a slice has just used */
+        (void)kvs_mock_steps_upkeep(&w->test);
+        w->test.command.now_ms += 4;
     }
 }
 
@@ -173,13 +174,13 @@ static void search_compare(int has_faults)
         int rc;
 
         kvs_mock_fail_alloc(w->mock, has_faults && roll(2) == 0 ? 1 + roll(300) : 0, 1);
-        w->test.fail_at = has_faults && roll(2) == 0 ? 1 + roll(300) : 0;
+        w->test.command.fail_at = has_faults && roll(2) == 0 ? 1 + roll(300) : 0;
         rc = world_run(w, line, NULL);
         is_answered = rc == 0 && w->reply.ptr[0] != '-';
         assert_true(is_answered || (has_faults && rc != KVS_ECORRUPT));
     }
     kvs_mock_fail_alloc(w->mock, 0, 1);
-    w->test.fail_at = 0;
+    w->test.command.fail_at = 0;
     if (!kvs_slice_eq(kvs_buf_slice(&w->reply), kvs_buf_slice(&trial.expected))) {
         fail_msg("the index gives another answer to %.*s", (int)line.len, line.ptr);
     }
@@ -204,7 +205,7 @@ static void trial_run(uint64_t seed, int has_faults)
             key_change(roll(WORLD_KEYS_MAX));
         }
         kvs_mock_fail_alloc(w->mock, 0, 1);
-        w->test.now_ms += roll(10); /* keys expire without a notice */
+        w->test.command.now_ms += roll(10); /* keys expire without a notice */
         world_list(w);
         index_disturb(w);
         search_compare(has_faults);
