@@ -50,16 +50,35 @@ void document_remove(struct document *d, struct kvs_slice part)
     document_replace(d, part, ABSENT);
 }
 
+/* Returns an empty list with room for this size. JSON.MSET edits a document once for each path, so
+ * the result before the last gives its memory. Nothing may point there any more. */
+static struct list result_begin(struct document *d, size_t size)
+{
+    struct list out = {.ptr = d->older.ptr, .capacity = d->older.capacity};
+
+    if (size <= out.capacity) {
+        memset(d->job->spans, 0, sizeof d->job->spans);
+        return out;
+    }
+    out = (struct list){0};
+    (void)list_grow(d->job, &out, d->newest.ptr == NULL ? size : size + size / 2);
+    return out;
+}
+
 int64_t document_apply(struct document *d)
 {
     struct job *j = d->job;
     const struct ranked *edits = ranked_sort(j, &d->edits);
     size_t count = d->edits.size / sizeof *edits;
     const char *at = d->root.ptr;
-    struct list out = {0};
     int64_t applied = 0;
+    struct list out;
 
-    if (count == 0 || !list_grow(j, &out, d->root.len + edits[0].text.len)) {
+    if (count == 0) {
+        return 0;
+    }
+    out = result_begin(d, d->root.len + edits[0].text.len);
+    if (j->has_stopped) {
         return 0;
     }
     for (size_t i = 0; i < count && out.size <= DOCUMENT_SIZE_MAX && job_work(j, 0); i++) {
@@ -81,6 +100,8 @@ int64_t document_apply(struct document *d)
     }
     list_append(j, &out, between(at, end_of(d->root)));
     d->root = list_text(&out);
+    d->older = d->newest;
+    d->newest = out;
     d->edits.size = 0;
     d->is_changed = 1;
     return out.size > DOCUMENT_SIZE_MAX ? job_refuse(j, TOO_LARGE) : applied;

@@ -14,6 +14,8 @@ struct document {
     struct kvs_slice key;
     struct kvs_slice root; /* ABSENT if there is no such key */
     struct list edits;     /* struct ranked */
+    /* The memory of the last two results of document_apply, which it uses in turn. */
+    struct list newest, older;
     int is_changed;
 };
 

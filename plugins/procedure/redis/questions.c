@@ -59,8 +59,8 @@ int question_ask(struct call *c, enum audience whom, const struct kvs_slice *arg
     uint32_t count = 0;
     int is_settled;
 
-    *ret_answers = kvs_read_begin(kvs_slice("", 0));
-    if (!questions_reach(c)) {
+    *ret_answers = kvs_read_begin(kvs_slice(NULL, 0));
+    if (whom == ASK_CHANNELS ? r->answers.ptr == NULL : !questions_reach(c)) {
         return 1;
     }
     buf_init(&question, r->db);
@@ -98,6 +98,7 @@ int answer_next(struct kvs_reader *answers, struct answer *ret)
         return 0;
     }
     ret->kind = reply.ptr[0];
+    ret->reply = reply;
     head = kvs_list_next(&reply, '\n');
     if (ret->kind == '$') {
         ret->text = kvs_slice(reply.ptr, reply.len < 2 ? 0 : reply.len - 2);

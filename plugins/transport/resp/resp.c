@@ -19,6 +19,7 @@ static const char *const CLUSTER_COMMANDS[] = {"none", "slots", "all", "shards",
 
 const char *const REDIS_VERSIONS[] = {REDIS_VERSION, "7.2.0", "7.4.0", NULL};
 
+static const char *const CLIENT_LISTS[] = {"server", "cluster", NULL};
 static const char *const DURABILITIES[] = {"always", "interval", NULL};
 
 static const struct kvs_opt options[] = {
@@ -45,6 +46,9 @@ static const struct kvs_opt options[] = {
      "replicas. shards: the true leader of each slot; DBSIZE, KEYS, SCAN and keyspace "
      "notifications then cover only the partitions that the server leads. none: nothing, for "
      "clients that try CLUSTER SLOTS first."},
+    {"client_list", KVS_OPT_ENUM, 0, "server", 0, 0, AT(lists_cluster), CLIENT_LISTS,
+     "Whose connections CLIENT LIST shows. cluster: those of all servers, so that getWorkers of "
+     "BullMQ finds every worker."},
     {"redis_version", KVS_OPT_ENUM, 0, REDIS_VERSION, 0, 0, AT(redis_version), REDIS_VERSIONS,
      "The version that HELLO and INFO report. The client cache of redis-py needs 7.4.0. The "
      "commands are the same with each."},
@@ -362,7 +366,8 @@ static void resp_drain(void *self)
 static const struct kvs_transport_ops ops = {.size = sizeof ops,
                                              .endpoint = resp_endpoint,
                                              .advertised = resp_advertised,
-                                             .drain = resp_drain};
+                                             .drain = resp_drain,
+                                             .inquire = clients_inquire};
 
 static void resp_review(const void *conf, const struct kvs_review *r)
 {

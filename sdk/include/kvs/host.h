@@ -429,7 +429,7 @@ struct kvs_host {
     /* Says why this server, though ready, cannot yet take the place of another; "": now it can.
      * Only probes with "KVS-Ready: refilled" fail for that. Thread-safe. May be NULL. */
     void (*refilling_set)(void *ctx, const char *reason);
-    /* --- end of 1.9 --- */
+    /* --- end of 1.8 --- */
 
     /* The number of the thread that runs this loop now; see KVS_CAP_ANY_THREAD. Thread-safe. May be
      * NULL. */

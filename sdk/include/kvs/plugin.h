@@ -68,7 +68,8 @@
  *        _SIGNS_IN; KVS_PARAM_SCOPE, _TABLE and _KEY; KVS_OPT_SHARED, _LISTENS and _PEERS.
  *   1.9  KVS_DASSERT. KVS_METHOD_RETIRED_PARAM, KVS_PARAM_REPEAT in queries, reasons of a 412.
  *        `broken_links` and `address_hint` of consensus plugins. KVS_TXN_KEYED.
- *        Commands without a key, with their steps, state and definitions. */
+ *        Commands without a key, with their steps, state and definitions.
+ *        host->loop_thread. `inquire` of transports. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 

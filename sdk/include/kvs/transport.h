@@ -135,6 +135,10 @@ struct kvs_transport_ops {
      * their response or their timeout. */
     int (*call_cancel)(void *self, struct kvs_call *call);
     /* --- end of 1.2 --- */
+    /* Answers what this transport on another server asks through the method storage.inquire, such
+     * as which clients are connected here. The bodies of the request and the response are its own.
+     * It is called on the loop of the request, and must complete that. May be NULL. */
+    void (*inquire)(void *self, struct kvs_request *req);
 };
 
 /* Writes the i-th address at which others reach this server: one of `advertised` or, if there are

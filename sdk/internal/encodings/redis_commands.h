@@ -264,8 +264,8 @@
     X(unsubscribe, -1, SUBSCRIBES | IN_PUBSUB, 0, 0, 0, cmd_unsubscribe, 0)
 
 #define SERVER_COMMANDS(X) \
-    X(eval, -3, FREES | NO_SCRIPT | RUNS_SCRIPT | IN_SCRIPTING, 0, 0, 0, cmd_eval, 0) \
-    X(eval_ro, -3, NO_SCRIPT | RUNS_SCRIPT | IN_SCRIPTING, 0, 0, 0, cmd_eval, 0) \
+    X(eval, -3, FREES | NO_SCRIPT | ASKS | RUNS_SCRIPT | IN_SCRIPTING, 0, 0, 0, cmd_eval, 0) \
+    X(eval_ro, -3, NO_SCRIPT | ASKS | RUNS_SCRIPT | IN_SCRIPTING, 0, 0, 0, cmd_eval, 0) \
     X(evalsha, -3, FREES | NO_SCRIPT | ASKS | RUNS_SCRIPT | IN_SCRIPTING, 0, 0, 0, cmd_eval, \
       BY_SHA) \
     X(evalsha_ro, -3, NO_SCRIPT | ASKS | RUNS_SCRIPT | IN_SCRIPTING, 0, 0, 0, cmd_eval, BY_SHA) \

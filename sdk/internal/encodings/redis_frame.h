@@ -143,12 +143,13 @@ enum tracking_flag { TRACKS_READS = 1, TRACKS_NO_LOOP = 2 };
 /* Which partitions get a question, besides the one that asks. Of all databases, unless it says
  * otherwise. */
 enum audience {
-    ASK_ANY = 1, /* until one has a reply that is not an error */
-    ASK_EACH,    /* that replies soon */
-    ASK_HOME,    /* the first one of database 0 */
-    TELL_ALL,    /* the command writes */
-    ASK_FIRST,   /* the first one of its own database */
-    TELL_OWN,    /* those of its own database; the command writes */
+    ASK_ANY = 1,  /* until one has a reply that is not an error */
+    ASK_EACH,     /* that replies soon */
+    ASK_HOME,     /* the first one of database 0 */
+    TELL_ALL,     /* the command writes */
+    ASK_FIRST,    /* the first one of its own database */
+    TELL_OWN,     /* those of its own database; the command writes */
+    ASK_CHANNELS, /* the table of the channels; from 0.10 */
 };
 
 /* Whether the units of a frame may publish. */

@@ -23,6 +23,9 @@ def server() -> Iterator[Server]:
         "+operator shared oidc group shop",
         "+operator redis-2 deny=psubscribe oidc group shop",
         "+viewer redis-0,seen oidc group shop",
+        "+admin redis-0 oidc group home",
+        "+operator redis-1 oidc group oncall",
+        "+writer redis-* deny=flushdb oidc group developers",
     )
     one = Server(*tls(), *with_tokens(), SMALL)
     one.create("redis-0", "redis-1", "redis-2", "redis-channels", "own")
@@ -39,6 +42,22 @@ def test_notifications_of_each_readable_database(server: Server) -> None:
     assert member.read()[-1] == b"0"
     assert member.read()[-1] == b"1"
     assert "NOPERM" in member("SET", "k", 1)
+
+
+@pytest.mark.parametrize("group", ["oncall", "home"])
+@pytest.mark.parametrize("database", [0, 1, 2])
+def test_a_second_grant_leaves_the_functions_shared(
+    server: Server, group: str, database: int
+) -> None:
+    program = server.redis(TOKENS["admin"])
+    developer = server.redis(issuer.token("developers", group))
+    version = f"{group} {database}"
+    code = f"#!lua name=l\nredis.register_function('v', function() return '{version}' end)"
+    developer("SELECT", database)
+    assert developer("FUNCTION", "LOAD", "REPLACE", code) == b"l"
+    assert developer("FCALL", "v", 0) == program("FCALL", "v", 0) == version.encode()
+    assert "NOPERM" in developer("CONFIG", "RESETSTAT")
+    assert developer("CLIENT", "LIST").count(b"\n") <= 3  # only her own connections
 
 
 def test_a_rename_needs_its_role_for_both_names(server: Server) -> None:

@@ -616,24 +616,31 @@ def exports_keep_collections_whole():
 
 
 def a_partition_key_shares_its_collection():
-    """Calls that name a key as their partition key see the members that Redis clients see, with slots whoever has created it."""
+    """Calls that name a key as their partition key see the members that Redis clients see, whoever has created it."""
     def keyed(*words):
         answer = wire.expect(server.ask("POST", f"/v1/tables/redis-{database}/procedures/redis/run?partition_key=k", encode(words)), 200)
         return answer.body.split(b"\r\n")[0]
 
-    for database, settings in (11, {}), (12, {"slots": "on", "partitions": 8}):
+    for database, settings in (11, {}), (13, {"slots": "warn"}), (12, {"slots": "on", "partitions": 8}):
         server.create(f"redis-{database}", **settings)
         client = server.client()
         client("SELECT", database)
-        for create in (client, keyed) if settings else (client,):
+        for create in client, keyed:
             create("SADD", "k", *range(1000))
             check([keyed("SADD", "k", 7, "new"), keyed("SREM", "k", 8), keyed("SMEMBERS", "k")] == [b":1", b":1", b"*1000"], "its changes")
             check([keyed("SUNIONSTORE", "other", "k"), keyed("RENAME", "k", "moved"), keyed("SINTER", "other", "moved")] == [b":1000", b"+OK", b"*1000"],
                   "keys that have the partition key")
             client.gives([], "KEYS", "*")
             keyed("RENAME", "moved", "k")
-            check(not settings or set(client("SMEMBERS", "k")) == {b"new", *(b"%d" % n for n in range(1000) if n != 8)}, "Redis clients miss members")
+            check(set(client("SMEMBERS", "k")) == {b"new", *(b"%d" % n for n in range(1000) if n != 8)}, "Redis clients miss members")
             keyed("DEL", "k")
+        for small, large, read, size in (("HSET k a 1", "HSET k b", "HKEYS k", 2), ("RPUSH k a", "RPUSH k", "LRANGE k 0 -1", 2),
+                                         ("ZADD k 1 a", "ZADD k 2", "ZRANGE k 0 -1", 2), ("XADD k * a 1", "XADD k * b", "XRANGE k - +", 2),
+                                         ("SET k a", "SETRANGE k 17000000", "GETRANGE k 0 0", 1)):
+            client(*small.split())
+            keyed(*large.split(), "x" * 2000)
+            check(len(client(*read.split())) == size, f"{large} hides the key")
+            client("DEL", "k")
         server.send("DELETE", f"/v1/tables/redis-{database}", status=204)
 
 

@@ -4,6 +4,7 @@ if(TARGET transport-resp AND TARGET consensus-raft AND TARGET transport-rest)
   kvs_scripts(blocks.py caches.py compare.py data.py figures.py groups.py limits.py memory.py removals.py scripts.py shapes.py tools.py LABELS short)
   kvs_scripts(bursts.py crowds.py loops.py notices.py sizes.py LABELS short threads)
   kvs_pytest(sessions sessions/test_sessions.py LABELS short threads)
+  kvs_pytest(inspection sessions/test_inspection.py LABELS threads)
   kvs_pytest(teams sessions/test_teams.py LABELS short)
   kvs_scripts(deadlines/deadlines.py slots/placement.py slots/compare_slots.py costs/pipeline_costs.py LABELS short)
   kvs_scripts(deadlines/compare_deadlines.py LABELS long) # it installs Valkey 9, which Debian does not have

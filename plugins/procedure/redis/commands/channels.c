@@ -258,12 +258,42 @@ static uint64_t topics_list(struct call *c, enum topic_kind kind, int with_names
     return count;
 }
 
+/* Only the leader of the channels knows the subscribers, so a script asks it. Returns 0 if there is
+ * no reply yet, or no table of the channels: then the script goes on as if nobody subscribed. In
+ * the first case it will run again, and has meanwhile asked all its questions. */
+static int pubsub_ask(struct call *c)
+{
+    struct kvs_reader answers;
+    struct answer a;
+
+    if (c->request->answers.ptr == NULL || !call_has_level(c, KVS_LEVEL_QUERIES)) {
+        (void)refuse(c,
+                     "ERR This command is not allowed from script until all servers run kvs 0.10");
+        return 1;
+    }
+    if (!question_ask(c, ASK_CHANNELS, c->argv, c->argc, &answers)) {
+        return 0;
+    }
+    if (answers.rest.ptr == NULL) {
+        (void)refuse(c, "ERR a script may call PUBSUB with at most 1024 different arguments");
+        return 1;
+    }
+    if (!answer_next(&answers, &a)) {
+        return 0;
+    }
+    kvs_buf_append(c->out->buf, a.reply.ptr, a.reply.len);
+    return 1;
+}
+
 void cmd_pubsub(struct call *c)
 {
     enum topic_kind kind =
         arg_is(c, 1, "shardchannels") || arg_is(c, 1, "shardnumsub") ? TOPIC_SHARD : TOPIC_CHANNEL;
     size_t at = c->out->buf->len;
 
+    if (c->place == CALL_IN_SCRIPT && pubsub_ask(c)) {
+        return;
+    }
     if (c->argc <= 3 && (arg_is(c, 1, "channels") || arg_is(c, 1, "shardchannels"))) {
         reply_head_at(c->out, at, AS_ARRAY, topics_list(c, kind, 1));
     } else if (c->argc == 2 && arg_is(c, 1, "numpat")) {

@@ -2,6 +2,8 @@
  *
  * Commands about the server. They may be part of a transaction or a script, so they are here and
  * not in the transport. */
+#include <ctype.h>
+
 #include "changes.h"
 
 #define STREAM_BLOCK_NAME "stream-node-max-entries"
@@ -121,7 +123,7 @@ static const char *const SETTINGS[][2] = {
     {"maxmemory-policy", NULL},
     {"notify-keyspace-events", ""},
     {"port", NULL},
-    {"proto-max-bulk-len", "16777216"},
+    {"proto-max-bulk-len", NULL},
     {"replica-read-only", "yes"},
     {"save", ""},
     {"slave-read-only", "yes"},
@@ -139,6 +141,14 @@ static uint64_t fact_of(const struct call *c, const char *name, uint64_t otherwi
     return kvs_u64_parse(info_field(c->request->facts, name), &number) == 0 ? number : otherwise;
 }
 
+static uint64_t value_size_max(const struct call *c)
+{
+    int has_long_values =
+        c->txn->value_size_max >= KVS_VALUE_SIZE_MAX && call_has_level(c, REDIS_LEVEL_LONG_VALUES);
+
+    return has_long_values ? LONG_VALUE_SIZE_MAX : KVS_VALUE_SIZE_MAX;
+}
+
 static struct kvs_slice setting_value(const struct call *c, size_t row, char text[NUMBER_TEXT_SIZE])
 {
     const struct database *db = c->request->db;
@@ -151,6 +161,7 @@ static struct kvs_slice setting_value(const struct call *c, size_t row, char tex
                    {"maxclients", fact_of(c, "maxclients", 10000)},
                    {"maxmemory", memory_limit(c)},
                    {"port", fact_of(c, "tcp_port", 6379)},
+                   {"proto-max-bulk-len", value_size_max(c)},
                    {"slowlog-log-slower-than", SLOWLOG_US},
                    {"slowlog-max-len", SLOWLOG_COUNT},
                    {STREAM_BLOCK_NAME, db->stream_block}};
@@ -209,6 +220,9 @@ static int changes_nothing(struct call *c, struct kvs_slice name, struct kvs_sli
     if (is_word(name, "requirepass")) {
         return value.len == 0; /* there are only tokens */
     }
+    if (is_word(name, "proto-max-bulk-len") && kvs_slice_eq_str(value, "16777216")) {
+        return 1; /* that was its value up to 0.9.0 */
+    }
     for (size_t i = 0; i < KVS_ARRAY_COUNT(SETTINGS); i++) {
         if (is_word(name, SETTINGS[i][0])) {
             char text[NUMBER_TEXT_SIZE], word[NUMBER_TEXT_SIZE] = "";
@@ -224,6 +238,56 @@ static int changes_nothing(struct call *c, struct kvs_slice name, struct kvs_sli
         }
     }
     return 0;
+}
+
+#define OF_TABLE(option) "use " option " of the table: see kvsctl tables change --help"
+#define OF_PLUGIN(setting, plugin)                                                                 \
+    "set " setting " of " plugin " on every server: see kvsd --help-plugin " plugin
+
+/* What to do in place of changing a setting of Redis. The first pattern that matches counts. */
+static const char *const ADVICE[][2] = {
+    {"maxmemory",
+     OF_TABLE("--max-bytes") ". The limit of a server is memory_limit of service-storage"},
+    {"maxmemory-clients", OF_PLUGIN("buffers_size_max", "transport-resp")},
+    {"maxmemory-*", OF_TABLE("--when-full")},
+    {"append*", OF_TABLE("--durability")},
+    {"proto-max-bulk-len", OF_TABLE("--max-value-bytes")},
+    {"min-*-to-write", OF_TABLE("--min-in-sync-replicas")},
+    {"cluster-enabled", OF_PLUGIN("cluster_commands", "transport-resp")},
+    {"cluster-announce-*", OF_PLUGIN("advertise", "transport-resp")},
+    {"lua-time-limit", OF_PLUGIN("scripts.timeout", "procedure-redis")},
+    {"busy-reply-threshold", OF_PLUGIN("scripts.timeout", "procedure-redis")},
+    {"maxclients", OF_PLUGIN("connections_max", "transport-resp")},
+    {"databases", OF_PLUGIN("databases", "transport-resp")},
+    {"client-*-buffer-limit", OF_PLUGIN("buffers_size_max", "transport-resp")},
+    {"port", OF_PLUGIN("listen", "transport-resp")},
+    {"bind", OF_PLUGIN("listen", "transport-resp")},
+    {"tls-*", OF_PLUGIN("the options below tls", "transport-resp")},
+    {"requirepass", "give each program a token as its password: see kvsctl tokens create --help"},
+    {"save", "rely on the journal, which has every write, or see kvsctl backup --help"},
+    {"dir", "set node.data_dir in the settings of the server: see man kvsd"},
+    {"loglevel", "set node.log.level in the settings of the server: see man kvsd"},
+    {"io-threads", "set node.threads in the settings of the server: see man kvsd"},
+};
+
+static void setting_refuse(struct call *c, struct kvs_slice name)
+{
+    char lower[KEY_SHOWN_MAX];
+    size_t len = name.len < sizeof lower ? name.len : sizeof lower;
+
+    for (size_t i = 0; i < len; i++) {
+        lower[i] = (char)tolower((unsigned char)name.ptr[i]);
+    }
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(ADVICE); i++) {
+        if (glob_matches(c, kvs_slice_str(ADVICE[i][0]), kvs_slice(lower, len))) {
+            reply_error(c->out, "ERR CONFIG SET failed: kvs cannot set '%.*s'. Instead, %s",
+                        (int)len, name.ptr, ADVICE[i][1]);
+            return;
+        }
+    }
+    reply_error(c->out,
+                "ERR CONFIG SET failed: kvs cannot set '%.*s', and has no setting in its place",
+                (int)len, name.ptr);
 }
 
 /* Tells the other partitions of this database of the setting at this index. */
@@ -249,10 +313,7 @@ static void config_set(struct call *c)
         } else if (arg_is(c, i, NOTIFY_SETTING)) {
             notify_at = i + 1;
         } else if (!changes_nothing(c, c->argv[i], c->argv[i + 1])) {
-            reply_error(c->out,
-                        "ERR CONFIG SET failed: kvs cannot set '%.*s'. Limits, eviction and "
-                        "durability are settings of the table: see kvsctl tables change --help",
-                        (int)c->argv[i].len, c->argv[i].ptr);
+            setting_refuse(c, c->argv[i]);
             return;
         }
     }

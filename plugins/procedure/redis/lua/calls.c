@@ -232,7 +232,7 @@ static const char *command_take(const struct interpreter *it, struct call *c)
     if (!command_takes(c->command, c->argc)) {
         return "ERR Wrong number of args calling command from script";
     }
-    if (command_is(c->command, NO_SCRIPT) ||
+    if ((command_is(c->command, NO_SCRIPT) && !call_is(c, CMD_pubsub)) ||
         (command_is(c->command, CHANNELS) && c->request->kind == 0)) {
         return "ERR This command is not allowed from script";
     }

@@ -73,6 +73,7 @@ struct table_limits {
     uint32_t feature_level;   /* see kvs_txn */
     uint32_t txn_flags;       /* KVS_TXN_SEPARATE, and those for packing and slots */
     uint32_t has_plain_calls; /* procedures can run without a partition key */
+    uint32_t is_database;     /* Redis clients may use it */
     uint32_t slot_ranges;     /* with KVS_TXN_SLOTS, the number of partitions; otherwise 0 */
     uint32_t is_frozen;       /* S4: it serves nothing, and a leader writes only empty records */
     uint32_t rename_count;

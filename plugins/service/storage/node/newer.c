@@ -81,6 +81,7 @@ void newer_encodings(struct map *m, const json_t *root)
             kvs_slice_str(table_public_name(m->tables[i])), kvs_slice_str(prefixes));
         m->tables[i]->is_of_redis = (uint32_t)restrictions_cover(
             kvs_slice_str(table_public_name(m->tables[i])), kvs_slice_str(prefixes));
+        limits->is_database = m->tables[i]->is_of_redis;
         limits->feature_level = m->feature_level;
         limits->txn_flags = (limits->txn_flags & ~(KVS_TXN_SEPARATE | KVS_TXN_PADDED)) | flags;
     }

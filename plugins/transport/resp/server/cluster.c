@@ -16,6 +16,7 @@
  * those of Node.js. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <strings.h>
 
 #include "redis_places.h"
 #include "server.h"
@@ -376,6 +377,15 @@ static void inquiry_begin(struct conn *c, view_fn *reply)
     (void)atomic_fetch_add_explicit(&c->hub->resp->listing_count, 1, memory_order_relaxed);
 }
 
+/* Redis Insight takes a server whose CLUSTER INFO works for a cluster, and then cannot do without
+ * CLUSTER NODES. Other clients need the first, and must not get the second. */
+static int needs_nodes(const struct conn *c)
+{
+    static const char PREFIX[] = "redisinsight";
+
+    return c->name.len >= strlen(PREFIX) && strncasecmp(c->name.ptr, PREFIX, strlen(PREFIX)) == 0;
+}
+
 void about_cluster(const struct local *l)
 {
     static const struct {
@@ -386,7 +396,10 @@ void about_cluster(const struct local *l)
                  {"myid", cluster_myid},   {"myshardid", cluster_myshardid}};
     uint32_t allowed = l->conn->hub->resp->conf->cluster_commands;
 
-    if (allowed == CLUSTER_NONE || (allowed == CLUSTER_SLOTS && local_is(l, 1, "nodes"))) {
+    if (allowed == CLUSTER_SLOTS && (local_is(l, 1, "nodes") || needs_nodes(l->conn))) {
+        allowed = CLUSTER_NONE;
+    }
+    if (allowed == CLUSTER_NONE) {
         reply_error(l->out, "ERR This instance has cluster support disabled");
         return;
     }

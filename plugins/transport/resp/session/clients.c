@@ -8,20 +8,35 @@
  *
  * A connection that moves meanwhile could be missed, or be seen twice. So none starts to move
  * during a search, and a first lap looks at nothing: it only lets those arrive that are on their
- * way. */
+ * way.
+ *
+ * With `client_list: cluster`, a list goes on with an inquiry to the other servers:
+ *
+ *   inquiry  u8 sees_all; u8 type plus 1; the SHA-256 of the owner, who may be a token
+ *   answer   the lines */
+#include <gnutls/crypto.h>
 #include <inttypes.h>
 #include <sys/socket.h>
 
 #include "kvs/net.h"
 #include "session.h"
 
-#define IDS_MAX 1024u
+#define IDS_MAX     1024u
+#define DIGEST_SIZE 32u
+/* The ids of another server get a number from 1 to FOREIGN_COUNT in their high bits. So a CLIENT
+ * KILL with one of them cannot hit a connection of this server. */
+#define FOREIGN_SHIFT 40u
+#define FOREIGN_COUNT 8191u
 
 struct listing {
     struct kvs_task task;
     enum { TO_LIST, TO_KILL, TO_KILL_ONE, TO_UNBLOCK, TO_REDIRECT } purpose;
     struct resp *resp;
-    struct conn *conn; /* which is held */
+    struct conn *conn;       /* which is held; NULL if it answers an inquiry */
+    struct kvs_request *req; /* of that */
+    struct kvs_call call;    /* of an inquiry that it makes */
+    struct kvs_call_arg args[2];
+    unsigned char inquiry[2 + DIGEST_SIZE];
     uint32_t home, loop;
     uint32_t is_looking; /* the first lap is over */
     uint32_t sees_all;
@@ -71,8 +86,11 @@ static const char *flags_text(const struct conn *c, char text[8])
     return len == 0 ? "N" : text;
 }
 
-static void line_write(const struct conn *c, struct kvs_buf *b)
+/* `is_foreign`: the line is for a client of another server. */
+static void line_write(const struct conn *c, int is_foreign, struct kvs_buf *b)
 {
+    const char *server = c->hub->host->node_id;
+    uint64_t high = is_foreign ? 1 + server_mark(server) % FOREIGN_COUNT : 0;
     uint64_t now_ms = kvs_now_ms(c->hub->host);
     int is_queuing = c->multi->state != MULTI_NONE;
     char flags[8], local[ADDRESS_SIZE];
@@ -80,21 +98,22 @@ static void line_write(const struct conn *c, struct kvs_buf *b)
     kvs_buf_printf(b,
                    "id=%" PRIu64 " addr=%s laddr=%s fd=%d name=%.*s age=%" PRIu64 " idle=%" PRIu64
                    " flags=%s db=%u sub=%u psub=%u ssub=%u multi=%" PRId64,
-                   c->id, c->peer, local_address(c, local), c->fd, (int)c->name.len,
-                   c->name.len == 0 ? "" : c->name.ptr, (now_ms - c->opened_ms) / 1000,
-                   (c->hub->swept_ms - c->heard_ms) / 1000, flags_text(c, flags), c->database,
-                   c->subscriptions[0], c->subscriptions[1], c->subscriptions[2],
-                   is_queuing ? c->multi->count : INT64_C(-1));
+                   high << FOREIGN_SHIFT | c->id, c->peer, local_address(c, local), c->fd,
+                   (int)c->name.len, c->name.len == 0 ? "" : c->name.ptr,
+                   (now_ms - c->opened_ms) / 1000, (c->hub->swept_ms - c->heard_ms) / 1000,
+                   flags_text(c, flags), c->database, c->subscriptions[0], c->subscriptions[1],
+                   c->subscriptions[2], is_queuing ? c->multi->count : INT64_C(-1));
     kvs_buf_printf(
         b,
         " qbuf=%zu qbuf-free=%zu argv-mem=0 multi-mem=%zu rbs=%zu rbp=%zu obl=0 oll=0 "
         "omem=%zu tot-mem=%zu events=%s%s cmd=%s user=default redir=%" PRId64 " resp=%u "
-        "io-thread=%u\n",
+        "io-thread=%u%s%s\n",
         c->in.len - c->in_at, c->in.cap - c->in.len, c->multi->queued.len, c->output.cap,
         c->output.len, c->lent.rest.len + c->output.len - c->sent,
         sizeof *c + c->counted + c->backlog, (c->events & KVS_WATCH_READ) != 0 ? "r" : "",
         (c->events & KVS_WATCH_WRITE) != 0 ? "w" : "", c->last == NULL ? "NULL" : c->last->name,
-        redirect_of(c->tracking), c->out.protocol, c->hub->loop);
+        redirect_of(c->tracking), c->out.protocol, c->hub->loop, is_foreign ? " server=" : "",
+        is_foreign ? server : "");
 }
 
 static void reply_lines(struct out *o, struct kvs_buf *take_lines)
@@ -112,7 +131,7 @@ void client_info(const struct local *l)
     struct kvs_buf line;
 
     kvs_buf_init(&line, l->conn->hub->host, &resp_memory);
-    line_write(l->conn, &line);
+    line_write(l->conn, 0, &line);
     reply_lines(l->out, &line);
 }
 
@@ -122,6 +141,22 @@ void client_info(const struct local *l)
 static struct kvs_slice owner_of(const struct conn *c)
 {
     return kvs_buf_slice(c->is_guest ? &c->who : &c->authorization);
+}
+
+static int owner_digest(struct kvs_slice owner, unsigned char digest[DIGEST_SIZE])
+{
+    return gnutls_hash_fast(GNUTLS_DIG_SHA256, owner.len == 0 ? "" : owner.ptr, owner.len,
+                            digest) == 0;
+}
+
+static int is_of_owner(const struct listing *all, const struct conn *c)
+{
+    unsigned char digest[DIGEST_SIZE];
+
+    if (all->req == NULL) {
+        return kvs_slice_eq(kvs_buf_slice(&all->owner), owner_of(c));
+    }
+    return owner_digest(owner_of(c), digest) && memcmp(digest, all->inquiry + 2, DIGEST_SIZE) == 0;
 }
 
 static int is_listed(const struct listing *all, const struct conn *c)
@@ -138,7 +173,7 @@ static int is_listed(const struct listing *all, const struct conn *c)
            (all->opened_ms == 0 || c->opened_ms < all->opened_ms) &&
            (all->peer[0] == '\0' || strcmp(all->peer, c->peer) == 0) &&
            (all->local[0] == '\0' || strcmp(all->local, local_address(c, local)) == 0) &&
-           (all->sees_all || kvs_slice_eq(kvs_buf_slice(&all->owner), owner_of(c)));
+           (all->sees_all || is_of_owner(all, c));
 }
 
 static void listing_reply(struct listing *all)
@@ -179,22 +214,61 @@ static void listing_end(struct listing *all)
     struct resp *r = all->resp;
     struct conn *c = all->conn;
 
-    (void)atomic_fetch_sub_explicit(&r->search_count, 1, memory_order_relaxed);
-    if (c->state == CONN_BUSY) {
-        listing_reply(all);
-        conn_pump(c);
+    if (all->req != NULL) {
+        kvs_respond_buf(all->req, 200, "application/octet-stream", &all->lines);
+        kvs_complete(r->host, all->req);
+    } else {
+        if (c->state == CONN_BUSY) {
+            listing_reply(all);
+            conn_pump(c);
+        }
+        letter_release(all->target);
+        conn_release(c);
     }
-    letter_release(all->target);
-    conn_release(c);
     listing_free(all);
     (void)atomic_fetch_sub_explicit(&r->listing_count, 1, memory_order_release);
+}
+
+static void on_inquired(struct kvs_call *call, int rc)
+{
+    struct listing *all = KVS_CONTAINER_OF(call, struct listing, call);
+
+    if (rc == 0 && call->status == 200) {
+        kvs_buf_append(&all->lines, call->reply.ptr, call->reply.len);
+    }
+    listing_end(all);
+}
+
+/* Returns whether it has asked the other servers. Ids mean something only on their own server. */
+static int others_inquire(struct listing *all)
+{
+    const struct kvs_host *host = all->resp->host;
+
+    if (!all->resp->conf->lists_cluster || all->purpose != TO_LIST || all->req != NULL ||
+        all->id_count > 0) {
+        return 0;
+    }
+    if (!owner_digest(kvs_buf_slice(&all->owner), all->inquiry + 2)) {
+        return 0;
+    }
+    all->inquiry[0] = (unsigned char)all->sees_all;
+    all->inquiry[1] = (unsigned char)(all->type + 1);
+    all->args[0] = (struct kvs_call_arg){"transport", kvs_slice_str("resp")};
+    all->args[1] = (struct kvs_call_arg){"others", kvs_slice_str("true")};
+    all->call = (struct kvs_call){.method = "storage.inquire",
+                                  .args = all->args,
+                                  .arg_count = KVS_ARRAY_COUNT(all->args),
+                                  .body = kvs_slice(all->inquiry, sizeof all->inquiry),
+                                  .content_type = "application/octet-stream",
+                                  .cb = on_inquired};
+    return host->call(host->ctx, &all->call, NULL) == 0;
 }
 
 static void visit(struct listing *all, struct conn *c)
 {
     all->count++;
     if (all->purpose == TO_LIST) {
-        line_write(c, &all->lines);
+        line_write(c, all->req != NULL, &all->lines);
     } else if (all->purpose == TO_REDIRECT) {
         conn_hold(c);
         all->target = c;
@@ -221,7 +295,10 @@ static void on_visit(struct kvs_task *task)
         }
     }
     if (all->loop == all->home && all->is_looking) {
-        listing_end(all);
+        (void)atomic_fetch_sub_explicit(&all->resp->search_count, 1, memory_order_relaxed);
+        if (!others_inquire(all)) {
+            listing_end(all);
+        }
         return;
     }
     all->is_looking |= all->loop == all->home;
@@ -229,18 +306,53 @@ static void on_visit(struct kvs_task *task)
     kvs_post(all->resp->host, all->loop, task);
 }
 
-static struct listing *listing_new(struct conn *c)
+static struct listing *listing_of_hub(const struct hub *hub)
 {
-    struct listing *all = kvs_xcalloc(c->hub->host, &resp_memory, sizeof *all);
+    struct listing *all = kvs_xcalloc(hub->host, &resp_memory, sizeof *all);
 
     all->task.run = on_visit;
-    all->resp = c->hub->resp;
-    all->conn = c;
-    all->home = c->hub->loop;
+    all->resp = hub->resp;
+    all->home = hub->loop;
     all->loop = (all->home + 1) % all->resp->hub_count;
     all->type = -1;
-    conn_buf_init(c, &all->lines);
-    conn_buf_init(c, &all->owner);
+    kvs_buf_init(&all->lines, hub->host, &resp_memory);
+    kvs_buf_init(&all->owner, hub->host, &resp_memory);
+    return all;
+}
+
+static void listing_post(struct listing *take_all)
+{
+    struct resp *r = take_all->resp;
+
+    (void)atomic_fetch_add_explicit(&r->listing_count, 1, memory_order_relaxed);
+    (void)atomic_fetch_add_explicit(&r->search_count, 1, memory_order_relaxed);
+    kvs_post(r->host, take_all->loop, &take_all->task);
+}
+
+void clients_inquire(void *resp, struct kvs_request *req)
+{
+    struct resp *r = resp;
+    struct listing *all;
+
+    if (req->body.len != sizeof all->inquiry || req->loop >= r->hub_count ||
+        r->hubs[req->loop]->sweep == NULL) { /* it has not started, or has stopped */
+        kvs_respond(req, 200, "application/octet-stream", kvs_slice("", 0));
+        kvs_complete(r->host, req);
+        return;
+    }
+    all = listing_of_hub(r->hubs[req->loop]);
+    all->req = req;
+    memcpy(all->inquiry, req->body.ptr, sizeof all->inquiry);
+    all->sees_all = all->inquiry[0];
+    all->type = all->inquiry[1] - 1;
+    listing_post(all);
+}
+
+static struct listing *listing_new(struct conn *c)
+{
+    struct listing *all = listing_of_hub(c->hub);
+
+    all->conn = c;
     kvs_buf_append(&all->owner, owner_of(c).ptr, owner_of(c).len);
     all->lines.failed |= all->owner.failed;
     return all;
@@ -263,9 +375,7 @@ static void listing_start(struct listing *take_all, const char *wrong)
     take_all->sees_all = who.is_admin && (take_all->purpose != TO_REDIRECT || !who.has_token);
     conn_hold(c);
     job_begin(c, &LISTING);
-    (void)atomic_fetch_add_explicit(&take_all->resp->listing_count, 1, memory_order_relaxed);
-    (void)atomic_fetch_add_explicit(&take_all->resp->search_count, 1, memory_order_relaxed);
-    kvs_post(c->hub->host, take_all->loop, &take_all->task);
+    listing_post(take_all);
 }
 
 /* ---- commands -------------------------------------------------------------------------------- */

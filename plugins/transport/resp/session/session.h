@@ -205,6 +205,7 @@ void client_info(const struct local *l);
 /* These make the connection BUSY. The last goes on with tracking_begin. */
 void client_list(const struct local *l);
 void client_kill(const struct local *l);
+void clients_inquire(void *resp, struct kvs_request *req); /* kvs_transport_ops.inquire */
 void client_unblock(const struct local *l);
 void client_redirect(const struct local *l, int64_t id, uint32_t options,
                      struct kvs_slice prefixes);

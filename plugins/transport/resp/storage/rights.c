@@ -19,6 +19,23 @@ static int covers_all_databases(struct call *call)
     return 1;
 }
 
+/* A guest may have several grants, and so another role in each database. */
+static int is_admin_of_all(struct conn *c)
+{
+    uint32_t access = KVS_ACCESS_ADMIN;
+
+    for (uint32_t i = 0; i < c->hub->resp->conf->database_count && access == KVS_ACCESS_ADMIN;
+         i++) {
+        struct call call = {.hub = c->hub, .conn = c, .database = i};
+        struct remains remains;
+
+        (void)call_probe(&call, &remains);
+        access = call.req.access;
+        remains_free(&remains);
+    }
+    return access == KVS_ACCESS_ADMIN;
+}
+
 const char *token_refusal(struct conn *c, struct identity *ret)
 {
     struct call call = {.hub = c->hub, .conn = c, .database = c->database};
@@ -37,6 +54,9 @@ const char *token_refusal(struct conn *c, struct identity *ret)
         ret->is_limited = call.req.tables != NULL;
         ret->has_all = (uint32_t)covers_all_databases(&call);
         ret->is_admin = call.req.access == KVS_ACCESS_ADMIN && ret->has_all;
+        if (ret->is_admin && call.req.caller != NULL) {
+            ret->is_admin = (uint32_t)is_admin_of_all(c);
+        }
     }
     remains_free(&remains);
     if (is_known) {

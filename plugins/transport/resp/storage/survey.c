@@ -95,7 +95,7 @@ int survey_may_be_shared(const struct conn *c, size_t size_max)
 
 static int is_for_one(enum audience whom)
 {
-    return whom == ASK_HOME || whom == ASK_FIRST;
+    return whom == ASK_HOME || whom == ASK_FIRST || whom == ASK_CHANNELS;
 }
 
 static int is_order(enum audience whom)
@@ -165,7 +165,7 @@ static struct call *ask(struct conn *c, struct question q, uint32_t database, ui
 {
     struct call *call = call_new(c);
 
-    frame_begin(call, FRAME_PIPELINE, kvs_slice(NULL, 0));
+    frame_begin(call, q.whom == ASK_CHANNELS ? FRAME_PUBLISH : FRAME_PIPELINE, kvs_slice(NULL, 0));
     if (!call->frame.failed) {
         call->frame.ptr[FRAME_PROTOCOL_AT] = 2;
     }
@@ -199,6 +199,9 @@ static struct call *ask_next(struct conn *c, struct question q)
 {
     struct survey *s = c->survey;
 
+    if (q.whom == ASK_CHANNELS) {
+        return s->step++ == 0 ? ask(c, q, CHANNELS_DB, 0) : NULL;
+    }
     for (; s->step <= c->hub->resp->conf->database_count; s->step++, s->partition = 0) {
         uint32_t database = s->step == 0 ? c->database : s->step - 1;
 

@@ -107,7 +107,7 @@ static void callers_combine(const struct grant_sum *sum, struct kvs_arena *arena
 }
 
 /* The grant must have no restrictions that matter. The tables of a call to a database choose its
- * libraries, which reads and writes must share, and say where its role holds, too. */
+ * libraries, which reads and writes must share: they are those where the caller can load some. */
 static int callers_widen(const struct grant_sum *sum, const struct grant_rights *g)
 {
     struct kvs_slice serves = table_serves(sum->scope, kvs_slice_str(prefix_of(sum->setting)));
@@ -115,8 +115,14 @@ static int callers_widen(const struct grant_sum *sum, const struct grant_rights 
     if (!begins_with(sum->method->name, "procedures.")) {
         return g->restrictions == NULL;
     }
-    return kvs_slice_eq_str(serves, REDIS_CHANNELS) && restrictions_of(g).channels.ptr == NULL &&
-           !is_stricter(g, "", sum->needs);
+    if (kvs_slice_eq_str(serves, REDIS_CHANNELS)) {
+        return restrictions_of(g).channels.ptr == NULL && !is_stricter(g, "", sum->needs);
+    }
+    if (serves.len == 0 || g->role < KVS_ACCESS_WRITER) {
+        return 0;
+    }
+    return g->restrictions == NULL ||
+           !restrictions_deny(g->restrictions, DENIABLE[CMD_function], kvs_slice_str("load"));
 }
 
 /* ---- other ways to the keys ------------------------------------------------------------------ */

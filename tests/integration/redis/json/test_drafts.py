@@ -83,6 +83,11 @@ def test_many_changes_need_the_room_of_few(source, build):
     assert db("EVAL", SCRIPT, 0, json.dumps([add] * 300)) is None
     assert transaction(db, [["JSON.ARRPOP", "k", "$.list"]] * 500)[-1] == [b"1"]
     assert db("JSON.ARRLEN", "k", "$.list") == [100]
+    lists = [[n] * (n % 7 * 300) for n in range(100)] * 3
+    words = [["k", f"$.list[{n % 100}]", json.dumps(v)] for n, v in enumerate(lists)]
+    assert db("JSON.MSET", *sum(words, []), "k", "$.list[99][0]", "7") == "OK"
+    lists[99] = [7, *lists[99][1:]]
+    assert json.loads(db("JSON.GET", "k", "$.list")) == [lists[:100]]
     s.stop()
 
 

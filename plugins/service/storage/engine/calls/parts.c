@@ -6,9 +6,10 @@
  * If it is the head of a collection, they must see the same parts. The marker of a collection
  * (struct kvs_layout) says whose the parts are: if it has no partition key, they have none.
  *
- * A new collection is shared only in a table with slots. In any other, its parts keep the partition
- * key, which holds them together in a split or a restore. So do all parts that were written below
- * KVS_LEVEL_SHARED_PARTS, and they take precedence. */
+ * A new collection is shared in a Redis database, and in any table that has slots or is about to
+ * get them. In any other, its parts keep the partition key, which holds them together in a split or
+ * a restore. So do all parts that were written below KVS_LEVEL_SHARED_PARTS, and they take
+ * precedence. */
 #include "calls.h"
 #include "keys/keys.h"
 #include "redis_items.h"
@@ -69,7 +70,11 @@ int part_is_shared(const struct transaction *t, struct kvs_slice key)
 
 static int shares_new_parts(const struct transaction *t, struct kvs_slice head)
 {
-    return t->p->conf.limits.slot_ranges > 0 && kvs_slice_eq(head, t->call->partition_key);
+    const struct table_limits *l = &t->p->conf.limits;
+    int is_shared =
+        l->is_database || l->slot_ranges > 0 || (l->txn_flags & KVS_TXN_SLOTS_WARN) != 0;
+
+    return is_shared && kvs_slice_eq(head, t->call->partition_key);
 }
 
 int marker_is_shared(const struct transaction *t, const struct write_op *put)
