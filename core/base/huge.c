@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #include "base/pages.h"
-#include "sched/sched.h"
+#include "kvs/host.h"
 
 #ifndef MADV_COLLAPSE /* the C library of Debian 12 lacks it */
 #define MADV_COLLAPSE 25
@@ -120,10 +120,17 @@ static void line_review(const char *line)
     }
 }
 
+static uint64_t clock_ns(clockid_t clock)
+{
+    struct timespec t = {0};
+
+    (void)clock_gettime(clock, &t);
+    return (uint64_t)t.tv_sec * 1000000000u + (uint64_t)t.tv_nsec;
+}
+
 static void *pass_main(void *unused)
 {
     FILE *maps = system_allows() ? fopen("/proc/self/maps", "re") : NULL;
-    struct timespec used = {0};
     char line[512];
 
     (void)unused;
@@ -133,10 +140,8 @@ static void *pass_main(void *unused)
     if (maps != NULL) {
         (void)fclose(maps);
     }
-    (void)clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
     atomic_store(&passes.rests_until_ns,
-                 kvs__mono_ns() +
-                     REST_FACTOR * ((uint64_t)used.tv_sec * 1000000000u + (uint64_t)used.tv_nsec));
+                 clock_ns(CLOCK_MONOTONIC) + REST_FACTOR * clock_ns(CLOCK_THREAD_CPUTIME_ID));
     atomic_store(&passes.is_running, 0);
     return NULL;
 }
@@ -155,7 +160,7 @@ void kvs__huge_pulse(void)
     pthread_t thread;
 
     if ((!has_grown && passes.resident == 0) || atomic_load(&passes.is_running) ||
-        kvs__mono_ns() < atomic_load(&passes.rests_until_ns)) {
+        clock_ns(CLOCK_MONOTONIC) < atomic_load(&passes.rests_until_ns)) {
         return;
     }
     resident = kvs__pages_resident();

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Reads the entries of a tree in order, from a key or from a rank, or several at once; see btree.c. */
+ * Reads the entries of a tree in order, from a key or a rank, or several at once; see btree.c. */
 #include "tree.h"
 
 /* ---- walking --------------------------------------------------------------------------------- */

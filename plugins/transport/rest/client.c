@@ -21,9 +21,10 @@
 
 #define CONNECT_TIMEOUT_MS 2000L
 #define CONNECTION_AGE_S   45L /* less than the idle_timeout of a server, which is 60 s */
-#define REPLY_SIZE_MAX     PEER_BODY_SIZE_MAX /* also enough for a value whose bytes take six in JSON */
-#define HEADERS_MAX        16u
-#define PEER_LEN_MAX       250u
+/* This is also enough for a value whose bytes take six in JSON. */
+#define REPLY_SIZE_MAX PEER_BODY_SIZE_MAX
+#define HEADERS_MAX    16u
+#define PEER_LEN_MAX   250u
 
 struct client {
     struct rest *rest;

@@ -12,8 +12,8 @@
 #ifndef CTL_REDIS_SIDE_H
 #define CTL_REDIS_SIDE_H
 
+#include "protocol/resp.h"
 #include "redis/keys.h"
-#include "redis_items.h"
 #include "redis_slots.h"
 
 #define DATABASES_MAX 1024u   /* in use at a time */

@@ -38,8 +38,7 @@
 #define PIECE_SIZE            1024u        /* of a string in pieces */
 #define PIECES_ADVISED_ABOVE  (256u << 10) /* bytes of a string whose parts are changed */
 
-/* A value that does not fit into an item is long. A command can write or read one of this size. */
-#define LONG_VALUE_SIZE_MAX     (128u << 20)
+/* A value that does not fit into an item is long; see LONG_VALUE_SIZE_MAX. */
 #define REDIS_LEVEL_LONG_VALUES KVS_LEVEL_QUERIES
 
 static inline int format_has_deadlines(uint8_t format)

@@ -52,7 +52,9 @@ def test_a_second_grant_leaves_the_functions_shared(
     program = server.redis(TOKENS["admin"])
     developer = server.redis(issuer.token("developers", group))
     version = f"{group} {database}"
-    code = f"#!lua name=l\nredis.register_function('v', function() return '{version}' end)"
+    code = (
+        f"#!lua name=l\nredis.register_function('v', function() return '{version}' end)"
+    )
     developer("SELECT", database)
     assert developer("FUNCTION", "LOAD", "REPLACE", code) == b"l"
     assert developer("FCALL", "v", 0) == program("FCALL", "v", 0) == version.encode()

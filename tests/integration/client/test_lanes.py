@@ -9,7 +9,11 @@ from harness import Cluster, until
 
 @pytest.mark.parametrize("calls, connections", [(128, 4), (40, 2), (8, 1)])
 def test_connections_follow_the_calls_in_progress(source, build, calls, connections):
-    settings = ("node.threads=4", "node.share_threads=false", "plugins.persistence.wal.sync=os")
+    settings = (
+        "node.threads=4",
+        "node.share_threads=false",
+        "plugins.persistence.wal.sync=os",
+    )
     with Cluster(1, *settings, version=(source, build), transports=("grpc",)) as c:
         server = c.servers[0]
         c.create("t", partitions=16)
@@ -19,8 +23,20 @@ def test_connections_follow_the_calls_in_progress(source, build, calls, connecti
             seen.append(server.metric("kvs_grpc_connections"))
             return seen[-3:] == [connections] * 3
 
-        words = ("bench", "--table", "t", "--clients", calls, "--keys", 500, "--seconds", 600)
-        with subprocess.Popen(server.kvsctl_words(*words), stdout=subprocess.DEVNULL) as bench:
+        words = (
+            "bench",
+            "--table",
+            "t",
+            "--clients",
+            calls,
+            "--keys",
+            500,
+            "--seconds",
+            600,
+        )
+        with subprocess.Popen(
+            server.kvsctl_words(*words), stdout=subprocess.DEVNULL
+        ) as bench:
             try:
                 until("the client has its connections", has_enough)
             finally:

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "api/api.h"
+#include "kvs/levels.h"
 #include "redis_frame.h"
-#include "redis_items.h"
 #include "transaction.h"
 
 #define REREADS_MAX 16u
@@ -384,12 +384,11 @@ static void call_begin(struct storage *s, struct kvs_request *req, uint32_t is_r
         kvs_complete(s->host, req);
         return;
     }
-    if (req->body.len > KVS_PROCEDURE_INPUT_MAX &&
-        t->limits.feature_level < REDIS_LEVEL_LONG_VALUES) {
+    if (req->body.len > KVS_PROCEDURE_INPUT_MAX && t->limits.feature_level < KVS_LEVEL_QUERIES) {
         kvs_refuse(req, 409, "upgrade_unfinished",
                    "a command above 32 MiB needs feature level %u: upgrade the servers that GET "
                    "/v1/cluster names in feature_level_held_by",
-                   REDIS_LEVEL_LONG_VALUES);
+                   KVS_LEVEL_QUERIES);
         kvs_complete(s->host, req);
         return;
     }
@@ -413,7 +412,9 @@ static void call_begin(struct storage *s, struct kvs_request *req, uint32_t is_r
     c->engine.caller_tables = req->tables;
     c->engine.caller_restrictions = restrictions;
     c->engine.is_read_only = is_read_only;
-    c->engine.has_long_values = (uint32_t)kvs_slice_eq_str(kvs_arg(req, CALL_PROCEDURE), "redis");
+    if (kvs_slice_eq_str(kvs_arg(req, CALL_PROCEDURE), "redis")) {
+        c->engine.output_extra = LONG_FRAME_SIZE_MAX - KVS_PROCEDURE_OUTPUT_MAX;
+    }
     c->engine.wait = on_wait;
     c->engine.ran = on_ran;
     if (!partition_find(c, t, &c->partition) ||

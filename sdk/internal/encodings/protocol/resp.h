@@ -7,11 +7,12 @@
 
 #include "kvs/support.h"
 
-#define COMMAND_SIZE_MAX (32u << 20) /* unless it has a long value; see LONG_UNIT_SIZE_MAX */
-#define ARGUMENTS_MAX    (1u << 21)
-#define INLINE_SIZE_MAX  (64u << 10) /* of a command that is sent as a line of words */
-#define NUMBER_TEXT_SIZE 32u
-#define MOVED_SIZE_MAX   96u
+#define COMMAND_SIZE_MAX    (32u << 20) /* unless it has a long value; see LONG_UNIT_SIZE_MAX */
+#define ARGUMENTS_MAX       (1u << 21)
+#define LONG_VALUE_SIZE_MAX (128u << 20) /* a command can write or read a value of this size */
+#define INLINE_SIZE_MAX     (64u << 10)  /* of a command that is sent as a line of words */
+#define NUMBER_TEXT_SIZE    32u
+#define MOVED_SIZE_MAX      96u
 
 /* ---- reading --------------------------------------------------------------------------------- */
 

@@ -28,7 +28,11 @@ def test_deadlines_follow_a_model(start):
     r, dice, model = server.redis(), random.Random(1), {}
 
     def command():
-        key, at, draw = f"k{dice.randrange(60000)}", FAR + dice.randrange(500), dice.random()
+        key, at, draw = (
+            f"k{dice.randrange(60000)}",
+            FAR + dice.randrange(500),
+            dice.random(),
+        )
         if draw < 0.7:
             model[key] = at
             return ["SET", key, "v", "PXAT", at]
@@ -42,9 +46,13 @@ def test_deadlines_follow_a_model(start):
         return ["DEL", key]
 
     def check():
-        assert r.pipeline([["PEXPIRETIME", key] for key in model]) == list(model.values())
+        assert r.pipeline([["PEXPIRETIME", key] for key in model]) == list(
+            model.values()
+        )
         expiring = sum(at > 0 for at in model.values())
-        assert f"keys={len(model)},expires={expiring},".encode() in r("INFO", "keyspace")
+        assert f"keys={len(model)},expires={expiring},".encode() in r(
+            "INFO", "keyspace"
+        )
 
     for _ in range(100):
         r.pipeline([command() for _ in range(2000)])
@@ -64,14 +72,14 @@ def test_deadlines_follow_a_model(start):
 @pytest.mark.skipif(not can_join(), reason="this system cannot join pages on request")
 def test_huge_pages_are_joined_and_returned(start):
     server = start().servers[0]
-    r = server.redis()
+    r, value = server.redis(), b"v" * 450
     assert memory(server, "AnonHugePages") == 0
     for n in range(400):
-        r.pipeline([["SET", f"{n}:{i}", "v" * 4000] for i in range(250)])
+        r("MSET", *(word for i in range(2000) for word in (f"{n}:{i}", value)))
     until("pages are joined", lambda: memory(server, "AnonHugePages") > 100 * MIB)
     for n in range(400):
         if n % 20 != 0:
-            r("DEL", *(f"{n}:{i}" for i in range(250)))
+            r("DEL", *(f"{n}:{i}" for i in range(2000)))
     until("memory is returned", lambda: memory(server, "Anonymous") < 150 * MIB)
-    assert r("DBSIZE") == 20 * 250
-    assert r("GET", "380:7") == b"v" * 4000
+    assert r("DBSIZE") == 20 * 2000
+    assert r("GET", "380:7") == value

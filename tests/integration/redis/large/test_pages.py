@@ -73,9 +73,7 @@ def test_a_backlog_hides_neither_other_streams_nor_other_commands(backlog):
     assert 0 < r("EVAL", script, 1, "jobs") < len(entries)
 
 
-@pytest.mark.parametrize(
-    "limit", ["procedures.writes_max=30000", "memory_limit=12MiB"]
-)
+@pytest.mark.parametrize("limit", ["procedures.writes_max=30000", "memory_limit=12MiB"])
 def test_many_small_entries_stay_within_the_other_limits(start, limit):
     r = start("plugins.service.storage." + limit).servers[0].redis()
     for _ in range(20):

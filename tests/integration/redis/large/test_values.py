@@ -109,7 +109,9 @@ def test_all_commands_for_strings_take_them(start):
     assert same(r("GETRANGE", "k", 1, -2), (first + first)[1:-1])
     assert r("MSET", "k", second, "x" * 2000, value(16 * MIB)) == "OK"
     assert same(r("MGET", "k", "no", "x" * 2000), [second, None, value(16 * MIB)])
-    replies = r.pipeline([["MULTI"], ["SETEX", "k", 9000, first], ["GET", "k"], ["EXEC"]])
+    replies = r.pipeline(
+        [["MULTI"], ["SETEX", "k", 9000, first], ["GET", "k"], ["EXEC"]]
+    )
     assert same(replies[-1], ["OK", first])
     script = "redis.call('SET', KEYS[1], ARGV[1]) return redis.call('GET', KEYS[1])"
     assert same(r("EVAL", script, 1, "k", first[1:]), first[1:])

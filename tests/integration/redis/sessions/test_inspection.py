@@ -15,8 +15,13 @@ PATIENT = "plugins.transport.resp.retry_timeout=1m"
 def cluster(source, build):
     everywhere = "plugins.transport.resp.client_list=cluster"
     version = source, build
-    with SmallCluster(3, PATIENT, everywhere, version=version, transports=["resp"]) as c:
-        until("level 10", lambda: c.any().must("GET", "/v1/cluster")["feature_level"] >= 10)
+    with SmallCluster(
+        3, PATIENT, everywhere, version=version, transports=["resp"]
+    ) as c:
+        until(
+            "level 10",
+            lambda: c.any().must("GET", "/v1/cluster")["feature_level"] >= 10,
+        )
         c.create("redis-0")
         yield c
 
@@ -83,10 +88,14 @@ def test_each_server_lists_the_workers_of_all(cluster):
     assert {"worker-b", "worker-c"} & set(listed(r)) == {"worker-b"}
 
 
-def test_a_token_sees_only_its_own_connections_on_other_servers(source, build, tmp_path):
+def test_a_token_sees_only_its_own_connections_on_other_servers(
+    source, build, tmp_path
+):
     words = [build / "bin/kvsd", "token", "new", "--file", tmp_path / "tokens"]
     tokens = {
-        name: subprocess.check_output([*words, "--name", name, "--role", role], text=True).strip()
+        name: subprocess.check_output(
+            [*words, "--name", name, "--role", role], text=True
+        ).strip()
         for name, role in dict(root="admin", blue="writer", red="writer").items()
     }
     (tmp_path / "secret").write_text("a secret of this cluster, which is long enough")
@@ -100,5 +109,8 @@ def test_a_token_sees_only_its_own_connections_on_other_servers(source, build, t
         a, b = c.servers
         for name, token in tokens.items():
             b.redis(token)("CLIENT", "SETNAME", name)
-        until("all are listed", lambda: set(listed(a.redis(tokens["root"]))) == set(tokens))
+        until(
+            "all are listed",
+            lambda: set(listed(a.redis(tokens["root"]))) == set(tokens),
+        )
         assert set(listed(a.redis(tokens["blue"]))) == {"blue"}

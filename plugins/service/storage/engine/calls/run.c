@@ -4,7 +4,6 @@
 #include "calls.h"
 #include "kvs/levels.h"
 #include "kvs/method.h"
-#include "redis_frame.h"
 
 #define WAITING_MAX 512u   /* records of upkeep that wait for the batch of a client */
 #define BACKLOG_MAX 16384u /* with more uncommitted records, procedures get no upkeep */
@@ -134,8 +133,7 @@ void transaction_run(struct transaction *t)
         rc = call->procedure.ops->run(procedure_state(p, call->procedure), &t->txn, call->input,
                                       &call->output, refusal);
     }
-    if (rc == 0 && call->output.len >
-                       (call->has_long_values ? LONG_FRAME_SIZE_MAX : KVS_PROCEDURE_OUTPUT_MAX)) {
+    if (rc == 0 && call->output.len > KVS_PROCEDURE_OUTPUT_MAX + call->output_extra) {
         rc = kvs_err(refusal, KVS_ETOOBIG, "the output of the procedure is too large");
     }
     if (call->output.failed || kvs_arena_failed(call->wb.arena)) {
