@@ -137,10 +137,30 @@ static int search_init(const struct kvs_host *host, const void *conf, void **ret
     return 0;
 }
 
+static int search_start(void *self, struct kvs_error *err)
+{
+    struct search *search = self;
+    int rc = search->host->queue_new(search->host->ctx, "search-free", 0, &search->queue, err);
+
+    atomic_store_explicit(&search->is_running, rc == 0, memory_order_release);
+    return rc;
+}
+
+/* The queue is freed only after the loops have ended, because one may be about to submit work. */
+static void search_stop(void *self)
+{
+    struct search *search = self;
+
+    atomic_store_explicit(&search->is_running, 0, memory_order_release);
+}
+
 static void search_fini(void *self)
 {
     struct search *search = self;
 
+    if (search->queue != NULL) {
+        search->host->queue_free(search->host->ctx, search->queue);
+    }
     kvs_free(search->host, &step_memory, search, sizeof *search);
 }
 
@@ -154,4 +174,4 @@ KVS_PLUGIN(.kind = KVS_KIND_COMMAND, .caps = KVS_CAP_ANY_THREAD, .name = "search
            .version = "1.0.0",
            .summary = "search in hashes and JSON documents for Redis clients: FT.SEARCH and others",
            .opts = options, .conf_size = sizeof(struct settings), .ops = &ops, .init = search_init,
-           .fini = search_fini);
+           .start = search_start, .stop = search_stop, .fini = search_fini);

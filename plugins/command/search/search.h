@@ -29,6 +29,8 @@ struct settings {
 struct search {
     const struct kvs_host *host;
     const struct settings *settings;
+    struct kvs_queue *queue;        /* frees large states that were closed */
+    _Atomic int is_running;         /* the queue takes work */
     _Atomic uint64_t missing_count; /* keys that have no row for lack of memory; see state.c */
 };
 

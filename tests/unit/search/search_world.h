@@ -112,12 +112,14 @@ static inline struct world *world_new(const struct kvs_host *own_host)
         .definitions = &w->definitions};
     world_require(
         plugin->init(kvs_mock_host(w->mock), &w->results_max, &w->test.command.self, NULL) == 0);
+    world_require(plugin->start(w->test.command.self, NULL) == 0);
     return w;
 }
 
 static inline void world_free(struct world *w)
 {
     kvs_mock_steps_close(&w->test);
+    kvs_plugin_entry()->stop(w->test.command.self);
     kvs_plugin_entry()->fini(w->test.command.self);
     kvs_mock_free(w->mock);
     for (uint32_t i = 0; i < WORLD_KEYS_MAX; i++) {

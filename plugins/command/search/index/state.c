@@ -19,8 +19,9 @@
 struct state {
     struct search *search;
     struct index *indexes, *dropped;
-    uint64_t census_ms; /* of the newest census */
-    struct kvs_buf ids; /* the same */
+    uint64_t census_ms;      /* of the newest census */
+    struct kvs_buf ids;      /* the same */
+    struct kvs_work freeing; /* after it was closed */
 };
 
 /* ---- the status of the cluster --------------------------------------------------------------- */
@@ -123,15 +124,42 @@ static void dropped_free_some(struct state *state, size_t count)
     }
 }
 
-void state_close(void *closed)
+static void dropped_free_all(struct kvs_work *work)
 {
-    struct state *state = closed;
+    struct state *state = KVS_CONTAINER_OF(work, struct state, freeing);
 
-    ids_set(state, kvs_slice("", 0));
     while (state->dropped != NULL) {
         dropped_free_some(state, SIZE_MAX);
     }
+}
+
+static void state_free(struct kvs_work *work)
+{
+    struct state *state = KVS_CONTAINER_OF(work, struct state, freeing);
+
+    KVS_ASSERT(state->search->host, state->indexes == NULL && state->dropped == NULL);
     kvs_free(state->search->host, &search_memory, state, sizeof *state);
+}
+
+/* Freeing a million rows takes a third of a second, for which the loop must not stand still. */
+void state_close(void *closed)
+{
+    struct state *state = closed;
+    const struct kvs_host *host = state->search->host;
+
+    ids_set(state, kvs_slice("", 0));
+    if (state->dropped != NULL) {
+        dropped_free_some(state, FREED_AT_ONCE);
+    }
+    if (state->dropped == NULL ||
+        !atomic_load_explicit(&state->search->is_running, memory_order_acquire)) {
+        dropped_free_all(&state->freeing);
+        state_free(&state->freeing);
+        return;
+    }
+    state->freeing =
+        (struct kvs_work){.reply_loop = KVS_LOOP_NONE, .run = dropped_free_all, .done = state_free};
+    host->queue_submit(host->ctx, state->search->queue, &state->freeing);
 }
 
 void state_follow(struct step *s, struct census census)

@@ -50,6 +50,10 @@ def test_a_full_server_gives_up_its_index_before_it_refuses_writes(source, build
         assert index_size() > 8_000_000 and found(r) == wanted
         must(r, "FT.DROPINDEX i")
         until("its memory is free", lambda: index_size() == 0)
+        must(r, INDEX)
+        assert found(r) == wanted and index_size() > 0
+        must(r, "FLUSHDB")
+        until("the closed state is free", lambda: index_size() == 0)
 
 
 def test_evicted_keys_leave_the_index_and_it_stays(source, build):
