@@ -213,11 +213,11 @@ static int row_offer(struct step *s, struct slice *slice, const struct row *row,
 
 /* ---- the result ------------------------------------------------------------------------------ */
 
-/* Redis marks a number with #, unless it has had to read that from a hash as a text. */
+/* Redis marks a number with #, unless it has read that as a text, along with a whole hash. */
 static void sort_key_append(struct kvs_buf *to, const struct request *r, const struct hit *hit)
 {
-    int is_text =
-        r->sort_field != NULL && !r->schema.is_json && !field_has(r->sort_field, SORTABLE);
+    int is_text = r->sort_field != NULL && !r->schema.is_json &&
+                  !field_has(r->sort_field, SORTABLE) && r->returned == NULL;
     char text[NUMBER_SIZE] = "";
 
     if (hit->sort_text.ptr != NULL) {

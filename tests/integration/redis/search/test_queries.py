@@ -84,6 +84,8 @@ def test_tags_numbers_and_places(r):
     assert keys(r, "*", "GEOFILTER", "at", 2, 49, 50, "km") == "b"
     assert keys(r, "*", "SORTBY", "t", "DESC") == "bac"
     assert keys(r, "*", "SORTBY", "weight", "DESC", "LIMIT", 1, 5) == "ba"
+    by_weight = "FT.SEARCH", "i", "@weight:[7]", "SORTBY", "weight", "WITHSORTKEYS"
+    assert (r(*by_weight)[2], r(*by_weight, "RETURN", 1, "t")[2]) == (b"$7", b"#7")
     info = r("FT.INFO", "i")
     assert (info[9], info[39]) == (3, 1), "node-redis reads them by their places"
 
