@@ -174,12 +174,13 @@ int kvs__pass_read(const struct kvs__access *a, struct kvs_slice token, struct k
         sodium_base642bin(bytes, token.len, token.ptr + prefix, token.len - prefix, NULL, &len,
                           NULL, BASE64) != 0 ||
         len <= HEAD_SIZE + MAC_SIZE || !is_signed(a, bytes, len - MAC_SIZE)) {
-        return kvs_err(err, KVS_EACCES, "this cluster has not signed this pass: sign in again");
+        return kvs_err(err, KVS_EACCES,
+                       "this cluster has not signed this login token: sign in again");
     }
     if (!contents_read(a, (char *)bytes, len - MAC_SIZE, arena, ret)) {
         return kvs_err(err, KVS_EACCES, "the grants for groups have changed: sign in again");
     }
     return ret->expires_ms > kvs__now_ms()
                ? 0
-               : kvs_err(err, KVS_EACCES, "this pass has expired: sign in again");
+               : kvs_err(err, KVS_EACCES, "this login token has expired: sign in again");
 }

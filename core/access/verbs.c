@@ -477,7 +477,7 @@ static int act(struct command *c)
 
 /* ---- command line ---------------------------------------------------------------------------- */
 
-#define OR_DOWNLOAD ", or in the download the file that `start` uses"
+#define OR_DOWNLOAD ", or in the tar archive the file that `start` uses"
 
 static const struct argp_option TOKEN_OPTIONS[] = {
     {"role", 'r', "ROLE", 0, "viewer, writer, operator or admin", 0},

@@ -237,8 +237,9 @@ static void pass_give(struct login *l, struct kvs_request *req)
     }
     if (pass.ptr == NULL || pass.len > KVS_PROOF_SIZE_MAX) {
         const char *reason =
-            pass.ptr == NULL ? kvs__caller_refusal(&caller, &req->arena)
-                             : "the groups of this caller match more grants than a pass can hold";
+            pass.ptr == NULL
+                ? kvs__caller_refusal(&caller, &req->arena)
+                : "the groups of this caller match more grants than a login token can hold";
 
         kvs_refuse(req, 403, "forbidden", "%s", reason);
         refusal_explain(req, reason);
@@ -498,7 +499,7 @@ static const struct kvs_answer URL_ANSWERS[] = {
     KVS_ANSWER(200, JSON, "LoginUrl", NULL, "The address."),
     PROBLEM(501, "There is no such plugin."), PROBLEM(503, "The issuer has not responded yet.")};
 static const struct kvs_answer LOGIN_ANSWERS[] = {
-    KVS_ANSWER(200, JSON, "Pass", NULL, "The pass."),
+    KVS_ANSWER(200, JSON, "Pass", NULL, "The login token."),
     PROBLEM(401, "The name, password or code is wrong."),
     PROBLEM(403, "No grant matches this caller."),
     PROBLEM(429, "Too many sign-ins have failed."),
@@ -516,8 +517,8 @@ static const struct kvs_method METHODS[] = {
                .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_AUDITED | KVS_METHOD_SIGNS_IN,
                .body_types = JSON, .body_schema = "Login", .body_size_max = 8192,
                KVS_ANSWERS(LOGIN_ANSWERS),
-               .summary = "Exchange a password or an authorization code for a pass",
-               .help = "A pass is a bearer token that all servers of the cluster accept for "
+               .summary = "Exchange a password or an authorization code for a login token",
+               .help = "A login token is a bearer token that all servers of the cluster accept for "
                        "node.access.pass_time."),
 };
 

@@ -64,7 +64,7 @@ const struct kvs_opt kvs__node_opts[] = {
     {"access.trusted_proxies", KVS_OPT_LIST, KVS_OPT_RELOAD | KVS_OPT_COMMAS, NULL, 0, 0,
      AT(access.trusted_proxies), NULL,
      "Addresses or networks, such as 10.0.0.0/8, of HTTP proxies that append to X-Forwarded-For. "
-     "The audit trail and the limit on failed sign-ins then use the client's address."},
+     "The audit log and the limit on failed sign-ins then use the client's address."},
     {"access.tcp_proxies", KVS_OPT_LIST, KVS_OPT_RELOAD | KVS_OPT_COMMAS, NULL, 0, 0,
      AT(access.tcp_proxies), NULL,
      "Addresses or networks of load balancers that pass TCP through. Failed sign-ins from there "

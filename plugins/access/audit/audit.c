@@ -89,7 +89,8 @@ static const struct kvs_opt OPTS[] = {
      "How many rotated files are kept."},
     {"keep_free", KVS_OPT_BYTES, KVS_OPT_RELOAD, "1GiB", 0, INT64_C(1) << 50, AT(limits.keep_free),
      NULL,
-     "Space that the trail leaves to the tables, if it shares their disk; at most half of that. 0: "
+     "Space that the audit log leaves to the tables, if it shares their disk; at most half of "
+     "that. 0: "
      "none."},
     KVS_OPTS_END,
 };
@@ -269,7 +270,7 @@ static void failure_show(struct audit *a, int reason)
 
         KVS_LOG(a->host, KVS_LOG_ERROR, "write_failed", "file='%s' error='%s' effect='retrying'",
                 a->file.path, error);
-        (void)snprintf(text, sizeof text, "%s its audit trail '%.300s': %s",
+        (void)snprintf(text, sizeof text, "%s its audit log '%.300s': %s",
                        is_closed ? "could not restart: cannot open" : "cannot write", a->file.path,
                        error);
     } else {
@@ -360,7 +361,7 @@ static void unlock_and_write(struct audit *a, int is_due)
 /* A balancer should avoid a server that refuses writes. With `changes`, it still serves items. */
 static void refusal_show(struct audit *a, uint32_t record)
 {
-    static const char TEXT[] = "refuses requests, because its audit trail cannot be written";
+    static const char TEXT[] = "refuses requests, because its audit log cannot be written";
     uint32_t is_refusing = __atomic_load_n(&a->is_refusing, __ATOMIC_RELAXED);
     uint32_t level = is_refusing ? KVS_AUDIT_CHANGES + record : 0;
     const struct kvs_host *host = a->host;
@@ -474,12 +475,11 @@ static int audit_init(const struct kvs_host *host, const void *conf, void **ret_
                       struct kvs_error *err)
 {
     static const struct kvs_metric LOST = KVS_METRIC(
-        "kvs_audit_lost_total", COUNTER, "", "Lines of the audit trail that were dropped.",
+        "kvs_audit_lost_total", COUNTER, "", "Lines of the audit log that were dropped.",
         "Its file is full or too slow: see the log, or raise plugins.access.audit.buffer_size.");
-    static const struct kvs_metric UNWRITTEN =
-        KVS_METRIC("kvs_audit_unwritten_bytes", GAUGE, "bytes",
-                   "Lines of the audit trail that wait in memory.",
-                   "At buffer_size, lines are dropped or requests are refused.");
+    static const struct kvs_metric UNWRITTEN = KVS_METRIC(
+        "kvs_audit_unwritten_bytes", GAUGE, "bytes", "Lines of the audit log that wait in memory.",
+        "At buffer_size, lines are dropped or requests are refused.");
     struct audit *a = kvs_xcalloc(host, &memory, sizeof *a);
     int rc;
 
@@ -570,7 +570,7 @@ static void audit_review(const void *conf, const struct kvs_review *r)
 }
 
 KVS_PLUGIN(.kind = KVS_KIND_ACCESS, .caps = KVS_CAP_ANY_THREAD, .name = "audit", .version = "1.0.0",
-           .summary = "an audit trail: one line of JSON for each request", .opts = OPTS,
+           .summary = "an audit log: one line of JSON for each request", .opts = OPTS,
            .conf_size = sizeof(struct audit_conf), .ops = &OPS, .init = audit_init,
            .start = audit_start, .stop = audit_stop, .fini = audit_fini, .reload = audit_reload,
            .review = audit_review);

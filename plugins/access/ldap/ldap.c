@@ -45,7 +45,7 @@ static const struct kvs_opt OPTS[] = {
     {"filter", KVS_OPT_STR, 0, "(uid=%s)", 1, 1000, AT(filter), NULL,
      "Finds the entry of a user; %s stands for the name that was typed."},
     {"name_attribute", KVS_OPT_STR, 0, "uid", 1, 100, AT(name_attribute), NULL,
-     "The attribute of that entry that names the caller in grants and in the audit trail."},
+     "The attribute of that entry that names the caller in grants and in the audit log."},
     {"bind_dn", KVS_OPT_STR, 0, NULL, 0, 1000, AT(bind_dn), NULL,
      "The account that searches. Default: searches are anonymous."},
     {"bind_password_file", KVS_OPT_STR, 0, NULL, 0, 4000, AT(bind_password_file), NULL,

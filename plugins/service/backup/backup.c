@@ -191,9 +191,9 @@ static int backup_start(void *self, struct kvs_error *err)
 
 static const struct kvs_service_ops OPS = {.size = sizeof OPS, .drain = backup_drain};
 
-KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .caps = KVS_CAP_ANY_THREAD, .name = "backup",
-           .version = "1.0.0",
-           .summary = "keeps backups and changes in a folder or in S3, to restore any moment",
-           .opts = OPTIONS, .conf_size = sizeof(struct backup_conf), .ops = &OPS,
-           .check = backup_check, .review = backup_review, .init = backup_init,
-           .start = backup_start, .stop = backup_stop, .fini = backup_fini, .rekey = keys_report);
+KVS_PLUGIN(
+        .kind = KVS_KIND_SERVICE, .caps = KVS_CAP_ANY_THREAD, .name = "backup", .version = "1.0.0",
+        .summary = "keeps backups and changes in a folder or in S3, to restore any point in time",
+        .opts = OPTIONS, .conf_size = sizeof(struct backup_conf), .ops = &OPS,
+        .check = backup_check, .review = backup_review, .init = backup_init, .start = backup_start,
+        .stop = backup_stop, .fini = backup_fini, .rekey = keys_report);

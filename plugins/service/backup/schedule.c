@@ -18,10 +18,11 @@
 #define WAIT_MS_MAX  5000u
 #define READINESS_MS 5000u /* how often a server that stands by checks its credentials */
 
-static const struct kvs_metric AGE = KVS_METRIC(
-    "kvs_backup_age_seconds", GAUGE, "",
-    "Age of the latest moment to which all tables can be restored; 0 if another server archives.",
-    "Changes of this time would be lost with the cluster. See `kvsctl archive status`.");
+static const struct kvs_metric AGE =
+    KVS_METRIC("kvs_backup_age_seconds", GAUGE, "",
+               "Age of the latest point in time to which all tables can be restored; 0 if another "
+               "server archives.",
+               "Changes of this time would be lost with the cluster. See `kvsctl archive status`.");
 static const struct kvs_metric LATE =
     KVS_METRIC("kvs_backup_late", GAUGE, "",
                "1 if the archive is more than late_after behind, has missed a whole backup, or has "

@@ -374,7 +374,7 @@ const struct kvs_method METADATA_METHODS[] = {
                .summary = "List past outages: what failed, when, and which requests were refused"),
     KVS_METHOD("cluster.archives", GET, "/v1/cluster/archives", VIEWER, archives_list,
                KVS_PARAMS(NO_PARAMS), KVS_ANSWERS(ARCHIVES_ANSWER),
-               .summary = "Get the moments to which the archive can restore each table"),
+               .summary = "Get the points in time to which the archive can restore each table"),
     KVS_METHOD("cluster.forget_archives", DELETE, "/v1/cluster/archives", ADMIN, archives_forget,
                .flags = KVS_METHOD_WRITE, KVS_PARAMS(NO_PARAMS), KVS_ANSWERS(FORGOTTEN),
                .summary = "Stop expecting archives that no server writes; their files are kept"),

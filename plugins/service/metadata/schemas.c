@@ -238,13 +238,13 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
     {"Archives",
      "{archives: [{server: string, to: string, late: boolean, forked?: boolean (It has a second "
      "history; late is then true, too.), encrypted?: boolean, missing_key?: string (The latest "
-     "moment needs this key, which the server lacks.), keep_ms?: integer, bytes?: integer "
+     "restore point needs this key, which the server lacks.), keep_ms?: integer, bytes?: integer "
      "(Its size when it was "
      "last measured.), error?: string (Why the last attempt "
      "failed.), tables: [{name: string, from?: integer (Missing until the first backup is "
      "complete.), until?: integer, backup_at?: integer, failing?: boolean, backup_began_at?: "
      "integer, verified_at?: "
-     "integer (Since then, all files of the latest moment were read back.), restore_bytes?: "
+     "integer (Since then, all files of the latest restore point were read back.), restore_bytes?: "
      "integer (Their size.)}], incomplete?: boolean (After a gap or damage, a table has no new "
      "backup yet.)}]}"},
     {"Outages",

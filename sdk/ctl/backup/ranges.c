@@ -147,7 +147,7 @@ static int get_head(struct archive *a, const char *path, json_t **ret_head, stru
     int rc = archive_get(a->store, path, ret_head, NULL, err);
 
     if (rc == KVS_ECORRUPT) {
-        ctl_warn(a->ctl, textf(a->ctl, "%s, so the last moments are missing", err->msg));
+        ctl_warn(a->ctl, textf(a->ctl, "%s, so the last restore points are missing", err->msg));
     }
     if (rc != 0) {
         *ret_head = NULL;
@@ -202,7 +202,7 @@ enum outcome range_survey(struct archive *a, struct range *r)
         r->chain.stretches[r->chain.count - 1].end = u_of(progress, "next");
     }
     if (rc == KVS_ENOKEY && r->chain.count > 0 && has_later(a, &r->series)) {
-        ctl_warn(a->ctl, textf(a->ctl, "%s, so earlier moments are left out", err.msg));
+        ctl_warn(a->ctl, textf(a->ctl, "%s, so earlier restore points are left out", err.msg));
         return DONE;
     }
     if (rc != 0) {
@@ -549,7 +549,7 @@ static void warn_of_name(struct archive *a, const struct range *r, const char *t
 {
     if (!archive_knows_name(r->chain.definition, at_ms) && strcmp(table, r->series.table) != 0) {
         ctl_warn(a->ctl, textf(a->ctl,
-                               "%s may have had another name at that moment: the archive "
+                               "%s may have had another name at that time: the archive "
                                "has missed too many renamings. Later it was named %s",
                                table, r->series.table));
     }
@@ -577,13 +577,14 @@ const struct range *range_choose(struct archive *a, const char *table, uint64_t 
     if (option_set(a->ctl, "history")) {
         if (a->ctl->line.word_count > 1) {
             (void)fail(a->ctl, MISSING,
-                       "%s has no history %s with this moment. To list them:", table,
+                       "%s has no history %s with this point in time. To list them:", table,
                        option_text(a->ctl, "history"));
             (void)advise(a->ctl, "kvsctl archive status %s", quoted(a->ctl, a->where));
             return NULL;
         }
-        ctl_warn(a->ctl, textf(a->ctl, "%s has no history %s with this moment, only %" PRIu64,
-                               table, option_text(a->ctl, "history"), r->history));
+        ctl_warn(a->ctl,
+                 textf(a->ctl, "%s has no history %s with this point in time, only %" PRIu64, table,
+                       option_text(a->ctl, "history"), r->history));
     }
     return check_history(a, r, at_ms) == DONE ? r : NULL;
 }

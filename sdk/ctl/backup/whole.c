@@ -170,7 +170,7 @@ static void check_restored(struct archive *a, const struct choice *choice, const
     if (json_object_get(a->missing, name) == NULL) {
         note_missing(a, name,
                      range_has_moment(r, choice->at_ms)
-                         ? "the archive cannot tell its name at that moment"
+                         ? "the archive cannot tell its name at that time"
                          : moments_text(a, name, last));
     }
 }
@@ -354,7 +354,7 @@ enum outcome whole_conclude(struct archive *a)
     (void)fail(
         ctl, REFUSED,
         "the restore is incomplete: %s cannot be restored, unlike the other tables. Look for "
-        "another moment, and restore %s by name:",
+        "another point in time, and restore %s by name:",
         names, json_object_size(a->missing) == 1 ? "it" : "them");
     return advise(ctl, "%s", status_command(a));
 }

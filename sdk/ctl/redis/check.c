@@ -288,11 +288,12 @@ static void check_settings(struct checker *c, struct kvs_slice info)
                 "keys, create the table first, with --slots on and several partitions");
     }
     if (limit > 0 && has_prefix(policy, "volatile-")) {
-        note(c, textf(m->ctl,
-                      "it evicts only keys with a deadline (%.*s), which kvs cannot do. A table "
-                      "with --when-full evict may lose any key, so use that only for a database "
-                      "that is a cache",
-                      (int)policy.len, policy.ptr));
+        note(c,
+             textf(m->ctl,
+                   "it evicts only keys with an expiry time (%.*s), which kvs cannot do. A table "
+                   "with --when-full evict may lose any key, so use that only for a database "
+                   "that is a cache",
+                   (int)policy.len, policy.ptr));
     } else if (limit > 0 && !kvs_slice_eq_str(policy, "noeviction")) {
         note(c,
              textf(m->ctl,

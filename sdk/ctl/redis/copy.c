@@ -199,7 +199,7 @@ static void file_write(struct move *m, const char *path)
     move_probe(m);
     if (read_once(m, path)) {
         (m->pattern == NULL ? move_warn : move_note)(
-            m, NULL, "kvs has changed meanwhile, so the file may not be of a single moment");
+            m, NULL, "kvs has changed meanwhile, so the file may not show a single point in time");
     }
     indexes_copy(m);
     error = rdb_file_end(m->sink);
@@ -464,7 +464,7 @@ static const struct option_row COPY_OPTIONS[] = {
     {"dry-run", NULL, "only print what would be deleted or replaced", OPTION_FLAG},
     {"no-estimate", NULL, "do not check first whether the keys fit", OPTION_FLAG},
     {"format", FORMAT_REDIS "|" FORMAT_VALKEY,
-     "write a file for that server or a later one,\nwith the deadlines of hash fields",
+     "write a file for that server or a later one,\nwith the expiry times of hash fields",
      OPTION_CHOICE},
     {"as-json", "PATTERN", "with --to: these strings become JSON keys;\nmay be repeated",
      OPTION_TEXT},

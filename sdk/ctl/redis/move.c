@@ -12,7 +12,7 @@ const char *const LOSS_NAMES[LOSS_COUNT + 1] = {
 
 static const char *const LOSS_TEXTS[LOSS_COUNT] = {
     "has consumer groups, or entries that XNACK has released",
-    "has fields with deadlines",
+    "has fields with expiry times",
     "has idempotent producers",
     "has functions",
     "is a JSON document in an unknown encoding (copy it from its server instead)",

@@ -240,10 +240,10 @@ static const char *difference(const struct comparison *c, const struct digest *a
         return "has another value";
     }
     if (a->kind != KIND_NONE && distance(a->expires_ms, b->expires_ms) > slack_ms) {
-        return "has another deadline";
+        return "has another expiry time";
     }
     if (!a->is_outline && !b->is_outline && deadlines_differ(a, b, slack_ms)) {
-        return "has other deadlines of fields";
+        return "has other expiry times of fields";
     }
     return a->groups != b->groups && !c->is_sample ? "has other consumer groups" : NULL;
 }

@@ -49,8 +49,9 @@ static int download_take(struct applying *a, const char *folder)
             ctl, "%s is not an unpacked download: it lacks start or etc/standalone.yaml", folder);
     }
     if (strpbrk(whole, "\"\\$") != NULL || shown(ctl, whole) != whole) {
-        return setup_refuse(ctl,
-                            "move the download to a path without \", \\, $ and control characters");
+        return setup_refuse(
+            ctl,
+            "move the unpacked tar archive to a path without \", \\, $ and control characters");
     }
     a->download = textf(ctl, "%s", whole);
     a->etc = disk_path(ctl, whole, "etc");

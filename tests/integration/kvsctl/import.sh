@@ -194,7 +194,7 @@ printf '{"db":0,"key":"fox","ttl":-1,"type":"string","value":"red","size":3}\n{"
 kvsctl export t | jq -se '.[0].expires_at == null and (.[1].expires_at / 1000 - now | . > 500 and . < 601)' >/dev/null ||
     fail "lifetimes of Redis: $(kvsctl export t)"
 printf '[{"fox":"red","owls":["a","b"],\n"n":"7"}]' | takes 'Redis, a map' $'fox red\nn 7\nowls ["a","b"]' --from redis
-warned 'has no deadlines'
+warned 'has no expiry times'
 warned 'a collection becomes a JSON value'
 printf '[{"key":"a","ttl":4102444800000,"value":"x"},{"key":"b","ttl":0,"value":"y"}]' | takes RIOT $'a x\nb y' --from redis
 deadlines_are 4102444800000 null

@@ -56,7 +56,7 @@ function Move({ p, nodes, onDone }: { p: Partition; nodes: Node[]; onDone: () =>
                 .map((n) => (
                   <option key={n.id} value={n.id}>
                     {n.id}
-                    {n.rack && `, rack ${n.rack}`}
+                    {n.rack && `, zone ${n.rack}`}
                     {NOTES[n.state]}
                   </option>
                 ))}

@@ -253,12 +253,12 @@ struct holdup voters_holdup(const struct metadata *self, const struct kvs_consen
     }
     next = voters_standby(self, st, STANDBY_UNMARKED);
     if (st->member_count == voters_in(s, st, NULL)) {
-        return (struct holdup){"remains a voter: there is no standby to take its seat",
+        return (struct holdup){"remains a voter: there is no standby to take its place",
                                "start it, or let another server join"};
     }
     if (zones_in_outage(s)) {
         return (struct holdup){
-            "remains a voter: no seat changes while a zone or a third of the servers is down",
+            "remains a voter: no voter is replaced while a zone or a third of the servers is down",
             "start them, or run `kvsctl quorum remove` for the lost ones"};
     }
     if (next == NULL || strcmp(next->id, self->planning.passed_over) == 0) {

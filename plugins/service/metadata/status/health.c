@@ -555,7 +555,7 @@ static void look_clocks(struct look *l)
         (void)snprintf(
             text, sizeof text,
             "has clocks that are %s apart, and no majority for any of them: items expire "
-            "by the earliest, and get their deadlines by the latest",
+            "by the earliest, and get their expiry times by the latest",
             kvs_duration_text((doubt_ms + 500) / 1000 * 1000, duration));
     }
     /* Below that level, metadata servers do not show their clocks, so there may be no majority. */
