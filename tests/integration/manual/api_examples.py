@@ -65,16 +65,15 @@ EXAMPLES = {
     "partitions.elect_unclean": ("", """--json '{"accept_data_loss": true}'"""),
     "quorum.add": ("", """--json '{"id": "kvs-2", "address": "kvs-2:9310"}'"""),
     "quorum.transfer": ("", """--json '{"id": "kvs-2"}'"""),
-    "host.login": ("", """--json '{"name": "ann", "password": "a secret"}'"""),
+    "host.login": ("", """--json '{"with": "oidc", "code": "N", "nonce": "N", "verifier": "V", "redirect_uri": "https://kvs.example.org/back"}'"""),
     "host.login_url": ("?with=oidc&redirect_uri=https://kvs.example.org/back&nonce=N&state=S&challenge=C", ""),
     "host.history": ("?figures=process_resident&from=$(date -d '3 minutes ago' +%s000)&to=$(date +%s000)", ""),
 }
-# These examples need lost data, a restore or a backup in progress, or an identity provider. They only have to be understood.
-NEED_MORE = ("cluster.re", "partitions.elect_unclean",
-             "partitions.release", "partitions.log", "partitions.kept", "backup.page", "backup.stop",
+# These examples of internal methods need lost data, or a restore or a backup in progress. They only have to be understood.
+NEED_MORE = ("partitions.release", "partitions.log", "partitions.kept", "backup.page", "backup.stop",
              "restores.get", "restores.finish", "restores.cancel", "restores.renew")
-NEED_PROVIDER = ("host.login", "host.login_url")
-NOT_RUN = ("keys.load",)  # its body is binary
+# The body of keys.load is binary. api_special.py runs the others.
+NOT_RUN = ("keys.load", "cluster.rebuild", "cluster.recover", "partitions.elect_unclean", "host.login", "host.login_url")
 # These run on a cluster of two servers.
 PAIRED = ("quorum.add", "quorum.transfer", "nodes.remove", "quorum.remove")
 # These run on a server that has tokens, an encryption key and an archive.
@@ -144,8 +143,7 @@ class Shell:
 
         shortly(f"the response of {name} has settled", attempt)
         response = attempts[-1]
-        needs_more = name.startswith(NEED_MORE) or name in NEED_PROVIDER
-        if response.status >= 300 and not (needs_more and response.status in (404, 409, 501)):
+        if response.status >= 300 and not (name in NEED_MORE and response.status in (404, 409, 501)):
             raise SystemExit(f"this example fails: {example}: {response.body}")
         return response
 

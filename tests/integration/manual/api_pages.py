@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 import api_samples
-from api_examples import NEED_PROVIDER, SETUP, Json, Response, command
+from api_examples import SETUP, Json, Response, command
 
 GENERATED = "<!-- Generated from the method tables: tests/integration/manual/reference.py SOURCE_DIR BUILD_DIR --write -->"
 
@@ -204,16 +204,9 @@ def describe(api: Json, method: Json, response: str = "") -> Iterator[str]:
                     for status, answer in method["responses"].items() if "description" in answer)
 
 
-def shown_response(api: Json, method: Json, responses: dict[str, Response]) -> str:
-    """The recorded response. If the example cannot succeed on one healthy server, what is known of its response."""
+def shown_response(method: Json, responses: dict[str, Response]) -> str:
     name = method["operationId"]
-    if name in responses:
-        return f"```http\n{api_samples.show(name, responses[name])}\n```"
-    schema = schema_name(method["responses"]["200"])
-    fields = [f"`{field}`" for field in api["components"]["schemas"].get(schema, {}).get("properties", {})]
-    needs = "needs an identity provider" if name in NEED_PROVIDER else "succeeds only after a failure"
-    form = f" It is a JSON object with these fields: {', '.join(fields)}." if fields else ""
-    return f"This method {needs}, so no response is shown.{form}"
+    return f"```http\n{api_samples.show(name, responses[name])}\n```"
 
 
 def public_page(api: Json, responses: dict[str, Response]) -> str:
@@ -221,7 +214,7 @@ def public_page(api: Json, responses: dict[str, Response]) -> str:
     for title, tags in SECTIONS.items():
         parts.append(f"## {title}")
         for method in (m for tag in tags for m in methods(api) if m["tags"][0] == tag and not is_internal(m)):
-            parts += describe(api, method, shown_response(api, method, responses))
+            parts += describe(api, method, shown_response(method, responses))
     return "\n\n".join(parts) + "\n"
 
 

@@ -55,6 +55,9 @@ METHOD_SAMPLES: dict[tuple[str, ...], Json] = {
     ("quorum.",): {"members.version": ABSENT, "stalled": ABSENT, "role": "voter", "online": True},
     ("quorum.snapshot",): {"snapshot_index": 18},
     ("quorum.transfer",): {"leader": "kvs-2", "term": 2, "state": "follower", "online": None, "match_index": None},
+    ("partitions.elect_unclean",): {**dict.fromkeys(["leader_epoch", "unclean_epoch", "probation_epoch"], 4), "partition_epoch": 9,
+                                    "replicas": ["kvs-3", "kvs-2"]},
+    ("host.login",): {"token": "kvsp_...", "expires": "2026-01-01T01:00:00Z", "expires_in_ms": 3600000},
     ("host.encryption", "host.rewrite"): ENCRYPTION,
     ("host.requests",): {"table": "notes", "key": ABSENT, "method": "items.list", "status": 200, "ms": 3.9, "samples": 0, "hot": []},
 }
@@ -62,6 +65,7 @@ METHOD_SAMPLES: dict[tuple[str, ...], Json] = {
 PATTERNS = {
     r"^\d+\.\d+\.\d+\S*$": "0.10.0",  # a release
     r'^("?)\d+-\d+("?)$': r"\g<1>1-1\2",  # the version of an item
+    r"^https://127\.0\.0\.1:\d+/": "https://login.example.org/",
     r"^/v1/jobs/\d+$": "/v1/jobs/17",
 }
 HEADERS: Json = {"Content-Type": None, "Location": None, "ETag": None, "KVS-Expires-At": TIME + 3600000, "KVS-Partition": 2,

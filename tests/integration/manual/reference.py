@@ -22,6 +22,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
 import api_examples
 import api_pages
+import api_special
 import catalogs
 from harness import Single
 
@@ -96,6 +97,8 @@ def main() -> str:
     with urllib.request.urlopen(server.url + "/metrics") as response:
         served = response.read().decode()
     responses = api_examples.run_all(api_pages.methods(api), server, source, build)
+    commands = {method["operationId"]: api_examples.command(method) for method in api_pages.methods(api)}
+    responses |= api_special.run_special(commands, (source, build))
     problems = list(api_pages.missing_meanings(api))
     problems += stale(source / "sdk/manual/api.md", api_pages.public_page(api, responses))
     problems += stale(source / "sdk/manual/reference/internal-api.md", api_pages.internal_page(api))
