@@ -386,7 +386,7 @@ static int units_run(struct request *r, struct kvs_slice *commands, size_t outpu
         case UNIT_NEEDS:
         case UNIT_UNFINISHED:
             return 0;
-        case UNIT_EARLY: /* the removal may be among the earlier units */
+        case UNIT_EARLY: /* what it waits for may be among the earlier units */
             return commands->len < len ? 0 : KVS_EBUSY;
         case UNIT_AT_ONCE:
             removes_at_once = 1;

@@ -4,14 +4,29 @@
  *
  * A command that may return less ends its page in time. Any other is refused, and should find that
  * out cheaply. So beyond MEASURED_FROM, its first attempt only adds up the sizes of large strings
- * (struct out). If they fit, the unit runs again and copies them. */
+ * (struct out). If they fit, the unit runs again and copies them. A transaction or script whose
+ * reply is too large runs again if it has pages, which are then shorter. */
 #include "redis.h"
 #include "redis_items.h"
 
 #define PAGE_SPARE      (1u << 20) /* for what surrounds a page, and for notes */
 #define PAGE_LOOK_COUNT 1024u      /* entries between two looks at the time and the memory */
 #define PAGE_TIME_PART  8u         /* of commands.timeout */
-#define WRITE_COST      320u       /* bytes of memory for a small write, until it is committed */
+#define PAGE_UNIT_PART  4u         /* of the room, for a page whose unit has been too large */
+#define UNSENT_MAX      (64u << 20)
+#define WRITE_COST      320u /* bytes of memory for a small write, until it is committed */
+
+/* Replies for other servers count against no limit of this one. So a long one has to wait until
+ * the earlier ones have been sent; the server of the client asks again. */
+static int is_congested(const struct request *r)
+{
+    const struct kvs_host *host = r->db->host;
+    const struct kvs_buf *own = r->out.buf;
+
+    return (r->txn->flags & KVS_TXN_FORWARDED) != 0 && KVS_HAS(host, memory_used) &&
+           host->memory_used != NULL &&
+           host->memory_used(host->ctx, own->tag) > own->cap + UNSENT_MAX;
+}
 
 size_t reply_widen(struct call *c)
 {
@@ -19,6 +34,9 @@ size_t reply_widen(struct call *c)
 
     if (!call_has_level(c, REDIS_LEVEL_LONG_VALUES)) {
         return REPLY_SIZE_MAX;
+    }
+    if (r->unit.reply_size_max < LONG_UNIT_SIZE_MAX && is_congested(r)) {
+        (void)call_check(c, FAILURE_CONGESTED);
     }
     r->out.len_max += LONG_UNIT_SIZE_MAX - r->unit.reply_size_max;
     r->unit.reply_size_max = LONG_UNIT_SIZE_MAX;
@@ -54,8 +72,16 @@ char *reply_room(struct call *c, size_t len)
 
 struct page page_begin(struct call *c, uint64_t write_count)
 {
+    const struct out *o = c->out;
+    size_t room = o->len_max > o->buf->len ? o->len_max - o->buf->len : 0;
+    struct unit *u = &c->request->unit;
+    int is_shared = c->place != CALL_ALONE && u->is_measured && o->len_max != 0;
+
+    u->has_page |= c->place != CALL_ALONE;
     c->out->measured_from = 0;
-    return (struct page){.call = c, .write_count = write_count};
+    return (struct page){.call = c,
+                         .write_count = write_count,
+                         .end_max = is_shared ? o->buf->len + room / PAGE_UNIT_PART : SIZE_MAX};
 }
 
 static int has_room_for(const struct out *o, size_t size)
@@ -93,7 +119,7 @@ int page_takes(struct page *p, size_t size, int must)
     if (p->count > 0 && p->count % PAGE_LOOK_COUNT == 0 && !p->is_full) {
         p->is_full = (uint32_t)page_is_costly(p);
     }
-    p->is_full |= !has_room_for(o, size);
+    p->is_full |= !has_room_for(o, size) || o->buf->len + size > p->end_max;
     if (p->is_full && !must) {
         return 0;
     }

@@ -58,11 +58,17 @@ static enum unit_outcome outcome_of_failure(const struct unit *u)
 {
     switch (u->failure) {
     case FAILURE_REMOVAL:
+    case FAILURE_CONGESTED:
         return UNIT_EARLY;
     case FAILURE_OWN_REMOVAL:
         return UNIT_AT_ONCE;
     case FAILURE_MEASURED:
         return UNIT_MEASURED;
+    case FAILURE_REPLY_SIZE:
+        if (u->has_page && !u->is_measured) {
+            return UNIT_MEASURED;
+        }
+        return u->is_series ? UNIT_SPLIT : UNIT_REFUSED;
     default:
         return u->is_series ? UNIT_SPLIT : UNIT_REFUSED;
     }

@@ -35,7 +35,8 @@ enum failure {
     FAILURE_WORDED,  /* see unit_fail */
     FAILURE_REMOVAL, /* these two have no reply; see store/removals.c */
     FAILURE_OWN_REMOVAL,
-    FAILURE_MEASURED, /* nor has this; see replies.c */
+    FAILURE_MEASURED, /* nor have these; see replies.c */
+    FAILURE_CONGESTED,
     FAILURE_COUNT
 };
 
@@ -92,6 +93,7 @@ struct unit {
     const struct command *crossing; /* with which it has left its slot, or NULL; see slots.c */
     uint32_t slot_plus_one;         /* 0: it has used no key yet */
     uint32_t removes_at_once, is_measured;
+    uint32_t has_page; /* beside which it may return more; see replies.c */
     uint32_t has_written;
     uint32_t is_read;   /* it is one command that could as well run again; see abridge.c */
     uint32_t only_adds; /* all its writes so far were those of commands that add data */

@@ -43,7 +43,7 @@ struct outcall {
     uint32_t keeps;    /* it is a stream of Peer/Calls */
     uint32_t is_idle;  /* it is in link->idle */
     uint32_t deferred; /* nghttp2 must be notified when there is more data */
-    uint32_t is_turned_away; /* the peer stops, and has ended the stream before it took the call */
+    uint32_t is_turned_away; /* the peer stops or is full, and has not taken the call */
     uint32_t grpc_status;
     struct kvs_buf credential; /* the header `authorization` of the stream */
     struct kvs_buf head;       /* the message without the body, which belongs to the caller */
@@ -263,7 +263,8 @@ static int on_header(nghttp2_session *h2, const nghttp2_frame *frame, const uint
     }
     /* The status alone would not do: a proxy also sends it when it has lost the peer. */
     if (o != NULL && kvs_slice_eq_str(kvs_slice(name, name_len), "grpc-message")) {
-        o->is_turned_away = (uint32_t)kvs_slice_eq_str(kvs_slice(value, value_len), STOPPING_TEXT);
+        o->is_turned_away = kvs_slice_eq_str(kvs_slice(value, value_len), STOPPING_TEXT) ||
+                            kvs_slice_eq_str(kvs_slice(value, value_len), NO_ROOM_TEXT);
     }
     return 0;
 }

@@ -36,6 +36,7 @@
 #include "refusals.h"
 
 /* The grpc-message of a stream that a shutdown ends between two calls. Other servers rely on it. */
+#define NO_ROOM_TEXT  "the requests in progress use all the memory reserved for them: try again"
 #define STOPPING_TEXT "this server is stopping: try another server"
 
 #define HUB_MAX       64u

@@ -168,8 +168,7 @@ static void refuse_message(struct stream *st, int rc)
         {KVS_ENOTSUP, GRPC_INTERNAL, "a message is compressed, but grpc-encoding does not say so"},
         {KVS_EINVAL, GRPC_INTERNAL, "this method accepts one message at a time"},
         {KVS_ETOOBIG, GRPC_RESOURCE_EXHAUSTED, "the message is larger than this method accepts"},
-        {KVS_ETOOMANY, GRPC_RESOURCE_EXHAUSTED,
-         "the requests in progress use all the memory reserved for them: try again"},
+        {KVS_ETOOMANY, GRPC_RESOURCE_EXHAUSTED, NO_ROOM_TEXT},
         {KVS_ENOMEM, GRPC_RESOURCE_EXHAUSTED, "out of memory"},
     };
 

@@ -69,7 +69,7 @@
  *   1.9  KVS_DASSERT. KVS_METHOD_RETIRED_PARAM, KVS_PARAM_REPEAT in queries, reasons of a 412.
  *        `broken_links` and `address_hint` of consensus plugins. KVS_TXN_KEYED.
  *        Commands without a key, with their steps, state and definitions.
- *        host->loop_thread. `inquire` of transports. */
+ *        host->loop_thread. `inquire` of transports. KVS_TXN_FORWARDED. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 

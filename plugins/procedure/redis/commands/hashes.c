@@ -93,6 +93,9 @@ void cmd_hgetall(struct call *c)
     if (!hash_open(c, &k)) {
         return;
     }
+    if (k.long_item_count > 0 && !call_has(c, NO_VALUES)) {
+        (void)reply_widen(c); /* wherever the long value comes */
+    }
     for (int more = walk_all(&w, &k, NAMED, WALK_FLEETING); more; more = walk_next(&w)) {
         if (field_is_expired(&k, w.name)) {
             continue;

@@ -101,14 +101,20 @@ void field_schedule(struct collection *k, const struct field *f, uint64_t at_ms)
 
 void field_put(struct collection *k, const struct field *f, struct kvs_slice value, uint64_t at_ms)
 {
-    if (KVS_UNLIKELY(k->long_item_count > 0) && f->is_stored) {
+    uint64_t long_item_count = k->long_item_count;
+
+    if (KVS_UNLIKELY(long_item_count > 0) && f->is_stored) {
         long_value_delete(k, f->name);
     }
     if (KVS_UNLIKELY(field_needs_pieces(k->call, f->name, value.len))) {
         long_value_put(k, f->name, value);
         value = kvs_slice("", 0);
     }
-    if (f->value.ptr != NULL) {
+    if (KVS_UNLIKELY(k->long_item_count < long_item_count)) { /* a full server takes it */
+        k->call->new_length = LENGTH_SHORTER;
+        entry_replace(k, f->name, value, SIZE_MAX);
+        k->call->new_length = LENGTH_ANY;
+    } else if (f->value.ptr != NULL) {
         entry_replace(k, f->name, value, f->value.len);
     } else {
         entry_put(k, NAMED, f->name, value);

@@ -11,6 +11,7 @@
 #define REREADS_MAX 16u
 
 static const struct kvs_mem_tag output_memory = {"storage.procedures"};
+static const struct kvs_mem_tag forwarded_memory = {"storage.forwarded_outputs"};
 
 /* The state of a request, in its arena. */
 struct call {
@@ -281,7 +282,8 @@ static void call_run(struct route *r, const struct table *t, struct partition *p
         kvs_complete(s->host, r->req);
         return;
     }
-    kvs_buf_init(&c->engine.output, s->host, &output_memory);
+    kvs_buf_init(&c->engine.output, s->host,
+                 c->engine.is_forwarded ? &forwarded_memory : &output_memory);
     if (call_may_recur(&c->engine) && call_recall(c, p)) {
         return;
     }
@@ -412,6 +414,7 @@ static void call_begin(struct storage *s, struct kvs_request *req, uint32_t is_r
     c->engine.caller_tables = req->tables;
     c->engine.caller_restrictions = restrictions;
     c->engine.is_read_only = is_read_only;
+    c->engine.is_forwarded = req->forwarded != 0;
     if (kvs_slice_eq_str(kvs_arg(req, CALL_PROCEDURE), "redis")) {
         c->engine.output_extra = LONG_FRAME_SIZE_MAX - KVS_PROCEDURE_OUTPUT_MAX;
     }

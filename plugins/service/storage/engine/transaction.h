@@ -44,7 +44,7 @@ struct procedure_call {
     struct kvs_buf output;
     uint64_t reserved_bytes; /* what the account has set aside for it */
     uint32_t is_upkeep;      /* no client has sent it, and the account refuses it nothing */
-    uint32_t is_read_only;
+    uint32_t is_read_only, is_forwarded;
     uint32_t output_extra; /* bytes that the output may have beyond KVS_PROCEDURE_OUTPUT_MAX */
     /* It assumes another number of partitions. A leader, which has looked for earlier attempts,
      * returns CALL_IS_OUTDATED instead of running it. */

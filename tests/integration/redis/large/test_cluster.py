@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: MIT
 """Long values on three servers, which talk over HTTP or over gRPC."""
 import random
+import re
 import signal
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 from harness import until
@@ -41,3 +44,17 @@ def test_a_lower_message_size_max_is_named(start):
     assert "message_size_max" in r("SET", "s", LONGEST[: 41 * MIB])
     assert "message_size_max" in r("GET", "s")
     assert r("STRLEN", "s") == 40 * MIB
+
+
+@pytest.mark.parametrize("transport", ["rest", "grpc"])
+def test_many_clients_of_other_servers_do_not_fill_the_leader(start, transport):
+    _, leader, (first, second) = cluster_of(start, transport)
+    value = LONGEST[: 40 * MIB]
+    assert leader.redis()("SET", "s", value) == "OK"
+    clients = [server.redis() for server in (first, second) * 10]
+    with ThreadPoolExecutor(len(clients)) as pool:
+        assert all(pool.map(lambda r: r("GET", "s") == value, clients))
+    status = Path(f"/proc/{leader.process.pid}/status").read_text()
+    maps = Path(f"/proc/{leader.process.pid}/maps").read_text()
+    if "libjemalloc" in maps:  # a sanitizer keeps freed memory
+        assert int(re.search(r"VmHWM:\s+(\d+)", status)[1]) * 1024 < 500 * MIB

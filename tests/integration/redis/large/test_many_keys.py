@@ -73,6 +73,11 @@ def test_deadlines_follow_a_model(start):
 def test_huge_pages_are_joined_and_returned(start):
     server = start().servers[0]
     r, value = server.redis(), b"v" * 450
+    if (
+        "libjemalloc"
+        not in pathlib.Path(f"/proc/{server.process.pid}/maps").read_text()
+    ):
+        pytest.skip("a sanitizer keeps freed memory")
     assert memory(server, "AnonHugePages") == 0
     for n in range(400):
         r("MSET", *(word for i in range(2000) for word in (f"{n}:{i}", value)))

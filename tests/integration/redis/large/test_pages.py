@@ -133,3 +133,16 @@ def test_other_replies_are_whole_or_refused_without_effect(start):
     assert sorted(popped + r("SMEMBERS", "set")) == members and len(popped) == 1200
     assert r("LRANGE", "list", 0, -1) == members[1200:]
     assert r("ZRANGE", "zset", 0, -1) == members[:600]
+
+
+def test_a_page_leaves_room_for_the_rest_of_its_unit(backlog):
+    r, entries = backlog
+    r("SET", "other", b"x" * 15 * MIB)
+    read = ["XREAD", "STREAMS", "jobs", 0]
+    [[_, page]], other = r.pipeline([["MULTI"], read, ["GET", "other"], ["EXEC"]])[-1]
+    is_right = page and page == entries[: len(page)] and len(other) == 15 * MIB
+    assert is_right
+    script = "return {redis.call(unpack(ARGV)), redis.call(unpack(ARGV))}"
+    first, second = r("EVAL", script, 0, *read)
+    is_right = first == second and first[0][1] == entries[: len(first[0][1])]
+    assert is_right

@@ -225,3 +225,24 @@ def test_they_are_copied_from_redis_and_back(start, tmp_path):
         for key in "s", "h":
             assert peer("RESTORE", key, 0, server.redis()("DUMP", key)) == "OK"
         assert is_filled(peer)
+
+
+def test_hgetall_fits_wherever_the_long_value_comes(start):
+    r = start().servers[0].redis()
+    for n in range(14):
+        r("HSET", "h", n, value(5 * MIB))
+    for name in "g0", "g7":
+        r("HSET", "h", name, value(20 * MIB))
+        assert len(fields_of(r, "h")) == 15
+        r("HDEL", "h", name)
+
+
+def test_a_full_server_shortens_a_long_field(start):
+    r = start("plugins.service.storage.memory_limit=64MiB").servers[0].redis()
+    assert r("HSET", "h", "f", value(17 * MIB)) == 1
+    for size in MIB, 10_000, 100:
+        n = 0
+        while not isinstance(r("SET", f"{size}:{n}", value(size)), Error):
+            n += 1
+    assert r("HSET", "h", "f", "short" * 1000) == 0
+    assert r("HGET", "h", "f") == b"short" * 1000

@@ -98,7 +98,7 @@ def test_a_token_sees_only_its_own_connections_on_other_servers(
         ).strip()
         for name, role in dict(root="admin", blue="writer", red="writer").items()
     }
-    (tmp_path / "secret").write_text("a secret of this cluster, which is long enough")
+    (tmp_path / "secret").write_text("a-secret-of-this-cluster")
     (tmp_path / "secret").chmod(0o600)
     settings = (
         "plugins.transport.resp.client_list=cluster",

@@ -79,6 +79,7 @@ void transaction_begin(struct transaction *t, struct partition *p, struct proced
     t->txn.expirations = p->expirations;
     t->txn.flags = p->conf.limits.txn_flags;
     t->txn.flags |= call->is_read_only ? KVS_TXN_READ_ONLY : 0;
+    t->txn.flags |= call->is_forwarded ? KVS_TXN_FORWARDED : 0;
     t->txn.flags |= p->conf.limits.evicts ? KVS_TXN_EVICTS : 0;
     t->txn.flags |= p->conf.limits.syncs_later ? KVS_TXN_SYNCS_LATER : 0;
     t->txn.parts_can_follow = parts_can_follow;
