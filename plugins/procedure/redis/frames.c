@@ -227,6 +227,9 @@ int redis_run(void *state, struct kvs_txn *txn, struct kvs_slice input, struct k
     kvs_buf_fini(&r.effects);
     kvs_buf_fini(&r.notes);
     lines_wake(r.db, txn);
+    if (rc == KVS_EBUSY && r.unit.failure == FAILURE_CONGESTED) {
+        return kvs_err(err, rc, DETAIL_CONGESTED);
+    }
     if (rc == KVS_EBUSY) {
         return kvs_err(err, rc, "many members of a key are still being removed: try again");
     }

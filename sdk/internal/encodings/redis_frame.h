@@ -61,6 +61,8 @@
  * The second then takes the place of KVS_PROCEDURE_INPUT_MAX and KVS_PROCEDURE_OUTPUT_MAX. */
 #define LONG_UNIT_SIZE_MAX  (160u << 20)
 #define LONG_FRAME_SIZE_MAX (LONG_UNIT_SIZE_MAX + (2u << 20))
+/* The refusal of a frame that has to wait for its turn, however long that takes. */
+#define DETAIL_CONGESTED "the leader is still sending other long values: try again"
 
 enum frame_kind {
     /* Each command is a unit. One that is tried again has the context of its NOTE_BLOCK. */

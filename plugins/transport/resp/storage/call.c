@@ -359,7 +359,8 @@ static int has_time(struct call *call, const struct kvs_problem_seen *p)
     const struct resp *r = call->hub->resp;
     uint64_t now_ns = kvs_mono_ns(r->host);
     int is_cut_off = strncmp(p->detail, DETAIL_CUT_OFF, strlen(DETAIL_CUT_OFF)) == 0;
-    int is_crowded = strncmp(p->detail, DETAIL_CROWDED, strlen(DETAIL_CROWDED)) == 0;
+    int is_crowded = strncmp(p->detail, DETAIL_CROWDED, strlen(DETAIL_CROWDED)) == 0 ||
+                     strcmp(p->detail, DETAIL_CONGESTED) == 0;
     uint64_t limit_ms = call->wait_ms == 0 ? r->conf->retry_timeout_ms
                         : is_cut_off       ? 0
                                            : call->wait_ms;
