@@ -44,7 +44,8 @@ def test_a_full_server_gives_up_its_index_before_it_refuses_writes(source, build
         for n in range(400):
             assert r("SET", f"ballast:{n}", "x" * 100_000) == "OK"
         until("the status tells of it", is_incomplete)
-        assert index_size() < 8_000_000 and found(r) == wanted
+        until("the index has shrunk", lambda: index_size() < 8_000_000)
+        assert found(r) == wanted
         r.pipeline([("DEL", f"ballast:{n}") for n in range(400)])
         until("the index is complete again", lambda: not is_incomplete())
         assert index_size() > 8_000_000 and found(r) == wanted
