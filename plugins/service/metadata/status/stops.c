@@ -442,11 +442,16 @@ static void tell_needed(struct judging *j)
 
     json_object_foreach(j->needed, id, what)
     {
+        const char *if_mended = checkup_of(j->self, id) != NULL
+                                    ? ""
+                                    : " (That was its last report, because it is not heard now. If "
+                                      "you have mended the fault on its machine, restart it.)";
+
         tell(j->reasons, "no_return", id,
              json_sprintf("would lose its data, and no other server could take its place for %s. "
-                          "Mend its fault first: %s",
+                          "Mend its fault first: %s%s",
                           json_string_value(what),
-                          status_text(json_object_get(j->losses, id), "advice")));
+                          status_text(json_object_get(j->losses, id), "advice"), if_mended));
     }
 }
 
