@@ -107,7 +107,10 @@ export function Archive() {
 
   return (
     <>
-      <Head title="Archive" text="Backups and changes, from which any point in time can be restored." />
+      <Head
+        title="Archive"
+        text="Backups and changes, from which any point in time can be restored."
+      />
       <Loaded answer={answer}>
         {({ archives }) =>
           archives.length === 0 ? (

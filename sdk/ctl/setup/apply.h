@@ -16,6 +16,7 @@
  *   settings                  the paths in use, for when kvsd cannot read its files any more
  *   files                     for each file that was written, its record; see lines.c
  *   unfinished                the run has not renamed all files; `files` has the former lines, too
+ *   finished                  with `unfinished`: the `files` of the last run that has finished
  *   unstarted                 the server still has to be started with these files */
 #ifndef CTL_SETUP_APPLY_H
 #define CTL_SETUP_APPLY_H

@@ -11,8 +11,9 @@
 
 #include "setup/setup.h"
 
-#define CHAIN_MAX    10u
-#define RSA_BITS_MIN 2048u
+#define CHAIN_MAX      10u
+#define RSA_BITS_MIN   2048u
+#define CURVE_BITS_MIN 256u
 
 struct certificates {
     gnutls_x509_crt_t *list;
@@ -350,6 +351,43 @@ static int constrains_rare_names(gnutls_x509_crt_t c)
     return is_rare && is_critical;
 }
 
+static int has_pss_key(gnutls_x509_crt_t c)
+{
+    return gnutls_x509_crt_get_pk_algorithm(c, NULL) == GNUTLS_PK_RSA_PSS;
+}
+
+static int has_ed448_key(gnutls_x509_crt_t c)
+{
+    return gnutls_x509_crt_get_pk_algorithm(c, NULL) == GNUTLS_PK_EDDSA_ED448;
+}
+
+static int has_small_curve(gnutls_x509_crt_t c)
+{
+    unsigned bits = 0;
+
+    return gnutls_x509_crt_get_pk_algorithm(c, &bits) == GNUTLS_PK_ECDSA && bits < CURVE_BITS_MIN;
+}
+
+static int is_netscape_client(gnutls_x509_crt_t c)
+{
+    const unsigned for_servers = 0x40;
+    unsigned char bits[16] = {0}; /* tag, length and unused bits come first */
+
+    return gnutls_x509_crt_get_extension_by_oid(c, "2.16.840.1.113730.1.1", 0, bits,
+                                                &(size_t){sizeof bits}, NULL) >= 0 &&
+           (bits[3] & for_servers) == 0;
+}
+
+static int has_rights_of_ca(gnutls_x509_crt_t c)
+{
+    unsigned usage = 0, is_ca = 0;
+    int path_length = -1;
+
+    (void)gnutls_x509_crt_get_basic_constraints(c, NULL, &is_ca, &path_length);
+    (void)gnutls_x509_crt_get_key_usage(c, &usage, NULL);
+    return !is_ca && (path_length >= 0 || (usage & GNUTLS_KEY_KEY_CERT_SIGN) != 0);
+}
+
 enum { OF_SERVER = 1, OF_CA = 2, OF_ALL = OF_SERVER | OF_CA };
 
 static const struct doubt {
@@ -370,6 +408,17 @@ static const struct doubt {
      "ECDSA, and SHA-256"},
     {OF_ALL, lacks_issuer_id,
      "lacks an authorityKeyIdentifier with a key id, so Python 3.13 and later refuse it"},
+    {OF_ALL, has_pss_key, "has a key that is restricted to RSA-PSS, so Go refuses it"},
+    {OF_ALL, has_small_curve, "has a key on a curve of less than 256 bits, so Java refuses it"},
+    {OF_SERVER, has_ed448_key,
+     "has an Ed448 key, with which Go, Python and other clients with OpenSSL cannot connect"},
+    {OF_SERVER, is_netscape_client,
+     "has an nsCertType without server, so Java, Python and other clients with OpenSSL refuse it"},
+    {OF_SERVER, has_rights_of_ca,
+     "is no CA, but has keyCertSign or a path length, so Python 3.13 and later refuse it"},
+    {OF_CA, has_expired,
+     "has expired in ca.pem, so Python and other clients with OpenSSL refuse it, although the "
+     "server sends a newer one. Delete the expired certificate from ca.pem"},
     {OF_SERVER, lacks_host_names,
      "has its name only as the subject, so Go and browsers refuse it. Have it issued with the name "
      "in its subjectAltName"},

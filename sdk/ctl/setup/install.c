@@ -120,6 +120,10 @@ int install_files(struct applying *a)
     removals_prepare(a, 1);
     removals_prepare(a, 0);
     if (ok && json_array_size(a->changed) > 0) {
+        if (!flag_of(a->sums, "unfinished")) {
+            (void)json_object_set_new(a->sums, "finished",
+                                      json_deep_copy(json_object_get(a->sums, "files")));
+        }
         (void)json_object_update_recursive(a->sums, sums);
         (void)json_object_set_new(a->sums, "unfinished", json_true());
         ok = sums_write(a);

@@ -127,13 +127,17 @@ static int deletions_check(const struct applying *a, const char *name)
 {
     const char *path = disk_path(a->ctl, a->etc, name);
     struct kvs_slice present, future = files_get(&a->files, name);
+    /* An unfinished run may not have written its new lines, so their absence means nothing. */
+    const json_t *written = flag_of(a->sums, "unfinished")
+                                ? json_object_get(json_object_get(a->sums, "finished"), name)
+                                : written_of(a, name);
     struct line_set here;
     int ok = 1;
 
     if (!disk_read(a->ctl, path, &present)) {
         return 0;
     }
-    if (present.ptr == NULL || flag_of(a->sums, "unfinished")) {
+    if (present.ptr == NULL || written == NULL) {
         return 1;
     }
     line_set_init(&here, name, present);
@@ -141,7 +145,7 @@ static int deletions_check(const struct applying *a, const char *name)
         struct kvs_slice line = line_next(&future);
 
         if (line_counts(name, line) && !line_set_has(&here, line) &&
-            record_has_line(written_of(a, name), line)) {
+            record_has_line(written, line)) {
             const char *text = kvs_arena_strdup(&a->ctl->arena, line);
 
             ok = setup_refuse(a->ctl,

@@ -214,6 +214,14 @@ CHAINS = {
     "P-521": Chain(server(key=curve("P-521"))),
     "Ed25519": Chain(ca(key="ED25519") | server(key="ED25519")),
     "Ed448": Chain(ca(key="ED448")),
+    "Ed448 of the server": Chain(server(key="ED448")),
+    "P-224": Chain(ca(key=curve("P-224"))),
+    "key only for PSS": Chain(server(key="RSA-PSS -pkeyopt rsa_keygen_bits:2048")),
+    "nsCertType": Chain(server(nsCertType="client")),
+    "nsCertType server": Chain(server(nsCertType="server,client")),
+    "server may sign": Chain(server(keyUsage="digitalSignature,keyCertSign")),
+    "server with a length": Chain(server(basicConstraints="CA:FALSE,pathlen:0")),
+    "old intermediate trusted": Chain(ca("old", options=PAST, like="ca"), "root old"),
 }
 
 # `apply` refuses these, with these words. The servers would not trust each other.

@@ -301,3 +301,25 @@ def test_warnings_agree_with_openssl(w: Workstation, anchor: str, names: str) ->
     verify = "openssl verify -CAfile own/ca.pem -untrusted issuing.pem localhost.pem"
     w.run(*verify.split(), status=2 * lacks_root)
     assert lacks_root or lacks_name == ("subjectAltName" not in names)
+
+
+def test_a_token_that_is_deleted_after_a_killed_run_stays_deleted(
+    w: Workstation,
+) -> None:
+    token = w.bin / "kvsd", "token"
+    w.run(*token, "new", "--role=admin", "--name=bob", "--file", w.folder / "tokens")
+    w.apply(w.bundle())
+    later = w.bundle("--renew", "--zone", "a")
+    apply = w.bin / "kvsctl", "setup", "apply", "--first", "--download", w.top
+    for count in itertools.count(1):
+        words = f"strace -e trace=/^rename -e inject=/^rename:signal=KILL:when={count}"
+        done = subprocess.run(
+            [*words.split(), *apply], input=later, capture_output=True
+        )
+        assert done.returncode != 0
+        if '"unfinished"' in (w.etc / "setup.sums").read_text():
+            break
+    w.run(*token, "delete", "bob", "--file", w.etc / "tokens")
+    done = subprocess.run(apply, input=later, capture_output=True)
+    assert done.returncode != 0 and b"'bob' was deleted" in done.stderr
+    assert "bob" not in (w.etc / "tokens").read_text()
