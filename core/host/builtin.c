@@ -192,9 +192,9 @@ static void handle_plugins(void *self, struct kvs_request *req)
 
 static const char *const READY_KINDS[] = {"refilled", NULL};
 /* A header, because servers before 0.9.0 refuse an unknown query. */
-static const struct kvs_param READY_PARAMS[] = {
-    KVS_HEADER("KVS-Ready", ENUM, .choices = READY_KINDS,
-               .help = "also fail from a start until the server's replicas have caught up")};
+static const struct kvs_param READY_PARAMS[] = {KVS_HEADER(
+    "KVS-Ready", ENUM, .choices = READY_KINDS,
+    .help = "also fail after each start of the server, until its replicas have caught up")};
 
 static const struct kvs_answer HEALTH_ANSWERS[] = {
     KVS_ANSWER(200, JSON, "Health", NULL, "The process is running.")};

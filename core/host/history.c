@@ -201,7 +201,8 @@ static const struct kvs_param PARAMS[] = {
     KVS_QUERY("figures", STR, .max = 1024,
               .help =
                   "only metrics with these prefixes, separated by commas: kvs_storage_,process_. "
-                  "Those of tables are returned only if a prefix selects them: kvs_table_"),
+                  "The metrics of single tables are returned only if you ask for them with a "
+                  "prefix, such as kvs_table_"),
 };
 
 static const struct kvs_answer ANSWERS[] = {KVS_ANSWER(

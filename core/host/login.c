@@ -518,8 +518,8 @@ static const struct kvs_method METHODS[] = {
                .body_types = JSON, .body_schema = "Login", .body_size_max = 8192,
                KVS_ANSWERS(LOGIN_ANSWERS),
                .summary = "Exchange a password or an authorization code for a login token",
-               .help = "A login token is a bearer token that all servers of the cluster accept for "
-                       "node.access.pass_time."),
+               .help = "A login token is a bearer token that all servers of the cluster accept. "
+                       "The setting node.access.pass_time says for how long."),
 };
 
 #define CALLER                                                                                     \

@@ -334,21 +334,25 @@ static void handle_rewrite(void *self, struct kvs_request *req)
 
 static const struct kvs_param REWRITE_PARAMS[] = {
     KVS_QUERY("drop_history", BOOL, .fallback = "false",
-              .help = "also delete the kept changes that are not under the first key; cursors from "
-                      "before then get 410"),
+              .help =
+                  "also delete the old changes that the change feed keeps, if they are encrypted "
+                  "with another key. A cursor that points to a deleted change gets status 410"),
 };
 
 static const struct kvs_answer ANSWERS[] = {
     KVS_ANSWER(200, "application/json", "Encryption", NULL, "The files of this server, by key.")};
 
 static const struct kvs_method METHODS[] = {
-    KVS_METHOD("host.encryption", GET, "/v1/encryption", VIEWER, handle_status,
-               KVS_ANSWERS(ANSWERS), .summary = "Show what this server has under which key"),
+    KVS_METHOD(
+        "host.encryption", GET, "/v1/encryption", VIEWER, handle_status, KVS_ANSWERS(ANSWERS),
+        .summary = "Show how much of this server's data is encrypted with each encryption key"),
     KVS_METHOD("host.rewrite", POST, "/v1/encryption/rewrite", ADMIN, handle_rewrite,
                .flags = KVS_METHOD_WRITE, KVS_PARAMS(REWRITE_PARAMS), KVS_ANSWERS(ANSWERS),
-               .summary = "Continue to rewrite this server's files under its first key",
-               .help = "Repeat this until to_rewrite has no files. For a metadata server that does "
-                       "not lead, send it to the leader each time, too."),
+               .summary = "Encrypt more of this server's files with the first encryption key in "
+                          "its key file, as is needed after you have added a key",
+               .help =
+                   "Repeat this until to_rewrite has no files. If this is a metadata server that "
+                   "does not lead, send each of these requests to the metadata leader as well."),
 };
 
 static const struct kvs_schema SCHEMAS[] = {

@@ -78,8 +78,9 @@ static const struct kvs_param DROP_PARAMS[] = {
 static const struct kvs_param PARTITIONS_PARAMS[] = {
     TABLE("name of the table"),
     KVS_QUERY("digest", BOOL, .fallback = "false",
-              .help = "each replica returns a digest of its committed items; equal replicas have "
-                      "equal digests; null if something was committed in the meantime"),
+              .help =
+                  "each replica returns a digest of its committed items; equal replicas have "
+                  "equal digests; a digest is null if a write was committed while it was computed"),
     MAP_VERSION,
 };
 
@@ -142,7 +143,7 @@ static const struct kvs_param JOB_PARAM[] = {
     KVS_QUERY("after", UINT, .min = 0, .max = INT64_MAX,                                           \
               .help = "respond only once there is a higher version"),                              \
         KVS_QUERY("wait", DURATION, .min = 0, .max = 300000,                                       \
-                  .help = "with `after`: how long to wait for a different version before "         \
+                  .help = "with `after`: how long to wait for that version before "                \
                           "responding with 304"),                                                  \
         KVS_QUERY(                                                                                 \
             "delta", BOOL,                                                                         \
@@ -285,8 +286,8 @@ const struct kvs_method METADATA_METHODS[] = {
                KVS_PARAMS(TABLE_PARAM), KVS_ANSWERS(TABLE_ANSWER), .body_types = "application/json",
                .body_schema = "TableName", .body_size_max = BODY_MAX,
                .summary = "Rename a table, or let it replace another one",
-               .help =
-                   "Requests to the tables wait for a moment. The token must cover all the names."),
+               .help = "Requests to these tables are delayed briefly. The token must have access "
+                       "to the old name, the new name, and the name in `keep_as`."),
     KVS_METHOD("tables.drop", DELETE, "/v1/tables/{table}", OPERATOR, tables_drop,
                .flags = KVS_METHOD_WRITE, KVS_PARAMS(DROP_PARAMS), KVS_ANSWERS(DROPPED),
                .summary = "Delete a table and all its items"),
@@ -329,12 +330,12 @@ const struct kvs_method METADATA_METHODS[] = {
                KVS_ANSWERS(PLACES_ANSWER), .body_types = "application/json",
                .body_schema = "RestorePlanSpec", .body_size_max = PLAN_MAX,
                .summary = "Find servers for several tables that are to be restored"),
-    KVS_METHOD(
-        "tables.archive", POST, "/v1/tables/{table}/archive", OPERATOR, archives_wish,
-        .flags = KVS_METHOD_WRITE, KVS_PARAMS(WISH_PARAMS), KVS_ANSWERS(WISH_ANSWER),
-        .summary = "Ask the archive for a new backup of a table",
-        .help =
-            "Repeat it with `after` until GET /v1/cluster/archives has a later `backup_began_at`."),
+    KVS_METHOD("tables.archive", POST, "/v1/tables/{table}/archive", OPERATOR, archives_wish,
+               .flags = KVS_METHOD_WRITE, KVS_PARAMS(WISH_PARAMS), KVS_ANSWERS(WISH_ANSWER),
+               .summary = "Ask the archive for a new backup of a table",
+               .help = "The response has a time, `after`. Repeat the request with that `after` "
+                       "until GET /v1/cluster/archives shows a "
+                       "later `backup_began_at` for the table."),
     KVS_METHOD("tables.partitions", GET, "/v1/tables/{table}/partitions", VIEWER, tables_partitions,
                KVS_PARAMS(PARTITIONS_PARAMS), KVS_ANSWERS(PARTITIONS_ANSWER),
                .summary = "List the partitions of a table, their leaders and replicas"),
@@ -350,8 +351,9 @@ const struct kvs_method METADATA_METHODS[] = {
                .summary = "Check whether the cluster can do without these servers"),
     KVS_METHOD("cluster.announce_stop", POST, "/v1/cluster/can-stop", VIEWER, cluster_can_stop,
                .flags = KVS_METHOD_WRITE, KVS_PARAMS(STOP_PARAMS), KVS_ANSWERS(STOP_ANSWER),
-               .summary = "Check whether servers can stop and, if so, count them as stopping for a "
-                          "minute, or until they have restarted"),
+               .summary = "Check whether servers can stop",
+               .help = "After a yes, later checks count these servers as stopped until they have "
+                       "restarted, but for at most a minute."),
     KVS_METHOD("cluster.balance", POST, "/v1/cluster/balance", OPERATOR, cluster_balance,
                .flags = KVS_METHOD_WRITE, KVS_PARAMS(BALANCE_PARAMS), KVS_ANSWERS(BALANCE_ANSWERS),
                .summary = "Spread replicas over the zones, and even out memory and leaders"),
@@ -359,8 +361,8 @@ const struct kvs_method METADATA_METHODS[] = {
                .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE, KVS_PARAMS(NO_PARAMS),
                KVS_ANSWERS(OBJECT_ANSWER), .body_types = "application/json",
                .body_schema = "Recovery", .body_size_max = BODY_MAX,
-               .summary =
-                   "Continue with metadata that is older than what the storage servers have seen"),
+               .summary = "Let the cluster resume work after its metadata was restored from an "
+                          "older copy, which the storage servers have noticed"),
     KVS_METHOD("cluster.rebuild", POST, "/v1/cluster/rebuild", ADMIN, cluster_rebuild,
                .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE, KVS_PARAMS(NO_PARAMS),
                KVS_ANSWERS(OBJECT_ANSWER), .body_types = "application/json",
@@ -377,7 +379,9 @@ const struct kvs_method METADATA_METHODS[] = {
                .summary = "Get the points in time to which the archive can restore each table"),
     KVS_METHOD("cluster.forget_archives", DELETE, "/v1/cluster/archives", ADMIN, archives_forget,
                .flags = KVS_METHOD_WRITE, KVS_PARAMS(NO_PARAMS), KVS_ANSWERS(FORGOTTEN),
-               .summary = "Stop expecting archives that no server writes; their files are kept"),
+               .summary = "Remove from the cluster's status the archives that no server is "
+                          "configured to write any more",
+               .help = "Their files are kept."),
     KVS_METHOD("archive.report", NONE, NULL, PEER, archives_report,
                .flags = KVS_METHOD_BODY_REQUIRED, KVS_ANSWERS(OBJECT_ANSWER),
                .body_types = "application/json", .summary = "Report the state of an archive"),
@@ -440,7 +444,8 @@ const struct kvs_method METADATA_METHODS[] = {
     KVS_METHOD("tables.elect_preferred", POST, "/v1/tables/{table}/elect-preferred", OPERATOR,
                tables_elect_preferred, .flags = KVS_METHOD_WRITE, KVS_PARAMS(TABLE_PARAM),
                KVS_ANSWERS(PREFERRED_ANSWER),
-               .summary = "Return leaderships to preferred replicas that are in sync"),
+               .summary = "Make the first replica of each partition its leader again, if that "
+                          "replica is in sync"),
     KVS_METHOD("jobs.list", GET, "/v1/jobs", VIEWER, jobs_list, KVS_PARAMS(LIST_PARAMS),
                KVS_ANSWERS(JOBS_ANSWER), .summary = "List jobs with their progress"),
     KVS_METHOD("jobs.get", GET, "/v1/jobs/{id}", VIEWER, jobs_get, KVS_PARAMS(JOB_PARAM),
@@ -471,7 +476,8 @@ const struct kvs_method METADATA_METHODS[] = {
                .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE | KVS_METHOD_LONG_POLL,
                KVS_PARAMS(NO_PARAMS), KVS_ANSWERS(MEMBER_ANSWER), .body_types = "application/json",
                .body_schema = "QuorumMember", .body_size_max = BODY_MAX,
-               .summary = "Add a member; it votes once it has caught up"),
+               .summary = "Add a metadata server to the quorum",
+               .help = "Unless it is a standby, it votes once it has caught up."),
     KVS_METHOD("quorum.remove", DELETE, "/v1/quorum/members/{id}", ADMIN, quorum_remove,
                .flags = KVS_METHOD_WRITE | KVS_METHOD_LONG_POLL, KVS_PARAMS(NODE_PARAM),
                KVS_ANSWERS(QUORUM_ANSWER), .summary = "Remove a member"),

@@ -23,10 +23,12 @@
     "64 lowercase letters, digits, - and _, beginning with a letter.), " TABLE_SETTINGS(           \
         MEMBER, NO_MEMBER, NO_MEMBER) ALTERABLE
 #define FIRST_EPOCH                                                                                \
-    "first_epoch?: integer 1..4000000000 (for restores: new versions have at least this epoch, "   \
-    "and follow all that any cluster has issued so far)"
+    "first_epoch?: integer 1..4000000000 (only for kvsctl restore, which uses it to make the "     \
+    "versions of new writes greater than all earlier ones)"
 #define SIZES "[[integer]] (For each partition, its items and the bytes of their keys and values.)"
-#define ROOTS "roots?: integer 1.. (for restores: it counts as split from so many partitions)"
+#define ROOTS                                                                                      \
+    "roots?: integer 1.. (only for kvsctl restore: how many partitions the original table had "    \
+    "before its first split)"
 #define FLOWS                                                                                      \
     "memory_bytes?: integer, lag?: integer, reads_per_second?: integer, writes_per_second?: "      \
     "integer, read_p50_ms?: number, read_p99_ms?: number, write_p50_ms?: number, write_p99_ms?: "  \
@@ -57,8 +59,9 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      " (Secondary indexes to add to the existing ones.), drop_indexes?: [string] (The names of "
      "secondary indexes to delete.), replication_factor?: integer 1..9 (The new number of replicas "
      "of each partition. A job adds or removes replicas.), partitions?: integer 1..256 (The new "
-     "number of partitions, 2 to 8 times the present number. A job splits the table. The present "
-     "number cancels a running split. The only other field allowed with it is `servers`.), "
+     "number of partitions, 2 to 8 times the present number. A job splits the table. To cancel a "
+     "running split, give the number that the table had before that split. The only other field "
+     "allowed with it is `servers`.), "
      "servers?: [string] "
      "(Where the new partitions go; default: anywhere.), " FIRST_EPOCH "}"},
     {"Table",

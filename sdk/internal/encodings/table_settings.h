@@ -57,20 +57,22 @@ static inline int table_roots_fit(uint64_t roots, uint64_t partitions)
           WORD, evicts, WORDS("refuse", "evict"), .level = KVS_LEVEL_RULES)                       \
     ALTERABLE(unclean_recovery, "'manual'|'balanced'|'proactive'",                                 \
               WORD, unclean_recovery, WORDS("manual", "balanced", "proactive"))                    \
-    ALTERABLE(split_above_bytes, "integer|string (a longer Redis string is kept in pieces once "   \
-                                 "a part of it is changed. Default: 16MiB)",                       \
+    ALTERABLE(split_above_bytes, "integer|string (a Redis string above this size is kept in "      \
+                                 "pieces once a part of it is changed. Default: 16MiB)",           \
               COUNT, split_above_bytes, .max = KVS_VALUE_SIZE_MAX, .level = KVS_LEVEL_ENFORCED) \
-    ALTERABLE(durability, "'always'|'interval' (interval: writes do not wait for the disks. "      \
-                          "Default: always)",                                                      \
+    ALTERABLE(durability, "'always'|'interval' (interval: writes do not wait for the disks, "      \
+                          "which are synced periodically, so a power loss can lose the latest "    \
+                          "acknowledged writes. Default: always)",                                 \
               WORD, syncs_later, WORDS("always", "interval"), .level = KVS_LEVEL_ENFORCED)         \
-    ALTERABLE(packing, "'blocks'|'none'|'leaves' (which members of Redis collections share "       \
-                       "items. blocks: mainly those of lists and streams. leaves: also those of "  \
-                       "hashes, sets and sorted sets. Default: leaves for a Redis database in a "  \
-                       "cluster that began with 0.8 or later, otherwise blocks)",                  \
+    ALTERABLE(packing, "'blocks'|'none'|'leaves' (which small elements of Redis collections are "  \
+                       "stored together to save memory. none: no elements. blocks: those of "      \
+                       "lists and streams. leaves: also those of hashes, sets and sorted sets. "   \
+                       "Default: leaves for a Redis database in a cluster that began with 0.8 "    \
+                       "or later, otherwise blocks)",                                              \
               WORD, packing, WORDS("blocks", "none", "leaves"), .level = KVS_LEVEL_PROOF)          \
     ALTERABLE(slots, "'off'|'warn'|'on' (on: keys are placed as in Redis Cluster, so a Redis "     \
-                     "database can have several partitions. warn: count what that would refuse. "  \
-                     "Default: off)",                                                              \
+                     "database can have several partitions. warn: accept all commands, but "       \
+                     "count in a metric those that `on` would refuse. Default: off)",              \
               WORD, slots, WORDS("off", "warn", "on"), .level = KVS_LEVEL_SLOTS)
 /* clang-format on */
 
