@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * Joins resident pages into huge ones; see huge.h. */
-#define _DEFAULT_SOURCE /* madvise, mincore */
+#define _GNU_SOURCE /* madvise, mincore */
 #include "base/huge.h"
 
 #include <pthread.h>

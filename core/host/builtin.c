@@ -192,9 +192,10 @@ static void handle_plugins(void *self, struct kvs_request *req)
 
 static const char *const READY_KINDS[] = {"refilled", NULL};
 /* A header, because servers before 0.9.0 refuse an unknown query. */
-static const struct kvs_param READY_PARAMS[] = {KVS_HEADER(
-    "KVS-Ready", ENUM, .choices = READY_KINDS,
-    .help = "also fail after each start of the server, until its replicas have caught up")};
+static const struct kvs_param READY_PARAMS[] = {
+    KVS_HEADER("KVS-Ready", ENUM, .choices = READY_KINDS,
+               .help = "with this header, the server counts as ready only when its replicas have "
+                       "caught up after its start")};
 
 static const struct kvs_answer HEALTH_ANSWERS[] = {
     KVS_ANSWER(200, JSON, "Health", NULL, "The process is running.")};
@@ -206,7 +207,7 @@ static const struct kvs_answer METRICS_ANSWERS[] = {
 static const struct kvs_answer VERSION_ANSWERS[] = {
     KVS_ANSWER(200, JSON, "Version", NULL, "Versions.")};
 static const struct kvs_answer OPENAPI_ANSWERS[] = {
-    KVS_ANSWER(200, JSON, NULL, NULL, "This document.")};
+    KVS_ANSWER(200, JSON, NULL, NULL, "The OpenAPI description of this server.")};
 static const struct kvs_answer PLUGINS_ANSWERS[] = {
     KVS_ANSWER(200, JSON, "Plugins", NULL, "Loaded plugins.")};
 

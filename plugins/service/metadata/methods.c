@@ -177,7 +177,7 @@ static const struct kvs_answer ALTER_ANSWER[] = {
     KVS_ANSWER(200, "application/json", "Table", "KVS-Warning " METADATA_MAP_VERSION,
                "the table; with dry_run, `servers` is the plan of the split")};
 static const struct kvs_answer TABLES_ANSWER[] = {
-    ONE_ANSWER(200, "Tables", "the tables that the token covers, by name")};
+    ONE_ANSWER(200, "Tables", "the tables to which the token has access, sorted by name")};
 static const struct kvs_answer BEGIN_ANSWERS[] = {
     ONE_ANSWER(201, "Restore", "the restore has begun"),
     ONE_ANSWER(200, "Restore", "the plan, or what an earlier attempt has left")};
@@ -233,7 +233,7 @@ static const struct kvs_answer BALANCE_ANSWERS[] = {
     KVS_ANSWER(202, "application/json", "Job", "Location " METADATA_MAP_VERSION,
                "the job that performs the request")};
 static const struct kvs_answer SNAPSHOT_BEGUN[] = {
-    ONE_ANSWER(202, "NodeSnapshot", "the server has started; GET shows the progress")};
+    ONE_ANSWER(202, "NodeSnapshot", "the snapshots have begun; GET shows the progress")};
 static const struct kvs_answer SNAPSHOT_ANSWER[] = {
     ONE_ANSWER(200, "NodeSnapshot", "the progress")};
 static const struct kvs_answer TOKENS_ANSWER[] = {ONE_ANSWER(200, "Tokens", "all tokens")};
@@ -243,7 +243,7 @@ static const struct kvs_answer TOKEN_CHANGED[] = {ONE_ANSWER(200, "Token", "the 
 static const struct kvs_answer TOKEN_DELETED[] = {
     KVS_ANSWER(204, NULL, NULL, METADATA_MAP_VERSION, "the token was deleted")};
 static const struct kvs_answer FORGOTTEN[] = {
-    KVS_ANSWER(204, NULL, NULL, METADATA_MAP_VERSION, "they are no longer expected")};
+    KVS_ANSWER(204, NULL, NULL, METADATA_MAP_VERSION, "the status no longer names those archives")};
 static const struct kvs_answer OBJECT_ANSWER[] = {ONE_ANSWER(200, "Object", "done")};
 
 const struct kvs_method METADATA_METHODS[] = {
@@ -280,7 +280,9 @@ const struct kvs_method METADATA_METHODS[] = {
         .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE, KVS_PARAMS(ALTER_PARAMS),
         KVS_ANSWERS(ALTER_ANSWER), .body_types = "application/json application/merge-patch+json",
         .body_schema = "TablePatch", .body_size_max = BODY_MAX,
-        .summary = "Change the ttl, acks, replication, partitions, limits or indexes of a table"),
+        .summary = "Change the ttl, acks, replication, partitions, limits or indexes of a table",
+        .help = "Settings that you leave out keep their values. The defaults below apply only to "
+                "new tables."),
     KVS_METHOD("tables.rename", POST, "/v1/tables/{table}/rename", OPERATOR, tables_rename,
                .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE | KVS_METHOD_REPLACES_TABLES,
                KVS_PARAMS(TABLE_PARAM), KVS_ANSWERS(TABLE_ANSWER), .body_types = "application/json",
@@ -361,8 +363,8 @@ const struct kvs_method METADATA_METHODS[] = {
                .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE, KVS_PARAMS(NO_PARAMS),
                KVS_ANSWERS(OBJECT_ANSWER), .body_types = "application/json",
                .body_schema = "Recovery", .body_size_max = BODY_MAX,
-               .summary = "Let the cluster resume work after its metadata was restored from an "
-                          "older copy, which the storage servers have noticed"),
+               .summary = "Accept metadata that was restored from an older copy, so that the "
+                          "cluster resumes work"),
     KVS_METHOD("cluster.rebuild", POST, "/v1/cluster/rebuild", ADMIN, cluster_rebuild,
                .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE, KVS_PARAMS(NO_PARAMS),
                KVS_ANSWERS(OBJECT_ANSWER), .body_types = "application/json",

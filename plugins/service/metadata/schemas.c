@@ -8,13 +8,15 @@
     "[{name: string (The name by which queries refer to the index.), type?: string "               \
     "/^(string|number)(, ?(string|number))*$/ (The type of the values at each path. Default: "     \
     "string.), id?: integer (The number that the server has given to the index.), path?: string "  \
-    "(Up to four paths such as "                                                                   \
-    "$.owner,$.tags[*], or a JSON Pointer. Without it, the index is filled by KVS-Index.)}]"
+    "(A path such as $.owner, or a JSON Pointer. For a compound index, give up to four paths "     \
+    "with commas between them, such as $.owner,$.tags[*]. Without it, the index is filled by "     \
+    "KVS-Index.)}]"
 #define MEMBER(name, schema, ...) #name "?: " schema ", "
 #define NO_MEMBER(...)
 #define ALTERABLE                                                                                  \
     TABLE_SETTINGS(NO_MEMBER, MEMBER, MEMBER)                                                      \
-    "indexes?: " INDEXES " (All secondary indexes of the table.)"
+    "indexes?: " INDEXES                                                                           \
+    " (All secondary indexes of the table. Indexes that are not in this list are dropped.)"
 /* The name of the first member is missing in SPEC and TOKEN. It is added where they are used,
  * because that member is optional in requests ("partitions?: "), but not in responses. */
 #define SPEC                                                                                       \
@@ -46,9 +48,9 @@
 
 const struct kvs_schema METADATA_SCHEMAS[] = {
     {"Object", "object"},
-    {"TableSpec",
-     "{partitions?: " SPEC ", " FIRST_EPOCH ", " ROOTS
-     ", seed?: string (for restores: the `hash.seed` of the table that it will replace)}"},
+    {"TableSpec", "{partitions?: " SPEC ", " FIRST_EPOCH ", " ROOTS
+                  ", seed?: string (only for kvsctl restore: the `hash.seed` of the table that the "
+                  "new table will replace)}"},
     {"TableName",
      "{name: string ..64 (The new name of the table.), keep_as?: string ..64 (If another table has "
      "the new name, that table is renamed to this. Without `keep_as`, the new name must be free.), "
@@ -195,7 +197,8 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
                 "memory_bytes_after?: integer}]}"},
     {"Jobs", "{next?: string, jobs: [Job]}"},
     {"QuorumMember", "{id: string (The id of the new metadata server.), address: string (host:port "
-                     "of its consensus listener), role?: 'voter'|'standby' (A standby keeps a copy "
+                     "at which the server listens for the other metadata servers), role?: "
+                     "'voter'|'standby' (A standby keeps a copy "
                      "of the metadata, but does not vote. Default: voter.)}"},
     {"QuorumTransfer",
      "{id?: string (The voter that becomes the leader. By default, kvs chooses one.)}"},

@@ -553,7 +553,7 @@ static void put_long_field(struct writer *w, const struct kvs_slice *words, size
     char text[ID_SIZE];
 
     make_room(w, first, 2);
-    put_member(w, first, count);
+    put_member(w, first, count < KVS_ARRAY_COUNT(first) ? count : KVS_ARRAY_COUNT(first));
     for (size_t at = PIECE_BYTES; at < value.len; at += PIECE_BYTES) {
         struct kvs_slice piece = kvs_slice(value.ptr + at, least(value.len - at, PIECE_BYTES));
 

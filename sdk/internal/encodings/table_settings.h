@@ -39,7 +39,7 @@ static inline int table_roots_fit(uint64_t roots, uint64_t partitions)
               COUNT, min_isr, .min = 1, .max = META_REPLICA_MAX)                                   \
     ALTERABLE(acks, "'none'|'leader'|'all'",                                                       \
               WORD, acks, WORDS("none", "leader", "all"), .fallback = 2)                           \
-    ALTERABLE(ttl, "string|null (a duration, or none)",                                            \
+    ALTERABLE(ttl, "string|null (the default time to live of items; null: no expiry)",             \
               TTL, ttl_ms, .fallback = 0)                                                          \
     FIXED(index, "string",                                                                         \
           PLUGIN, index, .plugin = "btree")                                                        \
@@ -57,18 +57,19 @@ static inline int table_roots_fit(uint64_t roots, uint64_t partitions)
           WORD, evicts, WORDS("refuse", "evict"), .level = KVS_LEVEL_RULES)                       \
     ALTERABLE(unclean_recovery, "'manual'|'balanced'|'proactive'",                                 \
               WORD, unclean_recovery, WORDS("manual", "balanced", "proactive"))                    \
-    ALTERABLE(split_above_bytes, "integer|string (a Redis string above this size is kept in "      \
-                                 "pieces once a part of it is changed. Default: 16MiB)",           \
+    ALTERABLE(split_above_bytes, "integer|string (when a command such as APPEND changes a Redis "  \
+                                 "string above this size, kvs stores the string as several "       \
+                                 "items, so that later changes write less. Default: 16MiB)",       \
               COUNT, split_above_bytes, .max = KVS_VALUE_SIZE_MAX, .level = KVS_LEVEL_ENFORCED) \
     ALTERABLE(durability, "'always'|'interval' (interval: writes do not wait for the disks, "      \
                           "which are synced periodically, so a power loss can lose the latest "    \
                           "acknowledged writes. Default: always)",                                 \
               WORD, syncs_later, WORDS("always", "interval"), .level = KVS_LEVEL_ENFORCED)         \
     ALTERABLE(packing, "'blocks'|'none'|'leaves' (which small elements of Redis collections are "  \
-                       "stored together to save memory. none: no elements. blocks: those of "      \
-                       "lists and streams. leaves: also those of hashes, sets and sorted sets. "   \
-                       "Default: leaves for a Redis database in a cluster that began with 0.8 "    \
-                       "or later, otherwise blocks)",                                              \
+                       "stored together to save memory. With `none`, no elements are. With "       \
+                       "`blocks`, those of lists and streams are. With `leaves`, those of "        \
+                       "hashes, sets and sorted sets are, too. Default: `leaves` for a Redis "     \
+                       "database in a cluster that began with 0.8 or later, otherwise `blocks`)",  \
               WORD, packing, WORDS("blocks", "none", "leaves"), .level = KVS_LEVEL_PROOF)          \
     ALTERABLE(slots, "'off'|'warn'|'on' (on: keys are placed as in Redis Cluster, so a Redis "     \
                      "database can have several partitions. warn: accept all commands, but "       \

@@ -464,7 +464,7 @@ void reply_entry(struct out *o, struct id id, struct kvs_slice fields)
 int page_takes_entry(struct page *p, struct kvs_slice fields, int must)
 {
     struct kvs_reader r = kvs_read_begin(fields);
-    size_t size = 2 * ID_TEXT_SIZE + fields.len;
+    size_t size = (size_t)2 * ID_TEXT_SIZE + fields.len;
 
     /* In a small entry, a miscount is covered by the spare room of the page. */
     while (fields.len > UNCOUNTED_SIZE_MAX && r.rest.len > 0) {
