@@ -82,7 +82,7 @@ def events_follow_their_commit(connect):
     r.refuses("Invalid event class", "CONFIG", "SET", "notify-keyspace-events", "Ky")
     long = b"\xff" * 2000
     listener("PSUBSCRIBE", "__keyspace@0__:*")
-    r.refuses("exceeds", "EVAL", "redis.call('set', 'undone', 1) redis.call('set', 'large', string.rep(string.rep('x', 4096), 4097))", 0)
+    r.refuses("exceeds", "EVAL", "redis.call('set', 'undone', 1) redis.call('rpush', 'large', string.rep(string.rep('x', 4096), 4097))", 0)
     r("EVAL", "redis.call('set', 'once', 1) redis.call('publish', 'none', 1)", 0)
     r.pipeline([["DEL", "once"], ["SET", long, 1, "PX", 1]])
     heard = [listener.read()[2:] for _ in range(3)]
