@@ -486,7 +486,7 @@ static const struct argp_option TOKEN_OPTIONS[] = {
      "also create, restore and delete them. It cannot change anything else",
      0},
     {"deny", 'd', "COMMANDS", 0,
-     "Redis commands that it may not run, as in 'flushdb,keys' or '@dangerous'", 0},
+     "Redis commands that the token may not run, as in 'flushdb,keys' or '@dangerous'", 0},
     {"channels", 'c', "PATTERNS", 0, "limit it to these Redis channels, as in 'shop:*,news'", 0},
     {"name", 'n', "NAME", 0, "name of the token in logs and lists", 0},
     {"expires", 'e', "TIME", 0, "lifetime, as in 12h or 90d; default: unlimited", 0},

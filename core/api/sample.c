@@ -334,7 +334,8 @@ static const struct kvs_method METHODS[] = {
     KVS_METHOD("host.requests", GET, "/v1/requests", OPERATOR, handle_requests,
                KVS_ANSWERS(ANSWERS), .summary = "List slow requests and hot keys of this server",
                .help = "The response has the slowest requests of the last 15 to 30 minutes. Its "
-                       "other figures come from a sample of one in every `one_in` requests.")};
+                       "other figures come from a sample of the requests; the field `one_in` says "
+                       "how many requests each sampled one stands for.")};
 
 static const struct kvs_schema SCHEMAS[] = {
     {"Requests",

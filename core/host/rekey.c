@@ -346,13 +346,13 @@ static const struct kvs_method METHODS[] = {
     KVS_METHOD(
         "host.encryption", GET, "/v1/encryption", VIEWER, handle_status, KVS_ANSWERS(ANSWERS),
         .summary = "Show how much of this server's data is encrypted with each encryption key"),
-    KVS_METHOD("host.rewrite", POST, "/v1/encryption/rewrite", ADMIN, handle_rewrite,
-               .flags = KVS_METHOD_WRITE, KVS_PARAMS(REWRITE_PARAMS), KVS_ANSWERS(ANSWERS),
-               .summary = "Rewrite some of this server's files with the current encryption key, "
-                          "which is the top line of its key file",
-               .help =
-                   "Repeat this until to_rewrite has no files. If this is a metadata server that "
-                   "does not lead, send each of these requests to the metadata leader as well."),
+    KVS_METHOD(
+        "host.rewrite", POST, "/v1/encryption/rewrite", ADMIN, handle_rewrite,
+        .flags = KVS_METHOD_WRITE, KVS_PARAMS(REWRITE_PARAMS), KVS_ANSWERS(ANSWERS),
+        .summary = "Rewrite some of this server's files with the current encryption key, "
+                   "which is the top line of its key file",
+        .help = "Repeat this until to_rewrite has no files. If the server is a metadata server "
+                "that does not lead, send each of these requests to the metadata leader as well."),
 };
 
 static const struct kvs_schema SCHEMAS[] = {

@@ -491,7 +491,8 @@ const struct kvs_method METADATA_METHODS[] = {
     KVS_METHOD("quorum.snapshot", POST, "/v1/quorum/snapshot", ADMIN, quorum_snapshot,
                .flags = KVS_METHOD_WRITE | KVS_METHOD_LONG_POLL, KVS_PARAMS(NO_PARAMS),
                KVS_ANSWERS(QUORUM_ANSWER),
-               .summary = "Write a snapshot of this member's state and compact its log"),
+               .summary = "Make the metadata server that you call write its metadata to a file, "
+                          "and shorten its log"),
     KVS_METHOD("tokens.list", GET, "/v1/tokens", ADMIN, tokens_list, KVS_PARAMS(NO_PARAMS),
                KVS_ANSWERS(TOKENS_ANSWER), .summary = "List the API tokens of the cluster"),
     KVS_METHOD("tokens.create", POST, "/v1/tokens", ADMIN, tokens_create,

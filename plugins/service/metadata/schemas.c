@@ -9,8 +9,8 @@
     "/^(string|number)(, ?(string|number))*$/ (The type of the values at each path. Default: "     \
     "string.), id?: integer (The number that the server has given to the index.), path?: string "  \
     "(A path such as $.owner, or a JSON Pointer. For a compound index, give up to four paths "     \
-    "with commas between them, such as $.owner,$.tags[*]. Without it, the index is filled by "     \
-    "KVS-Index.)}]"
+    "with commas between them, such as $.owner,$.tags[*]. If the index has no path, each write "   \
+    "names the indexed values in its header KVS-Index.)}]"
 #define MEMBER(name, schema, ...) #name "?: " schema ", "
 #define NO_MEMBER(...)
 #define ALTERABLE                                                                                  \
@@ -37,8 +37,8 @@
     "number, sync_ms?: number (How long its disk takes to make a write durable.)"
 #define TOKEN                                                                                      \
     "string (The tables that the token may use, as globs separated by commas. * matches all "      \
-    "tables.), deny?: string (Redis commands that it may not "                                     \
-    "run, separated by commas), channels?: string (Patterns of the Redis channels that the token " \
+    "tables.), deny?: string (Redis commands that the token may not run, separated by commas), "   \
+    "channels?: string (Patterns of the Redis channels that the token "                            \
     "may use.), name: string ..63 (The name of the token in logs and lists.), role: "              \
     "'viewer'|'writer'|'operator'|'admin' (What the token may do. Each role includes the roles "   \
     "before it.)"
@@ -169,7 +169,7 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
                      "The first is the preferred leader.)}"},
     {"Rebuild", "{accept_data_loss?: boolean (continue without absent servers, and set aside "
                 "tables created since the loss), "
-                "decline?: boolean (begin as a new cluster instead)}"},
+                "decline?: boolean (do not rebuild the metadata, but begin as a new cluster)}"},
     {"Recovery",
      "{accept_data_loss: true (Confirms that the newer changes of the metadata are given up.)}"},
     {"Release", "{partition_epoch: integer (The `partition_epoch` that the partition had when the "
