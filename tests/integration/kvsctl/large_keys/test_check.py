@@ -115,10 +115,17 @@ def test_the_saved_file_brings_a_scattered_key_back(stage, repair):
 @pytest.mark.blocks
 def test_parts_with_a_partition_key(stage, repair):
     """Redis clients do not see those of one key, and no cleaner those of the other."""
-    table, members = stage.table(), " ".join(map(str, range(1200)))
-    table.call(
+    source, table = stage.table(), stage.table()
+    members = " ".join(map(str, range(1200)))
+    source.call(
         "redis", f"SADD k {members}\nSADD old {members}\nDEL old", "partition_key=k"
     )
+    head, *parts = source.items()
+    # Up to 0.9.0, that call gave its partition key to the parts of both keys.
+    for part in parts:
+        part.pop("partition_key_base64", None)
+        part["partition_key"] = "k"
+    table.write("put", [head, *parts])
     told = table.check(status=8)
     assert (told["torn"], told["stray"]) == (1, 1201)
     assert repair(table)[0] == ["restored"]
