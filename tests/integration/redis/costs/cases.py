@@ -12,7 +12,7 @@ SETBIT text $i 1; SETRANGE text $i z; APPEND text z; BITFIELD text INCRBY u8 64 
 EXISTS zset; TYPE zset; TOUCH zset; TTL zset; PTTL zset; EXPIRETIME zset; PEXPIRETIME zset; OBJECT ENCODING zset; DBSIZE; RANDOMKEY
 EXPIRE zset 900$i; PEXPIRE hash 900000$i; EXPIREAT set 400000000$i; PEXPIREAT list 400000000000$i; PERSIST zset; DEL a$i; UNLINK b$i
 SCAN 0 COUNT 10; RENAME r$i r$j; RENAMENX q$i q$j
-HGET hash $m; HMGET hash $m; HEXISTS hash $m; HSTRLEN hash $m; HLEN hash; HSET hash $m $i; HMSET hash $m $i; HSETNX hash x$i v; HSETRANGE hash $m 0 v
+HGET hash $m; HMGET hash $m; HEXISTS hash $m; HSTRLEN hash $m; HLEN hash; HSET hash $m $i; HMSET hash $m $i; HSETNX hash x$i v; HSETRANGE hash $m 0 1
 HINCRBY hash $m 1; HINCRBYFLOAT hash f 1.5; HDEL hash x$i; HRANDFIELD hash; HRANDFIELD hash 3; HSCAN hash 0 COUNT 10
 HGETDEL hash FIELDS 1 $m; HGET timed $m; HLEN timed; HRANDFIELD timed; HSCAN timed 0 COUNT 10; HTTL timed FIELDS 1 $m; HPTTL timed FIELDS 1 $m
 HEXPIRETIME timed FIELDS 1 $m; HPEXPIRETIME timed FIELDS 1 $m; HEXPIRE timed 9000 FIELDS 1 $m; HPEXPIRE timed 8000000 FIELDS 1 $m
