@@ -25,7 +25,7 @@ def test_the_stated_cost_of_an_item_is_what_storage_counts(server):
         partition = db.http("GET", "/partitions")["partitions"][0]
         return partition["replica_status"][0].get("memory_bytes", 0)
 
-    db = server.database()
+    db = server.database(first_epoch=125_000_000)  # as after any change of the leader
     load(db, (["SET", f"k{i * 7919 % 20000}", "v" * (i % 30)] for i in range(20000)))
     stated = db.usage()
     shortly("they agree", lambda: 0.93 < stated / (counted() + 1) < 1.07)

@@ -3,7 +3,7 @@
  * A version of an item.
  *
  *   header        12 bytes, or 22 if it is wide: one of its numbers is large, or it has a partition
- *                 key
+ *                 key. The epoch is large after the first change of the leader
  *   [expiry]      8 bytes big-endian, if ITEM_EXPIRES. Expiry and name are adjacent, because
  *                 together they are the item's key in the expiry index
  *   name          key and partition key: name.h
