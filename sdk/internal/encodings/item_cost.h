@@ -5,8 +5,7 @@
 #define KVS_ITEM_COST_H
 
 /* Bytes of memory besides its key and value: its header, the rounding of its size, and its place in
- * the primary key index. It assumes the wide header, which items get after the first change of
- * their leader. The test packing/test_fitting.py compares this with a server. */
-#define ITEM_COST 40u
+ * the primary key index. The test packing/test_fitting.py compares this with a server. */
+#define ITEM_COST 30u
 
 #endif

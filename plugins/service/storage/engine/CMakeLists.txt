@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 # The partition engine as a library of its own, so that tests can link it without the service.
 add_library(storage-engine STATIC layout/name.c layout/item.c layout/slab.c layout/record.c layout/position.c
+  layout/epoch_table.c
   calls/fiber.c calls/long.c calls/parts.c calls/reads.c calls/repeats.c calls/room.c calls/run.c calls/states.c calls/turns.c calls/writes.c
   keys/ids.c keys/inspect.c keys/layouts.c keys/load.c
   partition.c secondary.c secondary_keys.c build.c write.c operation.c documents.c confirm.c expire.c expiry.c space/clean.c space/evict.c

@@ -199,7 +199,7 @@ void partition_copy_on(struct partition *p, struct kvs_slice prefix, struct copi
             char parts[KVS_KEY_SIZE_MAX];
             struct record one = version_record(p, it, parts);
 
-            take_record(r, CHANGE_COPY, &one, (struct version){item_epoch(it), item_offset(it)}, 0);
+            take_record(r, CHANGE_COPY, &one, item_version(p, it), 0);
             r->room -= (int64_t)one.value.len;
         }
         memcpy(c->name, name.ptr, name.len);

@@ -10,9 +10,9 @@
 
 /* ---- digests --------------------------------------------------------------------------------- */
 
-static uint64_t digest_of(const struct item *it)
+static uint64_t digest_of(const struct item *it, uint32_t epoch)
 {
-    uint64_t fields[3] = {item_offset(it), item_epoch(it), item_expires_at(it)};
+    uint64_t fields[3] = {item_offset(it), epoch, item_expires_at(it)};
     char room[KVS_KEY_SIZE_MAX];
     struct item_parts parts;
 
@@ -32,7 +32,7 @@ static int digest_visit(void *arg, void *entry)
     struct digest *d = arg;
     const struct item *it = version_visible(d->p, entry, READ_COMMITTED);
 
-    d->sum += it == NULL ? 0 : digest_of(it);
+    d->sum += it == NULL ? 0 : digest_of(it, item_version(d->p, it).epoch);
     return 0;
 }
 
@@ -66,7 +66,7 @@ int partition_digest_step(struct partition *p, struct digest_walk *walk, uint32_
         const struct item *it = version_visible(p, c.entry, READ_COMMITTED);
 
         if (it != NULL) {
-            walk->sum += digest_of(it);
+            walk->sum += digest_of(it, item_version(p, it).epoch);
             bytes += item_size(it);
         }
         last = item_name(c.entry);
@@ -82,7 +82,7 @@ int partition_digest_step(struct partition *p, struct digest_walk *walk, uint32_
 
 uint64_t partition_item_digest(const struct item_view *item)
 {
-    return digest_of(item->item);
+    return digest_of(item->item, item->version.epoch);
 }
 
 /* ---- indexes --------------------------------------------------------------------------------- */

@@ -34,20 +34,19 @@ uint64_t partition_present_size(struct partition *p, const struct write_op *op)
     return it == NULL ? 0 : item_value_len(it);
 }
 
-static int conditions_hold(struct write_op *op, const struct item *it)
+static int conditions_hold(const struct partition *p, struct write_op *op, const struct item *it)
 {
-    op->version =
-        it == NULL ? (struct version){0} : (struct version){item_epoch(it), item_offset(it)};
+    op->version = it == NULL ? (struct version){0} : item_version(p, it);
     if ((op->if_absent && it != NULL) || (op->if_present && it == NULL)) {
         return 0;
     }
-    return !op->if_match || (it != NULL && item_epoch(it) == op->if_version.epoch &&
-                             item_offset(it) == op->if_version.offset);
+    return !op->if_match || (it != NULL && op->version.epoch == op->if_version.epoch &&
+                             op->version.offset == op->if_version.offset);
 }
 
 int op_would_run(const struct partition *p, struct write_op *op, const struct item *it)
 {
-    return conditions_hold(op, it) && (op->kind != WRITE_PATCH || it != NULL) &&
+    return conditions_hold(p, op, it) && (op->kind != WRITE_PATCH || it != NULL) &&
            (op->kind != WRITE_PUT || op->value.len <= p->conf.limits.max_value_bytes);
 }
 
@@ -136,8 +135,7 @@ static uint32_t commit_version(struct partition *p, struct batch *b, struct writ
     record_put(&b->buf, &v->record);
     b->append.count++;
     b->adds |= op->kind != WRITE_DELETE;
-    op->version.epoch = item_epoch(fresh);
-    op->version.offset = item_offset(fresh);
+    op->version = item_version(p, fresh);
     return v->success;
 }
 
@@ -489,7 +487,7 @@ uint32_t op_run(struct partition *p, struct batch *b, struct write_batch *wb, st
                 uint64_t now_ms)
 {
     struct item *it = op_present(p, op, now_ms);
-    int holds = conditions_hold(op, it);
+    int holds = conditions_hold(p, op, it);
 
     if (op->kind == WRITE_GET) {
         get_count(p, it);
@@ -537,7 +535,7 @@ uint32_t op_read(struct partition *p, const struct write_batch *wb, struct write
         return WRITE_UNDECIDED;
     }
     get_count(p, it);
-    if (!wb->replayed && !conditions_hold(op, it)) {
+    if (!wb->replayed && !conditions_hold(p, op, it)) {
         return WRITE_PRECONDITION;
     }
     if (it == NULL) {

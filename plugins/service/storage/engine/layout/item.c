@@ -5,7 +5,7 @@
 
 #include "partition_private.h"
 
-#define EXTRA_MASK ((1u << NARROW_EPOCH_BITS) - 1)
+#define EXTRA_MASK ((1u << EPOCH_NUMBER_BITS) - 1)
 
 struct shared_value {
     uint64_t refs;
@@ -82,7 +82,7 @@ void item_parts(const struct item *it, struct item_parts *ret, char room[KVS_KEY
     ret->value = kvs_slice(ret->shared != NULL ? ret->shared->bytes : p, item_value_len(it));
     ret->expires_at_ms = item_expires_at(it);
     ret->offset = item_offset(it);
-    ret->epoch = item_epoch(it);
+    ret->epoch = 0;
     ret->tombstone = (it->flags & ITEM_TOMBSTONE) != 0;
 }
 
@@ -120,22 +120,21 @@ static void own_free(const struct kvs_host *host, struct slabs *slabs, struct it
     }
 }
 
-static int is_narrow(const struct item_parts *parts, size_t name_len, size_t partition_key_len)
+static int fits_narrow(const struct item_parts *parts, size_t name_len, size_t partition_key_len)
 {
-    return partition_key_len == 0 && parts->epoch >> NARROW_EPOCH_BITS == 0 &&
-           name_len >> NARROW_NAME_BITS == 0 && parts->value.len >> NARROW_VALUE_BITS == 0 &&
-           parts->offset >> NARROW_OFFSET_BITS == 0;
+    return partition_key_len == 0 && name_len >> NARROW_NAME_BITS == 0 &&
+           parts->value.len >> NARROW_VALUE_BITS == 0 && parts->offset >> NARROW_OFFSET_BITS == 0;
 }
 
-/* Returns the end of the header. Its flags and its type are zero. */
+/* Returns the end of the header. Its flags and its type are zero. An epoch_number of -1 makes it wide. */
 static char *header_write(struct item *it, const struct item_parts *parts, size_t name_len,
-                          size_t partition_key_len)
+                          size_t partition_key_len, int epoch_number)
 {
     struct narrow_header *narrow = (struct narrow_header *)it;
     struct wide_header *wide = (struct wide_header *)it;
 
-    if (KVS_LIKELY(is_narrow(parts, name_len, partition_key_len))) {
-        *it = (struct item){.extra = parts->epoch & EXTRA_MASK};
+    if (KVS_LIKELY(epoch_number >= 0)) {
+        *it = (struct item){.extra = (unsigned)epoch_number & EXTRA_MASK};
         narrow->numbers =
             (parts->offset << NARROW_VALUE_BITS | parts->value.len) << NARROW_NAME_BITS | name_len;
         return (char *)(narrow + 1);
@@ -148,16 +147,18 @@ static char *header_write(struct item *it, const struct item_parts *parts, size_
     return (char *)(wide + 1);
 }
 
-struct item *item_new(const struct kvs_host *host, struct slabs *slabs,
+struct item *item_new(const struct kvs_host *host, struct slabs *slabs, struct epoch_table *epochs,
                       const struct item_parts *parts, int type)
 {
     char room[NAME_SIZE_MAX];
     struct kvs_slice name = name_make(parts->key, parts->partition_key, room);
     int alone = parts->partition_key.len == 0 || kvs_slice_eq(parts->partition_key, parts->key);
     size_t partition_key_len = alone ? 0 : parts->partition_key.len;
-    size_t header_size = is_narrow(parts, name.len, partition_key_len)
-                             ? sizeof(struct narrow_header)
-                             : sizeof(struct wide_header);
+    int epoch_number = fits_narrow(parts, name.len, partition_key_len)
+                           ? epoch_table_number(host, &storage_other, epochs, parts->epoch)
+                           : -1;
+    size_t header_size =
+        epoch_number >= 0 ? sizeof(struct narrow_header) : sizeof(struct wide_header);
     size_t size = header_size + (parts->expires_at_ms != 0 ? 8 : 0) + name.len +
                   (parts->indexes.len > 0 ? 2 + parts->indexes.len : 0) +
                   (type < 0 ? 1 + parts->content_type.len : 0) + own_value_size(parts->value.len);
@@ -170,7 +171,7 @@ struct item *item_new(const struct kvs_host *host, struct slabs *slabs,
     if (it == NULL) {
         return NULL;
     }
-    p = header_write(it, parts, name.len, partition_key_len);
+    p = header_write(it, parts, name.len, partition_key_len, epoch_number);
     it->type = type < 0 ? 0 : (uint8_t)type;
     it->flags = (uint8_t)(packed | (parts->tombstone ? ITEM_TOMBSTONE : 0));
     if (parts->expires_at_ms != 0) {

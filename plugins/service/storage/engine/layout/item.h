@@ -3,7 +3,7 @@
  * A version of an item.
  *
  *   header        12 bytes, or 22 if it is wide: one of its numbers is large, or it has a partition
- *                 key. The epoch is large after the first change of the leader
+ *                 key. A narrow header holds the epoch's number in the partition's epoch_table
  *   [expiry]      8 bytes big-endian, if ITEM_EXPIRES. Expiry and name are adjacent, because
  *                 together they are the item's key in the expiry index
  *   name          key and partition key: name.h
@@ -18,6 +18,7 @@
 
 #include <stddef.h>
 
+#include "epoch_table.h"
 #include "name.h"
 #include "partition.h"
 #include "slab.h"
@@ -39,10 +40,9 @@ struct item {
     uint8_t type;                     /* number of the interned content type */
     uint16_t uses : 2, is_spared : 1; /* see evict.c, pack.c */
     uint16_t is_wide : 1;
-    uint16_t extra : 12; /* the epoch; or if it is wide, the length of the partition key */
+    uint16_t extra : 12; /* the epoch's number; or if it is wide, the length of the partition key */
 } __attribute__((packed));
 
-#define NARROW_EPOCH_BITS  12u
 #define NARROW_NAME_BITS   8u
 #define NARROW_VALUE_BITS  13u
 #define NARROW_OFFSET_BITS 43u
@@ -61,7 +61,7 @@ struct wide_header {
 
 KVS_STATIC_ASSERT(sizeof(struct narrow_header) == 12, "the cost of a usual item");
 KVS_STATIC_ASSERT(sizeof(struct wide_header) == 22, "the cost of any other");
-KVS_STATIC_ASSERT(KVS_KEY_SIZE_MAX < 1u << NARROW_EPOCH_BITS, "a partition key fits `extra`");
+KVS_STATIC_ASSERT(KVS_KEY_SIZE_MAX < 1u << EPOCH_NUMBER_BITS, "a partition key fits `extra`");
 
 static inline uint64_t narrow_numbers(const struct item *it)
 {
@@ -79,9 +79,9 @@ static inline uint64_t item_offset(const struct item *it)
                        : narrow_numbers(it) >> (NARROW_NAME_BITS + NARROW_VALUE_BITS);
 }
 
-static inline uint32_t item_epoch(const struct item *it)
+static inline uint32_t item_epoch(const struct epoch_table *table, const struct item *it)
 {
-    return it->is_wide ? wide_header_of(it)->epoch : it->extra;
+    return it->is_wide ? wide_header_of(it)->epoch : table->epochs[it->extra];
 }
 
 static inline uint32_t item_value_len(const struct item *it)
@@ -115,7 +115,7 @@ struct item_parts {
     struct kvs_slice key, partition_key, value, indexes, content_type;
     uint64_t expires_at_ms; /* 0: never */
     uint64_t offset;
-    uint32_t epoch;
+    uint32_t epoch; /* only for item_new; item_epoch reads it */
     uint32_t tombstone;
     struct shared_value *shared; /* where the value was when it was read from an item, or NULL */
 };
@@ -166,7 +166,7 @@ size_t item_own_size(const struct item *it);     /* size of its allocation */
 void item_parts(const struct item *it, struct item_parts *ret, char room[KVS_KEY_SIZE_MAX]);
 /* Creates an item, or returns NULL if out of memory. slabs may be NULL. type is the number of the
  * interned content type, or -1. */
-struct item *item_new(const struct kvs_host *host, struct slabs *slabs,
+struct item *item_new(const struct kvs_host *host, struct slabs *slabs, struct epoch_table *epochs,
                       const struct item_parts *parts, int type);
 void item_free(const struct kvs_host *host, struct slabs *slabs, struct item *it);
 
