@@ -126,7 +126,8 @@ static int fits_narrow(const struct item_parts *parts, size_t name_len, size_t p
            parts->value.len >> NARROW_VALUE_BITS == 0 && parts->offset >> NARROW_OFFSET_BITS == 0;
 }
 
-/* Returns the end of the header. Its flags and its type are zero. An epoch_number of -1 makes it wide. */
+/* Returns the end of the header. Its flags and its type are zero. It is wide if epoch_number
+ * is -1. */
 static char *header_write(struct item *it, const struct item_parts *parts, size_t name_len,
                           size_t partition_key_len, int epoch_number)
 {
