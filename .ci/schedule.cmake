@@ -37,6 +37,8 @@ if(parts MATCHES full)
 endif()
 if(parts MATCHES all)
   variant(profiled "")
+  job(debug 26000 ${top}/packaging/dev test --debug)
+  set_tests_properties(debug PROPERTIES RUN_SERIAL ON) # its tests do not know of those in this schedule
   job(fuzzing 25000 ${top}/packaging/dev fuzz 30)
   set_tests_properties(fuzzing PROPERTIES RUN_SERIAL ON) # its power is its share of the processors
 endif()

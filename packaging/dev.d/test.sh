@@ -62,7 +62,19 @@ test_profiled() {
     ctest_in build-profiled -L '^profiled$'
 }
 
-verb_test() { # [--all] [FOLDER..] | --profiled
+# Without optimization, the compiler warns of other things, and keeps calls that a release build removes.
+test_debug() {
+    install_for_tests
+    stage "debug: build"
+    configure build-debug -DCMAKE_BUILD_TYPE=Debug -DKVS_WERROR=ON
+    build_in build-debug
+    build_pages
+    build_javascript
+    stage "debug: the quick tests"
+    ctest_in build-debug -L '^quick$'
+}
+
+verb_test() { # [--all] [FOLDER..] | --profiled | --debug
     local lists=() chosen=() less=(-LE '^long$') which="all but the long tests"
     if [ $# = 0 ]; then
         test_quickly
@@ -70,6 +82,10 @@ verb_test() { # [--all] [FOLDER..] | --profiled
     fi
     if [ "$*" = --profiled ]; then
         test_profiled
+        return
+    fi
+    if [ "$*" = --debug ]; then
+        test_debug
         return
     fi
     if [ "$1" = --all ]; then
