@@ -110,14 +110,14 @@ bench_rows() {
 # tests/bench/run_<NAME>.sh or <NAME>/run.sh, and only prints its rows; `cluster` includes failover and catchup.
 verb_bench() {
     local -A tables=([server]="get put cache memory snapshot pages growth"
-        [servers]="cluster failover catchup partitions metadata")
+        [servers]="cluster failover catchup partitions metadata" [queries]=queries [search]=search)
     local name scripts
     install_for_tests
     install_missing python3-redis nghttp2-client valgrind # what the benchmarks compare and measure with
     mkdir -p build # for the tables
     bench_valkey
     bench_etcd
-    [ $# -gt 0 ] || set -- release speed loops redis cliffs paced slots ${JSON_MODULE:+json} server servers split
+    [ $# -gt 0 ] || set -- release speed loops redis cliffs large paced slots ${JSON_MODULE:+json} search queries server servers split
     for name in "$@"; do
         case $name in
             speed) bench_versus speed speed replicas; continue ;;
@@ -127,6 +127,7 @@ verb_bench() {
             paced) bench_paced; continue ;;
             json) bench_beside json valkey-json; continue ;;
             cliffs) bench_beside cliffs Valkey; continue ;;
+            large) bench_beside large Valkey; continue ;;
             slots) bench_slots; continue ;;
             split) bench_split; continue ;;
             cluster) scripts=(cluster failover catchup) ;;

@@ -73,7 +73,10 @@ cost() {
         >>"$work/$name.cost.runs"
 }
 
-# costs WHAT NAME OTHER: a row like those of `versus`, with two of these
+# cost_row WHAT NAME OTHER: a row with two of these
+cost_row() { row "$1" "$(ratio "$(of "$2.cost" 1)" 1000) us" "$(ratio "$(of "$3.cost" 1)" 1000) us" "$(over "$2.cost" "$3.cost" 1)"; }
+
+# costs WHAT NAME OTHER: the same as a row like those of `versus`, with the sleeps
 costs() {
     local name cells=()
     for name in "$2" "$3"; do

@@ -40,7 +40,7 @@ compare() { # WHAT REQUESTS COMMAND..; the function $before precedes each turn
             redis_port=${port[$name]} cost $name "${pid[$name]}" "$2" run_redis $name '' "$2" -r 1000000 -c 20 "${@:3}"
         done
     done
-    row "$1" "$(ratio "$(of kvs.cost 1)" 1000) us" "$(ratio "$(of valkey.cost 1)" 1000) us" "$(over kvs.cost valkey.cost 1)"
+    cost_row "$1" kvs valkey
 }
 
 prepare 30000 "'pfadd', 'seen' .. i % 3, i"

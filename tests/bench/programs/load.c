@@ -4,6 +4,7 @@
  *
  *   load -p PORT -o get    -u /v1/tables/t/items/k{}               random numbers below -k for {}
  *   load -p PORT -o put    -u /v1/tables/t/items/k{} -v 100
+ *   load -p PORT -o patch  -u /v1/tables/t/items/k{} -j '{"a":1}'  a JSON Merge Patch
  *   load -p PORT -o batch  -u /v1/tables/t/batch -b 100            random keys, NDJSON
  *   load -p PORT -o fill   -u /v1/tables/t/batch -b 100 -k 1000000 every key once, then ends
  *   load -p PORT -o etcd                                           PUT through etcd's gateway
@@ -18,6 +19,7 @@
  *   -n ends after this many requests
  *   -k keys (100000)  -v value bytes (100)  -b operations of a batch (100)
  *   -i tags: indexes every item
+ *   -j JSON: the body of a put or a patch; another random number replaces its first {}
  *   -H 'Name: value': an additional header; a 304 then counts as success
  *   -e ADDRESS:PORT,..    instead of -p: several servers; client i uses server i mod their number
  *   -P PARTITIONS:SEED    of the table, with keys k{}: get and put go to the partition's leader
@@ -61,6 +63,7 @@
 
 struct options opt = {.op = OP_GET,
                       .target = "/",
+                      .json = "",
                       .clients = 64,
                       .requests = UINT64_MAX,
                       .batch = 100,
@@ -463,7 +466,7 @@ static void run(void)
 
 static enum op op_named(const char *name)
 {
-    static const char *const NAMES[] = {"get",  "put", "batch",   "fill",  "etcd",
+    static const char *const NAMES[] = {"get",  "put", "patch",   "batch", "fill",   "etcd",
                                         "resp", "set", "waitaof", "piped", "command"};
 
     for (size_t i = 0; i < sizeof NAMES / sizeof NAMES[0]; i++) {
@@ -471,7 +474,8 @@ static enum op op_named(const char *name)
             return (enum op)i;
         }
     }
-    (void)fprintf(stderr, "load: -o get|put|batch|fill|etcd|resp|set|waitaof|piped|command\n");
+    (void)fprintf(stderr,
+                  "load: -o get|put|patch|batch|fill|etcd|resp|set|waitaof|piped|command\n");
     exit(2);
 }
 
@@ -507,7 +511,7 @@ static void option_server(int o, char *text)
 
 static void options(int argc, char **argv)
 {
-    for (int o; (o = getopt(argc, argv, "p:e:P:o:u:c:s:w:n:k:v:b:i:H:")) != -1;) {
+    for (int o; (o = getopt(argc, argv, "p:e:P:o:u:c:s:w:n:k:v:b:i:j:H:")) != -1;) {
         switch (o) {
         case 'p':
         case 'e':
@@ -543,6 +547,9 @@ static void options(int argc, char **argv)
             break;
         case 'i':
             opt.tags = (uint32_t)atoi(optarg);
+            break;
+        case 'j':
+            opt.json = optarg;
             break;
         case 'H':
             opt.header = optarg;

@@ -12,6 +12,7 @@
 enum op {
     OP_GET,
     OP_PUT,
+    OP_PATCH,
     OP_BATCH,
     OP_FILL,
     OP_ETCD,
@@ -43,7 +44,7 @@ struct client {
 
 extern struct options {
     enum op op;
-    const char *target, *header;
+    const char *target, *header, *json;
     uint32_t clients, batch, value_bytes, tags, partitions;
     uint64_t keys, seed, requests;
     double seconds, warm_up;

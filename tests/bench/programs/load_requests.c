@@ -86,18 +86,24 @@ static void put_value(struct out *o, uint64_t key)
     }
 }
 
-static void put_target(struct out *o, const char *verb, uint64_t key)
+/* Writes the text with the number in place of its first {}. */
+static void put_template(struct out *o, const char *text, uint64_t number)
 {
-    const char *mark = strstr(opt.target, "{}");
+    const char *mark = strstr(text, "{}");
 
-    put_str(o, verb);
     if (mark == NULL) {
-        put_str(o, opt.target);
+        put_str(o, text);
     } else {
-        put_text(o, opt.target, (size_t)(mark - opt.target));
-        put_number(o, key, 15);
+        put_text(o, text, (size_t)(mark - text));
+        put_number(o, number, 15);
         put_str(o, mark + 2);
     }
+}
+
+static void put_target(struct out *o, const char *verb, uint64_t key)
+{
+    put_str(o, verb);
+    put_template(o, opt.target, key);
     put_str(o, " HTTP/1.1\r\nHost: localhost\r\n");
     if (opt.partitions > 0) {
         put_str(o, "KVS-Route: direct\r\n");
@@ -139,6 +145,14 @@ static void body_end(struct out *o, size_t begin)
     for (char *p = o->ptr + begin - 5; n > 0; n /= 10) {
         *p-- = (char)('0' + n % 10);
     }
+}
+
+static void put_json(struct out *o, const char *type)
+{
+    size_t begin = body_begin(o, type);
+
+    put_template(o, opt.json, dice(opt.keys));
+    body_end(o, begin);
 }
 
 static void put_batch(struct out *o)
@@ -246,9 +260,17 @@ void request_make(struct client *c)
     switch (opt.op) {
     case OP_PUT:
         put_target(&c->out, "PUT ", key);
+        if (opt.json[0] != '\0') {
+            put_json(&c->out, "application/json");
+            break;
+        }
         begin = body_begin(&c->out, "text/plain");
         put_value(&c->out, key);
         body_end(&c->out, begin);
+        break;
+    case OP_PATCH:
+        put_target(&c->out, "PATCH ", key);
+        put_json(&c->out, "application/merge-patch+json");
         break;
     case OP_BATCH:
     case OP_FILL:
