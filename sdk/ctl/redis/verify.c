@@ -239,11 +239,12 @@ static const char *difference(const struct comparison *c, const struct digest *a
     if (values_differ(a, b)) {
         return "has another value";
     }
+    /* Scripts read these texts in the JSON output, so they keep their released words. */
     if (a->kind != KIND_NONE && distance(a->expires_ms, b->expires_ms) > slack_ms) {
-        return "has another expiry time";
+        return "has another deadline";
     }
     if (!a->is_outline && !b->is_outline && deadlines_differ(a, b, slack_ms)) {
-        return "has other expiry times of fields";
+        return "has other deadlines of fields";
     }
     return a->groups != b->groups && !c->is_sample ? "has other consumer groups" : NULL;
 }
