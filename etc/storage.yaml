@@ -8,7 +8,7 @@
 
 node:
   id: storage-1                       # unique in the cluster; cannot be changed later
-  rack: ""                            # replicas are placed in different racks
+  rack: ""                            # the zone; replicas are placed in different zones
   data_dir: ${KVS_DATA_DIR:-/var/lib/kvs/storage-1}
   threads: auto                       # event loops; auto: one per processor
   shutdown_timeout: 30s               # how long a graceful shutdown may take

@@ -36,7 +36,7 @@
 /* ---- node settings --------------------------------------------------------------------------- */
 
 struct kvs__node_conf {
-    const char *id, *rack, *data_dir, *threads;
+    const char *id, *zone, *rack, *data_dir, *threads;
     uint64_t shutdown_timeout_ms, reload_interval_ms;
     struct kvs_str_list plugin_dir, plugin_releases;
     uint32_t log_level, log_format, share_threads, huge_pages;

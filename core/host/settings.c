@@ -17,8 +17,10 @@ static const char *const FORMATS[] = {"auto", "human", "logfmt", "json", NULL};
 const struct kvs_opt kvs__node_opts[] = {
     {"id", KVS_OPT_STR, KVS_OPT_REQUIRED, NULL, 1, 63, AT(id), NULL,
      "Name of this server, unique in the cluster. It cannot be changed once the server has data."},
-    {"rack", KVS_OPT_STR, 0, NULL, 0, 63, AT(rack), NULL,
+    {"zone", KVS_OPT_STR, 0, NULL, 0, 63, AT(zone), NULL,
      "The zone of the server; replicas of a partition are spread over zones."},
+    {"rack", KVS_OPT_STR, 0, NULL, 0, 63, AT(rack), NULL,
+     "Another name for node.zone. If both are set, they must be equal."},
     {"data_dir", KVS_OPT_STR, KVS_OPT_REQUIRED, NULL, 1, 3000, AT(data_dir), NULL,
      "Data directory. Created if it does not exist; used by one kvsd at a time."},
     {"threads", KVS_OPT_STR, 0, "auto", 1, 8, AT(threads), NULL,
@@ -108,6 +110,23 @@ static void check_threads(struct kvs__conf *c, const struct kvs__node_conf *node
     *ret_n = (uint32_t)n;
 }
 
+/* Plugins get the zone as host->rack, whichever setting names it. */
+static void check_zone(struct kvs__conf *c, const struct kvs__node *map,
+                       struct kvs__node_conf *node)
+{
+    if (node->zone == NULL || node->zone[0] == '\0') {
+        return;
+    }
+    if (node->rack != NULL && node->rack[0] != '\0' && strcmp(node->rack, node->zone) != 0) {
+        kvs__conf_error(
+            c, kvs__conf_opt_node(map, "zone"), 0, "node.zone",
+            "'%s' differs from node.rack, which is '%s'. Both name the zone: set only one of them",
+            node->zone, node->rack);
+        return;
+    }
+    node->rack = node->zone;
+}
+
 /* Splits "service.storage=debug". Returns 0 or KVS_EINVAL. */
 static int level_split(const char *text, char component[64], uint32_t *ret_level)
 {
@@ -189,6 +208,7 @@ void kvs__settings_read(struct kvs__conf *c, struct kvs__node_conf *node, uint32
     memset(node, 0, sizeof *node);
     kvs__conf_apply(c, map, "node", kvs__node_opts, node);
     check_threads(c, node, ret_threads);
+    check_zone(c, map, node);
     check_levels(c, map, node);
 }
 

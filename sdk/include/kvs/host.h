@@ -215,7 +215,7 @@ struct kvs_host {
 
     /* Facts about the server. */
     const char *node_id; /* the setting node.id */
-    const char *rack;    /* the setting node.rack, or "" */
+    const char *rack;    /* the setting node.zone or node.rack, or "" */
     /* Absolute path, for libraries that need one; use fs for everything else. */
     const char *data_dir;
     const char *version; /* version of the host */

@@ -289,6 +289,17 @@ reload() {
     server_stop
 }
 
+zone() {
+    config=$source_dir/etc/standalone.yaml
+    run 2 -c "$config" --set node.zone=a --set node.rack=b --check
+    says "node.zone: 'a' differs from node.rack"
+    run 0 -c "$config" --set node.zone=a --set node.rack=a --check
+    server_start --set node.zone=west --set 'node.rack=""'
+    request GET /v1/nodes
+    [ "$(jq -r '.nodes[0].rack' "$work/body")" = west ] || fail "the server is not in its zone: $(cat "$work/body")"
+    server_stop
+}
+
 wrong_ones
 plugin_files
 plugin_options
@@ -296,4 +307,5 @@ output
 wrong_id
 right_ones
 reload
+zone
 echo "configuration: $steps runs as expected"
