@@ -89,7 +89,8 @@ struct table {
     uint64_t extent_ms; /* the end of the backup that has this extent */
     uint64_t wished_ms; /* an operator wants a backup that begins after this; or 0 */
     uint64_t lost_ms; /* backups that ended by then are pruned, or lack a file up to the next one */
-    uint64_t locked_ms; /* the end of the newest backup whose key is missing; or 0 */
+    uint64_t locked_ms;  /* the end of the newest backup whose key is missing; or 0 */
+    uint64_t keyless_ms; /* when a key that has left the settings was last used for it; or 0 */
     /* Audits. */
     uint64_t audited_ms; /* the end of the older backup that was checked last; or 0 */
     uint32_t needs_audit;

@@ -25,7 +25,8 @@ void table_set_backups(struct table *t, const struct chain *c)
 
     do {
         t->oldest = chain_backup(c, i++);
-    } while (t->oldest.finished_ms != 0 && t->oldest.finished_ms <= unusable_ms);
+    } while (t->oldest.finished_ms != 0 && (t->oldest.finished_ms <= unusable_ms ||
+                                            (t->oldest.begun_ms <= t->keyless_ms && i < count)));
     t->newest = chain_backup(c, count - 1);
     t->own = chain_backup(c, count - chain_last(c)->backup_count);
 }
@@ -55,7 +56,7 @@ static int continue_from(const struct archiver *a, struct table *t, const json_t
 static void log_gap(const struct archiver *a, const struct table *t, const char *why)
 {
     KVS_LOG(a->host, KVS_LOG_WARN, "archive_gap",
-            "table=%s reason='%s' effect='a new backup is taken; the moments until it is "
+            "table=%s reason='%s' effect='a new backup is taken; the points in time until it is "
             "complete cannot be restored'",
             t->series.table, why);
 }

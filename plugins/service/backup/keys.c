@@ -134,6 +134,7 @@ int keys_read_strangers(struct archiver *a, struct kvs_error *err)
 struct needs {
     int has_former_key;
     uint64_t missing_id; /* or 0 */
+    uint64_t keyless_ms; /* see struct table; this also concerns earlier moments */
 };
 
 static struct needs needs_of(const struct archiver *a, const struct table *t)
@@ -145,13 +146,17 @@ static struct needs needs_of(const struct archiver *a, const struct table *t)
 
     json_object_foreach(json_object_get(entry, "keys"), text, used)
     {
-        uint64_t id = strtoull(text, NULL, 16);
+        uint64_t id = strtoull(text, NULL, 16), used_ms = (uint64_t)json_integer_value(used);
+        int is_missing = id != 0 && id != KVS_KEY_UNKNOWN && !kvs_key_is_stored(a->store->keys, id);
 
-        if ((uint64_t)json_integer_value(used) < t->newest.begun_ms) {
+        if (is_missing && used_ms > needs.keyless_ms) {
+            needs.keyless_ms = used_ms;
+        }
+        if (used_ms < t->newest.begun_ms) {
             continue;
         }
         needs.has_former_key |= id != a->store->key_id;
-        if (id != 0 && id != KVS_KEY_UNKNOWN && !kvs_key_is_stored(a->store->keys, id)) {
+        if (is_missing) {
             needs.missing_id = id;
         }
     }
@@ -189,6 +194,9 @@ void keys_renew(struct archiver *a)
         int is_due =
             can_help && needs.missing_id != 0 && now_ms > t->renew_ms + a->conf->late_after_ms;
 
+        /* The server may still remember such a key, but no restore would have it. */
+        t->needs_audit |= t->keyless_ms != needs.keyless_ms;
+        t->keyless_ms = needs.keyless_ms;
         if (asked != a->rewrites_begun || is_due) {
             t->renew_ms = now_ms;
         }

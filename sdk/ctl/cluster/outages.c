@@ -92,7 +92,7 @@ static void put_table(struct ctl *ctl, const json_t *outages)
 {
     struct table t;
 
-    table_begin(&t, ctl, "BEGAN|>LASTED|SUBJECT|WHAT HAPPENED");
+    table_begin(&t, ctl, "=BEGAN|>LASTED|SUBJECT|WHAT HAPPENED");
     t.wraps = 1;
     for (size_t i = json_array_size(outages); i > 0; i--) {
         const json_t *o = json_array_get(outages, i - 1);

@@ -402,6 +402,7 @@ struct table {
     struct ctl *ctl;
     const char *heads[COLUMNS_MAX];
     int right[COLUMNS_MAX]; /* right-aligned: numbers */
+    int whole[COLUMNS_MAX]; /* never shortened: numbers, and times that users copy */
     struct cell_row *first, *last;
     size_t row_count, column_count;
     size_t widths[COLUMNS_MAX]; /* of the printed columns */
@@ -409,7 +410,8 @@ struct table {
     int wraps; /* the last column contains sentences, which are wrapped and not truncated */
 };
 
-/* `columns` are the headings, as in "TABLE|>ITEMS"; > marks a column with numbers. */
+/* `columns` are the headings, as in "TABLE|>ITEMS"; > marks a column with numbers, and = a column
+ * that must not be shortened. */
 void table_begin(struct table *t, struct ctl *ctl, const char *columns);
 /* Adds a row. Cells are NULL if unknown, and must live as long as the table. */
 void table_row(struct table *t, char mark, const char *const *cells);

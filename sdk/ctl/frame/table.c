@@ -14,7 +14,8 @@ void table_begin(struct table *t, struct ctl *ctl, const char *columns)
     t->ctl = ctl;
     do {
         t->right[n] = *columns == '>';
-        columns += *columns == '>';
+        t->whole[n] = *columns == '>' || *columns == '=';
+        columns += t->whole[n];
         len = strcspn(columns, "|");
         t->heads[n++] = textf(ctl, "%.*s", (int)len, columns);
         columns += len;
@@ -46,7 +47,7 @@ static void cut_widest(struct table *t)
     size_t last = t->column_count - 1, sum = 0;
 
     for (size_t i = 0; i <= last; i++) {
-        int least = i == last && !t->right[i] && t->widths[i] > LAST_MIN;
+        int least = i == last && !t->whole[i] && t->widths[i] > LAST_MIN;
 
         sum += t->widths[i] == 0 ? 0 : 2 + (least ? LAST_MIN : t->widths[i]);
     }
@@ -54,7 +55,7 @@ static void cut_widest(struct table *t)
         size_t widest = last;
 
         for (size_t i = 0; i < last; i++) {
-            if (!t->right[i] && (widest == last || t->widths[i] > t->widths[widest])) {
+            if (!t->whole[i] && (widest == last || t->widths[i] > t->widths[widest])) {
                 widest = i;
             }
         }
@@ -99,7 +100,7 @@ static void measure(struct table *t)
             continue;
         }
         if (t->widths[i] > left && i > 0) {
-            int cut = i + 1 == t->column_count && !t->right[i] && left >= LAST_MIN;
+            int cut = i + 1 == t->column_count && !t->whole[i] && left >= LAST_MIN;
 
             t->widths[i] = cut ? left : 0;
             for (size_t k = i + 1; k < t->column_count; k++) {

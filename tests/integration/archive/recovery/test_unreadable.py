@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """A file that cannot be read is not verified. It is neither damaged nor missing."""
 import os
+import re
 import signal
 from pathlib import Path
 
@@ -171,7 +172,8 @@ def test_disk_that_is_unmounted_for_a_while_keeps_its_series(cluster):
     assert_recovers_whole(s, words, first, during)
 
 
-def test_moments_are_promised_again_when_their_key_returns(cluster):
+@pytest.mark.parametrize("restarts", [False, True])
+def test_moments_are_promised_again_when_their_key_returns(cluster, restarts):
     def use(*keys):
         file.write_text("".join(key + "\n" for key in keys))
         s.process.send_signal(signal.SIGHUP)
@@ -189,13 +191,25 @@ def test_moments_are_promised_again_when_their_key_returns(cluster):
     first = report(s)["orders"]["from"]
     use(new, old)
     assert s.ctl("encryption", "rewrite", "--drop-history")[0] == 0
-    s.stop()  # a running server remembers the keys that its archive needs
-    file.write_text(new + "\n")
-    archived(started(c))
+    if restarts:
+        s.stop()
+        file.write_text(new + "\n")
+        archived(started(c))
+    else:  # a running server remembers the keys that its archive needs
+        file.write_text(new + "\n")
+        s.process.send_signal(signal.SIGHUP)
     until("fewer moments", lambda: report(s)["orders"].get("from", 0) > first)
     use(new, old)
     until("all moments", lambda: report(s)["orders"].get("from") == first)
     assert "archive_gap" not in s.log()
+
+
+def test_a_narrow_terminal_shows_whole_restore_points(cluster, monkeypatch):
+    s, _ = with_orders(cluster(1))
+    until("it is verified", lambda: "verified_at" in report(s)["orders"])
+    monkeypatch.setenv("COLUMNS", "80")
+    said = s.ctl("archive", "status", "-o", "table")[1]
+    assert re.search(r"orders +[-\dT:.]+Z +[-\dT:.]+Z ", said), said
 
 
 def test_restore_does_not_take_a_failed_read_for_a_missing_moment(cluster, bucket):
