@@ -37,5 +37,5 @@ plugins:
       heartbeat_timeout: 100ms
   service:
     metadata: {session_timeout: 3s}
-    # Scheduled backups, and restores to any moment. Use the same bucket or folder on all metadata servers.
+    # Scheduled backups, and restores to any point in time. Use the same bucket or folder on all metadata servers.
     #backup: {to: "s3://backups/shop", endpoint: "https://s3.example.org", credentials_file: /etc/kvs/s3, keep: 14d}

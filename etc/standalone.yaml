@@ -50,5 +50,5 @@ plugins:
     metadata: {cluster_name: standalone, session_timeout: 3s}
     storage: {}
     dashboard: {}                     # add users: kvsd user new alice --role admin --file DATA_DIR/users
-    # Scheduled backups, and restores to any moment. Mount another disk there, or use S3 as in metadata.yaml.
+    # Scheduled backups, and restores to any point in time. Mount another disk there, or use S3 as in metadata.yaml.
     #backup: {to: /var/lib/kvs/archive, keep: 14d}

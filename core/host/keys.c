@@ -321,7 +321,7 @@ static void warn_of_archive(uint64_t key_id)
         (void)snprintf(id, sizeof id, "%016" PRIx64, key_id);
     }
     KVS__LOG(KVS_LOG_WARN, "host", "archive_needs_key",
-             "key=%s effect='some or all moments cannot be restored without it'", id);
+             "key=%s effect='some or all restore points cannot be used without it'", id);
 }
 
 static void read_anew(const struct kvs__node_conf *node, int applies)

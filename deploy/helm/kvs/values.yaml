@@ -45,7 +45,7 @@ metadata:
   awsRole: "" # on EKS: ARN of the role for an archive in S3, which must trust the service account NAME-archive
   join: false # true: a member without data joins the existing quorum instead of forming one; see deploy/README.md
   settings: {}
-  # For scheduled backups and restores to any moment (sdk/manual/backups.md), set awsRole or put the S3
+  # For scheduled backups and restores to any point in time (sdk/manual/backups.md), set awsRole or put the S3
   # credentials in that secret, and:
   # settings:
   #   plugins:
@@ -109,8 +109,8 @@ access:
   # Your own secret with the keys cluster, tokens, admin-token, viewer-token and, with the example shop, shop-token.
   # Needed by tools that render charts without access to the cluster, because these would create new tokens each time.
   existingSecret: ""
-  # Your own identities and an audit trail, as in the manual's page Security: plugins.access and node.access.grants of
-  # all servers. With `audit: {}`, the trail is on the volume, and rotates unless a release before 0.8.0 has set that up.
+  # Your own identities and an audit log, as in the manual's page Security: plugins.access and node.access.grants of
+  # all servers. With `audit: {}`, the log is on the volume, and rotates unless a release before 0.8.0 has set that up.
   #   plugins: {oidc/company: {issuer: "https://login.example.org", audience: kvs}, audit: {file: /dev/stdout}}
   #   grants: ["admin * oidc/company group kvs-admins"]
   plugins: {}

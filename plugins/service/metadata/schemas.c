@@ -6,7 +6,8 @@
 
 #define INDEXES                                                                                    \
     "[{name: string (The name by which queries refer to the index.), type?: string "               \
-    "/^(string|number)(, ?(string|number))*$/ (The type of the values at each path. Default: "     \
+    "/^(string|number)(, ?(string|number))*$/ (The type of the values at each path: string or "    \
+    "number, with commas between several. Default: "                                               \
     "string.), id?: integer (The number that the server has given to the index.), path?: string "  \
     "(A path such as $.owner, or a JSON Pointer. For a compound index, give up to four paths "     \
     "with commas between them, such as $.owner,$.tags[*]. If the index has no path, each write "   \

@@ -72,7 +72,7 @@ static enum outcome list_run(struct ctl *ctl)
     }
     (void)printf("%s: %s%s%s.\n", cluster_name(ctl),
                  plural(ctl, count, "storage server", "storage servers"),
-                 places < 2 ? "" : textf(ctl, " in %zu racks", places),
+                 places < 2 ? "" : textf(ctl, " in %zu zones", places),
                  look == 0   ? ""
                  : look == 1 ? ", one has problems"
                              : textf(ctl, ", %zu have problems", look));

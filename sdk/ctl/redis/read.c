@@ -468,9 +468,10 @@ static void read_unchanged(struct reader *r, struct key *key)
             return;
         }
         if (!r->is_torn && changed > 0 && may_be_mixed(r, key)) {
-            move_warn(m, key,
-                      "keeps changing, and cannot be read in one step, so its members are of "
-                      "different moments");
+            move_warn(
+                m, key,
+                "keeps changing, and cannot be read in one step, so its elements were read at "
+                "different times");
             return;
         }
         move_retract(m);

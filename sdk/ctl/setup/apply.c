@@ -68,7 +68,7 @@ static int origin_check(const struct applying *a)
     if (strcmp(s_of(a->sums, "folder"), s_of(a->description, "id")) != 0) {
         return setup_refuse(
             a->ctl,
-            "this machine was set up from another folder. To use it for another cluster, "
+            "this machine was set up from another setup directory. To use it for another cluster, "
             "stop it, and move away its data, %s/" SUMS_FILE " and the files named there",
             a->etc);
     }
@@ -79,7 +79,8 @@ static int origin_check(const struct applying *a)
     return is_successor(a) || option_set(a->ctl, "overwrite") ||
            setup_refuse(
                a->ctl,
-               "this bundle is older than the machine's, of %s, or comes from a copy of the folder "
+               "this bundle is older than the machine's, of %s, or comes from a copy of the setup "
+               "directory "
                "that lacks those changes. Use the latest copy. If that is lost, compare yours "
                "with %s, and use --overwrite",
                time_text(a->ctl, u_of(a->sums, "serial")), a->etc);

@@ -218,8 +218,8 @@ static int remember(struct bundling *b)
     struct setup_folder *f = &b->folder;
 
     if (!disk_has(ctl, f->path, b->home)) {
-        setup_say(ctl, "%s is new in the folder. If the name is wrong: rm -r %s", b->machine,
-                  quoted(ctl, disk_path(ctl, f->path, b->home)));
+        setup_say(ctl, "%s is new in the setup directory. If the name is wrong: rm -r %s",
+                  b->machine, quoted(ctl, disk_path(ctl, f->path, b->home)));
     }
     return disk_make_folder(ctl, disk_path(ctl, f->path, "machines"), NO_GROUP) &&
            disk_make_folder(ctl, disk_path(ctl, f->path, b->home), NO_GROUP) &&
@@ -244,7 +244,8 @@ enum outcome setup_bundle_run(struct ctl *ctl)
         return fail(ctl, MISUSED, "%s", description_flaw(NULL));
     }
     if (!disk_has(ctl, path, "setup.json")) {
-        (void)fail(ctl, MISSING, "%s is not a setup folder. For a new cluster, create it:", path);
+        (void)fail(ctl, MISSING,
+                   "%s is not a setup directory. For a new cluster, create it:", path);
         return advise(ctl, "kvsctl setup new %s", quoted(ctl, path));
     }
     if (isatty(STDOUT_FILENO)) {

@@ -55,7 +55,8 @@ static const struct option_row BUNDLE_OPTIONS[] = {
 static const struct option_row APPLY_OPTIONS[] = {
     {"first", NULL, "this server founds the cluster; others join", OPTION_FLAG},
     {"download", "FOLDER",
-     "set up this download, not the packages;\ndefault: the one that has this kvsctl", OPTION_TEXT},
+     "set up this unpacked tar archive, not the packages;\ndefault: the one that has this kvsctl",
+     OPTION_TEXT},
     {"overwrite", NULL, "discard changes made on this machine,\nbut never an encryption key",
      OPTION_FLAG},
     {NULL, NULL, NULL, 0},

@@ -87,7 +87,8 @@ const char *cluster_flaw(const json_t *o)
         return "this kvsctl does not know the format: use the same version on all machines";
     }
     if (*s_of(o, "name") == '\0' || !is_line(s_of(o, "name"), NAME_LEN_MAX)) {
-        return "the cluster gets the name of the folder, which must be text of up to 63 bytes";
+        return "the cluster gets the name of the setup directory, which must be text of up to 63 "
+               "bytes";
     }
     if (!has_ports(o)) {
         return "--ports takes five different ports, as in 9200,9300,6379,9310,9207";

@@ -38,7 +38,8 @@ static int machines_list(struct setup_folder *f)
         const char *name = text_at(f->machines, i);
 
         ok = (is_machine_name(name) && disk_has(f->ctl, path, disk_path(f->ctl, name, "."))) ||
-             setup_refuse(f->ctl, "%s/%s is not the folder of a machine: move it away", path, name);
+             setup_refuse(f->ctl, "%s/%s is not the directory of a machine: move it away", path,
+                          name);
     }
     return ok;
 }
@@ -66,7 +67,7 @@ int setup_folder_check(const struct setup_folder *f)
         if (!folder_has(f, *name)) {
             return setup_refuse(
                 f->ctl,
-                "%s/%s is missing. Put it back from your copy of the folder, or from "
+                "%s/%s is missing. Put it back from your copy of the setup directory, or from "
                 "/etc/kvs of a machine",
                 f->path, *name);
         }
@@ -134,11 +135,12 @@ static int folder_claim(const struct setup_folder *f)
 
     if (names != NULL && json_array_size(f->machines) > 0) {
         return setup_refuse(
-            f->ctl, "%s/" OPTIONS " is missing. Put it back from your copy of the folder", f->path);
+            f->ctl, "%s/" OPTIONS " is missing. Put it back from your copy of the setup directory",
+            f->path);
     }
     for (size_t i = 0; ok && i < json_array_size(names); i++) {
         ok = kvs_word_index(kvs_slice_str(text_at(names, i)), NAMES) >= 0 ||
-             setup_refuse(f->ctl, "%s has other files, such as %s. Name a new folder", f->path,
+             setup_refuse(f->ctl, "%s has other files, such as %s. Name a new directory", f->path,
                           text_at(names, i));
     }
     return ok && (chmod(f->path, 0700) == 0 || disk_refuse(f->ctl, "protect", f->path));

@@ -94,26 +94,26 @@ static int lines_check(const struct applying *a, const char *name, const char *p
             path);
     }
     if (are_keys) {
-        (void)setup_refuse(
-            ctl,
-            "%s has an encryption key that the bundle lacks. To retire a key that "
-            "nothing needs any more, delete its line there. Otherwise add it to the folder:",
-            path);
+        (void)setup_refuse(ctl,
+                           "%s has an encryption key that the bundle lacks. To retire a key that "
+                           "nothing needs any more, delete its line there. Otherwise add it to the "
+                           "setup directory:",
+                           path);
     } else if (is_credential(name)) {
         (void)setup_refuse(ctl,
                            "%s has entries that the bundle lacks. Drop them with --overwrite, or "
-                           "add them to the folder:",
+                           "add them to the setup directory:",
                            path);
     } else if (!record_would_list(name, present)) {
         return setup_refuse(ctl,
                             "%s is not as `kvsctl setup` has written it, and would lose lines. "
-                            "Move your changes into the folder, then use --overwrite",
+                            "Move your changes into the setup directory, then use --overwrite",
                             path);
     } else {
         return setup_refuse(
             ctl,
             "line %.*s of %s was not written by `kvsctl setup`, and would be lost. "
-            "Move your changes into the folder or another file, then use --overwrite",
+            "Move your changes into the setup directory or another file, then use --overwrite",
             (int)strcspn(lost, "p"), lost, path);
     }
     print = print_command(a, path);
@@ -148,10 +148,11 @@ static int deletions_check(const struct applying *a, const char *name)
             record_has_line(written, line)) {
             const char *text = kvs_arena_strdup(&a->ctl->arena, line);
 
-            ok = setup_refuse(a->ctl,
-                              "'%.*s' was deleted from %s. Delete it from the folder, too, or "
-                              "bring it back with --overwrite",
-                              (int)strcspn(text, " \t"), text, path);
+            ok = setup_refuse(
+                a->ctl,
+                "'%.*s' was deleted from %s. Delete it from the setup directory, too, or "
+                "bring it back with --overwrite",
+                (int)strcspn(text, " \t"), text, path);
         }
     }
     line_set_fini(&here);
@@ -206,10 +207,11 @@ static int setting_check(const struct applying *a, const struct credential *c)
     struct kvs_slice future;
 
     if (strcmp(after, own) != 0 && files_get(&a->files, c->name).ptr != NULL) {
-        ctl_warn(a->ctl,
-                 textf(a->ctl,
-                       "the folder's %s will have no effect here: another file overrides %s",
-                       c->name, c->setting));
+        ctl_warn(
+            a->ctl,
+            textf(a->ctl,
+                  "the setup directory's %s will have no effect here: another file overrides %s",
+                  c->name, c->setting));
     }
     return (strcmp(before, own) == 0 && strcmp(after, own) == 0) || /* file_check does that */
            (future_read(a, after, &future) && lines_check(a, c->name, before, future));

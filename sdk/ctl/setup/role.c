@@ -211,8 +211,9 @@ static int stay(struct applying *a)
     a->id = a->data.id;
     a->join = has(a->sums, "join") ? s_of(a->sums, "join") : join_list(a);
     return (is_plain_name(a->id) && is_joiner(a)) ||
-           setup_refuse(a->ctl,
-                        "this server is a member of a cluster that the folder does not describe");
+           setup_refuse(
+               a->ctl,
+               "this server is a member of a cluster that the setup directory does not describe");
 }
 
 static int refuse_data(const struct applying *a, const char *why)
@@ -240,9 +241,9 @@ static int found(struct applying *a)
                             other);
     }
     if (json_array_size(json_object_get(a->description, "others")) > 0) {
-        ctl_warn(a->ctl,
-                 "the other machines of the folder do not respond. If one of them has data, or got "
-                 "--first, too, there will be two clusters");
+        ctl_warn(a->ctl, "the other machines of the setup directory do not respond. If one of them "
+                         "has data, or got "
+                         "--first, too, there will be two clusters");
     }
     return !a->was_joiner || *a->data.id == '\0' ||
            refuse_data(a, "this server was started to join a cluster, so it cannot found one");
@@ -253,10 +254,10 @@ static int join(struct applying *a)
     a->id = a->was_joiner && is_plain_name(a->data.id) ? a->data.id : a->machine;
     a->join = join_list(a);
     if (!is_joiner(a)) {
-        return setup_refuse(
-            a->ctl,
-            "the folder has no other machine that %s could join. To found the cluster, add --first",
-            a->machine);
+        return setup_refuse(a->ctl,
+                            "the setup directory has no other machine that %s could join. To found "
+                            "the cluster, add --first",
+                            a->machine);
     }
     if (a->data.has_tables) {
         return refuse_data(a, "this server has tables, which it cannot take into another cluster: "

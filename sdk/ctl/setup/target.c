@@ -46,7 +46,8 @@ static int download_take(struct applying *a, const char *folder)
     if (realpath(folder, whole) == NULL || !disk_has(ctl, whole, "start") ||
         !disk_has(ctl, whole, "etc/standalone.yaml") || stat(whole, &st) != 0) {
         return setup_refuse(
-            ctl, "%s is not an unpacked download: it lacks start or etc/standalone.yaml", folder);
+            ctl, "%s is not an unpacked tar archive: it lacks start or etc/standalone.yaml",
+            folder);
     }
     if (strpbrk(whole, "\"\\$") != NULL || shown(ctl, whole) != whole) {
         return setup_refuse(
@@ -82,7 +83,7 @@ static int packages_take(struct applying *a)
     a->etc = PACKAGED_ETC;
     if (account == NULL || access(PACKAGED_ETC, F_OK) != 0) {
         return setup_refuse(a->ctl, "the package kvs-server is not installed. Install it, or name "
-                                    "an unpacked download with --download FOLDER");
+                                    "an unpacked tar archive with --download FOLDER");
     }
     if (geteuid() != 0) {
         return fail(a->ctl, DENIED, "only root can change " PACKAGED_ETC ": use sudo") == DONE;

@@ -156,7 +156,7 @@ static inline void kvs_audit(const struct kvs_host *host, const struct kvs_audit
     }
 }
 
-#define KVS_AUDIT_FULL "the audit trail cannot be written: see the log of this server"
+#define KVS_AUDIT_FULL "the audit log cannot be written: see the log of this server"
 
 /* ---- the plugin ------------------------------------------------------------------------------ */
 

@@ -290,7 +290,8 @@ int collection_verify(struct collection *k, const struct head_parts *told, struc
         (a.balance != 0 && !has_removal(k)) || a.piece_size != 0 ||
         a.long_item_count != k->long_item_count ||
         memcmp(s->block_counts, k->blocks.count, sizeof s->block_counts) != 0) {
-        return kvs_err(err, KVS_ECORRUPT, "its parts are incomplete, or of different moments");
+        return kvs_err(err, KVS_ECORRUPT,
+                       "its parts are incomplete, or were read at different times");
     }
     return 0;
 }

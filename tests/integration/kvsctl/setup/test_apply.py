@@ -48,7 +48,7 @@ def test_a_bundle_must_be_the_next_for_this_machine(w: Workstation) -> None:
     w.refused("is older", older)
     w.apply(stale, "--overwrite")
     w.new("other")
-    w.refused("another folder", w.bundle(folder="other"), "--overwrite")
+    w.refused("another setup directory", w.bundle(folder="other"), "--overwrite")
     w.refused("this machine is localhost", w.bundle(name="127.0.0.1"))
 
 
