@@ -265,21 +265,25 @@ static void key_text(const struct kvs_client *c, uint64_t number, char key[40])
     memcpy(key, c->key_suffix, sizeof c->key_suffix);
 }
 
+/* A number is either returned or kept as a spare, never both: a server would take the second write
+ * with its key for a repetition. A spare may belong to another table or partition, which shares its
+ * place, so it gets only the first try. */
 void client_new_key(struct kvs_client *c, const struct table *t, int partition, char key[40])
 {
     uint64_t *spare = &c->spare_keys[(uint32_t)partition % CLIENT_SPARE_KEYS];
+    uint64_t number = *spare != 0 ? *spare : ++c->key_number;
 
-    for (uint32_t i = 0; i < CLIENT_KEY_TRIES; i++) {
-        uint64_t number = *spare != 0 ? *spare : ++c->key_number;
-        int belongs_to;
+    *spare = 0;
+    key_text(c, number, key);
+    for (uint32_t i = 1; i < CLIENT_KEY_TRIES && partition >= 0; i++) {
+        int belongs_to = map_partition(t, kvs_slice_str(key));
 
-        *spare = 0;
-        key_text(c, number, key);
-        belongs_to = partition < 0 ? partition : map_partition(t, kvs_slice_str(key));
         if (belongs_to == partition) {
             return;
         }
         c->spare_keys[(uint32_t)belongs_to % CLIENT_SPARE_KEYS] = number;
+        number = ++c->key_number;
+        key_text(c, number, key);
     }
 }
 

@@ -142,6 +142,20 @@ static void test_live__add__counts(void **state)
     assert_int_equal(kvs_item_delete(c, "live", S("hits"), NULL), 0);
 }
 
+/* With so many partitions, the client often finds no idempotency key in the one of the item. */
+static void test_live__add_with_many_partitions__each_counts(void **state)
+{
+    (void)state;
+    assert_int_equal(kvs_table_create(c, "{\"name\":\"wide\",\"partitions\":512}", NULL), 0);
+    for (int64_t i = 1; i <= 50; i++) {
+        int64_t sum = 0;
+
+        assert_int_equal(kvs_item_add(c, "wide", S("hits"), 1, &sum, NULL), 0);
+        assert_int_equal(sum, i);
+    }
+    assert_int_equal(kvs_table_delete(c, "wide", NULL), 0);
+}
+
 /* A batch returns all results in order, including an invalid operation. Then a list and a query
  * return each item once, in order. */
 static void test_live__many__batch_list_query(void **state)
@@ -420,6 +434,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_live__repeated_key__applied_once),
         cmocka_unit_test(test_live__touch__sets_expiry),
         cmocka_unit_test(test_live__add__counts),
+        cmocka_unit_test(test_live__add_with_many_partitions__each_counts),
         cmocka_unit_test(test_live__many__batch_list_query),
         cmocka_unit_test(test_live__long_batch__is_cut),
         cmocka_unit_test(test_live__batch__kinds_and_all_or_none),
