@@ -453,25 +453,28 @@ void mux_flush_early(struct kvs_client *c)
             NGHTTP2_NV_FLAG_NO_COPY_NAME                                                           \
     }
 
-/* Sends a request. Returns the id of its stream, or a negative number. */
-static int32_t submit(struct link *l, const char *path, nghttp2_data_source_read_callback read)
+/* Sends a request, which the server may forward unless it is direct. Returns the id of its stream,
+ * or a negative number. */
+static int32_t submit(struct link *l, const char *path, int is_direct,
+                      nghttp2_data_source_read_callback read)
 {
     const char *token = l->client->token;
-    const nghttp2_nv nv[] = {
-        NV(":method", "POST", 4),
-        NV(":scheme", "http", 4),
-        NV(":path", path, strlen(path)),
-        NV(":authority", l->authority, strlen(l->authority)),
-        NV("te", "trailers", 8),
-        NV("content-type", "application/grpc", 16),
-        NV("kvs-route", "direct", 6),
-        NV("authorization", token, token == NULL ? 0 : strlen(token)),
+    size_t count = 6;
+    nghttp2_nv nv[8] = {
+        NV(":method", "POST", 4),        NV(":scheme", "http", 4),
+        NV(":path", path, strlen(path)), NV(":authority", l->authority, strlen(l->authority)),
+        NV("te", "trailers", 8),         NV("content-type", "application/grpc", 16),
     };
     const nghttp2_data_provider data = {.read_callback = read};
 
+    if (is_direct) {
+        nv[count++] = (nghttp2_nv)NV("kvs-route", "direct", 6);
+    }
+    if (token != NULL) {
+        nv[count++] = (nghttp2_nv)NV("authorization", token, strlen(token));
+    }
     l->is_dirty = 1;
-    return nghttp2_submit_request(l->h2, NULL, nv, KVS_ARRAY_COUNT(nv) - (token == NULL), &data,
-                                  NULL);
+    return nghttp2_submit_request(l->h2, NULL, nv, count, &data, NULL);
 }
 
 /* Provides the body of a request whose message has no fields. */
@@ -545,8 +548,9 @@ int mux_opened(struct kvs_client *c, CURL *easy, CURLcode code)
     if (l->h2 == NULL || link_watch(l, EPOLLIN) != 0) {
         link_end(l);
     } else {
-        l->question = submit(l, "/kvs.v1.Cluster/Get", read_nothing);
-        l->pipeline = submit(l, "/kvs.v1.Items/Pipeline", on_read);
+        /* Of the metadata servers, only the leader would answer a direct question. */
+        l->question = submit(l, "/kvs.v1.Cluster/Get", 0, read_nothing);
+        l->pipeline = submit(l, "/kvs.v1.Items/Pipeline", 1, on_read);
     }
     return 1;
 }
