@@ -121,6 +121,18 @@ static void drop_store(struct archiver *a)
     a->is_store_unusable = 0;
 }
 
+/* Another server may have read a table for longer than this one, without knowing yet that the table
+ * was then deleted. Its entry must not bring the table back. */
+static void keep_ended(const json_t *own, json_t *other)
+{
+    uint64_t ended_ms = archive_number(own, "ended");
+
+    if (ended_ms != 0 && json_object_get(other, "ended") == NULL &&
+        archive_number(other, "until") <= ended_ms + ARCHIVE_SKEW_MS) {
+        (void)json_object_set(other, "ended", json_object_get(own, "ended"));
+    }
+}
+
 /* Takes from the cluster's file what other writers have added: other servers, or a copy of this
  * cluster. An entry that is older than `keep` may be one that this server has pruned. */
 static int load_progress(struct archiver *a, struct kvs_error *err)
@@ -142,6 +154,7 @@ static int load_progress(struct archiver *a, struct kvs_error *err)
 
         if (is_first || (until_ms > archive_number(json_object_get(a->progress, name), "until") &&
                          until_ms + a->conf->keep_ms > kvs_now_ms(a->host))) {
+            keep_ended(json_object_get(a->progress, name), entry);
             (void)json_object_set(a->progress, name, entry);
         }
     }

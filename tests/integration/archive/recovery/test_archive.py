@@ -2,6 +2,7 @@
 """The archive keeps up, stays short, and is read back."""
 import collections
 import json
+import subprocess
 import threading
 
 import pytest
@@ -133,3 +134,33 @@ def test_damaged_table_fails_alone(cluster, bucket):
     assert len(contents(west, "orders")) == 30 and contents(west, "banners")
     said = west.ctl("restore", *words, "orders", "--dry-run", "-o", "table")[1]
     assert "to write" in said and "in TMPDIR" in said, said
+
+
+def test_a_slower_writer_does_not_bring_a_deleted_table_back(cluster, bucket):
+    def series():
+        (name,) = files(bucket, "clusters/")
+        text = subprocess.check_output(["lz4", "-dc"], input=bucket.objects[name])
+        head = json.loads(text)
+        (entry,) = (v for k, v in head["series"].items() if k.startswith("gone."))
+        return name, head, entry
+
+    def is_taken_over():
+        name, head, entry = series()
+        if entry["until"] == later and "ended" in entry:
+            return True
+        if entry["until"] < later:  # as the other writer would leave it
+            del entry["ended"]
+            entry["until"] = later
+            text = json.dumps(head).encode() + b"\n"
+            bucket.objects[name] = subprocess.check_output(["lz4", "-c"], input=text)
+        return False
+
+    s, words = with_orders(cluster, bucket)
+    fill(s, "gone", range(5), partitions=1)
+    archived(s)
+    s.must("DELETE", "/v1/tables/gone")
+    until("the series has ended", lambda: "ended" in series()[2])
+    later = series()[2]["until"] + 1
+    until("the server has merged the entries", is_taken_over)
+    said = s.ctl("restore", *words, "--dry-run", "-o", "table")[1]
+    assert "gone is left out" in said, said
