@@ -368,9 +368,15 @@ void plugins_suggest(json_t *list, const struct metadata *self)
             }
         }
         if (lacking.count > 0) {
-            suggest(list, "plugins_differ",
-                    json_sprintf("the plugin %s is missing on %s", plugin, lacking.text), "advice",
-                    json_sprintf("add plugins.%s to the settings there, and restart", plugin));
+            suggest(
+                list, "plugins_differ",
+                json_sprintf("the plugin %s is missing on %s", plugin, lacking.text), "advice",
+                json_sprintf(
+                    "%sadd plugins.%s to the settings there, and restart",
+                    s->level < META_LEVEL
+                        ? "finish the upgrade, because an older version may lack the plugin. Then "
+                        : "",
+                    plugin));
         }
     }
     json_decref(plugins);
