@@ -13,6 +13,7 @@ from harness import until
 BASE = dict(loops=3, partitions=24, connections=30, waiters=30, tokens=3, servers=3)
 FACTORS = dict.fromkeys(BASE, 10) | {"servers": 3}  # nine can be members
 IDLE_S = 8  # a poll lasts so long
+REPORT_S = 2  # twice the time after which a table's metrics are brought up to date
 TURNS = 600
 SLACK = 2
 
@@ -48,14 +49,21 @@ def counts(servers):
     return {
         "wake-ups": sum(int(text.split()[0]) for text in sleeps),
         "messages": total(servers, "kvs_requests_total"),
-        "bytes": total(servers, "kvs_table_sent_bytes_total"),
     }
+
+
+def sent_bytes(servers):
+    """Servers add to this metric only now and then."""
+    time.sleep(REPORT_S)
+    return total(servers, "kvs_table_sent_bytes_total")
 
 
 def cost(servers, name, work):
     """`work` returns by how much its counts are to be divided."""
-    before, amount = counts(servers), work()
-    return {name % k: (n - before[k]) / amount for k, n in counts(servers).items()}
+    before = {"bytes": sent_bytes(servers)} | counts(servers)
+    amount = work()
+    after = counts(servers) | {"bytes": sent_bytes(servers)}
+    return {name % k: (n - before[k]) / amount for k, n in after.items()}
 
 
 def idle():
