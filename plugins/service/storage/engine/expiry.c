@@ -8,8 +8,6 @@
  * posts its memory. */
 #include "partition_private.h"
 
-#define CACHED_MAX 8192u /* entries; a smaller index is probably in the cache */
-
 static void places_load(const struct partition *p, struct item *const *items)
 {
     struct kvs_slice keys[EXPIRY_WAITING_MAX];

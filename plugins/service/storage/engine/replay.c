@@ -161,12 +161,41 @@ int partition_recover_end(struct partition *p, struct kvs_error *err)
     return p->remains == NULL ? 0 : remains_end(p, err);
 }
 
+/* Looks up the keys of the next few records together, so that their cache misses overlap. */
+static void records_foresee(const struct partition *p, struct kvs_slice raw)
+{
+    struct kvs_slice names[KVS_INDEX_MANY_MAX];
+    void *found[KVS_INDEX_MANY_MAX];
+    char room[2 * NAME_SIZE_MAX];
+    size_t len = 0;
+    uint32_t n = 0;
+    struct record r;
+
+    for (uint32_t i = 0;
+         i < KVS_INDEX_MANY_MAX && len <= NAME_SIZE_MAX && record_take(&raw, &r) == 0; i++) {
+        if (r.kind == RECORD_PUT || r.kind == RECORD_DELETE || r.kind == RECORD_TOUCH) {
+            names[n] = name_make(r.key, r.partition_key, room + len);
+            len += names[n++].len;
+        }
+    }
+    if (n > 1) {
+        p->conf.index->get_many(p->index, names, n, found);
+    }
+}
+
+static int is_worth_foreseeing(const struct partition *p, const struct kvs_batch_header *h)
+{
+    return h->count > 2 && p->item_count > CACHED_MAX && h->base_offset >= p->superseded_end &&
+           KVS_HAS(p->conf.index, get_many) && p->conf.index->get_many != NULL;
+}
+
 int replay_records(struct partition *p, const struct kvs_batch_header *h, struct kvs_slice raw,
                    uint32_t *ret_adds, struct kvs_error *err)
 {
     int rc = 0, former = (h->flags & KVS_BATCH_FORMAT_1) != 0;
     uint32_t is_continued = (h->flags & KVS_BATCH_CONTINUED) != 0;
     int is_pending = p->conf.replicated || is_continued || unit_is_open(p);
+    int foresees = is_worth_foreseeing(p, h);
     uint64_t first = p->leo;
 
     *ret_adds = 0;
@@ -180,6 +209,9 @@ int replay_records(struct partition *p, const struct kvs_batch_header *h, struct
         uint64_t offset = h->base_offset + i;
         struct record r;
 
+        if (foresees && i % KVS_INDEX_MANY_MAX == 0) {
+            records_foresee(p, raw);
+        }
         if (record_take(&raw, &r) != 0) {
             return undecodable(err, "a record of a batch");
         }
