@@ -82,20 +82,32 @@ static void field_write(struct info *i, struct kvs_slice name, struct kvs_slice 
     line_end(i, value);
 }
 
+/* Returns what follows the heading of a section, or nothing. */
+static struct kvs_slice section_find(struct kvs_slice facts, const char *title)
+{
+    struct kvs_slice rest = facts;
+    const char *mark;
+
+    while (rest.len > 0 && (mark = memchr(rest.ptr, '#', rest.len)) != NULL) {
+        struct kvs_slice line;
+
+        rest = kvs_slice(mark, rest.len - (size_t)(mark - rest.ptr));
+        line = line_next(&rest);
+        if ((mark == facts.ptr || mark[-1] == '\n') && line.len > 2 &&
+            kvs_slice_eq_str(kvs_slice(line.ptr + 2, line.len - 2), title)) {
+            return rest;
+        }
+    }
+    return kvs_slice("", 0);
+}
+
 /* Copies the lines of one section. The last line of the facts has no end, and is not among them. */
 static void facts_copy(struct info *i, const char *title)
 {
-    int is_inside = 0;
+    struct kvs_slice rest = section_find(i->call->request->facts, title);
 
-    for (struct kvs_slice rest = i->call->request->facts;
-         rest.len > 0 && memchr(rest.ptr, '\n', rest.len) != NULL;) {
-        struct kvs_slice line = line_next(&rest);
-
-        if (line.len > 2 && line.ptr[0] == '#') {
-            is_inside = kvs_slice_eq_str(kvs_slice(line.ptr + 2, line.len - 2), title);
-        } else if (is_inside) {
-            line_end(i, line);
-        }
+    while (rest.len > 0 && rest.ptr[0] != '#' && memchr(rest.ptr, '\n', rest.len) != NULL) {
+        line_end(i, line_next(&rest));
     }
 }
 

@@ -147,6 +147,7 @@ struct hub {
     LIST_HEAD(, receipt) receipts, receipts_by_partition[OPEN_BUCKETS];
     struct kvs_timer *receipt_timer; /* runs while there are some */
     struct stats stats;
+    uint64_t resident_pages, resident_due_ns; /* for INFO: the last reading, and the next */
     char scratch[READ_SIZE];
     uint32_t logged[NAMES_LOGGED]; /* checksums of the names of commands that were logged */
 };

@@ -13,6 +13,8 @@
 #include "kvs/net.h"
 #include "server.h"
 
+#define RESIDENT_AGE_NS 100000000u
+
 /* ---- the address of this server -------------------------------------------------------------- */
 
 void address_read(struct kvs_slice url, struct address *ret)
@@ -46,7 +48,7 @@ void address_of(const struct conn *c, struct address *ret)
 /* ---- INFO ------------------------------------------------------------------------------------ */
 
 /* The kernel answers from memory. Returns 0 if it does not. */
-static uint64_t resident_pages(void)
+static uint64_t resident_read(void)
 {
     int fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
     char text[128] = "";
@@ -58,6 +60,18 @@ static uint64_t resident_pages(void)
     second = read(fd, text, sizeof text - 1) > 0 ? strchr(text, ' ') : NULL;
     (void)close(fd);
     return second == NULL ? 0 : strtoull(second, NULL, 10);
+}
+
+/* Reading it is the dearest part of INFO, so it may be as old as in Redis. */
+static uint64_t resident_pages(struct hub *hub)
+{
+    uint64_t now_ns = kvs_mono_ns(hub->host);
+
+    if (now_ns >= hub->resident_due_ns) {
+        hub->resident_pages = resident_read();
+        hub->resident_due_ns = now_ns + RESIDENT_AGE_NS;
+    }
+    return hub->resident_pages;
 }
 
 static void server_write(const struct conn *c, struct kvs_buf *b)
@@ -87,12 +101,12 @@ static void server_write(const struct conn *c, struct kvs_buf *b)
                    "configured_hz:10\r\nlru_clock:%" PRIu64 "\r\nio_threads_active:%d\r\n",
                    a.port, now_ms, uptime_s, uptime_s / 86400, now_ms / 1000 % (1u << 24),
                    r->hub_count > 1);
-    kvs_buf_printf(b,
-                   "server_name:kvs\r\nkvs_version:%s\r\nkvs_node:%s\r\nkvs_databases:%" PRId64
-                   "\r\n"
-                   "kvs_resident_bytes:%" PRIu64 "\r\nkvs_system_bytes:%" PRIu64 "\r\n",
-                   r->host->version, r->host->node_id, r->conf->database_count,
-                   resident_pages() * page_size, (uint64_t)sysconf(_SC_PHYS_PAGES) * page_size);
+    kvs_buf_printf(
+        b,
+        "server_name:kvs\r\nkvs_version:%s\r\nkvs_node:%s\r\nkvs_databases:%" PRId64 "\r\n"
+        "kvs_resident_bytes:%" PRIu64 "\r\nkvs_system_bytes:%" PRIu64 "\r\n",
+        r->host->version, r->host->node_id, r->conf->database_count,
+        resident_pages(c->hub) * page_size, (uint64_t)sysconf(_SC_PHYS_PAGES) * page_size);
 }
 
 static void seconds_write(struct kvs_buf *b, const char *name, struct timeval t)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""What a server does only when it is large: huge pages, and changes of deadlines in groups."""
+"""What a server does only with much data: huge pages, and work in groups and blocks."""
 import pathlib
 import random
 import re
@@ -88,3 +88,14 @@ def test_huge_pages_are_joined_and_returned(start):
     until("memory is returned", lambda: memory(server, "Anonymous") < 150 * MIB)
     assert r("DBSIZE") == 20 * 2000
     assert r("GET", "380:7") == value
+
+
+def test_bits_of_long_strings_are_counted_in_blocks(start):
+    r, dice = start().servers[0].redis(), random.Random(1)
+    for value in b"\xff" * 5000, dice.randbytes(5000):
+        r("SET", "bits", value)
+        for _ in range(300):
+            first, last = sorted(dice.sample(range(len(value)), 2))
+            part = value[first:][: last - first + 1]
+            expected = bin(int.from_bytes(part, "big")).count("1")
+            assert r("BITCOUNT", "bits", first, last) == expected
