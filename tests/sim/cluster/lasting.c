@@ -246,8 +246,8 @@ struct probe {
     const char *params[5];
 };
 
-/* With many broken links, the best leader of a partition may be cut off from most servers. If a late
- * heartbeat lets its lease lapse, it refuses a read at once, where another leader would wait. */
+/* With many broken links, the best leader of a partition may be cut off from most servers. If a
+ * late heartbeat lets its lease lapse, it refuses a read at once, where another would wait. */
 static int is_put_off(const struct lasting *l, const struct exchange *x)
 {
     return l->world->conf->links && x->status == 503 && strcmp(x->method, "items.get") == 0 &&
@@ -324,8 +324,8 @@ static void probe(struct lasting *l, const struct meta_table *t, uint32_t partit
     l->waiting++;
 }
 
-/* Rises with every change of a leader. A metadata leader with a slow disk gives way only when it has
- * enough to write, which may be late. So that change counts as if it had happened already. */
+/* Rises with every change of a leader. A metadata leader with a slow disk gives way only when it
+ * has enough to write, which may be late. So that change counts as if it had happened already. */
 static uint64_t leaders_mark(struct world *w)
 {
     const struct meta_state *s = watch_truth(w);

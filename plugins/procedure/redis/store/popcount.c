@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * Not every x86-64 has the instructions, so there are three versions. The loader cannot choose between
- * them: in a build that counts branches, its resolver would run before the counters exist. */
+ * Not every x86-64 has the instructions, so there are three versions. The loader cannot choose
+ * between them: in a build that counts branches, its resolver would run before the counters
+ * exist. */
 #include "popcount.h"
 
 #include <string.h>
