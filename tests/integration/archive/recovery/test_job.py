@@ -125,9 +125,10 @@ def test_it_works_when_a_server_goes_down_and_while_it_is(cluster):
     until("all its replicas", lambda: c.count("new") == 50)
 
 
-def test_a_table_waits_for_its_server_if_that_has_just_gone(cluster):
+@pytest.mark.parametrize("query", ["", "?dry_run=true"])
+def test_a_table_waits_for_its_server_if_that_has_just_gone(cluster, query):
     def begin():
-        return s.ask("POST", "/v1/tables/orders/restores", body)[0]
+        return s.ask("POST", "/v1/tables/orders/restores" + query, body)[0]
 
     c = cluster(3)
     s, table = started(c), {"partitions": 3, "replication_factor": 1}
@@ -135,7 +136,7 @@ def test_a_table_waits_for_its_server_if_that_has_just_gone(cluster):
     before = now()
     c.servers[2].stop()
     until("it is down", lambda: s.must("GET", "/v1/cluster")["nodes"]["active"] == 2)
-    if begin() == 201:
+    if begin() in (200, 201):
         assert now() - before > 4000, "only after the wait, on a slow machine"
     else:
         until("the others take its part", lambda: begin() in (200, 201))

@@ -361,7 +361,8 @@ int judge_room(struct beginning *b, const struct survey_plan *v)
     const struct meta_state *s = &v->census.state;
     struct lack lack;
 
-    if (b->awaits_server && !b->is_dry) {
+    /* A dry run waits too, because those of later tables count the room that it takes. */
+    if (b->awaits_server) {
         metadata_problem(b->self, b->req, 503, "not_ready", 1,
                          "a server that is to get %s has just gone down", b->table.name);
         return 0;
