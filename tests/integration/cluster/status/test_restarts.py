@@ -135,6 +135,8 @@ class Trial:
         for s in c.servers:
             s.runs() or s.start()
         c.wait_whole()
+        # A server that goes down before it has reported its key counts as without it.
+        until("all is mended", lambda: all(ask(c, s)["can_stop"] for s in c.servers))
 
 
 @pytest.mark.parametrize("seed", SEEDS)
