@@ -29,6 +29,8 @@ GET /items/k$n
 GET /items/k$n?format=envelope&read=any
 GET /items/missing
 HEAD /items/k$n
+PATCH /items/k$n {"note": "$u"} Content-Type:application/merge-patch+json
+POST /batch/read [{"op": "get", "key": "k$n"}]
 DELETE /items/doomed$i
 POST /batch [{"op": "put", "key": "new$u", "value": "v"}, {"op": "get", "key": "k$n"}, {"op": "touch", "key": "k$n", "ttl": "1h"}]
 POST /batch?atomic=true [{"op": "add", "key": "n", "by": 1, "partition_key": "p"}, {"op": "get", "key": "own1", "partition_key": "p"}]
@@ -94,7 +96,8 @@ def ask(connection, table, case):
     verb, path, body, header = re.fullmatch(r"(\w+) (\S+)(?: ([{\[].*[}\]]))?(?: (\S+))?", case).groups()
     if "/procedures/" in path:
         body = " ".join(json.loads(body))
-    headers = [*(wire.JSON if body else ()), *([header.split(":")] if header else ())]
+    is_plain_json = body and "Content-Type" not in case
+    headers = [*(wire.JSON if is_plain_json else ()), *([header.split(":")] if header else ())]
     answer = connection.ask(verb, f"/v1/tables/{table}{path}", body, headers)
     check(answer.status < 300 or "missing" in path, "a case has failed", answer)
 
