@@ -104,6 +104,7 @@ static int refused(struct archiver *a, const char *leader, uint32_t *ret_is_miss
     /* Changes that are damaged on disk are lost, too, but they did happen. */
     a->ask.has_diverged =
         strcmp(archive_text(problem, "reason"), "lost") == 0 && strstr(detail, "damaged") == NULL;
+    a->ask.is_taken = strcmp(archive_text(problem, "code"), "backup_running") == 0;
     *ret_is_missing = strcmp(archive_text(problem, "code"), "table_not_found") == 0;
     json_decref(problem);
     return rc;
@@ -133,6 +134,7 @@ int ask_leader(struct archiver *a, struct table *t, uint32_t partition, const ch
     int rc;
 
     t->is_missing = 0;
+    a->ask.is_taken = 0;
     if (*leader == '\0') {
         return kvs_err(err, KVS_EPEER, "partition %" PRIu32 " has no leader", partition);
     }

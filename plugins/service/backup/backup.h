@@ -57,6 +57,7 @@ struct copy {
     struct archive_backup name; /* begun_ms is 0 if there is none */
     json_t *partitions;         /* for the manifest: those that are complete */
     uint32_t has_failed;        /* no partition was completed since the last failure */
+    uint32_t is_waiting;        /* that failure was only another backup of the partition */
     uint64_t piece;             /* number of the next file */
     struct extent extent;
     /* The partition being copied. */
@@ -140,6 +141,7 @@ struct ask {
     struct kvs_buf reply;
     char next[72];         /* the header KVS-Next, or "" */
     uint32_t has_diverged; /* the cursor was refused because the table has another history */
+    uint32_t is_taken;     /* another backup of the partition is running */
 };
 
 /* The settings and tokens that this server has stored last. */

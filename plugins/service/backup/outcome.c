@@ -33,8 +33,8 @@ static json_t *if_known(uint64_t number)
 
 static json_t *table_status(const struct archiver *a, const struct table *t)
 {
-    int fails =
-        a->outcome.error.code != 0 && (a->store == NULL || !t->is_loaded || t->copy.has_failed);
+    int fails = a->outcome.error.code != 0 &&
+                (a->store == NULL || !t->is_loaded || (t->copy.has_failed && !t->copy.is_waiting));
     json_t *o =
         json_pack("{s:s, s:o*}", "name", t->series.table, "failing", fails ? json_true() : NULL);
     uint64_t from_ms = first_moment(a, t);

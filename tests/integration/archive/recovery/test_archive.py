@@ -78,6 +78,24 @@ def test_backup_on_request_and_its_size_after_a_restart(cluster, bucket):
     assert s.ctl("archive", "backup", "ordres")[0] == 3
 
 
+def test_backup_on_request_waits_for_another_backup(cluster, bucket):
+    def archive():
+        return s.must("GET", "/v1/cluster/archives")["archives"][0]
+
+    s, _ = with_orders(cluster, bucket)
+    path = "/v1/tables/orders/backup?partition=1"
+    cursor = s.must("POST", path)["cursor"]
+    words = s.kvsctl_words("archive", "backup", "orders", "--timeout", "2s")
+    with subprocess.Popen(words) as command:
+        until("it is refused", lambda: "another backup" in archive().get("error", ""))
+        assert "failing" not in report(s)["orders"]
+        with pytest.raises(subprocess.TimeoutExpired):
+            command.wait(3)
+        s.must("DELETE", f"{path}&cursor={cursor}")
+        assert command.wait(WAIT_S) == 0
+    assert len(files(bucket, "/backups/")) == 2
+
+
 @pytest.mark.parametrize("budget, again", [("0", 0), ("1KiB", 1)])
 def test_new_files_are_read_once_and_old_ones_within_the_budget(
     cluster, bucket, budget, again
