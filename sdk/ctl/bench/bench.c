@@ -331,7 +331,7 @@ static enum outcome bench_run(struct ctl *ctl)
     if (how != DONE) {
         return how;
     }
-    b.m = kvs_calloc(&ctl_heap, &ctl_memory, sizeof *b.m);
+    b.m = kvs_xcalloc(&ctl_heap, &ctl_memory, sizeof *b.m);
     b.m->rate = b.rate;
     catch_interrupt();
     how = prepare(&b);

@@ -333,7 +333,7 @@ static size_t fold(struct kept *k, json_t *names, json_t *change, const struct d
 static struct described *changes_describe(struct kept *k, const json_t *changes)
 {
     size_t count = json_array_size(changes);
-    struct described *all = kvs_calloc(&ctl_heap, &ctl_memory, (count + 1) * sizeof *all);
+    struct described *all = kvs_xcalloc(&ctl_heap, &ctl_memory, (count + 1) * sizeof *all);
 
     for (size_t i = 0; i < count; i++) {
         const json_t *change = json_array_get(changes, i);

@@ -205,7 +205,7 @@ static enum outcome keys_send(struct kept *k, enum load_flag flag)
         if (flag == LOAD_HOLD ? !it->is_loaded : it->lease == NULL) {
             continue;
         }
-        s = kvs_calloc(&ctl_heap, &ctl_memory, sizeof *s);
+        s = kvs_xcalloc(&ctl_heap, &ctl_memory, sizeof *s);
         *s = (struct staging){.kept = k, .head = it, .key = kept_key_of(k, it), .spool = &spool};
         s->load =
             (struct load){.head = kept_as_item(k->ctl, it->change),

@@ -232,7 +232,7 @@ static void log_in(struct link *l, const struct address *a)
 
 struct link *link_open(struct trouble *t, const struct address *a)
 {
-    struct link *l = kvs_calloc(&ctl_heap, &ctl_memory, sizeof *l);
+    struct link *l = kvs_xcalloc(&ctl_heap, &ctl_memory, sizeof *l);
 
     *l = (struct link){.trouble = t, .label = a->label, .fd = -1};
     buf_begin(&l->in);

@@ -90,7 +90,7 @@ static int on_end(struct sink *s)
 
 struct sink *rdb_file_new(int fd, int is_for_newer, enum rdb_code deadlines_code)
 {
-    struct file *f = kvs_calloc(&ctl_heap, &ctl_memory, sizeof *f);
+    struct file *f = kvs_xcalloc(&ctl_heap, &ctl_memory, sizeof *f);
 
     f->w = (struct rdb_writer){.sink = {on_begin, on_part, on_lose, on_end},
                                .user = {.host = &ctl_heap, .tag = &ctl_memory},
