@@ -31,12 +31,24 @@ static int is_denied(const char *restrictions, const struct command *c, struct k
     return restrictions_deny(restrictions, (struct deniable){c->name, c->flags}, next);
 }
 
+/* FT.DROPINDEX with DD deletes all keys that the index covers, which may be the whole database. */
+static int is_denied_as_flush(const char *restrictions, const struct command *c,
+                              const struct kvs_slice *argv, uint32_t argc)
+{
+    return argc > 2 && command_has_steps(c) && strcmp(c->name, "ft.dropindex") == 0 &&
+           is_word(argv[2], "dd") &&
+           restrictions_deny(restrictions, DENIABLE[CMD_flushdb], kvs_slice("", 0));
+}
+
 enum denial command_denial(const char *restrictions, const struct command *c,
                            const struct kvs_slice *argv, uint32_t argc)
 {
     uint32_t channel_count = c->id == CMD_publish || c->id == CMD_spublish;
 
     if (is_denied(restrictions, c, argc > 1 ? argv[1] : kvs_slice("", 0))) {
+        return DENIAL_COMMAND;
+    }
+    if (is_denied_as_flush(restrictions, c, argv, argc)) {
         return DENIAL_COMMAND;
     }
     if (c->id == CMD_subscribe || c->id == CMD_ssubscribe || c->id == CMD_psubscribe) {

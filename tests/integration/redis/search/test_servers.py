@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Answers stay complete and right, whatever happens to the servers and tables."""
 import signal
+import subprocess
 
 import resp
 from harness import kvsctl, until
@@ -119,3 +120,25 @@ def test_answers_are_right_or_errors_through_a_failover_and_a_split(source, buil
         assert found(r) == wanted
         must(r, "FT.DROPINDEX i DD")
         assert r("DBSIZE") == 0
+
+
+def test_a_token_that_may_not_flush_cannot_delete_documents(source, build, tmp_path):
+    def token(name, *words):
+        new = build / "bin/kvsd", "token", "new", "--file", file, "--name", name
+        new += "--role", "admin", *words
+        return subprocess.check_output(new, text=True).strip()
+
+    file = tmp_path / "tokens"
+    admin = token("admin")
+    limited = token("a", "--deny", "flushdb"), token("b", "--deny", "@dangerous")
+    with cluster_of(source, build, 1, f"node.access.tokens_file={file}") as c:
+        r = c.servers[0].redis(admin)
+        fill(r, range(3))
+        for one in limited:
+            assert r("AUTH", one) == "OK"
+            must(r, INDEX)
+            assert refused(r("ft.DropIndex", "i", "Dd"), "NOPERM")
+            assert r("FT.DROPINDEX", "i") == "OK" and r("DBSIZE") == 3
+        assert r("AUTH", admin) == "OK"
+        must(r, INDEX)
+        assert r("FT.DROPINDEX", "i", "DD") == "OK" and r("DBSIZE") == 0
