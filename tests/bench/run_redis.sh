@@ -278,7 +278,8 @@ memory "hashes of five fields" "hset user:%s name Ann-Example mail ann@example.o
 memory "elements of 15 bytes in a list" "rpush list id:%s"
 memory "entries of a stream, with a value of 20 bytes" "xadd stream * field payload:%s"
 bash tests/bench/shapes/run.sh
-KILLS=1 bash tests/integration/redis/cluster.sh "$PWD" "$(realpath "$BUILD")" | jq -s first >"$work/ours" # that of the list
+DEFAULTS=1 KILLS=1 bash tests/integration/redis/cluster.sh "$PWD" "$(realpath "$BUILD")" |
+    jq -s first >"$work/ours" # that of the list
 sentinel_queue
 queue_row "acknowledged jobs missing, compared with Sentinel" '"\(.missing) of \(.acknowledged)"'
 queue_row "INCRs lost or counted twice" '.counts_lost + .counted_twice'

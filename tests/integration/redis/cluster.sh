@@ -7,7 +7,8 @@
 #
 #   cluster.sh SOURCE_DIR BUILD_DIR [COMMAND ..]
 #
-# COMMAND runs with $REDIS_PORT of a server that does not lead, and with $LEADER_PORT.
+# COMMAND runs with $REDIS_PORT of a server that does not lead, and with $LEADER_PORT. With DEFAULTS=1, the servers have
+# their default timeouts, as a benchmark needs them.
 set -euo pipefail
 # shellcheck disable=SC2034 # for cluster.sh
 source_dir=$1 build_dir=$2 KVS_NET=plain
@@ -16,10 +17,12 @@ source_dir=$1 build_dir=$2 KVS_NET=plain
 load=(python3 -B "$source_dir/tests/integration/redis/queue_load.py" "$source_dir" "$build_dir")
 declare -A port
 settings='.pops.turn_timeout=30s' # a busy machine must not end a turn
-[ $# -eq 2 ] || settings='={}'
 # Nor must it cause a failover. The end of a process is noticed without this timeout.
 # shellcheck disable=SC2034 # for cluster.sh
 metadata_set=(--set plugins.service.metadata.session_timeout=10s)
+[ $# -eq 2 ] || settings='={}'
+# shellcheck disable=SC2034 # for cluster.sh
+[ -z "${DEFAULTS:-}" ] || settings='={}' metadata_set=()
 
 node_prepare() {
     [[ $1 = storage-* ]] || return 0
