@@ -66,6 +66,7 @@ struct cluster *cluster_new(uint32_t first)
 {
     struct cluster *c = calloc(1, sizeof *c);
     unsigned a = (unsigned)getpid();
+    char dir[sizeof c->dir];
 
     REQUIRE(c != NULL, "no memory");
     for (uint32_t i = 1; present != NULL && i <= MEMBER_MAX; i++) {
@@ -77,18 +78,21 @@ struct cluster *cluster_new(uint32_t first)
     c->first = first;
     c->options = "";
     (void)signal(SIGPIPE, SIG_IGN);
-    (void)snprintf(c->dir, sizeof c->dir, "%s/raft-XXXXXX",
+    (void)snprintf(dir, sizeof dir, "%s/raft-XXXXXX",
                    getenv("TMPDIR") != NULL ? getenv("TMPDIR") : "/tmp");
-    REQUIRE(mkdtemp(c->dir) != NULL, "no directory: %s", strerror(errno));
+    REQUIRE(mkdtemp(dir) != NULL, "no directory: %s", strerror(errno));
+    (void)snprintf(c->dir, sizeof c->dir, "%s", dir);
     for (uint32_t i = 1; i <= MEMBER_MAX; i++) {
         struct member *m = &c->m[i];
+        char host[sizeof m->host];
 
         (void)snprintf(m->id, sizeof m->id, "m%u", i);
-        (void)snprintf(m->host, sizeof m->host, "127.%u.%u.%u", 64 + (a >> 12) % 128,
-                       (a >> 4) & 255, 1 + (a & 15) * 8 + i);
-        (void)snprintf(m->address, sizeof m->address, "%s:%d", m->host, MEMBER_PORT);
-        (void)snprintf(m->dir, sizeof m->dir, "%s/%s", c->dir, m->id);
-        (void)snprintf(m->log, sizeof m->log, "%s/%s.log", c->dir, m->id);
+        (void)snprintf(host, sizeof host, "127.%u.%u.%u", 64 + (a >> 12) % 128, (a >> 4) & 255,
+                       1 + (a & 15) * 8 + i);
+        (void)snprintf(m->host, sizeof m->host, "%s", host);
+        (void)snprintf(m->address, sizeof m->address, "%s:%d", host, MEMBER_PORT);
+        (void)snprintf(m->dir, sizeof m->dir, "%s/m%u", dir, i);
+        (void)snprintf(m->log, sizeof m->log, "%s/m%u.log", dir, i);
         (void)mkdir(m->dir, 0700);
     }
     return c;
