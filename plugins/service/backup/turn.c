@@ -121,14 +121,34 @@ static void drop_store(struct archiver *a)
     a->is_store_unusable = 0;
 }
 
-/* Another server may have read a table for longer than this one, without knowing yet that the table
- * was then deleted. Its entry must not bring the table back. */
-static void keep_ended(const json_t *own, json_t *other)
+static int table_exists(const struct archiver *a, const char *name)
 {
+    const json_t *definition;
+    struct series s;
+    size_t i;
+
+    if (!series_parse(name, &s)) {
+        return 0;
+    }
+    json_array_foreach(json_object_get(a->map, "tables"), i, definition)
+    {
+        if (archive_number(definition, "id") == s.table_id) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* Another server may have read a table for longer than this one, without knowing yet that the table
+ * was then deleted. Its entry must not bring the table back. A series also ends if this server no
+ * longer archives the table, but then the other server is right to continue it. */
+static void keep_ended(const struct archiver *a, const char *name, json_t *other)
+{
+    const json_t *own = json_object_get(a->progress, name);
     uint64_t ended_ms = archive_number(own, "ended");
 
     if (ended_ms != 0 && json_object_get(other, "ended") == NULL &&
-        archive_number(other, "until") <= ended_ms + ARCHIVE_SKEW_MS) {
+        archive_number(other, "until") <= ended_ms + ARCHIVE_SKEW_MS && !table_exists(a, name)) {
         (void)json_object_set(other, "ended", json_object_get(own, "ended"));
     }
 }
@@ -154,7 +174,7 @@ static int load_progress(struct archiver *a, struct kvs_error *err)
 
         if (is_first || (until_ms > archive_number(json_object_get(a->progress, name), "until") &&
                          until_ms + a->conf->keep_ms > kvs_now_ms(a->host))) {
-            keep_ended(json_object_get(a->progress, name), entry);
+            keep_ended(a, name, entry);
             (void)json_object_set(a->progress, name, entry);
         }
     }

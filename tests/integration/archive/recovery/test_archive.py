@@ -154,31 +154,48 @@ def test_damaged_table_fails_alone(cluster, bucket):
     assert "to write" in said and "in TMPDIR" in said, said
 
 
-def test_a_slower_writer_does_not_bring_a_deleted_table_back(cluster, bucket):
+def continued_by_another_writer(bucket, table):
+    """Lets the server merge a later entry for a series that it has ended. Returns the result."""
+
     def series():
         (name,) = files(bucket, "clusters/")
         text = subprocess.check_output(["lz4", "-dc"], input=bucket.objects[name])
         head = json.loads(text)
-        (entry,) = (v for k, v in head["series"].items() if k.startswith("gone."))
+        (entry,) = (v for k, v in head["series"].items() if k.startswith(table + "."))
         return name, head, entry
 
-    def is_taken_over():
+    def merged():
         name, head, entry = series()
-        if entry["until"] == later and "ended" in entry:
-            return True
-        if entry["until"] < later:  # as the other writer would leave it
-            del entry["ended"]
-            entry["until"] = later
-            text = json.dumps(head).encode() + b"\n"
-            bucket.objects[name] = subprocess.check_output(["lz4", "-c"], input=text)
+        if entry["until"] == later:
+            return "by_hand" not in head and entry
+        del entry["ended"]
+        entry["until"] = later
+        text = json.dumps(head | {"by_hand": True}).encode() + b"\n"
+        bucket.objects[name] = subprocess.check_output(["lz4", "-c"], input=text)
         return False
 
+    until("the series has ended", lambda: "ended" in series()[2])
+    later = series()[2]["until"] + 1
+    return until("the server has merged the entries", merged)
+
+
+def test_a_slower_writer_does_not_bring_a_deleted_table_back(cluster, bucket):
     s, words = with_orders(cluster, bucket)
     fill(s, "gone", range(5), partitions=1)
     archived(s)
     s.must("DELETE", "/v1/tables/gone")
-    until("the series has ended", lambda: "ended" in series()[2])
-    later = series()[2]["until"] + 1
-    until("the server has merged the entries", is_taken_over)
+    assert "ended" in continued_by_another_writer(bucket, "gone")
     said = s.ctl("restore", *words, "--dry-run", "-o", "table")[1]
     assert "gone is left out" in said, said
+
+
+def test_a_server_with_fewer_tables_lets_another_continue_the_rest(cluster, bucket):
+    s, words = with_orders(cluster, bucket)
+    fill(s, "users", range(5), partitions=1)
+    archived(s)
+    s.stop()
+    archiving(s.cluster, bucket, tables=["orders"])
+    started(s.cluster)
+    assert "ended" not in continued_by_another_writer(bucket, "users")
+    said = s.ctl("restore", *words, "--dry-run", "-o", "table")[1]
+    assert "users" in said and "left out" not in said, said
