@@ -74,14 +74,15 @@ int drop_run(struct step *s, struct catalog *catalog)
     struct kvs_command_call *c = s->call;
     struct kvs_command_definition *found = catalog_find(s, catalog);
     struct plan plan = {.action = ACTION_ANNOUNCE};
+    int has_option = c->argc == 3 && c->argv[2].len > 0; /* redis-py 5.0 sends an empty one */
 
-    if (c->argc > 3 || (c->argc == 3 && !kvs_command_arg_is(c, 2, "DD"))) {
+    if (c->argc > 3 || (has_option && !kvs_command_arg_is(c, 2, "DD"))) {
         return refuse(s, "ERR the only option of FT.DROPINDEX is DD");
     }
     if (found == NULL) {
         return refuse(s, "Unknown Index name");
     }
-    if (c->argc == 3) {
+    if (has_option) {
         plan = (struct plan){.action = ACTION_DELETE, .stored = found->value};
     } else if (!c->define(c, found->name, kvs_slice(NULL, 0))) {
         return step_fail(s);

@@ -124,8 +124,8 @@ def test_answers_are_right_or_errors_through_a_failover_and_a_split(source, buil
 
 def test_a_token_that_may_not_flush_cannot_delete_documents(source, build, tmp_path):
     def token(name, *words):
-        new = build / "bin/kvsd", "token", "new", "--file", file, "--name", name
-        new += "--role", "admin", *words
+        new = [build / "bin/kvsd", "token", "new", "--file", file, "--name", name]
+        new += ["--role", "admin", *words]
         return subprocess.check_output(new, text=True).strip()
 
     file = tmp_path / "tokens"
@@ -139,6 +139,8 @@ def test_a_token_that_may_not_flush_cannot_delete_documents(source, build, tmp_p
             must(r, INDEX)
             assert refused(r("ft.DropIndex", "i", "Dd"), "NOPERM")
             assert r("FT.DROPINDEX", "i") == "OK" and r("DBSIZE") == 3
+            must(r, INDEX)
+            assert r("FT.DROPINDEX", "i", "") == "OK" and r("DBSIZE") == 3  # redis-py
         assert r("AUTH", admin) == "OK"
         must(r, INDEX)
         assert r("FT.DROPINDEX", "i", "DD") == "OK" and r("DBSIZE") == 0
