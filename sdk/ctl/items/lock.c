@@ -121,7 +121,7 @@ static pid_t parent_of(pid_t pid)
     (void)snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
     f = fopen(path, "re");
     if (f != NULL) {
-        (void)fread(text, 1, sizeof text - 1, f);
+        text[fread(text, 1, sizeof text - 1, f)] = '\0';
         (void)fclose(f);
     }
     if (*stat_field(text, STATE) == 'Z' && strtol(stat_field(text, THREAD_COUNT), NULL, 10) <= 1) {
