@@ -9,7 +9,10 @@ static struct leaf *edge(const struct kvs_index_map *m, int last)
 {
     struct head *h = m->root;
 
-    while (h != NULL && !h->is_leaf) {
+    if (h == NULL) {
+        return NULL;
+    }
+    while (!h->is_leaf) {
         struct inner *n = (struct inner *)(void *)h;
 
         h = n->children[last ? n->h.count : 0];
