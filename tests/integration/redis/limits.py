@@ -214,8 +214,8 @@ def lookups_count_towards_the_time():
     hasty = Server("plugins.procedure.redis={commands: {timeout: 1ms}}")
     c = hasty.client()
     c.gives(100, "SADD", "s", *range(100))
-    c.refuses("commands.timeout", "SREM", "s", *[b"a"] * 100_000)
-    c.refuses("commands.timeout", "EXISTS", *[b"k" * 1025] * 20_000, *[b"s"] * 200_000)
+    c.refuses("commands.timeout", "SREM", "s", *[b"a"] * 1_500_000)
+    c.refuses("commands.timeout", "EXISTS", *[b"k" * 1025] * 15_000, *[b"s"] * 1_500_000)
     hasty.stop()
 
 
