@@ -13,6 +13,7 @@ import documents
 import encrypted
 import grown
 import later
+import queries
 from released import Server, fail, free_port, same, shown
 
 
@@ -72,7 +73,7 @@ def main():
         with open(f"{released}/{release}/shows.json", encoding="utf-8") as file:
             then = json.load(file)
         for name, look in (("data", standalone), ("cluster", cluster), ("backup", backup), ("later", later.look), ("grown", grown.look),
-                           ("encrypted", encrypted.look), ("documents", documents.look)):
+                           ("encrypted", encrypted.look), ("documents", documents.look), ("queries", queries.look)):
             packed = f"{released}/{release}/{name}.tar.xz"
             if not os.path.exists(packed):
                 continue

@@ -6,7 +6,8 @@
 
 The data directories contain deletes and touches after the last snapshot, several restarts, explicit numbers,
 responses under idempotency keys, unusual table definitions, and metadata in a snapshot and a log. If the release
-supports them, there is also a cluster, a backup, an export, and what later.py, joined.py, grown.py, encrypted.py and documents.py store."""
+supports them, there is also a cluster, a backup, an export, and what later.py, joined.py, grown.py, encrypted.py,
+documents.py and queries.py store."""
 import importlib
 import json
 import os
@@ -22,6 +23,7 @@ import encrypted
 import grown
 import joined
 import later
+import queries
 from released import ITEMS, Server, free_port, owner, path_of, shown
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -145,6 +147,9 @@ def data(source, folder, out):
     if os.path.exists(source + "/plugins/command/json"):
         view["documents"] = documents.record(source, source + "/build", folder)
         pack(folder, documents.FILES, out + "/documents.tar.xz")
+    if os.path.exists(source + "/plugins/command/search"):
+        view["queries"] = queries.record(source, source + "/build", folder)
+        pack(folder, queries.FILES, out + "/queries.tar.xz")
     with open(out + "/shows.json", "w", encoding="utf-8") as file:
         json.dump(view, file, separators=(",", ":"), sort_keys=True)
 
