@@ -4,8 +4,6 @@ import re
 
 from released import Server, cases
 
-# With these settings today's server responds in the forms of that release.
-AS_RELEASE = {"f57b77b": ["plugins.transport.rest.listen=127.0.0.1:{port}/0.1"]}
 # Depend on the run, the machine or the version, so only their types are compared.
 VOLATILE = set("""instance created_at cluster_id seed expires_at registered_at heard_ms_ago incarnation
     node_epoch endpoints version retry_after_ms path abi help detail title summary now started_at term

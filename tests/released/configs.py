@@ -9,8 +9,6 @@ from released import Server, cases
 
 Json = dict[str, Any]
 SEARCH_PATHS = "plugins.service.config.search_paths=[shared, '{application}', 'sites/*', 'deep/**']"
-# With these settings today's server nests keys as that release did.
-AS_RELEASE = {"ba76ec6": ["plugins.service.config.nest_keys=none"], "92cb9301": ["plugins.service.config.nest_keys=all"]}
 
 
 def repository(path: str) -> None:

@@ -11,6 +11,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import resp
 from harness import Process, poll, until
+from harness.versions import LAST_RELEASE
 from ports import reserve as free_port
 
 WAIT_S = 60

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Kind `access` (since ABI 1.6): says who is calling, or keeps an audit trail. Every function is
+ * Kind `access`: says who is calling, or keeps an audit trail. Every function is
  * optional.
  *
  * These plugins start before all others, and stop after them. The settings may load one several
@@ -57,7 +57,6 @@ struct kvs_identity {
     uint64_t expires_ms; /* by host->now_ms; 0: never */
     char name[KVS_IDENTITY_NAME_SIZE];
     struct kvs_buf groups; /* each with its NUL */
-    /* --- end of 1.6 --- */
     /* It has groups that are not known. Then it is refused if a grant for a group could apply. */
     uint64_t lacks_groups;
 };
@@ -129,9 +128,7 @@ struct kvs_audit_event {
     struct kvs_slice table, key;
     struct kvs_slice name;    /* of something else that it concerns: a token, a server, a user */
     struct kvs_slice keep_as; /* what a renaming calls the table that had `name` */
-    /* --- end of 1.6 --- */
     struct kvs_slice reason; /* of a refusal */
-    /* --- end of 1.7 --- */
     /* `name` is what someone has typed to sign in. The host hides it if it looks like a token. */
     uint64_t is_sign_in;
 };

@@ -40,7 +40,7 @@ KVS_STATIC_ASSERT(sizeof(void *) == 8 && sizeof(size_t) == 8, "kvs plugins are L
 #define KVS_ANY_THREAD /* anywhere */
 
 /* Whether the structure *p, whose first field is its own size, is large enough to contain `field`.
- * This lets a host work with older plugins, and a plugin with older hosts. */
+ * This lets a host work with the plugins of the previous release. */
 #define KVS_HAS(p, field)                                                                          \
     ((size_t)(p)->size >= offsetof(__typeof__(*(p)), field) + sizeof((p)->field))
 

@@ -53,7 +53,7 @@ struct kvs_call {
 
 /* The call forwards a client's request, so `forwarded` is set in the peer's request. */
 #define KVS_CALL_FORWARDED 1u
-/* Since ABI 1.2: only opens a TCP connection, and sends nothing. rc is KVS_ENOTFOUND if the peer's
+/* Only opens a TCP connection, and sends nothing. rc is KVS_ENOTFOUND if the peer's
  * machine has refused it, or has not answered in time; a process that is only busy accepts it. A
  * transport may ignore this flag and make an ordinary call, which never ends with that code. */
 #define KVS_CALL_KNOCK 2u

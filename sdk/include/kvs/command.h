@@ -12,7 +12,7 @@
  *
  * Every server with transport-resp or procedure-redis must load the plugin.
  *
- * Since 1.9, a command may have no key. It then works on all partitions of the database, in steps,
+ * A command may have no key. It then works on all partitions of the database, in steps,
  * and its plugin may keep state and definitions. See "commands without a key" below. */
 #ifndef KVS_COMMAND_H
 #define KVS_COMMAND_H
@@ -89,12 +89,10 @@ struct kvs_command_call {
     int (*spend)(struct kvs_command_call *c, uint64_t steps);
     /* Memory until `run` returns. It is aligned to 16 bytes, and not zeroed. */
     void *(*alloc)(struct kvs_command_call *c, size_t size);
-    /* --- end of 1.7 --- */
     /* These may be NULL; use kvs_command_get, _set and _approve. */
     int (*get)(struct kvs_command_call *c, struct kvs_slice key, struct kvs_command_string *ret);
     int (*set)(struct kvs_command_call *c, struct kvs_slice key, struct kvs_slice bytes);
     void (*approve)(struct kvs_command_call *c, struct kvs_slice key);
-    /* --- end of 1.8 --- */
     /* The rest is for commands without a key. The table below says which step may use what. */
     struct kvs_slice plan;    /* what `run` has appended to `result` */
     struct kvs_slice cursor;  /* what the last slice has appended to `next`; at first empty */
@@ -132,7 +130,6 @@ struct kvs_command {
     int32_t first_key, last_key, key_step;
     uint32_t effect; /* enum kvs_command_effect */
     void (*run)(void *self, struct kvs_command_call *c);
-    /* --- end of 1.7 --- */
 };
 
 /* How clients see a plugin and its keys. The texts must last as long as the plugin. */
@@ -186,9 +183,7 @@ struct kvs_command_ops {
     /* Lines as for redis-cli, which succeed in an empty database and use each command.
      * kvs-plugin-check varies them. */
     const char *example;
-    /* --- end of 1.7 --- */
     void (*names)(void *self, struct kvs_command_names *names); /* may be NULL */
-    /* --- end of 1.8 --- */
     /* The further steps of all commands without a key. They are NULL if there is no such row. */
     void (*scan)(void *self, struct kvs_command_call *c);
     void (*merge)(void *self, struct kvs_command_call *c);

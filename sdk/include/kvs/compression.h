@@ -28,7 +28,7 @@
 #define KVS_CODEC_ZLIB            2u
 #define KVS_CODEC_THIRD_PARTY_MIN 128u
 
-/* Since 1.5. Every batch and block passes through the codec, and its output is stored even if it
+/* Every batch and block passes through the codec, and its output is stored even if it
  * is larger. If compress() fails, so does the write. bound(len) must not exceed
  * KVS_CODEC_BOUND_MAX(len). */
 #define KVS_CODEC_SEES_ALL 1u
@@ -48,14 +48,12 @@ struct kvs_compression_ops {
      * decompresses to this length, or KVS_ENOMEM. The contents of dst are then undefined, but
      * nothing outside of it was written. */
     int (*decompress)(void *self, struct kvs_slice src, void *dst, size_t dst_len);
-    /* --- end of 1.0 --- */
     uint64_t flags; /* KVS_CODEC_SEES_ALL, or 0 */
-    /* --- end of 1.5 --- */
 };
 
 static inline int kvs_codec_sees_all(const struct kvs_compression_ops *codec)
 {
-    return codec != NULL && KVS_HAS(codec, flags) && (codec->flags & KVS_CODEC_SEES_ALL) != 0;
+    return codec != NULL && (codec->flags & KVS_CODEC_SEES_ALL) != 0;
 }
 
 #endif

@@ -95,7 +95,7 @@ struct kvs_consensus_status {
     struct kvs_member members[KVS_CONSENSUS_MEMBER_MAX];
 };
 
-/* Another member with which this one cannot exchange messages. Since 1.9. */
+/* Another member with which this one cannot exchange messages. */
 struct kvs_broken_link {
     char id[64];
     char why[128];        /* such as "connect: connection refused" */
@@ -137,11 +137,9 @@ struct kvs_consensus_ops {
      * Returns KVS_ENOTFOUND if there is no such voter. */
     int (*transfer)(void *self, const char *id, struct kvs_proposal *p);
     void (*status)(void *self, struct kvs_consensus_status *ret_status); /* thread-safe */
-    /* --- end of 1.0 --- */
     /* Writes the address that member_add needs for this member; "" if it has none. Thread-safe. May
      * be NULL; such a member cannot ask to join. */
     void (*address)(void *self, char *buf, size_t buf_size);
-    /* --- end of 1.2 --- */
     /* Sets the level of the commands that this member's state machine knows, and the level that all
      * members must have. Those below `least` are refused. member_add also refuses those below
      * `own`, with KVS_EFORMAT. Called before start, and whenever `least` rises. Thread-safe. May be
@@ -151,18 +149,15 @@ struct kvs_consensus_ops {
      * leader, or by a barrier of its own. That may have been before a restart. UINT64_MAX: unknown.
      * Thread-safe. May be NULL; a service then has to propose entries to find out. */
     uint64_t (*age_ms)(void *self);
-    /* --- end of 1.4 --- */
     /* Makes a voter a STANDBY. It is a change like member_remove, and has the same codes. May be
      * NULL; voters are then not moved between zones. */
     int (*member_demote)(void *self, const char *id, struct kvs_proposal *p);
-    /* --- end of 1.5 --- */
     /* Lists the broken links of this member, whether it leads or not, and returns their number.
      * Thread-safe. May be NULL; the status then knows only the links of the leader. */
     uint32_t (*broken_links)(void *self, struct kvs_broken_link ret[KVS_CONSENSUS_MEMBER_MAX]);
     /* Tells this member the host:port at which the leader reaches another one, so that two members
      * that have both moved find each other. Thread-safe. May be NULL. */
     void (*address_hint)(void *self, const char *id, const char *address);
-    /* --- end of 1.9 --- */
 };
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Encryption at rest, for plugins that store data; since 1.6. The host holds the keys
+ * Encryption at rest, for plugins that store data. The host holds the keys
  * (node.encryption), and plugins only see their ids. The id 0 means "not encrypted".
  *
  * Everything that is encrypted is an envelope:
@@ -42,7 +42,6 @@ struct kvs_keys {
     /* Writes the plaintext of an intact envelope to `to`. Messages lack their subject. */
     int (*decrypt)(void *ctx, struct kvs_slice label, struct kvs_slice envelope, void *to,
                    struct kvs_error *err);
-    /* --- end of 1.6 --- */
     int (*is_stored)(void *ctx, uint64_t key_id);
 };
 
@@ -53,11 +52,11 @@ static inline uint64_t kvs_key_first(const struct kvs_keys *keys)
     return keys == NULL ? 0 : keys->first(keys->ctx);
 }
 
-/* Since 1.7. Whether the server would have this key after a restart. One that has left the settings
+/* Whether the server would have this key after a restart. One that has left the settings
  * works until then. */
 static inline int kvs_key_is_stored(const struct kvs_keys *keys, uint64_t key_id)
 {
-    return keys != NULL && (!KVS_HAS(keys, is_stored) || keys->is_stored(keys->ctx, key_id));
+    return keys != NULL && keys->is_stored(keys->ctx, key_id);
 }
 
 /* Appends an envelope to `out`, which must not contain `plain`. The label is not stored, but
@@ -87,7 +86,7 @@ enum kvs_file_use {
     KVS_FILE_HISTORY = 1,   /* it is deleted for its age, or with KVS_REKEY_DROP_HISTORY */
     KVS_FILE_SET_ASIDE = 2, /* only the operator deletes it; key id 0 also means "unknown" */
     KVS_FILE_ARCHIVE = 3,   /* outside the data directory: the server can run without its key */
-    KVS_FILE_AWAITED = 4,   /* since 1.7: a backup that a rewrite has asked for, until it exists */
+    KVS_FILE_AWAITED = 4,   /* a backup that a rewrite has asked for, until it exists */
 };
 
 /* Begin or continue to replace the files that are not under the first key. The host repeats this

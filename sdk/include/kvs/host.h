@@ -180,7 +180,6 @@ struct kvs_fs {
     /* Calls fn for each name in the directory except "." and "..", in bytewise order. */
     int (*list)(void *ctx, const char *path, int (*fn)(void *arg, const char *name), void *arg,
                 struct kvs_error *err);
-    /* --- end of 1.0 --- */
 };
 
 /* ---- the table ------------------------------------------------------------------------------- */
@@ -190,11 +189,10 @@ struct kvs_fs {
 #define KVS_WATCH_READ  1u
 #define KVS_WATCH_WRITE 2u
 /* With one of those: it is a listener, or a connection before the end of its handshake. All such
- * watches share a part of each round, so the callback may come later, and find nothing. Since
- * 1.7. */
+ * watches share a part of each round, so the callback may come later, and find nothing. */
 #define KVS_WATCH_NEWCOMER 4u
 
-/* Something that the status of the cluster should say about this server. Since 1.7. */
+/* Something that the status of the cluster should say about this server. */
 struct kvs_finding {
     const char *name, *advice; /* constants; the status has the name as `code` */
     const char *text;          /* follows the id of the server; it is copied. "": none any more */
@@ -204,7 +202,7 @@ struct kvs_finding {
 };
 
 #define KVS_FACT_SIZE 1024u
-/* The facts that the host itself heeds. Since 1.8. */
+/* The facts that the host itself heeds. */
 #define KVS_FACT_PEERS "peers" /* the cluster has other servers: the address or id of one */
 #define KVS_FACT_NEEDS "needs" /* what the plugin's data needs: "index.hash compression.lz4" */
 
@@ -339,7 +337,6 @@ struct kvs_host {
 
     /* Reports a violated invariant with expression, location and stack, and aborts the process. */
     void (*panic)(void *ctx, const char *file, int line, const char *what) KVS_NORETURN;
-    /* --- end of 1.0 --- */
 
     /* Ends this loop's pending calls to a peer that is known to be down, as if the connection had
      * been lost. `peer` is written as in kvs_call.peer. Only on loops. */
@@ -356,7 +353,6 @@ struct kvs_host {
      * there is no tokens file) or KVS_EFAILED (the previous tokens remain valid). Only on loop 0,
      * and in init. */
     int (*tokens_set)(void *ctx, uint64_t version, struct kvs_slice text);
-    /* --- end of 1.1 --- */
 
     /* Ends a call of this loop whose cb has not been called yet, and cancels the request that it
      * has become. cb is still called once, within this function or later: with KVS_ECANCELED, or
@@ -366,7 +362,6 @@ struct kvs_host {
     void *(*alloc_or_abort)(void *ctx, const struct kvs_mem_tag *tag, size_t size);
     /* Set in tests: arenas take each allocation from alloc separately, so that each can fail. */
     uint64_t split_arenas;
-    /* --- end of 1.2 --- */
 
     /* Let a request wait, and end that; see kvs_suspend and kvs_wake in method.h. */
     void (*suspend)(void *ctx, struct kvs_request *req, struct kvs_wait *w, uint64_t limit_ms);
@@ -375,7 +370,6 @@ struct kvs_host {
     uint64_t (*processor_ns)(void *ctx);
     /* An enum kvs_loop_load, for the last fraction of a second. Thread-safe. May be NULL. */
     uint32_t (*loop_load)(void *ctx, uint32_t loop);
-    /* --- end of 1.3 --- */
 
     /* Makes the host reload, as on SIGHUP, whenever this file or directory has changed. Call it in
      * init or reload, before reading the file. May be NULL; see kvs_reload_on_change. */
@@ -386,14 +380,12 @@ struct kvs_host {
     /* Counts the commands of a request with KVS_REQUEST_COMMANDS. method_stats has their durations
      * under "commands.read" and "commands.write". Only on loops. May be NULL. */
     void (*count_commands)(void *ctx, const struct kvs_commands *commands);
-    /* --- end of 1.4 --- */
 
     /* What the cluster says about the time, for all plugins; see kvs_now_ms. May be NULL. */
     int64_t *clock_zero_ms;
     /* Like memory_max_bytes, but as it is now. It reads files, so call it only in init or reload.
      * The host reloads when it has changed. May be NULL. */
     uint64_t (*memory_max)(void *ctx);
-    /* --- end of 1.5 --- */
 
     /* Like clock_zero_ms; see kvs_latest_ms. May be NULL. */
     int64_t *clock_latest_ms;
@@ -412,7 +404,6 @@ struct kvs_host {
     int (*audit_is_full)(void *ctx, uint32_t level);
     /* The keys for encryption at rest; see kvs/encryption.h. May be NULL. */
     const struct kvs_keys *keys;
-    /* --- end of 1.6 --- */
 
     /* Appends a JSON object: this server's `plugins` and `keys`, and `findings` such as what would
      * keep it from restarting, each with code, text, advice and fault. Thread-safe. May be NULL. */
@@ -420,7 +411,6 @@ struct kvs_host {
     /* Adds a finding, in place of this plugin's last one with its name. Thread-safe. May be
      * NULL. */
     void (*finding)(void *ctx, const struct kvs_finding *finding);
-    /* --- end of 1.7 --- */
 
     /* Has the data directory keep a fact, by which later configurations are judged; see
      * kvs_review.recall. Each plugin has its own names. The value is one line of less than
@@ -429,7 +419,6 @@ struct kvs_host {
     /* Says why this server, though ready, cannot yet take the place of another; "": now it can.
      * Only probes with "KVS-Ready: refilled" fail for that. Thread-safe. May be NULL. */
     void (*refilling_set)(void *ctx, const char *reason);
-    /* --- end of 1.8 --- */
 
     /* The number of the thread that runs this loop now; see KVS_CAP_ANY_THREAD. Thread-safe. May be
      * NULL. */
@@ -541,7 +530,7 @@ static inline void kvs_clock_set(const struct kvs_host *host, int64_t zero_ms)
     }
 }
 
-/* Since 1.6. Until most servers of a cluster have agreed, its time is that of the earliest clock.
+/* Until most servers of a cluster have agreed, its time is that of the earliest clock.
  * This is then the zero of the latest one, and otherwise 0. */
 static inline int64_t kvs_clock_latest(const struct kvs_host *host)
 {
@@ -582,7 +571,7 @@ static inline uint64_t kvs_now_ms(const struct kvs_host *host)
                : own_ms;
 }
 
-/* Since 1.6. The time from which deadlines are counted: kvs_now_ms or, while it is unknown which
+/* The time from which deadlines are counted: kvs_now_ms or, while it is unknown which
  * clock is right, the latest one. So nothing expires early when the time is corrected. */
 static inline uint64_t kvs_latest_ms(const struct kvs_host *host)
 {
@@ -596,7 +585,7 @@ static inline uint64_t kvs_latest_ms(const struct kvs_host *host)
 /* Without processor_ns, as in a simulation, all time counts. */
 static inline uint64_t kvs_processor_ns(const struct kvs_host *host)
 {
-    return KVS_HAS(host, processor_ns) && host->processor_ns != NULL ? host->processor_ns(host->ctx)
+    return host->processor_ns != NULL ? host->processor_ns(host->ctx)
                                                                      : kvs_mono_ns(host);
 }
 
@@ -604,7 +593,7 @@ static inline uint64_t kvs_processor_ns(const struct kvs_host *host)
 static inline int kvs_tokens_set(const struct kvs_host *host, uint64_t version,
                                  struct kvs_slice text)
 {
-    return KVS_HAS(host, tokens_set) && host->tokens_set != NULL
+    return host->tokens_set != NULL
                ? host->tokens_set(host->ctx, version, text)
                : 0;
 }

@@ -74,7 +74,7 @@ enum kvs_param_type {
 };
 
 #define KVS_PARAM_REQUIRED 1u
-/* For a header or, since 1.9, a query parameter that may occur several times; follow arg.next. A
+/* For a header or a query parameter that may occur several times; follow arg.next. A
  * client or proxy may also join headers with commas, and then they are one value. */
 #define KVS_PARAM_REPEAT 2u
 #define KVS_PARAM_REST   4u /* the last parameter of a path: includes slashes */
@@ -82,7 +82,7 @@ enum kvs_param_type {
 #define KVS_PARAM_LIST 8u
 /* For a duration: unless it is 0, the request may wait for a long time. */
 #define KVS_PARAM_WAIT 16u
-/* The next three are since 1.8. A parameter of the path has them also by its name: `application`,
+/* A parameter of the path has them also by its name: `application`,
  * `table` and `key`, in this order.
  *
  * It names what the request concerns. A caller who is limited to some tables may call the method
@@ -173,7 +173,7 @@ struct kvs_schema {
 /* For clients that were written for other servers. Query parameters that are not declared are
  * ignored, and the token may be the password of Basic authentication. */
 #define KVS_METHOD_FOREIGN 512u
-/* 1024 is KVS_METHOD_AUDITED; see kvs/access.h. The next three are since 1.8.
+/* 1024 is KVS_METHOD_AUDITED; see kvs/access.h.
  *
  * It can give a table the name or the contents of another one, which would evade deny=. So callers
  * with that restriction are refused. */
@@ -182,7 +182,7 @@ struct kvs_schema {
  * refused. */
 #define KVS_METHOD_MAKES_CREDENTIALS 4096u
 #define KVS_METHOD_SIGNS_IN          8192u /* see kvs_audit_event.is_sign_in */
-/* Since 1.9. params[param_count] is a further query parameter, which is accepted and ignored. So a
+/* params[param_count] is a further query parameter, which is accepted and ignored. So a
  * parameter that only older programs send needs none of the KVS_METHOD_PARAM_MAX places. */
 #define KVS_METHOD_RETIRED_PARAM 16384u
 
@@ -379,31 +379,26 @@ struct kvs_request {
     /* Used by the host: identifies the tokens that were valid when the request was admitted. */
     uint32_t rights;
     void (*next)(struct kvs_request *req);
-    /* --- end of 1.0 --- */
 
     /* Nobody waits for the response any more. The requests of older transports end before these
      * members, so use only kvs_cancel, kvs_canceled and kvs_on_cancel. */
     uint64_t canceled;
     void (*on_cancel)(void *arg);
     void *cancel_arg;
-    /* A service may set this, if KVS_HAS it. The host then adds the request to these counters,
+    /* A service may set this. The host then adds the request to these counters,
      * which must outlive it. */
     struct kvs_usage *usage;
-    /* --- end of 1.2 --- */
 
     /* Set by the host before `done`: 1 + the loop on which the request would have cost least,
      * because it was served there; or 0. A transport may move the connection to that loop. */
     uint64_t best_loop_plus_one;
-    /* --- end of 1.3 --- */
     struct kvs_sequence *sequence;          /* see kvs/transport.h; or NULL */
     const struct kvs_call_arg *forward_arg; /* host->forward adds it for param(); or NULL */
-    /* --- end of 1.5 --- */
     /* Set by the transport before route: the client's certificate (DER), if the transport has
      * verified it with tls.client_ca; otherwise empty. Valid until done is called. */
     struct kvs_slice certificate;
-    /* --- end of 1.6 --- */
     /* Set by route: the Redis commands that the caller is denied, and its only channels, as in
-     * "deny=keys channels=shop:*"; or NULL. An older transport cannot serve such a caller. */
+     * "deny=keys channels=shop:*"; or NULL. */
     const char *restrictions;
     /* Why the host has refused the caller, for the audit trail; or NULL. It may say more than the
      * caller should learn. */
@@ -444,7 +439,7 @@ static inline uint64_t kvs_wait_ms(const struct kvs_request *req)
 /* Whether the client has left, so that the response will be discarded. Any thread may ask. */
 static inline int kvs_canceled(const struct kvs_request *req)
 {
-    return KVS_HAS(req, canceled) && __atomic_load_n(&req->canceled, __ATOMIC_RELAXED) != 0;
+    return __atomic_load_n(&req->canceled, __ATOMIC_RELAXED) != 0;
 }
 
 /* Has fn(arg) called once if the request is canceled from now on; check kvs_canceled first. This
@@ -453,10 +448,8 @@ static inline int kvs_canceled(const struct kvs_request *req)
  * is for passing a cancellation on to a call; to wait, use kvs_suspend. */
 static inline void kvs_on_cancel(struct kvs_request *req, void (*fn)(void *arg), void *arg)
 {
-    if (KVS_HAS(req, cancel_arg)) {
-        req->on_cancel = fn;
-        req->cancel_arg = arg;
-    }
+    req->on_cancel = fn;
+    req->cancel_arg = arg;
 }
 
 /* For transports: says that nobody waits for the response to a dispatched request. Call it on
@@ -534,7 +527,7 @@ enum kvs_reason {
     KVS_REASON_TOO_OLD = 1,   /* they were deleted because of their age */
     KVS_REASON_LOST = 2,      /* a replica that did not have them became leader */
     KVS_REASON_NEW_TABLE = 3, /* the cursor belongs to another table */
-    /* Which condition has failed (412). Since 1.9. */
+    /* Which condition has failed (412). */
     KVS_REASON_MISSING = 4, /* the item does not exist */
     KVS_REASON_EXISTS = 5,  /* it exists already */
     KVS_REASON_VERSION = 6, /* it has another version */
@@ -631,7 +624,7 @@ void kvs_complete(const struct kvs_host *host, struct kvs_request *req);
  * kvs_arena_calloc, and complete the request itself. */
 void *kvs_request_alloc(const struct kvs_host *host, struct kvs_request *req, size_t n);
 
-/* ---- waiting (since ABI 1.3) ----------------------------------------------------------------- */
+/* ---- waiting --------------------------------------------------------------------------------- */
 
 enum kvs_wake_reason {
     KVS_WAKE_READY = 0,    /* the service has called kvs_wake */

@@ -56,7 +56,7 @@ void kvs_drain_wait(uint64_t limit_ms, uint32_t (*count)(void *self), void *self
 /* Whether the other side has closed its half, though input may be unread. On any thread. */
 int kvs_socket_has_ended(int fd);
 
-/* ---- for `review` (kvs/plugin.h); since 1.8 -------------------------------------------------- */
+/* ---- for `review` (kvs/plugin.h) ------------------------------------------------------------- */
 
 /* The ports on which a plugin listens: "9200 9207". kvs_listeners_open remembers them. A review
  * recalls them only while the server runs. */

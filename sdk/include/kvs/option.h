@@ -40,7 +40,7 @@ enum kvs_opt_type {
 #define KVS_OPT_RELOAD   4u  /* SIGHUP applies a change; other options need a restart */
 #define KVS_OPT_COMMAS   8u  /* for LIST: "a,b" without brackets means [a, b] */
 #define KVS_OPT_MAP      16u /* for LIST: set as a map {name: value}; items are "name=value" */
-/* The next three are since 1.8. All servers must have the same value, or the status warns. */
+/* All servers must have the same value, or the status warns. */
 #define KVS_OPT_SHARED 32u
 /* For STR and LIST: the addresses, host:port, on which the plugin listens. One that other machines
  * can reach needs tokens and the option tls.certificate or, for consensus, the cluster's secret. */

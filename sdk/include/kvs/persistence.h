@@ -252,7 +252,6 @@ struct kvs_persistence_ops {
      * removed, but the snapshot may remain. Until the next start or a successful reset, new
      * snapshots then cannot be committed (KVS_ECONFLICT). */
     int (*reset)(void *self, uint64_t stream, struct kvs_snapshot_step *step);
-    /* --- end of 1.2 --- */
     /* How long the disk took for the last appends, which it wrote and synced together; 0: there
      * were none. Thread-safe. May be NULL. */
     uint64_t (*commit_ns)(void *self);
@@ -262,7 +261,7 @@ struct kvs_persistence_ops {
     /* Like append, but cb may be called as soon as the batch survives the end of the process. It
      * becomes durable soon, at the latest with any later append or snapshot. May be NULL. */
     int (*append_unsynced)(void *self, struct kvs_append *append);
-    /* --- end of 1.3. The next three are all set or all NULL; they need truncate and reset. --- */
+    /* The next three are all set or all NULL; they need truncate and reset. */
     /* Takes the place of recover, for a service whose streams have no gaps. It also notices files
      * that are missing or outdated, and goes on after damage. A damaged stream keeps its files, and
      * is reported at each start, until they are restored or the stream is truncated, reset or
@@ -275,7 +274,6 @@ struct kvs_persistence_ops {
     /* Whether a file that this stream depends on was found damaged, or is being rewritten under a
      * new key, so that a snapshot has to replace it. Thread-safe, and cheap while there is none. */
     uint32_t (*needs_snapshot)(void *self, uint64_t stream);
-    /* --- end of 1.4 --- */
     /* Like salvage, but a stream that has lost its snapshot, or a part of it, is passed again with
      * what remains, before it is reported as damaged:
      *
@@ -286,7 +284,6 @@ struct kvs_persistence_ops {
     int (*salvage_remains)(void *self, const struct kvs_recover_ops *ops,
                            const struct kvs_salvage *salvage, kvs_gap_fn *gap, void *arg,
                            struct kvs_recover_report *ret_report, struct kvs_error *err);
-    /* --- end of 1.5 --- */
     /* Durably removes all streams, and the memory of those that were dropped; blobs stay. Called
      * before the recovery, and again at the next start if it was interrupted. Blocks. May be
      * NULL. */

@@ -6,10 +6,10 @@
  * static const descriptor. It links no symbols of the host: everything it needs is in struct
  * kvs_host (host.h).
  *
- * Versioning. The host rejects a plugin with a different major version, or with a newer minor
- * version than its own. It accepts older minor versions, and then reads a field only if `size`
- * covers it (KVS_HAS). Fields are appended, never reordered or reused; a comment marks the end of
- * each minor version. Ops tables and struct kvs_host follow the same rule.
+ * Versioning. The host accepts plugins that were built with the SDK of its own release or of the
+ * one before it, and refuses all others. Fields are appended, never reordered or reused. A field
+ * that the older of the two SDKs lacks stands after a comment that says so, and is read only if
+ * `size` covers it (KVS_HAS). Ops tables and struct kvs_host follow the same rule.
  *
  * Life cycle, all on the main thread:
  *
@@ -30,46 +30,7 @@
  *          durable persistence plugin that lacks it.
  *
  * Instances. The descriptor stands for the plugin, and `self` for an instance of it. A process may
- * contain several instances of a plugin, so a plugin must not have mutable globals.
- *
- * Changes
- *   1.0  Released twice. In the first release (f57b77b) struct kvs_host had fewer functions, in
- *        another order. The host recognizes plugins of that release, or node.plugin_releases names
- *        them, and they get the table that they expect. Transports are refused.
- *   1.1  Same layout as the second release (ba76ec6); the new number shows that a plugin is not
- *        from the first one. The layout of every public structure is compared with the releases
- *        (tests/data/abi). New flags: KVS_METHOD_FOREIGN, KVS_OPT_COMMAS, KVS_OPT_MAP.
- *   1.2  Requests and calls can be canceled: kvs_request.canceled and on_cancel, host->call_cancel,
- *        and call_cancel of transports. New flag: KVS_REQUEST_EFFECT. `address` of consensus
- *        plugins, `partner` of services. host->alloc_or_abort; timer_start no longer fails.
- *        The kind `procedure`. kvs_request.usage.
- *   1.3  `levels` and `age_ms` of consensus plugins, `commit_ns` and `is_full` of persistence
- *        plugins, kvs_txn.feature_level, `observes` and `changed` of procedures. host->suspend and
- *        host->wake. A completed request stays valid until the running callback has returned.
- *   1.4  `salvage`, `progress` and `needs_snapshot` of persistence plugins. KVS_FS_UNCACHED.
- *        kvs_txn.hold, KVS_PUT_OVERDRAWS, `memory` of kvs_txn and of procedures, host->memory_*.
- *        kvs_txn.table, .caller_tables, .foresee and .expect_long, KVS_PUT_REFILLS,
- *        `get_many` of indexes, `garbage` of procedures.
- *        host->count_commands, KVS_REQUEST_COMMANDS. host->reload_on_change. KVS_CAP_ANY_THREAD.
- *   1.5  kvs/levels.h. host->clock_zero_ms. `salvage_remains` of persistence plugins, `mend` of
- *        procedures. kvs_credential_remove. `flags` of codecs. `streams` of services.
- *        host->memory_max. KVS_REQUEST_TIMED and _SAME_ARGS. KVS_UPKEEP_AT_LEISURE.
- *        kvs_request.sequence and .forward_arg, kvs_txn.repeated_after_ns and .advise_split.
- *   1.6  host->clock_latest_ms and ->memory_expect, kvs_txn.latest_ms.
- *        `erase` of persistence plugins. kvs_txn.abridged and .parts_can_follow.
- *        The kind `access`, host->audit* and ->first_level, kvs_request.certificate.
- *        kvs/encryption.h, host->keys, `rekey`. KVS_TXN_HAS_CLIENTS.
- *   1.7  kvs_request.restrictions and .reason, kvs_txn.caller_restrictions, KVS_REQUEST_LAST and
- *        _RENEWAL, kvs_identity.lacks_groups, kvs_audit_event.reason.
- *        kvs_procedure_ops.layout and kvs_txn.choose_id. KVS_WATCH_NEWCOMER, KVS_REQUEST_OWN.
- *        host->checkup and ->finding, kvs_key_is_stored, KVS_FILE_AWAITED. The kind `command`.
- *   1.8  `review`, host->remember and ->refilling_set. `packable` of procedures.
- *        kvs_audit_event.is_sign_in. New flags: KVS_METHOD_REPLACES_TABLES, _MAKES_CREDENTIALS and
- *        _SIGNS_IN; KVS_PARAM_SCOPE, _TABLE and _KEY; KVS_OPT_SHARED, _LISTENS and _PEERS.
- *   1.9  KVS_DASSERT. KVS_METHOD_RETIRED_PARAM, KVS_PARAM_REPEAT in queries, reasons of a 412.
- *        `broken_links` and `address_hint` of consensus plugins. KVS_TXN_KEYED.
- *        Commands without a key, with their steps, state and definitions.
- *        host->loop_thread. `inquire` of transports. KVS_TXN_FORWARDED. */
+ * contain several instances of a plugin, so a plugin must not have mutable globals. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 
@@ -83,12 +44,20 @@ extern "C" {
 #endif
 
 #define KVS_ABI_MAJOR 1
-#define KVS_ABI_MINOR 9
+#define KVS_ABI_MINOR 10
+/* The oldest minor version that the host accepts, which is that of KVS_FLOOR_RELEASE. */
+#define KVS_ABI_MINOR_FLOOR 9
 
 /* The feature level of this release. It rises with each release that stores or replicates something
  * that an earlier one would misread; kvs/levels.h lists what each level adds. A cluster has
  * the level that all its servers support. That never falls, and servers below it are refused. */
-#define KVS_FEATURE_LEVEL 10u
+#define KVS_FEATURE_LEVEL 11u
+
+/* The floor is the feature level of the previous release. This release works only with servers
+ * that have reached it, so code tests for a level only if that is above the floor, or in order to
+ * read stored data. */
+#define KVS_FEATURE_FLOOR 10u
+#define KVS_FLOOR_RELEASE "0.10.0"
 
 /* Values are part of the ABI. */
 enum kvs_kind {
@@ -99,13 +68,13 @@ enum kvs_kind {
     KVS_KIND_INDEX = 4,
     KVS_KIND_CONSENSUS = 5,
     KVS_KIND_SERVICE = 6,
-    KVS_KIND_PROCEDURE = 7, /* since 1.2 */
-    KVS_KIND_ACCESS = 8,    /* since 1.6 */
-    KVS_KIND_COMMAND = 9,   /* since 1.7 */
+    KVS_KIND_PROCEDURE = 7,
+    KVS_KIND_ACCESS = 8,
+    KVS_KIND_COMMAND = 9,
     KVS_KIND_COUNT = 10,
 };
 
-/* Since 1.4, for every kind: the plugin keeps nothing in thread-local variables from one callback
+/* For every kind: the plugin keeps nothing in thread-local variables from one callback
  * to the next, and no two of its loops watch the same descriptor. If all plugins declare this,
  * loops share threads and move between them, which makes requests cheaper. A procedure may also
  * change its thread within a function of kvs_txn, so a function that calls these must not use
@@ -115,7 +84,7 @@ enum kvs_kind {
 struct kvs_plugin;
 struct kvs_rekey;
 
-/* What would become of a start, from the best to the worst. Since 1.8. */
+/* What would become of a start, from the best to the worst. */
 enum kvs_verdict {
     KVS_VERDICT_FINE = 0,
     KVS_VERDICT_DOUBTFUL = 1, /* it would serve, but probably not as intended: a warning */
@@ -130,7 +99,7 @@ enum kvs_verdict {
 };
 
 /* A whole configuration that is being judged, perhaps while the server runs with another one. So
- * `review` must not listen, change a file, or use an instance. Since 1.8. */
+ * `review` must not listen, change a file, or use an instance. */
 struct kvs_review {
     uint32_t size, reserved;
     void *ctx;
@@ -167,9 +136,7 @@ struct kvs_plugin {
     void (*stop)(void *self);
     void (*fini)(void *self);
     int (*reload)(void *self, const void *conf, struct kvs_error *err);
-    /* --- end of 1.0 --- */
     int (*rekey)(void *self, struct kvs_rekey *rekey, struct kvs_error *err);
-    /* --- end of 1.7 --- */
     void (*review)(const void *conf, const struct kvs_review *review);
 };
 

@@ -19,21 +19,17 @@ struct kvs_service_ops {
      * The host has already resumed the requests that were suspended (kvs_suspend). May be NULL if
      * there is nothing to do. */
     void (*drain)(void *self, void (*done)(void *arg), void *arg);
-    /* --- end of 1.0 --- */
     /* Called for a path that no service here has. If servers of another kind have it, writes the
      * URL of one of them to buf and returns its length, otherwise 0. In this way, clients that ask
      * the wrong server of a cluster are referred to the right one. Only on loops. May be NULL. */
     size_t (*elsewhere)(void *self, struct kvs_slice path, char *buf, size_t buf_size);
-    /* --- end of 1.1 --- */
     /* The name of the service to which `elsewhere` refers, or NULL. If its plugin is installed but
      * does not run in this process, the host passes requests for its methods on to the server that
      * `elsewhere` names for their `path`, and /openapi.json describes them. */
     const char *partner;
-    /* --- end of 1.2 --- */
     /* Whether the response to this request would come in pieces. Such a request is redirected and
      * not passed on. Called without an instance, so it may only read the request. May be NULL. */
     int (*streams)(const struct kvs_request *req);
-    /* --- end of 1.5 --- */
 };
 
 #endif

@@ -157,7 +157,7 @@ int kvs_json_element(struct kvs_json_reader *r, uint32_t *count);
 int kvs_json_member(struct kvs_json_reader *r, uint32_t *count, struct kvs_slice *ret_name);
 /* Skips the rest of a value that was read. Returns 0 or -1. */
 int kvs_json_skip(struct kvs_json_reader *r, const struct kvs_json_value *v);
-/* The same for a user's document, which may be deeper than a request or response. Since 1.7. */
+/* The same for a user's document, which may be deeper than a request or response. */
 int kvs_json_skip_document(struct kvs_json_reader *r, const struct kvs_json_value *v);
 /* Returns 0 if only white space follows, otherwise -1. */
 int kvs_json_end(struct kvs_json_reader *r);
@@ -280,7 +280,7 @@ int kvs_credential_next(struct kvs_slice *text, uint32_t *line_n, struct kvs_cre
  * none; then err describes the first malformed line, if there is one. */
 struct kvs_slice kvs_credential_find(struct kvs_slice text, const char *name,
                                      struct kvs_credential *ret, struct kvs_error *err);
-/* Since 1.5. Appends the text without the lines that begin with this name, valid or not. Returns
+/* Appends the text without the lines that begin with this name, valid or not. Returns
  * their number. */
 uint32_t kvs_credential_remove(struct kvs_buf *to, struct kvs_slice text, const char *name);
 /* Appends an entry with the date now_s (Unix seconds). If that is 0, c->created is kept, if any. */

@@ -63,7 +63,7 @@ struct kvs_tls_store {
 /* Checks that the options are set together, and that the files can be loaded. */
 int kvs_tls_files_check(const struct kvs_tls_files *files, struct kvs_error *err);
 /* For a transport between servers: objects with this verdict if they would no longer understand or
- * trust this one, as they did when init remembered its files. Since 1.8. */
+ * trust this one, as they did when init remembered its files. */
 void kvs_tls_review(const struct kvs_review *r, uint32_t verdict, const struct kvs_tls_files *files,
                     const struct kvs_str_list *advertise);
 void kvs_tls_remember(const struct kvs_host *host, const struct kvs_tls_files *files,

@@ -47,7 +47,7 @@ extern "C" {
  * let a request wait, or that occur several times. */
 #define KVS_REQUEST_SAME_ARGS 0x8000000u
 /* With this flag and `access` KVS_ACCESS_PEER before route, a request is the transport's own and
- * needs no credential. The transport checks the rights of those who get its result. Since 1.7. */
+ * needs no credential. The transport checks the rights of those who get its result. */
 #define KVS_REQUEST_OWN 4u
 
 /* The commands that one request has carried, such as a pipeline of the Redis protocol. With
@@ -73,7 +73,7 @@ struct kvs_operations {
     uint64_t count, errors;
 };
 
-/* Since 1.5. With this flag as well, that struct is the first member of the following one. */
+/* With this flag as well, that struct is the first member of the following one. */
 #define KVS_REQUEST_TIMED 0x4000000u
 
 /* The host observes how long the operations took that read [0] and write [1] and did not fail.
@@ -127,14 +127,11 @@ struct kvs_transport_ops {
      * unchanged to the method "<service>.front". It is called like endpoint, which does not return
      * these addresses. May be NULL. */
     size_t (*front)(void *self, uint32_t i, const char **ret_service, char *buf, size_t buf_size);
-    /* --- end of 1.0 --- */
     /* See host->hang_up. May be NULL; calls to the peer then end with their timeout. */
     void (*hang_up)(void *self, const char *peer);
-    /* --- end of 1.1 --- */
     /* See host->call_cancel. Returns 0 if it has no such call. May be NULL; calls then end with
      * their response or their timeout. */
     int (*call_cancel)(void *self, struct kvs_call *call);
-    /* --- end of 1.2 --- */
     /* Answers what this transport on another server asks through the method storage.inquire, such
      * as which clients are connected here. The bodies of the request and the response are its own.
      * It is called on the loop of the request, and must complete that. May be NULL. */
@@ -146,7 +143,7 @@ struct kvs_transport_ops {
 static inline size_t kvs_transport_url(const struct kvs_transport_ops *ops, void *self, uint32_t i,
                                        char *buf, size_t buf_size)
 {
-    int told = KVS_HAS(ops, advertised) && ops->advertised != NULL &&
+    int told = ops->advertised != NULL &&
                ops->advertised(self, 0, buf, buf_size) > 0;
 
     return told ? ops->advertised(self, i, buf, buf_size) : ops->endpoint(self, i, buf, buf_size);
