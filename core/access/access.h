@@ -71,7 +71,6 @@ struct kvs__access {
     struct kvs__network *proxies; /* [proxy_count] */
     uint64_t proxy_count;
     const char *rules_setting; /* see restriction_rules.option */
-    const char *old_plugin;    /* one that would ignore restrictions, or NULL */
 };
 
 /* The settings in the section node.access. */

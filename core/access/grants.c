@@ -4,8 +4,7 @@
  *
  *   [+]ROLE TABLES [deny=..] [channels=..] PLUGIN user|group PATTERN
  *
- * The search ends with the first line that matches and has no plus. Releases before 0.8.0 refuse
- * settings with any of the optional parts. */
+ * The search ends with the first line that matches and has no plus. */
 #include "access/access.h"
 
 #define SHOWN_SIZE_MAX 600u /* of the groups in a refusal */

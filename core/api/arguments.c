@@ -77,15 +77,6 @@ static int unknown_parameter(struct kvs_request *req, struct kvs_slice name)
                        kvs__shown(name, text), kvs_guess(name, words, guess));
 }
 
-static int is_ignored(const struct kvs_method *m, struct kvs_slice name)
-{
-    if ((m->flags & KVS_METHOD_FOREIGN) != 0) {
-        return 1;
-    }
-    return (m->flags & KVS_METHOD_RETIRED_PARAM) != 0 &&
-           kvs_slice_eq_str(name, m->params[m->param_count].name);
-}
-
 /* The place for the next value of parameter i, or NULL with a response. */
 static struct kvs_arg *arg_vacant(struct kvs_request *req, uint32_t i)
 {
@@ -126,7 +117,7 @@ static int query_arg(struct kvs_request *req, struct kvs_slice raw_name, struct 
         i++;
     }
     if (i == m->param_count) {
-        return is_ignored(m, name) ? 0 : unknown_parameter(req, name);
+        return (m->flags & KVS_METHOD_FOREIGN) != 0 ? 0 : unknown_parameter(req, name);
     }
     arg = arg_vacant(req, i);
     if (arg == NULL) {

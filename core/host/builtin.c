@@ -191,7 +191,6 @@ static void handle_plugins(void *self, struct kvs_request *req)
 #define JSON "application/json"
 
 static const char *const READY_KINDS[] = {"refilled", NULL};
-/* A header, because servers before 0.9.0 refuse an unknown query. */
 static const struct kvs_param READY_PARAMS[] = {
     KVS_HEADER("KVS-Ready", ENUM, .choices = READY_KINDS,
                .help = "with this header, the server counts as ready only when its replicas have "

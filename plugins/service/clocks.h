@@ -63,7 +63,7 @@ static inline json_t *clock_report(const struct clock_link *link, const struct k
                      (json_int_t)((now_ns - link->heard_ns) / 1000000u));
 }
 
-/* Waits for a verdict, but not for ever: a leader of an older release may never have one. */
+/* Waits for a verdict, but not for ever. */
 static inline void clock_wait(struct clock_link *link, const struct kvs_host *host, uint64_t max_ms)
 {
     uint64_t now_ns = kvs_mono_ns(host);
@@ -74,7 +74,7 @@ static inline void clock_wait(struct clock_link *link, const struct kvs_host *ho
     }
 }
 
-/* Applies the response to a request that was sent at sent_ns. NULL: the leader is older. */
+/* Applies the response to a request that was sent at sent_ns. */
 static inline void clock_take(struct clock_link *link, const struct kvs_host *host,
                               const json_t *response, uint64_t sent_ns, uint64_t wait_ms)
 {

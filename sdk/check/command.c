@@ -119,7 +119,7 @@ static int has_steps(void)
 {
     const struct kvs_command_ops *ops = check.plugin->ops;
 
-    return KVS_HAS(ops, memory) && ops->scan != NULL;
+    return ops->scan != NULL;
 }
 
 /* Returns how often it has used call, spend and alloc. */

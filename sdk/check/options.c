@@ -166,8 +166,7 @@ static void option_sane(const struct kvs_opt *o, uint64_t conf_size)
           "option '%s': is required and has a default", o->name);
     CHECK(o->type != KVS_OPT_ENUM || (o->choices != NULL && o->choices[0] != NULL),
           "option '%s': has no choices", o->name);
-    /* Before ABI 1.8, nothing has read the default of a list. */
-    if (o->fallback == NULL || (o->type == KVS_OPT_LIST && check.plugin->abi_minor < 8)) {
+    if (o->fallback == NULL) {
         return;
     }
     scratch = check_alloc((size_t)conf_size);

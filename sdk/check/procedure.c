@@ -165,7 +165,7 @@ static void sample_open(struct sample *s)
     const struct kvs_layout *l;
 
     open_world();
-    s->layout = l = KVS_HAS(ops, layout) ? ops->layout : NULL;
+    s->layout = l = ops->layout;
     if (l == NULL) {
         check_skip("it has no layout");
     }

@@ -260,7 +260,7 @@ static void forward(struct kvs_mock *m, struct kvs_request *req, const char *pee
                 (struct kvs_call_arg){req->method->params[i].name, a->text};
         }
     }
-    if (KVS_HAS(req, forward_arg) && req->forward_arg != NULL) {
+    if (req->forward_arg != NULL) {
         f->args[f->call.arg_count++] = *req->forward_arg;
     }
     rc = m->host.call(m, &f->call, NULL);

@@ -7,8 +7,6 @@
 
 #include <sodium.h>
 
-#include "kvs/levels.h"
-
 static const struct storage_conf CONF = {
     .idempotency_window_ms = 600000, .idempotency_keys_max = 1000, .waiting_max = 100};
 

@@ -28,7 +28,6 @@ struct ldap_conf {
 struct directory {
     const struct kvs_host *host;
     const struct ldap_conf *conf;
-    uint32_t accepts_old_tls;
     uint32_t first_url, first_address; /* atomic: the server that has worked last */
 
     struct kvs_queue *queue; /* this block is for watch.c */

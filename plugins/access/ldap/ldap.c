@@ -15,7 +15,6 @@
 #define MEMBERS_SIZE_MAX  4096u /* the groups of so many bytes of DNs are found with one search */
 #define PAUSE_MS_MIN      4000u
 #define PAUSE_MS_MAX      1024000u
-#define LEVEL_MODERN_TLS  9u /* servers that began with this feature level demand TLS 1.2 */
 
 struct sign_in {
     struct directory *directory;
@@ -37,9 +36,8 @@ static const struct kvs_opt OPTS[] = {
      "connections without TLS."},
     {"ca_file", KVS_OPT_STR, 0, NULL, 0, 4000, AT(ca_file), NULL,
      "CA certificate file for the directory. Default: TLS_CACERT of the system's ldap.conf."},
-    {"min_version", KVS_OPT_ENUM, 0, "auto", 0, 0, AT(min_version), TLS_VERSIONS,
-     "The oldest version of TLS that the directory may use. auto: 1.2, but 1.0 if a release before "
-     "0.9.0 has used the data directory."},
+    {"min_version", KVS_OPT_ENUM, 0, "1.2", 0, 0, AT(min_version), TLS_VERSIONS,
+     "The oldest version of TLS that the directory may use. auto means 1.2."},
     {"base", KVS_OPT_STR, KVS_OPT_REQUIRED, NULL, 1, 1000, AT(base), NULL,
      "The DN below which users are searched."},
     {"filter", KVS_OPT_STR, 0, "(uid=%s)", 1, 1000, AT(filter), NULL,
@@ -378,20 +376,6 @@ static void directory_fini(void *self)
     kvs_free(d->host, &memory, d, sizeof *d);
 }
 
-static int accepts_old_tls(const struct kvs_host *host, const struct ldap_conf *conf)
-{
-    if (conf->min_version != TLS_MIN_AUTO) {
-        return conf->min_version == TLS_MIN_1_0;
-    }
-    if (host->first_level == 0 || host->first_level >= LEVEL_MODERN_TLS) {
-        return 0;
-    }
-    KVS_LOG(host, KVS_LOG_WARN, "old_tls_accepted", "reason='%s'",
-            "this server was upgraded, so it still sends passwords to a directory with TLS 1.0 or "
-            "1.1. Set min_version of this plugin to 1.2, or to 1.0 if the directory needs that");
-    return 1;
-}
-
 static int directory_init(const struct kvs_host *host, const void *conf, void **ret_self,
                           struct kvs_error *err)
 {
@@ -402,7 +386,6 @@ static int directory_init(const struct kvs_host *host, const void *conf, void **
     (void)ldap_get_option(NULL, LDAP_OPT_PROTOCOL_VERSION, &version);
     d->host = host;
     d->conf = conf;
-    d->accepts_old_tls = (uint32_t)accepts_old_tls(host, conf);
     (void)pthread_mutex_init(&d->lock, NULL);
     rc = host->queue_new(host->ctx, "ldap", 0, &d->queue, err);
     if (rc != 0) {

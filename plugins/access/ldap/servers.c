@@ -137,7 +137,7 @@ static int server_visit(const struct visit *v, const struct addrinfo *to, int ti
                                                : ldap_start_tls_s(ld, NULL, NULL)) != 0) {
         rc = kvs_err(err, KVS_EBUSY, "TLS has failed, or its certificate is not trusted: %s",
                      ldap_err2string(deadline.at_ms == 0 ? LDAP_TIMEOUT : rc));
-    } else if (!v->directory->accepts_old_tls && !has_modern_tls(ld)) {
+    } else if (v->directory->conf->min_version != TLS_MIN_1_0 && !has_modern_tls(ld)) {
         rc = kvs_err(err, KVS_EBUSY, "it does not offer TLS 1.2: upgrade it, or see min_version");
     } else if (v->use != NULL) {
         deadline.at_ms = directory_now_ms(v->directory) + USE_MS;

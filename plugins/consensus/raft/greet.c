@@ -60,7 +60,7 @@ void raft_levels_op(void *self_, uint32_t own, uint32_t least)
 }
 
 /* Whether the peer would misread the log. A new member must not be older than the leader that adds
- * it: earlier releases do not tell their level, and that of the cluster may rise meanwhile. */
+ * it, because the level of the cluster may rise meanwhile. */
 static int is_too_old(const struct raft_plugin *self, const char *id, uint32_t level,
                       char text[RAFT_REFUSAL_SIZE])
 {
@@ -72,7 +72,13 @@ static int is_too_old(const struct raft_plugin *self, const char *id, uint32_t l
     if (level >= least) {
         return 0;
     }
-    if (is_new) {
+    if (level < KVS_FEATURE_FLOOR) {
+        (void)snprintf(
+            text, RAFT_REFUSAL_SIZE,
+            "'%.40s' is too old for kvs %.10s: upgrade it. If most servers are that old, "
+            "stop them all for the upgrade, or upgrade them to " KVS_FLOOR_RELEASE " first",
+            id, self->host->version);
+    } else if (is_new) {
         (void)snprintf(text, RAFT_REFUSAL_SIZE,
                        "'%s' is too old for this cluster, whose leader adds no older member: "
                        "upgrade it to kvs %.20s",

@@ -18,8 +18,6 @@ static const char *const TEXTS[FAILURE_COUNT] = {
     [FAILURE_DISK_FULL] = "MISCONF the disk is full, so nothing was written; DEL still works",
     [FAILURE_DAMAGED] = "ERR this key is damaged, or was written by a newer version of kvs",
     [FAILURE_UNKNOWN_TYPE] = WRONG_TYPE ": its type needs a newer version of kvs",
-    [FAILURE_OLD_SERVERS] = "ERR this needs a newer version of kvs on every server, so nothing was "
-                            "written: see the versions with kvsctl nodes",
     [FAILURE_SCRIPT_MEMORY] = "ERR the script was stopped and undone, because it needed more than "
                               "scripts.memory_limit",
 };

@@ -49,7 +49,7 @@ static int move(struct kvs_txn *txn, struct account *from, struct account *to, u
     to->balance += amount;
     rc = account_write(txn, from);
     /* Needless for two writes, but a procedure that loops over many items would do this. */
-    if (KVS_HAS(txn, pace) && txn->pace(txn) == KVS_PACE_STOP) {
+    if (txn->pace(txn) == KVS_PACE_STOP) {
         return KVS_ECANCELED;
     }
     return rc != 0 ? rc : account_write(txn, to); /* if it fails, the first write is undone */

@@ -478,6 +478,10 @@ static void run_jobs(struct archiver *a)
     if (a->map_text.len > 0) {
         rc = take_map(a, &err);
     }
+    if (rc == 0 && archive_number(a->map, "feature_level") < KVS_FEATURE_FLOOR) {
+        rc = kvs_err(&err, KVS_ESTATE,
+                     "the cluster has not been upgraded to kvs " KVS_FLOOR_RELEASE);
+    }
     if (rc == 0 && a->store == NULL) {
         rc = open_store(a, &err);
     }

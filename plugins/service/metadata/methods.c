@@ -19,7 +19,7 @@
                .help = "version of the map that the client has; if there is a newer one, the "     \
                        "response names it")
 
-/* Without these parameters, the whole list is returned, as in the first release. */
+/* Without these parameters, the whole list is returned. */
 #define PAGE_PARAMS                                                                                \
     KVS_QUERY("limit", UINT, .min = 1, .max = KVS_LIST_LIMIT_MAX,                                  \
               .help = "maximum number of entries in a page; default: all"),                        \

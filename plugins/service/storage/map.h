@@ -11,7 +11,7 @@
 
 #include "../history.h"
 #include "../timing.h"
-#include "kvs/levels.h"
+#include "kvs/plugin.h"
 #include "kvs/service.h"
 #include "partition.h"
 #include "table_names.h"
@@ -130,6 +130,12 @@ struct map {
     uint32_t is_set_back;    /* R23: the metadata service knows that it lacks changes */
     _Atomic uint32_t refs;   /* number of loops that use this map */
 };
+
+/* Whether the cluster is too old for this server; see node/floor.c. */
+static inline int map_is_below_floor(const struct map *m)
+{
+    return m->feature_level < KVS_FEATURE_FLOOR;
+}
 
 void map_release(struct storage *s, struct map *m);
 struct table *map_table_by_name(const struct map *m, struct kvs_slice name);

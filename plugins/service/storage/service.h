@@ -338,15 +338,14 @@ static inline void run_last(const struct storage *s, uint32_t loop, struct kvs_t
 
 static inline int journal_is_full(const struct storage *s)
 {
-    return KVS_HAS(s->persistence, is_full) && s->persistence->is_full != NULL &&
-           s->persistence->is_full(s->persistence_self);
+    return s->persistence->is_full != NULL && s->persistence->is_full(s->persistence_self);
 }
 
 static inline struct kvs_stream_size journal_measure(const struct storage *s, uint64_t stream)
 {
     struct kvs_stream_size size = {0};
 
-    if (s->recovered && KVS_HAS(s->persistence, measure) && s->persistence->measure != NULL) {
+    if (s->recovered && s->persistence->measure != NULL) {
         s->persistence->measure(s->persistence_self, stream, &size);
     }
     return size;
@@ -355,7 +354,7 @@ static inline struct kvs_stream_size journal_measure(const struct storage *s, ui
 /* Whether the journal can prove what it has (R20). */
 static inline int journal_proves(const struct storage *s)
 {
-    return KVS_HAS(s->persistence, needs_snapshot) && s->persistence->salvage != NULL;
+    return s->persistence->salvage != NULL;
 }
 
 static inline uint64_t journal_progress(const struct storage *s)

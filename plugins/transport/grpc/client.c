@@ -7,8 +7,7 @@
  * reported that it ignored the call. After any other error, the call may have taken effect.
  *
  * A call is a message on a stream of Peer/Calls. When the response has arrived, the stream is kept
- * for the next call, because the headers of a new stream cost more than a small call. Older servers
- * have only Peer/Call, which takes a new stream for each call.
+ * for the next call, because the headers of a new stream cost more than a small call.
  *
  * Callbacks run in the last step of a round, when the timer fires, or in client_cancel, but never
  * within nghttp2 or client_call. When a call has ended early, its stream remains until nghttp2 has
@@ -40,7 +39,6 @@ struct outcall {
     uint32_t sent;     /* a part of the call was passed to the socket, or will be in this round */
     uint32_t is_whole; /* nghttp2 has taken the whole call */
     uint32_t finished; /* it is in hub->finished */
-    uint32_t keeps;    /* it is a stream of Peer/Calls */
     uint32_t is_idle;  /* it is in link->idle */
     uint32_t deferred; /* nghttp2 must be notified when there is more data */
     uint32_t is_turned_away; /* the peer stops or is full, and has not taken the call */
@@ -208,8 +206,6 @@ static void on_timeout(void *arg)
     outcall_give_up(o, o->sent ? KVS_ETIMEDOUT : KVS_EUNREACHABLE);
 }
 
-static int outcall_submit(struct outcall *o);
-
 /* ---- callbacks of nghttp2 -------------------------------------------------------------------- */
 
 static ssize_t on_read(nghttp2_session *h2, int32_t id, uint8_t *to, size_t room, uint32_t *flags,
@@ -241,9 +237,7 @@ static ssize_t on_read(nghttp2_session *h2, int32_t id, uint8_t *to, size_t room
         o->body_at += more;
     }
     o->is_whole = o->head_at == o->head.len && o->body_at == o->call->body.len;
-    if (o->is_whole && !o->keeps) {
-        *flags |= NGHTTP2_DATA_FLAG_EOF;
-    }
+
     return (ssize_t)(n + more);
 }
 
@@ -331,23 +325,13 @@ static int on_frame(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
     return 0;
 }
 
-/* If the peer does not have Peer/Calls, sends the call again with Peer/Call, and returns 1. */
-static int send_as_before(struct outcall *o)
-{
-    if (!o->keeps || o->call == NULL || o->finished || o->grpc_status != GRPC_UNIMPLEMENTED) {
-        return 0;
-    }
-    o->link->is_old = 1;
-    return outcall_submit(o) == 0;
-}
-
 static int on_stream_close(nghttp2_session *h2, int32_t id, uint32_t error, void *arg)
 {
     struct outcall *o = nghttp2_session_get_stream_user_data(h2, id);
     int rc = KVS_EPEER;
 
     link_touch(arg);
-    if (o == NULL || send_as_before(o)) {
+    if (o == NULL) {
         return 0;
     }
     if (error == NGHTTP2_REFUSED_STREAM || !o->sent || o->is_turned_away) {
@@ -481,22 +465,16 @@ static int outcall_submit(struct outcall *o)
     nghttp2_data_provider data = {.source = {.ptr = o}, .read_callback = on_read};
     struct link *l = o->link;
     const char *scheme = strncmp(l->endpoint, "grpcs", 5) == 0 ? "https" : "http";
-    const char *path = l->is_old ? "/kvs.v1.Peer/Call" : "/kvs.v1.Peer/Calls";
-    char timeout[16] = "";
+    const char *path = "/kvs.v1.Peer/Calls";
     nghttp2_nv nv[] = {NV(":method", "POST", 4),        NV(":scheme", scheme, strlen(scheme)),
                        NV(":path", path, strlen(path)), NV(":authority", l->peer, strlen(l->peer)),
                        NV("te", "trailers", 8),         NV("content-type", "application/grpc", 16),
-                       NV("grpc-timeout", timeout, 0),  NV("authorization", "", 0)};
-    uint32_t n = KVS_ARRAY_COUNT(nv) - 2;
+                       NV("authorization", "", 0)};
+    uint32_t n = KVS_ARRAY_COUNT(nv) - 1;
 
-    o->keeps = !l->is_old;
     o->head_at = o->body_at = 0;
     o->is_whole = o->sent = 0;
     o->grpc_status = GRPC_UNKNOWN;
-    if (!o->keeps && o->call->timeout_ms != 0) {
-        timeout_text(o->call->timeout_ms, timeout);
-        nv[n++].valuelen = strlen(timeout);
-    }
     if (o->credential.len > 0) {
         nv[n++] = (nghttp2_nv)NV("authorization", o->credential.ptr, o->credential.len);
     }

@@ -217,7 +217,6 @@ struct link {
     LIST_HEAD(, outcall) calls;  /* for the client side */
     struct outcall *idle;        /* streams that are kept for later calls */
     uint32_t idle_count;
-    uint32_t is_old;                /* the peer does not have the method Peer/Calls */
     uint64_t since_ns;              /* when it started; or began to linger */
     uint64_t heard_ns;              /* when the last bytes arrived */
     uint64_t unheard;               /* number of bytes sent since then */

@@ -12,7 +12,6 @@
 #include <poll.h>
 #include <sys/socket.h>
 
-#include "kvs/levels.h"
 #include "rest_private.h"
 
 struct tls {
@@ -38,21 +37,6 @@ static int no_certificate(gnutls_session_t session, const gnutls_datum_t *ca_nam
     return -1;
 }
 
-/* Servers of earlier releases have accepted TLS 1.0 and 1.1, so their clients may need these. */
-static int accepts_old_versions(const struct kvs_host *host, const struct rest_conf *conf)
-{
-    if (conf->tls_min_version != TLS_MIN_AUTO) {
-        return conf->tls_min_version == TLS_MIN_1_0;
-    }
-    if (host->first_level == 0 || host->first_level >= KVS_LEVEL_MODERN_TLS) {
-        return 0;
-    }
-    KVS_LOG(host, KVS_LOG_WARN, "old_tls_accepted", "reason='%s'",
-            "this server was upgraded, so it still accepts TLS 1.0 and 1.1. Set "
-            "plugins.transport.rest.tls.min_version to 1.2, or to 1.0 if clients need them");
-    return 1;
-}
-
 int tls_new(const struct kvs_host *host, const struct rest_conf *conf, struct tls **ret_tls,
             struct kvs_error *err)
 {
@@ -70,7 +54,7 @@ int tls_new(const struct kvs_host *host, const struct rest_conf *conf, struct tl
     tls->options[0].option = MHD_OPTION_HTTPS_CERT_CALLBACK;
     memcpy(&tls->options[0].ptr_value, &callback, sizeof callback);
     tls->options[1].option =
-        accepts_old_versions(host, conf) ? MHD_OPTION_END : MHD_OPTION_HTTPS_PRIORITIES;
+        conf->tls_min_version == TLS_MIN_1_0 ? MHD_OPTION_END : MHD_OPTION_HTTPS_PRIORITIES;
     tls->options[1].ptr_value = (void *)(uintptr_t)KVS_TLS_PRIORITY;
     tls->options[2].option = MHD_OPTION_END;
     rc = kvs_tls_store_load(&tls->store, err);

@@ -4,7 +4,7 @@
  *
  * Each server that runs the task competes for a lock: an item that expires unless its holder renews
  * it. It is the same lock as that of `kvsctl lock` and the client libraries. The servers need
- * service-storage of version 0.8 or later, and a table that does not evict. Until they have both,
+ * service-storage, and a table that does not evict. Until they have both,
  * nobody gains the lease, and the log says why in `lease_failed`.
  *
  * A holder that was paused, or its request that is still on its way, may overlap with the next

@@ -182,9 +182,6 @@ struct kvs_schema {
  * refused. */
 #define KVS_METHOD_MAKES_CREDENTIALS 4096u
 #define KVS_METHOD_SIGNS_IN          8192u /* see kvs_audit_event.is_sign_in */
-/* params[param_count] is a further query parameter, which is accepted and ignored. So a
- * parameter that only older programs send needs none of the KVS_METHOD_PARAM_MAX places. */
-#define KVS_METHOD_RETIRED_PARAM 16384u
 
 struct kvs_request;
 typedef void kvs_handler_fn(void *self, struct kvs_request *req);
@@ -347,10 +344,7 @@ struct kvs_request {
     /* Another server has forwarded this request, so it must not be forwarded again; set by the
      * transport. */
     uint32_t forwarded;
-    union {
-        struct kvs_routing routing;
-        uint32_t looks; /* the same place, for the sources of older services */
-    };
+    struct kvs_routing routing;
     /* Name of the caller: its token, "TOKEN/USER", "PLUGIN:NAME" (see kvs/access.h), or a user of
      * this process; or NULL. */
     const char *caller;
@@ -380,8 +374,8 @@ struct kvs_request {
     uint32_t rights;
     void (*next)(struct kvs_request *req);
 
-    /* Nobody waits for the response any more. The requests of older transports end before these
-     * members, so use only kvs_cancel, kvs_canceled and kvs_on_cancel. */
+    /* Nobody waits for the response any more. Use these members only through
+     * kvs_cancel, kvs_canceled and kvs_on_cancel. */
     uint64_t canceled;
     void (*on_cancel)(void *arg);
     void *cancel_arg;

@@ -26,7 +26,7 @@
  * until the loops end, which is before fini.
  *
  * Peer calls. A call has a method name, named arguments, and a body of arbitrary bytes; the
- * transport defines the encoding (rest: POST /v1/peer/{method}, grpc: kvs.v1.Peer/Call). On the
+ * transport defines the encoding (rest: POST /v1/peer/{method}, grpc: kvs.v1.Peer/Calls). On the
  * other side it becomes a request with `method_name` set and access KVS_ACCESS_PEER. If a call
  * fails, KVS_EUNREACHABLE means that it has certainly not reached the peer, for example because the
  * connection was refused. After KVS_ETIMEDOUT or KVS_EPEER it may have, so the outcome is
@@ -143,8 +143,7 @@ struct kvs_transport_ops {
 static inline size_t kvs_transport_url(const struct kvs_transport_ops *ops, void *self, uint32_t i,
                                        char *buf, size_t buf_size)
 {
-    int told = ops->advertised != NULL &&
-               ops->advertised(self, 0, buf, buf_size) > 0;
+    int told = ops->advertised != NULL && ops->advertised(self, 0, buf, buf_size) > 0;
 
     return told ? ops->advertised(self, i, buf, buf_size) : ops->endpoint(self, i, buf, buf_size);
 }

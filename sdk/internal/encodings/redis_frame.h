@@ -13,8 +13,7 @@
  * How it grows. Notes of an unknown kind are skipped. In each format after 2, the context is
  * followed by sized additions, which have the form of notes, and the receiver skips those that it
  * does not know. What a receiver must not skip needs a new kind of frame. A frame of an unknown
- * kind is refused before anything is executed, and so is any later format by 0.3.0; so a sender can
- * fall back. Without additions it sends format 2.
+ * kind is refused before anything is executed. A frame without additions has format 2.
  *
  * Lines. What a leader has to tell waiting connections goes through a line: a queue of events that
  * one request polls for all its members. The transport chooses the id of a line and the numbers of
@@ -74,19 +73,15 @@ enum frame_kind {
     /* Like a pipeline, but for the table of the channels. The context may be the u64 id of an
      * intent, which is closed when all commands are executed. */
     FRAME_PUBLISH = 4,
-    /* For the same table. The context is a u64 id of the connection, a u64 number of the bytes of
-     * messages that it has received, and a u8 that is 1 if it has subscriptions. The replies begin
-     * with the messages that follow. Without commands, it waits for some. With an ADDED_MEMBER, the
-     * context is ignored, and the result is an EVENT_REPLIES. */
+    /* For the same table. It needs an ADDED_MEMBER, and the result is an EVENT_REPLIES. */
     FRAME_SUBSCRIBER = 5,
-    FRAME_LEAVE = 6,   /* ends all subscriptions; the same context */
     FRAME_UNBLOCK = 7, /* the command with this context of a NOTE_BLOCK is given up */
     /* A pipeline that may also have whole transactions from MULTI to EXEC, PUBLISH, UNWATCH, and
      * SELECT of its own database. The context is that of a FRAME_EXEC. The offset of a NOTE_GAP
-     * counts from the beginning of the replies. 0.3 refuses it. */
+     * counts from the beginning of the replies. */
     FRAME_MIXED = 8,
     /* The context is the u64 id of a line, its u64 incarnation, and the u64 number of its bytes
-     * that were received; from 0.8 on, the u8 number of loops that have shared its last events.
+     * that were received, and the u8 number of loops that have shared its last events.
      * The replies are the events that follow, and it waits for some. */
     FRAME_LINE = 9,
     FRAME_LINE_LEAVE =
@@ -151,7 +146,7 @@ enum audience {
     TELL_ALL,     /* the command writes */
     ASK_FIRST,    /* the first one of its own database */
     TELL_OWN,     /* those of its own database; the command writes */
-    ASK_CHANNELS, /* the table of the channels; from 0.10 */
+    ASK_CHANNELS, /* the table of the channels */
 };
 
 /* Whether the units of a frame may publish. */
@@ -177,9 +172,8 @@ enum note_kind {
     /* The last command has no reply yet: u64 timeout in ms or 0; sized context of a FRAME_WAIT; the
      * command to try again. */
     NOTE_BLOCK = 3,
-    NOTE_SUBSCRIBER = 4, /* u64 bytes of messages received; u32 counts of the three kinds */
-    NOTE_LOST = 5,       /* the subscriptions are gone, so messages may have been missed */
-    NOTE_UNKNOWN = 6,    /* the name of an unknown subcommand, or command of a script */
+    NOTE_LOST = 5,    /* the subscriptions are gone, so messages may have been missed */
+    NOTE_UNKNOWN = 6, /* the name of an unknown subcommand, or command of a script */
     /* The replies should wait until blocked clients have been served: u64 timeout in ms; sized
      * context of a FRAME_WAIT. */
     NOTE_YIELD = 7,
@@ -200,7 +194,7 @@ enum note_kind {
     /* With several partitions: the u32 offset of the reply of a script, whose messages follow. */
     NOTE_ORIGIN = 22,
     /* For the audit trail: the u32 offset, among the commands of the frame, of one that has had no
-     * effect for lack of rights; since 0.8, its error. A leader of 0.6 sends none. */
+     * effect for lack of rights; its error. */
     NOTE_DENIED = 23,
     NOTE_PLAN = 24,  /* u64 time in ms that the whole command may take; the plan */
     NOTE_SLICE = 25, /* the sized next cursor; the partial result */

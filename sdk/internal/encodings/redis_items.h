@@ -7,7 +7,6 @@
 #define REDIS_ITEMS_H
 
 #include "kvs/binary.h"
-#include "kvs/levels.h"
 #include "kvs/support.h"
 
 /* Keys of items that begin with the byte FF. The second byte says what they are. */
@@ -39,7 +38,6 @@
 #define PIECES_ADVISED_ABOVE  (256u << 10) /* bytes of a string whose parts are changed */
 
 /* A value that does not fit into an item is long; see LONG_VALUE_SIZE_MAX. */
-#define REDIS_LEVEL_LONG_VALUES KVS_LEVEL_QUERIES
 
 static inline int format_has_deadlines(uint8_t format)
 {

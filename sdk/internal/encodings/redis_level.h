@@ -7,7 +7,6 @@
 #ifndef ENCODINGS_REDIS_LEVEL_H
 #define ENCODINGS_REDIS_LEVEL_H
 
-#include "kvs/levels.h"
 #include "redis_items.h"
 #include "redis_leaves.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * The members of a table's definition. Parsing, defaults, JSON and the feature level (spec.c of
+ * The members of a table's definition. Parsing, defaults and JSON (spec.c of
  * service-metadata), the schemas of the API (schemas.c) and every restore (definition.c) are made
  * from these rows. Backups have all members, and a split changes only the layout.
  *
@@ -8,8 +8,8 @@
  *
  * A LIMIT is alterable, and a restore sets it only after it has written the items.
  *
- * Logs and snapshots have the JSON of the rows, so a new setting goes to the end, with the `level`
- * that introduces it. tables.proto and the options of kvsctl have to pass it on; the test
+ * Logs and snapshots have the JSON of the rows, so a new setting goes to the end, with `is_sparse`. Its
+ * handlers call levels_require. tables.proto and the options of kvsctl have to pass it on; the test
  * grpc_table_settings fails until they do.
  *
  * The layout and the indexes have no rows, because their schemas vary. */
@@ -54,27 +54,27 @@ static inline int table_roots_fit(uint64_t roots, uint64_t partitions)
           COUNT, max_bytes, .max = INT64_MAX)                                                      \
     LIMIT(when_full, "'refuse'|'evict' (evict: remove items that are rarely read to make "         \
                      "room. Default: refuse)",                                                     \
-          WORD, evicts, WORDS("refuse", "evict"), .level = KVS_LEVEL_RULES)                       \
+          WORD, evicts, WORDS("refuse", "evict"), .is_sparse = 1)                       \
     ALTERABLE(unclean_recovery, "'manual'|'balanced'|'proactive'",                                 \
               WORD, unclean_recovery, WORDS("manual", "balanced", "proactive"))                    \
     ALTERABLE(split_above_bytes, "integer|string (when a command such as APPEND changes a Redis "  \
                                  "string above this size, kvs stores the string as several "       \
                                  "items, so that later changes write less. Default: 16MiB)",       \
-              COUNT, split_above_bytes, .max = KVS_VALUE_SIZE_MAX, .level = KVS_LEVEL_ENFORCED) \
+              COUNT, split_above_bytes, .max = KVS_VALUE_SIZE_MAX, .is_sparse = 1) \
     ALTERABLE(durability, "'always'|'interval' (interval: writes do not wait for the disks, "      \
                           "which are synced periodically, so a power loss can lose the latest "    \
                           "acknowledged writes. Default: always)",                                 \
-              WORD, syncs_later, WORDS("always", "interval"), .level = KVS_LEVEL_ENFORCED)         \
+              WORD, syncs_later, WORDS("always", "interval"), .is_sparse = 1)         \
     ALTERABLE(packing, "'blocks'|'none'|'leaves' (which small elements of Redis collections are "  \
                        "stored together to save memory. With `none`, no elements are. With "       \
                        "`blocks`, those of lists and streams are. With `leaves`, those of "        \
                        "hashes, sets and sorted sets are, too. Default: `leaves` for a Redis "     \
-                       "database in a cluster that began with 0.8 or later, otherwise `blocks`)",  \
-              WORD, packing, WORDS("blocks", "none", "leaves"), .level = KVS_LEVEL_PROOF)          \
+                       "database, otherwise `blocks`)",                                           \
+              WORD, packing, WORDS("blocks", "none", "leaves"), .is_sparse = 1)          \
     ALTERABLE(slots, "'off'|'warn'|'on' (on: keys are placed as in Redis Cluster, so a Redis "     \
                      "database can have several partitions. warn: accept all commands, but "       \
                      "count in a metric those that `on` would refuse. Default: off)",              \
-              WORD, slots, WORDS("off", "warn", "on"), .level = KVS_LEVEL_SLOTS)
+              WORD, slots, WORDS("off", "warn", "on"), .is_sparse = 1)
 /* clang-format on */
 
 #endif

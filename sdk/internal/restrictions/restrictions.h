@@ -4,8 +4,8 @@
  * kvs_request.restrictions: words, of which only deny=LIST and channels=LIST count. What the lists
  * mean is up to a plugin; see struct restriction_rules.
  *
- * Releases before 0.8.0 ignore these words in a tokens file. So the line of such a token has its
- * hash with all bits inverted, by which they never find it. */
+ * In a tokens file, the line of such a token has its hash with all bits inverted. So a reader that
+ * ignores these words never finds the token. */
 #ifndef KVS_RESTRICTIONS_H
 #define KVS_RESTRICTIONS_H
 

@@ -4,7 +4,7 @@ foreach(name mem router host_memory)
 endforeach()
 target_compile_definitions(test_host_memory PRIVATE _GNU_SOURCE)
 # Units of the host.
-foreach(name access flags conf spellings delivery former_plugins options log metrics recorder sched sharing fs processors file_watch)
+foreach(name access flags conf spellings delivery options log metrics recorder sched sharing fs processors file_watch)
   kvs_test(NAME test_${name} LABEL unit SOURCES ${KVS_AREA_DIR}/test_${name}.c LINK kvs-core)
   target_compile_definitions(test_${name} PRIVATE _DEFAULT_SOURCE)
   set_property(TEST test_${name} APPEND PROPERTY LABELS threads)

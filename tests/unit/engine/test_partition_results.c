@@ -10,7 +10,6 @@
 
 #include "answers/results.h"
 #include "kvs/hashing.h"
-#include "kvs/levels.h"
 #include "partition_world.h"
 #include "redis_slots.h"
 #include "space/skew.h"

@@ -143,9 +143,8 @@ static inline uint64_t elements_per_pair(const struct out *o)
 /* ---- channels.c ------------------------------------------------------------------------------ */
 
 /* Surround the commands of a FRAME_SUBSCRIBER. The first returns 0 if they must not be executed. */
-int subscriber_begin(struct request *r, int may_wait);
+int subscriber_begin(struct request *r);
 void subscriber_end(struct request *r, size_t taken);
-void subscriber_leave(struct request *r);
 /* A stand-in for PUBLISH, for the frames that have no commands. */
 static inline struct call call_of_frame(struct request *r)
 {

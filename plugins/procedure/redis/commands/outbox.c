@@ -9,10 +9,10 @@
  *                        position up to which it has published. The response, which waits for the
  *                        commit, is the next frame, or nothing.
  *   FRAME_NOTIFICATIONS  to the channels. The context is the u32 number of the database, the u64 id
- *                        of its leader, and the u64 position of the effects that follow. From 0.6
- *                        on, it also has the u64 position up to which effects were sent before, the
- *                        u64 nanoseconds since then, and the u32 number of the partition; from 0.7
- *                        on, the u64 server_home of its leader; 0 if it has all slots.
+ *                        of its leader, the u64 position of the effects that follow, the u64
+ *                        position up to which effects were sent before, the u64 nanoseconds since
+ *                        then, the u32 number of the partition, and the u64 server_home of its
+ *                        leader, which is 0 if it has all slots.
  *
  * A relay never touches its database, which may be closed at any time. It ends at any
  * failure, and the database starts another. The positions keep them from publishing twice. A new

@@ -29,8 +29,7 @@ const struct type_info TYPES[TYPE_COUNT] = {
                      .spread = "raw",
                      .entries_per_member = 1,
                      .field_count = 1,
-                     .stays_when_empty = 1,
-                     .level = KVS_LEVEL_REDIS_ENCODINGS},
+                     .stays_when_empty = 1},
     [TYPE_UNKNOWN] = {.name = "unknown", .packed = "unknown"},
 };
 

@@ -243,7 +243,7 @@ static void remove_on_leader(struct metadata *self, struct kvs_request *req)
     } else {
         metadata_propose(self, req,
                          json_pack("{s:s, s:s, s:o*}", "op", "node.remove", "id", n->id, "guided",
-                                   req->args[ARG_FORCE].u != 0 ? NULL : steer_flag(self)),
+                                   req->args[ARG_FORCE].u != 0 ? NULL : json_integer(1)),
                          subject(req, "node", n->id), remove_accepted);
     }
 }
@@ -403,7 +403,7 @@ static void reassign_on_leader(struct metadata *self, struct kvs_request *req)
         metadata_propose(self, req,
                          json_pack("{s:s, s:s, s:I, s:O, s:o*}", "op", "partition.reassign",
                                    "table", t->name, "partition", (json_int_t)partition, "replicas",
-                                   list, "guided", waits ? steer_flag(self) : NULL),
+                                   list, "guided", waits ? json_integer(1) : NULL),
                          subject(req, "a replica list of table", t->name), reassigned);
     }
     json_decref(body);
@@ -548,7 +548,7 @@ static void elect_preferred_on_leader(struct metadata *self, struct kvs_request 
 
     if (t != NULL) {
         sideline_pardon(self);
-        metadata_propose(self, req, monitor_prefer(self, t->name, KVS_PARTITION_COUNT_MAX),
+        metadata_propose(self, req, monitor_prefer(t->name, KVS_PARTITION_COUNT_MAX),
                          subject(req, "table", t->name), preferred);
     }
 }
@@ -564,6 +564,6 @@ METADATA_HANDLER(partitions_release, NEED_LEADER, release_on_leader);
 METADATA_HANDLER(partitions_elect_unclean, NEED_LEADER, elect_unclean_on_leader);
 METADATA_HANDLER(tables_elect_preferred, NEED_LEADER, elect_preferred_on_leader);
 /* The leader answers these, because it is the first to know a new job. */
-METADATA_HANDLER(jobs_list, NEED_TABLES, jobs_on_view);
-METADATA_HANDLER(jobs_get, NEED_TABLES, job_on_view);
+METADATA_HANDLER(jobs_list, NEED_WATCH, jobs_on_view);
+METADATA_HANDLER(jobs_get, NEED_WATCH, job_on_view);
 METADATA_HANDLER(jobs_cancel, NEED_LEADER, cancel_on_leader);

@@ -231,7 +231,7 @@ static json_t *head_json(const struct metadata *self, int with_secret, uint64_t 
     root = json_pack("{s:I, s:s, s:I, s:o, s:o, s:o}", "version", (json_int_t)s->version,
                      "cluster_id", s->cluster_id, "next_table_id", (json_int_t)s->next_table_id,
                      "members", members_json(s), "nodes", nodes, "settings", settings_json(self));
-    (void)json_object_set_new(root, "feature_level", json_integer(members_level(self)));
+    (void)json_object_set_new(root, "feature_level", json_integer(s->level));
     if (root != NULL && with_secret) {
         (void)sodium_bin2hex(secret, sizeof secret, s->secret, sizeof s->secret);
         (void)json_object_set_new(root, "cluster_secret", json_string(secret));

@@ -330,7 +330,6 @@ static void heartbeat(struct metadata *self, struct kvs_request *req, const json
     }
     self->nodes[slot].heard_ns = kvs_mono_ns(self->host);
     self->nodes[slot].map_version = (uint64_t)json_integer_value(json_object_get(body, "version"));
-    self->nodes[slot].confirms_reads = (uint32_t)flag_of(body, "confirms_reads");
     levels_heard(self, slot, body);
     traffic_take(self, slot, json_object_get(body, "stats"));
     checkups_heard(self, n->id, json_object_get(json_object_get(body, "stats"), "checkup"));
@@ -347,7 +346,8 @@ static void heartbeat_on_leader(struct metadata *self, struct kvs_request *req)
 {
     json_t *body = metadata_body(self, req);
 
-    if (body != NULL && setback_admit(self, req, body)) {
+    if (body != NULL && levels_admit(self, req, id_of(body), body) &&
+        setback_admit(self, req, body)) {
         heartbeat(self, req, body);
     }
     json_decref(body);

@@ -168,6 +168,8 @@ int node_sideline(struct meta_work *w, const json_t *cmd);
 int node_links(struct meta_work *w, const json_t *cmd);
 /* Raises the level (origin.c). `founded` is that of the release that founded the cluster, or 0. */
 void level_reach(struct meta_state *s, uint32_t level, uint32_t founded);
+/* The default of a setting below KVS_LEVEL_SAME_DEFAULTS. */
+uint64_t origin_default(const struct meta_state *s, enum meta_setting which);
 int level_raise(struct meta_work *w, const json_t *cmd);
 int member_endpoints(struct meta_work *w, const json_t *cmd);
 void node_drain_set(struct meta_work *w, uint32_t slot, uint32_t drain);

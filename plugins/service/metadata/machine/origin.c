@@ -1,15 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
- * The release that a cluster comes from. Where releases contradict each other, the cluster and its
- * tables keep the way of that one, until an operator changes a setting:
+  * The release that a cluster comes from. Below KVS_LEVEL_SAME_DEFAULTS, three defaults depend on it,
+ * so a stored log needs it:
  *
  *   up to 0.3   removed_servers_rejoin is 1, and the existing tables get `packing: none`
  *   0.4         separate_databases is 0
  *   up to 0.5   repair_after is 0
- *   up to 0.7   new Redis databases do not get `packing: leaves`
- *   up to 0.8   Redis lists get no padded blocks, which followers of their changes would see
  *
- * Releases before 0.5.0 do not record their founding, so a cluster comes from the last of them
+* Releases before 0.5.0 do not record their founding, so a cluster comes from the last of them
  * whose level it has reached. That is settled when it reaches KVS_LEVEL_PROOF, because from then
  * on all members keep it. */
 #include "machine.h"
@@ -20,6 +18,20 @@ uint32_t state_origin(const struct meta_state *s)
         return s->origin;
     }
     return s->level < KVS_LEVEL_ENFORCED ? KVS_LEVEL_RULES : KVS_LEVEL_ENFORCED;
+}
+
+uint64_t origin_default(const struct meta_state *s, enum meta_setting which)
+{
+    if (which == SETTING_SEPARATE_DATABASES) {
+        return state_origin(s) != KVS_LEVEL_ENFORCED;
+    }
+    if (which == SETTING_REMOVED_SERVERS_REJOIN) {
+        return state_origin(s) < KVS_LEVEL_ENFORCED;
+    }
+    if (which == SETTING_REPAIR_AFTER && state_origin(s) < KVS_LEVEL_GUIDED) {
+        return 0;
+    }
+    return SETTINGS[which].fallback;
 }
 
 /* Only a table with one partition can be a database of Redis. */

@@ -260,9 +260,9 @@ static void interim_tables_remove(struct meta_state *s)
 /* A map without it is from 0.8.0 or earlier. Members of those releases keep the new origin. */
 static void origin_take(struct meta_state *s, const json_t *map)
 {
-    uint64_t level = KVS_LEVEL_REDIS_PADDING - 1;
+    uint64_t level = KVS_LEVEL_MAPPED_ORIGIN - 1;
 
-    if (s->level >= KVS_LEVEL_REDIS_PADDING &&
+    if (s->level >= KVS_LEVEL_MAPPED_ORIGIN &&
         command_u64(map, "first_level", s->level, &level) == 0) {
         s->origin = (uint32_t)level;
     }

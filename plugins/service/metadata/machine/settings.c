@@ -72,13 +72,7 @@ uint64_t setting_default(const struct meta_state *s, enum meta_setting which)
     if (s->short_leases && which == SETTING_LEASE && beat_ms < fallback / HEARTBEATS_PER_LEASE) {
         return beat_ms * HEARTBEATS_PER_LEASE;
     }
-    if (which == SETTING_SEPARATE_DATABASES) {
-        return state_origin(s) != KVS_LEVEL_ENFORCED;
-    }
-    if (which == SETTING_REMOVED_SERVERS_REJOIN) {
-        return state_origin(s) < KVS_LEVEL_ENFORCED;
-    }
-    return which == SETTING_REPAIR_AFTER && state_origin(s) < KVS_LEVEL_GUIDED ? 0 : fallback;
+    return s->level < KVS_LEVEL_SAME_DEFAULTS ? origin_default(s, which) : fallback;
 }
 
 uint64_t setting_get(const struct meta_state *s, enum meta_setting which)
@@ -115,18 +109,6 @@ void settings_replace(struct meta_state *s, const uint64_t wanted[META_SETTING_M
     s->former_leases_ms = ms < UINT32_MAX ? ms : UINT32_MAX;
     ms = longer(now_ms + s->former_leases_ms + CLOCKS_APART_MS, s->former_leases_until_ms + 1);
     s->former_leases_until_ms = ms < INT64_MAX ? ms : INT64_MAX;
-}
-
-uint32_t settings_level(const json_t *values)
-{
-    for (int i = SETTING_COUNT - 1; i >= SETTING_SEPARATE_DATABASES; i--) {
-        if (json_object_get(values, SETTINGS[i].name) != NULL) {
-            return i >= SETTING_LATE_REPLICA_WAIT ? KVS_LEVEL_LATE_REPLICAS
-                   : i >= SETTING_REPAIR_AFTER    ? KVS_LEVEL_GUIDED
-                                                  : KVS_LEVEL_PROOF;
-        }
-    }
-    return 0;
 }
 
 int setting_find(const char *name)

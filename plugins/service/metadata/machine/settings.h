@@ -24,11 +24,11 @@ enum meta_setting {
     SETTING_LEADER_MOVES_PER_SECOND,
     SETTING_REPLICA_MOVES_MAX,
     SETTING_REPLICA_MOVE_BYTES_PER_SECOND,
-    SETTING_SEPARATE_DATABASES, /* the settings from here on need KVS_LEVEL_PROOF */
+    SETTING_SEPARATE_DATABASES,
     SETTING_REMOVED_SERVERS_REJOIN,
-    SETTING_REPAIR_AFTER, /* and from here on KVS_LEVEL_GUIDED */
+    SETTING_REPAIR_AFTER,
     SETTING_AUTO_BALANCE,
-    SETTING_LATE_REPLICA_WAIT, /* and from here on KVS_LEVEL_LATE_REPLICAS */
+    SETTING_LATE_REPLICA_WAIT,
     SETTING_COUNT,
 };
 
@@ -51,8 +51,6 @@ void settings_replace(struct meta_state *s, const uint64_t wanted[META_SETTING_M
  * lease lasts for a few of them. Some follow the origin of the cluster. */
 uint64_t setting_default(const struct meta_state *s, enum meta_setting which);
 uint64_t setting_get(const struct meta_state *s, enum meta_setting which);
-/* The feature level that the settings in an object need; 0 if all releases know them. */
-uint32_t settings_level(const json_t *values);
 /* The index of the setting, or -1. */
 int setting_find(const char *name);
 /* Reads a JSON value: a number or a duration as text. */

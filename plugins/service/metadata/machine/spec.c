@@ -22,9 +22,7 @@ struct table_setting {
     const char *const *words; /* a WORD is kept as its index in this list, which ends with NULL */
     uint64_t fallback;        /* the default of a COUNT, a WORD or a TTL */
     const char *plugin;       /* that of a PLUGIN */
-    /* The feature level that has introduced it, or 0. JSON has such a setting only if it differs
-     * from its default, because older releases refuse what they do not know. */
-    uint32_t level;
+    uint32_t is_sparse;       /* JSON has the setting only if it differs from its default */
 };
 
 #define WORDS(...) .words = ((const char *const[]){__VA_ARGS__, NULL})
@@ -528,16 +526,6 @@ const char *spec_path_find(const json_t *body, int (*is_wanted)(const char *path
     return NULL;
 }
 
-uint32_t spec_level(const json_t *body)
-{
-    uint32_t level = spec_path_find(body, index_path_has_members) != NULL ? KVS_LEVEL_QUERIES : 0;
-
-    for (const struct table_setting *s = ROWS; s < ROWS_END; s++) {
-        level = s->level > level && json_object_get(body, s->name) != NULL ? s->level : level;
-    }
-    return level;
-}
-
 /* Whether each ~ of a JSON Pointer belongs to ~0, which means ~, or to ~1, which means / (RFC
  * 6901). */
 static int pointer_valid(const char *text)
@@ -643,7 +631,7 @@ json_t *spec_json(const struct meta_spec *spec)
     int rc = 0;
 
     for (const struct table_setting *s = ROWS; s < ROWS_END; s++) {
-        if (s->level == 0 || !is_default(spec, s)) {
+        if (s->is_sparse == 0 || !is_default(spec, s)) {
             rc |= json_object_set_new(o, s->name, setting_json(spec, s));
         }
     }

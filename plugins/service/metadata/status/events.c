@@ -258,4 +258,4 @@ static void list_on_view(struct metadata *self, struct kvs_request *req)
     metadata_reply_list(self, req, ARG_AFTER + 1, "events", "id", list);
 }
 
-METADATA_HANDLER(events_list, NEED_TABLES, list_on_view);
+METADATA_HANDLER(events_list, NEED_WATCH, list_on_view);

@@ -78,8 +78,7 @@ static inline json_int_t status_mono_ms(const struct metadata *self)
 /* Whether the state takes notes of procedures, prefixes and archived tables. */
 static inline int status_may_note(const struct metadata *self)
 {
-    return self->view->state.level >= KVS_LEVEL_PROCEDURES &&
-           !state_is_set_back(&self->view->state);
+    return !state_is_set_back(&self->view->state);
 }
 
 #endif

@@ -221,8 +221,7 @@ static void record(struct metadata *self, uint64_t now_ms)
 
 void outages_settle(struct metadata *self, uint64_t now_ms)
 {
-    if (self->leading && !self->draining && !self->recording &&
-        members_level(self) >= state_op_level("outages.note")) {
+    if (self->leading && !self->draining && !self->recording) {
         record(self, now_ms);
     }
     json_decref(self->known);

@@ -19,7 +19,7 @@ static uint64_t a_session(struct timing t)
 }
 
 static const struct verdict {
-    uint32_t bit, level;
+    uint32_t bit;
     const char *member, *name; /* in the command, and in the map */
     evidence_fn *weigh;
     /* For how long there must be no evidence to leave, or some, or clear evidence to enter. */
@@ -27,18 +27,18 @@ static const struct verdict {
     const char *text;
 } VERDICTS[VERDICT_COUNT] = {
     /* clang-format off */
-    {DRAIN_SLOW, 0, "slow", "slow_disk", evidence_slow_disk,
+    {DRAIN_SLOW, "slow", "slow_disk", evidence_slow_disk,
      {timing_calm_ms, timing_calm_ms, a_session}, "is sidelined: its disk is slow"},
-    {DRAIN_FULL, 0, "full", "disk_full", evidence_full_disk,
+    {DRAIN_FULL, "full", "disk_full", evidence_full_disk,
      {a_session, timing_horizon_ms, timing_horizon_ms}, "is sidelined: its disk is full"},
-    {DRAIN_CUT, 0, "cut", "cut_off", evidence_cut_off,
+    {DRAIN_CUT, "cut", "cut_off", evidence_cut_off,
      {timing_calm_ms, timing_link_ms, timing_horizon_ms},
      "is sidelined: other servers cannot reach it"},
-    {DRAIN_LATE, KVS_LEVEL_PROOF, "late", "slow_replica", evidence_slow_replica,
+    {DRAIN_LATE, "late", "slow_replica", evidence_slow_replica,
      {timing_calm_ms, timing_link_ms, a_session}, "is sidelined: writes wait long for it"},
-    {DRAIN_FLAPS, KVS_LEVEL_PROOF, "flaps", "flapping", evidence_flapping,
+    {DRAIN_FLAPS, "flaps", "flapping", evidence_flapping,
      {timing_calm_ms, at_once, at_once}, "is sidelined: it keeps losing its session"},
-    {DRAIN_CLOCK, KVS_LEVEL_CLOCKS, "clock", "clock", evidence_wrong_clock,
+    {DRAIN_CLOCK, "clock", "clock", evidence_wrong_clock,
      {a_session, at_once, at_once}, "is sidelined: its clock is wrong"},
     /* clang-format on */
 };
@@ -110,7 +110,7 @@ static uint32_t verdicts_find(struct metadata *self, uint32_t slot, int pardons,
     struct timing t = metadata_timing(self);
     int is_heard = evidence_is_heard(self, slot);
 
-    for (uint32_t i = 0; i < VERDICT_COUNT && VERDICTS[i].level <= self->view->state.level; i++) {
+    for (uint32_t i = 0; i < VERDICT_COUNT; i++) {
         const struct verdict *v = &VERDICTS[i];
         int was = (bits & v->bit) != 0;
         enum weight weight = v->weigh(self, slot, was);
@@ -200,13 +200,10 @@ static void judge(struct metadata *self, uint32_t slot, int pardons, uint64_t no
     conduct_update(&self->nodes[slot], n, t, now);
     c->has_bad_disk = (uint32_t)has_held(&c->bad_disk_ns, is_bad, t.session_ms, now);
     bits = verdicts_find(self, slot, pardons, now);
-    if (bits != (n->drain & DRAIN_SIDELINED) && (!self->sidelining || pardons) &&
-        self->view->state.level >= state_op_level("node.sideline")) {
+    if (bits != (n->drain & DRAIN_SIDELINED) && (!self->sidelining || pardons)) {
         verdicts_propose(self, slot, bits);
     }
-    if (self->view->state.level >= state_op_level("node.links")) {
-        links_judge(self, slot, pardons, now);
-    }
+    links_judge(self, slot, pardons, now);
     /* Over a slow link, leases would end before they arrive. */
     if ((n->drain & bits & DRAIN_LATE) != 0 && strcmp(n->id, self->host->node_id) == 0) {
         quorum_give_way(self, now);

@@ -9,7 +9,7 @@
  *
  * A POST that gets a yes also gives the servers a *turn*: they count as stopping until they have
  * restarted, or for STOP_TURN_MS. The leader notes that at once, so the next question sees it, and
- * responds when the log has it, so the next leader does. Below KVS_LEVEL_STOPS, only the first. */
+ * responds when the log has it, so the next leader does. */
 #ifndef KVS_METADATA_STOPS_H
 #define KVS_METADATA_STOPS_H
 

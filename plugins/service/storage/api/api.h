@@ -45,8 +45,7 @@ int accepts_ndjson(struct kvs_slice accept);
 int forms_check(struct kvs_arena *arena, const struct forms *forms, const char **ret_detail);
 /* Refuses and completes a request whose forms are malformed, or that some servers of the cluster do
  * not know yet. Returns 0 if they are valid, or if there are none. */
-int answer_bad_forms(struct storage *s, struct kvs_request *req, const struct table *t,
-                     const struct forms *forms);
+int answer_bad_forms(struct storage *s, struct kvs_request *req, const struct forms *forms);
 /* Gives valid forms to an operation, unless there are none. */
 void forms_attach(struct kvs_arena *arena, const struct forms *forms, struct write_op *op);
 

@@ -84,10 +84,9 @@ struct batch_request {
     uint32_t has_begun;       /* a group was cut, so the request cannot start again elsewhere */
     struct batch_loop *loops; /* [loop_count] */
     uint32_t count, group_count, table_id, ndjson, atomic, acks;
-    uint32_t has_new_forms; /* an operation needs KVS_LEVEL_QUERIES */
-    uint32_t mixes_keys;    /* J13: it is atomic, and its items share a partition only by chance */
-    uint32_t leaves_room;   /* B3: it fills a copy beside other tables */
-    enum verdict verdict;   /* of admit_together, for the groups on this server */
+    uint32_t mixes_keys;  /* J13: it is atomic, and its items share a partition only by chance */
+    uint32_t leaves_room; /* B3: it fills a copy beside other tables */
+    enum verdict verdict; /* of admit_together, for the groups on this server */
     uint64_t max_value_bytes, hash; /* hash: hash of all operations */
     uint64_t former_hash;
     uint64_t max_bytes;       /* maximum size of the response */

@@ -118,9 +118,8 @@ void group_send_away(struct group *g)
     if (shape.len > 0) {
         args[call->arg_count++] = (struct kvs_call_arg){BATCH_SHAPE_ARG, kvs_slice_str(shape_size)};
     }
-    if (naming_tell(g->b->svc, g->b->naming, &g->away.naming) > 0) {
-        args[call->arg_count++] = g->away.naming.arg;
-    }
+    naming_tell(g->b->naming, &g->away.naming);
+    args[call->arg_count++] = g->away.naming.arg;
     call->method = "items.batch";
     call->args = args;
     call->content_type = "application/json";

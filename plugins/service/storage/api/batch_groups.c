@@ -17,37 +17,6 @@
 
 /* ---- keys ------------------------------------------------------------------------------------ */
 
-/* The C client ends the key of a request with ".ROOT.NUMBER.TRY", with the first try that hashes to
- * the root. If releases up to 0.5 learn of a split in the middle of a batch, they can no longer
- * hash, and take the last try. A later release that repeats the batch must find those responses, so
- * they are remembered under the key that was meant. */
-static struct kvs_slice key_meant(struct kvs_request *req, const struct table *t, uint32_t root)
-{
-    struct kvs_slice key = kvs_arg(req, BATCH_IDEMPOTENCY_KEY), meant = key;
-    const char *end = key.len > 3 ? key.ptr + key.len - 3 : NULL;
-    char infix[16], *text;
-    size_t infix_len;
-
-    if (t->first_id == t->id || !kvs_arg_given(req, BATCH_MAP_VERSION) || end == NULL ||
-        memcmp(end, ".ff", 3) != 0) {
-        return key;
-    }
-    infix_len = (size_t)snprintf(infix, sizeof infix, ".%u", root);
-    while (end > key.ptr && *--end != '.') { /* before NUMBER */
-    }
-    if ((size_t)(end - key.ptr) < infix_len || memcmp(end - infix_len, infix, infix_len) != 0) {
-        return key;
-    }
-    meant.ptr = text = kvs_arena_xstrdup(&req->arena, key);
-    for (uint32_t i = 0; i < BATCH_KEY_TRIES; i++) {
-        meant.len = key.len - 2 + (size_t)snprintf(text + key.len - 2, 3, "%x", i);
-        if (kvs_hash_bucket(meant, t->seed, t->root_count) == root) {
-            break;
-        }
-    }
-    return meant;
-}
-
 /* ---- places ---------------------------------------------------------------------------------- */
 
 int shape_take(struct batch_request *b)
@@ -147,7 +116,7 @@ static void group_init(struct group *g, struct batch_request *b, const struct ta
     g->wb.room = &b->room;
     g->wb.node_room = &b->svc->gets_room;
     if (b->roots != NULL) {
-        g->wb.idempotency_key = key_meant(b->req, t, table_root(t, g->partition));
+        g->wb.idempotency_key = kvs_arg(b->req, BATCH_IDEMPOTENCY_KEY);
         g->wb.idempotency_hash = b->hash;
         g->wb.former_hash = b->former_hash;
         g->wb.root = b->roots[table_root(t, g->partition)];

@@ -29,7 +29,6 @@ enum member {
     M_IF_VERSION,
     M_IF_ABSENT,
     M_BY,
-    /* These need KVS_LEVEL_QUERIES. */
     M_WHERE,
     M_SELECT,
     M_JSON,
@@ -436,7 +435,6 @@ static void take_forms(struct reading *rd)
         return;
     }
     forms_attach(&rd->b->req->arena, &rd->forms, w);
-    rd->b->has_new_forms |= rd->seen >= 1u << M_WHERE;
 }
 
 /* Completes an operation with everything that depends on several of its members. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * Reads the partitions of a list that other servers lead, with their method items.share; see
- * list.h. A query that needs nothing of version 3 is sent in version 2, which older servers know.
+ * list.h. Requests have version 3. Servers of 0.10.0 also send version 2, so that is read.
  *
  *   request                                  response
  *   u8   version                             u8   version, as in the request
@@ -25,11 +25,6 @@
 #define VERSION_FORMS 3u
 #define ANSWER_SIZE   8u
 #define ROW_SIZE_MIN  8u
-
-static uint8_t version_of(const struct query *q)
-{
-    return q->page.of[MEASURE_COST] == UNLIMITED ? VERSION_PLAIN : VERSION_FORMS;
-}
 
 /* ---- asking another server ------------------------------------------------------------------- */
 
@@ -57,10 +52,8 @@ static int take_rows(struct share *sh, struct kvs_reader *in, uint32_t count)
 
         row.position_len = kvs_read_u32(in);
         row.json_len = kvs_read_u32(in);
-        if (version_of(q) == VERSION_FORMS) {
-            row.cost = kvs_read_u32(in);
-            row.kind = kvs_read_u8(in);
-        }
+        row.cost = kvs_read_u32(in);
+        row.kind = kvs_read_u8(in);
         if (!row_is_valid(q, &row)) {
             return KVS_EPEER;
         }
@@ -86,7 +79,7 @@ static int take_answer(struct share *sh, struct kvs_slice reply)
     uint8_t status = (uint8_t)kvs_read_u16(&in);
     uint32_t count = kvs_read_u32(&in);
 
-    if (in.failed || version != version_of(&sh->list->q)) {
+    if (in.failed || version != VERSION_FORMS) {
         return KVS_EPEER;
     }
     sh->more = more;
@@ -122,7 +115,7 @@ static void put_question(const struct share *sh, struct kvs_buf *b)
     const struct list *l = sh->list;
     const struct query *q = &l->q;
 
-    kvs_buf_u8(b, version_of(q));
+    kvs_buf_u8(b, VERSION_FORMS);
     kvs_buf_u8(b, (uint8_t)q->range.descending);
     kvs_buf_u8(b, (uint8_t)q->with_value);
     kvs_buf_u8(b, q->read == READ_UNCOMMITTED);
@@ -135,12 +128,10 @@ static void put_question(const struct share *sh, struct kvs_buf *b)
     put_slice(b, q->low);
     put_slice(b, q->high);
     put_slice(b, share_after(sh));
-    if (version_of(q) == VERSION_FORMS) {
-        kvs_buf_u64(b, sh->quota.of[MEASURE_ENTRIES]);
-        kvs_buf_u64(b, sh->quota.of[MEASURE_COST]);
-        put_slice(b, q->forms.where);
-        put_slice(b, q->forms.select);
-    }
+    kvs_buf_u64(b, sh->quota.of[MEASURE_ENTRIES]);
+    kvs_buf_u64(b, sh->quota.of[MEASURE_COST]);
+    put_slice(b, q->forms.where);
+    put_slice(b, q->forms.select);
     kvs_buf_u32(b, sh->partition_count);
     for (uint32_t i = 0; i < l->partition_count; i++) {
         if (l->owners[i] == sh->owner) {
@@ -161,11 +152,12 @@ void share_ask(struct share *sh)
         gather_answered(&l->gather);
         return;
     }
+    naming_tell(l->q.naming, &a->naming);
     a->answered = on_answer;
     a->call = (struct kvs_call){.peer = sh->peer,
                                 .method = "items.share",
                                 .args = &a->naming.arg,
-                                .arg_count = naming_tell(l->svc, l->q.naming, &a->naming),
+                                .arg_count = 1,
                                 .body = kvs_buf_slice(&sh->asked),
                                 .content_type = "application/octet-stream"};
     gather_away(l->svc, a);

@@ -125,8 +125,8 @@ static struct kvs_slice number_of(struct kvs_request *req, uint64_t n)
     return kvs_slice_str(render_number(&req->arena, n));
 }
 
-/* The C client derives the key of a request from the table's seed and roots, as key_meant in
- * batch_groups.c describes. Returns that of the first request for this partition of `t`, which has
+/* The C client ends the key of a request with ".ROOT.NUMBER.TRY", where TRY is the first with which
+ * the key hashes to the root. Returns that of the first request for this partition of `t`, which has
  * run if any has; or the key of the inquiry, if that is of another form. */
 static struct kvs_slice first_key(const struct inquiry *q, const struct table *t,
                                   uint32_t partition)

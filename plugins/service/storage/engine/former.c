@@ -6,14 +6,10 @@
  * item, and deletes and touches had no partition key. To read such records, the functions below
  * note the partition key that each key had at that time.
  *
- * The notes are kept, because programs of that time may still use such an item by its key alone, as
- * long as the key leads to the same partition. A note ends when the item is deleted, or when an
- * item without a partition key is written under the same key. Snapshots contain the notes
- * (RECORD_PUT, `former`). */
+  * The notes are freed when the recovery ends. Later records name their partition keys. */
 #include "partition_private.h"
 
 struct former {
-    uint64_t ended; /* 1 + offset of the write that ended the note; 0: it is valid */
     uint16_t key_len, partition_key_len;
     char data[]; /* key, partition key */
 };
@@ -44,54 +40,34 @@ void former_free(struct partition *p)
     if (p->former != NULL) {
         (void)p->conf.index->each(p->former, free_visit, p);
         p->conf.index->map_free(p->former);
+        p->former = NULL;
     }
 }
 
-struct kvs_slice former_partition_key(const struct partition *p, struct kvs_slice key)
+static struct kvs_slice noted_partition_key(const struct partition *p, struct kvs_slice key)
 {
     const struct former *f = p->former == NULL ? NULL : p->conf.index->get(p->former, key);
 
-    return f == NULL || f->ended != 0 ? kvs_slice(NULL, 0)
-                                      : kvs_slice(f->data + f->key_len, f->partition_key_len);
+    return f == NULL ? kvs_slice(NULL, 0) : kvs_slice(f->data + f->key_len, f->partition_key_len);
 }
 
-/* Ends a note. If a committed record is being replayed, the note can be freed immediately; any
- * other write may still be rolled back. */
-static void end(struct partition *p, struct kvs_slice key)
+static void note_delete(struct partition *p, struct kvs_slice key)
 {
-    struct former *f = p->conf.index->get(p->former, key);
+    struct former *f = p->former == NULL ? NULL : p->conf.index->get(p->former, key);
 
-    if (f != NULL && p->leo == REPLAY_POSITION) {
+    if (f != NULL) {
         (void)p->conf.index->del(p->former, key);
         kvs_free(p->host, &storage_other, f, former_size(f));
-    } else if (f != NULL && f->ended == 0) {
-        f->ended = p->leo + 1;
     }
 }
 
-void former_revive(struct partition *p, const struct item *gone, uint64_t offset)
-{
-    char room[KVS_KEY_SIZE_MAX];
-    struct item_parts parts;
-    struct former *f;
-
-    item_parts(gone, &parts, room);
-    f = p->conf.index->get(p->former, parts.key);
-    if (f != NULL && f->ended == offset + 1) {
-        f->ended = 0;
-    }
-}
-
-int former_note(struct partition *p, struct kvs_slice key, struct kvs_slice partition_key)
+static int note_put(struct partition *p, struct kvs_slice key, struct kvs_slice partition_key)
 {
     struct kvs_index_conf conf = {.key_of = former_key, .tag = &storage_other};
     size_t size = sizeof(struct former) + key.len + partition_key.len;
     struct former *f;
     void *old = NULL;
 
-    if (partition_key.len == 0 || kvs_slice_eq(partition_key, key)) {
-        return 0; /* not needed: key and partition key are equal */
-    }
     if (p->former == NULL && p->conf.index->map_new(p->conf.index_self, &conf, &p->former) != 0) {
         return KVS_ENOMEM;
     }
@@ -99,7 +75,6 @@ int former_note(struct partition *p, struct kvs_slice key, struct kvs_slice part
     if (f == NULL) {
         return KVS_ENOMEM;
     }
-    f->ended = 0;
     f->key_len = (uint16_t)key.len;
     f->partition_key_len = (uint16_t)partition_key.len;
     memcpy(f->data, key.ptr, key.len);
@@ -114,24 +89,20 @@ int former_note(struct partition *p, struct kvs_slice key, struct kvs_slice part
     return 0;
 }
 
-void former_look(struct partition *p, const struct item *fresh)
+int former_note(struct partition *p, const struct record *r)
 {
-    char room[KVS_KEY_SIZE_MAX];
-    struct item_parts parts;
-
-    if (((fresh->flags & ITEM_TOMBSTONE) != 0) == (item_partition_key_len(fresh) == 0)) {
-        return;
+    if (r->kind == RECORD_PUT && r->partition_key.len > 0) {
+        return note_put(p, r->key, r->partition_key);
     }
-    item_parts(fresh, &parts, room);
-    if (parts.partition_key.len == 0 ||
-        kvs_slice_eq(parts.partition_key, former_partition_key(p, parts.key))) {
-        end(p, parts.key);
+    if (r->kind == RECORD_PUT || r->kind == RECORD_DELETE) {
+        note_delete(p, r->key);
     }
+    return 0;
 }
 
 int former_record(struct partition *p, struct record *r, struct record *ret_gone)
 {
-    struct kvs_slice before = former_partition_key(p, r->key);
+    struct kvs_slice before = noted_partition_key(p, r->key);
 
     r->former = 1;
     if (r->kind == RECORD_DELETE || r->kind == RECORD_TOUCH) {

@@ -161,7 +161,7 @@ struct partition_conf {
 
 static inline int journal_inherits(const struct kvs_persistence_ops *journal)
 {
-    return KVS_HAS(journal, inherit) && journal->inherit != NULL;
+    return journal->inherit != NULL;
 }
 
 int partition_new(const struct partition_conf *conf, struct partition **ret_p,
@@ -203,7 +203,7 @@ enum write_result {
     WRITE_BUSY,
     WRITE_UNDECIDED, /* a get of a batch with `reads`; see partition_undecided */
     WRITE_FORBIDDEN, /* see `spares_part` */
-    /* These occur from KVS_LEVEL_QUERIES on. */
+
     WRITE_UNMATCHED,    /* the value does not pass forms->where; `version` is the current one */
     WRITE_PATCH_FAILED, /* the patch does not fit the value; see `detail` */
     WRITE_TOO_COSTLY,   /* the forms need too much work for this value */

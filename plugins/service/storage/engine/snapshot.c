@@ -147,8 +147,6 @@ static void put_item(const struct partition *p, struct kvs_buf *b, const struct 
     char room[KVS_KEY_SIZE_MAX];
     struct record r = version_record(p, it, room);
 
-    r.former = p->former != NULL && r.partition_key.len > 0 &&
-               kvs_slice_eq(former_partition_key(p, r.key), r.partition_key);
     put_version(b, item_epoch(&p->item_epochs, it), item_offset(it));
     record_put(b, &r);
 }

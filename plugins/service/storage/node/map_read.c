@@ -370,8 +370,7 @@ static void read_secret(struct storage *s, const char *hex)
     }
 }
 
-/* Reads the API tokens of the cluster. A complete map without tokens comes from an older server and
- * means that there are none; a delta without them means that they have not changed. */
+/* Reads the API tokens of the cluster. A delta without them means that they have not changed. */
 static void read_tokens(struct storage *s, const json_t *root)
 {
     if (json_object_get(root, "tokens") != NULL || !json_is_true(json_object_get(root, "delta"))) {

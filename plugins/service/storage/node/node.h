@@ -151,6 +151,12 @@ void map_wake(struct storage *s);
  * something that this server does not support, or if out of memory. On loop 0. */
 struct map *map_read(struct storage *s, struct kvs_slice text);
 
+/* ---- floor.c --------------------------------------------------------------------------------- */
+
+/* Whether this map is below the floor, and that keeps this server from its recovery or its
+ * registration. If so, it finds out why, and reports that. On loop 0. */
+int floor_holds_back(struct storage *s, const struct map *m);
+
 /* ---- newer.c --------------------------------------------------------------------------------- */
 
 /* Whether this server is too old for the cluster of this map. If so, it reports that. */

@@ -36,6 +36,10 @@ struct session {
     uint32_t has_offered, offer_is_wanted; /* R25 */
     uint64_t role_epoch; /* R24: the node epoch once the clock is judged, until then 0 */
     struct clock_link clock;
+    struct {
+        uint32_t is_awaited;     /* the leader needs a registration in order to raise the level */
+        uint64_t ask_ns, log_ns; /* when it may ask and log again */
+    } floor;                     /* see floor.c */
 
     struct kvs_timer *heartbeat;
     uint32_t heartbeat_busy;

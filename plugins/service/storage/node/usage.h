@@ -68,7 +68,7 @@ void left_out_end(struct storage *s, struct usage *u);
 /* Has a client's request counted for this table when it completes. */
 static inline void usage_charge(struct kvs_request *req, const struct table *t)
 {
-    if (req->access != KVS_ACCESS_PEER && KVS_HAS(req, usage) && t->usage != NULL) {
+    if (req->access != KVS_ACCESS_PEER && t->usage != NULL) {
         req->usage = &t->usage->cells[req->loop].calls.operations.usage;
         req->flags |= KVS_REQUEST_OPERATIONS | KVS_REQUEST_TIMED;
     }

@@ -57,8 +57,7 @@ struct naming_arg {
     char text[24];
 };
 
-/* Sets *ret. Returns how many arguments that is: 0 while no table can be renamed. */
-uint32_t naming_tell(const struct storage *s, uint64_t naming, struct naming_arg *ret);
+void naming_tell(uint64_t naming, struct naming_arg *ret);
 /* Whether the request names another naming than the table has here. */
 int naming_differs(struct kvs_request *req, const struct table *t);
 

@@ -48,7 +48,6 @@ static int message_take(struct share *s, struct message *ret)
     return 1;
 }
 
-/* A leader of 0.6 sends no NOTE_ORIGIN, so the messages of its scripts go with an earlier reply. */
 void held_add(struct share *s, const struct output *o)
 {
     struct message last = {.at = s->replies.len};

@@ -7,9 +7,8 @@
  *             '-|------' none                v
  *               '-- its time is over -----> end  <-- an error; the connection closes
  *
- * A wait makes the connection a member of a line, which wakes it. A leader of 0.3 lets the request
- * wait instead. A wait takes nothing. Only a try does, and it is sent only if the client is still
- * there. */
+ * A wait makes the connection a member of a line, which wakes it. A wait takes nothing.
+ * Only a try does, and it is sent only if the client is still there. */
 #include "waiting.h"
 
 static void on_told(struct member *m, enum event_kind kind, struct kvs_slice body);

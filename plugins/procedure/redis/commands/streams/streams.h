@@ -12,8 +12,7 @@
  * All is in the ORDERED space of one collection, so groups follow their stream wherever it goes.
  * The name of an entry is the two ordinals of its id, and its value has the fields and their values
  * as sized strings. Behind the entries follow the records of groups, whose names begin with a
- * letter. The manual has their format. They are written only at KVS_LEVEL_REDIS_ENCODINGS: an older
- * server would take them for entries. */
+ * letter. The manual has their format. */
 #ifndef REDIS_STREAMS_H
 #define REDIS_STREAMS_H
 

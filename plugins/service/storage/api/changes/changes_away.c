@@ -199,7 +199,8 @@ int feed_ask(struct feed_share *sh, uint64_t wait_ms)
     c->away.call.peer = c->peer.ptr;
     c->away.call.method = "changes.share";
     c->away.call.args = &c->away.naming.arg;
-    c->away.call.arg_count = naming_tell(s, sh->feed->naming, &c->away.naming);
+    naming_tell(sh->feed->naming, &c->away.naming);
+    c->away.call.arg_count = 1;
     c->away.call.body = kvs_buf_slice(&c->body);
     c->away.call.content_type = "application/octet-stream";
     c->away.call.timeout_ms = sh->feed->has_begun

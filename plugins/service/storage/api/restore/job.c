@@ -80,7 +80,7 @@ static void ask_to_begin(struct load *l)
               on_begun);
 }
 
-static void begin(struct load *l)
+void job_begin(struct load *l)
 {
     if (l->is_dry) {
         load_run(l);
@@ -97,7 +97,7 @@ static void on_heard(struct retried_call *e)
     load_run((struct load *)e);
 }
 
-static void go_on(struct load *l)
+void job_go_on(struct load *l)
 {
     if (l->made && kvs_mono_ns(l->e.svc->host) - l->heard_ns > ALIVE_NS) {
         l->heard_ns = kvs_mono_ns(l->e.svc->host);
@@ -120,7 +120,7 @@ static void on_canceled(struct retried_call *e)
     load_complete(l);
 }
 
-static void cancel(struct load *l)
+void job_cancel(struct load *l)
 {
     if (l->only_checks) {
         load_complete(l);
@@ -149,7 +149,7 @@ static void on_finished(struct retried_call *e)
     }
 }
 
-static void finish(struct load *l)
+void job_finish(struct load *l)
 {
     if (l->is_dry) {
         ask_to_begin(l);
@@ -161,5 +161,3 @@ static void finish(struct load *l)
                         kvs_arg_given(l->req, RESTORE_SOURCE)),
               on_finished);
 }
-
-const struct way JOB_WAY = {RESTORE_ARG, begin, go_on, finish, cancel};

@@ -13,7 +13,7 @@
  * A response does not have the keys of its items. The *home* of a key says in which 256th of its
  * root it lies, or of all slots; that is enough for a child to take only the results that a retry
  * can ask it for. WHOLE: the request had no other operations in this partition, so a child without
- * any of them needs nothing. Homes exist from KVS_LEVEL_LEAN_COPIES on. */
+ * any of them needs nothing. Results that were stored before 0.7.0 have no homes. */
 #ifndef STORAGE_RESULTS_H
 #define STORAGE_RESULTS_H
 

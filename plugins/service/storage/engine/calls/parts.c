@@ -8,7 +8,7 @@
  *
  * A new collection is shared in a Redis database, and in any table that has slots or is about to
  * get them. In any other, its parts keep the partition key, which holds them together in a split or
- * a restore. So do all parts that were written below KVS_LEVEL_SHARED_PARTS, and they take
+ * a restore. So do all parts that were written before 0.7.0, and they take
  * precedence. */
 #include "calls.h"
 #include "keys/keys.h"
