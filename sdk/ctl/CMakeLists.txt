@@ -10,7 +10,7 @@ foreach(shell bash zsh fish)
   string(REPLACE "\n" "\\n" ${shell} "${${shell}}")
 endforeach()
 configure_file(frame/completion_scripts.h.in completion_scripts.h @ONLY)
-file(GLOB sources CONFIGURE_DEPENDS *.c */*.c */*/*.c)
+file(GLOB sources CONFIGURE_DEPENDS *.c */*.c)
 list(REMOVE_ITEM sources ${CMAKE_CURRENT_SOURCE_DIR}/main.c)
 add_library(kvsctl-objects OBJECT ${sources})
 target_compile_definitions(kvsctl-objects PUBLIC _DEFAULT_SOURCE) # explicit_bzero, SIGWINCH

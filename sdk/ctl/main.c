@@ -42,6 +42,9 @@ static enum outcome run(struct ctl *ctl, int argc, char **argv)
         how = session_open(ctl);
         how = how == DONE ? machines_resolve(ctl) : how;
     }
+    if (how == DONE && (c->flags & COMMAND_NEEDS_FLOOR) != 0) {
+        how = floor_check(ctl);
+    }
     return how != DONE ? how : c->run(ctl);
 }
 

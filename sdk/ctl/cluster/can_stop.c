@@ -37,12 +37,6 @@ static int is_yes(const json_t *answer)
 
 static enum outcome put_answer(struct ctl *ctl, const struct kvs_result *r, const json_t *answer)
 {
-    if (r->status == 404 && strcmp(s_of(answer, "code"), "node_not_found") != 0) {
-        (void)fail(ctl, LATER,
-                   "this needs kvs 0.9 on all servers. Until then, stop one at a time, "
-                   "and only while the cluster is healthy:");
-        return advise(ctl, "kvsctl cluster status");
-    }
     if (r->code != 0) {
         return fail_result(ctl, r);
     }

@@ -164,36 +164,6 @@ static void say_trouble(struct ctl *ctl, const json_t *cluster, const struct tro
     troubles_print(ctl, t, option_set(ctl, "all") ? SIZE_MAX : SHOWN_MAX);
 }
 
-static int is_told(const struct troubles *t, const char *subject)
-{
-    for (size_t i = 0; i < t->count; i++) {
-        if (strcmp(t->list[i].subject, subject) == 0) {
-            return 1;
-        }
-    }
-    return 0;
-}
-
-/* Adds metadata servers that do not respond, because older servers do not report them. */
-static void add_quorum(struct ctl *ctl, const json_t *quorum, struct troubles *t)
-{
-    size_t i;
-    const json_t *m;
-    uint64_t voters, online;
-
-    quorum_count(quorum, &voters, &online);
-    json_array_foreach(json_object_get(quorum, "members"), i, m)
-    {
-        if (!json_is_true(json_object_get(m, "online")) && !is_told(t, s_of(m, "id"))) {
-            trouble_add(t, '!', s_of(m, "id"),
-                        textf(ctl,
-                              "does not respond: %s of %s metadata servers do, %s of them can fail",
-                              number_text(ctl, online), number_text(ctl, voters),
-                              count_word(ctl, online > voters / 2 ? online - voters / 2 - 1 : 0)));
-        }
-    }
-}
-
 static void say_jobs(struct ctl *ctl, const json_t *cluster)
 {
     if (u_of(cluster, "jobs_running") > 0) {
@@ -236,8 +206,7 @@ static enum outcome status_run(struct ctl *ctl)
     if (map == NULL) {
         return ctl->outcome;
     }
-    t = troubles_find(ctl, cluster, map);
-    add_quorum(ctl, quorum, &t);
+    t = troubles_find(ctl, cluster);
     well = strcmp(s_of(cluster, "status"), "healthy") == 0 && t.count == 0;
     if (!for_people(ctl)) {
         put_one(ctl, cluster, "status");

@@ -24,10 +24,8 @@ struct standing {
     uint64_t leads, holds, behind;
 };
 
-/* Returns the problems that the cluster reports. Older servers report none, so for them the
- * problems are derived from the map (GET /v1/metadata). */
-struct troubles troubles_find(struct ctl *ctl, const json_t *cluster, const json_t *map);
-void trouble_add(struct troubles *t, char mark, const char *subject, const char *text);
+/* Returns the problems that the cluster reports. */
+struct troubles troubles_find(struct ctl *ctl, const json_t *cluster);
 void troubles_print(struct ctl *ctl, const struct troubles *t, size_t most);
 /* Prints a table of partitions with a replica that is behind. */
 void behind_print(struct ctl *ctl, const json_t *map, size_t most);

@@ -102,7 +102,7 @@ static void put_rows(struct ctl *ctl, struct table *t, const json_t *status)
     size_t i;
 
     if (!has(status, "usage")) {
-        TABLE_ROW(t, 'X', id, NULL, NULL, NULL, "does not respond, or runs kvs before 0.7.0");
+        TABLE_ROW(t, 'X', id, NULL, NULL, NULL, "does not respond");
     }
     json_array_foreach(json_object_get(status, "usage"), i, o)
     {

@@ -477,7 +477,7 @@ static enum kept_turn turn_reached(const struct kept *k)
             turn = kept_at(k, i)->turn;
         }
     }
-    return turn == TURN_PART && k->layouts.has_methods ? TURN_OTHER : turn; /* parts are loaded */
+    return turn == TURN_PART ? TURN_OTHER : turn; /* parts are loaded */
 }
 
 /* Whether the item keeps back those that it is tied to. An equal value is no proof of the same

@@ -54,7 +54,7 @@ void kept_set_aside(struct kept *k)
         struct kept_key *c = kept_key_of(k, it);
 
         if (it->state == KEPT_MISSING && it->is_part && (c->lives || c->is_held) &&
-            !layout_is_former(c->layout)) {
+            !layout_is_stand_in(c->layout)) {
             c->is_aside = 1;
             it->state = KEPT_NEEDLESS;
             k->counts[KEPT_MISSING]--;

@@ -564,6 +564,6 @@ const struct command PARTITIONS_COMMANDS[] = {
     {"partitions", "diff", "PARTITION", "show the writes that only one replica has", NULL,
      "kvsctl partitions diff orders/17", diverged_diff, 0, NULL},
     {"partitions", "merge", "PARTITION", "bring those writes back", MERGE_OPTIONS,
-     "kvsctl partitions merge orders/17", diverged_merge, 0, NULL},
+     "kvsctl partitions merge orders/17", diverged_merge, COMMAND_NEEDS_FLOOR, NULL},
     {.noun = NULL},
 };

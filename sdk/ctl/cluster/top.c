@@ -227,7 +227,7 @@ static void put_head(const struct screen *s, const struct troubles *t)
 static void draw(struct screen *s)
 {
     struct ctl *ctl = s->ctl;
-    struct troubles t = troubles_find(ctl, s->cluster, s->map);
+    struct troubles t = troubles_find(ctl, s->cluster);
     size_t used = 18 + (t.count > BAD_MAX ? BAD_MAX + 1 : t.count);
 
     /* Synchronized output, if the terminal supports it, to avoid flicker. */

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * Finds out what needs attention. Servers report the problems of their cluster, when each began,
- * and how long it will last. Older servers do not; then the problems are derived from the map,
- * which only has the current state. */
+ * and how long it will last. */
 #include <ctype.h>
 
 #include "cluster/cluster.h"
@@ -29,14 +28,6 @@ const char *count_word(struct ctl *ctl, uint64_t n)
     static const char *const WORDS[] = {"none", "one", "two", "three"};
 
     return n < KVS_ARRAY_COUNT(WORDS) ? WORDS[n] : number_text(ctl, n);
-}
-
-void trouble_add(struct troubles *t, char mark, const char *subject, const char *text)
-{
-    if (t->count < TROUBLES_MAX) {
-        t->list[t->count++] =
-            (struct trouble){.mark = mark, .subject = subject, .text = text, .advice = ""};
-    }
 }
 
 /* ---- from the map ---------------------------------------------------------------------------- */
@@ -71,26 +62,6 @@ static const char *others(struct ctl *ctl, const json_t *all, const json_t *but)
     return out;
 }
 
-static void look_at_partition(struct ctl *ctl, struct troubles *t, const json_t *map,
-                              const json_t *p)
-{
-    const json_t *table = table_by_id(map, u_of(p, "table")), *isr = json_object_get(p, "isr");
-    const json_t *replicas = json_object_get(p, "replicas");
-    uint64_t need = u_of(table, "min_in_sync_replicas"), in = json_array_size(isr);
-    const char *name = textf(ctl, "%s/%" PRIu64, s_of(table, "name"), u_of(p, "partition"));
-
-    if (!has(p, "leader")) {
-        trouble_add(t, 'X', name,
-                    textf(ctl, "has no leader, so reads and writes fail. It is waiting for %s",
-                          others(ctl, json_array_size(isr) > 0 ? isr : replicas, NULL)));
-    } else if (in < need) {
-        trouble_add(t, 'X', name,
-                    textf(ctl, "%s in sync, writes need %" PRIu64 ". Behind: %s",
-                          plural(ctl, in, "replica", "replicas"), need,
-                          others(ctl, replicas, isr)));
-    }
-}
-
 struct standing standing_of(const json_t *map, const char *node)
 {
     struct standing s = {0, 0, 0};
@@ -106,39 +77,6 @@ struct standing standing_of(const json_t *map, const char *node)
         s.behind += holds && !list_has(json_object_get(p, "isr"), node);
     }
     return s;
-}
-
-static void look_at_node(struct ctl *ctl, struct troubles *t, const json_t *map, const json_t *n)
-{
-    const char *id = s_of(n, "id"), *state = s_of(n, "state");
-    struct standing s = standing_of(map, id);
-    char *rest = s.behind == 0
-                     ? textf(ctl, "%s", "")
-                     : textf(ctl, ": %s behind", plural(ctl, s.behind, "replica", "replicas"));
-
-    if (strcmp(state, "fenced") == 0) {
-        trouble_add(t, '!', id, textf(ctl, "does not respond%s", rest));
-    } else if (strcmp(state, "draining") == 0) {
-        trouble_add(t, '!', id,
-                    textf(ctl, "is drained: it leads no partitions until it is undrained"));
-    } else if (s.behind > 0) {
-        trouble_add(t, '!', id, textf(ctl, "is catching up%s", rest));
-    }
-}
-
-static void from_map(struct ctl *ctl, struct troubles *t, const json_t *map)
-{
-    size_t i;
-    const json_t *o;
-
-    json_array_foreach(json_object_get(map, "partitions"), i, o)
-    {
-        look_at_partition(ctl, t, map, o);
-    }
-    json_array_foreach(json_object_get(map, "nodes"), i, o)
-    {
-        look_at_node(ctl, t, map, o);
-    }
 }
 
 /* ---- from the cluster ------------------------------------------------------------------------ */
@@ -180,17 +118,13 @@ static void from_reasons(struct troubles *t, const json_t *reasons, char mark)
     }
 }
 
-struct troubles troubles_find(struct ctl *ctl, const json_t *cluster, const json_t *map)
+struct troubles troubles_find(struct ctl *ctl, const json_t *cluster)
 {
     const json_t *reasons = json_object_get(cluster, "reasons");
     struct troubles t = {kvs_arena_alloc(&ctl->arena, TROUBLES_MAX * sizeof *t.list), 0};
 
-    if (json_is_object(json_array_get(reasons, 0))) {
-        from_reasons(&t, reasons, 'X');
-        from_reasons(&t, reasons, '!');
-    } else {
-        from_map(ctl, &t, map);
-    }
+    from_reasons(&t, reasons, 'X');
+    from_reasons(&t, reasons, '!');
     return t;
 }
 

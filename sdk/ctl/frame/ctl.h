@@ -74,6 +74,7 @@ struct command {
 #define COMMAND_LOCAL       8u /* needs no server */
 #define COMMAND_HIDDEN      16u
 #define COMMAND_CONFIG      32u /* uses config servers */
+#define COMMAND_NEEDS_FLOOR 64u /* does not begin in a cluster that is too old; see floor.c */
 
 /* A NULL-terminated list of arrays. Each array ends with a zero row, like COMMON_OPTIONS. */
 extern const struct command *const COMMANDS[];
@@ -276,6 +277,11 @@ const char *cluster_name(struct ctl *ctl);
 const json_t *plugin_options(struct ctl *ctl, const char *name);
 /* Whether the Redis protocol is on, and uses a table of this name. */
 int is_for_redis(struct ctl *ctl, const char *name);
+
+/* ---- floor.c --------------------------------------------------------------------------------- */
+
+/* Fails, and says what to do, if the cluster reports a feature level below KVS_FEATURE_FLOOR. */
+enum outcome floor_check(struct ctl *ctl);
 
 /* ---- exact.c --------------------------------------------------------------------------------- */
 

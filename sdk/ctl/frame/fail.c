@@ -448,6 +448,15 @@ static int is_other_kind(const struct kvs_result *r)
     return strcmp(r->problem, "resource_not_found") == 0 || is_dashboard(r);
 }
 
+/* Whether a server does not know the method or one of its parameters. */
+static int is_not_understood(const struct kvs_result *r)
+{
+    static const char *const CODES[] = {"resource_not_found", "unknown_parameter",
+                                        "upgrade_unfinished", NULL};
+
+    return kvs_word_index(kvs_slice_str(r->problem), CODES) >= 0;
+}
+
 static enum outcome other_kind(struct ctl *ctl, const struct kvs_result *r)
 {
     int config = (ctl->line.command->flags & COMMAND_CONFIG) != 0;
@@ -538,6 +547,9 @@ enum outcome fail_result(struct ctl *ctl, const struct kvs_result *r)
     }
     if (how == UNKNOWN) {
         return in_doubt(ctl, r);
+    }
+    if (is_not_understood(r) && floor_check(ctl) != DONE) {
+        return REFUSED;
     }
     if (is_other_kind(r)) {
         return other_kind(ctl, r);

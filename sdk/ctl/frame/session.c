@@ -147,14 +147,12 @@ static void on_try(void *arg, const struct kvs_try *t)
     }
 }
 
-/* Commands that list a whole partition pick out the items of its partition key themselves. */
 static void on_warning(void *arg, const char *warning)
 {
     struct kvs_slice rest = kvs_slice_str(warning);
 
-    if (!kvs_slice_eq_str(kvs_list_next(&rest, ';'), "inexact_partition_key")) {
-        ctl_warn(arg, rest.len == 0 ? warning : rest.ptr + strspn(rest.ptr, " "));
-    }
+    (void)kvs_list_next(&rest, ';'); /* its code */
+    ctl_warn(arg, rest.len == 0 ? warning : rest.ptr + strspn(rest.ptr, " "));
 }
 
 /* For clients that may run on other threads, which must not print. */

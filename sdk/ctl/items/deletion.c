@@ -53,16 +53,12 @@ static struct kvs_slice partition_key_of(const struct kvs_item *item)
     return item->partition_key.len > 0 ? item->partition_key : item->key;
 }
 
-/* A list with a partition key has all items of that partition, also those with other keys. The
- * parts of a Redis key follow it: without them, it would be damaged. But the server does not clean
+/* The parts of a Redis key follow it: without them, it would be damaged. But the server does not clean
  * up parts with a partition key. */
-static int is_meant(const struct deletion *d, const struct kvs_item *item)
+static int is_part(const struct kvs_item *item)
 {
-    int is_part = kvs_slice_eq(partition_key_of(item), item->key) && item->content_type != NULL &&
-                  strcmp(item->content_type, KVS_PART_TYPE) == 0;
-
-    return !is_part && (d->query.partition_key.len == 0 ||
-                        kvs_slice_eq(partition_key_of(item), d->query.partition_key));
+    return kvs_slice_eq(partition_key_of(item), item->key) && item->content_type != NULL &&
+           strcmp(item->content_type, KVS_PART_TYPE) == 0;
 }
 
 static enum outcome each_item(struct deletion *d,
@@ -75,7 +71,7 @@ static enum outcome each_item(struct deletion *d,
 
     need_memory(kvs_iter_begin(d->ctl->client, d->ctl->line.words[0], &d->query, &it) == 0);
     while (how == DONE && (rc = kvs_iter_next(it, &item)) == 0 && item != NULL) {
-        how = is_meant(d, item) ? take(d, item) : DONE;
+        how = is_part(item) ? DONE : take(d, item);
     }
     if (rc != 0) {
         need_memory(kvs_iter_result(it) != NULL);
@@ -186,7 +182,8 @@ enum outcome deletion_by_prefix(struct ctl *ctl, const struct kvs_op *op)
                            .like = *op,
                            .query = {.prefix = op->key,
                                      .partition_key = op->partition_key,
-                                     .without_values = 1,
+                                     .exact = op->partition_key.len > 0,
+.without_values = 1,
                                      .clauses = op->clauses}};
     kvs_arena_init(&d->keys, &ctl_heap, NULL, 0);
     progress_begin(&d->progress, table, "items", 0);

@@ -37,19 +37,6 @@ static void put_item(const struct ctl *ctl, const struct kvs_item *item, struct 
     (void)fwrite(line->ptr, 1, line->len, stdout);
 }
 
-/* Older servers return the whole partition of a partition key. */
-static int next_item(const struct ctl *ctl, struct kvs_iter *it, const struct kvs_item **ret_item)
-{
-    const char *owner = option_text(ctl, "partition-key");
-    int rc;
-
-    do {
-        rc = kvs_iter_next(it, ret_item);
-    } while (rc == 0 && *ret_item != NULL && owner != NULL &&
-             !kvs_slice_eq_str((*ret_item)->partition_key, owner));
-    return rc;
-}
-
 /* Prints all items, one per line. */
 static int list_for_programs(const struct ctl *ctl, struct kvs_iter *it, uint64_t limit)
 {
@@ -59,7 +46,7 @@ static int list_for_programs(const struct ctl *ctl, struct kvs_iter *it, uint64_
     int rc = 0;
 
     kvs_buf_init(&line, &ctl_heap, &ctl_memory);
-    while ((limit == 0 || count++ < limit) && (rc = next_item(ctl, it, &item)) == 0 &&
+    while ((limit == 0 || count++ < limit) && (rc = kvs_iter_next(it, &item)) == 0 &&
            item != NULL && !ferror(stdout)) {
         put_item(ctl, item, &line);
     }
@@ -99,7 +86,7 @@ static int list_for_people(struct ctl *ctl, struct kvs_iter *it, uint64_t limit)
     struct table t;
 
     table_begin(&t, ctl, "KEY|EXPIRES|>SIZE|VALUE");
-    while ((limit == 0 || count < limit) && (rc = next_item(ctl, it, &item)) == 0 && item != NULL) {
+    while ((limit == 0 || count < limit) && (rc = kvs_iter_next(it, &item)) == 0 && item != NULL) {
         if (count == most && !all && limit == 0) {
             break;
         }
@@ -143,15 +130,6 @@ static enum outcome no_index(struct ctl *ctl, const char *table, const char *ind
     (void)fail(ctl, MISSING, "%s has no indexes. Create one:", table);
     return advise(ctl, "kvsctl tables change %s --add-index %s:string:/%s", quoted(ctl, table),
                   quoted(ctl, index), quoted(ctl, index));
-}
-
-/* Asks for an empty range. */
-static int knows_exact(struct ctl *ctl, const char *table, struct kvs_slice partition_key)
-{
-    const char *path = path_of(ctl, "/v1/tables/%s/items?start=a&end=a&exact=true&partition_key=%s",
-                               table, partition_key.ptr);
-
-    return ctl_peek(ctl, NULL, path, 1000) != NULL;
 }
 
 static enum outcome fail_query(struct ctl *ctl, const struct kvs_query *q,
@@ -199,7 +177,7 @@ static enum outcome run(struct ctl *ctl, struct kvs_query *q)
     if (option_set(ctl, "count")) {
         return count_run(ctl, q);
     }
-    q->exact = q->partition_key.ptr != NULL && knows_exact(ctl, table, q->partition_key);
+    q->exact = q->partition_key.ptr != NULL;
     q->without_values = ctl->output == OUTPUT_NAME && !option_set(ctl, "select");
     q->page_items = for_people(ctl) && !option_set(ctl, "all")
                         ? (uint32_t)(limit == 0 || limit > SHOWN_MAX ? SHOWN_MAX + 1 : limit)
@@ -255,7 +233,8 @@ static enum outcome left_out_run(struct ctl *ctl)
     const json_t *o = ctl_get(ctl, path_of(ctl, "/v1/tables/%s", table));
     const json_t *index = find_in(json_object_get(o, "indexes"), "name", name);
     const struct kvs_query q = {.read = (uint32_t)option_number(ctl, "read", KVS_READ_COMMITTED),
-                                .partition_key = kvs_slice_str(option_text(ctl, "partition-key"))};
+                                .partition_key = kvs_slice_str(option_text(ctl, "partition-key")),
+.exact = (uint32_t)option_set(ctl, "partition-key")};
     uint64_t limit = option_number(ctl, "limit", 0), count = 0;
     const struct kvs_item *item;
     struct kvs_buf line;
@@ -268,7 +247,7 @@ static enum outcome left_out_run(struct ctl *ctl)
     }
     need_memory(kvs_iter_begin(ctl->client, table, &q, &it) == 0);
     kvs_buf_init(&line, &ctl_heap, &ctl_memory);
-    while ((limit == 0 || count < limit) && (rc = next_item(ctl, it, &item)) == 0 && item != NULL &&
+    while ((limit == 0 || count < limit) && (rc = kvs_iter_next(it, &item)) == 0 && item != NULL &&
            !ferror(stdout)) {
         const char *reason = left_out_reason(index, item);
 

@@ -494,10 +494,10 @@ const struct command REDIS_COMMANDS[] = {
     {"redis", "copy", "[URL|FILE]", "copy keys from Redis, or back", COPY_OPTIONS,
      "kvsctl redis copy redis://old:6379 --follow\nkvsctl redis copy dump.rdb --db 0=3\n"
      "kvsctl redis copy --to redis://old:6379 --follow --replace\nkvsctl redis copy --to dump.rdb",
-     copy_run, 0, NULL},
+     copy_run, COMMAND_NEEDS_FLOOR, NULL},
     {"redis", "verify", "URL", "compare all keys with those in kvs", VERIFY_OPTIONS,
-     "kvsctl redis verify redis://old:6379", verify_run, 0, NULL},
+     "kvsctl redis verify redis://old:6379", verify_run, COMMAND_NEEDS_FLOOR, NULL},
     {"redis", "pack", "TABLE", "convert older collections to leaves", NULL,
-     "kvsctl tables change redis-0 --packing leaves\nkvsctl redis pack redis-0", pack_run, 0, NULL},
+     "kvsctl tables change redis-0 --packing leaves\nkvsctl redis pack redis-0", pack_run, COMMAND_NEEDS_FLOOR, NULL},
     {.noun = NULL},
 };

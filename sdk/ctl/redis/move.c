@@ -323,12 +323,12 @@ static void take_allowed(struct move *m, struct kvs_slice list)
     }
 }
 
-/* The condition never holds, so this changes nothing. kvs refuses it during an upgrade. */
+/* The condition never holds, so this changes nothing. */
 static int keeps_field_deadlines(struct side *s)
 {
     struct reply r = side_ask(s, DB_PROBE, "HPEXPIREAT " ASIDE_SUFFIX " 0 GT FIELDS 1 a", NULL);
 
-    return !reply_says(r, "unknown command") && !reply_says(r, "needs kvs");
+    return !reply_says(r, "unknown command");
 }
 
 void move_probe(struct move *m)

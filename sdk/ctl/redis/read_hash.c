@@ -36,7 +36,7 @@ static int has_any_deadline(struct kvs_slice times)
     return 0;
 }
 
-/* Returns the deadlines of these fields; or nothing, if kvs is too old to have any. If the fields
+/* Returns the deadlines of these fields; or nothing, if the source has none. If the fields
  * are still the whole hash, *ret_values gets the values that they have at the same moment. */
 static struct kvs_slice deadlines_ask(struct reader *r, const struct key *key, struct reply pairs,
                                       struct kvs_slice *ret_values)

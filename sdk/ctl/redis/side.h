@@ -143,7 +143,7 @@ struct side {
     uint32_t selected;
     uint64_t used_us;
     int is_cluster_node, is_other_kvs, has_field_deadlines, has_transactions;
-    int has_long_fields; /* it is kvs, and knows HSETRANGE */
+    int has_long_fields; /* it is kvs, and may use HSETRANGE */
     int counts_keys;     /* its INFO has counted keys, and a scan has found no other databases */
     const char *client;  /* CLIENT INFO of the connection that writes; "": unknown; or NULL */
     int is_in_doubt;     /* that was lost during a write, which may still arrive */
@@ -152,7 +152,6 @@ struct side {
     struct kvs_buf replies, output, stamp;
     struct fence **fences; /* [database_limit][REDIS_PARTITIONS_MAX]; a row may be NULL */
     int has_responded;
-    int is_plain;   /* a leader of 0.3 has refused a frame with additions, which is sent again */
     int is_retried; /* an outage is a passing trouble, and is not printed */
     /* Both. */
     uint64_t replies_bytes_max;  /* of those that are asked for together */

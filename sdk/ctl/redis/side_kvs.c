@@ -82,9 +82,6 @@ static int call(struct side *s, uint32_t db, const char *verb, const char *route
     is_known = r->code == 0 || run == RUN_READ || r->fate != KVS_FATE_UNKNOWN;
     if (r->code == 0) {
         kvs_buf_append(to, r->body.ptr, r->body.len);
-    } else if (r->status == 400 && body.len > 1 && body.ptr[0] == 0 &&
-               body.ptr[1] == FRAME_FORMAT_ADDED) {
-        s->is_plain = 1;
     } else if (is_known) {
         side_fail(s, r);
     }

@@ -52,21 +52,17 @@ static int frame_call(struct side *s, struct place at, enum frame_kind kind,
 {
     enum run run = kind == FRAME_EXEC ? RUN_WRITE : RUN_READ;
     struct kvs_buf input;
-    int is_known, was_plain;
+    int is_known;
 
-    do {
-        was_plain = s->is_plain;
-        buf_begin(&input);
-        frame_head(&input, kind, 2, kvs_slice("", 0), context);
-        if (!s->is_plain) { /* also without slots, which may be turned on at any time */
-            input.ptr[1] = FRAME_FORMAT_ADDED;
-            kvs_buf_sized(&input, kvs_slice((const char[]){ADDED_ANY_SLOT, 0}, 2));
-        }
-        kvs_buf_append(&input, commands.ptr, commands.len);
-        kvs_buf_clear(&s->output);
-        is_known = side_call(s, at, run, kvs_buf_slice(&input), &s->output);
-        kvs_buf_fini(&input);
-    } while (s->is_plain != was_plain);
+    buf_begin(&input);
+    frame_head(&input, kind, 2, kvs_slice("", 0), context);
+    /* Also without slots, which may be turned on at any time. */
+    input.ptr[1] = FRAME_FORMAT_ADDED;
+    kvs_buf_sized(&input, kvs_slice((const char[]){ADDED_ANY_SLOT, 0}, 2));
+    kvs_buf_append(&input, commands.ptr, commands.len);
+    kvs_buf_clear(&s->output);
+    is_known = side_call(s, at, run, kvs_buf_slice(&input), &s->output);
+    kvs_buf_fini(&input);
     if (!output_read(kvs_buf_slice(&s->output), ret)) {
         *ret = (struct output){.replies = {"", 0}, .notes = kvs_read_begin(kvs_slice("", 0))};
     }

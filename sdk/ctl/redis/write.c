@@ -467,8 +467,8 @@ static void restore_add(struct commands *to, const char *form, struct kvs_slice 
     kvs_buf_fini(&payload);
 }
 
-/* Only RESTORE gives a document its content type, with or without the plugin. An older server or
- * a limited token refuses it. The key of the attempt has expired, so nothing is written. */
+/* Only RESTORE gives a document its content type, with or without the plugin. A limited token
+ * may refuse it. The key of the attempt has expired, so nothing is written. */
 static int may_restore(struct writer *w, struct kvs_slice text)
 {
     struct kvs_slice name = kvs_slice_str(ASIDE_SUFFIX);

@@ -20,14 +20,13 @@ static enum outcome tell_end(struct ctl *ctl, struct answer a)
 static enum outcome fill(struct restore *r, const struct target *t, uint64_t *ret_took_ms)
 {
     struct ctl *ctl = r->ctl;
-    const struct layouts table = {.ctl = ctl, .table = t->name};
     struct pulse *pulse =
         r->owner != NULL ? NULL : pulse_begin(ctl, path_of_restore(ctl, t, t->id));
-    uint64_t counts[ROUND_COUNT] = {0}, begin_us = mono_us();
-    enum outcome how = items_write(&table, t->id, t->saved, &t->file, ROUND_STILL, counts);
+    uint64_t begin_us = mono_us();
+    enum outcome how = items_write(ctl, t->name, t->id, t->saved, &t->file);
 
     *ret_took_ms = (mono_us() - begin_us) / 1000;
-    how = how == DONE ? read_back(r, t, &table, *ret_took_ms, 0) : how;
+    how = how == DONE ? read_back(r, t, *ret_took_ms) : how;
     if (pulse != NULL) {
         pulse_end(pulse);
     }
@@ -36,8 +35,7 @@ static enum outcome fill(struct restore *r, const struct target *t, uint64_t *re
 
 static json_t *record_of(const struct restore *r, const struct target *t)
 {
-    return t->digest == NULL ? NULL
-                             : json_pack("{s:s, s:I, s:O*, s:O*, s:O*, s:O*}", "digest", t->digest,
+    return json_pack("{s:s, s:I, s:O*, s:O*, s:O*, s:O*}", "digest", t->digest,
                                          "left_out", (json_int_t)r->damaged_count, "items",
                                          json_object_get(t->saved, "items"), "as_of",
                                          json_object_get(t->saved, "as_of"), "backup_at",
@@ -55,7 +53,7 @@ static enum outcome finish(struct restore *r, struct target *t, int holds)
     for (const struct target *other = r->targets; other < r->targets + r->count; other++) {
         has_more |= other != t && !other->is_done;
     }
-    ctl->act = textf(ctl, "the restored copy has become %s", t->wanted);
+    ctl->act = textf(ctl, "the restored copy has become %s", t->name);
     a = answer_of(
         ctl, call_run(ctl, "POST", path_of_restore(ctl, t, t->id),
                       json_pack("{s:s*, s:b, s:b, s:s*, s:o*}", "keep_as", t->kept, "hold", holds,
@@ -104,7 +102,7 @@ static enum outcome judge_loss(struct restore *r, const struct target *t, uint64
         strcmp(s_of(ctl_peek(ctl, NULL, textf(ctl, "/v1/jobs/%" PRIu64, job), ctl->timeout_ms),
                     "state"),
                "failed") == 0) {
-        ctl_warn(ctl, textf(ctl, "%s is written again: %s", t->wanted, end->detail));
+        ctl_warn(ctl, textf(ctl, "%s is written again: %s", t->name, end->detail));
         kvs_result_free(end);
         return DONE;
     }
@@ -124,7 +122,7 @@ static enum outcome copy_make(struct restore *r, struct target *t, uint64_t *ret
         t->id = u_of(a.o, "id");
         if (!is_in_state(a, "filling")) {
             ctl_warn(r->ctl, textf(r->ctl, "%s gets the copy that an earlier attempt has verified",
-                                   t->wanted));
+                                   t->name));
             return DONE;
         }
         tell_replicas(r, t, a.o);
@@ -160,8 +158,8 @@ static enum outcome conclude(struct restore *r, enum outcome how)
     const char *left = NULL, *occupied = NULL;
 
     for (const struct target *t = r->targets; t < r->targets + r->count; t++) {
-        left = t->is_done ? left : joined(ctl, left, ", ", t->wanted);
-        occupied = t->is_occupied ? joined(ctl, occupied, ", ", t->wanted) : occupied;
+        left = t->is_done ? left : joined(ctl, left, ", ", t->name);
+        occupied = t->is_occupied ? joined(ctl, occupied, ", ", t->name) : occupied;
     }
     live(ctl, "");
     if (how != DONE) {
@@ -179,7 +177,7 @@ static enum outcome conclude(struct restore *r, enum outcome how)
     return how;
 }
 
-static enum outcome run(struct restore *r)
+enum outcome job_run(struct restore *r)
 {
     const struct target *end = r->targets + r->count;
     enum outcome how = DONE;
@@ -194,5 +192,3 @@ static enum outcome run(struct restore *r)
     }
     return conclude(r, how);
 }
-
-const struct way JOB_WAY = {plan_glance, plan_judge, run};

@@ -4,7 +4,6 @@
 #ifndef CTL_RESTORE_JOB_H
 #define CTL_RESTORE_JOB_H
 
-#include "kvs/levels.h"
 #include "restore/restore.h"
 
 /* ---- calls.c --------------------------------------------------------------------------------- */
@@ -38,11 +37,6 @@ enum outcome refuse_for_room(struct ctl *ctl, struct answer a);
 
 /* Waits until no other restore has one of the tables, and keeps them until claim_release. */
 enum outcome claim_take(struct restore *r);
-int claim_holds(struct restore *r); /* also if the cluster has no claims */
-
-/* ---- plan.c ---------------------------------------------------------------------------------- */
-
-enum outcome plan_glance(struct restore *r);
-enum outcome plan_judge(struct restore *r);
+int claim_holds(struct restore *r); /* also if it has taken none */
 
 #endif

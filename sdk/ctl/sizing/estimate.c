@@ -90,7 +90,7 @@ static void sequence_add(struct demand *d, const struct member_sample *s, uint64
     if (d->has_blocks && each * BLOCK_MEMBERS <= BLOCK_BYTES &&
         loose + block <= BLOCK_MEMBERS * loose / 4 * 3) {
         parts_add(d, count / BLOCK_MEMBERS, count / BLOCK_MEMBERS * (each + block));
-        if (d->has_padding && s->key.kind == KIND_LIST && count > BLOCK_MEMBERS &&
+        if (s->key.kind == KIND_LIST && count > BLOCK_MEMBERS &&
             count % BLOCK_MEMBERS >= PADDED_MEMBERS) {
             parts_add(d, 1, count % BLOCK_MEMBERS * each + (uint64_t)BLOCK_MEMBERS * PACKED_BYTES);
             return;

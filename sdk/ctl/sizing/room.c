@@ -3,7 +3,6 @@
  * See sizing.h. */
 #include <stdlib.h>
 
-#include "kvs/levels.h"
 #include "sizing/sizing.h"
 
 #define PEEK_MS 5000u
@@ -72,7 +71,6 @@ struct demand *room_demand(struct room *r, const char *table)
         d->definition != NULL ? s_of(d->definition, "packing") : s_of(r->cluster, "redis_packing");
     d->has_blocks = strcmp(packing, "none") != 0;
     d->has_leaves = strcmp(packing, "leaves") == 0;
-    d->has_padding = u_of(r->cluster, "first_level") >= KVS_LEVEL_REDIS_PADDING;
     return d;
 }
 

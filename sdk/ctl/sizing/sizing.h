@@ -17,7 +17,7 @@ struct demand {
     const char *table;
     const json_t *definition, *partitions; /* NULL if it does not exist yet */
     const json_t *servers; /* otherwise: an object with the names of those that would get it */
-    int has_blocks, has_leaves, has_padding;
+    int has_blocks, has_leaves;
     uint64_t item_count, bytes; /* of keys and values */
 };
 

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
- * Large keys, which consist of a head and parts; see struct kvs_layout. kvsctl knows of them only
- * what the servers tell it.
+ * Large keys, which consist of a head and parts; see struct kvs_layout. The servers tell kvsctl
+ * about them.
  *
- *   layouts.c  asks which items belong together
- *   loader.c   sends keys to the servers, which install each as a whole
- *   room.c     waits for the room that deleted parts still take
- *   spool.c    temporary space; see spool.h */
+ *   layouts.c       asks which items belong together
+ *   redis_layout.c  tells that for Redis keys, if the servers cannot
+ *   loader.c        sends keys to the servers, which install each as a whole
+ *   room.c          waits for the room that deleted parts still take
+ *   spool.c         temporary space; see spool.h */
 #ifndef CTL_WHOLE_H
 #define CTL_WHOLE_H
 
@@ -26,13 +27,17 @@
 struct layouts {
     struct ctl *ctl;
     const char *table;
-    int is_read, has_methods; /* has_methods: the cluster has KVS_LEVEL_LARGE_KEYS */
+    int is_read;
     enum outcome how;         /* of reading them; a failure was printed */
     size_t count;
-    struct kvs_layout all[LAYOUTS_MAX]; /* without functions, except for that of former/layout.h */
+    struct kvs_layout all[LAYOUTS_MAX]; /* without functions, except for REDIS_LAYOUT */
 };
 
-static inline int layout_is_former(const struct kvs_layout *l)
+/* Stands in for the layout of procedure-redis in a cluster that lacks this plugin, but may have its
+ * items. Its only function is `describe`, and no server loads its keys. */
+extern const struct kvs_layout REDIS_LAYOUT;
+
+static inline int layout_is_stand_in(const struct kvs_layout *l)
 {
     return l->describe != NULL;
 }

@@ -3,7 +3,7 @@
  * Recognizes items of Redis that older servers would misread. procedure-redis does not create them
  * below their feature level, but a restore or an import can bring them from another cluster.
  *
- * service-storage refuses them. kvsctl checks, too, because it may write to an older server. */
+ * service-storage refuses them. */
 #ifndef ENCODINGS_REDIS_LEVEL_H
 #define ENCODINGS_REDIS_LEVEL_H
 

@@ -243,41 +243,6 @@ static void test_archive__addresses(void **state)
     assert_string_equal(url, "https://s3.r.amazonaws.com/b");
 }
 
-/* A restore recognizes the encodings that older servers would misread. */
-static void test_restore__levels_of_encodings(void **state)
-{
-    static const struct {
-        const char *key, *value, *type; /* the first two in base64 */
-        uint32_t level;
-    } ROWS[] = {
-        {"aw==", "AQI=", "text/plain", 0},
-        {"aw==", "AQABAmcBZw==", "application/x.redis-hash", 0},
-        {"aw==", "AQF/", "application/x.redis-list", 0},
-        {"aw==", "AQJ/", "application/x.redis-list", 4},
-        {"aw==", "AQN/", "application/x.redis-list", 5},
-        {"aw==", "AQR/", "application/x.redis-list", 6},
-        {"/wEBYWJj", "AgICAQE=", "application/x.redis-list", 0},
-        {"/wEBYWJj", "AmtrAQI=", "application/x.redis-list", 4},
-        {"aw==", "AQAB", "application/x.redis-pieces", 4},
-        {"aw==", "AQABAQEAAAEJAoECgQQBZwFn", "application/x.redis-stream", 0},
-        {"aw==", "AQAAAAAAAAAFZ2cA", "application/x.redis-stream", 4},
-        {"/20xMjM0NTY3OG8CgQ==", "Zw==", "application/x.kvs-part", 0},
-        {"/20xMjM0NTY3OG9nZw==", "Zw==", "application/x.kvs-part", 4},
-        {"/20xMjM0NTY3OE8CgQ==", "Zw==", "application/x.kvs-part", 4},
-    };
-
-    (void)state;
-    for (size_t i = 0; i < KVS_ARRAY_COUNT(ROWS); i++) {
-        const char *lines = textf(&ctl,
-                                  "{\"key\":\"a\",\"value\":\"b\"}\n"
-                                  "{\"key_base64\":\"%s\",\"value_base64\":\"%s\","
-                                  "\"content_type\":\"%s\"}\n",
-                                  ROWS[i].key, ROWS[i].value, ROWS[i].type);
-
-        assert_int_equal(lines_level(kvs_slice_str(lines)), ROWS[i].level);
-    }
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -290,7 +255,6 @@ int main(void)
         cmocka_unit_test(test_help__complete_and_narrow),
         cmocka_unit_test(test_commands__synonyms),
         cmocka_unit_test(test_archive__addresses),
-        cmocka_unit_test(test_restore__levels_of_encodings),
     };
 
     return cmocka_run_group_tests(tests, begin, end);

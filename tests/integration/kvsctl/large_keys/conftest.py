@@ -8,6 +8,7 @@
     test_files.py      particular exports and imports
     test_check.py      kvsctl check --keys, and its repair
     test_alone.py      a difficult key, or a lack of room, stops no other key
+    test_without_redis.py  imports into a server without procedure-redis
     test_sizes.py      memory and traffic with much data
 """
 import random

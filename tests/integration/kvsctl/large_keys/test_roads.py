@@ -9,7 +9,6 @@ import os
 import re
 import signal
 from concurrent.futures import ThreadPoolExecutor
-from functools import partial
 
 import pytest
 from harness import shortly
@@ -249,22 +248,7 @@ def test_the_table_is_full(stage, rng):
 
 @also_leaves
 def test_a_backup_is_restored(trip, tmp_path):
-    """Its markers wait for their heads, whichever procedure they are of."""
     trip.target, trip.before = trip.stage.table(trip.source.partitions), {}
     trip.stage.run("backup", tmp_path / "b", trip.source.name)
     trip.stage.run("restore", tmp_path / "b", f"{trip.source.name}={trip.target.name}")
-    trip.judge(True)
-
-
-@pytest.mark.parametrize("is_cut", [False, True])
-@pytest.mark.blocks
-def test_the_servers_are_older(stage, rng, is_cut):
-    """So they say, and kvsctl has to do without the methods for large keys."""
-    trip = Trip(stage, rng, KINDS[:-1])
-    stage.relay.on_response = partial(re.sub, rb'(?<="feature_level":)\d', b"7")
-    with stage.relay.acting(b" /v1/tables/", lambda _: trip.writer.work()):
-        lines = trip.source.export("--prefix", "k{")
-    for file in trip.cut(lines) if is_cut else [lines]:
-        trip.load(file)
-    stage.relay.on_response = bytes
     trip.judge(True)

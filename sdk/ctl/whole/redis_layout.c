@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * See layout.h. */
-#include "whole/older/layout.h"
-
+ * The layout of large Redis keys; see REDIS_LAYOUT in whole.h. */
+#include "whole/whole.h"
 #include "redis_items.h"
 
 static int describe(void *self, const struct kvs_txn_item *item, struct kvs_head *ret)
@@ -22,7 +21,7 @@ static int describe(void *self, const struct kvs_txn_item *item, struct kvs_head
     return 1;
 }
 
-const struct kvs_layout FORMER_LAYOUT = {.size = sizeof FORMER_LAYOUT,
+const struct kvs_layout REDIS_LAYOUT = {.size = sizeof REDIS_LAYOUT,
                                          .id_size = PART_ID_SIZE,
                                          .head_type = HEAD_PREFIX,
                                          .marker_prefix = MARKER_PREFIX,
