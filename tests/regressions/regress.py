@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""Runs the commands of kvsctl with the last releases and this build; see README.md.
+"""Runs the commands of kvsctl with the last release and this build; see README.md.
 
     regress.py SOURCE_DIR BUILD_DIR [CONDITION..]"""
 import os

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-# The commands of kvsctl in this version and in the last releases; see README.md.
+# The commands of kvsctl in this version and in the last release; see README.md.
 if(TARGET consensus-raft AND TARGET service-storage AND TARGET transport-resp)
   foreach(condition alone eight full busy no_tmp)
     add_test(NAME regressions_${condition}
