@@ -356,7 +356,6 @@ static void make_path(struct call *call, const struct part *p)
     query_bytes(&path, "max_bytes", kvs_slice_str(p->rest > 0 ? REST_BYTES_MAX : NULL));
     query_bytes(&path, "acks", kvs_slice_str(acks_name(b->acks)));
     call->path = record_text(call->record, kvs_buf_slice(&path));
-    call->read_path = b->call->retry.write ? NULL : call->path;
     call->no_memory |= path.failed != 0;
     kvs_buf_fini(&path);
 }

@@ -360,10 +360,6 @@ static int is_misdirected(const struct call *call)
 {
     const char *problem = call->record->r.problem;
 
-    if (call->path == call->read_path && call->read_path != NULL &&
-        strcmp(problem, "resource_not_found") == 0) {
-        return 0; /* the server may only be too old */
-    }
     return (call->flags & CALL_ITEMS) != 0 && call->facts.status == 404 && !call->placed &&
            strcmp(call->verb, "HEAD") != 0 &&
            (strcmp(problem, "resource_not_found") == 0 ||
@@ -382,7 +378,6 @@ static void look_at_problem(struct call *call)
     }
     if (is_misdirected(call)) {
         server_has_no_items(call->asked, wire_now_ms());
-        call->path = call->read_path == NULL ? call->path : call->read_path;
         f->status = 421;
         f->outcome = KVS_FATE_NOT_APPLIED;
     } else if (f->foreign && f->status >= 502 && f->status <= 504) {
@@ -536,9 +531,7 @@ void call_ended(struct call *call)
         follow_want(c);
     }
     tell(call, again);
-    if (dots_fall_back(call) || read_fall_back(call)) {
-        rest(call, CALL_PAUSED, now);
-    } else if (again == RETRY_END) {
+    if (again == RETRY_END) {
         conclude(call, rc);
     } else {
         rest(call, CALL_PAUSED, now + (uint64_t)again);

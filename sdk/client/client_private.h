@@ -151,8 +151,6 @@ struct call {
 
     /* The request. Its strings are in the arena of the record. */
     const char *verb, *path;
-    const char *older_path; /* for servers that refuse `path`, see dots_avoid; or NULL */
-    const char *read_path;  /* the path, if it is that of /batch/read; see read_fall_back */
     /* An error that must not be retried, although it is temporary; or NULL. */
     const char *final_problem;
     struct kvs_slice body;
@@ -574,11 +572,6 @@ void item_start(struct call *call, const char *table, const struct kvs_op *op);
 void item_over_http(struct call *call);
 /* Moves a key that a proxy could resolve, such as "..", from call->path to its query. */
 void dots_avoid(struct call *call);
-/* Called after an attempt. Returns 1 if the server is too old for that, and the key is back. */
-int dots_fall_back(struct call *call);
-/* Called after a failed attempt. Returns 1 if the cluster may be too old for /batch/read, and the
- * path is now /batch. */
-int read_fall_back(struct call *call);
 /* Appends an operation as a line of a batch. kept_indexes: see single_start. */
 void line_write(struct kvs_buf *b, const struct kvs_op *op, struct kvs_slice kept_indexes);
 /* Sets the idempotency key of a call, or creates one. */

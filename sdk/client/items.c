@@ -196,24 +196,21 @@ static int has_dot_segment(struct kvs_slice key)
     return 0;
 }
 
-/* The path with another last segment. The default partition key is spelled out: the deletion of a
+/* The path with the key in its query. The default partition key is spelled out: the deletion of a
  * table refuses that parameter, should the request still end up there. */
-static const char *path_with(struct call *call, struct kvs_slice encoded, struct kvs_slice key,
-                             int is_in_query)
+static const char *path_with(struct call *call, struct kvs_slice encoded, struct kvs_slice key)
 {
     const char *query = encoded.ptr + encoded.len, *path;
     struct kvs_buf b;
 
     kvs_buf_init(&b, &client_heap, &client_memory);
     kvs_buf_append(&b, call->path, (size_t)(encoded.ptr - call->path));
-    kvs_buf_append(&b, is_in_query ? "-" : encoded.ptr, is_in_query ? 1 : encoded.len);
+    kvs_buf_append_str(&b, "-");
     kvs_buf_append_str(&b, query);
     if (strstr(query, "?partition_key=") == NULL && strstr(query, "&partition_key=") == NULL) {
         query_bytes(&b, "partition_key", key);
     }
-    if (is_in_query) {
-        query_bytes(&b, "real_key", key);
-    }
+    query_bytes(&b, "real_key", key);
     path = record_text(call->record, kvs_buf_slice(&b));
     call->no_memory |= b.failed || *path == '\0';
     kvs_buf_fini(&b);
@@ -228,41 +225,8 @@ void dots_avoid(struct call *call)
 
     if (encoded.ptr != NULL && kvs_percent_decode(encoded, 0, bytes, sizeof bytes, &len) == 0 &&
         has_dot_segment(kvs_slice(bytes, len))) {
-        call->older_path = path_with(call, encoded, kvs_slice(bytes, len), 0);
-        call->path = path_with(call, encoded, kvs_slice(bytes, len), 1);
+        call->path = path_with(call, encoded, kvs_slice(bytes, len));
     }
-}
-
-int dots_fall_back(struct call *call)
-{
-    if (call->older_path == NULL || strcmp(call->record->r.problem, "unknown_parameter") != 0) {
-        return 0;
-    }
-    call->path = call->older_path;
-    call->poll = call->poll == NULL ? NULL : call->older_path;
-    call->older_path = NULL;
-    return 1;
-}
-
-int read_fall_back(struct call *call)
-{
-    const char *problem = call->record->r.problem, *query, *path;
-
-    if (call->read_path == NULL || call->path != call->read_path || call->facts.status == 421) {
-        return 0;
-    }
-    if (strcmp(problem, "resource_not_found") != 0 && strcmp(problem, "upgrade_unfinished") != 0) {
-        return 0;
-    }
-    query = call->path + strcspn(call->path, "?");
-    path =
-        kvs_arena_printf(&call->record->arena, "%.*s%s",
-                         (int)((size_t)(query - call->path) - strlen("/read")), call->path, query);
-    if (path == NULL) {
-        return 0;
-    }
-    call->path = path;
-    return 1;
 }
 
 /* ---- validation ------------------------------------------------------------------------------ */

@@ -9,7 +9,7 @@
  * they use HTTP/1.1 until it is ready, and also if it fails. libcurl opens the connection, and
  * nghttp2 then uses its socket. The first request asks for the id of the cluster, because the same
  * address may belong to another cluster, for example behind a tunnel. The second one is the
- * pipeline, which older servers refuse.
+ * pipeline.
  *
  * A busy client opens further links to the same server, so that several of its cores can work; see
  * lanes.c. The server's system chooses their event loops, so one that repeats a loop is closed.
@@ -227,7 +227,7 @@ static int on_header(nghttp2_session *h2, const nghttp2_frame *frame, const uint
     }
     if (frame->hd.stream_id == l->question &&
         kvs_slice_eq_str(kvs_slice(name, name_len), "kvs-problem-bin")) {
-        /* Storage servers refuse this request up to 0.5, or if they cannot relay it. The link is
+        /* Storage servers refuse this request if they cannot relay it. The link is
          * used anyway, because their addresses come from the map of this cluster. */
         l->is_known = (l->server->kinds & SERVER_METADATA) == 0;
     }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 // Sends requests with `fetch`, in browsers and other runtimes without sockets.
 
-import { InvalidRequest, TooLarge } from './errors.js';
+import { TooLarge } from './errors.js';
 import { Reply } from './reply.js';
 import {
   MAX_ANSWER_DEFAULT,
@@ -15,17 +15,11 @@ export class FetchTransport implements Transport {
 
   async exchange(exchange: Exchange): Promise<Reply> {
     const { url, path, scope } = exchange;
-    const target = new URL(url + path);
-    if (target.pathname !== path.split('?', 1)[0]) {
-      throw new InvalidRequest(
-        "browsers cannot request the keys '.' and '..' from servers before 0.7: use batch()",
-      );
-    }
     const controller = new AbortController();
     const abort = () => controller.abort();
     const unwatch = watchExchange(exchange, abort);
     try {
-      const response = await fetch(target, {
+      const response = await fetch(url + path, {
         method: exchange.verb,
         // fetch retries by itself after a 421, so servers must forward instead.
         headers: exchange.headers.filter(([name]) => name !== 'KVS-Route'),

@@ -159,13 +159,9 @@ function selectionOf(
   return Selection.ofIndex(eq, start, end, prefix);
 }
 
-/** Whether the index has only one member, or compound indexes cannot exist yet. */
+/** Whether the index has only one member. */
 function isAboutForm(e: unknown): e is KvsError {
-  return (
-    e instanceof KvsError &&
-    (e.message.includes("'eq' is given twice") ||
-      e.code === 'upgrade_unfinished')
-  );
+  return e instanceof KvsError && e.message.includes("'eq' is given twice");
 }
 
 function parseItems(reply: Reply, { select }: Bounds): void {

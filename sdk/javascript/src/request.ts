@@ -12,24 +12,21 @@ export const LONG_POLL_MAX = 30_000;
 const ITEM_PATH =
   /^\/v1\/(?:tables\/([^/]+)\/(?:items|indexes|batch|backup|changes)\b|restore\b)/;
 
-const READ_PATH = /^\/v1\/tables\/[^/?]+\/batch\/read\b/;
-
 /** An item whose key has the segment "." or "..": what precedes the key, the
  * key, and a query. */
 const DOT_KEY =
   /^(\/v1\/tables\/[^/?]+\/items\/)((?:[^/?]*%(?:2f|5c))?(?:\.|%2e){1,2}(?:%(?:2f|5c)[^/?]*)?)(?:\?(.*))?$/i;
 
-/** Returns a path without a key that proxies could resolve, and if that is
- * another one, the path for older servers. See "Keys in paths" in
- * protocol.md. */
-function avoidDots(path: string): [string, string?] {
+/** Returns a path without a key that proxies could resolve. See "Keys in paths"
+ * in protocol.md. */
+function avoidDots(path: string): string {
   const [, items, key, given = ''] = DOT_KEY.exec(path) ?? [];
-  if (key === undefined) return [path];
+  if (key === undefined) return path;
   const value = key.replace(/[+&]/g, encodeURIComponent);
   const query = `&${given}`.includes('&partition_key=')
     ? given
     : `${given}${given && '&'}partition_key=${value}`;
-  return [`${items}-?${query}&real_key=${value}`, `${items}${key}?${query}`];
+  return `${items}-?${query}&real_key=${value}`;
 }
 
 /** Reads a successful response, and throws if it is invalid. For a batch, it
@@ -67,17 +64,14 @@ export class Request {
   /** An attempt, or an earlier call with the same key, may have been
    * applied. */
   doubt: boolean;
-  path: string;
-  private olderPath?: string;
-  private readonly readPath?: string;
+  readonly path: string;
 
   constructor(
     readonly verb: string,
     path: string,
     readonly options: RequestOptions = {},
   ) {
-    [this.path, this.olderPath] = avoidDots(path);
-    this.readPath = READ_PATH.test(path) ? path : undefined;
+    this.path = avoidDots(path);
     const match = ITEM_PATH.exec(path);
     this.table = match ? (match[1] ?? '') : undefined;
     this.isWrite = verb !== 'GET' && verb !== 'HEAD';
@@ -93,31 +87,6 @@ export class Request {
   get mayBeAbandoned(): boolean {
     const { routingKey, wait } = this.options;
     return this.repeatable && routingKey !== undefined && !wait;
-  }
-
-  get isBatchRead(): boolean {
-    return this.path === this.readPath;
-  }
-
-  /** For when a server was not too old for /batch/read, but stores no items. */
-  undoReadFallback(): void {
-    this.path = this.readPath ?? this.path;
-  }
-
-  /** Returns true if the server is too old for the path, which is then
-   * changed. */
-  fallBack(reply: Reply): boolean {
-    const isUnknown = ['resource_not_found', 'upgrade_unfinished'].includes(
-      reply.code,
-    );
-    if (this.isBatchRead && isUnknown) {
-      this.path = this.path.replace('/batch/read', '/batch');
-      return true;
-    }
-    if (!this.olderPath || reply.code !== 'unknown_parameter') return false;
-    this.path = this.olderPath;
-    this.olderPath = undefined;
-    return true;
   }
 
   /** Returns the path of an attempt for which the server may wait `ms`. */

@@ -128,7 +128,6 @@ export class Session {
       const reply = await this.attempt(call);
       const verdict = this.examine(call, reply);
       if (verdict.ok) return reply;
-      if (verdict.status !== 421 && request.fallBack(verdict)) continue;
       if (verdict.code === request.options.finalCode)
         return conclude(request, reply);
       causes.note(verdict);
@@ -224,8 +223,7 @@ export class Session {
     return token === undefined ? [] : [['Authorization', `Bearer ${token}`]];
   }
 
-  /** Returns what all attempts have in common. Older servers take the map
-   * version for a part of the request, which must not change under one key. */
+  /** Returns what all attempts have in common. */
   private makeHeaders(request: Request): Header[] {
     const { table, options } = request;
     const headers = [...(options.headers ?? [])];
@@ -253,8 +251,7 @@ export class Session {
       } catch (e) {
         reply.reject(e as Error);
       }
-    } else if (request.table !== undefined && isMisdirected(request, reply)) {
-      request.undoReadFallback();
+    } else if (request.table !== undefined && isMisdirected(reply)) {
       call.server!.recordNoItems(now());
       reply.status = 421;
     }
@@ -272,9 +269,7 @@ export class Session {
 
 /** Whether a 404 says nothing about the item, because it comes from a server
  * that stores no items or is not kvs. */
-function isMisdirected(request: Request, reply: Reply): boolean {
-  // The server may only be too old.
-  if (request.isBatchRead && reply.code === 'resource_not_found') return false;
+function isMisdirected(reply: Reply): boolean {
   return (
     reply.status === 404 &&
     !reply.headers['kvs-partition'] &&

@@ -135,7 +135,7 @@ export class Table<T = any> {
       const reply = await table.sendAlone(operation, { unless: version, wait });
       const hasChanged = reply ? reply.status !== 304 : Boolean(version);
       if (hasChanged) return makeItem(reply, operation);
-      // A server that responds at once is too old to support `wait`.
+      // A server that ends the wait early must not cause a busy loop.
       if (now() < Math.min(end, began + 1000)) await table.scope.sleep(200);
     }
     return makeItem(await table.sendAlone(operation), operation);
@@ -532,13 +532,10 @@ function indexAndOptions(
 }
 
 /** Whether a write that shared a request was not applied, and would fare better
- * alone: it is then retried until its deadline, and older servers report the
- * item's version if a condition fails. */
+ * alone: it is then retried until its deadline. */
 function isWorthRepeatingAlone(error: KvsError): boolean {
   // This may be due to another write, or to the form of a batch.
   if (error instanceof InvalidRequest || error instanceof TooLarge) return true;
-  if (error.code === 'upgrade_unfinished') return true;
-  if (error instanceof ConditionFailed) return !error.version;
   return error instanceof Unavailable && error.outcome === 'not_applied';
 }
 

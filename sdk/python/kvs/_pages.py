@@ -150,10 +150,7 @@ async def iterate(
             is_empty = False
             yield item
     except _errors.Error as refusal:
-        is_about_form = (
-            _ONE_MEMBER in str(refusal) or refusal.code == "upgrade_unfinished"
-        )
-        if not (is_empty and is_about_form and selection.eq_count > 1):
+        if not (is_empty and _ONE_MEMBER in str(refusal) and selection.eq_count > 1):
             raise
         try:
             async for item in _each(PageReader(table, rest, selection.as_text)):

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import json
 import re
-from typing import Any, Callable, Optional, Tuple
+from typing import Any, Callable, Optional
 from urllib.parse import quote
 
 from ._errors import InvalidRequest
@@ -17,7 +17,6 @@ LONG_POLL_MAX = 30.0
 _ITEM_PATH = re.compile(
     r"/v1/(tables/([^/]+)/(items|indexes|batch|backup|changes)\b|restore\b)"
 )
-_READ_PATH = re.compile(r"/v1/tables/[^/?]+/batch/read\b")
 # A path whose key has the segment "." or "..". Groups: start, key, query.
 _DOT_KEY = re.compile(
     r"(/v1/tables/[^/?]+/items/)"
@@ -66,8 +65,7 @@ class Request:
         match = _ITEM_PATH.match(path)
         self.table = (match[2] or "") if match else None
         self.verb = verb
-        self.path, self._older_path = _avoid_dots(path)
-        self._read_path = path if _READ_PATH.match(path) else None
+        self.path = _avoid_dots(path)
         self.routing_key = routing_key
         self.body = body
         self.is_write = verb not in ("GET", "HEAD")
@@ -91,25 +89,6 @@ class Request:
         """Whether an attempt may be given up for one at a new leader."""
         return self.repeatable and self.routing_key is not None and not self.wait
 
-    @property
-    def is_batch_read(self) -> bool:
-        return self.path == self._read_path
-
-    def fall_back(self, reply: Reply) -> bool:
-        """Returns True if the server is too old for the path, which is then changed."""
-        is_unknown = reply.code in ("resource_not_found", "upgrade_unfinished")
-        if self.is_batch_read and is_unknown:
-            self.path = self.path.replace("/batch/read", "/batch", 1)
-            return True
-        if self._older_path is None or reply.code != "unknown_parameter":
-            return False
-        self.path, self._older_path = self._older_path, None
-        return True
-
-    def undo_read_fallback(self) -> None:
-        """For when a server was not too old for /batch/read, but stores no items."""
-        self.path = self._read_path or self.path
-
     def add_header(self, name: str, value: Optional[str]) -> None:
         if value is not None:
             self._headers += format_header(name, value)
@@ -130,17 +109,17 @@ class Request:
         return head.encode("ascii") + (self.body or b"")
 
 
-def _avoid_dots(path: str) -> Tuple[str, Optional[str]]:
-    """Returns a path without a key that proxies could resolve, and if that is another
-    one, the path for older servers. See "Keys in paths" in protocol.md."""
+def _avoid_dots(path: str) -> str:
+    """Returns a path without a key that proxies could resolve. See "Keys in paths" in
+    protocol.md."""
     match = _DOT_KEY.fullmatch(path)
     if not match:
-        return path, None
+        return path
     items, key, query = match.groups("")
     value = key.replace("+", "%2B").replace("&", "%26")
     if "&partition_key=" not in f"&{query}":
         query += f"{'&' if query else ''}partition_key={value}"
-    return f"{items}-?{query}&real_key={value}", f"{items}{key}?{query}"
+    return f"{items}-?{query}&real_key={value}"
 
 
 def format_header(name: str, value: str) -> str:

@@ -136,8 +136,6 @@ class Session:
             verdict = self._examine(request, server, reply)
             if verdict.ok:
                 return reply
-            if verdict.status != 421 and request.fall_back(verdict):
-                continue
             if verdict.code == request.final_code:
                 return _conclude(request, reply)
             causes.note(verdict)
@@ -166,8 +164,7 @@ class Session:
         return self._settings.try_timeout or timeout / 3
 
     def _prepare(self, request: Request) -> None:
-        """Sets what all attempts have in common. Older servers take the map version for
-        a part of the request, which must not change under the same idempotency key."""
+        """Sets what all attempts have in common."""
         if request.map_version is None:
             request.map_version = self.map.version
         if request.keyed and request.key is None:
@@ -252,8 +249,7 @@ class Session:
                 if is_from_signal_handler(error):
                     raise
                 reply.reject(error)
-        elif request.table is not None and _is_misdirected(request, reply):
-            request.undo_read_fallback()
+        elif request.table is not None and _is_misdirected(reply):
             server.record_no_items(time.monotonic())
             reply.status = 421
         if request.is_write:
@@ -267,11 +263,9 @@ def _too_late(detail: str) -> Reply:
     return reply
 
 
-def _is_misdirected(request: Request, reply: Reply) -> bool:
+def _is_misdirected(reply: Reply) -> bool:
     """Whether a 404 says nothing about the item, because it comes from a server that
     stores no items or is not kvs."""
-    if request.is_batch_read and reply.code == "resource_not_found":
-        return False  # the server may only be too old
     return (
         reply.status == 404
         and "kvs-partition" not in reply.headers

@@ -290,7 +290,8 @@ class Table:
             has_changed = bool(version) if reply is None else reply.status != 304
             if has_changed:
                 return _make_item(reply, operation)
-            if time.monotonic() < min(end, began + 1):  # an older server does not wait
+            # A server that ends the wait early must not cause a busy loop.
+            if time.monotonic() < min(end, began + 1):
                 await self.calls.current().pool.sleep(0.2)
         return _make_item(await self._send_alone(operation), operation)
 
@@ -748,15 +749,10 @@ def _check_table_name(name: str) -> str:
 
 def _is_worth_repeating_alone(error: _errors.Error) -> bool:
     """Whether a write that shared a request was not applied, and would fare better
-    alone: it is then retried until its deadline, and older servers report the item's
-    version if a condition fails. A refusal may be due to another write, or to the
-    form of a batch."""
+    alone: it is then retried until its deadline. A refusal may be due to another
+    write, or to the form of a batch."""
     if isinstance(error, (_errors.InvalidRequest, _errors.TooLarge)):
         return True
-    if error.code == "upgrade_unfinished":
-        return True
-    if isinstance(error, _errors.ConditionFailed):
-        return not error.version
     return isinstance(error, _errors.Unavailable) and error.outcome != _errors.APPLIED
 
 

@@ -123,8 +123,8 @@ final class Operation {
     }
 
     /**
-     * Servers recognize a repeated batch by its bytes, so the members must have the order that they
-     * have in version 0.2. It depends on how the HashMap is created and filled.
+     * Servers recognize a repeated batch by its bytes, so the members must have the same order in
+     * every release. It depends on how the HashMap is created and filled.
      */
     private Map<String, Object> members() {
         Map<String, Object> given = new LinkedHashMap<>();

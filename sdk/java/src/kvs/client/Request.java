@@ -16,7 +16,6 @@ final class Request {
 
     private static final Pattern ITEM_PATH = Pattern.compile(
             "/v1/(?:tables/([^/]+)/(?:items|indexes|batch|backup|changes)\\b|restore\\b)");
-    private static final Pattern READ_PATH = Pattern.compile("/v1/tables/[^/?]+/batch/read\\b");
     // An item whose key has the segment "." or "..": what precedes the key, the key, and a query.
     private static final Pattern DOT_KEY = Pattern.compile("(/v1/tables/[^/?]+/items/)"
                     + "((?:[^/?]*%(?:2f|5c))?(?:\\.|%2e){1,2}(?:%(?:2f|5c)[^/?]*)?)(?:\\?(.*))?",
@@ -40,8 +39,6 @@ final class Request {
     UnaryOperator<Reply> parser = UnaryOperator.identity();
 
     private String path;
-    private String olderPath; // for servers that refuse the path; or null
-    private final String readPath; // the path, if it is that of /batch/read; or null
     private final StringBuilder headers = new StringBuilder();
     private byte[] body = {};
 
@@ -51,7 +48,6 @@ final class Request {
         isWrite = !verb.equals("GET") && !verb.equals("HEAD");
         Matcher items = ITEM_PATH.matcher(path);
         table = items.lookingAt() ? Objects.requireNonNullElse(items.group(1), "") : null;
-        readPath = READ_PATH.matcher(path).lookingAt() ? path : null;
         avoidDots();
     }
 
@@ -66,33 +62,7 @@ final class Request {
         if (!("&" + query).contains("&partition_key=")) {
             query += (query.isEmpty() ? "" : "&") + "partition_key=" + value;
         }
-        olderPath = item.group(1) + item.group(2) + "?" + query;
         path = item.group(1) + "-?" + query + "&real_key=" + value;
-    }
-
-    boolean isBatchRead() {
-        return path.equals(readPath);
-    }
-
-    /** For when a server was not too old for /batch/read, but stores no items. */
-    void undoReadFallback() {
-        path = Objects.requireNonNullElse(readPath, path);
-    }
-
-    /** Returns true if the server is too old for the path, which is then changed. */
-    boolean fallBack(Reply reply) {
-        boolean isUnknown = reply.code().equals("resource_not_found")
-                || reply.code().equals("upgrade_unfinished");
-        if (isBatchRead() && isUnknown) {
-            path = path.replaceFirst("/batch/read", "/batch");
-            return true;
-        }
-        if (olderPath == null || !reply.code().equals("unknown_parameter")) {
-            return false;
-        }
-        path = olderPath;
-        olderPath = null;
-        return true;
     }
 
     /** Returns a header line, or "" if the value is null. */

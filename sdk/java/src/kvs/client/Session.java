@@ -101,9 +101,6 @@ final class Session {
             if (verdict.isSuccess() || request.doubt && !request.isRepeatable()) {
                 return reply;
             }
-            if (verdict.status != 421 && request.fallBack(verdict)) {
-                continue;
-            }
             if (verdict.code().equals(request.finalCode)) {
                 return reply;
             }
@@ -141,10 +138,7 @@ final class Session {
         return Math.min(tryTimeout == null ? callTimeout / 3 + 1 : tryTimeout, TIMEOUT_MS_MAX);
     }
 
-    /**
-     * Adds what all attempts have in common. Older servers take the map version for a part of the
-     * request, which must not change under the same idempotency key.
-     */
+    /** Adds what all attempts have in common. */
     private void prepare(Request request) {
         if (request.table != null) {
             request.addHeader("KVS-Map-Version", Long.toString(map.version));
@@ -214,8 +208,7 @@ final class Session {
             } catch (RuntimeException e) {
                 reply.reject(e);
             }
-        } else if (request.table != null && isMisdirected(request, reply)) {
-            request.undoReadFallback();
+        } else if (request.table != null && isMisdirected(reply)) {
             server.recordNoItems();
             reply.status = 421;
         }
@@ -227,10 +220,7 @@ final class Session {
      * Whether a 404 says nothing about the item, because it comes from a server that stores no
      * items or is not kvs.
      */
-    private static boolean isMisdirected(Request request, Reply reply) {
-        if (request.isBatchRead() && reply.code().equals("resource_not_found")) {
-            return false; // the server may only be too old
-        }
+    private static boolean isMisdirected(Reply reply) {
         if (reply.status != 404 || reply.headers.containsKey("kvs-partition")) {
             return false;
         }

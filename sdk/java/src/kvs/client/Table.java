@@ -113,7 +113,7 @@ public final class Table {
             if (reply == null ? options.version != null : reply.status != 304) {
                 return makeItem(reply, get);
             }
-            // A server that responds at once is too old to support waiting.
+            // A server that ends the wait early must not cause a busy loop.
             session.pool.sleep(Math.min(200, began + Math.min(request.waitMs, 1000) - Clock.now()));
         }
         return get(get);
