@@ -77,7 +77,7 @@ async function withLargeKeys(
     l.alias_prefix_base64 ? [atob(l.alias_prefix_base64)] : [],
   );
   const isAlias = (key: string) => aliases.some((alias) => key.startsWith(alias));
-  const isNamed = (i: Item) => !all.former || longKeyOf(i).startsWith(encoded(prefix));
+  const isNamed = (i: Item) => !all.isAssumed || longKeyOf(i).startsWith(encoded(prefix));
   let needsCopy = heads.size > 0 || (whole && hasParts);
 
   for (const alias of whole && prefix ? aliases : []) {

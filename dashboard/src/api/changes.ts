@@ -22,8 +22,7 @@ export interface Follower {
 }
 
 /* Calls `onChange` when the table has changed. After a failure, continues with new changes only;
- * the next poll of the page shows what was missed. Returns after a 404: the table was deleted, or
- * the server is too old to support this. */
+ * the next poll of the page shows what was missed. Returns after a 404: the table was deleted. */
 export async function follow(table: string, f: Follower): Promise<void> {
   const path = `/v1/tables/${table}/changes?values=false`;
   let after = '';

@@ -26,7 +26,7 @@ interface Layout {
 
 export interface Layouts {
   layouts: Layout[];
-  former?: boolean; // the servers are too old to tell, or to select by prefix
+  isAssumed?: boolean; // the servers lack procedure-redis, so they cannot describe or select keys
 }
 
 const REDIS: Layout = {
@@ -43,13 +43,9 @@ export const encoded = (text: string) => percent(Uint8Array.from(text, (c) => c.
 export const keyOf = (item: Item) => binary(keyBytes(itemName(item)));
 
 export async function loadLayouts(table: string): Promise<Layouts> {
-  const told = await callJson<Layouts>('GET', `/v1/tables/${table}/keys/layouts`).catch((e) => {
-    if (!(e instanceof Problem) || ![404, 409].includes(e.status)) {
-      throw e;
-    }
-  });
+  const told = await callJson<Layouts>('GET', `/v1/tables/${table}/keys/layouts`);
 
-  return told?.layouts.length ? told : { layouts: [REDIS], former: true };
+  return told.layouts.length ? told : { layouts: [REDIS], isAssumed: true };
 }
 
 /* Of a marker or a part. `group` is the same for all of one key. */
@@ -84,12 +80,12 @@ function sized(bytes: Uint8Array): Uint8Array[] {
   return [Uint8Array.of(...size, n), bytes];
 }
 
-/* Those of the items that have parts, or with older servers may have some. */
+/* Those of the items that have parts, or with an assumed layout may have some. */
 export async function headsAmong(table: string, all: Layouts, items: Item[]): Promise<Item[]> {
   const asked = items.filter((item) => mayBeHead(all, item));
   const heads: Item[] = [];
 
-  for (let at = 0; !all.former && at < asked.length; at += DESCRIBED_MAX) {
+  for (let at = 0; !all.isAssumed && at < asked.length; at += DESCRIBED_MAX) {
     const fields = asked
       .slice(at, at + DESCRIBED_MAX)
       .flatMap((i) => [
@@ -105,7 +101,7 @@ export async function headsAmong(table: string, all: Layouts, items: Item[]): Pr
 
     heads.push(...told.heads.filter((h) => 'id_at' in h).map((h) => asked[at + h.index]!));
   }
-  return all.former ? asked : heads;
+  return all.isAssumed ? asked : heads;
 }
 
 async function* copyOf(path: string, query: string): AsyncGenerator<Item> {
@@ -170,7 +166,7 @@ async function selectFrom(copy: AsyncIterable<Item>, all: Layouts, selection: Se
 
 /* Returns the selected items and their parts, those of each partition as of one moment. */
 export async function readCopy(table: Table, all: Layouts, selection: Selection): Promise<Item[]> {
-  const prefix = selection.prefix && !all.former ? `&prefix=${encoded(selection.prefix)}` : '';
+  const prefix = selection.prefix && !all.isAssumed ? `&prefix=${encoded(selection.prefix)}` : '';
   const partitions: Item[][] = [];
 
   for (let tries = 1; partitions.length < table.partitions;) {

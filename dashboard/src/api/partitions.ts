@@ -9,7 +9,7 @@ const EVERY_MS = 5000; // not often, because the server asks every replica
 
 export interface Partitions {
   partitions: PartitionStatus[];
-  usage?: Usage[]; // older servers have none
+  usage: Usage[];
 }
 
 const found = new WeakMap<Partitions, Map<number, PartitionStatus>>();

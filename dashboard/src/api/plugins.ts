@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * Plugins and their options on all servers, side by side, so that differences are visible. */
-import { callJson, Problem } from './http.ts';
+import { callJson } from './http.ts';
 import { listed } from '../lib/format.ts';
 import type { ClusterMap, OptionValue, Plugin, PluginOption } from './types.ts';
 
@@ -17,8 +17,7 @@ interface Told {
   plugins: Plugin[];
 }
 
-/* Loads the plugins of all servers. If the dashboard's server is too old for that, returns only the
- * server that responds. */
+/* Loads the plugins of all servers. */
 export async function loadServers(): Promise<Server[]> {
   const map = await callJson<ClusterMap>('GET', '/v1/metadata');
   const members = new Set(map.members.map((m) => m.id));
@@ -28,8 +27,8 @@ export async function loadServers(): Promise<Server[]> {
     !nodes.has(id) ? 'metadata' : members.has(id) ? 'both' : 'storage';
   /* Servers that are down are not asked, because waiting for them would delay the others. */
   const down = new Set(map.nodes.filter((n) => n.state === 'fenced').map((n) => n.id));
-  let unknown = 0;
-  const servers = await Promise.all(
+
+  return Promise.all(
     ids.map(async (id): Promise<Server> => {
       if (down.has(id)) {
         return { id, part: partOf(id), plugins: null };
@@ -39,20 +38,11 @@ export async function loadServers(): Promise<Server[]> {
         const { node, plugins } = await callJson<Told>('GET', path);
 
         return { id, part: partOf(id), plugins, options: node };
-      } catch (e) {
-        unknown += e instanceof Problem && e.status === 404 ? 1 : 0;
+      } catch {
         return { id, part: partOf(id), plugins: null };
       }
     }),
   );
-
-  if (unknown < ids.length) {
-    return servers;
-  }
-  const { node, plugins } = await callJson<Told>('GET', '/v1/plugins');
-  const id = ids.length === 1 ? ids[0]! : 'the server that responds';
-
-  return [{ id, part: 'both', plugins, options: node }];
 }
 
 /* "all 6 servers", "3 storage servers", or their names. */

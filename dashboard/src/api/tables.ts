@@ -28,7 +28,7 @@ const ofAll = new Map<string, Figures>();
 
 export function figuresOf(
   table: string,
-  { partitions, usage = [] }: Partitions,
+  { partitions, usage }: Partitions,
   at: number,
   last = ofOne,
 ): Figures {

@@ -190,8 +190,8 @@ export interface Usage {
   node: string;
   requests: number;
   errors: number;
-  operations?: number; // like requests, but each Redis command counts; older servers have none
-  operation_errors?: number;
+  operations: number; // like requests, but each Redis command counts
+  operation_errors: number;
   received_bytes: number;
   sent_bytes: number;
   hits: number;

@@ -161,9 +161,6 @@ export function Tokens() {
   const limiting = useSignal('');
   const limited = answer.data?.tokens.find((t) => t.name === limiting.value);
 
-  if (answer.error?.status === 404) {
-    return null; // servers of an older version
-  }
   return (
     <section>
       <Loaded answer={answer}>

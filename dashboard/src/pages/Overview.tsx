@@ -111,8 +111,7 @@ function memory(past: Past): Figures {
   };
 }
 
-/* Only if requests have failed in the time range. Older servers do not count them, so a line of
- * zeros would prove nothing. */
+/* Only if requests have failed in the time range. */
 function errors(past: Past): Figures[] {
   const lines: Figures['lines'] = [
     ['reads', joined(linesOf(past, 'failed_reads'), sum)],

@@ -15,9 +15,9 @@ export type Verb = 'read' | 'run';
 const LONG_PREFIX = '%FF%01%01';
 const KEY_SIZE_MAX = 1024;
 
-/* Its number as a Redis database, or NaN. Servers before 0.8 do not say what a table serves. */
+/* Its number as a Redis database, or NaN. */
 export const databaseOf = (table: Table) =>
-  Number(table.serves?.as ?? /^redis-(\d+)$/.exec(table.name)?.[1]);
+  Number(table.serves?.as);
 
 export const isDatabase = (table: Table) => !Number.isNaN(databaseOf(table));
 

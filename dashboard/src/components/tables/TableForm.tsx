@@ -150,9 +150,8 @@ export function TableForm({ table, onDone }: Props) {
       max_value_bytes: sizeOf(fields, 'max_value_bytes', 'the largest value'),
       max_items: value('max_items') ? sizeOf(fields, 'max_items', 'the number of items') : 0,
       max_bytes: value('max_bytes') ? sizeOf(fields, 'max_bytes', 'the size of the table') : 0,
-      // Only if it changes: a cluster that is being upgraded does not know these members yet.
-      when_full: whenFull === (table?.when_full ?? 'refuse') ? undefined : whenFull,
-      durability: durability === (table?.durability ?? 'always') ? undefined : durability,
+      when_full: whenFull,
+      durability,
       slots: slots === (table?.slots ?? 'off') ? undefined : slots,
       unclean_recovery: value('unclean_recovery'),
     };

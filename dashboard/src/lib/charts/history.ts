@@ -106,7 +106,7 @@ export const linesOf = (past: Past, figure: Figure): Line[] =>
   [...past.servers.keys()].map((server) => lineOf(past, figure, server));
 
 /* Requests of the cluster, including those to servers that have since been lost together with their
- * history. Older metadata servers do not count requests; then this is the sum over the servers that
+ * history. Where the metadata servers have not counted them, it is the sum over the servers that
  * respond. */
 export const requestsOf = (past: Past, what: 'reads' | 'writes'): Line =>
   joined([...linesOf(past, `all_${what}`), joined(linesOf(past, what), sum)], highest);

@@ -70,8 +70,8 @@ export type Rates = Omit<Usage, 'node' | 'operations' | 'operation_errors'>;
 
 const withCommands = (u: Usage): Rates => ({
   ...u,
-  requests: u.operations ?? u.requests,
-  errors: u.operation_errors ?? u.errors,
+  requests: u.operations,
+  errors: u.operation_errors,
 });
 
 /* The usage of a table per second, over all servers; null until one of them has reported twice. */
