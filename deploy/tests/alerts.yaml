@@ -11,6 +11,7 @@ tests:
       - {series: 'kvs_ready{job="kvs-storage", instance="a"}', values: 1x60}
       - {series: 'kvs_metadata_partitions_offline{job="kvs-metadata", instance="m"}', values: 0x60}
       - {series: 'kvs_metadata_partitions_under_replicated{job="kvs-metadata", instance="m"}', values: 0x10 5x5 0x45}
+      - {series: 'kvs_metadata_partitions_filling{job="kvs-metadata", instance="m"}', values: 0x60}
       - {series: 'kvs_metadata_unclean_elections{job="kvs-metadata", instance="m"}', values: 3x60}
       - {series: 'kvs_backup_late{job="kvs-metadata", instance="m"}', values: 0x10 1x3 0x47}
       - {series: 'kvs_tls_expiry_seconds{job="kvs-storage", instance="a", transport="rest", setting="certificate"}', values: 1296000x60}
@@ -64,6 +65,7 @@ tests:
       - {series: 'kvs_ready{job="kvs-storage", instance="a"}', values: 0x60}
       - {series: 'kvs_metadata_partitions_offline{job="kvs-metadata", instance="m"}', values: 2x60}
       - {series: 'kvs_metadata_partitions_under_replicated{job="kvs-metadata", instance="m"}', values: 5x60}
+      - {series: 'kvs_metadata_partitions_filling{job="kvs-metadata", instance="m"}', values: 0x60}
       - {series: 'kvs_metadata_unclean_elections{job="kvs-metadata", instance="m"}', values: 0x50 1x10}
       - {series: 'kvs_backup_late{job="kvs-metadata", instance="m"}', values: 1x60}
       - {series: 'kvs_metadata_zone_risks{job="kvs-metadata", instance="m"}', values: 1x60}

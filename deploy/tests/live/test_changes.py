@@ -6,7 +6,7 @@ import subprocess
 import pytest
 from release import CHART, PATIENCE_S, ROOT, SMALL, image_values, is_ready, until
 
-RELEASED = "1d9dcfeb"
+RELEASED = "3764a381"
 SETTINGS = "cat /etc/kvs/conf.d/kvs.yaml"
 FORMS = pytest.mark.parametrize("metadata", [3, 0], ids=["separate", "combined"])
 
@@ -17,7 +17,7 @@ def voters(kvs):
 
 @FORMS
 def test_upgrade_from_the_released_chart(kvs, metadata, pytestconfig, tmp_path):
-    """Under load, with the same values, tokens and volumes. The former pods keep their settings."""
+    """Under load, with the same values, tokens and volumes."""
 
     def kept():
         return [v["metadata"]["uid"] for v in kvs.get("pvc")["items"]], kvs.get(
@@ -33,18 +33,17 @@ def test_upgrade_from_the_released_chart(kvs, metadata, pytestconfig, tmp_path):
     subprocess.run(["tar", "-x", "-C", tmp_path], input=packed, check=True)
     values = f"metadata.replicas={metadata},redis.enabled=true"
     kvs.install(values, image_values(released), chart=tmp_path / "deploy/helm/kvs")
-    before, settings = kept(), kvs.get("configmap/kvs-storage")["data"]
+    before = kept()
     with kvs.load():
         kvs.upgrade(image_values(kvs.image) + ",storage.memory=600Mi", "--wait")
     assert kept() == before
-    assert kvs.get("configmap/kvs-storage")["data"] == settings
     assert "450MiB" in kvs.shell(SETTINGS, "kvs-storage-0")
     kvs.helm("test kvs")
 
 
 @pytest.mark.parametrize("image", ["image", "released_image"])
 def test_one_server_is_down(kvs, image, pytestconfig):
-    """Only changes that restart no other server pass. The same holds with older servers."""
+    """Only changes that restart no other server pass. The same holds with servers of the last release."""
     kvs.image = pytestconfig.getoption(image) or pytest.skip("needs --released-image")
     kvs.install()
     with kvs.load():

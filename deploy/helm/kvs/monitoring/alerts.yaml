@@ -48,11 +48,10 @@ groups:
           summary: "{{ $labels.instance }} is running but cannot serve requests"
           runbook_url: deploy/runbooks/KvsServerNotReady.md
       - alert: KvsPartitionsUnderReplicated
-        # A planned move is no fault. Servers before 0.6 do not count such partitions separately.
+        # A planned move is no fault.
         expr: >-
           max by (namespace, job) (
             kvs_metadata_partitions_under_replicated - kvs_metadata_partitions_filling
-            or kvs_metadata_partitions_under_replicated
           ) > 0
         for: 10m
         labels: {severity: warning}

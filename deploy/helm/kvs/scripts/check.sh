@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: MIT
 # shellcheck shell=sh
 #
-# Runs before an upgrade or rollback, and fails if that would stop a server that the cluster needs.
+# Runs before an upgrade or rollback, and fails if that would stop a server that the cluster needs, or if the cluster is too old.
 #
 # A rollback runs the job that was rendered with its target, long ago, so the job compares the revisions when it runs.
 # The variables NEW_* describe the target, and OLD_* the revision in effect: see "kvs.revision" in _hooks.tpl.
 PATIENCE_S=45
+FLOOR=10 # KVS_FEATURE_FLOOR: the lowest feature level from which a rolling upgrade works
 
 value() { eval "printf '%s\n' \"\${$1:-}\""; }
 
@@ -20,12 +21,24 @@ refuse() {
 
 check_settings() { # KIND
     settings=$(value "SETTINGS_$1")
-    if [ -n "$settings" ] && kvsd --help | grep -q check-part; then
+    if [ -n "$settings" ]; then
         # This is the image that they will run, so a plugin that it lacks is an error.
         if ! errors=$(printf '%s\n' "$settings" | kvsd --check-part /dev/stdin 2>&1) || echo "$errors" | grep -q 'lacks the plugin'; then
             refuse "The $1 servers would not start with their new settings:" "$errors"
         fi
     fi
+}
+
+# A cluster that is stopped reports nothing, and may be of any release.
+check_floor() {
+    status=$(kvsctl cluster status -o json 2>/dev/null | grep '"cluster_id"') || return 0
+    level=$(echo "$status" | sed -n 's/.*"feature_level":\([0-9]*\).*/\1/p')
+    [ "${level:-0}" -ge $FLOOR ] || refuse \
+        "A rolling upgrade needs a cluster whose servers all run kvs 0.$FLOOR.0 or later, and this one is older." \
+        "Either upgrade to 0.$FLOOR.0 first, with the chart of that release, or stop all servers for the upgrade:" \
+        "  kubectl -n $NAMESPACE scale statefulset -l $SELECTOR --replicas=0" \
+        "  kubectl -n $NAMESPACE wait pod -l '$SELECTOR,statefulset.kubernetes.io/pod-name' --for=delete --timeout=10m" \
+        "Then upgrade again (Helm 4: with --force-conflicts), which starts the servers."
 }
 
 check_tls() {
@@ -43,14 +56,11 @@ check_removed() { # KIND COMMAND FIRST LAST
         "$(echo "$left" | sed "s/^/  kvsctl $2 remove /")"
 }
 
-# For older servers and images, and while the tokens are being replaced.
+# Without an answer, as while the tokens are being replaced, the probes have to do.
 check_others() { # KIND NUMBER LAST
     for other in $(seq 0 "$3"); do
         is_ready "$1" "$other" || refuse "This would restart $NAME-$1-$2 while $NAME-$1-$other is not ready."
     done
-    if [ "$1" = storage ] && kvsctl cluster status 2>/dev/null | grep -qE '"code":"(behind|lost)"'; then
-        refuse "This would restart $NAME-$1-$2 while another server is down or catching up: see kvsctl cluster status."
-    fi
 }
 
 # Kubernetes replaces the pods from the highest number down, and waits for each. So those below a pod that is not ready
@@ -82,8 +92,10 @@ give_up() {
 }
 
 problem=$(for kind in metadata storage dashboard config; do check_settings $kind; done) || give_up "$problem"
+problem=$(check_floor) || give_up "$problem"
 end=$(($(date +%s) + PATIENCE_S))
-until problem=$(check_servers metadata quorum && check_servers storage nodes && check_tls); do
+# The floor is checked again, because the cluster may not have responded the first time.
+until problem=$(check_servers metadata quorum && check_servers storage nodes && check_tls && check_floor); do
     [ "$(date +%s)" -lt $end ] || give_up "$problem"
     sleep 3
 done

@@ -11,12 +11,6 @@ export KVS_ENDPOINTS="$2"
 # The token in the environment may have been replaced since the start.
 ctl() { timeout 15 kvsctl "$@" --token-file /etc/kvs/access/viewer-token; }
 
-# For older servers and images.
-await_status() {
-    end=$(($(date +%s) + 55))
-    while [ "$(date +%s)" -lt $end ] && ctl cluster status | grep -qE '"code":"(behind|lost)"'; do sleep 1; done
-}
-
 # Without an answer, as while the tokens are being replaced, the probes of the other voters have to do.
 voters_are_ready() {
     for host in $(echo "$KVS_ENDPOINTS" | tr , '\n' | sed 's,.*//,,; s,:[0-9]*$,,' | grep -v "^${POD_NAME}[.]"); do
@@ -34,10 +28,7 @@ while [ $(($(date +%s) - served)) -lt 15 ]; do
     case $?:$said in
         0:*) ctl nodes can-stop "$POD_NAME" --wait && break ;;
         8:*) ;;
-        [23]:* | *'needs kvs 0.9'*)
-            [ "$kind" != storage ] || await_status
-            break
-            ;;
+        [23]:*) break ;; # there is no token, or the cluster does not know this server
         *) # a server that is not ready itself may be the one that needs a restart
             if voters_are_ready || ! timeout 3 wget -q -O /dev/null http://127.0.0.1:9208/readyz; then break; fi
             ;;

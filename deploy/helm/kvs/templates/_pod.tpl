@@ -106,7 +106,7 @@ containers:
         path: /readyz
         port: health
         {{- if eq .kind "storage" }}
-        # Rollouts and the disruption budget wait until a server that has started is in sync. Older servers ignore this.
+        # Rollouts and the disruption budget wait until a server that has started is in sync.
         httpHeaders: [{name: KVS-Ready, value: refilled}]
         {{- end }}
       periodSeconds: 5

@@ -7,19 +7,6 @@ The settings of each kind of server, which kvsd merges over the file for that ki
       .values.settings | toYaml | required (printf "%s.settings has a control character that Helm cannot write" .kind) }}
 {{- end }}
 
-{{- /* Pods of charts up to 0.8.0 read the config map of their kind. While one of them is left, it keeps its content. */ -}}
-{{- define "kvs.settings.former" -}}
-{{- $ns := .root.Release.Namespace }}
-{{- $set := lookup "apps/v1" "StatefulSet" $ns .full }}
-{{- $isRead := false }}
-{{- range $i := until (int (($set.spec).replicas | default .values.replicas)) }}
-{{- range ((lookup "v1" "Pod" $ns (printf "%s-%d" $.full $i)).spec).volumes }}
-{{- if eq .name "settings" }}{{ $isRead = true }}{{ end }}
-{{- end }}
-{{- end }}
-{{- if $isRead }}{{ dig "data" "kvs.yaml" "" (lookup "v1" "ConfigMap" $ns .full) }}{{ end }}
-{{- end }}
-
 {{- define "kvs.settings.common" -}}
 {{- $access := .root.Values.access }}
 {{- $plugins := deepCopy (default dict $access.plugins) }}
@@ -82,19 +69,6 @@ plugins:
       {{- end }}
 {{- end }}
 
-{{- /* Not empty if the storage servers load command-search. A server before 0.10 does not start with that. So without `redis.search`,
-only a new installation gets it, if its tag is known to be new enough, and an upgrade keeps what the servers have. */ -}}
-{{- define "kvs.settings.search" -}}
-{{- $tag := toString (.Values.image.tag | default .Chart.AppVersion) }}
-{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-storage" (include "kvs.name" .)) }}
-{{- $isKnown := or (not .Values.image.tag) (regexMatch "^v?[0-9]+[.][0-9]+" $tag) }}
-{{- $isLoaded := regexMatch "(?m)^    search:" (dig "spec" "template" "metadata" "annotations" "kvs/settings" "" $set) }}
-{{- if and .Values.image.tag (regexMatch "^v?0[.][0-9]([^0-9]|$)" $tag) }}
-{{- else if kindIs "bool" .Values.redis.search }}{{ ternary "yes" "" .Values.redis.search }}
-{{- else if and $isKnown (or (not $set) $isLoaded) }}yes
-{{- end }}
-{{- end }}
-
 {{- define "kvs.settings.storage" -}}
 node:
   rack: ${ZONE:-}
@@ -118,8 +92,8 @@ plugins:
       {{- end }}
   procedure:
     redis: {}
-      {{- $hasJson := not (or (eq (toString .Values.redis.json) "false") (regexMatch "^v?0[.][0-7]([^0-9]|$)" (toString .Values.image.tag))) }}
-      {{- $hasSearch := include "kvs.settings.search" . }}
+      {{- $hasJson := ne (toString .Values.redis.json) "false" }}
+      {{- $hasSearch := ne (toString .Values.redis.search) "false" }}
       {{- if or $hasJson $hasSearch }}
   command:
         {{- if $hasJson }}

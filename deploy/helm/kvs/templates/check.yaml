@@ -5,6 +5,8 @@ What `lookup` finds is out of date at the time of a rollback, so each has its ow
 {{- if ne (toString (.Values.hooks).check) "false" }}
 {{- $name := include "kvs.name" . }}
 {{- $rollback := dict "NAME" $name "KVS_ENDPOINTS" (include "kvs.metadata.urls" . | fromYamlArray | join ",") }}
+{{- $_ := set $rollback "NAMESPACE" .Release.Namespace }}
+{{- $_ := set $rollback "SELECTOR" (printf "app.kubernetes.io/instance=%s,app.kubernetes.io/name=%s" .Release.Name (include "kvs.app" .)) }}
 {{- range $key, $value := include "kvs.revision" . | fromYaml }}
 {{- $_ := set $rollback (print "NEW_" $key) $value }}
 {{- end }}

@@ -16,7 +16,7 @@ metadata:
   labels: {{- include "kvs.labels" $ | nindent 4 }}
 data:
   kvs.yaml: |
-    {{- include "kvs.settings.former" $server | default (include "kvs.settings" $server) | trim | nindent 4 }}
+    {{- include "kvs.settings" $server | trim | nindent 4 }}
 ---
 apiVersion: v1
 kind: Service

@@ -27,7 +27,7 @@ CHANGES: dict[str, object] = {
     "type": "LoadBalancer", "pullPolicy": "Always", "pullSecrets": ["$"], "spread": "DoNotSchedule", "zones": 3, "machines": 2,
     "stopSeconds": 30,
     "replicas": 5, "cpu": "1500m", "memory": "3Gi", "disk": "64Gi", "resources": {"limits": {"cpu": 2}},
-    "settings": {"node": {"log": {"level": "warn"}}}, "awsRole": "arn:$", "join": True, "enabled": True, "json": False, "search": True,
+    "settings": {"node": {"log": {"level": "warn"}}}, "awsRole": "arn:$", "join": True, "enabled": True, "json": False, "search": False,
     "tokens": [f"shop writer {'0' * 64} - *"], "clients": [],
     "trustedProxies": ["10.1.0.0/16"], "tcpProxies": ["10.2.0.0/16"], "plugins": {"audit": {"file": "/dev/stdout"}},
     "grants": ["viewer * oidc/k8s user *"], "serviceAccountIssuer": "https://issuer.example",
