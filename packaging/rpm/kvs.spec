@@ -193,6 +193,7 @@ fi
 %{_libdir}/libkvs-support.a
 %{_libdir}/libkvs-mock.a
 %{_libdir}/libkvs-net.a
+%{_libdir}/libkvs-json.a
 %{_libdir}/cmake/kvs/KvsPlugin.cmake
 %{_libdir}/cmake/kvs/kvs-plugin-targets*.cmake
 %{_libdir}/pkgconfig/kvs.pc

@@ -12,10 +12,10 @@ install(DIRECTORY include/kvs DESTINATION ${CMAKE_INSTALL_INCLUDEDIR} FILES_MATC
 # Two exports, because there may be two packages: for programs, and for plugins.
 install(TARGETS kvs-client kvshash-shared kvshash EXPORT kvs-client-targets
   LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR} ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR})
-install(TARGETS kvs-support kvs-mock kvs-net EXPORT kvs-plugin-targets
+install(TARGETS kvs-support kvs-mock kvs-net kvs-json EXPORT kvs-plugin-targets
   ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR})
 if(CMAKE_INTERPROCEDURAL_OPTIMIZATION) # other compilers need machine code
-  foreach(archive kvshash kvs-support kvs-mock kvs-net)
+  foreach(archive kvshash kvs-support kvs-mock kvs-net kvs-json)
     target_compile_options(${archive} PRIVATE -ffat-lto-objects)
   endforeach()
 endif()

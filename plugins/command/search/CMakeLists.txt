@@ -20,7 +20,7 @@ if(NOT UTF8PROC_LIBRARY OR NOT STEMMER_LIBRARY OR NOT UTF8PROC_INCLUDE_DIR OR NO
   return()
 endif()
 
-kvs_plugin(KIND command NAME search LIBS ${STEMMER_LIBRARY} ${UTF8PROC_LIBRARY} m
+kvs_plugin(KIND command NAME search LIBS kvs::json ${STEMMER_LIBRARY} ${UTF8PROC_LIBRARY} m
   SOURCES search.c step.c
     commands/bound.c commands/catalog.c commands/contents.c commands/hits.c commands/indexes.c commands/info.c
     commands/request.c commands/results.c

@@ -15,6 +15,8 @@
 #define INDEX_COUNT_MAX 1024u
 #define SHOWN_SIZE_MAX  100u /* of a client's word in a message */
 
+#define NO_MEMORY "OOM the server has no memory for this search"
+
 /* The two arguments for %.*s. */
 #define SHOWN(text) (int)((text).len < SHOWN_SIZE_MAX ? (text).len : SHOWN_SIZE_MAX), (text).ptr
 
@@ -49,7 +51,9 @@ struct step {
     struct sb_stemmer *stemmer; /* or NULL */
     const char *language;       /* of that */
     /* Room that is used again for each document. */
-    struct kvs_buf row, text, word, members, values, former_values;
+    struct kvs_buf row, text, word;
+    struct kvs_arena document, values; /* for the JSON library; see documents/path.c */
+    _Alignas(16) char values_room[512];
 };
 
 void step_begin(struct step *s, void *self, struct kvs_command_call *c);

@@ -21,7 +21,7 @@ void step_begin(struct step *s, void *self, struct kvs_command_call *c)
 {
     *s = (struct step){.call = c, .search = self};
     step_buf_init(s, &s->row);
-    s->text = s->word = s->members = s->values = s->former_values = s->row;
+    s->text = s->word = s->row;
 }
 
 void step_end(struct step *s)
@@ -32,9 +32,8 @@ void step_end(struct step *s)
     kvs_buf_fini(&s->row);
     kvs_buf_fini(&s->text);
     kvs_buf_fini(&s->word);
-    kvs_buf_fini(&s->members);
-    kvs_buf_fini(&s->values);
-    kvs_buf_fini(&s->former_values);
+    kvs_arena_fini(&s->document);
+    kvs_arena_fini(&s->values);
 }
 
 int step_fail(struct step *s)
@@ -71,7 +70,7 @@ int refuse_unsupported(struct step *s, const char *what)
 int step_check(struct step *s, const struct kvs_buf *b)
 {
     if (b->failed) {
-        return refuse(s, "OOM the server has no memory for this search");
+        return refuse(s, NO_MEMORY);
     }
     return !s->has_failed;
 }

@@ -20,11 +20,8 @@ enum outcome floor_check(struct ctl *ctl)
     if (!has(cluster, "status") || level >= KVS_FEATURE_FLOOR) {
         return DONE;
     }
-    (void)fail(ctl, REFUSED,
-               "this command needs a cluster whose servers all run kvs 0.%u.0 or later",
-               KVS_FEATURE_FLOOR);
+    (void)fail(ctl, REFUSED, "this command needs kvs " KVS_FLOOR_RELEASE " or later on all servers");
     explain(ctl, "Use the kvsctl of the cluster's own release, or upgrade the cluster.");
-    explain(ctl, textf(ctl, "To upgrade, stop all servers at once, or go through 0.%u.0 first.",
-                       KVS_FEATURE_FLOOR));
+    explain(ctl, "To upgrade, stop all servers at once, or go through " KVS_FLOOR_RELEASE " first.");
     return REFUSED;
 }

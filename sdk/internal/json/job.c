@@ -37,7 +37,7 @@ void job_report(struct job *j)
 
 int job_hold(struct job *j, size_t size)
 {
-    if (size > JOB_MEMORY_MAX - j->held_bytes) {
+    if (j->dialect != PLAIN && size > JOB_MEMORY_MAX - j->held_bytes) {
         return job_refuse(j, "LIMIT the command needs more than 256 MiB of memory");
     }
     j->held_bytes += size;

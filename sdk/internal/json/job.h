@@ -29,8 +29,10 @@
 #define TOO_LARGE     "LIMIT a document can have at most 16 MiB"
 
 /* REDIS and VALKEY: whose results to give where RedisJSON and valkey-json differ; the manual's
- * json.md lists that. STRICT accepts only the paths of RFC 9535. */
-enum dialect { REDIS, VALKEY, STRICT };
+ * json.md lists that. STRICT accepts only the paths of RFC 9535. PLAIN is that of
+ * kvs/jsonpath.h, whose paths are stored in search indexes: names may have almost any byte,
+ * documents may be deeper, and only the owner limits their size and the memory. */
+enum dialect { REDIS, VALKEY, STRICT, PLAIN };
 
 struct job {
     void *owner;

@@ -6,6 +6,7 @@
 
 #define ESCAPE_SIZE_MAX 6u
 #define HASHES_AT_FIRST 256u
+#define PLAIN_DEPTH_MAX (KVS_JSON_DOCUMENT_DEPTH_MAX + 1)
 
 struct check {
     struct job *job;
@@ -103,7 +104,7 @@ static int container_check(struct check *k, int is_object, uint32_t depth)
     struct kvs_slice *span = span_at(k->job, from);
     uint32_t count = 0;
 
-    if (depth > DEPTH_MAX) {
+    if (depth > (k->job->dialect == PLAIN ? PLAIN_DEPTH_MAX : DEPTH_MAX)) {
         return job_refuse(k->job, TOO_DEEP);
     }
     k->depth = depth > k->depth ? depth : k->depth;
@@ -275,7 +276,7 @@ int text_parse(struct job *j, struct kvs_slice text, const char *error, struct p
     struct check k;
     int has_escapes;
 
-    if (text.len > DOCUMENT_SIZE_MAX) {
+    if (j->dialect != PLAIN && text.len > DOCUMENT_SIZE_MAX) {
         return job_refuse(j, TOO_LARGE);
     }
     if (!text_check(j, text.len == 0 ? LITERAL("") : text, error, &k)) {

@@ -13,7 +13,8 @@
  *
  * That is RFC 9535 without functions, and with the looser names of Redis and Valkey. Since != and !
  * hold for a missing member, text that a filter mistakes for a name would match everything.
- * The dialect STRICT refuses whatever the RFC does not allow. */
+ * The dialect STRICT refuses whatever the RFC does not allow. In PLAIN, a name without quotes is
+ * all text up to the next dot or bracket, including white space. */
 #include "path.h"
 
 #define INDEX_MAX        ((int64_t)1 << 40) /* beyond any array, and far from an overflow */
@@ -48,6 +49,11 @@ static int refuse_from(struct parser *p, const char *from, const char *reason)
 static int is_strict(const struct parser *p)
 {
     return p->job->dialect == STRICT;
+}
+
+static int is_plain(const struct parser *p)
+{
+    return p->job->dialect == PLAIN;
 }
 
 static char peek(const struct parser *p)
@@ -112,7 +118,7 @@ static int name_encode(struct parser *p, struct kvs_slice bytes, struct kvs_slic
 {
     struct list string = {0};
 
-    if (!kvs_utf8_valid(bytes)) {
+    if (!is_plain(p) && !kvs_utf8_valid(bytes)) {
         return refuse(p, "the name is not UTF-8");
     }
     string_encode(p->job, &string, bytes);
@@ -162,6 +168,20 @@ static int strict_name_parse(struct parser *p, struct step *s)
         return refuse(p, p->nesting > 0 ? NO_ARITHMETIC : "write such names as ['a-b']");
     }
     s->kind = STEP_NAME;
+    return name_encode(p, between(from, p->at), &s->name);
+}
+
+static int plain_name_parse(struct parser *p, struct step *s)
+{
+    const char *from = p->at;
+
+    while (p->at < p->end && *p->at != '.' && *p->at != '[') {
+        p->at++;
+    }
+    if (p->at == from) {
+        return refuse(p, "expected a name");
+    }
+    s->kind = kvs_slice_eq(between(from, p->at), LITERAL("*")) ? STEP_ALL : STEP_NAME;
     return name_encode(p, between(from, p->at), &s->name);
 }
 
@@ -496,6 +516,9 @@ static int step_parse(struct parser *p, struct step *s)
     if (take(p, "[")) {
         return selectors_parse(p, s);
     }
+    if (is_plain(p)) {
+        return plain_name_parse(p, s);
+    }
     if (take(p, "*")) {
         s->kind = STEP_ALL;
         return 1;
@@ -508,6 +531,9 @@ static int step_find(struct parser *p, const struct step *last)
 {
     const char *from = p->at;
 
+    if (is_plain(p)) {
+        return from == p->begin || peek(p) == '.' || peek(p) == '[';
+    }
     if (last != NULL && last->kind == STEP_DESCENT) {
         int is_there = is_strict(p) || peek(p) == '[' || is_at_name(p);
 

@@ -63,7 +63,7 @@ later_step_fn announce_finish, delete_finish, count_finish, search_finish;
 struct returned {
     struct kvs_slice name;       /* in the reply */
     struct kvs_slice identifier; /* the field of a hash */
-    struct path path;
+    const struct kvs_jsonpath *path;
     const struct node *distance; /* if it is that instead */
     uint32_t is_unknown;         /* it is not a path, so no JSON document has it */
 };

@@ -76,9 +76,9 @@ static int path_append(struct step *s, const struct request *r, const struct ret
                        struct kvs_slice document, struct kvs_buf *to)
 {
     struct kvs_slice value;
-    struct values found;
+    struct kvs_json_values found;
 
-    if (!path_follow(s, &part->path, document, &found)) {
+    if (!path_follow(s, part->path, document, &found)) {
         return 0;
     }
     if (found.count == 0) {

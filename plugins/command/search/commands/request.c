@@ -208,7 +208,7 @@ static int returned_take(struct step *s, const struct request *r, struct argumen
         ret->identifier = f->identifier;
         ret->path = f->path;
     } else if (r->schema.is_json && has_prefix(name, kvs_slice_str("$"))) {
-        return path_parse(s, name, &ret->path);
+        return path_take(s, name, &ret->path);
     } else {
         ret->is_unknown = r->schema.is_json;
     }

@@ -10,6 +10,7 @@
 #ifndef SEARCH_DOCUMENTS_H
 #define SEARCH_DOCUMENTS_H
 
+#include "kvs/jsonpath.h"
 #include "search.h"
 
 #define FIELD_COUNT_MAX  256u
@@ -19,29 +20,15 @@
 
 /* ---- path.c ---------------------------------------------------------------------------------- */
 
-struct path {
-    struct path_part {
-        enum { PART_MEMBER, PART_ELEMENT, PART_ALL } kind;
-        struct kvs_slice name;
-        int64_t index; /* negative: from the end */
-    } * parts;
-    uint32_t count;
-};
-
-/* Texts of JSON values. */
-struct values {
-    const struct kvs_slice *all;
-    size_t count;
-};
-
-int path_parse(struct step *s, struct kvs_slice text, struct path *ret);
-/* Checks that the text is a JSON object or array, and notes its members in the step. */
-int json_open(struct step *s, struct kvs_slice text, int *ret_is_document);
-/* For the document that was opened last. The values are valid until the next call. */
-int path_follow(struct step *s, const struct path *path, struct kvs_slice document,
-                struct values *ret);
+int path_take(struct step *s, struct kvs_slice text, const struct kvs_jsonpath **ret);
+/* Gives a JSON object or array in its compact form, which is valid until the next call. For any
+ * other text, ret->ptr is NULL. */
+int json_open(struct step *s, struct kvs_slice text, struct kvs_slice *ret);
+/* For a result of json_open. The values are valid until the next call. */
+int path_follow(struct step *s, const struct kvs_jsonpath *path, struct kvs_slice document,
+                struct kvs_json_values *ret);
 /* Replaces the arrays among the values that path_follow has just found by their elements. */
-int values_flatten(struct step *s, struct values *values);
+int values_flatten(struct step *s, struct kvs_json_values *values);
 /* Decodes a JSON string, given with its quotes. The result is valid until the next call. */
 int json_string(struct step *s, struct kvs_slice value, struct kvs_slice *ret);
 
@@ -71,7 +58,7 @@ extern const char *const TYPE_NAMES[],
 struct field {
     struct kvs_slice identifier; /* the field of a hash, or a path */
     struct kvs_slice name;       /* in queries */
-    struct path path;
+    const struct kvs_jsonpath *path;
     uint32_t number; /* in its schema */
     enum field_type type;
     uint32_t flags;

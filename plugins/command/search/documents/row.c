@@ -200,10 +200,10 @@ static int json_field_add(struct draft *d, const struct field *f, struct kvs_sli
 {
     struct step *s = d->step;
     size_t begin = s->row.len;
-    struct values values;
+    struct kvs_json_values values;
     int is_present = 0;
 
-    if (!path_follow(s, &f->path, document, &values)) {
+    if (!path_follow(s, f->path, document, &values)) {
         return 0;
     }
     for (size_t i = 0; i < values.count; i++) {
@@ -251,7 +251,6 @@ static int hash_field_add(struct draft *d, const struct field *f, struct kvs_sli
 int document_open(struct step *s, struct kvs_slice key, struct kvs_slice *ret)
 {
     struct kvs_command_string found;
-    int is_document = 0;
 
     if (!kvs_command_get(s->call, key, &found)) {
         return step_fail(s);
@@ -259,11 +258,7 @@ int document_open(struct step *s, struct kvs_slice key, struct kvs_slice *ret)
     if (found.error.len > 0) {
         return refuse(s, "%.*s", (int)found.error.len, found.error.ptr);
     }
-    if (found.bytes.ptr != NULL && !json_open(s, found.bytes, &is_document)) {
-        return 0;
-    }
-    *ret = is_document ? found.bytes : kvs_slice(NULL, 0);
-    return step_spend(s, (uint64_t)2 * WORK_PER_US);
+    return json_open(s, found.bytes, ret) && step_spend(s, (uint64_t)2 * WORK_PER_US);
 }
 
 static int hash_open(struct step *s, const struct schema *schema, struct kvs_slice key,

@@ -206,7 +206,7 @@ static int field_take(struct step *s, struct arguments *a, const struct schema *
     if (field_find(schema, f->name) != NULL) {
         return refuse(s, "ERR Duplicate field in schema - %.*s", SHOWN(f->name));
     }
-    if (schema->is_json && !path_parse(s, f->identifier, &f->path)) {
+    if (schema->is_json && !path_take(s, f->identifier, &f->path)) {
         return 0;
     }
     if (!arguments_remain(a)) {

@@ -7,6 +7,7 @@ import re
 import shutil
 import struct
 import subprocess
+from typing import Any
 
 import pytest
 from searching import cluster_of, keys, must, refused, search
@@ -107,6 +108,30 @@ def test_json_documents(r):
     first = [b"n", b"1", b"all", b'["p q","r"]', b"last", b"x,y"]
     assert search(r, "i", "@n:[1 1]", *returned) == [1, b"a", first]
     assert search(r, "i", "@n:[1 1]", *returned, "DIALECT", 3)[2][1] == b"[1,5]"
+
+
+@pytest.mark.parametrize(
+    "path, document",
+    [
+        ("$.first name", '{"first": "no", "first name": "x"}'),
+        ("$. a ", '{"a": "no", " a ": "x"}'),
+        ("$.a(b)]='&", '{"a(b)]=\'&": "x"}'),
+        ('$.a"\\b', r'{"a\"\\b": "x"}'),
+        ("$.*a", '{"b": {"a": "no"}, "*a": "x"}'),
+        ("$.é/", r'{"\u00e9\/": "x"}'),
+        ("a.b", '{"a": {"b": "x"}}'),
+        ("*", '["x"]'),
+        ("$.['a.b'][\"\"]", '{"a.b": {"": "x"}}'),
+        ("$[01][-1]", '["no", ["no", "x"]]'),
+        ("$.a", '{"a": "no", "a": "x"}'),
+        ("$.a", '{"a": "x", "b": ' + "[" * 1024 + "]" * 1024 + "}"),
+    ],
+    ids=lambda text: text[:20],
+)
+def test_stored_paths_keep_their_meaning(r: Any, path: str, document: str) -> None:
+    r("FT.CREATE", "i", "ON", "JSON", "SCHEMA", path, "AS", "t", "TAG")
+    r("SET", "a", document)
+    assert (keys(r, "@t:{x}"), keys(r, "@t:{no}")) == ("a", "")
 
 
 @pytest.mark.parametrize(
