@@ -4,6 +4,7 @@
  *
  * The value is copied once, and each operation then edits that text in place. So the memory of a
  * patch does not grow with the number of its operations. */
+#include <assert.h>
 #include <inttypes.h>
 #include <math.h>
 #include <stdio.h>
@@ -263,6 +264,11 @@ static int is_in(const struct place *at, enum type type)
 
 /* ---- edits ----------------------------------------------------------------------------------- */
 
+static int is_in_text(const struct editor *e, const char *p)
+{
+    return (uintptr_t)p - (uintptr_t)e->text.ptr < e->text.size;
+}
+
 /* Replaces a part of the text with pieces that lie outside of it. */
 static int splice(struct editor *e, struct kvs_slice part, const struct kvs_slice *pieces,
                   size_t count)
@@ -271,7 +277,11 @@ static int splice(struct editor *e, struct kvs_slice part, const struct kvs_slic
     size_t tail = e->text.size - at - part.len, size = 0;
     char *to;
 
+    assert(is_in_text(e, part.ptr));
+    assert(part.len <= e->text.size - at);
     for (size_t i = 0; i < count; i++) {
+        assert(pieces[i].len > 0);
+        assert(!is_in_text(e, pieces[i].ptr));
         size += pieces[i].len;
     }
     if (size > part.len && at + size + tail > e->size_max) {
@@ -302,6 +312,7 @@ static int value_set(struct editor *e, const struct place *at, struct kvs_slice 
     if (at->value.ptr != NULL) {
         return splice(e, at->value, &value, 1);
     }
+    assert(end_of(at->parent)[-1] == (is_in(at, TYPE_OBJECT) ? '}' : ']'));
     if (inside(at->parent).len > 0) {
         pieces[count++] = LITERAL(",");
     }
@@ -331,9 +342,17 @@ static int value_remove(struct editor *e, const struct place *at)
 {
     const char *from = at->value.ptr, *to = end_of(at->value);
 
+    assert(at->parent.ptr != NULL); /* operation_parse lets nothing take the root away */
     if (is_in(at, TYPE_OBJECT)) {
+        assert((size_t)(from - at->parent.ptr) > e->name.size + 1);
+        assert(from[-1] == ':');
         from -= e->name.size + 1;
+        assert(memcmp(from, e->name.ptr, e->name.size) == 0);
     }
+    assert(from > at->parent.ptr);
+    assert(from[-1] == ',' || from - 1 == at->parent.ptr);
+    assert(is_in_text(e, to));
+    assert(*to == ',' || *to == ']' || *to == '}');
     if (from[-1] == ',') {
         from--;
     } else if (*to == ',') {

@@ -3,7 +3,9 @@
  * Skips and counts the children of arrays and objects, without looking at each; see text.h.
  *
  * The brackets outside of strings give the depth, and the commas at depth 0 separate the
- * children. */
+ * children. All text has been checked, so the assertions fail only if a caller has a bug. */
+#include <assert.h>
+
 #include "marks.h"
 #include "text.h"
 
@@ -17,12 +19,15 @@ struct scan {
 
 static struct scan scan_of(struct kvs_slice container)
 {
+    assert(container.len > 0);
     return (struct scan){.next = container.ptr + 1, .end = end_of(container)};
 }
 
 /* To the end of a long string, or of a container that the job knows. */
 static inline void scan_jump(struct job *j, struct scan *s, const char *to)
 {
+    assert(to > s->block);
+    assert(to <= s->end);
     job_work(j, (size_t)(to - s->block));
     s->next = to;
     s->carry = (struct carry){0};
@@ -95,9 +100,15 @@ const char *container_skip(struct job *j, const char *p, const char *end)
 {
     struct scan s = scan_of(between(p, end));
 
+    assert(*p == '[' || *p == '{');
     while (s.close == NULL && scan_next(j, &s)) {
     }
-    return s.close == NULL ? end : s.close + 1;
+    if (s.close == NULL) {
+        assert(j->has_stopped);
+        return end;
+    }
+    assert(*s.close == (*p == '[' ? ']' : '}'));
+    return s.close + 1;
 }
 
 int64_t children_count(struct job *j, struct kvs_slice value)
@@ -115,6 +126,7 @@ int element_seek(struct job *j, struct kvs_slice array, int64_t index, struct kv
 {
     struct scan s = scan_of(array);
 
+    assert(type_of(array) == TYPE_ARRAY);
     for (const char *p = child_first(array); p != NULL && index >= 0; p = child_next(j, &s)) {
         if (index-- == 0) {
             *ret = between(p, s.end);
@@ -130,13 +142,18 @@ int member_seek(struct job *j, struct kvs_slice *object, struct kvs_slice name,
     struct scan s = scan_of(*object);
     size_t last = name.len - 2; /* similar names most often differ there */
 
+    assert(type_of(*object) == TYPE_OBJECT);
+    assert(name.len >= 2);
+    assert(type_of(name) == TYPE_STRING);
     for (const char *p = s.next; p != NULL; p = child_next(j, &s)) {
         if ((size_t)(s.end - p) > name.len && p[last] == name.ptr[last] &&
             memcmp(p, name.ptr, name.len) == 0) {
+            assert(p[name.len] == ':');
             *ret = between(p + name.len + 1, s.end);
             return job_work(j, name.len);
         }
     }
+    assert(s.close != NULL || j->has_stopped);
     if (s.close != NULL) {
         *object = between(object->ptr, s.close + 1);
     }
