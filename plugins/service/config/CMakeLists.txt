@@ -9,7 +9,7 @@ kvs_plugin(KIND service NAME config
     model/document.c model/yaml.c model/yaml_parse.c model/yaml_survey.c model/properties.c
     model/profiles.c model/words.c model/members.c model/tree.c model/values.c
     model/render.c model/emit.c
-    compose.c search.c composition.c keys.c crypt.c
+    compose.c search.c owners.c composition.c keys.c crypt.c
     ask.c make.c applications.c spring.c methods.c handlers.c spring_handlers.c monitor.c
   LIBS PkgConfig::GIT2 PkgConfig::FYAML PkgConfig::SODIUM PkgConfig::GNUTLS PkgConfig::ZLIB m)
 # For tests, which link the objects.

@@ -4,8 +4,9 @@
  * which are ambiguous: a-b-c.yml could be for profile c of a-b, for profile b-c of a, or for an
  * application a-b-c. The first of these rules that fits decides:
  *
- *   profile c of a-b     if there is an a-b.yml
- *   profile b-c of a     if there is an a.yml, or b-c is a profile elsewhere
+ *   application a-b-c    if a token or grant names it
+ *   profile c of a-b     if there is an a-b.yml, or a-b is named
+ *   profile b-c of a     if there is an a.yml, a is named, or b-c is a profile elsewhere
  *   profile c of a-b     if c is a profile elsewhere
  *   application a-b-c    otherwise */
 #include "config.h"
@@ -14,6 +15,7 @@
 
 struct names {
     const struct config *self;
+    const struct owners *owners;
     struct values all;
     struct value files;    /* without folder and extension */
     struct value profiles; /* of any application */
@@ -27,7 +29,7 @@ static int add_file(void *arg, const char *path)
     const char *name = strrchr(path, '/');
     struct kvs_slice stem;
 
-    if (!compose_reads(n->self, path)) {
+    if (!compose_reads(n->self, path) || owners_hide(n->self, n->owners, path)) {
         return 0;
     }
     name = name == NULL ? path : name + 1;
@@ -47,12 +49,15 @@ static size_t part_at(const struct names *n, struct kvs_slice name, int by_profi
 {
     size_t found = 0;
 
+    if (owners_have(n->owners, name)) {
+        return 0;
+    }
     for (size_t i = 1; i + 1 < name.len; i++) {
         struct kvs_slice before = kvs_slice(name.ptr, i);
         int fits =
             name.ptr[i] == '-' &&
             (by_profile ? found == 0 && value_find(&n->all, &n->profiles, behind(name, i)) != NULL
-                        : kvs_slice_eq_str(before, EVERYBODY) ||
+                        : kvs_slice_eq_str(before, EVERYBODY) || owners_have(n->owners, before) ||
                               value_find(&n->all, &n->files, before) != NULL);
 
         found = fits ? i : found;
@@ -118,7 +123,7 @@ int make_applications(struct config_ask *a, git_repository *repo, struct kvs_buf
                       struct kvs_error *err)
 {
     static const char EVERYBODYS[] = EVERYBODY;
-    struct names n = {.self = a->loop->self, .all = {.arena = &a->arena}};
+    struct names n = {.self = a->loop->self, .owners = &a->owners, .all = {.arena = &a->arena}};
     const struct value everybody = {.name = {EVERYBODYS, sizeof EVERYBODYS - 1}};
     git_tree *tree = NULL;
     int rc = mirror_tree(repo, a->content, &tree, err);

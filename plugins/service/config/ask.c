@@ -25,6 +25,7 @@ struct config_answer {
     _Atomic uint32_t refs;
     uint32_t key_len, body_len;
     const struct kvs_host *host;
+    uint64_t rights; /* of the callers that may get it */
     char version[CONFIG_COMMIT_SIZE], content[CONFIG_COMMIT_SIZE], etag[CONFIG_ETAG_SIZE];
     char bytes[]; /* key, body */
 };
@@ -55,7 +56,7 @@ static struct config_answer *answer_new(const struct config_ask *a, struct kvs_s
     struct config_answer *w = kvs_alloc(host, &config_memory, sizeof *w + a->key.len + body.len);
 
     if (w != NULL) {
-        *w = (struct config_answer){1, (uint32_t)a->key.len, (uint32_t)body.len, host, "", "", ""};
+        *w = (struct config_answer){1, (uint32_t)a->key.len, (uint32_t)body.len, host, a->rights, "", "", ""};
         memcpy(w->version, a->version, sizeof w->version);
         memcpy(w->content, a->content, sizeof w->content);
         make_etag(a, body, w->etag);
@@ -69,14 +70,16 @@ static struct config_answer *answer_new(const struct config_ask *a, struct kvs_s
 
 static struct config_answer **cache_slot(const struct config_ask *a)
 {
-    return &a->loop->cache[kvs_crc32c(0, a->key.ptr, a->key.len) % CONFIG_CACHE_SLOTS];
+    uint32_t hash = kvs_crc32c((uint32_t)a->rights, a->key.ptr, a->key.len);
+
+    return &a->loop->cache[hash % CONFIG_CACHE_SLOTS];
 }
 
 static struct config_answer *cache_get(const struct config_ask *a)
 {
     struct config_answer *w = *cache_slot(a);
 
-    if (w == NULL || !kvs_slice_eq(a->key, kvs_slice(w->bytes, w->key_len)) ||
+    if (w == NULL || w->rights != a->rights || !kvs_slice_eq(a->key, kvs_slice(w->bytes, w->key_len)) ||
         memcmp(w->content, a->content, sizeof w->content) != 0) {
         return NULL;
     }
@@ -156,6 +159,7 @@ static void refuse(struct kvs_request *req, int rc, const char *detail)
     } KINDS[] = {
         {KVS_ENOTFOUND, {.status = 404, .code = "not_found"}},
         {KVS_EACCES, {.status = 404, .code = "not_found"}},
+        {CONFIG_EFOREIGN, {.status = 403, .code = "forbidden"}},
         {KVS_ECONFLICT, {.status = 409, .code = "conflict"}},
         {KVS_ETOOMANY, {.status = 409, .code = "conflict"}},
         {KVS_ETOOBIG, {.status = 413, .code = "too_large", .limit = CONFIG_FILE_MAX}},
@@ -445,6 +449,25 @@ static int step_served(struct config_ask *a)
     return known != NULL;
 }
 
+/* Tokens may be added while a request waits, so this is done before each attempt. */
+static int rights_update(struct config_ask *a)
+{
+    const struct config *self = a->loop->self;
+    const char *tables = a->req->tables;
+
+    if (tables == NULL && a->make != make_applications) {
+        return 0;
+    }
+    if (owners_update(self, a->req, &a->owners) != 0) {
+        return KVS_ENOMEM;
+    }
+    if (tables != NULL) {
+        a->rights =
+            keys_hash(&self->keys, kvs_slice(tables, strlen(tables) + 1), a->owners.names) | 1;
+    }
+    return 0;
+}
+
 static void ask_step(struct config_ask *a)
 {
     const struct config_view *view = a->loop->view;
@@ -459,6 +482,11 @@ static void ask_step(struct config_ask *a)
             return;
         }
         a->fetch = view->looked_ns >= a->fetch_ns && view->is_reachable ? FETCH_DONE : FETCH_FAILED;
+    }
+    if (rights_update(a) != 0) {
+        refuse(a->req, KVS_ENOMEM, "out of memory");
+        complete(a);
+        return;
     }
     if (a->is_served && step_served(a)) {
         return;
@@ -503,6 +531,7 @@ struct config_ask *ask_new(struct config *self, struct kvs_request *req, const c
     a->application = a->profile = "";
     a->content_type = "application/json";
     a->who.label = label;
+    a->who.owners = &a->owners;
     a->is_served = strcmp(label, self->label) == 0;
     return a;
 }
@@ -527,24 +556,57 @@ void ask_step_as(struct config_ask *a, const char *const *key)
     ask_step(a);
 }
 
-static void view_unref(void *arg)
+/* A problem may quote a value, so only those who may read a file get its details. */
+static int problems_withhold(const struct config *self, struct kvs_request *req,
+                             struct config_problems *problems)
 {
-    config_view_unref(arg);
+    struct owners owners = {0};
+
+    if (owners_update(self, req, &owners) != 0) {
+        return KVS_ENOMEM;
+    }
+    for (uint32_t i = 0; i < problems->count && i < CONFIG_PROBLEM_MAX; i++) {
+        struct config_problem *p = &problems->list[i];
+
+        if (!owners_show_problem(self, &owners, p->path)) {
+            (void)snprintf(p->text, sizeof p->text,
+                           "has a problem, whose details need a token for all applications");
+        }
+    }
+    return 0;
+}
+
+static void respond_status(const struct config *self, struct kvs_request *req,
+                           const struct config_view *view)
+{
+    struct config_problems problems = view->problems;
+    struct kvs_buf b;
+
+    kvs_buf_init(&b, self->host, &config_memory);
+    kvs_buf_append(&b, view->status.ptr, view->status.len);
+    if (problems.count == 0) {
+        kvs_buf_append_str(&b, ",\"refused\":null");
+    } else {
+        b.failed |= req->tables != NULL && problems_withhold(self, req, &problems) != 0;
+        kvs_buf_printf(&b, ",\"refused\":{\"version\":\"%s\",", view->version);
+        config_problems_json(&b, &problems);
+        kvs_buf_append_str(&b, "}");
+    }
+    kvs_buf_append_str(&b, ",\"left_out\":");
+    config_problem_list(&b, &view->left_out);
+    kvs_buf_append_str(&b, "}\n");
+    kvs_respond_buf(req, 200, "application/json", &b);
+    kvs_buf_fini(&b);
 }
 
 void ask_status(struct config *self, struct kvs_request *req)
 {
-    struct config_view *view = self->loops[req->loop].view;
+    const struct config_view *view = self->loops[req->loop].view;
 
     if (view == NULL) {
         refuse(req, KVS_ESTATE, "the repository has not been read yet");
     } else {
-        config_view_ref(view);
-        req->response.status = 200;
-        req->response.content_type = "application/json";
-        req->response.body = kvs_buf_slice(&view->status);
-        req->response.body_free = view_unref;
-        req->response.body_arg = view;
+        respond_status(self, req, view);
     }
     kvs_complete(self->host, req);
 }

@@ -234,23 +234,15 @@ static int add_documents(const struct work *w, struct composed *out, struct docu
     return rc;
 }
 
-/* Adds the documents of a file below a folder, if it exists. */
-static int read_file(struct work *w, const struct folder *f, const char *file, struct composed *out)
+/* Adds the documents of a file below a folder. `path` is its whole path. */
+static int read_file(struct work *w, const git_tree *folder, const char *file, const char *path,
+                     struct composed *out)
 {
     uint32_t before = w->problems->count;
     struct kvs_slice text;
     struct document *d;
-    const char *path;
-    int rc;
+    int rc = mirror_file(w->repo, folder, file, path, CONFIG_TEXT_MAX, w->arena, &text, w->err);
 
-    if (!mirror_has(f->tree, file)) {
-        return 0;
-    }
-    path = kvs_arena_printf(w->arena, "%s%s", f->path, file);
-    if (path == NULL) {
-        return kvs_err(w->err, KVS_ENOMEM, "out of memory");
-    }
-    rc = mirror_file(w->repo, f->tree, file, path, CONFIG_TEXT_MAX, w->arena, &text, w->err);
     if (rc != 0 && rc != KVS_ENOMEM && rc != KVS_ECORRUPT) {
         config_problem_add(w->problems, path, 0, 0, "%s", w->err == NULL ? "" : w->err->msg);
         return KVS_ECONFLICT;
@@ -267,6 +259,24 @@ static int read_file(struct work *w, const struct folder *f, const char *file, s
     return w->problems->count > before ? KVS_ECONFLICT : add_documents(w, out, d);
 }
 
+/* Like read_file, for a name that the request has chosen. */
+static int read_asked(struct work *w, const struct folder *f, const char *file, struct composed *out)
+{
+    const char *path;
+
+    if (!mirror_has(f->tree, file)) {
+        return 0;
+    }
+    path = kvs_arena_printf(w->arena, "%s%s", f->path, file);
+    if (path == NULL) {
+        return kvs_err(w->err, KVS_ENOMEM, "out of memory");
+    }
+    if (owners_hide(w->self, w->who->owners, path)) {
+        return owners_refuse(path, w->err);
+    }
+    return read_file(w, f->tree, file, path, out);
+}
+
 /* Reads all files of a profile, or those without a profile if it is NULL. */
 static int read_profile(struct work *w, const char *profile, struct composed *out)
 {
@@ -280,7 +290,7 @@ static int read_profile(struct work *w, const char *profile, struct composed *ou
             for (const char *const *e = ENDINGS; rc == 0 && *e != NULL; e++) {
                 (void)snprintf(file, sizeof file, "%s%s%s%s", name, profile == NULL ? "" : "-",
                                profile == NULL ? "" : profile, *e);
-                rc = read_file(w, &w->folders[f], file, out);
+                rc = read_asked(w, &w->folders[f], file, out);
             }
         }
     }
@@ -336,9 +346,16 @@ int compose_import(const git_tree *top, const struct listed *it, struct kvs_aren
     return KVS_ECONFLICT;
 }
 
+static const char *name_of(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+
+    return slash == NULL ? path : slash + 1;
+}
+
 /* Reads an imported file, unless it is missing or was imported before. `path` is NULL if there was
- * no memory for it. */
-static int import_file(struct work *w, const char *path)
+ * no memory for it. The import spells out given_len bytes of its name, and the request the rest. */
+static int import_file(struct work *w, const char *path, size_t given_len)
 {
     struct composed found = {0};
     int rc;
@@ -354,11 +371,14 @@ static int import_file(struct work *w, const char *path)
     if (!mirror_has(w->folders[0].tree, path)) {
         return 0;
     }
+    if (owners_hide_name(w->who->owners, name_of(path), given_len)) {
+        return owners_refuse(path, w->err);
+    }
     if (w->import_count == IMPORTED_MAX) {
         return kvs_err(w->err, KVS_ETOOMANY, "more than %u files are imported", IMPORTED_MAX);
     }
     w->imports[w->import_count++] = path;
-    rc = read_file(w, &w->folders[0], path, &found);
+    rc = read_file(w, w->folders[0].tree, path, path, &found);
     return rc != 0 ? rc : add_applying(w, &found);
 }
 
@@ -369,7 +389,10 @@ static int import_profile(struct work *w, const char *path, const char *profile)
     int rc = 0;
 
     if (!mirror_is_folder(path)) {
-        return import_file(w, profile == NULL ? path : of_profile(w->arena, path, profile));
+        const char *name = name_of(path), *dot = strrchr(name, '.');
+
+        return import_file(w, profile == NULL ? path : of_profile(w->arena, path, profile),
+                           dot == NULL ? strlen(name) : (size_t)(dot - name));
     }
     for (uint32_t f = 0; f < w->folder_count; f++) {
         if (strcmp(w->folders[f].path, path) == 0) {
@@ -381,7 +404,7 @@ static int import_profile(struct work *w, const char *path, const char *profile)
             rc = import_file(w, kvs_arena_printf(w->arena, "%s%s%s%s%s", path,
                                                  n == 0 ? EVERYBODY : w->who->names[n - 1],
                                                  profile == NULL ? "" : "-",
-                                                 profile == NULL ? "" : profile, *e));
+                                                 profile == NULL ? "" : profile, *e), 0);
         }
     }
     return rc;
@@ -586,8 +609,6 @@ int compose_tree(const struct composed *c, enum door door, struct kvs_arena *are
 
 /* ---- files and applications ------------------------------------------------------------------ */
 
-/* Whether a folder matches a search path. {application} matches the applications of `who`, or any
- * application if that is NULL. */
 int compose_reads(const struct config *self, const char *path)
 {
     const char *slash = strrchr(path, '/');
@@ -600,7 +621,8 @@ static int is_document_of(const char *name, const char *application)
 {
     size_t n = strlen(application);
 
-    return strncmp(name, application, n) == 0 && (name[n] == '-' || name[n] == '.');
+    return strncmp(name, application, n) == 0 &&
+           (name[n] == '-' || name + n == strrchr(name, '.'));
 }
 
 int compose_is_foreign(const struct config *self, const char *path, const struct asked *who)
@@ -608,8 +630,14 @@ int compose_is_foreign(const struct config *self, const char *path, const struct
     size_t len = strlen(path), folder;
     char clean[1100], *name;
 
+    if (who->owners->tables == NULL) {
+        return 0;
+    }
     len -= len > 0 && path[len - 1] == '/'; /* git treats "a.yaml/" like "a.yaml" */
     (void)snprintf(clean, sizeof clean, "%.*s", (int)len, path);
+    if (owners_hide(self, who->owners, clean)) {
+        return 1;
+    }
     name = strrchr(clean, '/');
     folder = name == NULL ? 0 : (size_t)(name - clean);
     name = name == NULL ? clean : name + 1;

@@ -17,6 +17,7 @@
  *     guard.c    finds files of the mirror that are cut off
  *   model/       the contents of files: documents, values, and output formats
  *   compose.c    selects the documents of an application
+ *   owners.c     decides which application a file belongs to
  *   composition.c  lets kvsd check configurations that are meant for kvsd
  *   keys.h       secrets
  *   ask.c        responses: from the loop's cache, or built on the read queue; long polls
@@ -96,7 +97,8 @@ struct config_view {
     char version[CONFIG_COMMIT_SIZE]; /* the served commit; "" if there is none yet */
     char content[CONFIG_COMMIT_SIZE]; /* the commit from which documents are read; see check.c */
     char why_not[256];                /* the reason why `version` is "" */
-    struct kvs_buf status;            /* the response to GET /v1/config */
+    struct kvs_buf status;            /* the response to GET /v1/config, up to its problems */
+    struct config_problems problems, left_out;
 };
 
 struct asked;
@@ -357,6 +359,32 @@ int marker_report(const struct config *self, enum marker marker, const char *pat
 /* Makes reads of damaged objects fail. Returns 0 or KVS_ENOMEM. */
 int guard_add(git_odb *odb, const struct kvs_fs *fs, const char *mirror);
 
+/* ---- owners.c -------------------------------------------------------------------------------- */
+
+/* A file belongs to another application. KVS_EACCES already stands for a link or a folder. */
+#define CONFIG_EFOREIGN KVS_ELOCKED
+
+/* The applications that tokens and grants name, copied for a request. */
+struct owners {
+    const char *tables;        /* those of the caller; NULL: all */
+    struct kvs_slice names;    /* ",shop,shop-admin," */
+    struct kvs_slice patterns; /* the lists with wildcards, each with a NUL */
+};
+
+/* Fills `o`, which is zeroed at first, on the request's loop. Returns 0 or KVS_ENOMEM. */
+int owners_update(const struct config *self, struct kvs_request *req, struct owners *o);
+/* Whether a token or grant spells out this name. */
+int owners_have(const struct owners *o, struct kvs_slice name);
+/* Whether this file, or one of its folders, belongs to an application that the caller's token does
+ * not cover. `o` may be NULL. */
+int owners_hide(const struct config *self, const struct owners *o, const char *path);
+/* The same for the name of an imported file. The import grants its first given_len bytes. */
+int owners_hide_name(const struct owners *o, const char *name, size_t given_len);
+/* Whether a caller with a limited token may see what is wrong with this file. */
+int owners_show_problem(const struct config *self, const struct owners *o, const char *path);
+/* Returns CONFIG_EFOREIGN. */
+int owners_refuse(const char *path, struct kvs_error *err);
+
 /* ---- compose.c ------------------------------------------------------------------------------- */
 
 /* Identifies a configuration. The handlers have already checked that no name is a pattern or leads
@@ -366,6 +394,7 @@ struct asked {
     const char *profiles[CONFIG_PROFILE_MAX];
     uint32_t name_count, profile_count;
     const char *label;
+    const struct owners *owners; /* NULL: the server itself asks */
 };
 
 struct composed {
@@ -399,7 +428,7 @@ int compose_tree(const struct composed *c, enum door door, struct kvs_arena *are
                  struct tree *ret, struct config_problems *problems);
 /* Returns whether a file with this path is read for documents. */
 int compose_reads(const struct config *self, const char *path);
-/* Returns whether the file with this path only has documents of other applications. */
+/* Returns whether the caller must not fetch this file, because it is for other applications. */
 int compose_is_foreign(const struct config *self, const char *path, const struct asked *who);
 
 /* ---- search.c -------------------------------------------------------------------------------- */
@@ -431,6 +460,8 @@ struct config_ask {
     LIST_ENTRY(config_ask) others; /* in loop.waiting */
     struct kvs_wait wait;
     struct asked who;
+    struct owners owners;
+    uint64_t rights; /* a hash of `owners`; 0 if the caller may read all applications */
     const char *application, *profile; /* as the client wrote them */
     const char *path, *from; /* path: of a requested file; from: the older commit of a comparison */
     struct kvs_slice key;    /* everything that the response depends on, except the commit */

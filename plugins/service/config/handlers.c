@@ -76,12 +76,6 @@ static void ask_more(struct config *self, struct kvs_request *req, config_make_f
     if (a == NULL) {
         return;
     }
-    if (req->tables != NULL && make != make_changes && compose_is_foreign(self, text, &a->who)) {
-        kvs_refuse(req, 403, "forbidden",
-                   "this token has no access to the application of this document");
-        kvs_complete(self->host, req);
-        return;
-    }
     a->path = a->from = text;
     a->limit = make == make_history ? req->args[4].u : 0;
     if (make == make_file) {

@@ -14,8 +14,12 @@ static int is_text(struct kvs_slice s)
 int make_file(struct config_ask *a, git_repository *repo, struct kvs_buf *b, struct kvs_error *err)
 {
     struct kvs_slice bytes;
-    int rc = mirror_read(repo, a->commit, a->path, CONFIG_FILE_MAX, &a->arena, &bytes, err);
+    int rc;
 
+    if (compose_is_foreign(a->loop->self, a->path, &a->who)) {
+        return owners_refuse(a->path, err);
+    }
+    rc = mirror_read(repo, a->commit, a->path, CONFIG_FILE_MAX, &a->arena, &bytes, err);
     if (rc == 0 && !is_text(bytes)) {
         rc = kvs_err(err, KVS_EFORMAT, "'%.100s' is not UTF-8 text; only text files are served",
                      a->path);
@@ -113,6 +117,9 @@ int make_history(struct config_ask *a, git_repository *repo, struct kvs_buf *b,
 
     if (a->loop->self->stopping) { /* queued requests must not delay the shutdown */
         return kvs_err(err, KVS_ECANCELED, "the server is stopping");
+    }
+    if (compose_is_foreign(a->loop->self, a->path, &a->who)) {
+        return owners_refuse(a->path, err);
     }
     kvs_buf_append_str(b, "{\"path\":");
     kvs_json_str(b, kvs_slice_str(a->path));

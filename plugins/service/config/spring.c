@@ -277,9 +277,8 @@ int make_plain(struct config_ask *a, git_repository *repo, struct kvs_buf *b, st
     struct merged m;
     int rc = compose_plain(self, repo, a->commit, &a->who, a->path, &a->arena, &found, &bytes, err);
 
-    if (rc == 0 && a->req->tables != NULL && compose_is_foreign(self, found, &a->who)) {
-        return kvs_err(err, KVS_ENOTFOUND, "this token does not cover the application of '%.100s'",
-                       found);
+    if (rc == 0 && compose_is_foreign(self, found, &a->who)) {
+        return owners_refuse(found, err);
     }
     if (rc != 0 || (a->flags & (MAKE_RAW | MAKE_BYTES)) != 0 || !kvs_utf8_valid(bytes) ||
         memchr(bytes.ptr, '$', bytes.len) == NULL) {

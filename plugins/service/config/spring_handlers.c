@@ -281,9 +281,6 @@ static void ask_plain(struct config *self, struct kvs_request *req, struct kvs_s
     a->content_type = bytes ? "application/octet-stream" : "text/plain;charset=UTF-8";
     a->flags = (wants_raw(req, more + RESOLVE) ? MAKE_RAW : 0) | (bytes ? MAKE_BYTES : 0);
     a->make = make_plain;
-    /* Whether a token covers the application of a file is known only after the file was found. So
-     * tokens that are limited to some applications get no cached responses. */
-    a->is_cached = req->tables == NULL;
     step(a);
 }
 

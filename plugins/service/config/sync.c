@@ -37,17 +37,6 @@ static void put_member(struct kvs_buf *b, const char *name, const char *text)
     }
 }
 
-static void put_refused(struct kvs_buf *b, const struct config *self)
-{
-    if (self->problems.count == 0) {
-        kvs_buf_append_str(b, ",\"refused\":null");
-        return;
-    }
-    kvs_buf_printf(b, ",\"refused\":{\"version\":\"%s\",", self->version);
-    config_problems_json(b, &self->problems);
-    kvs_buf_append_str(b, "}");
-}
-
 static void put_status(struct kvs_buf *b, const struct config *self)
 {
     char shown[CONFIG_REPOSITORY_MAX + 1];
@@ -66,10 +55,6 @@ static void put_status(struct kvs_buf *b, const struct config *self)
     } else {
         kvs_json_u64(b, self->synced_at_ms);
     }
-    put_refused(b, self);
-    kvs_buf_append_str(b, ",\"left_out\":");
-    config_problem_list(b, &self->left_out);
-    kvs_buf_append_str(b, "}\n");
 }
 
 struct notice {
@@ -138,6 +123,8 @@ static void publish(struct config *self)
     v->serial = ++self->serial;
     memcpy(v->version, self->version, sizeof v->version);
     memcpy(v->content, self->content, sizeof v->content);
+    v->problems = self->problems;
+    v->left_out = self->left_out;
     why_not(self, v->why_not, sizeof v->why_not);
     kvs_buf_init(&v->status, self->host, &config_memory);
     put_status(&v->status, self);

@@ -434,6 +434,9 @@ struct kvs_host {
     /* The number of the thread that runs this loop now; see KVS_CAP_ANY_THREAD. Thread-safe. May be
      * NULL. */
     uint32_t (*loop_thread)(void *ctx, uint32_t loop);
+    /* Calls fn with the patterns of each token and grant that is limited to some tables, in the
+     * form of kvs_request.tables. Expired tokens count, too. Only on event loops. May be NULL. */
+    void (*tables_each)(void *ctx, void (*fn)(void *arg, const char *tables), void *arg);
 };
 
 /* ---- wrappers -------------------------------------------------------------------------------- */
