@@ -30,6 +30,11 @@ struct config_answer {
     char bytes[]; /* key, body */
 };
 
+static enum door door_of(const struct kvs_request *req)
+{
+    return (req->method->flags & KVS_METHOD_FOREIGN) != 0 ? DOOR_SPRING : DOOR_OWN;
+}
+
 /* ---- cached responses ------------------------------------------------------------------------ */
 
 static void answer_unref(void *arg)
@@ -167,8 +172,7 @@ static void refuse(struct kvs_request *req, int rc, const char *detail)
         {KVS_EINVAL, {.status = 400, .code = "malformed"}},
     };
 
-    if ((req->method->flags & KVS_METHOD_FOREIGN) != 0 &&
-        (rc == KVS_ECONFLICT || rc == KVS_ETOOMANY)) {
+    if (door_of(req) == DOOR_SPRING && (rc == KVS_ECONFLICT || rc == KVS_ETOOMANY)) {
         kvs_refuse(req, 500, "internal", "%s", detail);
         return;
     }
@@ -256,7 +260,7 @@ static void wait_begin(struct config_ask *a, uint64_t until_ns)
 
 void ask_view_changed(struct config_loop *loop, struct config_view *take_view)
 {
-    if (loop->view == NULL || strcmp(loop->view->content, take_view->content) != 0) {
+    if (loop->view == NULL || memcmp(&loop->view->contents, &take_view->contents, sizeof take_view->contents) != 0) {
         ask_cache_clear(loop);
     }
     config_view_unref(loop->view);
@@ -341,7 +345,7 @@ static int make_from_good(struct config_ask *a, git_repository *repo, struct kvs
 {
     struct config *self = a->loop->self;
     const struct kvs_error problem = *err;
-    int rc = check_needed(self, repo, a->commit, &a->who, a->content, err);
+    int rc = check_needed(self, repo, a->commit, &a->who, door_of(a->req), a->content, err);
 
     if (rc != 0 || strcmp(a->content, a->commit) == 0) {
         return rc != 0 ? rc : KVS_ECONFLICT;
@@ -430,14 +434,15 @@ static void finish(struct kvs_work *w)
 static int step_served(struct config_ask *a)
 {
     const struct config_view *view = a->loop->view;
+    const char *content = view->contents.of[door_of(a->req)];
     struct config_answer *known;
 
-    if (a->unchanged && strcmp(a->content, view->content) == 0) {
+    if (a->unchanged && strcmp(a->content, content) == 0) {
         wait_begin(a, a->wait_until_ns);
         return 1;
     }
     memcpy(a->commit, view->version, sizeof a->commit);
-    memcpy(a->content, view->content, sizeof a->content);
+    memcpy(a->content, content, sizeof a->content);
     memcpy(a->version, view->version, sizeof a->version);
     known = a->is_cached ? cache_get(a) : NULL;
     if (known != NULL && kvs_slice_eq_str(a->after, known->version)) {

@@ -9,7 +9,11 @@
  * that parent is reported as its version (ask.c).
  *
  * The valid version is searched along the first parents, so that servers agree whichever commits
- * they have seen. What was served before shortens that search, and is the fallback. */
+ * they have seen. What was served before shortens that search, and is the fallback.
+ *
+ * For our own door, a secret that cannot be decrypted makes its file invalid, too. Then only the
+ * version that was served before may stand in. With a wrong key, a search would end at the version
+ * from before the secret was added, and bring back the value that the secret overrides. */
 #include "config.h"
 
 #include <stdlib.h>
@@ -25,6 +29,7 @@ struct check {
     git_tree *tree;      /* the tree of `commit` */
     git_tree *good;      /* the content served before; NULL: none */
     const char *served;  /* the commit served before, if there is such content */
+    const char *content; /* the commit of that content */
     const char *good_at; /* set while `good` is the tree of this earlier commit */
     struct config_problems *problems, *hints; /* hints: NULL if not wanted */
     struct config_problems *unneeded;         /* markers that are no problems; or NULL */
@@ -217,29 +222,25 @@ static int keep(struct check *c, const char *path, struct kvs_arena *arena, int 
     return rc;
 }
 
-/* Finds encrypted values that cannot be decrypted. All other values are served. */
-static int check_seals(struct check *c, const struct document *d, struct kvs_arena *arena)
+/* Adds a problem for each encrypted value that cannot be decrypted. */
+static int check_seals(struct check *c, const struct document *d, struct kvs_arena *arena,
+                       struct config_problems *problems)
 {
     for (; d != NULL; d = d->next) {
         for (const struct value *v = d->root.child; v != NULL; v = v->next) {
-            uint32_t at = c->problems->count;
             struct kvs_slice text;
-            int rc = v->kind != VALUE_TEXT || !keys_is_sealed(v->text)
-                         ? 0
-                         : keys_open(&c->self->keys, v->text, arena, &text);
+            int rc;
 
+            if (v->kind != VALUE_TEXT || !keys_is_sealed(v->text)) {
+                continue;
+            }
+            rc = keys_open(&c->self->keys, v->text, arena, &text);
             if (rc == KVS_ENOMEM) {
                 return kvs_err(c->err, rc, "out of memory");
             }
-            if (rc == 0) {
-                continue;
-            }
-            config_problem_add(c->problems, v->path, v->line, v->column,
-                               "'%.*s' was not encrypted with a key of this server: see "
-                               "cipher_key_file and encrypt_key_file",
-                               (int)(v->key.len < 80 ? v->key.len : 80), v->key.ptr);
-            if (at < CONFIG_PROBLEM_MAX) {
-                c->problems->list[at].serving = SERVING_THE_REST;
+            if (rc != 0) {
+                config_problem_add(problems, v->path, v->line, v->column, CONFIG_BAD_SECRET,
+                                   (int)(v->key.len < 80 ? v->key.len : 80), v->key.ptr);
             }
         }
     }
@@ -402,7 +403,7 @@ static int check_document(struct check *c, const char *path)
         c->problems->list[i].serving = SERVING_GOOD_VERSION;
     }
     if (rc == 0 && c->problems->count == before) {
-        rc = check_seals(c, d, &arena);
+        rc = check_seals(c, d, &arena, c->problems);
         rc = rc != 0 || c->hints == NULL
                  ? rc
                  : hints_find(c->self, c->repo, c->commit, path, d, &arena, c->hints);
@@ -537,8 +538,8 @@ static int served_before(const struct check *c, uint32_t index, char ret[CONFIG_
     if (c->served == NULL) {
         return 0;
     }
-    if (strcmp(self->version, self->content) != 0) {
-        return mirror_parent(c->repo, self->content, index, ret);
+    if (strcmp(self->version, c->content) != 0) {
+        return mirror_parent(c->repo, c->content, index, ret);
     }
     memcpy(ret, self->version, sizeof self->version);
     return index == 0;
@@ -598,9 +599,86 @@ static void check_fini(struct check *c)
     git_tree_free(c->tree);
 }
 
-int check_commit(struct config *self, git_repository *repo, const char *commit, const char *good,
-                 int all, struct config_problems *problems, struct config_problems *left_out,
-                 char ret_content[CONFIG_COMMIT_SIZE], struct kvs_error *err)
+/* Sets what was served until now at this door. */
+static void good_open(struct check *c, enum door door)
+{
+    c->content = c->self->contents.of[door];
+    if (c->content[0] != '\0' && mirror_tree(c->repo, c->content, &c->good, NULL) != 0) {
+        c->good = NULL; /* lost with a damaged mirror */
+    }
+    c->served = c->good == NULL ? NULL : c->self->version;
+}
+
+static int count_bad_secrets(struct check *c, git_tree *tree, const char *path,
+                             struct kvs_arena *arena, uint32_t *ret_count)
+{
+    struct config_problems ignored = {0}, found = {0};
+    struct document *d;
+    int rc = check_file(c, tree, path, arena, &ignored, &d);
+
+    if (rc == 0) {
+        rc = check_seals(c, d, arena, &found);
+    }
+    *ret_count = found.count;
+    return rc;
+}
+
+/* Keeps the served version of a changed file, if only that one can be decrypted. */
+static int keep_decrypted(void *arg, const char *path)
+{
+    struct check *c = arg;
+    uint32_t bad_now = 0, bad_before = 0;
+    struct kvs_arena arena;
+    int rc, kept = 0;
+
+    if (!document_is_one(path) || !mirror_has(c->good, path)) {
+        return 0;
+    }
+    kvs_arena_init(&arena, c->self->host, NULL, 0);
+    rc = count_bad_secrets(c, c->tree, path, &arena, &bad_now);
+    if (rc == 0 && bad_now > 0) {
+        rc = count_bad_secrets(c, c->good, path, &arena, &bad_before);
+    }
+    if (rc == 0 && bad_now > 0 && bad_before == 0) {
+        rc = keep(c, path, &arena, &kept);
+    }
+    for (uint32_t i = 0; kept && i < c->problems->count && i < CONFIG_PROBLEM_MAX; i++) {
+        if (strcmp(c->problems->list[i].path, path) == 0) {
+            c->problems->list[i].serving = SERVING_GOOD_VERSION;
+        }
+    }
+    return arena_end(c, &arena, rc);
+}
+
+/* Makes the content for our own door from that for Spring's. */
+static int check_secrets(const struct check *whole, struct config_contents *contents)
+{
+    const char *base = contents->of[DOOR_SPRING];
+    char parent[CONFIG_COMMIT_SIZE];
+    struct check c = {.self = whole->self,
+                      .repo = whole->repo,
+                      .commit = whole->commit,
+                      .problems = whole->problems,
+                      .err = whole->err};
+    int rc = mirror_tree(c.repo, base, &c.tree, c.err);
+
+    good_open(&c, DOOR_OWN);
+    if (rc == 0 && c.good != NULL) {
+        rc = mirror_changes(c.repo, c.tree, c.good, keep_decrypted, &c, c.err);
+    }
+    for (uint32_t i = 1; whole->kept_count > 0 && mirror_parent(c.repo, base, i, parent); i++) {
+        past_add(&c, parent);
+    }
+    if (rc == 0 && c.kept_count > 0) {
+        rc = put_kept(&c, contents->of[DOOR_OWN]);
+    }
+    check_fini(&c);
+    return rc;
+}
+
+int check_commit(struct config *self, git_repository *repo, const char *commit, int all,
+                 struct config_problems *problems, struct config_problems *left_out,
+                 struct config_contents *ret, struct kvs_error *err)
 {
     struct check c = {.self = self,
                       .repo = repo,
@@ -613,21 +691,22 @@ int check_commit(struct config *self, git_repository *repo, const char *commit, 
 
     memset(problems, 0, sizeof *problems);
     memset(left_out, 0, sizeof *left_out);
-    memcpy(ret_content, commit, CONFIG_COMMIT_SIZE);
-    if (good[0] != '\0' && mirror_tree(repo, good, &c.good, NULL) != 0) {
-        c.good = NULL; /* lost with a damaged mirror */
-    }
-    c.served = c.good == NULL ? NULL : self->version;
+    memcpy(ret->of[DOOR_SPRING], commit, CONFIG_COMMIT_SIZE);
+    good_open(&c, DOOR_SPRING);
     rc = check_tree(&c, all);
     if (rc == 0 && c.kept_count > 0) {
-        rc = put_kept(&c, ret_content);
+        rc = put_kept(&c, ret->of[DOOR_SPRING]);
+    }
+    memcpy(ret->of[DOOR_OWN], ret->of[DOOR_SPRING], CONFIG_COMMIT_SIZE);
+    if (rc == 0 && problems->count > 0) {
+        rc = check_secrets(&c, ret);
     }
     check_fini(&c);
     return rc;
 }
 
 /* Keeps a valid version of the first file of `content` that the application cannot read. */
-static int keep_needed(struct check *c, const struct asked *who, const char *content)
+static int keep_needed(struct check *c, const struct asked *who, enum door door, const char *content)
 {
     struct config_problems found = {0};
     struct kvs_arena arena;
@@ -635,13 +714,13 @@ static int keep_needed(struct check *c, const struct asked *who, const char *con
     int rc;
 
     kvs_arena_init(&arena, c->self->host, NULL, 0);
-    rc = compose(c->self, c->repo, content, who, DOOR_OWN, &arena, &all, &found, NULL);
+    rc = compose(c->self, c->repo, content, who, door, &arena, &all, &found, NULL);
     rc = rc == KVS_ECONFLICT && found.count > 0 ? check_document(c, found.list[0].path) : 0;
     return arena_end(c, &arena, rc);
 }
 
 int check_needed(struct config *self, git_repository *repo, const char *commit,
-                 const struct asked *who, char ret_content[CONFIG_COMMIT_SIZE],
+                 const struct asked *who, enum door door, char ret_content[CONFIG_COMMIT_SIZE],
                  struct kvs_error *err)
 {
     struct config_problems problems = {0};
@@ -659,7 +738,7 @@ int check_needed(struct config *self, git_repository *repo, const char *commit,
     for (uint32_t i = 0; rc == 0 && i < NEEDED_FILES_MAX; i++) {
         size_t before = c.kept_count;
 
-        rc = keep_needed(&c, who, ret_content);
+        rc = keep_needed(&c, who, door, ret_content);
         if (rc != 0 || c.kept_count == before) {
             break;
         }

@@ -188,8 +188,8 @@ static struct kvs_slice as_invalid(struct kvs_arena *arena, struct kvs_slice nam
     return kvs_slice(text, sizeof PREFIX - 1 + name.len);
 }
 
-/* Decrypts values. One that cannot be decrypted is served as `invalid.NAME` with the value
- * <n/a>. */
+/* Decrypts values. For one that cannot be decrypted, Spring's clients expect `invalid.NAME` with
+ * the value <n/a>. Our own get an error, since they would use the value that it overrides. */
 static int open_values(struct work *w, struct document *d)
 {
     int rc;
@@ -205,6 +205,11 @@ static int open_values(struct work *w, struct document *d)
         }
         if (rc == KVS_ENOMEM) {
             return kvs_err(w->err, rc, "out of memory");
+        }
+        if (w->door == DOOR_OWN) {
+            config_problem_add(w->problems, v->path, v->line, v->column, CONFIG_BAD_SECRET,
+                               (int)(v->key.len < 80 ? v->key.len : 80), v->key.ptr);
+            return KVS_ECONFLICT;
         }
         v->text = kvs_slice_str("<n/a>");
         v->key = as_invalid(w->arena, v->key);

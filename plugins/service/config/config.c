@@ -84,7 +84,10 @@ void config_name_refs(struct config *self, int with_password)
     place = kvs_crc32c(place, address, strlen(address));
     place = kvs_crc32c(place, self->label, strlen(self->label));
     (void)snprintf(self->served_ref, sizeof self->served_ref, "refs/kvs/served-%08x", place);
-    (void)snprintf(self->content_ref, sizeof self->content_ref, "refs/kvs/content-%08x", place);
+    (void)snprintf(self->content_refs[DOOR_SPRING], sizeof self->content_refs[0],
+                   "refs/kvs/content-%08x", place);
+    (void)snprintf(self->content_refs[DOOR_OWN], sizeof self->content_refs[0],
+                   "refs/kvs/own-content-%08x", place);
 }
 
 static int check(const void *conf, struct kvs_error *err)

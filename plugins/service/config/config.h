@@ -33,7 +33,8 @@
  *   label    the branch, tag or commit that a request names
  *   view     what is served at the moment: a commit, and the problems that were found in it
  *   content  the commit that documents are read from. If the served commit has invalid files, this
- *            is a different one, which contains their last valid versions (check.c).
+ *            is a different one, which contains their last valid versions (check.c). Each door has
+ *            its own, because a secret that cannot be decrypted only breaks a file for ours.
  *   marker   an entry of a commit that stands for something in a directory that is not served
  *   door     which routes a client uses: our own, or those of Spring Cloud Config
  *
@@ -86,6 +87,11 @@ enum config_backend { CONFIG_GIT = 0, CONFIG_DIRECTORY = 1 };
 
 /* ---- views ----------------------------------------------------------------------------------- */
 
+/* The commits from which documents are read, by enum door; see check.c. */
+struct config_contents {
+    char of[DOOR_COUNT][CONFIG_COMMIT_SIZE];
+};
+
 /* Immutable, shared by the loops. */
 struct config_view {
     _Atomic uint32_t refs;
@@ -95,7 +101,7 @@ struct config_view {
     uint64_t looked_ns;               /* when that check began */
     uint64_t serial;                  /* number of the view */
     char version[CONFIG_COMMIT_SIZE]; /* the served commit; "" if there is none yet */
-    char content[CONFIG_COMMIT_SIZE]; /* the commit from which documents are read; see check.c */
+    struct config_contents contents;
     char why_not[256];                /* the reason why `version` is "" */
     struct kvs_buf status;            /* the response to GET /v1/config, up to its problems */
     struct config_problems problems, left_out;
@@ -125,7 +131,7 @@ struct config {
     const char *label; /* the label served by default */
     /* The ref in the mirror that names the served commit, for this repository and label. */
     char served_ref[64];
-    char content_ref[64];
+    char content_refs[DOOR_COUNT][64];
     struct kvs_queue *sync, *read, *slow;
     _Atomic uint32_t part_count; /* number of files that kvsd has checked; see composition.c */
     struct kvs_timer *timer;     /* used on loop 0 */
@@ -138,7 +144,7 @@ struct config {
     uint64_t sync_covered; /* requests up to this number are done */
     uint64_t serial, looked_ns;
     char version[CONFIG_COMMIT_SIZE];
-    char content[CONFIG_COMMIT_SIZE];
+    struct config_contents contents;
     uint32_t is_checked; /* whether the served commit was checked since the process started */
     struct config_problems problems; /* problems of the served commit */
     struct config_problems left_out; /* its markers that no application is known to need */
@@ -159,9 +165,9 @@ void config_view_unref(struct config_view *v);
 
 /* ---- config.c -------------------------------------------------------------------------------- */
 
-/* Sets served_ref and content_ref, whose names depend on the repository and the label. They do not
- * depend on a password in the repository's address, because it may change. In earlier releases they
- * did; with_password selects those names. */
+/* Sets served_ref and content_refs, whose names depend on the repository and the label. They do not
+ * depend on a password in the repository's address, because it may change. A stored
+ * mirror may still have names that do; with_password selects those. */
 void config_name_refs(struct config *self, int with_password);
 
 /* ---- sync.c ---------------------------------------------------------------------------------- */
@@ -191,17 +197,16 @@ void config_sync_resume(struct config *self);
 
 /* ---- check.c --------------------------------------------------------------------------------- */
 
-/* Checks the documents of a commit. ret_content is the commit from which to serve them. In it, each
- * invalid file has its last valid version. `good` is the content served so far, or "" if
- * there is none. Only files that differ from `good` are checked, unless `all` is set.
- * Called on the sync queue. */
-int check_commit(struct config *self, git_repository *repo, const char *commit, const char *good,
-                 int all, struct config_problems *problems, struct config_problems *left_out,
-                 char ret_content[CONFIG_COMMIT_SIZE], struct kvs_error *err);
+/* Checks the documents of a commit, and finds the commits from which to serve them. In these, each
+ * invalid file has its last valid version. Only files that differ from self->contents are checked,
+ * unless `all` is set. Called on the sync queue. */
+int check_commit(struct config *self, git_repository *repo, const char *commit, int all,
+                 struct config_problems *problems, struct config_problems *left_out,
+                 struct config_contents *ret, struct kvs_error *err);
 /* The same for a commit of another label, but only for the files that keep this application from
  * being read. Called on the read queue. */
 int check_needed(struct config *self, git_repository *repo, const char *commit,
-                 const struct asked *who, char ret_content[CONFIG_COMMIT_SIZE],
+                 const struct asked *who, enum door door, char ret_content[CONFIG_COMMIT_SIZE],
                  struct kvs_error *err);
 /* Checks all files of a commit that is not served, for validate.c, and adds hints about probable
  * mistakes. Calls left_out for each document that no application gets because of its folder. */
@@ -403,6 +408,9 @@ struct composed {
     uint32_t count, room;
     uint32_t file_count; /* number of files, including those without documents that apply */
 };
+
+#define CONFIG_BAD_SECRET                                                                          \
+    "'%.*s' was not encrypted with a key of this server: see cipher_key_file and encrypt_key_file"
 
 /* Selects the documents of an application. `content` is a commit or tree. Returns 0, KVS_ECONFLICT
  * after adding problems, or any code with err. */

@@ -322,7 +322,9 @@ static int salvage(struct config *self, const char *fresh)
     mirror_salvage(self, repo, self->mirror);
     /* Each of these fails if its commit is lost. */
     (void)mirror_ref_set(repo, self->served_ref, self->version, NULL);
-    (void)mirror_ref_set(repo, self->content_ref, self->content, NULL);
+    for (uint32_t door = 0; door < DOOR_COUNT; door++) {
+        (void)mirror_ref_set(repo, self->content_refs[door], self->contents.of[door], NULL);
+    }
     if (is_directory) {
         (void)snprintf(head, sizeof head, "refs/heads/%s", self->label);
         (void)mirror_ref_set(repo, head, self->version, NULL);

@@ -122,7 +122,7 @@ static void publish(struct config *self)
     v->looked_ns = self->looked_ns;
     v->serial = ++self->serial;
     memcpy(v->version, self->version, sizeof v->version);
-    memcpy(v->content, self->content, sizeof v->content);
+    v->contents = self->contents;
     v->problems = self->problems;
     v->left_out = self->left_out;
     why_not(self, v->why_not, sizeof v->why_not);
@@ -155,12 +155,14 @@ static void tell_problems(const struct config *self)
 /* Serves this commit, with earlier valid versions of invalid files. */
 static int take(struct config *self, git_repository *repo, const char *tip, struct kvs_error *err)
 {
-    char content[CONFIG_COMMIT_SIZE];
+    struct config_contents contents;
     struct config_problems problems, left_out;
     int all = !self->is_checked || self->problems.count > 0;
-    int rc = check_commit(self, repo, tip, self->content, all, &problems, &left_out, content, err);
+    int rc = check_commit(self, repo, tip, all, &problems, &left_out, &contents, err);
 
-    rc = rc != 0 ? rc : mirror_ref_set(repo, self->content_ref, content, err);
+    for (uint32_t door = 0; rc == 0 && door < DOOR_COUNT; door++) {
+        rc = mirror_ref_set(repo, self->content_refs[door], contents.of[door], err);
+    }
     rc = rc != 0 ? rc : mirror_ref_set(repo, self->served_ref, tip, err);
     if (rc != 0) {
         return rc;
@@ -170,7 +172,7 @@ static int take(struct config *self, git_repository *repo, const char *tip, stru
                 self->version[0] == '\0' ? "nothing" : self->version);
     }
     memcpy(self->version, tip, sizeof self->version);
-    memcpy(self->content, content, sizeof self->content);
+    self->contents = contents;
     self->problems = problems;
     self->left_out = left_out;
     self->is_checked = 1;
@@ -271,18 +273,28 @@ static void look_now(struct config *self)
     publish(self);
 }
 
+/* `otherwise` is for a mirror that has no ref for this content. */
+static void resume_content(struct config *self, git_repository *repo, enum door door,
+                           const char *otherwise)
+{
+    if (mirror_ref_get(repo, self->content_refs[door], self->contents.of[door]) != 0) {
+        memcpy(self->contents.of[door], otherwise, CONFIG_COMMIT_SIZE);
+    }
+}
+
 void config_sync_resume(struct config *self)
 {
     git_repository *repo = NULL;
     int rc = mirror_open(self, self->mirror, &repo, NULL);
 
     rc = rc != 0 ? rc : mirror_ref_get(repo, self->served_ref, self->version);
-    if (rc == KVS_ENOTFOUND) { /* an earlier release may have used another name */
+    if (rc == KVS_ENOTFOUND) { /* the stored name may depend on the password */
         config_name_refs(self, 1);
         rc = mirror_ref_get(repo, self->served_ref, self->version);
     }
-    if (rc == 0 && mirror_ref_get(repo, self->content_ref, self->content) != 0) {
-        memcpy(self->content, self->version, sizeof self->content);
+    if (rc == 0) {
+        resume_content(self, repo, DOOR_SPRING, self->version);
+        resume_content(self, repo, DOOR_OWN, self->contents.of[DOOR_SPRING]);
     }
     config_name_refs(self, 0);
     git_repository_free(repo);

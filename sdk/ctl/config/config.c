@@ -227,8 +227,7 @@ void problems_print(struct ctl *ctl, FILE *to, const json_t *list, const char *b
         (void)fprintf(to, ": %s%s\n", shown(ctl, s_of(p, "detail")),
                       strcmp(serving, "last good version") == 0
                           ? ". Its last good version is served"
-                      : strcmp(serving, "the rest") == 0 ? ". The rest of it is served"
-                                                         : "");
+                          : "");
     }
 }
 

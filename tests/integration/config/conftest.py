@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: MIT
 """The config server serves what its source has, or says why not.
 
-    test_secrets.py  /encrypt and /decrypt
+    test_secrets.py  /encrypt and /decrypt, and secrets that cannot be decrypted
+    test_owners.py   a token for one application gets nothing of another
     test_etags.py    an ETag changes with the body
     test_fetches.py  shallow sources, changes of `depth`, and the home folder
     test_folders.py  backend: directory

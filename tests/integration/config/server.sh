@@ -325,12 +325,12 @@ YAML
     expect_json .config.client '"${HOME}"'
     expect_json '[.config.password, .config.again]' '["s3cret: \"x\"","s3cret: \"x\""]'
     good=$head
-    printf "a: 1\nb: '{cipher}AAAA'\n" >"$repo/shop.yaml" # clients get everything else
+    printf "a: 1\nb: '{cipher}AAAA'\n" >"$repo/shop.yaml"
     commit 'sealed by others'
     refresh
-    expect_json '.refused.problems[0] | [.file, .line, .serving]' '["shop.yaml",2,"the rest"]'
+    expect_json '.refused.problems[0] | [.file, .line, .serving]' '["shop.yaml",2,"last good version"]'
     request GET /v1/config/shop/dev
-    expect_json '[.config.a, .config.invalid, .config.b]' '[1,{"b":"<n/a>"},null]'
+    expect_json '[.version, .config.same, .config.invalid]' "[\"$good\",8080,null]"
     printf 'a: ${nowhere}\nb: ${c}\nc: ${b}\nd: ${PORT:8080}\n' >"$repo/lost.yaml" # clients may know this name
     in_repo reset --quiet --hard "$good"
     commit lost

@@ -43,10 +43,12 @@ class Site(Single):
 
     wrapper = AS_USER if os.getuid() == 0 else ()
 
-    def __init__(self, version, home, env=None, **settings):
+    def __init__(self, version, home, env=None, node=(), token=None, **settings):
+        """`token` is sent with each request that has no headers of its own."""
+        self.login = [("Authorization", "Bearer " + token)] if token else []
         self.settings = {"interval": "1h", **settings}
         env = {"HOME": str(home), "XDG_CONFIG_HOME": "", **(env or {})}
-        super().__init__(version, "node.threads=1", config="config", env=env)
+        super().__init__(version, "node.threads=1", *node, config="config", env=env)
 
     def start(self):
         settings = self.settings.items()
@@ -63,10 +65,10 @@ class Site(Single):
         self.start()
 
     def get(self, target, *headers):
-        return self.ask("GET", target, None, headers)
+        return self.ask("GET", target, None, headers or self.login)
 
     def refresh(self):
-        self.status = self.ask("POST", "/v1/config/refresh", b"").json()
+        self.status = self.ask("POST", "/v1/config/refresh", b"", self.login).json()
         return self.status
 
     def problems(self):

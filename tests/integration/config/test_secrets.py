@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: MIT
 """/decrypt and applications get back the secret that was meant, with each kind of key."""
 import subprocess
+from pathlib import Path
 from urllib.parse import quote_plus
 
 import pytest
-from sites import commit
+from sites import Site, commit
 
 TEXT, FORM = "text/plain", "application/x-www-form-urlencoded"
 
@@ -65,3 +66,44 @@ def test_prefixes(site, origin):
     commit(origin, {"shop.yml": "\n".join(lines)})
     assert not site.problems()
     assert list(site.config_of("shop").values()) == list(meant.values())
+
+
+def sealed_file(site: Site, secret: str) -> str:
+    return f"key: '{{cipher}}{post(site, '/encrypt', secret)}'\npool: 2\n"
+
+
+def spring_source(site: Site) -> object:
+    return site.get("/shop/prod").json()["propertySources"][0]["source"]
+
+
+def test_bad_secret_breaks_its_file(site: Site, origin: Path) -> None:
+    files = {"application.yml": "key: for-development", "shop.yml": sealed_file(site, "a")}
+    good = commit(origin, files)
+    assert not site.problems()
+    commit(origin, {"shop.yml": "key: '{cipher}00'\npool: 3", "mail.yml": "b: '{cipher}00'"})
+    for _ in "before a restart", "after it":
+        serving = {file: p["serving"] for file, p in site.problems().items()}
+        assert serving == {"shop.yml": "last good version", "mail.yml": "nothing"}
+        answer = site.get("/v1/config/shop/prod").json()
+        assert (answer["version"], answer["config"]) == (good, {"key": "a", "pool": 2})
+        assert site.config_of("mail") == 409
+        assert spring_source(site) == {"invalid.key": "<n/a>", "pool": 3}
+        site.restart()
+    commit(origin, {"shop.yml": "key: ["})
+    assert site.problems()["shop.yml"]["serving"] == "last good version"
+    assert site.config_of("shop") == {"key": "a", "pool": 2}
+    commit(origin, {"shop.yml": sealed_file(site, "b")})
+    assert "shop.yml" not in site.problems()
+    assert site.config_of("shop") == {"key": "b", "pool": 2}
+
+
+def test_lost_key_brings_no_overridden_value_back(site: Site, origin: Path) -> None:
+    commit(origin, {"application.yml": "key: for-development"})
+    tip = commit(origin, {"shop.yml": sealed_file(site, "a")})
+    assert not site.problems()
+    site.restart(cipher_key_file="", encrypt_key_file="")
+    assert site.problems()["shop.yml"]["serving"] == "nothing"
+    for route in "", f"/{tip}", f"/main/changes?from={tip}":
+        answer = site.get("/v1/config/shop/prod" + route)
+        assert answer.status == 409 and b"shop.yml:1:6: 'key' was not" in answer.body
+    assert spring_source(site) == {"invalid.key": "<n/a>", "pool": 2}

@@ -57,7 +57,7 @@ const char *config_problem_text(const struct config_problem *p, char *buf, size_
 
 void config_problem_list(struct kvs_buf *b, const struct config_problems *p)
 {
-    static const char *const SERVING[] = {"nothing", "last good version", "the rest"};
+    static const char *const SERVING[] = {"nothing", "last good version"};
 
     kvs_buf_append_str(b, "[");
     for (uint32_t i = 0; i < p->count && i < CONFIG_PROBLEM_MAX; i++) {

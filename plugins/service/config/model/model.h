@@ -38,6 +38,7 @@
 extern const struct kvs_mem_tag config_memory;
 
 enum door { DOOR_OWN = 0, DOOR_SPRING = 1 };
+#define DOOR_COUNT 2u
 
 /* Which keys with dots are nested for our own clients. */
 enum nesting {
@@ -48,8 +49,8 @@ enum nesting {
 
 /* ---- problems -------------------------------------------------------------------------------- */
 
-/* Which part of a file with a problem is served. */
-enum config_serving { SERVING_NOTHING = 0, SERVING_GOOD_VERSION = 1, SERVING_THE_REST = 2 };
+/* What is served in place of a file with a problem. */
+enum config_serving { SERVING_NOTHING = 0, SERVING_GOOD_VERSION = 1 };
 
 struct config_problem {
     char path[128];
