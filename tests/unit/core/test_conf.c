@@ -382,7 +382,7 @@ static void test_conf__served__other_programs_sections_are_not_read(void **state
         "{\"version\":\"abc\",\"config\":{\"db\":{\"url\":\"${NO_SUCH_DB}/${db.name}\"},"
         "\"deep\":[[[[[[[[[[[[[[[[1]]]]]]]]]]]]]]]],\"\":1,\"node\":{\"id\":\"a\"},\"nodes\":2},"
         "\"origins\":{\"db.url\":\"s.yaml:1:1\",\"node.id\":\"s.yaml:3:7\"}}";
-    struct kvs__conf *c = kvs__conf_load_served(NULL, NULL, 0, SERVED, KVS__READ_AS_MEANT);
+    struct kvs__conf *c = kvs__conf_load_served(NULL, NULL, 0, SERVED);
     char origin[KVS__CONF_ORIGIN_SIZE];
 
     (void)state;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * A setting means the same in every spelling and place, and the later one wins. What must stay as
- * it was before 0.9.0 gets a warning. */
+ * A setting means the same in every spelling and place, and the later one wins. An ambiguous
+ * choice of the data, the zone or the keys is an error. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -160,8 +160,7 @@ static struct kvs__conf *conf_draw(struct model *m)
         kvs_buf_append(b, "", 1);
         sets[place] = b->ptr;
     }
-    c = kvs__conf_load_served(FILES[0], sets + SERVED + 1, set_count, sets[SERVED],
-                              KVS__READ_AS_MEANT);
+    c = kvs__conf_load_served(FILES[0], sets + SERVED + 1, set_count, sets[SERVED]);
     for (uint32_t place = 0; place <= SERVED + set_count; place++) {
         kvs_buf_fini(&texts[place]);
     }
@@ -200,7 +199,6 @@ static void test_spellings__generated_sources__give_the_last_value_and_its_origi
 
         kvs__conf_apply(c, section, SECTION, OPTS, &o);
         assert_string_equal(conf_problems(c), "");
-        assert_null(kvs__conf_readings(c)->warnings);
         for (uint32_t i = 0; i < SETTING_COUNT; i++) {
             char text[KVS__CONF_ORIGIN_SIZE];
             const char *origin = kvs__conf_origin(kvs__conf_opt_node(section, SETTINGS[i]), text);
@@ -257,7 +255,7 @@ static void test_spellings__served__the_later_file_wins_in_any_place_of_the_resp
                        "{\"version\": \"v\", \"sources\": [\"a\", \"b\"], \"config\": {%s}, "
                        "\"origins\": {\"node.log.level\": \"%c:1\", \"node.log.level\": \"%c:1\"}}",
                        config, files[0], files[1]);
-        c = kvs__conf_load_served(NULL, NULL, 0, text, KVS__READ_AS_MEANT);
+        c = kvs__conf_load_served(NULL, NULL, 0, text);
         level = kvs__conf_opt_node(kvs__conf_root(c), "node.log.level");
         assert_string_equal(conf_problems(c), "");
         assert_string_equal(level->text, "bb");
@@ -266,43 +264,41 @@ static void test_spellings__served__the_later_file_wins_in_any_place_of_the_resp
     }
 }
 
-static void test_spellings__what_would_do_harm__is_read_as_before_with_a_warning(void **state)
+static void test_spellings__ambiguous_data_zone_or_keys__are_refused(void **state)
 {
     static const struct {
-        const char *path, *text, *value, *warning;
+        const char *text, *set, *error;
     } CASES[] = {
-        {"node.data_dir", "${KVS_T_SET:-${B}}/a", "seven}/a", "the data would be left behind"},
-        {"node.rack", "${KVS_T_UNSET:-${KVS_T_SET}}", "${KVS_T_SET}", "the zone would change"},
-        {"p.file", "${KVS_T_SET:-${B}}.log", "seven}.log", "a file of that name"},
-        {"p.file", "${KVS_T_SET:-${B}}.other", "seven.other", NULL},
-        {"p.spring", "${KVS_T_UNSET:-${db.host}}", "${db.host}", "it would be an error"},
-        {"p.unset", "${KVS_T_UNSET:-${KVS_T_UNSET}}", "${KVS_T_UNSET}", "it would be an error"},
+        {"node.data_dir: ${KVS_T_SET:-${B}}/a", "a=1", "node.data_dir: must not have a ${..}"},
+        {"node.data_dir: ${KVS_T_UNSET:-${KVS_T_SET}}", "a=1", "start without its data"},
+        {"node.data_dir: ${KVS_T_SET:-${B}}", "node.data_dir=/a", NULL},
+        {"node.data_dir: ${KVS_T_UNSET:-/a}/${KVS_T_SET}", "a=1", NULL},
+        {"node.rack: ${KVS_T_UNSET:-${KVS_T_SET}}", "a=1", "change its zone"},
+        {"node.encryption.key_command: [a, '${KVS_T_SET:-${B}}']", "a=1", "other keys"},
+        {"node.encryption.key_file: ${KVS_T_UNSET:-${KVS_T_SET}}", "a=1", NULL},
+        {"p.file: ${KVS_T_UNSET:-${KVS_T_UNSET}}", "a=1", "'KVS_T_UNSET' is not set"},
+        {"node: {encryption: {}, encryption.key_file: a}", "node.encryption.key_file=b",
+         "c.yaml:1:45: error: node.encryption.key_file: has another value in another spelling at "
+         "--set"},
+        {"node: {encryption: {}, encryption.key_command: [a]}", "node.encryption.key_command=[b]",
+         "other keys"},
+        {"node: {access: {}, access.cluster_secret_file: a}", "node.access.cluster_secret_file=b",
+         "other keys"},
+        {"node: {encryption: {}, encryption.key_file: a}", "node.encryption.key_file=a", NULL},
+        {"node: {encryption: {key_file: a}}", "node.encryption.key_file=b", NULL},
     };
 
     (void)state;
     assert_int_equal(setenv("KVS_T_SET", "seven", 1), 0);
-    conf_put("conf.d/seven}.log", "", 0);
     for (size_t i = 0; i < KVS_ARRAY_COUNT(CASES); i++) {
-        const struct kvs__conf_warning *w;
-        char text[200];
-        struct kvs__conf *c;
+        struct kvs__conf *c = conf_of(CASES[i].text, &CASES[i].set, 1);
 
-        (void)snprintf(text, sizeof text, "node: {data_dir: conf.d}\n%s: '%s'\n", CASES[i].path,
-                       CASES[i].text);
-        c = conf_of(text, NULL, 0);
-        w = kvs__conf_readings(c)->warnings;
-        assert_string_equal(conf_problems(c), "");
-        assert_string_equal(kvs__conf_opt_node(kvs__conf_root(c), CASES[i].path)->text,
-                            CASES[i].value);
-        assert_int_equal(w == NULL, CASES[i].warning == NULL);
-        if (w != NULL) {
-            assert_non_null(strstr(w->text, CASES[i].warning));
-            assert_int_equal(w->at->line, 2);
-            assert_null(w->next);
+        assert_int_equal(kvs__conf_errors(c), CASES[i].error != NULL);
+        if (CASES[i].error != NULL) {
+            assert_non_null(strstr(conf_problems(c), CASES[i].error));
         }
         kvs__conf_free(c);
     }
-    assert_int_equal(unlink("conf.d/seven}.log"), 0);
 }
 
 int main(void)
@@ -311,7 +307,7 @@ int main(void)
         cmocka_unit_test(test_spellings__generated_sources__give_the_last_value_and_its_origin),
         cmocka_unit_test(test_spellings__map__may_have_a_value_and_members_under_one_name),
         cmocka_unit_test(test_spellings__served__the_later_file_wins_in_any_place_of_the_response),
-        cmocka_unit_test(test_spellings__what_would_do_harm__is_read_as_before_with_a_warning),
+        cmocka_unit_test(test_spellings__ambiguous_data_zone_or_keys__are_refused),
     };
 
     return cmocka_run_group_tests(tests, conf_world_setup, conf_world_teardown);

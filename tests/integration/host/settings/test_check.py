@@ -124,7 +124,7 @@ def printed(s, name, *settings):
     ).split()[1:]
 
 
-def test_later_spelling_wins_unless_the_server_would_not_start(server, tmp_path):
+def test_later_spelling_wins(server, tmp_path):
     tokens = tmp_path / "tokens"
     subprocess.run(
         [server.process.args[0], "token", "new", "--role=admin", f"--file={tokens}"],
@@ -138,26 +138,13 @@ def test_later_spelling_wins_unless_the_server_would_not_start(server, tmp_path)
     assert printed(server, name) == [str(tokens), "#", f"{file}:3:23"]
     assert printed(server, name, name + "=") == ['""', "#", "--set"]
     assert check(server, name + "=") == (0, "")
-
-    missing = f"{name}={tmp_path}/none"
-    assert printed(server, name, missing) == [str(tokens), "#", f"{file}:3:23"]
-    status, said = check(server, missing)
-    assert (
-        status == 0
-        and f"{file}:3:23: warning: {name}: holds instead of the later value from --set"
-        in said
-    )
-    server.start(missing)
-    until("a warning", lambda: f"{file}:3:23: {name}" in server.log())
-    until("a refusal", lambda: server.ask("GET", "/v1/tables")[0] == 401)
+    assert check(server, f"{name}={tmp_path}/none")[0] == 2
 
 
 def test_variable_within_a_default(server, tmp_path, monkeypatch):
     monkeypatch.setenv("INNER", "debug")
     file = tmp_path / "etc/conf.d/a.yaml"
-    file.write_text(
-        "node.log.level: ${OUTER:-${INNER}}\nnode.rack: ${OUTER:-${INNER}}\n"
-    )
+    file.write_text("node.log.level: ${OUTER:-${INNER}}\n")
     assert printed(server, "node.log.level") == [
         "debug",
         "#",
@@ -165,13 +152,20 @@ def test_variable_within_a_default(server, tmp_path, monkeypatch):
         "(environment",
         "INNER)",
     ]
-    assert printed(server, "node.rack")[0] == '"${INNER}"'
-    status, said = check(server)
-    assert (
-        status == 0
-        and said.count("warning") == 1
-        and f"{file}:2:12: warning: node.rack" in said
+
+
+def test_ambiguous_data_directory_is_not_created(
+    source: Path, build: Path, tmp_path: Path
+) -> None:
+    words = [str(build / "bin/kvsd"), "-c", str(source / "etc/standalone.yaml")]
+    words += ["--set=plugins.transport.rest.listen=127.0.0.1:0"]
+    words += ["--set=node.data_dir=${OUTER:-${INNER}}"]
+    env = {"OUTER": str(tmp_path / "data")}
+    done = subprocess.run(
+        words, cwd=tmp_path, env=env, capture_output=True, text=True, timeout=60
     )
+    assert done.returncode == 2 and "could start without its data" in done.stderr
+    assert not list(tmp_path.iterdir())
 
 
 def test_a_mistake_brings_no_overridden_value_back(server, tmp_path):
@@ -194,7 +188,7 @@ def test_a_mistake_brings_no_overridden_value_back(server, tmp_path):
     assert check(server)[0] == 2
 
 
-def test_two_spellings_keep_the_key_file(server, tmp_path):
+def test_two_spellings_of_the_key_file_are_refused(server, tmp_path):
     for name in "ab":
         (tmp_path / name).write_text(name * 64)
         (tmp_path / name).chmod(0o600)
@@ -202,5 +196,5 @@ def test_two_spellings_keep_the_key_file(server, tmp_path):
     (tmp_path / "etc/conf.d/a.yaml").write_text(
         f"node: {{encryption: {{}}, encryption.key_file: {tmp_path}/a}}"
     )
-    assert printed(server, name, f"{name}={tmp_path}/b")[0] == f"{tmp_path}/a"
-    assert "the keys would change" in check(server, f"{name}={tmp_path}/b")[1]
+    status, said = check(server, f"{name}={tmp_path}/b")
+    assert status == 2 and "could use other keys. Remove one of them" in said
