@@ -77,7 +77,7 @@ static void check_yaml(struct tree *t, struct kvs_arena *arena, const struct kvs
     kvs_buf_init(&yaml, arena->host, &config_memory);
     kvs_buf_init(&again, arena->host, &config_memory);
     value_yaml(&yaml, &t->root, arena);
-    d = document_parse(arena, "again.yaml", kvs_buf_slice(&yaml), DOOR_SPRING, NEST_UNQUOTED,
+    d = document_parse(arena, "again.yaml", kvs_buf_slice(&yaml), DOOR_SPRING,
                        &problems);
     tree_init(&back, DOOR_SPRING, arena);
     if (problems.count == 0 && lay(&back, d, 1, &problems) == 0) {
@@ -98,9 +98,9 @@ static void check_door(enum door door, struct kvs_slice base, struct kvs_slice o
     struct tree t;
     int rc = 0;
 
-    files[0] = document_parse(arena, "base.yaml", base, door, NEST_UNQUOTED, &problems);
-    files[1] = document_parse(arena, "over.yml", over, door, NEST_UNQUOTED, &problems);
-    files[2] = document_parse(arena, "over.properties", over, door, NEST_UNQUOTED, &problems);
+    files[0] = document_parse(arena, "base.yaml", base, door, &problems);
+    files[1] = document_parse(arena, "over.yml", over, door, &problems);
+    files[2] = document_parse(arena, "over.properties", over, door, &problems);
     problems.count = 0;
     tree_init(&t, door, arena);
     r = tree_resolver(&t, &problems);

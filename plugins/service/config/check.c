@@ -126,7 +126,7 @@ static int check_file(struct check *c, git_tree *tree, const char *path, struct 
 
     *ret = NULL;
     if (rc == 0) {
-        *ret = document_parse(arena, path, text, DOOR_OWN, (enum nesting)c->self->conf->nesting,
+        *ret = document_parse(arena, path, text, DOOR_OWN,
                               problems);
         return problems->no_memory ? kvs_err(c->err, KVS_ENOMEM, "out of memory") : 0;
     }

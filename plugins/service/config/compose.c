@@ -256,7 +256,7 @@ static int read_file(struct work *w, const git_tree *folder, const char *file, c
         return rc;
     }
     w->out->file_count++;
-    d = document_parse(w->arena, path, text, w->door, (enum nesting)w->self->conf->nesting,
+    d = document_parse(w->arena, path, text, w->door,
                        w->problems);
     if (w->problems->no_memory) {
         return kvs_err(w->err, KVS_ENOMEM, "out of memory");

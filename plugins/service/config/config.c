@@ -16,7 +16,6 @@
 const struct kvs_mem_tag config_memory = {"config"};
 
 static const char *const BACKENDS[] = {"git", "directory", NULL};
-static const char *const NESTINGS[] = {"unquoted", "all", "none", NULL};
 
 #define AT(field) offsetof(struct config_conf, field)
 
@@ -32,14 +31,13 @@ static const struct kvs_opt OPTIONS[] = {
     {"default_label", KVS_OPT_STR, 0, "main", 1, CONFIG_NAME_MAX, AT(default_label), NULL,
      "The branch, tag or commit that is served by default. 'main' also finds 'master'."},
     {"label", KVS_OPT_STR, 0, NULL, 0, CONFIG_NAME_MAX, AT(label), NULL,
-     "Former name of default_label."},
+     "Another name of default_label."},
     {"search_paths", KVS_OPT_LIST, KVS_OPT_COMMAS, NULL, 0, 0, AT(search_paths), NULL,
      "Folders to read in addition to the top level: shared,{application},sites/*. ** matches any "
      "depth. {application}, "
      "{profile} and {label} stand for the names in the request."},
-    {"nest_keys", KVS_OPT_ENUM, 0, "unquoted", 0, 0, AT(nesting), NESTINGS,
-     "Which keys with dots are nested under /v1: those without quotes; all, as in kvs 0.2; or none "
-     "of YAML files, as in kvs 0.1."},
+    {"nest_keys", KVS_OPT_STR, 0, "unquoted", 0, 0, AT(nest_keys), NULL,
+     "Has no effect, and must be 'unquoted': keys with dots are nested unless they are in quotes."},
     {"overrides", KVS_OPT_LIST, KVS_OPT_MAP | KVS_OPT_SECRET, NULL, 0, 0, AT(overrides), NULL,
      "Values that override all documents: {db.pool: 20}."},
     {"depth", KVS_OPT_INT, 0, "0", 0, 1000000, AT(depth), NULL,
@@ -92,7 +90,14 @@ void config_name_refs(struct config *self, int with_password)
 
 static int check(const void *conf, struct kvs_error *err)
 {
-    return source_repository_ok(conf, err);
+    const struct config_conf *c = conf;
+
+    if (strcmp(c->nest_keys, "unquoted") != 0) {
+        return kvs_err(err, KVS_EINVAL,
+                       "nest_keys: only 'unquoted' is possible. Remove this setting. In your files, "
+                       "put quotes around the keys with dots that must stay whole, and no others");
+    }
+    return source_repository_ok(c, err);
 }
 
 static void fini(void *arg)

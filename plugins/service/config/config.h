@@ -75,9 +75,9 @@
 struct config_conf {
     const char *repository, *default_label, *label, *cipher_key_file, *encrypt_key_file;
     const char *webhook_secret_file, *username, *password_file, *key_file, *known_hosts;
+    const char *nest_keys;
     struct kvs_str_list search_paths, overrides;
     uint32_t backend; /* enum config_backend */
-    uint32_t nesting; /* enum nesting */
     uint32_t serves_clones;
     uint64_t interval_ms, timeout_ms;
     int64_t depth; /* number of commits fetched of a branch; 0: all */

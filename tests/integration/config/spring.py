@@ -271,7 +271,7 @@ def check_options(server, token, admin):
         expect(ask(target), 403, "forbidden")
     for target in ("/shop/x/main/secret.yml", "/shop/x/main/secret/secret.yml", "/shop/x/main/secret/key.txt"):
         expect(ask(target, who=admin), 200)
-        expect(ask(target), 404)
+        expect(ask(target), 403)
     answer = expect(server.ask("GET", "/shop/x"), 401, headers=["WWW-Authenticate"])
     check(answer.header("WWW-Authenticate").startswith("Basic realm="), "how to log in", answer)
     expect(ask("/shop/x", who="wrong"), 401)
@@ -318,7 +318,7 @@ def check_two_stars(work):
     got = [values["a"] for _, values in sources(server.ask("GET", "/shop/x", headers=login))]
     check(got == ["x/y/z/conf", "x/conf", "a/b/c", "a/b"], f"{got}")
     expect(server.ask("GET", "/shop/x/main/a/b/c/shop.yml", headers=login), 200)
-    expect(server.ask("GET", "/shop/x/main/a/b/c/secret.yml", headers=login), 404)
+    expect(server.ask("GET", "/shop/x/main/a/b/c/secret.yml", headers=login), 403)
     server.stop()
 
 

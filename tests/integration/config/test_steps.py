@@ -19,7 +19,6 @@ SETTINGS = {
     "backend": ["git", "directory"],
     "default_label": ["main", "live"],
     "depth": [0, 0, 1, 2],
-    "nest_keys": ["unquoted", "none"],
     "overrides": ["{db: east}", "{db: west}"],
     "search_paths": ["[shared]", "['{application}']", "[shared,'{application}']"],
     "serve_clones": ["true", "false"],

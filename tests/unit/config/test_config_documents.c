@@ -161,7 +161,7 @@ static void test_yaml__what_snakeyaml_reads__is_read(void **state)
                                               kvs_slice("\xff\xfe"
                                                         "a\0:\0 \0\xe4\0",
                                                         10),
-                                              DOOR_OWN, NEST_UNQUOTED, &problems);
+                                              DOOR_OWN, &problems);
 
     (void)state;
     assert_string_equal(d->root.child->text.ptr, "\xc3\xa4");

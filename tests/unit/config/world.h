@@ -37,7 +37,7 @@ static int close_world(void **state)
 
 static struct document *parse_for(enum door door, const char *path, const char *text)
 {
-    return document_parse(&arena, path, kvs_slice_str(text), door, NEST_UNQUOTED, &problems);
+    return document_parse(&arena, path, kvs_slice_str(text), door, &problems);
 }
 
 static struct document *parse(const char *path, const char *text)

@@ -155,7 +155,6 @@ int reader_put(struct reader *r, const struct value *value)
     v->key = key;
     v->own = own;
     v->path = r->path;
-    v->replaces = r->nesting == NEST_ALL;
     return 0;
 }
 
@@ -182,14 +181,13 @@ int document_is_one(const char *path)
 }
 
 struct document *document_parse(struct kvs_arena *arena, const char *path, struct kvs_slice text,
-                                enum door door, enum nesting nesting,
+                                enum door door,
                                 struct config_problems *problems)
 {
     struct reader r = {.arena = arena,
                        .path = path,
                        .text = text,
                        .door = door,
-                       .nesting = door == DOOR_OWN ? nesting : NEST_UNQUOTED,
                        .problems = problems,
                        .all = {.arena = arena},
                        .room = text.len + CONFIG_GROWN_MAX};

@@ -40,13 +40,6 @@ extern const struct kvs_mem_tag config_memory;
 enum door { DOOR_OWN = 0, DOOR_SPRING = 1 };
 #define DOOR_COUNT 2u
 
-/* Which keys with dots are nested for our own clients. */
-enum nesting {
-    NEST_UNQUOTED = 0,
-    NEST_ALL = 1,  /* as in 0.2.0, where a name also has either a value or members */
-    NEST_NONE = 2, /* of YAML, as in ba76ec6 */
-};
-
 /* ---- problems -------------------------------------------------------------------------------- */
 
 /* What is served in place of a file with a problem. */
@@ -113,7 +106,6 @@ struct value {
     /* In documents: the length of `own` up to the end of the last key that was written with dots.
      * In trees: not 0 if such a key leads to this value or through it. */
     uint32_t dotted_len;
-    uint32_t replaces;  /* in documents: it replaces a value of another kind; see NEST_ALL */
     uint32_t has_whole; /* the name of a child has dots */
     uint32_t state;     /* VALUE_IS_FINAL; otherwise used by values.c */
 };
@@ -154,7 +146,6 @@ struct reader {
     const char *path;
     struct kvs_slice text;
     enum door door;
-    enum nesting nesting;
     struct config_problems *problems;
     struct values all;
     struct document *first, *last;
@@ -167,7 +158,7 @@ int document_is_one(const char *path);
 /* Parses the documents of a file. Returns NULL if it has none, after adding problems, or after
  * setting problems->no_memory. */
 struct document *document_parse(struct kvs_arena *arena, const char *path, struct kvs_slice text,
-                                enum door door, enum nesting nesting,
+                                enum door door,
                                 struct config_problems *problems);
 /* For parsers. reader_begin starts a document; reader_put adds a value to it, replacing an earlier
  * one with the same key; reader_complain adds a problem. They return nonzero after adding a

@@ -167,10 +167,10 @@ static int is_scalar(const struct value *v)
 
 /* Whether `at`, which is not empty, remains when something of another kind gets its name. */
 static int keeps_both(const struct tree *t, const struct value *at, uint32_t kind,
-                      const struct value *flat, uint32_t rank, int is_dotted)
+                      uint32_t rank, int is_dotted)
 {
-    if (flat->replaces || at->rank == rank) {
-        return !flat->replaces;
+    if (at->rank == rank) {
+        return 1;
     }
     return (at->kind == VALUE_MAP || kind == VALUE_MAP) &&
            (t->door == DOOR_SPRING || is_dotted || at->dotted_len > 0);
@@ -201,7 +201,7 @@ static int enter(struct tree *t, struct value *at, uint32_t kind, const struct v
 
     if (at->kind == kind && (kind == VALUE_MAP || at->rank == rank)) {
         /* it remains */
-    } else if (!is_empty && keeps_both(t, at, kind, flat, rank, is_dotted)) {
+    } else if (!is_empty && keeps_both(t, at, kind, rank, is_dotted)) {
         if (make_map(t, at) != 0) {
             return KVS_ENOMEM;
         }
@@ -221,7 +221,7 @@ static int enter(struct tree *t, struct value *at, uint32_t kind, const struct v
 static int set_leaf(struct tree *t, struct value *at, const struct value *leaf, uint32_t rank,
                     int is_dotted)
 {
-    if (at->count > 0 && is_scalar(leaf) && keeps_both(t, at, leaf->kind, leaf, rank, is_dotted)) {
+    if (at->count > 0 && is_scalar(leaf) && keeps_both(t, at, leaf->kind, rank, is_dotted)) {
         at->kind = VALUE_MAP;
         at->rank = at->rank > rank ? at->rank : rank;
         at->dotted_len |= (uint32_t)is_dotted;

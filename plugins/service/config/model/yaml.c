@@ -179,15 +179,12 @@ static int settle_pairs(struct yaml *y, struct pairs *all, const struct value *n
 
 /* Whether a key in quotes would otherwise be split. "[a.b]" and "list[0]" mean what they do for
  * Spring; YAML has no other way to write them. */
-static int stays_whole(const struct node *key, enum nesting nesting)
+static int stays_whole(const struct node *key)
 {
     struct kvs_slice s = key->text;
     const char *open = memchr(s.ptr, '[', s.len), *close = memchr(s.ptr, ']', s.len);
     int has_dot = memchr(s.ptr, '.', s.len) != NULL;
 
-    if (nesting != NEST_UNQUOTED) {
-        return s.len == 0 || (nesting == NEST_NONE && (has_dot || open != NULL));
-    }
     if (key->kind != NODE_TEXT || (open == s.ptr && close == s.ptr + s.len - 1 && s.len > 2)) {
         return 0;
     }
@@ -203,7 +200,7 @@ static void push_key(struct yaml *y, const struct node *key)
     struct value word = {.kind = key->kind == NODE_WORD && !has_tag(key, "str") ? VALUE_WORD
                                                                                 : VALUE_TEXT,
                          .text = name};
-    size_t is_whole = y->r->door == DOOR_OWN && stays_whole(key, y->r->nesting);
+    size_t is_whole = y->r->door == DOOR_OWN && stays_whole(key);
     int is_bracket = name.ptr[0] == '[';
 
     kvs_buf_append_str(&y->own, y->own.len == 0 || (is_bracket && !is_whole) ? "" : ".");
