@@ -1,151 +1,145 @@
 /* SPDX-License-Identifier: MIT
  *
- * Converts YAML text into our tree, using libfyaml; see conf.h. */
-#include <libfyaml.h>
-#include <stdlib.h>
-
+ * Builds our tree from the events of libyaml; see conf.h. */
 #include "base/mem.h"
 #include "conf/conf.h"
-#include "kvs/method.h"
+#include "yaml/fault.h"
 
-KVS_STATIC_ASSERT((unsigned)FYNS_SINGLE_QUOTED == KVS_YAML_SINGLE &&
-                      (unsigned)FYNS_FOLDED == KVS_YAML_FOLDED,
-                  "styles are those of libfyaml");
+/* YAML reads the star in `--set listen=*:9200` as an alias, but a --set option has no anchors. So
+ * libyaml gets U+FDD0 in place of each star. Unicode reserves it for such internal use. */
+#define STAR "\xef\xb7\x90"
 
 struct reader {
     struct kvs__conf *conf;
     const struct kvs__source *source;
+    struct kvs_slice text; /* as libyaml gets it */
+    yaml_parser_t parser;
+    yaml_event_t event; /* the current one */
+    int has_failed;     /* that was reported, and no further event follows */
 };
 
-static struct kvs__node *read_node(struct reader *r, struct fy_node *fyn, uint32_t depth);
-
-static void complain(struct reader *r, struct kvs__node *at, const char *message)
+static void fail(struct reader *r, uint32_t line, uint32_t col, const char *message)
 {
-    at->broken = 1;
-    kvs__conf_error_at(r->conf, r->source, at->line, at->col, message);
+    kvs__conf_unreadable_at(r->conf, r->source, line, col, message);
+    r->has_failed = 1;
 }
 
-static void unreadable(struct reader *r, int line, int column, const char *message)
+static void report(struct reader *r)
 {
-    kvs__conf_unreadable_at(r->conf, r->source, line < 1 ? 1 : (uint32_t)line,
-                            column < 1 ? 1 : (uint32_t)column, message);
+    struct yaml_fault f = yaml_fault_of(&r->parser, r->text);
+    char message[256];
+
+    (void)snprintf(message, sizeof message, "%s%s", f.text,
+                   r->source->is_file ? ""
+                                      : ". Put it in quotes to make it text: 'path=\"value\"'");
+    fail(r, f.line, f.column, message);
+    if (yaml_fault_find_blank(r->text, &f)) {
+        fail(r, f.line, f.column, f.text);
+    }
+}
+
+/* Moves to the next event. Returns 0 if it is of the type `end`, or after a failure. */
+static int next(struct reader *r, yaml_event_type_t end)
+{
+    yaml_event_delete(&r->event);
+    if (!r->has_failed && !yaml_parser_parse(&r->parser, &r->event)) {
+        report(r);
+    }
+    return !r->has_failed && r->event.type != end;
 }
 
 /* ---- nodes ----------------------------------------------------------------------------------- */
 
-static void locate(struct kvs__node *n, struct fy_node *fyn)
-{
-    struct fy_token *token = fy_node_get_scalar_token(fyn);
-    const struct fy_mark *mark = token == NULL ? NULL : fy_token_start_mark(token);
+static struct kvs__node *read_node(struct reader *r, uint32_t depth);
 
-    if (mark != NULL) {
-        n->line = (uint32_t)mark->line + 1;
-        n->col = (uint32_t)mark->column + 1;
-    }
+static uint32_t line_of(const yaml_event_t *e)
+{
+    return (uint32_t)e->start_mark.line + 1;
 }
 
-/* YAML reads the star in `--set listen=*:9200` as an alias. A --set option has no anchors that an
- * alias could refer to, so it is taken literally. */
-static const char *with_star(struct reader *r, const char *name, size_t *len)
+/* Of a text in quotes, this is the column of its first character. */
+static uint32_t column_of(const yaml_event_t *e)
 {
-    char *text = kvs__conf_alloc(r->conf, *len + 2);
+    int is_quoted =
+        e->type == YAML_SCALAR_EVENT && (e->data.scalar.style == YAML_SINGLE_QUOTED_SCALAR_STYLE ||
+                                         e->data.scalar.style == YAML_DOUBLE_QUOTED_SCALAR_STYLE);
 
-    text[0] = '*';
-    memcpy(text + 1, name, *len);
-    *len += 1;
-    return text;
+    return (uint32_t)e->start_mark.column + (is_quoted ? 2 : 1);
 }
 
-/* The text of a scalar, allocated by the configuration. */
-static const char *scalar_text(struct reader *r, struct fy_node *fyn, size_t *ret_len)
+/* The text of the current scalar, up to its first NUL. */
+static const char *scalar_text(struct reader *r)
 {
-    struct fy_token *token = fy_node_get_scalar_token(fyn);
-    const struct fy_mark *mark = token == NULL ? NULL : fy_token_start_mark(token);
-    const char *text = fy_node_get_scalar(fyn, ret_len);
-    struct kvs_arena arena;
-    struct kvs_slice whole;
+    const char *from = (const char *)r->event.data.scalar.value;
+    char *text = kvs__conf_alloc(r->conf, strlen(from) + 1), *to = text;
 
-    kvs_arena_init(&arena, kvs__mem_host(), NULL, 0);
-    if (mark != NULL && kvs_yaml_text(&arena, kvs_slice_str(r->source->text), mark->input_pos,
-                                      (uint32_t)fy_node_get_style(fyn), &whole)) {
-        if (whole.ptr == NULL) {
-            unreadable(r, mark->line + 1, mark->column + 1, "out of memory");
-            whole = kvs_slice("", 0);
+    while (*from != '\0') {
+        if (!r->source->is_file && strncmp(from, STAR, strlen(STAR)) == 0) {
+            *to++ = '*';
+            from += strlen(STAR);
+        } else {
+            *to++ = *from++;
         }
-        text = kvs__conf_strdup(r->conf, whole.ptr, whole.len);
-        *ret_len = whole.len;
     }
-    kvs_arena_fini(&arena);
     return text;
 }
 
-static void read_scalar(struct reader *r, struct kvs__node *n, struct fy_node *fyn)
+static int has_nul(const yaml_event_t *scalar)
 {
-    size_t len = 0;
-    const char *text = scalar_text(r, fyn, &len);
-    int plain = fy_node_get_style(fyn) == FYNS_PLAIN;
+    return strlen((const char *)scalar->data.scalar.value) < scalar->data.scalar.length;
+}
 
-    if (text == NULL || (plain && (len == 0 || (len == 1 && *text == '~') ||
-                                   (len == 4 && memcmp(text, "null", 4) == 0)))) {
-        n->kind = KVS__NODE_NULL;
+static void read_scalar(struct reader *r, struct kvs__node *n)
+{
+    static const char *const NULLS[] = {"~", "null", NULL};
+    const char *text = scalar_text(r);
+    int is_plain = r->event.data.scalar.style == YAML_PLAIN_SCALAR_STYLE;
+
+    if (is_plain && text[0] == '\0') {
+        return;
+    }
+    n->line = line_of(&r->event);
+    n->col = column_of(&r->event);
+    if (is_plain && kvs_word_index(kvs_slice_str(text), NULLS) >= 0) {
         return;
     }
     n->kind = KVS__NODE_SCALAR;
-    if (fy_node_is_alias(fyn)) {
-        text = with_star(r, text, &len);
+    n->text = text;
+    if (has_nul(&r->event)) {
+        kvs__node_refuse(r->conf, n, KVS__CONF_HAS_NUL);
     }
-    if (memchr(text, '\0', len) != NULL) {
-        complain(r, n, "a NUL byte cannot be part of a value");
-    }
-    n->text = kvs__conf_strdup(r->conf, text, len);
     kvs__variables_replace(r->conf, n);
 }
 
-/* Whether to skip a member of the maps `config` and `origins` in a config server's response. They
- * also have sections for other programs, which need not be valid here: for example, they may use
- * variables that are not set. */
-static int is_foreign(const struct reader *r, struct kvs_slice name, uint32_t depth)
-{
-    static const char *const OURS[] = {"node", "plugins", NULL};
-
-    return r->source->is_served && depth == 1 &&
-           kvs_word_index(kvs_list_next(&name, '.'), OURS) < 0;
-}
-
-static void read_map(struct reader *r, struct kvs__node *n, struct fy_node *fyn, uint32_t depth)
+static void read_map(struct reader *r, struct kvs__node *n, uint32_t depth)
 {
     struct kvs__node **tail = &n->child;
-    struct fy_node_pair *pair;
-    void *at = NULL;
 
     n->kind = KVS__NODE_MAP;
-    while ((pair = fy_node_mapping_iterate(fyn, &at)) != NULL) {
-        struct fy_node *key = fy_node_pair_key(pair);
-        struct kvs__node *child, where = {.line = n->line, .col = n->col};
-        size_t len = 0;
-        const char *name = key == NULL ? NULL : scalar_text(r, key, &len);
+    while (next(r, YAML_MAPPING_END_EVENT)) {
+        uint32_t line = line_of(&r->event), col = column_of(&r->event);
+        struct kvs__node *child;
+        const char *key;
 
-        if (name != NULL && is_foreign(r, kvs_slice(name, len), depth)) {
-            continue;
+        if (r->event.type != YAML_SCALAR_EVENT || r->event.data.scalar.length == 0 ||
+            has_nul(&r->event)) {
+            fail(r, line, col, KVS__CONF_BAD_KEY);
+            return;
         }
-        if (key != NULL) {
-            locate(&where, key);
+        key = scalar_text(r);
+        if (!next(r, YAML_NO_EVENT)) {
+            return;
         }
-        if (name == NULL || len == 0 || memchr(name, '\0', len) != NULL) {
-            complain(r, &where, "a key must be a scalar");
-            continue;
-        }
-        child = read_node(r, fy_node_pair_value(pair), depth + 1);
-        child->key = kvs__conf_strdup(r->conf, name, len);
-        child->key_line = where.line;
-        child->key_col = where.col;
+        child = read_node(r, depth + 1);
+        child->key = key;
+        child->key_line = line;
+        child->key_col = col;
         if (child->line == 0) {
-            child->line = where.line;
-            child->col = where.col;
+            child->line = line;
+            child->col = col;
         }
-        /* In `origins`, two spellings of a setting have the same key. */
-        if (!(r->source->is_served && depth == 1) && kvs__node_get(n, child->key) != NULL) {
-            complain(r, &where, "duplicate key");
+        if (kvs__node_get(n, key) != NULL) {
+            kvs__conf_error_at(r->conf, r->source, line, col, "duplicate key");
             continue;
         }
         *tail = child;
@@ -153,15 +147,13 @@ static void read_map(struct reader *r, struct kvs__node *n, struct fy_node *fyn,
     }
 }
 
-static void read_list(struct reader *r, struct kvs__node *n, struct fy_node *fyn, uint32_t depth)
+static void read_list(struct reader *r, struct kvs__node *n, uint32_t depth)
 {
     struct kvs__node **tail = &n->child;
-    struct fy_node *item;
-    void *at = NULL;
 
     n->kind = KVS__NODE_LIST;
-    while ((item = fy_node_sequence_iterate(fyn, &at)) != NULL) {
-        *tail = read_node(r, item, depth + 1);
+    while (next(r, YAML_SEQUENCE_END_EVENT)) {
+        *tail = read_node(r, depth + 1);
         if (n->line == 0) {
             n->line = (*tail)->line;
             n->col = (*tail)->col;
@@ -170,137 +162,93 @@ static void read_list(struct reader *r, struct kvs__node *n, struct fy_node *fyn
     }
 }
 
-/* KVS__CONF_DEPTH_MAX limits the depth, so recursion is safe. */
-static struct kvs__node *read_node(struct reader *r, struct fy_node *fyn, uint32_t depth)
+static int has_tag(const yaml_event_t *e)
+{
+    return (e->type == YAML_SCALAR_EVENT && e->data.scalar.tag != NULL) ||
+           (e->type == YAML_MAPPING_START_EVENT && e->data.mapping_start.tag != NULL) ||
+           (e->type == YAML_SEQUENCE_START_EVENT && e->data.sequence_start.tag != NULL);
+}
+
+/* Reads the node that begins with the current event. A map and a missing value get no position.
+ * KVS__CONF_DEPTH_MAX limits the recursion. */
+static struct kvs__node *read_node(struct reader *r, uint32_t depth)
 {
     struct kvs__node *n = kvs__conf_alloc(r->conf, sizeof *n);
+    uint32_t line = line_of(&r->event), col = (uint32_t)r->event.start_mark.column + 1;
 
     n->source = r->source;
-    if (fyn == NULL) {
-        return n;
-    }
-    locate(n, fyn);
     if (depth > KVS__CONF_DEPTH_MAX) {
-        complain(r, n, "nested too deeply");
-    } else if (fy_node_is_alias(fyn) && r->source->is_file) {
-        complain(r, n, "aliases (*name) are not supported: repeat the value, or use quotes");
-    } else if (fy_node_get_tag_token(fyn) != NULL) {
-        complain(r, n, "tags (!name) are not supported");
-    } else if (fy_node_is_mapping(fyn)) {
-        read_map(r, n, fyn, depth);
-    } else if (fy_node_is_sequence(fyn)) {
-        read_list(r, n, fyn, depth);
+        fail(r, line, col, KVS__CONF_TOO_DEEP);
+    } else if (r->event.type == YAML_ALIAS_EVENT) {
+        fail(r, line, col, "aliases (*name) are not supported: repeat the value, or use quotes");
+    } else if (has_tag(&r->event)) {
+        fail(r, line, col, "tags (!name) are not supported");
+    } else if (r->event.type == YAML_MAPPING_START_EVENT) {
+        read_map(r, n, depth);
+    } else if (r->event.type == YAML_SEQUENCE_START_EVENT) {
+        read_list(r, n, depth);
     } else {
-        read_scalar(r, n, fyn);
+        read_scalar(r, n);
     }
     return n;
 }
 
 /* ---- documents ------------------------------------------------------------------------------- */
 
-static void report(struct reader *r, struct fy_diag *diag)
+/* Moves to the first event within the next document. Returns 0 if there is none. */
+static int document_begin(struct reader *r)
 {
-    struct fy_diag_error *e;
-    void *at = NULL;
-    uint32_t before = kvs__conf_errors(r->conf), line, column;
-    struct kvs_slice text = kvs_slice_str(r->source->text);
-    char message[512];
-
-    while ((e = fy_diag_errors_iterate(diag, &at)) != NULL) {
-        const char *what =
-            kvs_yaml_at_variable(text, e->line, e->column) ? KVS_YAML_VARIABLE : e->msg;
-
-        (void)snprintf(message, sizeof message, "%s%s", what,
-                       r->source->is_file ? ""
-                                          : ". Put it in quotes to make it text: 'path=\"value\"'");
-        unreadable(r, e->line, e->column, message);
-    }
-    if (kvs_yaml_find_blank(text, &line, &column)) {
-        unreadable(r, (int)line, (int)column, KVS_YAML_BLANK);
-    }
-    if (kvs__conf_errors(r->conf) == before) {
-        unreadable(r, 1, 1, "this is not valid YAML");
-    }
+    return next(r, YAML_STREAM_END_EVENT) && next(r, YAML_NO_EVENT);
 }
 
-/* Reports a second document, which libfyaml would silently ignore. */
-static void refuse_more(struct reader *r, struct fy_parser *parser, struct fy_diag *diag)
+static struct kvs__node *read_stream(struct reader *r)
 {
-    struct fy_document *doc = fy_parse_load_document(parser);
-    struct kvs__node where = {.line = 0};
-    struct fy_node *fyn;
+    struct kvs__node *root;
 
-    if (doc == NULL && fy_diag_got_error(diag)) {
-        report(r, diag);
+    if (!next(r, YAML_NO_EVENT) || !document_begin(r)) {
+        return NULL;
     }
-    if (doc == NULL) {
-        return;
+    root = read_node(r, 0);
+    if (next(r, YAML_NO_EVENT) && document_begin(r)) {
+        fail(r, line_of(&r->event), column_of(&r->event),
+             r->source->is_file ? "a second document starts here: a file must have one map"
+                                : "this is more than one value. Put it in quotes to make it text: "
+                                  "'path=\"value\"'");
     }
-    fyn = fy_document_root(doc);
-    for (uint32_t d = 0; fyn != NULL && d < KVS__CONF_DEPTH_MAX && where.line == 0; d++) {
-        /* Maps and lists have no position of their own, so use the position of their first word. */
-        locate(&where, fyn);
-        if (fy_node_is_mapping(fyn)) {
-            fyn = fy_node_pair_key(fy_node_mapping_get_by_index(fyn, 0));
-        } else if (fy_node_is_sequence(fyn)) {
-            fyn = fy_node_sequence_get_by_index(fyn, 0);
+    return r->has_failed ? NULL : root;
+}
+
+static struct kvs_slice without_stars(struct kvs__conf *c, const char *from)
+{
+    char *text = kvs__conf_alloc(c, strlen(STAR) * strlen(from) + 1), *to = text;
+
+    for (; *from != '\0'; from++) {
+        if (*from == '*') {
+            to = stpcpy(to, STAR);
+        } else {
+            *to++ = *from;
         }
     }
-    unreadable(
-        r, (int)where.line, (int)where.col,
-        r->source->is_file
-            ? "a second document starts here: a file must have one map"
-            : "this is more than one value. Put it in quotes to make it text: 'path=\"value\"'");
-    fy_parse_document_destroy(parser, doc);
-}
-
-static struct kvs__node *read_text(struct reader *r, struct fy_diag *diag)
-{
-    /* read_map finds duplicate keys. libfyaml's own search takes quadratic time: minutes for a
-     * megabyte of keys. */
-    struct fy_parse_cfg cfg = {
-        .flags = FYPCF_QUIET | FYPCF_COLLECT_DIAG | FYPCF_ALLOW_DUPLICATE_KEYS, .diag = diag};
-    struct fy_parser *parser = fy_parser_create(&cfg);
-    struct fy_document *doc = NULL;
-    struct kvs__node *root = NULL;
-
-    if (parser != NULL && fy_parser_set_string(parser, r->source->text, FY_NT) == 0) {
-        doc = fy_parse_load_document(parser);
-    }
-    if (doc == NULL && fy_diag_got_error(diag)) {
-        report(r, diag);
-    } else if (doc != NULL && fy_document_root(doc) != NULL) {
-        root = read_node(r, fy_document_root(doc), 0);
-        refuse_more(r, parser, diag);
-    }
-    fy_parse_document_destroy(parser, doc);
-    fy_parser_destroy(parser);
-    return root;
+    return kvs_slice_str(text);
 }
 
 struct kvs__node *kvs__yaml_parse(struct kvs__conf *c, const struct kvs__source *source)
 {
-    struct reader r = {c, source};
-    struct fy_diag_cfg diag_cfg;
-    struct fy_diag *diag;
+    struct reader r = {.conf = c, .source = source};
     struct kvs__node *root;
 
-    if (source->text[strspn(source->text, " \t\r\n")] == '\0') {
+    r.text = source->is_file ? kvs_slice_str(source->text) : without_stars(c, source->text);
+    if (!kvs_utf8_valid(r.text)) {
+        fail(&r, 1, 1, "this is not UTF-8 text");
         return NULL;
     }
-    if (!kvs_utf8_valid(kvs_slice_str(source->text))) {
-        unreadable(&r, 1, 1, "this is not UTF-8 text");
+    if (!yaml_parser_initialize(&r.parser)) {
+        fail(&r, 1, 1, "out of memory");
         return NULL;
     }
-    fy_diag_cfg_default(&diag_cfg);
-    diag_cfg.fp = NULL;
-    diag = fy_diag_create(&diag_cfg);
-    if (diag == NULL) {
-        unreadable(&r, 1, 1, "out of memory");
-        return NULL;
-    }
-    fy_diag_set_collect_errors(diag, true);
-    root = read_text(&r, diag);
-    fy_diag_destroy(diag);
+    yaml_parser_set_input_string(&r.parser, (const unsigned char *)r.text.ptr, r.text.len);
+    root = read_stream(&r);
+    yaml_event_delete(&r.event);
+    yaml_parser_delete(&r.parser);
     return root;
 }

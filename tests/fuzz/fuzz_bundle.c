@@ -2,8 +2,8 @@
  *
  * What `kvsctl setup apply` reads as root. Checksums would stop every mutation of a description, so
  * the input is also taken as one. */
-#include <libfyaml.h>
 #include <stdlib.h>
+#include <yaml.h>
 
 #include "setup/setup.h"
 
@@ -29,17 +29,35 @@ static void archive_try(struct ctl *ctl, struct kvs_slice bytes)
     must(tar_read(ctl, tar_write(ctl, &files), &again) == NULL && again.count == files.count);
 }
 
+static const yaml_node_t *member_of(yaml_document_t *d, const yaml_node_t *map, const char *name)
+{
+    must(map != NULL && map->type == YAML_MAPPING_NODE);
+    for (const yaml_node_pair_t *p = map->data.mapping.pairs.start; p < map->data.mapping.pairs.top;
+         p++) {
+        if (strcmp((const char *)yaml_document_get_node(d, p->key)->data.scalar.value, name) == 0) {
+            return yaml_document_get_node(d, p->value);
+        }
+    }
+    return NULL;
+}
+
 /* Whatever is accepted stays text in the settings. */
 static void description_try(struct ctl *ctl, const json_t *o)
 {
     struct kvs_slice text = settings_text(ctl, o, "/etc/kvs", s_of(o, "machine"), "");
-    struct fy_document *document = fy_document_build_from_string(NULL, text.ptr, text.len);
-    const char *zone = s_of(o, "zone"), *rack;
+    const char *zone = s_of(o, "zone");
+    const yaml_node_t *rack;
+    yaml_parser_t parser;
+    yaml_document_t d;
 
-    must(document != NULL);
-    rack = fy_node_get_scalar0(fy_node_by_path(fy_document_root(document), "/node/rack", FY_NT, 0));
-    must(*zone == '\0' || strstr(zone, "${") != NULL || (rack != NULL && strcmp(rack, zone) == 0));
-    fy_document_destroy(document);
+    must(yaml_parser_initialize(&parser));
+    yaml_parser_set_input_string(&parser, (const unsigned char *)text.ptr, text.len);
+    must(yaml_parser_load(&parser, &d));
+    rack = member_of(&d, member_of(&d, yaml_document_get_root_node(&d), "node"), "rack");
+    must(*zone == '\0' || strstr(zone, "${") != NULL ||
+         (rack != NULL && strcmp((const char *)rack->data.scalar.value, zone) == 0));
+    yaml_document_delete(&d);
+    yaml_parser_delete(&parser);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

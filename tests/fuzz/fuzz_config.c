@@ -35,13 +35,6 @@ static const struct kvs_opt OPTIONS[] = {
     KVS_OPTS_END,
 };
 
-/* libfyaml 0.7.12 leaks 4 KiB for some invalid documents. A configuration is read only once. */
-const char *__lsan_default_suppressions(void);
-const char *__lsan_default_suppressions(void)
-{
-    return "leak:libfyaml";
-}
-
 static void check(int holds, const char *what)
 {
     if (!holds) {

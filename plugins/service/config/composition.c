@@ -11,7 +11,7 @@
 #include "config.h"
 
 #define HOST_PROGRAM "/proc/self/exe"
-#define PART_FILE    "config/part-%u.yaml" /* below the data directory */
+#define PART_FILE    "config/part-%u.json" /* below the data directory */
 
 static int is_composition(const struct tree *tree)
 {
@@ -124,7 +124,7 @@ int composition_check(struct config *self, const struct tree *tree,
     }
     /* The names must differ, because two checks may run at the same time. */
     (void)snprintf(name, sizeof name, PART_FILE, self->part_count++);
-    /* Write only the sections that kvsd uses. JSON is valid YAML. */
+    /* Write only the sections that kvsd uses. */
     kvs_buf_init(&text, self->host, &config_memory);
     kvs_buf_append_str(&text, "{\"plugins\":");
     value_json(&text, tree_find(tree, kvs_slice_str("plugins")), DOOR_OWN);

@@ -10,6 +10,7 @@
  *   A no-break space where YAML needs a normal one.
  *   Keys that cannot be nested, which only Spring's clients get. */
 #include "config.h"
+#include "yaml/fault.h"
 
 #define TYPO_MAX     12u      /* maximum length of the part in which two similar names differ */
 #define COMPARED_MAX 2000000u /* maximum number of keys compared for a file */
@@ -222,7 +223,7 @@ static void look_at_blanks(const struct value *v, struct config_problems *hints)
                                   (v->text.len > 2 && memcmp(v->text.ptr, "-" NO_BREAK, 3) == 0));
 
     if (is_in_word || has_blank_after(v->key, '.') || strncmp(v->key.ptr, NO_BREAK, 2) == 0) {
-        config_problem_add(hints, v->path, v->line, v->column, "there is " KVS_YAML_BLANK);
+        config_problem_add(hints, v->path, v->line, v->column, "there is " YAML_FAULT_BLANK);
     }
 }
 

@@ -6,11 +6,11 @@
  *   contexts:
  *     dev: {endpoints: ["http://127.0.0.1:9200"]} */
 #include <errno.h>
-#include <libfyaml.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "frame/ctl.h"
+#include "yaml/fault.h"
 
 #define BOOK_MAX (1u << 20)
 
@@ -20,18 +20,55 @@ static const char *const MEMBERS[] = {"endpoints", "config_endpoints", "ca_file"
 
 /* The file with the contexts. */
 struct book {
-    char *path, *folder, *text;
-    struct fy_document *doc;
-    struct fy_node *contexts;
+    char *path, *folder;
+    yaml_document_t doc;
+    const yaml_node_t *contexts;
     const char *fallback; /* the default context, or NULL */
 };
 
-static char *scalar(struct ctl *ctl, struct fy_node *node)
+static const yaml_node_t *node_at(const struct book *b, int index)
 {
-    size_t len = 0;
-    const char *s = node == NULL ? NULL : fy_node_get_scalar(node, &len);
+    return &b->doc.nodes.start[index - 1];
+}
 
-    return s == NULL ? NULL : kvs_arena_strdup(&ctl->arena, kvs_slice(s, len));
+static int is_missing(const yaml_node_t *node)
+{
+    return node == NULL || (node->type == YAML_SCALAR_NODE && node->data.scalar.length == 0 &&
+                            node->data.scalar.style == YAML_PLAIN_SCALAR_STYLE);
+}
+
+static char *scalar(struct ctl *ctl, const yaml_node_t *node)
+{
+    if (is_missing(node) || node->type != YAML_SCALAR_NODE) {
+        return NULL;
+    }
+    return textf(ctl, "%s", (const char *)node->data.scalar.value);
+}
+
+/* Returns 0 for anything but a map. */
+static size_t member_count(const yaml_node_t *map)
+{
+    if (map == NULL || map->type != YAML_MAPPING_NODE) {
+        return 0;
+    }
+    return (size_t)(map->data.mapping.pairs.top - map->data.mapping.pairs.start);
+}
+
+static const char *key_at(const struct book *b, const yaml_node_t *map, size_t index)
+{
+    const yaml_node_t *key = node_at(b, map->data.mapping.pairs.start[index].key);
+
+    return key->type == YAML_SCALAR_NODE ? (const char *)key->data.scalar.value : "";
+}
+
+static const yaml_node_t *member_of(const struct book *b, const yaml_node_t *map, const char *name)
+{
+    for (size_t i = 0; i < member_count(map); i++) {
+        if (strcmp(key_at(b, map, i), name) == 0) {
+            return node_at(b, map->data.mapping.pairs.start[i].value);
+        }
+    }
+    return NULL;
 }
 
 static enum outcome malformed(struct ctl *ctl, const struct book *b, const char *what)
@@ -41,50 +78,46 @@ static enum outcome malformed(struct ctl *ctl, const struct book *b, const char 
 
 static enum outcome parse(struct ctl *ctl, struct book *b)
 {
-    struct fy_diag_cfg diag_cfg;
-    struct fy_parse_cfg cfg = {.flags = FYPCF_QUIET | FYPCF_COLLECT_DIAG};
-    struct fy_diag_error *e;
+    enum outcome how = DONE;
+    yaml_parser_t parser;
     struct kvs_error err;
     struct kvs_buf text;
-    void *at = NULL;
-    enum outcome how = DONE;
 
     kvs_buf_init(&text, &ctl_heap, &ctl_memory);
     if (kvs_text_read(&text, b->path, BOOK_MAX, &err) != 0) {
         kvs_buf_fini(&text);
         return fail(ctl, MISUSED, "%s", err.msg);
     }
-    /* The document points into this copy. */
-    b->text = kvs_arena_strdup(&ctl->arena, kvs_buf_slice(&text));
-    kvs_buf_fini(&text);
-    fy_diag_cfg_default(&diag_cfg);
-    diag_cfg.fp = NULL;
-    cfg.diag = fy_diag_create(&diag_cfg);
-    fy_diag_set_collect_errors(cfg.diag, true);
-    b->doc = fy_document_build_from_string(&cfg, b->text, FY_NT);
-    if (b->doc == NULL) {
-        e = fy_diag_errors_iterate(cfg.diag, &at);
-        how = e == NULL ? DONE /* the file is empty */
-                        : fail(ctl, MISUSED, "%s:%d:%d: %s", b->path, e->line, e->column, e->msg);
+    if (!yaml_parser_initialize(&parser)) {
+        kvs_buf_fini(&text);
+        return malformed(ctl, b, "out of memory");
     }
-    fy_diag_destroy(cfg.diag);
+    yaml_parser_set_input_string(&parser, (const unsigned char *)text.ptr, text.len);
+    if (!yaml_parser_load(&parser, &b->doc)) {
+        struct yaml_fault f = yaml_fault_of(&parser, kvs_buf_slice(&text));
+
+        how = fail(ctl, MISUSED, "%s:%u:%u: %s", b->path, f.line, f.column, f.text);
+    }
+    yaml_parser_delete(&parser);
+    kvs_buf_fini(&text);
     return how;
 }
 
+/* `members` is NULL if any name is allowed. */
 static enum outcome check_members(struct ctl *ctl, const struct book *b, const char *name,
-                                  struct fy_node *node, const char *const *members)
+                                  const yaml_node_t *map, const char *const *members)
 {
-    void *at = NULL;
-    struct fy_node_pair *pair;
-
-    while ((pair = fy_node_mapping_iterate(node, &at)) != NULL) {
-        struct kvs_slice key = kvs_slice_str(scalar(ctl, fy_node_pair_key(pair)));
+    for (size_t i = 0; i < member_count(map); i++) {
+        const char *key = key_at(b, map, i);
         char guess[KVS_GUESS_SIZE];
 
-        if (kvs_word_index(key, members) < 0) {
+        if (members != NULL && kvs_word_index(kvs_slice_str(key), members) < 0) {
             return malformed(ctl, b,
-                             textf(ctl, "%s has an unknown member '%.*s'%s", name, (int)key.len,
-                                   key.ptr, kvs_guess(key, members, guess)));
+                             textf(ctl, "%s has an unknown member '%s'%s", name, key,
+                                   kvs_guess(kvs_slice_str(key), members, guess)));
+        }
+        if (member_of(b, map, key) != node_at(b, map->data.mapping.pairs.start[i].value)) {
+            return malformed(ctl, b, textf(ctl, "%s has '%s' twice: remove one", name, key));
         }
     }
     return DONE;
@@ -95,7 +128,7 @@ static enum outcome check_members(struct ctl *ctl, const struct book *b, const c
 static enum outcome book_open(struct ctl *ctl, struct book *b)
 {
     const char *xdg = getenv("XDG_CONFIG_HOME"), *home = getenv("HOME");
-    struct fy_node *root;
+    const yaml_node_t *root;
     enum outcome how;
 
     memset(b, 0, sizeof *b);
@@ -106,41 +139,42 @@ static enum outcome book_open(struct ctl *ctl, struct book *b)
         return errno == ENOENT || errno == ENOTDIR ? DONE : malformed(ctl, b, strerror(errno));
     }
     how = parse(ctl, b);
-    root = how != DONE || b->doc == NULL ? NULL : fy_document_root(b->doc);
-    if (root == NULL) {
+    root = yaml_document_get_root_node(&b->doc);
+    if (how != DONE || is_missing(root)) {
         return how;
     }
     how = check_members(ctl, b, "the file", root, TOP_MEMBERS);
     if (how != DONE) {
         return how;
     }
-    b->contexts = fy_node_mapping_lookup_by_string(root, "contexts", FY_NT);
-    b->fallback = scalar(ctl, fy_node_mapping_lookup_by_string(root, "default", FY_NT));
-    if (b->contexts != NULL && fy_node_is_null(b->contexts)) {
+    b->contexts = member_of(b, root, "contexts");
+    b->fallback = scalar(ctl, member_of(b, root, "default"));
+    if (b->contexts != NULL && is_missing(b->contexts)) {
         b->contexts = NULL;
-    } else if (b->contexts == NULL || !fy_node_is_mapping(b->contexts)) {
+    } else if (b->contexts == NULL || b->contexts->type != YAML_MAPPING_NODE) {
         return malformed(ctl, b, "expected 'contexts' to be a map of cluster names");
     }
-    return DONE;
+    return check_members(ctl, b, "'contexts'", b->contexts, NULL);
 }
 
 static void book_close(struct book *b)
 {
-    fy_document_destroy(b->doc);
+    yaml_document_delete(&b->doc);
 }
 
 /* Returns a list such as ["a", "b"] as "a,b", and a single word as it is. */
-static char *words_of(struct ctl *ctl, struct fy_node *context, const char *member)
+static char *words_of(struct ctl *ctl, const struct book *b, const yaml_node_t *context,
+                      const char *member)
 {
-    struct fy_node *list = fy_node_mapping_lookup_by_string(context, member, FY_NT), *n;
+    const yaml_node_t *list = member_of(b, context, member);
     char *out = NULL;
-    void *at = NULL;
 
-    if (list == NULL || !fy_node_is_sequence(list)) {
+    if (list == NULL || list->type != YAML_SEQUENCE_NODE) {
         return scalar(ctl, list);
     }
-    while ((n = fy_node_sequence_iterate(list, &at)) != NULL) {
-        const char *s = scalar(ctl, n);
+    for (const yaml_node_item_t *item = list->data.sequence.items.start;
+         item < list->data.sequence.items.top; item++) {
+        const char *s = scalar(ctl, node_at(b, *item));
 
         out = textf(ctl, "%s%s%s", out == NULL ? "" : out, out == NULL ? "" : ",",
                     s == NULL ? "" : s);
@@ -148,21 +182,21 @@ static char *words_of(struct ctl *ctl, struct fy_node *context, const char *memb
     return out;
 }
 
-static char *beside(struct ctl *ctl, const struct book *b, struct fy_node *context,
+static char *beside(struct ctl *ctl, const struct book *b, const yaml_node_t *context,
                     const char *member)
 {
-    char *s = scalar(ctl, fy_node_mapping_lookup_by_string(context, member, FY_NT));
+    char *s = scalar(ctl, member_of(b, context, member));
 
     return s == NULL || *s == '/' ? s : textf(ctl, "%s/%s", b->folder, s);
 }
 
 static const char *const *names_of(struct ctl *ctl, const struct book *b)
 {
-    int count = b->contexts == NULL ? 0 : fy_node_mapping_item_count(b->contexts);
-    const char **names = kvs_arena_alloc(&ctl->arena, ((size_t)count + 1) * sizeof *names);
+    size_t count = member_count(b->contexts);
+    const char **names = kvs_arena_alloc(&ctl->arena, (count + 1) * sizeof *names);
 
-    for (int i = 0; i < count; i++) {
-        names[i] = scalar(ctl, fy_node_pair_key(fy_node_mapping_get_by_index(b->contexts, i)));
+    for (size_t i = 0; i < count; i++) {
+        names[i] = textf(ctl, "%s", key_at(b, b->contexts, i));
     }
     names[count] = NULL;
     return names;
@@ -180,7 +214,7 @@ static enum outcome no_context(struct ctl *ctl, const struct book *b, const char
 enum outcome context_read(struct ctl *ctl, const char *name, int *ret_found)
 {
     struct book b;
-    struct fy_node *context;
+    const yaml_node_t *context;
     int config = (ctl->line.command->flags & COMMAND_CONFIG) != 0;
     enum outcome how = book_open(ctl, &b);
     char *endpoints;
@@ -188,11 +222,11 @@ enum outcome context_read(struct ctl *ctl, const char *name, int *ret_found)
     *ret_found = 0;
     name = name == NULL ? b.fallback : name;
     if (how == DONE && name != NULL) {
-        context = fy_node_mapping_lookup_by_string(b.contexts, name, FY_NT);
+        context = member_of(&b, b.contexts, name);
         how = context == NULL ? no_context(ctl, &b, name)
                               : check_members(ctl, &b, name, context, MEMBERS);
         endpoints =
-            how != DONE ? NULL : words_of(ctl, context, config ? "config_endpoints" : "endpoints");
+            how != DONE ? NULL : words_of(ctl, &b, context, config ? "config_endpoints" : "endpoints");
         if (endpoints != NULL) {
             ctl->context = textf(ctl, "%s", name);
             ctl->endpoints = endpoints;
@@ -225,16 +259,13 @@ const char *const *contexts_names(struct ctl *ctl)
 enum outcome contexts_run(struct ctl *ctl)
 {
     struct book b;
-    void *at = NULL;
-    struct fy_node_pair *pair;
     struct table t;
     enum outcome how = book_open(ctl, &b);
 
     table_begin(&t, ctl, "CONTEXT|ENDPOINTS|");
-    while (how == DONE && b.contexts != NULL &&
-           (pair = fy_node_mapping_iterate(b.contexts, &at)) != NULL) {
-        const char *key = scalar(ctl, fy_node_pair_key(pair)), *name = key == NULL ? "" : key;
-        const char *endpoints = words_of(ctl, fy_node_pair_value(pair), "endpoints");
+    for (size_t i = 0; how == DONE && i < member_count(b.contexts); i++) {
+        const char *name = textf(ctl, "%s", key_at(&b, b.contexts, i));
+        const char *endpoints = words_of(ctl, &b, member_of(&b, b.contexts, name), "endpoints");
         int is_default = b.fallback != NULL && strcmp(name, b.fallback) == 0;
 
         if (for_people(ctl)) {

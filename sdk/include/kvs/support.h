@@ -169,33 +169,6 @@ void kvs_json_place(const struct kvs_json_reader *r, uint64_t *ret_line, uint64_
 /* Whether reading failed because there was no memory for a string. The text may then be valid. */
 int kvs_json_no_memory(const struct kvs_json_reader *r);
 
-/* ---- YAML by libfyaml ------------------------------------------------------------------------ */
-
-/* The styles in which a string can be written; same values as enum fy_node_style. */
-#define KVS_YAML_SINGLE  3u
-#define KVS_YAML_DOUBLE  4u
-#define KVS_YAML_LITERAL 5u /* a block after | */
-#define KVS_YAML_FOLDED  6u /* a block after > */
-
-/* Corrects strings that libfyaml 0.7.12 returns with missing characters, which happens with some
- * quoted strings and blocks. `text` is the document, in which the string begins at `at`
- * (fy_token_start_mark). Returns 1 with the correct text in the arena (ptr is NULL if out of
- * memory), or 0 if the text from fy_node_get_scalar is already correct. */
-int kvs_yaml_text(struct kvs_arena *arena, struct kvs_slice text, size_t at, uint32_t style,
-                  struct kvs_slice *ret_text);
-/* The column of the | or > in the line before a block, counted from 1. Error messages name this
- * position, because people look for the block there. Returns 0 if there is none. */
-uint32_t kvs_yaml_block_column(struct kvs_slice text, size_t at);
-
-/* Checks and messages for two errors whose cause is hard to see. kvs_yaml_at_variable returns
- * whether a position (line and column, counted from 1) is the brace of a ${ within {..} or [..].
- * kvs_yaml_find_blank finds a no-break space, which is often copied from web pages and which YAML
- * treats like a letter. */
-#define KVS_YAML_VARIABLE "a value with ${..} inside {..} or [..] must be in quotes"
-#define KVS_YAML_BLANK    "a no-break space (U+00A0): type a normal space"
-int kvs_yaml_at_variable(struct kvs_slice text, int line, int column);
-int kvs_yaml_find_blank(struct kvs_slice text, uint32_t *ret_line, uint32_t *ret_column);
-
 /* ---- text of values -------------------------------------------------------------------------- */
 
 /* Parses "500ms", "30s", "5m", "24h" or "7d". Returns KVS_EINVAL for anything else, including

@@ -377,36 +377,6 @@ static void test_schema__short_form__is_converted(void **state)
     }
 }
 
-/* If memory runs out while a text is decoded, there is no text, rather than a part of it. */
-static void test_yaml__without_memory__has_no_text(void **state)
-{
-    static const struct {
-        const char *head, *end;
-        uint32_t style;
-        size_t at;
-    } CASES[] = {{"'", "'", KVS_YAML_SINGLE, 1}, {"a: |\n ", "\n", KVS_YAML_LITERAL, 5}};
-    struct kvs_mock *m = *state;
-    char text[3000];
-
-    for (uint64_t i = 0; i < 16; i++) {
-        size_t c = i % 2, head = strlen(CASES[c].head);
-        struct kvs_arena arena;
-        struct kvs_slice out;
-
-        memset(text, 'x', sizeof text);
-        memcpy(text, CASES[c].head, head);
-        text[sizeof text - 1] = CASES[c].end[0];
-        kvs_arena_init(&arena, kvs_mock_host(m), NULL, 0);
-        kvs_mock_fail_alloc(m, 1 + i / 2, 1);
-        assert_int_equal(
-            kvs_yaml_text(&arena, kvs_slice(text, sizeof text), CASES[c].at, CASES[c].style, &out),
-            1);
-        kvs_mock_fail_alloc(m, 0, 0);
-        assert_true(out.ptr == NULL || out.len >= sizeof text - head - 1);
-        kvs_arena_fini(&arena);
-    }
-}
-
 static void test_path__of_items__is_known(void **state)
 {
     static const char *const THEIRS[] = {"/v1/restore",
@@ -582,8 +552,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_schema__short_form__is_converted, make_host,
                                         free_host),
         cmocka_unit_test(test_opt__long_choices__message_is_cut),
-        cmocka_unit_test_setup_teardown(test_yaml__without_memory__has_no_text, make_host,
-                                        free_host),
         cmocka_unit_test_setup_teardown(test_text__of_any_editor__as_a_clean_one, make_host,
                                         free_host),
         cmocka_unit_test_setup_teardown(test_problem__after_a_possible_effect__outcome_is_unknown,

@@ -15,27 +15,14 @@ struct yaml {
     size_t dotted_len;
 };
 
-static void locate(struct value *v, const struct node *n)
+static int complain(const struct yaml *y, const struct node *at, const char *what)
 {
-    if (n->line != 0) {
-        v->line = n->line;
-        v->column = n->column;
-    }
+    return reader_complain(y->r, at->line, at->column, what);
 }
 
-/* near: the position to use if the node has none. */
-static int complain(const struct yaml *y, const struct node *at, const struct value *near,
-                    const char *what)
+static int count_one(struct yaml *y, const struct node *at)
 {
-    struct value v = *near;
-
-    locate(&v, at);
-    return reader_complain(y->r, v.line, v.column, what);
-}
-
-static int count_one(struct yaml *y, const struct node *at, const struct value *near)
-{
-    return ++y->r->value_count > CONFIG_VALUE_MAX ? complain(y, at, near, CONFIG_TOO_MANY) : 0;
+    return ++y->r->value_count > CONFIG_VALUE_MAX ? complain(y, at, CONFIG_TOO_MANY) : 0;
 }
 
 /* The node that an alias refers to, which is NULL if there is none. */
@@ -96,28 +83,27 @@ static int add_pair(struct yaml *y, struct pairs *all, const struct pair *one)
     return 0;
 }
 
-static int gather(struct yaml *y, struct pairs *all, const struct node *map, uint32_t depth,
-                  const struct value *near);
+static int gather(struct yaml *y, struct pairs *all, const struct node *map, uint32_t depth);
 
 /* Adds the members of the maps that `<<: *x` or `<<: [*x, *y]` merges into this one. */
 static int gather_merged(struct yaml *y, struct pairs *all, const struct node *value,
-                         uint32_t depth, const struct value *near)
+                         uint32_t depth)
 {
     const struct node *from = followed(value);
     int rc = 0;
 
     if (from != NULL && from->kind == NODE_MAP) {
-        return gather(y, all, from, depth, near);
+        return gather(y, all, from, depth);
     }
     if (from == NULL || from->kind != NODE_LIST) {
-        return complain(y, value, near, NOT_A_MAP);
+        return complain(y, value, NOT_A_MAP);
     }
     for (const struct node *n = from->child; rc == 0 && n != NULL; n = n->next) {
         const struct node *map = followed(n);
 
         rc = map == NULL || map->kind != NODE_MAP
-                 ? complain(y, value, near, NOT_A_MAP)
-                 : count_one(y, n, near) != 0 || gather(y, all, map, depth, near) != 0;
+                 ? complain(y, value, NOT_A_MAP)
+                 : count_one(y, n) != 0 || gather(y, all, map, depth) != 0;
     }
     return rc;
 }
@@ -134,22 +120,21 @@ static const char *key_check(const struct node *key)
 
 /* Collects all members of a map, and of those merged into it. Recursion is limited to
  * CONFIG_DEPTH_MAX. */
-static int gather(struct yaml *y, struct pairs *all, const struct node *map, uint32_t depth,
-                  const struct value *near)
+static int gather(struct yaml *y, struct pairs *all, const struct node *map, uint32_t depth)
 {
     uint32_t number = all->map_count++;
-    int rc = depth > CONFIG_DEPTH_MAX ? complain(y, map, near, "merges maps too deeply") : 0;
+    int rc = depth > CONFIG_DEPTH_MAX ? complain(y, map, "merges maps too deeply") : 0;
 
     for (const struct node *n = map->child; rc == 0 && n != NULL && n->next != NULL;
          n = n->next->next) {
         struct pair p = {.key = followed(n), .value = n->next, .map = number, .order = all->count};
         const char *wrong = key_check(p.key);
 
-        if (wrong != NULL || count_one(y, n, near) != 0) {
-            return wrong == NULL ? 1 : complain(y, n, near, wrong);
+        if (wrong != NULL || count_one(y, n) != 0) {
+            return wrong == NULL ? 1 : complain(y, n, wrong);
         }
         rc = p.key->kind == NODE_WORD && kvs_slice_eq_str(p.key->text, "<<")
-                 ? gather_merged(y, all, p.value, depth + 1, near)
+                 ? gather_merged(y, all, p.value, depth + 1)
                  : add_pair(y, all, &p);
     }
     return rc;
@@ -157,7 +142,7 @@ static int gather(struct yaml *y, struct pairs *all, const struct node *map, uin
 
 /* Hides members overridden by own keys or earlier merged maps. Sorts the members first, because
  * comparing each key with all previous ones would take minutes for a large file. */
-static int settle_pairs(struct yaml *y, struct pairs *all, const struct value *near)
+static int settle_pairs(struct yaml *y, struct pairs *all)
 {
     qsort(all->list, all->count, sizeof *all->list, by_name);
     for (uint32_t i = 1; i < all->count; i++) {
@@ -167,7 +152,7 @@ static int settle_pairs(struct yaml *y, struct pairs *all, const struct value *n
             continue;
         }
         if (one->map == 0) {
-            return complain(y, one->key, near, "duplicate key");
+            return complain(y, one->key, "duplicate key");
         }
         one->hidden = 1;
     }
@@ -221,26 +206,24 @@ static void push_key(struct yaml *y, const struct node *key)
 
 /* ---- values ---------------------------------------------------------------------------------- */
 
-static int read_node(struct yaml *y, const struct node *n, const struct value *near,
+static int read_node(struct yaml *y, const struct node *n,
                      uint32_t depth);
 
 /* Reads a map, or an !!omap, which is written as a list of maps. */
-static int read_map(struct yaml *y, const struct node *map, const struct value *near,
+static int read_map(struct yaml *y, const struct node *map,
                     uint32_t depth)
 {
     size_t key_len = y->key.len, own_len = y->own.len, dotted_len = y->dotted_len;
     struct pairs all = {0};
-    int rc = gather_merged(y, &all, map, 0, near);
+    int rc = gather_merged(y, &all, map, 0);
 
-    rc = rc != 0 || all.count == 0 ? rc : settle_pairs(y, &all, near);
+    rc = rc != 0 || all.count == 0 ? rc : settle_pairs(y, &all);
     for (uint32_t i = 0; rc == 0 && i < all.count; i++) {
         const struct pair *p = &all.list[i];
-        /* A missing value is after the colon. */
-        const struct value here = {.line = p->key->end_line, .column = p->key->end_column + 1};
 
         if (!p->hidden) {
             push_key(y, p->key);
-            rc = read_node(y, p->value, &here, depth + 1);
+            rc = read_node(y, p->value, depth + 1);
             y->key.len = key_len;
             y->own.len = own_len;
             y->dotted_len = dotted_len;
@@ -250,7 +233,7 @@ static int read_map(struct yaml *y, const struct node *map, const struct value *
 }
 
 /* Reads a list, or a !!set, which is written as the keys of a map. */
-static int read_list(struct yaml *y, const struct node *list, const struct value *near,
+static int read_list(struct yaml *y, const struct node *list,
                      uint32_t depth)
 {
     size_t key_len = y->key.len, own_len = y->own.len;
@@ -261,7 +244,7 @@ static int read_list(struct yaml *y, const struct node *list, const struct value
          n = list->kind == NODE_MAP && n->next != NULL ? n->next->next : n->next) {
         kvs_buf_printf(&y->key, "[%u]", i);
         kvs_buf_printf(&y->own, "[%u]", i++);
-        rc = count_one(y, n, near) != 0 || read_node(y, n, near, depth + 1) != 0;
+        rc = count_one(y, n) != 0 || read_node(y, n, depth + 1) != 0;
         y->key.len = key_len;
         y->own.len = own_len;
     }
@@ -308,27 +291,28 @@ static struct kvs_slice without_space(struct kvs_arena *arena, struct kvs_slice 
 }
 
 /* Reads a value of any kind. Recursion is limited to CONFIG_DEPTH_MAX. */
-static int read_node(struct yaml *y, const struct node *n, const struct value *near, uint32_t depth)
+static int read_node(struct yaml *y, const struct node *n, uint32_t depth)
 {
     const struct node *at = followed(n);
-    struct value v = {.line = near->line, .column = near->column, .text = {"", 0}};
+    struct value v = {.text = {"", 0}};
 
     if (at == NULL) {
-        return complain(y, n, near, "this alias (*name) has no anchor (&name) above it");
+        return complain(y, n, "this alias (*name) has no anchor (&name) above it");
     }
     v.kind = kind_of(at);
     if (depth > CONFIG_DEPTH_MAX || v.kind == VALUE_GAP) {
-        return complain(y, at, near,
+        return complain(y, at,
                         v.kind == VALUE_GAP ? "this tag (!name) is not supported"
                                             : CONFIG_TOO_DEEP);
     }
     if (at->child != NULL) {
-        return v.kind == VALUE_MAP ? read_map(y, at, near, depth) : read_list(y, at, near, depth);
+        return v.kind == VALUE_MAP ? read_map(y, at, depth) : read_list(y, at, depth);
     }
     if (v.kind == VALUE_WORD || v.kind == VALUE_TEXT) { /* aliases share the text */
         v.text = has_tag(at, "binary") ? without_space(y->r->arena, at->text) : at->text;
     }
-    locate(&v, at);
+    v.line = at->line;
+    v.column = at->column;
     v.key = kvs_buf_slice(&y->key);
     v.own = kvs_buf_slice(&y->own);
     v.dotted_len = (uint32_t)y->dotted_len;
@@ -340,7 +324,6 @@ static int read_node(struct yaml *y, const struct node *n, const struct value *n
 
 static int read_document(struct yaml *y, const struct node *root)
 {
-    const struct value top = {.line = 1, .column = 1};
     const char *name = root->kind == NODE_MAP && !has_tag(root, "set") ? "" : "document";
 
     if (root->kind == NODE_WORD && root->text.len == 0) {
@@ -353,7 +336,7 @@ static int read_document(struct yaml *y, const struct node *root)
     kvs_buf_clear(&y->own);
     kvs_buf_append_str(&y->key, name);
     kvs_buf_append_str(&y->own, name);
-    return root->kind == NODE_MAP && root->child == NULL ? 0 : read_node(y, root, &top, 0);
+    return root->kind == NODE_MAP && root->child == NULL ? 0 : read_node(y, root, 0);
 }
 
 /* Converts a file to UTF-8 whose lines end with \n. */

@@ -2,8 +2,7 @@
  *
  * The steps of reading YAML. Each takes time and memory in proportion to the file.
  *
- *   yaml_survey.c   looks at the text before libfyaml does
- *   yaml_parse.c    the events of libfyaml  ->  nodes
+ *   yaml_parse.c    the events of libyaml  ->  nodes
  *   yaml.c          nodes  ->  flat values, with aliases and merges expanded */
 #ifndef SERVICE_CONFIG_YAML_PRIVATE_H
 #define SERVICE_CONFIG_YAML_PRIVATE_H
@@ -17,18 +16,12 @@ struct node {
     struct node *child;    /* a map: key, value, key, ..; an alias: its anchor's node, or NULL */
     struct kvs_slice text; /* of a scalar; the name of an alias */
     const char *tag;       /* "str" for !!str; "!name" for others; or NULL */
-    uint32_t line, column; /* 0 for maps, lists and missing values */
-    uint32_t end_line, end_column;
+    uint32_t line, column; /* counted from 1 */
     uint32_t kind; /* enum node_kind */
 };
 
-/* Parses r->text. *ret_first is the root of the first document; the others are its siblings.
+/* Parses r->text, which a NUL follows. *ret_first is the root of the first document; the others are its siblings.
  * Returns nonzero after adding a problem, or if out of memory. */
 int yaml_parse(struct reader *r, struct node **ret_first);
-
-/* Refuses a text for which libfyaml would need too much time or memory. Writes to `mended` the same
- * text in strict YAML, as far as only SnakeYAML would accept it. Returns nonzero after adding a
- * problem. */
-int yaml_survey(struct reader *r, struct kvs_buf *mended);
 
 #endif
