@@ -204,31 +204,25 @@ static int new_token(struct command *c, struct kvs_buf *text)
     return 0;
 }
 
-/* Reads the first line from a terminal, pipe or file; UTF-16 is converted. Returns 0 if there is
- * none. */
-static int read_line(char line[PASSWORD_SIZE])
+/* Reads the first line from a terminal, pipe or file. Returns 0 or KVS_EFORMAT. */
+static int read_line(char line[PASSWORD_SIZE], struct kvs_error *err)
 {
-    char raw[2 * PASSWORD_SIZE]; /* room for UTF-16 */
-    struct kvs_buf text;
+    char raw[2 * PASSWORD_SIZE]; /* with room for a byte order mark and the end of the line */
     size_t n = 0;
-    int c = 0;
+    int c = 0, rc;
 
-    while (n < sizeof raw && c != '\n' && (c = getchar()) != EOF) {
+    while (n + 1 < sizeof raw && c != '\n' && (c = getchar()) != EOF) {
         raw[n++] = (char)c;
     }
-    kvs_buf_init(&text, kvs__mem_host(), &kvs__mem_core);
-    /* Allocate enough memory now, because a growing buffer would leave copies of the password
-     * behind. */
-    (void)kvs_buf_reserve(&text, 2 * sizeof raw);
-    kvs_text_plain(&text, kvs_slice(raw, n));
-    (void)snprintf(line, PASSWORD_SIZE, "%.*s", (int)strcspn(text.ptr, "\r\n"), text.ptr);
+    rc = kvs_text_check(kvs_slice(raw, n), err);
+    raw[kvs_text_tidy(raw, n)] = '\0';
+    (void)snprintf(line, PASSWORD_SIZE, "%.*s", (int)strcspn(raw, "\r\n"), raw);
     sodium_memzero(raw, sizeof raw);
-    sodium_memzero(text.ptr, text.cap);
-    kvs_buf_fini(&text);
-    return n > 0;
+    return rc;
 }
 
-static int read_password(const char *prompt, char password[PASSWORD_SIZE])
+/* Returns whether it was typed at a terminal, or -1 with an error. */
+static int read_password(const char *prompt, char password[PASSWORD_SIZE], struct kvs_error *err)
 {
     struct termios before, quiet;
     int terminal = tcgetattr(STDIN_FILENO, &before) == 0, ok;
@@ -239,7 +233,7 @@ static int read_password(const char *prompt, char password[PASSWORD_SIZE])
         (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &quiet);
         (void)fputs(prompt, stderr);
     }
-    ok = read_line(password);
+    ok = read_line(password, err) == 0;
     if (terminal) {
         (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &before);
         (void)fputs("\n", stderr);
@@ -250,12 +244,16 @@ static int read_password(const char *prompt, char password[PASSWORD_SIZE])
 static int new_user(struct command *c, struct kvs_buf *text)
 {
     char password[PASSWORD_SIZE] = "", again[PASSWORD_SIZE] = "", hash[crypto_pwhash_STRBYTES];
-    int terminal = read_password("password: ", password), rc;
+    struct kvs_error err = {0};
+    int terminal = read_password("password: ", password, &err), rc;
 
     if (terminal > 0) {
-        (void)read_password("again: ", again);
+        (void)read_password("again: ", again, NULL);
     }
-    if (terminal < 0 || strlen(password) < PASSWORD_LEN_MIN) {
+    if (terminal < 0) {
+        (void)kvs_err_wrap(&err, "the password on the standard input");
+        rc = complain(c, err.msg, 0);
+    } else if (strlen(password) < PASSWORD_LEN_MIN) {
         rc = complain(c, "the password must have at least 8 characters", 0);
     } else if (terminal > 0 && strcmp(password, again) != 0) {
         rc = complain(c, "the passwords do not match", 0);

@@ -53,7 +53,9 @@ trim() {
     find "$root/usr/share/doc" ! -type d ! -name copyright -delete
     find "$root/usr/share/doc" -type d -empty -delete
     rm -rf "$root"/usr/share/{bash-completion,bug,fish,git-core,info,lintian,locale,man,perl5,zsh} \
-        "$root"/usr/lib/{*-linux-gnu/gconv,sysusers.d,systemd} "$root/usr/share/kvs/examples"
+        "$root"/usr/lib/{sysusers.d,systemd} "$root/usr/share/kvs/examples"
+    # kvsctl import needs the module for UTF-16.
+    find "$root"/usr/lib/*-linux-gnu/gconv -mindepth 1 ! -name UTF-16.so ! -name gconv-modules -delete
 }
 
 settle() {

@@ -1,143 +1,103 @@
 /* SPDX-License-Identifier: MIT
  *
- * Converts text files from any program to UTF-8; see kvs/support.h. */
+ * Text files, which are UTF-8; see kvs/support.h. */
 #include <errno.h>
 #include <stdio.h>
 
 #include "kvs/support.h"
 
-enum coding { CODING_OPEN, CODING_UTF8, CODING_UTF16_LOW, CODING_UTF16_HIGH };
-
-/* Flag: the first byte of a UTF-16 unit was read, the second one is still missing. */
-#define HALF   0x100u
-#define NO_ONE 0xfffdu
-
-static void put_code(struct kvs_buf *out, uint32_t c)
+static int begins_with(struct kvs_slice text, const char *mark, size_t len)
 {
-    char text[4];
-
-    kvs_buf_append(out, text, kvs_utf8_put(c, text));
+    return text.len >= len && memcmp(text.ptr, mark, len) == 0;
 }
 
-static void put_unit(struct kvs_decoder *d, struct kvs_buf *out, uint32_t unit)
+int kvs_text_check(struct kvs_slice bytes, struct kvs_error *err)
 {
-    if (d->lead != 0 && unit >= 0xdc00 && unit < 0xe000) {
-        put_code(out, 0x10000 + ((d->lead - 0xd800) << 10) + (unit - 0xdc00));
-        d->lead = 0;
-        return;
+    if (begins_with(bytes, "\xff\xfe\0\0", 4) || begins_with(bytes, "\0\0\xfe\xff", 4)) {
+        return kvs_err(err, KVS_EFORMAT, "this is UTF-32 text: save it as UTF-8");
     }
-    if (d->lead != 0) {
-        put_code(out, NO_ONE); /* an unpaired surrogate */
-        d->lead = 0;
+    if (begins_with(bytes, "\xff\xfe", 2) || begins_with(bytes, "\xfe\xff", 2)) {
+        return kvs_err(err, KVS_EFORMAT, "this is UTF-16 text: save it as UTF-8");
     }
-    if (unit >= 0xd800 && unit < 0xdc00) {
-        d->lead = unit;
-    } else {
-        put_code(out, unit >= 0xdc00 && unit < 0xe000 ? NO_ONE : unit);
-    }
-}
+    for (size_t number = 1; bytes.len > 0; number++) {
+        const char *end = memchr(bytes.ptr, '\n', bytes.len);
+        size_t len = end == NULL ? bytes.len : (size_t)(end + 1 - bytes.ptr);
 
-/* Recognizes the encoding by the byte order mark. Without a mark, UTF-16 is recognized by the zero
- * bytes of ASCII characters at the beginning. */
-static enum coding coding_of(const uint8_t **text, size_t *n)
-{
-    const uint8_t *p = *text;
-    int letters = *n == 2 || *n >= 4; /* complete units of UTF-16 */
-    int last = *n >= 4 ? 2 : 0;
-    size_t mark = 0;
-    enum coding coding = CODING_UTF8;
-
-    if (*n >= 3 && memcmp(p, "\xef\xbb\xbf", 3) == 0) {
-        mark = 3;
-    } else if (*n >= 2 && memcmp(p, "\xff\xfe", 2) == 0) {
-        mark = 2;
-        coding = CODING_UTF16_LOW;
-    } else if (*n >= 2 && memcmp(p, "\xfe\xff", 2) == 0) {
-        mark = 2;
-        coding = CODING_UTF16_HIGH;
-    } else if (letters && p[0] != 0 && p[1] == 0 && p[last] != 0 && p[last + 1] == 0) {
-        coding = CODING_UTF16_LOW;
-    } else if (letters && p[0] == 0 && p[1] != 0 && p[last] == 0 && p[last + 1] != 0) {
-        coding = CODING_UTF16_HIGH;
-    }
-    *text += mark;
-    *n -= mark;
-    return coding;
-}
-
-void kvs_decode(struct kvs_decoder *d, struct kvs_buf *out, const void *bytes, size_t n)
-{
-    const uint8_t *text = bytes;
-
-    if (d->coding == CODING_OPEN && n > 0) {
-        d->coding = coding_of(&text, &n);
-    }
-    if (d->coding == CODING_UTF8) {
-        kvs_buf_append(out, text, n);
-        return;
-    }
-    for (size_t i = 0; i < n; i++) {
-        uint32_t half = d->half & 0xff;
-
-        if (d->half == 0) {
-            d->half = HALF | text[i];
-            continue;
+        if (memchr(bytes.ptr, '\0', len) != NULL) {
+            return kvs_err(err, KVS_EFORMAT,
+                           "line %zu has a NUL byte, as UTF-16 and UTF-32 do: save it as UTF-8",
+                           number);
         }
-        put_unit(d, out,
-                 d->coding == CODING_UTF16_LOW ? half | (uint32_t)text[i] << 8
-                                               : half << 8 | text[i]);
-        d->half = 0;
+        if (!kvs_utf8_valid(kvs_slice(bytes.ptr, len))) {
+            return kvs_err(err, KVS_EFORMAT,
+                           "line %zu is in another encoding, such as Latin-1: save it as UTF-8",
+                           number);
+        }
+        bytes = kvs_slice(bytes.ptr + len, bytes.len - len);
     }
+    return 0;
 }
 
-/* Replaces \r\n with \n from this position on, then adds a NUL that is not counted. */
-static void end_lines(struct kvs_buf *out, size_t from)
+size_t kvs_text_tidy(char *text, size_t len)
 {
-    size_t to = from;
+    size_t to = 0;
 
-    for (; from < out->len; from++) {
-        if (out->ptr[from] != '\r' || from + 1 == out->len || out->ptr[from + 1] != '\n') {
-            out->ptr[to++] = out->ptr[from];
+    for (size_t i = begins_with(kvs_slice(text, len), "\xef\xbb\xbf", 3) ? 3 : 0; i < len; i++) {
+        if (text[i] != '\r' || i + 1 == len || text[i + 1] != '\n') {
+            text[to++] = text[i];
         }
     }
-    out->len = to;
+    return to;
+}
+
+/* Tidies the text from this position on, and adds a NUL that is not counted. */
+static void text_end(struct kvs_buf *out, size_t from)
+{
     if (kvs_buf_reserve(out, 1) != NULL) {
-        out->ptr[to] = '\0';
+        out->len = from + kvs_text_tidy(out->ptr + from, out->len - from);
+        out->ptr[out->len] = '\0';
     }
 }
 
 void kvs_text_plain(struct kvs_buf *out, struct kvs_slice bytes)
 {
-    struct kvs_decoder d = {0};
     size_t from = out->len;
 
-    kvs_decode(&d, out, bytes.ptr, bytes.len);
-    end_lines(out, from);
+    kvs_buf_append(out, bytes.ptr, bytes.len);
+    text_end(out, from);
 }
 
 int kvs_text_read(struct kvs_buf *out, const char *path, size_t size_max, struct kvs_error *err)
 {
+    const char *name = path == NULL ? "standard input" : path;
     FILE *f = path == NULL ? stdin : fopen(path, "re");
-    struct kvs_decoder d = {0};
     size_t from = out->len, n;
     char part[4096];
     int os;
 
     if (f == NULL) {
-        return kvs_err_os(err, errno, "'%s'", path);
+        return kvs_err_os(err, errno, "'%s'", name);
     }
     while ((n = fread(part, 1, sizeof part, f)) > 0 && out->len - from <= size_max) {
-        kvs_decode(&d, out, part, n);
+        kvs_buf_append(out, part, n);
     }
     os = ferror(f) != 0 ? errno : 0;
     if (path != NULL) {
         (void)fclose(f);
     }
-    end_lines(out, from);
-    return os != 0       ? kvs_err_os(err, os, "'%s'", path == NULL ? "standard input" : path)
-           : out->failed ? kvs_err(err, KVS_ENOMEM, "out of memory")
-           : n > 0 || out->len - from > size_max
-               ? kvs_err(err, KVS_ETOOBIG, "'%s' is longer than %zu bytes",
-                         path == NULL ? "standard input" : path, size_max)
-               : 0;
+    text_end(out, from);
+    if (os != 0) {
+        return kvs_err_os(err, os, "'%s'", name);
+    }
+    if (out->failed) {
+        return kvs_err(err, KVS_ENOMEM, "out of memory");
+    }
+    if (n > 0 || out->len - from > size_max) {
+        return kvs_err(err, KVS_ETOOBIG, "'%s' is longer than %zu bytes", name, size_max);
+    }
+    if (kvs_text_check(kvs_slice(out->ptr + from, out->len - from), err) != 0) {
+        (void)kvs_err_wrap(err, "'%s'", name);
+        return KVS_EFORMAT;
+    }
+    return 0;
 }

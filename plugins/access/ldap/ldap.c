@@ -86,6 +86,11 @@ static int password_read(const struct directory *d, char to[PASSWORD_SIZE_MAX], 
         rc = fs->read(fs->ctx, file, 0, to, PASSWORD_SIZE_MAX, ret_len, err);
         fs->close(fs->ctx, file);
     }
+    if (rc == 0 && kvs_text_check(kvs_slice(to, *ret_len), err) != 0) {
+        (void)kvs_err_wrap(err, "'%s'", d->conf->bind_password_file);
+        return KVS_EFORMAT;
+    }
+    *ret_len = rc == 0 ? kvs_text_tidy(to, *ret_len) : 0;
     while (rc == 0 && *ret_len > 0 && (to[*ret_len - 1] == '\n' || to[*ret_len - 1] == '\r')) {
         --*ret_len;
     }

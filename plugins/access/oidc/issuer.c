@@ -33,6 +33,11 @@ static int text_read(const struct oidc *o, const char *path, struct kvs_buf *to,
     }
     rc = fs->read(fs->ctx, file, 0, room, TEXT_SIZE_MAX, &len, err);
     fs->close(fs->ctx, file);
+    if (rc == 0 && kvs_text_check(kvs_slice(room, len), err) != 0) {
+        (void)kvs_err_wrap(err, "'%s'", path);
+        rc = KVS_EFORMAT;
+    }
+    len = kvs_text_tidy(room, len);
     while (len > 0 && (unsigned char)room[len - 1] <= ' ') {
         len--;
     }

@@ -342,12 +342,13 @@ int history_find(git_repository *repo, const char *commit, const char *path, uin
 enum marker {
     MARKER_NONE = 0,
     MARKER_FILE = 1,   /* a file that the server may not read */
-    MARKER_FOLDER = 2, /* a folder that it cannot list, or whose .gitignore it may not read */
+    MARKER_FOLDER = 2, /* a folder that it cannot list, or whose .gitignore it cannot read */
     MARKER_CLONE = 3,
     MARKER_SUBMODULE = 4, /* a real one, in a git repository */
 };
 
-#define CONFIG_UNREADABLE "cannot be read: check its permissions, or name it in .gitignore"
+#define CONFIG_UNREADABLE                                                                          \
+    "cannot be read: check its permissions, or name it in .gitignore. Each .gitignore must be UTF-8"
 
 git_oid marker_id(enum marker marker);
 enum marker marker_of(const git_tree_entry *entry);

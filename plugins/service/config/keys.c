@@ -11,7 +11,6 @@ int keys_read(const struct kvs_host *host, const char *path, char buf[KEYS_FILE_
               size_t *ret_len, struct kvs_error *err)
 {
     struct kvs_file *file;
-    struct kvs_buf text;
     int rc = host->fs->open(host->fs->ctx, path, KVS_FS_READ, &file, err);
 
     if (rc != 0) {
@@ -22,22 +21,16 @@ int keys_read(const struct kvs_host *host, const char *path, char buf[KEYS_FILE_
     if (rc != 0) {
         return rc;
     }
-    kvs_buf_init(&text, host, &config_memory);
-    /* Allocate once, so that only one copy must be wiped. */
-    (void)kvs_buf_reserve(&text, (size_t)2 * KEYS_FILE_SIZE);
-    kvs_text_plain(&text, kvs_slice(buf, *ret_len));
-    text.len -= text.len > 0 && text.ptr[text.len - 1] == '\n';
-    rc = text.len == 0 || text.len >= KEYS_FILE_SIZE
-             ? kvs_err(err, KVS_EINVAL, "'%s' is empty or too long for a secret", path)
-             : 0;
-    if (rc == 0) {
-        memcpy(buf, text.ptr, text.len);
-        buf[text.len] = '\0';
-        *ret_len = text.len;
+    if (*ret_len == KEYS_FILE_SIZE) {
+        return kvs_err(err, KVS_EINVAL, "'%s' is too long for a secret", path);
     }
-    sodium_memzero(text.ptr, text.cap);
-    kvs_buf_fini(&text);
-    return rc;
+    if (kvs_text_check(kvs_slice(buf, *ret_len), err) != 0) {
+        return kvs_err_wrap(err, "'%s'", path);
+    }
+    *ret_len = kvs_text_tidy(buf, *ret_len);
+    *ret_len -= *ret_len > 0 && buf[*ret_len - 1] == '\n';
+    buf[*ret_len] = '\0';
+    return *ret_len > 0 ? 0 : kvs_err(err, KVS_EINVAL, "'%s' is empty: put the secret there", path);
 }
 
 /* Returns the length without trailing white space, which is not part of the secret. */

@@ -144,18 +144,37 @@ static int is_forbidden(const struct scan *s, const char *name)
            errno == EACCES;
 }
 
+/* Whether git would find no rule in this .gitignore, and hide nothing, because it is UTF-16 or
+ * UTF-32. Both have a NUL in each line. */
+static int is_wide(const struct scan *s, const char *name)
+{
+    char path[3 * PATH_MAX], head[1024];
+    ssize_t len;
+    int fd;
+
+    (void)snprintf(path, sizeof path, "%s/%s%s", s->self->conf->repository, s->root, name);
+    fd = open(path, O_RDONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0) {
+        return 0;
+    }
+    len = read(fd, head, sizeof head);
+    (void)close(fd);
+    return len > 0 && memchr(head, '\0', (size_t)len) != NULL;
+}
+
 static void choose(void *arg, const char *name)
 {
     struct scan *s = arg;
     const char *slash = strrchr(name, '/'), *last = slash == NULL ? name : slash + 1;
+    int has_rules = strcmp(last, ".gitignore") == 0;
 
     if (*last == '\0' && s->self->conf->serves_clones) { /* git lists no other folders */
         kvs_buf_printf(&s->clones, "%s%s%c", s->root, name, '\0');
     } else if (*last == '\0') {
         mark(s, MARKER_CLONE, name, strlen(name));
-    } else if (!is_forbidden(s, name)) {
+    } else if (!is_forbidden(s, name) && !(has_rules && is_wide(s, name))) {
         (void)fprintf(s->files, "%s%s%c", s->root, name, '\0');
-    } else if (strcmp(last, ".gitignore") == 0) { /* it may hide any file of its folder */
+    } else if (has_rules) { /* it may hide any file of its folder */
         mark(s, MARKER_FOLDER, name, (size_t)(last - name));
     } else {
         mark(s, MARKER_FILE, name, strlen(name));
@@ -180,7 +199,8 @@ static int choose_all(struct scan *s, struct kvs_error *err)
     s->root[0] = '\0';
     if (rc == 0 && s->is_closed) {
         return kvs_err(err, KVS_EACCES,
-                       "the server may not read '%.100s' or its .gitignore: check the permissions",
+                       "the server may not read '%.100s' or its .gitignore: check the permissions, "
+                       "and save .gitignore as UTF-8",
                        s->self->conf->repository);
     }
     return rc == 0 && (s->clones.failed || s->markers.failed || fflush(s->files) != 0 ||

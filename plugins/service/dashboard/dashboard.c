@@ -204,9 +204,15 @@ int text_read(const struct kvs_host *host, const char *path, uint64_t size_max,
     if (rc != 0) {
         return rc;
     }
+    rc = kvs_text_check(raw, err);
     kvs_buf_init(&plain, host, &dashboard_memory);
     kvs_text_plain(&plain, raw);
     kvs_free(host, &dashboard_memory, (void *)(uintptr_t)raw.ptr, raw.len + 1);
+    if (rc != 0) {
+        kvs_buf_fini(&plain);
+        (void)kvs_err_wrap(err, "'%s'", path);
+        return rc;
+    }
     text = plain.failed ? NULL : kvs_alloc(host, &dashboard_memory, plain.len + 1);
     if (text != NULL) {
         memcpy(text, plain.ptr, plain.len + 1);

@@ -316,8 +316,11 @@ static enum outcome encrypt_run(struct ctl *ctl)
     kvs_buf_init(&secret, &ctl_heap, &ctl_memory);
     if (kvs_text_read(&secret, NULL, SECRET_MAX, &err) != 0) {
         kvs_buf_fini(&secret);
-        return err.code == KVS_ETOOBIG ? fail(ctl, MISUSED, "a secret can have at most 64 KiB")
-                                       : fail(ctl, MISUSED, "%s", err.msg);
+        if (err.code == KVS_ETOOBIG) {
+            return fail(ctl, MISUSED, "a secret can have at most 64 KiB");
+        }
+        return fail(ctl, MISUSED, "%s%s", err.msg,
+                    err.code == KVS_EFORMAT ? ". Encode binary data with base64" : "");
     }
     /* A newline at the end was added by an editor, and is not part of the secret. */
     secret.len -= secret.len > 0 && secret.ptr[secret.len - 1] == '\n';

@@ -17,9 +17,10 @@ void problems_print(struct ctl *ctl, FILE *to, const json_t *list, const char *b
 struct ignore_rule;
 
 /* Returns `rules`, which may be NULL, with those of a folder's .gitignore. `relative` is the path
- * of the folder in the repository, "" for its top. */
+ * of the folder in the repository, "" for its top. Sets `err` to KVS_EFORMAT if git could not use
+ * that file because of its encoding. */
 const struct ignore_rule *ignore_read(struct ctl *ctl, const struct ignore_rule *rules,
-                                      const char *folder, const char *relative);
+                                      const char *folder, const char *relative, struct kvs_error *err);
 /* Whether the rules of the folders above a path hide it. */
 int ignore_hides(const struct ignore_rule *rules, const char *relative, int is_folder);
 

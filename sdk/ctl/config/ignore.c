@@ -40,13 +40,17 @@ static const struct ignore_rule *rule_add(struct ctl *ctl, const struct ignore_r
 }
 
 const struct ignore_rule *ignore_read(struct ctl *ctl, const struct ignore_rule *rules,
-                                      const char *folder, const char *relative)
+                                      const char *folder, const char *relative, struct kvs_error *err)
 {
     struct kvs_buf text;
-    struct kvs_error err;
+    int rc;
 
     kvs_buf_init(&text, &ctl_heap, &ctl_memory);
-    if (kvs_text_read(&text, textf(ctl, "%s/.gitignore", folder), IGNORE_BYTES, &err) == 0) {
+    rc = kvs_text_read(&text, textf(ctl, "%s/.gitignore", folder), IGNORE_BYTES, err);
+    if (rc == KVS_EFORMAT && strlen(text.ptr) == text.len) {
+        rc = err->code = 0; /* git compares bytes, so Latin-1 works */
+    }
+    if (rc == 0) {
         for (size_t at = 0, len; at < text.len; at += len + 1) {
             len = strcspn(text.ptr + at, "\n");
             rules = rule_add(ctl, rules, strlen(relative) + (*relative != '\0'),

@@ -105,40 +105,6 @@ static void send_batch(struct validation *v)
 
 /* ---- files ----------------------------------------------------------------------------------- */
 
-/* Returns a file as a JSON string, or NULL if it is not text. If the file cannot be read, also sets
- * v->failed and prints the reason. */
-static json_t *text_of(struct validation *v, const char *path, const char *relative, size_t size)
-{
-    char *text = malloc(size + 1);
-    FILE *f = text == NULL ? NULL : fopen(path, "re");
-    size_t len = f == NULL ? 0 : fread(text, 1, size, f);
-    json_t *out = f == NULL ? NULL : json_stringn(text, len);
-
-    if (f == NULL) {
-        v->failed = 1;
-        (void)fail(v->ctl, MISUSED, "'%s' cannot be read: %s", path, strerror(errno));
-    } else {
-        (void)fclose(f);
-    }
-    if (f != NULL && !ends_with(relative, ".properties") &&
-        (out == NULL || memchr(text, '\0', len) != NULL)) {
-        struct kvs_buf b; /* YAML may be UTF-16 */
-
-        kvs_buf_init(&b, &ctl_heap, &ctl_memory);
-        kvs_text_plain(&b, kvs_slice(text, len));
-        json_decref(out);
-        out = json_stringn(b.ptr, b.len);
-        kvs_buf_fini(&b);
-    } else if (f != NULL && out == NULL) { /* Latin-1, which as UTF-8 would cause a warning */
-        for (size_t i = 0; i < len; i++) {
-            text[i] = (unsigned char)text[i] < 0x80 ? text[i] : '?';
-        }
-        out = json_stringn(text, len);
-    }
-    free(text);
-    return out;
-}
-
 static void bad_file(struct validation *v, const char *relative, const char *what)
 {
     json_t *list =
@@ -146,6 +112,37 @@ static void bad_file(struct validation *v, const char *relative, const char *wha
 
     put_problems(v, list);
     json_decref(list);
+}
+
+/* Returns a file as a JSON string, or NULL after reporting why it cannot be read. */
+static json_t *text_of(struct validation *v, const char *path, const char *relative, size_t size)
+{
+    char *text = malloc(size + 1);
+    FILE *f = text == NULL ? NULL : fopen(path, "re");
+    struct kvs_error err;
+    json_t *out = NULL;
+    size_t len;
+
+    if (f == NULL) {
+        v->failed = 1;
+        (void)fail(v->ctl, MISUSED, "'%s' cannot be read: %s", path, strerror(errno));
+        free(text);
+        return NULL;
+    }
+    len = fread(text, 1, size, f);
+    (void)fclose(f);
+    if (kvs_text_check(kvs_slice(text, len), &err) == 0) {
+        out = json_stringn(text, len);
+    } else if (ends_with(relative, ".properties") && memchr(text, '\0', len) == NULL) {
+        for (size_t i = 0; i < len; i++) { /* Latin-1, which as UTF-8 would cause a warning */
+            text[i] = (unsigned char)text[i] < 0x80 ? text[i] : '?';
+        }
+        out = json_stringn(text, len);
+    } else {
+        bad_file(v, relative, err.msg);
+    }
+    free(text);
+    return out;
 }
 
 static void add_file(struct validation *v, const char *path, const char *relative,
@@ -160,9 +157,6 @@ static void add_file(struct validation *v, const char *path, const char *relativ
     }
     text = text_of(v, path, relative, (size_t)st->st_size);
     if (text == NULL) {
-        if (!v->failed) {
-            bad_file(v, relative, "is not UTF-8 text");
-        }
         return;
     }
     (void)json_object_set_new(v->batch, relative, text);
@@ -237,13 +231,18 @@ static void visit(struct validation *v, const struct folder *f, const char *name
 static void walk(struct validation *v, struct folder f)
 {
     struct dirent **list = NULL;
+    struct kvs_error err = {0};
     int count = scandir(f.path, &list, NULL, alphasort);
 
     if (count < 0) {
         v->failed = 1;
         (void)fail(v->ctl, MISUSED, "'%s' cannot be read: %s", f.path, strerror(errno));
     }
-    f.rules = ignore_read(v->ctl, f.rules, f.path, f.relative);
+    f.rules = ignore_read(v->ctl, f.rules, f.path, f.relative, &err);
+    if (err.code == KVS_EFORMAT) {
+        v->failed = 1;
+        (void)fail(v->ctl, MISUSED, "%s", err.msg);
+    }
     for (int i = 0; i < count; i++) {
         if (!v->failed && list[i]->d_name[0] != '.') {
             visit(v, &f, list[i]->d_name);

@@ -89,6 +89,9 @@ static int entries_check(const struct bundling *b, const char *name, struct kvs_
     uint32_t line = 0;
     int rc, has_admin = 0;
 
+    if (kvs_text_check(text, &err) != 0) {
+        return setup_refuse(b->ctl, "%s/%s: %s", b->folder.path, name, err.msg);
+    }
     kvs_buf_init(&plain, &ctl_heap, &ctl_memory);
     kvs_text_plain(&plain, text);
     text = kvs_arena_keep(&b->ctl->arena, &plain);

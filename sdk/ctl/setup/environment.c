@@ -81,14 +81,20 @@ static void files_take(struct ctl *ctl, const char *list, json_t *variables)
     for (struct kvs_slice left = kvs_slice_str(list); left.len > 0;) {
         char *path = kvs_arena_strdup(&ctl->arena, kvs_list_next(&left, '\n'));
         char *remark = strstr(path, " (ignore_errors=");
+        struct kvs_error err;
         struct kvs_buf text;
+        int rc;
 
         if (remark == NULL) {
             continue;
         }
         *remark = '\0';
         kvs_buf_init(&text, &ctl_heap, &ctl_memory);
-        if (kvs_text_read(&text, path, SETUP_FILE_MAX, NULL) == 0 && text.len > 0) {
+        rc = kvs_text_read(&text, path, SETUP_FILE_MAX, &err);
+        if (rc == KVS_EFORMAT) { /* systemd decides whether that is an error: not in a comment */
+            ctl_warn(ctl, err.msg);
+        }
+        if ((rc == 0 || rc == KVS_EFORMAT) && text.len > 0) {
             lines_take(ctl, textf(ctl, "%.*s", (int)text.len, text.ptr), variables);
         }
         kvs_buf_fini(&text);

@@ -67,18 +67,16 @@ static inline struct kvs_slice kvs_buf_slice(const struct kvs_buf *b)
 
 /* ---- text files ------------------------------------------------------------------------------ */
 
-/* Converts UTF-16 to UTF-8 and removes a byte order mark; other text is not changed. UTF-16 without
- * a mark is recognized if it begins with ASCII characters. Pass the pieces of a file in order. Zero
- * the structure before the first one. */
-struct kvs_decoder {
-    uint32_t coding, lead, half;
-};
-void kvs_decode(struct kvs_decoder *d, struct kvs_buf *out, const void *bytes, size_t n);
-/* Appends a whole text as UTF-8, and replaces \r\n with \n. A NUL follows, which is not counted. */
+/* Text files are UTF-8, and may have a byte order mark and \r\n. Returns 0, or KVS_EFORMAT with a
+ * message that says what to do if these bytes are in another encoding, or have a NUL. */
+int kvs_text_check(struct kvs_slice bytes, struct kvs_error *err);
+/* Removes a byte order mark, and replaces \r\n with \n, in place. Returns the new length. */
+size_t kvs_text_tidy(char *text, size_t len);
+/* Appends a whole text as kvs_text_tidy leaves it. A NUL follows, which is not counted. */
 void kvs_text_plain(struct kvs_buf *out, struct kvs_slice bytes);
-/* Like kvs_text_plain, for a file; path NULL means the standard input. Returns 0, KVS_ETOOBIG if it
- * is larger than size_max, or the system's error with err->os_errno. Plugins must not use it, since
- * they access files through the host. */
+/* Like kvs_text_plain and then kvs_text_check, for a file; path NULL means the standard input.
+ * Returns 0, KVS_EFORMAT, KVS_ETOOBIG if it is larger than size_max, or the system's error with
+ * err->os_errno. Plugins must not use it, since they access files through the host. */
 int kvs_text_read(struct kvs_buf *out, const char *path, size_t size_max, struct kvs_error *err);
 
 /* ---- JSON text ------------------------------------------------------------------------------- */

@@ -104,6 +104,9 @@ int key_list_parse(struct key_list *list, struct kvs_slice text, struct kvs_erro
     static const char MARK[] = "\xef\xbb\xbf"; /* of the byte order, from editors on Windows */
     int has_key = 0;
 
+    if (kvs_text_check(text, err) != 0) {
+        return KVS_EFORMAT;
+    }
     if (text.len >= strlen(MARK) && memcmp(text.ptr, MARK, strlen(MARK)) == 0) {
         text = kvs_slice(text.ptr + strlen(MARK), text.len - strlen(MARK));
     }

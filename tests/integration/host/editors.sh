@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
 #
-# Files written by people have the same meaning with any editor: \r\n, a byte order mark, UTF-16.
+# Files written by people have the same meaning with any editor: \r\n, a byte order mark.
+# A file that is not UTF-8 is refused with its name.
 #
 #   editors.sh SOURCE_DIR BUILD_DIR
 set -euo pipefail
@@ -16,12 +17,7 @@ save() { # FORM FILE.. : converts each file as that editor would save it
     shift
     for file; do
         sed -i 's/$/\r/' "$file"
-        case $form in
-            mark) sed -i $'1s/^/\xef\xbb\xbf/' "$file" ;;
-            utf16) { printf '\xff\xfe' && iconv -f UTF-8 -t UTF-16LE "$file"; } >"$file.new" ;;
-            utf16be) { printf '\xfe\xff' && iconv -f UTF-8 -t UTF-16BE "$file"; } >"$file.new" ;;
-        esac
-        [ ! -e "$file.new" ] || mv "$file.new" "$file"
+        [ "$form" != mark ] || sed -i $'1s/^/\xef\xbb\xbf/' "$file"
     done
 }
 
@@ -72,8 +68,43 @@ sealed() { # FORM
     server_stop
 }
 
-for form in returns mark utf16 utf16be; do
+# refused FILE COMMAND..: writes $work/bad as that file in each encoding, and expects the command to say what to do.
+refused() {
+    local file=$work/mark/$1 coding
+    shift
+    for coding in UTF-16 UTF-16LE UTF-16BE UTF-32 LATIN1; do
+        { echo '# ä' && sed $'1s/^\xef\xbb\xbf//' "$file"; } | iconv -f UTF-8 -t $coding >"$work/bad"
+        cp "$work/bad" "$work/.config/kvs.yaml"
+        cp "$work/bad" "$work/before"
+        ! "$@" <"$work/bad" >"$work/said" 2>&1 || fail "$file in $coding is accepted by: $*"
+        grep -qE "(/bad'|/kvs.yaml'|standard input'?): .*: save it as UTF-8" "$work/said" ||
+            fail "$file in $coding, $*: $(cat "$work/said")"
+        cmp "$work/bad" "$work/before"
+    done
+}
+
+check() { kvsd --check "$source_dir/etc/$1.yaml" --set "node.data_dir=$work/none" "${@:2}"; } # KIND OPTIONS..
+
+other_encodings() {
+    local setting
+    touch "$work/bad" "$work/none.tokens"
+    chmod 600 "$work/bad"
+    refused kvs.yaml kvsd --check "$work/bad"
+    refused tokens check standalone --set "node.access.tokens_file=$work/bad"
+    refused tokens kvsd token new --role admin --file "$work/bad"
+    refused secret check standalone --set "node.access={tokens_file: $work/none.tokens, cluster_secret_file: $work/bad}"
+    refused key check standalone --set "node.encryption.key_file=$work/bad"
+    refused users kvsd user list --file "$work/bad"
+    refused password kvsd user new bob --role viewer --file "$work/new.users"
+    refused token kvsctl contexts
+    for setting in cipher_key_file encrypt_key_file webhook_secret_file; do
+        refused key check config --set "plugins.service.config={repository: $work, $setting: $work/bad}"
+    done
+}
+
+for form in returns mark; do
     store "$form"
     sealed "$form"
 done
+other_encodings
 echo "editors: $steps requests as expected"

@@ -119,7 +119,14 @@ printf 'PK\x03\x04rest' | refuses 'a workbook' 'save it as CSV'
 
 lines=$'{"key": "fox", "value": {"id": 740245381351497731, "n": 0.10}}\r\n\r\n{"key": "owl", "value": "gro\u00df \U0001f989"}\r\n'
 want=$'fox {"id": 740245381351497731, "n": 0.10}\nowl gro\u00df \U0001f989'
-for coding in UTF-8 UTF-16 UTF-16LE UTF-16BE; do
+printf '\xef\xbb\xbf%s' "$lines" | iconv -f UTF-8 -t UTF-16BE | takes 'big-endian UTF-16' "$want"
+for coding in UTF-16LE UTF-16BE UTF-32 UTF-32LE UTF-32BE; do
+    printf '%s' "$lines" | iconv -f UTF-8 -t $coding | refuses "$coding" 'save it as UTF-8'
+    printf '%s' "$lines" | iconv -f UTF-8 -t $coding | gzip | refuses "$coding, packed" 'save it as UTF-8'
+done
+printf '\xff\xfek\0\x3d\xd8,\0' | refuses 'an unpaired surrogate' 'half of a character'
+printf '\xff\xfek\0e' | refuses 'half a unit of UTF-16' 'is truncated'
+for coding in UTF-8 UTF-16; do
     printf '%s' "$lines" | iconv -f UTF-8 -t $coding | takes "$coding" "$want"
     printf '%s' "$lines" | iconv -f UTF-8 -t $coding | gzip | takes "$coding, packed" "$want"
 done

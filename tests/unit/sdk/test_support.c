@@ -294,36 +294,40 @@ static void test_opt__long_choices__message_is_cut(void **state)
 
 static void test_text__of_any_editor__as_a_clean_one(void **state)
 {
-    static const struct {
-        const char *bytes;
-        size_t len;
-    } SAVED[] = {
-        {"a\xc3\xa4\xf0\x9f\x98\x80\nb\r", 10},
-        {"\xef\xbb\xbf"
-         "a\xc3\xa4\xf0\x9f\x98\x80\r\nb\r",
-         14},
-        {"\xff\xfe"
-         "a\0\xe4\0\x3d\xd8\x00\xde\r\0\n\0b\0\r\0",
-         18},
-        {"\xfe\xff\0a\0\xe4\xd8\x3d\xde\x00\0\r\0\n\0b\0\r", 18},
-        {"a\0\xe4\0\x3d\xd8\x00\xde\n\0b\0\r\0", 14},
-    };
+    static const char *const SAVED[] = {"a\xc3\xa4\nb\r", "\xef\xbb\xbf\x61\xc3\xa4\r\nb\r"};
 
     for (size_t i = 0; i < KVS_ARRAY_COUNT(SAVED); i++) {
-        struct kvs_decoder d = {0};
-        struct kvs_buf whole, pieces;
+        struct kvs_buf b;
 
-        kvs_buf_init(&whole, kvs_mock_host(*state), &TAG);
-        kvs_buf_init(&pieces, kvs_mock_host(*state), &TAG);
-        kvs_text_plain(&whole, kvs_slice(SAVED[i].bytes, SAVED[i].len));
-        assert_string_equal(whole.ptr, "a\xc3\xa4\xf0\x9f\x98\x80\nb\r");
-        kvs_decode(&d, &pieces, SAVED[i].bytes, 4); /* a byte order mark must be in one piece */
-        for (size_t n = 4; n < SAVED[i].len; n++) {
-            kvs_decode(&d, &pieces, SAVED[i].bytes + n, 1);
-        }
-        assert_int_equal(pieces.len, whole.len + (i > 0 && i < 4)); /* \r\n stays as it is */
-        kvs_buf_fini(&whole);
-        kvs_buf_fini(&pieces);
+        kvs_buf_init(&b, kvs_mock_host(*state), &TAG);
+        assert_int_equal(kvs_text_check(kvs_slice_str(SAVED[i]), NULL), 0);
+        kvs_text_plain(&b, kvs_slice_str(SAVED[i]));
+        assert_string_equal(b.ptr, SAVED[0]);
+        kvs_buf_fini(&b);
+    }
+}
+
+static void test_text__in_another_encoding__is_refused_with_the_cause(void **state)
+{
+    static const struct {
+        struct kvs_slice bytes;
+        const char *cause;
+    } SAVED[] = {
+        {{"\xff\xfe", 2}, "this is UTF-16"},
+        {{"\xfe\xff\0x", 4}, "this is UTF-16"},
+        {{"\xff\xfe\0\0x\0\0\0", 8}, "this is UTF-32"},
+        {{"\0\0\xfe\xff", 4}, "this is UTF-32"},
+        {{"x\0", 2}, "line 1 has a NUL byte"},
+        {{"\0x", 2}, "line 1 has a NUL byte"},
+        {{"x\n\n# \xe4\n", 7}, "line 3 is in another encoding"},
+    };
+    struct kvs_error err;
+
+    (void)state;
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(SAVED); i++) {
+        assert_int_equal(kvs_text_check(SAVED[i].bytes, &err), KVS_EFORMAT);
+        assert_non_null(strstr(err.msg, SAVED[i].cause));
+        assert_non_null(strstr(err.msg, "save it as UTF-8"));
     }
 }
 
@@ -552,6 +556,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_schema__short_form__is_converted, make_host,
                                         free_host),
         cmocka_unit_test(test_opt__long_choices__message_is_cut),
+        cmocka_unit_test(test_text__in_another_encoding__is_refused_with_the_cause),
         cmocka_unit_test_setup_teardown(test_text__of_any_editor__as_a_clean_one, make_host,
                                         free_host),
         cmocka_unit_test_setup_teardown(test_problem__after_a_possible_effect__outcome_is_unknown,

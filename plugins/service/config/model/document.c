@@ -108,6 +108,13 @@ int reader_no_memory(struct reader *r)
     return 1;
 }
 
+int reader_check_text(struct reader *r)
+{
+    struct kvs_error err;
+
+    return kvs_text_check(r->text, &err) == 0 ? 0 : reader_complain(r, 0, 0, err.msg);
+}
+
 int reader_begin(struct reader *r)
 {
     struct document *d = kvs_arena_alloc(r->arena, sizeof *d);

@@ -33,7 +33,6 @@
 #define CONFIG_TOO_MANY     "a file can have at most 100000 values: split it"
 #define CONFIG_TOO_DEEP     "is nested more than 50 levels deep; that is the limit"
 #define CONFIG_KEY_TOO_LONG "the key is longer than 2048 bytes, which is the limit"
-#define CONFIG_HAS_NUL      "contains a NUL byte: this is not a text file"
 
 extern const struct kvs_mem_tag config_memory;
 
@@ -167,6 +166,8 @@ int reader_begin(struct reader *r);
 int reader_put(struct reader *r, const struct value *value);
 int reader_complain(struct reader *r, uint32_t line, uint32_t column, const char *what);
 int reader_no_memory(struct reader *r);
+/* Adds a problem, and returns nonzero, unless r->text is UTF-8 text. */
+int reader_check_text(struct reader *r);
 void yaml_read(struct reader *r);
 void properties_read(struct reader *r);
 

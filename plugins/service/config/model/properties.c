@@ -238,12 +238,8 @@ static int choose_encoding(struct properties *s)
 {
     struct kvs_slice text = s->r->text;
 
-    if (text.len > 1 &&
-        (memcmp(text.ptr, "\xff\xfe", 2) == 0 || memcmp(text.ptr, "\xfe\xff", 2) == 0)) {
-        return reader_complain(s->r, 0, 0, "is UTF-16 text: save it as UTF-8");
-    }
     if (text.len > 0 && memchr(text.ptr, '\0', text.len) != NULL) {
-        return reader_complain(s->r, 0, 0, CONFIG_HAS_NUL);
+        return reader_check_text(s->r); /* it names the encoding */
     }
     s->is_utf8 = s->r->door == DOOR_OWN && kvs_utf8_valid(text);
     if (s->is_utf8 && text.len >= 3 && memcmp(text.ptr, "\xef\xbb\xbf", 3) == 0) {

@@ -339,9 +339,12 @@ static int read_document(struct yaml *y, const struct node *root)
     return root->kind == NODE_MAP && root->child == NULL ? 0 : read_node(y, root, 0);
 }
 
-/* Converts a file to UTF-8 whose lines end with \n. */
+/* Replaces r->text with a copy whose lines end with \n. */
 static int text_take(struct reader *r, struct kvs_buf *text)
 {
+    if (reader_check_text(r) != 0) {
+        return 1;
+    }
     kvs_text_plain(text, r->text);
     if (text->failed) {
         return reader_no_memory(r);
@@ -350,10 +353,7 @@ static int text_take(struct reader *r, struct kvs_buf *text)
         text->ptr[i] = text->ptr[i] == '\r' ? '\n' : text->ptr[i];
     }
     r->text = kvs_buf_slice(text);
-    if (memchr(text->ptr, '\0', text->len) != NULL) {
-        return reader_complain(r, 0, 0, CONFIG_HAS_NUL);
-    }
-    return kvs_utf8_valid(r->text) ? 0 : reader_complain(r, 0, 0, "is not UTF-8 text");
+    return 0;
 }
 
 void yaml_read(struct reader *r)
