@@ -17,6 +17,7 @@
  *     guard.c    finds files of the mirror that are cut off
  *   model/       the contents of files: documents, values, and output formats
  *   compose.c    selects the documents of an application
+ *   owners.c     decides which application a file belongs to
  *   composition.c  lets kvsd check configurations that are meant for kvsd
  *   keys.h       secrets
  *   ask.c        responses: from the loop's cache, or built on the read queue; long polls
@@ -32,7 +33,8 @@
  *   label    the branch, tag or commit that a request names
  *   view     what is served at the moment: a commit, and the problems that were found in it
  *   content  the commit that documents are read from. If the served commit has invalid files, this
- *            is a different one, which contains their last valid versions (check.c).
+ *            is a different one, which contains their last valid versions (check.c). Each door has
+ *            its own, because a secret that cannot be decrypted only breaks a file for ours.
  *   marker   an entry of a commit that stands for something in a directory that is not served
  *   door     which routes a client uses: our own, or those of Spring Cloud Config
  *
@@ -73,9 +75,9 @@
 struct config_conf {
     const char *repository, *default_label, *label, *cipher_key_file, *encrypt_key_file;
     const char *webhook_secret_file, *username, *password_file, *key_file, *known_hosts;
+    const char *nest_keys;
     struct kvs_str_list search_paths, overrides;
     uint32_t backend; /* enum config_backend */
-    uint32_t nesting; /* enum nesting */
     uint32_t serves_clones;
     uint64_t interval_ms, timeout_ms;
     int64_t depth; /* number of commits fetched of a branch; 0: all */
@@ -84,6 +86,11 @@ struct config_conf {
 enum config_backend { CONFIG_GIT = 0, CONFIG_DIRECTORY = 1 };
 
 /* ---- views ----------------------------------------------------------------------------------- */
+
+/* The commits from which documents are read, by enum door; see check.c. */
+struct config_contents {
+    char of[DOOR_COUNT][CONFIG_COMMIT_SIZE];
+};
 
 /* Immutable, shared by the loops. */
 struct config_view {
@@ -94,9 +101,10 @@ struct config_view {
     uint64_t looked_ns;               /* when that check began */
     uint64_t serial;                  /* number of the view */
     char version[CONFIG_COMMIT_SIZE]; /* the served commit; "" if there is none yet */
-    char content[CONFIG_COMMIT_SIZE]; /* the commit from which documents are read; see check.c */
+    struct config_contents contents;
     char why_not[256];                /* the reason why `version` is "" */
-    struct kvs_buf status;            /* the response to GET /v1/config */
+    struct kvs_buf status;            /* the response to GET /v1/config, up to its problems */
+    struct config_problems problems, left_out;
 };
 
 struct asked;
@@ -123,7 +131,7 @@ struct config {
     const char *label; /* the label served by default */
     /* The ref in the mirror that names the served commit, for this repository and label. */
     char served_ref[64];
-    char content_ref[64];
+    char content_refs[DOOR_COUNT][64];
     struct kvs_queue *sync, *read, *slow;
     _Atomic uint32_t part_count; /* number of files that kvsd has checked; see composition.c */
     struct kvs_timer *timer;     /* used on loop 0 */
@@ -136,7 +144,7 @@ struct config {
     uint64_t sync_covered; /* requests up to this number are done */
     uint64_t serial, looked_ns;
     char version[CONFIG_COMMIT_SIZE];
-    char content[CONFIG_COMMIT_SIZE];
+    struct config_contents contents;
     uint32_t is_checked; /* whether the served commit was checked since the process started */
     struct config_problems problems; /* problems of the served commit */
     struct config_problems left_out; /* its markers that no application is known to need */
@@ -157,9 +165,9 @@ void config_view_unref(struct config_view *v);
 
 /* ---- config.c -------------------------------------------------------------------------------- */
 
-/* Sets served_ref and content_ref, whose names depend on the repository and the label. They do not
- * depend on a password in the repository's address, because it may change. In earlier releases they
- * did; with_password selects those names. */
+/* Sets served_ref and content_refs, whose names depend on the repository and the label. They do not
+ * depend on a password in the repository's address, because it may change. A stored
+ * mirror may still have names that do; with_password selects those. */
 void config_name_refs(struct config *self, int with_password);
 
 /* ---- sync.c ---------------------------------------------------------------------------------- */
@@ -189,17 +197,16 @@ void config_sync_resume(struct config *self);
 
 /* ---- check.c --------------------------------------------------------------------------------- */
 
-/* Checks the documents of a commit. ret_content is the commit from which to serve them. In it, each
- * invalid file has its last valid version. `good` is the content served so far, or "" if
- * there is none. Only files that differ from `good` are checked, unless `all` is set.
- * Called on the sync queue. */
-int check_commit(struct config *self, git_repository *repo, const char *commit, const char *good,
-                 int all, struct config_problems *problems, struct config_problems *left_out,
-                 char ret_content[CONFIG_COMMIT_SIZE], struct kvs_error *err);
+/* Checks the documents of a commit, and finds the commits from which to serve them. In these, each
+ * invalid file has its last valid version. Only files that differ from self->contents are checked,
+ * unless `all` is set. Called on the sync queue. */
+int check_commit(struct config *self, git_repository *repo, const char *commit, int all,
+                 struct config_problems *problems, struct config_problems *left_out,
+                 struct config_contents *ret, struct kvs_error *err);
 /* The same for a commit of another label, but only for the files that keep this application from
  * being read. Called on the read queue. */
 int check_needed(struct config *self, git_repository *repo, const char *commit,
-                 const struct asked *who, char ret_content[CONFIG_COMMIT_SIZE],
+                 const struct asked *who, enum door door, char ret_content[CONFIG_COMMIT_SIZE],
                  struct kvs_error *err);
 /* Checks all files of a commit that is not served, for validate.c, and adds hints about probable
  * mistakes. Calls left_out for each document that no application gets because of its folder. */
@@ -335,12 +342,13 @@ int history_find(git_repository *repo, const char *commit, const char *path, uin
 enum marker {
     MARKER_NONE = 0,
     MARKER_FILE = 1,   /* a file that the server may not read */
-    MARKER_FOLDER = 2, /* a folder that it cannot list, or whose .gitignore it may not read */
+    MARKER_FOLDER = 2, /* a folder that it cannot list, or whose .gitignore it cannot read */
     MARKER_CLONE = 3,
     MARKER_SUBMODULE = 4, /* a real one, in a git repository */
 };
 
-#define CONFIG_UNREADABLE "cannot be read: check its permissions, or name it in .gitignore"
+#define CONFIG_UNREADABLE                                                                          \
+    "cannot be read: check its permissions, or name it in .gitignore. Each .gitignore must be UTF-8"
 
 git_oid marker_id(enum marker marker);
 enum marker marker_of(const git_tree_entry *entry);
@@ -357,6 +365,32 @@ int marker_report(const struct config *self, enum marker marker, const char *pat
 /* Makes reads of damaged objects fail. Returns 0 or KVS_ENOMEM. */
 int guard_add(git_odb *odb, const struct kvs_fs *fs, const char *mirror);
 
+/* ---- owners.c -------------------------------------------------------------------------------- */
+
+/* A file belongs to another application. KVS_EACCES already stands for a link or a folder. */
+#define CONFIG_EFOREIGN KVS_ELOCKED
+
+/* The applications that tokens and grants name, copied for a request. */
+struct owners {
+    const char *tables;        /* those of the caller; NULL: all */
+    struct kvs_slice names;    /* ",shop,shop-admin," */
+    struct kvs_slice patterns; /* the lists with wildcards, each with a NUL */
+};
+
+/* Fills `o`, which is zeroed at first, on the request's loop. Returns 0 or KVS_ENOMEM. */
+int owners_update(const struct config *self, struct kvs_request *req, struct owners *o);
+/* Whether a token or grant spells out this name. */
+int owners_have(const struct owners *o, struct kvs_slice name);
+/* Whether this file, or one of its folders, belongs to an application that the caller's token does
+ * not cover. `o` may be NULL. */
+int owners_hide(const struct config *self, const struct owners *o, const char *path);
+/* The same for the name of an imported file. The import grants its first given_len bytes. */
+int owners_hide_name(const struct owners *o, const char *name, size_t given_len);
+/* Whether a caller with a limited token may see what is wrong with this file. */
+int owners_show_problem(const struct config *self, const struct owners *o, const char *path);
+/* Returns CONFIG_EFOREIGN. */
+int owners_refuse(const char *path, struct kvs_error *err);
+
 /* ---- compose.c ------------------------------------------------------------------------------- */
 
 /* Identifies a configuration. The handlers have already checked that no name is a pattern or leads
@@ -366,6 +400,7 @@ struct asked {
     const char *profiles[CONFIG_PROFILE_MAX];
     uint32_t name_count, profile_count;
     const char *label;
+    const struct owners *owners; /* NULL: the server itself asks */
 };
 
 struct composed {
@@ -374,6 +409,9 @@ struct composed {
     uint32_t count, room;
     uint32_t file_count; /* number of files, including those without documents that apply */
 };
+
+#define CONFIG_BAD_SECRET                                                                          \
+    "'%.*s' was not encrypted with a key of this server: see cipher_key_file and encrypt_key_file"
 
 /* Selects the documents of an application. `content` is a commit or tree. Returns 0, KVS_ECONFLICT
  * after adding problems, or any code with err. */
@@ -399,7 +437,7 @@ int compose_tree(const struct composed *c, enum door door, struct kvs_arena *are
                  struct tree *ret, struct config_problems *problems);
 /* Returns whether a file with this path is read for documents. */
 int compose_reads(const struct config *self, const char *path);
-/* Returns whether the file with this path only has documents of other applications. */
+/* Returns whether the caller must not fetch this file, because it is for other applications. */
 int compose_is_foreign(const struct config *self, const char *path, const struct asked *who);
 
 /* ---- search.c -------------------------------------------------------------------------------- */
@@ -431,6 +469,8 @@ struct config_ask {
     LIST_ENTRY(config_ask) others; /* in loop.waiting */
     struct kvs_wait wait;
     struct asked who;
+    struct owners owners;
+    uint64_t rights; /* a hash of `owners`; 0 if the caller may read all applications */
     const char *application, *profile; /* as the client wrote them */
     const char *path, *from; /* path: of a requested file; from: the older commit of a comparison */
     struct kvs_slice key;    /* everything that the response depends on, except the commit */

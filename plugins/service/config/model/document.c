@@ -57,7 +57,7 @@ const char *config_problem_text(const struct config_problem *p, char *buf, size_
 
 void config_problem_list(struct kvs_buf *b, const struct config_problems *p)
 {
-    static const char *const SERVING[] = {"nothing", "last good version", "the rest"};
+    static const char *const SERVING[] = {"nothing", "last good version"};
 
     kvs_buf_append_str(b, "[");
     for (uint32_t i = 0; i < p->count && i < CONFIG_PROBLEM_MAX; i++) {
@@ -108,6 +108,13 @@ int reader_no_memory(struct reader *r)
     return 1;
 }
 
+int reader_check_text(struct reader *r)
+{
+    struct kvs_error err;
+
+    return kvs_text_check(r->text, &err) == 0 ? 0 : reader_complain(r, 0, 0, err.msg);
+}
+
 int reader_begin(struct reader *r)
 {
     struct document *d = kvs_arena_alloc(r->arena, sizeof *d);
@@ -155,7 +162,6 @@ int reader_put(struct reader *r, const struct value *value)
     v->key = key;
     v->own = own;
     v->path = r->path;
-    v->replaces = r->nesting == NEST_ALL;
     return 0;
 }
 
@@ -182,14 +188,13 @@ int document_is_one(const char *path)
 }
 
 struct document *document_parse(struct kvs_arena *arena, const char *path, struct kvs_slice text,
-                                enum door door, enum nesting nesting,
+                                enum door door,
                                 struct config_problems *problems)
 {
     struct reader r = {.arena = arena,
                        .path = path,
                        .text = text,
                        .door = door,
-                       .nesting = door == DOOR_OWN ? nesting : NEST_UNQUOTED,
                        .problems = problems,
                        .all = {.arena = arena},
                        .room = text.len + CONFIG_GROWN_MAX};
