@@ -74,7 +74,7 @@ struct seen {
 static struct kvs_slice request(struct world *w, struct kvs_slice frame)
 {
     for (uint64_t stop_at = w->stop_at;; stop_at = NEVER) {
-        struct kvs_txn *txn = kvs_mock_txn_begin(w->partition, KVS_TXN_LEAVES | KVS_TXN_PADDED, 0);
+        struct kvs_txn *txn = kvs_mock_txn_begin(w->partition, KVS_TXN_LEAVES, 0);
         int rc;
 
         kvs_buf_clear(&w->output);

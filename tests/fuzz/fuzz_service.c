@@ -40,7 +40,7 @@ void fuzz_service_open(struct fuzz_service *f)
                        .ordered = 1,
                        .name = "t",
                        .seed = 7,
-                       .limits = {.max_value_bytes = 1 << 20, .feature_level = KVS_LEVEL_QUERIES},
+                       .limits = {.max_value_bytes = 1 << 20, .feature_level = KVS_FEATURE_LEVEL},
                        .compression = "lz4",
                        .index = "btree",
                        .secondaries = f->secondaries,

@@ -216,6 +216,7 @@ static ssize_t on_read(nghttp2_session *h2, int32_t id, uint8_t *to, size_t room
 
     (void)h2;
     (void)id;
+    (void)flags;
     (void)arg;
     if (o->call == NULL && !o->is_idle) {
         return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE; /* resets the stream */
@@ -279,7 +280,7 @@ static int on_data(nghttp2_session *h2, uint8_t flags, int32_t id, const uint8_t
     if (message_take(&o->in, l->hub->grpc->host, kvs_slice(data, len),
                      l->hub->grpc->conf->message_size_max, &taken) != 0) {
         (void)nghttp2_submit_rst_stream(h2, NGHTTP2_FLAG_NONE, id, NGHTTP2_CANCEL);
-    } else if (o->keeps && o->in.complete) {
+    } else if (o->in.complete) {
         outcall_finish(o, 0);
     }
     return 0;
@@ -316,7 +317,7 @@ static int on_frame(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
         for (struct outcall *idle = l->idle; idle != NULL; idle = idle->next) {
             outcall_reset(idle);
         }
-    } else if (o != NULL && o->keeps && frame->hd.type <= NGHTTP2_HEADERS &&
+    } else if (o != NULL && frame->hd.type <= NGHTTP2_HEADERS &&
                (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0) {
         outcall_reset(o); /* the peer has ended the stream, but this side is still open */
     } else if (frame->hd.type == NGHTTP2_PING && (frame->hd.flags & NGHTTP2_FLAG_ACK) != 0) {

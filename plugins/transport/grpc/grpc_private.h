@@ -132,8 +132,6 @@ void message_close(struct kvs_buf *b, size_t begin, size_t more);
 
 /* Converts a timeout such as "100m" to ms, rounded up. Returns 0 or KVS_EINVAL. */
 int timeout_parse(struct kvs_slice text, uint64_t *ret_ms);
-/* Writes a timeout as at most 8 digits and a unit. */
-void timeout_text(uint64_t ms, char text[16]);
 /* Percent-encodes a text for the header grpc-message. */
 void status_text(struct kvs_buf *b, struct kvs_slice text);
 /* The gRPC status for an HTTP status and the code of its problem, which may be empty. */

@@ -133,17 +133,6 @@ int timeout_parse(struct kvs_slice text, uint64_t *ret_ms)
     return KVS_EINVAL;
 }
 
-void timeout_text(uint64_t ms, char text[16])
-{
-    if (ms < 100000000u) {
-        (void)snprintf(text, 16, "%" PRIu32 "m", (uint32_t)ms);
-    } else {
-        uint64_t s = ms / 1000u;
-
-        (void)snprintf(text, 16, "%" PRIu32 "S", s < 100000000u ? (uint32_t)s : 99999999u);
-    }
-}
-
 void status_text(struct kvs_buf *b, struct kvs_slice text)
 {
     for (size_t i = 0; i < text.len; i++) {

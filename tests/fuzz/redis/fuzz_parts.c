@@ -132,7 +132,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     must(plugin->init(kvs_mock_host(mock), &CONF, &w.self, NULL) == 0);
     w.state = w.ops->open(w.self);
     kvs_buf_init(&w.output, kvs_mock_host(mock), &redis_memory);
-    w.flags = size > 0 && data[0] > INT8_MAX ? KVS_TXN_LEAVES | KVS_TXN_PADDED : 0;
+    w.flags = size > 0 && data[0] > INT8_MAX ? KVS_TXN_LEAVES : 0;
     run(&w, w.flags != 0 ? LEAF_FILLS[data[0] % KVS_ARRAY_COUNT(LEAF_FILLS)]
                          : FILLS[size == 0 ? 0 : data[0] % KVS_ARRAY_COUNT(FILLS)]);
     txn = kvs_mock_txn_begin(w.partition, w.flags, 0);

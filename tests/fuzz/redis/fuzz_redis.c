@@ -47,9 +47,8 @@ static void run(struct kvs_mock *mock, struct kvs_slice input)
     (void)plugin->init(&host, &CONF, &self, NULL);
     state = ops->open(self);
     kvs_buf_init(&output, kvs_mock_host(mock), &redis_memory);
-    (void)ops->run(state, kvs_mock_txn_begin(partition, KVS_TXN_LEAVES | KVS_TXN_PADDED, 0), input,
-                   &output, NULL);
-    (void)ops->upkeep(state, kvs_mock_txn_begin(partition, KVS_TXN_LEAVES | KVS_TXN_PADDED, 0));
+    (void)ops->run(state, kvs_mock_txn_begin(partition, KVS_TXN_LEAVES, 0), input, &output, NULL);
+    (void)ops->upkeep(state, kvs_mock_txn_begin(partition, KVS_TXN_LEAVES, 0));
     kvs_buf_fini(&output);
     ops->close(state);
     plugin->fini(self);

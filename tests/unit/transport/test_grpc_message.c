@@ -85,7 +85,6 @@ static void test_timeout__texts(void **state)
         {"1", KVS_EINVAL, 0},   {"1x", KVS_EINVAL, 0},
         {"-1m", KVS_EINVAL, 0}, {"123456789m", KVS_EINVAL, 0},
     };
-    char text[16];
 
     (void)state;
     for (size_t i = 0; i < KVS_ARRAY_COUNT(CASES); i++) {
@@ -93,13 +92,6 @@ static void test_timeout__texts(void **state)
 
         assert_int_equal(timeout_parse(kvs_slice_str(CASES[i].text), &ms), CASES[i].rc);
         assert_int_equal(ms, CASES[i].ms);
-    }
-    for (uint64_t ms = 1; ms < UINT64_MAX / 10; ms *= 10) {
-        uint64_t back;
-
-        timeout_text(ms, text);
-        assert_int_equal(timeout_parse(kvs_slice_str(text), &back), 0);
-        assert_true(ms < 99999999000u ? back == ms : back == 99999999000u);
     }
 }
 
