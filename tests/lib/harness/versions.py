@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 LAST_RELEASE = "3764a381"
+BELOW_FLOOR = "1d9dcfeb"  # the release before that
 SOURCE = Path(__file__).resolve().parents[3]
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "kvs"
 BUILD = """git -C "$0" archive "$1" | tar -x
