@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "access/access.h"
+#include "kvs/url.h"
 
 /* Whether this host, such as "kvs.example.org:9200", is in node.access.hosts. */
 static int is_named(const struct kvs__access *a, const char *host)
@@ -53,11 +54,10 @@ static int is_our_page(const struct kvs__access *a, struct kvs_request *req, str
     }
     (void)snprintf(text, sizeof text, "%.*s", (int)(origin.len < 255 ? origin.len : 255),
                    origin.ptr);
-    name = strstr(text, "://");
-    if (name == NULL) { /* "null": an opaque origin */
+    name = kvs_url_split(text).rest;
+    if (name == text) { /* "null": an opaque origin */
         return 0;
     }
-    name += 3;
     if (host.ptr != NULL && strlen(name) == host.len &&
         strncasecmp(name, host.ptr, host.len) == 0) {
         return 1;

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "transport_private.h"
+#include "kvs/url.h"
 
 #define LARGE_MIB     64u
 #define LARGE_WAIT_MS 100000u /* long, since the machine may be busy and TLS takes time */
@@ -49,17 +50,18 @@ void transport_start(struct world *w, uint32_t loop_count)
 void transport_endpoint(struct world *w, char text[128], char host[64], char port[8])
 {
     size_t len = ops->endpoint(w->self, 0, text, 128);
-    const char *authority = strstr(text, "://"), *colon = strrchr(text, ':');
+    struct kvs_url url;
 
     CHECK(len > 0 && len < 128 && strlen(text) == len,
           "after start, the length returned by endpoint(0) is not that of its text");
-    CHECK(authority != NULL && colon > authority + 3, "endpoint '%s' is not scheme://host:port",
-          text);
-    CHECK(strcmp(colon + 1, "0") != 0 && strlen(colon + 1) < 8 &&
-              colon[1 + strspn(colon + 1, "0123456789")] == '\0',
+    url = kvs_url_split(text);
+    CHECK(url.scheme.ptr != NULL && url.host.len > 0 && url.port.ptr != NULL,
+          "endpoint '%s' is not scheme://host:port", text);
+    CHECK(strcmp(url.port.ptr, "0") != 0 && url.port.len < 8 &&
+              url.port.ptr[strspn(url.port.ptr, "0123456789")] == '\0',
           "endpoint '%s' has no real port", text);
-    (void)snprintf(host, 64, "%.*s", (int)(colon - authority - 3), authority + 3);
-    (void)snprintf(port, 8, "%s", colon + 1);
+    (void)snprintf(host, 64, "%.*s", (int)url.host.len, url.host.ptr);
+    (void)snprintf(port, 8, "%s", url.port.ptr);
 }
 
 int transport_connect(struct world *w)
@@ -227,7 +229,7 @@ static void open_calls(struct world *w, char text[128])
  * uses HTTP, or by a host name. */
 static const char *peer_name(uint32_t i, const char *endpoint, char name[128])
 {
-    const char *authority = strstr(endpoint, "://") + 3;
+    const char *authority = kvs_url_split(endpoint).rest;
 
     if (i == 2 && strncmp(authority, "127.0.0.1:", 10) == 0) {
         (void)snprintf(name, 128, "%.*slocalhost%s", (int)(authority - endpoint), endpoint,

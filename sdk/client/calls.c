@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "client_private.h"
+#include "kvs/url.h"
 
 #define POLL_QUICK_MS 1000u /* a server that responds "unchanged" sooner than this has not waited */
 #define POLL_PAUSE_MS 200u  /* delay until such a server is asked again */
@@ -214,7 +215,7 @@ static int wait_for_map(struct call *call, uint64_t now)
     if (call->server == NULL) { /* it also works without a map, so the wait is limited */
         ms = call->try_timeout_ms < ms ? call->try_timeout_ms : ms;
         due_ms = now + ms < due_ms ? now + ms : due_ms;
-    } else if (strstr(call->server, "://") != NULL && map_find(&c->map, call->server) != NULL) {
+    } else if (kvs_url_split(call->server).scheme.ptr != NULL && map_find(&c->map, call->server) != NULL) {
         return 0;
     }
     rest(call, CALL_WAITS_MAP, due_ms);

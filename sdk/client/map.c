@@ -8,6 +8,7 @@
 
 #include "kvs/hashing.h"
 #include "map.h"
+#include "kvs/url.h"
 
 #define DEFAULT_PORT ":9200"
 
@@ -64,11 +65,10 @@ static int url_make(struct kvs_slice from, char url[MAP_URL_SIZE])
     if (n < 0 || (size_t)n + sizeof DEFAULT_PORT > MAP_URL_SIZE) {
         return KVS_EINVAL;
     }
-    host = strstr(url, "://"); /* NULL for "http://", whose slashes were removed above */
-    if (host == NULL) {
+    host = kvs_url_split(url).rest;
+    if (host == url) { /* it was "http://", whose slashes were removed above */
         return KVS_EINVAL;
     }
-    host += 3;
     bracket = strrchr(host, ']');
     colon = strchr(bracket == NULL ? host : bracket, ':');
     if (*host == '\0' || *host == ':' || strpbrk(host, "/?#@ \\\"") != NULL || !port_ok(colon)) {

@@ -20,6 +20,7 @@
 
 #include "kvs/net.h"
 #include "kvs/support.h"
+#include "kvs/url.h"
 
 #define BACKLOG           65535 /* the system lowers it to net.core.somaxconn */
 #define CONNECT_MS        1000
@@ -364,12 +365,12 @@ static int accepts(const struct addrinfo *info)
 
 int kvs_address_accepts(const char *address)
 {
-    const char *scheme = strstr(address, "://"), *port = NULL;
+    const char *port = NULL;
     struct addrinfo *all = NULL;
     char host[HOST_SIZE];
     int does = 0;
 
-    if (split(scheme == NULL ? address : scheme + 3, host, &port, NULL) != 0) {
+    if (split(kvs_url_split(address).rest, host, &port, NULL) != 0) {
         return 1;
     }
     if (getaddrinfo(host, port, &(struct addrinfo){.ai_socktype = SOCK_STREAM}, &all) == 0) {

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "kvs/support.h"
+#include "kvs/url.h"
 
 #define FRESH_NS    1000000000u /* an older response is looked up again */
 #define STALE_NS    1500000000u /* with an older one, a call waits for that, up to PATIENCE_MS */
@@ -262,23 +263,13 @@ int kvs_names_find_fresh(struct kvs_names *n, const char *host, uint64_t timeout
 
 int kvs_names_split(const char *url, char host[KVS_NAMES_HOST_SIZE], char port[8])
 {
-    const char *at = strstr(url, "://") + 3, *end = at + strcspn(at, "/"), *colon = end;
-    size_t len;
+    struct kvs_url parts = kvs_url_split(url);
 
-    while (colon > at && *colon != ':' && *colon != ']') {
-        colon--;
-    }
-    colon = *colon == ':' ? colon : end;
-    len = (size_t)(colon - at);
-    if (len > 2 && *at == '[' && colon[-1] == ']') {
-        at++;
-        len -= 2;
-    }
-    if (len == 0 || len >= KVS_NAMES_HOST_SIZE || end - colon > 6) {
+    if (parts.host.len == 0 || parts.host.len >= KVS_NAMES_HOST_SIZE || parts.port.len > 5) {
         return KVS_EINVAL;
     }
-    (void)snprintf(host, KVS_NAMES_HOST_SIZE, "%.*s", (int)len, at);
-    (void)snprintf(port, 8, "%.*s", (int)(end - colon) - (end > colon), colon + (end > colon));
+    (void)snprintf(host, KVS_NAMES_HOST_SIZE, "%.*s", (int)parts.host.len, parts.host.ptr);
+    (void)snprintf(port, 8, "%.*s", (int)parts.port.len, parts.port.ptr == NULL ? "" : parts.port.ptr);
     return 0;
 }
 

@@ -10,6 +10,7 @@
 #include "kvs/net.h"
 #include "kvs/plugin.h"
 #include "kvs/support.h"
+#include "kvs/url.h"
 
 #define FACT_ADVERTISED "advertised"
 #define FACT_DIRECT     "direct" /* it listens at the very IP address that it advertises */
@@ -79,11 +80,6 @@ static int is_open(const struct kvs_str_list *listen)
     return 0;
 }
 
-static const char *without_scheme(const char *url)
-{
-    return strstr(url, "://") == NULL ? url : strstr(url, "://") + 3;
-}
-
 static int is_numeric(const char *address)
 {
     return address[0] != ':' && address[strspn(address, "0123456789.")] == ':';
@@ -105,7 +101,7 @@ static int may_listen_at(const struct kvs_str_list *listen, const char *address)
 void kvs_reach_remember(const struct kvs_host *host, const struct kvs_str_list *listen,
                         const char *advertised)
 {
-    const char *own = without_scheme(advertised);
+    const char *own = kvs_url_split(advertised).rest;
 
     kvs_remember(host, FACT_DIRECT, is_numeric(own) && may_listen_at(listen, own) ? own : "");
     kvs_remember(host, FACT_ADVERTISED, advertised);
@@ -129,7 +125,7 @@ void kvs_reach_review(const struct kvs_review *r, uint32_t verdict,
     const char *ports = r->recall(r->ctx, KVS_FACT_PORTS);
     int was_open = r->recall(r->ctx, FACT_OPEN)[0] != '\0';
     int has_port = kvs_port_is_in(ports, advertised), keeps_port = 0;
-    const char *own = without_scheme(advertised);
+    const char *own = kvs_url_split(advertised).rest;
     /* Only the running server can respond, and only at an address that it has already. */
     int can_try = ports[0] != '\0' && advertised[0] != '\0';
 

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "backup.h"
+#include "kvs/url.h"
 
 #define SLICE_MS     500u     /* the shortest slice */
 #define LOG_AGAIN_MS 60000u   /* a job that keeps failing is logged this often */
@@ -343,7 +344,7 @@ static int is_emptied(const struct archiver *a)
 {
     struct kvs_error err;
 
-    return strstr(a->conf->store.where, "://") == NULL &&
+    return kvs_url_split(a->conf->store.where).scheme.ptr == NULL &&
            archive_check(a->store, &err) == KVS_ENOTFOUND;
 }
 

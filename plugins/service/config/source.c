@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "config.h"
+#include "kvs/url.h"
 
 #define QUIET "-c", "core.hooksPath=/dev/null", "-c", "core.fsync=all", "-c", "gc.autoDetach=false"
 /* git's cleanup runs after this many fetches. It does not run by itself. */
@@ -32,7 +33,7 @@ int source_repository_ok(const struct config_conf *conf, struct kvs_error *err)
         }
     }
     /* Accept git@host:path, which people copy from web pages. */
-    if (colon != NULL && colon > at && colon[1] != '\0' && strncmp(colon, "://", 3) != 0 &&
+    if (colon != NULL && colon > at && colon[1] != '\0' && kvs_url_split(at).scheme.ptr == NULL &&
         at[0] != '-' && strcspn(at, "/") > (size_t)(colon - at)) {
         return 0;
     }
@@ -47,11 +48,10 @@ int source_repository_ok(const struct config_conf *conf, struct kvs_error *err)
 const char *source_shown(const struct config_conf *conf, char buf[CONFIG_REPOSITORY_MAX + 1])
 {
     struct kvs_slice secret = kvs_address_secret(kvs_slice_str(conf->repository));
-    const char *scheme = strstr(conf->repository, "://");
-    const char *from = scheme == NULL ? conf->repository : scheme + 3;
+    struct kvs_url url = kvs_url_split(conf->repository);
+    const char *from = url.rest;
     const char *at = secret.ptr != NULL ? secret.ptr + secret.len
-                     : scheme != NULL   ? memchr(from, '@', strcspn(from, "/"))
-                                        : NULL;
+                     : url.scheme.ptr != NULL && url.user.ptr != NULL ? url.address.ptr - 1 : NULL;
 
     (void)snprintf(buf, CONFIG_REPOSITORY_MAX + 1, "%.*s%s", (int)(from - conf->repository),
                    conf->repository, at == NULL ? from : at + 1);

@@ -10,6 +10,7 @@
 #include "kvs/files.h"
 #include "kvs/service.h"
 #include "runs.h"
+#include "kvs/url.h"
 
 #define TOKEN_SIZE_MAX 4096u
 
@@ -303,21 +304,27 @@ static void front(void *self, struct kvs_request *req)
 
 /* ---- the plugin ------------------------------------------------------------------------------ */
 
+/* Whether it is the URL of a web server, without a path. */
+static int is_origin(const char *text)
+{
+    struct kvs_url url = kvs_url_split(text);
+
+    return (kvs_slice_eq_str(url.scheme, "http") || kvs_slice_eq_str(url.scheme, "https")) &&
+           url.path[0] == '\0';
+}
+
 static int dashboard_check(const void *conf_, struct kvs_error *err)
 {
     const struct dashboard_conf *conf = conf_;
 
-    if (conf->url[0] != '\0' &&
-        (strncmp(conf->url, "http", 4) != 0 || strstr(conf->url, "://") == NULL ||
-         strchr(strstr(conf->url, "://") + 3, '/') != NULL)) {
+    if (conf->url[0] != '\0' && !is_origin(conf->url)) {
         return kvs_err(err, KVS_EINVAL,
                        "url: expected one without a path: https://kvs.example.org");
     }
     for (uint64_t i = 0; i < conf->cluster.count; i++) {
         const char *url = conf->cluster.items[i];
 
-        if ((strncmp(url, "http://", 7) != 0 && strncmp(url, "https://", 8) != 0) ||
-            strlen(url) > 200 || strchr(strstr(url, "://") + 3, '/') != NULL) {
+        if (!is_origin(url) || strlen(url) > 200) {
             return kvs_err(err, KVS_EINVAL,
                            "cluster: '%.100s' is not a URL such as http://127.0.0.1:9200", url);
         }

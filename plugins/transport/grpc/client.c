@@ -23,6 +23,7 @@
 #include <unistd.h>
 
 #include "grpc_private.h"
+#include "kvs/url.h"
 
 #define IDLE_MAX 64u /* maximum number of streams that a link keeps for later calls */
 
@@ -457,7 +458,7 @@ static struct link *link_to(struct hub *hub, const char *endpoint, uint64_t time
     if (l != NULL) {
         return l;
     }
-    l = link_new(hub, -1, 1, strstr(endpoint, "://") + 3);
+    l = link_new(hub, -1, 1, kvs_url_split(endpoint).rest);
     if (l->state == LINK_DEAD) {
         return NULL;
     }

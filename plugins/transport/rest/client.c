@@ -18,6 +18,7 @@
 #include "kvs/support.h"
 #include "multi.h"
 #include "rest_private.h"
+#include "kvs/url.h"
 
 #define CONNECT_TIMEOUT_MS 2000L
 #define CONNECTION_AGE_S   45L /* less than the idle_timeout of a server, which is 60 s */
@@ -281,14 +282,15 @@ static void on_progress(void *arg)
 /* Whether this is a URL for this transport. "host:port" without a scheme is one. */
 static int speaks_http(const char *peer)
 {
-    return strstr(peer, "://") == NULL || strncmp(peer, "http://", 7) == 0 ||
-           strncmp(peer, "https://", 8) == 0;
+    struct kvs_slice scheme = kvs_url_split(peer).scheme;
+
+    return scheme.ptr == NULL || kvs_slice_eq_str(scheme, "http") || kvs_slice_eq_str(scheme, "https");
 }
 
 static void url_make(struct outcall *o)
 {
     const struct kvs_call *call = o->call;
-    const char *scheme = strstr(call->peer, "://") != NULL ? ""
+    const char *scheme = kvs_url_split(call->peer).scheme.ptr != NULL ? ""
                          : o->client->rest->tls != NULL    ? "https://"
                                                            : "http://";
     const char *target = plain_target(call);
@@ -388,7 +390,7 @@ static int set_headers(struct outcall *o)
 /* KVS_CALL_KNOCK. It uses no TLS, because a busy process does not complete a handshake. */
 static int set_knock(struct outcall *o)
 {
-    const char *plain = kvs_arena_xprintf(&o->arena, "http%s", strstr(o->url, "://"));
+    const char *plain = kvs_arena_xprintf(&o->arena, "http://%s", kvs_url_split(o->url).rest);
     char host[KVS_NAMES_HOST_SIZE], port[8];
 
     if (kvs_names_split(o->url, host, port) == 0 && port[0] == '\0' &&

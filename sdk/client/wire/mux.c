@@ -28,6 +28,7 @@
 #include <nghttp2/nghttp2.h>
 
 #include "client_private.h"
+#include "kvs/url.h"
 
 #define SHARED_BODY_MAX (32u << 10) /* larger values would delay the other calls */
 #define OUT_SIZE        (64u << 10)
@@ -505,14 +506,14 @@ static int set_up(struct link *l)
 /* Returns NULL if it fails. */
 static struct link *link_open(struct kvs_client *c, struct server *s)
 {
-    const char *host = strstr(s->url, "://") + 3;
-    size_t len = *host == '[' ? strcspn(host, "]") + 1 : strcspn(host, ":");
+    struct kvs_url url = kvs_url_split(s->url);
+    size_t len = url.address.len - (url.port.ptr == NULL ? 0 : url.port.len + 1);
     struct link *l = calloc(1, sizeof *l);
 
     if (l == NULL) {
         return NULL;
     }
-    (void)snprintf(l->authority, sizeof l->authority, "%.*s:%s", (int)len, host, s->grpc_port);
+    (void)snprintf(l->authority, sizeof l->authority, "%.*s:%s", (int)len, url.address.ptr, s->grpc_port);
     l->client = c;
     l->server = s;
     l->fd = -1;

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "config/config.h"
+#include "kvs/url.h"
 
 struct comparison {
     struct ctl *ctl;
@@ -24,30 +25,26 @@ struct comparison {
 static enum outcome open_other(struct comparison *c, const char *url)
 {
     struct ctl *ctl = c->ctl;
-    const char *scheme = strstr(url, "://"), *host = scheme == NULL ? url : scheme + 3;
-    size_t len = strcspn(host, "/");
-    const char *at = memchr(host, '@', len);
-    char *plain = kvs_arena_alloc(&ctl->arena, len + 1);
+    struct kvs_url parts = kvs_url_split(url);
+    struct kvs_slice user = parts.user;
+    size_t path_len = strlen(parts.path);
+    char *plain = kvs_arena_alloc(&ctl->arena, user.len + 1);
     size_t plain_len;
     struct kvs_error err;
     struct kvs_buf b;
 
-    if (at != NULL) {
-        struct kvs_slice user = {host, (size_t)(at - host)};
-
-        if (kvs_percent_decode(user, 0, plain, len, &plain_len) == 0) {
+    if (user.ptr != NULL) {
+        if (kvs_percent_decode(user, 0, plain, user.len + 1, &plain_len) == 0) {
             user = kvs_slice(plain, plain_len);
         }
         kvs_buf_init(&b, &ctl_heap, &ctl_memory);
         kvs_base64(&b, user);
         c->headers[0] = textf(ctl, "Authorization: Basic %.*s", (int)b.len, b.ptr);
         kvs_buf_fini(&b);
-        len -= (size_t)(at + 1 - host);
-        host = at + 1;
     }
-    c->prefix =
-        textf(ctl, "%.*s", (int)strlen(host + len) - (host[strlen(host) - 1] == '/'), host + len);
-    url = textf(ctl, "%.*s%.*s", scheme == NULL ? 0 : (int)(scheme + 3 - url), url, (int)len, host);
+    path_len -= path_len > 0 && parts.path[path_len - 1] == '/';
+    c->prefix = textf(ctl, "%.*s", (int)path_len, parts.path);
+    url = textf(ctl, "%.*s%.*s", (int)(parts.rest - url), url, (int)parts.address.len, parts.address.ptr);
     return kvs_client_new(KVS_CLIENT_CONF(.endpoints = url, .ca_file = ctl->ca_file,
                                           .timeout_ms = 30000, .fail_fast = 1),
                           &c->other, &err) == 0

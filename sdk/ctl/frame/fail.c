@@ -10,6 +10,7 @@
 #include "download/download.h"
 #include "frame/ctl.h"
 #include "frame/probe.h"
+#include "kvs/url.h"
 
 int fails_as_json(const struct ctl *ctl)
 {
@@ -247,13 +248,13 @@ char *file_of(struct ctl *ctl, int fd)
 
 char *quoted_argument(struct ctl *ctl, const struct command *c, const char *word)
 {
-    const char *mark = strstr(word, "://"), *at = strrchr(word, '@'), *colon;
+    const char *rest = kvs_url_split(word).rest, *at = strrchr(rest, '@'), *colon;
 
-    if (c == NULL || c->noun == NULL || strcmp(c->noun, "redis") != 0 || mark == NULL ||
-        at == NULL || at < mark) {
+    if (c == NULL || c->noun == NULL || strcmp(c->noun, "redis") != 0 || rest == word ||
+ at == NULL) {
         return quoted(ctl, word);
     }
-    colon = strchr(mark + 3, ':');
+    colon = strchr(rest, ':');
     if (colon != NULL && colon < at) {
         word = textf(ctl, "%.*s:PASSWORD%s", (int)(colon - word), word, at);
     }

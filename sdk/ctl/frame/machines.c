@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "frame/ctl.h"
+#include "kvs/url.h"
 
 #define LOOK_MS 1000u
 
@@ -17,17 +18,13 @@ struct servers {
 /* `address` is a URL, or host:port. */
 static int is_on(const char *address, const char *machine)
 {
-    const char *scheme_end = strstr(address, "://");
-    const char *host = scheme_end == NULL ? address : scheme_end + 3;
+    struct kvs_slice host = kvs_url_split(address).host;
     size_t len = strlen(machine);
 
-    if (host[0] == '[') {
-        return strncasecmp(host + 1, machine, len) == 0 && host[len + 1] == ']';
-    }
-    if (strncasecmp(host, machine, len) != 0) {
+    if (host.len < len || strncasecmp(host.ptr, machine, len) != 0) {
         return 0;
     }
-    return host[len] == ':' || (host[len] == '.' && !isdigit((unsigned char)host[0]));
+    return host.len == len || (host.ptr[len] == '.' && !isdigit((unsigned char)host.ptr[0]));
 }
 
 static void servers_add(json_t *found, const json_t *servers, const char *machine)

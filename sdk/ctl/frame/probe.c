@@ -2,6 +2,7 @@
  *
  * See probe.h. */
 #include "frame/probe.h"
+#include "kvs/url.h"
 
 #include <curl/curl.h>
 #include <gnutls/x509.h>
@@ -24,16 +25,6 @@ static CURL *easy_new(const char *url)
 }
 
 /* ---- certificates ---------------------------------------------------------------------------- */
-
-static const char *host_of(struct ctl *ctl, const char *url)
-{
-    const char *host = url + strlen("https://");
-
-    if (host[0] == '[') {
-        return textf(ctl, "%.*s", (int)strcspn(host + 1, "]"), host + 1);
-    }
-    return textf(ctl, "%.*s", (int)strcspn(host, ":/"), host);
-}
 
 /* `host` is NULL for the certificate of a CA. */
 static const char *flaw_of(struct ctl *ctl, gnutls_x509_crt_t c, const char *host)
@@ -149,7 +140,7 @@ struct probed probe_certificate(struct ctl *ctl, const char *url)
         (void)curl_easy_getinfo(easy, CURLINFO_CERTINFO, &chain);
     }
     if (chain != NULL) {
-        found = chain_judge(ctl, chain, host_of(ctl, url));
+        found = chain_judge(ctl, chain, kvs_arena_strdup(&ctl->arena, kvs_url_split(url).host));
     }
     curl_easy_cleanup(easy);
     return found;

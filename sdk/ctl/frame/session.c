@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "frame/ctl.h"
+#include "kvs/url.h"
 
 #define TOKEN_MAX (64u << 10)
 /* A page may have the longest value, with every byte escaped. */
@@ -107,8 +108,7 @@ static enum outcome choose(struct ctl *ctl)
 /* Records why a server did not respond. Its URL is stored without the path. */
 static void note_failure(struct ctl *ctl, const struct kvs_try *t)
 {
-    const char *host = strstr(t->url, "://");
-    size_t len = host == NULL ? 0 : (size_t)(host - t->url) + 3 + strcspn(host + 3, "/");
+    size_t len = (size_t)(kvs_url_split(t->url).path - t->url);
     struct failure *f = ctl->failures;
     size_t i;
 

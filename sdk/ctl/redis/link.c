@@ -13,6 +13,7 @@
 #include <gnutls/gnutls.h>
 
 #include "redis/side.h"
+#include "kvs/url.h"
 
 #define READ_BYTES        (256u << 10)
 #define PASSWORD_SIZE_MAX 4096u
@@ -33,7 +34,7 @@ struct link {
 
 int is_address(const char *word)
 {
-    return strstr(word, "://") != NULL;
+    return kvs_url_split(word).scheme.ptr != NULL;
 }
 
 static const char *unescaped(struct ctl *ctl, struct kvs_slice text)
@@ -71,20 +72,17 @@ static void find_password(struct trouble *t, struct address *a)
 void address_parse(struct trouble *t, const char *url, struct address *ret)
 {
     struct ctl *ctl = t->ctl;
-    const char *mark = strstr(url, "://"), *rest = mark == NULL ? url : mark + 3;
-    const char *at = strrchr(rest, '@'), *colon = strchr(rest, ':');
-    struct kvs_slice scheme = kvs_slice(url, mark == NULL ? 0 : (size_t)(mark - url));
-    char *host = textf(ctl, "%s", at == NULL ? rest : at + 1), *end = host + strcspn(host, "/");
+    struct kvs_url whole = kvs_url_split(url);
+    struct kvs_slice scheme = whole.scheme;
+    /* People write passwords with a slash, so the server is split on its own. */
+    const char *rest = whole.rest, *at = strrchr(rest, '@'), *colon = strchr(rest, ':');
+    struct kvs_url server = at == NULL ? whole : kvs_url_split(at + 1);
 
-    *ret = (struct address){.port = "6379", .db = *end == '/' && end[1] != '\0' ? end + 1 : NULL};
+    *ret = (struct address){.host = kvs_arena_strdup(&ctl->arena, server.host),
+                            .port = server.port.ptr == NULL ? "6379" : kvs_arena_strdup(&ctl->arena, server.port),
+                            .db = strlen(server.path) > 1 ? server.path + 1 : NULL};
     ret->has_tls = kvs_slice_eq_str(scheme, "rediss") || kvs_slice_eq_str(scheme, "valkeys");
-    *end = '\0';
-    end = host + (*host == '[' ? strcspn(host, "]") : 0);
-    end += strcspn(end, ":");
-    ret->port = *end == ':' ? end + 1 : ret->port;
-    *end = '\0';
-    ret->label = textf(ctl, "%s:%s", host, ret->port);
-    ret->host = *host == '[' ? textf(ctl, "%.*s", (int)strcspn(host + 1, "]"), host + 1) : host;
+    ret->label = textf(ctl, "%.*s%s", (int)server.address.len, server.address.ptr, server.port.ptr == NULL ? ":6379" : "");
     if (at != NULL && colon != NULL && colon < at) {
         ret->user = colon == rest ? NULL : unescaped(ctl, kvs_slice(rest, (size_t)(colon - rest)));
         ret->password = unescaped(ctl, kvs_slice(colon + 1, (size_t)(at - colon - 1)));

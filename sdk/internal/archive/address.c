@@ -4,13 +4,9 @@
 #include <stdio.h>
 
 #include "archive/s3_private.h"
+#include "kvs/url.h"
 
 #define LABEL_LEN_MAX 63u
-
-static const char *host_of(const char *url)
-{
-    return strstr(url, "://") + strlen("://");
-}
 
 static int begins_with_label(const char *host, const char *label)
 {
@@ -56,7 +52,7 @@ static int is_label(const char *bucket)
 void address_of_bucket(const char *endpoint, const char *bucket, uint32_t addressing,
                        char ret_url[S3_URL_SIZE])
 {
-    const char *host = host_of(endpoint), *storage = storage_of(host, bucket);
+    const char *host = kvs_url_split(endpoint).rest, *storage = storage_of(host, bucket);
     int is_in_host = addressing == STORE_BY_HOST ||
                      (addressing == STORE_BY_AUTO && amazon_domain(storage) != NULL &&
                       (is_label(bucket) || storage != host));
@@ -72,7 +68,7 @@ void address_of_bucket(const char *endpoint, const char *bucket, uint32_t addres
 void address_of_sts(const char *endpoint, const char *bucket, const char *region,
                     char ret_url[S3_URL_SIZE])
 {
-    const char *domain = amazon_domain(storage_of(host_of(endpoint), bucket));
+    const char *domain = amazon_domain(storage_of(kvs_url_split(endpoint).rest, bucket));
     const char *own = setting_or("", "AWS_ENDPOINT_URL_STS");
 
     if (*own == '\0' && domain != NULL) {

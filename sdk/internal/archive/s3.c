@@ -19,6 +19,7 @@
 #include <sodium.h>
 
 #include "archive/s3_private.h"
+#include "kvs/url.h"
 
 #define CONNECT_S    10L
 #define STALL_S      30L   /* a transfer without progress fails after this time */
@@ -518,7 +519,7 @@ static size_t take_names(struct kvs_slice xml, const char *tag, size_t skip, str
 static void url_begin_list(struct s3 *s, struct kvs_slice token, const char *more,
                            const char *folder)
 {
-    int has_path = strchr(s->base + strlen("https://"), '/') != NULL;
+    int has_path = kvs_url_split(s->base).path[0] != '\0';
 
     kvs_buf_clear(&s->url);
     kvs_buf_printf(&s->url, "%s%s?%s", s->base, has_path ? "" : "/",

@@ -9,6 +9,7 @@
 #include <sodium.h>
 
 #include "archive/s3_private.h"
+#include "kvs/url.h"
 
 #define ALGORITHM "AWS4-HMAC-SHA256"
 #define SUM_SIZE  crypto_hash_sha256_BYTES
@@ -46,20 +47,16 @@ static int by_name(const void *a, const void *b)
 }
 
 /* Writes the host of the URL, without a user and the default port. Returns what follows it. */
-static const char *host_take(const char *url, char ret[S3_URL_SIZE])
+static const char *host_take(const char *text, char ret[S3_URL_SIZE])
 {
-    const char *host = strstr(url, "://") + strlen("://"), *end = host + strcspn(host, "/");
-    const char *at = memchr(host, '@', (size_t)(end - host));
-    const char *usual = strncmp(url, "https", strlen("https")) == 0 ? ":443" : ":80";
-    char *port;
+    struct kvs_url url = kvs_url_split(text);
+    size_t len = url.address.len;
 
-    host = at == NULL ? host : at + 1;
-    (void)snprintf(ret, S3_URL_SIZE, "%.*s", (int)(end - host), host);
-    port = strrchr(ret, ':');
-    if (port != NULL && strcmp(port, usual) == 0) {
-        *port = '\0';
+    if (kvs_slice_eq_str(url.port, kvs_slice_eq_str(url.scheme, "https") ? "443" : "80")) {
+        len -= url.port.len + 1;
     }
-    return end;
+    (void)snprintf(ret, S3_URL_SIZE, "%.*s", (int)len, url.address.ptr);
+    return url.path;
 }
 
 /* Hashes the canonical request, and appends the names of its headers to `names`. */

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "archive/store_private.h"
+#include "kvs/url.h"
 
 #define WHERE_LEN_MAX 1000u
 
@@ -52,7 +53,7 @@ int store_check(const struct store_conf *conf, struct kvs_error *err)
 {
     const char *where = conf->where;
 
-    if (strlen(where) > WHERE_LEN_MAX || (!store_is_s3(where) && strstr(where, "://") != NULL)) {
+    if (strlen(where) > WHERE_LEN_MAX || (!store_is_s3(where) && kvs_url_split(where).scheme.ptr != NULL)) {
         return kvs_err(err, KVS_EINVAL, "an archive must be a folder, or s3://BUCKET/PREFIX");
     }
     if (!store_is_s3(where)) {

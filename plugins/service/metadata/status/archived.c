@@ -6,6 +6,7 @@
  * and easily overlooked. So the state marks each table that was archived, and the status names it
  * until it is archived again, or an operator forgets the archives. */
 #include "health.h"
+#include "kvs/url.h"
 
 #define STATUS_COMMAND "kvsctl archive status"
 
@@ -185,7 +186,7 @@ static void suggest_for_report(json_t *list, const struct metadata *self, const 
                              status_text(report, "unmatched")),
                 "advice", json_string("check plugins.service.backup.tables"));
     }
-    if (strstr(status_text(report, "to"), "://") != NULL &&
+    if (kvs_url_split(status_text(report, "to")).scheme.ptr != NULL &&
         strcmp(server, self->host->node_id) == 0) {
         suggest_successors(list, self, server);
     }

@@ -12,6 +12,7 @@
 #include "kvs/batch.h"
 #include "kvs/net.h"
 #include "server.h"
+#include "kvs/url.h"
 
 #define RESIDENT_AGE_NS 100000000u
 
@@ -19,17 +20,13 @@
 
 void address_read(struct kvs_slice url, struct address *ret)
 {
-    char text[sizeof ret->host], *begin, *colon;
+    char text[sizeof ret->host];
+    struct kvs_url parts;
 
     (void)snprintf(text, sizeof text, "%.*s", (int)url.len, url.ptr);
-    begin = strstr(text, "://") != NULL ? strstr(text, "://") + 3 : text;
-    colon = strrchr(begin, ':');
-    ret->port = 0;
-    if (colon != NULL) {
-        ret->port = strtol(colon + 1, NULL, 10);
-        colon[begin[0] == '[' ? -1 : 0] = '\0';
-    }
-    (void)snprintf(ret->host, sizeof ret->host, "%s", begin + (begin[0] == '['));
+    parts = kvs_url_split(text);
+    ret->port = parts.port.ptr == NULL ? 0 : strtol(parts.port.ptr, NULL, 10);
+    (void)snprintf(ret->host, sizeof ret->host, "%.*s", (int)parts.host.len, parts.host.ptr);
 }
 
 void address_of(const struct conn *c, struct address *ret)
