@@ -71,7 +71,6 @@ struct kvs__access {
     struct kvs__network *proxies; /* [proxy_count] */
     uint64_t proxy_count;
     const char *rules_setting; /* see restriction_rules.option */
-    const char *old_plugin;    /* one that would ignore restrictions, or NULL */
 };
 
 /* The settings in the section node.access. */
@@ -142,6 +141,8 @@ void kvs__access_key(struct kvs_slice secret, const char *purpose,
                      uint8_t ret_key[KVS_CLUSTER_KEY_SIZE]);
 /* See host->cluster_key. */
 int kvs__access_cluster_key(void *unused, const char *purpose, uint32_t index, uint8_t *ret_key);
+/* See host->tables_each. */
+void kvs__access_tables_each(void *unused, void (*fn)(void *arg, const char *tables), void *arg);
 /* The access that a method requires with the current settings (enum kvs_access). */
 uint32_t kvs__access_needs(const struct kvs_method *method);
 

@@ -67,18 +67,16 @@ static inline struct kvs_slice kvs_buf_slice(const struct kvs_buf *b)
 
 /* ---- text files ------------------------------------------------------------------------------ */
 
-/* Converts UTF-16 to UTF-8 and removes a byte order mark; other text is not changed. UTF-16 without
- * a mark is recognized if it begins with ASCII characters. Pass the pieces of a file in order. Zero
- * the structure before the first one. */
-struct kvs_decoder {
-    uint32_t coding, lead, half;
-};
-void kvs_decode(struct kvs_decoder *d, struct kvs_buf *out, const void *bytes, size_t n);
-/* Appends a whole text as UTF-8, and replaces \r\n with \n. A NUL follows, which is not counted. */
+/* Text files are UTF-8, and may have a byte order mark and \r\n. Returns 0, or KVS_EFORMAT with a
+ * message that says what to do if these bytes are in another encoding, or have a NUL. */
+int kvs_text_check(struct kvs_slice bytes, struct kvs_error *err);
+/* Removes a byte order mark, and replaces \r\n with \n, in place. Returns the new length. */
+size_t kvs_text_tidy(char *text, size_t len);
+/* Appends a whole text as kvs_text_tidy leaves it. A NUL follows, which is not counted. */
 void kvs_text_plain(struct kvs_buf *out, struct kvs_slice bytes);
-/* Like kvs_text_plain, for a file; path NULL means the standard input. Returns 0, KVS_ETOOBIG if it
- * is larger than size_max, or the system's error with err->os_errno. Plugins must not use it, since
- * they access files through the host. */
+/* Like kvs_text_plain and then kvs_text_check, for a file; path NULL means the standard input.
+ * Returns 0, KVS_EFORMAT, KVS_ETOOBIG if it is larger than size_max, or the system's error with
+ * err->os_errno. Plugins must not use it, since they access files through the host. */
 int kvs_text_read(struct kvs_buf *out, const char *path, size_t size_max, struct kvs_error *err);
 
 /* ---- JSON text ------------------------------------------------------------------------------- */
@@ -168,33 +166,6 @@ int kvs_json_unescape(struct kvs_slice raw, char *buf, size_t size, size_t *ret_
 void kvs_json_place(const struct kvs_json_reader *r, uint64_t *ret_line, uint64_t *ret_column);
 /* Whether reading failed because there was no memory for a string. The text may then be valid. */
 int kvs_json_no_memory(const struct kvs_json_reader *r);
-
-/* ---- YAML by libfyaml ------------------------------------------------------------------------ */
-
-/* The styles in which a string can be written; same values as enum fy_node_style. */
-#define KVS_YAML_SINGLE  3u
-#define KVS_YAML_DOUBLE  4u
-#define KVS_YAML_LITERAL 5u /* a block after | */
-#define KVS_YAML_FOLDED  6u /* a block after > */
-
-/* Corrects strings that libfyaml 0.7.12 returns with missing characters, which happens with some
- * quoted strings and blocks. `text` is the document, in which the string begins at `at`
- * (fy_token_start_mark). Returns 1 with the correct text in the arena (ptr is NULL if out of
- * memory), or 0 if the text from fy_node_get_scalar is already correct. */
-int kvs_yaml_text(struct kvs_arena *arena, struct kvs_slice text, size_t at, uint32_t style,
-                  struct kvs_slice *ret_text);
-/* The column of the | or > in the line before a block, counted from 1. Error messages name this
- * position, because people look for the block there. Returns 0 if there is none. */
-uint32_t kvs_yaml_block_column(struct kvs_slice text, size_t at);
-
-/* Checks and messages for two errors whose cause is hard to see. kvs_yaml_at_variable returns
- * whether a position (line and column, counted from 1) is the brace of a ${ within {..} or [..].
- * kvs_yaml_find_blank finds a no-break space, which is often copied from web pages and which YAML
- * treats like a letter. */
-#define KVS_YAML_VARIABLE "a value with ${..} inside {..} or [..] must be in quotes"
-#define KVS_YAML_BLANK    "a no-break space (U+00A0): type a normal space"
-int kvs_yaml_at_variable(struct kvs_slice text, int line, int column);
-int kvs_yaml_find_blank(struct kvs_slice text, uint32_t *ret_line, uint32_t *ret_column);
 
 /* ---- text of values -------------------------------------------------------------------------- */
 

@@ -33,23 +33,16 @@
 #define CONFIG_TOO_MANY     "a file can have at most 100000 values: split it"
 #define CONFIG_TOO_DEEP     "is nested more than 50 levels deep; that is the limit"
 #define CONFIG_KEY_TOO_LONG "the key is longer than 2048 bytes, which is the limit"
-#define CONFIG_HAS_NUL      "contains a NUL byte: this is not a text file"
 
 extern const struct kvs_mem_tag config_memory;
 
 enum door { DOOR_OWN = 0, DOOR_SPRING = 1 };
-
-/* Which keys with dots are nested for our own clients. */
-enum nesting {
-    NEST_UNQUOTED = 0,
-    NEST_ALL = 1,  /* as in 0.2.0, where a name also has either a value or members */
-    NEST_NONE = 2, /* of YAML, as in ba76ec6 */
-};
+#define DOOR_COUNT 2u
 
 /* ---- problems -------------------------------------------------------------------------------- */
 
-/* Which part of a file with a problem is served. */
-enum config_serving { SERVING_NOTHING = 0, SERVING_GOOD_VERSION = 1, SERVING_THE_REST = 2 };
+/* What is served in place of a file with a problem. */
+enum config_serving { SERVING_NOTHING = 0, SERVING_GOOD_VERSION = 1 };
 
 struct config_problem {
     char path[128];
@@ -112,7 +105,6 @@ struct value {
     /* In documents: the length of `own` up to the end of the last key that was written with dots.
      * In trees: not 0 if such a key leads to this value or through it. */
     uint32_t dotted_len;
-    uint32_t replaces;  /* in documents: it replaces a value of another kind; see NEST_ALL */
     uint32_t has_whole; /* the name of a child has dots */
     uint32_t state;     /* VALUE_IS_FINAL; otherwise used by values.c */
 };
@@ -153,7 +145,6 @@ struct reader {
     const char *path;
     struct kvs_slice text;
     enum door door;
-    enum nesting nesting;
     struct config_problems *problems;
     struct values all;
     struct document *first, *last;
@@ -166,7 +157,7 @@ int document_is_one(const char *path);
 /* Parses the documents of a file. Returns NULL if it has none, after adding problems, or after
  * setting problems->no_memory. */
 struct document *document_parse(struct kvs_arena *arena, const char *path, struct kvs_slice text,
-                                enum door door, enum nesting nesting,
+                                enum door door,
                                 struct config_problems *problems);
 /* For parsers. reader_begin starts a document; reader_put adds a value to it, replacing an earlier
  * one with the same key; reader_complain adds a problem. They return nonzero after adding a
@@ -175,6 +166,8 @@ int reader_begin(struct reader *r);
 int reader_put(struct reader *r, const struct value *value);
 int reader_complain(struct reader *r, uint32_t line, uint32_t column, const char *what);
 int reader_no_memory(struct reader *r);
+/* Adds a problem, and returns nonzero, unless r->text is UTF-8 text. */
+int reader_check_text(struct reader *r);
 void yaml_read(struct reader *r);
 void properties_read(struct reader *r);
 
