@@ -101,7 +101,7 @@ struct kvs_client_conf {
      * second while requests are sent, so that it can be replaced before it expires. */
     const char *token_file;
     /* Gets the warnings of servers about a likely mistake in the program, "CODE; a sentence", once
-     * for each code. NULL: they are printed on standard error. Since 0.10. */
+     * for each code. NULL: they are printed on standard error. */
     void (*on_warning)(void *arg, const char *warning);
 };
 
@@ -195,7 +195,7 @@ struct kvs_result {
     /* After a put: names of the indexes that could not store the value, "a, b"; or NULL. */
     const char *not_indexed;
     const char *not_json; /* after a put: why a value sent as JSON is not valid JSON; or NULL */
-    /* Why a condition failed: "missing", "exists", "version" or "where"; or NULL. Since 0.10. */
+    /* Why a condition failed: "missing", "exists", "version" or "where"; or NULL. */
     const char *reason;
 };
 
@@ -259,7 +259,7 @@ enum kvs_op_kind {
     KVS_OP_TOUCH = 4,
     KVS_OP_ADD = 5, /* the result's value is the sum; ttl_ms is only for new items */
     /* These change a part of a JSON value, completely or not at all. `value` is the patch. The item
-     * keeps its deadline unless the operation has one. Since 0.10. */
+     * keeps its deadline unless the operation has one. */
     KVS_OP_MERGE = 6, /* JSON Merge Patch (RFC 7396): {"status":"closed","draft":null} */
     KVS_OP_PATCH = 7, /* JSON Patch (RFC 6902): [{"op":"remove","path":"/draft"}] */
 };
@@ -282,11 +282,10 @@ enum kvs_acks {
 #define KVS_TTL_NONE UINT64_MAX
 
 #define KVS_OP_IF_ABSENT 1u /* put: only if the item does not exist */
-#define KVS_OP_AS_PUT    2u /* kvs_item_update: keep nothing of the item. Since 0.4 */
-#define KVS_OP_BY_ZERO   4u /* add: if `by` is 0, add 0. Since 0.5 */
+#define KVS_OP_AS_PUT    2u /* kvs_item_update: keep nothing of the item */
+#define KVS_OP_BY_ZERO   4u /* add: if `by` is 0, add 0 */
 
-/* What an operation or a query does with JSON values. NULL stands for none. Since 0.10; older
- * libraries ignore it. */
+/* What an operation or a query does with JSON values. NULL stands for none. */
 struct kvs_clauses {
     /* A filter, such as @.status == "open"; kvs_where inserts values safely. A query returns only
      * the items that match. An operation on another item gets KVS_EPRECONDITION. A get can have a
@@ -324,7 +323,7 @@ struct kvs_op {
     uint64_t wait_ms;       /* get: see kvs_item_run */
     __extension__ union {
         const struct kvs_clauses *clauses; /* KVS_CLAUSES(.where = "@.seats > 0"); or NULL */
-        uint64_t reserved[1];              /* its name before 0.10 */
+        uint64_t reserved[1];              /* so that the size is the same on all machines */
     };
 };
 
@@ -375,7 +374,7 @@ struct kvs_query {
     uint64_t exact;      /* 1: only the items with this partition_key, not all of its partition */
     const struct kvs_clauses *clauses; /* or NULL */
     /* For a compound index, instead of eq: values for its first members, "a", "b", .., NULL. The
-     * range or prefix applies to the member after those. Since 0.10. */
+     * range or prefix applies to the member after those. */
     const char *const *eq_list;
     uint64_t reserved[1]; /* must be 0 */
 };
@@ -500,7 +499,7 @@ struct kvs_location {
 int kvs_client_locate(struct kvs_client *c, const char *table, struct kvs_slice partition_key,
                       struct kvs_location *ret_location) KVS_MUST_CHECK;
 
-/* ---- since 0.3 ------------------------------------------------------------------------------- */
+/* ---- interrupts and updates ------------------------------------------------------------------ */
 
 /* Makes the calls in progress end with KVS_ECANCELED and the problem "interrupted", including a
  * watch and the wait for a lock. If there are none, it applies to the next call, so it cannot be
@@ -523,7 +522,7 @@ typedef int (*kvs_update_fn)(void *arg, const struct kvs_item *item, struct kvs_
 int kvs_item_update(struct kvs_client *c, const char *table, const struct kvs_op *op,
                     kvs_update_fn change, void *arg, struct kvs_result **ret_result);
 
-/* ---- since 0.10 ------------------------------------------------------------------------------ */
+/* ---- filters, counts and pages --------------------------------------------------------------- */
 
 /* Writes a filter into buf[size], and returns buf. Like snprintf, but each argument becomes a JSON
  * literal. None can change the meaning of the filter, so they may come from a user:

@@ -226,16 +226,6 @@ def scan_is_refused():
     check(kvs.c("GET", "k") == b"ours", kvs.said)
 
 
-def leader_knows_no_additions():
-    """A leader of 0.3 refuses them as any leader refuses a frame of an unknown kind."""
-    redis, port = Redis(), kvs.rest_port
-    redis.c("SET", "k", 1)
-    with relay(port, b"/run", 0, len, rewrite=lambda data: re.sub(b"\0\3[\1\2]\2\0", b"\0\3\x7f\2\0", data)) as kvs.rest_port:
-        kvs.ctl("copy", redis.url)
-    kvs.rest_port = port
-    check(kvs.c("GET", "k") == b"1", kvs.said)
-
-
 def fields_expire():
     """Another kvs is the server. A field that is gone when its deadline is asked for must not arrive without one."""
     other, far = Kvs(), 4_000_000_000_000
@@ -284,7 +274,7 @@ kvs = Kvs()
 shortly("the map has the metadata server", lambda: kvs.ask("GET", "/v1/metadata").json()["members"])
 for case in (scan_starts_again, table_shrinks, collection_is_replaced, pending_entries_move, list_moves, source_changes, library_is_renamed,
              key_is_replaced, key_is_too_large_for_one_step, estimate_is_stored, terminal_closes, write_to_kvs_is_late, write_to_redis_is_late, table_acknowledges_early,
-             scan_is_refused, leader_knows_no_additions, fields_expire, fields_are_exchanged):
+             scan_is_refused, fields_expire, fields_are_exchanged):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         kvs.c("FLUSHALL")
         case()
