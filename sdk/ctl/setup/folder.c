@@ -103,14 +103,11 @@ static int options_take(struct ctl *ctl, const char *path, json_t *o)
 {
     const char *flaw;
 
-    /* The servers of an older folder may be rolled back to a version that lacks the plugin. */
-    if (!has(o, "id")) {
-        (void)json_object_set_new(o, "search", json_true());
-    }
     (void)json_object_update_missing_new(
-        o, json_pack("{s:i, s:s, s:o, s:o, s:[], s:b}", "format", 1, "id", random_hex(ctl, 16),
-                     "name", json_string_nocheck(basename(textf(ctl, "%s", path))), "ports",
-                     list_parse("9200,9300,6379,9310,9207", 1), "balancer", "redis", 0));
+        o,
+        json_pack("{s:i, s:s, s:o, s:o, s:[], s:b, s:b}", "format", 1, "id", random_hex(ctl, 16),
+                  "name", json_string_nocheck(basename(textf(ctl, "%s", path))), "ports",
+                  list_parse("9200,9300,6379,9310,9207", 1), "balancer", "redis", 0, "search", 1));
     if (option_set(ctl, "ports")) {
         (void)json_object_set_new(o, "ports", list_parse(option_text(ctl, "ports"), 1));
     }
