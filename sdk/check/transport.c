@@ -11,8 +11,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "transport_private.h"
 #include "kvs/url.h"
+#include "transport_private.h"
 
 #define LARGE_MIB     64u
 #define LARGE_WAIT_MS 100000u /* long, since the machine may be busy and TLS takes time */

@@ -215,7 +215,8 @@ static int wait_for_map(struct call *call, uint64_t now)
     if (call->server == NULL) { /* it also works without a map, so the wait is limited */
         ms = call->try_timeout_ms < ms ? call->try_timeout_ms : ms;
         due_ms = now + ms < due_ms ? now + ms : due_ms;
-    } else if (kvs_url_split(call->server).scheme.ptr != NULL && map_find(&c->map, call->server) != NULL) {
+    } else if (kvs_url_split(call->server).scheme.ptr != NULL &&
+               map_find(&c->map, call->server) != NULL) {
         return 0;
     }
     rest(call, CALL_WAITS_MAP, due_ms);

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 
 #include "kvs/hashing.h"
-#include "map.h"
 #include "kvs/url.h"
+#include "map.h"
 
 #define DEFAULT_PORT ":9200"
 

@@ -269,7 +269,8 @@ int kvs_names_split(const char *url, char host[KVS_NAMES_HOST_SIZE], char port[8
         return KVS_EINVAL;
     }
     (void)snprintf(host, KVS_NAMES_HOST_SIZE, "%.*s", (int)parts.host.len, parts.host.ptr);
-    (void)snprintf(port, 8, "%.*s", (int)parts.port.len, parts.port.ptr == NULL ? "" : parts.port.ptr);
+    (void)snprintf(port, 8, "%.*s", (int)parts.port.len,
+                   parts.port.ptr == NULL ? "" : parts.port.ptr);
     return 0;
 }
 

@@ -329,6 +329,7 @@ test('the figures of all tables do not disturb the rates of a row', async () => 
   const at = Date.now();
   const told = (reads: number) => ({
     partitions: [{ id: 0, leader: 'a', replica_status: [{ node: 'a', reads }] }],
+    usage: [],
   });
   const row = (reads: number, seconds: number) =>
     figuresOf('t', told(reads) as never, at + seconds * 1000).reads;

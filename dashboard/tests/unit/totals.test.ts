@@ -54,9 +54,7 @@ test('a server that goes, comes back or starts anew neither hides a rate nor mak
 
 test('the usage of a table counts Redis commands', () => {
   const after = (n: number) =>
-    [
-      { node: 'a', requests: n, errors: n, operations: 64 * n, operation_errors: 3 * n },
-    ] as Usage[];
+    [{ node: 'a', requests: n, errors: n, operations: 64 * n, operation_errors: 3 * n }] as Usage[];
 
   expect(usageRates(after(1), after(2), 1000)).toMatchObject({ requests: 64, errors: 3 });
 });

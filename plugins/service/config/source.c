@@ -50,8 +50,9 @@ const char *source_shown(const struct config_conf *conf, char buf[CONFIG_REPOSIT
     struct kvs_slice secret = kvs_address_secret(kvs_slice_str(conf->repository));
     struct kvs_url url = kvs_url_split(conf->repository);
     const char *from = url.rest;
-    const char *at = secret.ptr != NULL ? secret.ptr + secret.len
-                     : url.scheme.ptr != NULL && url.user.ptr != NULL ? url.address.ptr - 1 : NULL;
+    const char *at = secret.ptr != NULL                               ? secret.ptr + secret.len
+                     : url.scheme.ptr != NULL && url.user.ptr != NULL ? url.address.ptr - 1
+                                                                      : NULL;
 
     (void)snprintf(buf, CONFIG_REPOSITORY_MAX + 1, "%.*s%s", (int)(from - conf->repository),
                    conf->repository, at == NULL ? from : at + 1);

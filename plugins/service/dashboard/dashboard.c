@@ -9,8 +9,8 @@
 #include "dashboard.h"
 #include "kvs/files.h"
 #include "kvs/service.h"
-#include "runs.h"
 #include "kvs/url.h"
+#include "runs.h"
 
 #define TOKEN_SIZE_MAX 4096u
 

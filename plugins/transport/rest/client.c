@@ -16,9 +16,9 @@
 #include <unistd.h>
 
 #include "kvs/support.h"
+#include "kvs/url.h"
 #include "multi.h"
 #include "rest_private.h"
-#include "kvs/url.h"
 
 #define CONNECT_TIMEOUT_MS 2000L
 #define CONNECTION_AGE_S   45L /* less than the idle_timeout of a server, which is 60 s */
@@ -284,15 +284,16 @@ static int speaks_http(const char *peer)
 {
     struct kvs_slice scheme = kvs_url_split(peer).scheme;
 
-    return scheme.ptr == NULL || kvs_slice_eq_str(scheme, "http") || kvs_slice_eq_str(scheme, "https");
+    return scheme.ptr == NULL || kvs_slice_eq_str(scheme, "http") ||
+           kvs_slice_eq_str(scheme, "https");
 }
 
 static void url_make(struct outcall *o)
 {
     const struct kvs_call *call = o->call;
     const char *scheme = kvs_url_split(call->peer).scheme.ptr != NULL ? ""
-                         : o->client->rest->tls != NULL    ? "https://"
-                                                           : "http://";
+                         : o->client->rest->tls != NULL               ? "https://"
+                                                                      : "http://";
     const char *target = plain_target(call);
 
     o->url =

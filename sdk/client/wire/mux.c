@@ -513,7 +513,8 @@ static struct link *link_open(struct kvs_client *c, struct server *s)
     if (l == NULL) {
         return NULL;
     }
-    (void)snprintf(l->authority, sizeof l->authority, "%.*s:%s", (int)len, url.address.ptr, s->grpc_port);
+    (void)snprintf(l->authority, sizeof l->authority, "%.*s:%s", (int)len, url.address.ptr,
+                   s->grpc_port);
     l->client = c;
     l->server = s;
     l->fd = -1;

@@ -39,7 +39,8 @@ static const char *range_text(const struct archive *a, const struct range *r)
 
 int is_archive(struct ctl *ctl, const char *where)
 {
-    return kvs_url_split(where).scheme.ptr != NULL || access(textf(ctl, "%s/" ARCHIVE_MARK, where), F_OK) == 0;
+    return kvs_url_split(where).scheme.ptr != NULL ||
+           access(textf(ctl, "%s/" ARCHIVE_MARK, where), F_OK) == 0;
 }
 
 enum outcome archive_fail(const struct archive *a, int rc, const struct kvs_error *err)

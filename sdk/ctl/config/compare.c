@@ -44,7 +44,8 @@ static enum outcome open_other(struct comparison *c, const char *url)
     }
     path_len -= path_len > 0 && parts.path[path_len - 1] == '/';
     c->prefix = textf(ctl, "%.*s", (int)path_len, parts.path);
-    url = textf(ctl, "%.*s%.*s", (int)(parts.rest - url), url, (int)parts.address.len, parts.address.ptr);
+    url = textf(ctl, "%.*s%.*s", (int)(parts.rest - url), url, (int)parts.address.len,
+                parts.address.ptr);
     return kvs_client_new(KVS_CLIENT_CONF(.endpoints = url, .ca_file = ctl->ca_file,
                                           .timeout_ms = 30000, .fail_fast = 1),
                           &c->other, &err) == 0

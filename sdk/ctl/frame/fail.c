@@ -251,7 +251,7 @@ char *quoted_argument(struct ctl *ctl, const struct command *c, const char *word
     const char *rest = kvs_url_split(word).rest, *at = strrchr(rest, '@'), *colon;
 
     if (c == NULL || c->noun == NULL || strcmp(c->noun, "redis") != 0 || rest == word ||
- at == NULL) {
+        at == NULL) {
         return quoted(ctl, word);
     }
     colon = strchr(rest, ':');

@@ -20,8 +20,10 @@ enum outcome floor_check(struct ctl *ctl)
     if (!has(cluster, "status") || level >= KVS_FEATURE_FLOOR) {
         return DONE;
     }
-    (void)fail(ctl, REFUSED, "this command needs kvs " KVS_FLOOR_RELEASE " or later on all servers");
+    (void)fail(ctl, REFUSED,
+               "this command needs kvs " KVS_FLOOR_RELEASE " or later on all servers");
     explain(ctl, "Use the kvsctl of the cluster's own release, or upgrade the cluster.");
-    explain(ctl, "To upgrade, stop all servers at once, or go through " KVS_FLOOR_RELEASE " first.");
+    explain(ctl,
+            "To upgrade, stop all servers at once, or go through " KVS_FLOOR_RELEASE " first.");
     return REFUSED;
 }

@@ -183,7 +183,7 @@ enum outcome deletion_by_prefix(struct ctl *ctl, const struct kvs_op *op)
                            .query = {.prefix = op->key,
                                      .partition_key = op->partition_key,
                                      .exact = op->partition_key.len > 0,
-.without_values = 1,
+                                     .without_values = 1,
                                      .clauses = op->clauses}};
     kvs_arena_init(&d->keys, &ctl_heap, NULL, 0);
     progress_begin(&d->progress, table, "items", 0);

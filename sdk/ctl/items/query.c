@@ -234,7 +234,7 @@ static enum outcome left_out_run(struct ctl *ctl)
     const json_t *index = find_in(json_object_get(o, "indexes"), "name", name);
     const struct kvs_query q = {.read = (uint32_t)option_number(ctl, "read", KVS_READ_COMMITTED),
                                 .partition_key = kvs_slice_str(option_text(ctl, "partition-key")),
-.exact = (uint32_t)option_set(ctl, "partition-key")};
+                                .exact = (uint32_t)option_set(ctl, "partition-key")};
     uint64_t limit = option_number(ctl, "limit", 0), count = 0;
     const struct kvs_item *item;
     struct kvs_buf line;

@@ -497,7 +497,8 @@ const struct command REDIS_COMMANDS[] = {
      copy_run, COMMAND_NEEDS_FLOOR, NULL},
     {"redis", "verify", "URL", "compare all keys with those in kvs", VERIFY_OPTIONS,
      "kvsctl redis verify redis://old:6379", verify_run, COMMAND_NEEDS_FLOOR, NULL},
-    {"redis", "pack", "TABLE", "convert older collections to leaves", NULL,
-     "kvsctl tables change redis-0 --packing leaves\nkvsctl redis pack redis-0", pack_run, COMMAND_NEEDS_FLOOR, NULL},
+    {"redis", "pack", "TABLE", "convert existing collections to leaves", NULL,
+     "kvsctl tables change redis-0 --packing leaves\nkvsctl redis pack redis-0", pack_run,
+     COMMAND_NEEDS_FLOOR, NULL},
     {.noun = NULL},
 };

@@ -12,8 +12,8 @@
 
 #include <gnutls/gnutls.h>
 
-#include "redis/side.h"
 #include "kvs/url.h"
+#include "redis/side.h"
 
 #define READ_BYTES        (256u << 10)
 #define PASSWORD_SIZE_MAX 4096u
@@ -78,11 +78,13 @@ void address_parse(struct trouble *t, const char *url, struct address *ret)
     const char *rest = whole.rest, *at = strrchr(rest, '@'), *colon = strchr(rest, ':');
     struct kvs_url server = at == NULL ? whole : kvs_url_split(at + 1);
 
-    *ret = (struct address){.host = kvs_arena_strdup(&ctl->arena, server.host),
-                            .port = server.port.ptr == NULL ? "6379" : kvs_arena_strdup(&ctl->arena, server.port),
-                            .db = strlen(server.path) > 1 ? server.path + 1 : NULL};
+    *ret = (struct address){
+        .host = kvs_arena_strdup(&ctl->arena, server.host),
+        .port = server.port.ptr == NULL ? "6379" : kvs_arena_strdup(&ctl->arena, server.port),
+        .db = strlen(server.path) > 1 ? server.path + 1 : NULL};
     ret->has_tls = kvs_slice_eq_str(scheme, "rediss") || kvs_slice_eq_str(scheme, "valkeys");
-    ret->label = textf(ctl, "%.*s%s", (int)server.address.len, server.address.ptr, server.port.ptr == NULL ? ":6379" : "");
+    ret->label = textf(ctl, "%.*s%s", (int)server.address.len, server.address.ptr,
+                       server.port.ptr == NULL ? ":6379" : "");
     if (at != NULL && colon != NULL && colon < at) {
         ret->user = colon == rest ? NULL : unescaped(ctl, kvs_slice(rest, (size_t)(colon - rest)));
         ret->password = unescaped(ctl, kvs_slice(colon + 1, (size_t)(at - colon - 1)));

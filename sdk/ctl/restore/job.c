@@ -35,12 +35,11 @@ static enum outcome fill(struct restore *r, const struct target *t, uint64_t *re
 
 static json_t *record_of(const struct restore *r, const struct target *t)
 {
-    return json_pack("{s:s, s:I, s:O*, s:O*, s:O*, s:O*}", "digest", t->digest,
-                                         "left_out", (json_int_t)r->damaged_count, "items",
-                                         json_object_get(t->saved, "items"), "as_of",
-                                         json_object_get(t->saved, "as_of"), "backup_at",
-                                         json_object_get(t->saved, "backup_at"), "changes",
-                                         json_object_get(t->saved, "changes"));
+    return json_pack("{s:s, s:I, s:O*, s:O*, s:O*, s:O*}", "digest", t->digest, "left_out",
+                     (json_int_t)r->damaged_count, "items", json_object_get(t->saved, "items"),
+                     "as_of", json_object_get(t->saved, "as_of"), "backup_at",
+                     json_object_get(t->saved, "backup_at"), "changes",
+                     json_object_get(t->saved, "changes"));
 }
 
 /* Returns DONE also if the table has got items, so that the others are restored. */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * The layout of large Redis keys; see REDIS_LAYOUT in whole.h. */
-#include "whole/whole.h"
 #include "redis_items.h"
+#include "whole/whole.h"
 
 static int describe(void *self, const struct kvs_txn_item *item, struct kvs_head *ret)
 {
@@ -22,10 +22,10 @@ static int describe(void *self, const struct kvs_txn_item *item, struct kvs_head
 }
 
 const struct kvs_layout REDIS_LAYOUT = {.size = sizeof REDIS_LAYOUT,
-                                         .id_size = PART_ID_SIZE,
-                                         .head_type = HEAD_PREFIX,
-                                         .marker_prefix = MARKER_PREFIX,
-                                         .part_prefix = ENTRY_PREFIX,
-                                         .derived_prefix = ALARM_PREFIX,
-                                         .alias_prefix = ESCAPED_PREFIX,
-                                         .describe = describe};
+                                        .id_size = PART_ID_SIZE,
+                                        .head_type = HEAD_PREFIX,
+                                        .marker_prefix = MARKER_PREFIX,
+                                        .part_prefix = ENTRY_PREFIX,
+                                        .derived_prefix = ALARM_PREFIX,
+                                        .alias_prefix = ESCAPED_PREFIX,
+                                        .describe = describe};

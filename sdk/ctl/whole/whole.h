@@ -28,7 +28,7 @@ struct layouts {
     struct ctl *ctl;
     const char *table;
     int is_read;
-    enum outcome how;         /* of reading them; a failure was printed */
+    enum outcome how; /* of reading them; a failure was printed */
     size_t count;
     struct kvs_layout all[LAYOUTS_MAX]; /* without functions, except for REDIS_LAYOUT */
 };

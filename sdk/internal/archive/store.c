@@ -53,7 +53,8 @@ int store_check(const struct store_conf *conf, struct kvs_error *err)
 {
     const char *where = conf->where;
 
-    if (strlen(where) > WHERE_LEN_MAX || (!store_is_s3(where) && kvs_url_split(where).scheme.ptr != NULL)) {
+    if (strlen(where) > WHERE_LEN_MAX ||
+        (!store_is_s3(where) && kvs_url_split(where).scheme.ptr != NULL)) {
         return kvs_err(err, KVS_EINVAL, "an archive must be a folder, or s3://BUCKET/PREFIX");
     }
     if (!store_is_s3(where)) {

@@ -16,8 +16,7 @@ const LONG_PREFIX = '%FF%01%01';
 const KEY_SIZE_MAX = 1024;
 
 /* Its number as a Redis database, or NaN. */
-export const databaseOf = (table: Table) =>
-  Number(table.serves?.as);
+export const databaseOf = (table: Table) => Number(table.serves?.as);
 
 export const isDatabase = (table: Table) => !Number.isNaN(databaseOf(table));
 

@@ -11,8 +11,8 @@
 
 #include "kvs/batch.h"
 #include "kvs/net.h"
-#include "server.h"
 #include "kvs/url.h"
+#include "server.h"
 
 #define RESIDENT_AGE_NS 100000000u
 
