@@ -66,6 +66,46 @@ redis:
   enabled: false
   json: true # JSON.SET and the other JSON commands
   search: true # FT.SEARCH and the other search commands
+
+# The web interface of the cluster, with a login: 0 or 1.
+dashboard:
+  replicas: 1
+  cpu: ""
+  memory: 256Mi
+  disk: 1Gi # users, and results of load tests
+  storageClass: ""
+  settings: {}
+  ingress:
+    host: "" # kvs.example.org; empty: no ingress
+    className: ""
+    tlsSecret: ""
+    annotations: {}
+
+# The example shop, a sample application: at /shop on the dashboard's ingress, if there is one. It only supports
+# HTTP, so with `tls.secret` an ingress that uses HTTPS cannot reach it.
+shop:
+  enabled: false
+
+# Serves configuration from a git repository to any program.
+config:
+  replicas: 0
+  repository: "" # https://.., ssh://..
+  # Name of a secret with the credentials, mounted at /etc/kvs/secret. Refer to its files in `settings`, as here for ssh:
+  #   {plugins: {service: {config: {key_file: /etc/kvs/secret/key, known_hosts: /etc/kvs/secret/hosts}}}}
+  secret: ""
+  cpu: ""
+  memory: 256Mi
+  disk: 1Gi # the last valid commit, which is also served while git is unavailable
+  storageClass: ""
+  settings: {}
+
+# Access control. The chart creates the secret of the cluster and two tokens, `admin` and `viewer`, once.
+access:
+  # Additional tokens: lines written by `kvsd token new --file FILE`. They contain only hashes.
+  #   - shop writer 9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08 2026-12-17 orders-*
+  tokens: []
+  # Your own secret with the keys cluster, tokens, admin-token, viewer-token and, with the example shop, shop-token.
+  # Needed by tools that render charts without access to the cluster, because these would create new tokens each time.
   existingSecret: ""
   # Your own identities and an audit log, as in the manual's page Security: plugins.access and node.access.grants of
   # all servers. With `audit: {}`, the log is on the volume, and rotates unless a release before 0.8.0 has set that up.
