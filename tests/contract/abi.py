@@ -17,6 +17,8 @@ import sys
 import tempfile
 
 MAY_GROW = re.compile(r"kvs_(host|fs|keys|plugin|request|txn|command|command_call|identity|audit_event|client_conf|result|\w+_ops) size|KVS_(KIND_COUNT|ABI_MINOR|FEATURE_LEVEL)")
+# Each plugin has its own copy of the support library, so no server ever saw these.
+MAY_GO = re.compile(r"KVS_YAML_\w+|kvs_decoder(\.\w+)?")
 NUMBER = re.compile(r"(?:[ ()<*+|-]|U?INT\d+_(?:C|MAX)|0x[0-9a-fA-F]+\w*|\d\w*)+")
 
 
@@ -79,7 +81,7 @@ def broken(line, now):
         # Reserved space may get a name.
         taken = name.endswith(".reserved") and any(
             other.startswith(name[:-len("reserved")]) and value == place for other, place in now.items())
-        return None if taken else "is gone"
+        return None if taken or MAY_GO.fullmatch(name) else "is gone"
     if name.endswith(".reserved") and value.count(" ") == now[name].count(" ") == 1:
         was, size = map(int, value.split())
         begin, left = map(int, now[name].split())

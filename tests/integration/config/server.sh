@@ -154,7 +154,7 @@ bad_files() {
     local lkg='last good version'
     good=$head
     printf 'a: 1\nb: [1, 2\nc: 3\n' >"$repo/orders.yaml"
-    broken orders.yaml 4 1 'closing bracket' "$lkg"
+    broken orders.yaml 3 2 'sequence that begins in line 2' "$lkg"
     printf 'a: 1\na: 2\n' >"$repo/orders.yaml"
     broken orders.yaml 2 1 duplicate "$lkg"
     printf 'a: 1\na: 2\n' >"$repo/"$'\377.yaml' # git accepts any name, JSON does not

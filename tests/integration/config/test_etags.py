@@ -28,10 +28,13 @@ def test_settings(serve, origin, tmp_path):
     known = etags(site, ROUTES)
     assert statuses(serve(**site.settings), known) == {304}
     changes = {"overrides": "{db: west}", "search_paths": "sub"}
-    for name, value in (changes | {"cipher_key_file": keys[1]}).items():
+    for name, value in changes.items():
         site.restart(**{name: value})
         assert statuses(site, known) == {200}, name
         known = etags(site, ROUTES)
+    site.restart(cipher_key_file=keys[1])
+    own = {route: known.pop(route) for route in (OWN, OWN + "/v1")}
+    assert statuses(site, own) == {409} and statuses(site, known) == {200}
 
 
 def test_comparison_with_a_branch_that_moves(serve, origin):

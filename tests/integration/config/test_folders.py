@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: MIT
 """backend: directory serves the bytes of its files, and names what it leaves out."""
+from collections.abc import Callable
+from pathlib import Path
+
 import pytest
-from sites import commit, git, write
+from sites import Site, commit, git, write
 
 
 @pytest.fixture
@@ -180,3 +183,17 @@ def test_link_into_a_closed_folder(serve, origin):
     assert site.config_of("shop") == {"pool": 2}
     (origin / "real").chmod(0)
     assert "conf" in site.problems() and site.config_of("shop") == {"pool": 2}
+
+
+@pytest.mark.parametrize("coding", ["utf-16", "utf-16-be", "utf-32"])
+def test_wide_files_are_not_taken_for_empty_ones(
+    serve: Callable[..., Site], origin: Path, coding: str
+) -> None:
+    files = {"a.yml": "a: 1\n", "b.properties": "b=1\n", "c/.gitignore": "key\n"}
+    write(origin, {name: text.encode(coding) for name, text in files.items()})
+    write(origin, {"c/key": "secret"})
+    site = serve(backend="directory", search_paths="[c]")
+    problems = site.problems()
+    assert set(problems) == {"a.yml", "b.properties", "c"}
+    assert all("UTF-8" in p["detail"] for p in problems.values())
+    assert site.config_of("a") == 409 and site.file("c/key") == 500

@@ -83,7 +83,7 @@ refused() {
     done
 }
 
-check() { kvsd --check "$source_dir/etc/$1.yaml" --set "node.data_dir=$work/none" "${@:2}"; } # KIND OPTIONS..
+check() { kvsd --check "$source_dir/etc/$1.yaml" --set "node.data_dir=$work/mark/${1/standalone/data}" "${@:2}"; } # KIND OPTIONS..
 
 other_encodings() {
     local setting

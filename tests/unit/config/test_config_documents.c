@@ -157,14 +157,8 @@ static void test_yaml__what_snakeyaml_reads__is_read(void **state)
         {"a: !!set {x, y}\nb: !!omap [c: 1]\nd: !!binary |\n  aG\n  k=\ne: ! 1\nf: {'': 1}",
          "a[0]=\"x\" a[1]=\"y\" b.c=1 d=\"aGk=\" e=1 f.=1"},
     };
-    const struct document *d = document_parse(&arena, "a.yml",
-                                              kvs_slice("\xff\xfe"
-                                                        "a\0:\0 \0\xe4\0",
-                                                        10),
-                                              DOOR_OWN, &problems);
 
     (void)state;
-    assert_string_equal(d->root.child->text.ptr, "\xc3\xa4");
     check_rows("a.yml", ROWS, KVS_ARRAY_COUNT(ROWS));
 }
 
@@ -172,15 +166,16 @@ static void test_yaml__what_snakeyaml_reads__is_read(void **state)
 static void test_yaml__broken__says_where(void **state)
 {
     static const struct row ROWS[] = {
-        {"a: 1\nb: [1\n", "a.yml:3:1: flow sequence without a closing bracket"},
+        {"a: 1\nb: [1\n", "a.yml:3:1: did not find expected ',' or ']' while parsing a flow sequence that begins in line 2"},
         {"a: 1\na: 2\n", "a.yml:2:1: duplicate key"},
         {"b: {y: 1, x: 1,\n x: 2}", "a.yml:2:2: duplicate key"},
-        {"a: !x 1\n", "a.yml:1:7: this tag (!name) is not supported"},
+        {"a: !x 1\n", "a.yml:1:4: this tag (!name) is not supported"},
         {"a: {x: ${y}}", "a.yml:1:9: a value with ${..} inside {..} or [..] must be in quotes"},
         {"a:\xc2\xa0x\nb: 1", "a.yml:1:3: a no-break space (U+00A0): type a normal space"},
-        {"a: \xff", "a.yml: is not UTF-8 text"},
-        {"? {a: 1}\n: 2", "a.yml:1:1: a key must be a scalar"},
-        {"? [a]\n: 2", "a.yml:1:1: a key must be a scalar"},
+        {"a: \xff", "a.yml: line 1 is in another encoding, such as Latin-1: save it as UTF-8"},
+        {"\xff\xfe", "a.yml: this is UTF-16 text: save it as UTF-8"},
+        {"? {a: 1}\n: 2", "a.yml:1:3: a key must be a scalar"},
+        {"? [a]\n: 2", "a.yml:1:3: a key must be a scalar"},
     };
 
     (void)state;
@@ -198,7 +193,7 @@ static void test_yaml__places__are_those_of_values(void **state)
         uint32_t line, column;
     } ROWS[] = {{"a: 1", 1, 4},        {"a:   'x'", 1, 6},  {"a: \"x\"", 1, 4},
                 {"a: |\n  x\n", 1, 4}, {"a:\n  - x", 2, 5}, {"b|c: >- # |\n  x", 1, 6},
-                {"a: {b: 1}\n", 1, 8}, {"\n\na:\n", 3, 3},  {"x: &x 1\ny: 2", 1, 7}};
+                {"a: {b: 1}\n", 1, 8}, {"\n\na:\n", 3, 3},  {"x: &x 1\ny: 2", 1, 4}};
 
     (void)state;
     for (size_t i = 0; i < KVS_ARRAY_COUNT(ROWS); i++) {
@@ -238,7 +233,7 @@ static void test_yaml__limits__are_named(void **state)
     assert_non_null(strstr(flat("a.yml", repeated("a: ", "[", 51, repeated("", "]", 51, ""))),
                            "nested more than 50 levels deep"));
     assert_non_null(strstr(flat("a.yml", repeated("a: ", "[", 100000, "")), "a.yml:"));
-    assert_non_null(strstr(flat("a.yml", repeated("", "x", 3000, ": 1")), "longer than 2048"));
+    assert_non_null(strstr(flat("a.yml", repeated("? ", "x", 3000, "\n: 1")), "longer than 2048"));
     assert_non_null(
         strstr(flat("a.yml", repeated("", "a: 1\n---\n", 1001, "")), "more than 1000 documents"));
     text = "a: &a [1,1,1,1,1,1,1,1,1]\nb: &b [*a,*a,*a,*a,*a,*a,*a,*a,*a]\n"

@@ -28,21 +28,30 @@ struct wrong {
 static void test_conf__text_that_is_no_configuration__is_refused_with_place_and_caret(void **state)
 {
     static const struct wrong WRONG[] = {
-        {"a: 1\nb: [x\n", "c.yaml:3:1: error: flow sequence without a closing bracket\n"},
+        {"a: 1\nb: [x\n", "c.yaml:3:1: error: did not find expected ',' or ']' while parsing a flow "
+                          "sequence that begins in line 2\n"},
         {"# a\xc2\xa0\nb: 1\xc2\xa0km\nc: [x\n",
-         "c.yaml:4:1: error: flow sequence without a closing bracket\n"},
-        {"a: \"x\n", "c.yaml:1:5: error: double-quoted scalar without closing quote\n"
-                     "  a: \"x\n      ^\n"},
-        {"a:\n\tb: 1\n", "c.yaml:2:1: error: tab character may not be used as indentation\n"
+         "c.yaml:4:1: error: did not find expected ',' or ']' while parsing a flow sequence that "
+         "begins in line 3\n"},
+        {"a: \"x\n", "c.yaml:2:1: error: found unexpected end of stream while scanning a quoted "
+                     "scalar that begins in line 1\n"},
+        {"a:\n\tb: 1\n", "c.yaml:2:1: error: a tab cannot be used for indentation: type spaces\n"
                          "  \tb: 1\n  ^\n"},
+        {"\xc3\xa9: [::1]\n", "c.yaml:1:5: error: a value that begins or ends with ':' inside {..} or "
+                       "[..] must be in quotes\n  \xc3\xa9: [::1]\n      ^\n"},
+        {"a: \"\\ud83d\\ude00\"\n",
+         "c.yaml:1:7: error: this escape is half of a character: write the character itself, or \\U "
+         "and its eight digits\n  a: \"\\ud83d\\ude00\"\n        ^\n"},
+        {"a: 1\nb: \x7f\n", "c.yaml:2:4: error: this is a control character: remove it, or write "
+                            "\"\\u007F\" in double quotes\n  b: \x7f\n     ^\n"},
         {"just words\n", "c.yaml:1:1: error: a settings file must be a map: 'node: {id: ..}'\n"
                          "  just words\n  ^\n"},
         {"a: 1\na: 2\n", "c.yaml:2:1: error: duplicate key\n  a: 2\n  ^\n"},
         {"a: &x 1\nb: *x\n",
-         "c.yaml:2:5: error: aliases (*name) are not supported: repeat the value, or use quotes\n"
-         "  b: *x\n      ^\n"},
+         "c.yaml:2:4: error: aliases (*name) are not supported: repeat the value, or use quotes\n"
+         "  b: *x\n     ^\n"},
         {"\xc3\xa9: !int 3\n",
-         "c.yaml:1:9: error: tags (!name) are not supported\n  \xc3\xa9: !int 3\n          ^\n"},
+         "c.yaml:1:4: error: tags (!name) are not supported\n  \xc3\xa9: !int 3\n     ^\n"},
         {"{a: {b: ${X}}}\n",
          "c.yaml:1:10: error: a value with ${..} inside {..} or [..] must be in quotes\n"
          "  {a: {b: ${X}}}\n           ^\n"},
@@ -50,9 +59,9 @@ static void test_conf__text_that_is_no_configuration__is_refused_with_place_and_
          "c.yaml:3:1: error: a second document starts here: a file must have one map\n"
          "  b: 2\n  ^\n"},
         {"a: 1\n...\n---\n- 1\n",
-         "c.yaml:4:3: error: a second document starts here: a file must have one map\n"
-         "  - 1\n    ^\n"},
-        {"\xff: 1\n", "c.yaml:1:1: error: this is not UTF-8 text\n  \xff: 1\n  ^\n"},
+         "c.yaml:4:1: error: a second document starts here: a file must have one map\n"
+         "  - 1\n  ^\n"},
+        {"\xff: 1\n", "kvsd: error: 'c.yaml': line 1 is in another encoding, such as Latin-1: save it as UTF-8\n"},
         {"a: \"b\\0c\"\n", "c.yaml:1:5: error: a NUL byte cannot be part of a value\n"
                            "  a: \"b\\0c\"\n      ^\n"},
     };
@@ -335,10 +344,10 @@ static void test_conf__set_that_is_none__is_refused(void **state)
          "--set .: error: expected --set path=value, as in node.data_dir=/srv/kvs\n  v\n  ^\n"},
         {"a..b=v",
          "--set a..b: error: expected --set path=value, as in node.data_dir=/srv/kvs\n  v\n  ^\n"},
-        {"a=[::1]:0", "--set a: error: missing document start. Put it in quotes to make it text: "
-                      "'path=\"value\"'\n  [::1]:0\n       ^\n"},
+        {"a=[::1]:0", "--set a: error: a value that begins or ends with ':' inside {..} or [..] must be in quotes. Put it in quotes to make it text: "
+                      "'path=\"value\"'\n  [::1]:0\n   ^\n"},
         {"a={",
-         "--set a: error: did not find expected node content. Put it in quotes to make it text: "
+         "--set a: error: did not find expected node content while parsing a flow node. Put it in quotes to make it text: "
          "'path=\"value\"'\n"},
         {"a=1\n---\n2",
          "--set a: error: this is more than one value. Put it in quotes to make it text: "
@@ -394,6 +403,28 @@ static void test_conf__served__other_programs_sections_are_not_read(void **state
     kvs__conf_free(c);
 }
 
+/* libyaml would refuse the first value, and Jansson would change or refuse the numbers. */
+static void test_conf__served__values_keep_their_text(void **state)
+{
+    static const char SERVED[] =
+        "{\"version\":\"abc\",\"config\":{\"node\":{\"a\":\"\x7f \xe2\x80\xa8 \\ud83d\\ude00\","
+        "\"b\":1.10,\"c\":18446744073709551615,\"d\":true,\"e\":\"null\",\"f\":null}}}";
+    struct kvs__conf *c = kvs__conf_load_served(NULL, NULL, 0, SERVED);
+
+    (void)state;
+    assert_string_equal(conf_problems(c), "");
+    assert_string_equal(conf_text(c, "node.a"), "\x7f \xe2\x80\xa8 \xf0\x9f\x98\x80");
+    assert_string_equal(conf_text(c, "node.b"), "1.10");
+    assert_string_equal(conf_text(c, "node.c"), "18446744073709551615");
+    assert_string_equal(conf_text(c, "node.d"), "true");
+    assert_string_equal(conf_text(c, "node.e"), "null");
+    assert_string_equal(conf_text(c, "node.f"), "(none)");
+    kvs__conf_free(c);
+    c = kvs__conf_load_served(NULL, NULL, 0, "{\"config\":{\"node\":{\"a\":1}");
+    assert_non_null(strstr(conf_problems(c), "this is not JSON"));
+    kvs__conf_free(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -409,6 +440,7 @@ int main(void)
         cmocka_unit_test(test_conf__set_that_is_none__is_refused),
         cmocka_unit_test(test_conf__more_errors_than_the_limit__are_counted),
         cmocka_unit_test(test_conf__served__other_programs_sections_are_not_read),
+        cmocka_unit_test(test_conf__served__values_keep_their_text),
     };
 
     return cmocka_run_group_tests(tests, conf_world_setup, conf_world_teardown);

@@ -83,7 +83,7 @@ static const char *value_draw(struct model *m, uint32_t setting, const char *ori
     } else if (form == 1) {
         (void)snprintf(text, sizeof text, "\"${KVS_T_UNSET:-${%s}}\"", name);
     } else {
-        (void)snprintf(text, sizeof text, setting == WORDS && form == 2 ? "[%s]" : "%s", value);
+        (void)snprintf(text, sizeof text, setting == WORDS && form == 2 ? "[\"%s\"]" : "\"%s\"", value);
     }
     return text;
 }
@@ -115,6 +115,7 @@ static void map_draw(struct model *m, struct kvs_buf *b, uint32_t place)
             line++;
         }
     }
+    b->len -= b->ptr[b->len - 1] == ','; /* the response of a config server is JSON */
     kvs_buf_append_str(b, "}");
 }
 
