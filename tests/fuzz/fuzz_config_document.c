@@ -70,8 +70,7 @@ static void check_yaml(struct tree *t, struct kvs_arena *arena, const struct kvs
     kvs_buf_init(&yaml, arena->host, &config_memory);
     kvs_buf_init(&again, arena->host, &config_memory);
     value_yaml(&yaml, &t->root, arena);
-    d = document_parse(arena, "again.yaml", kvs_buf_slice(&yaml), DOOR_SPRING,
-                       &problems);
+    d = document_parse(arena, "again.yaml", kvs_buf_slice(&yaml), DOOR_SPRING, &problems);
     tree_init(&back, DOOR_SPRING, arena);
     if (problems.count == 0 && lay(&back, d, 1, &problems) == 0) {
         value_json(&again, &back.root, DOOR_SPRING);

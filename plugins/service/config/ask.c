@@ -61,7 +61,8 @@ static struct config_answer *answer_new(const struct config_ask *a, struct kvs_s
     struct config_answer *w = kvs_alloc(host, &config_memory, sizeof *w + a->key.len + body.len);
 
     if (w != NULL) {
-        *w = (struct config_answer){1, (uint32_t)a->key.len, (uint32_t)body.len, host, a->rights, "", "", ""};
+        *w = (struct config_answer){
+            1, (uint32_t)a->key.len, (uint32_t)body.len, host, a->rights, "", "", ""};
         memcpy(w->version, a->version, sizeof w->version);
         memcpy(w->content, a->content, sizeof w->content);
         make_etag(a, body, w->etag);
@@ -84,7 +85,8 @@ static struct config_answer *cache_get(const struct config_ask *a)
 {
     struct config_answer *w = *cache_slot(a);
 
-    if (w == NULL || w->rights != a->rights || !kvs_slice_eq(a->key, kvs_slice(w->bytes, w->key_len)) ||
+    if (w == NULL || w->rights != a->rights ||
+        !kvs_slice_eq(a->key, kvs_slice(w->bytes, w->key_len)) ||
         memcmp(w->content, a->content, sizeof w->content) != 0) {
         return NULL;
     }
@@ -260,7 +262,8 @@ static void wait_begin(struct config_ask *a, uint64_t until_ns)
 
 void ask_view_changed(struct config_loop *loop, struct config_view *take_view)
 {
-    if (loop->view == NULL || memcmp(&loop->view->contents, &take_view->contents, sizeof take_view->contents) != 0) {
+    if (loop->view == NULL ||
+        memcmp(&loop->view->contents, &take_view->contents, sizeof take_view->contents) != 0) {
         ask_cache_clear(loop);
     }
     config_view_unref(loop->view);

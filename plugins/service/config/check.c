@@ -126,8 +126,7 @@ static int check_file(struct check *c, git_tree *tree, const char *path, struct 
 
     *ret = NULL;
     if (rc == 0) {
-        *ret = document_parse(arena, path, text, DOOR_OWN,
-                              problems);
+        *ret = document_parse(arena, path, text, DOOR_OWN, problems);
         return problems->no_memory ? kvs_err(c->err, KVS_ENOMEM, "out of memory") : 0;
     }
     if (rc == KVS_ECORRUPT || rc == KVS_ENOMEM) {
@@ -706,7 +705,8 @@ int check_commit(struct config *self, git_repository *repo, const char *commit, 
 }
 
 /* Keeps a valid version of the first file of `content` that the application cannot read. */
-static int keep_needed(struct check *c, const struct asked *who, enum door door, const char *content)
+static int keep_needed(struct check *c, const struct asked *who, enum door door,
+                       const char *content)
 {
     struct config_problems found = {0};
     struct kvs_arena arena;

@@ -256,8 +256,7 @@ static int read_file(struct work *w, const git_tree *folder, const char *file, c
         return rc;
     }
     w->out->file_count++;
-    d = document_parse(w->arena, path, text, w->door,
-                       w->problems);
+    d = document_parse(w->arena, path, text, w->door, w->problems);
     if (w->problems->no_memory) {
         return kvs_err(w->err, KVS_ENOMEM, "out of memory");
     }
@@ -265,7 +264,8 @@ static int read_file(struct work *w, const git_tree *folder, const char *file, c
 }
 
 /* Like read_file, for a name that the request has chosen. */
-static int read_asked(struct work *w, const struct folder *f, const char *file, struct composed *out)
+static int read_asked(struct work *w, const struct folder *f, const char *file,
+                      struct composed *out)
 {
     const char *path;
 
@@ -406,10 +406,12 @@ static int import_profile(struct work *w, const char *path, const char *profile)
     }
     for (uint32_t n = w->who->name_count + 1; n-- > 0;) {
         for (const char *const *e = ENDINGS; rc == 0 && *e != NULL; e++) {
-            rc = import_file(w, kvs_arena_printf(w->arena, "%s%s%s%s%s", path,
-                                                 n == 0 ? EVERYBODY : w->who->names[n - 1],
-                                                 profile == NULL ? "" : "-",
-                                                 profile == NULL ? "" : profile, *e), 0);
+            rc = import_file(w,
+                             kvs_arena_printf(w->arena, "%s%s%s%s%s", path,
+                                              n == 0 ? EVERYBODY : w->who->names[n - 1],
+                                              profile == NULL ? "" : "-",
+                                              profile == NULL ? "" : profile, *e),
+                             0);
         }
     }
     return rc;
@@ -626,8 +628,7 @@ static int is_document_of(const char *name, const char *application)
 {
     size_t n = strlen(application);
 
-    return strncmp(name, application, n) == 0 &&
-           (name[n] == '-' || name + n == strrchr(name, '.'));
+    return strncmp(name, application, n) == 0 && (name[n] == '-' || name + n == strrchr(name, '.'));
 }
 
 int compose_is_foreign(const struct config *self, const char *path, const struct asked *who)

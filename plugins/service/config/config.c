@@ -93,9 +93,10 @@ static int check(const void *conf, struct kvs_error *err)
     const struct config_conf *c = conf;
 
     if (strcmp(c->nest_keys, "unquoted") != 0) {
-        return kvs_err(err, KVS_EINVAL,
-                       "nest_keys: only 'unquoted' is possible. Remove this setting. In your files, "
-                       "put quotes around the keys with dots that must stay whole, and no others");
+        return kvs_err(
+            err, KVS_EINVAL,
+            "nest_keys: only 'unquoted' is possible. Remove this setting. In your files, "
+            "put quotes around the keys with dots that must stay whole, and no others");
     }
     return source_repository_ok(c, err);
 }

@@ -102,8 +102,8 @@ struct config_view {
     uint64_t serial;                  /* number of the view */
     char version[CONFIG_COMMIT_SIZE]; /* the served commit; "" if there is none yet */
     struct config_contents contents;
-    char why_not[256];                /* the reason why `version` is "" */
-    struct kvs_buf status;            /* the response to GET /v1/config, up to its problems */
+    char why_not[256];     /* the reason why `version` is "" */
+    struct kvs_buf status; /* the response to GET /v1/config, up to its problems */
     struct config_problems problems, left_out;
 };
 
@@ -348,7 +348,8 @@ enum marker {
 };
 
 #define CONFIG_UNREADABLE                                                                          \
-    "cannot be read: check its permissions, or name it in .gitignore. Each .gitignore must be UTF-8"
+    "cannot be read: check its permissions, or name it in .gitignore. Each .gitignore must be "    \
+    "UTF-8"
 
 git_oid marker_id(enum marker marker);
 enum marker marker_of(const git_tree_entry *entry);

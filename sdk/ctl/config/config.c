@@ -224,10 +224,9 @@ void problems_print(struct ctl *ctl, FILE *to, const json_t *list, const char *b
         if (u_of(p, "line") > 0) {
             (void)fprintf(to, ":%" PRIu64 ":%" PRIu64, u_of(p, "line"), u_of(p, "column"));
         }
-        (void)fprintf(to, ": %s%s\n", shown(ctl, s_of(p, "detail")),
-                      strcmp(serving, "last good version") == 0
-                          ? ". Its last good version is served"
-                          : "");
+        (void)fprintf(
+            to, ": %s%s\n", shown(ctl, s_of(p, "detail")),
+            strcmp(serving, "last good version") == 0 ? ". Its last good version is served" : "");
     }
 }
 

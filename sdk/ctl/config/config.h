@@ -20,7 +20,8 @@ struct ignore_rule;
  * of the folder in the repository, "" for its top. Sets `err` to KVS_EFORMAT if git could not use
  * that file because of its encoding. */
 const struct ignore_rule *ignore_read(struct ctl *ctl, const struct ignore_rule *rules,
-                                      const char *folder, const char *relative, struct kvs_error *err);
+                                      const char *folder, const char *relative,
+                                      struct kvs_error *err);
 /* Whether the rules of the folders above a path hide it. */
 int ignore_hides(const struct ignore_rule *rules, const char *relative, int is_folder);
 

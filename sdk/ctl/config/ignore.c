@@ -40,7 +40,8 @@ static const struct ignore_rule *rule_add(struct ctl *ctl, const struct ignore_r
 }
 
 const struct ignore_rule *ignore_read(struct ctl *ctl, const struct ignore_rule *rules,
-                                      const char *folder, const char *relative, struct kvs_error *err)
+                                      const char *folder, const char *relative,
+                                      struct kvs_error *err)
 {
     struct kvs_buf text;
     int rc;

@@ -225,8 +225,9 @@ enum outcome context_read(struct ctl *ctl, const char *name, int *ret_found)
         context = member_of(&b, b.contexts, name);
         how = context == NULL ? no_context(ctl, &b, name)
                               : check_members(ctl, &b, name, context, MEMBERS);
-        endpoints =
-            how != DONE ? NULL : words_of(ctl, &b, context, config ? "config_endpoints" : "endpoints");
+        endpoints = how != DONE
+                        ? NULL
+                        : words_of(ctl, &b, context, config ? "config_endpoints" : "endpoints");
         if (endpoints != NULL) {
             ctl->context = textf(ctl, "%s", name);
             ctl->endpoints = endpoints;

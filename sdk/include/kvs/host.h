@@ -588,17 +588,14 @@ static inline uint64_t kvs_latest_ms(const struct kvs_host *host)
 /* Without processor_ns, as in a simulation, all time counts. */
 static inline uint64_t kvs_processor_ns(const struct kvs_host *host)
 {
-    return host->processor_ns != NULL ? host->processor_ns(host->ctx)
-                                                                     : kvs_mono_ns(host);
+    return host->processor_ns != NULL ? host->processor_ns(host->ctx) : kvs_mono_ns(host);
 }
 
 /* Some fake hosts in tests have no tokens_set. */
 static inline int kvs_tokens_set(const struct kvs_host *host, uint64_t version,
                                  struct kvs_slice text)
 {
-    return host->tokens_set != NULL
-               ? host->tokens_set(host->ctx, version, text)
-               : 0;
+    return host->tokens_set != NULL ? host->tokens_set(host->ctx, version, text) : 0;
 }
 
 /* Stops a timer, if there is one, and sets it to NULL. */

@@ -65,8 +65,10 @@ struct yaml_fault yaml_fault_of(const yaml_parser_t *parser, struct kvs_slice te
         for (size_t i = 0; i < parser->problem_offset && i < text.len; i++) {
             advance(&f, text.ptr[i]);
         }
-        (void)snprintf(f.text, sizeof f.text, "this is a control character: remove it, or write \"\\u%04X\" in double quotes",
-                       (unsigned)parser->problem_value);
+        (void)snprintf(
+            f.text, sizeof f.text,
+            "this is a control character: remove it, or write \"\\u%04X\" in double quotes",
+            (unsigned)parser->problem_value);
         return f;
     }
     f.line = (uint32_t)parser->problem_mark.line + 1;

@@ -166,7 +166,8 @@ static void test_yaml__what_snakeyaml_reads__is_read(void **state)
 static void test_yaml__broken__says_where(void **state)
 {
     static const struct row ROWS[] = {
-        {"a: 1\nb: [1\n", "a.yml:3:1: did not find expected ',' or ']' while parsing a flow sequence that begins in line 2"},
+        {"a: 1\nb: [1\n", "a.yml:3:1: did not find expected ',' or ']' while parsing a flow "
+                          "sequence that begins in line 2"},
         {"a: 1\na: 2\n", "a.yml:2:1: duplicate key"},
         {"b: {y: 1, x: 1,\n x: 2}", "a.yml:2:2: duplicate key"},
         {"a: !x 1\n", "a.yml:1:4: this tag (!name) is not supported"},

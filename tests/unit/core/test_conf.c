@@ -28,8 +28,9 @@ struct wrong {
 static void test_conf__text_that_is_no_configuration__is_refused_with_place_and_caret(void **state)
 {
     static const struct wrong WRONG[] = {
-        {"a: 1\nb: [x\n", "c.yaml:3:1: error: did not find expected ',' or ']' while parsing a flow "
-                          "sequence that begins in line 2\n"},
+        {"a: 1\nb: [x\n",
+         "c.yaml:3:1: error: did not find expected ',' or ']' while parsing a flow "
+         "sequence that begins in line 2\n"},
         {"# a\xc2\xa0\nb: 1\xc2\xa0km\nc: [x\n",
          "c.yaml:4:1: error: did not find expected ',' or ']' while parsing a flow sequence that "
          "begins in line 3\n"},
@@ -37,11 +38,12 @@ static void test_conf__text_that_is_no_configuration__is_refused_with_place_and_
                      "scalar that begins in line 1\n"},
         {"a:\n\tb: 1\n", "c.yaml:2:1: error: a tab cannot be used for indentation: type spaces\n"
                          "  \tb: 1\n  ^\n"},
-        {"\xc3\xa9: [::1]\n", "c.yaml:1:5: error: a value that begins or ends with ':' inside {..} or "
-                       "[..] must be in quotes\n  \xc3\xa9: [::1]\n      ^\n"},
-        {"a: \"\\ud83d\\ude00\"\n",
-         "c.yaml:1:7: error: this escape is half of a character: write the character itself, or \\U "
-         "and its eight digits\n  a: \"\\ud83d\\ude00\"\n        ^\n"},
+        {"\xc3\xa9: [::1]\n",
+         "c.yaml:1:5: error: a value that begins or ends with ':' inside {..} or "
+         "[..] must be in quotes\n  \xc3\xa9: [::1]\n      ^\n"},
+        {"a: \"\\ud83d\\ude00\"\n", "c.yaml:1:7: error: this escape is half of a character: write "
+                                    "the character itself, or \\U "
+                                    "and its eight digits\n  a: \"\\ud83d\\ude00\"\n        ^\n"},
         {"a: 1\nb: \x7f\n", "c.yaml:2:4: error: this is a control character: remove it, or write "
                             "\"\\u007F\" in double quotes\n  b: \x7f\n     ^\n"},
         {"just words\n", "c.yaml:1:1: error: a settings file must be a map: 'node: {id: ..}'\n"
@@ -61,7 +63,8 @@ static void test_conf__text_that_is_no_configuration__is_refused_with_place_and_
         {"a: 1\n...\n---\n- 1\n",
          "c.yaml:4:1: error: a second document starts here: a file must have one map\n"
          "  - 1\n  ^\n"},
-        {"\xff: 1\n", "kvsd: error: 'c.yaml': line 1 is in another encoding, such as Latin-1: save it as UTF-8\n"},
+        {"\xff: 1\n", "kvsd: error: 'c.yaml': line 1 is in another encoding, such as Latin-1: save "
+                      "it as UTF-8\n"},
         {"a: \"b\\0c\"\n", "c.yaml:1:5: error: a NUL byte cannot be part of a value\n"
                            "  a: \"b\\0c\"\n      ^\n"},
     };
@@ -344,11 +347,12 @@ static void test_conf__set_that_is_none__is_refused(void **state)
          "--set .: error: expected --set path=value, as in node.data_dir=/srv/kvs\n  v\n  ^\n"},
         {"a..b=v",
          "--set a..b: error: expected --set path=value, as in node.data_dir=/srv/kvs\n  v\n  ^\n"},
-        {"a=[::1]:0", "--set a: error: a value that begins or ends with ':' inside {..} or [..] must be in quotes. Put it in quotes to make it text: "
+        {"a=[::1]:0", "--set a: error: a value that begins or ends with ':' inside {..} or [..] "
+                      "must be in quotes. Put it in quotes to make it text: "
                       "'path=\"value\"'\n  [::1]:0\n   ^\n"},
-        {"a={",
-         "--set a: error: did not find expected node content while parsing a flow node. Put it in quotes to make it text: "
-         "'path=\"value\"'\n"},
+        {"a={", "--set a: error: did not find expected node content while parsing a flow node. Put "
+                "it in quotes to make it text: "
+                "'path=\"value\"'\n"},
         {"a=1\n---\n2",
          "--set a: error: this is more than one value. Put it in quotes to make it text: "
          "'path=\"value\"'\n  2\n  ^\n"},

@@ -83,7 +83,8 @@ static const char *value_draw(struct model *m, uint32_t setting, const char *ori
     } else if (form == 1) {
         (void)snprintf(text, sizeof text, "\"${KVS_T_UNSET:-${%s}}\"", name);
     } else {
-        (void)snprintf(text, sizeof text, setting == WORDS && form == 2 ? "[\"%s\"]" : "\"%s\"", value);
+        (void)snprintf(text, sizeof text, setting == WORDS && form == 2 ? "[\"%s\"]" : "\"%s\"",
+                       value);
     }
     return text;
 }

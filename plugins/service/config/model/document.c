@@ -188,8 +188,7 @@ int document_is_one(const char *path)
 }
 
 struct document *document_parse(struct kvs_arena *arena, const char *path, struct kvs_slice text,
-                                enum door door,
-                                struct config_problems *problems)
+                                enum door door, struct config_problems *problems)
 {
     struct reader r = {.arena = arena,
                        .path = path,

@@ -157,8 +157,7 @@ int document_is_one(const char *path);
 /* Parses the documents of a file. Returns NULL if it has none, after adding problems, or after
  * setting problems->no_memory. */
 struct document *document_parse(struct kvs_arena *arena, const char *path, struct kvs_slice text,
-                                enum door door,
-                                struct config_problems *problems);
+                                enum door door, struct config_problems *problems);
 /* For parsers. reader_begin starts a document; reader_put adds a value to it, replacing an earlier
  * one with the same key; reader_complain adds a problem. They return nonzero after adding a
  * problem, or if out of memory. reader_no_memory records that, and always returns nonzero. */

@@ -166,8 +166,8 @@ static int is_scalar(const struct value *v)
 }
 
 /* Whether `at`, which is not empty, remains when something of another kind gets its name. */
-static int keeps_both(const struct tree *t, const struct value *at, uint32_t kind,
-                      uint32_t rank, int is_dotted)
+static int keeps_both(const struct tree *t, const struct value *at, uint32_t kind, uint32_t rank,
+                      int is_dotted)
 {
     if (at->rank == rank) {
         return 1;

@@ -206,12 +206,10 @@ static void push_key(struct yaml *y, const struct node *key)
 
 /* ---- values ---------------------------------------------------------------------------------- */
 
-static int read_node(struct yaml *y, const struct node *n,
-                     uint32_t depth);
+static int read_node(struct yaml *y, const struct node *n, uint32_t depth);
 
 /* Reads a map, or an !!omap, which is written as a list of maps. */
-static int read_map(struct yaml *y, const struct node *map,
-                    uint32_t depth)
+static int read_map(struct yaml *y, const struct node *map, uint32_t depth)
 {
     size_t key_len = y->key.len, own_len = y->own.len, dotted_len = y->dotted_len;
     struct pairs all = {0};
@@ -233,8 +231,7 @@ static int read_map(struct yaml *y, const struct node *map,
 }
 
 /* Reads a list, or a !!set, which is written as the keys of a map. */
-static int read_list(struct yaml *y, const struct node *list,
-                     uint32_t depth)
+static int read_list(struct yaml *y, const struct node *list, uint32_t depth)
 {
     size_t key_len = y->key.len, own_len = y->own.len;
     uint32_t i = 0;
@@ -301,9 +298,8 @@ static int read_node(struct yaml *y, const struct node *n, uint32_t depth)
     }
     v.kind = kind_of(at);
     if (depth > CONFIG_DEPTH_MAX || v.kind == VALUE_GAP) {
-        return complain(y, at,
-                        v.kind == VALUE_GAP ? "this tag (!name) is not supported"
-                                            : CONFIG_TOO_DEEP);
+        return complain(
+            y, at, v.kind == VALUE_GAP ? "this tag (!name) is not supported" : CONFIG_TOO_DEEP);
     }
     if (at->child != NULL) {
         return v.kind == VALUE_MAP ? read_map(y, at, depth) : read_list(y, at, depth);

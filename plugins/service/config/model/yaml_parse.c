@@ -42,7 +42,7 @@ static int take_properties(struct parse *p, struct node *n, const yaml_char_t *a
     struct kvs_slice name = kvs_slice_str((const char *)tag);
     struct value *v;
 
-    if (name.len > 1) { /* "!" alone is no tag */
+    if (name.len > 1) {                           /* "!" alone is no tag */
         name.len = name.len < 64 ? name.len : 64; /* %TAG can make a short tag long */
         if (keep(p, name, &name) != 0) {
             return 1;

@@ -17,7 +17,7 @@ struct node {
     struct kvs_slice text; /* of a scalar; the name of an alias */
     const char *tag;       /* "str" for !!str; "!name" for others; or NULL */
     uint32_t line, column; /* counted from 1 */
-    uint32_t kind; /* enum node_kind */
+    uint32_t kind;         /* enum node_kind */
 };
 
 /* Parses r->text, which a NUL follows. *ret_first is the root of the first document; the others are its siblings.
