@@ -16,9 +16,11 @@ import subprocess
 import sys
 import tempfile
 
-MAY_GROW = re.compile(r"kvs_(host|fs|keys|plugin|request|txn|command|command_call|identity|audit_event|client_conf|result|\w+_ops) size|KVS_(KIND_COUNT|ABI_MINOR|FEATURE_LEVEL)")
+MAY_GROW = re.compile(r"kvs_(host|fs|keys|plugin|request|txn|command|command_call|identity|audit_event|client_conf|result|\w+_ops) size|KVS_(KIND_COUNT|ABI_MINOR(_FLOOR)?|FEATURE_(LEVEL|FLOOR))")
 # Each plugin has its own copy of the support library, so no server ever saw these.
 MAY_GO = re.compile(r"KVS_YAML_\w+|kvs_decoder(\.\w+)?")
+# What etc/upgrading.md names as removed. Plugins that were built with these still work.
+REMOVED = re.compile(r"KVS_(LEVEL_\w+|YAML_\w+|TXN_PADDED|METHOD_RETIRED_PARAM)|kvs_request\.looks|kvs_decoder\b.*")
 NUMBER = re.compile(r"(?:[ ()<*+|-]|U?INT\d+_(?:C|MAX)|0x[0-9a-fA-F]+\w*|\d\w*)+")
 
 
@@ -77,6 +79,8 @@ def layout(folder):
 def broken(line, now):
     """Returns what has changed in a line of a released layout, or None."""
     name, value = re.split(r" (?=[\d=])", line, maxsplit=1)
+    if name not in now and REMOVED.fullmatch(name):
+        return None
     if name not in now:
         # Reserved space may get a name.
         taken = name.endswith(".reserved") and any(

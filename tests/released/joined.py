@@ -14,7 +14,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from released import ITEMS, Server, path_of, same, shown, until
+from released import ITEMS, Server, has_new_defaults, path_of, same, shown, until
 
 FILES = ["joined-1", "joined-2", "joined-3"]
 ALONE = ["unshare", "--map-root-user", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "-"]
@@ -63,6 +63,7 @@ def look(source: str, build: str, folder: str, then: dict[str, Any]) -> None:
     until("the cluster is healthy", lambda: is_healthy(second))
     until("the feature level rises", lambda: second.ask("GET", "/v1/cluster")[2].get("feature_level_held_by") == [])
     same(voters(second), 3, "voters")
+    has_new_defaults(second)
     first.stop()
     second.until_led("users")
     same(shown(second, then), then, "the data of the joined servers")
@@ -70,13 +71,19 @@ def look(source: str, build: str, folder: str, then: dict[str, Any]) -> None:
         server.kill()
 
 
+def go_alone() -> None:
+    """Starts this program again in a network namespace, unless a third argument says that it is in one."""
+    if len(sys.argv) > 3:
+        return
+    if subprocess.run([*ALONE, "true"], check=False).returncode != 0:
+        print("skipped: this user cannot create a network namespace")
+        sys.exit(77)
+    os.execvp(ALONE[0], [*ALONE, sys.executable, "-B", *sys.argv, "alone"])
+
+
 def main() -> None:
     source, build = sys.argv[1:3]
-    if len(sys.argv) == 3:
-        if subprocess.run([*ALONE, "true"], check=False).returncode != 0:
-            print("skipped: this user cannot create a network namespace")
-            sys.exit(77)
-        os.execvp(ALONE[0], [*ALONE, sys.executable, "-B", *sys.argv, "alone"])
+    go_alone()
     if sys.argv[3] == "record":
         print(json.dumps(record(source, build, sys.argv[4])))
         return

@@ -8,7 +8,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from released import LISTEN, PATIENT, Client, Server, same, until
+from released import LISTEN, PATIENT, Client, Server, has_new_defaults, same, until
 
 Json = dict[str, Any]
 FILES = ["later", "archive", "tokens", "secret"]
@@ -120,28 +120,17 @@ def extend(client: Client) -> None:
     same(client("XRANGE", "many1stream", "-", "+")[1:], (old + added)[-300:], "a stream that has grown")
 
 
-def advice(server: Server) -> list[str]:
-    return [one["code"] for one in server.want(200, "GET", "/v1/cluster")[1]["suggestions"]]
-
-
-def separate(server: Server, comes_from_0_4: bool) -> None:
-    same(advice(server), ["shared_databases"] if comes_from_0_4 else [], "the advice")
-    server.want(200, "PATCH", "/v1/configuration", {"separate_databases": 1})
-    same(advice(server), [], "the advice, once it is followed")
-
-
 def look(source: str, build: str, folder: str, kept: Json) -> None:
     level = int(Path(folder, "later/format").read_text(encoding="ascii").split()[1])
     with server_of(source, build, folder, kept["root"]) as server:
         same(shown(server, kept), kept["shown"], "opened")
-        until("the level rises", lambda: server.want(200, "GET", "/v1/cluster")[1]["feature_level"] >= 5)
+        has_new_defaults(server)
         for table in ("orders", "redis-0"):
             same(restored(folder, server, table, "again-" + table), kept["shown"]["tables"][table], "restored " + table)
         packing = server.want(200, "GET", "/v1/tables/again-redis-0")[1].get("packing", "blocks")
-        same(packing, "leaves" if level >= 8 else "blocks" if level >= 4 else "none", "the packing of the restored table")
+        same(packing, "leaves" if level >= 8 else "blocks", "the packing of the restored table")
         same(restored(folder, server, "orders", "earlier", "--at", kept["moment"]), kept["then"], "restored at a moment")
-        until("the table may get blocks", lambda: server.ask("PATCH", "/v1/tables/redis-0", {"packing": "blocks"})[0] == 200)
-        separate(server, level == 4)
+        server.want(200, "PATCH", "/v1/tables/redis-0", {"packing": "blocks"})
         extend(Client(server, server.token))
         for i in range(30):
             server.want(201, "PUT", f"/v1/tables/cache/items/new{i}", "cached")

@@ -14,7 +14,7 @@ import encrypted
 import grown
 import later
 import queries
-from released import Server, fail, free_port, same, shown
+from released import Server, fail, free_port, has_new_defaults, same, shown
 
 
 def format_of(data):
@@ -29,6 +29,7 @@ def standalone(source, build, folder, then):
         with Server(source, build, "standalone", folder + "/data",
                     "plugins.persistence.wal.segment_size=1MiB") as server:
             same(shown(server, then), then, how)
+            has_new_defaults(server)
             if format_of(server.data) <= before:
                 fail("the release would still open this directory: raise KVS_FEATURE_LEVEL")
             server.want(200, "PATCH", "/v1/tables/users", {"max_items": 100000})
@@ -47,6 +48,7 @@ def cluster(source, build, folder, then):
              Server(source, build, "storage", folder + "/storage-2", known, "node.id=storage-2"):
             first.until_led("users")
             same(shown(first, then, metadata), then, "the cluster's data")
+            has_new_defaults(metadata)
 
 
 def values(items):

@@ -21,13 +21,14 @@ import time
 import documents
 import encrypted
 import grown
+import interrupted
 import joined
 import later
 import queries
 from released import ITEMS, Server, free_port, owner, path_of, shown
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-SUBJECTS = ("data", "abi", "answers", "imports", "configs", "replies", "programs", "names")
+SUBJECTS = ("data", "interrupted", "abi", "answers", "imports", "configs", "replies", "programs", "names")
 SMALL = ("plugins.persistence.wal.segment_size=1MiB", "plugins.consensus.raft.snapshot_threshold=64",
          "plugins.consensus.raft.snapshot_trailing=8")
 SNAPSHOTS = ("plugins.persistence.wal.snapshot_interval=1s",)
@@ -154,6 +155,13 @@ def data(source, folder, out):
         json.dump(view, file, separators=(",", ":"), sort_keys=True)
 
 
+def killed(source, out):
+    for state in interrupted.STATES:
+        with tempfile.TemporaryDirectory() as folder:
+            subprocess.run([*joined.ALONE, sys.executable, "-B", interrupted.__file__, source, source + "/build", "record", folder, state], check=True)
+            pack(folder, interrupted.FILES, f"{out}/interrupted-{state}.tar.xz")
+
+
 def abi(source, commit):
     with open(f"{HERE}/../data/abi/{commit}.txt", "w", encoding="utf-8") as file:
         subprocess.run([sys.executable, HERE + "/../contract/abi.py", source + "/sdk/include"], stdout=file, check=True)
@@ -175,6 +183,8 @@ def main():
         with tempfile.TemporaryDirectory() as folder:
             if subject == "data":
                 data(source, folder, out)
+            elif subject == "interrupted":
+                killed(source, out)
             elif subject == "abi":
                 abi(source, commit)
             else:

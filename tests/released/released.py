@@ -146,6 +146,14 @@ class Client(resp.Client):
         return line if kind not in "$*" else "null " + kind
 
 
+def has_new_defaults(server):
+    """Whichever release has founded the cluster. The recordings have chosen none of these settings."""
+    until("the feature level rises", lambda: server.want(200, "GET", "/v1/cluster")[1]["feature_level"] >= 11)
+    settings = {row["name"]: row["value"] for row in server.want(200, "GET", "/v1/configuration")[1]["settings"]}
+    same(settings, {"separate_databases": 1, "removed_servers_rejoin": 0, "repair_after": "15m"}, "the settings")
+    same(server.want(200, "GET", "/v1/cluster")[1]["redis_packing"], "leaves", "the packing of new Redis databases")
+
+
 def owner(i):
     return f"owner{i % 7}" if i % 3 else None
 

@@ -11,7 +11,7 @@ import tempfile
 from pathlib import Path
 
 import later
-from released import Server, same, shown, until
+from released import Server, same, shown
 
 RELEASE = "96de7dc7"
 
@@ -21,7 +21,6 @@ def change(server, table, *options):
     if server.token:
         token = ["--token-file", server.data + ".token"]
         Path(token[1]).write_text(server.token, encoding="ascii")
-    until("the level rises", lambda: server.want(200, "GET", "/v1/cluster")[1]["feature_level"] >= 6)
     server.kvsctl("tables", "change", table, *options, *token)
 
 

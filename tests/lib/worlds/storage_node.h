@@ -24,6 +24,9 @@
 #include "replica/wire.h"
 #include "wal_private.h"
 
+#define MAP_LEVEL "10" /* the feature level in the maps of the fake metadata service */
+KVS_STATIC_ASSERT(KVS_FEATURE_FLOOR == 10, "raise MAP_LEVEL");
+
 enum { BTREE, LZ4, WAL, STORAGE, PLUGIN_COUNT };
 
 struct world {
@@ -94,7 +97,8 @@ static void map_text(struct world *w, char *text, size_t size, int tables, const
                                 "\"max_value_bytes\":500000,\"index\":\"btree\",\"compression\":"
                                 "\"none\",\"indexes\":[]}";
     int n = snprintf(text, size,
-                     "{\"version\":%u,\"cluster_id\":\"%s\",\"cluster_secret\":\"00\","
+                     "{\"feature_level\":" MAP_LEVEL
+                     ",\"version\":%u,\"cluster_id\":\"%s\",\"cluster_secret\":\"00\","
                      "\"next_table_id\":%u,\"nodes\":["
                      "{\"id\":\"mock-1\",\"state\":\"active\",\"node_epoch\":7,\"endpoints\":[]},"
                      "{\"id\":\"b\",\"state\":\"active\",\"node_epoch\":8,\"endpoints\":["

@@ -84,8 +84,7 @@ static void test_former__deletes_touches_and_puts__mean_the_key(void **state)
             check(&w, "touched", "b", NULL);
             check(&w, "moved", "a", NULL);
             check(&w, "moved", "b", "5");
-            /* Without a partition key, the key alone identifies the item, as in format 1. */
-            check(&w, "moved", NULL, "5");
+            check(&w, "moved", NULL, NULL);
             check(&w, "plain", "b", NULL);
             check(&w, "plain", NULL, "7");
             assert_true(
@@ -94,75 +93,6 @@ static void test_former__deletes_touches_and_puts__mean_the_key(void **state)
             assert_int_equal(world_stats(w.p).item_count, 3);
             again(&w, 1);
         }
-        world_close(&w);
-    }
-}
-
-static void test_former__by_its_key_alone__until_the_key_is_taken(void **state)
-{
-    /* Deletes and touches find such an item. A put creates another one, which the key alone then
-     * refers to. */
-    struct world w;
-    struct write_op op = op_of(WRITE_TOUCH, "k");
-
-    (void)state;
-    world_open(&w, 1, 0, 0);
-    replay(&w,
-           (struct record[]){{.kind = RECORD_PUT, OF("k", "a"), .value = kvs_slice_str("1")},
-                             {.kind = RECORD_PUT, OF("l", "a"), .value = kvs_slice_str("2")},
-                             {.kind = RECORD_PUT, OF("m", "a"), .value = kvs_slice_str("3")}},
-           3);
-    again(&w, 1);
-    op.expires_at_ms = world_now(&w) + 100000;
-    assert_int_equal(world_do(&w, op).result, WRITE_TOUCHED);
-    again(&w, 0);
-    check(&w, "k", NULL, "1");
-    assert_int_equal(world_do(&w, op_of(WRITE_DELETE, "k")).result, WRITE_DELETED);
-    assert_int_equal(world_do(&w, op_of(WRITE_DELETE, "k")).result, WRITE_NOT_FOUND);
-    check(&w, "k", "a", NULL);
-    assert_int_equal(world_do(&w, op_put("l", "own")).result, WRITE_CREATED);
-    check(&w, "l", "a", "2");
-    check(&w, "l", NULL, "own");
-    assert_int_equal(world_do(&w, op_of(WRITE_DELETE, "l")).result, WRITE_DELETED);
-    for (int round = 0; round < 3; round++) {
-        check(&w, "k", NULL, NULL);
-        check(&w, "l", NULL, NULL);
-        check(&w, "l", "a", "2");
-        check(&w, "m", NULL, "3");
-        again(&w, round == 0);
-    }
-    world_close(&w);
-}
-
-/* A refused atomic batch deletes nothing, neither now nor after a restart. */
-static void test_former__write_taken_back__still_by_its_key_alone(void **state)
-{
-    (void)state;
-    for (int deletes = 0; deletes < 2; deletes++) {
-        struct write_op ops[2] = {deletes ? op_of(WRITE_DELETE, "k") : op_put("k", "own"),
-                                  op_put("x", "2")};
-        struct request r = {0};
-        struct world w;
-
-        world_open(&w, 1, 0, 0);
-        replay(&w,
-               (struct record[]){{.kind = RECORD_PUT, OF("k", "a"), .value = kvs_slice_str("1")}},
-               1);
-        again(&w, 1);
-        ops[1].if_match = 1;
-        ops[1].if_version = (struct version){9, 9};
-        (void)world_submit(&w, &r, ops, 2, 1, 2);
-        world_settle(&w);
-        request_fini(&r);
-        for (int round = 0; round < 3; round++) {
-            check(&w, "x", NULL, NULL);
-            check(&w, "k", "a", "1");
-            check(&w, "k", NULL, "1");
-            again(&w, 1);
-        }
-        assert_int_equal(world_do(&w, op_of(WRITE_DELETE, "k")).result, WRITE_DELETED);
-        again(&w, 1);
-        check(&w, "k", "a", NULL);
         world_close(&w);
     }
 }
@@ -234,8 +164,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_former__deletes_touches_and_puts__mean_the_key),
-        cmocka_unit_test(test_former__by_its_key_alone__until_the_key_is_taken),
-        cmocka_unit_test(test_former__write_taken_back__still_by_its_key_alone),
         cmocka_unit_test(test_former__answers__have_no_expiry_and_a_hash_of_their_own),
         cmocka_unit_test(test_former__epochs_that_were_counted_anew__are_read),
     };

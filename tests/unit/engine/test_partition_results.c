@@ -28,11 +28,10 @@ static uint32_t dice(uint32_t sides)
     return (uint32_t)(luck >> 33) % sides;
 }
 
-static void limits_set(struct world *w, uint32_t level, uint32_t has_slots)
+static void limits_set(struct world *w, uint32_t has_slots)
 {
     struct table_limits limits = w->conf.limits;
 
-    limits.feature_level = level;
     limits.seed = SEED;
     limits.slot_ranges = has_slots;
     partition_limits_set(w->p, &limits);
@@ -84,6 +83,20 @@ static void retry_check(struct kvs_slice results, uint32_t has_slots, uint32_t c
     }
 }
 
+/* As releases before 0.7.0 have stored them. */
+static void results_put_without_homes(const struct write_batch *wb, struct kvs_buf *b)
+{
+    for (const struct write_op *op = wb->ops; op < wb->ops + wb->count; op++) {
+        kvs_buf_u8(b, (uint8_t)op->result);
+        kvs_buf_varint(b, op->version.epoch);
+        kvs_buf_varint(b, op->version.offset);
+        kvs_buf_varint(b, op->expires_at_ms);
+        if (op->kind == WRITE_ADD) {
+            kvs_buf_varint(b, (uint64_t)op->number);
+        }
+    }
+}
+
 /* Also across two splits, with slots turned on in between, and for responses without homes. */
 static void test_results__sifted__every_retry_is_answered(void **state)
 {
@@ -100,9 +113,13 @@ static void test_results__sifted__every_retry_is_answered(void **state)
         struct kvs_buf all, half, own;
 
         batch_draw(count);
-        limits_set(&w, KVS_LEVEL_LEAN_COPIES - is_old, had_slots);
+        limits_set(&w, had_slots);
         kvs_buf_init(&all, &w.host, &TAG);
-        results_put(w.p, &wb, &all);
+        if (is_old) {
+            results_put_without_homes(&wb, &all);
+        } else {
+            results_put(w.p, &wb, &all);
+        }
         for (uint32_t child = 0; child < one * two; child++) {
             struct homes parent = homes_of(has_slots, child / two, one);
             struct homes homes = homes_of(has_slots, child, one * two);
@@ -131,7 +148,7 @@ static void test_results__of_a_call__go_to_one_child(void **state)
 
     (void)state;
     world_open(&w, 1, 0, 0);
-    limits_set(&w, KVS_LEVEL_LEAN_COPIES, 0);
+    limits_set(&w, 0);
     assert_int_equal(results_put_home(w.p, NO_PARTITION_KEY, results), 0);
     assert_int_equal(results_put_home(w.p, key, results), RESULTS_HOME_SIZE);
     results[RESULTS_HOME_SIZE] = 1;
@@ -167,7 +184,7 @@ static void test_tally__most_accesses_have_one_tag__it_is_named(void **state)
 
     (void)state;
     world_open(&w, 1, 0, 0);
-    limits_set(&w, KVS_LEVEL_LEAN_COPIES, 1);
+    limits_set(&w, 1);
     assert_string_equal(busy_after(&w, "", 0), "");
     assert_string_equal(busy_after(&w, "{jobs}", 85), "the tag {jobs}");
     assert_string_equal(busy_after(&w, "{mail}", 85), "the tag {mail}");

@@ -261,7 +261,7 @@ static void test_disks__r25_rebuild__only_offered_disks_lead(void **state)
     struct metadata_world *w = *state;
     char plan[sizeof PLAN];
 
-    w->rules = KVS_LEVEL_REBUILD;
+    w->rules = 6;
     plan_make(plan);
     assert_int_equal(rebuild(w, plan), 0);
     assert_int_equal(rebuild(w, plan), KVS_ECONFLICT);
@@ -282,18 +282,18 @@ static void test_disks__r25_rebuild__keeps_the_origin(void **state)
 {
     struct metadata_world *w = *state;
 
-    for (uint32_t first = 0; first <= KVS_LEVEL_REDIS_PADDING; first += 3) {
+    for (uint32_t first = 0; first <= KVS_LEVEL_MAPPED_ORIGIN; first += 3) {
         char plan[sizeof PLAN], whole[sizeof PLAN + 32];
 
         metadata_world_fini(w);
         metadata_world_init(w);
-        w->rules = KVS_LEVEL_REDIS_PADDING;
+        w->rules = KVS_LEVEL_MAPPED_ORIGIN;
         plan_make(plan);
         (void)snprintf(whole, sizeof whole, "%.*s,\"%s\":%" PRIu32 "}}", (int)strlen(plan) - 2,
                        plan, first == 0 ? "other" : "first_level", first);
         assert_int_equal(rebuild(w, whole), 0);
         reload(w);
-        assert_int_equal(state_origin(&w->s), first == 0 ? KVS_LEVEL_REDIS_LEAVES : first);
+        assert_int_equal(state_origin(&w->s), first == 0 ? KVS_LEVEL_MAPPED_ORIGIN - 1 : first);
     }
 }
 
@@ -308,7 +308,7 @@ static void test_disks__r25_garbled_plan__all_or_nothing(void **state)
 
         metadata_world_fini(w);
         metadata_world_init(w);
-        w->rules = KVS_LEVEL_REBUILD;
+        w->rules = 6;
         plan_make(plan);
         plan[i / 2] = "03"[i % 2];
         if (rebuild(w, plan) != 0) {

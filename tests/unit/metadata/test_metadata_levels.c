@@ -45,19 +45,19 @@ static void test_level__old_storage_server__holds_it_back(void **state)
     struct world *w = world_new(2);
 
     (void)state;
-    assert_true(register_at(w, "a", 1, 0) > 0);
+    assert_true(register_at(w, "a", 1, KVS_FEATURE_FLOOR) > 0);
     assert_true(register_node(w, "c", 2) > 0);
-    member_reports(w, 2, 3);
-    assert_level(w, 3, "[\"m2\",\"a\"]");
+    member_reports(w, 2, KVS_FEATURE_FLOOR);
+    assert_level(w, KVS_FEATURE_FLOOR, "[\"m2\",\"a\"]");
     member_reports(w, 2, KVS_FEATURE_LEVEL);
     run(w, 10000); /* both are fenced */
-    assert_level(w, 3, "[\"a\"]");
+    assert_level(w, KVS_FEATURE_FLOOR, "[\"a\"]");
     assert_true(register_node(w, "a", 3) > 0);
     run(w, 10000);
     assert_level(w, KVS_FEATURE_LEVEL, "[]");
-    assert_int_equal(register_at(w, "a", 4, 0), 0);
+    assert_int_equal(register_at(w, "a", 4, KVS_FEATURE_FLOOR), 0);
     assert_string_equal(code(w), "server_too_old");
-    assert_int_equal(register_at(w, "d", 5, 3), 0);
+    assert_int_equal(register_at(w, "d", 5, KVS_FEATURE_FLOOR), 0);
     assert_non_null(strstr(text(w, "detail"), "'d' is too old"));
     world_free(w);
 }
@@ -69,10 +69,10 @@ static void test_level__another_leader__waits_for_heartbeats(void **state)
     json_int_t epoch = register_node(w, "a", 1);
 
     (void)state;
-    member_reports(w, 2, 3);
+    member_reports(w, 2, KVS_FEATURE_FLOOR);
     fake_lead(&w->c, 1);
     run(w, 500);
-    assert_level(w, 3, "[\"a\"]");
+    assert_level(w, KVS_FEATURE_FLOOR, "[\"a\"]");
     assert_int_equal(heartbeat(w, "a", epoch, ""), 200);
     run(w, 200);
     assert_level(w, KVS_FEATURE_LEVEL, "[]");
@@ -83,7 +83,7 @@ static void test_level__another_leader__waits_for_heartbeats(void **state)
 static void test_level__lower_report__does_not_fall(void **state)
 {
     (void)state;
-    for (uint32_t level = 3; level <= KVS_FEATURE_LEVEL; level++) {
+    for (uint32_t level = KVS_FEATURE_FLOOR; level <= KVS_FEATURE_LEVEL; level++) {
         struct world *w = world_new(2);
 
         member_reports(w, 2, level);
@@ -93,39 +93,24 @@ static void test_level__lower_report__does_not_fall(void **state)
     }
 }
 
-/* A feature that needs a higher level names all that hold it back, and only those. */
-static void test_level__too_low_for_a_feature__names_the_servers(void **state)
+/* Even before its members have reported, and while a session is alive. */
+static void test_level__below_the_floor__is_refused_from_the_start(void **state)
 {
-    struct world *w = world_new(3);
+    struct world *w = world_new(2);
+    json_int_t epoch;
 
     (void)state;
-    assert_true(register_at(w, "a", 1, 0) > 0);
-    member_reports(w, 2, 2);
-    assert_int_equal(ask(w, 0, "tables.create", "{\"name\":\"t\",\"when_full\":\"evict\"}", NULL),
-                     409);
-    assert_string_equal(code(w), "upgrade_unfinished");
-    assert_non_null(strstr(text(w, "detail"), "level 3, which is held back by m2, m3:"));
-    world_free(w);
-}
-
-/* R23: below level 5, nobody would notice if the metadata lost the table. So a new cluster waits
- * for a member that has yet to introduce itself, but only for some seconds. */
-static void test_level__first_table_of_a_new_cluster__waits_for_it(void **state)
-{
-    static const char TABLE[] = "{\"name\":\"t\",\"replication_factor\":1}";
-
-    (void)state;
-    for (uint32_t members = 1; members <= 2; members++) {
-        struct world *w = world_new(members);
-        uint64_t began_ms = kvs_mono_ns(kvs_mock_host(w->mocks[0])) / 1000000u, ended_ms;
-
-        assert_true(register_node(w, "a", 1) > 0);
-        assert_int_equal(ask(w, 0, "configuration.set", "{\"session_timeout\":\"1m\"}", NULL), 200);
-        assert_int_equal(ask(w, 0, "tables.create", TABLE, NULL), 201);
-        ended_ms = kvs_mono_ns(kvs_mock_host(w->mocks[0])) / 1000000u;
-        assert_int_equal(ended_ms - began_ms > 3000, members == 2);
-        world_free(w);
+    assert_level(w, KVS_FEATURE_FLOOR, "[\"m2\"]");
+    for (uint32_t level = 0; level < KVS_FEATURE_FLOOR; level++) {
+        assert_int_equal(register_at(w, "a", 1, level), 0);
+        assert_string_equal(code(w), "server_too_old");
     }
+    epoch = register_at(w, "a", 1, KVS_FEATURE_FLOOR);
+    node_level = KVS_FEATURE_FLOOR - 1;
+    assert_int_equal(heartbeat(w, "a", epoch, ""), 409);
+    assert_string_equal(code(w), "server_too_old");
+    node_level = KVS_FEATURE_LEVEL;
+    world_free(w);
 }
 
 int main(void)
@@ -134,8 +119,7 @@ int main(void)
         cmocka_unit_test(test_level__old_storage_server__holds_it_back),
         cmocka_unit_test(test_level__another_leader__waits_for_heartbeats),
         cmocka_unit_test(test_level__lower_report__does_not_fall),
-        cmocka_unit_test(test_level__too_low_for_a_feature__names_the_servers),
-        cmocka_unit_test(test_level__first_table_of_a_new_cluster__waits_for_it),
+        cmocka_unit_test(test_level__below_the_floor__is_refused_from_the_start),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * A cluster and its tables keep the ways of the release that they come from. */
+ * Up to the floor, a cluster keeps the defaults of the release that it comes from. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -69,6 +69,22 @@ static void test_origin__new_cluster__has_the_new_ways(void **state)
     assert_ways(w, 1, 0, 0);
 }
 
+/* Any command of this release lifts the state, and a later one ends the former defaults. */
+static void test_origin__lifted__has_the_same_defaults_from_their_level_on(void **state)
+{
+    struct metadata_world *w = cluster(state);
+
+    w->rules = KVS_FEATURE_FLOOR;
+    assert_int_equal(
+        metadata_run(w, "{\"op\":\"setting.set\",\"values\":{\"separate_databases\":0}}"), 0);
+    assert_int_equal(w->s.level, KVS_FEATURE_FLOOR);
+    assert_ways(w, 0, 1, 1);
+    assert_int_equal(setting_get(&w->s, SETTING_REPAIR_AFTER), 0);
+    raise_to(w, KVS_LEVEL_SAME_DEFAULTS, 0);
+    assert_ways(w, 0, 0, 1);
+    assert_int_equal(setting_get(&w->s, SETTING_REPAIR_AFTER), 15 * 60000);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, metadata_setup, metadata_teardown)
 
 int main(void)
@@ -77,6 +93,7 @@ int main(void)
         TEST(test_origin__from_0_3__keeps_its_ways),
         TEST(test_origin__through_0_4__keeps_the_ways_of_that),
         TEST(test_origin__new_cluster__has_the_new_ways),
+        TEST(test_origin__lifted__has_the_same_defaults_from_their_level_on),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -26,7 +26,7 @@ static int setup(void **state)
     int rc = metadata_setup(state);
     struct metadata_world *w = *state;
 
-    w->rules = KVS_LEVEL_RENAMES;
+    w->rules = KVS_FEATURE_FLOOR;
     metadata_nodes(w, 3);
     return rc != 0 ? rc : create(w, "t", 900) | create(w, "u", 5);
 }

@@ -20,7 +20,7 @@ static int setup(void **state)
     int rc = metadata_setup(state);
     struct metadata_world *w = *state;
 
-    w->rules = KVS_LEVEL_SPLITS;
+    w->rules = 6 /* the first level with splits */;
     metadata_nodes(w, 4);
     metadata_table(w, 3, 2, "\"partitions\":2");
     return rc != 0 ? rc : begin(w, 4);

@@ -240,8 +240,6 @@ static void test_state__level_of_members__is_kept(void **state)
     }
     assert_int_equal(apply(f, TOLD("old", ",\"level\":2")), 0); /* upgraded */
     assert_int_equal(state_member(&f->s, "old")->level, 2);
-    assert_int_equal(state_op_level("table.create"), 1);
-    assert_int_equal(state_op_level("table.creat"), 0);
 }
 
 /* The level rises only if no server has registered since the leader has looked, and then keeps

@@ -264,7 +264,6 @@ static void test_rebuild__leader_lacks_committed__only_after_unclean_election(vo
     replica_crash(&w, 0);
     replica_wipe(&w, 0);
     assert_true(replica_restart(&w, 0));
-    w.node[1].map.feature_level = w.node[2].map.feature_level = KVS_LEVEL_PROOF;
     replica_elect(&w, 0);
     replica_maps(&w);
     assert_false(replica_heal(&w));
