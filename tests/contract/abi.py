@@ -18,7 +18,7 @@ import tempfile
 
 MAY_GROW = re.compile(r"kvs_(host|fs|keys|plugin|request|txn|command|command_call|identity|audit_event|client_conf|result|\w+_ops) size|KVS_(KIND_COUNT|ABI_MINOR|FEATURE_LEVEL)")
 # Each plugin has its own copy of the support library, so no server ever saw these.
-MAY_GO = re.compile(r"KVS_YAML_\w+|kvs_decoder(\.\w+)?")
+MAY_GO = re.compile(r"KVS_YAML_\w+|kvs_decoder[. ]\w+")
 NUMBER = re.compile(r"(?:[ ()<*+|-]|U?INT\d+_(?:C|MAX)|0x[0-9a-fA-F]+\w*|\d\w*)+")
 
 

@@ -34,6 +34,8 @@ static size_t offset_of(struct kvs_slice text, const struct yaml_fault *f)
 static const char *advice_for(const yaml_parser_t *parser, struct kvs_slice text, size_t at)
 {
     char before = at > 0 ? text.ptr[at - 1] : ' ', here = at < text.len ? text.ptr[at] : ' ';
+    int is_in_flow = parser->flow_level > 0 ||
+                     (parser->context != NULL && strstr(parser->context, "flow") != NULL);
     char after = at + 1 < text.len ? text.ptr[at + 1] : ' ';
 
     if (here == '\t') {
@@ -43,7 +45,7 @@ static const char *advice_for(const yaml_parser_t *parser, struct kvs_slice text
         return "a value with ${..} inside {..} or [..] must be in quotes";
     }
     /* A colon before a space is that of the next key, after a missing bracket. */
-    if (here == ':' && parser->flow_level > 0 && strchr(" \r\n", after) == NULL) {
+    if (here == ':' && is_in_flow && strchr(" \r\n", after) == NULL) {
         return "a value that begins or ends with ':' inside {..} or [..] must be in quotes";
     }
     if (before == 'u' && strstr(parser->problem, "Unicode") != NULL) {

@@ -46,6 +46,24 @@ static int is_indicator(struct kvs_slice s, size_t i)
     return (c == ':' && after) || (c == '#' && before);
 }
 
+/* Returns the escape of the character at i, if it is one of three bytes that needs one; or NULL.
+ * YAML 1.1 takes the first two for line breaks, and forbids the last two. */
+static const char *long_escape(struct kvs_slice s, size_t i)
+{
+    static const char *const ESCAPES[][2] = {{"\xe2\x80\xa8", "\\u2028"},
+                                             {"\xe2\x80\xa9", "\\u2029"},
+                                             {"\xef\xbb\xbf", "\\ufeff"},
+                                             {"\xef\xbf\xbe", "\\ufffe"},
+                                             {"\xef\xbf\xbf", "\\uffff"}};
+
+    for (size_t n = 0; s.len - i >= 3 && n < KVS_ARRAY_COUNT(ESCAPES); n++) {
+        if (memcmp(s.ptr + i, ESCAPES[n][0], 3) == 0) {
+            return ESCAPES[n][1];
+        }
+    }
+    return NULL;
+}
+
 /* Returns whether the character at i must be escaped. Non-ASCII characters need not be, except for
  * a few invisible ones. */
 static int is_special(struct kvs_slice s, size_t i)
@@ -55,9 +73,8 @@ static int is_special(struct kvs_slice s, size_t i)
     if (c < 0x80) {
         return c != '\n' && (c < 0x20 || c == 0x7f);
     }
-    return (c == 0xc2 && i + 1 < s.len && (unsigned char)s.ptr[i + 1] < 0xa0 &&
-            (unsigned char)s.ptr[i + 1] != 0x85) ||
-           (c == 0xef && s.len - i >= 3 && memcmp(s.ptr + i, "\xef\xbb\xbf", 3) == 0);
+    return (c == 0xc2 && i + 1 < s.len && (unsigned char)s.ptr[i + 1] < 0xa0) ||
+           long_escape(s, i) != NULL;
 }
 
 static int needs_escape(struct kvs_slice s, size_t i)
@@ -171,7 +188,7 @@ static void put_escape(struct emitter *e, struct kvs_slice s, size_t *i)
     } else if (c == 0xc2) {
         kvs_buf_printf(e->b, "\\x%02x", (unsigned char)s.ptr[++*i]);
     } else {
-        put(e, "\\ufeff", 6);
+        kvs_buf_append_str(e->b, long_escape(s, *i));
         *i += 2;
     }
 }
