@@ -9,11 +9,13 @@
 
 #define PASSWORD_SIZE 1024u
 
-/* Reads a line of the standard input; from a terminal, without showing it. */
-static void password_read(char password[PASSWORD_SIZE])
+/* Reads a line of the standard input; from a terminal, without showing it. Returns 0 or
+ * KVS_EFORMAT. */
+static int password_read(char password[PASSWORD_SIZE], struct kvs_error *err)
 {
     struct termios before, quiet;
-    int is_terminal = tcgetattr(STDIN_FILENO, &before) == 0;
+    int is_terminal = tcgetattr(STDIN_FILENO, &before) == 0, c = 0, rc;
+    size_t len = 0;
 
     if (is_terminal) {
         quiet = before;
@@ -21,22 +23,28 @@ static void password_read(char password[PASSWORD_SIZE])
         (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &quiet);
         (void)fputs("password: ", stderr);
     }
-    if (fgets(password, PASSWORD_SIZE, stdin) == NULL) {
-        password[0] = '\0';
+    while (len + 1 < PASSWORD_SIZE && c != '\n' && (c = getchar()) != EOF) {
+        password[len++] = (char)c;
     }
+    rc = kvs_text_check(kvs_slice(password, len), err);
+    password[kvs_text_tidy(password, len)] = '\0';
     password[strcspn(password, "\r\n")] = '\0';
     if (is_terminal) {
         (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &before);
     }
+    return rc;
 }
 
 static enum outcome login_run(struct ctl *ctl)
 {
     char password[PASSWORD_SIZE];
     const json_t *answer;
+    struct kvs_error err;
     json_t *body;
 
-    password_read(password);
+    if (password_read(password, &err) != 0) {
+        return fail(ctl, MISUSED, "the password on the standard input: %s", err.msg);
+    }
     body = password[0] == '\0'
                ? NULL
                : json_pack("{s:s,s:s}", "name", ctl->line.words[0], "password", password);

@@ -153,3 +153,19 @@ def test_status_quotes_no_value_of_others(guarded: Guarded, origin: Path) -> Non
     assert "secret" in guarded.site.problems()["shop-admin.yml"]["detail"]
     status = guarded.get("/v1/config", guarded.shop).body
     assert b"ours" in status and b"secret" not in status
+
+
+def test_grant_names_an_application(guarded: Guarded) -> None:
+    grant = "node.access.grants=['viewer shop-admin certificate user admin']"
+    guarded.site.sets = (*guarded.site.sets, grant, "plugins.access.certificate={}")
+    guarded.site.restart()
+    assert guarded.get("/shop/admin", guarded.shop).status == 403
+
+
+def test_token_that_is_deleted_with_an_editor_for_latin_1(guarded: Guarded) -> None:
+    gone = guarded.add("mail")
+    lines = guarded.file.read_bytes().splitlines(keepends=True)
+    guarded.file.write_bytes(b"".join(lines[:-1]) + b"# gel\xf6scht\n")
+    guarded.site.process.send_signal(signal.SIGHUP)
+    shortly("a refusal", lambda: guarded.get("/v1/config", gone).status == 401)
+    assert guarded.get("/shop/prod", guarded.shop).status == 200

@@ -163,7 +163,7 @@ static void test_yaml__written__looks_as_in_spring(void **state)
                    "a: '1'\nb: 'yes'\nc: ''\nd: 1.0\ne: {f: [1, {g: 2, h: [x]}], i: {}}\n"
                    "j: \"a\\nb\\n\"\nk: \"a\\n\\n b\"\nl: 'it''s: so'\nm: \"\\t\"\nn: ' x'\n"
                    "o: '2031-04-05'\np: '#'\nq: a#b\nr: %s\ns: '%s: x'\n'null': ~\n"
-                   "t: \"%s\\t\\tx \\ty\"",
+                   "t: \"%s\\t\\tx \\ty\"\nu: \"\\N\\L\\P\\uffff\"",
                    WORDS, WORDS, WORDS);
     lay(&tree, DOOR_SPRING, (const char *const[]){text, NULL});
     kvs_buf_init(&b, kvs_mock_host(mock), &config_memory);
@@ -177,7 +177,7 @@ static void test_yaml__written__looks_as_in_spring(void **state)
                      "s: 'one two three four five six seven eight nine ten eleven twelve thirteen "
                      "fourteen:\n  x'\n'null': ''\n"
                      "t: \"one two three four five six seven eight nine ten eleven twelve thirteen "
-                     "fourteen\\t\\\n  \\tx \\ty\"\n");
+                     "fourteen\\t\\\n  \\tx \\ty\"\nu: \"\\x85\\u2028\\u2029\\uffff\"\n");
 }
 
 int main(void)

@@ -198,3 +198,14 @@ def test_two_spellings_of_the_key_file_are_refused(server, tmp_path):
     )
     status, said = check(server, f"{name}={tmp_path}/b")
     assert status == 2 and "could use other keys. Remove one of them" in said
+
+
+@pytest.mark.parametrize("value, status", [("unquoted", 0), ("all", 2), ("none", 2)])
+def test_only_the_default_nesting_is_accepted(
+    source: Path, build: Path, value: str, status: int
+) -> None:
+    words = [str(build / "bin/kvsd"), "--check", str(source / "etc/config.yaml")]
+    words += [f"--set=plugins.service.config={{repository: /a, nest_keys: {value}}}"]
+    done = subprocess.run(words, capture_output=True, text=True)
+    assert done.returncode == status
+    assert ("Remove this setting" in done.stderr) == (status == 2)
