@@ -56,7 +56,8 @@ static int is_address(const char *text)
 static int is_line(const char *text, size_t len_max)
 {
     /* YAML takes the first two for line breaks, and forbids the others. */
-    static const char *const ODD[] = {"\xe2\x80\xa8", "\xe2\x80\xa9", "\xef\xbf\xbe", "\xef\xbf\xbf"};
+    static const char *const ODD[] = {"\xe2\x80\xa8", "\xe2\x80\xa9", "\xef\xbf\xbe",
+                                      "\xef\xbf\xbf"};
 
     for (size_t i = 0; i < KVS_ARRAY_COUNT(ODD); i++) {
         if (strstr(text, ODD[i]) != NULL) {

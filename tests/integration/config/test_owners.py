@@ -81,7 +81,13 @@ class Guarded:
     def token(self, tables: str | None) -> str:
         self.count += 1
         rights = ["--role=viewer", f"--tables={tables}"] if tables else ["--role=admin"]
-        words = ["token", "new", f"--name=t{self.count}", f"--file={self.file}", *rights]
+        words = [
+            "token",
+            "new",
+            f"--name=t{self.count}",
+            f"--file={self.file}",
+            *rights,
+        ]
         return subprocess.check_output([self.kvsd, *words], text=True).strip()
 
     def add(self, tables: str) -> str:

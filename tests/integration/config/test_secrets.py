@@ -77,10 +77,16 @@ def spring_source(site: Site) -> object:
 
 
 def test_bad_secret_breaks_its_file(site: Site, origin: Path) -> None:
-    files = {"application.yml": "key: for-development", "shop.yml": sealed_file(site, "a")}
+    files = {
+        "application.yml": "key: for-development",
+        "shop.yml": sealed_file(site, "a"),
+    }
     good = commit(origin, files)
     assert not site.problems()
-    commit(origin, {"shop.yml": "key: '{cipher}00'\npool: 3", "mail.yml": "b: '{cipher}00'"})
+    commit(
+        origin,
+        {"shop.yml": "key: '{cipher}00'\npool: 3", "mail.yml": "b: '{cipher}00'"},
+    )
     for _ in "before a restart", "after it":
         serving = {file: p["serving"] for file, p in site.problems().items()}
         assert serving == {"shop.yml": "last good version", "mail.yml": "nothing"}
