@@ -175,20 +175,23 @@ static struct kvs__node *read_node(struct reader *r, uint32_t depth)
 {
     struct kvs__node *n = kvs__conf_alloc(r->conf, sizeof *n);
     uint32_t line = line_of(&r->event), col = (uint32_t)r->event.start_mark.column + 1;
+    const char *refusal = has_tag(&r->event) ? "tags (!name) are not supported" : NULL;
 
     n->source = r->source;
     if (depth > KVS__CONF_DEPTH_MAX) {
         fail(r, line, col, KVS__CONF_TOO_DEEP);
     } else if (r->event.type == YAML_ALIAS_EVENT) {
-        fail(r, line, col, "aliases (*name) are not supported: repeat the value, or use quotes");
-    } else if (has_tag(&r->event)) {
-        fail(r, line, col, "tags (!name) are not supported");
+        refusal = "aliases (*name) are not supported: repeat the value, or use quotes";
     } else if (r->event.type == YAML_MAPPING_START_EVENT) {
         read_map(r, n, depth);
     } else if (r->event.type == YAML_SEQUENCE_START_EVENT) {
         read_list(r, n, depth);
     } else {
         read_scalar(r, n);
+    }
+    if (refusal != NULL) {
+        *n = (struct kvs__node){.source = r->source, .line = line, .col = col};
+        kvs__node_refuse(r->conf, n, refusal);
     }
     return n;
 }

@@ -251,8 +251,8 @@ static void test_options__several_errors__are_all_shown_once(void **state)
         "c.yaml:4:15: error: environment variable 'KVS_T_UNSET' is not set. Set it, or write "
         "${KVS_T_UNSET:-default}\n"
         "    names: [a, '${KVS_T_UNSET}']\n                ^\n"
-        "c.yaml:6:10: error: aliases (*name) are not supported: repeat the value, or use quotes\n"
-        "    note: *x\n           ^\n"
+        "c.yaml:6:9: error: aliases (*name) are not supported: repeat the value, or use quotes\n"
+        "    note: *x\n          ^\n"
         "c.yaml:1:1: error: p.id: is required: Who this is.\n  p:\n  ^\n"
         "c.yaml:3:10: error: p.count: 'many' is not a whole number\n    count: many\n           ^\n"
         "c.yaml:5:3: error: p.nope: unknown key. Did you mean 'note'?\n    nope: &x 1\n    ^\n");
