@@ -89,7 +89,7 @@ int kvs_text_read(struct kvs_buf *out, const char *path, size_t size_max, struct
     if (os != 0) {
         return kvs_err_os(err, os, "'%s'", name);
     }
-    if (out->failed) {
+    if (out->failed || out->ptr == NULL) {
         return kvs_err(err, KVS_ENOMEM, "out of memory");
     }
     if (n > 0 || out->len - from > size_max) {

@@ -52,11 +52,11 @@ plugins/service/storage api reach node replica engine . memory
 plugins/transport/resp session server waiting storage conn
 ROOMS
 
-# Folders that only include their own files, public headers, and the list of a table's members.
+# Folders that only include their own files, public headers, the faults of YAML, and the list of a table's members.
 for room in plugins/service/config/model plugins/service/metadata/machine; do
     while IFS=: read -r file line name; do
         [ -e "$room/$name" ] || complain "$file:$line: this folder must not include files outside of it"
-    done < <(grep -noE '#include "[^"]*"' "$room"/*.[ch] | grep -v -e '"kvs/' -e '"table_[a-z]*\.h"' | sed 's/#include "\(.*\)"/\1/')
+    done < <(grep -noE '#include "[^"]*"' "$room"/*.[ch] | grep -v -e '"kvs/' -e '"yaml/' -e '"table_[a-z]*\.h"' | sed 's/#include "\(.*\)"/\1/')
 done
 
 # A service gets time, random numbers, sockets and files from the host.

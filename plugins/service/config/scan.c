@@ -148,18 +148,23 @@ static int is_forbidden(const struct scan *s, const char *name)
  * UTF-32. Both have a NUL in each line. */
 static int is_wide(const struct scan *s, const char *name)
 {
-    char path[3 * PATH_MAX], head[1024];
-    ssize_t len;
-    int fd;
+    const struct kvs_fs *fs = s->self->host->fs;
+    char path[3 * PATH_MAX], whole[PATH_MAX], head[1024];
+    struct kvs_file *file;
+    struct stat st;
+    size_t len = 0;
+    int rc;
 
     (void)snprintf(path, sizeof path, "%s/%s%s", s->self->conf->repository, s->root, name);
-    fd = open(path, O_RDONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC);
-    if (fd < 0) {
+    if (lstat(path, &st) != 0 || !S_ISREG(st.st_mode) || realpath(path, whole) == NULL) {
         return 0;
     }
-    len = read(fd, head, sizeof head);
-    (void)close(fd);
-    return len > 0 && memchr(head, '\0', (size_t)len) != NULL;
+    if (fs->open(fs->ctx, whole, KVS_FS_READ, &file, NULL) != 0) {
+        return 0;
+    }
+    rc = fs->read(fs->ctx, file, 0, head, sizeof head, &len, NULL);
+    fs->close(fs->ctx, file);
+    return rc == 0 && memchr(head, '\0', len) != NULL;
 }
 
 static void choose(void *arg, const char *name)

@@ -20,8 +20,8 @@ struct node {
     uint32_t kind;         /* enum node_kind */
 };
 
-/* Parses r->text, which a NUL follows. *ret_first is the root of the first document; the others are its siblings.
- * Returns nonzero after adding a problem, or if out of memory. */
+/* Parses r->text, which a NUL follows. *ret_first is the root of the first document; the others
+ * are its siblings. Returns nonzero after adding a problem, or if out of memory. */
 int yaml_parse(struct reader *r, struct node **ret_first);
 
 #endif
