@@ -137,6 +137,8 @@ seq 30000 | jq -c '{key: "k\(.)", value: "some \\ \"words\" ] }"}' | jq -cs . >a
 kvsctl import t <array >said 2>&1 || fail "a long line: $(cat said)"
 [ "$(kvsctl export t | grep -c '"key":"k')" = 30000 ] || fail "$(kvsctl export t | wc -l) items of a long line"
 kvsctl import t --dry-run <array | jq -e '.imported == 30000 and .dry_run' >/dev/null || fail "a dry run"
+seq 30000 | jq -c '{key: "k\(.)", value: "\ud83e\udd89\ud83e\udd89\ud83e\udd89"}' | iconv -f UTF-8 -t UTF-16 >wide
+kvsctl import t --dry-run <wide | jq -e '.imported == 30000' >/dev/null || fail "a character of UTF-16 across two reads"
 printf '%s' "$lines" | gzip | head -c 60 | refuses 'half a file' 'is truncated'
 kvsctl items delete t fox >/dev/null 2>&1 || true
 printf 'key,value\nowl,2\nfox,123456789\n' | gzip | head -c 35 | refuses 'half a row' 'is truncated'
