@@ -4,9 +4,9 @@
 # The preStop hook of metadata and storage servers: waits until the cluster can spare this one. SIGTERM then transfers its
 # leaderships. The caller limits the time, because a pod that never ends blocks every repair.
 #
-#   stop.sh KIND METADATA_URLS READY_SERVICE
-kind=$1 ready=$3
-export KVS_ENDPOINTS="$2"
+#   stop.sh METADATA_URLS READY_SERVICE
+ready=$2
+export KVS_ENDPOINTS="$1"
 
 # The token in the environment may have been replaced since the start.
 ctl() { timeout 15 kvsctl "$@" --token-file /etc/kvs/access/viewer-token; }

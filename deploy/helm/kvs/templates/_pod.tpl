@@ -123,7 +123,6 @@ containers:
             - -c
             - {{ include "kvs.script" (.root.Files.Get "scripts/stop.sh") }}
             - stop
-            - {{ .kind }}
             - {{ include "kvs.metadata.urls" .root | fromYamlArray | join "," }}
             - {{ include "kvs.name" .root }}-ready
         {{- else }}
