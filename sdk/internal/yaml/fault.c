@@ -34,6 +34,7 @@ static size_t offset_of(struct kvs_slice text, const struct yaml_fault *f)
 static const char *advice_for(const yaml_parser_t *parser, struct kvs_slice text, size_t at)
 {
     char before = at > 0 ? text.ptr[at - 1] : ' ', here = at < text.len ? text.ptr[at] : ' ';
+    char after = at + 1 < text.len ? text.ptr[at + 1] : ' ';
 
     if (here == '\t') {
         return "a tab cannot be used for indentation: type spaces";
@@ -41,7 +42,8 @@ static const char *advice_for(const yaml_parser_t *parser, struct kvs_slice text
     if (before == '$' && here == '{') {
         return "a value with ${..} inside {..} or [..] must be in quotes";
     }
-    if (here == ':' && parser->flow_level > 0) {
+    /* A colon before a space is that of the next key, after a missing bracket. */
+    if (here == ':' && parser->flow_level > 0 && strchr(" \r\n", after) == NULL) {
         return "a value that begins or ends with ':' inside {..} or [..] must be in quotes";
     }
     if (before == 'u' && strstr(parser->problem, "Unicode") != NULL) {
@@ -63,8 +65,10 @@ struct yaml_fault yaml_fault_of(const yaml_parser_t *parser, struct kvs_slice te
         for (size_t i = 0; i < parser->problem_offset && i < text.len; i++) {
             advance(&f, text.ptr[i]);
         }
-        (void)snprintf(f.text, sizeof f.text, "this is a control character: remove it, or write \"\\u%04X\" in double quotes",
-                       (unsigned)parser->problem_value);
+        (void)snprintf(
+            f.text, sizeof f.text,
+            "this is a control character: remove it, or write \"\\u%04X\" in double quotes",
+            (unsigned)parser->problem_value);
         return f;
     }
     f.line = (uint32_t)parser->problem_mark.line + 1;
