@@ -70,21 +70,12 @@ static int hash_fields_get(struct step *s, const struct request *r, struct kvs_s
 
 /* ---- JSON documents -------------------------------------------------------------------------- */
 
-/* Dialect 3 returns an array of all values. The others return the first, a string without its
- * quotes. */
-static int path_append(struct step *s, const struct request *r, const struct returned *part,
-                       struct kvs_slice document, struct kvs_buf *to)
+/* Dialect 3 returns an array of all values. The others return the first. */
+static int values_append(struct step *s, const struct request *r, struct kvs_slice name,
+                         struct kvs_json_values found, struct kvs_buf *to)
 {
-    struct kvs_slice value;
-    struct kvs_json_values found;
+    struct kvs_slice value = found.all[0];
 
-    if (!path_follow(s, part->path, document, &found)) {
-        return 0;
-    }
-    if (found.count == 0) {
-        return 1;
-    }
-    value = found.all[0];
     if (r->options.dialect >= 3) {
         kvs_buf_clear(&s->text);
         for (size_t i = 0; i < found.count; i++) {
@@ -93,16 +84,38 @@ static int path_append(struct step *s, const struct request *r, const struct ret
         }
         kvs_buf_append_str(&s->text, "]");
         value = kvs_buf_slice(&s->text);
-    } else if (kvs_slice_eq_str(value, "null")) {
-        return 1;
-    } else if (value.ptr[0] == '"' && !json_string(s, value, &value)) {
-        return 0;
     }
-    pair_append(to, part->name, value);
+    pair_append(to, name, value);
     if (to->len > KVS_COMMAND_REPLY_SIZE_MAX) {
         return refuse(s, "ERR RETURN asks for more than %u MiB", KVS_COMMAND_REPLY_SIZE_MAX >> 20);
     }
     return step_check(s, &s->text) && step_spend(s, value.len / 64);
+}
+
+/* Before dialect 3, null is left out, and a string has no quotes. */
+static int path_append(struct step *s, const struct request *r, const struct returned *part,
+                       struct kvs_slice document, struct kvs_buf *to)
+{
+    struct kvs_json_values found;
+    struct kvs_slice first;
+
+    if (!path_follow(s, part->path, document, &found)) {
+        return 0;
+    }
+    if (found.count == 0) {
+        return 1;
+    }
+    if (r->options.dialect >= 3) {
+        return values_append(s, r, part->name, found, to);
+    }
+    first = found.all[0];
+    if (kvs_slice_eq_str(first, "null")) {
+        return 1;
+    }
+    if (first.ptr[0] == '"' && !json_string(s, first, &first)) {
+        return 0;
+    }
+    return values_append(s, r, part->name, (struct kvs_json_values){&first, 1}, to);
 }
 
 /* ---- both ------------------------------------------------------------------------------------ */
@@ -148,7 +161,6 @@ static int parts_append(struct step *s, const struct request *r, struct kvs_slic
 int contents_append(struct step *s, const struct request *r, struct kvs_slice key,
                     const double *distances, struct kvs_buf *to)
 {
-    const struct returned whole = {.name = kvs_slice_str("$")};
     struct kvs_command_string found;
 
     if (r->returned != NULL) {
@@ -168,5 +180,7 @@ int contents_append(struct step *s, const struct request *r, struct kvs_slice ke
     if (found.error.len > 0) {
         return refuse(s, "%.*s", (int)found.error.len, found.error.ptr);
     }
-    return found.bytes.len == 0 || path_append(s, r, &whole, found.bytes, to);
+    found.bytes = blanks_trim(found.bytes);
+    return found.bytes.len == 0 ||
+           values_append(s, r, kvs_slice_str("$"), (struct kvs_json_values){&found.bytes, 1}, to);
 }

@@ -108,6 +108,8 @@ def test_json_documents(r):
     first = [b"n", b"1", b"all", b'["p q","r"]', b"last", b"x,y"]
     assert search(r, "i", "@n:[1 1]", *returned) == [1, b"a", first]
     assert search(r, "i", "@n:[1 1]", *returned, "DIALECT", 3)[2][1] == b"[1,5]"
+    assert search(r, "i", "@on:{false}") == [1, b"b", [b"$", r("GET", "b")]]
+    assert search(r, "i", "@on:{false}", "DIALECT", 3)[2][1] == b"[%b]" % r("GET", "b")
 
 
 @pytest.mark.parametrize(
