@@ -50,10 +50,11 @@ struct step {
     uint32_t is_slice;
     struct sb_stemmer *stemmer; /* or NULL */
     const char *language;       /* of that */
+    struct kvs_arena paths;     /* parsed JSON paths */
     /* Room that is used again for each document. */
     struct kvs_buf row, text, word;
     struct kvs_arena document, values; /* for the JSON library; see documents/path.c */
-    _Alignas(16) char values_room[512];
+    _Alignas(16) char values_room[384];
 };
 
 void step_begin(struct step *s, void *self, struct kvs_command_call *c);

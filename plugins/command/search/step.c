@@ -20,6 +20,7 @@ void step_buf_init(const struct step *s, struct kvs_buf *b)
 void step_begin(struct step *s, void *self, struct kvs_command_call *c)
 {
     *s = (struct step){.call = c, .search = self};
+    kvs_arena_init(&s->paths, s->search->host, NULL, 0);
     step_buf_init(s, &s->row);
     s->text = s->word = s->row;
 }
@@ -32,6 +33,7 @@ void step_end(struct step *s)
     kvs_buf_fini(&s->row);
     kvs_buf_fini(&s->text);
     kvs_buf_fini(&s->word);
+    kvs_arena_fini(&s->paths);
     kvs_arena_fini(&s->document);
     kvs_arena_fini(&s->values);
 }

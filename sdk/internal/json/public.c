@@ -53,21 +53,45 @@ int kvs_jsonpath_open(const struct kvs_jsonpath_owner *owner, struct kvs_slice t
     return job_end(&j);
 }
 
+static void values_select(struct job *j, const struct path *path, struct kvs_slice root,
+                          struct kvs_json_values *ret)
+{
+    struct kvs_slice *all;
+    struct matches found;
+
+    if (!path_select(j, path, root, TO_READ, &found)) {
+        return;
+    }
+    all = job_alloc(j, (found.count + 1) * sizeof *all);
+    for (size_t i = 0; i < found.count && job_work(j, 0); i++) {
+        all[i] = found.all[i].value;
+    }
+    *ret = (struct kvs_json_values){all, found.count};
+}
+
 int kvs_jsonpath_find(const struct kvs_jsonpath_owner *owner, const struct kvs_jsonpath *path,
                       struct kvs_slice document, struct kvs_json_values *ret_values)
 {
     struct job j = job_of(owner);
-    struct kvs_slice *all;
-    struct matches found;
+    struct path rest = path->path;
+    struct kvs_slice value = document, *only;
 
-    if (!path_select(&j, &path->path, document, TO_READ, &found)) {
-        return job_end(&j);
+    /* Most paths have only names, which need no list of matches. */
+    *ret_values = (struct kvs_json_values){NULL, 0};
+    for (; step_is(rest.steps, STEP_NAME); rest.steps = rest.steps->next) {
+        struct kvs_slice object = value;
+
+        if (type_of(object) != TYPE_OBJECT || !member_seek(&j, &object, rest.steps->name, &value)) {
+            return job_end(&j);
+        }
     }
-    all = job_alloc(&j, (found.count + 1) * sizeof *all);
-    for (size_t i = 0; i < found.count && job_work(&j, 0); i++) {
-        all[i] = found.all[i].value;
+    value = value_trim(&j, value);
+    if (rest.steps != NULL) {
+        values_select(&j, &rest, value, ret_values);
+    } else if ((only = job_alloc(&j, sizeof *only)) != NULL) {
+        *only = value;
+        *ret_values = (struct kvs_json_values){only, 1};
     }
-    *ret_values = (struct kvs_json_values){all, found.count};
     return job_end(&j);
 }
 

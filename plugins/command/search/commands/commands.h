@@ -61,11 +61,12 @@ later_step_fn announce_finish, delete_finish, count_finish, search_finish;
 
 /* A part of a document that RETURN names. */
 struct returned {
-    struct kvs_slice name;       /* in the reply */
-    struct kvs_slice identifier; /* the field of a hash */
-    const struct kvs_jsonpath *path;
-    const struct node *distance; /* if it is that instead */
-    uint32_t is_unknown;         /* it is not a path, so no JSON document has it */
+    struct kvs_slice name;           /* in the reply */
+    struct kvs_slice identifier;     /* the field of a hash */
+    const struct field *field;       /* if it is one of the schema */
+    const struct kvs_jsonpath *path; /* if it is another part of a JSON document */
+    const struct node *distance;     /* if it is that instead */
+    uint32_t is_unknown;             /* it is not a path, so no JSON document has it */
 };
 
 struct request {

@@ -96,10 +96,12 @@ static int values_append(struct step *s, const struct request *r, struct kvs_sli
 static int path_append(struct step *s, const struct request *r, const struct returned *part,
                        struct kvs_slice document, struct kvs_buf *to)
 {
+    const struct kvs_jsonpath *path =
+        part->field != NULL ? field_path(s, &r->schema, part->field) : part->path;
     struct kvs_json_values found;
     struct kvs_slice first;
 
-    if (!path_follow(s, part->path, document, &found)) {
+    if (path == NULL || !path_follow(s, path, document, &found)) {
         return 0;
     }
     if (found.count == 0) {

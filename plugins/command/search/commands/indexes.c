@@ -19,7 +19,15 @@ static int schema_make(struct step *s, struct kvs_slice *ret_stored)
         return 0;
     }
     *ret_stored = kvs_buf_slice(&s->row);
-    return schema_parse(s, *ret_stored, &schema);
+    if (!schema_parse(s, *ret_stored, &schema)) {
+        return 0;
+    }
+    for (uint32_t i = 0; schema.is_json && i < schema.field_count; i++) {
+        if (field_path(s, &schema, &schema.fields[i]) == NULL) {
+            return 0;
+        }
+    }
+    return 1;
 }
 
 int create_run(struct step *s, struct catalog *catalog)

@@ -206,7 +206,7 @@ static int returned_take(struct step *s, const struct request *r, struct argumen
     ret->distance = distance_find(&r->query, name);
     if (f != NULL) {
         ret->identifier = f->identifier;
-        ret->path = f->path;
+        ret->field = f;
     } else if (r->schema.is_json && has_prefix(name, kvs_slice_str("$"))) {
         return path_take(s, name, &ret->path);
     } else {

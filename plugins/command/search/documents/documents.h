@@ -56,10 +56,10 @@ extern const char *const TYPE_NAMES[],
     *const ELEMENT_NAMES[], *const METRIC_NAMES[], *const ALGORITHM_NAMES[], *const FLAG_NAMES[];
 
 struct field {
-    struct kvs_slice identifier; /* the field of a hash, or a path */
-    struct kvs_slice name;       /* in queries */
-    const struct kvs_jsonpath *path;
-    uint32_t number; /* in its schema */
+    struct kvs_slice identifier;     /* the field of a hash, or a path */
+    struct kvs_slice name;           /* in queries */
+    const struct kvs_jsonpath *path; /* see field_path */
+    uint32_t number;                 /* in its schema */
     enum field_type type;
     uint32_t flags;
     struct kvs_slice separator; /* of tags: one byte, or empty */
@@ -90,6 +90,10 @@ void schema_store(struct kvs_buf *to, uint64_t id, struct arguments words);
 uint64_t schema_id(struct kvs_slice stored);
 /* The schema points into `stored`, and into the memory of the step. */
 int schema_parse(struct step *s, struct kvs_slice stored, struct schema *ret);
+/* The path of a JSON field, or NULL if the step has to end. It is parsed on first use, because
+ * most steps read no document. */
+const struct kvs_jsonpath *field_path(struct step *s, const struct schema *schema,
+                                      const struct field *f);
 const struct field *field_find(const struct schema *schema, struct kvs_slice name); /* or NULL */
 
 static inline int field_has(const struct field *f, enum field_flag flag)

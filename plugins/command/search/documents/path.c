@@ -10,11 +10,6 @@ static int work_spend(void *step, size_t bytes)
     return step_spend(step, 1 + bytes / BYTES_PER_WORK);
 }
 
-static void *path_alloc(void *step, size_t size)
-{
-    return step_alloc(step, 1, size);
-}
-
 static void *scratch_alloc(struct step *s, struct kvs_arena *from, size_t size)
 {
     void *p = kvs_arena_alloc(from, size);
@@ -23,6 +18,11 @@ static void *scratch_alloc(struct step *s, struct kvs_arena *from, size_t size)
         (void)refuse(s, NO_MEMORY);
     }
     return p;
+}
+
+static void *path_alloc(void *step, size_t size)
+{
+    return scratch_alloc(step, &((struct step *)step)->paths, size);
 }
 
 static void *document_alloc(void *step, size_t size)

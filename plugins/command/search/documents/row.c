@@ -200,10 +200,11 @@ static int json_field_add(struct draft *d, const struct field *f, struct kvs_sli
 {
     struct step *s = d->step;
     size_t begin = s->row.len;
+    const struct kvs_jsonpath *path = field_path(s, d->schema, f);
     struct kvs_json_values values;
     int is_present = 0;
 
-    if (!path_follow(s, f->path, document, &values)) {
+    if (path == NULL || !path_follow(s, path, document, &values)) {
         return 0;
     }
     for (size_t i = 0; i < values.count; i++) {

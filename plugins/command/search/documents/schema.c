@@ -206,9 +206,6 @@ static int field_take(struct step *s, struct arguments *a, const struct schema *
     if (field_find(schema, f->name) != NULL) {
         return refuse(s, "ERR Duplicate field in schema - %.*s", SHOWN(f->name));
     }
-    if (schema->is_json && !path_take(s, f->identifier, &f->path)) {
-        return 0;
-    }
     if (!arguments_remain(a)) {
         return refuse(s, "ERR the field '%.*s' needs a type, such as TAG", SHOWN(f->name));
     }
@@ -332,6 +329,18 @@ static int words_split(struct step *s, struct kvs_reader stored, struct argument
     }
     *ret = (struct arguments){words, words + count};
     return step_spend(s, 2 * count);
+}
+
+const struct kvs_jsonpath *field_path(struct step *s, const struct schema *schema,
+                                      const struct field *f)
+{
+    struct field *own = &schema->fields[f - schema->fields];
+
+    KVS_ASSERT(s->search->host, schema->is_json);
+    if (own->path == NULL && !path_take(s, own->identifier, &own->path)) {
+        return NULL;
+    }
+    return own->path;
 }
 
 int schema_parse(struct step *s, struct kvs_slice stored, struct schema *ret)
