@@ -53,8 +53,8 @@ static struct kvs_slice partition_key_of(const struct kvs_item *item)
     return item->partition_key.len > 0 ? item->partition_key : item->key;
 }
 
-/* The parts of a Redis key follow it: without them, it would be damaged. But the server does not clean
- * up parts with a partition key. */
+/* The parts of a Redis key follow it: without them, it would be damaged. But the server does not
+ * clean up parts with a partition key. */
 static int is_part(const struct kvs_item *item)
 {
     return kvs_slice_eq(partition_key_of(item), item->key) && item->content_type != NULL &&
