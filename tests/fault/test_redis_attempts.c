@@ -14,7 +14,8 @@
 #include "kvs/mock.h"
 #include "redis.h"
 
-#define NEVER UINT64_MAX
+#define NEVER   UINT64_MAX
+#define LINE_ID 1
 #define DATA                                                                                       \
     "SET s 1|SET e 1 EX 99|HSET h f 1|SADD t a|RPUSH l a b|ZADD z 1 a|XADD x 1 f 1|"               \
     "HSETEX v EX 99 FIELDS 1 f 1|"                                                                 \
@@ -56,6 +57,7 @@ struct world {
     void *self, *state;
     struct kvs_buf output;
     uint64_t stop_at;
+    uint32_t frame_count;
     int was_stopped;
 };
 
@@ -96,21 +98,57 @@ static void on_relay(void *arg, struct kvs_call *call)
 
 static struct kvs_slice send_lines(struct world *w, enum frame_kind kind, const char *text)
 {
-    static const char SUBSCRIBER[17] = {1}, NAMES[] = {ADDED_NAMES, 5, 0, 0, 0, 0, 'r'};
+    static const char NAMES[] = {ADDED_NAMES, 5, 0, 0, 0, 0, 'r'};
+    char member[18] = {ADDED_MEMBER, 16, LINE_ID};
     struct kvs_slice output;
     struct kvs_buf frame;
 
     kvs_buf_init(&frame, kvs_mock_host(w->mock), &redis_memory);
-    frame_head(&frame, kind, 2, kvs_slice("", 0),
-               kvs_slice(SUBSCRIBER, kind == FRAME_SUBSCRIBER ? sizeof SUBSCRIBER : 0));
+    frame_head(&frame, kind, 2, kvs_slice("", 0), kvs_slice("", 0));
     frame.ptr[1] = FRAME_FORMAT_ADDED;
-    kvs_buf_sized(&frame, kvs_slice(NAMES, sizeof NAMES));
+    kvs_put_u32(member + 14, ++w->frame_count);
+    kvs_buf_sized(&frame, kind == FRAME_SUBSCRIBER ? kvs_slice(member, sizeof member)
+                                                   : kvs_slice(NAMES, sizeof NAMES));
     for (struct kvs_slice lines = kvs_slice_str(text); lines.len > 0;) {
         assert_int_equal(command_of_line(&frame, kvs_list_next(&lines, '|')), 0);
     }
     output = request(w, kvs_buf_slice(&frame));
     kvs_buf_fini(&frame);
     return output;
+}
+
+/* Subscribes, and returns the incarnation of the line. */
+static uint64_t subscribe(struct world *w, const char *text)
+{
+    struct kvs_slice body;
+    enum note_kind kind;
+    struct output o;
+
+    assert_true(output_read(send_lines(w, FRAME_SUBSCRIBER, text), &o));
+    assert_true(note_next(&o.notes, &kind, &body));
+    assert_int_equal(kind, NOTE_LINE);
+    return kvs_get_u64(body.ptr);
+}
+
+/* Returns the bytes of the messages in the line. The output has all its events. */
+static size_t line_read(struct world *w, uint64_t incarnation)
+{
+    char context[25] = {LINE_ID};
+    struct kvs_reader events;
+    struct kvs_buf frame;
+    struct output o;
+    struct event e;
+    size_t len = 0;
+
+    kvs_put_u64(context + 8, incarnation);
+    kvs_buf_init(&frame, kvs_mock_host(w->mock), &redis_memory);
+    frame_head(&frame, FRAME_LINE, 2, kvs_slice("", 0), kvs_slice(context, sizeof context));
+    assert_true(output_read(request(w, kvs_buf_slice(&frame)), &o));
+    kvs_buf_fini(&frame);
+    for (events = kvs_read_begin(o.replies); events.rest.len > 0 && event_next(&events, &e);) {
+        len += e.kind == EVENT_PUSH ? e.body.len : 0;
+    }
+    return len;
 }
 
 static void see(struct seen *seen, struct kvs_slice bytes)
@@ -139,7 +177,7 @@ static int play(const struct story *story, uint64_t stop_at, struct seen *ret)
     struct world w = {.mock = kvs_mock_new(&(struct kvs_mock_conf){.seed = 1}),
                       .ops = plugin->ops,
                       .stop_at = NEVER};
-    struct output messages = {0};
+    uint64_t incarnation;
 
     kvs_mock_enter(w.mock, 0);
     kvs_mock_on_call(w.mock, "procedures.read", on_relay, &w);
@@ -150,16 +188,15 @@ static int play(const struct story *story, uint64_t stop_at, struct seen *ret)
     w.partition = kvs_mock_partition_new(w.mock);
     kvs_mock_partition_observe(w.partition, w.ops, w.state);
     (void)send_lines(&w, FRAME_PIPELINE, story->before);
-    (void)send_lines(&w, FRAME_SUBSCRIBER, "PSUBSCRIBE *");
-    (void)send_lines(&w, FRAME_SUBSCRIBER, story->patterns == NULL ? "" : story->patterns);
+    incarnation = subscribe(&w, "PSUBSCRIBE *");
+    (void)subscribe(&w, story->patterns == NULL ? "" : story->patterns);
 
     w.stop_at = stop_at;
     ret->len = 0;
     see(ret, send_lines(&w, story->kind, story->commands));
     (void)kvs_mock_run(w.mock, 0);
-    assert_true(output_read(send_lines(&w, FRAME_SUBSCRIBER, ""), &messages));
+    ret->messages_len = line_read(&w, incarnation);
     see(ret, kvs_buf_slice(&w.output));
-    ret->messages_len = messages.replies.len;
     see_items(ret, kvs_mock_txn_begin(w.partition, 0, 0));
 
     kvs_buf_fini(&w.output);

@@ -51,6 +51,7 @@ void fuzz_service_open(struct fuzz_service *f)
         f->placements[i] = (struct placement){.replica_count = 1, .isr_count = 1};
     }
     f->map = (struct map){.version = 1,
+                          .feature_level = KVS_FEATURE_LEVEL,
                           .table_count = 1,
                           .tables = f->tables,
                           .by_id = f->tables,

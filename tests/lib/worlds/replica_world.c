@@ -352,7 +352,8 @@ static void node_open(struct replica_world *w, uint32_t i)
     n->parts[0] = NULL;
     n->tables[0] = &n->table;
     n->placement = (struct placement){.leader = -1, .replica_count = REPLICAS};
-    n->map = (struct map){.table_count = 1,
+    n->map = (struct map){.feature_level = KVS_FEATURE_LEVEL,
+                          .table_count = 1,
                           .node_count = REPLICAS,
                           .me = (int)i,
                           .tables = n->tables,

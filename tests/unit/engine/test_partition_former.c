@@ -87,8 +87,8 @@ static void test_former__deletes_touches_and_puts__mean_the_key(void **state)
             check(&w, "moved", NULL, NULL);
             check(&w, "plain", "b", NULL);
             check(&w, "plain", NULL, "7");
-            assert_true(
-                partition_get(w.p, kvs_slice_str("touched"), NO_PARTITION_KEY, READ_COMMITTED, &v));
+            assert_true(partition_get(w.p, kvs_slice_str("touched"), kvs_slice_str("a"),
+                                      READ_COMMITTED, &v));
             assert_true(v.expires_at_ms == late && kvs_slice_eq_str(v.partition_key, "a"));
             assert_int_equal(world_stats(w.p).item_count, 3);
             again(&w, 1);

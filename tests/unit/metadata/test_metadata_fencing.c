@@ -215,29 +215,6 @@ static void test_fencing__heartbeats_set_by_hand__default_lease_follows(void **s
     assert_int_equal(number(w, "lease_ms"), 2000);
 }
 
-static void test_fencing__older_servers__leases_stay_long(void **state)
-{
-    struct world *w = cluster();
-    const char *current = release;
-
-    (void)state;
-    refusing = "";
-    beat(w, ALL, 1000);
-    assert_int_equal(number(w, "lease_ms"), 2000);
-    release = "";
-    beat(w, ALL, 100);
-    report_levels(w);
-    beat(w, ALL, 5000);
-    assert_int_equal(number(w, "lease_ms"), 2000);
-    refusing = "http://a:1";
-    beat(w, C | D, 2800);
-    assert_false(is_fenced(w, "a"));
-    release = current;
-    beat(w, ALL, 500);
-    assert_int_equal(number(w, "lease_ms"), 400);
-    world_free(w);
-}
-
 /* R13: the leader of the quorum would not get the heartbeats that its own shutdown waits for. */
 static void test_fencing__leader_itself_stops__hands_the_quorum_over_first(void **state)
 {
@@ -273,7 +250,6 @@ int main(void)
         CASE(test_fencing__lease_set_by_hand__failover_waits_for_it),
         CASE(test_fencing__new_leader_missed_a_long_lease__waits_for_it),
         CASE(test_fencing__heartbeats_set_by_hand__default_lease_follows),
-        cmocka_unit_test(test_fencing__older_servers__leases_stay_long),
         cmocka_unit_test(test_fencing__leader_itself_stops__hands_the_quorum_over_first),
     };
 

@@ -414,31 +414,6 @@ static void level_told(struct world *w, int level)
     }
 }
 
-/* A leader of an older version does not know the caller's tables. So until all servers are
- * upgraded, a follower answers from what it knows itself. */
-static void test_health__token_for_some_tables__is_answered_by_who_knows_them(void **state)
-{
-    struct world *w = world_new(3);
-    json_int_t epochs[3];
-
-    (void)state;
-    cluster_of(w, epochs, 3, TABLE(""));
-    run(w, 500);
-    for (int some = 0; some < 2; some++) {
-        w->tables = some ? "orders" : NULL;
-        assert_int_equal(ask(w, 1, "cluster.get", NULL, NULL), some ? 200 : 502);
-        assert_int_equal(ask(w, 1, "events.list", NULL, NULL), some ? 200 : 502);
-        assert_int_equal(ask(w, 1, "nodes.list", NULL, NULL), 502);
-    }
-    assert_int_equal(ask(w, 1, "events.list", NULL, NULL), 200);
-    assert_true(tells(w, "events", "a", "text", "joined the cluster"));
-    assert_false(tells(w, "events", "t", "text", "was created"));
-    level_told(w, 2);
-    run(w, 100);
-    assert_int_equal(ask(w, 1, "events.list", NULL, NULL), 502);
-    world_free(w);
-}
-
 static void archive_report(struct world *w, const char *server)
 {
     char body[160];
@@ -495,7 +470,6 @@ int main(void)
         cmocka_unit_test(test_health__members_away__is_a_reason),
         cmocka_unit_test(test_health__member_stores_nothing__is_a_reason),
         cmocka_unit_test(test_health__token_for_some_tables__hears_of_no_other),
-        cmocka_unit_test(test_health__token_for_some_tables__is_answered_by_who_knows_them),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

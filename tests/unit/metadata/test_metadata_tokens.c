@@ -276,18 +276,6 @@ static void test_service__log_that_seems_unapplied__delays_tokens_for_seconds(vo
     world_free(w);
 }
 
-/* A metadata server of an older release would lose the tokens when it becomes leader. */
-static void test_service__older_member__refuses_tokens(void **state)
-{
-    struct world *w = world_with_tokens(2);
-
-    (void)state;
-    run(w, 5000); /* until then, the other one may be about to tell its level */
-    assert_int_equal(ask(w, 0, "tokens.create", "{\"name\":\"a\",\"role\":\"viewer\"}", NULL), 409);
-    assert_string_equal(code(w), "upgrade_unfinished");
-    world_free(w);
-}
-
 /* A delta contains the tokens only if they changed. */
 static void test_service__delta__has_changed_tokens(void **state)
 {
@@ -368,7 +356,6 @@ int main(void)
         cmocka_unit_test(test_service__token__reaches_every_server),
         cmocka_unit_test(test_service__restarted_member__waits_for_its_log),
         cmocka_unit_test(test_service__log_that_seems_unapplied__delays_tokens_for_seconds),
-        cmocka_unit_test(test_service__older_member__refuses_tokens),
         cmocka_unit_test(test_service__delta__has_changed_tokens),
         cmocka_unit_test(test_service__too_many_tokens__says_what_to_do),
         cmocka_unit_test(test_service__bad_requests__are_explained),

@@ -105,7 +105,7 @@ static void assert_level(struct world *w, const char *level)
     assert_true(kvs_slice_eq_str(w->a->body, level));
 }
 
-/* A procedure learns the level of the cluster. Maps of earlier releases have none. */
+/* A procedure learns the level of the cluster. */
 static void test_procedure__level_rises__may_use_it(void **state)
 {
     static const struct kvs_procedure_ops OPS = {
@@ -116,39 +116,9 @@ static void test_procedure__level_rises__may_use_it(void **state)
     kvs_mock_add(w->mock, KVS_KIND_PROCEDURE, "level", &OPS, w);
     map_set(w, 2, "", TWO_TABLES);
     node_start(w);
-    assert_level(w, "1");
-    map_with(w, "\"tables\":", "\"feature_level\":4,\"tables\":");
-    assert_level(w, "4");
-    world_free(w);
-}
-
-static void assert_writes(struct world *w, uint32_t put, uint32_t batch)
-{
-    static const char BATCH[] = "[{\"op\":\"put\",\"key\":\"plain\",\"value\":\"v\"},"
-                                "{\"op\":\"put\",\"key\":\"list\",\"value_base64\":\"AQJ/\","
-                                "\"content_type\":\"application/x.redis-list\"}]";
-
-    assert_int_equal(
-        ask(w, "items.put",
-            PARAMS("table", "t1", "key", "long", "Content-Type", "application/x.redis-pieces"),
-            "v"),
-        put);
-    assert_int_equal(ask(w, "items.batch", PARAMS("table", "t1"), BATCH), batch);
-}
-
-/* Restores and imports cannot bring what a server of 0.3.0 would misread. */
-static void test_write__new_encoding_of_redis__needs_its_level(void **state)
-{
-    struct world *w = world_new();
-
-    (void)state;
-    map_set(w, 2, "", TWO_TABLES);
-    node_start(w);
-    assert_writes(w, 409, 409);
-    assert_true(said(w, "upgrade_unfinished"));
-    assert_int_equal(ask(w, "items.get", PARAMS("table", "t1", "key", "plain"), NULL), 404);
-    map_with(w, "\"tables\":", "\"feature_level\":4,\"tables\":");
-    assert_writes(w, 201, 200);
+    assert_level(w, MAP_LEVEL);
+    map_with(w, "\"tables\":", "\"feature_level\":11,\"tables\":");
+    assert_level(w, "11");
     world_free(w);
 }
 
@@ -158,7 +128,6 @@ int main(void)
         cmocka_unit_test(test_table__other_hash_or_partitions__is_refused),
         cmocka_unit_test(test_start__unknown_hash_or_higher_level__keeps_its_data),
         cmocka_unit_test(test_procedure__level_rises__may_use_it),
-        cmocka_unit_test(test_write__new_encoding_of_redis__needs_its_level),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
