@@ -350,7 +350,8 @@ static void storage_server_start(void)
                                    &epoch),
                      0);
     add_bytes(variable("$job"), member(MUST("nodes.drain", 202, {"id", "b"}, NULL), "id"));
-    add(variable("$heartbeat"), "{\"id\":\"b\",\"node_epoch\":%u}", (unsigned)epoch);
+    add(variable("$heartbeat"), "{\"id\":\"b\",\"node_epoch\":%u,\"level\":%u}", (unsigned)epoch,
+        KVS_FEATURE_LEVEL);
     add(variable("$alter"),
         "{\"id\":\"b\",\"node_epoch\":%u,\"changes\":[{\"table\":1,\"partition\":0,"
         "\"leader_epoch\":1,\"partition_epoch\":1,\"isr\":[{\"id\":\"b\",\"node_epoch\":1}]}]}",

@@ -13,7 +13,9 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from released import LAST_RELEASE, cases, differences, fail
+from released import cases, differences, fail
+
+from harness import LAST_RELEASE
 
 Json = dict[str, Any]
 

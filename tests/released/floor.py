@@ -11,12 +11,12 @@ import tempfile
 from pathlib import Path
 
 from mixed import STORAGE, VOTERS, Cluster, Tree
-from released import LAST_RELEASE, WAIT_S, Server, same, until
+from released import WAIT_S, Server, same, until
 
 import harness
 
 NEW: Tree = (os.path.abspath(sys.argv[1]), os.path.abspath(sys.argv[2]))
-OLD, FLOOR = harness.release(harness.BELOW_FLOOR), harness.release(LAST_RELEASE)
+OLD, FLOOR = harness.release(harness.BELOW_FLOOR), harness.release(harness.LAST_RELEASE)
 ITEMS = "/v1/tables/t/items"
 
 

@@ -128,7 +128,8 @@ def look(source: str, build: str, folder: str, kept: Json) -> None:
         for table in ("orders", "redis-0"):
             same(restored(folder, server, table, "again-" + table), kept["shown"]["tables"][table], "restored " + table)
         packing = server.want(200, "GET", "/v1/tables/again-redis-0")[1].get("packing", "blocks")
-        same(packing, "leaves" if level >= 8 else "blocks", "the packing of the restored table")
+        if level >= 4:  # 0.3.0 knew no packing, and the archive may not have the upgraded definition yet
+            same(packing, "leaves" if level >= 8 else "blocks", "the packing of the restored table")
         same(restored(folder, server, "orders", "earlier", "--at", kept["moment"]), kept["then"], "restored at a moment")
         server.want(200, "PATCH", "/v1/tables/redis-0", {"packing": "blocks"})
         extend(Client(server, server.token))

@@ -13,9 +13,9 @@ from pathlib import Path
 import later
 import replies
 from mixed import SMALL, STORAGE, VOTERS, Cluster, Tree
-from released import LAST_RELEASE, WAIT_S, Client, Server, cases, same, until
+from released import WAIT_S, Client, Server, cases, same, until
 
-from harness.versions import release
+from harness import LAST_RELEASE, release
 
 NEW: Tree = (os.path.abspath(sys.argv[1]), os.path.abspath(sys.argv[2]))
 

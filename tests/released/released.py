@@ -11,7 +11,6 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import resp
 from harness import Process, poll, until
-from harness.versions import LAST_RELEASE
 from ports import reserve as free_port
 
 WAIT_S = 60
@@ -149,7 +148,7 @@ class Client(resp.Client):
 def has_new_defaults(server):
     """Whichever release has founded the cluster. The recordings have chosen none of these settings."""
     until("the feature level rises", lambda: server.want(200, "GET", "/v1/cluster")[1]["feature_level"] >= 11)
-    settings = {row["name"]: row["value"] for row in server.want(200, "GET", "/v1/configuration")[1]["settings"]}
+    settings = {row["name"]: row["value"] for row in server.want(200, "GET", "/v1/configuration")[1]["configuration"]}
     same(settings, {"separate_databases": 1, "removed_servers_rejoin": 0, "repair_after": "15m"}, "the settings")
     same(server.want(200, "GET", "/v1/cluster")[1]["redis_packing"], "leaves", "the packing of new Redis databases")
 

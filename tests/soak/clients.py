@@ -141,12 +141,8 @@ def shop(w: World, rng: Random) -> Iterator[None]:
 @client
 def storekeeper(w: World, rng: Random) -> Iterator[None]:
     """Takes from a stock with a conditional patch, and refills it when it is empty."""
-    orders, is_possible = w.tables["orders"].items, False
+    orders = w.tables["orders"].items
     assert orders is not None
-    while not is_possible:
-        is_possible = w.has_queries()
-        time.sleep(PAUSE_S)
-        yield
     while True:
         key = f"stock-{rng.randrange(3)}"
         left = json.loads(orders.get(key, '{"n":0}'))["n"] - 1

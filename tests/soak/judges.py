@@ -75,7 +75,7 @@ def tables_have_their_items(w: World, rng: Random) -> None:
 
 @judge
 def filters_find_their_items(w: World, rng: Random) -> None:
-    for table in w.serving() if w.has_queries() else []:
+    for table in w.serving():
         if table.items is None:
             continue
         least = rng.randrange(w.step + 1)

@@ -137,7 +137,6 @@ def consume_stream(w: World, rng: Random) -> None:
         ("XAUTOCLAIM", "events", "workers", "second", 0, 0, "COUNT", size // 3),
         ("XACK", "events", "workers", *done),
     ]
-    w.patiently(lambda: soon(w.get("cluster")["feature_level"] >= 4, "an old level"))
     w.site.note(f"# a group reads {size} entries, and acknowledges {len(done)}")
     w.redis(0, *commands)
     w.pending = [n for n in range(1, size + 1) if n not in done]
@@ -261,7 +260,6 @@ def listen_to_changes(w: World, rng: Random) -> None:
     """Each session that expires has its event, and leaves the cache of a client."""
     keys = {f"session:{w.step}:{n}".encode() for n in range(rng.choice([10, 5000]))}
     setting = ("CONFIG", "SET", "notify-keyspace-events")
-    w.patiently(lambda: soon(w.get("cluster")["feature_level"] >= 4, "an old level"))
     w.site.note(f"# {len(keys)} sessions expire, and two clients listen")
 
     def listen() -> None:

@@ -104,8 +104,7 @@ def edit_notes(w: World, rng: Random) -> None:
 @step(notes)
 def change_index(w: World, rng: Random) -> None:
     table = rng.choice(notes(w))
-    index = COMPOUND_INDEX if w.has_queries() else INDEX
-    option = ("--drop-index", "n") if table.indexes else ("--add-index", index)
+    option = ("--drop-index", "n") if table.indexes else ("--add-index", COMPOUND_INDEX)
     table.indexes ^= {"n"}
 
     def is_done() -> bool:

@@ -128,7 +128,7 @@ struct kvs_audit_event {
     struct kvs_slice table, key;
     struct kvs_slice name;    /* of something else that it concerns: a token, a server, a user */
     struct kvs_slice keep_as; /* what a renaming calls the table that had `name` */
-    struct kvs_slice reason; /* of a refusal */
+    struct kvs_slice reason;  /* of a refusal */
     /* `name` is what someone has typed to sign in. The host hides it if it looks like a token. */
     uint64_t is_sign_in;
 };

@@ -8,9 +8,9 @@
  *
  * A LIMIT is alterable, and a restore sets it only after it has written the items.
  *
- * Logs and snapshots have the JSON of the rows, so a new setting goes to the end, with `is_sparse`. Its
- * handlers call levels_require. tables.proto and the options of kvsctl have to pass it on; the test
- * grpc_table_settings fails until they do.
+ * Logs and snapshots have the JSON of the rows, so a new setting goes to the end, with `is_sparse`.
+ * Its handlers call levels_require. tables.proto and the options of kvsctl have to pass it on; the
+ * test grpc_table_settings fails until they do.
  *
  * The layout and the indexes have no rows, because their schemas vary. */
 #ifndef KVS_TABLE_SETTINGS_H

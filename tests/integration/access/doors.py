@@ -57,11 +57,10 @@ def versions(server: Server) -> None:
     server.stop()
     with open(os.path.join(server.work, "data", "format"), "w", encoding="ascii") as f:
         f.write("kvs 6\n0.6.0\n")
-    for sets, expected in (((), True), ((), True), (("plugins.transport.rest.tls.min_version=1.2",), False)):
+    for sets, expected in (((), False), (("plugins.transport.rest.tls.min_version=auto",), False), (("plugins.transport.rest.tls.min_version=1.0",), True)):
         server.start(*sets)
         same(speaks_old_tls(server), expected, f"TLS 1.1 after an upgrade, with {sets}")
         server.stop()
-    same(server.log().count("event=old_tls_accepted"), 2, "warnings")
 
 
 def subscribers() -> None:

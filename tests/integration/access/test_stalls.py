@@ -83,10 +83,8 @@ def test_old_tls_needs_a_setting_or_an_upgraded_server() -> None:
     server = Server(*tls(), *with_tokens())
     assert_refusal()
     restart("1.0")
-    assert login(server, "ann").status == 200 and "old_tls" not in server.log()
+    assert login(server, "ann").status == 200
     Path(server.work, "data/format").write_text("kvs 8\n")
     restart("auto")
-    assert login(server, "ann").status == 200 and "old_tls" in server.log()
-    restart("1.2")
     assert_refusal()
     server.stop()

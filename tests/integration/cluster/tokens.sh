@@ -45,7 +45,7 @@ metadata_set=(--set "node.access.tokens_file=$work/tokens") storage_set=("${meta
 cluster_start 3 2
 table_create '{"name": "orders-1", "partitions": 2, "replication_factor": 2}'
 table_create '{"name": "other", "partitions": 2, "replication_factor": 2}'
-wait_for 30 "all to know what this version knows" says '.feature_level >= 2' metadata /v1/cluster
+wait_for 30 "all to know what this version knows" says '.feature_level_held_by == []' metadata /v1/cluster
 
 # A new token is valid at every server, for its role and tables.
 shop=$(create shop writer ', "tables": "orders-*", "expires": "1h"')

@@ -175,7 +175,7 @@ def no_table_slips_in():
         shutil.rmtree(empty.data)
         forget(a, b)
         start(*c.servers)
-        until("the feature level", lambda: a.must("GET", "/v1/cluster")["feature_level"] >= 7)
+        c.wait_level()
 
         def refuses():
             named(empty, "cluster", "metadata_lost")

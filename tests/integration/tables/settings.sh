@@ -286,10 +286,12 @@ acks_and_reads() {
     expect 204
     request GET '/v1/tables/levels/items?read=uncommitted&values=false'
     expect_json '[.items[].key]' '["all","leader","none"]'
-    request GET '/v1/tables/levels/items?read=any&max_lag=1s'
+    request GET '/v1/tables/levels/items?read=any'
     expect_json '.items | length' 3
-    request GET '/v1/tables/levels/indexes/tag/items?read=any&max_lag=1s'
-    expect 200
+    for list in items indexes/tag/items; do
+        request GET "/v1/tables/levels/$list?read=any&max_lag=1s"
+        expect 400
+    done
     request GET '/v1/tables/levels/items/all?read=newest'
     expect 400
     request GET '/v1/tables/levels/items/all?max_lag=long'

@@ -71,6 +71,15 @@ class Cluster:
         for s in filter(Server.runs, self.servers):
             until(f"{s.name} {what}", partial(is_settled, s))
 
+    def wait_level(self) -> None:
+        """Until all members have reported, and the cluster has their feature level."""
+
+        def is_reached() -> bool:
+            status = self.any().ask("GET", "/v1/cluster")[1]
+            return bool(status.get("feature_level_held_by") == [])
+
+        until("the feature level", is_reached)
+
     def create(self, table: str, **more: object) -> None:
         """Returns when every server knows the table."""
 
@@ -78,14 +87,11 @@ class Cluster:
             status, page = s.ask("GET", f"/v1/tables/{table}/items?limit=1")
             return status != 0 and page.get("code") not in UNKNOWN_TABLE
 
-        def level() -> int:
-            return int(self.any().ask("GET", "/v1/cluster")[1].get("feature_level", 0))
-
         def code() -> str:
             return str(self.any().ask("POST", "/v1/tables", body | more)[1].get("code"))
 
         body = {"name": table, "partitions": 1, "replication_factor": len(self.servers)}
-        until("the feature level", lambda: level() >= 6)
+        self.wait_level()
         until("a table", lambda: code() == "already_exists")
         self.wait_for_all("knows " + table, knows)
         self.items[table] = {}

@@ -243,9 +243,6 @@ static inline void cluster_of(struct world *w, json_int_t epochs[3], int nodes, 
 {
     static const char *const IDS[] = {"a", "b", "c", "d"};
 
-    if (table != NULL && w->c.member_count > 1) {
-        run(w, 5000); /* a table waits that long for members that have not introduced themselves */
-    }
     for (int i = 0; i < nodes; i++) {
         epochs[i] = register_node(w, IDS[i], i + 1);
         assert_true(epochs[i] > 0);

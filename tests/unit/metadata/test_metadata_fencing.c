@@ -11,19 +11,14 @@
 
 static const char *const IDS[NODES] = {"a", "c", "d"};
 static json_int_t epochs[NODES];
-static const char *release = ",\"confirms_reads\":true"; /* what the last node says of itself */
 
 /* Lets time pass, while these nodes send heartbeats. */
 static void beat(struct world *w, uint32_t nodes, uint64_t ms)
 {
     for (uint64_t t = 0; t < ms; t += 50) {
         for (uint32_t i = 0; i < NODES; i++) {
-            char more[80];
-
-            (void)snprintf(more, sizeof more, ",\"version\":1000000%s",
-                           i + 1 < NODES ? ",\"confirms_reads\":true" : release);
             if ((nodes & 1u << i) != 0) {
-                (void)heartbeat(w, IDS[i], epochs[i], more);
+                (void)heartbeat(w, IDS[i], epochs[i], ",\"version\":1000000");
             }
         }
         run(w, 0);
@@ -34,19 +29,6 @@ static int is_fenced(struct world *w, const char *id)
 {
     assert_int_equal(ask(w, (uint32_t)w->c.leader, "nodes.get", NULL, PARAMS("id", id)), 200);
     return strcmp(text(w, "state"), "fenced") == 0;
-}
-
-/* A leader of an older release grants longer leases, so every member has to report its level. */
-static void report_levels(struct world *w)
-{
-    for (uint32_t i = 1; i < w->c.member_count; i++) {
-        char body[100];
-
-        (void)snprintf(body, sizeof body,
-                       "{\"id\":\"m%u\",\"endpoints\":[\"http://m%u:1\"],\"level\":4}", i + 1,
-                       i + 1);
-        assert_in_range(ask(w, 0, "quorum.endpoints", body, NULL), 200, 204);
-    }
 }
 
 static struct world *cluster(void)
@@ -64,7 +46,6 @@ static int setup(void **state)
     struct world *w = *state = cluster();
 
     refusing = "";
-    report_levels(w);
     beat(w, ALL, 5000);
     return 0;
 }

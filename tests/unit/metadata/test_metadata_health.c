@@ -402,18 +402,6 @@ static void test_health__token_for_some_tables__hears_of_no_other(void **state)
     world_free(w);
 }
 
-static void level_told(struct world *w, int level)
-{
-    for (uint32_t i = 0; i < 3; i++) {
-        char body[120];
-
-        (void)snprintf(body, sizeof body,
-                       "{\"id\":\"m%u\",\"endpoints\":[\"http://m%u:1\"],\"level\":%d}", i + 1,
-                       i + 1, level);
-        assert_int_equal(ask(w, 0, "quorum.endpoints", body, NULL), 200);
-    }
-}
-
 static void archive_report(struct world *w, const char *server)
 {
     char body[160];

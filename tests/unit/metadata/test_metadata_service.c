@@ -91,9 +91,10 @@ static void test_service__new_metadata_leader__gives_a_whole_session(void **stat
     run(w, 2500);
     fake_lead(&w->c, 1);
     run(w, 2500);
-    assert_int_equal(heartbeat(w, "a", epochs[0], ""), 200);
-    run(w, 1500);
-    assert_int_equal(heartbeat(w, "a", epochs[0], ""), 200);
+    for (int i = 0; i < 15; i++) { /* if all were silent, they would wait for each other (R6) */
+        assert_int_equal(heartbeat(w, "a", epochs[0], ""), 200);
+        run(w, 100);
+    }
     assert_int_equal(heartbeat(w, "b", epochs[1], ""), 409);
     world_free(w);
 }

@@ -312,6 +312,10 @@ static void heartbeat(struct metadata *self, struct kvs_request *req, const json
         stale(self, req);
         return;
     }
+    /* The session of an older server outlasts the lift to the floor. */
+    if (!levels_admit(self, req, n->id, body)) {
+        return;
+    }
     setback_heard(self, slot, body);
     if (flag_of(body, "failed")) {
         self->nodes[slot].failed_epoch = n->node_epoch;
@@ -346,8 +350,7 @@ static void heartbeat_on_leader(struct metadata *self, struct kvs_request *req)
 {
     json_t *body = metadata_body(self, req);
 
-    if (body != NULL && levels_admit(self, req, id_of(body), body) &&
-        setback_admit(self, req, body)) {
+    if (body != NULL && setback_admit(self, req, body)) {
         heartbeat(self, req, body);
     }
     json_decref(body);

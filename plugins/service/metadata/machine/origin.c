@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
-  * The release that a cluster comes from. Below KVS_LEVEL_SAME_DEFAULTS, three defaults depend on it,
- * so a stored log needs it:
+  * The release that a cluster comes from. Below KVS_LEVEL_SAME_DEFAULTS, three defaults depend on
+  * it, so a stored log needs it:
  *
  *   up to 0.3   removed_servers_rejoin is 1, and the existing tables get `packing: none`
  *   0.4         separate_databases is 0

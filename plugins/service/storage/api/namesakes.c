@@ -126,8 +126,8 @@ static struct kvs_slice number_of(struct kvs_request *req, uint64_t n)
 }
 
 /* The C client ends the key of a request with ".ROOT.NUMBER.TRY", where TRY is the first with which
- * the key hashes to the root. Returns that of the first request for this partition of `t`, which has
- * run if any has; or the key of the inquiry, if that is of another form. */
+ * the key hashes to the root. Returns that of the first request for this partition of `t`, which
+ * has run if any has; or the key of the inquiry, if that is of another form. */
 static struct kvs_slice first_key(const struct inquiry *q, const struct table *t,
                                   uint32_t partition)
 {

@@ -33,7 +33,8 @@
 #define FETCH_ANSWER_SIZE   8u
 #define FETCH_ENTRY_SIZE    48u
 #define FETCH_COUNT_MAX     65536u
-/* A bit of the maximum bytes: the follower's disk is full, and it can store only a few more batches. */
+/* A bit of the maximum bytes: the follower's disk is full, and it can store only a few more
+ * batches. */
 #define FETCH_DISK_FULL 1u
 /* Another such bit: the positions have not changed for a while, and there may be thousands. */
 #define FETCH_IDLE 2u

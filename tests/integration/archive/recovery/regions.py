@@ -23,7 +23,7 @@ def started(c):
     def is_ready():
         status = c.any().must("GET", "/v1/cluster")
         active = status["nodes"]["active"]
-        return status["feature_level"] >= 9 and active == len(c.servers)
+        return active == len(c.servers)
 
     for s in c.servers:
         s.start()

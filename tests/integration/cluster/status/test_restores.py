@@ -22,7 +22,7 @@ def s(cluster):
     s.settings += [f"plugins.transport.resp.listen=127.0.0.1:{s.resp}"]
     s.settings += ["plugins.procedure.redis={}"]
     s.start()
-    until("its level", lambda: s.must("GET", "/v1/cluster")["feature_level"] >= 8)
+    until("its level", lambda: s.must("GET", "/v1/cluster")["feature_level"] >= 11)
     return s
 
 

@@ -17,7 +17,7 @@ REFILLED = {"KVS-Ready": "refilled"}
 
 def started(cluster, count):
     c = cluster(count).__enter__()
-    until("the level", lambda: c.any().must("GET", "/v1/cluster")["feature_level"] >= 9)
+    c.wait_level()
     return c
 
 
@@ -67,7 +67,7 @@ def test_one_gets_the_turn(cluster, has_storage, tmp_path):
     if not has_storage:
         without_storage(c, tmp_path)
     a = c.__enter__().any()
-    until("the level", lambda: a.must("GET", "/v1/cluster")["feature_level"] >= 9)
+    c.wait_level()
 
     def race():
         with ThreadPoolExecutor() as pool:
@@ -93,7 +93,7 @@ def test_a_voter_counts_only_if_it_is_heard(cluster, tmp_path):
         (tmp_path / s.name).write_text("a" * 32 + "\n")
         secret = f"node.access.cluster_secret_file={tmp_path / s.name}"
         s.start(secret, "plugins.consensus.raft.election_timeout=3s")
-    until("the level", lambda: s.must("GET", "/v1/cluster")["feature_level"] >= 9)
+    c.wait_level()
     allowed(c, "a")
     name = until("a leader", lambda: s.must("GET", "/v1/quorum")["leader"])
     leader, mute, other = sorted(c.servers, key=lambda s: s.name != name)

@@ -83,7 +83,7 @@ last_frame() { # FILE: prints the offset of its newest frame
 }
 
 start
-await /v1/cluster '.feature_level >= 5'
+await /v1/cluster '.feature_level_held_by == []'
 create_table '{"name":"t","partitions":2}'
 for i in $(seq 24); do
     put t "k$i" "value $i"

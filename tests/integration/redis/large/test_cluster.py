@@ -15,7 +15,6 @@ LONGEST = random.Random(0).randbytes(MIB + 1) * 127 + b"x" * (MIB - 127)
 
 def cluster_of(start, transport, *settings):
     c = start(*settings, count=3, transports={"resp", transport} - {"rest"})
-    until("level 10", lambda: c.any().must("GET", "/v1/cluster")["feature_level"] >= 10)
     c.create("redis-0", max_value_bytes="16MiB")
     until("all are in sync", lambda: len(c.partition("redis-0")["isr"]) == 3)
     leader = c.leader("redis-0")

@@ -18,10 +18,6 @@ def cluster(source, build):
     with SmallCluster(
         3, PATIENT, everywhere, version=version, transports=["resp"]
     ) as c:
-        until(
-            "level 10",
-            lambda: c.any().must("GET", "/v1/cluster")["feature_level"] >= 10,
-        )
         c.create("redis-0")
         yield c
 

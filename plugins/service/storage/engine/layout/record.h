@@ -16,8 +16,8 @@
  *           level 6. In a snapshot, the number 0 gives only the floor
  *
  * Journals of format 1 identify items by their key alone, and their ANSWER records have no expiry:
- * see former.c. Snapshots mark the ANSWER records that come from such a journal with a flag. Those of
- * releases up to 0.10.0 also mark its PUT records, which means nothing to this one.
+ * see former.c. Snapshots mark the ANSWER records that come from such a journal with a flag. Those
+ * of releases up to 0.10.0 also mark its PUT records, which means nothing to this one.
  *
  * Integers are little-endian, varints LEB128. The offset of a record follows from its position in
  * the batch. */
