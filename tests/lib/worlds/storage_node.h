@@ -97,8 +97,8 @@ static void map_text(struct world *w, char *text, size_t size, int tables, const
                                 "\"max_value_bytes\":500000,\"index\":\"btree\",\"compression\":"
                                 "\"none\",\"indexes\":[]}";
     int n = snprintf(text, size,
-                     "{\"feature_level\":" MAP_LEVEL
-                     ",\"version\":%u,\"cluster_id\":\"%s\",\"cluster_secret\":\"00\","
+                     "{\"version\":%u,\"feature_level\":" MAP_LEVEL
+                     ",\"cluster_id\":\"%s\",\"cluster_secret\":\"00\","
                      "\"next_table_id\":%u,\"nodes\":["
                      "{\"id\":\"mock-1\",\"state\":\"active\",\"node_epoch\":7,\"endpoints\":[]},"
                      "{\"id\":\"b\",\"state\":\"active\",\"node_epoch\":8,\"endpoints\":["
@@ -271,7 +271,7 @@ static void paged(struct reply *r)
 /* The answer to items.share: no rows. */
 static void shared(struct reply *r)
 {
-    static const char NONE[8] = {2};
+    static const char NONE[8] = {3};
 
     /* Without this flag, b would also wait for a leader in each call. */
     assert_true((r->call->flags & KVS_CALL_FORWARDED) != 0);

@@ -248,6 +248,9 @@ static void test_rebuild__unclean_election_before_it_has_caught_up__begins_again
     w.isr = 1u << 1;
     replica_elect(&w, 1);
     assert_true(replica_restart(&w, 0));
+    for (uint32_t i = 0; i < REPLICAS; i++) {
+        w.node[i].placement.unclean_epoch = w.leader_epoch;
+    }
     w.fenced = 0;
     replica_maps(&w);
     heals(2);

@@ -81,8 +81,8 @@ static void delta_set(struct world *w, const char *nodes, const char *ids, const
     uint32_t since = w->version++;
 
     (void)snprintf(w->map, sizeof w->map,
-                   "{\"feature_level\":" MAP_LEVEL
-                   ",\"version\":%u,\"cluster_id\":\"c1\",\"next_table_id\":99,\"nodes\":[%s],"
+                   "{\"version\":%u,\"feature_level\":" MAP_LEVEL
+                   ",\"cluster_id\":\"c1\",\"next_table_id\":99,\"nodes\":[%s],"
                    "\"delta\":true,\"since\":%u,"
                    "\"table_ids\":[%s],\"tables\":[%s],\"partitions\":[%s]}",
                    w->version, nodes, since, ids, tables, partitions);
