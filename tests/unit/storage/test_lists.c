@@ -86,7 +86,8 @@ static void test_lists__many_expired_items__passed_in_rounds(void **state)
 /* ---- indexes that are being built ------------------------------------------------------------ */
 
 /* The response of another server to items.share: its index is being built. */
-static const char BUILDING[8] = {2, 0, 1};
+static const char BUILDING[8] = {3, 0, 1};
+static const char BUILDING_IN_VERSION_2[8] = {2, 0, 1};
 
 static const struct kvs_host *caller;
 
@@ -108,7 +109,7 @@ static int on_call(void *ctx, struct kvs_call *call, struct kvs_error *err)
     return 0;
 }
 
-/* Asks for all items in the index "tag", as another server does. */
+/* Asks for all items in the index "tag", in version 2, as a server of 0.10.0 does. */
 static const struct kvs_mock_answer *share(struct fuzz_service *f)
 {
     static const char *const NONE[] = {NULL};
@@ -151,7 +152,7 @@ static void test_query__index_being_built__says_so_at_once(void **state)
     assert_non_null(memmem(a->body.ptr, a->body.len, "index_building", 14));
     a = share(&f);
     assert_int_equal(a->status, 200);
-    assert_memory_equal(a->body.ptr, BUILDING, sizeof BUILDING);
+    assert_memory_equal(a->body.ptr, BUILDING_IN_VERSION_2, sizeof BUILDING_IN_VERSION_2);
     for (uint32_t i = 0; i < 3; i++) {
         while (partition_build_step(f.parts[i]->partition, 100)) {
         }
