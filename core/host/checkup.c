@@ -31,9 +31,6 @@ static const struct {
     [KVS__DATA_GONE] =
         {"data_gone", 1,
          "do not stop it. Put the directory back, or save the data with kvsctl backup FOLDER"},
-    [KVS__TOKENS_DROPPED] = {"tokens_dropped", 0,
-                             "set node.access.tokens_file again, or delete tokens-required in its "
-                             "data directory and reload it"},
     [KVS__KEYS_UNREADABLE] = {"keys_unreadable", 1,
                               "do not stop it. Put its keys back or, if they are lost, a new one"},
     [KVS__KEY_MISSING] = {"key_missing", 1,

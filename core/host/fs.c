@@ -4,7 +4,8 @@
  * format and identity of that directory.
  *
  *   <data_dir>/lock     locked with flock while kvsd runs
- *   <data_dir>/tokens-required  the path of the tokens file, if the server has ever had one
+ *   <data_dir>/tokens-required  the path of the tokens file, if the server has ever had one. While
+ *                       it exists, settings without tokens are refused
  *   <data_dir>/facts    see facts.h
  *   <data_dir>/first-format  after an upgrade: the number in "format" before the first one
  *   <data_dir>/format   "kvs 10": the KVS_FEATURE_LEVEL of the newest kvsd that opened it, which
@@ -422,24 +423,17 @@ void kvs__datadir_check(void)
 
 void kvs__datadir_note_tokens(const char *tokens_file)
 {
-    static const char NAME[] = "tokens-required";
     struct kvs_error err = {0};
-    char former[PATH_MAX] = "";
-    int rc = small_read(NAME, former, sizeof former, &err);
+    char former[PATH_MAX];
 
-    kvs__finding_clear(KVS__TOKENS_DROPPED);
-    if (tokens_file != NULL && tokens_file[0] != '\0') {
-        if (strcmp(former, tokens_file) != 0 &&
-            kvs__datadir_put(NAME, kvs_slice_str(tokens_file), &err) != 0) {
-            KVS__LOG(KVS_LOG_WARN, "host", "file_not_written", "file=%s error='%s'", NAME, err.msg);
-        }
-    } else if (rc != 0 || former[0] != '\0') {
-        kvs__finding_set(KVS__TOKENS_DROPPED, "used to require tokens, and now lets everyone in");
-        kvs__log(KVS_LOG_WARN, "host", "tokens_dropped",
-                 "reason='this server used to require tokens, and now every client is an "
-                 "administrator. Set node.access.tokens_file again (it was %s). If this is "
-                 "intended, delete %s/%s'",
-                 former, root_path, NAME);
+    if (tokens_file == NULL || tokens_file[0] == '\0') {
+        return;
+    }
+    (void)small_read(KVS__TOKENS_REQUIRED, former, sizeof former, NULL); /* it is then replaced */
+    if (strcmp(former, tokens_file) != 0 &&
+        kvs__datadir_put(KVS__TOKENS_REQUIRED, kvs_slice_str(tokens_file), &err) != 0) {
+        KVS__LOG(KVS_LOG_WARN, "host", "file_not_written", "file=%s error='%s'",
+                 KVS__TOKENS_REQUIRED, err.msg);
     }
 }
 
@@ -568,6 +562,7 @@ void kvs__datadir_look(const char *path, const char *node_id, struct kvs__datadi
         ret->refusal = err;
     }
     ret->is_in_use = is_in_use(fd);
+    ret->requires_tokens = faccessat(fd, KVS__TOKENS_REQUIRED, F_OK, 0) == 0;
     (void)close(fd);
 }
 

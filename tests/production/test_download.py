@@ -112,7 +112,7 @@ def test_an_upgrade_keeps_settings_and_tokens(kvs, unpack):
     kvs.expect("curl -s 127.0.0.1:9200/v1/tables", "a token is required")
 
 
-def test_a_server_that_has_required_tokens_warns_without_them(kvs, unpack):
+def test_a_server_that_has_required_tokens_needs_them(kvs, unpack):
     kvs.start()
     kvs.require_tokens()
     kvs.run(f"kill -HUP {kvs.running[0].pid}")
@@ -120,12 +120,9 @@ def test_a_server_that_has_required_tokens_warns_without_them(kvs, unpack):
     kvs.stop()
     new = unpack("new")
     shutil.move(kvs.top / "data", new.top)
-    assert f"the settings of {kvs.top}" in new.start()
-    new.stop()
-    advice = re.search("tokens_dropped.* delete (.*required)", new.start())
-    new.stop()
-    os.remove(advice[1])
-    assert "token" not in new.start().replace(str(new.top), "")
+    said = new.run("./start", status=2)
+    os.remove(re.search("has required tokens.* delete (.*required)", said)[1])
+    assert "need a token" not in new.start()
 
 
 def test_it_grows_into_a_cluster_that_outlasts_the_first_server(kvs):
