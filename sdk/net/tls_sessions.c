@@ -29,13 +29,27 @@ static int is_trusted_for(gnutls_session_t session, const char *purpose)
 
 int kvs_tls_client_is_trusted(gnutls_session_t session)
 {
-    return is_trusted_for(session, GNUTLS_KP_TLS_WWW_CLIENT) ||
-           is_trusted_for(session, GNUTLS_KP_TLS_WWW_SERVER);
+    return is_trusted_for(session, GNUTLS_KP_TLS_WWW_CLIENT);
+}
+
+int kvs_tls_client_is_server(gnutls_session_t session)
+{
+    return is_trusted_for(session, GNUTLS_KP_TLS_WWW_SERVER);
+}
+
+static int is_client_or_server(gnutls_session_t session)
+{
+    return kvs_tls_client_is_trusted(session) || kvs_tls_client_is_server(session);
 }
 
 static int on_client_certificate(gnutls_session_t session)
 {
     return kvs_tls_client_is_trusted(session) ? 0 : GNUTLS_E_CERTIFICATE_ERROR;
+}
+
+static int on_any_certificate(gnutls_session_t session)
+{
+    return is_client_or_server(session) ? 0 : GNUTLS_E_CERTIFICATE_ERROR;
 }
 
 struct kvs_slice kvs_tls_client_certificate(gnutls_session_t session)
@@ -50,8 +64,7 @@ struct kvs_slice kvs_tls_client_certificate(gnutls_session_t session)
 struct kvs_slice kvs_tls_client_demanded(gnutls_session_t session,
                                          const struct kvs_tls_files *files)
 {
-    return files->client_ca[0] != '\0' &&
-                   (!files->is_optional || kvs_tls_client_is_trusted(session))
+    return files->client_ca[0] != '\0' && kvs_tls_client_is_trusted(session)
                ? kvs_tls_client_certificate(session)
                : kvs_slice(NULL, 0);
 }
@@ -84,7 +97,7 @@ int kvs_tls_client_is_withdrawn(gnutls_session_t session, struct kvs_tls_store *
     *trust_mark = latest->trust_mark;
     /* To replace the credentials of a session cannot fail. */
     (void)gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE, latest->server);
-    is_trusted = kvs_tls_client_is_trusted(session);
+    is_trusted = is_client_or_server(session);
     (void)gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE, held->server);
     kvs_tls_store_unref(store, latest);
     return !is_trusted;
@@ -157,6 +170,18 @@ int kvs_tls_open(struct kvs_tls *tls, struct kvs_tls_store *store, uint32_t side
         gnutls_session_set_verify_function(session, on_client_certificate);
     }
     return rc == 0 ? 0 : KVS_ENOMEM;
+}
+
+void kvs_tls_admit_servers(struct kvs_tls *tls)
+{
+    if (demands_certificate(tls)) {
+        gnutls_session_set_verify_function(tls->session, on_any_certificate);
+    }
+}
+
+int kvs_tls_needs_secret(const struct kvs_tls *tls)
+{
+    return demands_certificate(tls) && !kvs_tls_client_is_trusted(tls->session);
 }
 
 /* Returns a code of GnuTLS. */

@@ -200,6 +200,7 @@ struct link {
     uint32_t watching;            /* KVS_WATCH_* flags in use */
     struct secure *secure;        /* NULL without TLS */
     struct kvs_slice certificate; /* of the client, if it is trusted; as long as `tls` */
+    uint32_t needs_secret;        /* the client's certificate is only for servers */
     uint32_t is_client;
     enum link_state state;
     uint32_t greeted; /* the SETTINGS of the other side have arrived */

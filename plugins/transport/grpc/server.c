@@ -16,6 +16,7 @@
 #include <strings.h>
 
 #include "grpc_private.h"
+#include "kvs/access.h"
 
 #define LARGE_ANSWER (64u << 10)
 
@@ -514,6 +515,7 @@ void stream_request_begin(struct stream *st)
     req->transport_data = st;
     if (st->link != NULL) {
         kvs_tls_certificate_give(req, st->link->certificate);
+        req->flags |= st->link->needs_secret ? KVS_REQUEST_NEEDS_SECRET : 0;
     }
 }
 

@@ -22,6 +22,7 @@ int tls_open(struct link *l)
         0) {
         return KVS_ENOMEM;
     }
+    kvs_tls_admit_servers(&s->tls);
     rc = gnutls_alpn_set_protocols(s->tls.session, &H2, 1, GNUTLS_ALPN_MANDATORY);
     if (l->is_client) {
         (void)kvs_names_split(l->endpoint, s->host, l->port);
@@ -67,6 +68,7 @@ int tls_handshake(struct link *l, uint32_t *ret_events, const char **ret_why)
     }
     if (!l->is_client) {
         l->certificate = kvs_tls_client_demanded(tls->session, tls->store->files);
+        l->needs_secret = l->certificate.len == 0 && kvs_tls_needs_secret(tls);
     }
     return 0;
 }

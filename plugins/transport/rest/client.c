@@ -15,6 +15,7 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "kvs/access.h"
 #include "kvs/support.h"
 #include "kvs/url.h"
 #include "multi.h"
@@ -334,6 +335,23 @@ static int add_header(struct outcall *o, const char *line)
     return more == NULL ? KVS_ENOMEM : 0;
 }
 
+/* This server's certificate may be only for servers; see KVS_REQUEST_NEEDS_SECRET. */
+static int add_server_header(struct outcall *o)
+{
+    const struct kvs_host *host = o->client->rest->host;
+    uint8_t key[KVS_CLUSTER_KEY_SIZE];
+    char hex[2 * sizeof key + 1];
+
+    if (o->client->rest->tls == NULL || strncmp(o->url, "https:", 6) != 0 ||
+        host->cluster_key(host->ctx, KVS_SERVER_HEADER, 0, key) != 0) {
+        return 0;
+    }
+    for (size_t i = 0; i < sizeof key; i++) {
+        (void)snprintf(hex + 2 * i, 3, "%02x", key[i]);
+    }
+    return add_header(o, kvs_arena_printf(&o->arena, KVS_SERVER_HEADER ": %s", hex));
+}
+
 /* Prepares a call that imitates a request of a client; its arguments are sent as headers. If there
  * is no body, libcurl may send the request twice when a kept connection was closed. So a request
  * that may change something always gets a new connection. */
@@ -343,7 +361,7 @@ static int set_plain(struct outcall *o)
     char *verb = kvs_arena_xstrdup(&o->arena, kvs_slice(call->method, strcspn(call->method, " ")));
     int has_body = call->body.len > 0;
 
-    if (add_header(o, "Expect:") != 0) {
+    if (add_header(o, "Expect:") != 0 || add_server_header(o) != 0) {
         return KVS_ENOMEM;
     }
     for (uint64_t i = 0; i < call->arg_count; i++) {

@@ -290,6 +290,9 @@ static void exchange_route(struct exchange *x, const char *method, const char *f
     if (x->server->secure && client_ok(x) && !x->peer) {
         kvs_tls_certificate_give(&x->req, x->connection->certificate);
     }
+    if (x->connection->needs_secret) {
+        x->req.flags |= KVS_REQUEST_NEEDS_SECRET;
+    }
     rc = x->peer ? host->admit(host->ctx, &x->req) : host->route(host->ctx, &x->req);
     if (x->connection->session != NULL && x->connection->certificate.len == 0 &&
         (x->connection->client_ok ? x->req.response.status == 401

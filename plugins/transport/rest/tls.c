@@ -184,7 +184,11 @@ int tls_client_ok(struct connection *c, struct MHD_Connection *mhd)
     if (c->session != NULL && kvs_tls_client_is_trusted(session)) {
         c->certificate = kvs_tls_client_certificate(session);
     }
-    return files->client_ca[0] == '\0' || files->is_optional || c->certificate.len > 0;
+    if (files->client_ca[0] == '\0' || files->is_optional || c->certificate.len > 0) {
+        return 1;
+    }
+    c->needs_secret = c->session != NULL && kvs_tls_client_is_server(session);
+    return (int)c->needs_secret;
 }
 
 int tls_is_withdrawn(struct connection *c)

@@ -65,6 +65,13 @@ struct kvs_identity {
  * password on again once it has been refused, since that could lock the account. */
 #define KVS_REQUEST_RENEWAL 0x40000000u
 
+/* A transport that requires certificates sets this flag if the caller's is only for servers. The
+ * host then refuses the request unless it proves the cluster's secret. A server that calls another
+ * one as a client does that with KVS_SERVER_HEADER, which has the host's cluster_key for the
+ * purpose KVS_SERVER_HEADER in hexadecimal. That gives no rights. */
+#define KVS_REQUEST_NEEDS_SECRET 0x2000000u
+#define KVS_SERVER_HEADER        "KVS-Server"
+
 /* Whether this may be the name of a caller: up to 255 bytes of UTF-8, without control
  * characters. */
 static inline int kvs_identity_name_ok(struct kvs_slice name)

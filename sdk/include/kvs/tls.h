@@ -115,8 +115,14 @@ int kvs_tls_serve(gnutls_session_t session, const struct kvs_tls_store *store,
                   const struct kvs_tls_credentials *c);
 
 /* Whether the client has presented a certificate that client_ca has issued for clients, or for
- * servers, since these present theirs to each other. One that states no purpose has both. */
+ * servers. One that states no purpose has both. */
 int kvs_tls_client_is_trusted(gnutls_session_t session);
+int kvs_tls_client_is_server(gnutls_session_t session);
+/* Lets the handshake also accept a certificate that is only for servers, since these present theirs
+ * to each other. If kvs_tls_needs_secret says so after the handshake, the transport must give each
+ * request the flag KVS_REQUEST_NEEDS_SECRET. */
+void kvs_tls_admit_servers(struct kvs_tls *tls);
+int kvs_tls_needs_secret(const struct kvs_tls *tls);
 /* The client's certificate, valid as long as the session; empty if there is none. */
 struct kvs_slice kvs_tls_client_certificate(gnutls_session_t session);
 /* The same if it is trusted, after kvs_tls_handshake. */

@@ -16,12 +16,26 @@ def purposes(server: Server) -> None:
     certify("mail", "extendedKeyUsage=emailProtection")
     for name in ("client", "server", "plain", "mail", None):
         got = (server.http("GET", "/v1/tables/orders/items/k", certificate=name).status, server.grpc("orders", certificate=name))
-        same(got, (403, None) if name in ("mail", None) else (200, 0), f"the certificate {name}")
+        same(got, {"mail": (403, None), None: (403, None), "server": (403, 7)}.get(name, (200, 0)), f"the certificate {name}")
         try:
             reply = word(server.redis(certificate=name), "PING")
         except OSError:
             reply = "closed"
-        same(reply, "closed" if name in ("mail", None) else "ok", f"Redis with the certificate {name}")
+        same(reply, "closed" if name in ("server", "mail", None) else "ok", f"Redis with the certificate {name}")
+
+
+def servers() -> None:
+    """Their certificate is only for servers. With the secret, they still forward and relay requests."""
+    sets = (*tls(client_ca=path("ca.pem")), f"node.access.cluster_secret_file={path('secret', 'a-secret-of-this-cluster')}")
+    a = Server(*sets, certificate="client")
+    a.create("orders", certificate="client")
+    b = Server(*sets, f"plugins.service.storage.metadata=[{a.url}]", certificate="client", config="storage")
+    for target in "/v1/tables/orders/items/k", "/v1/tables/orders":
+        shortly(target, lambda: b.http("GET", target, certificate="client").status == 200)
+        for proof in (), (("KVS-Server", "00" * 32),):
+            expect(a.http("GET", target, certificate="server", headers=proof), 403)
+    b.stop()
+    a.stop()
 
 
 def reloads(server: Server) -> None:
@@ -90,6 +104,7 @@ certify("client", "extendedKeyUsage=clientAuth")
 mutual = Server(*tls(client_ca=path("ca.pem")), certificate="client")
 mutual.create("orders", certificate="client")
 purposes(mutual)
+servers()
 reloads(mutual)
 versions(mutual)
 subscribers()

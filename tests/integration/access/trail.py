@@ -11,7 +11,7 @@ import subprocess
 import sys
 from typing import Any
 
-from world import TOKENS, Server, pair, path, same, tls, with_tokens, word
+from world import TOKENS, Server, certify, pair, path, same, tls, with_tokens, word
 import ports
 from harness import shortly
 from wire import check, expect
@@ -118,9 +118,10 @@ def failed_restores() -> None:
 
 def without_secret() -> None:
     """A client cannot pass for a server, nor name its own address."""
-    server = Server(*tls(client_ca=path("ca.pem")), *audit("open"), certificate="server")
+    certify("client", "extendedKeyUsage=clientAuth")
+    server = Server(*tls(client_ca=path("ca.pem")), *audit("open"), certificate="client")
     claims = (("KVS-Audited", "yes"), ("X-Forwarded-For", "192.0.2.1"))
-    expect(server.http("POST", "/v1/tables", {"name": "orders", "partitions": 1}, certificate="server", headers=claims), 201)
+    expect(server.http("POST", "/v1/tables", {"name": "orders", "partitions": 1}, certificate="client", headers=claims), 201)
     expect(server.http("DELETE", "/v1/tables/orders"), 403)
     expect(server.ask("POST", "/v1/peer/tables.drop", b"\1\1\1\5table\6orders\0", (("Content-Type", "application/vnd.kvs.peer"),)), 204)
     server.grpc("orders")
