@@ -26,13 +26,13 @@ static struct metadata_world *cluster(void **state)
 }
 
 /* Asks the state as a snapshot keeps it. */
-static void assert_ways(struct metadata_world *w, int separates, int rejoins, int is_unpacked)
+static void assert_ways(struct metadata_world *w, int rejoins, int is_unpacked)
 {
     char *text = state_save(&w->s);
 
     assert_int_equal(state_load(&w->s, kvs_slice_str(text), NULL), 0);
     free(text);
-    assert_int_equal(setting_get(&w->s, SETTING_SEPARATE_DATABASES), separates);
+    assert_int_equal(setting_get(&w->s, SETTING_SEPARATE_DATABASES), 1);
     assert_int_equal(setting_get(&w->s, SETTING_REMOVED_SERVERS_REJOIN), rejoins);
     assert_int_equal(state_table(&w->s, "t")->spec.packing == PACKING_NONE, is_unpacked);
 }
@@ -43,10 +43,10 @@ static void test_origin__from_0_3__keeps_its_ways(void **state)
     struct metadata_world *w = cluster(state);
 
     raise_to(w, KVS_LEVEL_PROOF, 0);
-    assert_ways(w, 1, 1, 1);
+    assert_ways(w, 1, 1);
     assert_int_equal(metadata_run(w, "{\"op\":\"table.drop\",\"name\":\"t\"}"), 0);
     metadata_table(w, 1, 1, NULL);
-    assert_ways(w, 1, 1, 0);
+    assert_ways(w, 1, 0);
 }
 
 /* Its programs have lived with 0.4, whichever release has founded it. */
@@ -55,9 +55,9 @@ static void test_origin__through_0_4__keeps_the_ways_of_that(void **state)
     struct metadata_world *w = cluster(state);
 
     raise_to(w, KVS_LEVEL_ENFORCED, 0);
-    assert_ways(w, 0, 0, 0);
+    assert_ways(w, 0, 0);
     raise_to(w, KVS_LEVEL_PROOF, 0);
-    assert_ways(w, 0, 0, 0);
+    assert_ways(w, 0, 0);
 }
 
 /* A table may be created in the moment before the level of a new cluster rises. */
@@ -66,7 +66,7 @@ static void test_origin__new_cluster__has_the_new_ways(void **state)
     struct metadata_world *w = cluster(state);
 
     raise_to(w, KVS_LEVEL_PROOF, KVS_LEVEL_PROOF);
-    assert_ways(w, 1, 0, 0);
+    assert_ways(w, 0, 0);
 }
 
 /* Any command of this release lifts the state, and a later one ends the former defaults. */
@@ -78,10 +78,10 @@ static void test_origin__lifted__has_the_same_defaults_from_their_level_on(void 
     assert_int_equal(
         metadata_run(w, "{\"op\":\"setting.set\",\"values\":{\"separate_databases\":0}}"), 0);
     assert_int_equal(w->s.level, KVS_FEATURE_FLOOR);
-    assert_ways(w, 0, 1, 1);
+    assert_ways(w, 1, 1);
     assert_int_equal(setting_get(&w->s, SETTING_REPAIR_AFTER), 0);
     raise_to(w, KVS_LEVEL_SAME_DEFAULTS, 0);
-    assert_ways(w, 0, 0, 1);
+    assert_ways(w, 0, 1);
     assert_int_equal(setting_get(&w->s, SETTING_REPAIR_AFTER), 15 * 60000);
 }
 

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
-  * The release that a cluster comes from. Below KVS_LEVEL_SAME_DEFAULTS, three defaults depend on
+  * The release that a cluster comes from. Below KVS_LEVEL_SAME_DEFAULTS, two defaults depend on
   * it, so a stored log needs it:
  *
  *   up to 0.3   removed_servers_rejoin is 1, and the existing tables get `packing: none`
- *   0.4         separate_databases is 0
  *   up to 0.5   repair_after is 0
  *
 * Releases before 0.5.0 do not record their founding, so a cluster comes from the last of them
@@ -22,9 +21,6 @@ uint32_t state_origin(const struct meta_state *s)
 
 uint64_t origin_default(const struct meta_state *s, enum meta_setting which)
 {
-    if (which == SETTING_SEPARATE_DATABASES) {
-        return state_origin(s) != KVS_LEVEL_ENFORCED;
-    }
     if (which == SETTING_REMOVED_SERVERS_REJOIN) {
         return state_origin(s) < KVS_LEVEL_ENFORCED;
     }

@@ -44,9 +44,9 @@ const struct setting_def SETTINGS[SETTING_COUNT] = {
         {"replica_move_bytes_per_second", "", 64u << 20, 0, INT64_MAX, 0,
          "bytes per second that a storage server reads to fill new replicas; 0: no limit"},
     [SETTING_SEPARATE_DATABASES] =
-        {"separate_databases", "", 1, 0, 1, 0,
-         "1: a token that is limited to some Redis databases can neither change the functions of "
-         "others nor get their notifications"},
+        {"separate_databases", "", 1, 1, 1, 0,
+         "always 1: a token that is limited to some Redis databases can neither change the "
+         "functions of others nor get their notifications"},
     [SETTING_REMOVED_SERVERS_REJOIN] =
         {"removed_servers_rejoin", "", 0, 0, 1, 0,
          "1: a storage server that was removed joins as a new one when it is restarted"},
@@ -75,11 +75,14 @@ uint64_t setting_default(const struct meta_state *s, enum meta_setting which)
     return s->level < KVS_LEVEL_SAME_DEFAULTS ? origin_default(s, which) : fallback;
 }
 
+int setting_is_set(const struct meta_state *s, enum meta_setting which)
+{
+    return s->settings[which] != UINT64_MAX && which != SETTING_SEPARATE_DATABASES;
+}
+
 uint64_t setting_get(const struct meta_state *s, enum meta_setting which)
 {
-    uint64_t v = s->settings[which];
-
-    return v == UINT64_MAX ? setting_default(s, which) : v;
+    return setting_is_set(s, which) ? s->settings[which] : setting_default(s, which);
 }
 
 uint64_t settings_horizon_ms(const struct meta_state *s)
@@ -148,6 +151,10 @@ int setting_parse(const struct setting_def *def, const json_t *value, uint64_t *
 
     if (rc != 0) {
         return rc;
+    }
+    if (v != def->min && def->min == def->max) {
+        return kvs_err(err, KVS_EINVAL, "'%s' is always %" PRIu64 ": leave it out", def->name,
+                       def->min);
     }
     if (v < def->min || v > def->max) {
         if (strcmp(def->unit, "ms") == 0) {

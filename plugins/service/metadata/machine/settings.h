@@ -50,6 +50,8 @@ void settings_replace(struct meta_state *s, const uint64_t wanted[META_SETTING_M
 /* The value of a setting that is not set. With s->short_leases, heartbeats are frequent, and a
  * lease lasts for a few of them. Some follow the origin of the cluster. */
 uint64_t setting_default(const struct meta_state *s, enum meta_setting which);
+/* A stored value of separate_databases does not count. */
+int setting_is_set(const struct meta_state *s, enum meta_setting which);
 uint64_t setting_get(const struct meta_state *s, enum meta_setting which);
 /* The index of the setting, or -1. */
 int setting_find(const char *name);

@@ -6,7 +6,7 @@ import json
 import subprocess
 
 import pytest
-from world import PATIENT, Client, Error, Server, shortly, wire
+from world import PATIENT, Client, Server, shortly, wire
 
 RIGHTS = {
     "admin": ("admin", "*"),
@@ -328,19 +328,7 @@ def test_the_status_names_a_full_table(server, red):
         shortly("it has room again", lambda: not is_named("red"))
 
 
-@pytest.mark.usefixtures("libraries")
-def test_the_former_way_shares_both(server, admin, blue, red):
-    admin.gives("OK", "CONFIG", "SET", "notify-keyspace-events", "KA")
-    wire.expect(
-        server.call("admin", "PATCH", "/v1/configuration", {"separate_databases": 0}),
-        200,
-    )
-    shortly("functions need database 0", lambda: isinstance(load(red, "red"), Error))
-    shortly(
-        "they are shared",
-        lambda: load(blue, "new") == b"lib" and admin("FCALL", "owner", 0) == b"new",
-    )
-    red.gives([], "FUNCTION", "LIST")
-    shortly(
-        "all hear the notifications", lambda: heard_first(server, "blue") != b"news"
-    )
+def test_databases_cannot_be_joined(server):
+    for value, status in (0, 400), (1, 200), (None, 200):
+        body = {"separate_databases": value}
+        wire.expect(server.call("admin", "PATCH", "/v1/configuration", body), status)
