@@ -49,7 +49,7 @@ int kvs_credential_tables_ok(struct kvs_slice tables)
     return tables.len > 0;
 }
 
-int kvs_table_in(const char *globs, struct kvs_slice table)
+static int globs_match(const char *globs, struct kvs_slice table)
 {
     char name[257], glob[257];
 
@@ -65,6 +65,47 @@ int kvs_table_in(const char *globs, struct kvs_slice table)
             return 1;
         }
         p += n;
+    }
+    return 0;
+}
+
+static int is_listed(const char *globs, struct kvs_slice table)
+{
+    for (struct kvs_slice left = kvs_slice_str(globs); left.len > 0;) {
+        if (kvs_slice_eq(kvs_list_next(&left, ','), table)) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* NAME for NAME_replaced or NAME_replaced-2; otherwise the result is empty. */
+static struct kvs_slice name_replaced(struct kvs_slice name)
+{
+    static const char SUFFIX[] = "_replaced";
+    size_t end = name.len, len = sizeof SUFFIX - 1;
+
+    while (end > 0 && name.ptr[end - 1] >= '0' && name.ptr[end - 1] <= '9') {
+        end--;
+    }
+    end = end > 0 && end < name.len && name.ptr[end - 1] == '-' ? end - 1 : name.len;
+    if (end <= len || memcmp(name.ptr + end - len, SUFFIX, len) != 0) {
+        return kvs_slice(NULL, 0);
+    }
+    return kvs_slice(name.ptr, end - len);
+}
+
+/* A restore names the table that it replaces, so a wildcard may match that name by accident. Such a
+ * table is covered only together with its former name, unless its own is spelt out. */
+int kvs_table_in(const char *globs, struct kvs_slice table)
+{
+    while (globs_match(globs, table)) {
+        struct kvs_slice former = name_replaced(table);
+
+        if (former.len == 0 || is_listed(globs, table)) {
+            return 1;
+        }
+        table = former;
     }
     return 0;
 }

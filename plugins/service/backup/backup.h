@@ -4,6 +4,7 @@
 #ifndef SERVICE_BACKUP_H
 #define SERVICE_BACKUP_H
 
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <semaphore.h>
 #include <stdatomic.h>
@@ -311,6 +312,21 @@ int ask_here(struct archiver *a, const char *method, uint32_t timeout_ms,
 void ask_cancel(struct archiver *a); /* on the loop */
 
 /* ---- on the queue ---------------------------------------------------------------------------- */
+
+/* For an element of the option `tables`. Unlike a token, it goes only by the present name. */
+static inline int pattern_matches(const char *patterns, const char *name)
+{
+    for (struct kvs_slice left = kvs_slice_str(patterns); left.len > 0;) {
+        struct kvs_slice one = kvs_list_next(&left, ',');
+        char pattern[257];
+
+        (void)snprintf(pattern, sizeof pattern, "%.*s", (int)one.len, one.ptr);
+        if (fnmatch(pattern, name, 0) == 0) {
+            return 1;
+        }
+    }
+    return 0;
+}
 
 /* turn.c. Sets a->outcome and a->next_turn_ns. */
 void turn_run(struct archiver *a);

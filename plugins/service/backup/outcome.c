@@ -93,7 +93,7 @@ static const char *pattern_unmatched(const struct archiver *a)
         const struct table *t = a->tables;
         size_t count = 0;
 
-        for (; t != NULL && !kvs_table_in(pattern, kvs_slice_str(t->series.table)); t = t->next) {
+        for (; t != NULL && !pattern_matches(pattern, t->series.table); t = t->next) {
             count++;
         }
         if (t == NULL && count < json_array_size(json_object_get(a->map, "tables"))) {

@@ -41,7 +41,7 @@ static int is_chosen(const struct archiver *a, const char *name)
     const struct kvs_str_list *patterns = &a->conf->tables;
     uint64_t i = 0;
 
-    while (i < patterns->count && !kvs_table_in(patterns->items[i], kvs_slice_str(name))) {
+    while (i < patterns->count && !pattern_matches(patterns->items[i], name)) {
         i++;
     }
     return patterns->count == 0 || i < patterns->count;
