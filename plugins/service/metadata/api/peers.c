@@ -3,6 +3,7 @@
  * Requests of storage servers to the metadata leader: registration, heartbeats, ISR changes. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "metadata.h"
 
@@ -118,6 +119,15 @@ static uint64_t tick_left_ms(const struct metadata *self, const json_t *body)
                : 0;
 }
 
+/* Whether the server comes back with the data directory that it had. */
+static int has_known_disk(const struct metadata *self, const json_t *body)
+{
+    const struct meta_node *n = state_node(&self->view->state, id_of(body), NULL);
+    const char *disk = json_string_value(json_object_get(body, "disk"));
+
+    return n != NULL && (n->disk == 0 || disk == NULL || strtoull(disk, NULL, 16) == n->disk);
+}
+
 static void register_on_leader(struct metadata *self, struct kvs_request *req)
 {
     json_t *body = metadata_body(self, req), *command;
@@ -128,7 +138,8 @@ static void register_on_leader(struct metadata *self, struct kvs_request *req)
         return;
     }
     if (!rebuild_admit(self, req, body) || !levels_admit(self, req, id_of(body), body) ||
-        !setback_admit(self, req, body)) {
+        !setback_admit(self, req, body) ||
+        (!has_known_disk(self, body) && !checkups_admit(self, req, id_of(body), body))) {
         json_decref(body);
         return;
     }

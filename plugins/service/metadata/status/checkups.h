@@ -13,6 +13,7 @@
 
 #include "machine/state.h"
 
+struct kvs_request;
 struct metadata;
 
 struct checkups {
@@ -37,6 +38,10 @@ int checkups_are_due(const struct metadata *self);
 const json_t *checkup_of(const struct metadata *self, const char *id);
 /* The last one in this term, also of a server that is down or cut off; or NULL. */
 const json_t *checkup_latest(const struct metadata *self, const char *id);
+/* For a server that joins with this body, and an empty data directory. Returns 0 after refusing it,
+ * because it would be the only one without an encryption key. */
+int checkups_admit(struct metadata *self, struct kvs_request *req, const char *id,
+                   const json_t *body);
 int checkup_has_plugin(const json_t *checkup, const char *kind, const char *name);
 void checkups_suggest(json_t *list, const struct metadata *self);
 int names_have(const json_t *names, const char *name);
