@@ -191,7 +191,8 @@ def test_backups(c):
     c.site.environment["URL"] = c.balancer.url
     wait_for_archive(c, "redis-0", c.record_moment())  # one backup at a time
     again = 'command kvsctl "$@" || { [ $? = 6 ] && command kvsctl "$@" --within 1m; }'
-    c.sh(f"kvsctl() {{ {again}; }}")  # on a busy machine, a backup asks for that
+    plain = '[ "$1" != backup ] || set -- "$@" --unencrypted'  # as the page says
+    c.sh(f"kvsctl() {{ {plain}; {again}; }}")  # a busy machine needs --within
     c.follow(*page.with_blocks(), page=page)
     assert c.items("orders") == c.items("orders-3") == {"42": "paid"}
 

@@ -88,7 +88,7 @@ def replace_table(w: World, rng: Random) -> None:
     if rng.random() < 0.5:
         source = "monday"
         start_anew()
-        w.kvsctl("backup", source, name, is_done=start_anew)
+        w.kvsctl("backup", source, name, "--unencrypted", is_done=start_anew)
     else:
         moment = w.record_moment(table)
         source = wait_for_archive(w, name, moment)

@@ -166,7 +166,7 @@ def go_back_to_backup(w: World, rng: Random) -> None:
         return False
 
     start_anew()
-    w.kvsctl("backup", "monday", table.name, is_done=start_anew)
+    w.kvsctl("backup", "monday", table.name, "--unencrypted", is_done=start_anew)
     delete(w, table.name)
     restore(w, "monday", table.name, table.name, "--partitions", rng.choice([1, 5]))
     w.tables[table.name] = table

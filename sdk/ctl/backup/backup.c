@@ -81,6 +81,43 @@ static enum outcome choose_tables(struct backup *b)
     return i > 0 ? DONE : fail(ctl, MISSING, "%s has no tables to back up", cluster_name(ctl));
 }
 
+static int has_keys(const json_t *server)
+{
+    return json_array_size(json_object_get(server, "keys")) > 0;
+}
+
+/* One server with a key is enough. A new metadata leader does not know their keys yet, so this also
+ * asks the server that it talks to. */
+static enum outcome check_encryption(struct ctl *ctl)
+{
+    const json_t *nodes, *node;
+    int is_encrypted;
+    size_t i;
+
+    if (keys_given(ctl) != NULL && option_set(ctl, "unencrypted")) {
+        return fail(ctl, MISUSED, "give either a key or --unencrypted, not both");
+    }
+    if (keys_given(ctl) != NULL || option_set(ctl, "unencrypted")) {
+        return DONE;
+    }
+    nodes = json_object_get(ctl_get(ctl, "/v1/nodes"), "nodes");
+    if (nodes == NULL) {
+        return ctl->outcome;
+    }
+    is_encrypted = has_keys(ctl_peek(ctl, NULL, "/v1/encryption", ctl->timeout_ms));
+    json_array_foreach(nodes, i, node)
+    {
+        is_encrypted |= has_keys(node);
+    }
+    if (is_encrypted) {
+        return fail(ctl, MISUSED,
+                    "%s encrypts its data, but this backup would be readable. Give a key with "
+                    "--key-file or --key-command, or add --unencrypted",
+                    cluster_name(ctl));
+    }
+    return DONE;
+}
+
 /* ---- files ----------------------------------------------------------------------------------- */
 
 static enum outcome cannot_write(const struct backup *b, size_t table, int e)
@@ -210,6 +247,7 @@ static enum outcome backup_run(struct ctl *ctl)
     enum outcome how = keys_load(ctl);
 
     how = how == DONE ? choose_tables(&b) : how;
+    how = how == DONE ? check_encryption(ctl) : how;
     how = how == DONE ? make_folder(&b) : how;
     if (how != DONE) {
         return how;
@@ -239,6 +277,7 @@ static enum outcome backup_run(struct ctl *ctl)
 static const struct option_row OPTIONS[] = {
     {"within", "1s", "how far apart the copies of the partitions may be taken", OPTION_DURATION},
     OPTIONS_KEYS,
+    {"unencrypted", NULL, "write plain text, although the cluster is encrypted", OPTION_FLAG},
     {NULL, NULL, NULL, 0},
 };
 

@@ -13,7 +13,7 @@ from servers import RAFT, WAL, Cluster, Server, copy, filled, kill, kvsctl, name
 
 def says_what_is_wrong(s: Server, backup: str) -> None:
     """Nothing takes the table without a leader for an empty one, or waits for it in silence."""
-    command = s.kvsctl_words("backup", backup + "2", "-o", "table")
+    command = s.kvsctl_words("backup", backup + "2", "--unencrypted", "-o", "table")
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as waiting:
         until("no other reason", lambda: s.reasons() == {("lost/0", "no_leader")})
         for words in ["tables"], ["tables", "show", "lost"], ["tables", "delete", "lost"]:
@@ -27,7 +27,7 @@ def only_copy():
     """One partition is lost. It serves nothing, also after restarts, until that is accepted; the others go on."""
     with Cluster(1) as c:
         s, = filled(c, "lost", "other")
-        kvsctl(s, "backup", c.folder + "/backup")
+        kvsctl(s, "backup", c.folder + "/backup", "--unencrypted")
         s.snapshot()
         s.stop()
         for path in glob.glob(s.data + "/journal/*.seg") + glob.glob(s.data + "/snapshots/00000001*"):
@@ -148,7 +148,7 @@ def all_metadata():
     """Without any copy of the metadata, and without the map of a later release, a backup fills a new cluster."""
     with Cluster(1) as c:
         s, = filled(c, "t")
-        kvsctl(s, "backup", c.folder + "/backup")
+        kvsctl(s, "backup", c.folder + "/backup", "--unencrypted")
         s.stop()
         shutil.rmtree(s.data + "/consensus")
         os.remove(s.data + "/cluster-map")

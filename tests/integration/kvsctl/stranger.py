@@ -25,6 +25,8 @@ class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         if self.path == "/v1/tables":
             self.answer(200, {"tables": [TABLE]})
+        elif self.path == "/v1/nodes":
+            self.answer(200, {"nodes": []})
         elif "/backup?" in self.path:
             self.answer(200, {"key": "what the server likes"})
         else:

@@ -66,3 +66,16 @@ def test_storage_server_without_a_key_cannot_join(cluster: NewCluster) -> None:
     b.cluster.stack.callback(b.kill)
     until("it is refused", lambda: "'b' has no key" in b.log())
     assert a.ask("GET", "/v1/nodes/b")[0] == 404
+
+
+def test_backup_needs_a_key_or_consent(cluster: NewCluster, tmp_path: Path) -> None:
+    (s,) = cluster(1, has_keys=True).servers
+    s.start()
+    s.cluster.create("orders")
+    key = "--key-file", s.data + ".keys"
+    status, said = s.ctl("backup", str(tmp_path / "a"))
+    assert status == 2 and "--unencrypted" in said, said
+    assert s.ctl("backup", str(tmp_path / "a"), *key, "--unencrypted")[0] == 2
+    assert not (tmp_path / "a").exists()
+    s.kvsctl("backup", tmp_path / "a", *key)
+    s.kvsctl("backup", tmp_path / "b", "--unencrypted")
