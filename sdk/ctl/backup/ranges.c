@@ -2,6 +2,7 @@
  *
  * Finds out which moments an archive has, and which series a restore needs; see archived.h. */
 #include <errno.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "backup/archived.h"
@@ -235,6 +236,81 @@ enum outcome ranges_survey(struct archive *a)
         how = range_survey(a, &a->ranges[i]);
     }
     return how;
+}
+
+/* ---- keys ------------------------------------------------------------------------------------ */
+
+/* The last time at which a chain has used a key that was not given; or 0. */
+static uint64_t locked_until(const struct archive *a, const struct chain *c)
+{
+    uint64_t last_ms = 0;
+
+    for (const struct stretch *s = c->stretches; s <= chain_last(c); s++) {
+        const json_t *all =
+            json_object_get(json_object_get(a->progress, s->series.cluster), "series");
+        char name[ARCHIVE_SERIES_SIZE];
+        json_t *keys = json_object_get(json_object_get(all, series_name(&s->series, name)), "keys");
+        const char *text;
+        json_t *unused;
+
+        json_object_foreach(keys, text, unused)
+        {
+            uint64_t id = strtoull(text, NULL, 16);
+
+            if (id != 0 && id != KVS_KEY_UNKNOWN && !kvs_key_is_stored(a->store->keys, id) &&
+                u_of(keys, text) > last_ms) {
+                last_ms = u_of(keys, text);
+            }
+        }
+    }
+    return last_ms;
+}
+
+/* Damage is for a restore to report, which may then use another backup. */
+static int file_try(struct archive *a, const char *path, struct kvs_error *err)
+{
+    json_t *head = NULL;
+    int rc = archive_get(a->store, path, &head, NULL, err);
+
+    json_decref(head);
+    return rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT ? 0 : rc;
+}
+
+/* The cluster's file may not know all keys, so this also tries the files of a backup. */
+static int backup_try(struct archive *a, const struct chain *c, size_t i, struct kvs_error *err)
+{
+    const struct series *s = &chain_stretch(c, i)->series;
+    struct archive_backup b = chain_backup(c, i);
+    char path[STORE_NAME_SIZE];
+    int rc;
+
+    if (b.begun_ms <= locked_until(a, c)) {
+        return KVS_ENOKEY;
+    }
+    rc = file_try(a, series_manifest(s, &b, path), err);
+    return rc != 0 ? rc : file_try(a, series_changes(s, b.first, path), err);
+}
+
+enum outcome range_unlocked(struct archive *a, struct range *r, int *ret_is_cut)
+{
+    size_t first = 0, count = chain_backup_count(&r->chain);
+    struct kvs_error err = {0};
+    uint64_t from_ms;
+    int rc = 0;
+
+    while (r->from_ms != 0 && a->store->is_encrypted && first < count &&
+           (rc = backup_try(a, &r->chain, first, &err)) == KVS_ENOKEY) {
+        first++;
+    }
+    if (rc != 0 && rc != KVS_ENOKEY) {
+        return archive_fail(a, rc, &err);
+    }
+    from_ms = chain_backup(&r->chain, first).finished_ms;
+    if (first > 0 && (from_ms == 0 || from_ms > r->from_ms)) {
+        r->from_ms = from_ms <= r->until_ms ? from_ms : 0;
+        *ret_is_cut = 1;
+    }
+    return DONE;
 }
 
 /* ---- choosing -------------------------------------------------------------------------------- */

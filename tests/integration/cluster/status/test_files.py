@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: MIT
 """Files that are spoilt under a running server, and archives that lose their worth."""
+import json
 import os
 import secrets
 import shutil
 import signal
+import time
 from pathlib import Path
 
 import pytest
@@ -57,6 +59,17 @@ def assert_restarts_and_restores(s):
     archived(s, "orders")
 
 
+def assert_offered_points_open(s):
+    key = "--key-file", s.data + ".keys"
+    rows = s.kvsctl("archive", "status", s.archive, *key).stdout.splitlines()
+    points = [row["from"] for row in map(json.loads, rows) if "from" in row]
+    assert points
+    for ms in points:
+        at = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(ms // 1000))
+        words = "orders=copy", "--dry-run", "--at", f"{at}.{ms % 1000:03}Z"
+        s.kvsctl("restore", s.archive, *words, *key)
+
+
 def test_key_that_is_put_back_is_all_that_is_needed(server):
     server.set_keys(new_key())
     reason(server, "key_missing", "could not restart")
@@ -75,6 +88,7 @@ def test_rewrite_saves_data_whose_key_is_lost(server, is_split):
     assert status == 1 and "--drop-history" in said, said
     status, said = server.ctl(*advice.split("kvsctl ")[1].split())
     assert status == 0, said
+    assert_offered_points_open(server)
     assert_restarts_and_restores(server)
 
 
