@@ -110,7 +110,8 @@ static const char *set_number(const struct kvs_opt *opt, const char *text, void 
 const char *kvs_opt_set(const struct kvs_opt *opt, const char *text, void *conf,
                         char wrong[KVS_WRONG_SIZE])
 {
-    static const char *const BOOLS[] = {"false", "true", NULL};
+    /* The spellings of YAML 1.2, in pairs. */
+    static const char *const BOOLS[] = {"false", "true", "False", "True", "FALSE", "TRUE", NULL};
     void *field = (char *)conf + opt->offset;
     char range[KVS_RANGE_SIZE], guess[KVS_GUESS_SIZE];
     int i, n;
@@ -120,6 +121,7 @@ const char *kvs_opt_set(const struct kvs_opt *opt, const char *text, void *conf,
     case KVS_OPT_ENUM:
         i = kvs_word_index(kvs_slice_str(text), opt->type == KVS_OPT_BOOL ? BOOLS : opt->choices);
         if (i >= 0) {
+            i = opt->type == KVS_OPT_BOOL ? i % 2 : i;
             memcpy(field, &i, sizeof i);
             return NULL;
         }

@@ -191,6 +191,7 @@ static void test_options__wrong_values__are_said_with_place_bounds_and_a_guess(v
         {"{id: x, count: -6}", "1:19: error: p.count: '-6' is out of range (-5 to 1000)"},
         {"{id: x, count: 9223372036854775808}",
          "1:19: error: p.count: '9223372036854775808' is not a whole number"},
+        {"{id: x, on: tRUE}", "1:16: error: p.on: 'tRUE' must be true or false"},
         {"{id: x, on: yes}", "1:16: error: p.on: 'yes' must be true or false"},
         {"{id: x, timing: {mode: alway}}",
          "1:27: error: p.timing.mode: 'alway' is none of always, interval, os. Did you mean "

@@ -209,3 +209,10 @@ def test_only_the_default_nesting_is_accepted(
     done = subprocess.run(words, capture_output=True, text=True)
     assert done.returncode == status
     assert ("Remove this setting" in done.stderr) == (status == 2)
+
+
+@pytest.mark.parametrize("word", ["True", "TRUE", "False", "FALSE"])
+def test_booleans_have_the_spellings_of_yaml(source, build, word):
+    words = [build / "bin/kvsd", "-c", source / "etc/standalone.yaml", "--print-config"]
+    said = subprocess.check_output([*words, "--set", f"node.huge_pages={word}"])
+    assert f"node.huge_pages: {word.lower()} " in said.decode()
