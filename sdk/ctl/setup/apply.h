@@ -150,8 +150,9 @@ struct readiness {
     const json_t *restart_needed; /* the paths of settings */
 };
 
-/* The one address on which the server listens, or NULL. The name of the machine may lead elsewhere
- * here: Debian gives it the address 127.0.1.1. */
+/* An address of this machine at which the server listens; NULL without --listen. The name of the
+ * machine may lead elsewhere here: to 127.0.1.1 on Debian, or to a router that does not pass the
+ * machine's own connections back. */
 const char *own_address(const struct applying *a);
 /* Asks /readyz, with the ca.pem of that folder. Prints nothing. */
 struct readiness machine_ask(const struct applying *a, const char *ca_folder, const char *machine);

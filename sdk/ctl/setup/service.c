@@ -35,7 +35,13 @@ const char *own_address(const struct applying *a)
     unsigned char address[16];
     unsigned len = ip_parse(listen, address);
 
-    return len > 0 && memcmp(address, ANY, len) != 0 ? listen : NULL;
+    if (len == 0) {
+        return NULL;
+    }
+    if (memcmp(address, ANY, len) != 0) {
+        return listen;
+    }
+    return strchr(listen, ':') != NULL ? "::1" : "127.0.0.1";
 }
 
 struct readiness machine_ask(const struct applying *a, const char *ca_folder, const char *machine)
