@@ -50,7 +50,7 @@ void quorum_count(const json_t *quorum, uint64_t *ret_voters, uint64_t *ret_onli
 
 /* ---- nodes.c, jobs.c, partitions.c ----------------------------------------------------------- */
 
-/* Fills the cells for a storage server: id, rack, state, leads, holds, memory, ops/s, behind. A
+/* Fills the cells for a storage server: id, zone, state, leads, holds, memory, ops/s, behind. A
  * cell is NULL if the server does not report the value. Returns the mark of the server. */
 char node_cells(struct ctl *ctl, const json_t *map, const json_t *node, const char **cells);
 /* Shows the progress of a job until it ends, then prints `done`. */

@@ -61,7 +61,7 @@ static enum outcome list_run(struct ctl *ctl)
     if (map == NULL) {
         return ctl->outcome;
     }
-    table_begin(&t, ctl, "SERVER|RACK|STATE|>LEADS|>HOLDS|>MEMORY|>OPS/S|>BEHIND|VERSION");
+    table_begin(&t, ctl, "SERVER|ZONE|STATE|>LEADS|>HOLDS|>MEMORY|>OPS/S|>BEHIND|VERSION");
     json_array_foreach(nodes, i, n)
     {
         char mark = node_cells(ctl, map, n, cells);
@@ -142,7 +142,7 @@ static enum outcome show_run(struct ctl *ctl)
     (void)printf("%s of %s is %s. It leads %s and holds %s.\n\n", id, cluster_name(ctl), cells[2],
                  plural(ctl, standing_of(map, id).leads, "partition", "partitions"), cells[4]);
     put_fact(ctl, "endpoints", list_text(ctl, json_object_get(node, "endpoints"), NULL, " "));
-    put_fact(ctl, "rack", cells[1]);
+    put_fact(ctl, "zone", cells[1]);
     put_fact(ctl, "version", s_of(node, "version"));
     put_fact(ctl, "since", time_text(ctl, u_of(node, "registered_at")));
     put_fact(ctl, "memory",
