@@ -16,3 +16,18 @@ def test_a_new_plugin_waits_for_the_upgrade(source, build):
         a.start("plugins.procedure.transfer={}")
         healthy(a)
         until("the advice warns of the older servers", is_led_by_a)
+
+
+def test_an_upgraded_server_only_lacks_the_setting(source, build):
+    def is_led_by_a():
+        a.ctl("quorum", "transfer", "a")
+        return suggestion(a, "plugins_differ", "on a")["advice"].startswith("add ")
+
+    transfer = "plugins.procedure.transfer={}"
+    with SmallCluster(3, transfer, version=release(LAST_RELEASE)) as c:
+        a = c.servers[0]
+        healthy(a)
+        a.stop()
+        c.source, a.build, c.settings = str(source), str(build), ()
+        a.start()
+        until("the advice is to add the plugin", is_led_by_a)
