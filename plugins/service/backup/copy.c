@@ -63,7 +63,7 @@ static int begin_partition(struct archiver *a, struct table *t, struct kvs_error
     json_t *begun = rc != 0 ? NULL : json_loadb(a->ask.reply.ptr, a->ask.reply.len, 0, NULL);
 
     (void)snprintf(c->cursor, sizeof c->cursor, "%s", archive_text(begun, "cursor"));
-    c->is_waiting = a->ask.is_taken;
+    c->is_waiting = rc != 0 && a->ask.is_taken;
     c->leader_epoch = archive_number(begun, "leader_epoch");
     c->offset = archive_number(begun, "offset");
     c->first_piece = c->piece;

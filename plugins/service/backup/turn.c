@@ -405,12 +405,13 @@ static void take_backups(struct archiver *a, uint64_t slice_ms)
     while (can_work(a) && kvs_mono_ns(a->host) < deadline_ns && (t = copy_choose(a)) != NULL) {
         int rc = copy_step(a, t, &err);
 
-        if (rc != 0 && !was_deleted(a, t, rc)) {
+        /* To wait for another backup is no failure. If that lasts, the archive becomes late. */
+        if (rc != 0 && !t->copy.is_waiting && !was_deleted(a, t, rc)) {
             (void)kvs_err_wrap(&err, "backup of %s", t->series.table);
             note_failure(a, JOB_COPY, rc, &err);
         }
     }
-    for (t = a->tables; t != NULL && !t->copy.has_failed; t = t->next) {
+    for (t = a->tables; t != NULL && (!t->copy.has_failed || t->copy.is_waiting); t = t->next) {
     }
     if (t == NULL) {
         a->errors[JOB_COPY].code = 0;

@@ -87,10 +87,11 @@ def test_backup_on_request_waits_for_another_backup(cluster, bucket):
     cursor = s.must("POST", path)["cursor"]
     words = s.kvsctl_words("archive", "backup", "orders", "--timeout", "2s")
     with subprocess.Popen(words) as command:
-        until("it is refused", lambda: "another backup" in archive().get("error", ""))
-        assert "failing" not in report(s)["orders"]
         with pytest.raises(subprocess.TimeoutExpired):
             command.wait(3)
+        assert "error" not in archive()
+        assert "failing" not in report(s)["orders"]
+        s.kvsctl("archive", "status")
         s.must("DELETE", f"{path}&cursor={cursor}")
         assert command.wait(WAIT_S) == 0
     assert len(files(bucket, "/backups/")) == 2
