@@ -167,6 +167,24 @@ static int is_replaced(const struct archiver *a, const struct table *t, const st
                : archive_number(progress, "until") + a->conf->keep_ms <= kvs_now_ms(a->host);
 }
 
+/* For a table that this server does not archive: whether another one may continue the series. */
+static int may_go_on(const struct archiver *a, const struct series *s, const json_t *progress)
+{
+    const json_t *definition;
+    size_t i;
+
+    if (archive_number(progress, "until") + a->conf->keep_ms <= kvs_now_ms(a->host)) {
+        return 0;
+    }
+    json_array_foreach(json_object_get(a->map, "tables"), i, definition)
+    {
+        if (archive_number(definition, "id") == s->table_id) {
+            return strcmp(archive_text(definition, "name"), s->table) == 0;
+        }
+    }
+    return 0;
+}
+
 static int prune_series(struct archiver *a, const char *name, uint64_t deadline_ns,
                         struct kvs_error *err)
 {
@@ -182,6 +200,9 @@ static int prune_series(struct archiver *a, const char *name, uint64_t deadline_
     while (t != NULL && s.table_id != t->series.table_id &&
            !series_precedes(&s, &t->series, t->definition)) {
         t = t->next;
+    }
+    if (t == NULL && may_go_on(a, &s, json_object_get(a->progress, name))) {
+        return 0;
     }
     if (t != NULL && !is_replaced(a, t, &s, json_object_get(a->progress, name))) {
         return is_same_table(&t->series, &s) && s.number == t->series.number

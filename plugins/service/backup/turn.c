@@ -141,8 +141,8 @@ static int table_exists(const struct archiver *a, const char *name)
 }
 
 /* Another server may have read a table for longer than this one, without knowing yet that the table
- * was then deleted. Its entry must not bring the table back. A series also ends if this server no
- * longer archives the table, but then the other server is right to continue it. */
+ * was then deleted. Its entry must not bring the table back. A series also ends if nobody has
+ * archived the table for `keep`, but then the other server is right to continue it. */
 static void keep_ended(const struct archiver *a, const char *name, json_t *other)
 {
     const json_t *own = json_object_get(a->progress, name);

@@ -155,18 +155,19 @@ def test_damaged_table_fails_alone(cluster, bucket):
     assert "to write" in said and "in TMPDIR" in said, said
 
 
+def series(bucket, table):
+    (name,) = files(bucket, "clusters/")
+    text = subprocess.check_output(["lz4", "-dc"], input=bucket.objects[name])
+    head = json.loads(text)
+    (entry,) = (v for k, v in head["series"].items() if k.startswith(table + "."))
+    return name, head, entry
+
+
 def continued_by_another_writer(bucket, table):
     """Lets the server merge a later entry for a series that it has ended. Returns the result."""
 
-    def series():
-        (name,) = files(bucket, "clusters/")
-        text = subprocess.check_output(["lz4", "-dc"], input=bucket.objects[name])
-        head = json.loads(text)
-        (entry,) = (v for k, v in head["series"].items() if k.startswith(table + "."))
-        return name, head, entry
-
     def merged():
-        name, head, entry = series()
+        name, head, entry = series(bucket, table)
         if entry["until"] == later:
             return "by_hand" not in head and entry
         del entry["ended"]
@@ -175,8 +176,8 @@ def continued_by_another_writer(bucket, table):
         bucket.objects[name] = subprocess.check_output(["lz4", "-c"], input=text)
         return False
 
-    until("the series has ended", lambda: "ended" in series()[2])
-    later = series()[2]["until"] + 1
+    until("the series has ended", lambda: "ended" in series(bucket, table)[2])
+    later = series(bucket, table)[2]["until"] + 1
     return until("the server has merged the entries", merged)
 
 
@@ -195,8 +196,12 @@ def test_a_server_with_fewer_tables_lets_another_continue_the_rest(cluster, buck
     fill(s, "users", range(5), partitions=1)
     archived(s)
     s.stop()
-    archiving(s.cluster, bucket, tables=["orders"])
+    archiving(s.cluster, bucket, tables=["orders", "gone"])
     started(s.cluster)
-    assert "ended" not in continued_by_another_writer(bucket, "users")
+    fill(s, "gone", range(5), partitions=1)
+    until("it is archived", lambda: "from" in report(s).get("gone", {}))
+    s.must("DELETE", "/v1/tables/gone")
+    until("it has pruned", lambda: "ended" in series(bucket, "gone")[2])
+    assert "ended" not in series(bucket, "users")[2]
     said = s.ctl("restore", *words, "--dry-run", "-o", "table")[1]
-    assert "users" in said and "left out" not in said, said
+    assert "2 tables can be" in said and "users is left out" not in said, said
