@@ -209,6 +209,8 @@ static const struct kvs_answer OPENAPI_ANSWERS[] = {
     KVS_ANSWER(200, JSON, NULL, NULL, "The OpenAPI description of this server.")};
 static const struct kvs_answer PLUGINS_ANSWERS[] = {
     KVS_ANSWER(200, JSON, "Plugins", NULL, "Loaded plugins.")};
+static const struct kvs_answer CHECKUP_ANSWERS[] = {
+    KVS_ANSWER(200, JSON, NULL, NULL, "Its plugins, the ids of its keys, and what it has found.")};
 
 static const struct kvs_method METHODS[] = {
     KVS_METHOD("host.health", GET, "/healthz", NONE, handle_healthz, KVS_ANSWERS(HEALTH_ANSWERS),
@@ -226,6 +228,8 @@ static const struct kvs_method METHODS[] = {
                KVS_ANSWERS(PLUGINS_ANSWERS),
                .summary = "Get the settings and versions of the server and its plugins, with the "
                           "origin of each setting"),
+    KVS_METHOD("host.checkup", NONE, NULL, PEER, kvs__look_handle, KVS_ANSWERS(CHECKUP_ANSWERS),
+               .summary = "Check now whether the server could restart with its files"),
     KVS_METHOD("health.front", NONE, "", NONE, handle_probe, KVS_ANSWERS(READY_ANSWERS),
                .summary = "Check health and readiness on a separate address"),
 };

@@ -182,3 +182,20 @@ def test_a_yes_costs_nothing_and_a_no_is_needed(cluster):
                 s.runs() or s.start()
     for table in c.items:
         until("all items", lambda: c.serves(c.any(), table))
+
+
+@pytest.mark.parametrize("has_command", [False, True])
+def test_a_loss_counts_at_once(cluster, tmp_path, has_command):
+    vault = tmp_path / "keys"
+    vault.write_text(key := "ab" * 32)
+    setting = f"key_command=[cat,{vault}]" if has_command else f"key_file={vault}"
+    c = cluster(3, "node.encryption." + setting, "node.reload_interval=1h")
+    for s in c.servers:
+        s.start()
+    filled(c, "single", partitions=3, replication_factor=1)
+    for name in "abc":
+        allowed(c, name)
+        vault.write_text("cd" * 32)
+        assert (name, "no_return") in codes(ask(c, name)["reasons"])
+        vault.write_text(key)
+        assert (name, "no_return") not in codes(ask(c, name)["reasons"])
