@@ -1,10 +1,13 @@
 {{- /* SPDX-License-Identifier: MIT
 
 The settings of each kind of server, which kvsd merges over the file for that kind in the image,
-/etc/kvs/KIND.yaml. When toYaml fails, it returns nothing. */ -}}
+/etc/kvs/KIND.yaml. When toYaml fails, it returns nothing. It takes U+0085, U+2028 and U+2029 for
+line breaks, so settings with those are written as JSON, which can escape them. */ -}}
 {{- define "kvs.settings" -}}
-{{- mustMergeOverwrite (include "kvs.settings.common" . | fromYaml) (include (printf "kvs.settings.%s" .kind) .root | fromYaml)
-      .values.settings | toYaml | required (printf "%s.settings has a control character that Helm cannot write" .kind) }}
+{{- $all := mustMergeOverwrite (include "kvs.settings.common" . | fromYaml) (include (printf "kvs.settings.%s" .kind) .root | fromYaml) .values.settings }}
+{{- $json := toJson $all | replace "\u0085" `\u0085` }}
+{{- $yaml := toYaml $all | required (printf "%s.settings has a control character that Helm cannot write" .kind) }}
+{{- ternary $json $yaml (regexMatch `\\u(0085|2028|2029)` $json) }}
 {{- end }}
 
 {{- define "kvs.settings.common" -}}

@@ -156,6 +156,14 @@ def machines_without_cluster() -> None:
         check(found == [wanted] * 2, f"with machines={machines}, servers wait for {found}")
 
 
+def line_separators() -> None:
+    """Helm's writer of YAML would take them for line breaks."""
+    zone = "a\u0085b\u2028c\u2029d"
+    text = kube.run("helm", "template", "kvs", CHART, "--set-json=storage.settings=" + json.dumps({"node": {"rack": zone}}))
+    found = [json.loads(line)["node"]["rack"] for line in text.split("\n") if line.lstrip().startswith('{"node"')]
+    check(found == [zone] * 2, f"the zone has become {found}")
+
+
 def released_chart() -> None:
     """Its releases keep their names, volumes and resources."""
     def kept() -> object:
@@ -185,5 +193,6 @@ hooks()
 any_name()
 names_without_cluster()
 machines_without_cluster()
+line_separators()
 each_value()
 print("upgrades: as expected")
