@@ -9,7 +9,7 @@
 
 transcript_mask() {
     sed -E -e 's/\r$//' -e 's/.*\x1b\[K//' -e 's/[0-9]{2}:[0-9]{2}:[0-9]{2}/HH:MM:SS/g' -e 's/, [0-9.]+ s(\.|$)/, N s\1/' \
-        -e 's/\(([0-9]+) s\)/(N s)/' -e 's|(http://127.0.0.1:)[0-9]+|\1N|g' -e 's/fetched [0-9.]+ s ago/fetched N s ago/' -e 's/(version +1-)[0-9]+/\1N/g' -e 's/^(  standalone-1  leader     1) +[0-9]+  [0-9.]+$/\1           N  N.N.N/' \
+        -e 's/\(([0-9]+) s\)/(N s)/' -e 's|(http://127.0.0.1:)[0-9]+|\1N|g' -e 's/fetched [0-9.]+ s ago/fetched N s ago/' -e 's/(version +)[0-9]+-[0-9]+/\11-N/g' -e 's/^(  standalone-1  leader     1) +[0-9]+  [0-9.]+$/\1           N  N.N.N/' \
         -e 's/^(  SERVER        STATE   LEADS  HOLDS ).*/\1../' -e 's/^(  standalone-1  active      6      6 ).*/\1../'
 }
 

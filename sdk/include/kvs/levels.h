@@ -8,5 +8,6 @@
 #define KVS_LEVELS_H
 
 #define KVS_LEVEL_SAME_DEFAULTS 11u /* no default depends on the release that founded the cluster */
+#define KVS_LEVEL_OWN_VERSIONS  11u /* a new table begins above the epochs of all others */
 
 #endif

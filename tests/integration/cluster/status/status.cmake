@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 # What the status says about servers, plugins, keys and archives.
 if(TARGET consensus-raft AND TARGET service-backup AND TARGET transport-resp AND TARGET procedure-transfer)
+  kvs_pytest(defaults test_defaults.py)
   kvs_pytest(files test_files.py LABELS short threads)
   kvs_pytest(leaks test_leaks.py)
   kvs_pytest(plugins test_plugins.py test_databases.py)
