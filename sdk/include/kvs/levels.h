@@ -7,7 +7,8 @@
 #ifndef KVS_LEVELS_H
 #define KVS_LEVELS_H
 
-#define KVS_LEVEL_SAME_DEFAULTS 11u /* no default depends on the release that founded the cluster */
-#define KVS_LEVEL_OWN_VERSIONS  11u /* a new table begins above the epochs of all others */
+#define KVS_LEVEL_SAME_DEFAULTS  11u /* no default depends on the cluster's first release */
+#define KVS_LEVEL_OWN_VERSIONS   11u /* a new table begins above the epochs of all others */
+#define KVS_LEVEL_FACTOR_FOLLOWS 11u /* a replication factor that was never chosen keeps growing */
 
 #endif

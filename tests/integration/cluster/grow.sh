@@ -119,7 +119,7 @@ standalone_config=$work/etc/standalone.yaml storage_set=(--set node.threads=1)
 cluster_standalone
 first_server=standalone-1
 for n in 2 3 4 5; do node_add "standalone-$n"; done
-table_create '{"name":"t","partitions":4}'
+table_create '{"name":"t","partitions":4,"replication_factor":1}'
 tag=$(ask storage /v1/tables/t/items/old -X PUT -d first -o /dev/null -w '%header{etag}')
 cursor=$(ask storage '/v1/tables/t/changes?prefix=old' | jq -r .next)
 load_start -c 4

@@ -69,7 +69,8 @@ static void test_wishes__servers_still_starting__the_table_grows(void **state)
     epochs[2] = register_node(w, "c", 3);
     assert_int_equal(of_table("replication_factor"), 3);
     assert_int_equal(of_table("min_in_sync_replicas"), 1); /* writes go on meanwhile */
-    assert_int_equal(count_of("replicas"), 2);
+    let_plan(w, epochs, 3);
+    assert_int_equal(count_of("replicas"), 3);
 }
 
 static void test_wishes__factor_was_given__the_table_stays(void **state)

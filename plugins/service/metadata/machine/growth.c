@@ -9,7 +9,7 @@
  * Both end by electing the preferred leaders. */
 #include "machine.h"
 
-/* For how long after its creation a provisional table expects more nodes. */
+/* Below KVS_LEVEL_FACTOR_FOLLOWS, a provisional table expects more nodes only for so long. */
 #define PROVISIONAL_MS 600000u
 
 struct starter {
@@ -157,6 +157,12 @@ void provisional_begin(struct meta_work *w, struct meta_table *t)
     }
 }
 
+static int is_provisional(const struct meta_work *w, const struct meta_table *t)
+{
+    return w->level >= KVS_LEVEL_FACTOR_FOLLOWS ? t->provisional_until != 0
+                                                : w->now < t->provisional_until;
+}
+
 /* If there is no room for another job, the status reports the missing replicas. */
 void provisional_grow(struct meta_work *w)
 {
@@ -167,8 +173,7 @@ void provisional_grow(struct meta_work *w)
         struct meta_table *t = w->s->tables[k];
         struct meta_job *job;
 
-        if (w->now >= t->provisional_until ||
-            t->spec.replication_factor >= usual.replication_factor) {
+        if (!is_provisional(w, t) || t->spec.replication_factor >= usual.replication_factor) {
             continue;
         }
         t = state_own(w->s, t);
@@ -180,6 +185,8 @@ void provisional_grow(struct meta_work *w)
         if (job != NULL) {
             job->table = t->id;
             job->min_isr = usual.min_isr;
+            /* The table may be large by now, and only the leader knows where it fits. */
+            job->is_guided |= w->level >= KVS_LEVEL_FACTOR_FOLLOWS;
             job->total = t->spec.partitions;
         }
     }

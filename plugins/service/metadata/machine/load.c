@@ -455,6 +455,7 @@ static int load_table(struct meta_state *s, const json_t *o, struct meta_table *
     t->min_isr_wanted = (uint32_t)min_isr_wanted;
     t->procedures = (uint32_t)procedures;
     t->was_archived = json_object_get(o, "archived") != NULL;
+    t->is_factor_meant = json_object_get(o, "factor_meant") != NULL;
     t->next_index_id = (uint32_t)next_index_id;
     (void)json_object_set_new(spec, "name", json_string(t->name));
     if (load_spec(spec, t) != 0 || lineage_load(o, t) != 0 ||

@@ -13,7 +13,7 @@
  *               "partitions":["<numbers>",..],
  *               "provisional_until":N,"min_isr_wanted":N,       each only if it is set
  *               "alter_count":N,"altered_at":N,"unsynced_until":N,        likewise
- *               "procedures":N,"archived":1,                              likewise
+ *               "procedures":N,"archived":1,"factor_meant":1,             likewise
  *               "restore":{..},                                           likewise
  *               "rename_count":N,"former_names":[{"name","until"}],       likewise
  *               "first_id":N,"roots":N,"split_at":N,"formers":[..]}],     likewise
@@ -186,7 +186,7 @@ static json_t *table_json(const struct meta_table *t)
     }
     o = json_pack(
         "{s:I, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, "
-        "s:o*, s:o*, s:o*, s:o*}",
+        "s:o*, s:o*, s:o*, s:o*, s:o*}",
         "id", (json_int_t)t->id, "name", t->name, "seed", hex64(t->seed), "created_at",
         (json_int_t)t->created_at, "changed", (json_int_t)t->changed, "next_index_id",
         (json_int_t)t->next_index_id, "spec", spec_json(&t->spec), "partitions", parts,
@@ -195,7 +195,8 @@ static json_t *table_json(const struct meta_table *t)
         unless_zero(t->altered_at), "unsynced_until", unless_zero(t->unsynced_until), "first_id",
         unless_zero(t->first_id), "roots", unless_zero(t->roots), "split_at",
         unless_zero(t->split_at), "formers", formers_json(t), "procedures",
-        unless_zero(t->procedures), "archived", unless_zero(t->was_archived), "restore",
+        unless_zero(t->procedures), "archived", unless_zero(t->was_archived), "factor_meant",
+        unless_zero(t->is_factor_meant), "restore",
         t->restore.stage == RESTORE_NONE ? NULL : restore_json(&t->restore));
     return names_save(t, o);
 }
