@@ -21,6 +21,8 @@ wait() {
 
 run_page guides/tutorial
 unset -f wait
-printed '1 partition of tickets, all healthy' 'has a replica that is behind' 'server-1  *is down' 'server-1  *crashed'
+printed '1 partition of tickets, all healthy' 'has a replica that is behind' 'server-1  *is down'
+# After three seconds, the server is recorded as down, and its crash is no outage of its own.
+printed 'server-1  *\(crashed\|was down\)'
 printed 'Lost badge' '^KVS-Expires-At' '^\["t1","t2","t3"]$' '^\["t4"]$' '^t1 Printer jams$' '^t3 No coffee$'
 [ "$(grep -xE '[0-9]+' "$work/out")" = "$(seq 20 && seq 20)" ] || fail "the program has miscounted: $(cat "$work/out")"
