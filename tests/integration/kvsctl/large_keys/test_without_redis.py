@@ -80,4 +80,12 @@ def test_missing_parts_are_reported(
     build: Path, server: Single, lines: list[bytes]
 ) -> None:
     done = run(build, server, "import", lines[:-1])
-    assert done.returncode == 1 and b"lacks parts" in done.stderr
+    assert done.returncode == 1 and b"may be incomplete" in done.stderr
+
+
+def test_repeated_parts_do_not_hide_missing_ones(
+    build: Path, server: Single, lines: list[bytes]
+) -> None:
+    half = lines[: len(lines) // 2 + 9]
+    done = run(build, server, "import", half + half)
+    assert done.returncode == 1 and b"more than once" in done.stderr
