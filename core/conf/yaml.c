@@ -238,11 +238,16 @@ static struct kvs_slice without_stars(struct kvs__conf *c, const char *from)
 struct kvs__node *kvs__yaml_parse(struct kvs__conf *c, const struct kvs__source *source)
 {
     struct reader r = {.conf = c, .source = source};
+    struct yaml_fault fault;
     struct kvs__node *root;
 
     r.text = source->is_file ? kvs_slice_str(source->text) : without_stars(c, source->text);
     if (!kvs_utf8_valid(r.text)) {
         fail(&r, 1, 1, "this is not UTF-8 text");
+        return NULL;
+    }
+    if (yaml_fault_find_misread(r.text, &fault)) {
+        fail(&r, fault.line, fault.column, fault.text);
         return NULL;
     }
     if (!yaml_parser_initialize(&r.parser)) {

@@ -79,6 +79,7 @@ static enum outcome malformed(struct ctl *ctl, const struct book *b, const char 
 static enum outcome parse(struct ctl *ctl, struct book *b)
 {
     enum outcome how = DONE;
+    struct yaml_fault f;
     yaml_parser_t parser;
     struct kvs_error err;
     struct kvs_buf text;
@@ -88,14 +89,17 @@ static enum outcome parse(struct ctl *ctl, struct book *b)
         kvs_buf_fini(&text);
         return fail(ctl, MISUSED, "%s", err.msg);
     }
+    if (yaml_fault_find_misread(kvs_buf_slice(&text), &f)) {
+        kvs_buf_fini(&text);
+        return fail(ctl, MISUSED, "%s:%u:%u: %s", b->path, f.line, f.column, f.text);
+    }
     if (!yaml_parser_initialize(&parser)) {
         kvs_buf_fini(&text);
         return malformed(ctl, b, "out of memory");
     }
     yaml_parser_set_input_string(&parser, (const unsigned char *)text.ptr, text.len);
     if (!yaml_parser_load(&parser, &b->doc)) {
-        struct yaml_fault f = yaml_fault_of(&parser, kvs_buf_slice(&text));
-
+        f = yaml_fault_of(&parser, kvs_buf_slice(&text));
         how = fail(ctl, MISUSED, "%s:%u:%u: %s", b->path, f.line, f.column, f.text);
     }
     yaml_parser_delete(&parser);

@@ -5,6 +5,9 @@
 
 #include <stdio.h>
 
+/* The scanner slows down with each open bracket. No reader accepts so many. */
+#define FLOW_LEVEL_MAX 256
+
 /* Moves a position past this byte. */
 static void advance(struct yaml_fault *f, char byte)
 {
@@ -101,4 +104,89 @@ int yaml_fault_find_blank(struct kvs_slice text, struct yaml_fault *ret)
         advance(&f, *p);
     }
     return 0;
+}
+
+/* ---- what libyaml reads as YAML 1.1 ---------------------------------------------------------- */
+
+static int find_line_break(struct kvs_slice text, struct yaml_fault *ret)
+{
+    static const struct {
+        const char *bytes, *escape;
+    } BREAKS[] = {{"\xc2\x85", "0085"}, {"\xe2\x80\xa8", "2028"}, {"\xe2\x80\xa9", "2029"}};
+    struct yaml_fault f = {.line = 1, .column = 1};
+
+    for (size_t at = 0; at < text.len; advance(&f, text.ptr[at++])) {
+        for (size_t i = 0; i < KVS_ARRAY_COUNT(BREAKS) && (text.ptr[at] & 0x80) != 0; i++) {
+            size_t len = strlen(BREAKS[i].bytes);
+
+            if (len <= text.len - at && memcmp(text.ptr + at, BREAKS[i].bytes, len) == 0) {
+                (void)snprintf(f.text, sizeof f.text,
+                               "this is an invisible line break: remove it, or write \"\\u%s\" in "
+                               "double quotes",
+                               BREAKS[i].escape);
+                *ret = f;
+                return 1;
+            }
+        }
+    }
+    return 0;
+}
+
+/* Returns what is wrong with a token that the character `next` follows, or NULL. */
+static const char *misread_as(const yaml_token_t *t, char next)
+{
+    int is_apart = strchr(" \t\r\n,]}", next) != NULL;
+
+    if (t->type == YAML_ANCHOR_TOKEN && !is_apart) {
+        return "the name of an anchor can only have letters, digits, '-' and '_'";
+    }
+    if (t->type == YAML_KEY_TOKEN && t->end_mark.index > t->start_mark.index && !is_apart) {
+        return "a value that begins with '?' inside {..} or [..] must be in quotes";
+    }
+    return NULL;
+}
+
+/* Any fault of the scanner is left to the parser, which meets it again. */
+static int find_token(struct kvs_slice text, struct yaml_fault *ret)
+{
+    const char *wrong = NULL;
+    size_t at = 0, characters = 0;
+    yaml_parser_t scanner;
+    yaml_token_t t;
+
+    if (!yaml_parser_initialize(&scanner)) {
+        return 0;
+    }
+    yaml_parser_set_input_string(&scanner, (const unsigned char *)text.ptr, text.len);
+    while (wrong == NULL && yaml_parser_scan(&scanner, &t) && t.type != YAML_NO_TOKEN) {
+        for (; characters < t.end_mark.index && at < text.len; characters++) {
+            do {
+                at++;
+            } while (at < text.len && ((unsigned char)text.ptr[at] & 0xc0) == 0x80);
+        }
+        wrong = misread_as(&t, at < text.len ? text.ptr[at] : ' ');
+        if (wrong != NULL) {
+            *ret = (struct yaml_fault){.line = (uint32_t)t.start_mark.line + 1,
+                                       .column = (uint32_t)t.start_mark.column + 1};
+            (void)snprintf(ret->text, sizeof ret->text, "%s", wrong);
+        }
+        yaml_token_delete(&t);
+        if (scanner.flow_level > FLOW_LEVEL_MAX) {
+            break;
+        }
+    }
+    yaml_parser_delete(&scanner);
+    return wrong != NULL;
+}
+
+int yaml_fault_find_misread(struct kvs_slice text, struct yaml_fault *ret)
+{
+    if (find_line_break(text, ret)) {
+        return 1;
+    }
+    if (text.len == 0 ||
+        (memchr(text.ptr, '&', text.len) == NULL && memchr(text.ptr, '?', text.len) == NULL)) {
+        return 0;
+    }
+    return find_token(text, ret);
 }

@@ -20,5 +20,8 @@ struct yaml_fault yaml_fault_of(const yaml_parser_t *parser, struct kvs_slice te
 /* Finds a no-break space where it may be the cause of another fault. It is often copied from web
  * pages, and YAML treats it like a letter. Returns 0 if there is none. */
 int yaml_fault_find_blank(struct kvs_slice text, struct yaml_fault *ret);
+/* Finds what libyaml would accept, but read in another way than YAML 1.2 does. Call it before the
+ * text is parsed. Returns 0 if there is nothing. */
+int yaml_fault_find_misread(struct kvs_slice text, struct yaml_fault *ret);
 
 #endif

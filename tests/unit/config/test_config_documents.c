@@ -173,6 +173,16 @@ static void test_yaml__broken__says_where(void **state)
         {"a: !x 1\n", "a.yml:1:4: this tag (!name) is not supported"},
         {"a: {x: ${y}}", "a.yml:1:9: a value with ${..} inside {..} or [..] must be in quotes"},
         {"a:\xc2\xa0x\nb: 1", "a.yml:1:3: a no-break space (U+00A0): type a normal space"},
+        {"é: &x:y 1",
+         "a.yml:1:4: the name of an anchor can only have letters, digits, '-' and '_'"},
+        {"a: [?x]",
+         "a.yml:1:5: a value that begins with '?' inside {..} or [..] must be in quotes"},
+        {"a: {?x: 1}",
+         "a.yml:1:5: a value that begins with '?' inside {..} or [..] must be in quotes"},
+        {"# c\xe2\x80\xa8z: 1", "a.yml:1:4: this is an invisible line break: remove it, or write "
+                                "\"\\u2028\" in double quotes"},
+        {"a: \"x\xc2\x85y\"", "a.yml:1:6: this is an invisible line break: remove it, or write "
+                              "\"\\u0085\" in double quotes"},
         {"a: \xff", "a.yml: line 1 is in another encoding, such as Latin-1: save it as UTF-8"},
         {"\xff\xfe", "a.yml: this is UTF-16 text: save it as UTF-8"},
         {"? {a: 1}\n: 2", "a.yml:1:3: a key must be a scalar"},

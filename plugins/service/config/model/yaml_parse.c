@@ -168,12 +168,16 @@ static size_t tags_size(const char *text)
 int yaml_parse(struct reader *r, struct node **ret_first)
 {
     struct parse p = {.r = r, .tails = {ret_first}, .root = ret_first, .all = {.arena = r->arena}};
+    struct yaml_fault fault;
     yaml_parser_t parser;
     int rc = 0, has_ended = 0;
 
     *ret_first = NULL;
     if (tags_size(r->text.ptr) > TAGS_SIZE_MAX) {
         return reader_complain(r, 0, 0, "a file can have at most 4 KiB of directives (%TAG)");
+    }
+    if (yaml_fault_find_misread(r->text, &fault)) {
+        return reader_complain(r, fault.line, fault.column, fault.text);
     }
     if (!yaml_parser_initialize(&parser)) {
         return reader_no_memory(r);
