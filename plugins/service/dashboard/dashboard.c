@@ -482,12 +482,28 @@ static void file_review(const struct kvs_review *r, const char *option, const ch
     }
 }
 
+/* The file may be missing until the first user is added. */
+static void users_review(const struct kvs_review *r, const char *path)
+{
+    struct kvs_error err = {0};
+    struct kvs_slice text;
+    int rc =
+        path[0] == '\0' ? KVS_ENOTFOUND : text_read(r->host, path, CREDENTIAL_MAX, &text, &err);
+
+    if (rc == 0) {
+        kvs_free(r->host, &dashboard_memory, (void *)(uintptr_t)text.ptr, text.len + 1);
+    } else if (rc == KVS_EFORMAT) {
+        r->object(r->ctx, KVS_VERDICT_BLOCKED, "users_file: %s", err.msg);
+    }
+}
+
 static void dashboard_review(const void *conf, const struct kvs_review *r)
 {
     const struct dashboard_conf *c = conf;
 
     file_review(r, "token_file", c->token_file);
     file_review(r, "pages", c->pages);
+    users_review(r, c->users_file);
 }
 
 KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .caps = KVS_CAP_ANY_THREAD, .name = "dashboard",
