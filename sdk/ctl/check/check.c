@@ -443,8 +443,10 @@ static enum outcome replicas_check(struct ctl *ctl)
 
 static enum outcome check_run(struct ctl *ctl)
 {
-    return option_set(ctl, "keys") || option_set(ctl, "repair") ? large_keys_check(ctl)
-                                                                : replicas_check(ctl);
+    if (!option_set(ctl, "keys") && !option_set(ctl, "repair")) {
+        return replicas_check(ctl);
+    }
+    return floor_check(ctl) == DONE ? large_keys_check(ctl) : REFUSED;
 }
 
 static const struct option_row OPTIONS[] = {

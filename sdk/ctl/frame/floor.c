@@ -4,7 +4,7 @@
  *
  * Commands with COMMAND_NEEDS_FLOOR ask before they begin, because they move data in many steps
  * and must not stop halfway. All others just send their requests, so they cost no further one, and
- * an operator can still inspect, back up and upgrade an old cluster. They ask only after a server
+ * an operator can still inspect and upgrade an old cluster. They ask only after a server
  * has not understood them. */
 #include "frame/ctl.h"
 #include "kvs/plugin.h"
