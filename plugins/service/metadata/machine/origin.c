@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
-  * The release that a cluster comes from. Below KVS_LEVEL_SAME_DEFAULTS, three defaults depend on
-  * it, so a stored log needs it:
+ * The release that a cluster comes from. Below KVS_LEVEL_SAME_DEFAULTS, three defaults depend on
+ * it, so a stored log needs it:
  *
  *   up to 0.3   removed_servers_rejoin is 1, and the existing tables get `packing: none`
  *   0.4         separate_databases is 0
  *   up to 0.5   repair_after is 0
  *
-* Releases before 0.5.0 do not record their founding, so a cluster comes from the last of them
+ * Releases before 0.5.0 do not record their founding, so a cluster comes from the last of them
  * whose level it has reached. That is settled when it reaches KVS_LEVEL_PROOF, because from then
  * on all members keep it. */
 #include "machine.h"

@@ -6,7 +6,7 @@
  * item, and deletes and touches had no partition key. To read such records, the functions below
  * note the partition key that each key had at that time.
  *
-  * The notes are freed when the recovery ends. Later records name their partition keys. */
+ * The notes are freed when the recovery ends. Later records name their partition keys. */
 #include "partition_private.h"
 
 struct former {
