@@ -40,6 +40,7 @@ import kvs.client.Json;
 import kvs.client.KvsException;
 import kvs.client.KvsException.Reason;
 import kvs.client.Lock;
+import kvs.client.Patch;
 import kvs.client.Table;
 import kvs.client.Values;
 
@@ -294,6 +295,19 @@ final class TestJava {
         checkThrows(IllegalArgumentException.class, () -> Json.read("7".repeat(16 << 20)));
     }
 
+    private static void anOperatorIsNeverStored(Table table) {
+        var more = Patch.increment("/n", 1);
+        table.put("votes", Map.of("n", 41));
+        checkThrows(Reason.INVALID_REQUEST, () -> table.put("votes", more));
+        checkThrows(Reason.INVALID_REQUEST, () -> table.patch("votes", Map.of("n", more)));
+        checkThrows(Reason.INVALID_REQUEST, () -> table.update("votes", old -> Optional.of(more)));
+        var step = Map.of("op", "add", "path", "/n", "value", more);
+        checkThrows(
+                Reason.INVALID_REQUEST, () -> table.batch().patch("votes", List.of(step)).run());
+        table.patch("votes", List.of(more, more));
+        check(table.get("votes").orElseThrow().value(), Map.of("n", 43L));
+    }
+
     private static void timesSort(Table table) {
         Instant noon = Instant.parse("2027-03-02T12:00:00Z");
         String last = "";
@@ -322,6 +336,7 @@ final class TestJava {
         valuesKeepTheirType(table);
         jsonIsStrict();
         oddDocuments(table);
+        anOperatorIsNeverStored(table);
         timesSort(client.table("t"));
         keysThatAreNotText(table);
         wrongArguments(client, table);

@@ -211,7 +211,8 @@ json_t *run(kvs_client *c, const json_t *words)
     if (name == "touch_until") {
         const milliseconds deadline(json_integer_value(operand));
 
-        return json_boolean(table.touch_until(key, std::chrono::system_clock::time_point(deadline)));
+        return json_boolean(
+            table.touch_until(key, std::chrono::system_clock::time_point(deadline)));
     }
     if (!has_only(more, {"if_absent", "as_put", "if_version", "partition_key", "idempotency_key",
                          "within", "where", "select"})) {
@@ -230,7 +231,16 @@ json_t *run(kvs_client *c, const json_t *words)
     if (name == "increment") {
         const json_int_t by = json_integer_value(json_array_get(words, 3));
 
-        return patched(table.patch(key, kvs::increment(text(operand), by), o));
+        const std::string more = kvs::increment(text(operand), by);
+
+        for (const kvs_op_kind kind : {KVS_OP_PUT, KVS_OP_MERGE, KVS_OP_PATCH}) {
+            try {
+                (void)kvs::operation(kind, key, "[" + more + "]");
+                std::abort(); // it would have been stored as data
+            } catch (const kvs::error &) {
+            }
+        }
+        return patched(table.patch(key, more, o));
     }
     if (name == "get") {
         return shown(table.get(key, o));

@@ -519,3 +519,24 @@ test('a document with a long key', async () => {
     kvs.InvalidRequest,
   );
 });
+
+test('an operator is never stored', async () => {
+  const more = kvs.increment('/n');
+  await table.put('votes', { n: 41 });
+  for (const call of [
+    () => table.patch('votes', { s: 'hot', n: more }),
+    () => table.patch('votes', more[0]),
+    () => table.patch('votes', [{ op: 'add', path: '/n', value: more }]),
+    () =>
+      table
+        .batch()
+        .patch('votes', { a: { n: more } })
+        .run(),
+    () => table.put('votes', more),
+    () => table.update('votes', () => ({ n: [...more] })),
+  ]) {
+    await assert.rejects(async () => call(), /stored as data/, String(call));
+  }
+  await table.patch('votes', [more, ...more]);
+  assert.deepEqual((await table.get('votes')).value, { n: 43 });
+});

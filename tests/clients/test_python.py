@@ -508,6 +508,22 @@ class Documents(unittest.TestCase):
         )
         self.assertRaises(kvs.PatchFailed, mine.patch, "k", kvs.increment("/a/b"))
 
+    def test_an_operator_is_never_stored(self) -> None:
+        desk, more = self.desk, kvs.increment("/n")
+        desk.put("k", {"n": 41})
+        for call in (
+            lambda: desk.patch("k", {"s": "hot", "n": more}),
+            lambda: desk.patch("k", more[0]),
+            lambda: desk.patch("k", [{"op": "add", "path": "/n", "value": more}]),
+            lambda: desk.batch().patch("k", {"a": {"n": more}}).run(),
+            lambda: desk.put("k", more),
+            lambda: desk.update("k", lambda _: {"n": (*more,)}),
+        ):
+            self.assertRaisesRegex(kvs.InvalidRequest, "stored as data", call)
+        desk.patch("k", more + more)
+        self.assertEqual(desk.get("k").value, {"n": 43})
+        desk.put("k", {"log": json.loads(json.dumps(more))})
+
     def test_a_lock_is_renewed_within_its_partition_key(self):
         mine = self.desk.within("mine")
         with mine.lock("l", ttl="3s"):

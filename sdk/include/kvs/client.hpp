@@ -195,10 +195,22 @@ template <typename... T> std::string where(std::string_view filter, const T &...
     return out;
 }
 
+// How the text of increment() begins. No encoder of JSON writes that tab, so it tells the operator
+// from data that merely looks like it.
+inline constexpr std::string_view increment_mark = "[{\"op\":\"increment\",\t\"path\":";
+
+inline void refuse_operators(std::string_view data)
+{
+    if (data.find(increment_mark) != data.npos) {
+        throw error(KVS_EINVAL, "kvs::increment would be stored as data here: pass it to patch() "
+                                "as the whole patch");
+    }
+}
+
 // A JSON Patch that adds to the number at `path`, a JSON Pointer. A missing member counts as 0.
 template <typename Number = int> std::string increment(std::string_view path, Number by = 1)
 {
-    return R"([{"op":"increment","path":)" + literal(path) + R"(,"value":)" + literal(by) + "}]";
+    return std::string(increment_mark) + literal(path) + R"(,"value":)" + literal(by) + "}]";
 }
 
 // Selects and orders items for table::find, page and count. Empty members select everything. With
@@ -245,6 +257,9 @@ class operation
               std::int64_t by = 0)
         : key_(key), value_(value), o_(std::move(o))
     {
+        const std::size_t bracket = kind == KVS_OP_PATCH ? value.find('[') : value.npos;
+
+        refuse_operators(bracket == value.npos ? value : value.substr(bracket + 1));
         op_.kind = static_cast<std::uint32_t>(kind);
         op_.by = by;
     }
@@ -542,6 +557,7 @@ class table
                 const std::optional<item> old = item_at(now, key, apart);
 
                 value = change(old);
+                refuse_operators(value ? std::string_view(*value) : std::string_view());
             } catch (...) {
                 thrown = std::current_exception();
                 value.reset();

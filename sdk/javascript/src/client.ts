@@ -15,7 +15,7 @@ import { Table } from './table.js';
 import type { Header, Transport } from './transport.js';
 import {
   decode,
-  encode,
+  encodeBody,
   milliseconds,
   ttlText,
   type Duration,
@@ -109,7 +109,8 @@ export class Client {
     }
     const { session } = this;
     const { repeatable, timeout, signal } = options;
-    const [data, contentType] = body === undefined ? [] : encode(body);
+    const [data, contentType] =
+      body === undefined ? [] : encodeBody(verb, body);
     const headers: Header[] = contentType
       ? [['Content-Type', contentType]]
       : [];

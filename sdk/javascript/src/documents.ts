@@ -2,7 +2,7 @@
 // Filters and patches for JSON values.
 
 import { InvalidRequest } from './errors.js';
-import { toJson } from './values.js';
+import { OPERATOR, toJson } from './values.js';
 
 /** What a filter can compare with. */
 export type Literal = string | number | bigint | boolean | null;
@@ -54,7 +54,8 @@ export function where(
 /** Returns a JSON Patch that adds to the number at `path`, a JSON Pointer. A
  * missing member counts as 0. It can also be an element of a longer patch. */
 export function increment(path: string, by: number | bigint = 1): PatchStep[] {
-  return [{ op: 'increment', path, value: by }];
+  const step: PatchStep = { op: 'increment', path, value: by };
+  return [Object.defineProperty(step, OPERATOR, { value: true })];
 }
 
 function literalOf(value: unknown): string {
@@ -80,7 +81,11 @@ export function checkText(name: string, value: unknown): string | undefined {
 export function encodePatch(patch: Patch): EncodedPatch {
   if (Array.isArray(patch)) {
     const contentType = 'application/json-patch+json';
-    return { member: 'patch', contentType, json: toJson(patch.flat()) };
+    // A copy of an operator lacks its mark.
+    const steps = patch
+      .flat()
+      .map((step) => (step?.[OPERATOR] ? { ...step } : step));
+    return { member: 'patch', contentType, json: toJson(steps) };
   }
   const json = toJson(patch);
   if (json.startsWith('{')) {

@@ -155,6 +155,13 @@ export function encode(value: unknown, contentType?: string): [Data, string] {
   return [toJson(value), contentType ?? 'application/json'];
 }
 
+/** Like `encode`, for any request. Except in a PUT, the body may hold a patch. */
+export function encodeBody(verb: string, body: unknown): [Data, string] {
+  const isJson = ['Object', 'Array'].includes(classNameOf(body));
+  if (verb === 'PUT' || !isJson) return encode(body);
+  return [toJson(body, true), 'application/json'];
+}
+
 /** Returns what values of this content type are decoded as. */
 export function valueKind(contentType: string): 'json' | 'text' | 'bytes' {
   const type = contentType.split(';', 1)[0]!.trim().toLowerCase();
@@ -174,17 +181,26 @@ export function decode(data: Uint8Array, contentType: string): unknown {
 // prefix.
 const MARK = `bigint ${Math.random()} `;
 
-/** Unless `isStrict`, a number that is too large becomes null. */
-export function toJson(value: unknown, isStrict = true): string {
+/** Marks a step of a JSON Patch that this client has made. It is never data. */
+export const OPERATOR = Symbol.for('kvs.operator');
+
+/** Refuses what JSON.stringify would turn into something else. */
+export function toJson(value: unknown, allowsOperators = false): string {
   let marked = false;
   const text = JSON.stringify(value, (_, v) => {
     if (typeof v === 'bigint') {
       marked = true;
       return MARK + v;
     }
-    if (isStrict && typeof v === 'number' && !Number.isFinite(v))
+    if (typeof v === 'number' && !Number.isFinite(v))
       throw new InvalidRequest(`${v} cannot be stored as JSON`);
     if (typeof v === 'object' && v !== null) checkObject(v);
+    if (!allowsOperators && v?.[OPERATOR]) {
+      throw new InvalidRequest(
+        'increment() would be stored as data here: pass it to patch() as the ' +
+          'whole patch, or in an array with the other steps of a JSON Patch',
+      );
+    }
     return v;
   });
   if (text === undefined)

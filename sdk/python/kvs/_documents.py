@@ -7,7 +7,7 @@ import re
 from typing import Any, Dict, List, Mapping, Optional, Sequence, Tuple, Union
 
 from ._errors import InvalidRequest
-from ._values import to_json
+from ._values import Operator, data_json, to_json
 
 Patch = Union[Mapping[str, Any], Sequence[Any]]
 
@@ -46,7 +46,7 @@ def increment(path: str, by: Union[int, float] = 1) -> List[Dict[str, Any]]:
         table.patch("t1", kvs.increment("/replies"))
         table.patch("t1", [kvs.increment("/edits"), {"op": "remove", "path": "/draft"}])
     """
-    return [{"op": "increment", "path": path, "value": by}]
+    return [Operator(op="increment", path=path, value=by)]
 
 
 def _literal(value: Any) -> str:
@@ -70,7 +70,7 @@ def check_text(name: str, value: Any) -> Optional[str]:
 def encode_patch(patch: Patch) -> Tuple[str, str]:
     """Returns the kind of a patch, which is a key of PATCH_TYPES, and its JSON."""
     if isinstance(patch, Mapping):
-        return "merge", to_json(dict(patch))
+        return "merge", data_json(patch if isinstance(patch, dict) else dict(patch))
     if not isinstance(patch, (list, tuple)):
         raise InvalidRequest(
             "a patch must be a dict (JSON Merge Patch) or a list (JSON Patch), "
@@ -79,4 +79,5 @@ def encode_patch(patch: Patch) -> Tuple[str, str]:
     steps: List[Any] = []
     for step in patch:
         steps += step if isinstance(step, list) else [step]
-    return "patch", to_json(steps)
+    steps = [dict(step) if isinstance(step, Operator) else step for step in steps]
+    return "patch", data_json(steps)

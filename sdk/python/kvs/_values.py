@@ -31,6 +31,29 @@ _LONG_KEY = "\udcff\x01\x01"  # see "Values" in protocol.md
 _LAST_MS = 253402300799_999  # end of the year 9999
 
 
+class Operator(Dict[str, Any]):
+    """A step of a JSON Patch that this client has made. It is never data."""
+
+
+def data_json(value: Any) -> str:
+    """Like to_json, for what will be stored."""
+    text = to_json(value)
+    if '"op":"increment"' in text:  # the search is much slower than the encoder
+        refuse_operators(value)
+    return text
+
+
+def refuse_operators(value: Any) -> None:
+    if isinstance(value, Operator):
+        raise InvalidRequest(
+            "increment() would be stored as data here: pass it to patch() as the "
+            "whole patch, or in a list with the other steps of a JSON Patch"
+        )
+    if isinstance(value, (dict, list, tuple)):
+        for part in value.values() if isinstance(value, dict) else value:
+            refuse_operators(part)
+
+
 class Item:
     """An item as read from a server.
 
@@ -120,7 +143,14 @@ def encode(value: Any, content_type: Optional[str]) -> Tuple[bytes, str]:
         return value.encode(), content_type or TEXT
     if isinstance(value, (bytes, bytearray, memoryview)):
         return bytes(value), content_type or BYTES
-    return to_json(value).encode(), content_type or JSON
+    return data_json(value).encode(), content_type or JSON
+
+
+def encode_body(verb: str, body: Any) -> Tuple[bytes, str]:
+    """Like `encode`, for any request. Except in a PUT, the body may hold a patch."""
+    if verb != "PUT" and isinstance(body, (dict, list, tuple)):
+        return to_json(body).encode(), JSON
+    return encode(body, None)
 
 
 def value_kind(content_type: str) -> str:

@@ -41,6 +41,7 @@ from ._values import (
     Key,
     decode,
     encode,
+    encode_body,
     key_bytes,
     milliseconds,
     seconds,
@@ -201,7 +202,7 @@ class Client:
             raise _errors.InvalidRequest(
                 f"invalid path {path!r}: it must begin with / and be percent-encoded"
             )
-        data, content_type = (None, None) if body is None else encode(body, None)
+        data, content_type = (None, None) if body is None else encode_body(verb, body)
         request = Request(
             verb,
             path,

@@ -145,7 +145,7 @@ public final class Client implements AutoCloseable {
         }
         Request request = new Request(verb, path);
         if (body != null) {
-            request.setBody(Values.encode(body, null));
+            request.setBody(Values.encodeBody(verb, body));
         }
         request.isHarmlessTwice = given.repeatable;
         request.parser = Client::parseBody;

@@ -55,16 +55,30 @@ public final class Json {
      * @return the text, without blanks
      */
     public static String write(Object value) {
+        return write(value, true);
+    }
+
+    /** Like {@link #write}, for what will be stored. */
+    static String writeData(Object value) {
+        return write(value, false);
+    }
+
+    private static String write(Object value, boolean allowsOperators) {
+        if (value instanceof Patch.Operator && !allowsOperators) {
+            throw KvsException.invalid("Patch.increment would be stored as data here: pass it to "
+                    + "patch() as the whole patch, or in a List with the other steps of a JSON Patch");
+        }
         if (value instanceof Map<?, ?> map) {
             StringJoiner members = new StringJoiner(",", "{", "}");
-            map.forEach((name, member) -> members.add(quote(name) + ":" + write(member)));
+            map.forEach((name, member)
+                                -> members.add(quote(name) + ":" + write(member, allowsOperators)));
             return members.toString();
         } else if (value instanceof Iterable<?> list) {
             StringJoiner elements = new StringJoiner(",", "[", "]");
-            list.forEach(element -> elements.add(write(element)));
+            list.forEach(element -> elements.add(write(element, allowsOperators)));
             return elements.toString();
         } else if (value instanceof Object[] array) {
-            return write(Arrays.asList(array));
+            return write(Arrays.asList(array), allowsOperators);
         } else if (value instanceof CharSequence || value instanceof Character
                 || value instanceof Enum || value instanceof Temporal || value instanceof UUID) {
             return quote(value);

@@ -119,7 +119,7 @@ final class Operation {
     }
 
     private static byte[] encode(Map<String, Object> members) {
-        return (Json.write(members) + "\n").getBytes(UTF_8);
+        return (Json.writeData(members) + "\n").getBytes(UTF_8);
     }
 
     /**

@@ -10,6 +10,11 @@ import java.util.Map;
 public final class Patch {
     private Patch() {}
 
+    /** A step of a JSON Patch that this client has made. It is never data. */
+    static final class Operator extends LinkedHashMap<String, Object> {
+        private static final long serialVersionUID = 1;
+    }
+
     /**
      * Adds to a number. A missing member counts as 0.
      *
@@ -18,7 +23,7 @@ public final class Patch {
      * @return a JSON Patch, which can also be an element of a longer one
      */
     public static List<Map<String, Object>> increment(String path, Number by) {
-        Map<String, Object> step = new LinkedHashMap<>();
+        Map<String, Object> step = new Operator();
         step.put("op", "increment");
         step.put("path", path);
         step.put("value", by);
@@ -42,6 +47,7 @@ public final class Patch {
                 steps.add(step);
             }
         }
+        steps.replaceAll(step -> step instanceof Operator made ? new LinkedHashMap<>(made) : step);
         return steps;
     }
 }

@@ -67,9 +67,17 @@ public final class Values {
         } else if (value instanceof CharSequence) {
             encoded = new Encoded(valueBytes(value.toString()), "text/plain; charset=utf-8");
         } else {
-            encoded = new Encoded(valueBytes(Json.write(value)), "application/json");
+            encoded = new Encoded(valueBytes(Json.writeData(value)), "application/json");
         }
         return contentType == null ? encoded : new Encoded(encoded.data(), contentType);
+    }
+
+    /** Like {@link #encode}, for any request. Except in a PUT, the body may hold a patch. */
+    static Encoded encodeBody(String verb, Object body) {
+        if (!verb.equals("PUT") && (body instanceof Map || body instanceof Iterable)) {
+            return encode(Json.write(body), "application/json");
+        }
+        return encode(body, null);
     }
 
     private static byte[] valueBytes(String text) {
