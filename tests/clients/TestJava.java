@@ -174,6 +174,10 @@ final class TestJava {
             check(List.of(thing, table.query(index, eq(thing)).stream().count()),
                     List.of(thing, 1L));
         }
+        for (Object thing : List.of(List.of("a"), Optional.of("a"), Path.of("a"), Double.NaN)) {
+            checkThrows(Reason.INVALID_REQUEST, () -> table.query("customer", eq(thing)));
+            checkThrows(Reason.INVALID_REQUEST, () -> table.query("customer", start(thing)));
+        }
         List<String> lines = new ArrayList<>();
         Logger logger = Logger.getLogger("kvs");
         logger.setFilter(line -> !lines.add(line.getMessage()));

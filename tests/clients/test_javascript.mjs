@@ -57,17 +57,21 @@ test('finds the keys of a table that was split', () => {
   }
 });
 
-test('an array as eq of a simple index causes one warning', async (t) => {
-  const warn = t.mock.method(console, 'warn', () => {});
-  await client
-    .table('t')
-    .query('tag', { eq: ['a', 'b'] })
-    .next();
-  await client
-    .table('t')
-    .query('tag', { eq: ['a', 'b'] })
-    .next();
-  assert.equal(warn.mock.callCount(), 1);
+test('a bound that no put could store is refused', async () => {
+  const text = { toString: () => 'a' };
+  const invalid = { toJSON: () => null };
+  for (const bound of [['a', 'b'], [], [text], text, invalid, NaN, () => 1]) {
+    for (const name of ['eq', 'start', 'end', 'prefix']) {
+      await assert.rejects(
+        async () =>
+          client
+            .table('t')
+            .query('tag', { [name]: bound })
+            .next(),
+        kvs.InvalidRequest,
+      );
+    }
+  }
 });
 
 test('filters, patches and within refuse what could be misread', async () => {
@@ -110,7 +114,7 @@ test('selections keep large integers, and a failed patch has a class', async () 
   await mine.delete('k');
 });
 
-test('objects select what they have stored, or cause a warning', async (t) => {
+test('objects select what they have stored', async (t) => {
   const warn = t.mock.method(console, 'warn', () => {});
   const said = (words) =>
     warn.mock.calls.filter((call) => call.arguments[0].includes(words)).length;
@@ -139,10 +143,10 @@ test('objects select what they have stored, or cause a warning', async (t) => {
   }
   assert.equal(warn.mock.callCount(), 0);
 
-  await found.put('found', { customer: String(new Day()) });
-  assert.ok(await finds('customer', { eq: new Day() }));
+  await found.put('found', { customer: new Day() });
   assert.ok(await finds('customer', { start: new Day() }));
-  assert.equal(said('a Day selects items by its toString()'), 1);
+  await found.put('found', { customer: String(new Day()) });
+  assert.ok(!(await finds('customer', { eq: new Day() })));
 
   const cut = '\u{1F600}'.slice(0, 1);
   await found.put('found', cut);

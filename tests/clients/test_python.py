@@ -198,21 +198,28 @@ class Client(unittest.TestCase):
         with self.assertRaises(kvs.ConditionFailed):
             self.table.put("k", 1, if_version="")
 
-    def test_doubtful_bounds_work_with_one_warning(self):
+    def test_a_bound_that_no_put_could_store_is_refused(self) -> None:
         self.client.create_table("bounds", partitions=1, indexes={"s": "/s"})
         table = self.client.table("bounds")
         for bound in (
             datetime.datetime(2025, 6, 1, 12),
-            ("ab", "cd"),
-            True,
+            datetime.date(2025, 6, 1),
             enum.Enum("Plain", {"A": "a"}).A,
-            enum.Enum("Text", {"A": "a"}, type=str).A,
+            uuid.UUID(int=1),
+            decimal.Decimal(1),
+            float("nan"),
+            {"a"},
+            [],
+            ("ab", "cd"),
         ):
             table.put("k", {"s": str(bound)})
-            with self.assertLogs("kvs", "WARNING") as logs:
-                for _ in range(2):
-                    self.assertEqual(len(list(table.query("s", eq=bound))), 1)
-            self.assertEqual(sum("its str()" in line for line in logs.output), 1)
+            for name in "eq", "start", "end", "prefix":
+                with self.assertRaises(kvs.InvalidRequest, msg=(name, bound)):
+                    list(table.query("s", **{name: bound}))
+                self.assertRaises(kvs.InvalidRequest, table.count, "s", **{name: bound})
+        text = enum.Enum("Text", {"A": "a"}, type=str).A
+        table.put("k", {"s": str(text)})
+        self.assertEqual(list(table.query("s", eq=text)), [])
 
     def test_objects_select_what_they_have_stored(self):
         chance = random.Random(os.environ.get("KVS_SEED", "1"))
@@ -239,14 +246,6 @@ class Client(unittest.TestCase):
             table.list(partition_key=text, exact=True),
         ):
             self.assertEqual([item.key for item in items], [name])
-        for thing in (
-            uuid.UUID(int=number),
-            decimal.Decimal(number) / 100,
-            datetime.date.fromordinal(1 + number % 800_000),
-        ):
-            self.assertRaises(TypeError, table.put, "k", {"s": thing})
-            table.put("k", {"s": str(thing)})
-            self.assertEqual(len(list(table.query("s", eq=thing))), 1, thing)
 
     def test_a_value_that_is_not_json_causes_one_warning(self):
         for batch in (False, True):

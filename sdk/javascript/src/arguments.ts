@@ -4,7 +4,7 @@
 // others if it can safely ignore them.
 
 import { InvalidRequest } from './errors.js';
-import { warnOnce } from './values.js';
+import { isBytes } from './values.js';
 
 interface Rule {
   takes: string[];
@@ -114,121 +114,41 @@ export function checkOptions(
 
 export type Bounds = Record<string, unknown>;
 
-const isObject = (value: unknown): value is object =>
-  typeof value === 'object' && value !== null && !ArrayBuffer.isView(value);
-
-const hasText = (o: object): boolean => !String(o).startsWith('[object ');
-
-/** What a put stores for an object with toJSON. */
+/** Converts a value that selects items to the form in which a put stores it. */
 function storedFormOf(bound: unknown): unknown {
-  if (!isObject(bound) || !('toJSON' in bound)) return bound;
-  return typeof bound.toJSON === 'function' ? bound.toJSON() : bound;
+  if (isBytes(bound)) return bound;
+  // An item may hold a Date as text or as a number.
+  if (Object.prototype.toString.call(bound) === '[object Date]') {
+    throw new InvalidRequest(
+      'a Date cannot select items: use toISOString() or getTime(), as in the items',
+    );
+  }
+  const toJSON = typeof bound === 'object' && (bound as any)?.toJSON;
+  const stored = typeof toJSON === 'function' ? toJSON.call(bound) : bound;
+  if (['string', 'bigint', 'boolean'].includes(typeof stored)) return stored;
+  if (Number.isFinite(stored)) return stored;
+  return refuse(bound);
 }
 
 function refuse(bound: unknown): never {
-  // An item may hold a Date as text or as a number.
+  const what =
+    Object(bound) === bound
+      ? `this ${(bound as object).constructor?.name ?? 'object'}`
+      : String(bound);
   throw new InvalidRequest(
-    Object.prototype.toString.call(bound) === '[object Date]'
-      ? 'a Date cannot select items: use toISOString() or getTime(), as in the items'
-      : `${JSON.stringify(bound)} cannot select items: use a string, bytes or a number`,
+    `${what} cannot select items: pass the string, bytes or number that the items hold`,
   );
-}
-
-function warnAsText(bound: object): void {
-  warnOnce(
-    `a ${bound.constructor?.name} selects items by its toString(), but a put ` +
-      'stores its toJSON(): pass one of them, as in the items',
-  );
-}
-
-/** Returns the forms in which items may hold an object: that of a put, that of
- * its toString, or both. */
-function formsOf(bound: object): unknown[] {
-  const stored = storedFormOf(bound);
-  const isPlain = ['string', 'number', 'bigint'].includes(typeof stored);
-  if (Object.prototype.toString.call(bound) === '[object Date]') refuse(bound);
-  if (!hasText(bound)) return isPlain ? [stored] : refuse(bound);
-  if (String(stored) === String(bound)) return [bound];
-  if (isPlain) return [stored, bound];
-  warnAsText(bound);
-  return [bound];
 }
 
 /** Converts an end of a range, or a prefix. Undefined stands for none. */
 export function boundOf(bound: unknown): unknown {
-  if (bound === null || typeof bound === 'boolean' || Array.isArray(bound)) {
-    refuse(bound);
-  }
-  if (!isObject(bound)) return bound;
-  const forms = formsOf(bound);
-  if (forms.length > 1) warnAsText(bound);
-  return forms.at(-1);
+  if (typeof bound === 'boolean') refuse(bound);
+  return bound === undefined ? undefined : storedFormOf(bound);
 }
 
-/** Whether this `eq` has a value for each of several members of an index. */
-export function isCompound(eq: unknown): eq is unknown[] {
-  if (!Array.isArray(eq) || eq.length === 0) return false;
-  return [...eq].every(
-    (one) => one !== null && one !== undefined && !Array.isArray(one),
-  );
-}
-
-/** The bounds of a list or query. If they select nothing, or if a compound
- * `eq` is refused, `asText` is tried. */
-export class Selection {
-  readonly bounds: Bounds;
-  readonly asText?: Bounds;
-  readonly isCompound: boolean = false;
-  private readonly ambiguous?: object;
-
-  /** `name` is the parameter that has one value: eq or prefix. */
-  constructor(name: string, value: unknown, others: Bounds) {
-    if (isCompound(value)) {
-      const each = value.map((one) => (isObject(one) ? formsOf(one)[0] : one));
-      this.bounds = { [name]: each, ...others };
-      this.asText = { [name]: String(value), ...others };
-      this.isCompound = true;
-      return;
-    }
-    const [stored, text] = isObject(value) ? formsOf(value) : [value];
-    this.bounds = { [name]: stored, ...others };
-    if (text !== undefined) {
-      this.ambiguous = text as object;
-      this.asText = { [name]: text, ...others };
-    }
-  }
-
-  static ofKeys(prefix: unknown, start: unknown, end: unknown): Selection {
-    const range = { start: boundOf(start), end: boundOf(end) };
-    const isSimple = !isObject(prefix) || Array.isArray(prefix);
-    return new Selection('prefix', isSimple ? boundOf(prefix) : prefix, range);
-  }
-
-  static ofIndex(
-    eq: unknown,
-    from: unknown,
-    to: unknown,
-    prefix: unknown,
-  ): Selection {
-    if (Array.isArray(eq) && !isCompound(eq)) {
-      // It is no error, because items may hold that text.
-      warnOnce(
-        'an array as eq selects items by its text, because it is empty or lacks a value',
-      );
-      eq = String(eq);
-    }
-    return new Selection('eq', eq, {
-      from: boundOf(from),
-      to: boundOf(to),
-      prefix: boundOf(prefix),
-    });
-  }
-
-  /** `refusal`: why the values of a compound `eq` were not accepted. */
-  warnAsText(refusal?: Error): void {
-    if (!refusal) return warnAsText(this.ambiguous!);
-    warnOnce(
-      `an array as eq selects items by its text, because its values were refused: ${refusal.message}`,
-    );
-  }
+/** Converts `eq`. An array has a value for each of the first members of an
+ * index. */
+export function eqOf(eq: unknown): unknown {
+  if (Array.isArray(eq) && eq.length > 0) return Array.from(eq, storedFormOf);
+  return eq === undefined ? undefined : storedFormOf(eq);
 }

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 // Reads lists and queries page by page; see "Pages" in sdk/client/protocol.md.
 
-import { Selection, type Bounds } from './arguments.js';
+import { boundOf, eqOf, type Bounds } from './arguments.js';
 import { checkText } from './documents.js';
-import { InvalidRequest, KvsError } from './errors.js';
+import { InvalidRequest } from './errors.js';
 import { itemsPath } from './indexes.js';
 import type { PageOptions, QueryOptions } from './options.js';
 import type { Reply } from './reply.js';
@@ -26,8 +26,7 @@ export interface Page<T = any> {
 export class Range<T> {
   private readonly table: Table;
   private readonly path: string;
-  private readonly selection: Selection;
-  private readonly common: Bounds;
+  private readonly parameters: Bounds;
 
   /** Without an index, this is a range of keys. */
   constructor(table: Table, index: string | undefined, options: QueryOptions) {
@@ -35,8 +34,8 @@ export class Range<T> {
     this.table = table.withSignal(options.signal);
     this.path =
       table.path + (index === undefined ? '/items' : itemsPath(index));
-    this.selection = selectionOf(index, options);
-    this.common = {
+    this.parameters = {
+      ...boundsOf(index, options),
       order: descending ? 'desc' : undefined,
       where: checkText('where', options.where),
       select: checkText('select', options.select),
@@ -47,40 +46,16 @@ export class Range<T> {
     };
   }
 
-  /** Yields all items. See Selection for why there may be a second try. */
-  async *items(pageSize = 1000): AsyncGenerator<Item<T>, void> {
-    const { selection } = this;
-    let isEmpty = true;
-    let refusal: KvsError | undefined;
-    try {
-      for await (const item of this.each(selection.bounds, pageSize)) {
-        isEmpty = false;
-        yield item;
-      }
-    } catch (e) {
-      if (!isEmpty || !selection.isCompound || !isAboutForm(e)) throw e;
-      refusal = e;
-    }
-    if (!isEmpty || !selection.asText) return;
-    if (selection.isCompound && !refusal) return;
-    try {
-      for await (const item of this.each(selection.asText, pageSize)) {
-        selection.warnAsText(refusal);
-        yield item;
-      }
-      if (refusal) selection.warnAsText(refusal);
-    } catch (e) {
-      // An index of numbers refuses the text.
-      if (!(e instanceof InvalidRequest)) throw e;
-      if (refusal) throw refusal;
-    }
+  async *items(limit = 1000): AsyncGenerator<Item<T>, void> {
+    const reader = this.reader();
+    while (reader.hasMore) yield* (await reader.fetch({ limit })).items;
   }
 
   async page({ limit = 100, cursor }: PageOptions): Promise<Page<T>> {
     if (!Number.isInteger(limit) || limit < 1) {
       throw new InvalidRequest(`the limit must be at least 1, not ${limit}`);
     }
-    const reader = this.reader(this.selection.bounds, cursor || undefined);
+    const reader = this.reader(cursor || undefined);
     const items: Item<T>[] = [];
     while (reader.hasMore && items.length < limit) {
       const missing = Math.min(LIMIT_MAX, limit - items.length);
@@ -90,23 +65,14 @@ export class Range<T> {
   }
 
   async count(): Promise<number> {
-    const reader = this.reader(this.selection.bounds);
+    const reader = this.reader();
     let total = 0;
     while (reader.hasMore) total += (await reader.fetch({ count: true })).count;
     return total;
   }
 
-  private async *each(
-    bounds: Bounds,
-    limit: number,
-  ): AsyncGenerator<Item<T>, void> {
-    const reader = this.reader(bounds);
-    while (reader.hasMore) yield* (await reader.fetch({ limit })).items;
-  }
-
-  private reader(bounds: Bounds, cursor?: string): PageReader {
-    const parameters = { ...bounds, ...this.common };
-    return new PageReader(this.table, this.path, parameters, cursor);
+  private reader(cursor?: string): PageReader {
+    return new PageReader(this.table, this.path, this.parameters, cursor);
   }
 }
 
@@ -142,26 +108,27 @@ class PageReader {
   }
 }
 
-function selectionOf(
-  index: string | undefined,
-  options: QueryOptions,
-): Selection {
+function boundsOf(index: string | undefined, options: QueryOptions): Bounds {
   const { eq, start, end, prefix } = options;
   if (index === undefined) {
     if (eq !== undefined)
       throw new InvalidRequest('eq needs the name of an index');
-    return Selection.ofKeys(prefix, start, end);
+    return {
+      prefix: boundOf(prefix),
+      start: boundOf(start),
+      end: boundOf(end),
+    };
   }
   const hasRange = start !== undefined || end !== undefined;
   if (eq === null || ('eq' in options && eq === undefined && !hasRange)) {
     throw new InvalidRequest(`eq is ${eq}. To get all items, leave it out`);
   }
-  return Selection.ofIndex(eq, start, end, prefix);
-}
-
-/** Whether the index has only one member. */
-function isAboutForm(e: unknown): e is KvsError {
-  return e instanceof KvsError && e.message.includes("'eq' is given twice");
+  return {
+    eq: eqOf(eq),
+    from: boundOf(start),
+    to: boundOf(end),
+    prefix: boundOf(prefix),
+  };
 }
 
 function parseItems(reply: Reply, { select }: Bounds): void {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-import { boundOf, checkOptions, isCompound } from './arguments.js';
+import { boundOf, checkOptions } from './arguments.js';
 import { BatchRequest } from './batch-request.js';
 import { Batch } from './batch.js';
 import type { Scope } from './cancel.js';
@@ -524,9 +524,6 @@ function indexAndOptions(
   const hasIndex = typeof first === 'string' || second !== undefined;
   const options = (hasIndex ? second : first) ?? {};
   checkOptions(method, options);
-  if (Array.isArray(options.eq) && !isCompound(options.eq)) {
-    throw new InvalidRequest('eq is empty or lacks a value');
-  }
   const exact = options.partitionKey !== undefined;
   return [hasIndex ? (first as string) : undefined, { ...options, exact }];
 }

@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, AsyncIterator, Dict, List, Optional, Tuple
@@ -12,7 +11,7 @@ from . import _errors, _indexes
 from ._documents import check_text
 from ._reply import Reply
 from ._request import Request, table_path
-from ._selection import Parameters, Selection
+from ._selection import Parameters, parameters_of
 from ._values import Item, Key, key_bytes
 
 if TYPE_CHECKING:
@@ -20,7 +19,6 @@ if TYPE_CHECKING:
 
 ANY: Any = object()  # as the value in a query
 LIMIT_MAX = 1000  # items in one response
-_ONE_MEMBER = "'eq' is given twice"  # what servers say of an index with one member
 
 
 @dataclass(frozen=True)
@@ -123,8 +121,7 @@ async def page(
 ) -> Page:
     if not isinstance(limit, int) or limit < 1:
         raise _errors.InvalidRequest(f"the limit must be at least 1, not {limit!r}")
-    selection = Selection(given, table.calls.current())
-    reader = PageReader(table, rest, selection.as_stored, cursor)
+    reader = PageReader(table, rest, parameters_of(given), cursor)
     items: List[Item] = []
     while reader.has_more and len(items) < limit:
         items += await reader.items(min(LIMIT_MAX, limit - len(items)))
@@ -132,7 +129,7 @@ async def page(
 
 
 async def count(table: Table, rest: str, given: Dict[str, Any]) -> int:
-    reader = PageReader(table, rest, Selection(given, table.calls.current()).as_stored)
+    reader = PageReader(table, rest, parameters_of(given))
     total = 0
     while reader.has_more:
         total += await reader.count()
@@ -142,33 +139,7 @@ async def count(table: Table, rest: str, given: Dict[str, Any]) -> int:
 async def iterate(
     table: Table, rest: str, given: Dict[str, Any]
 ) -> AsyncIterator[Item]:
-    """Yields all items. See Selection for why there may be a second try."""
-    selection = Selection(given, table.calls.current())
-    is_empty = True
-    try:
-        async for item in _each(PageReader(table, rest, selection.as_stored)):
-            is_empty = False
-            yield item
-    except _errors.Error as refusal:
-        if not (is_empty and _ONE_MEMBER in str(refusal) and selection.eq_count > 1):
-            raise
-        try:
-            async for item in _each(PageReader(table, rest, selection.as_text)):
-                selection.warn_refused(refusal)
-                yield item
-        except _errors.InvalidRequest:
-            raise refusal from None
-        selection.warn_refused(refusal)
-        return
-    if is_empty and selection.eq_count < 2 and selection.as_text != selection.as_stored:
-        # An index of numbers refuses the text.
-        with contextlib.suppress(_errors.InvalidRequest):
-            async for item in _each(PageReader(table, rest, selection.as_text)):
-                selection.warn_found_as_text()
-                yield item
-
-
-async def _each(reader: PageReader) -> AsyncIterator[Item]:
+    reader = PageReader(table, rest, parameters_of(given))
     while reader.has_more:
         for item in await reader.items():
             yield item

@@ -5,90 +5,42 @@ from __future__ import annotations
 
 import datetime
 import enum
+import math
 from typing import Any, Dict, List, Union
 
-from ._errors import Error, InvalidRequest
-from ._session import Session
-from ._values import bound_bytes, text_bytes
+from ._errors import InvalidRequest
+from ._values import text_bytes, to_json
 
 Parameters = Dict[str, Union[bytes, List[bytes]]]
 
-_CONTAINERS = (dict, list, set, frozenset, tuple)
+
+def parameters_of(given: Dict[str, Any]) -> Parameters:
+    """Converts the arguments of a list or query that are not None."""
+    parameters: Parameters = {}
+    for name, value in given.items():
+        if name == "eq" and isinstance(value, (list, tuple)) and value:
+            parameters[name] = [_bound_bytes(member, name) for member in value]
+        elif value is not None:
+            parameters[name] = _bound_bytes(value, name)
+    return parameters
 
 
-def is_compound(eq: Any) -> bool:
-    """Whether this `eq` has a value for each of several members of an index."""
-    if not isinstance(eq, (list, tuple)) or not eq:
-        return False
-    return not any(one is None or isinstance(one, _CONTAINERS) for one in eq)
+def _bound_bytes(bound: Any, name: str) -> bytes:
+    """Converts as a put does, so an Enum of str or of numbers stands for its value."""
+    if isinstance(bound, (bytes, bytearray, memoryview)):
+        return bytes(bound)
+    if isinstance(bound, str):
+        return text_bytes(bound, name)
+    if isinstance(bound, int) and (name == "eq" or not isinstance(bound, bool)):
+        return to_json(bound).encode()
+    if isinstance(bound, float) and math.isfinite(bound):
+        return to_json(bound).encode()
+    raise InvalidRequest(f"{bound!r} cannot select items: {_advice(bound)}")
 
 
-def check_eq(eq: Any) -> None:
-    """For calls that never compare the text of a container."""
-    if isinstance(eq, _CONTAINERS) and not is_compound(eq):
-        raise InvalidRequest(
-            f"{eq!r} cannot select items: use a value, or a tuple of values"
-        )
-
-
-class Selection:
-    """The parameters of a list or query.
-
-    as_stored  converted as a put converts the same objects
-    as_text    the same, but with the str() of eq, prefix and partition_key: a program
-               may have stored that instead
-    eq_count   the number of values, if eq is a tuple or list
-    """
-
-    def __init__(self, given: Dict[str, Any], session: Session) -> None:
-        self.as_stored: Parameters = {}
-        self.as_text: Parameters = {}
-        self.eq_count = 0
-        self._session = session
-        self._ambiguous: List[object] = []
-        for name, value in given.items():
-            if name == "eq" and is_compound(value):
-                self._add_compound(value)
-            elif value is not None:
-                self._check(name, value)
-                self._add(name, value)
-
-    def warn_found_as_text(self) -> None:
-        for value in self._ambiguous:
-            self._session.warn_as_text(value, "pass str() of it, as in the items")
-
-    def warn_refused(self, refusal: Error) -> None:
-        for value in self._ambiguous:
-            self._session.warn_as_text(value, f"its values were refused: {refusal}")
-
-    def _add_compound(self, values: Any) -> None:
-        for value in values:
-            self._check("eq", value)
-        self.as_stored["eq"] = [bound_bytes(value, "eq") for value in values]
-        self.as_text["eq"] = text_bytes(str(values), "eq")
-        self.eq_count = len(values)
-        self._ambiguous.append(values)
-
-    def _check(self, name: str, value: Any) -> None:
-        if name != "eq" and isinstance(value, (bool, dict, list, set, tuple)):
-            raise InvalidRequest(
-                f"{value!r} cannot select items: use str, bytes or a number"
-            )
-        if isinstance(value, _CONTAINERS):
-            self._session.warn_as_text(value, "query each value separately")
-        elif isinstance(value, datetime.datetime):
-            self._session.warn_as_text(
-                value, "pass isoformat(), str() or timestamp(), as in the items"
-            )
-        elif isinstance(value, enum.Enum):
-            if not isinstance(value, (str, bytes, int, float)):
-                self._session.warn_as_text(
-                    value, "pass its value or name, as in the items"
-                )
-
-    def _add(self, name: str, value: Any) -> None:
-        self.as_stored[name] = self.as_text[name] = bound_bytes(value, name)
-        if name in ("eq", "prefix", "partition_key") and isinstance(value, (str, int)):
-            self.as_text[name] = text_bytes(str(value), name)
-        if self.as_text[name] != self.as_stored[name]:
-            self._ambiguous.append(value)
+def _advice(bound: Any) -> str:
+    if isinstance(bound, (datetime.date, datetime.time)):
+        return "pass what the items hold, such as its isoformat()"
+    if isinstance(bound, enum.Enum):
+        return "pass what the items hold, such as its value or its name"
+    return "pass the str, bytes or number that the items hold"

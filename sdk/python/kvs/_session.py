@@ -70,16 +70,7 @@ class Session:
         self._budget = RetryBudget(settings.retries_per_second)
         self._loader = MapLoader(self.map, self.pool, settings.token, self._budget)
         self._warned: Set[Tuple[str, str]] = set()
-        self._warned_types: Set[type] = set()
         self._warned_codes: Set[str] = set()
-
-    def warn_as_text(self, bound: object, advice: str) -> None:
-        """Logs once for each type. It is no error: items may hold that very text."""
-        if type(bound) not in self._warned_types:
-            self._warned_types.add(type(bound))
-            logger.warning(
-                "a %s selects items by its str(): %s", type(bound).__name__, advice
-            )
 
     def warn_not_indexed(self, table: str, indexes: Iterable[str]) -> None:
         """Logs, once for each index, that it could not hold a value."""

@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import base64
-import contextlib
 import json
 import re
 from datetime import datetime, timedelta, timezone
@@ -193,17 +192,6 @@ def key_bytes(key: Key, what: str = "key") -> bytes:
             f"a {what} must have 1 to {KEY_SIZE_MAX} bytes, not {len(data)}"
         )
     return data
-
-
-def bound_bytes(bound: Any, what: str) -> bytes:
-    """Converts what selects items as keys and JSON are converted when they are stored:
-    an Enum that is a str or a number stands for its value. Others become text."""
-    if isinstance(bound, (bytes, bytearray, memoryview)):
-        return bytes(bound)
-    if isinstance(bound, (int, float)):
-        with contextlib.suppress(ValueError):  # JSON has no infinity
-            return to_json(bound).encode()
-    return text_bytes(bound if isinstance(bound, str) else str(bound), what)
 
 
 def key_text(data: bytes) -> str:

@@ -30,7 +30,6 @@ from ._operation import Operation
 from ._pages import Page as Page
 from ._reply import Reply
 from ._request import LONG_POLL_MAX, Request, table_path
-from ._selection import check_eq
 from ._session import Sessions, Settings
 from ._streams import StreamPool
 from ._token import Token
@@ -543,7 +542,6 @@ class Table:
         cursor  `next` of the previous page; None or "" for the first one. All other
                 arguments except `limit` and `select` must stay the same
         """
-        check_eq(eq)
         exact = partition_key is not None
         rest, given = _pages.range_of(
             self, index, eq, prefix, start, end, partition_key, exact
@@ -564,7 +562,6 @@ class Table:
     ) -> int:
         """Counts the items of a `query`, or without an index, of a `list`. The servers
         visit each of them, so the time grows with the range. This is not a snapshot."""
-        check_eq(eq)
         exact = partition_key is not None
         rest, given = _pages.range_of(
             self, index, eq, prefix, start, end, partition_key, exact

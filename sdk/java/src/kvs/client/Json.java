@@ -79,18 +79,23 @@ public final class Json {
             return elements.toString();
         } else if (value instanceof Object[] array) {
             return write(Arrays.asList(array), allowsOperators);
-        } else if (value instanceof CharSequence || value instanceof Character
-                || value instanceof Enum || value instanceof Temporal || value instanceof UUID) {
-            return quote(value);
-        }
-        String plain = String.valueOf(value);
-        boolean isNumber = value instanceof Number && NUMBER.matcher(plain).matches();
-        if (isNumber || value == null || value instanceof Boolean) {
-            return plain;
+        } else if (value == null || isScalar(value)) {
+            return isText(value) ? quote(value) : String.valueOf(value);
         }
         Object what = value instanceof Number ? value : value.getClass().getTypeName();
         throw KvsException.invalid(what + " cannot be stored as JSON: use a Map, or the output of"
                 + " a JSON mapper with contentType(..)");
+    }
+
+    private static boolean isText(Object value) {
+        return value instanceof CharSequence || value instanceof Character || value instanceof Enum
+                || value instanceof Temporal || value instanceof UUID;
+    }
+
+    /** Whether a value is stored as a string, a number or a boolean. */
+    static boolean isScalar(Object value) {
+        return isText(value) || value instanceof Boolean
+                || value instanceof Number && NUMBER.matcher(value.toString()).matches();
     }
 
     @SuppressWarnings("unchecked")

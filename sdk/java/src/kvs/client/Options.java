@@ -1,23 +1,16 @@
 // SPDX-License-Identifier: MIT
 package kvs.client;
 
-import java.lang.System.Logger.Level;
 import java.nio.file.Path;
-import java.util.Calendar;
-import java.util.Collection;
-import java.util.Date;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
-import java.util.Optional;
 import java.util.StringJoiner;
 import javax.net.ssl.SSLContext;
 
 /** The options of one call, checked and typed. Null stands for an option that was not given. */
 final class Options {
-    private static volatile boolean hasWarnedOfContainer;
-
     /** An option, and the method of {@link Option} that makes it. */
     enum Name {
         ACKS("acks"),
@@ -146,25 +139,17 @@ final class Options {
                 method + " has no option " + given + ". Its options: " + methods);
     }
 
-    /** The text of these is in no order, and no value is stored with it. */
+    /** Refuses what a put could not store as one value of an index. Null stands for none. */
     private static Object selector(Object given) {
-        if (given != null && given.getClass().isArray() && !(given instanceof byte[])) {
-            throw KvsException.invalid("an array cannot select items: use text, bytes or a number");
-        }
-        if (given instanceof Date date && date.getClass() == Date.class
-                || given instanceof Calendar) {
-            throw KvsException.invalid(
-                    "a Date or Calendar cannot select items: use Values.sortable(it.toInstant())");
+        if (given != null && !(given instanceof byte[]) && !Json.isScalar(given)) {
+            throw KvsException.invalid(given + " cannot select items: pass the text, bytes or "
+                    + "number that the items hold. For a compound index, write eq(a, b)");
         }
         return given;
     }
 
-    private static boolean isContainer(Object given) {
-        return given instanceof Collection || given instanceof Map || given instanceof Optional;
-    }
-
     private static Object bound(Object given) {
-        if (given instanceof Boolean || isContainer(given)) {
+        if (given instanceof Boolean) {
             throw KvsException.invalid(given + " cannot select items: use text, bytes or a number");
         }
         Values.warnIfUnsortable(given);
@@ -187,15 +172,8 @@ final class Options {
         return text(name, given);
     }
 
-    /** For calls that never compare the text of a collection. */
-    void refuseContainerAsEq() {
-        if (isContainer(eq)) {
-            throw KvsException.invalid(eq + " cannot select items: pass its values as in eq(a, b)");
-        }
-    }
-
     private static Object member(Object given) {
-        if (given == null || isContainer(given)) {
+        if (given == null) {
             throw KvsException.invalid(given + " cannot select items: use text, bytes or a number");
         }
         return selector(given);
@@ -210,12 +188,6 @@ final class Options {
             eq = member(values.first);
             moreEq = values.more.stream().map(Options::member).toList();
             return;
-        }
-        if (isContainer(given) && !hasWarnedOfContainer) { // items may hold that text
-            hasWarnedOfContainer = true;
-            Session.LOG.log(Level.WARNING,
-                    "a collection or Optional as eq selects items by its toString(): "
-                            + "query each value separately, or for a compound index, write eq(a, b)");
         }
         eq = selector(given);
         moreEq = List.of();

@@ -426,7 +426,6 @@ public final class Table {
     }
 
     private static Options exactly(Options options) {
-        options.refuseContainerAsEq();
         options.exact = options.partitionKey != null;
         return options;
     }
