@@ -143,13 +143,8 @@ final class TestJava {
         check(indexes, List.of("total", "customer"));
     }
 
-    private static void aSecondEqIsLogged(Table table) {
-        List<String> lines = new ArrayList<>();
-        Logger logger = Logger.getLogger("kvs");
-        logger.setFilter(line -> !lines.add(line.getMessage()));
-        table.query("tag", eq("a"), eq("b"));
-        logger.setFilter(null);
-        check(lines, List.of("eq is given twice: only the last one counts"));
+    private static void aSecondEqIsRefused(Table table) {
+        checkThrows(Reason.INVALID_REQUEST, () -> table.query("tag", eq("a"), eq("b")));
     }
 
     private static void aSecondWhereIsRefused(Table table) {
@@ -345,7 +340,7 @@ final class TestJava {
         keysThatAreNotText(table);
         wrongArguments(client, table);
         aValueThatFitsNoIndexIsLoggedOnce(client.table("t"));
-        aSecondEqIsLogged(client.table("t"));
+        aSecondEqIsRefused(client.table("t"));
         aSecondWhereIsRefused(client.table("t"));
         objectsSelectWhatTheyHaveStored(client.table("t"));
         manyAtOnce(client, table);

@@ -276,8 +276,7 @@ static int index_has_one_member(struct ctl *ctl)
     return index != NULL && strchr(s_of(index, "type"), ',') == NULL;
 }
 
-/* The values of --eq, which end with NULL; NULL if there are none. For an index with one member,
- * the last one counts, as with other options. */
+/* The values of --eq, which end with NULL; NULL if there are none. */
 static const char *const *eq_list_of(struct ctl *ctl)
 {
     const char **values = kvs_arena_alloc(&ctl->arena, (OPTIONS_MAX + 1) * sizeof *values);
@@ -285,9 +284,6 @@ static const char *const *eq_list_of(struct ctl *ctl)
 
     while ((values[n] = option_next(ctl, "eq", &at)) != NULL) {
         n++;
-    }
-    if (n > 1 && index_has_one_member(ctl)) {
-        return values + n - 1;
     }
     return n == 0 ? NULL : values;
 }
@@ -301,6 +297,12 @@ static enum outcome query_run(struct ctl *ctl)
                           .from = kvs_slice_str(option_text(ctl, "from")),
                           .to = kvs_slice_str(option_text(ctl, "to"))};
 
+    if (q.eq_list != NULL && q.eq_list[1] != NULL && index_has_one_member(ctl)) {
+        return fail(ctl, MISUSED,
+                    "--eq is given twice, but the index '%s' has one member. Query each value "
+                    "separately",
+                    q.index);
+    }
     if (!option_set(ctl, "left-out")) {
         return run(ctl, &q);
     }

@@ -181,7 +181,8 @@ final class Options {
 
     private void setEq(Object given) {
         if (eq != null && !Objects.deepEquals(eq, given)) {
-            Session.LOG.log(Level.WARNING, "eq is given twice: only the last one counts");
+            throw KvsException.invalid("eq is given twice: query each value separately, or for a "
+                    + "compound index, write eq(a, b)");
         }
         hasEq = true;
         if (given instanceof Compound values) {
