@@ -161,9 +161,9 @@ final class TestJava {
         Random chance = new Random(System.getenv().getOrDefault("KVS_SEED", "1").hashCode());
         long number = chance.nextLong();
         for (Object thing : List.of(DayOfWeek.of(1 + chance.nextInt(7)), new UUID(number, number),
-                     Instant.ofEpochMilli(number), LocalDate.ofEpochDay(number % 100_000),
-                     chance.nextBoolean(), number, BigInteger.valueOf(number).pow(3),
-                     BigDecimal.valueOf(number, 30), chance.nextFloat(), 1.0 / number)) {
+                     LocalDate.ofEpochDay(number % 100_000), chance.nextBoolean(), number,
+                     BigInteger.valueOf(number).pow(3), BigDecimal.valueOf(number, 30),
+                     chance.nextFloat(), 1.0 / number)) {
             String index = thing instanceof Number ? "total" : "customer";
             table.put("found", Map.of(index, thing));
             check(List.of(thing, table.query(index, eq(thing)).stream().count()),
@@ -317,14 +317,13 @@ final class TestJava {
             check(Instant.parse(text), noon.plusNanos(ns));
             last = text;
         }
-        List<String> lines = new ArrayList<>();
-        Logger logger = Logger.getLogger("kvs");
-        logger.setFilter(line -> !lines.add(line.getMessage()));
-        for (Object bound : List.of(last, noon, noon)) {
-            table.query("customer", start(bound)).forEach(item -> {});
+        for (Object time :
+                List.of(noon, noon.atOffset(ZoneOffset.UTC), noon.atZone(ZoneOffset.UTC))) {
+            checkThrows(Reason.INVALID_REQUEST, () -> table.put("time", Map.of("at", time)));
+            checkThrows(Reason.INVALID_REQUEST, () -> table.query("customer", start(time)));
+            checkThrows(Reason.INVALID_REQUEST, () -> table.query("customer", eq(time)));
+            checkThrows(Reason.INVALID_REQUEST, () -> where("@.at < {}", time));
         }
-        logger.setFilter(null);
-        check(lines.size(), 1);
     }
 
     public static void main(String[] args) throws Exception {

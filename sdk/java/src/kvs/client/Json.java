@@ -49,7 +49,7 @@ public final class Json {
 
     /**
      * Converts a value to JSON. Also accepts arrays of objects, any Iterable and any Number.
-     * Enums, times and UUIDs become text; {@link Values#sortable} gives times one that sorts.
+     * Enums, UUIDs and local dates and times become text. Other times need {@link Values#sortable}.
      *
      * @param value to convert
      * @return the text, without blanks
@@ -68,6 +68,7 @@ public final class Json {
             throw KvsException.invalid("Patch.increment would be stored as data here: pass it to "
                     + "patch() as the whole patch, or in a List with the other steps of a JSON Patch");
         }
+        Values.refuseUnsortable(value);
         if (value instanceof Map<?, ?> map) {
             StringJoiner members = new StringJoiner(",", "{", "}");
             map.forEach((name, member)

@@ -141,6 +141,7 @@ final class Options {
 
     /** Refuses what a put could not store as one value of an index. Null stands for none. */
     private static Object selector(Object given) {
+        Values.refuseUnsortable(given);
         if (given != null && !(given instanceof byte[]) && !Json.isScalar(given)) {
             throw KvsException.invalid(given + " cannot select items: pass the text, bytes or "
                     + "number that the items hold. For a compound index, write eq(a, b)");
@@ -152,7 +153,6 @@ final class Options {
         if (given instanceof Boolean) {
             throw KvsException.invalid(given + " cannot select items: use text, bytes or a number");
         }
-        Values.warnIfUnsortable(given);
         return selector(given);
     }
 

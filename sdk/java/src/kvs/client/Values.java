@@ -14,10 +14,10 @@ import java.time.temporal.ChronoField;
 import java.time.temporal.Temporal;
 import java.util.Arrays;
 import java.util.Base64;
+import java.util.Calendar;
+import java.util.Date;
 import java.util.Locale;
 import java.util.Map;
-import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
 
 /** Converts keys and values between Java and the API. */
 public final class Values {
@@ -30,7 +30,6 @@ public final class Values {
     private static final String LONG_KEY = keyOf(new byte[] {-1, 1, 1});
     private static final DateTimeFormatter TIME_FORM =
             new DateTimeFormatterBuilder().appendInstant(9).toFormatter(Locale.ROOT);
-    private static final Set<Class<?>> WARNED_TIMES = ConcurrentHashMap.newKeySet();
     private static volatile boolean hasWarnedOfSurrogate;
 
     private Values() {}
@@ -159,8 +158,8 @@ public final class Values {
     }
 
     /**
-     * Converts a time to text that sorts. A time object itself is stored as its toString(), which
-     * leaves out zeros at the end, so that 12:00:00Z comes after 12:00:00.250Z.
+     * Converts a time to text that sorts. The client refuses these objects themselves, because
+     * their toString() leaves out zeros, so that 12:00:00Z comes after 12:00:00.250Z.
      *
      * @param time an Instant, OffsetDateTime or ZonedDateTime of the years 0 to 9999
      * @return text such as 2027-03-02T12:00:00.000000000Z, which Instant.parse reads
@@ -169,15 +168,16 @@ public final class Values {
         return TIME_FORM.format(Instant.from(time));
     }
 
-    /** Logs once for each class. It is no error: items may hold that very text. */
-    static void warnIfUnsortable(Object bound) {
-        boolean hasZone = bound instanceof Instant
-                || bound instanceof Temporal time && time.isSupported(ChronoField.OFFSET_SECONDS);
-        if (hasZone && WARNED_TIMES.add(bound.getClass())) {
-            Session.LOG.log(System.Logger.Level.WARNING,
-                    "the text of {0} does not sort by time, so a range may miss items: store and "
-                            + "select Values.sortable(time)",
-                    bound.getClass().getSimpleName());
+    /**
+     * Refuses a time with a zone, whose text does not sort: it leaves out zeros before that zone.
+     * The text of a local date or time does sort.
+     */
+    static void refuseUnsortable(Object value) {
+        if (value instanceof Instant || value instanceof Date || value instanceof Calendar
+                || value instanceof Temporal time && time.isSupported(ChronoField.OFFSET_SECONDS)) {
+            throw KvsException.invalid("the text of " + value.getClass().getName()
+                    + " does not sort by time: store and select Values.sortable(instant), or the "
+                    + "milliseconds since 1970");
         }
     }
 
