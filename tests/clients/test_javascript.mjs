@@ -544,3 +544,13 @@ test('an operator is never stored', async () => {
   await table.patch('votes', [more, ...more]);
   assert.deepEqual((await table.get('votes')).value, { n: 43 });
 });
+
+test('an invalid date changes nothing', async () => {
+  await table.put('task', { due: new Date(0) });
+  const ofLibrary = { toJSON: () => null, valueOf: () => NaN };
+  for (const due of [new Date('31.03.2027'), ofLibrary]) {
+    await assert.rejects(table.patch('task', { due }), /invalid date/);
+    await assert.rejects(table.put('task', [due]), /invalid date/);
+  }
+  assert.equal((await table.get('task')).value.due, new Date(0).toJSON());
+});

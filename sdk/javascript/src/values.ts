@@ -187,7 +187,13 @@ export const OPERATOR = Symbol.for('kvs.operator');
 /** Refuses what JSON.stringify would turn into something else. */
 export function toJson(value: unknown, allowsOperators = false): string {
   let marked = false;
-  const text = JSON.stringify(value, (_, v) => {
+  const text = JSON.stringify(value, function (name, v) {
+    // An invalid date of any library becomes null, which a patch takes for a
+    // removal.
+    if (v === null && Number.isNaN(this[name]?.valueOf?.()))
+      throw new InvalidRequest(
+        'an invalid date cannot be stored: check the text that it was made from',
+      );
     if (typeof v === 'bigint') {
       marked = true;
       return MARK + v;
