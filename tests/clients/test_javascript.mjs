@@ -554,3 +554,22 @@ test('an invalid date changes nothing', async () => {
   }
   assert.equal((await table.get('task')).value.due, new Date(0).toJSON());
 });
+
+test('the JSON of an item has its value', async () => {
+  for (const [value, expected] of [
+    [{ n: [2n ** 64n, 1] }, { value: { n: ['18446744073709551616', 1] } }],
+    ['text', { value: 'text' }],
+    [Uint8Array.of(255), { valueBase64: '/w==' }],
+  ]) {
+    const version = await table.put('shown', value);
+    const item = await table.get('shown');
+    assert.deepEqual(JSON.parse(JSON.stringify(item)), {
+      key: 'shown',
+      partitionKey: 'shown',
+      contentType: item.contentType,
+      version,
+      indexes: {},
+      ...expected,
+    });
+  }
+});

@@ -76,6 +76,48 @@ export class Item<T = any> {
     };
     return this.decoded.value;
   }
+
+  /** What JSON.stringify writes for an item. JSON has no bytes, and
+   * JSON.stringify refuses a bigint. So bytes are in `valueBase64` and
+   * `keyBase64`, and an integer beyond 2^53 is a string. */
+  toJSON(): Record<string, unknown> {
+    const {
+      key,
+      keyBytes,
+      partitionKey,
+      contentType,
+      version,
+      expiresAt,
+      indexes,
+      value,
+    } = this;
+    return {
+      key,
+      ...(fromValidUtf8(keyBytes) === undefined && {
+        keyBase64: toBase64(keyBytes),
+      }),
+      partitionKey,
+      ...(isBytes(value)
+        ? { valueBase64: toBase64(value) }
+        : { value: withoutBigints(value) }),
+      contentType,
+      version,
+      expiresAt,
+      indexes: withoutBigints(indexes),
+    };
+  }
+}
+
+function withoutBigints(value: unknown): unknown {
+  if (typeof value === 'bigint') return String(value);
+  if (Array.isArray(value)) return value.map(withoutBigints);
+  if (classNameOf(value) !== 'Object') return value;
+  return Object.fromEntries(
+    Object.entries(value as object).map(([name, member]) => [
+      name,
+      withoutBigints(member),
+    ]),
+  );
 }
 
 /** See "Values" in protocol.md. */
@@ -133,9 +175,13 @@ export function putBase64(
   name: string,
   data: Data,
 ): void {
-  const bytes = typeof data === 'string' ? toUtf8(data) : data;
-  const letters = Array.from(bytes, (byte) => String.fromCharCode(byte));
-  o[`${name}_base64`] = btoa(letters.join(''));
+  o[`${name}_base64`] = toBase64(
+    typeof data === 'string' ? toUtf8(data) : data,
+  );
+}
+
+function toBase64(bytes: Uint8Array): string {
+  return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''));
 }
 
 /** Returns the bytes or text to store, and the content type. Everything except
