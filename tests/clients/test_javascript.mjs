@@ -573,3 +573,31 @@ test('the JSON of an item has its value', async () => {
     });
   }
 });
+
+test('numbers keep their text', async () => {
+  const [x, y] = ['1.00000000000000000001', '1.00000000000000000002'];
+  const text = (item) => Buffer.from(item.data).toString();
+  const updated = async (old, change) => {
+    await table.put('exact', old, { contentType: 'application/json' });
+    await table.update('exact', (item) => change(item.value));
+    return text(await table.get('exact'));
+  };
+  const odd = `"a":${x},"json":[1.0,1e999,-0],"s":"\\",\\"json\\":1.0"`;
+  const expected = `{${odd},"n":1}`;
+  assert.equal(
+    await updated(`{${odd},"n":2.50}`, (v) => ({ ...v, n: 1 })),
+    expected,
+  );
+  const page = await table.page({ prefix: 'exact', select: '$' });
+  const [got] = await table.batch().get('exact', { select: '$' }).run();
+  assert.deepEqual([text(page.items[0]), text(got)], [expected, expected]);
+  assert.equal(
+    await updated(`[[${x}],[${y}]]`, (v) => v.reverse()),
+    `[[${y}],[${x}]]`,
+  );
+  assert.equal(await updated(`{"a":${x}}`, (v) => ({ b: v.a })), `{"b":${x}}`);
+  await assert.rejects(
+    updated(`[${x},${y}]`, (v) => v.slice(1)),
+    /lose digits/,
+  );
+});

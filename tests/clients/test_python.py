@@ -523,6 +523,31 @@ class Documents(unittest.TestCase):
         self.assertEqual(desk.get("k").value, {"n": 43})
         desk.put("k", {"log": json.loads(json.dumps(more))})
 
+    def test_numbers_keep_their_text(self) -> None:
+        desk, x, y = self.desk, "1.00000000000000000001", "1.00000000000000000002"
+
+        def updated(old: str, change: Callable[[Any], Any]) -> str:
+            desk.put("k", old, content_type="application/json")
+            desk.update("k", lambda item: change(item.value))
+            return desk.get("k").data.decode()
+
+        def copied(value: Any) -> Any:
+            return json.loads(json.dumps(value))
+
+        odd = f'"a":{x},"json":[1.10,1e999,1E3],"s":"\\",\\"json\\":1.0"'
+        self.assertEqual(
+            updated(f'{{{odd},"n":2.50}}', lambda v: {**v, "n": 1.0}),
+            f'{{{odd},"n":1.0}}',
+        )
+        for item in (
+            desk.page(select="$").items[0],
+            desk.batch().get("k", select="$").run()[0],
+        ):
+            self.assertEqual(item.data.decode(), f'{{{odd},"n":1.0}}')
+        self.assertEqual(updated(f"[{x},{y}]", lambda v: v[::-1]), f"[{y},{x}]")
+        self.assertEqual(updated(f"[{x}]", copied), f"[{x}]")
+        self.assertRaises(kvs.InvalidRequest, updated, f"[{x},{y}]", copied)
+
     def test_a_lock_is_renewed_within_its_partition_key(self):
         mine = self.desk.within("mine")
         with mine.lock("l", ttl="3s"):

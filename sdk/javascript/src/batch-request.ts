@@ -4,7 +4,7 @@ import type { Operation } from './operation.js';
 import { Reply } from './reply.js';
 import { Request } from './request.js';
 import type { Table } from './table.js';
-import { fromJson, query } from './values.js';
+import { parseSelections, query } from './values.js';
 
 /** How many requests with an unknown outcome a client remembers. */
 const UNRESOLVED_MAX = 10_000;
@@ -121,7 +121,7 @@ export class BatchRequest {
   private parse(reply: Reply): Reply | undefined {
     const text = reply.text.trimEnd().replaceAll('\n', ',');
     const selects = this.operations.some(({ members }) => members.select);
-    const lines: any[] = (selects ? fromJson : JSON.parse)(`[${text}]`);
+    const lines: any[] = (selects ? parseSelections : JSON.parse)(`[${text}]`);
     if (lines.length !== this.operations.length) {
       throw new Error('there is no result for each operation');
     }

@@ -10,7 +10,7 @@ import type { Reply } from './reply.js';
 import { Request } from './request.js';
 import type { Table } from './table.js';
 import { now } from './transport.js';
-import { fromJson, Item, keyBytes, query, type Key } from './values.js';
+import { parseSelections, Item, keyBytes, query, type Key } from './values.js';
 
 /** Items in one response. */
 const LIMIT_MAX = 1000;
@@ -132,7 +132,7 @@ function boundsOf(index: string | undefined, options: QueryOptions): Bounds {
 }
 
 function parseItems(reply: Reply, { select }: Bounds): void {
-  const page = (select ? fromJson : JSON.parse)(reply.text);
+  const page = (select ? parseSelections : JSON.parse)(reply.text);
   reply.value = {
     ...page,
     items: page.items.map((json: any) => new Item(json)),

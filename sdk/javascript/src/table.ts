@@ -40,7 +40,7 @@ import { LONG_POLL_MAX, Request } from './request.js';
 import type { Session } from './session.js';
 import { WriteSharing } from './share.js';
 import { now, type Header } from './transport.js';
-import { encodeLike, inherit } from './update.js';
+import { encodeLike, inherit, writerFor } from './update.js';
 import {
   encode,
   escape,
@@ -192,14 +192,15 @@ export class Table<T = any> {
         .withTimeout(deadline - now())
         .sendAlone(read, { envelope: true });
       const old = reply ? new Item<T>(reply.value) : null;
+      const writer = writerFor(old);
       const began = now();
       const value = await change(old);
       deadline += now() - began;
       if (value === null) return null;
       const [data, contentType] =
         old && !asPut && options.contentType === undefined
-          ? encodeLike(old, value)
-          : encode(value, options.contentType);
+          ? encodeLike(old, value, writer)
+          : encode(value, options.contentType, writer);
       const write = this.batch().put(key, data, {
         ...options,
         contentType,

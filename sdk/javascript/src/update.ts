@@ -2,7 +2,9 @@
 // Carries over what an item has besides its value; see Table.update.
 
 import { InvalidRequest } from './errors.js';
+import { Numbers } from './numbers.js';
 import type { Operation } from './operation.js';
+import { fromUtf8 } from './text.js';
 import {
   encode,
   isBytes,
@@ -15,8 +17,30 @@ import {
 
 const QUOTE = 0x22;
 
+type JsonWriter = (value: unknown) => string;
+
+/** Returns an encoder that keeps the text of the item's numbers. Call it before
+ * the value is changed. */
+export function writerFor(old: Item | null): JsonWriter {
+  if (!old?.data || valueKind(old.contentType) !== 'json') return toJson;
+  const json = fromUtf8(withoutLongKey(old, old.data));
+  if (!/\d[.eE]|-0/.test(json)) return toJson; // integers are exact
+  try {
+    const { value } = old;
+    const numbers = new Numbers(json, value);
+    return (changed) => numbers.encode(changed);
+  } catch (e) {
+    if (e instanceof SyntaxError) return toJson; // reading the value throws it again
+    throw e;
+  }
+}
+
 /** Like `encode`, but keeps the content type if it suits the new value. */
-export function encodeLike(old: Item, value: unknown): [Data, string] {
+export function encodeLike(
+  old: Item,
+  value: unknown,
+  write: JsonWriter,
+): [Data, string] {
   if (
     old.data &&
     withoutLongKey(old, old.data) !== old.data &&
@@ -30,7 +54,7 @@ export function encodeLike(old: Item, value: unknown): [Data, string] {
   if (kind === 'json' && typeof value === 'string' && old.data?.[0] === QUOTE) {
     return [toJson(value), old.contentType];
   }
-  const [data, contentType] = encode(value);
+  const [data, contentType] = encode(value, undefined, write);
   return [
     data,
     valueKind(contentType) === kind ? old.contentType : contentType,

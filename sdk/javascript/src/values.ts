@@ -50,9 +50,7 @@ export class Item<T = any> {
   constructor(
     o: any,
     /** The value as stored; undefined if it was not requested. */
-    readonly data = 'json' in o
-      ? toUtf8(toJson(o.json, false))
-      : bytesOf(o, 'value'),
+    readonly data = 'json' in o ? toUtf8(o.json) : bytesOf(o, 'value'),
   ) {
     this.keyBytes = bytesOf(o, 'key') ?? new Uint8Array();
     this.key = o.key ?? fromUtf8(this.keyBytes);
@@ -63,7 +61,6 @@ export class Item<T = any> {
     this.version = o.version ?? '';
     this.expiresAt = o.expires_at ? new Date(o.expires_at) : undefined;
     this.indexes = o.indexes ?? {};
-    if ('json' in o) this.decoded = { value: o.json };
   }
 
   /** A string, bytes or parsed JSON, by contentType. Integers beyond 2^53 are
@@ -186,7 +183,11 @@ function toBase64(bytes: Uint8Array): string {
 
 /** Returns the bytes or text to store, and the content type. Everything except
  * strings and bytes becomes JSON. */
-export function encode(value: unknown, contentType?: string): [Data, string] {
+export function encode(
+  value: unknown,
+  contentType?: string,
+  write: (value: unknown) => string = toJson,
+): [Data, string] {
   if (typeof value === 'string') {
     if (value.search(LONE_SURROGATE) >= 0) {
       warnOnce(
@@ -198,7 +199,7 @@ export function encode(value: unknown, contentType?: string): [Data, string] {
   }
   if (value instanceof ArrayBuffer) value = new Uint8Array(value);
   if (isBytes(value)) return [value, contentType ?? 'application/octet-stream'];
-  return [toJson(value), contentType ?? 'application/json'];
+  return [write(value), contentType ?? 'application/json'];
 }
 
 /** Like `encode`, for any request. Except in a PUT, the body may hold a patch. */
@@ -222,17 +223,29 @@ export function decode(data: Uint8Array, contentType: string): unknown {
   return kind === 'text' ? (fromValidUtf8(data) ?? data) : data;
 }
 
-// JSON allows integers of any size, but JSON.parse and JSON.stringify do not
-// support bigint. So each bigint is passed through them as a string with this
-// prefix.
-const MARK = `bigint ${Math.random()} `;
+// JSON allows numbers of any size, but JSON.parse and JSON.stringify know only
+// doubles. So other numbers pass through them as strings with this prefix.
+const MARK = `number ${Math.random()} `;
+
+/** Returns what toJson writes as a number with this text. */
+export const literal = (text: string): string => MARK + text;
+
+/** The reverse of `literal`; undefined for any other value. */
+export const literalText = (value: unknown): string | undefined =>
+  typeof value === 'string' && value.startsWith(MARK)
+    ? value.slice(MARK.length)
+    : undefined;
 
 /** Marks a step of a JSON Patch that this client has made. It is never data. */
 export const OPERATOR = Symbol.for('kvs.operator');
 
 /** Refuses what JSON.stringify would turn into something else. */
-export function toJson(value: unknown, allowsOperators = false): string {
-  let marked = false;
+export function toJson(
+  value: unknown,
+  allowsOperators = false,
+  replace?: (holder: object, name: string, member: unknown) => unknown,
+): string {
+  let marked = replace !== undefined;
   const text = JSON.stringify(value, function (name, v) {
     // An invalid date of any library becomes null, which a patch takes for a
     // removal.
@@ -240,6 +253,7 @@ export function toJson(value: unknown, allowsOperators = false): string {
       throw new InvalidRequest(
         'an invalid date cannot be stored: check the text that it was made from',
       );
+    if (replace) v = replace(this, name, v);
     if (typeof v === 'bigint') {
       marked = true;
       return MARK + v;
@@ -258,7 +272,7 @@ export function toJson(value: unknown, allowsOperators = false): string {
   if (text === undefined)
     throw new InvalidRequest(`${typeof value} cannot be stored`);
   return marked
-    ? text.replace(new RegExp(`"${MARK}(-?\\d+)"`, 'g'), '$1')
+    ? text.replace(new RegExp(`"${MARK}([-+.\\deE]+)"`, 'g'), '$1')
     : text;
 }
 
@@ -274,24 +288,71 @@ function checkObject(o: object): void {
   }
 }
 
+/** Turns the chosen numbers of valid JSON into strings with the MARK. */
+function markNumbers(
+  text: string,
+  isChosen: (number: string) => boolean,
+): string {
+  // A pattern for whole strings would need a stack as deep as they are long.
+  let isInString = false;
+  return text.replace(/\\.|"|-?\d[\d.eE+-]*/g, (token) => {
+    if (token === '"') isInString = !isInString;
+    const isNumber = !isInString && token !== '"';
+    return isNumber && isChosen(token) ? `"${literal(token)}"` : token;
+  });
+}
+
+/** Parses valid JSON, in which each number becomes a `literal`. */
+export const parseWithLiterals = (text: string): unknown =>
+  JSON.parse(markNumbers(text, () => true));
+
 export function fromJson(text: string): any {
   const rounded = JSON.parse(text); // so what follows sees only valid JSON
   if (!/\d{16}/.test(text)) return rounded;
-  // A pattern for whole strings would need a stack as deep as they are long.
-  let isInString = false;
-  const marked = text.replace(/\\.|"|-?\d[\d.eE+-]*/g, (token) => {
-    if (token === '"') isInString = !isInString;
-    const isInteger = !isInString && /^-?\d+$/.test(token);
-    return isInteger && !Number.isSafeInteger(Number(token))
-      ? `"${MARK}${token}"`
-      : token;
-  });
-  if (marked.length === text.length) return rounded;
-  return JSON.parse(marked, (_, v) =>
-    typeof v === 'string' && v.startsWith(MARK)
-      ? BigInt(v.slice(MARK.length))
-      : v,
+  const marked = markNumbers(
+    text,
+    (number) => /^-?\d+$/.test(number) && !Number.isSafeInteger(Number(number)),
   );
+  if (marked.length === text.length) return rounded;
+  return JSON.parse(marked, (_, v) => {
+    const digits = literalText(v);
+    return digits === undefined ? v : BigInt(digits);
+  });
+}
+
+/** Returns where the value of a member ends that begins at `at`. */
+function endOfMember(text: string, at: number): number {
+  const signs = /\\.|["[\]{},]/g;
+  let isInString = false;
+  let depth = 0;
+  signs.lastIndex = at;
+  for (let match; (match = signs.exec(text));) {
+    const [sign] = match;
+    if (sign === '"') isInString = !isInString;
+    if (isInString) continue;
+    if (depth === 0 && (sign === ',' || sign === '}')) return match.index;
+    if (sign === '[' || sign === '{') depth++;
+    if (sign === ']' || sign === '}') depth--;
+  }
+  return text.length;
+}
+
+/** Parses a response with selections. Each member "json" becomes the text that
+ * the server has sent, so that numbers keep their digits. */
+export function parseSelections(text: string): any {
+  // Within a string, quotes are escaped, so this finds only names of members.
+  const names = /[{,]\s*"(json|indexes)"\s*:\s*/g;
+  let quoted = '';
+  let at = 0;
+  for (let match; (match = names.exec(text)); names.lastIndex = at) {
+    const begin = names.lastIndex;
+    const end = endOfMember(text, begin);
+    const value = text.slice(begin, end);
+    quoted += text.slice(at, begin);
+    quoted += match[1] === 'json' ? JSON.stringify(value) : value;
+    at = end;
+  }
+  return fromJson(quoted + text.slice(at));
 }
 
 /** Rejects invalid text, because different keys would become the same in

@@ -8,7 +8,6 @@ request is sent after the previous one has succeeded."""
 from __future__ import annotations
 
 import functools
-import json
 import time
 from typing import TYPE_CHECKING, Any, Dict, Iterator, List, Mapping, Optional, TypeVar
 
@@ -20,7 +19,7 @@ from ._operation import Operation
 from ._pool import is_from_signal_handler
 from ._reply import Reply
 from ._request import Request, table_path
-from ._values import Duration, Key, encode, ttl_text
+from ._values import Duration, Key, encode, parse_response, ttl_text
 
 if TYPE_CHECKING:
     from .asyncio import Table
@@ -446,7 +445,7 @@ class BatchRequest:
         return [] if is_stuck else unread[::-1]
 
     def _parse(self, reply: Reply) -> Optional[Reply]:
-        lines = json.loads(b"[" + b",".join(reply.body.splitlines()) + b"]")
+        lines = parse_response(b"[" + b",".join(reply.body.splitlines()) + b"]")
         if len(lines) != len(self._operations):
             raise ValueError(
                 f"{len(lines)} results for {len(self._operations)} operations"

@@ -12,7 +12,7 @@ from ._documents import check_text
 from ._reply import Reply
 from ._request import Request, table_path
 from ._selection import Parameters, parameters_of
-from ._values import Item, Key, key_bytes
+from ._values import Item, Key, key_bytes, parse_response
 
 if TYPE_CHECKING:
     from .asyncio import Table
@@ -146,7 +146,7 @@ async def iterate(
 
 
 def _parse_items(reply: Reply) -> None:
-    page = json.loads(reply.body)
+    page = parse_response(reply.body)
     if not isinstance(page["items"], list):
         raise TypeError("'items' is not a list")
     reply.value = page, [Item(item) for item in page["items"]], 0

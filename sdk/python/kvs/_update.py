@@ -3,16 +3,36 @@
 
 from __future__ import annotations
 
+import contextlib
 import time
 from typing import Any, Dict, Optional, Tuple
 
 from ._errors import InvalidRequest
+from ._numbers import Numbers
 from ._operation import Operation
-from ._values import Item, encode, to_json, value_kind, without_long_key
+from ._values import JSON, Item, encode, to_json, value_kind, without_long_key
 
 
-def encode_like(old: Item, value: Any) -> Tuple[bytes, str]:
-    """Like `encode`, but keeps the content type if it suits the new value."""
+def remember_numbers(old: Optional[Item]) -> Numbers:
+    """Gives an item a value whose floats the result recognizes."""
+    numbers = Numbers()
+    if old is not None and value_kind(old.content_type) == "json":
+        with contextlib.suppress(ValueError):  # reading the value raises it again
+            old.value = numbers.parse(without_long_key(old) or b"")
+    return numbers
+
+
+def encode_keeping(
+    numbers: Numbers, value: Any, content_type: Optional[str]
+) -> Tuple[bytes, str]:
+    """Like `encode`, but keeps the text of numbers that have not changed."""
+    if numbers.needs_texts and isinstance(value, (dict, list, tuple, float)):
+        return numbers.encode(value), content_type or JSON
+    return encode(value, content_type)
+
+
+def encode_like(old: Item, numbers: Numbers, value: Any) -> Tuple[bytes, str]:
+    """Like `encode_keeping`, and keeps the content type if it suits the new value."""
     if without_long_key(old) is not old.data and not isinstance(value, bytes):
         raise InvalidRequest(
             "a document with a long key can be changed only with Redis commands"
@@ -20,7 +40,7 @@ def encode_like(old: Item, value: Any) -> Tuple[bytes, str]:
     kind = value_kind(old.content_type)
     if kind == "json" and isinstance(value, str) and old.data and old.data[:1] == b'"':
         return to_json(value).encode(), old.content_type
-    data, content_type = encode(value, None)
+    data, content_type = encode_keeping(numbers, value, None)
     return data, old.content_type if value_kind(content_type) == kind else content_type
 
 

@@ -25,7 +25,9 @@ _DURATION = re.compile(r"([0-9]+)(ms|s|m|h|d)")
 to_json = json.JSONEncoder(
     ensure_ascii=False, allow_nan=False, separators=(",", ":")
 ).encode
-_any_json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
+# Within a string, quotes are escaped, so this finds only the names of members.
+_SELECTION_OR_INDEXES = re.compile(r'[{,]\s*"(json|indexes)"\s*:\s*')
+_read_value = json.JSONDecoder().raw_decode
 _LONG_KEY = "\udcff\x01\x01"  # see "Values" in protocol.md
 _LAST_MS = 253402300799_999  # end of the year 9999
 
@@ -71,8 +73,7 @@ class Item:
         self.data = _bytes(o, "value") if data is None else data
         self.content_type: str = o.get("content_type") or ""
         if "json" in o:
-            # The escape of half a surrogate pair is the same in Python and JSON.
-            self.data = _any_json(o["json"]).encode("utf-8", "backslashreplace")
+            self.data = o["json"].encode()  # see parse_response
             self.content_type = JSON
         self.version: str = o.get("version") or ""
         self.indexes: Dict[str, Any] = o.get("indexes") or {}
@@ -85,6 +86,21 @@ class Item:
 
     def __repr__(self) -> str:
         return f"Item({self.key!r}, {self.value!r}, version={self.version!r})"
+
+
+def parse_response(body: bytes) -> Any:
+    """Parses a response with items. Each member "json", which holds a selection, becomes
+    the text that the server has sent, so that numbers keep their digits."""
+    if b'"json"' not in body:
+        return json.loads(body)
+    text, pieces, at = body.decode(), [], 0
+    while match := _SELECTION_OR_INDEXES.search(text, at):
+        _, end = _read_value(text, match.end())
+        value = text[match.end() : end]
+        pieces.append(text[at : match.end()])
+        pieces.append(to_json(value) if match[1] == "json" else value)
+        at = end
+    return json.loads("".join(pieces) + text[at:])
 
 
 def without_long_key(item: Item) -> Optional[bytes]:

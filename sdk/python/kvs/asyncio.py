@@ -33,13 +33,12 @@ from ._request import LONG_POLL_MAX, Request, table_path
 from ._session import Sessions, Settings
 from ._streams import StreamPool
 from ._token import Token
-from ._update import encode_like, inherit
+from ._update import encode_keeping, encode_like, inherit, remember_numbers
 from ._values import (
     Duration,
     Item,
     Key,
     decode,
-    encode,
     encode_body,
     key_bytes,
     milliseconds,
@@ -386,15 +385,16 @@ class Table:
         while True:
             reply = await self._until(deadline)._send_alone(read, envelope=True)
             old = None if reply is None else Item(reply.value)
+            numbers = remember_numbers(old)
             began = time.monotonic()
             value = change(old)
             deadline += time.monotonic() - began
             if value is None:
                 return None
             if old is None or as_put or content_type is not None:
-                data, new_type = encode(value, content_type)
+                data, new_type = encode_keeping(numbers, value, content_type)
             else:
-                data, new_type = encode_like(old, value)
+                data, new_type = encode_like(old, numbers, value)
             table = self._until(deadline)
             write = table.batch().put(
                 key,
