@@ -3,6 +3,7 @@
 // Makes the suite's calls with kvs/client.hpp; adapter.c does the rest.
 #include <kvs/client.hpp>
 
+#include <cstdlib>
 #include <set>
 
 #include "adapter.h"
