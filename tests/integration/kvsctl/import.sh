@@ -61,13 +61,12 @@ printf 'day,place,rain\n2026-12-23,north,3\n2026-12-23,south,4\n' |
     takes 'a key of two columns' $'2026-12-23/north {"day":"2026-12-23","place":"north","rain":3}
 2026-12-23/south {"day":"2026-12-23","place":"south","rain":4}' --key day,place
 printf 'key,value\nfox,4\nowl,2\n' | takes 'the rest of a table' 'owl 2' --skip 2
-printf 'key,value,colour\nfox,4,red\nowl,2,brown\n' | takes 'a column too many' $'fox 4\nowl 2'
-warned "line 2 and 1 more: items have no member 'colour'"
+printf 'key,value,colour\nfox,4,red\nowl,2,brown\n' | refuses 'a column too many' "line 2 and 1 more: items have no member 'colour'"
 printf 'key,value\r1001,cup\r"1002",5" nail\rfox,\r' | takes 'plain pairs' $'1001 cup\n1002 5" nail\nfox '
 printf 'id, name, n\na, "x, y" , 1\n' | takes 'spaces after commas' 'a {"id":"a","name":"x, y","n":1}' --key id
 printf 'id\na\n' | takes 'one column' 'a {"id":"a"}' --key id
-printf '\tid\n0\ta\n' | takes 'the row numbers of pandas' 'a {"id":"a"}' --key id
-warned 'the first column has no name'
+printf '\tid\n0\ta\n' | takes 'the row numbers of pandas' 'a {"id":"a"}' --key id --ignore column1
+printf '\tid\n0\ta\n' | refuses 'a column without a name' 'the first column has no name' --key id
 printf '"","n"\n"fox",4\n' | takes 'the row names of R' 'fox {"column1":"fox","n":4}' --key column1
 printf 'id,n\na,1\n\xef\xbb\xbf"id",n\nb,2\n' | takes 'two files' $'a {"id":"a","n":1}\nb {"id":"b","n":2}' --key id
 printf 'id,n\na,x\nn,id\n2,b\n' | refuses 'two files with other columns' 'line 3 is a header' --key id
@@ -84,12 +83,6 @@ gzip <rows | kvsctl import towns --key id >said
 head -n 3 rows | kvsctl import towns --key id >said 2>&1
 warned 'line 2 and 1 more: index zip cannot hold its value'
 printf 'id,a,b,c\nx,1,"2",true\n' | takes types 'x {"id":"x","a":"1","b":2,"c":true}' --key id --types a=text,B=number,c=json
-for number in 1.0 1.50 1e3 -0; do
-    echo "{\"id\":$number}" | kvsctl import t --key id >said 2>&1
-    warned "its 'id' is written like 1.0 or 1e3"
-done
-printf '{"id":%s}\n' 10 0.5 '"1.0"' | kvsctl import t --key id >said 2>&1
-! grep 'is written like' said || fail "it warns of keys that a program would ask for"
 printf 'id,a\nx,one\n' | refuses 'a word in numbers' "line 2: its 'a' is not a number" --key id --types a=number
 printf 'id,a\nx,1\ny,NA\nz,3\n' | takes 'a gap' $'x {"id":"x","a":1}\ny {"id":"y","a":"NA"}\nz {"id":"z","a":3}' --key id
 warned "line 3: its 'a' is not a number"
@@ -97,8 +90,7 @@ printf 'id,a\nx,1\ny,two\nz,3\n' | kvsctl import t --key id >said 2>&1
 warned "line 3: 'two' makes the column 'a' text"
 printf 'id\na\n' | takes 'nothing to leave out' 'a {"id":"a"}' --key id --ignore notes
 warned "no column 'notes', which --ignore names"
-printf 'id;a;b;c;d\nx;1,5;"7";1e-05;1E5\n' | takes amounts 'x {"id":"x","a":"1,5","b":"7","c":1e-05,"d":"1E5"}' --key id
-warned "'1,5' makes the column 'a' text"
+printf 'id;a;b;c;d\nx;1,5;"7";1e-05;1E5\n' | takes amounts 'x {"id":"x","a":"1,5","b":"7","c":1e-05,"d":"1E5"}' --key id --types a=text
 warned "\"7\" makes the column 'b' text"
 
 printf 'id,Password,pin\na,b,1\n' | takes 'columns to leave out' 'a {"id":"a"}' --key id --ignore password --ignore pin
@@ -155,8 +147,8 @@ for until in 1970-01-01T00:00:00Z 1969-07-20T20:17:40Z; do
     [ "$(kvsctl items list t --prefix old -o name)" = '' ] || fail "an item that expired on $until is there: $(cat said)"
 done
 printf '{"key":"a","value":1,"size":3}\n' | takes 'a member to leave out' 'a 1' --ignore size
-printf '{"key":"a","value":1,"size":3}{"key":"b","value":2}\n' | takes 'further members' $'a 1\nb 2'
-warned "line 1: items have no member 'size'"
+printf '{"key":"a","value":1,"size":3}{"key":"b","value":2}\n' | refuses 'further members' "line 1: items have no member 'size'"
+value_is b 2
 printf '# a, b\n[{"key":"c","value":1}]\n' | refuses 'a comment before JSON' 'item 1: this is not JSON'
 value_is c 1
 printf '{"key":"a","value":1,"partition_key":7}\n' | refuses 'a partition key' "its 'partition_key' is not in quotes"
@@ -191,9 +183,9 @@ printf '[\n {"key": "app/host", "flags": 0, "value": "ZGIubG9jYWw="},\n {"key": 
     takes Consul $'app/ \napp/host db.local' --from consul
 printf '{"key":"app/host","flags":0,"value":"ZGIubG9jYWw="}\n' | refuses 'an export of Consul' '--from consul'
 printf '{"header":{},"kvs":[{"key":"YQ==","lease":7}]}{"header":{}}\n{"kvs":[{"key":"Yg=="}],"more":true}' |
-    takes 'responses of etcd' $'a \nb ' --from etcd
-warned "no member 'lease'"
+    takes 'responses of etcd' $'a \nb ' --from etcd --ignore lease
 warned 'more items follow'
+printf '{"kvs":[{"key":"YQ==","lease":7}]}' | refuses 'a lease' "no member 'lease'" --from etcd
 printf '[{"Key":"a","Flags":0,"Value":"Pz8\\/"},{"Key":"b/","Value":null}]' | takes "Consul's API" $'a ???\nb/ ' --from consul
 printf '{"key":"a","u":{"type":"list","value":"x"},"v":{"type":"string","value":"x","n":"1"},"w":{"type":"string","value":"x","ttl":9.5e3}}' |
     takes 'hashes with fields like those of a dump' \

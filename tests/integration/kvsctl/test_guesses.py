@@ -22,7 +22,9 @@ def bring(server):
         """Returns what the import has said, and the items."""
         table = f"t{next(NUMBERS)}"
         server.cluster.create(table, partitions=1, **settings)
-        text = "".join(json.dumps(record) + "\n" for record in records)
+        text = records
+        if not isinstance(records, str):
+            text = "".join(json.dumps(record) + "\n" for record in records)
         ended, said = server.ctl("import", table, *words.split(), lines=text)
         assert ended == status, said
         return said, server.must("GET", f"/v1/tables/{table}/items?limit=1000")["items"]
@@ -80,34 +82,89 @@ def dates_of(items):
     return [json.loads(item["value"])["a"][0]["at"] for item in items]
 
 
-def test_uniform_dates(bring):
+@pytest.mark.parametrize("words", ["", " --uniform-dates"])
+def test_dates_get_one_form(bring, words):
     forms = (
         "1969-12-31T23:59:59Z",
         "1970-01-01T00:59:59.0+0100",
         {"$numberLong": "-1000"},
         -1000,
     )
-    said, items = bring(dated(*forms), "--from mongodb --uniform-dates")
+    said, items = bring(dated(*forms), "--from mongodb" + words)
     assert dates_of(items) == ["1969-12-31T23:59:59.000Z"] * 4 and "sort" not in said
     bring([], "--uniform-dates", status=2)
 
 
+@pytest.mark.parametrize("date", ["soon", 10**15, {"$numberLong": str(-(10**15))}])
+def test_a_date_that_would_not_sort_is_refused(bring, date):
+    said, items = bring(dated(date), "--from mongodb", status=1)
+    assert items == [] and "its 'at' is not a date" in said, said
+
+
 @pytest.mark.parametrize(
-    "first, second, warns",
+    "words, status, value",
     [
-        ("00Z", "00.125Z", True),
-        ("00+01:00", "00+02:00", True),
-        ("00-05:00", "01-05:00", True),
-        ("00+00:00", "01+00:00", False),
-        ("00Z", "01Z", False),
-        ("00.125Z", "00.875Z", False),
+        ("", 1, "first"),
+        ("--if-absent", 1, "first"),
+        ("--skip 2", 1, None),
+        ("--repeated-keys", 0, "last"),
+        ("--repeated-keys --if-absent", 0, "first"),
     ],
 )
-def test_dates_stay_with_a_warning_if_they_do_not_sort(bring, first, second, warns):
-    dates = ["2024-03-01T00:00:" + end for end in (first, second)]
-    records = [record | {"other": {"$date": 0}} for record in dated(*dates)]
-    said, items = bring(records, "--from mongodb")
-    assert (dates_of(items), "--uniform-dates" in said) == (dates, warns), said
+def test_a_repeated_key(bring, words, status, value):
+    said, items = bring("key,value\na,first\na,last\n", words, status)
+    assert [item["value"] for item in items] == ([value] if value else []), said
+    assert status == 0 or "line 3: it has the same key" in said, said
+
+
+def test_equal_rows_and_null_members_lose_nothing(bring):
+    _, items = bring([{"key": "a", "value": 1, "note": None}] * 2, "")
+    assert len(items) == 1
+
+
+def test_a_whole_number_gives_a_key_without_a_fraction(bring):
+    _, items = bring(
+        "id\n1001.0\n-7.00\n1e+3\n-0.0\n0.5\n12345678901234567890.0\n", "--key id"
+    )
+    assert {item["key"] for item in items} == {
+        "1001",
+        "-7",
+        "1000",
+        "0",
+        "0.5",
+        "12345678901234567890",
+    }
+    said, items = bring("id\n1.50\n1e-3\n1e+30\n", "--key id", status=1)
+    assert items == [] and "--types id=text" in said, said
+
+
+@pytest.mark.parametrize("cell", ["1.300", "12,50", '"-1.300,5"', "1 300,5", "1,300.5"])
+def test_semicolons_make_a_notation_doubtful(bring, cell):
+    said, items = bring(f"id;n\na;7\nb;NULL\nc;{cell}\n", "--key id", status=1)
+    assert items == [] and "--types n=decimal-comma" in said, said
+
+
+@pytest.mark.parametrize(
+    "cells, words, values",
+    [
+        (
+            ["1.300", "-1.234.567,25", "1 300,5", "0,5", "1,5E+03"],
+            "--types n=decimal-comma",
+            [1300, -1234567.25, 1300.5, 0.5, 1500],
+        ),
+        (["1.300"], "--types n=number", [1.3]),
+        (["0.125", "2.5", "1234.567"], "", [0.125, 2.5, 1234.567]),
+        (["1,5", "see above"], "", ["1,5", "see above"]),
+    ],
+)
+def test_a_known_notation(bring, cells, words, values):
+    rows = "".join(f"k{n};{cell}\n" for n, cell in enumerate(cells))
+    _, items = bring("id;n\n" + rows, "--key id " + words)
+    assert [json.loads(item["value"])["n"] for item in items] == values
+
+
+def test_a_decimal_point_is_no_decimal_comma(bring):
+    bring("id;n\na;1.5\n", "--key id --types n=decimal-comma", status=1)
 
 
 def test_a_full_table_names_what_was_written(bring):
