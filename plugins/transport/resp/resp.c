@@ -19,7 +19,7 @@ static const char *const CLUSTER_COMMANDS[] = {"none", "slots", "all", "shards",
 
 const char *const REDIS_VERSIONS[] = {REDIS_VERSION, "7.2.0", "7.4.0", NULL};
 
-static const char *const CLIENT_LISTS[] = {"server", "cluster", NULL};
+static const char *const CLIENT_LISTS[] = {"cluster", NULL};
 static const char *const DURABILITIES[] = {"always", "interval", NULL};
 
 static const struct kvs_opt options[] = {
@@ -46,9 +46,8 @@ static const struct kvs_opt options[] = {
      "replicas. shards: the true leader of each slot; DBSIZE, KEYS, SCAN and keyspace "
      "notifications then cover only the partitions that the server leads. none: nothing, for "
      "clients that try CLUSTER SLOTS first."},
-    {"client_list", KVS_OPT_ENUM, 0, "server", 0, 0, AT(lists_cluster), CLIENT_LISTS,
-     "Whose connections CLIENT LIST shows. cluster: those of all servers, so that getWorkers of "
-     "BullMQ finds every worker."},
+    {"client_list", KVS_OPT_ENUM, 0, "cluster", 0, 0, AT(client_list), CLIENT_LISTS,
+     "Has no effect: CLIENT LIST always shows the connections of all servers."},
     {"redis_version", KVS_OPT_ENUM, 0, REDIS_VERSION, 0, 0, AT(redis_version), REDIS_VERSIONS,
      "The version that HELLO and INFO report. The client cache of redis-py needs 7.4.0. The "
      "commands are the same with each."},

@@ -10,7 +10,7 @@
  * during a search, and a first lap looks at nothing: it only lets those arrive that are on their
  * way.
  *
- * With `client_list: cluster`, a list goes on with an inquiry to the other servers:
+ * A list goes on with an inquiry to the other servers:
  *
  *   inquiry  u8 sees_all; u8 type plus 1; the SHA-256 of the owner, who may be a token
  *   answer   the lines */
@@ -244,8 +244,7 @@ static int others_inquire(struct listing *all)
 {
     const struct kvs_host *host = all->resp->host;
 
-    if (!all->resp->conf->lists_cluster || all->purpose != TO_LIST || all->req != NULL ||
-        all->id_count > 0) {
+    if (all->purpose != TO_LIST || all->req != NULL || all->id_count > 0) {
         return 0;
     }
     if (!owner_digest(kvs_buf_slice(&all->owner), all->inquiry + 2)) {

@@ -13,11 +13,8 @@ PATIENT = "plugins.transport.resp.retry_timeout=1m"
 
 @pytest.fixture(scope="module")
 def cluster(source, build):
-    everywhere = "plugins.transport.resp.client_list=cluster"
     version = source, build
-    with SmallCluster(
-        3, PATIENT, everywhere, version=version, transports=["resp"]
-    ) as c:
+    with SmallCluster(3, PATIENT, version=version, transports=["resp"]) as c:
         until(
             "level 10",
             lambda: c.any().must("GET", "/v1/cluster")["feature_level"] >= 10,
