@@ -1,0 +1,41 @@
+# SPDX-License-Identifier: MIT
+"""Redis clients and HTTP clients get the right data of a database, or an error."""
+import json
+import random
+
+import pytest
+from harness import SmallCluster, until
+from resp import Error
+
+
+@pytest.fixture(scope="module")
+def server(source, build):
+    patient = "plugins.transport.resp.retry_timeout=1m"
+    with SmallCluster(1, patient, version=(source, build), transports=["resp"]) as c:
+        assert c.servers[0].redis()("SET", "first", "1") == "OK"
+        yield c.servers[0]
+
+
+@pytest.mark.parametrize("count", [5, 400])
+def test_long_members_are_in_the_order_of_their_bytes(server, count):
+    r, chance, key = server.redis(), random.Random(count), f"names{count}"
+    beginnings = [b"a" * n for n in (3, *range(498, 513), 600)] + [b"b" * 600] * 9
+    names = {
+        chance.choice(beginnings) + b"%d" % chance.randrange(999) for _ in range(count)
+    }
+    names = sorted(names | set(beginnings))
+    r("ZADD", key, *[word for name in names for word in (0, name)])
+    assert r("ZRANGE", key, 0, -1) == names == r("ZREVRANGE", key, 0, -1)[::-1]
+    for _ in range(30):
+        a, b = sorted(chance.sample(range(len(names)), 2))
+        low, high = b"[" + names[a], b"(" + names[b]
+        assert r("ZRANK", key, names[a]) == a
+        assert r("ZRANGE", key, a, b) == names[a : b + 1]
+        assert r("ZREVRANGE", key, a, b) == names[::-1][a : b + 1]
+        assert r("ZRANGEBYLEX", key, low, high) == names[a:b]
+        assert r("ZREVRANGEBYLEX", key, high, low) == names[a:b][::-1]
+        assert r("ZRANGEBYLEX", key, low, "+", "LIMIT", 17, 2) == names[a + 17 : a + 19]
+        assert r("ZLEXCOUNT", key, low, high) == b - a
+    assert r("ZPOPMAX", key, 3)[::2] == names[:-4:-1]
+    assert r("ZREMRANGEBYRANK", key, 2, len(names) - 7) == len(names) - 8
+    assert r("ZRANGE", key, 0, -1) == names[:2] + names[-6:-3]
