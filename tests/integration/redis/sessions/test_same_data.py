@@ -39,3 +39,17 @@ def test_long_members_are_in_the_order_of_their_bytes(server, count):
     assert r("ZPOPMAX", key, 3)[::2] == names[:-4:-1]
     assert r("ZREMRANGEBYRANK", key, 2, len(names) - 7) == len(names) - 8
     assert r("ZRANGE", key, 0, -1) == names[:2] + names[-6:-3]
+
+
+def test_a_get_never_returns_the_head_of_a_string(server):
+    server.redis()("SETRANGE", "model", 17 * 10**6, "x")
+    status, said = server.ctl("items", "get", "redis-0", "model")
+    assert status != 0 and "procedures/redis/read" in said, said
+    line = json.dumps({"op": "get", "key": "model"})
+    answer = server.ask(
+        "POST",
+        "/v1/tables/redis-0/batch",
+        f"[{line}]",
+        {"Content-Type": "application/json"},
+    )
+    assert b"procedures/redis/read" in answer.body, answer.body
