@@ -53,3 +53,22 @@ def test_a_get_never_returns_the_head_of_a_string(server):
         {"Content-Type": "application/json"},
     )
     assert b"procedures/redis/read" in answer.body, answer.body
+
+
+def test_a_database_refuses_a_ttl(server):
+    for words in "create redis-1 --partitions 1", "change redis-0":
+        status, said = server.ctl("tables", *words.split(), "--ttl", "10m")
+        assert status != 0 and "would ignore 'ttl'" in said, said
+
+
+def test_the_status_names_a_database_with_a_ttl(server):
+    def is_named():
+        suggestions = server.must("GET", "/v1/cluster")["suggestions"]
+        return any(s["code"] == "ttl_ignored" for s in suggestions)
+
+    server.cluster.create(
+        "redis-2", partitions=1, ttl="10m", first_epoch=5
+    )  # as in a restore
+    until("it is named", is_named)
+    assert server.ctl("tables", "change", "redis-2", "--ttl", "none")[0] == 0
+    until("it is no longer named", lambda: not is_named())
