@@ -72,3 +72,44 @@ def test_the_status_names_a_database_with_a_ttl(server):
     until("it is named", is_named)
     assert server.ctl("tables", "change", "redis-2", "--ttl", "none")[0] == 0
     until("it is no longer named", lambda: not is_named())
+
+
+def run(server, table, partition_key, command):
+    path = f"/v1/tables/{table}/procedures/redis/run?partition_key={partition_key}"
+    return server.ask("POST", path, command).body
+
+
+def test_a_partition_key_hides_no_key(server):
+    r = server.redis()
+    r("SET", "cart", "v")
+    assert run(server, "redis-0", "cart", "RENAME cart order") == b"+OK\r\n"
+    assert r("GET", "order") == b"v"
+    assert run(server, "redis-0", "other", "GET order") == b"$1\r\nv\r\n"
+
+
+def test_hidden_keys_are_found_and_repaired(server, tmp_path):
+    server.cluster.create("plain", partitions=1)
+    members = [b"member%03d" % n for n in range(300)]
+    for command in (
+        b"SET text v",
+        b"SET rival hidden",
+        b"RPUSH small a",
+        b"RPUSH large " + b" ".join(members),
+    ):
+        run(server, "plain", "k", command)
+    assert server.ctl("tables", "rename", "plain", "redis-3")[0] == 0
+    r = server.redis()
+    r("SELECT", 3), r("SET", "rival", "visible")
+    status, said = server.ctl("check", "redis-3", "--keys", "-o", "json")
+    assert (status, said.count("do not see it")) == (8, 4), said
+    repair = "check", "redis-3", "--keys", "--confirm", "redis-3", "--repair"
+    status, said = server.ctl(*repair, str(tmp_path / "first"))
+    assert status != 0 and "another key of that name" in said, said
+    assert r("RENAME", "rival", "kept") == "OK"
+    assert server.ctl(*repair, str(tmp_path / "second"))[0] == 0
+    assert r("MGET", "text", "rival", "kept") == [b"v", b"hidden", b"visible"]
+    assert (r("LRANGE", "small", 0, -1), r("LRANGE", "large", 0, -1)) == (
+        [b"a"],
+        members,
+    )
+    assert server.ctl("check", "redis-3", "--keys")[0] == 0

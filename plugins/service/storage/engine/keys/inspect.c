@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Finds and repairs torn keys, and parts without an owner; see keys.h.
+ * Finds and repairs torn and hidden keys, and parts without an owner; see keys.h.
  *
  * Each key is judged within one call, so writers cause no false findings. A check walks the index
  * itself, because it has to see the items of all partition keys. A repair judges again what it is
@@ -9,6 +9,7 @@
 
 #include "keys_private.h"
 #include "kvs/method.h"
+#include "redis_slots.h"
 
 #define PAGE_ITEMS  16384u
 #define PAGE_BYTES  (256u << 10)
@@ -65,6 +66,16 @@ static int is_owned(struct transaction *t, const struct layout *l, struct kvs_sl
            key_peek(&k, KVS_LEASE_PREFIX, &lease);
 }
 
+/* Whether this is a key of a Redis database that Redis commands do not see. */
+static int is_hidden(const struct transaction *t, const struct kvs_txn_item *item,
+                     struct kvs_slice scope)
+{
+    const struct table_limits *l = &t->p->conf.limits;
+
+    return l->is_database && l->has_plain_calls && scope.ptr != NULL &&
+           !kvs_slice_eq(scope, item->key) && !kvs_slice_eq_str(item->content_type, KVS_PART_TYPE);
+}
+
 /* ---- the check ------------------------------------------------------------------------------- */
 
 struct check {
@@ -88,12 +99,12 @@ static void member_put(struct kvs_buf *b, const char *name, struct kvs_slice byt
     }
 }
 
-static void finding_begin(const struct check *c, const char *kind, const struct layout *l,
+static void finding_begin(const struct check *c, const char *kind, const char *procedure,
                           struct kvs_slice key, struct kvs_slice scope)
 {
     kvs_json_comma(c->out);
     kvs_buf_printf(c->out, "{\"kind\":\"%s\"", kind);
-    kvs_json_text(c->out, "procedure", l->name);
+    kvs_json_text(c->out, "procedure", procedure);
     member_put(c->out, "key", key);
     member_put(c->out, "partition_key", scope);
 }
@@ -103,7 +114,7 @@ static void strays_report(struct check *c)
     char room[ID_KEY_MAX];
 
     if (c->stray_count > 0) {
-        finding_begin(c, "stray", c->layout, id_key(c->layout->of->part_prefix, c->id, room),
+        finding_begin(c, "stray", c->layout->name, id_key(c->layout->of->part_prefix, c->id, room),
                       c->scope);
         member_put(c->out, "id", c->id);
         kvs_buf_printf(c->out, ",\"parts\":%" PRIu64 "}", c->stray_count);
@@ -136,12 +147,24 @@ static int head_check(struct check *c, struct large_key *k, struct kvs_slice sco
     if (rc != KVS_ECORRUPT) {
         return rc < 0 ? rc : 0;
     }
-    finding_begin(c, "torn", k->layout, k->head.key, scope);
+    finding_begin(c, "torn", k->layout->name, k->head.key, scope);
     member_put(c->out, "name", k->told.name);
     member_put(c->out, "id", k->told.id);
     kvs_json_text(c->out, "detail", flaw.msg);
     kvs_buf_append_str(c->out, "}");
     return 0;
+}
+
+static void hidden_report(struct check *c, struct large_key *k, struct kvs_slice scope)
+{
+    int is_large = k->layout != NULL && layout_describe(k->layout, &k->head, &k->told) > 0;
+
+    c->key_count++;
+    finding_begin(c, "torn", "redis", k->head.key, scope);
+    member_put(c->out, "name", k->told.name.ptr != NULL ? k->told.name : k->head.key);
+    member_put(c->out, "id", is_large ? k->told.id : kvs_slice(NULL, 0));
+    kvs_json_text(c->out, "detail", "it has a partition key, so Redis commands do not see it");
+    kvs_buf_append_str(c->out, "}");
 }
 
 /* Moves the cursor to the next item. */
@@ -161,6 +184,11 @@ static int item_check(struct check *c, struct kvs_index_cursor *at)
     if (item_partition_key_len(it) > 0) {
         scope =
             kvs_slice(name.ptr + name.len - item_partition_key_len(it), item_partition_key_len(it));
+    }
+    if (k.head.key.ptr != NULL && is_hidden(c->t, &k.head, scope)) {
+        hidden_report(c, &k, scope);
+        p->conf.index->next(at);
+        return 0;
     }
     if (role == ITEM_DESCRIBED) {
         int rc = head_check(c, &k, scope);
@@ -293,6 +321,51 @@ static int key_repair(struct large_key *k, const char **ret_state, struct kvs_er
     return rc != 0 || k->told.id.ptr == former.told.id.ptr ? rc : key_release(&former);
 }
 
+/* Moves a hidden key, with its parts, to where Redis commands see it. */
+static int hidden_repair(struct large_key *k, const char **ret_state, struct kvs_error *err)
+{
+    struct transaction *t = k->t;
+    const struct kvs_slice scope = t->call->partition_key;
+    int is_large = k->layout != NULL && layout_describe(k->layout, &k->head, &k->told) > 0;
+    const struct large_key former = *k;
+    struct kvs_txn_item rival;
+    uint64_t number;
+    int rc;
+
+    transaction_scope(t, NO_SCOPE);
+    if (t->txn.partition_count > 1 &&
+        redis_item_partition(k->head.key, t->txn.partition_count) != t->txn.partition) {
+        return kvs_err(err, KVS_EEXIST,
+                       "its slot is in another partition. Remove partition_key from its "
+                       "lines in the saved file, import them, and delete the hidden item");
+    }
+    if (t->txn.peek(&t->txn, k->head.key, &rival)) {
+        return kvs_err(err, KVS_EEXIST,
+                       "Redis commands see another key of that name. Rename that key and "
+                       "repair again, or delete the hidden item with its partition key");
+    }
+    if (is_large) {
+        do {
+            t->p->host->random(t->p->host->ctx, &number, sizeof number);
+            rc = key_rename_parts(k, number);
+        } while (rc == 0 && key_has_scope(k, NO_SCOPE));
+        rc = rc != 0 ? rc : key_put_marker(k);
+        rc = rc != 0 ? rc : parts_copy(&former, scope, k);
+        rc = rc != 0 ? rc : k->layout->of->install(key_state(k), &t->txn, &k->head, err);
+    } else {
+        rc = t->txn.put(&t->txn, &k->head, 0);
+    }
+    *ret_state = "restored";
+    transaction_scope(t, scope);
+    rc = rc != 0 ? rc : t->txn.del(&t->txn, former.head.key);
+    if (rc != 0 || !is_large) {
+        return rc;
+    }
+    rc = key_release(&former);
+    transaction_scope(t, NO_SCOPE);
+    return rc != 0 ? rc : key_repair(k, ret_state, err); /* it may be torn as well */
+}
+
 int keys_repair_task(struct transaction *t, struct kvs_error *err)
 {
     struct large_key k = {t,
@@ -314,7 +387,11 @@ int keys_repair_task(struct transaction *t, struct kvs_error *err)
     } else if (t->txn.peek(&t->txn, t->call->input, &k.head)) {
         k.layout = layout_of(&layouts, &k.head, &role);
         scope_enter(&k, t->call->partition_key);
-        rc = k.layout == NULL ? 0 : key_repair(&k, &state, err);
+        if (is_hidden(t, &k.head, t->call->partition_key)) {
+            rc = hidden_repair(&k, &state, err);
+        } else if (k.layout != NULL) {
+            rc = key_repair(&k, &state, err);
+        }
     }
     kvs_buf_printf(&t->call->output, "{\"state\":\"%s\"}", state);
     return rc > 0 ? 0 : refusal_explain(t, rc, err);
