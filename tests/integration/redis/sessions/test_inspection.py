@@ -15,10 +15,6 @@ PATIENT = "plugins.transport.resp.retry_timeout=1m"
 def cluster(source, build):
     version = source, build
     with SmallCluster(3, PATIENT, version=version, transports=["resp"]) as c:
-        until(
-            "level 10",
-            lambda: c.any().must("GET", "/v1/cluster")["feature_level"] >= 10,
-        )
         c.create("redis-0")
         yield c
 
