@@ -425,6 +425,10 @@ static enum outcome copy_run(struct ctl *ctl)
     if (to == NULL && option_set(ctl, "as-json")) {
         return fail(ctl, MISUSED, "--as-json needs --to: a copy into kvs takes JSON keys anyway");
     }
+    if (option_set(ctl, "old-streams") && has_new_streams(ctl)) {
+        return fail(ctl, MISUSED,
+                    "--old-streams does not go with --new-streams or --format " FORMAT_VALKEY);
+    }
     if (to != NULL && strcmp(to, "-") == 0) {
         return fail(ctl, MISUSED, "--to needs the name of a file: it cannot write to a pipe");
     }
@@ -469,6 +473,7 @@ static const struct option_row COPY_OPTIONS[] = {
     {"as-json", "PATTERN", "with --to: these strings become JSON keys;\nmay be repeated",
      OPTION_TEXT},
     {"new-streams", NULL, "write a file for Valkey 9.1, Redis 8.8 or later", OPTION_FLAG},
+    {"old-streams", NULL, "write a file for an earlier server", OPTION_FLAG},
     {"lose", "WHAT,..",
      "go on without what the target cannot keep:\ngroups, field-deadlines, producers, functions,\n"
      "modules, large, databases; or all",

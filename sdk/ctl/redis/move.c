@@ -456,6 +456,20 @@ static int fits_into(const struct side *s, const struct key *key, const struct k
     return total <= s->kind->member_bytes_max + COMMAND_SLACK_BYTES;
 }
 
+static void refuse_disputed(struct move *m)
+{
+    struct kvs_buf b;
+
+    buf_begin(&b);
+    key_describe(&b, &m->key);
+    trouble_set(&m->trouble, REFUSED,
+                "%.*s has a text whose length servers encode in two ways, and the wrong one makes "
+                "them crash. For Valkey 9.1, Redis 8.8 and later versions, add --new-streams; for "
+                "earlier ones, --old-streams",
+                (int)b.len, b.ptr);
+    kvs_buf_fini(&b);
+}
+
 static void gate_part(struct sink *gate, enum part part, const struct kvs_slice *words,
                       size_t count)
 {
@@ -479,11 +493,9 @@ static void gate_part(struct sink *gate, enum part part, const struct kvs_slice 
         gate_lose(gate, LOSS_LARGE);
     }
     for (size_t i = 0; m->target == NULL && m->key.kind == KIND_STREAM && i < count; i++) {
-        if (rdb_is_disputed(words[i].len) && !has_new_streams(m->ctl)) {
-            move_warn(
-                m, &m->key,
-                "has a text whose length Valkey 9.1 and Redis 8.8 encode differently, so they "
-                "cannot load this file. For them and later versions, add --new-streams");
+        if (rdb_is_disputed(words[i].len) && !has_new_streams(m->ctl) &&
+            !option_set(m->ctl, "old-streams")) {
+            refuse_disputed(m);
         }
     }
     if (m->state == KEY_OPEN && m->has_begun) {

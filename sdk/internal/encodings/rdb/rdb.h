@@ -62,13 +62,6 @@ enum rdb_tag { TAG_END, TAG_SIGNED, TAG_UNSIGNED, TAG_FLOAT, TAG_DOUBLE, TAG_STR
 
 uint64_t rdb_crc(uint64_t crc, const void *bytes, size_t len);
 
-/* In a listpack, older servers take a byte more than newer ones for the size of such a text. No
- * form suits both. */
-static inline int rdb_is_disputed(size_t len)
-{
-    return len + 5 == (1u << 14) - 1 || len + 5 == (1u << 21) - 1;
-}
-
 /* ---- writing --------------------------------------------------------------------------------- */
 
 /* The caller zeroes it, and sets the first members. */

@@ -61,6 +61,13 @@ static inline int has_field_deadline(const struct key *key, size_t word_count)
     return key->kind == KIND_HASH && word_count == 3;
 }
 
+/* In a listpack, older servers take a byte more than newer ones for the size of such a text. No
+ * form suits both. */
+static inline int rdb_is_disputed(size_t len)
+{
+    return len + 5 == (1u << 14) - 1 || len + 5 == (1u << 21) - 1;
+}
+
 /* What a target may be unable to keep, in the order of LOSS_NAMES. From LOSS_MODULES on, that is
  * the whole key. */
 enum loss {

@@ -116,10 +116,11 @@ def rare_forms():
         kvs.ctl("copy", given(data), "--db", "0=4", "--replace")
         same(everything(kvs, [4]), {(4, b"k"): value}, data[:9])
     kvs.c("XADD", "odd", 1, "a", samples.TEXTS[10])
-    for words, length in (((), b"\x00\xff\xff"), (("--new-streams",), b"\x7f\xff")):
+    kvs.ctl("copy", "--to", FILE, "--replace", "--match", "odd", status=1, says="key 'odd'")
+    for words, length in ((("--old-streams",), b"\x00\xff\xff"), (("--new-streams",), b"\x7f\xff")):
         kvs.ctl("copy", "--to", FILE, "--replace", "--match", "odd", *words)
         with open(FILE, "rb") as f:
-            check(samples.TEXTS[10] + length in f.read() and ("Valkey" in kvs.said) != bool(words), kvs.said)
+            check(samples.TEXTS[10] + length in f.read(), kvs.said)
 
 
 def stalled_pipe():

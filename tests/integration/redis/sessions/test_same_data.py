@@ -113,3 +113,13 @@ def test_hidden_keys_are_found_and_repaired(server, tmp_path):
         members,
     )
     assert server.ctl("check", "redis-3", "--keys")[0] == 0
+
+
+@pytest.mark.parametrize(
+    "size, is_refused", [(16377, False), (16378, True), (2097146, True)]
+)
+def test_dump_refuses_what_would_crash_a_server(server, size, is_refused):
+    r, key = server.redis(), f"orders{size}"
+    r("XADD", key, "*", "body", b"z" * size)
+    payload = r("DUMP", key)
+    assert (isinstance(payload, Error) and key in str(payload)) == is_refused

@@ -77,6 +77,19 @@ static void hash_dump(struct collection *k, struct sink *to)
     }
 }
 
+static void refuse_disputed(struct call *c, struct sink *take_sink)
+{
+    struct kvs_buf payload = payload_writer_end(take_sink);
+    struct kvs_slice key = c->argv[1];
+
+    kvs_buf_fini(&payload);
+    reply_error(c->out,
+                "ERR the stream '%.*s' has a text of 16,378 or 2,097,146 bytes, whose payload "
+                "would crash some "
+                "versions of Redis and Valkey. Use kvsctl redis copy, or XRANGE and XADD",
+                (int)(key.len < KEY_SHOWN_MAX ? key.len : KEY_SHOWN_MAX), key.ptr);
+}
+
 void cmd_dump(struct call *c)
 {
     static const struct {
@@ -85,7 +98,7 @@ void cmd_dump(struct call *c)
     } WAYS[TYPE_COUNT] = {
         [TYPE_STRING] = {KIND_STRING, NULL},   [TYPE_HASH] = {KIND_HASH, hash_dump},
         [TYPE_SET] = {KIND_SET, members_dump}, [TYPE_LIST] = {KIND_LIST, members_dump},
-        [TYPE_ZSET] = {KIND_ZSET, zset_dump},  [TYPE_STREAM] = {KIND_STREAM, stream_dump}};
+        [TYPE_ZSET] = {KIND_ZSET, zset_dump},  [TYPE_STREAM] = {KIND_STREAM, NULL}};
     struct collection k;
     struct sink *to;
     struct value v;
@@ -103,6 +116,11 @@ void cmd_dump(struct call *c)
         to, &(struct key){.kind = WAYS[v.type].kind, .may_have_deadlines = has_deadlines(&v.item)});
     if (v.type == TYPE_STRING) {
         to->part(to, PART_MEMBER, &v.item.value, 1);
+    } else if (v.type == TYPE_STREAM) {
+        if (collection_of(c, &v, &k) && !stream_dump(&k, to)) {
+            refuse_disputed(c, to);
+            return;
+        }
     } else if (collection_of(c, &v, &k) && WAYS[v.type].dump != NULL) {
         WAYS[v.type].dump(&k, to);
     }

@@ -37,7 +37,8 @@ int contents_read(struct call *c, struct kvs_slice payload, int wants_libraries,
 /* Returns a pair that has the name of an earlier one, or NULL. */
 const struct pair *repeat_find(struct call *c, const struct pair *all, uint64_t count);
 
-void stream_dump(struct collection *k, struct sink *to);
+/* Returns 0 if no payload would suit all servers; see rdb_is_disputed. */
+int stream_dump(struct collection *k, struct sink *to);
 void stream_restore(struct collection *k, const struct contents *from, int lacks_counts);
 
 #endif

@@ -7,14 +7,15 @@
 
 /* ---- DUMP ------------------------------------------------------------------------------------ */
 
-static void entries_dump(struct collection *k, struct sink *to)
+static int entries_dump(struct collection *k, struct sink *to)
 {
     char room[ENTRY_ID_SIZE];
     struct kvs_buf words;
     struct walk w;
+    int is_disputed = 0;
 
     buf_init(&words, k->call->request->db);
-    for (int more = stream_from(&w, k, ID_MIN, 0); more; more = stream_next(&w)) {
+    for (int more = stream_from(&w, k, ID_MIN, 0); more && !is_disputed; more = stream_next(&w)) {
         struct id id = id_named(w.name);
         struct kvs_slice word = entry_id_word(id.ms, id.sequence, room);
         size_t count = 1;
@@ -23,6 +24,7 @@ static void entries_dump(struct collection *k, struct sink *to)
         kvs_buf_append(&words, &word, sizeof word);
         for (struct kvs_reader r = kvs_read_begin(w.value); r.rest.len > 0; count++) {
             word = kvs_read_sized(&r);
+            is_disputed |= rdb_is_disputed(word.len);
             kvs_buf_append(&words, &word, sizeof word);
         }
         if (call_check(k->call, words.failed                   ? FAILURE_MEMORY
@@ -32,6 +34,7 @@ static void entries_dump(struct collection *k, struct sink *to)
         }
     }
     kvs_buf_fini(&words);
+    return !is_disputed;
 }
 
 static void consumer_dump(struct group *g, struct consumer n, struct sink *to)
@@ -64,7 +67,7 @@ static void group_dump(struct group g, struct sink *to)
     }
 }
 
-void stream_dump(struct collection *k, struct sink *to)
+int stream_dump(struct collection *k, struct sink *to)
 {
     char texts[3][ID_TEXT_SIZE];
     const struct kvs_slice words[] = {id_text(field_id(k, LAST), texts[0]),
@@ -72,11 +75,14 @@ void stream_dump(struct collection *k, struct sink *to)
                                       id_text(field_id(k, DELETED), texts[2])};
     struct records r;
 
-    entries_dump(k, to);
+    if (!entries_dump(k, to)) {
+        return 0;
+    }
     to->part(to, PART_LAST_ID, words, KVS_ARRAY_COUNT(words));
     for (int more = groups_all(&r, k); more; more = records_next(&r)) {
         group_dump(group_at(&r, k), to);
     }
+    return 1;
 }
 
 /* ---- RESTORE --------------------------------------------------------------------------------- */
