@@ -10,8 +10,9 @@
 #include "redis/move.h"
 #include "redis/rdb_file.h"
 
-#define PIPE_WAIT_MS 200
-#define STRING_NOTE  "holds JSON, but arrives as a plain string, like all that --as-json leaves out"
+#define PIPE_WAIT_MS  200
+#define FILE_IS_MIXED "kvs has changed meanwhile, so the file may not show a single point in time"
+#define STRING_NOTE   "holds JSON, but arrives as a plain string, like all that --as-json leaves out"
 
 static struct counts counts_of(struct move *m, struct side *s)
 {
@@ -98,11 +99,7 @@ static uint32_t file_read(struct move *m, FILE *file, const char *path, const ch
         trouble_set(&m->trouble, REFUSED, "%s: %s%s", path, r.wrong,
                     !m->has_written ? ". Nothing was written" : "");
     }
-    if (r.is_base && !m->is_survey) {
-        move_warn(m, NULL,
-                  "this is the base of an append-only log: the changes in its other files are not "
-                  "copied");
-    }
+    m->is_base = r.is_base;
     if (r.lacks_checksum && !m->is_survey && is_fine(&m->trouble)) {
         move_note(m, NULL, "the file has no checksum, so damage within a value cannot be detected");
     }
@@ -137,6 +134,12 @@ static void file_survey(struct move *m, FILE *file, const char *path)
                     words);
     }
     m->is_survey = 0;
+    if (m->is_base && is_fine(&m->trouble)) {
+        move_risk(
+            m, NULL, LAPSE_LOG,
+            "this is the base of an append-only log, and lacks the changes in its other files. "
+            "Start Redis on a copy of its folder, and copy from redis://HOST:PORT");
+    }
 }
 
 /* ---- to a file ------------------------------------------------------------------------------- */
@@ -197,11 +200,14 @@ static void file_write(struct move *m, const char *path)
     m->string_note = STRING_NOTE;
     m->sink = rdb_file_new(fd, has_new_streams(m->ctl), deadlines_code_of(m->ctl));
     move_probe(m);
-    if (read_once(m, path)) {
-        (m->pattern == NULL ? move_warn : move_note)(
-            m, NULL, "kvs has changed meanwhile, so the file may not show a single point in time");
-    }
     indexes_copy(m);
+    if (read_once(m, path)) {
+        if (m->pattern == NULL) {
+            move_risk(m, NULL, LAPSE_CHANGES, FILE_IS_MIXED ". Stop the programs that write to it");
+        } else {
+            move_note(m, NULL, FILE_IS_MIXED); /* perhaps only other keys have changed */
+        }
+    }
     error = rdb_file_end(m->sink);
     if (error != 0 || (is_fine(&m->trouble) && rename(temporary, path) != 0)) {
         m->trouble.how = DONE;
@@ -301,7 +307,7 @@ static void copy_once(struct move *m)
 
     writer_flush(m->sink);
     if (has_changed && (!is_shared || verify_any_differs(m))) {
-        move_warn(m, NULL,
+        move_risk(m, NULL, LAPSE_CHANGES,
                   textf(m->ctl,
                         "%s has changed meanwhile, so the copy may differ from it. Stop the "
                         "programs that write to it, or use --follow",
@@ -365,6 +371,10 @@ static void side_write(struct move *m, const char *path)
             sizer_survey(sizer);
         }
         sizer_judge(sizer, !option_set(m->ctl, "dry-run"));
+    }
+    if (is_fine(&m->trouble) && !option_set(m->ctl, "dry-run") && path == NULL) {
+        libraries_foresee(m);
+        indexes_foresee(m);
     }
     if (is_fine(&m->trouble) && !option_set(m->ctl, "dry-run")) {
         carry_out(m, file, path);
@@ -475,8 +485,8 @@ static const struct option_row COPY_OPTIONS[] = {
     {"new-streams", NULL, "write a file for Valkey 9.1, Redis 8.8 or later", OPTION_FLAG},
     {"old-streams", NULL, "write a file for an earlier server", OPTION_FLAG},
     {"lose", "WHAT,..",
-     "go on without what the target cannot keep:\ngroups, field-deadlines, producers, functions,\n"
-     "modules, large, databases; or all",
+     "accept these losses:\ngroups, field-deadlines, producers, functions,\n"
+     "modules, large, databases, log, changes,\nindexes, json; or all",
      OPTION_TEXT},
     OPTIONS_OF_KEYS,
     {NULL, NULL, NULL, 0},

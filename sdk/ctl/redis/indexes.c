@@ -2,8 +2,8 @@
  *
  * Copies, compares and checks the definitions of search indexes; see move.h.
  *
- * An index has no data of its own, so one that cannot be copied gets a warning, and does not end
- * the copy. An index of the target is never dropped. With --match, indexes are left alone. */
+ * An index that cannot be copied ends the copy, unless --lose allows that.
+ * An index of the target is never dropped. With --match, indexes are left alone. */
 #include "redis/index_words.h"
 #include "redis/move.h"
 
@@ -81,7 +81,7 @@ static void database_visit(struct visit *v, void (*visit)(struct visit *v))
             visit(v);
             index_words_fini(&v->words);
         } else if (is_fine(&m->trouble)) {
-            move_warn(m, NULL,
+            move_risk(m, NULL, LAPSE_INDEXES,
                       textf(m->ctl, "the index '%s' cannot be read: %s", v->text,
                             key_text(m->ctl, info.text)));
         }
@@ -135,18 +135,18 @@ static const char *difference_find(struct visit *v)
     return is_same ? NULL : IS_OTHER;
 }
 
-static void index_warn(const struct visit *v, const char *why)
+static void index_lose(const struct visit *v, const char *why)
 {
     struct move *m = v->move;
 
     if (is_fine(&m->trouble)) {
-        move_warn(
-            m, NULL,
+        move_risk(
+            m, NULL, LAPSE_INDEXES,
             textf(m->ctl, "the index '%s' in database %" PRIu32 " %s", v->text, v->from, why));
     }
 }
 
-/* Warns if it has no search. */
+/* If it has no search, the index is lost. */
 static int target_searches(const struct visit *v, const char *act)
 {
     struct move *m = v->move;
@@ -154,7 +154,7 @@ static int target_searches(const struct visit *v, const char *act)
     if (side_knows(m->target, "FT._LIST")) {
         return 1;
     }
-    index_warn(v, textf(m->ctl, "is not %s, because %s lacks FT.CREATE%s", act, m->target->label,
+    index_lose(v, textf(m->ctl, "is not %s, because %s lacks FT.CREATE%s", act, m->target->label,
                         m->target->kind == &KVS_SIDE ? ": " SEARCH_PLUGIN_ADVICE : ""));
     return 0;
 }
@@ -175,35 +175,55 @@ static void index_create(struct visit *v)
     kvs_buf_append(&target->one.bytes, v->words.all.bytes.ptr, v->words.all.bytes.len);
     r = command_send(target, v->to, RUN_REPEATABLE);
     if (r.type == '-' && !reply_says(r, "already exists") && !side_is_unavailable(target, r)) {
-        index_warn(v, textf(m->ctl, "is not copied, because %s refuses it: %s", target->label,
+        index_lose(v, textf(m->ctl, "is not copied, because %s refuses it: %s", target->label,
                             key_text(m->ctl, r.text)));
     }
 }
 
-static void index_copy(struct visit *v)
+/* Returns whether the target lacks the index, and may take it. */
+static int index_is_due(struct visit *v)
 {
     struct move *m = v->move;
     const char *difference;
 
     if (m->target == NULL) {
-        index_warn(v, "is not written to the file. Create it again with FT.CREATE");
-        return;
+        index_lose(v, "is not written to the file. Create it again with FT.CREATE");
+        return 0;
     }
     if (v->to >= m->target->database_limit || !target_searches(v, "copied")) {
-        return;
+        return 0;
     }
     difference = difference_find(v);
     if (difference == NULL) {
-        return;
+        return 0;
     }
     if (strcmp(difference, IS_MISSING) == 0) {
-        index_create(v);
-        return;
+        return 1;
     }
-    index_warn(v, textf(m->ctl,
+    index_lose(v, textf(m->ctl,
                         "is not copied, because %s has another one of that name. To "
                         "replace that, send it FT.DROPINDEX, and copy again",
                         m->target->label));
+    return 0;
+}
+
+static void index_foresee(struct visit *v)
+{
+    (void)index_is_due(v); /* it sets the trouble */
+}
+
+void indexes_foresee(struct move *m)
+{
+    if (!move_allows(m, LAPSE_INDEXES)) {
+        indexes_visit(m, index_foresee, NULL);
+    }
+}
+
+static void index_copy(struct visit *v)
+{
+    if (index_is_due(v)) {
+        index_create(v);
+    }
 }
 
 void indexes_copy(struct move *m)

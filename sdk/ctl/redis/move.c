@@ -7,8 +7,9 @@
 #define COMMAND_SLACK_BYTES (512u << 10) /* a request fits this besides the largest member */
 #define LOADED_DEPTH_MAX    127u         /* of a document that every module loads from a file */
 
-const char *const LOSS_NAMES[LOSS_COUNT + 1] = {
-    "groups", "field-deadlines", "producers", "functions", "modules", "large", "databases", NULL};
+const char *const LOSS_NAMES[LAPSE_END + 1] = {
+    "groups", "field-deadlines", "producers", "functions", "modules", "large", "databases",
+    "log",    "changes",         "indexes",   "json",      NULL};
 
 static const char *const LOSS_TEXTS[LOSS_COUNT] = {
     "has consumer groups, or entries that XNACK has released",
@@ -161,7 +162,7 @@ int move_makes_document(struct move *m, const struct key *key, struct kvs_slice 
     }
     move_see_document(m, key);
     if (m->target == NULL && (d.depth > LOADED_DEPTH_MAX || d.has_huge_number)) {
-        move_warn(m, key,
+        move_risk(m, key, LAPSE_JSON,
                   "stays a string: it is too deep, or has too large a number, for a server to load "
                   "it as JSON");
         return 0;
@@ -308,17 +309,35 @@ void move_lose(struct move *m, const struct key *key, enum loss loss)
     }
 }
 
+void move_risk(struct move *m, const struct key *key, uint32_t kind, const char *text)
+{
+    struct kvs_buf b;
+
+    if (m->is_survey || move_allows(m, kind)) {
+        move_warn(m, key, text);
+        return;
+    }
+    buf_begin(&b);
+    if (key != NULL) {
+        key_describe(&b, key);
+    }
+    kvs_buf_printf(&b, "%s%.400s", key == NULL ? "" : " ", text);
+    trouble_set(&m->trouble, REFUSED, "%.*s. To accept that loss, add --lose %s", (int)b.len, b.ptr,
+                LOSS_NAMES[kind]);
+    kvs_buf_fini(&b);
+}
+
 static void take_allowed(struct move *m, struct kvs_slice list)
 {
     while (list.len > 0) {
         struct kvs_slice word = kvs_list_next(&list, ',');
         int loss = kvs_word_index(word, LOSS_NAMES);
 
-        m->allowed |= loss >= 0 ? 1u << loss : (1u << LOSS_COUNT) - 1;
+        m->allowed |= loss >= 0 ? 1u << loss : (1u << LAPSE_END) - 1;
         if (loss < 0 && !kvs_slice_eq_str(word, "all")) {
             trouble_set(&m->trouble, MISUSED,
                         "--lose takes all, or some of groups, field-deadlines, producers, "
-                        "functions, modules, large and databases");
+                        "functions, modules, large, databases, log, changes, indexes and json");
         }
     }
 }

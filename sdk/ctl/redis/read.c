@@ -468,8 +468,8 @@ static void read_unchanged(struct reader *r, struct key *key)
             return;
         }
         if (!r->is_torn && changed > 0 && may_be_mixed(r, key)) {
-            move_warn(
-                m, key,
+            move_risk(
+                m, key, LAPSE_CHANGES,
                 "keeps changing, and cannot be read in one step, so its elements were read at "
                 "different times");
             return;

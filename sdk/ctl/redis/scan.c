@@ -150,6 +150,19 @@ void read_extra_names(struct move *m, const struct route *route, names_fn take, 
     read_names(m, m->target, route->to, take_missing, &(struct extras){m, route->from, take, arg});
 }
 
+#define UNLISTED "this user may not list functions, so none are copied"
+
+void libraries_foresee(struct move *m)
+{
+    struct kvs_buf list;
+
+    buf_begin(&list);
+    if (!move_allows(m, LOSS_FUNCTIONS) && reply_says(side_libraries(m->source, &list), "NOPERM")) {
+        move_risk(m, NULL, LOSS_FUNCTIONS, UNLISTED);
+    }
+    kvs_buf_fini(&list);
+}
+
 void read_libraries(struct move *m)
 {
     struct kvs_buf list;
@@ -158,7 +171,7 @@ void read_libraries(struct move *m)
     buf_begin(&list);
     all = side_libraries(m->source, &list);
     if (reply_says(all, "NOPERM") && !m->is_silent) {
-        move_warn(m, NULL, "this user may not list functions, so none are copied");
+        move_risk(m, NULL, LOSS_FUNCTIONS, UNLISTED);
     }
     while (all.type == '*' && all.text.len > 0) {
         struct kvs_slice code = reply_field(reply_next(&all.text), "library_code").text;

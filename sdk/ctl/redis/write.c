@@ -84,7 +84,7 @@ static void tell_unclaimed(struct writer *w)
                       "has a pending entry that was deleted from the stream. Unless it is "
                       "acknowledged before the switch, the copy will not have it");
         } else {
-            move_warn(m, &key,
+            move_risk(m, &key, LOSS_GROUPS,
                       "has a pending entry that was deleted from the stream, and is no longer "
                       "pending in the copy");
         }
@@ -134,7 +134,7 @@ static void judge(struct writer *w, struct reply command, struct reply reply, in
                (is_group && reply_says(reply, "requires the key"))) {
         return;
     } else if (kvs_slice_eq_str(name, "JSON.SET")) {
-        move_warn(w->move, &key,
+        move_risk(w->move, &key, LAPSE_JSON,
                   textf(w->move->ctl, "stays a string, because JSON.SET has refused it: %s",
                         key_text(w->move->ctl, reply.text)));
     } else if ((is_group || is_library) && reply_says(reply, "ERR")) {
