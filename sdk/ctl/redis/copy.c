@@ -465,7 +465,7 @@ static enum outcome copy_run(struct ctl *ctl)
         explain(ctl,
                 textf(ctl,
                       "The target may lack keys or changes. Do not use it; copy again with %s.",
-                      option_set(ctl, "merge") ? "--merge" : "--replace"));
+                      option_set(ctl, "merge") ? "--merge --lose conflicts" : "--replace"));
     }
     return how;
 }
@@ -474,7 +474,7 @@ static const struct option_row COPY_OPTIONS[] = {
     {"to", "URL|FILE", "copy from kvs to this server or RDB file", OPTION_TEXT},
     {"follow", NULL, "then copy changes, until Enter or SIGUSR1", OPTION_FLAG},
     {"replace", NULL, "first empty the databases that are copied to", OPTION_FLAG},
-    {"merge", NULL, "replace only the keys that both sides have", OPTION_FLAG},
+    {"merge", NULL, "keep the keys that the target has", OPTION_FLAG},
     {"dry-run", NULL, "only print what would be deleted or replaced", OPTION_FLAG},
     {"no-estimate", NULL, "do not check first whether the keys fit", OPTION_FLAG},
     {"format", FORMAT_REDIS "|" FORMAT_VALKEY,
@@ -486,7 +486,7 @@ static const struct option_row COPY_OPTIONS[] = {
     {"old-streams", NULL, "write a file for an earlier server", OPTION_FLAG},
     {"lose", "WHAT,..",
      "accept these losses:\ngroups, field-deadlines, producers, functions,\n"
-     "modules, large, databases, log, changes,\nindexes, json; or all",
+     "modules, large, databases, log, changes,\nindexes, json, conflicts; or all",
      OPTION_TEXT},
     OPTIONS_OF_KEYS,
     {NULL, NULL, NULL, 0},

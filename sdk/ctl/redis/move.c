@@ -8,8 +8,8 @@
 #define LOADED_DEPTH_MAX    127u         /* of a document that every module loads from a file */
 
 const char *const LOSS_NAMES[LAPSE_END + 1] = {
-    "groups", "field-deadlines", "producers", "functions", "modules", "large", "databases",
-    "log",    "changes",         "indexes",   "json",      NULL};
+    "groups", "field-deadlines", "producers", "functions", "modules",   "large", "databases",
+    "log",    "changes",         "indexes",   "json",      "conflicts", NULL};
 
 static const char *const LOSS_TEXTS[LOSS_COUNT] = {
     "has consumer groups, or entries that XNACK has released",
@@ -335,9 +335,10 @@ static void take_allowed(struct move *m, struct kvs_slice list)
 
         m->allowed |= loss >= 0 ? 1u << loss : (1u << LAPSE_END) - 1;
         if (loss < 0 && !kvs_slice_eq_str(word, "all")) {
-            trouble_set(&m->trouble, MISUSED,
-                        "--lose takes all, or some of groups, field-deadlines, producers, "
-                        "functions, modules, large, databases, log, changes, indexes and json");
+            trouble_set(
+                &m->trouble, MISUSED,
+                "--lose takes all, or some of groups, field-deadlines, producers, "
+                "functions, modules, large, databases, log, changes, indexes, json and conflicts");
         }
     }
 }

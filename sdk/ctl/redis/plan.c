@@ -12,6 +12,9 @@ struct planner {
     struct reply libraries;    /* of the target */
     struct route *route;       /* of the questions */
     struct commands questions; /* EXISTS */
+    struct sink *conflicts;    /* NULL unless they would end the work */
+    int is_compared;           /* that sink has the current key */
+    const char *library;       /* one that a merge would replace, or NULL */
 };
 
 /* With --dry-run, this is the result. `take_row` is its form in JSON. */
@@ -58,17 +61,27 @@ void plan_file(struct move *m, const char *path, uint64_t size)
 static void send_questions(struct planner *p)
 {
     struct kvs_slice questions = kvs_buf_slice(&p->questions.bytes), replies;
+    struct kvs_slice shared[2 * NAMES_MAX]; /* see ask_for */
+    size_t count = 0;
 
     if (p->route == NULL) {
         return;
     }
     for (replies = side_run(p->move->target, p->route->to, RUN_READ, &p->questions);
          replies.len > 0;) {
-        struct reply question = reply_next(&questions);
+        struct kvs_slice name = reply_at(reply_next(&questions), 1).text;
 
-        if (reply_next(&replies).number > 0 && p->route->replaced_count++ == 0) {
-            p->route->example = key_text(p->move->ctl, reply_at(question, 1).text);
+        if (reply_next(&replies).number <= 0) {
+            continue;
         }
+        shared[count++] = name;
+        if (p->route->replaced_count++ == 0) {
+            p->route->example = key_text(p->move->ctl, name);
+        }
+    }
+    for (size_t i = 0; p->conflicts != NULL && p->move->source != NULL && i < count;
+         i += NAMES_MAX) {
+        conflicts_look_up(p->conflicts, p->route, shared + i, (size_t)least(NAMES_MAX, count - i));
     }
     commands_clear(&p->questions);
 }
@@ -92,8 +105,14 @@ static void on_begin(struct sink *s, const struct key *key)
     struct planner *p = (struct planner *)s;
 
     p->key = *key;
-    if (key->kind != KIND_LIBRARY) {
-        ask_for(p, p->move->key.db, &key->name, 1);
+    p->is_compared = 0;
+    if (key->kind == KIND_LIBRARY) {
+        return;
+    }
+    ask_for(p, p->move->key.db, &key->name, 1);
+    p->is_compared = p->conflicts != NULL && p->route->is_merged;
+    if (p->is_compared) {
+        p->conflicts->begin(p->conflicts, key);
     }
 }
 
@@ -108,14 +127,19 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
     struct planner *p = (struct planner *)s;
     struct move *m = p->move;
 
-    (void)part;
-    (void)count;
+    if (p->is_compared) {
+        p->conflicts->part(p->conflicts, part, words, count);
+    }
     for (struct reply all = p->libraries;
          p->key.kind == KIND_LIBRARY && all.type == '*' && all.text.len > 0;) {
         struct kvs_slice code = reply_field(reply_next(&all.text), "library_code").text;
         struct kvs_slice name = library_name(library_title(code));
 
         if (kvs_slice_eq(name, library_name(p->key.name)) && !kvs_slice_eq(code, words[0])) {
+            p->library = key_text(m->ctl, name);
+            if (p->conflicts != NULL) {
+                return;
+            }
             announce(
                 m, "replace",
                 textf(m->ctl, "the library '%s' of %s", key_text(m->ctl, name), m->target->label),
@@ -132,8 +156,9 @@ static void on_lose(struct sink *s, enum loss loss)
 
 static int on_end(struct sink *s)
 {
-    (void)s;
-    return 1;
+    struct planner *p = (struct planner *)s;
+
+    return !p->is_compared || p->conflicts->end(p->conflicts);
 }
 
 /* `names` are JSON keys of the target. */
@@ -261,6 +286,10 @@ int plan_begin(struct move *m)
 
     *p = (struct planner){.sink = {on_begin, on_part, on_lose, on_end}, .move = m};
     m->sink = &p->sink;
+    if (option_set(m->ctl, "merge") && !option_set(m->ctl, "dry-run") &&
+        !move_allows(m, LAPSE_CONFLICTS)) {
+        p->conflicts = conflicts_new(m);
+    }
     buf_begin(&p->bytes);
     buf_begin(&p->questions.bytes);
     for (struct route *r = m->routes; r < m->routes + m->route_count; r++) {
@@ -274,8 +303,7 @@ int plan_begin(struct move *m)
         } else if (count > 0) {
             trouble_set(&m->trouble, REFUSED,
                         "database %" PRIu32
-                        " of %s has %s. To delete them first, add --replace; to keep those "
-                        "that the source lacks, --merge",
+                        " of %s has %s. To delete them first, add --replace; to keep them, --merge",
                         r->to, m->target->label, plural(m->ctl, count, "key", "keys"));
         }
         if (count > 0 && m->source != NULL) {
@@ -292,11 +320,35 @@ int plan_begin(struct move *m)
     return is_merged || p->libraries.number > 0;
 }
 
+#define CONFLICT_ADVICE                                                                            \
+    "Nothing was written. Copy to another database with --db, or to replace what differs, add "    \
+    "--lose conflicts"
+
+static void conflicts_refuse(struct planner *p)
+{
+    struct move *m = p->move;
+    const char *example;
+    uint64_t count = conflicts_end(p->conflicts, &example);
+
+    if (count > 0) {
+        trouble_set(&m->trouble, REFUSED,
+                    "the merge would replace %s of %s, such as %s. " CONFLICT_ADVICE,
+                    plural(m->ctl, count, "key", "keys"), m->target->label, example);
+    } else if (p->library != NULL) {
+        trouble_set(&m->trouble, REFUSED,
+                    "the merge would replace the library '%.200s' of %s. " CONFLICT_ADVICE,
+                    p->library, m->target->label);
+    }
+}
+
 void plan_end(struct move *m)
 {
     struct planner *p = (struct planner *)m->sink;
 
     send_questions(p);
+    if (p->conflicts != NULL) {
+        conflicts_refuse(p);
+    }
     for (size_t i = 0; i < m->route_count && is_fine(&m->trouble); i++) {
         announce_keys(m, &m->routes[i], "delete", m->routes[i].deleted_count);
         announce_keys(m, &m->routes[i], "replace", m->routes[i].replaced_count);

@@ -42,6 +42,7 @@ struct comparison {
     uint64_t compared, different;
     struct commands suspects; /* database and name of each */
     int is_final;
+    int is_of_merge; /* the target is no copy yet, and the source may be a file */
     int has_evicted; /* the source, during a sample */
     json_t *shown;
 };
@@ -233,7 +234,8 @@ static const char *difference(const struct comparison *c, const struct digest *a
                : b->kind == KIND_NONE ? "is missing in the copy"
                                       : "has another type";
     }
-    if (!c->is_sample && !m->source->is_other_kvs && a->kind == KIND_STRING && a->document != 0) {
+    if (!c->is_sample && !c->is_of_merge && !m->source->is_other_kvs && a->kind == KIND_STRING &&
+        a->document != 0) {
         return "is only a string, although --as-json names it";
     }
     if (values_differ(a, b)) {
@@ -421,6 +423,105 @@ int verify_any_differs(struct move *m)
     compare_all(&c, UINT64_MAX);
     return c.different > 0;
 }
+
+/* ---- before a merge -------------------------------------------------------------------------- */
+
+struct conflicts {
+    struct digester digester; /* must be first; for the keys of a file */
+    struct comparison comparison;
+    struct digest originals[NAMES_MAX];
+    struct commands names; /* of those digests */
+    uint32_t db;           /* of the target */
+    const char *example;
+};
+
+static void conflicts_count(struct conflicts *all, const struct kvs_slice *names, size_t count)
+{
+    struct comparison *c = &all->comparison;
+    struct move *m = c->move;
+    struct digest rivals[NAMES_MAX];
+
+    read_digests(c, m->target, all->db, names, count, all->originals, rivals);
+    for (size_t i = 0; i < count && is_fine(&m->trouble); i++) {
+        const char *what = difference(c, &all->originals[i], &rivals[i]);
+
+        if (what == NULL || all->originals[i].kind == KIND_NONE || rivals[i].kind == KIND_NONE) {
+            continue;
+        }
+        if (c->different++ == 0) {
+            all->example = textf(m->ctl, "'%.200s' in database %" PRIu32 ", which %s there",
+                                 key_text(m->ctl, names[i]), all->db, what);
+        }
+    }
+}
+
+static void conflicts_flush(struct conflicts *all)
+{
+    struct kvs_slice rest = kvs_buf_slice(&all->names.bytes), names[NAMES_MAX];
+    struct move *m = all->comparison.move;
+    const int has_begun = m->has_begun;
+    size_t count = 0;
+
+    while (rest.len > 0) {
+        names[count++] = reply_at(reply_next(&rest), 0).text;
+    }
+    m->has_begun = 0; /* reading the target must not take back the key in the gate */
+    if (count > 0) {
+        conflicts_count(all, names, count);
+    }
+    m->has_begun = has_begun;
+    commands_clear(&all->names);
+    all->digester.at = all->originals;
+}
+
+static void on_file_key(struct sink *s, const struct key *key)
+{
+    struct conflicts *all = (struct conflicts *)s;
+
+    if (all->names.count == NAMES_MAX || key->db != all->db) {
+        conflicts_flush(all);
+    }
+    all->db = key->db;
+    commands_add(&all->names, "?", &key->name);
+    on_begin(s, key);
+}
+
+struct sink *conflicts_new(struct move *m)
+{
+    struct conflicts *all = kvs_arena_calloc(&m->ctl->arena, sizeof *all);
+
+    all->comparison = (struct comparison){.move = m, .is_final = 1, .is_of_merge = 1};
+    all->digester = (struct digester){.sink = {on_file_key, on_part, on_lose, on_end},
+                                      .comparison = &all->comparison,
+                                      .at = all->originals};
+    buf_begin(&all->digester.ids);
+    buf_begin(&all->names.bytes);
+    return &all->digester.sink;
+}
+
+void conflicts_look_up(struct sink *s, const struct route *route, const struct kvs_slice *names,
+                       size_t count)
+{
+    struct conflicts *all = (struct conflicts *)s;
+    struct comparison *c = &all->comparison;
+
+    all->db = route->to;
+    read_digests(c, c->move->source, route->from, names, count, NULL, all->originals);
+    conflicts_count(all, names, count);
+}
+
+uint64_t conflicts_end(struct sink *take_sink, const char **ret_example)
+{
+    struct conflicts *all = (struct conflicts *)take_sink;
+
+    conflicts_flush(all);
+    kvs_buf_fini(&all->digester.ids);
+    kvs_buf_fini(&all->names.bytes);
+    *ret_example = all->example;
+    return all->comparison.different;
+}
+
+/* ---- the command ----------------------------------------------------------------------------- */
 
 enum outcome verify_run(struct ctl *ctl)
 {

@@ -6,3 +6,6 @@ kvs_scripts(backup_cluster.sh ALONE)
 kvs_scripts(operations.sh ALONE LABELS long) # six servers and their clocks
 kvs_pytest(floor test_floor.py)
 kvs_pytest(guesses test_guesses.py)
+if(LUA_FOUND)
+  kvs_pytest(losses test_losses.py)
+endif()
