@@ -8,6 +8,7 @@ from harness import SmallCluster
 def server(source, build):
     patient = "plugins.transport.resp.retry_timeout=1m"
     with SmallCluster(1, patient, version=(source, build), transports=["resp"]) as c:
+        assert c.servers[0].redis()("DBSIZE") == 0
         yield c.servers[0]
 
 

@@ -277,7 +277,8 @@ def streams():
     redis.c.pipeline([*(("XADD", "s", i, "a", i) for i in (1, 2, 3)), ("XGROUP", "CREATE", "s", "g", 0),
                       ("XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">"), ("XTRIM", "s", "MAXLEN", 2),
                       ("XADD", "set back", 2, "a", 1), ("XDEL", "set back", 2), ("XSETID", "set back", 1)])
-    kvs.ctl("copy", redis.url, says="no longer pending")
+    kvs.ctl("copy", redis.url, status=1, says="--lose groups")
+    kvs.ctl("copy", redis.url, "--replace", "--lose", "groups", says="no longer pending")
     kvs.ctl("verify", redis.url)
     if redis.c("XNACK", "s", "g", "FAIL", "IDS", 1, 2) == 1:  # from Redis 8.8 on
         kvs.ctl("copy", redis.url, "--replace", status=1, says="--lose groups")

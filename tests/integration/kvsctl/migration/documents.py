@@ -135,10 +135,11 @@ def the_way_back():
     kvs.ctl("copy", "--to", redis.url, "--replace", says="unless --as-json")
     option, says = ("--as-json", "doc:*", "--as-json", "also"), ["'doc:text' in database 0 is not JSON", "'doc:deep' in database 0 stays a string"]
     says.append("'doc:deeper' in database 0 is nested too deeply")
-    kvs.ctl("copy", "--to", redis.url, "--merge", *option, says=says)
+    kvs.ctl("copy", "--to", redis.url, "--merge", *option, status=1, says="--lose json")
+    kvs.ctl("copy", "--to", redis.url, "--merge", *option, "--lose", "json", says=says)
     kvs.ctl("verify", redis.url)
     kvs.c("MSET", "doc:huge", "1e999", "doc:zero", "0e999")
-    kvs.ctl("copy", "--to", FILE, "--replace", *option, says=[*says, "doc:huge", "doc:zero"])
+    kvs.ctl("copy", "--to", FILE, "--replace", *option, "--lose", "json", says=[*says, "doc:huge", "doc:zero"])
     for server in redis, Redis(*MODULE, dump=FILE):
         arrived(server, "on the way back")
         check([server.c("TYPE", key) for key in ("also", "doc:list")] == [JSON, "list"], "the types")

@@ -52,6 +52,8 @@ def access():
     url, tls = f"rediss://reader@127.0.0.1:{port}", ["--redis-ca", certificate, "--redis-cert", certificate, "--redis-key", key]
     kvs.ctl("copy", url, status=5, says="--redis-ca")
     kvs.ctl("copy", f"redis://127.0.0.1:{port}", status=6, says="rediss://")
+    kvs.ctl("copy", url, *tls, "--replace", env={"REDISCLI_AUTH": "p@ss"}, status=1, says="--lose functions")
+    tls += ["--lose", "functions"]
     kvs.ctl("copy", url, *tls, "--replace", env={"REDISCLI_AUTH": "p@ss"})
     same(everything(kvs), expected, "with TLS")
     kvs.ctl("verify", redis.url.replace("//", "//reader:p%40ss@"))

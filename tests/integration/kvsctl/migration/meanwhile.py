@@ -55,7 +55,7 @@ def table_shrinks():
         redis.c("DEL", *set(redis.c("KEYS", "*")) - set(first[1][-10:]))
         shortly("it repeats keys", lambda: set(first[1]) & set(redis.c("SCAN", first[0], "COUNT", 480)[1]))
     with relay(redis.port, rb"\nSCAN\r\n.*\n[1-9]", 1, shrink) as port:
-        check(kvs.ctl("copy", f"redis://127.0.0.1:{port}")["read"] == len(first[1]) == kvs.c("DBSIZE"), kvs.said)
+        check(kvs.ctl("copy", f"redis://127.0.0.1:{port}", "--lose", "changes")["read"] == len(first[1]) == kvs.c("DBSIZE"), kvs.said)
 
 
 def collection_is_replaced():
@@ -97,7 +97,7 @@ def source_changes():
     redis = Redis()
     redis.c("RPUSH", "k", *range(300))
     with relay(redis.port, b"LRANGE", 2, lambda _: redis.c("LPOP", "k")) as port:
-        kvs.ctl("copy", f"redis://127.0.0.1:{port}", says="has changed meanwhile")
+        kvs.ctl("copy", f"redis://127.0.0.1:{port}", status=1, says=["has changed meanwhile", "--lose changes"])
     kvs.ctl("copy", redis.url, "--replace")
     check("warning" not in kvs.said, kvs.said)
     redis.c.pipeline([("XADD", "s", 5, "a", 1), ("XADD", "other", 1, "a", 1)])
@@ -238,17 +238,17 @@ def fields_expire():
     kvs.ctl("verify", url)
     kvs.c("HPEXPIREAT", "large", far + 100_000, "FIELDS", 1, 2)
     kvs.ctl("verify", url, status=8)
-    kvs.ctl("copy", "--to", url, "--merge")
+    kvs.ctl("copy", "--to", url, "--merge", "--lose", "conflicts")
     check(deadlines(other, "large")[1] > far + 50_000, kvs.said)
     with relay(other.port, rb"HPEXPIRETIME\r\n\$5\r\nsmall", 1, lambda _: other.c("HSET", "small", 0, "lasting")) as port:
-        kvs.ctl("copy", f"redis://127.0.0.1:{port}", "--merge")
+        kvs.ctl("copy", f"redis://127.0.0.1:{port}", "--merge", "--lose", "conflicts,changes")
     check((kvs.c("HGET", "small", 0), deadlines(kvs, "small")[0]) == (b"lasting", -1), "a value has the deadline of another moment")
     fields = range(0, 9000, 2)
     kvs.c("HPEXPIREAT", "large", far, "FIELDS", len(fields), *fields)
-    kvs.ctl("copy", "--to", url, "--merge")
+    kvs.ctl("copy", "--to", url, "--merge", "--lose", "conflicts")
     check(other.c("HLEN", "large") == len(fields), "the copy has a further field")
     with relay(other.port, rb"HPEXPIREAT", 0, lambda _: None, rewrite=lambda data: re.sub(rb"\n[34][09]{5}\d{7}\r", b"\n1000000000000\r", data)) as port:
-        kvs.ctl("copy", "--to", f"redis://127.0.0.1:{port}", "--merge")  # each piece has expired when it arrives
+        kvs.ctl("copy", "--to", f"redis://127.0.0.1:{port}", "--merge", "--lose", "conflicts,changes")  # each piece has expired when it arrives
     check(other.c("HLEN", "large") < 50, kvs.said)
     other.stop()
 
@@ -263,7 +263,7 @@ def fields_are_exchanged():
     for size, has_deadline, dump in itertools.product((20, 600), (False, True), (b"DUMP", b"DUMB")):
         other.c.pipeline([("DEL", "k"), ("HSET", "k", *range(2 * size), 4, "long" * 300), *[("HEXPIRE", "k", 9000, "FIELDS", 2, 0, 4)] * has_deadline])
         with relay(other.port, rb"HPEXPIRETIME\r\n\$1\r\nk", 1, exchange, rewrite=lambda data, to=dump: data.replace(b"DUMP", to)) as port:
-            kvs.ctl("copy", f"redis://127.0.0.1:{port}", "--merge")
+            kvs.ctl("copy", f"redis://127.0.0.1:{port}", "--merge", "--lose", "conflicts,changes")
         found = kvs.c("HLEN", "k"), kvs.c("HGET", "k", "a"), kvs.c("HTTL", "k", "FIELDS", 1, 4)[0] > 0
         check(found == (size, b"1", has_deadline), f"{size} fields, {dump}: {found}")
     other.stop()

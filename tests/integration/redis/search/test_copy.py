@@ -85,11 +85,14 @@ def test_indexes_are_copied_and_compared(source, build, there, tmp_path):
             must(there, line)
         status, said = server.ctl("redis", "verify", there.url)
         assert status != 0 and "has another definition" in said
-        status, said = server.ctl("redis", "copy", "--to", there.url, "--merge")
+        back = "redis", "copy", "--to", there.url, "--merge"
+        status, said = server.ctl(*back)
+        assert status == 1 and "--lose indexes" in said
+        status, said = server.ctl(*back, "--lose", "indexes")
         assert status == 0 and "'j' in database 0 is not copied" in said
         assert keys(there, "haus") == "a"
-        said = server.ctl("redis", "copy", "--to", str(tmp_path / "dump.rdb"))[1]
-        assert "is not written to the file" in said
+        status, said = server.ctl("redis", "copy", "--to", str(tmp_path / "dump.rdb"))
+        assert status == 1 and "is not written to the file" in said
 
 
 def test_it_reads_the_description_of_valkey(source, build, there):
@@ -99,7 +102,7 @@ def test_it_reads_the_description_of_valkey(source, build, there):
         shapes = OF_VALKEY % "( identifier s attribute s type GEOSHAPE )"
         with describing(there.port, shapes) as url:
             assert "does not support GEOSHAPE" in server.ctl("redis", "check", url)[1]
-            status, said = server.ctl("redis", "copy", url)
+            status, said = server.ctl("redis", "copy", url, "--lose", "indexes")
             assert status == 0 and "GEOSHAPE" in said
             assert "is missing in the copy" in server.ctl("redis", "verify", url)[1]
         with describing(there.port, OF_VALKEY % "") as url:
@@ -113,4 +116,5 @@ def test_it_names_the_plugin_that_kvs_lacks(source, build, there):
         c.create("redis-0", partitions=1)
         for verb in "check", "copy", "verify":
             status, said = c.servers[0].ctl("redis", verb, there.url)
-            assert "plugins.command.search" in said and (status == 0 or verb == "check")
+            assert "plugins.command.search" in said
+            assert verb == "check" or status == (verb == "copy")

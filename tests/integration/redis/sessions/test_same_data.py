@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Redis clients and HTTP clients get the right data of a database, or an error."""
-import json
 import random
+import urllib.request
 
 import pytest
 from harness import SmallCluster, until
@@ -45,14 +45,10 @@ def test_a_get_never_returns_the_head_of_a_string(server):
     server.redis()("SETRANGE", "model", 17 * 10**6, "x")
     status, said = server.ctl("items", "get", "redis-0", "model")
     assert status != 0 and "procedures/redis/read" in said, said
-    line = json.dumps({"op": "get", "key": "model"})
-    answer = server.ask(
-        "POST",
-        "/v1/tables/redis-0/batch",
-        f"[{line}]",
-        {"Content-Type": "application/json"},
+    _, (result,) = server.ask(
+        "POST", "/v1/tables/redis-0/batch", [{"op": "get", "key": "model"}]
     )
-    assert b"procedures/redis/read" in answer.body, answer.body
+    assert result["status"] == 409, result
 
 
 def test_a_database_refuses_a_ttl(server):
@@ -76,15 +72,16 @@ def test_the_status_names_a_database_with_a_ttl(server):
 
 def run(server, table, partition_key, command):
     path = f"/v1/tables/{table}/procedures/redis/run?partition_key={partition_key}"
-    return server.ask("POST", path, command).body
+    with urllib.request.urlopen(server.url + path, command) as response:
+        return response.read()
 
 
 def test_a_partition_key_hides_no_key(server):
     r = server.redis()
     r("SET", "cart", "v")
-    assert run(server, "redis-0", "cart", "RENAME cart order") == b"+OK\r\n"
+    assert run(server, "redis-0", "cart", b"RENAME cart order") == b"+OK\r\n"
     assert r("GET", "order") == b"v"
-    assert run(server, "redis-0", "other", "GET order") == b"$1\r\nv\r\n"
+    assert run(server, "redis-0", "other", b"GET order") == b"$1\r\nv\r\n"
 
 
 def test_hidden_keys_are_found_and_repaired(server, tmp_path):
