@@ -94,7 +94,7 @@ class Trial:
         self.data = data
         if self.rng.random() < 0.2:
             data = gzip.compress(data)
-        ran = self.server.kvsctl("import", "t", *self.options, status=None, input=data, env={**os.environ, "HOME": self.server.work})
+        ran = self.server.kvsctl("import", "t", "--repeated-keys", *self.options, status=None, input=data, env={**os.environ, "HOME": self.server.work})
         self.said = (ran.stdout + ran.stderr).decode()
         summary = json.loads(ran.stdout) if ran.stdout else None
         stored = self.take_items()
@@ -104,7 +104,7 @@ class Trial:
             parts = sum(summary[n] for n in ("imported", "replaced", "skipped", "refused"))
             self.check(summary["read"] == parts, "the summary does not add up")
             self.check(summary["imported"] == len(stored), f"the table has {stored}")
-            self.check(summary["warnings"] or summary["replaced"] + summary["skipped"] == 0,
+            self.check(summary["warnings"] or summary["skipped"] == 0,
                        "a record is left out in silence")
         return summary, stored
 

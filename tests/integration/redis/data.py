@@ -628,10 +628,11 @@ def a_partition_key_shares_its_collection():
         for create in client, keyed:
             create("SADD", "k", *range(1000))
             check([keyed("SADD", "k", 7, "new"), keyed("SREM", "k", 8), keyed("SMEMBERS", "k")] == [b":1", b":1", b"*1000"], "its changes")
-            check([keyed("SUNIONSTORE", "other", "k"), keyed("RENAME", "k", "moved"), keyed("SINTER", "other", "moved")] == [b":1000", b"+OK", b"*1000"],
-                  "keys that have the partition key")
-            client.gives([], "KEYS", "*")
-            keyed("RENAME", "moved", "k")
+            check([keyed("SUNIONSTORE", "{k}other", "k"), keyed("RENAME", "k", "{k}moved"), keyed("SINTER", "{k}other", "{k}moved")] == [b":1000", b"+OK", b"*1000"],
+                  "other keys of its slot")
+            check(sorted(client("KEYS", "*")) == [b"{k}moved", b"{k}other"], "Redis clients miss keys")
+            client("DEL", "{k}other")
+            keyed("RENAME", "{k}moved", "k")
             check(set(client("SMEMBERS", "k")) == {b"new", *(b"%d" % n for n in range(1000) if n != 8)}, "Redis clients miss members")
             keyed("DEL", "k")
         for small, large, read, size in (("HSET k a 1", "HSET k b", "HKEYS k", 2), ("RPUSH k a", "RPUSH k", "LRANGE k 0 -1", 2),

@@ -176,11 +176,11 @@ def http_reads_a_string_in_pieces_as_one_item():
         r("APPEND", key, "more")
         again = server.ask("GET", f"{TABLE}/items/{key}", headers=[("If-None-Match", whole.header("ETag"))])
         check(again.body == whole.body + b"more", f"a change of {key} is a new version")
-    check(server.ask("GET", TABLE + "/items/vast").header("Content-Type") == "application/x.redis-pieces", "too long for an item")
+    check(server.ask("GET", TABLE + "/items/vast").status == 409, "too long for an item")
     r("DEL", "spread", "thin", "blank", "vast")
     for head in b"\1\1\1\5unstored", b"\1\0\1\5\5\2\x81\1x", b"\1\0\1\5\3\1\6excess", b"\1\1":
         server.ask("PUT", TABLE + "/items/odd", head, [("Content-Type", "application/x.redis-pieces")])
-        check(server.ask("GET", TABLE + "/items/odd").body == head, f"{head} has no pieces that fit, and stays as it is")
+        check(server.ask("GET", TABLE + "/items/odd").status == 409, f"{head} has no pieces that fit")
     r("DEL", "odd")
 
 

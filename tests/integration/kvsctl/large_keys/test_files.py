@@ -156,11 +156,11 @@ def test_of_two_exports_in_one_file_one_wins(stage, table, form):
     first, string = form(table.export()), [line_of({"key": "s", "value": "1"})]
     table.redis("SREM", "s", 1)
     second, target = form(table.export()), stage.table()
-    target.load(first + second + string, "--if-absent")
+    target.load(first + second + string, "--if-absent", "--repeated-keys")
     assert sizes(target) == (300, 300)
-    target.load(string + first + second)
+    target.load(string + first + second, "--repeated-keys")
     assert sizes(target) == (299, 299)
-    target.load(first + string)
+    target.load(first + string, "--repeated-keys")
     assert target.redis("GET", "s") == b"1"
 
 

@@ -26,7 +26,7 @@ def relayed_copy(pattern, number, act, *words, **expected):
 
 def export(pattern, number, act):
     """Returns the summary, and a Redis that has loaded the file."""
-    return relayed_copy(pattern, number, act, "--to", FILE, "--replace"), Redis(dump=FILE)
+    return relayed_copy(pattern, number, act, "--to", FILE, "--replace", "--lose", "changes"), Redis(dump=FILE)
 
 
 def scan_starts_again():
