@@ -12,7 +12,8 @@
 
 #define PIPE_WAIT_MS  200
 #define FILE_IS_MIXED "kvs has changed meanwhile, so the file may not show a single point in time"
-#define STRING_NOTE   "holds JSON, but arrives as a plain string, like all that --as-json leaves out"
+
+#define STRING_NOTE "holds JSON, but arrives as a plain string, like all that --as-json leaves out"
 
 static struct counts counts_of(struct move *m, struct side *s)
 {

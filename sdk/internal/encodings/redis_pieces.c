@@ -11,7 +11,8 @@ int redis_pieces_open(struct kvs_slice key, struct kvs_slice content_type, struc
     struct kvs_reader r = kvs_read_begin(value);
     uint8_t form;
 
-    if (!redis_is_in_pieces(content_type) || is_digest(key) || kvs_read_u8(&r) != HEAD_FORMAT) {
+    if (!kvs_slice_eq_str(content_type, HEAD_PREFIX "pieces") || is_digest(key) ||
+        kvs_read_u8(&r) != HEAD_FORMAT) {
         return 0;
     }
     form = kvs_read_u8(&r);

@@ -14,17 +14,6 @@ struct redis_pieces {
     char prefix[ENTRY_SPACE_AT + 1]; /* of the items that hold those */
 };
 
-/* What a get says instead of returning the head of such a string. */
-#define REDIS_PIECES_REFUSAL                                                                       \
-    "this Redis string is stored in pieces, which this request cannot join. Send GET and its key " \
-    "to "                                                                                          \
-    "the procedure redis: POST /v1/tables/TABLE/procedures/redis/read"
-
-static inline int redis_is_in_pieces(struct kvs_slice content_type)
-{
-    return kvs_slice_eq_str(content_type, HEAD_PREFIX "pieces");
-}
-
 /* Returns 1 if the item is the head of such a string, and its key is the key of Redis. */
 int redis_pieces_open(struct kvs_slice key, struct kvs_slice content_type, struct kvs_slice value,
                       struct redis_pieces *ret);

@@ -89,8 +89,8 @@ class Item:
 
 
 def parse_response(body: bytes) -> Any:
-    """Parses a response with items. Each member "json", which holds a selection, becomes
-    the text that the server has sent, so that numbers keep their digits."""
+    """Parses a response with items. Each member "json", which holds a selection,
+    becomes the text that the server has sent, so that numbers keep their digits."""
     if b'"json"' not in body:
         return json.loads(body)
     text, pieces, at = body.decode(), [], 0

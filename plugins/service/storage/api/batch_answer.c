@@ -5,7 +5,6 @@
 #include <inttypes.h>
 
 #include "api/batch.h"
-#include "redis_pieces.h"
 
 static const struct kvs_mem_tag batch_memory = {"storage.client_batches"};
 
@@ -115,9 +114,9 @@ static void render_result(struct batch_request *b, struct kvs_buf *out, const st
     } else if (failure(g, op) != 0) {
         problem = write_problem(failure(g, op), 1, &detail);
         render_problem(b, out, &problem, detail, NONE);
-    } else if (op->result == WRITE_GOT && redis_is_in_pieces(op->got.content_type)) {
+    } else if (op->result == WRITE_GOT && item_is_in_pieces(&op->got)) {
         render_problem(b, out, &(struct kvs_problem){.status = 409, .code = "conflict"},
-                       REDIS_PIECES_REFUSAL, NONE);
+                       PIECES_REFUSAL, NONE);
     } else if (op->result == WRITE_CREATED || op->result == WRITE_REPLACED ||
                op->result == WRITE_DELETED || op->result == WRITE_TOUCHED ||
                op->result == WRITE_GOT) {

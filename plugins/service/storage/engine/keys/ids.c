@@ -70,6 +70,14 @@ int key_put_part(const struct large_key *k, struct kvs_slice rest, struct kvs_sl
     return part_put(&k->t->txn, kvs_slice(room, len + rest.len), value);
 }
 
+int key_belongs_here(const struct large_key *k)
+{
+    const struct kvs_txn *txn = &k->t->txn;
+
+    return txn->partition_count == 1 ||
+           redis_item_partition(k->head.key, txn->partition_count) == txn->partition;
+}
+
 int key_is_installed(const struct large_key *k)
 {
     struct kvs_txn_item stored;

@@ -9,7 +9,6 @@
 
 #include "keys_private.h"
 #include "kvs/method.h"
-#include "redis_slots.h"
 
 #define PAGE_ITEMS  16384u
 #define PAGE_BYTES  (256u << 10)
@@ -333,8 +332,7 @@ static int hidden_repair(struct large_key *k, const char **ret_state, struct kvs
     int rc;
 
     transaction_scope(t, NO_SCOPE);
-    if (t->txn.partition_count > 1 &&
-        redis_item_partition(k->head.key, t->txn.partition_count) != t->txn.partition) {
+    if (!key_belongs_here(k)) {
         return kvs_err(err, KVS_EEXIST,
                        "its slot is in another partition. Remove partition_key from its "
                        "lines in the saved file, import them, and delete the hidden item");

@@ -38,6 +38,7 @@ int key_rename_parts(struct large_key *k, uint64_t number);
 int key_peek(const struct large_key *k, const char *prefix, struct kvs_txn_item *ret);
 int key_put_marker(const struct large_key *k);
 int key_put_part(const struct large_key *k, struct kvs_slice rest, struct kvs_slice value);
+int key_belongs_here(const struct large_key *k); /* its slot, in a call without a scope */
 int key_is_installed(const struct large_key *k);
 /* Whether its marker has this partition key. */
 int key_has_scope(const struct large_key *k, struct kvs_slice scope);
