@@ -348,7 +348,7 @@ def imports_take_collections_in_any_form():
         r.gives(1, "HSET", "h", "later", 1)
         told = json.loads(kvsctl("import", "redis-14", "--output", "json", text=b"".join(text)))
         check(told["read"] == told["imported"] == len(lines) and contents() == before, f"after the import: {told}")
-    kvsctl("import", "redis-14", text=b"".join(lines) + b'{"key": "h", "value": "the later line wins"}')
+    kvsctl("import", "redis-14", "--repeated-keys", text=b"".join(lines) + b'{"key": "h", "value": "the later line wins"}')
     r.gives("string", "TYPE", "h")
     server.create("scattered", partitions=4)
     kvsctl("import", "scattered", text=b"".join(lines), fails_with=b"would scatter")

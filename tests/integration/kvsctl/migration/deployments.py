@@ -303,7 +303,7 @@ def pending_entries_that_are_not_lost() -> None:
         copy.switch()
     check("warning" not in copy.said(), copy.said())
     redis.c("XTRIM", "s", "MAXLEN", 2)
-    copy = Following(redis.url, "--replace").wait_for("following")
+    copy = Following(redis.url, "--replace", "--lose", "groups").wait_for("following")
     copy.switch()
     check("no longer pending" in copy.said(), copy.said())
 
