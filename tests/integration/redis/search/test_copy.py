@@ -114,7 +114,8 @@ def test_it_reads_the_description_of_valkey(source, build, there):
 def test_it_names_the_plugin_that_kvs_lacks(source, build, there):
     with cluster_of(source, build, 1, plugins="plugins.command={json: {}}") as c:
         c.create("redis-0", partitions=1)
-        for verb in "check", "copy", "verify":
-            status, said = c.servers[0].ctl("redis", verb, there.url)
-            assert "plugins.command.search" in said
-            assert verb == "check" or status == (verb == "copy")
+        status, said = c.servers[0].ctl("redis", "copy", there.url)
+        assert status == 1 and c.servers[0].redis()("DBSIZE") == 0, said
+        for verb, *more in ["check"], ["copy", "--lose", "indexes"], ["verify"]:
+            status, said = c.servers[0].ctl("redis", verb, there.url, *more)
+            assert "plugins.command.search" in said and (status == 0 or verb == "check")
