@@ -40,6 +40,7 @@ import kvs.client.Json;
 import kvs.client.KvsException;
 import kvs.client.KvsException.Reason;
 import kvs.client.Lock;
+import kvs.client.Patch;
 import kvs.client.Table;
 import kvs.client.Values;
 
@@ -142,13 +143,8 @@ final class TestJava {
         check(indexes, List.of("total", "customer"));
     }
 
-    private static void aSecondEqIsLogged(Table table) {
-        List<String> lines = new ArrayList<>();
-        Logger logger = Logger.getLogger("kvs");
-        logger.setFilter(line -> !lines.add(line.getMessage()));
-        table.query("tag", eq("a"), eq("b"));
-        logger.setFilter(null);
-        check(lines, List.of("eq is given twice: only the last one counts"));
+    private static void aSecondEqIsRefused(Table table) {
+        checkThrows(Reason.INVALID_REQUEST, () -> table.query("tag", eq("a"), eq("b")));
     }
 
     private static void aSecondWhereIsRefused(Table table) {
@@ -165,13 +161,17 @@ final class TestJava {
         Random chance = new Random(System.getenv().getOrDefault("KVS_SEED", "1").hashCode());
         long number = chance.nextLong();
         for (Object thing : List.of(DayOfWeek.of(1 + chance.nextInt(7)), new UUID(number, number),
-                     Instant.ofEpochMilli(number), LocalDate.ofEpochDay(number % 100_000),
-                     chance.nextBoolean(), number, BigInteger.valueOf(number).pow(3),
-                     BigDecimal.valueOf(number, 30), chance.nextFloat(), 1.0 / number)) {
+                     LocalDate.ofEpochDay(number % 100_000), chance.nextBoolean(), number,
+                     BigInteger.valueOf(number).pow(3), BigDecimal.valueOf(number, 30),
+                     chance.nextFloat(), 1.0 / number)) {
             String index = thing instanceof Number ? "total" : "customer";
             table.put("found", Map.of(index, thing));
             check(List.of(thing, table.query(index, eq(thing)).stream().count()),
                     List.of(thing, 1L));
+        }
+        for (Object thing : List.of(List.of("a"), Optional.of("a"), Path.of("a"), Double.NaN)) {
+            checkThrows(Reason.INVALID_REQUEST, () -> table.query("customer", eq(thing)));
+            checkThrows(Reason.INVALID_REQUEST, () -> table.query("customer", start(thing)));
         }
         List<String> lines = new ArrayList<>();
         Logger logger = Logger.getLogger("kvs");
@@ -294,6 +294,19 @@ final class TestJava {
         checkThrows(IllegalArgumentException.class, () -> Json.read("7".repeat(16 << 20)));
     }
 
+    private static void anOperatorIsNeverStored(Table table) {
+        var more = Patch.increment("/n", 1);
+        table.put("votes", Map.of("n", 41));
+        checkThrows(Reason.INVALID_REQUEST, () -> table.put("votes", more));
+        checkThrows(Reason.INVALID_REQUEST, () -> table.patch("votes", Map.of("n", more)));
+        checkThrows(Reason.INVALID_REQUEST, () -> table.update("votes", old -> Optional.of(more)));
+        var step = Map.of("op", "add", "path", "/n", "value", more);
+        checkThrows(
+                Reason.INVALID_REQUEST, () -> table.batch().patch("votes", List.of(step)).run());
+        table.patch("votes", List.of(more, more));
+        check(table.get("votes").orElseThrow().value(), Map.of("n", 43L));
+    }
+
     private static void timesSort(Table table) {
         Instant noon = Instant.parse("2027-03-02T12:00:00Z");
         String last = "";
@@ -304,14 +317,13 @@ final class TestJava {
             check(Instant.parse(text), noon.plusNanos(ns));
             last = text;
         }
-        List<String> lines = new ArrayList<>();
-        Logger logger = Logger.getLogger("kvs");
-        logger.setFilter(line -> !lines.add(line.getMessage()));
-        for (Object bound : List.of(last, noon, noon)) {
-            table.query("customer", start(bound)).forEach(item -> {});
+        for (Object time :
+                List.of(noon, noon.atOffset(ZoneOffset.UTC), noon.atZone(ZoneOffset.UTC))) {
+            checkThrows(Reason.INVALID_REQUEST, () -> table.put("time", Map.of("at", time)));
+            checkThrows(Reason.INVALID_REQUEST, () -> table.query("customer", start(time)));
+            checkThrows(Reason.INVALID_REQUEST, () -> table.query("customer", eq(time)));
+            checkThrows(Reason.INVALID_REQUEST, () -> where("@.at < {}", time));
         }
-        logger.setFilter(null);
-        check(lines.size(), 1);
     }
 
     public static void main(String[] args) throws Exception {
@@ -322,11 +334,12 @@ final class TestJava {
         valuesKeepTheirType(table);
         jsonIsStrict();
         oddDocuments(table);
+        anOperatorIsNeverStored(table);
         timesSort(client.table("t"));
         keysThatAreNotText(table);
         wrongArguments(client, table);
         aValueThatFitsNoIndexIsLoggedOnce(client.table("t"));
-        aSecondEqIsLogged(client.table("t"));
+        aSecondEqIsRefused(client.table("t"));
         aSecondWhereIsRefused(client.table("t"));
         objectsSelectWhatTheyHaveStored(client.table("t"));
         manyAtOnce(client, table);

@@ -57,17 +57,21 @@ test('finds the keys of a table that was split', () => {
   }
 });
 
-test('an array as eq of a simple index causes one warning', async (t) => {
-  const warn = t.mock.method(console, 'warn', () => {});
-  await client
-    .table('t')
-    .query('tag', { eq: ['a', 'b'] })
-    .next();
-  await client
-    .table('t')
-    .query('tag', { eq: ['a', 'b'] })
-    .next();
-  assert.equal(warn.mock.callCount(), 1);
+test('a bound that no put could store is refused', async () => {
+  const text = { toString: () => 'a' };
+  const invalid = { toJSON: () => null };
+  for (const bound of [['a', 'b'], [], [text], text, invalid, NaN, () => 1]) {
+    for (const name of ['eq', 'start', 'end', 'prefix']) {
+      await assert.rejects(
+        async () =>
+          client
+            .table('t')
+            .query('tag', { [name]: bound })
+            .next(),
+        kvs.InvalidRequest,
+      );
+    }
+  }
 });
 
 test('filters, patches and within refuse what could be misread', async () => {
@@ -110,7 +114,7 @@ test('selections keep large integers, and a failed patch has a class', async () 
   await mine.delete('k');
 });
 
-test('objects select what they have stored, or cause a warning', async (t) => {
+test('objects select what they have stored', async (t) => {
   const warn = t.mock.method(console, 'warn', () => {});
   const said = (words) =>
     warn.mock.calls.filter((call) => call.arguments[0].includes(words)).length;
@@ -139,10 +143,10 @@ test('objects select what they have stored, or cause a warning', async (t) => {
   }
   assert.equal(warn.mock.callCount(), 0);
 
-  await found.put('found', { customer: String(new Day()) });
-  assert.ok(await finds('customer', { eq: new Day() }));
+  await found.put('found', { customer: new Day() });
   assert.ok(await finds('customer', { start: new Day() }));
-  assert.equal(said('a Day selects items by its toString()'), 1);
+  await found.put('found', { customer: String(new Day()) });
+  assert.ok(!(await finds('customer', { eq: new Day() })));
 
   const cut = '\u{1F600}'.slice(0, 1);
   await found.put('found', cut);
@@ -517,5 +521,83 @@ test('a document with a long key', async () => {
   await assert.rejects(
     table.update(key, (item) => item.value),
     kvs.InvalidRequest,
+  );
+});
+
+test('an operator is never stored', async () => {
+  const more = kvs.increment('/n');
+  await table.put('votes', { n: 41 });
+  for (const call of [
+    () => table.patch('votes', { s: 'hot', n: more }),
+    () => table.patch('votes', more[0]),
+    () => table.patch('votes', [{ op: 'add', path: '/n', value: more }]),
+    () =>
+      table
+        .batch()
+        .patch('votes', { a: { n: more } })
+        .run(),
+    () => table.put('votes', more),
+    () => table.update('votes', () => ({ n: [...more] })),
+  ]) {
+    await assert.rejects(async () => call(), /stored as data/, String(call));
+  }
+  await table.patch('votes', [more, ...more]);
+  assert.deepEqual((await table.get('votes')).value, { n: 43 });
+});
+
+test('an invalid date changes nothing', async () => {
+  await table.put('task', { due: new Date(0) });
+  const ofLibrary = { toJSON: () => null, valueOf: () => NaN };
+  for (const due of [new Date('31.03.2027'), ofLibrary]) {
+    await assert.rejects(table.patch('task', { due }), /invalid date/);
+    await assert.rejects(table.put('task', [due]), /invalid date/);
+  }
+  assert.equal((await table.get('task')).value.due, new Date(0).toJSON());
+});
+
+test('the JSON of an item has its value', async () => {
+  for (const [value, expected] of [
+    [{ n: [2n ** 64n, 1] }, { value: { n: ['18446744073709551616', 1] } }],
+    ['text', { value: 'text' }],
+    [Uint8Array.of(255), { valueBase64: '/w==' }],
+  ]) {
+    const version = await table.put('shown', value);
+    const item = await table.get('shown');
+    assert.deepEqual(JSON.parse(JSON.stringify(item)), {
+      key: 'shown',
+      partitionKey: 'shown',
+      contentType: item.contentType,
+      version,
+      indexes: {},
+      ...expected,
+    });
+  }
+});
+
+test('numbers keep their text', async () => {
+  const [x, y] = ['1.00000000000000000001', '1.00000000000000000002'];
+  const text = (item) => Buffer.from(item.data).toString();
+  const updated = async (old, change) => {
+    await table.put('exact', old, { contentType: 'application/json' });
+    await table.update('exact', (item) => change(item.value));
+    return text(await table.get('exact'));
+  };
+  const odd = `"a":${x},"json":[1.0,1e999,-0],"s":"\\",\\"json\\":1.0"`;
+  const expected = `{${odd},"n":1}`;
+  assert.equal(
+    await updated(`{${odd},"n":2.50}`, (v) => ({ ...v, n: 1 })),
+    expected,
+  );
+  const page = await table.page({ prefix: 'exact', select: '$' });
+  const [got] = await table.batch().get('exact', { select: '$' }).run();
+  assert.deepEqual([text(page.items[0]), text(got)], [expected, expected]);
+  assert.equal(
+    await updated(`[[${x}],[${y}]]`, (v) => v.reverse()),
+    `[[${y}],[${x}]]`,
+  );
+  assert.equal(await updated(`{"a":${x}}`, (v) => ({ b: v.a })), `{"b":${x}}`);
+  await assert.rejects(
+    updated(`[${x},${y}]`, (v) => v.slice(1)),
+    /lose digits/,
   );
 });

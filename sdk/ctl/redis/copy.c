@@ -10,8 +10,10 @@
 #include "redis/move.h"
 #include "redis/rdb_file.h"
 
-#define PIPE_WAIT_MS 200
-#define STRING_NOTE  "holds JSON, but arrives as a plain string, like all that --as-json leaves out"
+#define PIPE_WAIT_MS  200
+#define FILE_IS_MIXED "kvs has changed meanwhile, so the file may not show a single point in time"
+
+#define STRING_NOTE "holds JSON, but arrives as a plain string, like all that --as-json leaves out"
 
 static struct counts counts_of(struct move *m, struct side *s)
 {
@@ -98,11 +100,7 @@ static uint32_t file_read(struct move *m, FILE *file, const char *path, const ch
         trouble_set(&m->trouble, REFUSED, "%s: %s%s", path, r.wrong,
                     !m->has_written ? ". Nothing was written" : "");
     }
-    if (r.is_base && !m->is_survey) {
-        move_warn(m, NULL,
-                  "this is the base of an append-only log: the changes in its other files are not "
-                  "copied");
-    }
+    m->is_base = r.is_base;
     if (r.lacks_checksum && !m->is_survey && is_fine(&m->trouble)) {
         move_note(m, NULL, "the file has no checksum, so damage within a value cannot be detected");
     }
@@ -137,6 +135,12 @@ static void file_survey(struct move *m, FILE *file, const char *path)
                     words);
     }
     m->is_survey = 0;
+    if (m->is_base && is_fine(&m->trouble)) {
+        move_risk(
+            m, NULL, LAPSE_LOG,
+            "this is the base of an append-only log, and lacks the changes in its other files. "
+            "Start Redis on a copy of its folder, and copy from redis://HOST:PORT");
+    }
 }
 
 /* ---- to a file ------------------------------------------------------------------------------- */
@@ -197,11 +201,14 @@ static void file_write(struct move *m, const char *path)
     m->string_note = STRING_NOTE;
     m->sink = rdb_file_new(fd, has_new_streams(m->ctl), deadlines_code_of(m->ctl));
     move_probe(m);
-    if (read_once(m, path)) {
-        (m->pattern == NULL ? move_warn : move_note)(
-            m, NULL, "kvs has changed meanwhile, so the file may not show a single point in time");
-    }
     indexes_copy(m);
+    if (read_once(m, path)) {
+        if (m->pattern == NULL) {
+            move_risk(m, NULL, LAPSE_CHANGES, FILE_IS_MIXED ". Stop the programs that write to it");
+        } else {
+            move_note(m, NULL, FILE_IS_MIXED); /* perhaps only other keys have changed */
+        }
+    }
     error = rdb_file_end(m->sink);
     if (error != 0 || (is_fine(&m->trouble) && rename(temporary, path) != 0)) {
         m->trouble.how = DONE;
@@ -301,7 +308,7 @@ static void copy_once(struct move *m)
 
     writer_flush(m->sink);
     if (has_changed && (!is_shared || verify_any_differs(m))) {
-        move_warn(m, NULL,
+        move_risk(m, NULL, LAPSE_CHANGES,
                   textf(m->ctl,
                         "%s has changed meanwhile, so the copy may differ from it. Stop the "
                         "programs that write to it, or use --follow",
@@ -366,6 +373,10 @@ static void side_write(struct move *m, const char *path)
         }
         sizer_judge(sizer, !option_set(m->ctl, "dry-run"));
     }
+    if (is_fine(&m->trouble) && !option_set(m->ctl, "dry-run") && path == NULL) {
+        libraries_foresee(m);
+        indexes_foresee(m);
+    }
     if (is_fine(&m->trouble) && !option_set(m->ctl, "dry-run")) {
         carry_out(m, file, path);
     }
@@ -425,6 +436,10 @@ static enum outcome copy_run(struct ctl *ctl)
     if (to == NULL && option_set(ctl, "as-json")) {
         return fail(ctl, MISUSED, "--as-json needs --to: a copy into kvs takes JSON keys anyway");
     }
+    if (option_set(ctl, "old-streams") && has_new_streams(ctl)) {
+        return fail(ctl, MISUSED,
+                    "--old-streams does not go with --new-streams or --format " FORMAT_VALKEY);
+    }
     if (to != NULL && strcmp(to, "-") == 0) {
         return fail(ctl, MISUSED, "--to needs the name of a file: it cannot write to a pipe");
     }
@@ -451,7 +466,7 @@ static enum outcome copy_run(struct ctl *ctl)
         explain(ctl,
                 textf(ctl,
                       "The target may lack keys or changes. Do not use it; copy again with %s.",
-                      option_set(ctl, "merge") ? "--merge" : "--replace"));
+                      option_set(ctl, "merge") ? "--merge --lose conflicts" : "--replace"));
     }
     return how;
 }
@@ -460,7 +475,7 @@ static const struct option_row COPY_OPTIONS[] = {
     {"to", "URL|FILE", "copy from kvs to this server or RDB file", OPTION_TEXT},
     {"follow", NULL, "then copy changes, until Enter or SIGUSR1", OPTION_FLAG},
     {"replace", NULL, "first empty the databases that are copied to", OPTION_FLAG},
-    {"merge", NULL, "replace only the keys that both sides have", OPTION_FLAG},
+    {"merge", NULL, "keep the keys that the target has", OPTION_FLAG},
     {"dry-run", NULL, "only print what would be deleted or replaced", OPTION_FLAG},
     {"no-estimate", NULL, "do not check first whether the keys fit", OPTION_FLAG},
     {"format", FORMAT_REDIS "|" FORMAT_VALKEY,
@@ -469,9 +484,10 @@ static const struct option_row COPY_OPTIONS[] = {
     {"as-json", "PATTERN", "with --to: these strings become JSON keys;\nmay be repeated",
      OPTION_TEXT},
     {"new-streams", NULL, "write a file for Valkey 9.1, Redis 8.8 or later", OPTION_FLAG},
+    {"old-streams", NULL, "write a file for an earlier server", OPTION_FLAG},
     {"lose", "WHAT,..",
-     "go on without what the target cannot keep:\ngroups, field-deadlines, producers, functions,\n"
-     "modules, large, databases; or all",
+     "accept these losses:\ngroups, field-deadlines, producers, functions,\n"
+     "modules, large, databases, log, changes,\nindexes, json, conflicts; or all",
      OPTION_TEXT},
     OPTIONS_OF_KEYS,
     {NULL, NULL, NULL, 0},

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-import { boundOf, checkOptions, isCompound } from './arguments.js';
+import { boundOf, checkOptions } from './arguments.js';
 import { BatchRequest } from './batch-request.js';
 import { Batch } from './batch.js';
 import type { Scope } from './cancel.js';
@@ -40,7 +40,7 @@ import { LONG_POLL_MAX, Request } from './request.js';
 import type { Session } from './session.js';
 import { WriteSharing } from './share.js';
 import { now, type Header } from './transport.js';
-import { encodeLike, inherit } from './update.js';
+import { encodeLike, inherit, writerFor } from './update.js';
 import {
   encode,
   escape,
@@ -192,14 +192,15 @@ export class Table<T = any> {
         .withTimeout(deadline - now())
         .sendAlone(read, { envelope: true });
       const old = reply ? new Item<T>(reply.value) : null;
+      const writer = writerFor(old);
       const began = now();
       const value = await change(old);
       deadline += now() - began;
       if (value === null) return null;
       const [data, contentType] =
         old && !asPut && options.contentType === undefined
-          ? encodeLike(old, value)
-          : encode(value, options.contentType);
+          ? encodeLike(old, value, writer)
+          : encode(value, options.contentType, writer);
       const write = this.batch().put(key, data, {
         ...options,
         contentType,
@@ -524,9 +525,6 @@ function indexAndOptions(
   const hasIndex = typeof first === 'string' || second !== undefined;
   const options = (hasIndex ? second : first) ?? {};
   checkOptions(method, options);
-  if (Array.isArray(options.eq) && !isCompound(options.eq)) {
-    throw new InvalidRequest('eq is empty or lacks a value');
-  }
   const exact = options.partitionKey !== undefined;
   return [hasIndex ? (first as string) : undefined, { ...options, exact }];
 }

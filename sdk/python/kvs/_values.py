@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import base64
-import contextlib
 import json
 import re
 from datetime import datetime, timedelta, timezone
@@ -26,9 +25,34 @@ _DURATION = re.compile(r"([0-9]+)(ms|s|m|h|d)")
 to_json = json.JSONEncoder(
     ensure_ascii=False, allow_nan=False, separators=(",", ":")
 ).encode
-_any_json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
+# Within a string, quotes are escaped, so this finds only the names of members.
+_SELECTION_OR_INDEXES = re.compile(r'[{,]\s*"(json|indexes)"\s*:\s*')
+_read_value = json.JSONDecoder().raw_decode
 _LONG_KEY = "\udcff\x01\x01"  # see "Values" in protocol.md
 _LAST_MS = 253402300799_999  # end of the year 9999
+
+
+class Operator(Dict[str, Any]):
+    """A step of a JSON Patch that this client has made. It is never data."""
+
+
+def data_json(value: Any) -> str:
+    """Like to_json, for what will be stored."""
+    text = to_json(value)
+    if '"op":"increment"' in text:  # the search is much slower than the encoder
+        refuse_operators(value)
+    return text
+
+
+def refuse_operators(value: Any) -> None:
+    if isinstance(value, Operator):
+        raise InvalidRequest(
+            "increment() would be stored as data here: pass it to patch() as the "
+            "whole patch, or in a list with the other steps of a JSON Patch"
+        )
+    if isinstance(value, (dict, list, tuple)):
+        for part in value.values() if isinstance(value, dict) else value:
+            refuse_operators(part)
 
 
 class Item:
@@ -49,8 +73,7 @@ class Item:
         self.data = _bytes(o, "value") if data is None else data
         self.content_type: str = o.get("content_type") or ""
         if "json" in o:
-            # The escape of half a surrogate pair is the same in Python and JSON.
-            self.data = _any_json(o["json"]).encode("utf-8", "backslashreplace")
+            self.data = o["json"].encode()  # see parse_response
             self.content_type = JSON
         self.version: str = o.get("version") or ""
         self.indexes: Dict[str, Any] = o.get("indexes") or {}
@@ -63,6 +86,21 @@ class Item:
 
     def __repr__(self) -> str:
         return f"Item({self.key!r}, {self.value!r}, version={self.version!r})"
+
+
+def parse_response(body: bytes) -> Any:
+    """Parses a response with items. Each member "json", which holds a selection,
+    becomes the text that the server has sent, so that numbers keep their digits."""
+    if b'"json"' not in body:
+        return json.loads(body)
+    text, pieces, at = body.decode(), [], 0
+    while match := _SELECTION_OR_INDEXES.search(text, at):
+        _, end = _read_value(text, match.end())
+        value = text[match.end() : end]
+        pieces.append(text[at : match.end()])
+        pieces.append(to_json(value) if match[1] == "json" else value)
+        at = end
+    return json.loads("".join(pieces) + text[at:])
 
 
 def without_long_key(item: Item) -> Optional[bytes]:
@@ -120,7 +158,14 @@ def encode(value: Any, content_type: Optional[str]) -> Tuple[bytes, str]:
         return value.encode(), content_type or TEXT
     if isinstance(value, (bytes, bytearray, memoryview)):
         return bytes(value), content_type or BYTES
-    return to_json(value).encode(), content_type or JSON
+    return data_json(value).encode(), content_type or JSON
+
+
+def encode_body(verb: str, body: Any) -> Tuple[bytes, str]:
+    """Like `encode`, for any request. Except in a PUT, the body may hold a patch."""
+    if verb != "PUT" and isinstance(body, (dict, list, tuple)):
+        return to_json(body).encode(), JSON
+    return encode(body, None)
 
 
 def value_kind(content_type: str) -> str:
@@ -163,17 +208,6 @@ def key_bytes(key: Key, what: str = "key") -> bytes:
             f"a {what} must have 1 to {KEY_SIZE_MAX} bytes, not {len(data)}"
         )
     return data
-
-
-def bound_bytes(bound: Any, what: str) -> bytes:
-    """Converts what selects items as keys and JSON are converted when they are stored:
-    an Enum that is a str or a number stands for its value. Others become text."""
-    if isinstance(bound, (bytes, bytearray, memoryview)):
-        return bytes(bound)
-    if isinstance(bound, (int, float)):
-        with contextlib.suppress(ValueError):  # JSON has no infinity
-            return to_json(bound).encode()
-    return text_bytes(bound if isinstance(bound, str) else str(bound), what)
 
 
 def key_text(data: bytes) -> str:

@@ -30,17 +30,16 @@ from ._operation import Operation
 from ._pages import Page as Page
 from ._reply import Reply
 from ._request import LONG_POLL_MAX, Request, table_path
-from ._selection import check_eq
 from ._session import Sessions, Settings
 from ._streams import StreamPool
 from ._token import Token
-from ._update import encode_like, inherit
+from ._update import encode_keeping, encode_like, inherit, remember_numbers
 from ._values import (
     Duration,
     Item,
     Key,
     decode,
-    encode,
+    encode_body,
     key_bytes,
     milliseconds,
     seconds,
@@ -201,7 +200,7 @@ class Client:
             raise _errors.InvalidRequest(
                 f"invalid path {path!r}: it must begin with / and be percent-encoded"
             )
-        data, content_type = (None, None) if body is None else encode(body, None)
+        data, content_type = (None, None) if body is None else encode_body(verb, body)
         request = Request(
             verb,
             path,
@@ -386,15 +385,16 @@ class Table:
         while True:
             reply = await self._until(deadline)._send_alone(read, envelope=True)
             old = None if reply is None else Item(reply.value)
+            numbers = remember_numbers(old)
             began = time.monotonic()
             value = change(old)
             deadline += time.monotonic() - began
             if value is None:
                 return None
             if old is None or as_put or content_type is not None:
-                data, new_type = encode(value, content_type)
+                data, new_type = encode_keeping(numbers, value, content_type)
             else:
-                data, new_type = encode_like(old, value)
+                data, new_type = encode_like(old, numbers, value)
             table = self._until(deadline)
             write = table.batch().put(
                 key,
@@ -542,7 +542,6 @@ class Table:
         cursor  `next` of the previous page; None or "" for the first one. All other
                 arguments except `limit` and `select` must stay the same
         """
-        check_eq(eq)
         exact = partition_key is not None
         rest, given = _pages.range_of(
             self, index, eq, prefix, start, end, partition_key, exact
@@ -563,7 +562,6 @@ class Table:
     ) -> int:
         """Counts the items of a `query`, or without an index, of a `list`. The servers
         visit each of them, so the time grows with the range. This is not a snapshot."""
-        check_eq(eq)
         exact = partition_key is not None
         rest, given = _pages.range_of(
             self, index, eq, prefix, start, end, partition_key, exact

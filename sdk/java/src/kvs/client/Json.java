@@ -49,34 +49,54 @@ public final class Json {
 
     /**
      * Converts a value to JSON. Also accepts arrays of objects, any Iterable and any Number.
-     * Enums, times and UUIDs become text; {@link Values#sortable} gives times one that sorts.
+     * Enums, UUIDs and local dates and times become text. Other times need {@link Values#sortable}.
      *
      * @param value to convert
      * @return the text, without blanks
      */
     public static String write(Object value) {
+        return write(value, true);
+    }
+
+    /** Like {@link #write}, for what will be stored. */
+    static String writeData(Object value) {
+        return write(value, false);
+    }
+
+    private static String write(Object value, boolean allowsOperators) {
+        if (value instanceof Patch.Operator && !allowsOperators) {
+            throw KvsException.invalid("Patch.increment would be stored as data here: pass it to "
+                    + "patch() as the whole patch, or in a List with the other steps of a JSON Patch");
+        }
+        Values.refuseUnsortable(value);
         if (value instanceof Map<?, ?> map) {
             StringJoiner members = new StringJoiner(",", "{", "}");
-            map.forEach((name, member) -> members.add(quote(name) + ":" + write(member)));
+            map.forEach((name, member)
+                                -> members.add(quote(name) + ":" + write(member, allowsOperators)));
             return members.toString();
         } else if (value instanceof Iterable<?> list) {
             StringJoiner elements = new StringJoiner(",", "[", "]");
-            list.forEach(element -> elements.add(write(element)));
+            list.forEach(element -> elements.add(write(element, allowsOperators)));
             return elements.toString();
         } else if (value instanceof Object[] array) {
-            return write(Arrays.asList(array));
-        } else if (value instanceof CharSequence || value instanceof Character
-                || value instanceof Enum || value instanceof Temporal || value instanceof UUID) {
-            return quote(value);
-        }
-        String plain = String.valueOf(value);
-        boolean isNumber = value instanceof Number && NUMBER.matcher(plain).matches();
-        if (isNumber || value == null || value instanceof Boolean) {
-            return plain;
+            return write(Arrays.asList(array), allowsOperators);
+        } else if (value == null || isScalar(value)) {
+            return isText(value) ? quote(value) : String.valueOf(value);
         }
         Object what = value instanceof Number ? value : value.getClass().getTypeName();
         throw KvsException.invalid(what + " cannot be stored as JSON: use a Map, or the output of"
                 + " a JSON mapper with contentType(..)");
+    }
+
+    private static boolean isText(Object value) {
+        return value instanceof CharSequence || value instanceof Character || value instanceof Enum
+                || value instanceof Temporal || value instanceof UUID;
+    }
+
+    /** Whether a value is stored as a string, a number or a boolean. */
+    static boolean isScalar(Object value) {
+        return isText(value) || value instanceof Boolean
+                || value instanceof Number && NUMBER.matcher(value.toString()).matches();
     }
 
     @SuppressWarnings("unchecked")
