@@ -96,8 +96,9 @@ static int hex4(const char *p, uint32_t *ret)
 }
 
 /* Reads the code point after \u. p points to the 'u'. *ret_used is the number of bytes after the
- * backslash. Returns -1 if it is invalid. */
-static int unicode_escape(const char *p, const char *end, uint32_t *ret_c, size_t *ret_used)
+ * backslash. Returns -1 if it is invalid. In a document, an unpaired surrogate is U+FFFD. */
+static int unicode_escape(const char *p, const char *end, int is_document, uint32_t *ret_c,
+                          size_t *ret_used)
 {
     uint32_t low;
 
@@ -108,10 +109,10 @@ static int unicode_escape(const char *p, const char *end, uint32_t *ret_c, size_
     if (*ret_c < 0xd800 || *ret_c > 0xdfff) {
         return 0;
     }
-    /* Surrogates must come in pairs (RFC 8259, section 8.2). */
     if (*ret_c > 0xdbff || end - p < 11 || p[5] != '\\' || p[6] != 'u' || hex4(p + 7, &low) != 0 ||
         low < 0xdc00 || low > 0xdfff) {
-        return -1;
+        *ret_c = 0xfffd;
+        return is_document ? 0 : -1;
     }
     *ret_c = 0x10000 + ((*ret_c - 0xd800) << 10) + (low - 0xdc00);
     *ret_used = 11;
@@ -120,7 +121,8 @@ static int unicode_escape(const char *p, const char *end, uint32_t *ret_c, size_
 
 /* Decodes an escape into `to`. p points to its letter. Returns the number of bytes after the
  * backslash, or 0 if it is invalid. */
-static size_t escape_decode(const char *p, const char *end, char *to, size_t *ret_len)
+static size_t escape_decode(const char *p, const char *end, int is_document, char *to,
+                            size_t *ret_len)
 {
     static const char FROM[] = "\"\\/bfnrt", TO[] = "\"\\/\b\f\n\r\t";
     const char *found = p < end && *p != '\0' ? strchr(FROM, *p) : NULL;
@@ -132,7 +134,7 @@ static size_t escape_decode(const char *p, const char *end, char *to, size_t *re
         *ret_len = 1;
         return 1;
     }
-    if (p == end || *p != 'u' || unicode_escape(p, end, &c, &used) != 0) {
+    if (p == end || *p != 'u' || unicode_escape(p, end, is_document, &c, &used) != 0) {
         return 0;
     }
     *ret_len = kvs_utf8_put(c, to);
@@ -141,8 +143,8 @@ static size_t escape_decode(const char *p, const char *end, char *to, size_t *re
 
 /* Decodes the text between the quotes into to[size]. *ret_len is the whole length, even if the text
  * does not fit. Returns NULL, or the position of an invalid escape. */
-static const char *unescape(const char *p, const char *close, char *to, size_t size,
-                            size_t *ret_len)
+static const char *unescape(const char *p, const char *close, int is_document, char *to,
+                            size_t size, size_t *ret_len)
 {
     size_t n = 0;
 
@@ -157,7 +159,7 @@ static const char *unescape(const char *p, const char *close, char *to, size_t s
         n += plain;
         p += plain;
         if (p < close) {
-            used = escape_decode(p + 1, close, decoded, &len);
+            used = escape_decode(p + 1, close, is_document, decoded, &len);
             if (used == 0) {
                 return p;
             }
@@ -185,7 +187,7 @@ static int string_slow(struct kvs_json_reader *r, const char *from, const char *
     if (r->arena != NULL && to == NULL) {
         return wrong(r, NO_MEMORY);
     }
-    bad = unescape(from, close, to, size, &n);
+    bad = unescape(from, close, r->arena == NULL, to, size, &n);
     if (bad != NULL) {
         r->at = bad;
         return wrong(r, "invalid escape");
@@ -196,11 +198,23 @@ static int string_slow(struct kvs_json_reader *r, const char *from, const char *
     return 0;
 }
 
+static int unescape_whole(struct kvs_slice raw, int is_document, char *buf, size_t size,
+                          size_t *ret_len)
+{
+    if (unescape(raw.ptr, raw.ptr + raw.len, is_document, buf, size, ret_len) != NULL) {
+        return KVS_EINVAL;
+    }
+    return *ret_len > size ? KVS_ETOOBIG : 0;
+}
+
 int kvs_json_unescape(struct kvs_slice raw, char *buf, size_t size, size_t *ret_len)
 {
-    return unescape(raw.ptr, raw.ptr + raw.len, buf, size, ret_len) != NULL ? KVS_EINVAL
-           : *ret_len > size                                                ? KVS_ETOOBIG
-                                                                            : 0;
+    return unescape_whole(raw, 0, buf, size, ret_len);
+}
+
+int kvs_json_unescape_document(struct kvs_slice raw, char *buf, size_t size, size_t *ret_len)
+{
+    return unescape_whole(raw, 1, buf, size, ret_len);
 }
 
 /* Reads a string that is plain up to p. */

@@ -107,7 +107,7 @@ int kvs_base64_decode(struct kvs_slice text, void *dst, size_t dst_size, size_t 
 /* Reads JSON (RFC 8259) value by value: the caller asks for the values that it expects, in the
  * order of the text. There is neither a tree nor recursion. Strings point into the text, or into
  * the arena if they have escapes. Without an arena (NULL) nothing is allocated, and strings are not
- * decoded; see kvs_json_unescape.
+ * decoded; see kvs_json_unescape. Only such a reader accepts an unpaired surrogate.
  *
  *   kvs_json_begin(&r, body, &arena);
  *   kvs_json_read(&r, &v);                            v.type is KVS_JSON_OBJECT
@@ -160,8 +160,10 @@ int kvs_json_skip_document(struct kvs_json_reader *r, const struct kvs_json_valu
 /* Returns 0 if only white space follows, otherwise -1. */
 int kvs_json_end(struct kvs_json_reader *r);
 /* Decodes a string returned by a reader without an arena. Returns KVS_ETOOBIG if it is longer than
- * buf[size], or KVS_EINVAL if its escapes are malformed. */
+ * buf[size], or KVS_EINVAL if its escapes are malformed or have an unpaired surrogate. */
 int kvs_json_unescape(struct kvs_slice raw, char *buf, size_t size, size_t *ret_len);
+/* The same for a string of a user's document, in which an unpaired surrogate stands for U+FFFD. */
+int kvs_json_unescape_document(struct kvs_slice raw, char *buf, size_t size, size_t *ret_len);
 /* Line and column of the current position, counted from 1. */
 void kvs_json_place(const struct kvs_json_reader *r, uint64_t *ret_line, uint64_t *ret_column);
 /* Whether reading failed because there was no memory for a string. The text may then be valid. */

@@ -188,7 +188,7 @@ static inline int is_named(struct scan *s, struct kvs_slice name)
         return 0;
     }
     raw = kvs_slice(first, (size_t)(s->at - first - 1));
-    return kvs_json_unescape(raw, text, sizeof text, &len) == 0 &&
+    return kvs_json_unescape_document(raw, text, sizeof text, &len) == 0 &&
            kvs_slice_eq(kvs_slice(text, len), name);
 }
 
@@ -198,12 +198,15 @@ static inline int name_take(struct scan *s, struct kvs_slice name)
     return peek(s) == '"' && is_named(s, name) && take(s, ':');
 }
 
-/* Moves from an object to the value of its first member with that name. Returns 0 if there is
- * none. `noted` is the document if the object is its root, otherwise NULL. */
+/* Moves from an object to the value of its last member with that name, which is the one that
+ * filters read. Returns 0 if there is none. `noted` is the document if the object is its root,
+ * otherwise NULL. */
 static int into_object(struct scan *s, const struct pointer_document *noted, struct kvs_slice name)
 {
+    const char *found = NULL;
+
     if (noted != NULL && noted->member_count > 0) {
-        for (uint32_t i = 0; i < noted->member_count; i++) {
+        for (uint32_t i = noted->member_count; i-- > 0;) {
             s->at = noted->members[i];
             if (name_take(s, name)) {
                 return 1;
@@ -216,10 +219,13 @@ static int into_object(struct scan *s, const struct pointer_document *noted, str
     }
     do {
         if (name_take(s, name)) {
-            return 1;
+            found = s->at;
         }
     } while (skip_to_next(s));
-    return 0;
+    if (found != NULL) {
+        s->at = found;
+    }
+    return found != NULL;
 }
 
 /* A negative position counts from the end. */
@@ -259,6 +265,21 @@ static struct kvs_json_value value_take(struct scan *s)
     return (struct kvs_json_value){.type = POINTER_FLAWED, .text = text};
 }
 
+/* Tells fn that the path has met a value of this type where it cannot go on. */
+static int dead_end(uint32_t type, pointer_fn *fn, void *arg)
+{
+    return fn(arg, &(struct kvs_json_value){.type = type});
+}
+
+/* A name has met an array. One that is empty, or the whole document, has nothing for the index. */
+static int array_met(struct scan s, const struct pointer_document *noted, pointer_fn *fn, void *arg)
+{
+    if (noted != NULL || (take(&s, '[') && peek(&s) == ']')) {
+        return 0;
+    }
+    return dead_end(KVS_JSON_ARRAY, fn, arg);
+}
+
 /* ---- the pointer ----------------------------------------------------------------------------- */
 
 /* Decodes the next token (~1 is /, ~0 is ~). Returns the rest of the pointer. */
@@ -280,18 +301,10 @@ static const char *token_take(const char *pointer, char token[TOKEN_SIZE_MAX], s
     return pointer;
 }
 
-static int into_token(struct scan *s, const struct pointer_document *noted, struct kvs_slice token)
+static int is_position(struct kvs_slice token, uint64_t *ret_index)
 {
-    uint64_t index;
-
-    if (peek(s) != '[') {
-        return into_object(s, noted, token);
-    }
-    if (kvs_u64_parse(token, &index) != 0 || index > INT64_MAX ||
-        (token.len > 1 && token.ptr[0] == '0')) {
-        return 0;
-    }
-    return into_array(s, (int64_t)index);
+    return kvs_u64_parse(token, ret_index) == 0 && *ret_index <= INT64_MAX &&
+           (token.len == 1 || token.ptr[0] != '0');
 }
 
 int pointer_each(const struct pointer_document *d, const char *pointer, pointer_fn *fn, void *arg)
@@ -302,10 +315,16 @@ int pointer_each(const struct pointer_document *d, const char *pointer, pointer_
 
     for (const struct pointer_document *noted = d; *pointer == '/'; noted = NULL) {
         char token[TOKEN_SIZE_MAX];
+        int is_array = peek(&s) == '[';
+        uint64_t index = 0;
         size_t len;
 
         pointer = token_take(pointer, token, &len);
-        if (!into_token(&s, noted, kvs_slice(token, len))) {
+        if (is_array && !is_position(kvs_slice(token, len), &index)) {
+            return array_met(s, noted, fn, arg);
+        }
+        if (is_array ? !into_array(&s, (int64_t)index)
+                     : !into_object(&s, noted, kvs_slice(token, len))) {
             return 0;
         }
     }
@@ -331,7 +350,7 @@ static int children_follow(struct scan s, const uint8_t *step, pointer_fn *fn, v
     int has_names = take(&s, '{'), rc = 0;
 
     if (!has_names && !take(&s, '[')) {
-        return 0;
+        return value_take(&s).type == KVS_JSON_NULL ? 0 : dead_end(POINTER_NO_ARRAY, fn, arg);
     }
     for (int more = 1; rc == 0 && more && peek(&s) != ']'; more = skip_to_next(&s)) {
         if (!has_names || (peek(&s) == '"' && skip_string(&s) && take(&s, ':'))) {
@@ -349,6 +368,9 @@ static int steps_follow(struct scan s, const struct pointer_document *noted, con
     for (; *step != INDEX_STEP_END; noted = NULL) {
         if (*step == INDEX_STEP_ALL) {
             return children_follow(s, step + 1, fn, arg);
+        }
+        if (*step == INDEX_STEP_NAME && peek(&s) == '[') {
+            return array_met(s, noted, fn, arg);
         }
         if (*step == INDEX_STEP_NAME) {
             if (!into_object(&s, noted, kvs_slice(step + 2, step[1]))) {

@@ -5,7 +5,7 @@
  * even when the server is out of memory.
  *
  * Only the value at the pointer has to be valid JSON. Elsewhere the quotes and brackets must match,
- * so that NaN or half of a surrogate pair in one member does not hide the others. */
+ * so that NaN in one member does not hide the others. */
 #ifndef KVS_POINTER_H
 #define KVS_POINTER_H
 
@@ -13,6 +13,8 @@
 
 #define POINTER_FLAWED UINT32_MAX /* as the type of a value: it is not valid JSON */
 
+#define POINTER_NO_ARRAY                                                                           \
+    (UINT32_MAX - 1) /* likewise: a step to all elements has met something else */
 #define DOCUMENT_MEMBERS_MAX 64u
 
 /* It notes where the members of an object begin, so that several indexes need only one pass. */
@@ -22,8 +24,8 @@ struct pointer_document {
     const char *members[DOCUMENT_MEMBERS_MAX];
 };
 
-/* Gets a value, whose strings are not decoded. A result other than 0 ends the search, and is
- * returned from it. */
+/* Gets a value, whose strings are not decoded, or an array that a name on the way has met. A result
+ * other than 0 ends the search, and is returned from it. */
 typedef int pointer_fn(void *arg, const struct kvs_json_value *v);
 
 /* Returns whether this is an object or array that is closed, with nothing after it. */

@@ -4,6 +4,7 @@
 #ifndef KVS_TABLE_INDEXES_H
 #define KVS_TABLE_INDEXES_H
 
+#define INDEX_REASON_SIZE 320u /* of the text that says why an index was refused */
 #define INDEX_PATH_SIZE   256u /* with its NUL */
 #define INDEX_MEMBERS_MAX 4u
 

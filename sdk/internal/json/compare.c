@@ -68,6 +68,19 @@ static int objects_equal(struct job *j, struct kvs_slice a, struct kvs_slice b)
     return 1;
 }
 
+/* Whether a compact text may have an unpaired surrogate, which compares as U+FFFD. */
+static int has_surrogate(struct kvs_slice text)
+{
+    const char *end = end_of(text);
+
+    for (const char *p = text.ptr; (p = memchr(p, '\\', (size_t)(end - p))) != NULL; p += 2) {
+        if (p[1] == 'u' && p[2] != '0') {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 int values_equal(struct job *j, struct kvs_slice a, struct kvs_slice b)
 {
     if (type_of(a) != type_of(b)) {
@@ -81,6 +94,9 @@ int values_equal(struct job *j, struct kvs_slice a, struct kvs_slice b)
     case TYPE_OBJECT:
         return objects_equal(j, a, b);
     default:
+        if (has_surrogate(a) || has_surrogate(b)) {
+            return scalars_compare(j, a, b) == EQUAL;
+        }
         return job_work(j, a.len) && kvs_slice_eq(a, b);
     }
 }

@@ -192,3 +192,29 @@ enum forms_outcome forms_apply(struct kvs_arena *arena, struct parsed_forms *par
     ret->cost = cost_of(&a, value.len > ret->patched.len ? value.len : ret->patched.len);
     return outcome;
 }
+
+/* The parser limits the nesting of filters, and so this recursion. */
+static int tests_existence(const struct condition *c)
+{
+    const struct step *last = c->left.steps;
+
+    if (c->kind == CONDITION_ANY || c->kind == CONDITION_ALL) {
+        for (const struct condition *child = c->first; child != NULL; child = child->next) {
+            if (tests_existence(child)) {
+                return 1;
+            }
+        }
+    }
+    if (c->kind != CONDITION_EXISTS) {
+        return 0;
+    }
+    while (last != NULL && last->next != NULL) {
+        last = last->next;
+    }
+    return last == NULL || last->filter == NULL || tests_existence(last->filter);
+}
+
+int forms_test_existence(const struct parsed_forms *parsed)
+{
+    return parsed->filter.condition != NULL && tests_existence(parsed->filter.condition);
+}

@@ -52,4 +52,8 @@ enum forms_outcome forms_parse(struct kvs_arena *arena, const struct forms *form
 enum forms_outcome forms_apply(struct kvs_arena *arena, struct parsed_forms *parsed,
                                struct kvs_slice value, uint64_t size_max, struct forms_result *ret);
 
+/* Whether the filter passes a value merely because it has some member, whose value may be false or
+ * null. A test under a negation does not count. */
+int forms_test_existence(const struct parsed_forms *parsed);
+
 #endif

@@ -197,8 +197,9 @@ static int has_optional_escapes(struct job *j, struct kvs_slice text)
     return 0;
 }
 
-/* Rewrites the valid escape at *p, and moves past it. It never gets longer. */
-static size_t escape_compact(const char **p, char *to)
+/* Rewrites the valid escape at *p, and moves past it. It never gets longer. An unpaired surrogate
+ * keeps its text. */
+static size_t escape_compact(const char **p, const char *end, char *to)
 {
     struct kvs_slice escape = {*p, (*p)[1] == 'u' ? ESCAPE_SIZE_MAX : 2};
     char bytes[4];
@@ -206,7 +207,12 @@ static size_t escape_compact(const char **p, char *to)
 
     if (kvs_json_unescape(escape, bytes, sizeof bytes, &len) != 0) {
         escape.len *= 2; /* a surrogate pair */
-        (void)kvs_json_unescape(escape, bytes, sizeof bytes, &len);
+        if (escape.len > (size_t)(end - *p) ||
+            kvs_json_unescape(escape, bytes, sizeof bytes, &len) != 0) {
+            memcpy(to, *p, ESCAPE_SIZE_MAX);
+            *p += ESCAPE_SIZE_MAX;
+            return ESCAPE_SIZE_MAX;
+        }
     }
     for (size_t i = 0; i < len; i++) {
         n += byte_encode(bytes[i], to + n);
@@ -232,7 +238,7 @@ static int text_compact(struct job *j, struct kvs_slice *text, size_t size_max)
             char byte = *p;
 
             if (byte == '\\') {
-                n += escape_compact(&p, to + n);
+                n += escape_compact(&p, end, to + n);
                 continue;
             }
             in_string ^= byte == '"';

@@ -91,7 +91,7 @@ struct kvs_slice string_decode(struct job *j, struct kvs_slice string)
         while (p < end && p - from < STRETCH_SIZE) {
             p += *p != '\\' ? 1 : p[1] == 'u' ? 6 : 2;
         }
-        if (kvs_json_unescape(between(from, p), bytes + len, raw.len - len, &n) != 0 ||
+        if (kvs_json_unescape_document(between(from, p), bytes + len, raw.len - len, &n) != 0 ||
             !job_work(j, 4 * n)) {
             break;
         }

@@ -95,7 +95,7 @@ int json_string(struct step *s, struct kvs_slice value, struct kvs_slice *ret)
     if (kvs_buf_reserve(&s->text, raw.len) == NULL) {
         return step_check(s, &s->text);
     }
-    rc = kvs_json_unescape(raw, s->text.ptr, raw.len, &len);
+    rc = kvs_json_unescape_document(raw, s->text.ptr, raw.len, &len);
     KVS_ASSERT(s->search->host, rc == 0); /* json_open has checked it */
     *ret = kvs_slice(s->text.ptr, len);
     return 1;
