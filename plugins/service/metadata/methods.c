@@ -169,12 +169,11 @@ static const struct kvs_answer MAP_ANSWERS[] = {
     KVS_ANSWER((code), "application/json", (name), METADATA_MAP_VERSION, (text))
 
 static const struct kvs_answer TABLE_CREATED[] = {
-    KVS_ANSWER(201, "application/json", "Table", "Location KVS-Warning " METADATA_MAP_VERSION,
-               "the new table"),
+    KVS_ANSWER(201, "application/json", "Table", "Location " METADATA_MAP_VERSION, "the new table"),
 };
 static const struct kvs_answer TABLE_ANSWER[] = {ONE_ANSWER(200, "Table", "the table")};
 static const struct kvs_answer ALTER_ANSWER[] = {
-    KVS_ANSWER(200, "application/json", "Table", "KVS-Warning " METADATA_MAP_VERSION,
+    KVS_ANSWER(200, "application/json", "Table", METADATA_MAP_VERSION,
                "the table; with dry_run, `servers` is the plan of the split")};
 static const struct kvs_answer TABLES_ANSWER[] = {
     ONE_ANSWER(200, "Tables", "the tables to which the token has access, sorted by name")};

@@ -83,6 +83,9 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "each split.), rename_count?: integer, former_names?: [{name: string, until: "
      "integer}] (The last eight, newest first.), serves?: {procedure: string, as: string} "
      "(For a Redis database: its number, or channels. Not in the map.), "
+     "unchecked_from?: integer (The indexes from this id on are new. Each is dropped if a stored "
+     "item does not fit it.), refused_indexes?: [{name: string, reason: string}] (The last four "
+     "that were dropped for that reason.), "
      "partitions: " SPEC "}"},
     {"Portion",
      "{name: string, replicas: integer, bytes: integer, disk_bytes?: integer, least_bytes?: "

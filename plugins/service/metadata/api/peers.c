@@ -350,6 +350,7 @@ static void heartbeat(struct metadata *self, struct kvs_request *req, const json
     checkups_heard(self, n->id, json_object_get(json_object_get(body, "stats"), "checkup"));
     plugins_called(self, n->id, json_object_get(json_object_get(body, "stats"), "calls"));
     split_heard(self, slot, json_object_get(json_object_get(body, "stats"), "split"));
+    indexes_heard(self, slot, json_object_get(json_object_get(body, "stats"), "index_checks"));
     rename_tick(self, self->nodes[slot].heard_ns); /* the tables wait */
     clocks_heard(self, n->id, json_object_get(body, "stats"));
     if (!leaving || !shutdown_step(self, req, n, slot, flag_of(body, "for_disk"))) {

@@ -458,7 +458,7 @@ static int load_table(struct meta_state *s, const json_t *o, struct meta_table *
     t->is_factor_meant = json_object_get(o, "factor_meant") != NULL;
     t->next_index_id = (uint32_t)next_index_id;
     (void)json_object_set_new(spec, "name", json_string(t->name));
-    if (load_spec(spec, t) != 0 || lineage_load(o, t) != 0 ||
+    if (load_spec(spec, t) != 0 || lineage_load(o, t) != 0 || index_checks_load(o, t) != 0 ||
         json_array_size(parts) != t->spec.partitions) {
         t->spec.partitions = 0;
         return KVS_ECORRUPT;

@@ -170,10 +170,10 @@ static int partition_take(const json_t *v, const struct cast *cast, struct meta_
 /* Reads what table_view has written. */
 static int definition_take(json_t *view, struct meta_table *t)
 {
-    static const char *const FACTS[] = {"id",           "ttl_ms",      "state",      "created_at",
-                                        "hash",         "alter_count", "altered_at", "first_id",
-                                        "roots",        "split_at",    "formers",    "rename_count",
-                                        "former_names", "copy_for",    "filling"};
+    static const char *const FACTS[] = {
+        "id",           "ttl_ms",   "state",   "created_at",     "hash",           "alter_count",
+        "altered_at",   "first_id", "roots",   "split_at",       "formers",        "rename_count",
+        "former_names", "copy_for", "filling", "unchecked_from", "refused_indexes"};
     const char *seed = command_text(json_object_get(view, "hash"), "seed", 20);
     uint64_t id = 0;
     json_t *settings;
@@ -193,7 +193,7 @@ static int definition_take(json_t *view, struct meta_table *t)
     t->id = (uint32_t)id;
     rc = load_spec(settings, t);
     json_decref(settings);
-    if (rc != 0 || lineage_load(view, t) != 0) {
+    if (rc != 0 || lineage_load(view, t) != 0 || index_checks_load(view, t) != 0) {
         return KVS_EINVAL;
     }
     t->next_index_id = INDEX_IDS_SKIPPED;

@@ -13,6 +13,7 @@
  *               "partitions":["<numbers>",..],
  *               "provisional_until":N,"min_isr_wanted":N,       each only if it is set
  *               "alter_count":N,"altered_at":N,"unsynced_until":N,        likewise
+ *               "unchecked_from":id,"refused_indexes":[{"name","reason"}..],  likewise
  *               "procedures":N,"archived":1,"factor_meant":1,             likewise
  *               "restore":{..},                                           likewise
  *               "rename_count":N,"former_names":[{"name","until"}],       likewise
@@ -198,7 +199,7 @@ static json_t *table_json(const struct meta_table *t)
         unless_zero(t->procedures), "archived", unless_zero(t->was_archived), "factor_meant",
         unless_zero(t->is_factor_meant), "restore",
         t->restore.stage == RESTORE_NONE ? NULL : restore_json(&t->restore));
-    return names_save(t, o);
+    return index_checks_save(t, names_save(t, o));
 }
 
 static json_t *settings_json(const struct meta_state *s)

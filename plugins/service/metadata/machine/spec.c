@@ -508,24 +508,6 @@ int spec_parse(const json_t *body, uint32_t mode, struct meta_spec *spec, char *
     return rc;
 }
 
-const char *spec_path_find(const json_t *body, int (*is_wanted)(const char *path))
-{
-    static const char *const LISTS[] = {"indexes", "add_indexes"};
-
-    for (size_t i = 0; i < KVS_ARRAY_COUNT(LISTS); i++) {
-        const json_t *list = json_object_get(body, LISTS[i]);
-
-        for (size_t k = 0; k < json_array_size(list); k++) {
-            const char *path = json_string_value(json_object_get(json_array_get(list, k), "path"));
-
-            if (path != NULL && is_wanted(path)) {
-                return path;
-            }
-        }
-    }
-    return NULL;
-}
-
 /* Whether each ~ of a JSON Pointer belongs to ~0, which means ~, or to ~1, which means / (RFC
  * 6901). */
 static int pointer_valid(const char *text)
