@@ -73,6 +73,7 @@ struct table {
     struct table_limits limits;
     char compression[16], index[33];
     struct secondary_def *secondaries; /* [secondary_count] */
+    uint32_t unchecked_from;           /* J15: the first id of an unchecked index; or 0 */
     /* Why this server neither serves the table nor deletes its data; NULL: it serves it. */
     const char *refusal;
     char *definition; /* R25: the JSON from which it was read */

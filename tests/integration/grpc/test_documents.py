@@ -148,11 +148,11 @@ def test_patches(c):
         dict(op="OP_PATCH", key=b"t03", merge='{"created":"soon"}'),
         dict(op="OP_DELETE", key=b"t04", where="@.created == 4"),
     ).results
-    assert [r.status for r in results] == [204, 200, 409, 204, 204]
+    assert [r.status for r in results] == [204, 200, 409, 400, 204]
     assert stored(c, b"t00") == b'{"assignee":"u0","created":0,"price":1.50}'
     assert results[1].json == '{"n":9007199254740993}' and results[1].expires_at > 0
     assert results[2].problem.code == "patch_failed"
-    assert results[3].not_indexed == ["inbox"]
+    assert "index 'inbox' cannot hold" in results[3].problem.detail
 
 
 def test_failed_conditions_have_a_reason(c):
@@ -256,28 +256,29 @@ def test_unknown_fields_are_refused(c):
     assert keys(c) == list(TICKETS)
 
 
-def test_warnings(c):
-    def warning(**fields):
-        return c.unary(PAGE, table="desk", partition_key=b"t00", **fields).warning
-
-    assert warning().startswith("inexact_partition_key; ")
-    assert warning(exact=True) == warning(exact=False) == ""
+def test_a_partition_key_gives_only_its_items(c):
+    assert keys(c, partition_key=b"t00") == [b"t00"]
     assert keys(c, partition_key=b"t00", exact=True) == [b"t00"]
-    neighbours = keys(c, partition_key=b"t00", exact=False)[:2]
+    with pytest.raises(grpc.RpcError, match="leave out partition_key"):
+        keys(c, partition_key=b"t00", exact=False)
+    listed = c.stream("kvs.v1.Items/List", table="desk", partition_key=b"t00")
+    assert len(list(listed)) == 1
+
+
+def test_warnings(c):
+    partitions = {}
+    for key in TICKETS:
+        got = c.unary("kvs.v1.Items/Get", table="desk", key=key)
+        partitions.setdefault(got.partition, []).append(key)
+    neighbours = max(partitions.values(), key=len)[:2]
     mixed = write(c, *(put(key, "1") for key in neighbours), atomic=True)
     assert mixed.warning.startswith("mixed_partition_keys; ")
 
-    listed = c.stream("kvs.v1.Items/List", table="desk", partition_key=b"t00")
-    assert list(listed)
-    assert dict(listed.trailing_metadata())["kvs-warning"].startswith(
-        "inexact_partition_key; "
-    )
-    alter = "kvs.v1.Tables/Alter"
-    starred = dict(
-        table="desk", patch=dict(add_indexes=[dict(name="sku", path="/lines/*/sku")])
-    )
-    _, call = c.call(alter).with_call(c.request(alter, starred), timeout=PATIENCE)
-    assert dict(call.trailing_metadata())["kvs-warning"].startswith("star_in_pointer; ")
+
+def test_a_pointer_with_a_star_is_refused(c):
+    starred = dict(add_indexes=[dict(name="sku", path="/lines/*/sku")])
+    with pytest.raises(grpc.RpcError, match="has no step"):
+        c.unary("kvs.v1.Tables/Alter", table="desk", patch=starred)
 
 
 def test_compound_indexes_in_the_other_services(c):

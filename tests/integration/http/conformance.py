@@ -218,7 +218,7 @@ DOCUMENTS = [
     get(DOC + "?select=$", members={"n": 3}),
     get(T + "/items?where=@.n==3&select=$.n&order=desc", members={"items.0.json.n": 3, "examined": lambda n: n > 1}),
     get(T + "/items?where=@.n==3", headers=[("Accept", "application/x-ndjson")], has=["KVS-Examined"]),
-    get(T + "/items?prefix=doc&count=true&partition_key=doc", members={"count": 1}, has=["KVS-Warning"]),
+    get(T + "/items?prefix=doc&count=true&partition_key=doc", members={"count": 1}),
     get(T + "/items?where=n", 400, "malformed"),
     batch([{"op": "patch", "key": "doc", "merge": {"n": 4}, "select": "$"}], members={"0.json.n": 4}),
     Row("POST", T + "/batch/read", 200, None, [{"op": "get", "key": "doc", "select": "$.n"}], [JSON], members={"0.item.json.n": 4}),

@@ -71,13 +71,12 @@ items() {
     expect 404
 }
 
-# A value that was declared as JSON without being valid is stored unchanged, and the response says what is wrong.
+# A value that was declared as JSON without being valid is refused, and the response says what is wrong.
 not_json() {
     local type value
     while IFS='|' read -r type value; do
         request PUT /v1/tables/t/items/json -H "Content-Type: $type" --data-binary "$value"
         [ "$status" = 201 ] || expect 204
-        [ -z "$(header KVS-Not-JSON)" ] || fail "$type '$value' is reported as invalid JSON"
     done <<'END'
 application/json|{"a": [1, true, null]}
 application/json; charset=utf-8|5
@@ -86,9 +85,9 @@ json|{
 END
     while IFS='|' read -r type value; do
         request PUT /v1/tables/t/items/json -H "Content-Type: $type" --data-binary "$value"
-        expect 204 KVS-Not-JSON
+        expect 400
         request GET /v1/tables/t/items/json
-        expect_body "$value"
+        expect_body '{'
     done <<'END'
 application/json|hello
 Application/JSON ;charset=utf-8|{"a": 1} {"a": 2}
@@ -96,12 +95,12 @@ application/vnd.shop.cart+json|{'a': 1}
 text/json|
 END
     request PUT /v1/tables/t/items/json -H 'Content-Type: application/json' --data-binary $'{\n  a: 1}'
-    [[ "$(header KVS-Not-JSON)" = 'line 2, column 3: '* ]] || fail "the position is $(header KVS-Not-JSON)"
+    expect_json '.detail | contains("line 2, column 3: ")' true
     request POST /v1/tables/t/batch -H 'Content-Type: application/json' -d '[
         {"op": "put", "key": "json", "value": "{}", "content_type": "application/json"},
         {"op": "put", "key": "json", "value": "{a", "content_type": "application/json"},
         {"op": "get", "key": "json"}]'
-    expect_json 'map(has("not_json"))' '[false,true,false]'
+    expect_json 'map(.status)' '[204,400,200]'
 }
 
 odd_keys() {

@@ -190,43 +190,50 @@ same_keys() {
     done
 }
 
-await_left_out() { # 'INDEX COUNT ..': the metrics of the table `left`
+await_left_out() { # 'INDEX COUNT ..': the metrics of the table redis-9
     local shown until=$((SECONDS + 60))
     while :; do
         shown=$(curl -sS "$url/metrics" |
-            sed -n 's/^kvs_index_left_out_items{table="left",index="\(.*\)"}/\1/p' | sort | xargs)
+            sed -n 's/^kvs_index_left_out_items{table="redis-9",index="\(.*\)"}/\1/p' | sort | xargs)
         [ "$shown" != "$1" ] || return 0
         [ $SECONDS -lt $until ] || fail "the metrics of items that are left out are '$shown', not '$1'"
         sleep 0.05
     done
 }
 
-# Values that an index cannot store are reported with the write, and counted.
+# A value that an index cannot hold is refused, and counted.
 not_indexed() {
-    create_table '{"name":"left","partitions":1,"indexes":[{"name":"n","type":"number","path":"/n"},
+    create_table '{"name":"strict","partitions":1,"indexes":[{"name":"n","type":"number","path":"/n"},
         {"name":"tag","path":"/tag"}]}'
-    put left a '{"n":"many","tag":"red"}'
-    expect 201 KVS-Not-Indexed
-    [ "$(header KVS-Not-Indexed)" = n ] || fail "the response names $(header KVS-Not-Indexed), not n"
-    request POST /v1/tables/left/batch -H 'Content-Type: application/json' \
+    put strict a '{"n":"many","tag":"red"}'
+    expect 400
+    expect_json '.detail | contains("needs a number")' true
+    request POST /v1/tables/strict/batch -H 'Content-Type: application/json' \
         -d '[{"op":"put","key":"b","value":"{\"n\":true,\"tag\":7}"},{"op":"put","key":"c","value":"{\"n\":1}"}]'
     expect 200
-    expect_json 'map(.not_indexed)' '[["n","tag"],null]'
-    request GET '/v1/tables/left/indexes/tag/items?eq=red'
-    expect_json '.items | map(.key)' '["a"]'
+    expect_json 'map(.status)' '[400,201]'
+    request GET /v1/tables/strict/items
+    expect_json '.items | map(.key)' '["c"]'
     request GET /metrics
     grep -qx 'kvs_storage_not_indexed_total 2' "$work/body" || fail "/metrics does not count two of them"
-    request PATCH /v1/tables/left -H 'Content-Type: application/json' \
-        -d '{"drop_indexes":["n"],"add_indexes":[{"name":"text","path":"/n"}]}'
+}
+
+# In a Redis database, a new index leaves such values out.
+left_out() {
+    create_table '{"name":"redis-9","partitions":1}'
+    put redis-9 b '{"n":true,"tag":7}'
+    put redis-9 c '{"n":1}'
+    request PATCH /v1/tables/redis-9 -H 'Content-Type: application/json' \
+        -d '{"add_indexes":[{"name":"tag","path":"/tag"},{"name":"text","path":"/n"}]}'
     expect 200
     await_left_out 'tag 1 text 1'
-    request GET /v1/tables/left/partitions
+    request GET /v1/tables/redis-9/partitions
     expect_json '.partitions[0].replica_status[0].left_out' '[{"index":"tag","items":1},{"index":"text","items":1}]'
-    request GET '/v1/tables/left/indexes/text/items?eq=true'
+    request GET '/v1/tables/redis-9/indexes/text/items?eq=true'
     expect_json '.items | map(.key)' '["b"]'
-    put left b '{"tag":"blue"}'
+    put redis-9 b '{"tag":"blue"}'
     await_left_out 'text 1'
-    request DELETE /v1/tables/left
+    request DELETE /v1/tables/redis-9
     await_left_out ''
 }
 
@@ -238,5 +245,6 @@ queries
 changes
 same_keys
 not_indexed
+left_out
 server_stop
 echo "lists: $steps requests as expected"

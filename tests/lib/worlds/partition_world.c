@@ -360,6 +360,9 @@ const char *world_keys(struct partition *p, uint32_t secondary, uint32_t descend
     for (partition_seek_range(p, &(struct cursor_range){secondary, .descending = descending}, read,
                               0, &c);
          c.valid; partition_next(&c)) {
+        if (c.rests && !c.undecided) {
+            continue;
+        }
         n += (size_t)snprintf(buf + n, 512 - n, "%s%.*s", n == 0 ? "" : " ", (int)c.item.key.len,
                               c.item.key.ptr);
     }

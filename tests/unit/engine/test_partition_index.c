@@ -41,9 +41,14 @@ static const char *keys_at(struct world *w, uint32_t type, const char *path, str
     assert_int_equal(partition_secondaries_set(w->p, NULL, 0, &err), 0);
     assert_int_equal(partition_secondaries_set(w->p, &def, 1, &err), 0);
     op.value = value;
-    op = world_do(w, op);
-    assert_int_equal(op.result, WRITE_CREATED);
-    left_out = op.not_indexed != NULL;
+    left_out = world_do(w, op).result == WRITE_BAD_INDEX;
+    if (left_out) { /* a restore still brings such a value */
+        assert_int_equal(partition_get(w->p, op.key, NO_PARTITION_KEY, READ_COMMITTED, &v), 0);
+        partition_limits_set(
+            w->p, &(struct table_limits){.max_value_bytes = KVS_VALUE_SIZE_MAX, .is_copy = 1});
+        assert_int_equal(world_do(w, op).result, WRITE_CREATED);
+        partition_limits_set(w->p, &(struct table_limits){.max_value_bytes = KVS_VALUE_SIZE_MAX});
+    }
     assert_int_equal(partition_left_out(w->p, def.id), left_out);
     assert_int_equal(partition_get(w->p, kvs_slice_str("k"), NO_PARTITION_KEY, READ_COMMITTED, &v),
                      1);
@@ -72,7 +77,7 @@ static void test_keys__pointer_into_json__finds_what_fits_the_type(void **state)
         {SECONDARY_STRING, "/a~1b/~0", "{\"a/b\":{\"~\":\"x\"}}", "x"},
         {SECONDARY_STRING, "/", "{\"\":\"x\"}", "x"},
         {SECONDARY_STRING, "/\xc3\xa9", "{\"\\u00e9\":\"\\u20ac\\\"\\\\\"}", "\xe2\x82\xac\"\\"},
-        {SECONDARY_STRING, "/a", "{\"a\":\"x\",\"a\":\"y\"}", "x"},
+        {SECONDARY_STRING, "/a", "{\"a\":\"x\",\"a\":\"y\"}", "y"},
         {SECONDARY_STRING, "/a", "{\"a\":1}", ""},
         {SECONDARY_STRING, "/a", "{\"a\":\"\"}", ""},
         {SECONDARY_STRING, "/a", "{\"a\":\"x\"} more", ""},
@@ -82,7 +87,8 @@ static void test_keys__pointer_into_json__finds_what_fits_the_type(void **state)
         {SECONDARY_STRING, "/a", "{\"a\":\"x\",\"b\":\"\\ud800\"}", "x"},
         {SECONDARY_STRING, "/a", "{\"b\":[NaN,\"]\\\\\",\"\\\"\"],c:1,\"\\ud800\":2,\"a\":\"x\"}",
          "x"},
-        {SECONDARY_STRING, "/a", "{\"a\":[\"\\ud800\",\"x\" y,\"z\",true,false]}", "z|true|false"},
+        {SECONDARY_STRING, "/a", "{\"a\":[\"\\ud800\",\"x\" y,\"z\",true,false]}",
+         "\xef\xbf\xbd|z|true|false"},
         {SECONDARY_STRING, "/a", "\xef\xbb\xbf{\"a\":\"x\"}", "x"},
         {SECONDARY_STRING, "/a", "{\"a\":\"x\",\"b\":\"}", ""},
         {SECONDARY_STRING, "/a", "{\"a\":\"x\"}{\"a\":\"y\"}", ""},
@@ -164,7 +170,7 @@ static void test_keys__explicit__text_is_checked(void **state)
 {
     /* Decimal numbers of any size that fits into a double. Everything else is no number. */
     static const struct {
-        const char *text, *shown; /* NULL: not included, and reported */
+        const char *text, *shown; /* NULL: the put is refused */
     } CASES[] = {
         {"1", "1"},
         {"-0", "0"},
@@ -206,11 +212,14 @@ static void test_keys__explicit__text_is_checked(void **state)
         op.indexes = &v;
         op.index_count = 1;
         op = world_do(&w, op);
-        assert_int_equal(op.not_indexed != NULL, CASES[i].shown == NULL);
+        assert_int_equal(op.result == WRITE_BAD_INDEX, CASES[i].shown == NULL);
+        if (CASES[i].shown == NULL) {
+            continue;
+        }
         assert_int_equal(
             partition_get(w.p, kvs_slice_str("k"), NO_PARTITION_KEY, READ_COMMITTED, &item), 1);
         partition_item_indexes(w.p, &item, put_key, text);
-        assert_string_equal(text, CASES[i].shown == NULL ? "" : CASES[i].shown);
+        assert_string_equal(text, CASES[i].shown);
     }
     assert_true(partition_verify(w.p) == 0 && world_recovers(&w));
     world_close(&w);
@@ -393,16 +402,17 @@ static void test_build__old_data_that_does_not_fit__same_after_recovery(void **s
     assert_null(partition_building(w.p, 0, &done));
     assert_true(partition_secondary_state(w.p, COLOR) == 2);
     for (int step = 0; step < 3; step++) {
-        assert_string_equal(world_keys(w.p, COLOR, 0, READ_COMMITTED, buf), step < 2 ? "k k" : "k");
+        assert_string_equal(world_keys(w.p, COLOR, 0, READ_COMMITTED, buf), "k");
         assert_true(partition_verify(w.p) == 0 && world_recovers(&w));
         world_stop(&w);
         assert_int_equal(world_recover(&w, &w.p, NULL), 0);
-        assert_string_equal(world_keys(w.p, COLOR, 0, READ_COMMITTED, buf), step < 2 ? "k k" : "k");
+        assert_int_equal(partition_left_out(w.p, COLOR), step < 2);
+        assert_string_equal(world_keys(w.p, COLOR, 0, READ_COMMITTED, buf), "k");
         op = step == 0 ? op_of(WRITE_TOUCH, "k") : op_put("k", "{\"color\":\"a\"}");
         assert_int_equal(world_do(&w, op).result, step == 0 ? WRITE_TOUCHED : WRITE_REPLACED);
     }
-    assert_int_equal(world_do(&w, op_put("k", json)).result, WRITE_REPLACED);
-    assert_string_equal(world_keys(w.p, COLOR, 0, READ_COMMITTED, buf), "k k");
+    assert_int_equal(world_do(&w, op_put("k", json)).result, WRITE_BAD_INDEX);
+    assert_string_equal(world_keys(w.p, COLOR, 0, READ_COMMITTED, buf), "k");
     (void)world_do(&w, op_of(WRITE_DELETE, "k"));
     assert_string_equal(world_keys(w.p, COLOR, 0, READ_COMMITTED, buf), "");
     assert_true(partition_verify(w.p) == 0);

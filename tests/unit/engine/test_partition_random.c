@@ -92,7 +92,7 @@ static void look_at_index(struct partition *p, const struct state *states, uint3
     const char *texts[5];
 
     for (uint32_t k = 0; k < KEYS; k++) {
-        wanted += visible(&states[k]) ? keys_in(&states[k], def, texts) : 0;
+        wanted += visible(&states[k]) && keys_in(&states[k], def, texts) > 0;
     }
     for (uint32_t descending = 0; descending < 2; descending++) {
         struct partition_cursor c;
@@ -106,7 +106,7 @@ static void look_at_index(struct partition *p, const struct state *states, uint3
             int order = kvs_slice_cmp(kvs_slice(before, before_len), c.position);
             uint32_t k;
 
-            if (c.undecided) {
+            if (c.undecided || c.rests) {
                 continue;
             }
             k = item_number(&c.item);

@@ -33,10 +33,8 @@ int version_parse(struct kvs_slice text, struct version *ret);
 #define NDJSON "application/x-ndjson"
 /* Whether the text names this media type. Parameters are ignored. */
 int text_is_media(struct kvs_slice text, const char *type);
-/* Whether a value was declared as JSON without being valid JSON. Such a value is stored unchanged.
- * buf receives the position and the reason: "line 1, column 2: ..". */
-#define NOT_JSON_SIZE 160u
-int not_json(const struct write_op *op, char buf[NOT_JSON_SIZE]);
+/* Why a put must be refused whose content type is JSON and whose value is not; otherwise NULL. */
+const char *json_flaw(struct kvs_arena *arena, const struct write_op *op);
 /* Whether the `Accept` header prefers NDJSON to JSON. If both have the same weight, the first one
  * counts. */
 int accepts_ndjson(struct kvs_slice accept);

@@ -38,18 +38,6 @@ static void render_problem(struct batch_request *b, struct kvs_buf *out,
     kvs_buf_append_str(out, "}");
 }
 
-/* Writes "a, b" as ["a","b"]; index names need no escapes. */
-static void render_not_indexed(struct kvs_buf *out, const char *names)
-{
-    kvs_buf_append_str(out, ",\"not_indexed\":[\"");
-    for (const char *comma; (comma = strchr(names, ',')) != NULL; names = comma + 2) {
-        kvs_buf_append(out, names, (size_t)(comma - names));
-        kvs_buf_append_str(out, "\",\"");
-    }
-    kvs_buf_append_str(out, names);
-    kvs_buf_append_str(out, "\"]");
-}
-
 static void render_done(struct kvs_buf *out, const struct write_op *op)
 {
     static const uint32_t STATUS[] = {[WRITE_CREATED] = 201,
@@ -57,8 +45,6 @@ static void render_done(struct kvs_buf *out, const struct write_op *op)
                                       [WRITE_DELETED] = 204,
                                       [WRITE_TOUCHED] = 204,
                                       [WRITE_GOT] = 200};
-
-    char text[NOT_JSON_SIZE];
 
     kvs_buf_append_str(out, "{\"status\":");
     kvs_json_u64(out, op->selected.ptr != NULL ? 200 : STATUS[op->result]);
@@ -78,12 +64,6 @@ static void render_done(struct kvs_buf *out, const struct write_op *op)
     if (op->kind == WRITE_PATCH && op->selected.ptr != NULL) {
         kvs_buf_append_str(out, ",\"json\":");
         kvs_buf_append(out, op->selected.ptr, op->selected.len);
-    }
-    if (op->not_indexed != NULL) {
-        render_not_indexed(out, op->not_indexed);
-    }
-    if (not_json(op, text)) {
-        kvs_json_text(out, "not_json", text);
     }
     kvs_buf_append_str(out, "}");
 }
@@ -121,12 +101,14 @@ static void render_result(struct batch_request *b, struct kvs_buf *out, const st
                op->result == WRITE_DELETED || op->result == WRITE_TOUCHED ||
                op->result == WRITE_GOT) {
         render_done(out, op);
-        if (op->not_indexed != NULL) {
+    } else {
+        if (op->result == WRITE_BAD_INDEX) {
             figures_not_indexed(b->svc);
         }
-    } else {
         problem_of(op, b->max_value_bytes, &problem, &detail);
-        problem.outcome = op->kind == WRITE_GET ? KVS_OUTCOME_NONE : KVS_OUTCOME_NOT_APPLIED;
+        if (op->kind != WRITE_GET && op->result != WRITE_FORGOTTEN && op->result != WRITE_TRACED) {
+            problem.outcome = KVS_OUTCOME_NOT_APPLIED;
+        }
         problem.limit = op->result == WRITE_NO_ROOM ? b->max_bytes : problem.limit;
         render_problem(b, out, &problem, detail, problem.status == 412 ? op->version : NONE);
     }
@@ -207,10 +189,12 @@ static uint32_t outcome_of(const struct batch_request *b)
             const struct write_op *op = &g->wb.ops[k];
             int rc = failure(g, op);
 
-            if (rc != 0 && write_problem(rc, 1, &detail).outcome == KVS_OUTCOME_UNKNOWN) {
+            if (rc != 0 ? write_problem(rc, 1, &detail).outcome == KVS_OUTCOME_UNKNOWN
+                        : op->result == WRITE_TRACED) {
                 return KVS_OUTCOME_UNKNOWN;
             }
-            if (rc == 0 && op->result >= WRITE_CREATED && op->result <= WRITE_TOUCHED) {
+            if (rc == 0 && ((op->result >= WRITE_CREATED && op->result <= WRITE_TOUCHED) ||
+                            op->result == WRITE_FORGOTTEN)) {
                 outcome = KVS_OUTCOME_APPLIED;
             }
         }

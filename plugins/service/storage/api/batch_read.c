@@ -37,9 +37,11 @@ enum member {
     M_COUNT,
 };
 
-#define EXPIRY   (1u << M_TTL | 1u << M_EXPIRES_AT)
-#define PATCHES  (1u << M_MERGE | 1u << M_PATCH)
-#define CONTENTS (1u << M_VALUE | 1u << M_VALUE_BASE64 | 1u << M_CONTENT_TYPE | 1u << M_INDEXES)
+#define EXPIRY (1u << M_TTL | 1u << M_EXPIRES_AT)
+/* As seconds, this is the year 9999; as milliseconds, it is 1978. */
+#define SECONDS_9999 UINT64_C(253402400000)
+#define PATCHES      (1u << M_MERGE | 1u << M_PATCH)
+#define CONTENTS     (1u << M_VALUE | 1u << M_VALUE_BASE64 | 1u << M_CONTENT_TYPE | 1u << M_INDEXES)
 
 static const char *const MEMBERS[] = {
     "op",      "key",          "key_base64",   "partition_key", "partition_key_base64",
@@ -147,6 +149,9 @@ static void take_expires_at(struct reading *rd, const struct kvs_json_value *v)
     if (v->type != KVS_JSON_NULL &&
         (v->type != KVS_JSON_NUMBER || kvs_u64_parse(v->text, &ms) != 0 || ms == 0)) {
         complain(rd, "expires_at must be a time in Unix milliseconds, or null");
+    }
+    if (ms > 1 && ms < SECONDS_9999) { /* clients send 1 for any time before 1970 */
+        complain(rd, "expires_at is a time in seconds: give Unix milliseconds");
     }
     rd->op->op.expires_at_ms = ms;
 }
@@ -437,6 +442,15 @@ static void take_forms(struct reading *rd)
     forms_attach(&rd->b->req->arena, &rd->forms, w);
 }
 
+static void check_json(struct reading *rd)
+{
+    const char *wrong = rd->json.ptr != NULL ? NULL : json_flaw(&rd->b->req->arena, &rd->op->op);
+
+    if (wrong != NULL) {
+        complain(rd, wrong);
+    }
+}
+
 /* Completes an operation with everything that depends on several of its members. */
 static void complete(struct reading *rd)
 {
@@ -472,6 +486,13 @@ static void complete(struct reading *rd)
     } else if (w->kind != WRITE_DELETE && w->kind != WRITE_GET && (rd->seen & EXPIRY) == 0 &&
                t->ttl_ms != 0) {
         w->expires_at_ms = rd->latest_ms + t->ttl_ms;
+    } else if (w->kind == WRITE_TOUCH && (rd->seen & EXPIRY) == 0) {
+        complain(rd, "a touch needs a ttl, because the table has none: give a duration such as "
+                     "30m, or `none` to remove the expiry time");
+    }
+    /* A restore brings whatever was stored. A value that is too large gets that error instead. */
+    if (!t->limits.is_copy && w->value.len <= t->limits.max_value_bytes) {
+        check_json(rd);
     }
     take_forms(rd);
     rd->op->partition =

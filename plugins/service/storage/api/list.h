@@ -31,8 +31,7 @@ struct amount {
 struct query {
     uint64_t naming;
     uint32_t table_id, first_id, with_value, read, ndjson, single, partition;
-    uint32_t counts;     /* J7: it returns the number of the matches instead of them */
-    uint32_t is_inexact; /* J13: it has a partition key, and does not say whether it is exact */
+    uint32_t counts; /* J7: it returns the number of the matches instead of them */
     uint64_t now_ms, hash;
     struct amount page; /* the limits of a page */
     /* Bounds: keys for a list, positions for an index query; ptr is NULL if there is none. */

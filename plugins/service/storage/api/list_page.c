@@ -206,12 +206,6 @@ void page_respond(struct list *l, const struct page *page)
     if (l->q.counts || !l->q.ndjson) {
         put_members(l, page, next, &b);
     }
-    if (l->q.is_inexact) {
-        kvs_response_header(req, "KVS-Warning",
-                            "inexact_partition_key; the page also has items of other partition "
-                            "keys, which share the partition. "
-                            "Add exact=true to leave them out, or exact=false to keep them");
-    }
     kvs_response_header(req, "Vary", "Accept");
     kvs_respond_buf(req, 200, l->q.ndjson ? NDJSON : "application/json", &b);
 }

@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "api/api.h"
+#include "media_types.h"
 #include "redis_items.h"
 
 /* Parses a version such as "12-345", with or without quotes. */
@@ -83,18 +84,15 @@ int accepts_ndjson(struct kvs_slice accept)
 
 /* ---- items ----------------------------------------------------------------------------------- */
 
-int not_json(const struct write_op *op, char buf[NOT_JSON_SIZE])
+const char *json_flaw(struct kvs_arena *arena, const struct write_op *op)
 {
-    struct kvs_slice rest = op->content_type;
-    struct kvs_slice type = rest.len == 0 ? rest : kvs_list_next(&rest, ';');
-    struct kvs_slice end = type.len < 5 ? type : kvs_slice(type.ptr + type.len - 5, 5);
     struct kvs_reader value = kvs_read_begin(op->value);
     struct kvs_json_reader r;
     struct kvs_json_value v;
     uint64_t line, column;
 
-    if (op->kind != WRITE_PUT || (!text_is(end, "/json") && !text_is(end, "+json"))) {
-        return 0;
+    if (op->kind != WRITE_PUT || !media_is_json(op->content_type)) {
+        return NULL;
     }
     if (is_digest(op->key)) {
         (void)kvs_read_sized(&value); /* the long key */
@@ -102,12 +100,14 @@ int not_json(const struct write_op *op, char buf[NOT_JSON_SIZE])
     kvs_json_begin(&r, value.failed ? op->value : value.rest, NULL);
     if (kvs_json_read(&r, &v) == 0 && kvs_json_skip_document(&r, &v) == 0 &&
         kvs_json_end(&r) == 0) {
-        return 0;
+        return NULL;
     }
     kvs_json_place(&r, &line, &column);
-    (void)snprintf(buf, NOT_JSON_SIZE, "line %" PRIu64 ", column %" PRIu64 ": %s", line, column,
-                   r.wrong);
-    return 1;
+    return kvs_arena_xprintf(
+        arena,
+        "the content type says JSON, but the value is not: line %" PRIu64 ", column %" PRIu64
+        ": %s. Correct it, or store it with another content type, such as text/plain",
+        line, column, r.wrong);
 }
 
 struct indexes {
@@ -305,6 +305,16 @@ void problem_of(const struct write_op *op, uint64_t max_value_bytes, struct kvs_
                              "`where`, or is not JSON"},
         [WRITE_PATCH_FAILED] = {{.status = 409, .code = "patch_failed"},
                                 "the patch does not fit the value"},
+        [WRITE_FORGOTTEN] = {{.status = 410,
+                              .code = "response_not_kept",
+                              .outcome = KVS_OUTCOME_APPLIED},
+                             "the first attempt of this patch has taken effect, but its selection "
+                             "is no longer known: get the item"},
+        [WRITE_TRACED] = {{.status = 410,
+                           .code = "response_not_kept",
+                           .outcome = KVS_OUTCOME_UNKNOWN},
+                          "this write was not executed, because an earlier attempt may have taken "
+                          "effect, and its response is no longer known: read the item"},
         [WRITE_TOO_COSTLY] = {{.status = 413, .code = "too_large"}, TOO_COSTLY},
     };
 

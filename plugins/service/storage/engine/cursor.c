@@ -48,6 +48,19 @@ static const struct item *behind(struct partition_cursor *c)
     return it;
 }
 
+/* Whether the item was already shown at another entry of the range. */
+static int is_repeated(const struct partition_cursor *c, const struct item *it)
+{
+    const struct entry *e = c->at.entry;
+
+    if (c->secondary == 0 ||
+        (!c->descending && kvs_slice_eq(kvs_slice(e->key, e->prefix_len), c->begin))) {
+        return 0;
+    }
+    return secondary_has_earlier(c->p, it, secondary_find(c->p, c->secondary),
+                                 kvs_slice(e->key, e->len), c->begin, c->descending);
+}
+
 static void stand_at(struct partition_cursor *c, const struct item *it)
 {
     const struct entry *e = c->at.entry;
@@ -84,11 +97,12 @@ static void settle(struct partition_cursor *c)
     for (uint32_t skipped = 0; c->at.entry != NULL && !is_past_end(c); skipped++) {
         const struct item *it = behind(c);
 
-        if (it != NULL) {
+        if (it != NULL && !is_repeated(c, it)) {
             stand_at(c, it);
             return;
         }
-        if (skipped == CURSOR_SKIP_MAX || c->undecided) {
+        /* Finding a repetition has read the whole value, so the reader must count that work. */
+        if (it != NULL || skipped == CURSOR_SKIP_MAX || c->undecided) {
             c->rests = 1;
             stand_at(c, c->secondary == 0 ? c->at.entry : NULL);
             return;
@@ -145,6 +159,7 @@ void partition_seek_range(struct partition *p, const struct cursor_range *range,
     }
     ret_c->secondary = range->secondary_id;
     ret_c->descending = range->descending;
+    ret_c->begin = range->descending ? range->high : range->low;
     ret_c->end = range->descending ? range->low : range->high;
     if (range->secondary_id != 0) {
         p->conf.ordered->seek(s->map, from, mode, &ret_c->at);

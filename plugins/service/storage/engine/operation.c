@@ -68,7 +68,6 @@ struct version_change {
     struct item_parts parts;
     struct record record;
     uint32_t success;         /* result if it succeeds (enum write_result) */
-    uint32_t left_out;        /* indexes that could not store an explicit key, as bits */
     const struct item *bound; /* it must take no more memory than this version; may be NULL */
 };
 
@@ -95,19 +94,12 @@ static uint64_t weight_of(struct partition *p, const struct item *it)
     return w.bytes + w.entry_count * (ENTRY_OVERHEAD + item_name(it).len);
 }
 
-static int indexes_say(const struct partition *p, struct write_op *op, uint32_t left_out,
-                       struct kvs_arena *arena)
-{
-    op->not_indexed = left_out == 0 ? NULL : secondaries_names(p, left_out, arena);
-    return left_out != 0 && op->not_indexed == NULL ? KVS_ENOMEM : 0;
-}
-
 /* Applies a new version and writes its record. */
 static uint32_t commit_version(struct partition *p, struct batch *b, struct write_op *op,
                                const struct version_change *v, struct kvs_arena *arena)
 {
     struct item *fresh = record_reserve(&b->buf, &v->record) != 0 ? NULL : item_make(p, &v->parts);
-    uint32_t left_out = v->left_out;
+    struct misfit misfit = {0};
     int rc;
 
     if (fresh == NULL) {
@@ -117,20 +109,15 @@ static uint32_t commit_version(struct partition *p, struct batch *b, struct writ
         item_discard(p, fresh);
         return WRITE_OVER_MEMORY;
     }
-    rc = secondaries_add(p, fresh,
-                         op->kind == WRITE_PUT || op->kind == WRITE_PATCH ? &left_out : NULL);
-    if (rc == 0) {
-        rc = indexes_say(p, op, left_out, arena);
-        if (rc == 0) {
-            rc = version_apply(p, fresh);
-        }
-        if (rc != 0) {
-            secondaries_remove(p, fresh);
-        }
+    rc = secondaries_add(p, fresh, op->must_fit ? &misfit : NULL);
+    if (rc == 0 && version_apply(p, fresh) != 0) {
+        secondaries_remove(p, fresh);
+        rc = KVS_ENOMEM;
     }
     if (rc != 0) {
         item_discard(p, fresh);
-        return WRITE_NO_MEMORY;
+        op->detail = rc == KVS_EINVAL ? misfit_text(&misfit, arena) : NULL;
+        return op->detail != NULL ? WRITE_BAD_INDEX : WRITE_NO_MEMORY;
     }
     record_put(&b->buf, &v->record);
     b->append.count++;
@@ -175,8 +162,7 @@ static uint32_t op_put(struct partition *p, struct batch *b, struct write_op *op
     }
     kvs_buf_init(&keys, p->host, &storage_other);
     if (op->index_count > 0) {
-        rc = explicit_encode(p, op->indexes, op->index_count, &keys, arena, &op->detail,
-                             &v.left_out);
+        rc = explicit_encode(p, op->indexes, op->index_count, &keys, arena, &op->detail);
     }
     if (rc == 0) {
         v.parts.indexes = v.record.indexes = kvs_buf_slice(&keys);
@@ -489,6 +475,7 @@ uint32_t op_run(struct partition *p, struct batch *b, struct write_batch *wb, st
     struct item *it = op_present(p, op, now_ms);
     int holds = conditions_hold(p, op, it);
 
+    op->must_fit = (op->kind == WRITE_PUT || op->kind == WRITE_PATCH) && !p->conf.limits.is_copy;
     if (op->kind == WRITE_GET) {
         get_count(p, it);
     }
@@ -543,6 +530,24 @@ uint32_t op_read(struct partition *p, const struct write_batch *wb, struct write
     }
     return op->forms != NULL ? op_get_with_forms(p, wb, op, it)
                              : op_get(p, wb, op, it, kvs_slice(NULL, 0));
+}
+
+void op_select_again(struct partition *p, const struct write_batch *wb, struct write_op *op)
+{
+    const struct item *it = op_present(p, op, kvs_now_ms(p->host));
+    struct version version = it == NULL ? (struct version){0} : item_version(p, it);
+    struct evaluation e;
+
+    op->result = WRITE_FORGOTTEN;
+    if (version.epoch != op->version.epoch || version.offset != op->version.offset) {
+        return;
+    }
+    if (evaluation_init(&e, p, &(struct forms){.select = op->forms->select}, it) == WRITE_NONE &&
+        e.result.selected.ptr != NULL && value_return(wb, op, e.result.selected) == WRITE_NONE) {
+        op->selected = op->got.value;
+        op->result = WRITE_REPLACED;
+    }
+    evaluation_fini(&e, op, wb->arena);
 }
 
 int op_changed(uint32_t result)

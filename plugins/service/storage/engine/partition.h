@@ -58,6 +58,7 @@ struct secondary_def {
     uint32_t id;                /* unique in the table, never reused */
     char path[INDEX_PATH_SIZE]; /* "" if values are given with the item */
     struct index_paths members; /* if the path is no JSON Pointer. COMPOUND has several */
+    uint32_t is_unchecked;      /* J15: it is dropped if a stored item does not fit it */
 };
 
 struct table_limits {
@@ -192,7 +193,7 @@ enum write_result {
     WRITE_PRECONDITION, /* a condition failed; `version` is the current one */
     WRITE_TOO_LARGE,    /* the value exceeds the table's limit */
     WRITE_LIMIT,        /* the partition has reached max_items or max_bytes */
-    WRITE_BAD_INDEX, /* the index does not exist, or takes its values from a path; see `detail` */
+    WRITE_BAD_INDEX, /* an index cannot hold its value, or takes none from the request; see `detail` */
     WRITE_NO_MEMORY,
     WRITE_CONFLICT,    /* another operation of the atomic batch failed */
     WRITE_OVER_MEMORY, /* a put was refused because of `verdict` */
@@ -207,6 +208,8 @@ enum write_result {
     WRITE_UNMATCHED,    /* the value does not pass forms->where; `version` is the current one */
     WRITE_PATCH_FAILED, /* the patch does not fit the value; see `detail` */
     WRITE_TOO_COSTLY,   /* the forms need too much work for this value */
+    WRITE_FORGOTTEN, /* a repeated patch has taken effect, but its selection is gone; never stored */
+    WRITE_TRACED,    /* it was not executed, because it may be a repetition; never stored */
 };
 
 struct index_value { /* a value for an index, given with an item */
@@ -258,8 +261,9 @@ struct write_op {
     uint32_t if_present;  /* the item must exist */
     struct item_view got; /* WRITE_GET: copied into the batch's arena, so it is valid in cb */
     const char *detail;   /* what is wrong, for some results; static or in the arena */
-    /* Out: names of the indexes that could not store a value, "a, b"; or NULL. */
-    const char *not_indexed;
+    /* Set by the engine: refuse it if an index cannot hold its value. Otherwise that value is left
+     * out, as for procedures, restores and touches. */
+    uint32_t must_fit;
     int32_t failed;       /* for the caller: the code with which the write failed */
     uint32_t spares_part; /* refuse it if the present item has KVS_PART_TYPE */
     uint32_t place;       /* see write_batch.root */
@@ -478,6 +482,17 @@ int partition_truncate(struct partition *p, uint64_t offset);
 int partition_may_read(const struct partition *p, uint32_t read);
 /* Whether a request with this idempotency key was executed here, and not only claimed it. */
 int partition_has_answered(struct partition *p, struct kvs_slice key);
+/* From now on, snapshots have the traces of dropped responses; see KVS_LEVEL_TRACES. */
+void partition_save_traces(struct partition *p);
+
+/* A serial idempotency key is a hexadecimal number, and a stem: "~" and ten characters that name a
+ * client. That client uses each number once, and in rising order. */
+#define SERIAL_KEY_STEM 11u
+struct serial_key {
+    uint32_t is_serial;
+    uint64_t number;
+};
+struct serial_key serial_key_of(struct kvs_slice key);
 int partition_is_frozen(const struct partition *p); /* see table_limits */
 /* R14: whether a leader that may not read for lack of a lease can use partition_confirm. */
 int partition_may_confirm(const struct partition *p);
@@ -515,8 +530,8 @@ struct partition_cursor {
      * it. */
     uint32_t undecided;
     uint64_t now_ms;
-    struct kvs_slice end;  /* see cursor_range; ptr is NULL if there is none */
-    struct item_view item; /* the current item, if valid */
+    struct kvs_slice begin, end; /* the bounds of its cursor_range in the order of the walk */
+    struct item_view item;       /* the current item, if valid */
     /* Where to continue: a name; for a secondary index, the value followed by a name. */
     struct kvs_slice position;
     /* For a secondary index: the part of `position` that is the value. */
@@ -622,6 +637,13 @@ const char *partition_building(const struct partition *p, uint32_t i, uint64_t *
 /* The number of items with a value at the path of an index that it cannot store. Until a change is
  * committed, both versions count. */
 uint64_t partition_left_out(const struct partition *p, uint32_t secondary_id);
+/* J15: what a leader knows about the unchecked indexes. */
+struct index_findings {
+    uint32_t passed;    /* all items fit the indexes up to this id */
+    uint32_t unfit;     /* the id of an index that an item does not fit, or 0 */
+    const char *reason; /* which names that item */
+};
+struct index_findings partition_index_findings(const struct partition *p);
 /* Returns 0 if the index is unknown, 1 if it is being built, 2 if it is ready. */
 uint32_t partition_secondary_state(struct partition *p, uint32_t secondary_id);
 void partition_limits_set(struct partition *p, const struct table_limits *limits);

@@ -6,8 +6,8 @@
  * sorted by value and then by key. Entries are reference-counted: versions of an item that have the
  * same value share an entry. So a reader has to check that the visible version has the value.
  *
- * Values that an index cannot store (too long, too many, wrong type) are left out and reported to
- * the client. The write and other indexes are not affected. */
+ * A put or a patch is refused if an index cannot hold its value (too long, too many, wrong type).
+ * Such values of Redis commands, and of items that are stored already, are left out and counted. */
 #include "kvs/method.h"
 #include "partition_private.h"
 
@@ -47,6 +47,7 @@ struct change {
     struct partition *p;
     const struct item *it;
     const struct secondary *only; /* NULL: every index */
+    const struct secondary *last; /* that of the previous key */
     uint32_t done, limit;
 };
 
@@ -67,6 +68,8 @@ static int add_one(void *arg, struct secondary *s, struct kvs_slice encoded)
     if (!is_changed(c, s)) {
         return 0;
     }
+    s->has_had_several |= c->last == s;
+    c->last = s;
     key = composite(c->p, s->def.type, encoded, item_name(c->it), &prefix_len);
     if (key.ptr == NULL) {
         return KVS_ENOMEM;
@@ -130,13 +133,14 @@ static void count_left_out(const struct change *c, uint32_t left_out, int is_add
     }
 }
 
-static int add_all(struct change *c, uint32_t *ret_left_out)
+static int add_all(struct change *c, struct misfit *ret_misfit)
 {
     struct key_visit v = {.p = c->p, .fn = add_one, .arg = c};
     int rc = secondary_keys_visit(c->it, &v);
 
-    if (ret_left_out != NULL) {
-        *ret_left_out |= v.left_out;
+    if (rc == 0 && ret_misfit != NULL && v.left_out != 0) {
+        *ret_misfit = v.misfit;
+        rc = KVS_EINVAL;
     }
     if (rc == 0) {
         count_left_out(c, v.left_out, 1);
@@ -148,9 +152,9 @@ static int add_all(struct change *c, uint32_t *ret_left_out)
     return rc;
 }
 
-int secondaries_add(struct partition *p, const struct item *it, uint32_t *ret_left_out)
+int secondaries_add(struct partition *p, const struct item *it, struct misfit *ret_misfit)
 {
-    return add_all(&(struct change){.p = p, .it = it}, ret_left_out);
+    return add_all(&(struct change){.p = p, .it = it}, ret_misfit);
 }
 
 int secondary_add(struct partition *p, struct secondary *s, const struct item *it)
@@ -200,6 +204,41 @@ int secondary_has(struct partition *p, const struct item *it, struct secondary *
     return secondaries_each(p, it, has_one, &h) == 1;
 }
 
+struct earlier {
+    struct partition *p;
+    const struct item *it;
+    const struct secondary *s;
+    struct kvs_slice entry, begin;
+    uint32_t descending;
+};
+
+static int is_earlier(void *arg, struct secondary *s, struct kvs_slice encoded)
+{
+    const struct earlier *e = arg;
+    struct kvs_slice key;
+    size_t prefix_len;
+
+    if (s != e->s) {
+        return 0;
+    }
+    /* This cannot fail: the scratch buffer has been large enough for this key before. */
+    key = composite(e->p, s->def.type, encoded, item_name(e->it), &prefix_len);
+    if (e->descending) {
+        return kvs_slice_cmp(key, e->entry) > 0 &&
+               (e->begin.ptr == NULL || kvs_slice_cmp(key, e->begin) < 0);
+    }
+    return kvs_slice_cmp(key, e->entry) < 0 &&
+           (e->begin.ptr == NULL || kvs_slice_cmp(key, e->begin) >= 0);
+}
+
+int secondary_has_earlier(struct partition *p, const struct item *it, struct secondary *s,
+                          struct kvs_slice entry, struct kvs_slice begin, uint32_t descending)
+{
+    struct earlier e = {p, it, s, entry, begin, descending};
+
+    return s->has_had_several && secondaries_each(p, it, is_earlier, &e) == 1;
+}
+
 /* ---- explicit keys --------------------------------------------------------------------------- */
 
 static const char *no_such_index(const struct partition *p, struct kvs_slice name,
@@ -245,29 +284,22 @@ static int explicit_check(const struct partition *p, struct kvs_slice name, stru
     return *ret_detail == NULL ? KVS_ENOMEM : KVS_EINVAL;
 }
 
-const char *secondaries_names(const struct partition *p, uint32_t set, struct kvs_arena *arena)
-{
-    const char *names = "";
-
-    for (uint32_t i = 0; i < p->secondary_count && names != NULL; i++) {
-        if ((set & 1u << i) != 0) {
-            names = kvs_arena_printf(arena, "%s%s%s", names, names[0] == '\0' ? "" : ", ",
-                                     p->secondaries[i]->def.name);
-        }
-    }
-    return names;
-}
-
 static void explicit_put(struct kvs_buf *b, uint32_t id, struct kvs_slice encoded)
 {
     kvs_buf_varint(b, id);
     kvs_buf_sized(b, encoded);
 }
 
+static int explicit_refuse(const struct secondary_def *def, enum misfit_cause cause,
+                           struct kvs_arena *arena, const char **ret_detail)
+{
+    *ret_detail = misfit_text(&(struct misfit){def, cause}, arena);
+    return *ret_detail == NULL ? KVS_ENOMEM : KVS_EINVAL;
+}
+
 /* Encodes the values, grouped by index, because they are returned in that order. */
 int explicit_encode(struct partition *p, const struct index_value *values, uint32_t count,
-                    struct kvs_buf *b, struct kvs_arena *arena, const char **ret_detail,
-                    uint32_t *ret_left_out)
+                    struct kvs_buf *b, struct kvs_arena *arena, const char **ret_detail)
 {
     char encoded[KVS_INDEX_KEY_SIZE_MAX];
     uint32_t taken = 0;
@@ -289,10 +321,13 @@ int explicit_encode(struct partition *p, const struct index_value *values, uint3
             if (!kvs_slice_eq_str(values[i].name, def->name)) {
                 continue;
             }
-            if (taken == KVS_INDEX_KEYS_PER_ITEM_MAX ||
-                secondary_encode(def->type, values[i].value, encoded, &len) != 0) {
-                *ret_left_out |= 1u << at;
-                continue;
+            if (taken == KVS_INDEX_KEYS_PER_ITEM_MAX) {
+                return explicit_refuse(def, MISFIT_MANY, arena, ret_detail);
+            }
+            if (secondary_encode(def->type, values[i].value, encoded, &len) != 0) {
+                return explicit_refuse(
+                    def, def->type == SECONDARY_NUMBER ? MISFIT_NO_NUMBER : MISFIT_LONG, arena,
+                    ret_detail);
             }
             taken++;
             explicit_put(b, def->id, kvs_slice(encoded, len));
@@ -399,8 +434,12 @@ int partition_secondaries_set(struct partition *p, const struct secondary_def *d
     }
     p->secondary_count = kept;
     for (uint32_t k = 0; k < count && rc == 0; k++) {
-        if (secondary_find(p, defs[k].id) == NULL) {
+        struct secondary *s = secondary_find(p, defs[k].id);
+
+        if (s == NULL) {
             rc = secondary_new(p, &defs[k], err);
+        } else {
+            s->def.is_unchecked = defs[k].is_unchecked;
         }
     }
     partition_post(p);
@@ -411,5 +450,7 @@ uint32_t partition_secondary_state(struct partition *p, uint32_t secondary_id)
 {
     const struct secondary *s = secondary_find(p, secondary_id);
 
-    return s == NULL ? BUILD_NONE : s->state == BUILD_READY ? BUILD_READY : BUILD_RUNNING;
+    return s == NULL                                          ? BUILD_NONE
+           : s->state == BUILD_READY && !build_is_in_doubt(s) ? BUILD_READY
+                                                              : BUILD_RUNNING;
 }

@@ -14,12 +14,36 @@ struct secondary;
 /* A result other than 0 ends the visit, and is returned from it. */
 typedef int secondary_key_fn(void *arg, struct secondary *s, struct kvs_slice encoded);
 
+/* Why an index cannot hold a value. */
+enum misfit_cause {
+    MISFIT_NONE,
+    MISFIT_NO_STRING,
+    MISFIT_NO_NUMBER,
+    MISFIT_ARRAY,
+    MISFIT_NO_ARRAY,
+    MISFIT_LONG,
+    MISFIT_MANY
+};
+
+struct misfit {
+    const struct secondary_def *def;
+    enum misfit_cause cause;
+};
+
+const char *misfit_advice(enum misfit_cause cause);
+/* Why this index cannot hold a value of this version, or MISFIT_NONE. */
+enum misfit_cause secondary_misfit(struct partition *p, struct secondary *s, const struct item *it);
+/* Says what is wrong and what to do. Returns NULL if out of memory. */
+const char *misfit_text(const struct misfit *m, struct kvs_arena *arena);
+
 struct key_visit {
     struct partition *p;
     secondary_key_fn *fn;
     void *arg;
     uint32_t skips_compound;
-    uint32_t left_out; /* out: bit i is set if index i could not store a value */
+    const struct secondary *only; /* of the indexes with a path, visit only this one; or NULL */
+    uint32_t left_out;            /* out: bit i is set if index i could not store a value */
+    struct misfit misfit;         /* out: the last of those indexes */
 };
 
 /* Visits every key of a version, always in the same order. */
@@ -28,18 +52,15 @@ int secondaries_each(struct partition *p, const struct item *it, secondary_key_f
 
 /* ---- secondary.c ----------------------------------------------------------------------------- */
 
-/* Adds the entries of a version to every index. In *ret_left_out, which may be NULL, bit i is set
- * if index i could not store all keys. After KVS_ENOMEM, nothing has changed. */
-int secondaries_add(struct partition *p, const struct item *it, uint32_t *ret_left_out);
-/* Returns the names of the indexes in this set of bits, such as "a, b", or NULL if out of
- * memory. */
-const char *secondaries_names(const struct partition *p, uint32_t set, struct kvs_arena *arena);
+/* Adds the entries of a version to every index. A value that an index cannot hold is left out if
+ * ret_misfit is NULL, and otherwise gives KVS_EINVAL. After that or KVS_ENOMEM, nothing has
+ * changed. */
+int secondaries_add(struct partition *p, const struct item *it, struct misfit *ret_misfit);
 void secondaries_remove(struct partition *p, const struct item *it);
 /* Appends the values to b, as ids of indexes and encoded keys. Returns KVS_EINVAL, with *ret_detail
- * in the arena, if an index does not exist or has a path. */
+ * in the arena, if an index does not exist, has a path, or cannot hold a value. */
 int explicit_encode(struct partition *p, const struct index_value *values, uint32_t count,
-                    struct kvs_buf *b, struct kvs_arena *arena, const char **ret_detail,
-                    uint32_t *ret_left_out);
+                    struct kvs_buf *b, struct kvs_arena *arena, const char **ret_detail);
 void secondaries_free(struct partition *p);
 /* Adds the entries of a version to one index. After KVS_ENOMEM, nothing has changed. */
 int secondary_add(struct partition *p, struct secondary *s, const struct item *it);
@@ -51,6 +72,11 @@ int secondary_finds(struct partition *p, const struct secondary *s, const struct
  * partition_position. */
 int secondary_has(struct partition *p, const struct item *it, struct secondary *s,
                   struct kvs_slice prefix);
+/* Whether this version has another entry in the index that comes before `entry` in a walk from
+ * `begin`. That is the lower bound of the walk, or the upper one if it descends; ptr may be
+ * NULL. */
+int secondary_has_earlier(struct partition *p, const struct item *it, struct secondary *s,
+                          struct kvs_slice entry, struct kvs_slice begin, uint32_t descending);
 /* Frees up to `max` entries of dropped indexes. Returns 0 if there are none. */
 int secondaries_shed(struct partition *p, uint32_t max);
 
@@ -61,5 +87,7 @@ int secondaries_shed(struct partition *p, uint32_t max);
 int build_has(const struct partition *p, const struct secondary *s, const struct item *it);
 /* Aborts the build of an index that is being removed. */
 void build_forget(struct partition *p, const struct secondary *s);
+/* J15: whether an unchecked index may have to be dropped, so that it must not answer queries. */
+int build_is_in_doubt(const struct secondary *s);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * The keys of an item in secondary indexes: those given with it, and those that paths find in its
- * JSON value; see secondary.h. Nothing here allocates memory. */
+ * JSON value; see secondary.h. Finding them allocates no memory. */
 #include "kvs/hashing.h"
 #include "partition_private.h"
 #include "pointer.h"
@@ -19,9 +19,9 @@ struct key {
 struct search {
     struct key_visit *visit;
     struct secondary *index;
-    uint32_t count; /* of the values that it has stored */
-    int has_left_out;
-    int rc; /* the last result of visit->fn */
+    uint32_t count;           /* of the values that it has stored */
+    enum misfit_cause misfit; /* why it has left a value out */
+    int rc;                   /* the last result of visit->fn */
 };
 
 static enum fit key_make(uint32_t type, const struct kvs_json_value *value, struct key *ret)
@@ -47,9 +47,49 @@ static enum fit key_make(uint32_t type, const struct kvs_json_value *value, stru
     if (value->type != KVS_JSON_STRING) {
         return HAS_WRONG_TYPE;
     }
-    return kvs_json_unescape(value->text, ret->bytes, sizeof ret->bytes, &ret->len) == 0
+    return kvs_json_unescape_document(value->text, ret->bytes, sizeof ret->bytes, &ret->len) == 0
                ? FITS
                : IS_TOO_LONG;
+}
+
+static enum misfit_cause cause_of(enum fit fit, uint32_t type, const struct kvs_json_value *value)
+{
+    if (fit == IS_TOO_LONG) {
+        return MISFIT_LONG;
+    }
+    if (value->type == KVS_JSON_ARRAY) {
+        return MISFIT_ARRAY;
+    }
+    if (value->type == POINTER_NO_ARRAY) {
+        return MISFIT_NO_ARRAY;
+    }
+    return type == SECONDARY_NUMBER ? MISFIT_NO_NUMBER : MISFIT_NO_STRING;
+}
+
+const char *misfit_advice(enum misfit_cause cause)
+{
+    static const char *const CAUSES[] = {
+        [MISFIT_NO_STRING] =
+            "it needs a string there. Store a string, or use an index of the type number",
+        [MISFIT_NO_NUMBER] =
+            "it needs a number there. Store a number, or use an index of the type string",
+        [MISFIT_ARRAY] = "it does not expect an array there. To index the elements, use a path "
+                         "such as $.tags[*] or $.lines[*].sku",
+        [MISFIT_NO_ARRAY] = "it needs an array before the [*]",
+        [MISFIT_LONG] = "the strings of an entry can have at most 512 bytes",
+        [MISFIT_MANY] = "an item can have at most 64 values",
+    };
+
+    KVS_STATIC_ASSERT(KVS_INDEX_KEY_SIZE_MAX == 512 && KVS_INDEX_KEYS_PER_ITEM_MAX == 64,
+                      "see CAUSES");
+    return CAUSES[cause];
+}
+
+const char *misfit_text(const struct misfit *m, struct kvs_arena *arena)
+{
+    return kvs_arena_printf(arena, "index '%s' cannot hold the value%s%s: %s", m->def->name,
+                            m->def->path[0] == '\0' ? "" : " at ", m->def->path,
+                            misfit_advice(m->cause));
 }
 
 static struct kvs_slice key_slice(const struct key *k)
@@ -76,7 +116,7 @@ static int on_pointed(void *arg, const struct kvs_json_value *value)
         return 0;
     }
     if (fit != FITS || s->count == KVS_INDEX_KEYS_PER_ITEM_MAX) {
-        s->has_left_out = 1;
+        s->misfit = fit == FITS ? MISFIT_MANY : cause_of(fit, s->index->def.type, value);
         return 0;
     }
     s->count++;
@@ -126,7 +166,7 @@ static int entry_pass(struct members *m)
     size_t len = 0;
 
     if (!strings_fit(m)) {
-        m->search->has_left_out = 1;
+        m->search->misfit = MISFIT_LONG;
         return 0;
     }
     if (m->paths->count == 1) {
@@ -148,7 +188,9 @@ static int on_single(void *arg, const struct kvs_json_value *value)
     struct members *m = arg;
 
     m->fits[m->at] = key_make(member_type(m, m->at), value, &m->keys[m->at]);
-    m->search->has_left_out |= m->fits[m->at] != FITS && m->fits[m->at] != IS_NULL;
+    if (m->fits[m->at] != FITS && m->fits[m->at] != IS_NULL) {
+        m->search->misfit = cause_of(m->fits[m->at], member_type(m, m->at), value);
+    }
     return 0;
 }
 
@@ -182,7 +224,7 @@ static int on_plural(void *arg, const struct kvs_json_value *value)
         return 0;
     }
     if (s->count == KVS_INDEX_KEYS_PER_ITEM_MAX) {
-        s->has_left_out = 1;
+        s->misfit = MISFIT_MANY;
         return ENOUGH;
     }
     m->seen[s->count].hash = hash;
@@ -202,7 +244,7 @@ static void members_search(struct search *s, const struct pointer_document *d)
 {
     const struct index_paths *paths = &s->index->def.members;
     struct members m; /* too large to be zeroed for each item */
-    int others_have_left_out;
+    enum misfit_cause of_others;
 
     m.search = s;
     m.paths = paths;
@@ -216,10 +258,12 @@ static void members_search(struct search *s, const struct pointer_document *d)
         }
     }
     /* An item without a first member does not belong in the index, whatever its others are. */
-    others_have_left_out = s->has_left_out;
-    s->has_left_out = 0;
+    of_others = s->misfit;
+    s->misfit = MISFIT_NONE;
     member_read(&m, d, paths->plural, on_plural);
-    s->has_left_out |= others_have_left_out && (paths->plural != 0 || m.has_plural_value);
+    if (of_others != MISFIT_NONE && (paths->plural != 0 || m.has_plural_value)) {
+        s->misfit = of_others;
+    }
     if (!m.has_plural_value && paths->plural != 0) {
         (void)entry_pass(&m);
     }
@@ -267,7 +311,7 @@ static int found_visit(struct kvs_slice value, struct key_visit *v)
     for (uint32_t i = 0; i < v->p->secondary_count; i++) {
         struct search s = {.visit = v, .index = v->p->secondaries[i]};
 
-        if (!is_searched(v, &s.index->def)) {
+        if (!is_searched(v, &s.index->def) || (v->only != NULL && v->only != s.index)) {
             continue;
         }
         if (!is_open && !pointer_open(value, &d)) {
@@ -279,7 +323,10 @@ static int found_visit(struct kvs_slice value, struct key_visit *v)
         } else {
             (void)pointer_each(&d, s.index->def.path, on_pointed, &s);
         }
-        v->left_out |= (uint32_t)s.has_left_out << i;
+        if (s.misfit != MISFIT_NONE) {
+            v->left_out |= 1u << i;
+            v->misfit = (struct misfit){&s.index->def, s.misfit};
+        }
         if (s.rc != 0) {
             return s.rc;
         }
@@ -304,4 +351,20 @@ int secondary_keys_visit(const struct item *it, struct key_visit *v)
 int secondaries_each(struct partition *p, const struct item *it, secondary_key_fn *fn, void *arg)
 {
     return secondary_keys_visit(it, &(struct key_visit){.p = p, .fn = fn, .arg = arg});
+}
+
+static int key_ignore(void *arg, struct secondary *s, struct kvs_slice encoded)
+{
+    (void)arg;
+    (void)s;
+    (void)encoded;
+    return 0;
+}
+
+enum misfit_cause secondary_misfit(struct partition *p, struct secondary *s, const struct item *it)
+{
+    struct key_visit v = {.p = p, .fn = key_ignore, .only = s};
+
+    (void)secondary_keys_visit(it, &v);
+    return v.misfit.cause;
 }

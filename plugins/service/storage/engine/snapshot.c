@@ -33,6 +33,8 @@ struct snapshot_run {
     struct kvs_buf name;         /* position of the walk in an ordered table */
     uint64_t scan;               /* position of the walk in an unordered table */
     const struct answer *answer; /* the next remembered response to write, after all items */
+    uint64_t trace;              /* the place of the next trace, after all responses */
+    uint32_t traces_done;
     struct sender_place senders; /* which come last */
     uint64_t offset;
     /* Bytes journaled before the snapshot was started. Once it is complete, they are not needed. */
@@ -256,6 +258,24 @@ static int put_senders(const struct partition *p, struct kvs_buf *b, size_t len_
     return 1;
 }
 
+/* Appends traces until the buffer has `len_max` bytes. Returns 1 if that was all. They follow the
+ * responses, so that they cover those that were dropped during the walk. */
+static int put_traces(const struct partition *p, struct kvs_buf *b, size_t len_max, uint64_t *place)
+{
+    char room[4096];
+    struct record r = {.kind = RECORD_TRACES, .answers = {room, 0}};
+
+    while (b->len < len_max && !b->failed) {
+        r.answers.len = p->saves_traces ? traces_save(p, place, room, sizeof room) : 0;
+        if (r.answers.len == 0) {
+            return 1;
+        }
+        put_version(b, 0, 0);
+        record_put(b, &r);
+    }
+    return 0;
+}
+
 static void walk_answers(struct snapshot_run *run, struct kvs_buf *b)
 {
     for (uint32_t n = 0; n < run->slice_items && run->answer != NULL && b->len < BLOCK_SIZE; n++) {
@@ -266,8 +286,11 @@ static void walk_answers(struct snapshot_run *run, struct kvs_buf *b)
         }
         run->answer = run->answer->newer;
     }
+    if (run->answer == NULL && !run->traces_done) {
+        run->traces_done = (uint32_t)put_traces(run->p, b, BLOCK_SIZE, &run->trace);
+    }
     run->finished =
-        run->answer == NULL && put_senders(run->p, b, BLOCK_SIZE, run->offset, &run->senders);
+        run->traces_done && put_senders(run->p, b, BLOCK_SIZE, run->offset, &run->senders);
 }
 
 void snapshot_answer_goes(struct partition *p, const struct answer *a)
@@ -420,7 +443,8 @@ int partition_snapshot_begin(struct partition *p, uint32_t slice_items,
 /* ---- for a replica that is being rebuilt ----------------------------------------------------- */
 
 /* A position is a letter and a value: 'k' and the last name, 's' and the next step of a scan,
- * 'a' and the offset of the next remembered response, or 'r' and the next sender and number. */
+ * 'a' and the offset of the next remembered response, 't' and the place of the next trace,
+ * or 'r' and the next sender and number. */
 #define SCAN_STEPS_MAX 16384u     /* maximum for one page, since many steps may find nothing */
 #define HASH_PAGE_MIN  (4u << 20) /* pages by hash are large, since each reads the whole index */
 
@@ -534,6 +558,16 @@ static int export_answers(struct export *e, uint64_t from)
     return a == NULL;
 }
 
+static int export_traces(struct export *e, uint64_t place)
+{
+    if (!e->v.p->saves_traces || e->v.p->traces == NULL ||
+        put_traces(e->v.p, e->v.b, e->end, &place)) {
+        return 1;
+    }
+    export_number(e, 't', place);
+    return 0;
+}
+
 static int export_senders(struct export *e, struct kvs_slice where)
 {
     struct kvs_reader r = kvs_read_begin(where);
@@ -560,7 +594,7 @@ int partition_export(struct partition *p, struct kvs_slice after, size_t max_byt
     int done;
 
     if ((kind == 'k' && index->seek == NULL) || (kind == 's' && index->seek != NULL) ||
-        (kind != 'k' && kind != 's' && kind != 'a' && kind != 'r') ||
+        (kind != 'k' && kind != 's' && kind != 'a' && kind != 't' && kind != 'r') ||
         (kind != 'k' && where.len != (kind == 'r' ? 16 : 8) && after.len > 0)) {
         return KVS_EINVAL;
     }
@@ -568,11 +602,14 @@ int partition_export(struct partition *p, struct kvs_slice after, size_t max_byt
         *ret_offset = p->hw;
         epochs_encode(p, p->hw, meta);
     }
-    done = kind == 'a' || kind == 'r' ? 1
+    done = kind != 'k' && kind != 's' ? 1
            : kind == 'k'              ? export_ordered(&e, where)
                          : export_unordered(&e, where.len == 0 ? 0 : kvs_get_u64(where.ptr));
-    if (done && kind != 'r') {
+    if (done && kind != 't' && kind != 'r') {
         done = export_answers(&e, kind == 'a' ? kvs_get_u64(where.ptr) : 0);
+    }
+    if (done && kind != 'r') {
+        done = export_traces(&e, kind == 't' ? kvs_get_u64(where.ptr) : 0);
     }
     if (done) {
         done = export_senders(&e, kind == 'r' ? where : kvs_slice(NULL, 0));

@@ -25,7 +25,7 @@ static const struct kvs_metric METRICS[STORAGE_METRIC_COUNT] = {
     [METRIC_REMEMBERED] = KVS_METRIC(
         "kvs_storage_idempotency_bytes", GAUGE, "bytes",
         "Memory used by responses that are remembered under an Idempotency-Key.",
-        "At a quarter of memory_limit, they are forgotten before idempotency.window ends."),
+        "At a quarter of memory_limit, the oldest are dropped early, and their retries get 410."),
     [METRIC_EVICTABLE] = KVS_METRIC(
         "kvs_storage_evictable_bytes", GAUGE, "bytes",
         "Memory that tables with when_full=evict give up before writes are refused.", NULL),
@@ -37,10 +37,10 @@ static const struct kvs_metric METRICS[STORAGE_METRIC_COUNT] = {
         KVS_METRIC("kvs_storage_eviction_waits_total", COUNTER, "",
                    "Times that a write has waited for evictions or expiry to free memory.",
                    "If writes are too slow, raise memory_limit, or set max_bytes of the caches."),
-    [METRIC_NOT_INDEXED] = KVS_METRIC("kvs_storage_not_indexed_total", COUNTER, "",
-                                      "Items written with keys that an index could not store.",
-                                      "Queries of that index do not find them. The response to the "
-                                      "write names the index (KVS-Not-Indexed)."),
+    [METRIC_NOT_INDEXED] =
+        KVS_METRIC("kvs_storage_not_indexed_total", COUNTER, "",
+                   "Writes that were refused because an index could not hold a value.",
+                   "The response to each write names the index."),
     [METRIC_LAG] =
         KVS_METRIC("kvs_storage_lag_records", GAUGE, "",
                    "Records that leaders on other servers have and this server does not have yet.",
@@ -358,5 +358,6 @@ json_t *figures(struct storage *s)
         (void)json_object_set_new(stats, "checkup", checkup);
         (void)json_object_set_new(stats, "calls", usage_calls(s));
     }
+    (void)json_object_set_new(stats, "index_checks", index_checks_report(s));
     return stats;
 }

@@ -98,6 +98,7 @@ static int read_secondaries(struct storage *s, struct table *t, const json_t *li
         d->type = strcmp(text_at(o, "type"), "number") == 0 ? SECONDARY_NUMBER : SECONDARY_STRING;
         (void)snprintf(d->name, sizeof d->name, "%s", text_at(o, "name"));
         (void)snprintf(d->path, sizeof d->path, "%s", text_at(o, "path"));
+        d->is_unchecked = t->unchecked_from != 0 && d->id >= t->unchecked_from;
         rc = index_path_has_members(d->path) ? read_members(s, d, text_at(o, "type")) : 0;
     }
     return rc;
@@ -172,6 +173,7 @@ static struct table *read_table(struct storage *s, const json_t *o)
     t->root_count = (uint32_t)setting_at(o, "roots", t->partition_count);
     t->recounted_ms = t->split_at_ms = t->limits.inherited_before_ms = number_at(o, "split_at");
     read_formers(t, json_object_get(o, "formers"));
+    t->unchecked_from = (uint32_t)number_at(o, "unchecked_from");
     t->limits.seed = t->seed;
     t->ttl_ms = number_at(o, "ttl_ms");
     t->created_at_ms = number_at(o, "created_at");

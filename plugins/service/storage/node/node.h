@@ -194,6 +194,13 @@ void indexes_init(struct storage *s);
 int indexes_are_due(const struct part *part);
 /* Like partition_build_step, but returns 0 while the server has no room. */
 int indexes_work(struct part *part, uint32_t max);
+/* index_checks.c (J15). The loop of a part notes its findings, and loop 0 reports them in the
+ * heartbeat; that is NULL if there are none. */
+void index_checks_note(const struct table *t, struct part *part);
+json_t *index_checks_report(const struct storage *s);
+/* Why an index with this name was dropped by its check, or NULL. */
+const char *index_checks_refusal(const struct table *t, struct kvs_slice name,
+                                 struct kvs_arena *arena);
 /* At each upkeep. are_due: on any replica of this loop. */
 void indexes_look(struct loop *l, int are_due);
 /* Before the recovery, on its thread: defers the indexes that were never complete here. */

@@ -85,6 +85,8 @@ void route_resume(struct route *r);
 /* The partition that records which request has used an idempotency key. It depends only on the key,
  * so a repeated request finds the record even if it goes to another partition. */
 uint32_t route_home(const struct table *t, struct kvs_slice idempotency_key);
+/* Whether this key, which may be absent, is recorded there. A serial key is unique without that. */
+int route_claims(struct kvs_slice idempotency_key);
 /* The leader of a partition according to this map: OWNER_HERE, OWNER_NONE, or the index of a server
  * in the map. */
 #define OWNER_HERE (-2)

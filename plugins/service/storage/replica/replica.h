@@ -167,6 +167,12 @@ struct part {
     uint64_t hits, misses, evictions; /* of `partition`, as far as the metrics have them */
     uint64_t backup_wanted_ms;        /* when a backup that does not yield was last refused; or 0 */
     struct part *next_dirty;
+    /* J15: its index_findings, for loop 0. `reason` changes only when the map no longer has the
+     * index `unfit` as unchecked, so that loop 0 has ceased to read it. */
+    struct {
+        _Atomic uint32_t passed, unfit;
+        char reason[INDEX_REASON_SIZE];
+    } findings;
     struct child child;    /* of ROLE_CHILD */
     struct parent *parent; /* while it leads a partition that children ask; or NULL */
     /* For adding and removing replicas (leave.c). waits: it gets no role until the former replica

@@ -171,11 +171,11 @@ class Model:
     def read(self, between=lambda: None):
         rng, (index, query, keys) = self.rng, self.draw_range()
         if rng.random() < 0.2:
-            query |= {"partition_key": "crowd", "exact": True}
+            query["partition_key"] = "crowd"
             keys = [key for key in keys if self.owners[key] == "crowd"]
         if rng.random() < 0.5:
             query["order"], keys = "desc", keys[::-1]
-        entry_count = len(keys)
+        entry_count, keys = len(keys), list(dict.fromkeys(keys))
         if rng.random() < 0.7:
             query["where"], holds = draw_filter(rng)
             query["max_examined"] = rng.choice([7, 50, 10_000])
@@ -184,7 +184,8 @@ class Model:
         counts = list(self.table.pages(index, between, count=True, **query))
         assert sum(page["count"] for page in counts) == len(keys), query
         assert all(p["examined"] <= query.get("max_examined", 10_000) for p in counts)
-        assert "exact" in query or sum(p["examined"] for p in counts) == entry_count
+        examined = sum(page["examined"] for page in counts)
+        assert "partition_key" in query or examined == entry_count
 
         limit = rng.choice([9, 100])
         pages = list(

@@ -4,6 +4,7 @@
  *
  *   idempotency.c  their records, and those that have an idempotency key
  *   senders.c      those to numbered calls
+ *   traces.c       what remains of those that are dropped early
  *   results.c      how their results are encoded */
 #ifndef STORAGE_ANSWERS_H
 #define STORAGE_ANSWERS_H
@@ -104,5 +105,19 @@ static inline uint32_t answer_place(const struct write_batch *wb, uint32_t i)
 {
     return wb->root.len == 0 ? wb->begin + i : wb->ops[i].place;
 }
+
+/* ---- traces.c -------------------------------------------------------------------------------- */
+
+/* Call it before a response is dropped. After KVS_ENOMEM, the response must stay. */
+int trace_leave(struct partition *p, const struct answer *a, uint64_t now_ms);
+/* Whether a request with this key, which may be absent, may have been executed already. */
+int trace_exists(const struct partition *p, struct kvs_slice key);
+uint32_t traces_trim(struct partition *p, uint64_t now_ms, uint32_t max);
+uint64_t traces_bytes(const struct partition *p);
+/* Writes the traces from *place on, which begins at 0, as far as they fit. Returns their size. */
+size_t traces_save(const struct partition *p, uint64_t *place, char *to, size_t size);
+/* Returns 0, KVS_ECORRUPT or KVS_ENOMEM. */
+int traces_load(struct partition *p, struct kvs_slice saved);
+void traces_free(struct partition *p);
 
 #endif

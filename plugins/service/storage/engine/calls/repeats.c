@@ -102,7 +102,10 @@ int partition_recall(struct partition *p, struct procedure_call *call)
     if (a != NULL && a->hash != call->wb.idempotency_hash) {
         return KVS_EREUSED;
     }
-    return a == NULL ? 0 : response_give(p, a, call);
+    if (a == NULL) {
+        return trace_exists(p, call->wb.idempotency_key) ? CALL_IS_FORGOTTEN : 0;
+    }
+    return response_give(p, a, call);
 }
 
 /* ---- remembering ----------------------------------------------------------------------------- */

@@ -14,6 +14,8 @@
  *           (answers/results.h)
  *   REPLY   u64 sender; varint floor; varint number; the response of a procedure. From feature
  *           level 6. In a snapshot, the number 0 gives only the floor
+ *   TRACES  any number of: u64 hash; u32 number; u32 second (answers/traces.c). Only in
+ *           snapshots, from feature level 11
  *
  * Journals of format 1 identify items by their key alone, and their ANSWER records have no expiry:
  * see former.c. Snapshots mark the ANSWER records that come from such a journal with a flag. Those
@@ -33,6 +35,7 @@
 #define RECORD_ANSWER 4u
 #define RECORD_NOOP   5u
 #define RECORD_REPLY  6u
+#define RECORD_TRACES 7u
 
 struct record {
     uint32_t kind;
@@ -40,7 +43,7 @@ struct record {
     uint64_t expires_at_ms;
     uint64_t hash, time_ms;         /* for ANSWER, whose key is the idempotency key */
     uint64_t sender, floor, number; /* for REPLY */
-    struct kvs_slice answers;       /* for both: the results */
+    struct kvs_slice answers;       /* for both: the results; for TRACES: those */
     uint32_t former;                /* for PUT and ANSWER: it comes from a journal of format 1 */
 };
 

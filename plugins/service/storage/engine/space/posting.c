@@ -29,7 +29,7 @@ struct holding partition_holding(const struct partition *p)
         *(p->is_incoming ? &h.incoming : &h.cached) = staying;
     }
     h.expired = p->is_damaged ? 0 : p->cleaning.expired_bytes;
-    h.all = staying + h.remembered + h.leaving + h.replies;
+    h.all = staying + h.remembered + h.leaving + h.replies + traces_bytes(p);
     h.remembered -= p->inherited_bytes; /* they take nobody's share: the split had room for them */
     return h;
 }
