@@ -8,6 +8,7 @@
 
 #include "items/items.h"
 #include "kvs/procedure.h"
+#include "json/forms.h"
 
 #define BATCH_COUNT 1000u
 
@@ -172,17 +173,36 @@ static const char *which_text(struct ctl *ctl, const struct kvs_op *op)
                  where == NULL ? "" : " where ", where == NULL ? "" : where);
 }
 
+/* A malformed filter is left to the server, which says what is wrong. */
+static int tests_existence(struct ctl *ctl)
+{
+    struct forms forms = {.where = kvs_slice_str(option_text(ctl, "where"))};
+    struct parsed_forms *parsed;
+    struct forms_result result;
+
+    return forms.where.ptr != NULL &&
+           forms_parse(&ctl->arena, &forms, &parsed, &result) == FORMS_DONE &&
+           forms_test_existence(parsed);
+}
+
 enum outcome deletion_by_prefix(struct ctl *ctl, const struct kvs_op *op)
 {
     const char *table = ctl->line.words[0];
     struct deletion *d = kvs_arena_alloc(&ctl->arena, sizeof *d);
     enum outcome how;
 
+    if (tests_existence(ctl)) {
+        (void)fail(ctl, MISUSED,
+                   "not deleted: a filter such as @.spam passes every item that has this field, "
+                   "even if it is false or null");
+        return advise(
+            ctl,
+            "compare the field, as in @.spam == true. To delete whatever has it, write !(!@.spam)");
+    }
     *d = (struct deletion){.ctl = ctl,
                            .like = *op,
                            .query = {.prefix = op->key,
                                      .partition_key = op->partition_key,
-                                     .exact = op->partition_key.len > 0,
                                      .without_values = 1,
                                      .clauses = op->clauses}};
     kvs_arena_init(&d->keys, &ctl_heap, NULL, 0);

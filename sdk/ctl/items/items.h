@@ -33,8 +33,12 @@ enum outcome collections_relocate(struct ctl *ctl, const char *table, uint64_t p
 /* Prints how far the split of this table is, if one is running. */
 void table_split_show(struct ctl *ctl, const json_t *table);
 
+/* Converts an index such as "color:string:/color", "color" or "price:number" to JSON. */
+json_t *index_of(struct ctl *ctl, const char *value);
 /* How many items an index leaves out, by the leaders in GET /v1/tables/{table}/partitions. */
 uint64_t left_out_count(const json_t *partitions, const char *index);
+/* Whether a planned index has a valid path and valid types. */
+int left_out_can_judge(const json_t *index);
 /* Why the index with this definition cannot hold a value of the item; NULL if it holds all. */
 const char *left_out_reason(const json_t *index, const struct kvs_item *item);
 

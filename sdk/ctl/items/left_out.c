@@ -43,7 +43,7 @@ static const char *misfit(struct judge *j, const struct kvs_json_value *v)
         if (j->wants_number) {
             return "a string, in an index of numbers";
         }
-        if (kvs_json_unescape(v->text, text, sizeof text, &len) != 0) {
+        if (kvs_json_unescape_document(v->text, text, sizeof text, &len) != 0) {
             return "a string of more than 512 bytes";
         }
         j->longest = len > j->longest ? len : j->longest;
@@ -58,9 +58,12 @@ static const char *misfit(struct judge *j, const struct kvs_json_value *v)
     case KVS_JSON_OBJECT:
         return "an object";
     case KVS_JSON_ARRAY:
-        return j->has_members ? "an array, where the path has no [*]" : "an array within an array";
+        return j->has_members ? "an array, where the path has no [*]"
+                              : "an array, where the path needs a single value";
+    case POINTER_NO_ARRAY:
+        return "not an array, although the path has [*]";
     default:
-        return "not valid JSON, such as NaN or half of a surrogate pair";
+        return "not valid JSON, such as NaN";
     }
 }
 
@@ -109,14 +112,40 @@ static const char *members_misfit(const struct index_paths *paths, const struct 
     return size > KVS_INDEX_KEY_SIZE_MAX ? "strings of more than 512 bytes together" : NULL;
 }
 
+static int paths_read(const json_t *index, struct index_paths *ret)
+{
+    struct kvs_arena arena;
+    int rc;
+
+    kvs_arena_init(&arena, &ctl_heap, NULL, 0);
+    rc = index_paths_parse(&arena, s_of(index, "path"), s_of(index, "type"), ret, NULL);
+    kvs_arena_fini(&arena);
+    return rc;
+}
+
+int left_out_can_judge(const json_t *index)
+{
+    static const char *const TYPES[] = {"string", "number", NULL};
+    struct kvs_slice types = kvs_slice_str(s_of(index, "type"));
+    struct index_paths paths;
+
+    while (types.len > 0) {
+        if (kvs_word_index(kvs_list_next(&types, ','), TYPES) < 0) {
+            return 0;
+        }
+    }
+    if (index_path_has_members(s_of(index, "path"))) {
+        return paths_read(index, &paths) == 0;
+    }
+    return s_of(index, "path")[0] == '/';
+}
+
 const char *left_out_reason(const json_t *index, const struct kvs_item *item)
 {
     const char *path = s_of(index, "path"), *type = s_of(index, "type");
     struct judge j = {.wants_number = strcmp(type, "number") == 0};
     struct pointer_document d;
     struct index_paths paths;
-    struct kvs_arena arena;
-    int rc;
 
     if (*path == '\0' || !pointer_open(item->value, &d)) {
         return NULL;
@@ -125,8 +154,5 @@ const char *left_out_reason(const json_t *index, const struct kvs_item *item)
         (void)pointer_each(&d, path, judge_value, &j);
         return j.reason;
     }
-    kvs_arena_init(&arena, &ctl_heap, NULL, 0);
-    rc = index_paths_parse(&arena, path, type, &paths, NULL);
-    kvs_arena_fini(&arena);
-    return rc == 0 ? members_misfit(&paths, &d) : NULL;
+    return paths_read(index, &paths) == 0 ? members_misfit(&paths, &d) : NULL;
 }

@@ -177,7 +177,6 @@ static enum outcome run(struct ctl *ctl, struct kvs_query *q)
     if (option_set(ctl, "count")) {
         return count_run(ctl, q);
     }
-    q->exact = q->partition_key.ptr != NULL;
     q->without_values = ctl->output == OUTPUT_NAME && !option_set(ctl, "select");
     q->page_items = for_people(ctl) && !option_set(ctl, "all")
                         ? (uint32_t)(limit == 0 || limit > SHOWN_MAX ? SHOWN_MAX + 1 : limit)
@@ -227,14 +226,11 @@ static void put_left_out(struct ctl *ctl, const struct kvs_item *item, const cha
 }
 
 /* Reads all items, and prints those that the index leaves out. */
-static enum outcome left_out_run(struct ctl *ctl)
+static enum outcome left_out_run(struct ctl *ctl, const json_t *index)
 {
-    const char *table = ctl->line.words[0], *name = ctl->line.words[1];
-    const json_t *o = ctl_get(ctl, path_of(ctl, "/v1/tables/%s", table));
-    const json_t *index = find_in(json_object_get(o, "indexes"), "name", name);
+    const char *table = ctl->line.words[0], *name = s_of(index, "name");
     const struct kvs_query q = {.read = (uint32_t)option_number(ctl, "read", KVS_READ_COMMITTED),
-                                .partition_key = kvs_slice_str(option_text(ctl, "partition-key")),
-                                .exact = (uint32_t)option_set(ctl, "partition-key")};
+                                .partition_key = kvs_slice_str(option_text(ctl, "partition-key"))};
     uint64_t limit = option_number(ctl, "limit", 0), count = 0;
     const struct kvs_item *item;
     struct kvs_buf line;
@@ -242,9 +238,6 @@ static enum outcome left_out_run(struct ctl *ctl)
     enum outcome how;
     int rc = 0;
 
-    if (index == NULL) {
-        return o == NULL ? ctl->outcome : no_index(ctl, table, name);
-    }
     need_memory(kvs_iter_begin(ctl->client, table, &q, &it) == 0);
     kvs_buf_init(&line, &ctl_heap, &ctl_memory);
     while ((limit == 0 || count < limit) && (rc = kvs_iter_next(it, &item)) == 0 && item != NULL &&
@@ -264,6 +257,29 @@ static enum outcome left_out_run(struct ctl *ctl)
         (void)printf("%s: the index %s of %s leaves no item out.\n", cluster_name(ctl), name,
                      table);
     }
+    return how;
+}
+
+/* The index may also be a planned one, given as NAME:TYPE:PATH. */
+static enum outcome left_out_choose(struct ctl *ctl)
+{
+    const char *table = ctl->line.words[0], *name = ctl->line.words[1];
+    const json_t *o = ctl_get(ctl, path_of(ctl, "/v1/tables/%s", table));
+    const json_t *index = find_in(json_object_get(o, "indexes"), "name", name);
+    json_t *planned;
+    enum outcome how;
+
+    if (o == NULL) {
+        return ctl->outcome;
+    }
+    if (strchr(name, ':') == NULL) {
+        return index == NULL ? no_index(ctl, table, name) : left_out_run(ctl, index);
+    }
+    planned = index_of(ctl, name);
+    how = left_out_can_judge(planned)
+              ? left_out_run(ctl, planned)
+              : fail(ctl, MISUSED, "'%s' is not an index such as zip:string:$.zip", name);
+    json_decref(planned);
     return how;
 }
 
@@ -314,7 +330,7 @@ static enum outcome query_run(struct ctl *ctl)
             return fail(ctl, MISUSED, "--left-out does not go with --%s", NOT_FOR_LEFT_OUT[i]);
         }
     }
-    return left_out_run(ctl);
+    return left_out_choose(ctl);
 }
 
 #define OPTION_ORDER "order", "asc|desc", "desc: largest first", OPTION_CHOICE

@@ -148,6 +148,11 @@ static void show_left_out(struct ctl *ctl, const json_t *table, const json_t *pa
                     s_of(o, "name"));
         }
     }
+    json_array_foreach(json_object_get(table, "refused_indexes"), i, o)
+    {
+        (void)printf("\nThe index %s was not added, because %s.\n", s_of(o, "name"),
+                     s_of(o, "reason"));
+    }
 }
 
 static enum outcome show_run(struct ctl *ctl)
@@ -238,7 +243,7 @@ static const struct option_row CHANGE_OPTIONS[] = {
     {"on", "SERVER,..", "put the new partitions on these servers", OPTION_TEXT},
     {"dry-run", NULL, "only show where the new partitions would go", OPTION_FLAG},
     {OPTION_CONFIRM},
-    {"no-wait", NULL, "do not wait for the replicas or partitions", OPTION_FLAG},
+    {"no-wait", NULL, "do not wait for replicas, partitions or indexes", OPTION_FLAG},
     {"min-in-sync-replicas", "N", "replicas that must be in sync for a write", OPTION_NUMBER},
     {"acks", "all|leader|none",
      "replicas that store a write before it succeeds;\nall: those that are in sync", OPTION_CHOICE},
@@ -310,8 +315,7 @@ static void explain_indexes(struct ctl *ctl, const char *option)
     }
 }
 
-/* Converts an index such as "color:string:/color", "color" or "price:number" to JSON. */
-static json_t *index_of(struct ctl *ctl, const char *value)
+json_t *index_of(struct ctl *ctl, const char *value)
 {
     struct definition d = definition_in(ctl, value);
 
@@ -404,6 +408,32 @@ static enum outcome replicas_follow(struct ctl *ctl, const json_t *table)
                             plural(ctl, factor, "replica", "replicas"), needed));
 }
 
+/* Waits until the added indexes are built. An index that an item does not fit is dropped instead. */
+static enum outcome indexes_await(struct ctl *ctl)
+{
+    const char *table = ctl->line.words[0], *index;
+    enum outcome how = DONE;
+    size_t at = 0;
+
+    while (!option_set(ctl, "no-wait") && (index = option_next(ctl, "add-index", &at)) != NULL) {
+        const char *name = textf(ctl, "%.*s", (int)strcspn(index, ":"), index);
+        struct kvs_result *r;
+
+        if (kvs_table_add_index(ctl->client, table, name, NULL, 0, &r) == 0) {
+            /* It is built. */
+        } else if (strcmp(r->problem, "index_refused") == 0) {
+            how = fail(ctl, REFUSED, "%s. To list all such items:", r->detail);
+            (void)advise(ctl, "kvsctl items query %s %s --left-out", quoted(ctl, table),
+                         quoted(ctl, index));
+        } else {
+            ctl->act = textf(ctl, "%s was changed", table);
+            how = fail_result(ctl, r);
+        }
+        kvs_result_free(r);
+    }
+    return how;
+}
+
 static enum outcome change_run(struct ctl *ctl)
 {
     const char *name = ctl->line.words[0];
@@ -418,6 +448,9 @@ static enum outcome change_run(struct ctl *ctl)
         return advise(ctl, "kvsctl tables change %s --ttl 24h", quoted(ctl, name));
     }
     table = ctl_send(ctl, "PATCH", path_of(ctl, "/v1/tables/%s", name), patch);
+    if (table != NULL && indexes_await(ctl) != DONE) {
+        return ctl->outcome;
+    }
     if (has(table, "job")) {
         return replicas_follow(ctl, table);
     }
