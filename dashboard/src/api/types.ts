@@ -141,6 +141,7 @@ export interface Table {
   split?: Split;
   unclean_recovery: 'manual' | 'balanced' | 'proactive';
   indexes: Index[];
+  refused_indexes?: { name: string; reason: string }[];
   created_at: number;
 }
 

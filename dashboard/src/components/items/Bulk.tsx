@@ -10,6 +10,7 @@ import type { Table } from '../../api/types.ts';
 import { useAction } from '../../lib/action.ts';
 import { verb } from '../../lib/cluster/health.ts';
 import { count, many, manyFirst } from '../../lib/format.ts';
+import { testsExistence } from '../../lib/items/filter.ts';
 import { route, text } from '../../lib/route.ts';
 import { save } from '../../lib/save.ts';
 import { Confirm } from '../Confirm.tsx';
@@ -82,6 +83,12 @@ export function DeleteForm({ table, onDone }: Props) {
     let closed = false;
 
     void counting.run(async () => {
+      if (testsExistence(text(route.value, 'where'))) {
+        throw new Error(
+          'A filter such as @.spam passes every item that has this field, even if it is false or ' +
+            'null. Compare the field, as in @.spam == true. To delete whatever has it, write !(!@.spam).',
+        );
+      }
       found.value = await deletionsOf(table.name, route.value.raw, (items) => {
         if (closed) {
           throw new Error('the form was closed');

@@ -141,6 +141,15 @@ function Settings({ table }: { table: Table }) {
           ))}
         </Fact>
       )}
+      {table.refused_indexes && (
+        <Fact name="Indexes that were not added">
+          {table.refused_indexes.map((i) => (
+            <div key={i.name}>
+              {i.name} <span class="quiet">was dropped, because {i.reason}.</span>
+            </div>
+          ))}
+        </Fact>
+      )}
       <Fact name="Compression">{table.compression}</Fact>
     </dl>
   );
