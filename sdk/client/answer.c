@@ -289,28 +289,6 @@ int answer_page(struct record *rec, struct kvs_slice json)
 
 /* ---- results of a batch ---------------------------------------------------------------------- */
 
-/* Reads the rest of ["a","b"] as "a, b". */
-static int read_not_indexed(struct record *rec, struct kvs_result *r,
-                            struct kvs_json_reader *reader)
-{
-    struct kvs_json_value v;
-    uint32_t n = 0;
-    int more;
-
-    while ((more = kvs_json_element(reader, &n)) > 0) {
-        if (n > KVS_INDEX_COUNT_MAX || kvs_json_read(reader, &v) != 0 ||
-            v.type != KVS_JSON_STRING) {
-            return KVS_EPEER;
-        }
-        r->not_indexed = kvs_arena_printf(&rec->arena, "%s%s%.*s", n == 1 ? "" : r->not_indexed,
-                                          n == 1 ? "" : ", ", (int)v.text.len, v.text.ptr);
-        if (r->not_indexed == NULL) {
-            return KVS_ENOMEM;
-        }
-    }
-    return more < 0 ? KVS_EPEER : 0;
-}
-
 static int line_member(struct record *rec, struct kvs_result *r, struct kvs_json_reader *reader,
                        struct kvs_slice name, struct facts *f)
 {
@@ -326,9 +304,6 @@ static int line_member(struct record *rec, struct kvs_result *r, struct kvs_json
     if (v.type == KVS_JSON_OBJECT && kvs_slice_eq_str(name, "item")) {
         return read_item(rec, reader, &r->item);
     }
-    if (v.type == KVS_JSON_ARRAY && kvs_slice_eq_str(name, "not_indexed")) {
-        return read_not_indexed(rec, r, reader);
-    }
     begin = reader->at - 1;
     if (kvs_json_skip(reader, &v) != 0) {
         return KVS_EPEER;
@@ -338,8 +313,6 @@ static int line_member(struct record *rec, struct kvs_result *r, struct kvs_json
     } else if (kvs_slice_eq_str(name, "status")) {
         r->status = (int32_t)(number_of(&v) % 1000);
         f->status = r->status;
-    } else if (v.type == KVS_JSON_STRING && kvs_slice_eq_str(name, "not_json")) {
-        r->not_json = record_text(rec, v.text);
     } else if (r->item.json.ptr == NULL) {
         return item_member(rec, &r->item, name, &v);
     }

@@ -298,7 +298,7 @@ static void part_done(void *arg, struct kvs_result *take_result)
 }
 
 /* Derives the idempotency key of a request from the key of the batch. If possible, it hashes to the
- * partition of the request; see client_new_key. */
+ * partition of the request, because the server then stores both in one commit. */
 static void key_of_request(const struct part *p, char key[128])
 {
     const struct batch *b = p->batch;
@@ -632,7 +632,7 @@ static int fill_in(struct batch *b, const char *table, const struct kvs_op *ops,
         return KVS_ENOMEM;
     }
     if (key == NULL) {
-        client_new_key(b->call->client, NULL, -1, b->key);
+        client_new_key(b->call->client, b->key);
     } else {
         (void)snprintf(b->key, sizeof b->key, "%s", key);
         b->call->has_key = 1;

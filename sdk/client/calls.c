@@ -117,12 +117,9 @@ static void rest(struct call *call, enum call_state state, uint64_t due_ms)
 
 static void make_key(struct call *call)
 {
-    const struct table *t = map_table(&call->client->map, call->table);
     char key[40];
 
-    client_new_key(call->client, t,
-                   call->partition_key.ptr == NULL ? -1 : map_partition(t, call->partition_key),
-                   key);
+    client_new_key(call->client, key);
     call->record->r.idempotency_key = record_text(call->record, kvs_slice_str(key));
     call->has_key = 1;
 }

@@ -149,13 +149,19 @@ static void token_fini(struct kvs_client *c)
 
 int client_seed(struct kvs_client *c, struct kvs_error *err)
 {
+    static const char LETTERS[] =
+        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     uint64_t random[2];
 
     if (getrandom(random, sizeof random, 0) != (ssize_t)sizeof random) {
         return kvs_err_os(err, errno, "cannot read random bytes");
     }
     c->random = random[0] | 1;
-    (void)snprintf(c->key_suffix, sizeof c->key_suffix, "-%016llx", (unsigned long long)random[1]);
+    c->key_stem[0] = '~';
+    for (size_t i = 1; i + 1 < sizeof c->key_stem; i++, random[1] >>= 6) {
+        c->key_stem[i] = LETTERS[random[1] & 63];
+    }
+    c->key_stem[sizeof c->key_stem - 1] = '\0';
     return 0;
 }
 
@@ -249,42 +255,21 @@ uint32_t client_dice(struct kvs_client *c)
     return (uint32_t)(c->random >> 32);
 }
 
-/* Writes the key with this number. The number comes first, because servers compare the first bytes
- * of keys much faster than the others. */
-static void key_text(const struct kvs_client *c, uint64_t number, char key[40])
+/* The number comes first, because servers compare the first bytes of keys much faster than the
+ * others. */
+void client_new_key(struct kvs_client *c, char key[40])
 {
     static const char DIGITS[] = "0123456789abcdef";
+    uint64_t number = ++c->key_number;
     int shift = 60;
 
-    while (shift > 0 && number >> shift == 0) {
+    while (number >> shift == 0) {
         shift -= 4;
     }
     for (; shift >= 0; shift -= 4) {
         *key++ = DIGITS[number >> shift & 15];
     }
-    memcpy(key, c->key_suffix, sizeof c->key_suffix);
-}
-
-/* A number is either returned or kept as a spare, never both: a server would take the second write
- * with its key for a repetition. A spare may belong to another table or partition, which shares its
- * place, so it gets only the first try. */
-void client_new_key(struct kvs_client *c, const struct table *t, int partition, char key[40])
-{
-    uint64_t *spare = &c->spare_keys[(uint32_t)partition % CLIENT_SPARE_KEYS];
-    uint64_t number = *spare != 0 ? *spare : ++c->key_number;
-
-    *spare = 0;
-    key_text(c, number, key);
-    for (uint32_t i = 1; i < CLIENT_KEY_TRIES && partition >= 0; i++) {
-        int belongs_to = map_partition(t, kvs_slice_str(key));
-
-        if (belongs_to == partition) {
-            return;
-        }
-        c->spare_keys[(uint32_t)belongs_to % CLIENT_SPARE_KEYS] = number;
-        number = ++c->key_number;
-        key_text(c, number, key);
-    }
+    memcpy(key, c->key_stem, sizeof c->key_stem);
 }
 
 /* Returns the time at which the client has something to do other than wait for sockets; 0 means

@@ -475,7 +475,6 @@ void wire_wake(struct kvs_client *c, uint64_t at_ns);
 
 /* How many idempotency keys are tried in order to find one that belongs to the item's partition. */
 #define CLIENT_KEY_TRIES    256u
-#define CLIENT_SPARE_KEYS   256u
 #define CLIENT_WARNINGS_MAX 32u /* different codes; further ones are not reported */
 
 struct kvs_client {
@@ -495,8 +494,7 @@ struct kvs_client {
     atomic_int interrupted; /* set by kvs_client_interrupt, until it has ended a call */
     int shields;            /* calls that start now get is_shielded */
     uint64_t random, key_number;
-    char key_suffix[18];
-    uint64_t spare_keys[CLIENT_SPARE_KEYS]; /* numbers of unused keys, by partition; 0: none */
+    char key_stem[12];                                  /* the end of its serial keys */
     uint32_t warned[CLIENT_WARNINGS_MAX], warned_count; /* hashes of the codes of warnings */
     uint32_t polled; /* the user polls the descriptor, so the timer must be set */
     uint32_t turning;
@@ -522,10 +520,8 @@ uint64_t client_timeout_ms(const struct kvs_client *c, uint64_t timeout_ms);
 /* Reports a KVS-Warning, unless one with the same code was reported before. */
 void client_warn(struct kvs_client *c, const char *warning);
 uint32_t client_dice(struct kvs_client *c);
-/* Creates an idempotency key that is unique among all clients. If possible, it hashes to
- * `partition`, so that the server can store it in the same commit as the write. -1 means any
- * partition. */
-void client_new_key(struct kvs_client *c, const struct table *t, int partition, char key[40]);
+/* Creates a serial idempotency key, which is unique among all clients; see protocol.md. */
+void client_new_key(struct kvs_client *c, char key[40]);
 /* Does everything that is due. Waits for at most timeout_ms. */
 void client_turn(struct kvs_client *c, int timeout_ms);
 

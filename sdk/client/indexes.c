@@ -145,11 +145,15 @@ static struct kvs_result *wait_until_built(struct kvs_client *c, const char *tab
 int kvs_table_add_index(struct kvs_client *c, const char *table, const char *name,
                         const char *definition, uint32_t flags, struct kvs_result **ret_result)
 {
-    json_t *index = index_define(name, definition);
-    struct kvs_result *r =
-        change(c, table, json_pack("{s:[O]}", "add_indexes", index), name, index);
+    json_t *index = definition == NULL ? NULL : index_define(name, definition);
+    struct kvs_result *r;
     int rc;
 
+    if (definition == NULL) {
+        (void)ask_of_table(c, table, &(struct kvs_ask){.verb = "GET"}, &r);
+    } else {
+        r = change(c, table, json_pack("{s:[O]}", "add_indexes", index), name, index);
+    }
     json_decref(index);
     if (r->code == 0 && (flags & KVS_ADD_INDEX_NO_WAIT) == 0) {
         struct kvs_result *failure = wait_until_built(c, table, name);

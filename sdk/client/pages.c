@@ -43,7 +43,8 @@ static void page_path(struct call *call, const char *table, const struct kvs_que
     query_bytes(&b, "order", kvs_slice_str(q->descending ? "desc" : NULL));
     query_bytes(&b, "where", kvs_slice_str(where_of(q->clauses)));
     query_bytes(&b, "partition_key", q->partition_key);
-    query_bytes(&b, "exact", kvs_slice_str(q->exact ? "true" : NULL));
+    query_bytes(&b, "exact",
+                kvs_slice_str(q->exact || q->partition_key.ptr != NULL ? "true" : NULL));
     query_bytes(&b, "read", kvs_slice_str(read_name(q->read)));
     if (kind == PAGE_COUNT) {
         query_bytes(&b, "count", kvs_slice_str("true"));

@@ -22,7 +22,6 @@ static struct reader reader_of(struct kvs_client *c, const char *table,
     if (query != NULL) {
         reader.query = *query;
     }
-    reader.query.exact |= reader.query.partition_key.ptr != NULL;
     reader.deadline_ms = wire_now_ms() + client_timeout_ms(c, reader.query.timeout_ms);
     return reader;
 }

@@ -247,18 +247,16 @@ class Client(unittest.TestCase):
         ):
             self.assertEqual([item.key for item in items], [name])
 
-    def test_a_value_that_is_not_json_causes_one_warning(self):
-        for batch in (False, True):
-            with kvs.connect(URL) as client, self.assertLogs("kvs") as logs:
-                table = client.table("python")
-                for _ in range(2):
-                    to = table.batch() if batch else table
-                    done = to.put("k", '{"a":NaN}', content_type="application/json")
-                    self.assertTrue(done.run() if batch else done)
-            self.assertEqual(sum("not valid JSON" in x for x in logs.output), 1)
-        self.table.delete("k")
+        def test_a_value_that_is_not_json_is_refused(self):
+        with self.assertRaisesRegex(kvs.InvalidRequest, "line 1, column 6"):
+            self.table.put("nan", '{"a":NaN}', content_type="application/json")
+        self.assertIsNone(self.table.get("nan"))
 
-    def test_durations(self):
+    def test_a_whole_partition_cannot_be_listed(self):
+        with self.assertRaisesRegex(kvs.InvalidRequest, "leave out partition_key"):
+            list(self.table.list(partition_key="ann", exact=False))
+
+def test_durations(self):
         for given, ms in (
             (1, 1000),
             (0.5, 500),

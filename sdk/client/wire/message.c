@@ -25,8 +25,6 @@ enum {
     REQUEST_ID = 8,
     MAP_VERSION = 9,
     PROBLEM = 10,
-    NOT_INDEXED = 12,
-    NOT_JSON = 13,
     VALUE = 15,
     LOOP = 16,
 };
@@ -253,12 +251,6 @@ int message_read(struct call *call, struct kvs_slice message)
             break;
         case MAP_VERSION:
             call->map_version = f.v;
-            break;
-        case NOT_INDEXED:
-            rec->r.not_indexed = record_text(rec, f.bytes);
-            break;
-        case NOT_JSON:
-            rec->r.not_json = record_text(rec, f.bytes);
             break;
         case LOOP:
             lanes_learn(call, f.v);

@@ -192,9 +192,7 @@ struct kvs_result {
     const struct kvs_result *const *results;
     size_t result_count;
     /* --- end of 1.0 --- */
-    /* After a put: names of the indexes that could not store the value, "a, b"; or NULL. */
-    const char *not_indexed;
-    const char *not_json; /* after a put: why a value sent as JSON is not valid JSON; or NULL */
+    const char *not_indexed, *not_json; /* always NULL */
     /* Why a condition failed: "missing", "exists", "version" or "where"; or NULL. */
     const char *reason;
 };
@@ -371,7 +369,7 @@ struct kvs_query {
     uint32_t page_items;       /* 1 .. KVS_LIST_LIMIT_MAX; 0: the maximum */
     uint64_t page_bytes;       /* approximate; 0: 1 MiB */
     uint64_t timeout_ms; /* time to wait for the next page that has items; default: the client's */
-    uint64_t exact;      /* 1: only the items with this partition_key, not all of its partition */
+    uint64_t exact;      /* 1: fail unless there is a partition_key */
     const struct kvs_clauses *clauses; /* or NULL */
     /* For a compound index, instead of eq: values for its first members, "a", "b", .., NULL. The
      * range or prefix applies to the member after those. */
@@ -543,7 +541,7 @@ int kvs_item_increment(struct kvs_client *c, const char *table, const struct kvs
  * last page has fewer. The result has `items`, `item_count` and `next`.
  *
  * cursor is `next` of the previous page; NULL or "" for the first one. The query must stay the
- * same, except for page_items and select. With a partition_key, it is always exact. */
+ * same, except for page_items and select. */
 int kvs_page_run(struct kvs_client *c, const char *table, const struct kvs_query *query,
                  const char *cursor, struct kvs_result **ret_result);
 /* Counts the items of a query; with a partition_key, only those with that key. The servers visit
@@ -554,7 +552,9 @@ int kvs_count_run(struct kvs_client *c, const char *table, const struct kvs_quer
 #define KVS_ADD_INDEX_NO_WAIT 1u
 
 /* Adds a secondary index, and waits until it is built, however long that takes. If the table
- * already has the same one, that is no error, and needs no administrator's token.
+ * already has the same one, that is no error, and needs no administrator's token. If a stored item
+ * does not fit the index, it fails with the problem "index_refused", and leaves no index. With a
+ * NULL definition, it only waits for an index that was added before.
  *
  * definition has the members to index, and after a colon their types, by default string:
  * "$.customer", "$.tags[*]", "$.status,$.total:string,number". */

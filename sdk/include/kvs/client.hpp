@@ -627,7 +627,6 @@ class table
 
         if (!within_.empty()) {
             placed.partition_key = slice(apart);
-            placed.exact = 1;
         }
         return items(c_, name_, placed);
     }
@@ -759,7 +758,6 @@ class table
         (r.index.empty() ? q.end : q.to) = r.end ? slice(*r.end) : bytes{};
         q.descending = r.descending;
         q.partition_key = apart.empty() ? bytes{} : slice(apart);
-        q.exact = !apart.empty();
         return use(q);
     }
     static result checked(result r)

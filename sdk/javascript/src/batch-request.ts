@@ -131,8 +131,6 @@ export class BatchRequest {
       if (line.status < 400) {
         this.successes.set(index, this.operations[index]!.parseSuccess(line));
         this.failures.delete(index);
-        this.table.session.warnNotIndexed(this.table.name, line.not_indexed);
-        this.table.session.warnNotJson(this.table.name, line.not_json);
         return;
       }
       const failure = Reply.fromFailedLine(line, reply);

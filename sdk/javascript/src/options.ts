@@ -111,7 +111,7 @@ export type UpdateOptions = Pick<
 };
 
 export interface ListOptions extends GetOptions, Conditional, CallOptions {
-  /** Only the items with this partitionKey, not their whole partition. */
+  /** Fail unless there is a partitionKey. With one, false is refused. */
   exact?: boolean;
   /** First key, or first value of the index. */
   start?: Key | number | bigint;

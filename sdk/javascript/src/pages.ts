@@ -40,7 +40,7 @@ export class Range<T> {
       where: checkText('where', options.where),
       select: checkText('select', options.select),
       partition_key: table.checkWithin(partitionKey),
-      exact: exact || table.partitionKey ? true : undefined,
+      exact: (partitionKey ?? table.partitionKey) === undefined ? exact || undefined : (exact ?? true),
       values: values ? undefined : false,
       read: table.options.read,
     };

@@ -45,7 +45,6 @@ export class Session {
   private readonly keys = new KeyGenerator();
   private readonly budget: RetryBudget;
   private readonly loader: MapLoader;
-  private readonly warned = new Set<string>();
   private readonly warnedCodes = new Set<string>();
 
   constructor(
@@ -73,29 +72,6 @@ export class Session {
   close(): void {
     this.closing.cancel('closed');
     this.transport.close();
-  }
-
-  /** Logs, once for each index, that it could not hold a value. */
-  warnNotIndexed(table: string, indexes: string[] = []): void {
-    for (const index of indexes) {
-      if (this.warned.has(`${table}/${index}`)) continue;
-      this.warned.add(`${table}/${index}`);
-      console.warn(
-        `kvs: an item was stored in ${table}, but queries of the index ${index} ` +
-          'will not find it: its value is too long or has another type',
-      );
-    }
-  }
-
-  /** Logs, once for each table, that a value is not what its content type
-   * says. */
-  warnNotJson(table: string, why?: string): void {
-    if (why === undefined || this.warned.has(table)) return;
-    this.warned.add(table);
-    console.warn(
-      `kvs: an item was stored in ${table}, but its value is not valid JSON, ` +
-        `so queries may not find it: ${why}`,
-    );
   }
 
   /** Logs a KVS-Warning, once for each code. */
@@ -231,8 +207,7 @@ export class Session {
       headers.push(['KVS-Map-Version', String(this.map.version)]);
     }
     if (options.keyed) {
-      const layout = this.map.tables.get(table);
-      request.key ??= this.keys.generate(layout, options.routingKey);
+      request.key ??= this.keys.generate();
       headers.push(['Idempotency-Key', request.key]);
     }
     return headers;

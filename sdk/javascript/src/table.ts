@@ -504,11 +504,7 @@ export class Table<T = any> {
       parse: kind === 'delete' ? undefined : parse,
     });
     try {
-      const reply = await this.call(request);
-      const indexes = reply.headers['kvs-not-indexed']?.split(', ');
-      this.session.warnNotIndexed(this.name, indexes);
-      this.session.warnNotJson(this.name, reply.headers['kvs-not-json']);
-      return reply;
+      return await this.call(request);
     } catch (e) {
       if (e instanceof NotFound && e.code === 'not_found') return undefined;
       throw e;
@@ -525,8 +521,7 @@ function indexAndOptions(
   const hasIndex = typeof first === 'string' || second !== undefined;
   const options = (hasIndex ? second : first) ?? {};
   checkOptions(method, options);
-  const exact = options.partitionKey !== undefined;
-  return [hasIndex ? (first as string) : undefined, { ...options, exact }];
+  return [hasIndex ? (first as string) : undefined, options];
 }
 
 /** Whether a write that shared a request was not applied, and would fare better

@@ -475,10 +475,6 @@ class BatchRequest:
 
     def _pass_on_hints(self, line: Dict[str, Any]) -> None:
         table = self._table
-        if "not_indexed" in line:
-            table.calls.current().warn_not_indexed(table.name, line["not_indexed"])
-        if "not_json" in line:
-            table.calls.current().warn_not_json(table.name, line["not_json"])
 
     def _error(self, index: int) -> Error:
         failure = self._failures[index]

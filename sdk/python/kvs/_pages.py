@@ -82,15 +82,18 @@ def range_of(
     start: Any,
     end: Any,
     partition_key: Optional[Key],
-    exact: bool,
+    exact: Optional[bool] = None,
 ) -> Tuple[str, Dict[str, Any]]:
     """Returns the path below the table, and the parameters that select items."""
     if table._partition_key is not None:
         asked = None if partition_key is None else key_bytes(partition_key)
-        partition_key, exact = table._check_within(asked), True
+        partition_key = table._check_within(asked)
+    scope = "true" if exact else None
+    if partition_key is not None:
+        scope = "false" if exact is False else "true"
     common = {
         "partition_key": partition_key,
-        "exact": "true" if exact else None,
+        "exact": scope,
         "read": table._read,
     }
     if index is None and eq is not ANY:

@@ -69,31 +69,7 @@ class Session:
         self._keys = KeyGenerator()
         self._budget = RetryBudget(settings.retries_per_second)
         self._loader = MapLoader(self.map, self.pool, settings.token, self._budget)
-        self._warned: Set[Tuple[str, str]] = set()
         self._warned_codes: Set[str] = set()
-
-    def warn_not_indexed(self, table: str, indexes: Iterable[str]) -> None:
-        """Logs, once for each index, that it could not hold a value."""
-        for index in indexes:
-            if (table, index) not in self._warned:
-                self._warned.add((table, index))
-                logger.warning(
-                    "an item was stored in %s, but queries of the index %s will not "
-                    "find it: its value is too long or has another type",
-                    table,
-                    index,
-                )
-
-    def warn_not_json(self, table: str, why: str) -> None:
-        """Logs, once for each table, that a value is not what its content type says."""
-        if (table, "") not in self._warned:
-            self._warned.add((table, ""))
-            logger.warning(
-                "an item was stored in %s, but its value is not valid JSON, so queries "
-                "may not find it: %s",
-                table,
-                why,
-            )
 
     def _pass_on_warning(self, warning: str) -> None:
         """Logs a KVS-Warning, once for each code."""
@@ -159,8 +135,7 @@ class Session:
         if request.map_version is None:
             request.map_version = self.map.version
         if request.keyed and request.key is None:
-            layout = self.map.tables.get(request.table)
-            request.key = self._keys.generate(layout, request.routing_key)
+            request.key = self._keys.generate()
 
     async def _attempt(
         self,
@@ -226,10 +201,6 @@ class Session:
     def _examine(self, request: Request, server: Server, reply: Reply) -> Reply:
         """Learns from a reply, and returns the one that decides whether to retry."""
         self._loader.observe(reply)
-        if request.table and (indexes := reply.headers.get("kvs-not-indexed")):
-            self.warn_not_indexed(request.table, indexes.split(", "))
-        if request.table and (why := reply.headers.get("kvs-not-json")):
-            self.warn_not_json(request.table, why)
         if warning := reply.headers.get("kvs-warning"):
             self._pass_on_warning(warning)
         verdict = reply

@@ -221,8 +221,7 @@ class Table:
     ttl              seconds, "30m", a timedelta, or "none"; default: the table's
     partition_key    items with the same one are in the same partition; part of their
                      identity
-    exact            list or query only the items with this partition_key, and not their
-                     whole partition. `page` and `count` always do
+    exact            fail unless there is a partition_key. With one, False is refused
     if_version       write only if the item still has this version, otherwise raise
                      ConditionFailed
     where            a filter on the JSON value, such as '@.status == "open"': read only
@@ -480,7 +479,7 @@ class Table:
         where: Optional[str] = None,
         select: Optional[str] = None,
         partition_key: Optional[Key] = None,
-        exact: bool = False,
+        exact: Optional[bool] = None,
         values: bool = True,
         page_size: int = 1000,
     ) -> AsyncIterator[Item]:
@@ -505,7 +504,7 @@ class Table:
         where: Optional[str] = None,
         select: Optional[str] = None,
         partition_key: Optional[Key] = None,
-        exact: bool = False,
+        exact: Optional[bool] = None,
         values: bool = True,
         page_size: int = 1000,
     ) -> AsyncIterator[Item]:
@@ -542,10 +541,7 @@ class Table:
         cursor  `next` of the previous page; None or "" for the first one. All other
                 arguments except `limit` and `select` must stay the same
         """
-        exact = partition_key is not None
-        rest, given = _pages.range_of(
-            self, index, eq, prefix, start, end, partition_key, exact
-        )
+        rest, given = _pages.range_of(self, index, eq, prefix, start, end, partition_key)
         given.update(_pages.form_of(descending, where, select, values))
         return await _pages.page(self, rest, given, cursor, limit)
 
@@ -562,10 +558,7 @@ class Table:
     ) -> int:
         """Counts the items of a `query`, or without an index, of a `list`. The servers
         visit each of them, so the time grows with the range. This is not a snapshot."""
-        exact = partition_key is not None
-        rest, given = _pages.range_of(
-            self, index, eq, prefix, start, end, partition_key, exact
-        )
+        rest, given = _pages.range_of(self, index, eq, prefix, start, end, partition_key)
         given.update(where=check_text("where", where))
         return await _pages.count(self, rest, given)
 

@@ -86,40 +86,22 @@ static void test_map__fenced__chosen_last(void **state)
     assert_ptr_equal(choose_server(&call, 1, &is_direct), fenced);
 }
 
-static int key_compare(const void *a, const void *b)
-{
-    return strcmp(a, b);
-}
-
 /* A server takes a write with a known key for a repetition, and acknowledges it without applying
- * it. The client writes to two tables, and to one partition of each more than to the others. */
-static void test_keys__any_number_of_partitions__never_repeat(void **state)
+ * it. */
+static void test_keys__of_one_client__are_serial(void **state)
 {
-    enum { COUNT = 4000, KEY_SIZE = 40 };
-    static const uint32_t SIZES[] = {1, 2, 8, 32, 128, 255, 256, 257, 512, 1000, 4096};
-    static char keys[COUNT][KEY_SIZE];
-    static struct kvs_client client;
+    static struct kvs_client one, other;
+    char key[40], expected[40];
 
     (void)state;
-    for (size_t n = 0; n < KVS_ARRAY_COUNT(SIZES) * KVS_ARRAY_COUNT(SIZES); n += 5) {
-        uint32_t sizes[2] = {SIZES[n / KVS_ARRAY_COUNT(SIZES)], SIZES[n % KVS_ARRAY_COUNT(SIZES)]};
-
-        client = (struct kvs_client){.random = n + 1, .key_suffix = "-client"};
-        for (uint32_t i = 0; i < COUNT; i++) {
-            uint32_t which = client_dice(&client) % 2, size = sizes[which];
-            const struct table t = {
-                .partition_count = size, .root_count = size, .seed = which, .known = 1};
-            int partition = i % 2 == 0 ? 0 : (int)(client_dice(&client) % (size + 1)) - 1;
-
-            client_new_key(&client, &t, partition, keys[i]);
-            if (partition >= 0 && size <= 8) {
-                assert_int_equal(map_partition(&t, kvs_slice_str(keys[i])), partition);
-            }
-        }
-        qsort(keys, COUNT, KEY_SIZE, key_compare);
-        for (uint32_t i = 1; i < COUNT; i++) {
-            assert_string_not_equal(keys[i - 1], keys[i]);
-        }
+    assert_int_equal(client_seed(&one, NULL), 0);
+    assert_int_equal(client_seed(&other, NULL), 0);
+    assert_int_equal(strlen(one.key_stem), 11);
+    assert_memory_not_equal(one.key_stem, other.key_stem, sizeof one.key_stem);
+    for (unsigned number = 1; number < 5000; number++) {
+        client_new_key(&one, key);
+        (void)snprintf(expected, sizeof expected, "%x~%s", number, one.key_stem + 1);
+        assert_string_equal(key, expected);
     }
 }
 
@@ -361,7 +343,7 @@ int main(void)
         CASE(test_map__one_process__is_where_it_answered),
         CASE(test_map__nonsense__refused),
         CASE(test_map__endpoints__forms),
-        cmocka_unit_test(test_keys__any_number_of_partitions__never_repeat),
+        cmocka_unit_test(test_keys__of_one_client__are_serial),
         cmocka_unit_test(test_answer__page__items),
         cmocka_unit_test(test_answer__lines__results),
     };

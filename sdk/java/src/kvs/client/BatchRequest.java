@@ -147,10 +147,6 @@ final class BatchRequest {
         if ((Long) line.get("status") < 400) {
             successes[index] = operations.get(index).parseSuccess(line);
             failures[index] = null;
-            if (line.get("not_indexed") instanceof List<?> indexes) {
-                table.session.warnNotIndexed(table.name, indexes);
-            }
-            table.session.warnNotJson(table.name, line.get("not_json"));
         } else {
             failures[index] = Reply.fromFailedLine(line, reply);
             failures[index].doubt = earlier != null && (earlier.doubt || earlier.isAmbiguous());

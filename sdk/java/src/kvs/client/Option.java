@@ -67,7 +67,7 @@ public record Option(String name, Object value) {
     }
 
     /**
-     * Lists or queries only the items with the {@link #partitionKey}, not their whole partition.
+     * Lets a list or query fail unless it has a {@link #partitionKey}.
      *
      * @return the option
      */

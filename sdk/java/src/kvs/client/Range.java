@@ -27,7 +27,6 @@ final class Range {
         this.isByKey = index == null;
         this.path = table.path() + (isByKey ? "/items" : Indexes.itemsPath(index));
         this.options = table.place(options);
-        options.exact |= table.partitionKey != null;
     }
 
     Table.Items items() {
@@ -80,7 +79,7 @@ final class Range {
         query.add(isByKey ? "end" : "to", options.end);
         query.add("where", options.where);
         query.add("partition_key", options.partitionKey);
-        query.add("exact", options.exact ? true : null);
+        query.add("exact", options.exact || options.partitionKey != null ? true : null);
         return query.add("read", table.read);
     }
 }

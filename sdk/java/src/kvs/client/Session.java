@@ -1,14 +1,12 @@
 // SPDX-License-Identifier: MIT
 package kvs.client;
 
-import static java.nio.charset.StandardCharsets.US_ASCII;
-
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.SecureRandom;
-import java.util.List;
+import java.util.Base64;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
@@ -21,7 +19,6 @@ import kvs.client.ClusterMap.Route;
  */
 final class Session {
     private static final long TIMEOUT_MS_MAX = 86_400_000; // longer timeouts are shortened
-    private static final int KEY_TRIES_MAX = 256;
     static final System.Logger LOG = System.getLogger("kvs");
 
     final ClusterMap map;
@@ -31,9 +28,8 @@ final class Session {
     private final Token token;
     private final MapLoader loader;
     private final Retry.Budget budget;
-    private final String keyPrefix = Long.toUnsignedString(new SecureRandom().nextLong(), 36);
+    private final String keyStem = newKeyStem();
     private final AtomicLong keyNumber = new AtomicLong();
-    private final Set<String> warned = ConcurrentHashMap.newKeySet();
     private final Set<String> warnedCodes = ConcurrentHashMap.newKeySet();
 
     Session(String endpoints, Options options) {
@@ -44,28 +40,6 @@ final class Session {
         token = new Token(options.authorization, options.tokenFile);
         budget = new Retry.Budget(options.retriesPerSecond);
         loader = new MapLoader(map, pool, token, budget);
-    }
-
-    /** Logs, once for each index, that it could not hold a value. */
-    void warnNotIndexed(String table, List<?> indexes) {
-        for (Object index : indexes) {
-            if (warned.add(table + "/" + index)) {
-                LOG.log(Level.WARNING,
-                        "an item was stored in {0}, but queries of the index {1} will not find it: "
-                                + "its value is too long or has another type",
-                        table, index);
-            }
-        }
-    }
-
-    /** Logs, once for each table, that a value is not what its content type says. */
-    void warnNotJson(String table, Object why) {
-        if (why != null && warned.add(table)) {
-            LOG.log(Level.WARNING,
-                    "an item was stored in {0}, but its value is not valid JSON, so queries may "
-                            + "not find it: {1}",
-                    table, why);
-        }
     }
 
     /** Logs a KVS-Warning, once for each code. */
@@ -144,24 +118,16 @@ final class Session {
             request.addHeader("KVS-Map-Version", Long.toString(map.version));
         }
         if (request.isKeyed && request.key == null) {
-            request.key = newKey(map.layout(request.table), request.routingKey);
+            request.key = Long.toHexString(keyNumber.getAndIncrement()) + keyStem;
         }
         request.addHeader("Idempotency-Key", request.key);
     }
 
-    /**
-     * Returns an idempotency key that is unique across all clients. It hashes to the partition of
-     * the write if possible, because the server then stores both together.
-     */
-    private String newKey(ClusterMap.Layout layout, byte[] routingKey) {
-        int wanted = layout.partition(routingKey);
-        for (int tries = 1;; tries++) {
-            String key = keyPrefix + Long.toHexString(keyNumber.getAndIncrement());
-            if (wanted < 0 || tries == KEY_TRIES_MAX
-                    || layout.partition(key.getBytes(US_ASCII)) == wanted) {
-                return key;
-            }
-        }
+    /** Returns the end of this client's serial idempotency keys. */
+    private static String newKeyStem() {
+        byte[] random = new byte[8];
+        new SecureRandom().nextBytes(random);
+        return "~" + Base64.getUrlEncoder().encodeToString(random).substring(0, 10);
     }
 
     private Reply attempt(

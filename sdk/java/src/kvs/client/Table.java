@@ -246,7 +246,7 @@ public final class Table {
      * Lists items in the order of their keys.
      *
      * @param prefix of the keys; "" for all
-     * @param more start, end, descending, where, select, partitionKey, exact, withoutValues,
+     * @param more start, end, descending, where, select, partitionKey, withoutValues,
      *         pageSize
      * @return the items
      */
@@ -261,7 +261,7 @@ public final class Table {
      * Finds items by a secondary index, in the order of its values.
      *
      * @param index its name
-     * @param more eq, start, end, prefix, descending, where, select, partitionKey, exact,
+     * @param more eq, start, end, prefix, descending, where, select, partitionKey,
      *         withoutValues, pageSize
      * @return the items
      */
@@ -415,19 +415,14 @@ public final class Table {
     }
 
     private static Options pageOptions(Option[] given) {
-        return exactly(Options.parse("page", given, Name.PAGE_LIMIT, Name.CURSOR, Name.EQ,
+        return Options.parse("page", given, Name.PAGE_LIMIT, Name.CURSOR, Name.EQ,
                 Name.PREFIX, Name.START, Name.END, Name.ORDER, Name.WHERE, Name.SELECT,
-                Name.PARTITION_KEY, Name.VALUES));
+                Name.PARTITION_KEY, Name.VALUES);
     }
 
     private static Options countOptions(Option[] given) {
-        return exactly(Options.parse("count", given, Name.EQ, Name.PREFIX, Name.START, Name.END,
-                Name.WHERE, Name.PARTITION_KEY));
-    }
-
-    private static Options exactly(Options options) {
-        options.exact = options.partitionKey != null;
-        return options;
+        return Options.parse("count", given, Name.EQ, Name.PREFIX, Name.START, Name.END,
+                Name.WHERE, Name.PARTITION_KEY);
     }
 
     private Optional<Item> get(Operation get) {
@@ -495,11 +490,6 @@ public final class Table {
         if (!reply.isSuccess()) {
             throw request.error(reply);
         }
-        String indexes = reply.headers.get("kvs-not-indexed");
-        if (indexes != null) {
-            session.warnNotIndexed(name, List.of(indexes.split(", ")));
-        }
-        session.warnNotJson(name, reply.headers.get("kvs-not-json"));
         return reply;
     }
 
