@@ -247,7 +247,7 @@ class Client(unittest.TestCase):
         ):
             self.assertEqual([item.key for item in items], [name])
 
-        def test_a_value_that_is_not_json_is_refused(self):
+    def test_a_value_that_is_not_json_is_refused(self):
         with self.assertRaisesRegex(kvs.InvalidRequest, "line 1, column 6"):
             self.table.put("nan", '{"a":NaN}', content_type="application/json")
         self.assertIsNone(self.table.get("nan"))
@@ -256,7 +256,7 @@ class Client(unittest.TestCase):
         with self.assertRaisesRegex(kvs.InvalidRequest, "leave out partition_key"):
             list(self.table.list(partition_key="ann", exact=False))
 
-def test_durations(self):
+    def test_durations(self):
         for given, ms in (
             (1, 1000),
             (0.5, 500),

@@ -408,7 +408,7 @@ static enum outcome replicas_follow(struct ctl *ctl, const json_t *table)
                             plural(ctl, factor, "replica", "replicas"), needed));
 }
 
-/* Waits until the added indexes are built. An index that an item does not fit is dropped instead. */
+/* Waits until the added indexes are built, or dropped because an item does not fit. */
 static enum outcome indexes_await(struct ctl *ctl)
 {
     const char *table = ctl->line.words[0], *index;

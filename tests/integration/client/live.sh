@@ -29,7 +29,7 @@ config=$whole
 server_start
 export KVS_ENDPOINTS=$url
 "$build_dir/tests/test_client_live" "$url" 2>&1 || fail "test_client_live with gRPC"
-example $'wrote version 3-0\nhello, world\nand gone' first
+example $'wrote version 4-0\nhello, world\nand gone' first
 example 20 counter 20
 "$build_dir/examples/counter" 50 >/dev/null & # sent together with the next one: none may be lost
 other=$!

@@ -193,7 +193,7 @@ enum write_result {
     WRITE_PRECONDITION, /* a condition failed; `version` is the current one */
     WRITE_TOO_LARGE,    /* the value exceeds the table's limit */
     WRITE_LIMIT,        /* the partition has reached max_items or max_bytes */
-    WRITE_BAD_INDEX, /* an index cannot hold its value, or takes none from the request; see `detail` */
+    WRITE_BAD_INDEX,    /* an index cannot hold its value, or takes none; see `detail` */
     WRITE_NO_MEMORY,
     WRITE_CONFLICT,    /* another operation of the atomic batch failed */
     WRITE_OVER_MEMORY, /* a put was refused because of `verdict` */
@@ -208,8 +208,8 @@ enum write_result {
     WRITE_UNMATCHED,    /* the value does not pass forms->where; `version` is the current one */
     WRITE_PATCH_FAILED, /* the patch does not fit the value; see `detail` */
     WRITE_TOO_COSTLY,   /* the forms need too much work for this value */
-    WRITE_FORGOTTEN, /* a repeated patch has taken effect, but its selection is gone; never stored */
-    WRITE_TRACED,    /* it was not executed, because it may be a repetition; never stored */
+    WRITE_FORGOTTEN,    /* a repeated patch has lost its selection; never stored */
+    WRITE_TRACED,       /* it was not executed, because it may be a repetition; never stored */
 };
 
 struct index_value { /* a value for an index, given with an item */
