@@ -456,7 +456,6 @@ class BatchRequest:
             if line["status"] < 400:
                 self._successes[index] = operation.parse_success(line)
                 self._failures.pop(index, None)
-                self._pass_on_hints(line)
                 continue
             failure = Reply.from_failed_line(line, reply)
             if earlier := self._failures.get(index):
@@ -472,9 +471,6 @@ class BatchRequest:
                 f for f in transient if f.outcome(doubt) != _errors.NOT_APPLIED
             ]
         return transient[0] if transient else None
-
-    def _pass_on_hints(self, line: Dict[str, Any]) -> None:
-        table = self._table
 
     def _error(self, index: int) -> Error:
         failure = self._failures[index]

@@ -8,7 +8,7 @@ import os
 import ssl
 import time
 from dataclasses import dataclass
-from typing import Iterable, Optional, Sequence, Set, Tuple, Type
+from typing import Optional, Sequence, Set, Tuple, Type
 
 from ._discovery import PARSE_ERRORS, MapLoader
 from ._keys import KeyGenerator

@@ -541,7 +541,9 @@ class Table:
         cursor  `next` of the previous page; None or "" for the first one. All other
                 arguments except `limit` and `select` must stay the same
         """
-        rest, given = _pages.range_of(self, index, eq, prefix, start, end, partition_key)
+        rest, given = _pages.range_of(
+            self, index, eq, prefix, start, end, partition_key
+        )
         given.update(_pages.form_of(descending, where, select, values))
         return await _pages.page(self, rest, given, cursor, limit)
 
@@ -558,7 +560,9 @@ class Table:
     ) -> int:
         """Counts the items of a `query`, or without an index, of a `list`. The servers
         visit each of them, so the time grows with the range. This is not a snapshot."""
-        rest, given = _pages.range_of(self, index, eq, prefix, start, end, partition_key)
+        rest, given = _pages.range_of(
+            self, index, eq, prefix, start, end, partition_key
+        )
         given.update(where=check_text("where", where))
         return await _pages.count(self, rest, given)
 
