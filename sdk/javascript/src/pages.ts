@@ -40,7 +40,10 @@ export class Range<T> {
       where: checkText('where', options.where),
       select: checkText('select', options.select),
       partition_key: table.checkWithin(partitionKey),
-      exact: (partitionKey ?? table.partitionKey) === undefined ? exact || undefined : (exact ?? true),
+      exact:
+        (partitionKey ?? table.partitionKey) === undefined
+          ? exact || undefined
+          : (exact ?? true),
       values: values ? undefined : false,
       read: table.options.read,
     };

@@ -7,7 +7,9 @@ ZIP = "zip:string:$.zip"
 
 
 def fill(s, table, count=60):
-    lines = [{"op": "put", "key": f"k{n}", "json": {"zip": str(n)}} for n in range(count)]
+    lines = [
+        {"op": "put", "key": f"k{n}", "json": {"zip": str(n)}} for n in range(count)
+    ]
     s.must("POST", f"/v1/tables/{table}/batch", lines)
 
 
@@ -45,7 +47,9 @@ def test_index_stays_only_if_all_items_fit(c, keys):
     assert s.ctl("tables", "change", table, "--add-index", ZIP)[0] == 0
     await_checks(s, table)
     assert "refused_indexes" not in s.must("GET", f"/v1/tables/{table}")
-    assert s.must("GET", f"/v1/tables/{table}/indexes/zip/items?count=true")["count"] == 61
+    assert (
+        s.must("GET", f"/v1/tables/{table}/indexes/zip/items?count=true")["count"] == 61
+    )
     assert s.ask("PUT", f"/v1/tables/{table}/items/late", {"zip": 8})[0] == 400
 
 
@@ -70,18 +74,25 @@ def test_index_that_is_added_during_an_outage_is_checked_afterwards(source, buil
         index = {"name": "zip", "path": "/zip"}
         other.must("PATCH", "/v1/tables/t", {"add_indexes": [index]}, also=[409])
         owner.start()
-        until("the refusal", lambda: other.must("GET", "/v1/tables/t").get("refused_indexes"))
+        until(
+            "the refusal",
+            lambda: other.must("GET", "/v1/tables/t").get("refused_indexes"),
+        )
         for s in c.servers:
             s.stop()
         for s in c.servers:
             s.start()
-        assert "'odd'" in owner.must("GET", "/v1/tables/t")["refused_indexes"][0]["reason"]
+        assert (
+            "'odd'" in owner.must("GET", "/v1/tables/t")["refused_indexes"][0]["reason"]
+        )
 
 
 def test_dropped_response_is_not_applied_again_after_a_split_or_restart(cluster):
     def add(key):
         lines = [{"op": "add", "key": "balance", "by": 10}]
-        status, results = s.ask("POST", "/v1/tables/t/batch", lines, {"Idempotency-Key": key})
+        status, results = s.ask(
+            "POST", "/v1/tables/t/batch", lines, {"Idempotency-Key": key}
+        )
         return results[0] if status == 200 and results[0]["status"] < 500 else None
 
     def is_refused():
