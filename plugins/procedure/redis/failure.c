@@ -11,10 +11,10 @@
 /* Those that name no limit. */
 static const char *const TEXTS[FAILURE_COUNT] = {
     [FAILURE_READ_ONLY] = "NOPERM this token or request may only read",
-    [FAILURE_VALUE_SIZE] = "ERR string exceeds maximum allowed size: see max_value_bytes of the "
-                           "table. If that is 16MiB, strings and the values of hash fields may "
-                           "have 128MiB, and APPEND, SETRANGE and the commands for bits go up to "
-                           "512MiB. Other elements and keys stay within 16MiB",
+    [FAILURE_VALUE_SIZE] = ("ERR string exceeds maximum allowed size: see max_value_bytes of the "
+                            "table. If that is 16MiB, strings and the values of hash fields may "
+                            "have 128MiB, and APPEND, SETRANGE and the commands for bits go up to "
+                            "512MiB. Other elements and keys stay within 16MiB"),
     [FAILURE_DISK_FULL] = "MISCONF the disk is full, so nothing was written; DEL still works",
     [FAILURE_DAMAGED] = "ERR this key is damaged, or was written by a newer version of kvs",
     [FAILURE_UNKNOWN_TYPE] = WRONG_TYPE ": its type needs a newer version of kvs",
