@@ -415,14 +415,14 @@ public final class Table {
     }
 
     private static Options pageOptions(Option[] given) {
-        return Options.parse("page", given, Name.PAGE_LIMIT, Name.CURSOR, Name.EQ,
-                Name.PREFIX, Name.START, Name.END, Name.ORDER, Name.WHERE, Name.SELECT,
-                Name.PARTITION_KEY, Name.VALUES);
+        return Options.parse("page", given, Name.PAGE_LIMIT, Name.CURSOR, Name.EQ, Name.PREFIX,
+                Name.START, Name.END, Name.ORDER, Name.WHERE, Name.SELECT, Name.PARTITION_KEY,
+                Name.VALUES);
     }
 
     private static Options countOptions(Option[] given) {
-        return Options.parse("count", given, Name.EQ, Name.PREFIX, Name.START, Name.END,
-                Name.WHERE, Name.PARTITION_KEY);
+        return Options.parse("count", given, Name.EQ, Name.PREFIX, Name.START, Name.END, Name.WHERE,
+                Name.PARTITION_KEY);
     }
 
     private Optional<Item> get(Operation get) {
