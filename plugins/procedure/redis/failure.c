@@ -9,8 +9,8 @@
 #define OOM "OOM command not allowed when used memory > 'maxmemory': "
 
 /* Those that name no limit. */
-static const char *const TEXTS[FAILURE_COUNT] = ({
-    [FAILURE_READ_ONLY] = "NOPERM this token or request may only read"),
+static const char *const TEXTS[FAILURE_COUNT] = {
+    [FAILURE_READ_ONLY] = "NOPERM this token or request may only read",
     [FAILURE_VALUE_SIZE] = ("ERR string exceeds maximum allowed size: see max_value_bytes of the "
                             "table. If that is 16MiB, strings and the values of hash fields may "
                             "have 128MiB, and APPEND, SETRANGE and the commands for bits go up to "
@@ -19,7 +19,7 @@ static const char *const TEXTS[FAILURE_COUNT] = ({
     [FAILURE_DAMAGED] = "ERR this key is damaged, or was written by a newer version of kvs",
     [FAILURE_UNKNOWN_TYPE] = (WRONG_TYPE ": its type needs a newer version of kvs"),
     [FAILURE_SCRIPT_MEMORY] = ("ERR the script was stopped and undone, because it needed more than "
-                              "scripts.memory_limit"),
+                               "scripts.memory_limit"),
 };
 
 enum failure failure_of_write(int rc)
