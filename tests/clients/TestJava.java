@@ -32,7 +32,6 @@ import java.util.Random;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
-import java.util.logging.Logger;
 import kvs.client.Batch;
 import kvs.client.Client;
 import kvs.client.Item;
@@ -131,16 +130,8 @@ final class TestJava {
         checkThrows(Reason.INVALID_REQUEST, () -> ttl(Duration.ofSeconds(Long.MAX_VALUE)));
     }
 
-    private static void aValueThatFitsNoIndexIsLoggedOnce(Table table) {
-        List<Object> indexes = new ArrayList<>();
-        Logger logger = Logger.getLogger("kvs");
-        logger.setFilter(line -> !indexes.add(line.getParameters()[1]));
-        for (String key : List.of("odd", "odder")) {
-            table.put(key, Map.of("total", "7"));
-            table.batch().put(key, Map.of("customer", 7)).run();
-        }
-        logger.setFilter(null);
-        check(indexes, List.of("total", "customer"));
+    private static void aValueThatFitsNoIndexIsRefused(Table table) {
+        checkThrows(Reason.INVALID_REQUEST, () -> table.put("odd", Map.of("total", "7")));
     }
 
     private static void aSecondEqIsRefused(Table table) {
@@ -173,16 +164,10 @@ final class TestJava {
             checkThrows(Reason.INVALID_REQUEST, () -> table.query("customer", eq(thing)));
             checkThrows(Reason.INVALID_REQUEST, () -> table.query("customer", start(thing)));
         }
-        List<String> lines = new ArrayList<>();
-        Logger logger = Logger.getLogger("kvs");
-        logger.setFilter(line -> !lines.add(line.getMessage()));
-        for (int i = 0; i < 2; i++) {
-            table.put("found", "{\"a\":NaN}", contentType("application/json"));
-            table.put("found", Map.of("customer", "\uD83D"));
-        }
-        logger.setFilter(null);
-        check(lines.size(), 2);
-        check(lines.get(0).contains("not valid JSON") && lines.get(1).contains("surrogate"), true);
+        checkThrows(Reason.INVALID_REQUEST,
+                () -> table.put("found", "{\"a\":NaN}", contentType("application/json")));
+        checkThrows(Reason.INVALID_REQUEST, () -> table.put("found", "\uD83D"));
+        checkThrows(Reason.INVALID_REQUEST, () -> table.put("found", Map.of("customer", "\uD83D")));
         table.delete("found");
     }
 
@@ -338,7 +323,7 @@ final class TestJava {
         timesSort(client.table("t"));
         keysThatAreNotText(table);
         wrongArguments(client, table);
-        aValueThatFitsNoIndexIsLoggedOnce(client.table("t"));
+        aValueThatFitsNoIndexIsRefused(client.table("t"));
         aSecondEqIsRefused(client.table("t"));
         aSecondWhereIsRefused(client.table("t"));
         objectsSelectWhatTheyHaveStored(client.table("t"));

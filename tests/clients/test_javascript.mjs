@@ -116,8 +116,6 @@ test('selections keep large integers, and a failed patch has a class', async () 
 
 test('objects select what they have stored', async (t) => {
   const warn = t.mock.method(console, 'warn', () => {});
-  const said = (words) =>
-    warn.mock.calls.filter((call) => call.arguments[0].includes(words)).length;
   const seed = process.env.KVS_SEED ?? '1';
   const number = createHash('sha256').update(seed).digest().readBigInt64BE();
   const found = client.table('t');
@@ -149,11 +147,10 @@ test('objects select what they have stored', async (t) => {
   assert.ok(!(await finds('customer', { eq: new Day() })));
 
   const cut = '\u{1F600}'.slice(0, 1);
-  await found.put('found', cut);
-  assert.equal(said('surrogate pair, which is stored as'), 1);
+  await assert.rejects(async () => found.put('found', cut), /surrogate pair/);
   await found.put('found', { preview: cut });
   await found.batch().put('found', { preview: cut }).run();
-  assert.equal(said('not valid JSON'), 1);
+  assert.equal((await found.get('found')).value.preview, cut);
   await found.delete('found');
 });
 
@@ -226,16 +223,10 @@ test('integers beyond 2^53 are exact, also next to a long text', () => {
   assert.equal(fromJson(toJson(value)).n, value.n);
 });
 
-test('a value that fits no index is logged once', async (t) => {
-  const { mock } = t.mock.method(console, 'warn', () => {});
-  const indexed = client.table('t');
-  for (const key of ['odd', 'odder']) {
-    await indexed.put(key, { total: '7' });
-    await indexed.batch().put(key, { customer: 7 }).run();
-  }
-  assert.deepEqual(
-    mock.calls.map((call) => /index (\w+)/.exec(call.arguments[0])[1]),
-    ['total', 'customer'],
+test('a value that fits no index is refused', async () => {
+  await assert.rejects(
+    client.table('t').put('odd', { total: '7' }),
+    /index 'total' cannot hold/,
   );
 });
 

@@ -111,15 +111,9 @@ class Client(unittest.TestCase):
             self.table.put("cart", cart.value, if_version=cart.version)
         self.assertEqual(caught.exception.version, self.table.get("cart").version)
 
-    def test_a_value_that_fits_no_index_is_logged_once(self) -> None:
-        for write in (
-            lambda table: table.put("odd", {"total": "7"}),
-            lambda table: table.batch().put("odd", {"total": "7"}).run(),
-        ):
-            with kvs.connect(URL) as client, self.assertLogs("kvs") as logs:
-                write(client.table("t"))
-                write(client.table("t"))
-            self.assertEqual(["index total" in line for line in logs.output], [True])
+    def test_a_value_that_fits_no_index_is_refused(self) -> None:
+        with self.assertRaisesRegex(kvs.InvalidRequest, "index 'total' cannot hold"):
+            self.client.table("t").put("odd", {"total": "7"})
 
     def test_an_existing_table_keeps_its_settings(self):
         for ttl in "30m", "1h":

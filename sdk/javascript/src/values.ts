@@ -22,15 +22,6 @@ const UNITS: Record<string, number> = {
 };
 const LONE_SURROGATE = /\p{Surrogate}/gu;
 
-const warned = new Set<string>();
-
-/** Logs a message, unless this program has logged it before. */
-export function warnOnce(message: string): void {
-  if (warned.has(message)) return;
-  warned.add(message);
-  console.warn(`kvs: ${message}`);
-}
-
 /** An item as read from a server. */
 export class Item<T = any> {
   /** The key as a string. If it is not UTF-8, use `keyBytes`. */
@@ -159,7 +150,7 @@ export function putBytes(
   data: Data,
 ): void {
   if (typeof data === 'string') {
-    o[name] = data.replace(LONE_SURROGATE, '\ufffd');
+    o[name] = data;
     return;
   }
   const text = fromValidUtf8(data);
@@ -190,9 +181,8 @@ export function encode(
 ): [Data, string] {
   if (typeof value === 'string') {
     if (value.search(LONE_SURROGATE) >= 0) {
-      warnOnce(
-        'a value contains half of a surrogate pair, which is stored as U+FFFD: ' +
-          'cut text between whole characters',
+      throw new InvalidRequest(
+        'the value contains half of a surrogate pair: cut text between whole characters',
       );
     }
     return [value, contentType ?? TEXT];

@@ -30,7 +30,6 @@ public final class Values {
     private static final String LONG_KEY = keyOf(new byte[] {-1, 1, 1});
     private static final DateTimeFormatter TIME_FORM =
             new DateTimeFormatterBuilder().appendInstant(9).toFormatter(Locale.ROOT);
-    private static volatile boolean hasWarnedOfSurrogate;
 
     private Values() {}
 
@@ -80,11 +79,9 @@ public final class Values {
     }
 
     private static byte[] valueBytes(String text) {
-        if (!hasWarnedOfSurrogate && hasLoneSurrogate(text)) {
-            hasWarnedOfSurrogate = true;
-            Session.LOG.log(System.Logger.Level.WARNING,
-                    "a value contains half of a surrogate pair, which is stored as a question "
-                            + "mark: cut text between whole characters");
+        if (hasLoneSurrogate(text)) {
+            throw KvsException.invalid(
+                    "the value contains half of a surrogate pair: cut text between whole characters");
         }
         return text.getBytes(UTF_8);
     }
