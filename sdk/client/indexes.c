@@ -71,7 +71,8 @@ static int table_has(struct kvs_slice body, const char *name, const json_t *want
 }
 
 /* Sends a change of the table, after which its index `name` is `wanted`. A refusal is no error if
- * that is so already, which makes the request safe to repeat. */
+ * that is so already, which makes the request safe to repeat. After "index_not_found" it is, even
+ * if the server that describes the table has not heard of that yet. */
 static struct kvs_result *change(struct kvs_client *c, const char *table, json_t *take_change,
                                  const char *name, const json_t *wanted)
 {
@@ -91,7 +92,7 @@ static struct kvs_result *change(struct kvs_client *c, const char *table, json_t
         return r;
     }
     if (ask_of_table(c, table, &(struct kvs_ask){.verb = "GET"}, &read) != 0 ||
-        !table_has(read->body, name, wanted)) {
+        (strcmp(r->problem, "index_not_found") != 0 && !table_has(read->body, name, wanted))) {
         kvs_result_free(read);
         return r;
     }

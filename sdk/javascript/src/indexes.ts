@@ -88,6 +88,10 @@ async function change(
   try {
     await table.call(request);
   } catch (refusal) {
+    // The description of the table may still be older than this refusal.
+    if (refusal instanceof KvsError && refusal.code === 'index_not_found') {
+      return;
+    }
     const status = refusal instanceof KvsError ? refusal.status : 0;
     if (status < 400 || status >= 500) throw refusal;
     const read = new Request('GET', table.path, { parse: parseIndexes });

@@ -92,6 +92,8 @@ async def _change(
     try:
         await table.calls.current().call(request, table.timeout)
     except _errors.Error as refusal:
+        if refusal.code == "index_not_found":
+            return  # the description of the table may still be older than that
         if 400 <= refusal.status < 500:
             with contextlib.suppress(_errors.Error):
                 read = Request("GET", path, parse=_parse_indexes)

@@ -95,7 +95,8 @@ final class Indexes {
         request.setBody(Values.encode(body, null));
         request.isHarmlessTwice = true;
         Reply reply = table.session.call(request, table.timeout);
-        if (reply.isSuccess()) {
+        // The description of the table may still be older than this refusal.
+        if (reply.isSuccess() || reply.code().equals("index_not_found")) {
             return;
         }
         if (reply.status >= 400 && reply.status < 500) {
