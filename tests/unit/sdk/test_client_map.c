@@ -100,7 +100,7 @@ static void test_keys__of_one_client__are_serial(void **state)
     assert_memory_not_equal(one.key_stem, other.key_stem, sizeof one.key_stem);
     for (unsigned number = 1; number < 5000; number++) {
         client_new_key(&one, key);
-        (void)snprintf(expected, sizeof expected, "%x~%s", number, one.key_stem + 1);
+        (void)snprintf(expected, sizeof expected, "%x~%.10s", number, one.key_stem + 1);
         assert_string_equal(key, expected);
     }
 }

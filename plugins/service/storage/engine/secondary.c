@@ -135,10 +135,10 @@ static void count_left_out(const struct change *c, uint32_t left_out, int is_add
 
 static int add_all(struct change *c, struct misfit *ret_misfit)
 {
-    struct key_visit v = {.p = c->p, .fn = add_one, .arg = c};
+    struct key_visit v = {.p = c->p, .fn = add_one, .arg = c, .finds_misfit = ret_misfit != NULL};
     int rc = secondary_keys_visit(c->it, &v);
 
-    if (rc == 0 && ret_misfit != NULL && v.left_out != 0) {
+    if (rc == 0 && ret_misfit != NULL && v.misfit.cause != MISFIT_NONE) {
         *ret_misfit = v.misfit;
         rc = KVS_EINVAL;
     }

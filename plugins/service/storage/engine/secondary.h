@@ -43,7 +43,8 @@ struct key_visit {
     uint32_t skips_compound;
     const struct secondary *only; /* of the indexes with a path, visit only this one; or NULL */
     uint32_t left_out;            /* out: bit i is set if index i could not store a value */
-    struct misfit misfit;         /* out: the last of those indexes */
+    uint32_t finds_misfit;
+    struct misfit misfit; /* out, with finds_misfit: the last of those, if the value is JSON */
 };
 
 /* Visits every key of a version, always in the same order. */

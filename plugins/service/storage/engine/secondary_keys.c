@@ -303,6 +303,16 @@ static int is_searched(const struct key_visit *v, const struct secondary_def *de
     return def->path[0] != '\0' && !(v->skips_compound && def->type == SECONDARY_COMPOUND);
 }
 
+static int is_json(struct kvs_slice value)
+{
+    struct kvs_json_reader r;
+    struct kvs_json_value v;
+
+    kvs_json_begin(&r, value, NULL);
+    return kvs_json_read(&r, &v) == 0 && kvs_json_skip_document(&r, &v) == 0 &&
+           kvs_json_end(&r) == 0;
+}
+
 static int found_visit(struct kvs_slice value, struct key_visit *v)
 {
     struct pointer_document d;
@@ -325,6 +335,8 @@ static int found_visit(struct kvs_slice value, struct key_visit *v)
         }
         if (s.misfit != MISFIT_NONE) {
             v->left_out |= 1u << i;
+        }
+        if (s.misfit != MISFIT_NONE && v->finds_misfit && is_json(value)) {
             v->misfit = (struct misfit){&s.index->def, s.misfit};
         }
         if (s.rc != 0) {
@@ -363,7 +375,7 @@ static int key_ignore(void *arg, struct secondary *s, struct kvs_slice encoded)
 
 enum misfit_cause secondary_misfit(struct partition *p, struct secondary *s, const struct item *it)
 {
-    struct key_visit v = {.p = p, .fn = key_ignore, .only = s};
+    struct key_visit v = {.p = p, .fn = key_ignore, .only = s, .finds_misfit = 1};
 
     (void)secondary_keys_visit(it, &v);
     return v.misfit.cause;

@@ -53,6 +53,28 @@ def test_index_stays_only_if_all_items_fit(c, keys):
     assert s.ask("PUT", f"/v1/tables/{table}/items/late", {"zip": 8})[0] == 400
 
 
+def test_only_json_has_to_fit(c):
+    s = c.servers[2]
+    c.create("text")
+    line = {
+        "op": "put",
+        "key": "nan",
+        "value": '{"n": NaN}',
+        "content_type": "text/plain",
+    }
+    s.must("POST", "/v1/tables/text/batch", [line])
+    assert s.ctl("tables", "change", "text", "--add-index", "n:number:/n")[0] == 0
+    assert s.must("POST", "/v1/tables/text/batch", [line])[0]["status"] == 204
+
+
+def test_unfit_item_is_named_whatever_its_key(c):
+    s = c.servers[0]
+    c.create("keys")
+    s.must("PUT", "/v1/tables/keys/items/%09a" + "%C3%A9" * 49, {"zip": 7})
+    status, said = s.ctl("tables", "change", "keys", "--add-index", ZIP)
+    assert status == 1 and r"\x09a\xc3\xa9" in said, said
+
+
 def test_planned_index_lists_what_would_not_fit(c):
     s = c.servers[1]
     c.create("planned")

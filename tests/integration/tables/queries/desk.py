@@ -175,7 +175,8 @@ class Model:
             keys = [key for key in keys if self.owners[key] == "crowd"]
         if rng.random() < 0.5:
             query["order"], keys = "desc", keys[::-1]
-        entry_count, keys = len(keys), list(dict.fromkeys(keys))
+        keys = list(dict.fromkeys(keys))
+        item_count = len(keys)
         if rng.random() < 0.7:
             query["where"], holds = draw_filter(rng)
             query["max_examined"] = rng.choice([7, 50, 10_000])
@@ -185,7 +186,7 @@ class Model:
         assert sum(page["count"] for page in counts) == len(keys), query
         assert all(p["examined"] <= query.get("max_examined", 10_000) for p in counts)
         examined = sum(page["examined"] for page in counts)
-        assert "partition_key" in query or examined == entry_count
+        assert "partition_key" in query or examined == item_count
 
         limit = rng.choice([9, 100])
         pages = list(
