@@ -235,11 +235,11 @@ static void remove_on_leader(struct metadata *self, struct kvs_request *req)
                          "take its replica: wait for that job or cancel it; see `kvsctl jobs list`",
                          table, partition);
     } else if (rc != 0) {
-        metadata_problem(
-            self, req, 409, "not_enough_nodes", 0,
-            "no other server is up to take the replica of table '%s', partition %u: "
-            "add a server first, or return one that is drained or sidelined to service",
-            table, partition);
+        metadata_problem(self, req, 409, "not_enough_nodes", 0,
+                         "no other server is up to take the replica of table '%s', partition %u: "
+                         "add a server first, return one that is drained or sidelined to service, "
+                         "or lower the table's replication_factor",
+                         table, partition);
     } else {
         metadata_propose(self, req,
                          json_pack("{s:s, s:s, s:o*}", "op", "node.remove", "id", n->id, "guided",

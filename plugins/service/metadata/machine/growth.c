@@ -173,7 +173,8 @@ void provisional_grow(struct meta_work *w)
         struct meta_table *t = w->s->tables[k];
         struct meta_job *job;
 
-        if (!is_provisional(w, t) || t->spec.replication_factor >= usual.replication_factor) {
+        if (!is_provisional(w, t) || state_is_copy(t) ||
+            t->spec.replication_factor >= usual.replication_factor) {
             continue;
         }
         t = state_own(w->s, t);

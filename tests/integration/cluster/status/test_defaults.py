@@ -30,7 +30,9 @@ def test_tables_that_are_filled_alike_differ_in_versions(cluster: NewCluster) ->
     assert len(set(versions)) == 4, versions
 
 
-def test_factor_follows_unless_it_was_chosen(cluster: NewCluster) -> None:
+def test_factor_follows_unless_it_was_chosen(
+    cluster: NewCluster, tmp_path: Path
+) -> None:
     def copies(table: str) -> int:
         return len(a.cluster.partition(table)["isr"])
 
@@ -40,12 +42,16 @@ def test_factor_follows_unless_it_was_chosen(cluster: NewCluster) -> None:
     a.must("POST", "/v1/tables", {"name": "usual", "partitions": 1})
     a.must("PUT", "/v1/tables/usual/items/cart", "tea")
     await_level(a)
+    a.kvsctl("backup", tmp_path / "backup", "usual")
+    a.kvsctl("restore", tmp_path / "backup", "usual=restored")
     for count, name in enumerate("bc", 2):
         (s,) = cluster(1).servers
         s.name = name
         join = f"plugins.service.metadata.join={a.url}"
         s.start(f"{RAFT}listen={s.raft}", f"{RAFT}join=true", join)
-        until("a further replica", lambda: copies("usual") == count)
+        until(
+            "a further replica", lambda: copies("usual") == copies("restored") == count
+        )
     healthy(a)
     assert a.must("GET", "/v1/tables/usual")["min_in_sync_replicas"] == 2
     assert copies("chosen") == 1
