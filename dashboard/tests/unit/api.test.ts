@@ -256,8 +256,14 @@ test('an index that changed is dropped and added, others stay', () => {
   expect(
     indexChanges([kept, { name: 'b', type: 'string' }], [kept, { name: 'b', type: 'number' }]),
   ).toEqual({
+    indexes: [
+      { name: 'a', type: 'string', path: '/a' },
+      { name: 'b', type: 'number' },
+    ],
+  });
+  expect(indexChanges([kept], [{ name: 'b', type: 'number' }])).toEqual({
     add_indexes: [{ name: 'b', type: 'number' }],
-    drop_indexes: ['b'],
+    drop_indexes: ['a'],
   });
   expect(indexChanges([kept], [kept])).toEqual({});
 });

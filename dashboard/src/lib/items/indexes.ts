@@ -11,13 +11,16 @@ export const plain = (x: Index) => ({
   ...(x.path ? { path: x.path } : {}),
 });
 
-/* For PATCH: an index that changed is dropped and added again. */
+/* For PATCH. An index can change under its name only if the whole list is given. */
 export function indexChanges(before: Index[], after: Index[]) {
   const same = (a: Index, b: Index) =>
     a.name === b.name && a.type === b.type && (a.path ?? '') === (b.path ?? '');
   const added = after.filter((a) => !before.some((b) => same(a, b))).map(plain);
   const dropped = before.filter((b) => !after.some((a) => same(a, b))).map((b) => b.name);
 
+  if (added.some((a) => dropped.includes(a.name))) {
+    return { indexes: after.map(plain) };
+  }
   return {
     ...(added.length > 0 ? { add_indexes: added } : {}),
     ...(dropped.length > 0 ? { drop_indexes: dropped } : {}),
