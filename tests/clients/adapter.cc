@@ -264,7 +264,10 @@ json_t *run(kvs_client *c, const json_t *words)
         return json_integer(
             table.add(key, json_is_integer(operand) ? json_integer_value(operand) : 1, o));
     }
-    return name == "list" && o.where.empty() ? keys_of(table.list(key)) : nullptr;
+    if (name == "list" && o.where.empty() && o.partition_key.empty()) {
+        return keys_of(table.list(key));
+    }
+    return nullptr;
 }
 
 } // namespace
