@@ -21,6 +21,11 @@ EVICT = ("--when-full", "evict")
 
 def create(w: World, table: Table, *options: object) -> None:
     name = table.name
+    if table.factor < 3 and "--replication-factor" not in options:
+        options += (
+            "--replication-factor",
+            table.factor,
+        )  # or it grows with the cluster
     w.kvsctl("tables", "create", name, *options, is_done=lambda: w.has_table(name))
     w.tables[name] = table
 

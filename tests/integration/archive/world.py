@@ -141,6 +141,8 @@ class Model:
         if op["op"] == "put":
             op["value"] = r.choice([b'{"n": %d}' % n, r.randbytes(r.randrange(300)), b""])
             op.update(r.choice([{}, {"content_type": "application/json"}, {"indexes": {"tag": ["a\0b", f"t{n}"]}}]))
+            if "content_type" in op and not op["value"].startswith(b'{"n": '):
+                op["content_type"] = "image/png"
         if op["op"] != "delete":
             op["expires_at"] = r.choice([None, now() + 86400000])
         return op

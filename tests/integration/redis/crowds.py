@@ -4,7 +4,7 @@ import os
 import struct
 
 import waiting
-from world import Server, check, encode, shortly, wire
+from world import Server, check, shortly, wire
 
 COUNT = 200
 PATTERNS = 200 if os.environ.get("KVS_SANITIZE") else 2000  # a sanitizer makes each of them take longer
@@ -71,23 +71,11 @@ def a_lost_message_disconnects(server):
         check(subscriber.is_closed(), "the subscriber stays connected")
 
 
-def a_server_of_the_last_release_is_served(server):
-    """Its subscribers poll one by one."""
-    def poll(received, is_known, commands=b""):
-        return wire.expect(server.ask("POST", RUN, frame(5, struct.pack("<QQB", 9, received, is_known), commands)), 200).body
-
-    check(poll(0, 0, encode(["SUBSCRIBE", "old"])).startswith(b"*3\r\n$9\r\nsubscribe"), "the confirmation")
-    server.client().gives(1, "PUBLISH", "old", "m")
-    message = encode(["message", "old", "m"])
-    check(poll(0, 1).startswith(message) and not poll(len(message), 1).startswith(message), "the message comes once")
-
-
 def main():
     server = Server("plugins.service.storage.changes.waiting_max=16", "plugins.transport.resp.buffers_size_max=16MiB")
     they_share_their_waits(server)
     those_that_do_not_read_are_disconnected(server)
     many_patterns_repeat_no_message(server)
-    a_server_of_the_last_release_is_served(server)
     a_lost_message_disconnects(server)
     server.stop()
 

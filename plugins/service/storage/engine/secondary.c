@@ -223,6 +223,7 @@ static int is_earlier(void *arg, struct secondary *s, struct kvs_slice encoded)
     }
     /* This cannot fail: the scratch buffer has been large enough for this key before. */
     key = composite(e->p, s->def.type, encoded, item_name(e->it), &prefix_len);
+    KVS_ASSERT(e->p->host, key.ptr != NULL);
     if (e->descending) {
         return kvs_slice_cmp(key, e->entry) > 0 &&
                (e->begin.ptr == NULL || kvs_slice_cmp(key, e->begin) < 0);

@@ -184,7 +184,11 @@ static int item_check(struct check *c, struct kvs_index_cursor *at)
         scope =
             kvs_slice(name.ptr + name.len - item_partition_key_len(it), item_partition_key_len(it));
     }
-    if (k.head.key.ptr != NULL && is_hidden(c->t, &k.head, scope)) {
+    if (k.head.key.ptr == NULL) { /* it is deleted, or has expired */
+        p->conf.index->next(at);
+        return 0;
+    }
+    if (is_hidden(c->t, &k.head, scope)) {
         hidden_report(c, &k, scope);
         p->conf.index->next(at);
         return 0;
