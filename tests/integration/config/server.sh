@@ -609,6 +609,7 @@ tokens() { # a token for one application cannot read the configuration of others
     wait "$waits" # it ends long before its timeout
     [ "$(jq -r .code "$work/waits")" = unauthenticated ] || fail "without its token it gets $(cat "$work/waits")"
     server_stop
+    rm "$data/tokens-required" # the next server runs without tokens
 }
 
 make_repository
