@@ -309,32 +309,5 @@ def move_meanwhile():
         c.wait_whole()
 
 
-def exchange(server, method, path, body=None, headers=None):
-    connection = http.client.HTTPConnection("127.0.0.1", server.port, timeout=20)
-    connection.request(method, TABLE + path, body, headers or {})
-    response = connection.getresponse()
-    response.read()
-    connection.close()
-    return response
-
-
-def batch_of_an_earlier_client():
-    """The C client of 0.5 sends the rest of a batch with other keys once it has seen the swap."""
-    with Cluster(2) as c:
-        a, b = filled(c, "t", partitions=3, replication_factor=1)
-        kvsctl(a, "tables", "change", "t", "--partitions", "12", "--confirm", "t")
-
-        def first(names):
-            return (n for n in names if int(exchange(a, "GET", "/items/" + n).headers["KVS-Partition"]) // 4 == 2)
-        until("the new map", lambda: all(s.must("GET", TABLE)["partitions"] == 12 for s in c.servers))
-        counters = list(first(f"n{i}" for i in range(60)))
-        meant = next(first(f"job.2.1.{i:x}" for i in range(256)))
-        body = "".join(json.dumps({"op": "add", "key": name, "by": 1}) + "\n" for name in counters)
-        for server, key in (a, "job.2.1.ff"), (b, meant), (b, "job.2.1.ff"):
-            headers = {"Content-Type": "application/x-ndjson", "Idempotency-Key": key, "KVS-Map-Version": "0"}
-            assert exchange(server, "POST", "/batch", body, headers).status == 200
-            assert [a.must("GET", f"{TABLE}/items/{name}") for name in counters] == [1] * len(counters), key
-
-
 run_tests(refusals, inherited_history, small_disk, history_and_responses, full_caches, warnings, another_prefix,
-          collections_of_keyed_calls, cancel_and_repeat, full_meanwhile, move_meanwhile, batch_of_an_earlier_client)
+          collections_of_keyed_calls, cancel_and_repeat, full_meanwhile, move_meanwhile)

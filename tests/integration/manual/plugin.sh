@@ -23,6 +23,7 @@ request GET /v1/whoami -H 'Authorization: Bearer open-sesame'
 expect_json .name '"sesame:ali"'
 server_stop
 
+rm "$data/tokens-required" # the next server runs without tokens
 server_start --set "node.plugin_dir=$work" --set plugins.service.motd.table=notes
 request GET /v1/motd
 expect_code 503 not_ready
