@@ -74,7 +74,7 @@ const char *misfit_advice(enum misfit_cause cause)
         [MISFIT_NO_NUMBER] =
             "it needs a number there. Store a number, or use an index of the type string",
         [MISFIT_ARRAY] = ("it does not expect an array there. To index the elements, use a path "
-                         "such as $.tags[*] or $.lines[*].sku"),
+                          "such as $.tags[*] or $.lines[*].sku"),
         [MISFIT_NO_ARRAY] = "it needs an array before the [*]",
         [MISFIT_LONG] = "the strings of an entry can have at most 512 bytes",
         [MISFIT_MANY] = "an item can have at most 64 values",
