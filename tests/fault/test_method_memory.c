@@ -417,6 +417,21 @@ static void restore_forget(struct text *t)
     }
 }
 
+/* A failure may delay the heartbeat that ends the check of a new index. */
+static void check_forget(struct text *t)
+{
+    static const char MEMBER[] = ",\"unchecked_from\":";
+    char *at = memmem(t->bytes, t->len, MEMBER, strlen(MEMBER));
+
+    if (at != NULL) {
+        size_t len = strlen(MEMBER) + strspn(at + strlen(MEMBER), "0123456789");
+
+        t->len -= len;
+        memmove(at, at + len, (size_t)(t->bytes + t->len - at));
+        t->bytes[t->len] = '\0';
+    }
+}
+
 static void data_read(struct text *t)
 {
     static const struct sample READS[] = {
@@ -459,6 +474,8 @@ static void attempt_run(const struct sample *s, uint64_t n, int once, struct att
     (void)kvs_mock_run(server.mock, SETTLE_MS);
     data_read(&to->data);
     restore_forget(&to->data);
+    check_forget(&to->response);
+    check_forget(&to->data);
     standalone_fini(&server);
 }
 

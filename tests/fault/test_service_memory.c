@@ -215,6 +215,11 @@ static void test_memory__requests__not_called_malformed(void **state)
 
     (void)state;
     memset(index + 4, 'x', LONG_SIZE - 4);
+    for (size_t at = 500; at < LONG_SIZE;
+         at += 500) { /* as several values, which the index holds */
+        (void)snprintf(index + at, 6, ",tag=");
+        index[at + 5] = 'y';
+    }
     (void)snprintf(escaped, sizeof escaped,
                    "[{\"op\":\"put\",\"key\":\"a\",\"value\":\"\\n%0*d\"}]", (int)LONG_SIZE - 50,
                    0);

@@ -3,6 +3,7 @@
  * A string, then commands of command-json for it, one per line. Jansson judges what is JSON. */
 #include <jansson.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "json_key.h"
 
@@ -25,7 +26,8 @@ static json_t *valid_load(struct kvs_slice text, size_t flags)
     json_t *tree = json_loadb(text.ptr, text.len, FLAGS | flags, &error);
 
     require(tree != NULL || json_error_code(&error) == json_error_numeric_overflow ||
-            json_error_code(&error) == json_error_null_byte_in_key);
+            json_error_code(&error) == json_error_null_byte_in_key ||
+            strstr(error.text, "invalid Unicode '") != NULL); /* an unpaired surrogate */
     return tree;
 }
 
