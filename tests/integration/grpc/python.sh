@@ -21,6 +21,7 @@ grpc_start --set "node.access.tokens_file=$work/tokens" --set "node.access.clust
     --set node.threads=8
 grpc_python strangers.py
 server_stop
+rm "$data/tokens-required" # the next servers run without tokens
 
 grpc_start --set plugins.transport.grpc.request_timeout=1s
 grpc_python late.py
