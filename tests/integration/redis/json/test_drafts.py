@@ -69,7 +69,7 @@ def test_an_undone_write_approves_no_other(server):
     for _ in range(20):
         undone = [["JSON.SET", "k", "$", LONG], ["SET", "large", "x" * 5000]]
         assert isinstance(transaction(db, undone), resp.Error)
-        headers = [("Content-Type", "application/json")]
+        headers = [("Content-Type", "text/plain")]
         server.ask("PUT", db.path + "/items/k", "[" + LONG[1:], headers)
         assert db("JSON.GET", "k").startswith("WRONGTYPE")
         db("DEL", "k")

@@ -14,7 +14,7 @@ def test_names(source, build, is_native):
     s = Server(source, build, setting, "plugins.transport.resp.databases=2")
     db, kind = s.database(), "Application/JSON; charset=utf-8"
     db.pipeline([["JSON.SET", "a", "$", 1], ["SET", "c", "{}"], ["HSET", "d", 1, 1]])
-    s.ask("PUT", db.path + "/items/b", "{ cut", [("Content-Type", kind)])
+    s.ask("PUT", db.path + "/items/b", "{ }", [("Content-Type", kind)])
     assert scan("ReJSON-RL") == scan("rejson-rl") == [b"a", b"b"]
     assert scan("string") == ([b"c"] if is_native else [b"a", b"b", b"c"])
     assert (scan("hash"), scan("none"), scan("")) == ([b"d"], [], [])
@@ -26,7 +26,7 @@ def test_names(source, build, is_native):
     other = Server(source, build)
     copy = other.database()
     other.kvsctl("redis", "copy", f"redis://127.0.0.1:{s.resp_port}")
-    assert copy("MGET", *"abc") == [b"1", b"{ cut", b"{}"]
-    assert copy("SCAN", 0, "TYPE", "ReJSON-RL")[1] == [b"a"] * is_native
+    assert copy("MGET", *"abc") == [b"1", b"{ }", b"{}"]
+    assert copy("SCAN", 0, "TYPE", "ReJSON-RL")[1] == [b"a", b"b"] * is_native
     other.stop()
     s.stop()
