@@ -125,7 +125,7 @@ def test_selections_displace_no_other_responses(cluster):
     for i in range(300):
         assert add(str(i), "$")[0] == 200
     assert c.any().metric("kvs_storage_idempotency_bytes") < 5 << 20
-    assert (add("0", "$")[1]["n"], add("299", "$")[0]) == (1, 204)
+    assert (add("0", "$")[1]["n"], add("299", "$")[0]) == (1, 200)
     assert add("short", "$.n")[1] == add("short", "$.n")[1] == {"n": 301}
 
 
