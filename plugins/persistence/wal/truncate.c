@@ -23,7 +23,8 @@
  *
  * A reset has three steps. First an entry with the flag is written, which makes the records void.
  * Then the snapshots are removed. Finally the entry is written without the flag. If the server
- * restarts in between, recovery completes the reset. An entry is removed when the segments that it
+ * restarts in between, recovery completes the reset. If the disk is full then, the last step
+ * follows before the next write that finds room. An entry is removed when the segments that it
  * refers to are gone. */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -39,6 +40,7 @@
 struct voided {
     uint64_t stream, offset, number, seq;
     uint32_t flags;
+    uint32_t is_done; /* only in memory: the reset lacks nothing but its last step */
 };
 
 enum void_kind { VOID_TRUNCATE, VOID_RESET_BEGIN, VOID_RESET_END };
@@ -183,6 +185,7 @@ static int list_read(struct wal *w, const struct kvs_buf *bytes, struct kvs_erro
         v->number = kvs_read_u64(&from);
         v->seq = kvs_read_u64(&from);
         v->flags = kvs_read_u32(&from);
+        v->is_done = 0;
     }
     qsort(w->voids, count, sizeof *w->voids, by_stream);
     return 0;
@@ -201,10 +204,20 @@ static int resets_finish(struct wal *w, struct kvs_error *err)
             rc = any ? 0 : fs->sync_dir(fs->ctx, "journal", err);
             rc = rc != 0 ? rc : snapshots_remove(w, w->voids[i].stream, err);
             w->voids[i].flags = 0;
+            w->voids[i].is_done = 1;
             any = 1;
         }
     }
-    return rc != 0 || !any ? rc : voids_write(w, err);
+    if (rc != 0 || !any) {
+        return rc;
+    }
+    rc = voids_write(w, err);
+    /* As long as the file has the flag, a start would remove a new snapshot, so none is made. */
+    w->owes_voids = rc == KVS_ENOSPC;
+    for (size_t i = 0; i < w->void_size && w->owes_voids; i++) {
+        w->voids[i].flags |= w->voids[i].is_done ? VOID_RESET : 0;
+    }
+    return w->owes_voids ? 0 : rc;
 }
 
 int voids_read(struct wal *w, struct kvs_error *err)
@@ -357,7 +370,8 @@ int voids_commit(struct wal *w, struct kvs_task *first, struct kvs_error *err)
     }
     for (size_t i = 0; i < w->void_size; i++) {
         if (!outlived(w, &w->voids[i])) {
-            list[count++] = w->voids[i];
+            list[count] = w->voids[i];
+            list[count++].flags &= w->voids[i].is_done ? ~VOID_RESET : ~0u;
         }
     }
     for (struct kvs_task *t = first; t != NULL; t = t->next) {
@@ -366,6 +380,7 @@ int voids_commit(struct wal *w, struct kvs_task *first, struct kvs_error *err)
     rc = count > VOIDS_MAX ? kvs_err(err, KVS_ENOSPC, "'journal/" VOIDS_NAME "' would be too long")
                            : list_write(w, list, count, &named, err);
     if (rc == 0) {
+        w->owes_voids = 0;
         voids_adopt(w, first, list, count, cap);
         damage_end(w, first);
         return 0;

@@ -304,7 +304,8 @@ struct wal {
     /* [void_cap]; guarded by: read_lock, changed only by the journal thread. */
     struct voided *voids;
     size_t void_size, void_cap;
-    uint8_t *scratch; /* [scratch_size]; used only by the reading thread */
+    uint32_t owes_voids; /* recovery has found no room to write the end of a reset */
+    uint8_t *scratch;    /* [scratch_size]; used only by the reading thread */
     size_t scratch_size;
     struct detail details[2];
 

@@ -386,8 +386,12 @@ static int group_commit(struct wal *w, struct group *g)
 {
     struct kvs_error err = {0};
     int is_void = append_is_void(g->list.head);
-    int rc;
+    int rc = w->owes_voids && !is_void ? voids_commit(w, NULL, &err) : 0;
 
+    if (rc != 0 && rc != KVS_ENOSPC && rc != KVS_ENOMEM) {
+        writer_fail(w, &err);
+        return KVS_EFAILED;
+    }
     do {
         rc = is_void ? voids_commit(w, g->list.head, &err) : group_write(w, g, &err);
     } while (is_void && rc == KVS_ENOSPC && history_shed(w));

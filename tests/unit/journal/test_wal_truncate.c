@@ -398,6 +398,39 @@ static void test_wal_truncate__power_cuts_in_a_reset__whole_or_not_at_all(void *
     assert_true(outcome[0] > 50 && outcome[1] > 50);
 }
 
+/* The server stops within a reset, and starts on a full disk. It recovers, and when there is room
+ * again, the stream gets a snapshot that the next start keeps. */
+static void test_wal_truncate__reset_found_on_a_full_disk__ends_later(void **state)
+{
+    uint32_t postponed = 0;
+
+    (void)state;
+    for (uint64_t n = 1; n <= 14; n++) {
+        struct world *w = wal_new(&WAL_ALWAYS, n, 1);
+
+        w->tolerant = 1;
+        put_ok(w, 0, 100);
+        assert_int_equal(snapshot_write(w, 0, "none"), 0);
+        kvs_mock_fail_io(w->mock, n, 0, KVS_EIO);
+        (void)world_reset(w, 0, 9);
+        world_stop(w);
+        kvs_mock_fail_io(w->mock, 0, 0, 0);
+        kvs_mock_disk_limit(w->mock, 1);
+        wal_again(w);
+        kvs_mock_disk_limit(w->mock, 0);
+        if (!w->got_snapshot[0].there) {
+            postponed += snapshot_write(w, 0, "none") == KVS_ECONFLICT;
+            w->pending[0] = 0;
+        }
+        put_ok(w, 0, 100);
+        assert_int_equal(snapshot_write(w, 0, "none"), 0);
+        crash_and_read(w, n);
+        assert_true(w->got_snapshot[0].there);
+        wal_end(w);
+    }
+    assert_true(postponed > 0);
+}
+
 /* Refused before recovery and after the stop. Those in progress are answered. */
 static void test_wal_truncate__states__refused_or_answered(void **state)
 {
@@ -474,6 +507,7 @@ int main(void)
         cmocka_unit_test(test_wal_truncate__disk_full__nothing_is_void),
         cmocka_unit_test(test_wal_truncate__reset_cannot_remove__refuses_snapshots),
         cmocka_unit_test(test_wal_truncate__power_cuts_in_a_reset__whole_or_not_at_all),
+        cmocka_unit_test(test_wal_truncate__reset_found_on_a_full_disk__ends_later),
         cmocka_unit_test(test_wal_truncate__states__refused_or_answered),
         cmocka_unit_test(test_wal_truncate__list_damaged__refused),
     };
