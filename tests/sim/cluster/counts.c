@@ -53,7 +53,9 @@ struct counts {
     uint32_t batch_count;
     uint32_t added[COUNTERS];
     uint8_t is_given[COUNTERS][ADDS_MAX];
-    uint32_t has_answer;
+    uint32_t has_table;
+    /* By counter, because the answer about one may arrive while the next is asked for. */
+    uint32_t is_put[COUNTERS], is_judged[COUNTERS];
 };
 
 static void sum_take(struct sent *b, uint32_t i, const json_t *result)
@@ -158,12 +160,18 @@ void counts_send_large(struct world *w, uint32_t node)
 
 static void on_created(struct exchange *x, int rc)
 {
-    ((struct counts *)x->arg)->has_answer = rc == 0 && (x->status == 201 || x->status == 409);
+    ((struct counts *)x->arg)->has_table = rc == 0 && (x->status == 201 || x->status == 409);
+}
+
+static uint32_t counter_named(const char *key)
+{
+    return (uint32_t)(key[1] - '0');
 }
 
 static void on_put(struct exchange *x, int rc)
 {
-    ((struct counts *)x->arg)->has_answer |= rc == 0 && (x->status == 201 || x->status == 412);
+    ((struct counts *)x->arg)->is_put[counter_named(x->params[3])] |=
+        rc == 0 && (x->status == 201 || x->status == 412);
 }
 
 /* Returns a text that lasts as long as the world. */
@@ -186,7 +194,7 @@ static void documents_put(struct world *w)
             PARAMS("table", "counts", "key", numbered("c", i, ""), "If-None-Match", "*");
         const char *value = numbered("{\"id\":\"c", i, "\",\"n\":0}");
 
-        for (w->counts->has_answer = 0; !w->counts->has_answer; world_run(w, 200)) {
+        for (; !w->counts->is_put[i]; world_run(w, 200)) {
             wire_ask(w, world_server(w), "items.put", params, value, "application/json", on_put,
                      w->counts);
         }
@@ -200,7 +208,7 @@ void counts_begin(struct world *w)
 
     all->world = w;
     table_spec(w, "counts", w->conf->queries ? INDEX : "", spec, 256);
-    while (!all->has_answer) {
+    while (!all->has_table) {
         wire_ask(w, 0, "tables.create", NULL, spec, "application/json", on_created, all);
         world_run(w, 500);
     }
@@ -214,7 +222,7 @@ void counts_begin(struct world *w)
 static void on_counter(struct exchange *x, int rc)
 {
     struct counts *all = x->arg;
-    uint32_t counter = (uint32_t)(x->params[3][1] - '0');
+    uint32_t counter = counter_named(x->params[3]);
     uint64_t value = 0;
 
     if (rc != 0 || (x->status != 200 && x->status != 404)) {
@@ -225,7 +233,7 @@ static void on_counter(struct exchange *x, int rc)
         world_fail(x->world, "c%u is %" PRIu64 " after %u adds", counter, value,
                    all->added[counter]);
     }
-    all->has_answer = 1;
+    all->is_judged[counter] = 1;
 }
 
 static void on_found(struct exchange *x, int rc)
@@ -237,7 +245,7 @@ static void on_found(struct exchange *x, int rc)
         world_fail(x->world, "%s is not indexed with its %s adds: %.*s", x->params[5], x->params[7],
                    (int)x->reply.len, x->reply.ptr);
     }
-    ((struct counts *)x->arg)->has_answer = 1;
+    ((struct counts *)x->arg)->is_judged[counter_named(x->params[5])] = 1;
 }
 
 static void counter_ask(struct world *w, uint32_t i)
@@ -272,7 +280,7 @@ void counts_judge(struct world *w)
         }
     }
     for (uint32_t i = 0; i < COUNTERS; i++) {
-        for (all->has_answer = 0; !all->has_answer; world_run(w, 50)) {
+        for (; !all->is_judged[i]; world_run(w, 50)) {
             counter_ask(w, i);
         }
     }
