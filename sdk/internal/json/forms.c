@@ -108,7 +108,7 @@ static enum forms_outcome failure_of(const struct arena_job *a, struct forms_res
         return FORMS_MISFIT;
     }
     if (begins_with(a->job.error, TOO_DEEP)) {
-        ret->detail = "the result of the patch would have more than 128 levels";
+        ret->detail = "the result of the patch would have more than 1,024 levels";
         return FORMS_MISFIT;
     }
     if (begins_with(a->job.error, OVERSIZE)) {
@@ -128,8 +128,7 @@ static enum forms_outcome apply_without_json(const struct parsed_forms *p, struc
         return FORMS_UNMATCHED;
     }
     if (p->patch.ptr != NULL) {
-        ret->detail = "the value of the item is not JSON, or has more than 128 levels, so it "
-                      "cannot be patched";
+        ret->detail = "the value of the item is not JSON, so it cannot be patched";
         return FORMS_MISFIT;
     }
     return FORMS_DONE;

@@ -98,13 +98,22 @@ static uint32_t members_check(struct check *k, uint32_t depth)
     return count;
 }
 
+/* Filters and patches take every document that a put accepts. */
+static uint32_t depth_max(const struct job *j)
+{
+    if (j->dialect == STRICT) {
+        return KVS_JSON_DOCUMENT_DEPTH_MAX;
+    }
+    return j->dialect == PLAIN ? PLAIN_DEPTH_MAX : DEPTH_MAX;
+}
+
 static int container_check(struct check *k, int is_object, uint32_t depth)
 {
     const char *from = k->reader.at - 1;
     struct kvs_slice *span = span_at(k->job, from);
     uint32_t count = 0;
 
-    if (depth > (k->job->dialect == PLAIN ? PLAIN_DEPTH_MAX : DEPTH_MAX)) {
+    if (depth > depth_max(k->job)) {
         return job_refuse(k->job, TOO_DEEP);
     }
     k->depth = depth > k->depth ? depth : k->depth;

@@ -317,8 +317,11 @@ static void test_patch__that_nests_too_deeply__does_not_fit(void **state)
 {
     struct fixture *f = *state;
 
-    repeat(&f->value, "[", 128);
-    repeat(&f->value, "]", 128);
+    repeat(&f->value, "[", KVS_JSON_DOCUMENT_DEPTH_MAX);
+    repeat(&f->value, "]", KVS_JSON_DOCUMENT_DEPTH_MAX);
+    assert_int_equal(
+        run(f, (struct forms){.where = kvs_slice_str("@[0][0]")}, kvs_buf_slice(&f->value)),
+        FORMS_DONE);
     assert_int_equal(run(f, operations(kvs_slice_str("[]")), kvs_buf_slice(&f->value)), FORMS_DONE);
     assert_int_equal(run(f, operations(quoted(f, "[{`op`:`copy`,`from`:``,`path`:`/-`}]")),
                          kvs_buf_slice(&f->value)),
