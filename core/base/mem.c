@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/budget.h"
 #include "base/mem.h"
 #include "base/pages.h"
 
@@ -254,6 +255,7 @@ const struct kvs_host *kvs__mem_host(void)
         .realloc = host_realloc,
         .free = host_free,
         .alloc_or_abort = host_alloc_or_abort,
+        .budget = &kvs__budget,
     };
 
     return &host;

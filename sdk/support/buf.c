@@ -7,7 +7,7 @@
 
 #include "kvs/support.h"
 
-#define BUF_HUGE_SIZE  (32u << 20)
+#define BUF_HUGE_SIZE  (4u << 20)
 #define BUF_HUGE_SPARE (1u << 20)
 #define BUF_CAP_MIN    256u
 

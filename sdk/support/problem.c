@@ -6,6 +6,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "kvs/budget.h"
 #include "kvs/method.h"
 #include "kvs/support.h"
 
@@ -136,12 +137,35 @@ static int is_write(const struct kvs_request *req)
                                      req->verb == KVS_VERB_DELETE || req->verb == KVS_VERB_PATCH;
 }
 
+/* An allocation that the budget has refused fails like any other. This tells the client the cause,
+ * and returns the detail for that, or NULL. */
+static const char *lack_explain(const struct kvs_request *req, struct kvs_problem *p)
+{
+    const struct kvs_budget *budget = req->arena.host->budget;
+    int is_no_memory = p->status == 507 && strcmp(p->code, "no_memory") == 0;
+    uint32_t lack = is_no_memory && budget != NULL ? budget->lack() : KVS_LACK_NONE;
+
+    if (lack == KVS_LACK_PASSING) {
+        p->status = 503;
+        p->code = "busy";
+        p->retry_after_ms = 100;
+        return KVS_DETAIL_NO_ROOM;
+    }
+    if (lack == KVS_LACK_LASTING) {
+        p->code = "memory_limit";
+        return "this request needs more memory than the server has left: send or read less at a "
+               "time, or raise memory_limit";
+    }
+    return NULL;
+}
+
 static void problem_set(struct kvs_request *req, struct kvs_problem p, const char *detail_fmt,
                         va_list args) KVS_PRINTF(3, 0);
 
 static void problem_set(struct kvs_request *req, struct kvs_problem p, const char *detail_fmt,
                         va_list args)
 {
+    const char *lack = lack_explain(req, &p);
     char detail[512];
 
     if (vsnprintf(detail, sizeof detail, detail_fmt, args) < 0) {
@@ -154,8 +178,8 @@ static void problem_set(struct kvs_request *req, struct kvs_problem p, const cha
     }
     req->response.status = p.status;
     req->response.content_type = "application/problem+json";
-    req->response.body =
-        kvs_problem_json(&req->arena, &p, req->id[0] != '\0' ? req->id : NULL, detail);
+    req->response.body = kvs_problem_json(&req->arena, &p, req->id[0] != '\0' ? req->id : NULL,
+                                          lack != NULL ? lack : detail);
     if (req->response.body.ptr == NULL) {
         req->response.status = 507;
         req->response.body = kvs_slice_str(NO_MEMORY_TEXTS[p.outcome & 3]);

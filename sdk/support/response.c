@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * Sets responses; see kvs/method.h. */
+#include "kvs/budget.h"
 #include "kvs/method.h"
 #include "kvs/support.h"
 
@@ -21,6 +22,26 @@ void kvs_respond(struct kvs_request *req, uint32_t status, const char *type, str
     req->response.body = body;
 }
 
+const struct kvs_host *kvs_output_memory(const struct kvs_host *host, const struct kvs_request *req)
+{
+    if (host->budget == NULL) {
+        return host;
+    }
+    return (req->flags & KVS_REQUEST_FIRST) != 0 ? host->budget->output_first
+                                                 : host->budget->output;
+}
+
+void kvs_buf_count(struct kvs_buf *b)
+{
+    const struct kvs_budget *budget = b->cap < KVS_BUDGET_SMALL ? NULL : b->host->budget;
+
+    if (budget != NULL && b->host != budget->output && b->host != budget->output_first) {
+        budget->count(KVS_FOR_INPUT, b->host == budget->input ? b->cap : 0, 0);
+        budget->count(KVS_FOR_OUTPUT, 0, b->cap);
+        b->host = budget->output;
+    }
+}
+
 static void body_free(void *arg)
 {
     kvs_buf_fini(arg);
@@ -39,6 +60,10 @@ void kvs_respond_buf(struct kvs_request *req, uint32_t status, const char *type,
     b = kvs_arena_xcalloc(&req->arena, sizeof *b);
     *b = *take_body;
     kvs_buf_init(take_body, take_body->host, take_body->tag);
+    /* What servers exchange for themselves, such as the log, has limits of its own. */
+    if (req->method == NULL || req->method->access != KVS_ACCESS_PEER) {
+        kvs_buf_count(b);
+    }
     kvs_respond(req, status, type, kvs_buf_slice(b));
     req->response.body_free = body_free;
     req->response.body_arg = b;

@@ -29,6 +29,7 @@
 
 #include "../lengths.h"
 #include "../total.h"
+#include "kvs/budget.h"
 #include "kvs/names.h"
 #include "kvs/support.h"
 #include "kvs/tls.h"
@@ -375,6 +376,8 @@ struct stream {
     struct kvs_arena arena;
     struct message in;
     size_t held, owed; /* bytes of this request that link->held and link->owed include */
+    struct kvs_reservation for_message, for_reply;
+    uint64_t moved, moved_ns; /* a sum that changes as bytes are sent or arrive, and when it did */
     /* The request headers. */
     uint32_t is_post, is_grpc, is_encoded, header_bytes;
     uint32_t metadata_count;
@@ -389,6 +392,7 @@ struct stream {
     /* The host has accepted a request of this stream, so further ones are allowed while
      * draining. */
     uint32_t begun;
+    uint32_t is_shed;      /* it was reset, because it has stalled */
     uint32_t is_scheduled; /* it is in hub->scheduled */
     /* The response. */
     struct kvs_buf out;

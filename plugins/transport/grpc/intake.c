@@ -6,6 +6,8 @@
 
 /* Bodies up to this size are accepted however much memory others use. */
 #define BODY_SMALL (64u << 10)
+/* A client may leave a page of a list unread for as long as it likes. */
+#define UNREAD_PAGE_MAX (512u << 10)
 
 /* ---- the request on its way in --------------------------------------------------------------- */
 
@@ -129,6 +131,21 @@ static int link_is_full(const struct stream *st, size_t more)
     return st->link->held + more > 2 * link_budget(st);
 }
 
+/* Reserves the announced size of a message, as soon as that is known. A public one is unpacked into
+ * a copy, and a batch becomes JSON besides. Returns 0 if there is no room. */
+static int message_reserve(struct stream *st)
+{
+    const struct kvs_host *host = st->hub->grpc->host;
+    int is_peer = st->rpc->serve == peer_serve;
+    uint64_t bytes = (uint64_t)st->in.size * (is_peer ? 1 : st->rpc->list == NULL ? 2 : 3);
+
+    if (st->in.complete || bytes == st->for_message.bytes ||
+        (is_peer && bytes <= KVS_PEER_BODY_SMALL)) {
+        return 1;
+    }
+    return kvs_reserve(host, &st->for_message, bytes, 0) == KVS_LACK_NONE;
+}
+
 /* Takes the next bytes of a request. If the request has a single message, it is handled when the
  * client has sent everything. If it has many (rpc->many), each is handled when it is complete. */
 static int take_messages(struct stream *st, struct kvs_slice bytes)
@@ -155,7 +172,7 @@ static int take_messages(struct stream *st, struct kvs_slice bytes)
         }
     }
     stream_hold(st, st->in.len);
-    return rc;
+    return rc == 0 && !message_reserve(st) ? KVS_ETOOMANY : rc;
 }
 
 static void refuse_message(struct stream *st, int rc)
@@ -376,10 +393,51 @@ static void check_asking(struct stream *st, uint64_t now)
 
 /* Ends requests that do not arrive in time or get no response, and those that the client continues
  * to send after the response. */
+/* Whether the stream has held much memory for too long without any progress. */
+static int stream_stalls(struct stream *st, uint64_t now)
+{
+    uint64_t unsent = st->out.len - st->out_at + st->body.len - st->body_at;
+    uint64_t moved = st->in.len + st->out_at + st->body_at + st->count;
+    int is_peer = st->rpc != NULL && st->rpc->serve == peer_serve;
+    int is_arriving = !st->in.complete && st->for_message.bytes > KVS_STALL_SIZE;
+    uint64_t limit_ms = is_peer ? KVS_PEER_STALL_MS : KVS_STALL_MS;
+
+    if (moved != st->moved || (unsent <= UNREAD_PAGE_MAX && !is_arriving) ||
+        (is_peer && !is_arriving && !st->req.forwarded)) {
+        st->moved = moved;
+        st->moved_ns = now;
+    }
+    return (now - st->moved_ns) / 1000000u > limit_ms &&
+           (is_peer || kvs_memory_is_short(st->hub->grpc->host));
+}
+
+/* Ends the streams whose memory others need. Returns 0 if that takes the whole connection, because
+ * not even the reset can be sent. */
+static int stalled_shed(struct link *l, uint64_t now)
+{
+    for (struct stream *st = LIST_FIRST(&l->streams); st != NULL; st = LIST_NEXT(st, others)) {
+        if (st->id == 0 || st->output == OUTPUT_CLOSED || !stream_stalls(st, now)) {
+            continue;
+        }
+        if (st->is_shed) {
+            link_close(l, "it does not read its responses");
+            return 0;
+        }
+        st->is_shed = 1;
+        (void)nghttp2_submit_rst_stream(l->h2, NGHTTP2_FLAG_NONE, st->id,
+                                        NGHTTP2_ENHANCE_YOUR_CALM);
+        link_touch(l);
+    }
+    return 1;
+}
+
 void server_sweep(struct link *l, uint64_t now)
 {
     uint64_t timeout_ns = l->hub->grpc->conf->request_timeout_ms * 1000000u;
 
+    if (!stalled_shed(l, now)) {
+        return;
+    }
     for (struct stream *st = LIST_FIRST(&l->streams); st != NULL; st = LIST_NEXT(st, others)) {
         if (stream_is_asking(st) && !stream_is_ended(st)) {
             check_asking(st, now);

@@ -640,6 +640,9 @@ void hub_sweep(struct hub *hub)
             if (!l->is_client) {
                 server_sweep(l, now);
             }
+            if (l->state == LINK_DEAD) {
+                continue;
+            }
             if (l->used || !is_idle(l)) {
                 l->used = 0;
                 l->used_ns = now;

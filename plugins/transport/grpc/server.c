@@ -45,7 +45,8 @@ struct stream *stream_new(struct link *l, int32_t id)
     st->hub = hub;
     st->link = l;
     st->id = id;
-    st->since_ns = l->heard_ns;
+    st->since_ns = st->moved_ns = l->heard_ns;
+    st->for_reply.use = KVS_FOR_OUTPUT;
     kvs_arena_init(&st->arena, host, st->first, sizeof st->first);
     kvs_arena_init(&st->req.arena, host, st->second, sizeof st->second);
     kvs_buf_init(&st->out, host, &grpc_memory);
@@ -82,6 +83,8 @@ static void stream_free(struct stream *st)
     kvs_buf_fini(&st->out);
     kvs_buf_fini(&st->cursor);
     message_clear(&st->in, host);
+    kvs_reserve_anyway(host, &st->for_message, 0);
+    kvs_reserve_anyway(host, &st->for_reply, 0);
     if (hub->spare_count < SPARE_MAX && !hub->stopped) {
         st->next = hub->spare;
         hub->spare = st;
@@ -288,6 +291,7 @@ void stream_owe(struct stream *st, size_t size)
 {
     st->link->owed += size - st->owed;
     st->owed = size;
+    kvs_reserve_anyway(st->hub->grpc->host, &st->for_reply, st->out.len);
 }
 
 /* Hands the response to nghttp2; `to` is OUTPUT_SENDING or OUTPUT_ENDED. */
@@ -368,13 +372,14 @@ void stream_end_well(struct stream *st)
 
 void stream_answered(struct stream *st)
 {
-    kvs_buf_clear(&st->out);
+    (st->out.cap > LARGE_ANSWER ? kvs_buf_fini : kvs_buf_clear)(&st->out);
     st->out_at = st->body_at = 0;
     st->body = kvs_slice(NULL, 0);
     stream_owe(st, 0);
     if (!st->busy && st->in.complete) { /* otherwise st->in belongs to the next message */
         body_clear(st);
         message_next(&st->in, st->hub->grpc->host);
+        kvs_reserve_anyway(st->hub->grpc->host, &st->for_message, 0);
         stream_hold(st, 0);
     }
 }

@@ -70,7 +70,9 @@ void body_reserve(struct exchange *x, size_t n)
     while (cap - x->body_len < n) {
         cap *= 2;
     }
-    grown = kvs_arena_alloc(&x->req.arena, cap);
+    x->heard_ns = x->server->now_ns;
+    grown = x->peer && cap <= KVS_PEER_BODY_SMALL ? kvs_arena_alloc(&x->req.arena, cap)
+                                                  : kvs_arena_reserve(&x->req.arena, cap, 0);
     if (grown == NULL) {
         exchange_refuse(x,
                         &(struct kvs_problem){.status = 507, .code = "no_memory", .retryable = 1},
@@ -113,6 +115,7 @@ void body_take(struct exchange *x, const char *data, size_t n)
     if (x->state == EXCHANGE_BODY) {
         memcpy(x->body + x->body_len, data, n);
         x->body_len += n;
+        x->heard_ns = x->server->now_ns;
         total_add(&x->server->rest->bodies, &x->server->bodies, n);
     }
 }

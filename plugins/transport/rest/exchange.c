@@ -448,7 +448,7 @@ static int piece_taken(struct exchange *x)
     }
     exchange_move(x, EXCHANGE_BODY);
     body_drop(x);
-    x->connection->since_ns = x->server->now_ns;
+    x->connection->since_ns = x->heard_ns = x->server->now_ns;
     return 1;
 }
 

@@ -97,9 +97,26 @@ uint64_t server_patience_ms(const struct server *s)
 {
     uint64_t limit_ms = s->rest->conf->request_timeout_ms;
     int pressed = atomic_load_explicit(&s->rest->unsent, memory_order_relaxed) >
-                  s->rest->conf->answers_size_max / 2;
+                      s->rest->conf->answers_size_max / 2 ||
+                  kvs_memory_is_short(s->rest->host);
 
     return pressed && limit_ms > PRESSED_MS ? PRESSED_MS : limit_ms;
+}
+
+/* Whether a client has stopped sending a body whose memory other requests need. */
+static int upload_stalls(const struct exchange *x, uint64_t now)
+{
+    return x->body_cap > KVS_STALL_SIZE && now > x->heard_ns + KVS_STALL_MS * UINT64_C(1000000) &&
+           kvs_memory_is_short(x->server->rest->host);
+}
+
+/* The time after which moves_on is asked. It needs two checks to see that nothing moves. */
+static uint64_t patience_for(const struct exchange *x)
+{
+    uint64_t patience_ms = server_patience_ms(x->server);
+    int is_relayed = x->req.forwarded && x->req.response.body.len > KVS_STALL_SIZE;
+
+    return is_relayed && patience_ms > KVS_PEER_STALL_MS / 2 ? KVS_PEER_STALL_MS / 2 : patience_ms;
 }
 
 /* Checks a request that its service is working on. */
@@ -131,8 +148,9 @@ static int overdue(struct server *s, struct connection *c, uint64_t now)
         return age_ms > conf->idle_timeout_ms || ended(c);
     }
     switch (c->active->state) {
-    case EXCHANGE_HEAD:
     case EXCHANGE_BODY:
+        return age_ms > conf->request_timeout_ms || ended(c) || upload_stalls(c->active, now);
+    case EXCHANGE_HEAD:
     case EXCHANGE_REFUSED:
         return age_ms > conf->request_timeout_ms || ended(c);
     case EXCHANGE_SERVING:
@@ -141,7 +159,7 @@ static int overdue(struct server *s, struct connection *c, uint64_t now)
     case EXCHANGE_LATE:
         break;
     case EXCHANGE_ANSWERED:
-        if (age_ms > server_patience_ms(s)) {
+        if (age_ms > patience_for(c->active)) {
             if (!moves_on(c)) {
                 return 1;
             }

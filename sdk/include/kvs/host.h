@@ -426,6 +426,8 @@ struct kvs_host {
     /* Calls fn with the patterns of each token and grant that is limited to some tables, in the
      * form of kvs_request.tables. Expired tokens count, too. Only on event loops. May be NULL. */
     void (*tables_each)(void *ctx, void (*fn)(void *arg, const char *tables), void *arg);
+    /* The memory of requests in progress; see kvs/budget.h. May be NULL. */
+    const struct kvs_budget *budget;
 };
 
 /* ---- wrappers -------------------------------------------------------------------------------- */

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-foreach(name mem router host_memory)
+foreach(name mem budget router host_memory)
   kvs_test(NAME test_${name} LABEL unit SOURCES ${KVS_AREA_DIR}/test_${name}.c LINK kvs-core)
 endforeach()
 target_compile_definitions(test_host_memory PRIVATE _GNU_SOURCE)

@@ -48,8 +48,16 @@ static void test_ask__each_purpose_at_each_mark(void **state)
         {{.all = LIMIT}, 100, FOR_WRITE, GRANTED},
         {{.all = LIMIT + 1}, 100, FOR_WRITE, ONLY_SMALLER},
         {{.all = MIB(1120)}, 100, FOR_WRITE, REFUSED},
-        {{.all = LIMIT}, MIB(80), FOR_WRITE, GRANTED},
-        {{.all = LIMIT}, MIB(81), FOR_WRITE, REFUSED},
+        /* The allocator takes 60 MiB of what is left below the ceiling. */
+        {{.all = LIMIT}, MIB(50), FOR_WRITE, GRANTED},
+        {{.all = LIMIT}, MIB(51), FOR_WRITE, REFUSED},
+        /* Near the limit, a large write or a further slice waits for the commits of others. */
+        {{.all = MIB(900), .leaving = MIB(2)}, MIB(10), FOR_WRITE, GRANTED},
+        {{.all = MIB(950), .leaving = MIB(2)}, MIB(10), FOR_WRITE, WAIT},
+        {{.all = MIB(950), .leaving = MIB(2)}, 0, FOR_GROWTH, GRANTED},
+        {{.all = MIB(1020), .leaving = MIB(2)}, 0, FOR_GROWTH, WAIT},
+        {{.all = MIB(1020)}, 0, FOR_GROWTH, GRANTED},
+        {{.all = MIB(1021)}, 0, FOR_GROWTH, REFUSED},
         /* What is being freed or forgotten does not refuse a write, within the overdraft. */
         {{.all = MIB(1000), .leaving = MIB(40)}, 100, FOR_WRITE, GRANTED},
         {{.all = MIB(1081), .leaving = MIB(500)}, 100, FOR_WRITE, ONLY_SMALLER},
@@ -145,7 +153,7 @@ static void test_reserve__up_to_the_ceiling__leaves_room_to_others(void **state)
     struct account a = {.limit = LIMIT};
 
     (void)state;
-    hold(&a, (struct holding){.all = MIB(900)});
+    hold(&a, (struct holding){.all = MIB(900), .cached = MIB(100)});
     account_claim(&a, (int64_t)MIB(20));
     assert_true(account_reserve(&a, MIB(150), 0));
     assert_false(account_reserve(&a, MIB(51), 0));

@@ -475,12 +475,12 @@ static void answer_page(const struct route *r, const struct backup *b)
     const char *next = b->ended ? NULL : cursor_text(r, b);
     struct kvs_buf copy;
 
-    kvs_buf_init(&copy, r->svc->host, &backup_memory);
+    kvs_buf_init(&copy, kvs_output_memory(r->svc->host, r->req), &backup_memory);
     if (b->page_end > b->page_begin) {
         kvs_buf_append(&copy, b->lines.ptr + b->page_begin, b->page_end - b->page_begin);
     }
     kvs_respond_buf(r->req, 200, NDJSON, &copy);
-    if (next != NULL) {
+    if (next != NULL && r->req->response.status == 200) {
         kvs_response_header(r->req, "KVS-Next", next);
     }
 }
@@ -534,7 +534,7 @@ static void page(struct route *r, const struct table *t, struct partition *p)
         answer_ended(r);
     } else {
         answer_page(r, b);
-        if (takes_too_much(part, 2)) {
+        if (r->req->response.status == 200 && takes_too_much(part, 2)) {
             page_release(part);
         }
     }

@@ -69,6 +69,7 @@ struct batch_loop {
      * have written, and that are not acknowledged yet, exceed BATCH_PATCHED_MAX. */
     int64_t patched_bytes;
     uint32_t is_paused;
+    struct kvs_reservation results; /* the values that its groups have read */
 };
 
 struct batch_request {
@@ -89,9 +90,10 @@ struct batch_request {
     enum verdict verdict; /* of admit_together, for the groups on this server */
     uint64_t max_value_bytes, hash; /* hash: hash of all operations */
     uint64_t former_hash;
-    uint64_t max_bytes;       /* maximum size of the response */
-    _Atomic int64_t room;     /* bytes of max_bytes left for the values of gets */
-    struct write_batch claim; /* claims the idempotency key before the groups are sent */
+    uint64_t max_bytes;              /* maximum size of the response */
+    _Atomic int64_t room;            /* bytes of max_bytes left for the values of gets */
+    _Atomic uint64_t reserved_bytes; /* the sum of the reservations of its loops */
+    struct write_batch claim;        /* claims the idempotency key before the groups are sent */
     struct kvs_task claim_task;
     uint32_t home;
     struct gather gather;
@@ -100,6 +102,13 @@ struct batch_request {
     struct kvs_buf out;      /* the response */
     uint32_t rendered;       /* number of results written to `out` */
 };
+
+/* Allocates memory for the operations, if the server has room for it. A transport may have made
+ * copies of the body, which belong to the same request. */
+static inline void *batch_alloc(struct batch_request *b, size_t size)
+{
+    return kvs_arena_reserve(&b->req->arena, size, 2 * b->req->body.len);
+}
 
 /* Calls `run` in the next round of this loop. */
 void batch_later(struct batch_request *b, void (*run)(struct kvs_task *task));

@@ -272,6 +272,16 @@ static void render_on(struct kvs_task *task)
     complete(b);
 }
 
+/* A buffer that grows is copied each time, which would need more memory than was reserved. */
+static void out_size(struct batch_request *b)
+{
+    uint64_t values = b->max_bytes - (uint64_t)atomic_load(&b->room);
+
+    if (values > BATCH_SLICE_SIZE) {
+        (void)kvs_buf_reserve(&b->out, result_bytes(values) - values + BATCH_SLICE_SIZE);
+    }
+}
+
 void batch_answer(struct batch_request *b)
 {
     if (outcome_of(b) != KVS_OUTCOME_NOT_APPLIED) {
@@ -282,6 +292,7 @@ void batch_answer(struct batch_request *b)
         return;
     }
     kvs_buf_init(&b->out, b->svc->host, &batch_memory);
+    out_size(b);
     kvs_buf_append_str(&b->out, b->ndjson ? "" : "[");
     render_on(&b->later);
 }

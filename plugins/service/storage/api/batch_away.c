@@ -49,11 +49,26 @@ static int is_replayed(const struct kvs_call *call)
     return i < call->reply_header_count;
 }
 
+/* Returns 0 if there is no room for the results of a group of gets, which then get an error. */
+static int results_reserve(struct group *g, size_t len)
+{
+    const struct kvs_host *host = g->b->svc->host;
+    struct kvs_reservation *r = &g->b->loops[host->loop_current(host->ctx)].results;
+
+    if (share_reserve(host, r, &g->b->reserved_bytes, r->bytes + 2 * len, 0) || !g->wb.reads) {
+        return 1;
+    }
+    for (uint32_t i = 0; i < g->wb.count; i++) {
+        g->wb.ops[i].result = WRITE_BUSY;
+    }
+    return 0;
+}
+
 static void on_answer(struct away *a, int rc)
 {
     struct group *g = KVS_CONTAINER_OF(a, struct group, away);
 
-    if (rc == 0) {
+    if (rc == 0 && results_reserve(g, a->call.reply.len)) {
         g->anew = !g->wb.reads && !is_replayed(&a->call);
         rc = results_take(g, a->call.reply);
     }

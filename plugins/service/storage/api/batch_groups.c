@@ -115,6 +115,7 @@ static void group_init(struct group *g, struct batch_request *b, const struct ta
     g->wb.arena = &g->arena;
     g->wb.room = &b->room;
     g->wb.node_room = &b->svc->gets_room;
+    g->wb.reserved_bytes = &b->reserved_bytes;
     if (b->roots != NULL) {
         g->wb.idempotency_key = kvs_arg(b->req, BATCH_IDEMPOTENCY_KEY);
         g->wb.idempotency_hash = b->hash;
@@ -172,7 +173,7 @@ static int sorting_begin(struct batch_request *b, const struct table *t, struct 
         s->bins[i].at = count;
         count += s->bins[i].count;
     }
-    s->ops = kvs_arena_alloc(arena, (count + 1) * sizeof *s->ops);
+    s->ops = batch_alloc(b, (count + 1) * sizeof *s->ops);
     s->groups = kvs_arena_calloc(arena, (groups + 1) * sizeof *s->groups);
     s->list = kvs_arena_alloc(arena, (b->group_count + groups + 1) * sizeof(struct group *));
     return s->ops == NULL || s->groups == NULL || s->list == NULL ? KVS_ENOMEM : 0;
@@ -209,7 +210,10 @@ int groups_make(struct batch_request *b, const struct table *t)
     struct sorting s;
     int rc = 0;
 
-    b->loops = kvs_arena_alloc(arena, b->svc->host->loop_count * sizeof *b->loops);
+    b->loops = kvs_arena_calloc(arena, b->svc->host->loop_count * sizeof *b->loops);
+    for (uint32_t i = 0; b->loops != NULL && i < b->svc->host->loop_count; i++) {
+        b->loops[i].results.use = KVS_FOR_OUTPUT;
+    }
     if (kvs_arg_given(b->req, BATCH_IDEMPOTENCY_KEY)) {
         b->roots = kvs_arena_calloc(arena, t->root_count * sizeof *b->roots);
         rc = b->roots == NULL   ? KVS_ENOMEM
@@ -302,4 +306,8 @@ void groups_fini(struct batch_request *b)
     for (uint32_t i = 0; i < b->group_count; i++) {
         kvs_arena_fini(&b->groups[i]->arena);
     }
+    for (uint32_t i = 0; i < b->svc->host->loop_count; i++) {
+        kvs_reserve_anyway(b->svc->host, &b->loops[i].results, 0);
+    }
+    atomic_store_explicit(&b->reserved_bytes, 0, memory_order_relaxed);
 }

@@ -499,6 +499,17 @@ static void complete(struct reading *rd)
         table_partition(t, w->partition_key.ptr != NULL ? w->partition_key : w->key);
 }
 
+/* The rest of the body probably has operations of the same size as those so far. */
+static uint32_t capacity_next(const struct reading *rd)
+{
+    const struct batch_request *b = rd->b;
+    uint64_t likely = b->count * b->body.len / (uint64_t)(rd->r.at - b->body.ptr) * 9 / 8;
+    uint64_t capacity = likely > 2 * (uint64_t)b->count ? likely : 2 * (uint64_t)b->count;
+
+    return capacity < KVS_BATCH_OPERATION_COUNT_MAX ? (uint32_t)capacity
+                                                    : KVS_BATCH_OPERATION_COUNT_MAX;
+}
+
 static int operation_new(struct reading *rd)
 {
     struct batch_request *b = rd->b;
@@ -507,8 +518,8 @@ static int operation_new(struct reading *rd)
         return KVS_ETOOMANY;
     }
     if (b->count == rd->capacity) {
-        uint32_t capacity = 2 * rd->capacity;
-        struct operation *ops = kvs_arena_alloc(&b->req->arena, capacity * sizeof *ops);
+        uint32_t capacity = capacity_next(rd);
+        struct operation *ops = batch_alloc(b, capacity * sizeof *ops);
 
         if (ops == NULL) {
             return KVS_ENOMEM;

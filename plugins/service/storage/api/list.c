@@ -18,6 +18,21 @@ static void shares_free(struct list *l)
         kvs_buf_fini(&l->shares[i].rows);
         kvs_buf_fini(&l->shares[i].after);
         kvs_buf_fini(&l->shares[i].asked);
+        kvs_reserve_anyway(l->svc->host, &l->shares[i].memory, 0);
+    }
+}
+
+/* Removes the rows that the merge has passed. */
+static void rows_forget(struct share *sh)
+{
+    size_t passed = (size_t)(sh->next - share_rows(sh));
+    size_t bytes = passed < share_row_count(sh) ? sh->next->position_at : sh->positions.len;
+    struct row *rows = (struct row *)(void *)sh->rows.ptr;
+
+    kvs_buf_drop(&sh->positions, bytes);
+    kvs_buf_drop(&sh->rows, passed * sizeof *rows);
+    for (size_t i = 0; i < share_row_count(sh); i++) {
+        rows[i].position_at -= (uint32_t)bytes;
     }
 }
 
@@ -26,17 +41,20 @@ static void shares_refill(struct list *l, uint32_t short_count)
 {
     gather_begin(&l->gather, l->svc, short_count, answer_list);
     for (struct share *sh = l->shares; sh < l->shares + l->share_count; sh++) {
-        struct kvs_slice last;
+        if (sh->is_short) {
+            struct kvs_slice last = row_position(sh, &share_rows(sh)[share_row_count(sh) - 1]);
 
-        if (!sh->is_short) {
-            continue;
+            kvs_buf_clear(&sh->after);
+            kvs_buf_append(&sh->after, last.ptr, last.len);
+            sh->filled = (struct amount){0};
+            sh->more = 0;
         }
-        last = row_position(sh, &share_rows(sh)[share_row_count(sh) - 1]);
-        kvs_buf_clear(&sh->after);
-        kvs_buf_append(&sh->after, last.ptr, last.len);
-        sh->filled = (struct amount){0};
-        sh->more = 0;
-        kvs_post(l->svc->host, sh->loop, &sh->task);
+        if (list_forgets(l) && share_row_count(sh) > 0) {
+            rows_forget(sh);
+        }
+        if (sh->is_short) {
+            kvs_post(l->svc->host, sh->loop, &sh->task);
+        }
     }
     gather_answered(&l->gather);
 }
@@ -143,7 +161,11 @@ static struct share *share_get(struct list *l, struct share **place, int owner, 
         return sh;
     }
     sh = *place = &l->shares[l->share_count++];
-    *sh = (struct share){.task.run = share_arrives, .list = l, .loop = loop, .owner = owner};
+    *sh = (struct share){.task.run = share_arrives,
+                         .list = l,
+                         .loop = loop,
+                         .owner = owner,
+                         .memory.use = KVS_FOR_OUTPUT};
     kvs_buf_init(&sh->json, host, &list_memory);
     kvs_buf_init(&sh->positions, host, &list_memory);
     kvs_buf_init(&sh->rows, host, &list_memory);
@@ -179,6 +201,7 @@ static int shares_make(struct list *l, const struct table *t)
     }
     for (struct share *sh = l->shares; sh < l->shares + l->share_count; sh++) {
         sh->quota = quota_of(&l->q.page, sh->partition_count, asked);
+        quota_narrow(sh);
         if (sh->owner != OWNER_HERE) {
             sh->peer = away_peer(l->req, &m->nodes[sh->owner]);
         }

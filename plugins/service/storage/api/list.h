@@ -10,7 +10,10 @@
  *
  * A share has a row for each entry that it has passed, whether that matches or not. At first it
  * reads a little more than its part of a page. If the merge runs out of its rows before the page is
- * full, it is asked for more. So the work for a page does not grow with the number of loops. */
+ * full, it is asked for more. So the work for a page does not grow with the number of loops.
+ *
+ * A count needs the positions only to find where its page ends. So its shares read a window of
+ * rows at a time, and forget those that the merge has passed. */
 #ifndef STORAGE_LIST_H
 #define STORAGE_LIST_H
 
@@ -104,6 +107,7 @@ struct share {
     struct kvs_buf json, positions, rows;
     struct kvs_buf after;   /* if not empty, the next round continues after this position */
     const struct row *next; /* for the merge */
+    struct kvs_reservation memory;
 };
 
 struct list {
@@ -114,6 +118,8 @@ struct list {
     uint32_t partition_count;
     struct gather gather;
     uint32_t share_count;
+    struct amount counted;           /* the rows that a count has forgotten */
+    _Atomic uint64_t reserved_bytes; /* by all shares */
     uint32_t away_version;   /* of items.share, if another server has requested the rows; or 0 */
     struct share *shares;    /* [share_count] */
     struct share **of_loops; /* [loop_count]; NULL for a loop that has no partition to read */
@@ -143,6 +149,11 @@ static inline struct kvs_slice row_json(const struct share *sh, const struct row
     return kvs_slice(row->json_len == 0 ? "" : sh->json.ptr + row->json_at, row->json_len);
 }
 
+static inline int list_forgets(const struct list *l)
+{
+    return l->q.counts && l->away_version == 0;
+}
+
 /* The position after which the share continues; ptr is NULL at the beginning of the range. */
 static inline struct kvs_slice share_after(const struct share *sh)
 {
@@ -158,6 +169,8 @@ void list_begin(struct list *l, const struct table *t);
 /* list_share.c. Reads the partitions of this loop. Returns 1 if it has to continue in another
  * round. */
 int share_run(struct share *sh);
+/* Reserves what its rows take, also in the response. If there is no room, it sets no_memory. */
+void share_weigh(struct share *sh);
 
 /* list_page.c */
 struct page_row {
@@ -175,6 +188,8 @@ struct page {
 
 /* The part of `total` that a share with `own` of `all` partitions will most likely not exceed. */
 struct amount quota_of(const struct amount *total, uint32_t own, uint32_t all);
+/* Limits the quota of a share of a count to one window. */
+void quota_narrow(struct share *sh);
 /* Merges the rows of the shares. The caller frees ret->rows, which may have failed. */
 void page_merge(struct list *l, struct page *ret);
 /* Sets the response for a client. */

@@ -67,7 +67,7 @@ static int take_rows(struct share *sh, struct kvs_reader *in, uint32_t count)
     }
     kvs_buf_append(&sh->positions, kvs_read_bytes(in, positions).ptr, positions);
     kvs_buf_append(&sh->json, in->rest.ptr, json);
-    sh->no_memory = sh->rows.failed || sh->positions.failed || sh->json.failed;
+    share_weigh(sh);
     return 0;
 }
 
@@ -190,6 +190,7 @@ void share_respond(struct list *l, const struct page *page)
     for (uint32_t i = 0; i < count; i++) {
         kvs_buf_append(&b, row_json(rows[i].share, rows[i].row).ptr, rows[i].row->json_len);
     }
+    kvs_buf_count(&b);
     kvs_respond_buf(l->req, 200, "application/octet-stream", &b);
 }
 

@@ -5,7 +5,8 @@
 #include "api/list.h"
 #include "api/list_heap.h"
 
-#define SPARE_BYTES (16u << 10)
+#define SPARE_BYTES    (16u << 10)
+#define WINDOW_ENTRIES 1024u /* of a share of a count; more if each window takes a call */
 
 /* ---- quotas ---------------------------------------------------------------------------------- */
 
@@ -38,6 +39,16 @@ struct amount quota_of(const struct amount *total, uint32_t own, uint32_t all)
     return quota;
 }
 
+void quota_narrow(struct share *sh)
+{
+    uint64_t *entries = &sh->quota.of[MEASURE_ENTRIES];
+    uint64_t window = sh->owner == OWNER_HERE ? WINDOW_ENTRIES : 4 * WINDOW_ENTRIES;
+
+    if (list_forgets(sh->list) && *entries > window) {
+        *entries = window;
+    }
+}
+
 /* The short shares divide what the page lacked when each ran out. A quota is at least what the
  * share had last, which bounds the rounds if the entries lie in few partitions. */
 static void quotas_divide(struct list *l, uint32_t short_count)
@@ -56,6 +67,7 @@ static void quotas_divide(struct list *l, uint32_t short_count)
                 sh->quota.of[i] = twice < lacking.of[i] ? twice : lacking.of[i];
             }
         }
+        quota_narrow(sh);
     }
 }
 
@@ -103,9 +115,24 @@ static void rows_merge(struct list *l, struct heap *h, struct page *page)
         page->more |= sh->more;
         if (sh->more && !has_ended) {
             share_runs_out(sh, page);
+            has_ended = list_forgets(l);
         }
     }
     page->more |= h->count > 0;
+}
+
+/* The merge of a count stops where a share has run out, and what it has passed is final. The other
+ * shares read on at the same time, unless they have much left. */
+static void count_go_on(struct list *l, struct page *page)
+{
+    l->counted = page->amount;
+    for (struct share *sh = l->shares; sh < l->shares + l->share_count; sh++) {
+        size_t left = share_row_count(sh) - (size_t)(sh->next - share_rows(sh));
+
+        if (!sh->is_short && sh->more && !sh->is_blocked && left < WINDOW_ENTRIES / 2) {
+            share_runs_out(sh, page);
+        }
+    }
 }
 
 void page_merge(struct list *l, struct page *ret)
@@ -113,7 +140,7 @@ void page_merge(struct list *l, struct page *ret)
     struct heap h = {.at = kvs_arena_xcalloc(&l->req->arena, l->share_count * sizeof *h.at),
                      .descending = l->q.range.descending};
 
-    *ret = (struct page){0};
+    *ret = (struct page){.amount = l->counted};
     kvs_buf_init(&ret->rows, l->svc->host, &list_memory);
     for (struct share *sh = l->shares; sh < l->shares + l->share_count; sh++) {
         sh->is_short = 0;
@@ -124,6 +151,9 @@ void page_merge(struct list *l, struct page *ret)
     }
     heap_order(&h);
     rows_merge(l, &h, ret);
+    if (list_forgets(l) && ret->short_count > 0) {
+        count_go_on(l, ret);
+    }
     quotas_divide(l, ret->short_count);
 }
 

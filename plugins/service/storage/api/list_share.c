@@ -193,6 +193,18 @@ static int cursors(struct share *sh, const struct table *t, struct partition_cur
     return 1;
 }
 
+void share_weigh(struct share *sh)
+{
+    struct list *l = sh->list;
+    uint64_t bytes = 2 * (sh->json.len + sh->positions.len + sh->rows.len);
+
+    sh->no_memory |= sh->json.failed || sh->positions.failed || sh->rows.failed || sh->after.failed;
+    sh->no_memory |= !share_reserve(l->svc->host, &sh->memory, &l->reserved_bytes, bytes, 1);
+    if (sh->no_memory) { /* the other shares may take long */
+        kvs_buf_fini(&sh->json);
+    }
+}
+
 int share_run(struct share *sh)
 {
     struct storage *s = sh->list->svc;
@@ -223,6 +235,6 @@ int share_run(struct share *sh)
         sh->not_leader |= !may_tell(sh, t);
     }
     kvs_free(host, &list_memory, room, bytes);
-    sh->no_memory |= sh->json.failed || sh->positions.failed || sh->rows.failed || sh->after.failed;
+    share_weigh(sh);
     return more && !sh->not_leader && !sh->no_memory;
 }

@@ -287,8 +287,9 @@ void problem_of(const struct write_op *op, uint64_t max_value_bytes, struct kvs_
         [WRITE_NO_ROOM] =
             {{.status = 413, .code = "too_large"},
              "this item does not fit into the response: request fewer items, or raise max_bytes"},
-        [WRITE_BUSY] = {{.status = 503, .code = "busy", .retryable = 1, .retry_after_ms = 1000},
-                        "the gets of the batches in progress use all the memory reserved for them"},
+        [WRITE_BUSY] =
+            {{.status = 503, .code = "busy", .retryable = 1, .retry_after_ms = 1000},
+             "the responses in progress use all the memory that there is for them: try again"},
         [WRITE_UNDECIDED] =
             {{.status = 503, .code = "not_committed", .retryable = 1, .retry_after_ms = 100},
              UNDECIDED},

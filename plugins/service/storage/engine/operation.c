@@ -296,8 +296,8 @@ static int room_take(_Atomic int64_t *room, int64_t n)
 }
 
 /* Copies a value for the response into op->got. Returns WRITE_NONE, or why that is impossible. */
-static uint32_t value_return(const struct write_batch *wb, struct write_op *op,
-                             struct kvs_slice value)
+static uint32_t value_return(const struct partition *p, const struct write_batch *wb,
+                             struct write_op *op, struct kvs_slice value)
 {
     int64_t size = (int64_t)value.len;
 
@@ -306,6 +306,13 @@ static uint32_t value_return(const struct write_batch *wb, struct write_op *op,
     }
     if (wb->room != NULL && !room_take(wb->node_room, size)) {
         (void)atomic_fetch_add_explicit(wb->room, size, memory_order_relaxed);
+        return WRITE_BUSY;
+    }
+    if (wb->reservation != NULL &&
+        !share_reserve(p->host, wb->reservation, wb->reserved_bytes,
+                       wb->reservation->bytes + result_bytes(value.len), 0)) {
+        (void)atomic_fetch_add_explicit(wb->room, size, memory_order_relaxed);
+        (void)atomic_fetch_add_explicit(wb->node_room, size, memory_order_relaxed);
         return WRITE_BUSY;
     }
     op->got.value = kvs_slice(kvs_arena_strdup(wb->arena, value), value.len);
@@ -324,7 +331,7 @@ static uint32_t op_get(struct partition *p, const struct write_batch *wb, struct
     uint32_t refusal;
 
     item_view_fill(p, it, &item, room);
-    refusal = value_return(wb, op, selected.ptr != NULL ? selected : item.value);
+    refusal = value_return(p, wb, op, selected.ptr != NULL ? selected : item.value);
     if (refusal != WRITE_NONE) {
         return refusal;
     }
@@ -387,7 +394,7 @@ static uint32_t op_patch(struct partition *p, struct batch *b, struct write_batc
     }
     result = patch_admit(p, wb, op, it, &v);
     if (result == WRITE_NONE && made->selected.ptr != NULL) {
-        result = value_return(wb, op, made->selected);
+        result = value_return(p, wb, op, made->selected);
         op->selected = op->got.value;
     }
     if (result != WRITE_NONE) {
@@ -543,7 +550,7 @@ void op_select_again(struct partition *p, const struct write_batch *wb, struct w
         return;
     }
     if (evaluation_init(&e, p, &(struct forms){.select = op->forms->select}, it) == WRITE_NONE &&
-        e.result.selected.ptr != NULL && value_return(wb, op, e.result.selected) == WRITE_NONE) {
+        e.result.selected.ptr != NULL && value_return(p, wb, op, e.result.selected) == WRITE_NONE) {
         op->selected = op->got.value;
         op->result = WRITE_REPLACED;
     }

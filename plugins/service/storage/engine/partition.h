@@ -31,6 +31,7 @@
 #define KVS_STORAGE_PARTITION_H
 
 #include "../memory/account.h"
+#include "../memory/shares.h"
 #include "index_paths.h"
 #include "kvs/batch.h"
 #include "kvs/compression.h"
@@ -321,6 +322,10 @@ struct write_batch {
     /* If room is set: how many bytes the gets of all batches on this server may still return. The
      * partition subtracts what it uses; the caller adds it again when the memory is free. */
     _Atomic int64_t *node_room;
+    /* If not NULL, the values that are returned are added to this reservation; see
+     * share_reserve. */
+    struct kvs_reservation *reservation;
+    _Atomic uint64_t *reserved_bytes;
     enum verdict verdict; /* of the account; operations that free memory are always allowed */
     /* The whole request consists of gets. They read what is committed and do not wait. Otherwise a
      * get sees the effects of the operations before it. */

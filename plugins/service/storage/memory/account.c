@@ -8,9 +8,10 @@
 
 #include "table_settings.h"
 
-#define LARGE_WRITE   (1u << 20) /* a smaller one is admitted whenever the server is not full */
-#define SMALL_REMOVAL (8u << 20) /* is never refused */
-#define URGENT_MAX    50         /* percent by which caches shrink at a time above the limit */
+#define LARGE_WRITE    (1u << 20) /* a smaller one is admitted whenever the server is not full */
+#define SMALL_REMOVAL  (8u << 20) /* is never refused */
+#define ALLOCATOR_PART 16u
+#define URGENT_MAX     50 /* percent by which caches shrink at a time above the limit */
 
 #define STILL_NS_MAX   UINT64_C(2000000000) /* of a wait, without progress */
 #define AWAITED_NS_MAX UINT64_C(6000000000)
@@ -57,20 +58,37 @@ static struct balance balance_of(const struct account *a)
     b.evictable = left_of(cached, b.marks.cache_floor);
     b.yielding = left_of(cached + sum_read(&a->incoming), b.marks.cache_floor);
     b.least = left_of(b.used, leaving + b.evictable);
-    b.working = b.used + claimed + sum_read(&a->flight);
-    b.lasting = left_of(b.marks.ceiling, b.working);
+    b.working = b.used + claimed + sum_read(&a->flight) + sum_read(&a->requests);
+    b.writing = claimed + sum_read(&a->flight) + leaving;
+    /* Caches shrink before the limit, which leaves room for what the allocator adds. */
+    b.occupied = b.working + (cached == 0 ? b.used / ALLOCATOR_PART : 0);
+    b.lasting = left_of(b.marks.ceiling, b.occupied);
     b.room = larger(b.lasting, left_of(b.marks.reserve, claimed + procedures));
     b.is_full =
         b.used > b.marks.refuse + forgotten + smaller(b.yielding + leaving, b.marks.overdraft);
     return b;
 }
 
+static void requests_count(struct account *a)
+{
+    if (a->count_requests != NULL) {
+        atomic_store_explicit(&a->requests, a->count_requests(a->arg), memory_order_relaxed);
+    }
+}
+
 struct balance account_balance(struct account *a)
 {
+    requests_count(a);
     if (a->count_procedures != NULL) {
         atomic_store_explicit(&a->procedures, a->count_procedures(a->arg), memory_order_relaxed);
     }
     return balance_of(a);
+}
+
+uint64_t account_held(const struct account *a)
+{
+    return sum_read(&a->all) + sum_read(&a->procedures) + sum_read(&a->claimed) +
+           sum_read(&a->flight);
 }
 
 uint64_t account_spare(const struct account *a)
@@ -91,6 +109,14 @@ static int is_below_limit(const struct account *a)
 static int has_caches(const struct account *a)
 {
     return account_limit(a) != 0 && sum_read(&a->cached) != 0;
+}
+
+/* Whether so much more has to wait for the commits of other writes. One write may go up to the
+ * ceiling. Many together stay lower, since they also leave more to the allocator. Caches need that
+ * room to evict. */
+static int is_behind_writes(const struct account *a, const struct balance *b, uint64_t bytes)
+{
+    return b->writing > LARGE_WRITE && b->occupied + bytes > b->marks.build && !has_caches(a);
 }
 
 /* ---- posting --------------------------------------------------------------------------------- */
@@ -159,6 +185,7 @@ int account_shrink(const struct account *a)
         return SHRINK_NONE;
     }
     b = balance_of(a);
+    wanted += wanted == 0 ? 0 : sum_read(&a->bodies); /* those of the waiting writes */
     mark = smaller(b.marks.shrink, left_of(b.marks.ceiling, wanted + b.marks.step));
     if (b.marks.shrink == MARK_NEVER || b.staying <= mark || b.yielding == 0) {
         return SHRINK_NONE;
@@ -178,8 +205,11 @@ int account_can_free(const struct account *a, uint64_t bytes)
     uint64_t freed =
         b.used + bytes > b.marks.refuse ? sum_read(&a->expired) + sum_read(&a->derived) : 0;
     uint64_t least = left_of(b.least, freed);
+    /* The request itself cannot have more than `bytes` in progress. */
+    int is_crowded = bytes > 0 && b.marks.ceiling != MARK_NEVER &&
+                     (b.working - b.used > bytes || is_behind_writes(a, &b, bytes));
 
-    return (has_caches(a) || freed != 0) && least <= b.marks.refuse &&
+    return (has_caches(a) || freed != 0 || is_crowded) && least <= b.marks.refuse &&
            least + bytes <= b.marks.ceiling;
 }
 
@@ -187,11 +217,12 @@ static int fits(const struct account *a, uint64_t bytes)
 {
     struct balance b = balance_of(a);
 
-    return !b.is_full && bytes <= b.lasting;
+    return !b.is_full && bytes <= b.lasting && !is_behind_writes(a, &b, bytes);
 }
 
-int account_has_room(const struct account *a, uint64_t bytes, uint64_t left_to_others)
+int account_has_room(struct account *a, uint64_t bytes, uint64_t left_to_others)
 {
+    requests_count(a);
     return fits(a, atomic_load(&a->reserved) + bytes + left_to_others);
 }
 
@@ -277,6 +308,9 @@ static enum verdict judge(struct account *a, enum purpose why, uint64_t size)
                    : now;
     case FOR_URGENT_WRITE:
         return judge_write(&b, size);
+    case FOR_GROWTH:
+        now = judge_level(&b, b.used, b.marks.build);
+        return now == GRANTED && (b.lasting == 0 || is_behind_writes(a, &b, 0)) ? WAIT : now;
     case FOR_REMOVAL:
         /* Only the container stops it: there the process would be killed, also at each start. */
         return size >= SMALL_REMOVAL && b.working > b.marks.fatal ? REFUSED : GRANTED;
@@ -300,6 +334,9 @@ static enum verdict judge(struct account *a, enum purpose why, uint64_t size)
 
 enum verdict account_ask(struct account *a, enum purpose why, uint64_t size)
 {
+    if (why == FOR_GROWTH && account_limit(a) == 0) {
+        return GRANTED;
+    }
     return why == FOR_WRITE && size < SMALL_WRITE && is_below_limit(a) ? GRANTED
                                                                        : judge(a, why, size);
 }

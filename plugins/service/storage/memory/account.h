@@ -47,13 +47,17 @@ struct account {
     _Atomic uint64_t grown;      /* towards the next marks.step */
     /* Work in progress: running calls, and batches on their way to the disk. */
     _Atomic uint64_t claimed, flight;
+    /* The last result of count_requests, and the part of it that is for their bodies. */
+    _Atomic uint64_t requests, bodies;
     /* Set aside for writes that have begun, and for the waiting one that has the turn. */
     _Atomic uint64_t reserved, wanted;
     /* See account_awaited. `progress_mark` becomes 0 when `all` falls below it. */
     _Atomic uint64_t progress_mark, marked_ns, stalls_until_ns;
-    /* Called on any thread; may be NULL. The first returns what procedures keep outside items. The
-     * second is called when partitions have grown while caches have to give way. */
+    /* Called on any thread; may be NULL. The first returns what procedures keep outside items, and
+     * the second what requests have reserved with the host. The third is called when partitions
+     * have grown while caches have to give way. */
     uint64_t (*count_procedures)(void *arg);
+    uint64_t (*count_requests)(void *arg);
     void (*on_crowded)(void *arg);
     void *arg;
 };
@@ -70,6 +74,7 @@ void account_claim(struct account *a, int64_t bytes);
 enum purpose {
     FOR_WRITE,        /* of `size` bytes */
     FOR_URGENT_WRITE, /* the same, if it cannot wait */
+    FOR_GROWTH,       /* more of a batch that was admitted, with its entries in indexes */
     FOR_REMOVAL,      /* by a call that claims `size` bytes until its commit */
     FOR_RESTORE,      /* `size` more bytes of a copy, which has to leave room for other tables */
     FOR_INDEX,        /* the next step of a build */
@@ -95,11 +100,11 @@ int account_is_full_of_replies(const struct account *a);
 /* Whether a long selection may be remembered. It must not displace the results of other writes. */
 int account_takes_selections(const struct account *a);
 
-/* Whether there are caches, or expired or derived data is in the way, and so much can be reserved
- * at the latest when they have given way. */
+/* Whether there are caches, or expired or derived data or the work of other requests is in the way,
+ * and so much can be reserved at the latest when they have given way. */
 int account_can_free(const struct account *a, uint64_t bytes);
 /* Whether account_reserve would succeed now. */
-int account_has_room(const struct account *a, uint64_t bytes, uint64_t left_to_others);
+int account_has_room(struct account *a, uint64_t bytes, uint64_t left_to_others);
 /* Returns 1 if it has set the bytes aside. account_release has to follow. */
 int account_reserve(struct account *a, uint64_t bytes, uint64_t left_to_others);
 void account_release(struct account *a, uint64_t bytes);
@@ -109,6 +114,9 @@ void account_release(struct account *a, uint64_t bytes);
  * ends as soon as memory is freed, or after a while. */
 void account_awaited(struct account *a, uint64_t since_ns, uint64_t now_ns);
 int account_stalls(const struct account *a, uint64_t now_ns);
+
+/* What requests have to leave to the data and to the writes in progress. */
+uint64_t account_held(const struct account *a);
 
 /* What buffers that can be given up may take now: the room that items do not use, and a little. */
 uint64_t account_spare(const struct account *a);
@@ -125,10 +133,13 @@ struct balance {
     uint64_t least;     /* what is used when caches have given way */
     uint64_t evictable; /* what caches give up before writes are refused */
     uint64_t yielding;  /* the same, once their replicas have caught up */
-    uint64_t working;   /* `used` and work in progress */
-    uint64_t lasting;   /* what work in progress may still take, up to the ceiling */
-    uint64_t room;      /* the same, with the reserve of a full server, which is not for items */
-    uint32_t is_full;   /* writes that add data are refused */
+    uint64_t working;   /* `used`, work in progress, and the memory of requests */
+    uint64_t
+        writing; /* the part of that which is freed when the writes in progress are committed */
+    uint64_t occupied; /* `working`, and what the allocator adds to the data */
+    uint64_t lasting;  /* what work in progress may still take, up to the ceiling */
+    uint64_t room;     /* the same, with the reserve of a full server, which is not for items */
+    uint32_t is_full;  /* writes that add data are refused */
 };
 
 /* Counts the procedures again, which takes longer than the other functions. */

@@ -36,7 +36,7 @@ struct marks marks_of(uint64_t limit, uint64_t container)
                           .build = limit + limit / 16,
                           .ceiling = limit + at_least_reserve(limit / 6),
                           .fatal = fatal,
-                          .process = limit + limit / 3,
+                          .process = limit + limit / 4,
                           .cache_floor = limit / 10,
                           .remembered = limit / 4,
                           .selections = limit / 8,

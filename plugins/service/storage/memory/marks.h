@@ -2,9 +2,9 @@
  *
  * Every threshold that follows from memory_limit. The manual has the same table (memory.md).
  *
- * Partitions and what procedures keep count against the limit itself. Work in progress may take a
- * sixth more. Another sixth is left to the allocator, to recent batches and to the buffers of
- * backups, so that the process needs a third more than the limit. */
+ * Partitions and what procedures keep count against the limit itself. Work in progress and requests
+ * may take a sixth more. Another sixth is left to the allocator, to recent batches and to the
+ * buffers of backups, so that the process needs a third more than the limit. */
 #ifndef STORAGE_MARKS_H
 #define STORAGE_MARKS_H
 

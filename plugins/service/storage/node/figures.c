@@ -26,6 +26,10 @@ static const struct kvs_metric METRICS[STORAGE_METRIC_COUNT] = {
         "kvs_storage_idempotency_bytes", GAUGE, "bytes",
         "Memory used by responses that are remembered under an Idempotency-Key.",
         "At a quarter of memory_limit, the oldest are dropped early, and their retries get 410."),
+    [METRIC_REQUEST_MEMORY] =
+        KVS_METRIC("kvs_storage_request_bytes", GAUGE, "bytes",
+                   "Memory that requests in progress and unread responses have reserved.",
+                   "If large requests get 503 busy, send fewer at a time, or raise memory_limit."),
     [METRIC_EVICTABLE] = KVS_METRIC(
         "kvs_storage_evictable_bytes", GAUGE, "bytes",
         "Memory that tables with when_full=evict give up before writes are refused.", NULL),
@@ -110,6 +114,7 @@ void figures_show(struct storage *s, const struct balance *memory)
     host->metric_set(host->ctx, s->metrics[METRIC_MEMORY_LIMIT],
                      (int64_t)account_limit(&s->account));
     host->metric_set(host->ctx, s->metrics[METRIC_REMEMBERED], (int64_t)s->account.remembered);
+    host->metric_set(host->ctx, s->metrics[METRIC_REQUEST_MEMORY], (int64_t)s->account.requests);
     host->metric_set(host->ctx, s->metrics[METRIC_EVICTABLE], (int64_t)memory->evictable);
     host->metric_set(host->ctx, s->metrics[METRIC_LAG], (int64_t)behind);
     host->metric_set(host->ctx, s->metrics[METRIC_FULL], (int64_t)full);

@@ -176,6 +176,7 @@ void recover_begin(struct storage *s, struct map *m,
 /* ---- memory.c -------------------------------------------------------------------------------- */
 
 void memory_begin(struct storage *s);
+void memory_end(struct storage *s);
 /* Applies the setting memory_limit, at the start and after each reload. */
 void memory_limit_set(struct storage *s, uint64_t setting);
 /* The time before which remembered responses have to go, so that the others of this server fit into

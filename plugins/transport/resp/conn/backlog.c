@@ -3,8 +3,9 @@
  * Messages that clients have not read yet; see conn.h.
  *
  * A line cannot wait for one of its members. So messages pile up in the output of a client that
- * does not read. All such backlogs together get half of buffers_size_max, which leaves room for
- * other clients. Beyond that, those that hold the most are disconnected. */
+ * does not read. All such backlogs together get half of buffers_size_max, and at most three
+ * quarters of the memory for responses, which leaves room for other clients. Beyond that, those
+ * that hold the most are disconnected. */
 #include "conn.h"
 
 #define LARGE_SIZE (32u << 20) /* the limit of Redis */
@@ -36,7 +37,11 @@ void backlog_count(struct conn *c)
 
 uint64_t backlogs_share(const struct resp *r)
 {
-    return r->conf->buffers_size_max / 2;
+    const struct kvs_budget *budget = r->host->budget;
+    uint64_t share = r->conf->buffers_size_max / 2;
+    uint64_t room = budget == NULL ? share : budget->capacity(KVS_FOR_OUTPUT) / 4 * 3;
+
+    return room < share ? room : share;
 }
 
 static int backlogs_are_full(const struct resp *r)

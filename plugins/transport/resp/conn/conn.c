@@ -36,6 +36,7 @@ void conn_state_set(struct conn *c, enum conn_state to)
 int conn_weigh(struct conn *c)
 {
     struct weight w = {.size = c->lent.size};
+    size_t unread;
 
     weigh(&w, &c->in);
     weigh(&w, &c->output);
@@ -45,8 +46,17 @@ int conn_weigh(struct conn *c)
     weigh(&w, &c->name);
     gaps_weigh(&c->gaps, &w);
     c->ops->weigh(c, &w);
+    /* What is lent was counted when it was made. */
+    kvs_reserve_anyway(c->hub->host, &c->room.output,
+                       c->output.len - c->sent + c->gaps.pieces.len + w.replies);
     backlog_count(c);
     w.size -= c->backlog;
+    unread = c->lent.rest.len + c->output.len - c->sent > READ_SIZE ? w.size : 0;
+    if (unread != c->unread) {
+        (void)atomic_fetch_add_explicit(&c->hub->resp->unread_bytes, unread - c->unread,
+                                        memory_order_relaxed);
+        c->unread = unread;
+    }
     if (w.size != c->counted) {
         (void)atomic_fetch_add_explicit(&c->hub->resp->buffer_bytes, w.size - c->counted,
                                         memory_order_relaxed);
@@ -55,29 +65,30 @@ int conn_weigh(struct conn *c)
     return !w.failed;
 }
 
-int buffers_are_full(const struct conn *c, uint64_t backlog_max)
+int buffers_are_full(const struct conn *c)
 {
     const struct resp *r = c->hub->resp;
-    uint64_t backlog = atomic_load_explicit(&r->backlog_bytes, memory_order_relaxed);
 
     return atomic_load_explicit(&r->buffer_bytes, memory_order_relaxed) +
-               (backlog < backlog_max ? backlog : backlog_max) >
+               atomic_load_explicit(&r->backlog_bytes, memory_order_relaxed) >
            r->conf->buffers_size_max;
 }
 
 int buffers_have_room(const struct conn *c, size_t size)
 {
     const struct resp *r = c->hub->resp;
+    uint64_t all = atomic_load_explicit(&r->buffer_bytes, memory_order_relaxed);
+    uint64_t unread = atomic_load_explicit(&r->unread_bytes, memory_order_relaxed);
 
-    return atomic_load_explicit(&r->buffer_bytes, memory_order_relaxed) + size <=
-           r->conf->buffers_size_max;
+    return all + size <= r->conf->buffers_size_max + unread;
 }
 
 int conn_is_congested(const struct conn *c)
 {
     size_t waiting = c->lent.rest.len + c->output.len - c->sent;
 
-    return waiting > READ_SIZE && (waiting > OUTPUT_MAX || buffers_are_full(c, UINT64_MAX));
+    return waiting > READ_SIZE && (waiting > OUTPUT_MAX || buffers_are_full(c) ||
+                                   !kvs_memory_is_spare(c->hub->host, KVS_FOR_OUTPUT, READ_SIZE));
 }
 
 /* Congestion stops only the next command of a connection, so each could still hold one reply. The
@@ -122,6 +133,8 @@ void conn_release(struct conn *c)
     kvs_buf_fini(&c->who);
     kvs_buf_fini(&c->name);
     (void)conn_weigh(c);
+    kvs_reserve_anyway(c->hub->host, &c->room.output, 0);
+    room_end(c);
     c->ops->free(c);
 }
 
@@ -149,6 +162,7 @@ void conn_close(struct conn *c)
     c->ops->end(c);
     kvs_buf_fini(&c->output);
     loan_end(c);
+    room_end(c);
     c->sent = 0;
     (void)conn_weigh(c);
     (void)atomic_fetch_sub_explicit(&r->conn_count, 1, memory_order_relaxed);
@@ -168,6 +182,7 @@ void conn_refuse(struct conn *c, const char *error)
     c->output.failed |= !conn_weigh(c);
     conn_state_set(c, CONN_CLOSING);
     c->ops->end(c);
+    room_end(c);
 }
 
 void conn_dismiss(struct conn *c)
@@ -200,6 +215,7 @@ static void send_output(struct conn *c)
         } else {
             loan_end(c);
         }
+        c->transmitted += (size_t)n;
         c->stalled_ms = 0;
     }
     buffer_compact(&c->output, &c->sent);
@@ -227,6 +243,7 @@ static void send_some(struct conn *c, struct kvs_slice *bytes)
 {
     for (ssize_t n; bytes->len > 0 && (n = socket_send(c, bytes->ptr, bytes->len)) > 0;) {
         *bytes = kvs_slice(bytes->ptr + n, bytes->len - (size_t)n);
+        c->transmitted += (size_t)n;
         c->stalled_ms = 0;
     }
 }
@@ -264,7 +281,8 @@ void conn_flush_weighed(struct conn *c)
     size_t cap = c->output.cap + c->lent.size;
 
     send_output(c);
-    if (c->output.cap + c->lent.size != cap || c->backlog > 0) {
+    if (c->output.cap + c->lent.size != cap || c->backlog > 0 ||
+        c->room.output.bytes >= KVS_BUDGET_SMALL) {
         (void)conn_weigh(c);
     }
 }

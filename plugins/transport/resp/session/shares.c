@@ -17,6 +17,7 @@ void shares_weigh(const struct shares *all, struct weight *w)
         w->size += sizeof *s + sizeof *s->call + s->rows.cap + s->uncounted.cap;
         w->size += s->call == NULL ? 0 : s->call->frame.cap;
         weigh(w, &s->replies);
+        w->replies += 2 * (s->replies.len - s->replies_at);
         weigh(w, &s->error);
         weigh(w, &s->messages);
         weigh(w, &s->need);
@@ -198,6 +199,7 @@ static void on_done(struct call *call, struct kvs_slice bytes, const char *error
         return;
     }
     if (--all->open_count > 0) {
+        kvs_reserve_anyway(c->hub->host, &c->room.output, c->room.output.bytes + 2 * bytes.len);
         return;
     }
     if (!conn_weigh(c)) {

@@ -248,7 +248,8 @@ static struct feed_share *share_of(struct feed *f, int node, uint32_t loop)
         sh++;
     }
     if (sh == f->shares + f->share_count) {
-        *sh = (struct feed_share){.feed = f, .node = node, .loop = loop};
+        *sh = (struct feed_share){
+            .feed = f, .node = node, .loop = loop, .memory.use = KVS_FOR_OUTPUT};
         kvs_buf_init(&sh->out, f->svc->host, &feed_memory);
         f->share_count++;
     }

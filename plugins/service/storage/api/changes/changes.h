@@ -84,9 +84,10 @@ struct feed_share {
     struct feed_part **parts; /* [count] */
     int node;                 /* index of the other server in the map; -1: this server */
     uint32_t loop, count;
-    struct kvs_buf out;  /* changes as lines of JSON */
-    uint32_t fault;      /* enum feed_fault */
-    uint32_t is_silent;  /* a replica has lost contact with its leader */
+    struct kvs_buf out;            /* changes as lines of JSON */
+    struct kvs_reservation memory; /* for `out`, and its copy in the response */
+    uint32_t fault;                /* enum feed_fault */
+    uint32_t is_silent;            /* a replica has lost contact with its leader */
     uint32_t is_damaged; /* the reason for FEED_TOO_OLD is that the journal cannot be read */
     uint32_t rests;      /* the last visit has ended in SHARE_WATCHING */
     uint32_t is_asked;   /* it is visited in this phase; used by the loop of the request */
@@ -124,7 +125,8 @@ struct feed {
     /* How far the partition `copying` has been copied. While a loop reads that partition, only that
      * loop may access this. */
     struct copied *copied;
-    struct feed_share *shares; /* [share_count] */
+    struct feed_share *shares;       /* [share_count] */
+    _Atomic uint64_t reserved_bytes; /* by all of them */
     uint32_t share_count;
     struct gather gather; /* waits for the shares of the current phase */
     struct kvs_task visited;
@@ -200,6 +202,8 @@ void feed_answered(struct feed_share *sh);
 void feed_woken(struct kvs_task *task);
 
 /* changes_read.c */
+/* Adapts sh->memory to sh->out. If there is no room, the share gets a fault. */
+void feed_weigh(struct feed_share *sh);
 
 /* Reads the partitions of a share, then calls gather_answered; the task is feed_share.visit. */
 void feed_read(struct kvs_task *task);

@@ -34,6 +34,7 @@ void feed_release(struct feed *f)
     }
     for (uint32_t i = 0; i < f->share_count; i++) {
         kvs_buf_fini(&f->shares[i].out);
+        feed_weigh(&f->shares[i]);
         feed_leave(&f->shares[i]);
     }
 }
@@ -270,7 +271,9 @@ static void give_piece(struct feed *f)
     struct kvs_request *req = f->req;
     const struct storage *s = f->svc;
 
+    kvs_buf_init(&f->piece, s->host, &feed_memory);
     put_answer(f, &f->piece);
+    kvs_buf_count(&f->piece);
     f->piece_size = f->piece.cap;
     (void)atomic_fetch_add_explicit(&f->svc->pieces, f->piece_size, memory_order_relaxed);
     if (f->piece.failed) {
@@ -280,6 +283,7 @@ static void give_piece(struct feed *f)
     }
     for (uint32_t i = 0; i < f->share_count; i++) {
         kvs_buf_fini(&f->shares[i].out);
+        feed_weigh(&f->shares[i]);
     }
     f->has_copied = 0;
     if (!f->has_begun) {
@@ -323,6 +327,7 @@ static void give_page(struct feed *f, uint32_t fault)
     kvs_buf_init(&b, f->svc->host, &feed_memory);
     if (f->is_away) {
         feed_encode(f, fault, &b);
+        kvs_buf_count(&b);
     } else {
         put_answer(f, &b);
     }

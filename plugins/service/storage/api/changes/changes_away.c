@@ -100,7 +100,8 @@ static int take_answer(const struct feed_call *c, struct kvs_slice b)
         sh->parts[i]->from_now = 0;
     }
     kvs_buf_append(&sh->out, in.rest.ptr, in.rest.len);
-    sh->fault = sh->out.failed ? FEED_NO_MEMORY : FEED_OK;
+    sh->fault = FEED_OK;
+    feed_weigh(sh);
     return 0;
 }
 

@@ -154,8 +154,20 @@ static struct taker taker_of(struct feed_share *sh, const struct feed_part *d, s
             .at = d->at, .room = sh->room, .is_within_unit = sh->is_within_unit, .take = take}};
 }
 
+void feed_weigh(struct feed_share *sh)
+{
+    struct feed *f = sh->feed;
+
+    if (sh->out.failed ||
+        !share_reserve(f->svc->host, &sh->memory, &f->reserved_bytes, 2 * sh->out.len, 1)) {
+        kvs_buf_fini(&sh->out); /* the other shares may take long */
+        fail(sh, FEED_NO_MEMORY);
+    }
+}
+
 static void count_taken(struct feed_share *sh, const struct taker *k)
 {
+    feed_weigh(sh);
     sh->looked += sh->room - k->reader.room;
     sh->room = k->reader.room;
     if (k->count > 0) {
@@ -185,9 +197,7 @@ static int take_changes(struct feed_share *sh, struct feed_part *d, struct parti
     count_taken(sh, &k);
     d->at = k.reader.at;
     sh->is_within_unit = k.reader.is_within_unit;
-    if (sh->out.failed) {
-        fail(sh, FEED_NO_MEMORY);
-    } else if (rc != 0 && rc != KVS_ENOTFOUND) {
+    if (rc != 0 && rc != KVS_ENOTFOUND) {
         fail_reading(sh, rc);
     }
     return rc;

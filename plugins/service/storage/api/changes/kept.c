@@ -34,7 +34,7 @@ static void page_send(const struct route *r, struct partition *p, struct cursor 
     const char *next = NULL;
     struct kvs_buf out;
 
-    kvs_buf_init(&out, r->svc->host, &kept_memory);
+    kvs_buf_init(&out, kvs_output_memory(r->svc->host, r->req), &kept_memory);
     partition_seek_after(p, own->position, READ_WHOLE, kvs_now_ms(r->svc->host), &c);
     for (; c.valid && !c.rests && !out.failed; partition_next(&c)) {
         render_item(&out, p, &c.item, 1);

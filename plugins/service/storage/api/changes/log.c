@@ -59,7 +59,7 @@ static void page_send(struct log_page *pg, struct kvs_slice batches, int rc)
     struct kvs_request *req = pg->route.req;
     struct change_reader reader = {.at.offset = pg->read.from_offset, .take = take, .arg = pg};
 
-    kvs_buf_init(&pg->out, pg->route.svc->host, &log_memory);
+    kvs_buf_init(&pg->out, kvs_output_memory(pg->route.svc->host, req), &log_memory);
     kvs_buf_printf(&pg->out, "{\"from\":%" PRIu64 ",\"changes\":[", reader.at.offset);
     rc = rc != 0 ? rc : batches_take(pg, batches, &reader);
     kvs_buf_append_str(&pg->out, "]");

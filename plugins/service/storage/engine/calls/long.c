@@ -37,6 +37,9 @@ uint64_t txn_pace(struct kvs_txn *txn)
     struct long_call *c = t->slices;
     uint64_t turn_ns = t->p->conf.calls.turn_ns, now_ns = kvs_mono_ns(t->p->host);
 
+    if (t->call->output.failed) {
+        (void)cancel(t, KVS_ENOMEM);
+    }
     if (c == NULL) {
         t->is_paced = t->call->ran != NULL;
         if (t->is_paced && now_ns - t->begun_ns >= turn_ns) {
