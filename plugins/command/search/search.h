@@ -103,6 +103,9 @@ int number_parse(struct kvs_slice text, double *ret);
 /* Writes eight bytes that sort as the numbers do. */
 void number_order(double number, char to[8]);
 
+/* For qsort and bsearch, with anything that begins with a struct kvs_slice. */
+int slices_compare(const void *a, const void *b);
+
 static inline int has_prefix(struct kvs_slice text, struct kvs_slice prefix)
 {
     return text.len >= prefix.len && kvs_slice_eq(kvs_slice(text.ptr, prefix.len), prefix);
@@ -111,6 +114,11 @@ static inline int has_prefix(struct kvs_slice text, struct kvs_slice prefix)
 static inline struct kvs_slice slice_from(struct kvs_slice text, size_t offset)
 {
     return kvs_slice(text.ptr + offset, text.len - offset);
+}
+
+static inline int is_among(char c, const char *all)
+{
+    return c != '\0' && strchr(all, c) != NULL;
 }
 
 static inline int is_blank(char c)

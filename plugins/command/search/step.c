@@ -214,3 +214,8 @@ void number_order(double number, char to[8])
         to[i] = (char)(bits >> (56 - 8 * i));
     }
 }
+
+int slices_compare(const void *a, const void *b)
+{
+    return kvs_slice_cmp(*(const struct kvs_slice *)a, *(const struct kvs_slice *)b);
+}

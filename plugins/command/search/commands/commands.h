@@ -79,7 +79,7 @@ struct request {
     uint32_t is_descending;
     struct returned *returned; /* NULL: the whole document */
     size_t returned_count;
-    struct arguments keys; /* of INKEYS; `at` is NULL without it */
+    struct arguments keys; /* of INKEYS, sorted; `at` is NULL without it */
     uint32_t reads_keys;   /* it must not use the index; tests compare the two ways */
 };
 

@@ -107,16 +107,11 @@ static int sort_value_find(struct step *s, const struct request *r, const struct
         *row = fuller;
     }
     values = kvs_read_begin(row_field(*row, f));
-    hit->sort_text = kvs_read_sized(&values);
+    hit->sort_text = sort_text_take(&values);
     return step_spend(s, hit->sort_text.len / 8);
 }
 
 /* ---- choosing -------------------------------------------------------------------------------- */
-
-static int orders_compare(const void *a, const void *b)
-{
-    return kvs_slice_cmp(*(const struct kvs_slice *)a, *(const struct kvs_slice *)b);
-}
 
 /* Sorts the hits, and keeps only as many as the reply can need. */
 static void hits_trim(struct slice *slice)
@@ -126,7 +121,7 @@ static void hits_trim(struct slice *slice)
     if (hit_count(slice) == 0) {
         return;
     }
-    qsort(hits_of(slice), hit_count(slice), sizeof(struct hit), orders_compare);
+    qsort(hits_of(slice), hit_count(slice), sizeof(struct hit), slices_compare);
     if (hit_count(slice) >= kept_count) {
         slice->hits.len = kept_count * sizeof(struct hit);
         slice->bound = hits_of(slice)[kept_count - 1].order;
@@ -174,12 +169,9 @@ static int key_is_listed(struct step *s, struct arguments keys, struct kvs_slice
     if (!s->call->find(s->call, position, &key)) {
         return step_fail(s);
     }
-    for (; arguments_remain(&keys) && step_spend(s, 1); keys.at++) {
-        if (key.name.ptr != NULL && kvs_slice_eq(*keys.at, key.name)) {
-            return 1;
-        }
-    }
-    return 0;
+    return key.name.ptr != NULL && step_spend(s, WORK_PER_US) &&
+           bsearch(&key.name, keys.at, (size_t)(keys.end - keys.at), sizeof *keys.at,
+                   slices_compare) != NULL;
 }
 
 static int row_offer(struct step *s, struct slice *slice, const struct row *row,

@@ -8,6 +8,7 @@
 
 #define FILTER_COUNT_MAX   32u
 #define RETURNED_COUNT_MAX 1024u
+#define SORTED_COUNT_MAX   131072u /* arguments of PARAMS or INKEYS */
 
 /* The options that wait for the query. */
 struct pending {
@@ -63,19 +64,56 @@ static int switch_take(struct arguments *a, struct request *r)
     return 1;
 }
 
+/* Reads a list whose entries have so many words, and yields a copy that is sorted by the first. */
+static int sorted_take(struct step *s, struct arguments *a, const char *option, size_t width,
+                       struct arguments *ret)
+{
+    struct kvs_slice *copy;
+    size_t count;
+
+    if (!argument_list(s, a, option, ret)) {
+        return 0;
+    }
+    count = (size_t)(ret->end - ret->at);
+    if (count % width != 0) {
+        return refuse(s, "ERR %s needs pairs of a name and a value", option);
+    }
+    if (count > SORTED_COUNT_MAX) {
+        return refuse(s, "ERR %s may have %u arguments", option, SORTED_COUNT_MAX);
+    }
+    copy = step_alloc(s, count, sizeof *copy);
+    if (copy == NULL) {
+        return 0;
+    }
+    memcpy(copy, ret->at, count * sizeof *copy);
+    qsort(copy, count / width, width * sizeof *copy, slices_compare);
+    *ret = (struct arguments){copy, copy + count};
+    return step_spend(s, 4 * count);
+}
+
+static int parameters_take(struct step *s, struct arguments *a, struct query_options *o)
+{
+    if (o->parameters.at != NULL) {
+        return refuse(s, "ERR a search may have one PARAMS");
+    }
+    if (!sorted_take(s, a, "PARAMS", 2, &o->parameters)) {
+        return 0;
+    }
+    for (const struct kvs_slice *at = o->parameters.at; o->parameters.end - at > 2; at += 2) {
+        if (kvs_slice_eq(at[0], at[2])) {
+            return refuse(s, "ERR Duplicate parameter '%.*s'", SHOWN(at[0]));
+        }
+    }
+    return 1;
+}
+
 /* For the options about the text of the query. */
 static int query_option_take(struct step *s, struct arguments *a, struct query_options *o)
 {
     struct kvs_slice option = *a->at++, value;
 
     if (word_is(option, "PARAMS")) {
-        if (!argument_list(s, a, "PARAMS", &o->parameters)) {
-            return 0;
-        }
-        if ((o->parameters.end - o->parameters.at) % 2 != 0) {
-            return refuse(s, "ERR PARAMS needs pairs of a name and a value");
-        }
-        return 1;
+        return parameters_take(s, a, o);
     }
     if (word_is(option, "DIALECT")) {
         if (!argument_count(s, a, "DIALECT", &o->dialect)) {
@@ -123,7 +161,7 @@ static int option_take(struct step *s, struct arguments *a, struct request *r, s
         return argument_list(s, a, "INFIELDS", &p->fields);
     }
     if (argument_skip(a, "INKEYS")) {
-        return argument_list(s, a, "INKEYS", &r->keys);
+        return sorted_take(s, a, "INKEYS", 1, &r->keys);
     }
     if (argument_skip(a, "FILTER")) {
         return filter_take(s, a, p, "FILTER", 3);

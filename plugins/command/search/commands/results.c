@@ -22,11 +22,6 @@ static int pair_take(struct kvs_reader *r, struct result *ret)
     return !r->failed;
 }
 
-static int results_compare(const void *a, const void *b)
-{
-    return kvs_slice_cmp(*(const struct kvs_slice *)a, *(const struct kvs_slice *)b);
-}
-
 /* Yields the best of the merged results, in their order. They point into c->result. */
 static int best_choose(struct step *s, const struct page *page, struct result **ret,
                        size_t *ret_count)
@@ -46,7 +41,7 @@ static int best_choose(struct step *s, const struct page *page, struct result **
     for (size_t i = 0; i < count; i++) {
         (void)pair_take(&merged, &all[i]);
     }
-    qsort(all, count, sizeof *all, results_compare);
+    qsort(all, count, sizeof *all, slices_compare);
     *ret = all;
     *ret_count = count < page->kept_count ? count : page->kept_count;
     return 1;
@@ -108,7 +103,7 @@ static void results_reorder(struct result *all, size_t count)
         (void)kvs_read_sized(&body);
         all[i].order = kvs_read_sized(&body);
     }
-    qsort(all, count, sizeof *all, results_compare);
+    qsort(all, count, sizeof *all, slices_compare);
 }
 
 static void contents_reply(struct kvs_command_call *c, struct kvs_slice contents)

@@ -5,7 +5,7 @@
  *   schema.c  reads the words of FT.CREATE
  *   row.c     reads a key, and decodes its fields
  *   path.c    the paths of fields in JSON documents
- *   words.c   divides texts into words, and folds and stems these
+ *   words.c   divides texts into words, and finds their stems
  *   vector.c  decodes vectors, and measures distances */
 #ifndef SEARCH_DOCUMENTS_H
 #define SEARCH_DOCUMENTS_H
@@ -80,8 +80,8 @@ struct schema {
     struct arguments prefixes; /* at least one */
     const char *language;
     struct kvs_slice score;
-    struct arguments stop_words;         /* `at` is NULL for the usual ones */
-    struct kvs_slice *folded_stop_words; /* the same, folded and sorted */
+    struct arguments stop_words;          /* `at` is NULL for the usual ones */
+    struct kvs_slice *lowered_stop_words; /* the same, in lower case and sorted */
     struct field *fields;
     uint32_t field_count;
 };
@@ -111,13 +111,16 @@ static inline int is_word_byte(char c)
 
 /* Removes the word at the beginning of a text, and returns it with its escapes. It may be empty. */
 struct kvs_slice word_take(struct kvs_slice *text);
+/* As in Redis, words and tags are compared in lower case, in which ß and ss differ. Texts are only
+ * folded to be sorted. */
+void lower_append(struct kvs_buf *to, struct kvs_slice text);
 void fold_append(struct kvs_buf *to, struct kvs_slice text);
-void unescape_append(struct kvs_buf *to, struct kvs_slice text, int folds);
+void word_append(struct kvs_buf *to, struct kvs_slice text); /* lowered, and without escapes */
 int language_find(struct step *s, struct kvs_slice name, const char **ret);
-/* For a folded word. The stem is valid until the next call. */
+/* For a word in lower case. The stem is valid until the next call. */
 int word_stem(struct step *s, const char *language, struct kvs_slice word, struct kvs_slice *ret);
 int stop_words_prepare(struct step *s, struct schema *schema);
-int is_stop_word(const struct schema *schema, struct kvs_slice folded);
+int is_stop_word(const struct schema *schema, struct kvs_slice word);
 struct kvs_slice blanks_trim(struct kvs_slice text);
 
 /* ---- vector.c -------------------------------------------------------------------------------- */
@@ -134,7 +137,8 @@ double vector_distance(const struct field *f, const char *a, const char *b);
 #define LATITUDE_MAX 85.05112878
 
 /* A document as an index sees it. Behind `ends` follow the position and the fields. A field that
- * the document lacks is empty. Any other begins with a sized text to sort by, and then has:
+ * the document lacks is empty, and one without a value, such as null, is a zero byte. Any other
+ * begins with a text to sort by, whose varint is its length plus 1, and then has:
  *
  *   TAG      sized tags
  *   NUMERIC  doubles
@@ -169,12 +173,20 @@ static inline struct kvs_slice row_field(const struct row *row, const struct fie
     return kvs_slice((const char *)row + begin, row->ends[f->number + 1] - begin);
 }
 
+/* Takes the text to sort by from a field. Its ptr is NULL if the field has no value. */
+static inline struct kvs_slice sort_text_take(struct kvs_reader *field)
+{
+    uint64_t size = kvs_read_varint(field);
+
+    return size == 0 ? kvs_slice(NULL, 0) : kvs_read_bytes(field, size - 1);
+}
+
 /* What follows the text to sort by. */
 static inline struct kvs_reader row_values(const struct row *row, const struct field *f)
 {
     struct kvs_reader r = kvs_read_begin(row_field(row, f));
 
-    (void)kvs_read_sized(&r);
+    (void)sort_text_take(&r);
     return r;
 }
 

@@ -8,9 +8,10 @@
 
 #include "documents.h"
 
-#define ROW_SIZE_MAX   (1u << 30)
-#define BYTES_PER_WORK 16u
-#define WORD_WORK      8u
+#define ROW_SIZE_MAX     (1u << 30)
+#define BYTES_PER_WORK   16u
+#define WORD_WORK        8u
+#define STEMMED_SIZE_MIN 4u /* as in Redis, a shorter word of a document is its own stem */
 
 /* The row that is being written to step.row. */
 struct draft {
@@ -39,10 +40,10 @@ static int tags_add(struct step *s, const struct field *f, struct kvs_slice text
 
         is_last = end == NULL;
         text = slice_from(text, is_last ? tag.len : tag.len + 1);
-        tag = blanks_trim(tag);
+        tag = f->separator.len > 0 ? blanks_trim(tag) : tag;
         if (!field_has(f, CASE_SENSITIVE)) {
             kvs_buf_clear(&s->word);
-            fold_append(&s->word, tag);
+            lower_append(&s->word, tag);
             tag = kvs_buf_slice(&s->word);
         }
         if (tag.len > 0 || field_has(f, INDEX_EMPTY)) {
@@ -61,7 +62,7 @@ static int word_add(const struct draft *d, const struct field *f, struct kvs_sli
     struct kvs_slice word, stem;
 
     kvs_buf_clear(&s->word);
-    unescape_append(&s->word, escaped, 1);
+    word_append(&s->word, escaped);
     if (!step_check(s, &s->word)) {
         return 0;
     }
@@ -69,7 +70,8 @@ static int word_add(const struct draft *d, const struct field *f, struct kvs_sli
     if (is_stop_word(d->schema, word)) {
         return 1;
     }
-    if (!field_has(f, NO_STEM) && !word_stem(s, d->schema->language, word, &stem)) {
+    if (!field_has(f, NO_STEM) && word.len >= STEMMED_SIZE_MIN &&
+        !word_stem(s, d->schema->language, word, &stem)) {
         return 0;
     }
     kvs_buf_sized(&s->row, word);
@@ -177,7 +179,8 @@ static int field_begin(const struct draft *d, const struct field *f, struct kvs_
         fold_append(&s->word, first);
         first = kvs_buf_slice(&s->word);
     }
-    kvs_buf_sized(&s->row, first);
+    kvs_buf_varint(&s->row, 1 + first.len);
+    kvs_buf_append(&s->row, first.ptr, first.len);
     return step_check(s, &s->word);
 }
 
@@ -202,14 +205,12 @@ static int json_field_add(struct draft *d, const struct field *f, struct kvs_sli
     size_t begin = s->row.len;
     const struct kvs_jsonpath *path = field_path(s, d->schema, f);
     struct kvs_json_values values;
-    int is_present = 0;
+    int is_present;
 
     if (path == NULL || !path_follow(s, path, document, &values)) {
         return 0;
     }
-    for (size_t i = 0; i < values.count; i++) {
-        is_present |= values.all[i].ptr[0] != 'n';
-    }
+    is_present = values.count > 0;
     if (f->type != FIELD_VECTOR && !values_flatten(s, &values)) {
         return 0;
     }
@@ -230,8 +231,8 @@ static int json_field_add(struct draft *d, const struct field *f, struct kvs_sli
             return 0;
         }
     }
-    if (is_present && s->row.len == begin) { /* an empty array */
-        return field_begin(d, f, kvs_slice("", 0));
+    if (is_present && s->row.len == begin) { /* null, or an empty array */
+        kvs_buf_u8(&s->row, 0);
     }
     return 1;
 }

@@ -7,7 +7,8 @@
 
 #include "documents.h"
 
-#define FOLDED_MAX       4   /* characters that one folds to */
+#define FOLDED_MAX       4 /* characters that one folds to */
+#define DOTTED_CAPITAL_I 0x130
 #define STEMMED_SIZE_MAX 64u /* a longer word is its own stem */
 
 /* clang-format off */
@@ -48,30 +49,48 @@ struct kvs_slice word_take(struct kvs_slice *text)
     return word;
 }
 
+/* Writes what takes the place of a character, and returns how many those are. */
+typedef utf8proc_ssize_t case_fn(utf8proc_int32_t character, utf8proc_int32_t to[FOLDED_MAX]);
+
+static utf8proc_ssize_t character_fold(utf8proc_int32_t character, utf8proc_int32_t to[FOLDED_MAX])
+{
+    return utf8proc_decompose_char(character, to, FOLDED_MAX, UTF8PROC_CASEFOLD, NULL);
+}
+
+/* In Unicode's full mapping, only one lower case has two characters: an i that keeps its dot. */
+static utf8proc_ssize_t character_lower(utf8proc_int32_t character, utf8proc_int32_t to[FOLDED_MAX])
+{
+    if (character == DOTTED_CAPITAL_I) {
+        return character_fold(character, to);
+    }
+    to[0] = utf8proc_tolower(character);
+    return 1;
+}
+
 /* Appends the first character, which is not ASCII, and returns its size. A byte that is not UTF-8
  * stays as it is. */
-static size_t character_fold(struct kvs_buf *to, struct kvs_slice text)
+static size_t character_append(struct kvs_buf *to, struct kvs_slice text, case_fn *change)
 {
-    utf8proc_int32_t character, folded[FOLDED_MAX];
+    utf8proc_int32_t character, changed[FOLDED_MAX];
     utf8proc_ssize_t size, count = 0;
     char bytes[4];
 
     size = utf8proc_iterate((const utf8proc_uint8_t *)text.ptr, (utf8proc_ssize_t)text.len,
                             &character);
     if (size > 0) {
-        count = utf8proc_decompose_char(character, folded, FOLDED_MAX, UTF8PROC_CASEFOLD, NULL);
+        count = change(character, changed);
     }
     if (count <= 0 || count > FOLDED_MAX) {
         kvs_buf_append(to, text.ptr, 1);
         return 1;
     }
     for (utf8proc_ssize_t i = 0; i < count; i++) {
-        kvs_buf_append(to, bytes, kvs_utf8_put((uint32_t)folded[i], bytes));
+        kvs_buf_append(to, bytes, kvs_utf8_put((uint32_t)changed[i], bytes));
     }
     return (size_t)size;
 }
 
-void fold_append(struct kvs_buf *to, struct kvs_slice text)
+static void changed_append(struct kvs_buf *to, struct kvs_slice text, case_fn *change)
 {
     while (text.len > 0) {
         char *room = kvs_buf_reserve(to, text.len);
@@ -88,12 +107,22 @@ void fold_append(struct kvs_buf *to, struct kvs_slice text)
         to->len += len;
         text = slice_from(text, len);
         if (text.len > 0) {
-            text = slice_from(text, character_fold(to, text));
+            text = slice_from(text, character_append(to, text, change));
         }
     }
 }
 
-void unescape_append(struct kvs_buf *to, struct kvs_slice text, int folds)
+void lower_append(struct kvs_buf *to, struct kvs_slice text)
+{
+    changed_append(to, text, character_lower);
+}
+
+void fold_append(struct kvs_buf *to, struct kvs_slice text)
+{
+    changed_append(to, text, character_fold);
+}
+
+void word_append(struct kvs_buf *to, struct kvs_slice text)
 {
     while (text.len > 0) {
         size_t begin = text.ptr[0] == '\\' && text.len > 1 ? 1 : 0, end = begin + 1;
@@ -101,11 +130,7 @@ void unescape_append(struct kvs_buf *to, struct kvs_slice text, int folds)
         while (end < text.len && text.ptr[end] != '\\') {
             end++;
         }
-        if (folds) {
-            fold_append(to, kvs_slice(text.ptr + begin, end - begin));
-        } else {
-            kvs_buf_append(to, text.ptr + begin, end - begin);
-        }
+        lower_append(to, kvs_slice(text.ptr + begin, end - begin));
         text = slice_from(text, end);
     }
 }
@@ -154,11 +179,6 @@ int word_stem(struct step *s, const char *language, struct kvs_slice word, struc
 
 /* ---- stop words ------------------------------------------------------------------------------ */
 
-static int slices_compare(const void *a, const void *b)
-{
-    return kvs_slice_cmp(*(const struct kvs_slice *)a, *(const struct kvs_slice *)b);
-}
-
 int stop_words_prepare(struct step *s, struct schema *schema)
 {
     size_t count = (size_t)(schema->stop_words.end - schema->stop_words.at);
@@ -169,24 +189,24 @@ int stop_words_prepare(struct step *s, struct schema *schema)
     }
     for (size_t i = 0; i < count; i++) {
         kvs_buf_clear(&s->word);
-        fold_append(&s->word, schema->stop_words.at[i]);
+        lower_append(&s->word, schema->stop_words.at[i]);
         if (!step_check(s, &s->word) || !step_keep(s, kvs_buf_slice(&s->word), &all[i])) {
             return 0;
         }
     }
     qsort(all, count, sizeof *all, slices_compare);
-    schema->folded_stop_words = all;
+    schema->lowered_stop_words = all;
     return step_spend(s, 8 * count);
 }
 
-int is_stop_word(const struct schema *schema, struct kvs_slice folded)
+int is_stop_word(const struct schema *schema, struct kvs_slice word)
 {
     const struct kvs_slice *all = USUAL_STOP_WORDS;
     size_t count = KVS_ARRAY_COUNT(USUAL_STOP_WORDS);
 
     if (schema->stop_words.at != NULL) {
-        all = schema->folded_stop_words;
+        all = schema->lowered_stop_words;
         count = (size_t)(schema->stop_words.end - schema->stop_words.at);
     }
-    return bsearch(&folded, all, count, sizeof *all, slices_compare) != NULL;
+    return bsearch(&word, all, count, sizeof *all, slices_compare) != NULL;
 }

@@ -82,7 +82,7 @@ static void leaf_weigh(struct choice *c, struct node *n)
         if (n->stem.len > 0 && !kvs_slice_eq(n->stem, n->text)) {
             term_offer(c, n, n->stem);
         }
-    } else {
+    } else if (n->kind != NODE_NONE) {
         n->cost = ALL_ROWS;
     }
 }
@@ -96,7 +96,7 @@ static void parent_weigh(struct node *n)
         }
         n->cost = child->cost > ALL_ROWS - n->cost ? ALL_ROWS : n->cost + child->cost;
     }
-    if (n->kind == NODE_NOT) {
+    if (n->kind == NODE_NOT || n->kind == NODE_OPTIONAL) {
         n->cost = ALL_ROWS;
     } else if (n->kind != NODE_OR) {
         n->cost = n->cheapest->cost;

@@ -75,7 +75,7 @@ int attributes_take(struct parser *p, struct node *n)
         if (!text_expect(p, "$")) {
             return 0;
         }
-        name = word_take(&p->rest);
+        name = name_take(&p->rest);
         if (!text_expect(p, ":") || !value_take(p, &value) || !attribute_set(p, n, name, value)) {
             return 0;
         }
@@ -94,7 +94,7 @@ int attributes_take(struct parser *p, struct node *n)
 static int nearest_options_take(struct parser *p, struct node *n)
 {
     for (blanks_skip(p); !text_skip(p, "]"); blanks_skip(p)) {
-        struct kvs_slice name = word_take(&p->rest), value;
+        struct kvs_slice name = name_take(&p->rest), value;
 
         if (name.len == 0) {
             return syntax_error(p, "']' was expected");
@@ -120,7 +120,7 @@ int nearest_take(struct parser *p)
     struct kvs_slice count, name;
 
     blanks_skip(p);
-    if (!word_is(word_take(&p->rest), "KNN")) {
+    if (!word_is(name_take(&p->rest), "KNN")) {
         return syntax_error(p, "KNN was expected");
     }
     if (n == NULL || !value_take(p, &count)) {

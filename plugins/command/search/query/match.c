@@ -106,7 +106,7 @@ static int word_matches(struct step *s, const struct node *n, const struct field
         return 1;
     }
     return n->stem.len > 0 && !field_has(f, NO_STEM) &&
-           kvs_slice_eq(n->stem, t->stem.len > 0 ? t->stem : t->word);
+           (kvs_slice_eq(n->stem, t->stem) || kvs_slice_eq(n->stem, t->word));
 }
 
 /* Whether the text begins with these words. */
@@ -276,8 +276,8 @@ static int leaf_matches(struct step *s, const struct schema *schema, const struc
     struct kvs_reader values;
     double distance;
 
-    if (n->kind == NODE_ALL) {
-        return 1;
+    if (n->kind == NODE_ALL || n->kind == NODE_OPTIONAL || n->kind == NODE_NONE) {
+        return n->kind != NODE_NONE;
     }
     if (n->field == NULL) {
         return text_matches(s, schema, n, row);

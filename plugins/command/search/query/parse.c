@@ -2,18 +2,17 @@
  *
  * Parses the operators of a query; see parser.h. A stack of frames takes the place of recursion.
  *
- * From dialect 2 on, a space binds more tightly than a bar, and a minus or a field applies to one
- * operand. In dialect 1, a bar binds more tightly, and words that follow each other are one
- * operand. */
+ * From dialect 2 on, a space binds more tightly than a bar, and a minus, a tilde or a field applies
+ * to one operand. In dialect 1, a bar binds more tightly, plain words that follow each other are one
+ * operand, and those three operators reach further; see frame_reaches. */
 #include "parser.h"
 
 #define DEPTH_MAX 256u
 
-/* A parenthesis that is open, or an operator that waits for its operand. */
+/* A parenthesis that is open, or an operator whose operands have not ended. */
 struct frame {
     enum { FRAME_GROUP, FRAME_NOT, FRAME_OPTIONAL, FRAME_SCOPE } kind;
     const struct scope *scope;
-    /* For a group: */
     struct operands loose, tight; /* those of the two operators; `tight` is one of `loose` */
     uint32_t has_operand;         /* since its beginning, or since the last bar */
     uint32_t has_bar;
@@ -42,56 +41,94 @@ static int frame_push(struct parser *p, struct stack *stack, struct frame frame)
 /* Skips blanks, and the punctuation that has no meaning in a query. */
 static void separators_skip(struct parser *p)
 {
-    while (p->rest.len > 0 && !term_is_next(p) && !has_prefix(p->rest, kvs_slice_str("=>"))) {
-        if (p->rest.ptr[0] != '\0' && strchr("()[]{}|-~@%:", p->rest.ptr[0]) != NULL) {
-            return;
-        }
+    while (p->rest.len > 0 && !is_among(p->rest.ptr[0], "()[]{}|-~@%:") && !term_is_next(p) &&
+           !has_prefix(p->rest, kvs_slice_str("=>"))) {
         p->rest = slice_from(p->rest, 1);
     }
 }
 
-/* ---- groups ---------------------------------------------------------------------------------- */
-
-static int is_first_dialect(const struct parser *p)
+/* A minus before a digit is the sign of a number. */
+static int negation_is_next(const struct parser *p)
 {
-    return p->options->dialect == 1;
+    return next_is(p, '-') && !term_is_next(p);
 }
 
-static int tight_end(struct parser *p, struct frame *group)
-{
-    struct node *n = group->tight.node;
+/* ---- frames ---------------------------------------------------------------------------------- */
 
-    group->tight = (struct operands){0};
-    return operands_add(p, &group->loose, is_first_dialect(p) ? NODE_AND : NODE_OR, n);
+static int tight_end(struct parser *p, struct frame *frame)
+{
+    struct node *n = frame->tight.node;
+
+    frame->tight = (struct operands){0};
+    return operands_add(p, &frame->loose, is_first_dialect(p) ? NODE_AND : NODE_OR, n);
 }
 
-static int group_add(struct parser *p, struct frame *group, struct node *n)
+static int frame_add(struct parser *p, struct frame *frame, struct node *n)
 {
-    int is_tight = is_first_dialect(p) ? group->has_bar != 0 : !group->has_bar;
+    int is_tight = is_first_dialect(p) ? frame->has_bar != 0 : !frame->has_bar;
 
-    if (!is_tight && !tight_end(p, group)) {
+    if (!is_tight && !tight_end(p, frame)) {
         return 0;
     }
-    group->has_operand = 1;
-    group->has_bar = 0;
-    return operands_add(p, &group->tight, is_first_dialect(p) ? NODE_OR : NODE_AND, n);
+    frame->has_operand = 1;
+    frame->has_bar = 0;
+    return operands_add(p, &frame->tight, is_first_dialect(p) ? NODE_OR : NODE_AND, n);
 }
 
 static int operand_expect(struct parser *p, const struct frame *top)
 {
-    if (top->kind != FRAME_GROUP || !top->has_operand) {
-        return syntax_error(p, "a word or a condition was expected");
-    }
-    return 1;
+    return top->has_operand || syntax_error(p, "a word or a condition was expected");
 }
 
-static int group_end(struct parser *p, struct frame *group, struct node **ret)
+/* Removes the top frame, and yields what it stands for. */
+static int frame_pop(struct parser *p, struct stack *stack, struct node **ret)
 {
-    if (!operand_expect(p, group) || !tight_end(p, group)) {
+    struct frame *top = top_of(stack);
+
+    if (!operand_expect(p, top) || !tight_end(p, top)) {
         return 0;
     }
-    *ret = group->loose.node;
-    return 1;
+    stack->count--;
+    *ret = top->loose.node;
+    if (*ret == NULL || top->kind == FRAME_GROUP || top->kind == FRAME_SCOPE) {
+        return 1;
+    }
+    *ret = node_wrap(p, top->kind == FRAME_NOT ? NODE_NOT : NODE_OPTIONAL, *ret);
+    return *ret != NULL;
+}
+
+/* Whether a field follows, perhaps behind a bar, and the open operators include another field.
+ * Redis would then look for words that are in both fields at once, and never find any. */
+static int field_is_displaced(const struct parser *p, const struct stack *stack)
+{
+    struct parser ahead = *p;
+
+    (void)text_skip(&ahead, "|");
+    blanks_skip(&ahead);
+    for (uint32_t i = stack->count - 1; stack->frames[i].kind != FRAME_GROUP; i--) {
+        if (stack->frames[i].kind == FRAME_SCOPE) {
+            return next_is(&ahead, '@');
+        }
+    }
+    return 0;
+}
+
+/* Whether the operator on top, which has an operand, also applies to what follows. This is the
+ * precedence that the grammar of Redis has for dialect 1. */
+static int frame_reaches(const struct parser *p, struct stack *stack)
+{
+    if (!is_first_dialect(p) || p->rest.len == 0 || is_among(p->rest.ptr[0], ")~=") ||
+        field_is_displaced(p, stack)) {
+        return 0;
+    }
+    switch (top_of(stack)->kind) {
+    case FRAME_NOT:
+        return !negation_is_next(p) && !next_is(p, '"');
+    case FRAME_SCOPE:
+        return next_is(p, '|');
+    default:
+        return 1;
+    }
 }
 
 /* ---- operands -------------------------------------------------------------------------------- */
@@ -112,35 +149,40 @@ static int arrow_skip(struct parser *p, const char *bracket)
     return 0;
 }
 
-/* Applies its attributes and the operators before it, and adds it to its group. */
+/* Applies its attributes, adds it to its frame, and ends the operators that reach no further. */
 static int operand_end(struct parser *p, struct stack *stack, struct node *n)
 {
     if (arrow_skip(p, "{") && !attributes_take(p, n)) {
         return 0;
     }
-    for (; top_of(stack)->kind != FRAME_GROUP; stack->count--) {
-        if (n == NULL || top_of(stack)->kind == FRAME_SCOPE) {
-            continue;
+    separators_skip(p);
+    while (frame_add(p, top_of(stack), n)) {
+        if (top_of(stack)->kind == FRAME_GROUP || frame_reaches(p, stack)) {
+            return 1;
         }
-        /* An optional part would only change the score. */
-        n = top_of(stack)->kind == FRAME_NOT ? node_negate(p, n) : node_new(p, NODE_ALL);
-        if (n == NULL) {
+        if (!frame_pop(p, stack, &n)) {
             return 0;
         }
     }
-    return group_add(p, top_of(stack), n);
+    return 0;
 }
 
+/* Whether the word ismissing and a parenthesis are next. */
 static int missing_is_next(const struct parser *p)
 {
-    const size_t len = strlen("ismissing(");
+    struct parser ahead = *p;
 
-    return p->rest.len >= len && word_is(kvs_slice(p->rest.ptr, len), "ismissing(");
+    if (!word_is(name_take(&ahead.rest), "ismissing")) {
+        return 0;
+    }
+    blanks_skip(&ahead);
+    return next_is(&ahead, '(');
 }
 
-/* For dialect 1: the terms that follow each other. */
-static int term_list_take(struct parser *p, const struct scope *scope, struct node **ret)
+/* One term, or in dialect 1 the plain words that follow each other. */
+static int terms_take(struct parser *p, const struct scope *scope, struct node **ret)
 {
+    int is_list = is_first_dialect(p) && plain_word_is_next(p);
     struct operands terms = {0};
 
     do {
@@ -148,33 +190,8 @@ static int term_list_take(struct parser *p, const struct scope *scope, struct no
             return 0;
         }
         separators_skip(p);
-    } while (term_is_next(p) && !missing_is_next(p));
+    } while (is_list && plain_word_is_next(p) && !missing_is_next(p));
     *ret = terms.node;
-    return 1;
-}
-
-/* In dialect 1, a field also applies to the terms behind a bar. */
-static int term_lists_take(struct parser *p, const struct frame *top, struct node **ret)
-{
-    struct operands lists = {0};
-
-    for (;;) {
-        struct kvs_slice before;
-
-        if (!term_list_take(p, top->scope, ret) || !operands_add(p, &lists, NODE_OR, *ret)) {
-            return 0;
-        }
-        before = p->rest;
-        if (top->kind != FRAME_SCOPE || !text_skip(p, "|")) {
-            break;
-        }
-        separators_skip(p);
-        if (!term_is_next(p)) {
-            p->rest = before;
-            break;
-        }
-    }
-    *ret = lists.node;
     return 1;
 }
 
@@ -183,7 +200,7 @@ static int field_part_take(struct parser *p, struct stack *stack)
     const struct scope *scope;
     struct node *n = NULL;
 
-    if (!predicate_take(p, &n, &scope)) {
+    if (!predicate_take(p, top_of(stack)->scope, &n, &scope)) {
         return 0;
     }
     if (scope != NULL) {
@@ -201,8 +218,8 @@ static int part_take(struct parser *p, struct stack *stack)
     if (text_skip(p, "(")) {
         return frame_push(p, stack, (struct frame){.kind = FRAME_GROUP});
     }
-    if (text_skip(p, "-")) {
-        return frame_push(p, stack, (struct frame){.kind = FRAME_NOT});
+    if (negation_is_next(p)) {
+        return text_skip(p, "-") && frame_push(p, stack, (struct frame){.kind = FRAME_NOT});
     }
     if (text_skip(p, "~")) {
         return frame_push(p, stack, (struct frame){.kind = FRAME_OPTIONAL});
@@ -219,12 +236,11 @@ static int part_take(struct parser *p, struct stack *stack)
         return text_skip(p, "|");
     }
     if (stack->count > 1 && text_skip(p, ")")) {
-        if (!group_end(p, top, &n)) {
+        if (!frame_pop(p, stack, &n)) {
             return 0;
         }
-        stack->count--;
     } else if (missing_is_next(p)) {
-        p->rest = slice_from(p->rest, strlen("ismissing("));
+        (void)name_take(&p->rest);
         if (!missing_take(p, &n)) {
             return 0;
         }
@@ -232,7 +248,7 @@ static int part_take(struct parser *p, struct stack *stack)
         return refuse_unsupported(p->step, "fuzzy words such as %word%");
     } else if (!term_is_next(p)) {
         return syntax_error(p, "this character is not expected here");
-    } else if (is_first_dialect(p) ? !term_lists_take(p, top, &n) : !term_take(p, top->scope, &n)) {
+    } else if (!terms_take(p, top->scope, &n)) {
         return 0;
     }
     return operand_end(p, stack, n);
@@ -270,7 +286,7 @@ static int tree_check(struct parser *p, struct node *root)
         n->has_words = n->kind == NODE_WORD;
         n->is_positional = n->kind == NODE_WORD || n->kind == NODE_OR;
         for (const struct node *child = n->first; child != NULL; child = child->next) {
-            n->has_words |= n->kind != NODE_NOT && child->has_words;
+            n->has_words |= n->kind != NODE_NOT && n->kind != NODE_OPTIONAL && child->has_words;
             n->is_positional &= child->is_positional;
         }
         if (n->kind == NODE_AND && !nearness_check(p, n)) {
@@ -307,8 +323,12 @@ int query_parse(struct step *s, const struct schema *schema, const struct query_
     if (stack.count > 1 && top_of(&stack)->kind == FRAME_GROUP) {
         return syntax_error(&p, "a closing parenthesis is missing");
     }
-    if (!group_end(&p, top_of(&stack), &ret->root)) {
+    if (!frame_pop(&p, &stack, &ret->root)) {
         return 0;
+    }
+    if (ret->root == NULL && ret->nearest != NULL) { /* its filter has only stop words */
+        ret->root = node_new(&p, NODE_ALL);
+        return ret->root != NULL;
     }
     return ret->root == NULL || tree_check(&p, ret->root);
 }

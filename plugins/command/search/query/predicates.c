@@ -103,7 +103,7 @@ static int comparison_take(struct parser *p, const struct field *f, struct node 
         n->high = how == BELOW ? end_exclude(n->high, -NO_END) : n->high;
         n->low = -NO_END;
     }
-    *ret = how == UNEQUAL ? node_negate(p, n) : n;
+    *ret = how == UNEQUAL ? node_wrap(p, NODE_NOT, n) : n;
     return *ret != NULL;
 }
 
@@ -167,7 +167,7 @@ int vector_take(struct parser *p, struct node *n)
 static int vector_range_take(struct parser *p, struct node *n)
 {
     blanks_skip(p);
-    if (!word_is(word_take(&p->rest), "VECTOR_RANGE")) {
+    if (!word_is(name_take(&p->rest), "VECTOR_RANGE")) {
         return syntax_error(p, "VECTOR_RANGE was expected for a vector");
     }
     if (!number_take(p, &n->high)) {
@@ -202,7 +202,8 @@ static int bracketed_take(struct parser *p, const struct field *f, struct node *
 /* ---- fields ---------------------------------------------------------------------------------- */
 
 /* For words in the field `f`, and in those that follow it after bars. */
-static int scope_take(struct parser *p, const struct field *f, const struct scope **ret)
+static int scope_take(struct parser *p, const struct field *f, const struct scope *outer,
+                      const struct scope **ret)
 {
     struct scope *scope = step_alloc(p->step, 1, sizeof *scope);
 
@@ -214,12 +215,14 @@ static int scope_take(struct parser *p, const struct field *f, const struct scop
         if (!field_expect(p, f, FIELD_TEXT)) {
             return 0;
         }
-        if (!field_has(f, NO_INDEX)) {
+        if (scope_has(outer, f->number)) {
             scope_add(scope, f->number);
         }
+        blanks_skip(p);
         if (!text_skip(p, "|")) {
             return 1;
         }
+        blanks_skip(p);
         (void)text_skip(p, "@");
         if (!field_name_take(p, &f)) {
             return 0;
@@ -227,7 +230,8 @@ static int scope_take(struct parser *p, const struct field *f, const struct scop
     }
 }
 
-int predicate_take(struct parser *p, struct node **ret, const struct scope **ret_scope)
+int predicate_take(struct parser *p, const struct scope *outer, struct node **ret,
+                   const struct scope **ret_scope)
 {
     const struct field *f;
 
@@ -235,10 +239,10 @@ int predicate_take(struct parser *p, struct node **ret, const struct scope **ret
     if (!field_name_take(p, &f)) {
         return 0;
     }
-    if (next_is(p, '|')) {
-        return scope_take(p, f, ret_scope) && text_expect(p, ":");
-    }
     blanks_skip(p);
+    if (next_is(p, '|')) {
+        return scope_take(p, f, outer, ret_scope) && text_expect(p, ":");
+    }
     if (!text_skip(p, ":")) {
         return comparison_take(p, f, ret);
     }
@@ -252,14 +256,14 @@ int predicate_take(struct parser *p, struct node **ret, const struct scope **ret
     if (next_is(p, '|')) {
         return syntax_error(p, "a word was expected");
     }
-    return scope_take(p, f, ret_scope);
+    return scope_take(p, f, outer, ret_scope);
 }
 
 int missing_take(struct parser *p, struct node **ret)
 {
     const struct field *f;
 
-    if (!text_expect(p, "@") || !field_name_take(p, &f)) {
+    if (!text_expect(p, "(") || !text_expect(p, "@") || !field_name_take(p, &f)) {
         return 0;
     }
     if (!field_has(f, INDEX_MISSING)) {

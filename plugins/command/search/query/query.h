@@ -3,7 +3,7 @@
  * Queries: their syntax, and which rows they match.
  *
  *   parse.c       and, or, not and parentheses
- *   terms.c       words, phrases and tags
+ *   terms.c       words and phrases;  tags.c  tags
  *   predicates.c  what follows the name of a field
  *   attributes.c  what follows an arrow: KNN, and attributes in braces
  *   tokens.c      what all of those need; parser.h has it
@@ -22,8 +22,10 @@ enum node_kind {
     NODE_AND,
     NODE_OR,
     NODE_NOT,
-    NODE_PHRASE, /* its children are words, but it is matched as a whole */
+    NODE_OPTIONAL, /* it matches every row */
+    NODE_PHRASE,   /* its children are words, but it is matched as a whole */
     NODE_ALL,
+    NODE_NONE,
     NODE_WORD,
     NODE_EMPTY_TEXT,
     NODE_TAG,
@@ -62,14 +64,14 @@ struct node {
     const struct field *field; /* NULL for words, phrases and operators */
     const struct scope *scope; /* of words and phrases */
     enum pattern_kind pattern;
-    struct kvs_slice text; /* of a word or tag, folded; a decoded vector */
+    struct kvs_slice text; /* of a word or tag, in lower case; a decoded vector */
     struct kvs_slice stem; /* of a word; empty if only the word itself counts */
     double low, high;      /* of a number, inclusive; of a distance, only `high` */
     double longitude, latitude;
     struct kvs_slice distance_name; /* under which the distance is returned; or empty */
     struct nearness nearness;       /* of an AND */
     uint32_t is_positional;         /* it is a word, or an OR of such nodes */
-    uint32_t has_words;             /* it is, or has, a word outside of any NOT */
+    uint32_t has_words;             /* it is, or has, a word that a match must have */
     /* For candidates.c. */
     uint64_t cost;
     const struct node *cheapest; /* child */
@@ -78,7 +80,7 @@ struct node {
 
 /* What the options of FT.SEARCH say about the text of a query. */
 struct query_options {
-    struct arguments parameters; /* names and values in turn */
+    struct arguments parameters; /* names and values in turn, sorted by the names */
     uint64_t dialect;
     const char *language;
     uint32_t is_verbatim, keeps_stop_words;

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * The smallest parts of a query, and the making of nodes; see parser.h. */
+#include <stdlib.h>
+
 #include "parser.h"
 
 int syntax_error(struct parser *p, const char *why)
@@ -37,27 +39,121 @@ int text_expect(struct parser *p, const char *text)
     return syntax_error(p, kvs_command_printf(p->step->call, "'%s' was expected", text).ptr);
 }
 
+int escape_is_next(struct kvs_slice text)
+{
+    return text.len > 1 && text.ptr[0] == '\\' &&
+           (is_blank(text.ptr[1]) || text.ptr[1] == '_' ||
+            (text.ptr[1] > ' ' && text.ptr[1] <= '~' && !is_word_byte(text.ptr[1])));
+}
+
+void unescape_append(struct kvs_buf *to, struct kvs_slice text)
+{
+    char *room = kvs_buf_reserve(to, text.len);
+
+    for (size_t at = 0; room != NULL && at < text.len; at++, to->len++) {
+        at += (size_t)escape_is_next(slice_from(text, at));
+        *room++ = text.ptr[at];
+    }
+}
+
+struct kvs_slice name_take(struct kvs_slice *text)
+{
+    struct kvs_slice name = {text->ptr, 0};
+
+    while (text->len > 0 && (is_word_byte(text->ptr[0]) || escape_is_next(*text))) {
+        size_t len = text->ptr[0] == '\\' ? 2 : 1;
+
+        name.len += len;
+        *text = slice_from(*text, len);
+    }
+    return name;
+}
+
+/* The offset of the quote that closes the one at the beginning of a text, or 0. */
+static size_t quote_end(struct kvs_slice text)
+{
+    for (size_t at = 1; at < text.len; at += text.ptr[at] == '\\' ? 2 : 1) {
+        if (text.ptr[at] == text.ptr[0]) {
+            return at;
+        }
+    }
+    return 0;
+}
+
+int quotation_is_next(const struct parser *p)
+{
+    return next_is(p, '\'') && step_spend(p->step, 1) && quote_end(p->rest) > 0;
+}
+
+int quoted_take(struct parser *p, struct kvs_slice *ret)
+{
+    size_t end = quote_end(p->rest);
+
+    if (end == 0) {
+        return syntax_error(p, "a closing quote is missing");
+    }
+    *ret = kvs_slice(p->rest.ptr + 1, end - 1);
+    p->rest = slice_from(p->rest, end + 1);
+    return 1;
+}
+
+int wildcard_is_next(const struct parser *p)
+{
+    return next_is(p, 'w') && p->rest.len > 1 && is_among(p->rest.ptr[1], "'\"") &&
+           quote_end(slice_from(p->rest, 1)) > 0;
+}
+
+/* Its text keeps its escapes. */
+int wildcard_take(struct parser *p, struct node *n)
+{
+    struct kvs_slice text;
+
+    n->pattern = WILDCARD;
+    if (!text_skip(p, "w") || !quoted_take(p, &text)) {
+        return 0;
+    }
+    if (has_prefix(text, kvs_slice_str("$"))) {
+        struct kvs_slice rest = p->rest;
+
+        p->rest = slice_from(text, 1);
+        if (!parameter_take(p, &text)) {
+            return 0;
+        }
+        if (p->rest.len > 0) {
+            return refuse(p->step, "ERR the parameter of a wildcard must be its whole pattern");
+        }
+        p->rest = rest;
+    }
+    return text_set(p, n, text);
+}
+
+int parameter_is_next(const struct parser *p)
+{
+    return next_is(p, '$') && p->rest.len > 1 &&
+           (is_word_byte(p->rest.ptr[1]) || escape_is_next(slice_from(p->rest, 1)));
+}
+
 int parameter_take(struct parser *p, struct kvs_slice *ret_value)
 {
     struct arguments all = p->options->parameters;
-    struct kvs_slice name = word_take(&p->rest);
+    struct kvs_slice name = name_take(&p->rest);
+    const struct kvs_slice *found = NULL;
 
-    for (; arguments_remain(&all); all.at += 2) {
-        if (kvs_slice_eq(all.at[0], name)) {
-            *ret_value = all.at[1];
-            return 1;
-        }
-        if (!step_spend(p->step, 1)) {
-            return 0;
-        }
+    if (arguments_remain(&all)) {
+        found = bsearch(&name, all.at, (size_t)(all.end - all.at) / 2, 2 * sizeof *found,
+                        slices_compare);
     }
-    (void)refuse(p->step, "ERR No such parameter '%.*s'", SHOWN(name));
-    return 0;
+    if (found == NULL) {
+        (void)refuse(p->step, "ERR No such parameter '%.*s'", SHOWN(name));
+        return 0;
+    }
+    *ret_value = found[1];
+    return step_spend(p->step, 2);
 }
 
 static int ends_value(char c)
 {
-    return is_blank(c) || (c != '\0' && strchr(",;]})|", c) != NULL);
+    return is_blank(c) || is_among(c, ",;]})|");
 }
 
 int value_take(struct parser *p, struct kvs_slice *ret)
@@ -95,14 +191,14 @@ int field_resolve(struct parser *p, struct kvs_slice name, const struct field **
 
 int field_name_take(struct parser *p, const struct field **ret)
 {
-    struct kvs_slice escaped = word_take(&p->rest);
+    struct kvs_slice escaped = name_take(&p->rest);
     struct kvs_buf *name = &p->step->word;
 
     if (escaped.len == 0) {
         return syntax_error(p, "the name of a field was expected");
     }
     kvs_buf_clear(name);
-    unescape_append(name, escaped, 0);
+    unescape_append(name, escaped);
     return step_check(p->step, name) && field_resolve(p, kvs_buf_slice(name), ret);
 }
 
@@ -147,14 +243,26 @@ void node_adopt(struct node *parent, struct node *child)
     parent->last = child;
 }
 
-struct node *node_negate(struct parser *p, struct node *child)
+struct node *node_wrap(struct parser *p, enum node_kind kind, struct node *child)
 {
-    struct node *n = node_new(p, NODE_NOT);
+    struct node *n = node_new(p, kind);
 
     if (n != NULL) {
         node_adopt(n, child);
     }
     return n;
+}
+
+int text_set(struct parser *p, struct node *n, struct kvs_slice text)
+{
+    struct step *s = p->step;
+
+    if (n->kind == NODE_WORD || !field_has(n->field, CASE_SENSITIVE)) {
+        kvs_buf_clear(&s->word);
+        lower_append(&s->word, text);
+        text = kvs_buf_slice(&s->word);
+    }
+    return step_check(s, &s->word) && step_spend(s, text.len / 16) && step_keep(s, text, &n->text);
 }
 
 int operands_add(struct parser *p, struct operands *list, enum node_kind kind, struct node *n)

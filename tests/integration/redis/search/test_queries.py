@@ -23,7 +23,8 @@ def test_words(r):
         "RUN": "ab",
         "running": "abc",
         "walk": "",
-        "STRASSE": "a",
+        "STRAßE": "a",
+        "STRASSE": "",
         r"e\-mail": "c",
         "the": "",
         "the fox -very": "a",
@@ -46,6 +47,75 @@ def test_words(r):
     assert keys(r, "fox", "INKEYS", 2, "b", "c") == "b"
     first = {"@t:very running": "b", "-fox very": "ac", "@u:mail|walks": "a"}
     assert {query: keys(r, query, "DIALECT", 1) for query in first} == first
+
+
+def test_spellings_of_words(r):
+    must(r, "FT.CREATE i SCHEMA t TEXT u TEXT k TAG")
+    r("HSET", "a", "t", "covid-19 vaccines 3.14", "u", "short", "k", "x")
+    r("HSET", "b", "t", "covid cases ads", "k", "y")
+    r("HSET", "c", "t", r"covid \-19 3\.14 long\ walks", "u", "cases", "k", "x")
+    cases = {
+        "covid-19": "c",
+        "-19": "c",
+        "covid -(19)": "bc",
+        '"covid-19"': "a",
+        "3.14": "c",
+        "ad": "",
+        '"long wa"*': "c",
+        '*"g walks"': "c",
+        'w"vac*"': "a",
+        r"covid\vaccines": "a",
+        "'covid cases": "bc",
+        '"the" covid': "",
+        "@t | u:short": "a",
+        "@t:(@u:short)": "",
+    }
+    assert {query: keys(r, query) for query in cases} == cases
+    assert keys(r, "@t:cases", "INFIELDS", 1, "u") == ""
+    for query in "@u:*", "-@u:*", "@u:(* short)":
+        assert refused(r("FT.SEARCH", "i", query, "DIALECT", 2), "Syntax error")
+    first = {
+        "-@k:{x} @t:cases": "abc",
+        "(-@k:{x}) @t:cases": "b",
+        "-vaccines -ads": "c",
+        "-vaccines|ads": "c",
+        '-vaccines "cases"': "bc",
+        "~vaccines @k:{y}": "abc",
+        "@t:covid shor*": "a",
+        '@t:"vaccines"|"cases"': "ab",
+        "@t:vaccines | @u:cases": "ac",
+        "@t:-ads @u:short": "a",
+        'covid vaccines | "ads" cases': "b",
+    }
+    assert {query: keys(r, query, "DIALECT", 1) for query in first} == first
+
+
+def test_a_parameter_may_come_from_a_search_box(r):
+    must(r, "FT.CREATE i SCHEMA t TEXT k TAG")
+    r("HSET", "a", "t", "Running shoes for off-road use", "k", "x")
+    r("HSET", "b", "t", r"shoes by e\-mail", "k", "x")
+    cases = {"the shoe runs": "a", "off-road": "a", "shoes ": "ab", "shoes -road": "a"}
+    cases |= {"e-mail": "b", r"e\-mail": "b", "the": "", "*": "", "": "", "a|use)": "a"}
+    assert {p: keys(r, "@k:{x} @t:$p", "PARAMS", 2, "p", p) for p in cases} == cases
+    assert keys(r, "$p*", "PARAMS", 2, "p", "running sho") == "a"
+    assert keys(r, "$p*", "PARAMS", 2, "p", "runn shoes") == ""
+    assert refused(r(*"FT.SEARCH i $p PARAMS 4 p a p b".split()), "Duplicate")
+
+
+def test_a_tag_finds_only_its_own_documents(r):
+    must(r, "FT.CREATE i ON JSON SCHEMA $.t AS t TAG INDEXMISSING")
+    tags = ["weiss", "weiß", "sales", "sales ", "a@b", r"c:\d", "x y", "İ", "i", None]
+    r.pipeline([("SET", k, json.dumps({"t": t})) for k, t in zip("abcdefghij", tags)])
+    r("SET", "k", "{}")
+    cases = {"WEISS": "a", "WEIẞ": "b", "sales": "c", "sales ": "d", r"a\@b": "e"}
+    cases |= {"a@b": "e", r"c:\d": "f", "x y": "g", "İ": "h", "I": "i", "i|sales": ""}
+    assert {p: keys(r, "@t:{$p}", "PARAMS", 2, "p", p) for p in cases} == cases
+    assert {p: keys(r, "@t:{'%s'}" % p) for p in cases} == cases
+    assert {p: keys(r, '@t:{"%s"}' % p) for p in cases} == cases
+    cases = {"@t:{ x   y }": "g", r"@t:{sales\ }": "d", "@t:{'x' $p}": "g"}
+    cases |= {"@t:{'sal'*}": "cd", '@t:{w"wei?"}': "b", "ismissing (@t)": "k"}
+    assert {q: keys(r, q, "PARAMS", 2, "p", "y") for q in cases} == cases
+    assert keys(r, "-@t:{w'??*'}", "SORTBY", "t") == "ijk"
 
 
 def test_languages_and_stop_words(r):
@@ -176,13 +246,14 @@ def test_vectors(r, kind, code):
 
 
 def test_errors_name_what_is_not_supported(r):
-    must(r, "FT.CREATE i SCHEMA t TEXT")
+    must(r, "FT.CREATE i SCHEMA t TEXT k TAG")
     cases = {
         "FT.SEARCH i a WITHSCORES": "WITHSCORES",
         "FT.SEARCH i %word%": "fuzzy",
         "FT.SEARCH i a DIALECT 4": "DIALECT 4",
         "FT.SEARCH i a LIMIT 9999 2": "results_max",
         "FT.SEARCH i @t:{a}": "its type is TEXT",
+        "FT.SEARCH i @k:{a,b}": "SEPARATOR",
         "FT.SEARCH i (a": "Syntax error",
         "FT.AGGREGATE i *": "FT.AGGREGATE",
         "FT.CREATE i SCHEMA t TEXT": "Index already exists",
