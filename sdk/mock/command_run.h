@@ -14,7 +14,8 @@ struct run {
     struct block *blocks;
     uint32_t has_failed, has_bug;
     uint32_t may_use_keys, may_use_definitions, may_write;
-    uint32_t time_left; /* in this slice */
+    uint32_t time_left;      /* in this slice */
+    struct kvs_buf *resumed; /* during `finish`: the first cursor of the next round */
 };
 
 void kvs_mock__run_begin(struct run *r, struct kvs_mock_command *test, struct kvs_buf *reply);

@@ -165,6 +165,18 @@ static int run_define(struct kvs_command_call *c, struct kvs_slice name, struct 
 
 /* ---- steps ----------------------------------------------------------------------------------- */
 
+static int run_resume(struct kvs_command_call *c, uint32_t partition, struct kvs_slice cursor)
+{
+    struct run *r = kvs_mock__run_use(c);
+
+    if (!run_may(r, partition == 0 && r->resumed != NULL)) {
+        return 0;
+    }
+    kvs_buf_append(r->resumed, cursor.ptr, cursor.len);
+    r->has_failed |= r->resumed->failed;
+    return !r->has_failed;
+}
+
 static void steps_offer(struct run *r)
 {
     r->call.walk = run_walk;
@@ -173,6 +185,7 @@ static void steps_offer(struct run *r)
     r->call.memory_percent = run_memory_percent;
     r->call.definition = run_definition;
     r->call.define = run_define;
+    r->call.resume = run_resume;
 }
 
 /* Returns whether the command goes on. A step that fails leaves the definitions as they were. */
@@ -225,38 +238,58 @@ static int slice_run(struct run *r, struct kvs_buf *partial, struct kvs_buf *res
     return step_run(r, test->command.ops->merge, result);
 }
 
+/* Moves the contents, and leaves `from` empty. */
+static void buf_move(struct kvs_buf *to, struct kvs_buf *from)
+{
+    kvs_buf_fini(to);
+    *to = *from;
+    kvs_buf_init(from, to->host, to->tag);
+}
+
+/* Returns whether a further round follows. Its plan is in `next` then, and its cursor here. */
+static int round_run(struct run *r, struct kvs_buf *cursor)
+{
+    struct kvs_buf partial, result;
+    int goes_on;
+
+    kvs_buf_init(&partial, cursor->host, cursor->tag);
+    result = partial;
+    r->may_use_definitions = 0;
+    do {
+        r->call.cursor = kvs_buf_slice(cursor);
+        goes_on = slice_run(r, &partial, &result);
+        buf_move(cursor, r->call.next);
+    } while (goes_on && cursor->len > 0);
+    r->may_use_definitions = r->may_write;
+    r->resumed = cursor;
+    goes_on = goes_on && step_run(r, r->test->ops->finish, &result);
+    r->resumed = NULL;
+    kvs_buf_fini(&partial);
+    kvs_buf_fini(&result);
+    return goes_on && !r->may_write && r->call.next->len > 0;
+}
+
 void kvs_mock__steps_run(struct run *r, const struct kvs_command *row)
 {
-    struct kvs_buf plan, cursor, next, partial, result;
+    struct kvs_buf plan, cursor, next;
     int goes_on;
 
     kvs_buf_init(&plan, r->call.reply->host, r->call.reply->tag);
-    cursor = next = partial = result = plan;
+    cursor = next = plan;
     steps_offer(r);
     r->steps->slice_count = 0;
     r->call.next = &next;
     r->may_use_keys = 0;
     r->may_use_definitions = 1;
     r->may_write = row->effect != KVS_COMMAND_READS;
-    goes_on = step_run(r, row->run, &plan) && plan.len > 0;
-    r->call.plan = kvs_buf_slice(&plan);
-    r->may_use_definitions = 0;
-    while (goes_on && (r->steps->slice_count == 0 || next.len > 0)) {
-        kvs_buf_fini(&cursor);
-        cursor = next;
-        kvs_buf_init(&next, cursor.host, cursor.tag);
-        r->call.cursor = kvs_buf_slice(&cursor);
-        goes_on = slice_run(r, &partial, &result);
-    }
-    if (goes_on) {
-        r->may_use_definitions = r->may_write;
-        (void)step_run(r, r->test->ops->finish, &result);
+    r->call.has_rounds = !r->may_write;
+    for (goes_on = step_run(r, row->run, &plan) && plan.len > 0; goes_on; buf_move(&plan, &next)) {
+        r->call.plan = kvs_buf_slice(&plan);
+        goes_on = round_run(r, &cursor);
     }
     kvs_buf_fini(&plan);
     kvs_buf_fini(&cursor);
     kvs_buf_fini(&next);
-    kvs_buf_fini(&partial);
-    kvs_buf_fini(&result);
 }
 
 int kvs_mock_steps_upkeep(struct kvs_mock_steps *test)

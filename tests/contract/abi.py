@@ -16,7 +16,7 @@ import subprocess
 import sys
 import tempfile
 
-MAY_GROW = re.compile(r"kvs_(host|fs|keys|plugin|request|txn|command|command_call|identity|audit_event|client_conf|result|\w+_ops) size|KVS_(KIND_COUNT|ABI_MINOR(_FLOOR)?|FEATURE_(LEVEL|FLOOR))")
+MAY_GROW = re.compile(r"kvs_(host|fs|keys|plugin|request|txn|command|command_call|command_names|identity|audit_event|client_conf|result|\w+_ops) size|KVS_(KIND_COUNT|ABI_MINOR(_FLOOR)?|FEATURE_(LEVEL|FLOOR))")
 # What etc/upgrading.md names as removed. Plugins that were built with these still work.
 REMOVED = re.compile(r"KVS_(LEVEL_\w+|YAML_\w+|TXN_PADDED|METHOD_RETIRED_PARAM)|kvs_request\.looks|kvs_decoder\b.*")
 NUMBER = re.compile(r"(?:[ ()<*+|-]|U?INT\d+_(?:C|MAX)|0x[0-9a-fA-F]+\w*|\d\w*)+")

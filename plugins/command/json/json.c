@@ -23,6 +23,7 @@ static void names_tell(void *self, struct kvs_command_names *names)
     names->hides_string = s->has_native_names;
     if (s->has_native_names && s->dialect == REDIS) {
         names->module = "ReJSON";
+        names->version = 20800;
     }
 }
 

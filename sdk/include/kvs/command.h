@@ -30,6 +30,8 @@ extern "C" {
 #define KVS_COMMAND_REPLY_SIZE_MAX (64u << 20)
 #define KVS_COMMAND_STEP_SIZE      512u /* to parse or copy so many bytes is a step for `spend` */
 
+#define KVS_COMMAND_PEEK_SIZE 1024u
+
 #define KVS_COMMAND_DEFINITION_NAME_SIZE_MAX 512u
 #define KVS_COMMAND_POSITION_SIZE_MAX        1024u
 
@@ -118,6 +120,16 @@ struct kvs_command_call {
     /* Stores a definition, or deletes it if value.ptr is NULL. The name must not be empty.
      * Definitions are replicated and backed up, are never evicted, and end with FLUSHDB. */
     int (*define)(struct kvs_command_call *c, struct kvs_slice name, struct kvs_slice value);
+
+    /* Since ABI 1.10. */
+    uint32_t partition;  /* in `scan`: its number, for `resume` */
+    uint32_t has_rounds; /* in `run`: `finish` may begin further rounds; see below */
+    /* Limits the next round to the partitions that are named here, each with its first cursor. */
+    int (*resume)(struct kvs_command_call *c, uint32_t partition, struct kvs_slice cursor);
+    /* Like `get`, but of a string that is stored in pieces, such as a bitmap, it may yield only the
+     * first KVS_COMMAND_PEEK_SIZE bytes. *ret_len is the whole length. It may be NULL. */
+    int (*peek)(struct kvs_command_call *c, struct kvs_slice key, struct kvs_command_string *ret,
+                uint64_t *ret_len);
 };
 
 struct kvs_command {
@@ -138,6 +150,9 @@ struct kvs_command_names {
     uint32_t hides_string; /* TYPE replies with `type`, and SCAN TYPE string omits those keys */
     const char *module;    /* in MODULE LIST and INFO; preset to the name of the plugin */
     const char *type, *content_type; /* SCAN TYPE with this name lists such strings; or NULL */
+    /* Since ABI 1.10. Libraries compare it with those of Redis's modules, where 20810 is 2.8.10. */
+    uint32_t version; /* of the module; preset to 1 */
+    uint32_t reserved;
 };
 
 /* ---- commands without a key ---------------------------------------------------------------------
@@ -150,7 +165,7 @@ struct kvs_command_names {
  *           until `next` stays empty  state                             has_time, memory_percent
  *   merge   the client's server, for  plan, partial    result, which it
  *           each slice, in any order                   may also rewrite
- *   finish  the client's server       plan, result     reply
+ *   finish  the client's server       plan, result     reply, or next   resume
  *
  * All may use `spend` and `alloc`. If the command writes, `finish` runs on the first partition, and
  * may use `definition` and `define`. A step that appends to `reply` ends the command with that: so
@@ -161,6 +176,11 @@ struct kvs_command_names {
  * eviction. Its result is only passed on when all earlier writes to the partition are committed.
  * The next slice may run on another leader, so a cursor should hold a position. A plan and a cursor
  * can come from any client that may read the database, so check them like other input.
+ *
+ * If the command only reads, `finish` may append another plan to `next` instead of replying. That
+ * begins a further round: `result` is emptied, and `scan`, `merge` and `finish` follow the new plan.
+ * This needs `has_rounds`, which is 0 while a server of 0.10.0 may take part. After a split, all
+ * partitions get the round with an empty cursor, even if `resume` has named only some.
  *
  * The command as a whole is neither atomic nor a snapshot. If a partition fails or commands.timeout
  * passes, the client gets an error. After a split, `result` is emptied, and all slices start again
@@ -207,6 +227,10 @@ struct kvs_command_ops {
     /* What the plugin allocates with this tag counts against memory_limit. `upkeep` should give it
      * up from a `memory_percent` of 95. A write that lacks room waits up to 2 seconds for that. */
     const struct kvs_mem_tag *memory;
+    /* Since ABI 1.10. A command without a key that only reads, as words with spaces; or NULL. While
+     * a database has definitions of the plugin, the server runs it every 5 seconds, with one slice
+     * on each partition and no reply. So a new leader gets its state before a client needs it. */
+    const char *reminder;
 };
 
 /* Initializes struct kvs_command_ops with an array of rows. */

@@ -11,6 +11,7 @@
 #define KVS_LEVEL_OWN_VERSIONS   11u /* a new table begins above the epochs of all others */
 #define KVS_LEVEL_INDEX_CHECKS   11u /* a new index is dropped if a stored item does not fit it */
 #define KVS_LEVEL_TRACES         11u /* snapshots have the traces of dropped responses */
+#define KVS_LEVEL_ROUNDS         11u /* a command without a key may have several rounds */
 #define KVS_LEVEL_FACTOR_FOLLOWS 11u /* a replication factor that was never chosen keeps growing */
 
 #endif

@@ -110,7 +110,8 @@ enum frame_kind {
     /* One step of a plugin's command without a key; see kvs/command.h. It has only that command.
      * The context is a u8 of enum command_step; the sized plan; and the cursor of a STEP_SCAN or
      * the result for a STEP_FINISH. A reply ends the command. Otherwise there is a NOTE_PLAN, a
-     * NOTE_SLICE, or both: with one partition, a STEP_RUN that only reads has the first slice. */
+     * NOTE_SLICE, or both: with one partition, a STEP_RUN that only reads has the first slice.
+     * In place of a cursor, a STEP_RUN has one byte if its sender can drive further rounds. */
     FRAME_STEP = 19,
 };
 

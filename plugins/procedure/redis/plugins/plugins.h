@@ -6,7 +6,8 @@
  *   steps.c        one step of a command without a key, for a FRAME_STEP
  *   keys.c         walks through the keys of the partition
  *   definitions.c  the named values that a plugin stores
- *   states.c       what plugins keep for this partition, its upkeep, and its notices */
+ *   states.c       what plugins keep for this partition, its upkeep, and its notices
+ *   reminders.c    has all partitions open their states, without a client */
 #ifndef REDIS_PLUGINS_H
 #define REDIS_PLUGINS_H
 
@@ -21,8 +22,9 @@ struct run {
     struct inner_reply *replies;
     size_t reply_at; /* in the output */
     uint32_t may_use_keys, may_use_definitions, may_write;
-    uint64_t ends_ns;      /* see has_time of struct kvs_command_call */
-    struct key_walk *walk; /* the last one, or NULL; see keys.c */
+    uint64_t ends_ns;         /* see has_time of struct kvs_command_call */
+    struct key_walk *walk;    /* the last one, or NULL; see keys.c */
+    struct kvs_slice resumed; /* the first cursor of the next round; see steps.c */
 };
 
 static inline struct run *run_of(struct kvs_command_call *told)
@@ -53,6 +55,11 @@ int run_find(struct kvs_command_call *told, struct kvs_slice position, struct kv
 int run_definition(struct kvs_command_call *told, struct kvs_slice after,
                    struct kvs_command_definition *ret);
 int run_define(struct kvs_command_call *told, struct kvs_slice name, struct kvs_slice value);
+int definitions_exist(struct kvs_txn *txn, const char *plugin);
+
+/* ---- reminders.c ----------------------------------------------------------------------------- */
+
+void reminders_upkeep(struct database *db, struct kvs_txn *txn);
 
 /* ---- states.c -------------------------------------------------------------------------------- */
 

@@ -152,22 +152,32 @@ static int run_call(struct kvs_command_call *told, const struct kvs_slice *argv,
     return inner_run(told, argv, argc, NULL, ret_reply);
 }
 
-static int run_get(struct kvs_command_call *told, struct kvs_slice key,
-                   struct kvs_command_string *ret)
+/* Without ret_len, this is `get`. */
+static int run_peek(struct kvs_command_call *told, struct kvs_slice key,
+                    struct kvs_command_string *ret, uint64_t *ret_len)
 {
     const struct kvs_slice words[] = {kvs_slice_str("GET"), key};
+    struct loan loan = {run_of(told)->call, ret, ret_len != NULL, 0};
     struct kvs_slice reply;
     struct kvs_resp error;
 
     *ret = (struct kvs_command_string){0};
-    if (!inner_run(told, words, KVS_ARRAY_COUNT(words), &(struct loan){run_of(told)->call, ret},
-                   &reply)) {
+    if (!inner_run(told, words, KVS_ARRAY_COUNT(words), &loan, &reply)) {
         return 0;
     }
     if (reply.len > 0 && kvs_resp_next(&reply, 2, &error)) {
         ret->error = error.text;
     }
+    if (ret_len != NULL) {
+        *ret_len = loan.len;
+    }
     return 1;
+}
+
+static int run_get(struct kvs_command_call *told, struct kvs_slice key,
+                   struct kvs_command_string *ret)
+{
+    return run_peek(told, key, ret, NULL);
 }
 
 static int run_set(struct kvs_command_call *told, struct kvs_slice key, struct kvs_slice bytes)
@@ -175,8 +185,8 @@ static int run_set(struct kvs_command_call *told, struct kvs_slice key, struct k
     const struct kvs_slice words[] = {kvs_slice_str("SET"), key, bytes, kvs_slice_str("KEEPTTL")};
     struct kvs_slice reply;
 
-    return inner_run(told, words, KVS_ARRAY_COUNT(words), &(struct loan){run_of(told)->call, NULL},
-                     &reply);
+    return inner_run(told, words, KVS_ARRAY_COUNT(words),
+                     &(struct loan){.borrower = run_of(told)->call}, &reply);
 }
 
 static void run_approve(struct kvs_command_call *told, struct kvs_slice key)
@@ -208,6 +218,7 @@ void run_begin(struct run *run, struct call *c)
                                  .spend = run_spend,
                                  .alloc = run_alloc,
                                  .get = run_get,
+                                 .peek = run_peek,
                                  .set = run_set,
                                  .approve = run_approve},
                         .call = c,

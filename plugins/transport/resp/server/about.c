@@ -125,7 +125,7 @@ static void usage_write(const struct resp *r, struct kvs_buf *b)
     seconds_write(b, "user_children", children.ru_utime);
     kvs_buf_append_str(b, "# Modules\r\n");
     for (uint32_t i = 0; module_at(r->host, i, &names); i++) {
-        kvs_buf_printf(b, "module:name=%s,ver=1\r\n", names.module);
+        kvs_buf_printf(b, "module:name=%s,ver=%" PRIu32 "\r\n", names.module, names.version);
     }
     stats_write(r, b);
 }

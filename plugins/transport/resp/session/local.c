@@ -282,7 +282,7 @@ static void module(const struct local *l)
         reply_text(l->out, "name");
         reply_text(l->out, names.module);
         reply_text(l->out, "ver");
-        reply_int(l->out, 1);
+        reply_int(l->out, names.version);
     }
     reply_head_at(l->out, at, AS_ARRAY, count);
 }

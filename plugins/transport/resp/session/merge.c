@@ -9,6 +9,7 @@
 struct merge {
     struct kvs_command_call told;
     struct kvs_arena arena;
+    struct steps *steps;
     size_t allocated;
     uint32_t has_no_memory, has_used_database;
 };
@@ -29,7 +30,8 @@ static int merge_spend(struct kvs_command_call *told, uint64_t steps)
     struct merge *m = merge_of(told);
 
     (void)steps;
-    m->has_no_memory |= told->reply->failed | told->result->failed;
+    m->has_no_memory |= told->reply->failed | told->result->failed | m->steps->next.failed |
+                        m->steps->resumed.failed;
     return !m->has_no_memory && !m->has_used_database && !is_too_large(told);
 }
 
@@ -45,6 +47,13 @@ static void *merge_alloc(struct kvs_command_call *told, size_t size)
     }
     m->has_no_memory |= p == NULL;
     return p;
+}
+
+static int merge_resume(struct kvs_command_call *told, uint32_t partition, struct kvs_slice cursor)
+{
+    kvs_buf_varint(&merge_of(told)->steps->resumed, partition);
+    kvs_buf_sized(&merge_of(told)->steps->resumed, cursor);
+    return merge_spend(told, 0);
 }
 
 static int no_database(struct kvs_command_call *told)
@@ -156,7 +165,10 @@ static void plugin_call(struct conn *c, const struct kvs_slice *partial, struct 
                                .has_time = no_database,
                                .memory_percent = no_percent,
                                .definition = no_definition,
-                               .define = no_define}};
+                               .define = no_define,
+                               .next = partial == NULL ? &s->next : NULL,
+                               .resume = partial == NULL ? merge_resume : NULL},
+                      .steps = s};
     struct kvs_slice *argv;
 
     KVS_ASSERT(c->hub->host, reply->len == 0);
@@ -173,7 +185,7 @@ static void plugin_call(struct conn *c, const struct kvs_slice *partial, struct 
         }
     }
     kvs_arena_fini(&m.arena);
-    outcome_check(c, &m, partial == NULL);
+    outcome_check(c, &m, partial == NULL && s->next.len == 0);
 }
 
 void merge_slice(struct conn *c, struct kvs_slice partial, struct kvs_buf *reply)

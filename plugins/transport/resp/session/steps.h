@@ -18,6 +18,9 @@ struct steps {
     uint32_t partition_count; /* that they assume */
     uint64_t timeout_ms;
     struct kvs_buf plan, result;
+    /* What `finish` wants of a further round: its plan, and a varint of a partition and a sized
+     * cursor for each call of `resume`. */
+    struct kvs_buf next, resumed;
     struct call *calls[REDIS_PARTITIONS_MAX]; /* by partition; or NULL */
 };
 
@@ -27,7 +30,7 @@ void steps_weigh(const struct steps *s, struct weight *w);
 void steps_end(struct conn *c); /* the connection closes, or has nothing to do */
 
 /* Call these functions of the plugin. If the command ends, they append one value to `reply`, which
- * must be empty. */
+ * must be empty. Otherwise merge_finish has filled `next`. */
 void merge_slice(struct conn *c, struct kvs_slice partial, struct kvs_buf *reply);
 void merge_finish(struct conn *c, struct kvs_buf *reply);
 
