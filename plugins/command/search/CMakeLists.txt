@@ -23,9 +23,10 @@ endif()
 kvs_plugin(KIND command NAME search LIBS kvs::json ${STEMMER_LIBRARY} ${UTF8PROC_LIBRARY} m
   SOURCES search.c step.c
     commands/bound.c commands/catalog.c commands/contents.c commands/hits.c commands/indexes.c commands/info.c
-    commands/request.c commands/results.c
-    index/candidates.c index/index.c index/keys.c index/set.c index/state.c index/walk.c
-    query/attributes.c query/match.c query/parse.c query/predicates.c query/tags.c query/terms.c
+    commands/measure.c commands/request.c commands/results.c commands/slices.c
+    index/candidates.c index/index.c index/keys.c index/lists.c index/set.c index/shortcuts.c index/state.c
+    index/union.c index/walk.c
+    query/attributes.c query/match.c query/parse.c query/predicates.c query/score.c query/tags.c query/terms.c
     query/tokens.c
     documents/path.c documents/row.c documents/schema.c documents/vector.c documents/words.c)
 if(TARGET command-search-objects)

@@ -13,6 +13,9 @@ static const struct {
     [ACTION_DELETE] = {delete_scan, NULL, delete_finish},
     [ACTION_COUNT] = {count_scan, count_merge, count_finish},
     [ACTION_SEARCH] = {search_scan, search_merge, search_finish},
+    [ACTION_MEASURE] = {measure_scan, measure_merge, measure_finish},
+    [ACTION_FETCH] = {search_scan, search_merge, fetch_finish},
+    [ACTION_REMIND] = {remind_scan, NULL, announce_finish},
 };
 
 /* The results of the steps are ignored here: one that fails has said so to the host. */
@@ -98,12 +101,20 @@ static const struct kvs_command ROWS[] = {
     {"ft.create", -2, 0, 0, 0, KVS_COMMAND_ADDS, ft_create},
     {"ft.dropindex", -2, 0, 0, 0, KVS_COMMAND_FREES, ft_dropindex},
     {"ft.info", 2, 0, 0, 0, KVS_COMMAND_READS, ft_info},
-    {"ft._list", 1, 0, 0, 0, KVS_COMMAND_READS, ft_list},
+    {"ft._list", -1, 0, 0, 0, KVS_COMMAND_READS, ft_list},
     {"ft.search", -3, 0, 0, 0, KVS_COMMAND_READS, ft_search},
 };
 
+/* Some libraries refuse a version below 2.6. From 8 on, they would expect commands that kvs lacks. */
+static void names_tell(void *self, struct kvs_command_names *names)
+{
+    (void)self;
+    names->version = 21005;
+}
+
 static const struct kvs_command_ops ops = {
     KVS_COMMANDS(ROWS),
+    .names = names_tell,
     .example = "HSET item:1 name 'Red shoes' kind shoe price 30 at 10,50 v abcd\n"
                "SET doc:1 '{\"name\":\"Blue hats\",\"tags\":[\"a\",\"b\"]}'\n"
                "FT.CREATE items PREFIX 1 item: SCHEMA name TEXT kind TAG price NUMERIC at GEO "
@@ -111,7 +122,7 @@ static const struct kvs_command_ops ops = {
                "FT.CREATE docs ON JSON SCHEMA $.name AS name TEXT $.tags[*] AS tags TAG\n"
                "FT.SEARCH items 'shoe @kind:{shoe} @price:[10 50]' SORTBY name LIMIT 0 5\n"
                "FT.SEARCH items '@at:[10 50 1 km]=>[KNN 1 @v $v]' PARAMS 2 v abcd DIALECT 2\n"
-               "FT.SEARCH docs 'hat -@tags:{c}' RETURN 1 name\n"
+               "FT.SEARCH docs 'hat -@tags:{c}' RETURN 1 name WITHSCORES\n"
                "FT.INFO items\n"
                "FT._LIST\n"
                "FT.DROPINDEX docs DD\n",
@@ -123,6 +134,7 @@ static const struct kvs_command_ops ops = {
     .upkeep = state_upkeep,
     .changed = state_changed,
     .memory = &search_memory,
+    .reminder = "FT._LIST _REMIND",
 };
 
 static int search_init(const struct kvs_host *host, const void *conf, void **ret_self,
@@ -133,6 +145,7 @@ static int search_init(const struct kvs_host *host, const void *conf, void **ret
     (void)err;
     search->host = host;
     search->settings = conf;
+    search->zero_ns = host->now_ms(host->ctx) * 1000000 - kvs_mono_ns(host);
     *ret_self = search;
     return 0;
 }

@@ -34,7 +34,14 @@ struct search {
     struct kvs_queue *queue;        /* frees large states that were closed */
     _Atomic int is_running;         /* the queue takes work */
     _Atomic uint64_t missing_count; /* keys that have no row for lack of memory; see state.c */
+    uint64_t zero_ns;               /* the Unix time at which the monotonic clock was 0 */
 };
+
+/* A Unix time that is fine enough to tell which of two writes came last. */
+static inline uint64_t search_time_ns(const struct search *search)
+{
+    return search->zero_ns + kvs_mono_ns(search->host);
+}
 
 /* ---- step.c ---------------------------------------------------------------------------------- */
 
@@ -100,8 +107,17 @@ int argument_count(struct step *s, struct arguments *a, const char *option, uint
 int argument_list(struct step *s, struct arguments *a, const char *option, struct arguments *ret);
 /* Whether it is a number, which may be infinite. This never replies. */
 int number_parse(struct kvs_slice text, double *ret);
-/* Writes eight bytes that sort as the numbers do. */
-void number_order(double number, char to[8]);
+
+/* Keys sort as their numbers do. */
+static inline uint64_t number_key(double number)
+{
+    const uint64_t sign = UINT64_C(1) << 63;
+    uint64_t bits;
+
+    number += 0.0; /* -0 becomes 0 */
+    memcpy(&bits, &number, sizeof bits);
+    return (bits & sign) != 0 ? ~bits : bits | sign;
+}
 
 /* For qsort and bsearch, with anything that begins with a struct kvs_slice. */
 int slices_compare(const void *a, const void *b);

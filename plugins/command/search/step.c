@@ -202,19 +202,6 @@ int number_parse(struct kvs_slice text, double *ret)
     return end == copy + text.len && !isnan(*ret);
 }
 
-void number_order(double number, char to[8])
-{
-    const uint64_t sign = UINT64_C(1) << 63;
-    uint64_t bits;
-
-    number += 0.0; /* -0 becomes 0 */
-    memcpy(&bits, &number, sizeof bits);
-    bits = (bits & sign) != 0 ? ~bits : bits | sign;
-    for (int i = 0; i < 8; i++) {
-        to[i] = (char)(bits >> (56 - 8 * i));
-    }
-}
-
 int slices_compare(const void *a, const void *b)
 {
     return kvs_slice_cmp(*(const struct kvs_slice *)a, *(const struct kvs_slice *)b);

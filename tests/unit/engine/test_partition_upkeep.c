@@ -92,7 +92,7 @@ static void peek(const char *key)
 /* Returns the number of appends so far. */
 static uint32_t upkeep(int has_clients)
 {
-    assert_int_equal(partition_upkeep(w.p, has_clients), chores.wish);
+    assert_int_equal(partition_upkeep(w.p, kvs_slice_str("table"), has_clients), chores.wish);
     assert_int_equal((chores.flags & KVS_TXN_HAS_CLIENTS) != 0, has_clients);
     world_settle(&w);
     return w.journal.append_count;

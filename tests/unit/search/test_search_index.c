@@ -11,7 +11,7 @@
 
 #include "search_world.h"
 
-#define ROUND_COUNT 150u
+#define ROUND_COUNT 200u
 
 static const struct kvs_mem_tag memory = {"test"};
 
@@ -56,7 +56,9 @@ static void document_append(struct kvs_buf *b)
         kvs_buf_printf(b, ",\"tags\":[\"t%u\",", roll(3));
         kvs_buf_printf(b, "\"T%u\"]", roll(200));
     }
-    if (roll(8) > 0) {
+    if (roll(20) == 0) {
+        kvs_buf_printf(b, ",\"n\":[%u,279,279]", roll(3));
+    } else if (roll(8) > 0) {
         kvs_buf_printf(b, roll(30) > 0 ? ",\"n\":%d" : ",\"n\":\"%d\"", (int)roll(300) - 20);
     }
     kvs_buf_printf(b, ",\"at\":\"10,%u\",\"text\":\"", 40 + roll(20));
@@ -87,7 +89,7 @@ static void condition_append(struct kvs_buf *b)
         LONG "a*", "@tag:{t0|t77}", "@n:[(5 +inf]", "@at:[10 50 300 km]"};
     uint32_t number = roll(280);
 
-    kvs_buf_append_str(b, roll(8) == 0 ? "-" : "");
+    kvs_buf_append_str(b, roll(8) == 0 ? "-" : roll(16) == 0 ? "~" : "");
     switch (roll(7)) {
     case 0:
         kvs_buf_printf(b, "@tag:{t%u}", roll(2) == 0 ? number % 3 : number);
@@ -111,13 +113,19 @@ static void condition_append(struct kvs_buf *b)
 
 static void search_make(struct kvs_buf *b)
 {
-    static const char *const OPTIONS[] = {"NOCONTENT",           "SORTBY\tn",
-                                          "SORTBY\ttitle\tDESC", "SORTBY\ttext\tWITHSORTKEYS",
-                                          "RETURN\t1\tn",        "VERBATIM\tNOCONTENT"};
-    uint32_t groups = 1 + roll(2);
+    static const char *const OPTIONS[] = {"NOCONTENT",
+                                          "SORTBY\tn",
+                                          "SORTBY\ttitle\tDESC",
+                                          "SORTBY\ttext\tWITHSORTKEYS",
+                                          "RETURN\t1\tn",
+                                          "VERBATIM\tNOCONTENT",
+                                          "WITHSCORES",
+                                          "SORTBY\tn\tDESC",
+                                          "WITHSCORES\tSCORER\tBM25STD.NORM\tSORTBY\tn"};
+    uint32_t groups = roll(8) == 0 ? 0 : 1 + roll(2);
 
     kvs_buf_clear(b);
-    kvs_buf_append_str(b, "FT.SEARCH\ti\t(");
+    kvs_buf_append_str(b, groups == 0 ? "FT.SEARCH\ti\t(*" : "FT.SEARCH\ti\t(");
     for (uint32_t i = 0; i < groups; i++) {
         kvs_buf_append_str(b, i == 0 ? "(" : roll(2) == 0 ? " (" : "|(");
         condition_append(b);
@@ -242,11 +250,58 @@ static void test_search_index__with_faults__is_right_or_refused(void **state)
     trials_run(1);
 }
 
+static void number_put(struct world *w, uint32_t key, int number)
+{
+    char text[32];
+
+    (void)snprintf(text, sizeof text, "{\"n\":%d}", number);
+    world_put(w, key, kvs_slice_str(text), 0);
+}
+
+/* Before each slice but the first, the best document leaves the page in another way. */
+static void leader_remove(void *arg)
+{
+    struct world *w = arg;
+    uint32_t key = w->test.slice_count - 2;
+
+    if (key % 2 == 0) {
+        world_put(w, key, kvs_slice("", 0), 0);
+    } else {
+        number_put(w, key, 500);
+    }
+    world_list(w);
+}
+
+/* A page is full and in order, even if its documents change before each attempt to read them. */
+static void test_search_index__page_changes_meanwhile__is_found_again(void **state)
+{
+    static const char FOUND[] = "*5\r\n:97\r\n"
+                                "$6\r\na:0006\r\n*2\r\n$1\r\nn\r\n$1\r\n6\r\n"
+                                "$6\r\na:0007\r\n*2\r\n$1\r\nn\r\n$1\r\n7\r\n";
+    struct kvs_mock *own = kvs_mock_new(&(struct kvs_mock_conf){0});
+    struct world *w = world_new(kvs_mock_host(own));
+
+    (void)state;
+    for (uint32_t i = 0; i < 100; i++) {
+        number_put(w, i, (int)i);
+    }
+    world_list(w);
+    w->test.slice_length = UINT32_MAX;
+    assert_int_equal(world_run(w, kvs_slice_str(WORLD_INDEX), NULL), 0);
+    w->test.between_slices = leader_remove;
+    assert_int_equal(
+        world_run(w, kvs_slice_str("FT.SEARCH\ti\t*\tSORTBY\tn\tLIMIT\t0\t2\tRETURN\t1"), "n"), 0);
+    assert_true(kvs_slice_eq_str(kvs_buf_slice(&w->reply), FOUND));
+    world_free(w);
+    kvs_mock_free(own);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_search_index__disturbed__agrees_with_the_keys),
         cmocka_unit_test(test_search_index__with_faults__is_right_or_refused),
+        cmocka_unit_test(test_search_index__page_changes_meanwhile__is_found_again),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -52,24 +52,54 @@ struct kvs_command_definition *catalog_find(const struct step *s, struct catalog
     return NULL;
 }
 
-void plan_write(struct step *s, const struct catalog *catalog, struct plan plan)
+/* Libraries look for the words of the version of Redis that they were written for. */
+int refuse_index(struct step *s, const char *words, struct kvs_slice shown)
 {
-    struct kvs_buf *b = s->call->result;
+    struct kvs_slice name = s->call->argv[1];
 
-    kvs_buf_u8(b, (uint8_t)plan.action);
-    kvs_buf_u64(b, s->call->now_ms);
-    kvs_buf_varint(b, catalog->count * sizeof(uint64_t));
-    for (uint32_t i = 0; i < catalog->count; i++) {
-        kvs_buf_u64(b, schema_id(catalog->all[i].value));
+    return refuse(s, "%s%.*s (SEARCH_INDEX_NOT_FOUND Index not found: %.*s: no such index)", words,
+                  SHOWN(shown), SHOWN(name));
+}
+
+int plan_write(struct step *s, const struct catalog *catalog, struct plan plan)
+{
+    char *ids = step_alloc(s, catalog->count, sizeof(uint64_t));
+
+    if (ids == NULL) {
+        return 0;
     }
-    kvs_buf_sized(b, plan.stored);
-    kvs_buf_varint(b, plan.page.kept_count);
-    kvs_buf_varint(b, plan.page.total_max);
-    kvs_buf_varint(b, plan.page.offset);
-    kvs_buf_varint(b, plan.page.limit);
-    kvs_buf_u8(b, plan.page.has_contents);
-    kvs_buf_u8(b, plan.page.has_sort_keys);
-    kvs_buf_u8(b, plan.page.is_sorted_again);
+    for (uint32_t i = 0; i < catalog->count; i++) {
+        kvs_put_u64(ids + i * sizeof(uint64_t), schema_id(catalog->all[i].value));
+    }
+    plan.census =
+        (struct census){s->call->now_ms, kvs_slice(ids, catalog->count * sizeof(uint64_t))};
+    plan_append(s->call->result, &plan);
+    return 1;
+}
+
+void plan_append(struct kvs_buf *b, const struct plan *plan)
+{
+    kvs_buf_u8(b, (uint8_t)plan->action);
+    kvs_buf_u64(b, plan->census.time_ms);
+    kvs_buf_sized(b, plan->census.ids);
+    kvs_buf_sized(b, plan->stored);
+    kvs_buf_varint(b, plan->page.kept_count);
+    kvs_buf_varint(b, plan->page.total_max);
+    kvs_buf_varint(b, plan->page.offset);
+    kvs_buf_varint(b, plan->page.limit);
+    kvs_buf_u8(b, plan->page.has_contents);
+    kvs_buf_u8(b, plan->page.has_sort_keys);
+    kvs_buf_u8(b, plan->page.is_sorted_again);
+    kvs_buf_u8(b, plan->page.has_scores);
+    kvs_buf_u8(b, plan->page.is_normalized);
+    kvs_buf_u8(b, plan->defers);
+    kvs_buf_u8(b, plan->attempt);
+    kvs_buf_sized(b, plan->statistics);
+    kvs_buf_varint(b, plan->fetch.total);
+    kvs_buf_varint(b, plan->fetch.count);
+    double_put(b, plan->fetch.top_score);
+    kvs_buf_sized(b, plan->fetch.bound);
+    kvs_buf_sized(b, plan->schemas);
 }
 
 int plan_read(struct step *s, struct plan *ret)
@@ -93,5 +123,15 @@ int plan_read(struct step *s, struct plan *ret)
         return 0;
     }
     ret->action = (enum action)action;
+    ret->page.has_scores = kvs_read_u8(&r);
+    ret->page.is_normalized = kvs_read_u8(&r);
+    ret->defers = kvs_read_u8(&r);
+    ret->attempt = kvs_read_u8(&r);
+    ret->statistics = kvs_read_sized(&r);
+    ret->fetch.total = kvs_read_varint(&r);
+    ret->fetch.count = kvs_read_varint(&r);
+    ret->fetch.top_score = double_take(&r);
+    ret->fetch.bound = kvs_read_sized(&r);
+    ret->schemas = kvs_read_sized(&r);
     return 1;
 }

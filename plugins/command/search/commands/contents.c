@@ -122,14 +122,14 @@ static int path_append(struct step *s, const struct request *r, const struct ret
 
 /* ---- both ------------------------------------------------------------------------------------ */
 
-static int needs_document(const struct request *r)
+int contents_need_document(const struct request *r)
 {
     for (size_t i = 0; i < r->returned_count; i++) {
         if (r->returned[i].distance == NULL) {
             return 1;
         }
     }
-    return 0;
+    return r->returned == NULL;
 }
 
 static int parts_append(struct step *s, const struct request *r, struct kvs_slice key,
@@ -137,8 +137,8 @@ static int parts_append(struct step *s, const struct request *r, struct kvs_slic
 {
     struct kvs_slice contents = {0};
 
-    if (needs_document(r) && (r->schema.is_json ? !document_open(s, key, &contents)
-                                                : !hash_fields_get(s, r, key, &contents))) {
+    if (contents_need_document(r) && (r->schema.is_json ? !document_open(s, key, &contents)
+                                                        : !hash_fields_get(s, r, key, &contents))) {
         return 0;
     }
     for (const struct returned *part = r->returned; part < r->returned + r->returned_count;

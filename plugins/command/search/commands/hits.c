@@ -1,68 +1,103 @@
 /* SPDX-License-Identifier: MIT
  *
- * One slice of FT.SEARCH: it counts the matches, and returns the best of them; see commands.h.
+ * Counts the matches among the rows of one slice, and keeps the best of them; see commands.h.
  *
- * The contents of a hit are read in the slice that has found it, so they are what has matched. To
- * read few in vain, a slice only counts the matches behind a *bound*: an order up to which its
- * partition has found enough. The cursor has the sized position, and then the samples from which
- * bound.c derives that. */
+ * It only counts the matches behind a *bound*: an order up to which enough are known. Most rows are
+ * behind it, so that is tested before their order is written. */
 #include <math.h>
 #include <stdio.h>
 
 #include "commands.h"
 
-#define HITS_MAX 256u /* of a slice, since their contents take time, too */
+#define HITS_MAX      256u         /* of a slice, since their contents take time, too */
+#define KEPT_SIZE_MAX (256u << 10) /* of their orders, which can have long texts */
 
 struct hit {
     struct kvs_slice order; /* must be first */
     struct kvs_slice position, second_order;
-    struct kvs_slice sort_text; /* ptr is NULL unless it is sorted by a text */
-    double sort_number;         /* otherwise NAN */
+    double score;
+    struct sort_value {
+        struct kvs_slice text; /* ptr is NULL unless it is sorted by a text */
+        double number;         /* otherwise NAN */
+    } value;
     double distances[DISTANCE_COUNT_MAX];
 };
 
-struct slice {
-    struct request request;
-    struct kvs_slice samples; /* of the earlier slices */
-    struct kvs_slice bound;   /* empty: there is none yet */
-    uint64_t match_count;
-    struct kvs_buf order, hits;
-};
-
-static size_t hit_count(const struct slice *slice)
+static struct hit *hit_at(const struct hits *hits, size_t index)
 {
-    return slice->hits.len / sizeof(struct hit);
+    return (struct hit *)(void *)hits->all.ptr + index;
 }
 
-static struct hit *hits_of(const struct slice *slice)
+void hits_begin(struct step *s, const struct request *r, const struct plan *plan, struct hits *ret)
 {
-    return (struct hit *)(void *)slice->hits.ptr;
+    int has_scores = plan->statistics.len > 0;
+
+    *ret = (struct hits){.request = r, .bound_key = UINT64_MAX, .has_scores = (uint8_t)has_scores};
+    ret->is_ranked = has_scores && !request_has_order(r);
+    ret->is_descending = ret->is_ranked || (r->is_descending && r->query.nearest == NULL);
+    ret->has_contents = r->page.has_contents && (!plan->defers || plan->action == ACTION_FETCH);
+    step_buf_init(s, &ret->order);
+    ret->all = ret->order;
+}
+
+void hits_end(struct hits *hits)
+{
+    kvs_buf_fini(&hits->order);
+    kvs_buf_fini(&hits->all);
+}
+
+int hits_are_full(const struct hits *hits)
+{
+    return hits->count >= HITS_MAX || hits->kept_size >= KEPT_SIZE_MAX;
 }
 
 /* ---- orders ---------------------------------------------------------------------------------- */
 
 /* A document without a value comes last, in either direction. A zero byte of a text is followed by
  * FF, and two zeros end it, so that a text sorts before all longer ones that begin with it. */
-static void order_write(struct kvs_buf *order, const struct hit *hit, int is_descending)
+static void order_write(struct kvs_buf *order, const struct sort_value *value,
+                        struct kvs_slice position, int is_descending)
 {
-    char number[8];
-
     kvs_buf_clear(order);
-    kvs_buf_u8(order, hit->sort_text.ptr == NULL && isnan(hit->sort_number));
-    if (hit->sort_text.ptr != NULL) {
-        for (size_t i = 0; i < hit->sort_text.len; i++) {
-            kvs_buf_append(order, &hit->sort_text.ptr[i], 1);
-            kvs_buf_append(order, "\377", hit->sort_text.ptr[i] == '\0');
+    kvs_buf_u8(order, value->text.ptr == NULL && isnan(value->number));
+    if (value->text.ptr != NULL) {
+        for (size_t i = 0; i < value->text.len; i++) {
+            kvs_buf_append(order, &value->text.ptr[i], 1);
+            kvs_buf_append(order, "\377", value->text.ptr[i] == '\0');
         }
         kvs_buf_u16(order, 0);
-    } else if (!isnan(hit->sort_number)) {
-        number_order(hit->sort_number, number);
-        kvs_buf_append(order, number, sizeof number);
+    } else if (!isnan(value->number)) {
+        for (int shift = 56; shift >= 0; shift -= 8) {
+            kvs_buf_u8(order, (uint8_t)(number_key(value->number) >> shift));
+        }
     }
     for (size_t i = 1; is_descending && i < order->len; i++) {
         order->ptr[i] = (char)~order->ptr[i];
     }
-    kvs_buf_append(order, hit->position.ptr, hit->position.len);
+    kvs_buf_append(order, position.ptr, position.len);
+}
+
+void hits_bound_set(struct hits *hits, struct kvs_slice bound)
+{
+    hits->bound = bound;
+    hits->bound_key = UINT64_MAX;
+    for (size_t i = 1; bound.len > sizeof(uint64_t) && bound.ptr[0] == 0 && i <= sizeof(uint64_t);
+         i++) {
+        hits->bound_key = hits->bound_key << 8 | (uint8_t)bound.ptr[i];
+    }
+}
+
+/* It may miss some that are. */
+static int is_behind_bound(const struct hits *hits, const struct sort_value *value,
+                           struct kvs_slice position)
+{
+    if (!isnan(value->number)) {
+        uint64_t key = number_key(value->number);
+
+        return (hits->is_descending ? ~key : key) > hits->bound_key;
+    }
+    return value->text.ptr == NULL && hits->bound.len > 0 &&
+           (hits->bound.ptr[0] == 0 || kvs_slice_cmp(position, slice_from(hits->bound, 1)) > 0);
 }
 
 static double distance_or_nan(struct step *s, const struct query *q, const struct node *n,
@@ -76,29 +111,29 @@ static double distance_or_nan(struct step *s, const struct query *q, const struc
     return distance;
 }
 
-/* Sets what the hit is sorted by. That may read the key, after which *row is another one. */
+/* Finds the value for SORTBY. That may read the key, after which *row is another one. */
 static int sort_value_find(struct step *s, const struct request *r, const struct row **row,
-                           struct hit *hit)
+                           struct kvs_slice position, struct sort_value *ret)
 {
     const struct field *f = r->sort_field;
     struct kvs_reader values;
 
-    hit->sort_number = (double)NAN;
+    ret->number = (double)NAN;
     if (r->sort_distance != NULL) {
-        hit->sort_number = distance_or_nan(s, &r->query, r->sort_distance, *row);
+        ret->number = distance_or_nan(s, &r->query, r->sort_distance, *row);
     }
     if (f == NULL || row_field(*row, f).len == 0) {
         return 1;
     }
     if (f->type == FIELD_NUMERIC) {
         values = row_values(*row, f);
-        hit->sort_number = values.rest.len > 0 ? double_take(&values) : (double)NAN;
+        ret->number = values.rest.len > 0 ? double_take(&values) : (double)NAN;
         return 1;
     }
     if (!field_has(f, SORTABLE)) {
         const struct row *fuller;
 
-        if (!row_find(s, &r->schema, hit->position, f, &fuller)) {
+        if (!row_find(s, &r->schema, position, f, &fuller)) {
             return 0;
         }
         if (fuller == NULL) {
@@ -107,55 +142,72 @@ static int sort_value_find(struct step *s, const struct request *r, const struct
         *row = fuller;
     }
     values = kvs_read_begin(row_field(*row, f));
-    hit->sort_text = sort_text_take(&values);
-    return step_spend(s, hit->sort_text.len / 8);
+    ret->text = sort_text_take(&values);
+    return step_spend(s, ret->text.len / 8);
 }
 
 /* ---- choosing -------------------------------------------------------------------------------- */
 
-/* Sorts the hits, and keeps only as many as the reply can need. */
-static void hits_trim(struct slice *slice)
+void hits_trim(struct hits *hits)
 {
-    size_t kept_count = slice->request.page.kept_count;
+    size_t kept_count = hits->request->page.kept_count;
 
-    if (hit_count(slice) == 0) {
+    if (hits->count == 0) {
         return;
     }
-    qsort(hits_of(slice), hit_count(slice), sizeof(struct hit), slices_compare);
-    if (hit_count(slice) >= kept_count) {
-        slice->hits.len = kept_count * sizeof(struct hit);
-        slice->bound = hits_of(slice)[kept_count - 1].order;
+    qsort(hit_at(hits, 0), hits->count, sizeof(struct hit), slices_compare);
+    if (hits->count >= kept_count) {
+        hits->count = kept_count;
+        hits->all.len = kept_count * sizeof(struct hit);
+        hits_bound_set(hits, hit_at(hits, kept_count - 1)->order);
     }
 }
 
-static int hit_keep(struct step *s, struct slice *slice, const struct row *row, struct hit *hit)
+struct kvs_slice *hits_orders(struct step *s, const struct hits *hits)
 {
-    const struct request *r = &slice->request;
+    struct kvs_slice *orders = step_alloc(s, hits->count, sizeof *orders);
 
-    if (!step_keep(s, kvs_buf_slice(&slice->order), &hit->order)) {
+    for (size_t i = 0; orders != NULL && i < hits->count; i++) {
+        orders[i] = hit_at(hits, i)->order;
+    }
+    return orders;
+}
+
+static int hit_keep(struct step *s, struct hits *hits, const struct row *row, struct hit hit)
+{
+    const struct request *r = hits->request;
+
+    if (!step_keep(s, kvs_buf_slice(&hits->order), &hit.order)) {
         return 0;
+    }
+    if (hits->has_scores && !hits->is_ranked) {
+        hit.score = query_score(s, &r->query, row);
     }
     for (uint32_t i = 0; i < r->query.distance_count; i++) {
-        hit->distances[i] = distance_or_nan(s, &r->query, r->query.distances[i], row);
+        hit.distances[i] = distance_or_nan(s, &r->query, r->query.distances[i], row);
     }
-    if (r->query.nearest != NULL && !sort_value_find(s, r, &row, hit)) {
+    if (r->query.nearest != NULL && !sort_value_find(s, r, &row, hit.position, &hit.value)) {
         return 0;
     }
-    if (hit->sort_text.ptr != NULL && !step_keep(s, hit->sort_text, &hit->sort_text)) {
+    if (hit.value.text.ptr != NULL && !step_keep(s, hit.value.text, &hit.value.text)) {
         return 0;
     }
     if (r->page.is_sorted_again) {
-        order_write(&slice->order, hit, (int)r->is_descending);
-        if (!step_check(s, &slice->order) ||
-            !step_keep(s, kvs_buf_slice(&slice->order), &hit->second_order)) {
+        order_write(&hits->order, &hit.value, hit.position, (int)r->is_descending);
+        if (!step_check(s, &hits->order) ||
+            !step_keep(s, kvs_buf_slice(&hits->order), &hit.second_order)) {
             return 0;
         }
     }
-    kvs_buf_append(&slice->hits, hit, sizeof *hit);
-    if (hit_count(slice) / 2 >= r->page.kept_count) {
-        hits_trim(slice);
+    kvs_buf_append(&hits->all, &hit, sizeof hit);
+    if (!step_check(s, &hits->all)) {
+        return 0;
     }
-    return step_check(s, &slice->hits) && step_spend(s, 8);
+    hits->kept_size += hit.order.len + hit.second_order.len;
+    if (++hits->count / 2 >= r->page.kept_count) {
+        hits_trim(hits);
+    }
+    return step_spend(s, 8);
 }
 
 /* Whether INKEYS allows the key. */
@@ -163,9 +215,6 @@ static int key_is_listed(struct step *s, struct arguments keys, struct kvs_slice
 {
     struct kvs_command_key key;
 
-    if (keys.at == NULL) {
-        return 1;
-    }
     if (!s->call->find(s->call, position, &key)) {
         return step_fail(s);
     }
@@ -174,60 +223,73 @@ static int key_is_listed(struct step *s, struct arguments keys, struct kvs_slice
                    slices_compare) != NULL;
 }
 
-static int row_offer(struct step *s, struct slice *slice, const struct row *row,
-                     struct kvs_slice position)
+int hits_offer(struct step *s, struct hits *hits, const struct row *row, struct kvs_slice position)
 {
-    const struct request *r = &slice->request;
-    struct hit hit = {.position = position};
+    const struct request *r = hits->request;
+    struct sort_value value = {0};
+    double score = 0;
 
-    if (!query_matches(s, &r->query, row) || !key_is_listed(s, r->keys, position)) {
+    if (!query_matches(s, &r->query, row) ||
+        (r->keys.at != NULL && !key_is_listed(s, r->keys, position)) ||
+        (r->query.nearest != NULL && !row_distance(s, r->query.nearest, row, &value.number))) {
         return !s->has_failed;
     }
-    if (r->query.nearest != NULL && !row_distance(s, r->query.nearest, row, &hit.sort_number)) {
-        return !s->has_failed;
-    }
-    slice->match_count++;
+    hits->match_count++;
     if (r->page.kept_count == 0) {
         return 1;
     }
-    if (r->query.nearest == NULL && !sort_value_find(s, r, &row, &hit)) {
+    if (hits->is_ranked || (hits->has_scores && r->page.is_normalized)) {
+        score = query_score(s, &r->query, row);
+        hits->top_score = fmax(hits->top_score, score);
+    }
+    if (hits->is_ranked) {
+        value.number = score;
+    } else if (r->query.nearest == NULL && !sort_value_find(s, r, &row, position, &value)) {
         return 0;
     }
-    order_write(&slice->order, &hit, r->is_descending && r->query.nearest == NULL);
-    if (!step_check(s, &slice->order)) {
+    if (is_behind_bound(hits, &value, position)) {
+        return !s->has_failed;
+    }
+    order_write(&hits->order, &value, position, hits->is_descending);
+    if (!step_check(s, &hits->order)) {
         return 0;
     }
-    if (slice->bound.len > 0 && kvs_slice_cmp(kvs_buf_slice(&slice->order), slice->bound) > 0) {
+    if (hits->bound.len > 0 && kvs_slice_cmp(kvs_buf_slice(&hits->order), hits->bound) > 0) {
         return 1;
     }
-    return hit_keep(s, slice, row, &hit);
+    value.number = hits->is_ranked ? (double)NAN : value.number; /* a score is no sort key */
+    return hit_keep(s, hits, row,
+                    (struct hit){.position = position, .score = score, .value = value});
 }
 
 /* ---- the result ------------------------------------------------------------------------------ */
 
 /* Redis marks a number with #, unless it has read that as a text, along with a whole hash. */
-static void sort_key_append(struct kvs_buf *to, const struct request *r, const struct hit *hit)
+static void sort_key_append(struct kvs_buf *to, const struct request *r,
+                            const struct sort_value *value)
 {
     int is_text = r->sort_field != NULL && !r->schema.is_json &&
                   !field_has(r->sort_field, SORTABLE) && r->returned == NULL;
     char text[NUMBER_SIZE] = "";
 
-    if (hit->sort_text.ptr != NULL) {
-        kvs_buf_varint(to, 1 + hit->sort_text.len);
+    if (value->text.ptr != NULL) {
+        kvs_buf_varint(to, 1 + value->text.len);
         kvs_buf_append_str(to, "$");
-        kvs_buf_append(to, hit->sort_text.ptr, hit->sort_text.len);
+        kvs_buf_append(to, value->text.ptr, value->text.len);
         return;
     }
-    if (!isnan(hit->sort_number)) {
-        (void)snprintf(text, sizeof text, "%c%.17g", is_text ? '$' : '#', hit->sort_number);
+    if (!isnan(value->number)) {
+        (void)snprintf(text, sizeof text, "%c%.17g", is_text ? '$' : '#', value->number);
     }
     kvs_buf_sized(to, kvs_slice_str(text));
 }
 
-/* `body` and `contents` are room to work in. */
-static int hit_append(struct step *s, const struct request *r, const struct hit *hit,
-                      struct kvs_buf *body, struct kvs_buf *contents)
+/* `contents` is room to work in. */
+static int hit_append(struct step *s, struct hits *hits, const struct hit *hit,
+                      struct kvs_buf *contents)
 {
+    const struct request *r = hits->request;
+    struct kvs_buf *body = &hits->order;
     struct kvs_command_key key;
 
     if (!s->call->find(s->call, hit->position, &key)) {
@@ -237,18 +299,22 @@ static int hit_append(struct step *s, const struct request *r, const struct hit 
         return refuse(s, "ERR the index has a key that does not exist, which is a bug of kvs");
     }
     kvs_buf_clear(contents);
-    if (r->page.has_contents && !contents_append(s, r, key.name, hit->distances, contents)) {
+    if (hits->has_contents && !contents_append(s, r, key.name, hit->distances, contents)) {
         return 0;
     }
     kvs_buf_clear(body);
     kvs_buf_sized(body, key.name);
     kvs_buf_sized(body, hit->second_order);
     if (r->page.has_sort_keys) {
-        sort_key_append(body, r, hit);
+        sort_key_append(body, r, &hit->value);
     } else {
         kvs_buf_sized(body, kvs_slice("", 0));
     }
     kvs_buf_sized(body, kvs_buf_slice(contents));
+    double_put(body,
+               r->scorer == SCORER_TANH ? tanh(hit->score / (double)r->tanh_factor) : hit->score);
+    kvs_buf_varint(body, s->call->partition);
+    kvs_buf_varint(body, hit->position.len);
     kvs_buf_sized(s->call->result, hit->order);
     kvs_buf_sized(s->call->result, kvs_buf_slice(body));
     if (s->call->result->len > KVS_COMMAND_REPLY_SIZE_MAX) {
@@ -258,80 +324,20 @@ static int hit_append(struct step *s, const struct request *r, const struct hit 
     return step_check(s, contents) && step_check(s, body) && step_spend(s, 8 + body->len / 64);
 }
 
-static int result_write(struct step *s, struct slice *slice)
+int hits_write(struct step *s, struct hits *hits)
 {
     struct kvs_buf contents;
     int goes_on = 1;
 
+    hits_trim(hits);
     step_buf_init(s, &contents);
-    kvs_buf_u64(s->call->result, slice->match_count);
-    for (size_t i = 0; goes_on && i < hit_count(slice); i++) {
-        goes_on = hit_append(s, &slice->request, &hits_of(slice)[i], &slice->order, &contents);
+    kvs_buf_u64(s->call->result, hits->match_count);
+    if (hits->request->page.is_normalized) {
+        double_put(s->call->result, hits->top_score);
+    }
+    for (size_t i = 0; goes_on && i < hits->count; i++) {
+        goes_on = hit_append(s, hits, hit_at(hits, i), &contents);
     }
     kvs_buf_fini(&contents);
-    return goes_on;
-}
-
-static int cursor_write(struct step *s, const struct slice *slice, struct kvs_slice position)
-{
-    struct kvs_slice *orders = step_alloc(s, hit_count(slice), sizeof *orders);
-
-    if (orders == NULL) {
-        return 0;
-    }
-    for (size_t i = 0; i < hit_count(slice); i++) {
-        orders[i] = hits_of(slice)[i].order;
-    }
-    kvs_buf_sized(s->call->next, position);
-    samples_append(s->call->next, slice->samples, orders, hit_count(slice),
-                   slice->request.page.kept_count);
-    return 1;
-}
-
-static int slice_run(struct step *s, struct slice *slice)
-{
-    const struct request *r = &slice->request;
-    struct kvs_reader cursor = kvs_read_begin(s->call->cursor);
-    struct kvs_slice after = kvs_read_sized(&cursor);
-    struct index *index = r->reads_keys ? NULL : state_index(s, &r->schema);
-    const struct row *row;
-    struct walk w;
-
-    slice->samples = cursor.rest;
-    slice->bound = samples_bound(slice->samples, r->page.kept_count);
-    if (!walk_begin(s, &r->schema, index, &r->query, after, &w)) {
-        return 0;
-    }
-    while (hit_count(slice) < HITS_MAX && walk_next(s, &w, &row) && row != NULL) {
-        if (!row_offer(s, slice, row, w.position)) {
-            return 0;
-        }
-    }
-    if (s->has_failed) {
-        return 0;
-    }
-    hits_trim(slice);
-    if (w.stage != WALK_DONE && !cursor_write(s, slice, w.position)) {
-        return 0;
-    }
-    return result_write(s, slice);
-}
-
-int search_scan(struct step *s, const struct plan *plan)
-{
-    struct slice slice = {0};
-    int goes_on;
-
-    if (!request_parse(s, plan->stored, &slice.request)) {
-        return 0;
-    }
-    if (slice.request.query.root == NULL) {
-        return 1;
-    }
-    step_buf_init(s, &slice.order);
-    step_buf_init(s, &slice.hits);
-    goes_on = slice_run(s, &slice);
-    kvs_buf_fini(&slice.order);
-    kvs_buf_fini(&slice.hits);
     return goes_on;
 }

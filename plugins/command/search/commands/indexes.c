@@ -5,6 +5,8 @@
  * errors with those of Redis, so these have no code such as ERR. */
 #include "commands.h"
 
+#define REMINDED_SIZE_MAX (128u << 10)
+
 /* `stored` is valid until the step ends. */
 static int schema_make(struct step *s, struct kvs_slice *ret_stored)
 {
@@ -51,13 +53,13 @@ int create_run(struct step *s, struct catalog *catalog)
         return step_fail(s);
     }
     catalog->all[catalog->count++] = added;
-    plan_write(s, catalog, (struct plan){.action = ACTION_ANNOUNCE, .stored = added.value});
-    return 1;
+    return plan_write(s, catalog, (struct plan){.action = ACTION_ANNOUNCE, .stored = added.value});
 }
 
 int announce_scan(struct step *s, const struct plan *plan)
 {
     struct schema schema;
+    struct index *index;
 
     if (plan->stored.len == 0) {
         return 1;
@@ -65,8 +67,8 @@ int announce_scan(struct step *s, const struct plan *plan)
     if (!schema_parse(s, plan->stored, &schema)) {
         return 0;
     }
-    (void)state_index(s, &schema); /* the upkeep builds it */
-    return 1;
+    index = state_index(s, &schema);
+    return index == NULL || index->is_complete || build_continue(s, index, &schema); /* or upkeep */
 }
 
 int announce_finish(struct step *s, const struct plan *plan)
@@ -87,7 +89,7 @@ int drop_run(struct step *s, struct catalog *catalog)
     if (c->argc > 3 || (has_option && !kvs_command_arg_is(c, 2, "DD"))) {
         return refuse(s, "ERR the only option of FT.DROPINDEX is DD");
     }
-    if (found == NULL) {
+    if (found == NULL) { /* Redis OM compares the whole message, so nothing may be added */
         return refuse(s, "Unknown Index name");
     }
     if (has_option) {
@@ -96,8 +98,7 @@ int drop_run(struct step *s, struct catalog *catalog)
         return step_fail(s);
     }
     *found = catalog->all[--catalog->count];
-    plan_write(s, catalog, plan);
-    return 1;
+    return plan_write(s, catalog, plan);
 }
 
 /* It reads the keys, because a slice that writes must not make rows (Q3). */
@@ -148,8 +149,49 @@ int delete_finish(struct step *s, const struct plan *plan)
     return announce_finish(s, plan);
 }
 
+/* The plugin's reminder. If the schemas are too many for one plan, each has a random run of them. */
+static int remind_run(struct step *s, const struct catalog *catalog)
+{
+    const struct kvs_host *host = s->search->host;
+    uint32_t first;
+
+    host->random(host->ctx, &first, sizeof first);
+    first %= INDEX_COUNT_MAX;
+    for (uint32_t i = 0; i < catalog->count && s->row.len < REMINDED_SIZE_MAX; i++) {
+        kvs_buf_sized(&s->row, catalog->all[(first + i) % catalog->count].value);
+    }
+    return step_check(s, &s->row) &&
+           plan_write(s, catalog,
+                      (struct plan){.action = ACTION_REMIND, .schemas = kvs_buf_slice(&s->row)});
+}
+
+/* The upkeep builds the indexes that this begins. */
+int remind_scan(struct step *s, const struct plan *plan)
+{
+    struct kvs_reader schemas = kvs_read_begin(plan->schemas);
+
+    if (state_has_all(s)) {
+        return 1;
+    }
+    while (schemas.rest.len > 0 && step_spend(s, WORK_PER_US)) {
+        struct kvs_slice stored = kvs_read_sized(&schemas);
+        struct schema schema;
+
+        if (state_wants(s, schema_id(stored)) && schema_parse(s, stored, &schema)) {
+            (void)state_index(s, &schema); /* without memory, a later reminder tries again */
+        }
+    }
+    return !s->has_failed;
+}
+
 int list_run(struct step *s, struct catalog *catalog)
 {
+    if (s->call->argc == 2 && kvs_command_arg_is(s->call, 1, "_REMIND")) {
+        return remind_run(s, catalog);
+    }
+    if (s->call->argc > 1) {
+        return refuse(s, "ERR wrong number of arguments for 'ft._list' command");
+    }
     kvs_resp_array(s->call, catalog->count);
     for (uint32_t i = 0; i < catalog->count; i++) {
         kvs_resp_string(s->call, catalog->all[i].name);

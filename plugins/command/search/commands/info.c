@@ -4,23 +4,64 @@
  * the index, and never reports one in progress. Clients read some members by their places. */
 #include "commands.h"
 
-/* A result has a u64 for each. */
-enum figure { DOCUMENTS, FAILURES, FIGURE_COUNT };
+/* A result has these in turn. That of a server of 0.10.0 ends after the two counts. */
+struct figures {
+    uint64_t document_count, failure_count;
+    /* Of the document that was last left out. Without a time, that with the last position. */
+    uint64_t time_ns, field;
+    struct kvs_slice position, key;
+};
+
+static struct figures figures_read(struct kvs_slice result)
+{
+    struct kvs_reader r = kvs_read_begin(result);
+    struct figures figures;
+
+    figures.document_count = kvs_read_u64(&r);
+    figures.failure_count = kvs_read_u64(&r);
+    figures.time_ns = kvs_read_u64(&r);
+    figures.field = kvs_read_varint(&r);
+    figures.position = kvs_read_sized(&r);
+    figures.key = kvs_read_sized(&r);
+    return figures;
+}
+
+static void figures_write(struct kvs_buf *to, const struct figures *figures)
+{
+    kvs_buf_u64(to, figures->document_count);
+    kvs_buf_u64(to, figures->failure_count);
+    kvs_buf_u64(to, figures->time_ns);
+    kvs_buf_varint(to, figures->field);
+    kvs_buf_sized(to, figures->position);
+    kvs_buf_sized(to, figures->key);
+}
+
+static void figures_add(struct figures *sum, struct figures more)
+{
+    more.document_count += sum->document_count;
+    more.failure_count += sum->failure_count;
+    if (more.time_ns > sum->time_ns ||
+        (more.time_ns == sum->time_ns && kvs_slice_cmp(more.position, sum->position) > 0)) {
+        *sum = more;
+    }
+    sum->document_count = more.document_count;
+    sum->failure_count = more.failure_count;
+}
 
 int info_run(struct step *s, struct catalog *catalog)
 {
     const struct kvs_command_definition *found = catalog_find(s, catalog);
 
     if (found == NULL) {
-        return refuse(s, "Unknown index name");
+        return refuse_index(s, "Unknown index name", kvs_slice("", 0));
     }
-    plan_write(s, catalog, (struct plan){.action = ACTION_COUNT, .stored = found->value});
-    return 1;
+    return plan_write(s, catalog, (struct plan){.action = ACTION_COUNT, .stored = found->value});
 }
 
 int count_scan(struct step *s, const struct plan *plan)
 {
-    uint64_t figures[FIGURE_COUNT] = {0};
+    struct kvs_command_key key = {0};
+    struct figures figures = {0};
     const struct row *row;
     struct schema schema;
     struct walk w;
@@ -32,40 +73,40 @@ int count_scan(struct step *s, const struct plan *plan)
         return 0;
     }
     while (walk_next(s, &w, &row) && row != NULL) {
-        figures[row->is_failed ? FAILURES : DOCUMENTS]++;
+        if (row->is_failed) {
+            figures_add(&figures, (struct figures){.failure_count = 1,
+                                                   .time_ns = row_failure(row).time_ns,
+                                                   .field = row_failure(row).field,
+                                                   .position = w.position});
+        } else {
+            figures.document_count++;
+        }
     }
-    if (s->has_failed) {
-        return 0;
+    if (s->has_failed ||
+        (figures.failure_count > 0 && !s->call->find(s->call, figures.position, &key))) {
+        return step_fail(s);
     }
-    for (int i = 0; i < FIGURE_COUNT; i++) {
-        kvs_buf_u64(s->call->result, figures[i]);
-    }
+    figures.key = key.name;
+    figures_write(s->call->result, &figures);
     if (w.stage != WALK_DONE) {
         kvs_buf_append(s->call->next, w.position.ptr, w.position.len);
     }
     return 1;
 }
 
-static void figures_add(uint64_t figures[FIGURE_COUNT], struct kvs_slice result)
-{
-    struct kvs_reader r = kvs_read_begin(result);
-
-    for (int i = 0; i < FIGURE_COUNT; i++) {
-        figures[i] += kvs_read_u64(&r);
-    }
-}
-
 int count_merge(struct step *s, const struct plan *plan)
 {
-    uint64_t figures[FIGURE_COUNT] = {0};
+    struct figures figures;
+    struct kvs_slice former;
 
     (void)plan;
-    figures_add(figures, kvs_buf_slice(s->call->result));
-    figures_add(figures, s->call->partial);
-    kvs_buf_clear(s->call->result);
-    for (int i = 0; i < FIGURE_COUNT; i++) {
-        kvs_buf_u64(s->call->result, figures[i]);
+    if (!step_keep(s, kvs_buf_slice(s->call->result), &former)) {
+        return 0;
     }
+    figures = figures_read(former);
+    figures_add(&figures, figures_read(s->call->partial));
+    kvs_buf_clear(s->call->result);
+    figures_write(s->call->result, &figures);
     return 1;
 }
 
@@ -105,7 +146,7 @@ static void options_reply(struct kvs_command_call *c, const struct field *f)
     if (f->type == FIELD_TAG) {
         text_member(c, "SEPARATOR", f->separator);
     } else if (f->type == FIELD_TEXT) {
-        text_member(c, "WEIGHT", f->weight);
+        text_member(c, "WEIGHT", f->weight_text);
     } else if (f->type == FIELD_VECTOR) {
         text_member(c, "algorithm", kvs_slice_str(ALGORITHM_NAMES[f->algorithm]));
         text_member(c, "data_type", kvs_slice_str(ELEMENT_NAMES[f->element]));
@@ -153,7 +194,54 @@ static void definition_reply(struct kvs_command_call *c, const struct schema *sc
     if (has_language) {
         text_member(c, "default_language", kvs_slice_str(schema->language));
     }
-    text_member(c, "default_score", schema->score);
+    text_member(c, "default_score", schema->score_text);
+}
+
+static struct kvs_slice failure_explain(struct kvs_command_call *c, const struct schema *schema,
+                                        uint64_t field)
+{
+    static const char *const NEEDS[] = {
+        [FIELD_TAG] = "a string, true or false",
+        [FIELD_NUMERIC] = "a number",
+        [FIELD_GEO] = "a longitude of at most 180 and a latitude of at most 85.05, as in 13.4,52.5",
+        [FIELD_TEXT] = "a string"};
+    const struct field *f;
+
+    if (field >= schema->field_count) {
+        return kvs_command_printf(c, "the document is longer than %u MiB", DOCUMENT_SIZE_MAX >> 20);
+    }
+    f = &schema->fields[field];
+    if (f->type == FIELD_VECTOR) {
+        return kvs_command_printf(
+            c, "the VECTOR field '%.*s' needs %u finite numbers of the type %s", (int)f->name.len,
+            f->name.ptr, f->dimensions, ELEMENT_NAMES[f->element]);
+    }
+    return kvs_command_printf(c, "the %s field '%.*s' needs %s", TYPE_NAMES[f->type],
+                              (int)f->name.len, f->name.ptr, NEEDS[f->type]);
+}
+
+/* go-redis reads the members of these two by their places. */
+static void errors_reply(struct kvs_command_call *c, const struct schema *schema,
+                         const struct figures *figures)
+{
+    const struct kvs_slice none = kvs_slice_str("N/A");
+    int is_known = figures->position.len > 0;
+
+    kvs_resp_map(c, 4);
+    number_member(c, "indexing failures", figures->failure_count);
+    text_member(c, "last indexing error",
+                is_known ? failure_explain(c, schema, figures->field) : none);
+    text_member(c, "last indexing error key", is_known ? figures->key : none);
+    text_member(c, "background indexing status", kvs_slice_str("OK"));
+}
+
+static void cursors_reply(struct kvs_command_call *c)
+{
+    kvs_resp_map(c, 4);
+    number_member(c, "global_idle", 0);
+    number_member(c, "global_total", 0);
+    number_member(c, "index_capacity", 0);
+    number_member(c, "index_total", 0);
 }
 
 /* Clients such as node-redis 4 fail unless the members that follow these have their places. */
@@ -175,14 +263,13 @@ static const char *const UNMEASURED[] = {"max_doc_id",
 int count_finish(struct step *s, const struct plan *plan)
 {
     struct kvs_command_call *c = s->call;
-    uint64_t figures[FIGURE_COUNT] = {0};
+    struct figures figures = figures_read(kvs_buf_slice(c->result));
     struct schema schema;
 
     if (!schema_parse(s, plan->stored, &schema)) {
         return 0;
     }
-    figures_add(figures, kvs_buf_slice(c->result));
-    kvs_resp_map(c, KVS_ARRAY_COUNT(UNMEASURED) + (schema.stop_words.at != NULL ? 11 : 10));
+    kvs_resp_map(c, KVS_ARRAY_COUNT(UNMEASURED) + (schema.stop_words.at != NULL ? 12 : 11));
     text_member(c, "index_name", c->argv[1]);
     text_reply(c, "index_options");
     kvs_resp_array(c, 0);
@@ -193,20 +280,22 @@ int count_finish(struct step *s, const struct plan *plan)
     for (uint32_t i = 0; i < schema.field_count; i++) {
         field_reply(c, &schema.fields[i]);
     }
-    number_member(c, "num_docs", figures[DOCUMENTS]);
+    number_member(c, "num_docs", figures.document_count);
     for (size_t i = 0; i < KVS_ARRAY_COUNT(UNMEASURED); i++) {
         number_member(c, UNMEASURED[i], 0);
     }
-    number_member(c, "hash_indexing_failures", figures[FAILURES]);
+    number_member(c, "hash_indexing_failures", figures.failure_count);
     number_member(c, "indexing", 0);
     text_reply(c, "percent_indexed");
     kvs_resp_double(c, 1);
     text_reply(c, "gc_stats");
     kvs_resp_map(c, 0);
     text_reply(c, "cursor_stats");
-    kvs_resp_map(c, 0);
+    cursors_reply(c);
     if (schema.stop_words.at != NULL) {
         list_member(c, "stopwords_list", schema.stop_words);
     }
+    text_reply(c, "Index Errors");
+    errors_reply(c, &schema, &figures);
     return 1;
 }

@@ -43,6 +43,24 @@ static int sort_take(struct step *s, struct arguments *a, struct request *r, str
     return 1;
 }
 
+/* Redis has kept the name BM25 for an earlier formula, which it deprecates. */
+static int scorer_take(struct step *s, struct arguments *a, struct request *r)
+{
+    static const char *const NAMES[] = {"BM25STD", "BM25STD.TANH", "BM25STD.NORM", NULL};
+    struct kvs_slice name;
+    int scorer;
+
+    if (!argument_take(s, a, "SCORER", &name)) {
+        return 0;
+    }
+    scorer = word_is(name, "BM25") ? SCORER_PLAIN : word_among(name, NAMES);
+    if (scorer < 0) {
+        return refuse(s, "ERR kvs does not support the SCORER '%.*s'. Use BM25STD", SHOWN(name));
+    }
+    r->scorer = (enum scorer)scorer;
+    return 1;
+}
+
 /* Returns whether it was an option without arguments. */
 static int switch_take(struct arguments *a, struct request *r)
 {
@@ -50,6 +68,8 @@ static int switch_take(struct arguments *a, struct request *r)
         r->page.has_contents = 0;
     } else if (argument_skip(a, "WITHSORTKEYS")) {
         r->page.has_sort_keys = 1;
+    } else if (argument_skip(a, "WITHSCORES")) {
+        r->page.has_scores = 1;
     } else if (argument_skip(a, "VERBATIM")) {
         r->options.is_verbatim = 1;
     } else if (argument_skip(a, "NOSTOPWORDS")) {
@@ -153,6 +173,13 @@ static int option_take(struct step *s, struct arguments *a, struct request *r, s
     }
     if (argument_skip(a, "SORTBY")) {
         return sort_take(s, a, r, p);
+    }
+    if (argument_skip(a, "SCORER")) {
+        return scorer_take(s, a, r);
+    }
+    if (argument_skip(a, "BM25STD_TANH_FACTOR")) {
+        return argument_count(s, a, "BM25STD_TANH_FACTOR", &r->tanh_factor) &&
+               (r->tanh_factor > 0 || refuse(s, "ERR BM25STD_TANH_FACTOR must be at least 1"));
     }
     if (argument_skip(a, "RETURN")) {
         return argument_list(s, a, "RETURN", &p->returned);
@@ -281,6 +308,7 @@ static void page_resolve(struct request *r)
     const struct query *q = &r->query;
     struct page *page = &r->page;
 
+    page->is_normalized = page->has_scores && r->scorer == SCORER_NORM;
     page->total_max = q->nearest != NULL ? q->nearest_count : UINT64_MAX;
     page->kept_count = page->limit == 0 ? 0 : page->offset + page->limit;
     if (q->nearest != NULL && page->limit > 0) {
@@ -299,7 +327,8 @@ int request_parse(struct step *s, struct kvs_slice stored, struct request *ret)
     struct arguments a;
 
     *ret = (struct request){.options = {.dialect = 1, .nearness.slop = -1},
-                            .page = {.limit = 10, .has_contents = 1}};
+                            .page = {.limit = 10, .has_contents = 1},
+                            .tanh_factor = 4};
     if (c->argc < 3) {
         return refuse(s, "ERR FT.SEARCH needs an index and a query");
     }
@@ -335,10 +364,11 @@ int search_run(struct step *s, struct catalog *catalog)
 {
     const struct kvs_command_definition *found = catalog_find(s, catalog);
     uint64_t most = (uint64_t)s->search->settings->results_max;
+    struct plan plan = {.action = ACTION_SEARCH};
     struct request r;
 
     if (found == NULL) {
-        return refuse(s, "No such index %.*s", SHOWN(s->call->argv[1]));
+        return refuse_index(s, "No such index ", s->call->argv[1]);
     }
     if (!request_parse(s, found->value, &r)) {
         return 0;
@@ -349,7 +379,15 @@ int search_run(struct step *s, struct catalog *catalog)
                       "of the plugin command-search",
                       most);
     }
-    plan_write(s, catalog,
-               (struct plan){.action = ACTION_SEARCH, .stored = found->value, .page = r.page});
-    return 1;
+    if (r.page.has_scores && !s->call->has_rounds) {
+        return refuse(s, "ERR WITHSCORES works only once all servers are upgraded");
+    }
+    if (s->call->has_rounds && r.query.word_count > 0 && r.page.kept_count > 0 &&
+        (r.page.has_scores || !request_has_order(&r))) {
+        plan.action = ACTION_MEASURE;
+    }
+    plan.stored = found->value;
+    plan.page = r.page;
+    plan.defers = s->call->has_rounds && r.page.has_contents && contents_need_document(&r);
+    return plan_write(s, catalog, plan);
 }

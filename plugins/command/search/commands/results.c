@@ -2,17 +2,47 @@
  *
  * Merges what the slices of FT.SEARCH have found, and replies; commands.h has the format.
  *
- * The merged result is the u64 number of matches, its own u64 size after it was last trimmed, and
- * the hits in any order. It is trimmed only when it has doubled, so most merges only append. */
+ * The merged result is the u64 number of matches, its own u64 size after it was last trimmed, the
+ * highest score, and the hits in any order. It is trimmed only when it has doubled, so most merges only append. */
 #include "commands.h"
 
-#define HEAD_SIZE  (2 * sizeof(uint64_t))
-#define SLACK_SIZE (64u << 10)
+#define HEAD_SIZE    (3 * sizeof(uint64_t))
+#define ATTEMPTS_MAX 3u /* of SEARCH and FETCH */
+#define SLACK_SIZE   (64u << 10)
 
 struct result {
     struct kvs_slice order; /* must be first */
     struct kvs_slice body;
 };
+
+struct body {
+    struct kvs_slice key, second_order, sort_key, contents;
+    double score;
+    uint64_t partition, position_len;
+};
+
+/* What the reply is made of. */
+struct outcome {
+    uint64_t total;
+    double top_score;
+    struct result *all;
+    size_t count;
+};
+
+static struct body body_read(const struct result *result)
+{
+    struct kvs_reader r = kvs_read_begin(result->body);
+    struct body body;
+
+    body.key = kvs_read_sized(&r);
+    body.second_order = kvs_read_sized(&r);
+    body.sort_key = kvs_read_sized(&r);
+    body.contents = kvs_read_sized(&r);
+    body.score = double_take(&r);
+    body.partition = kvs_read_varint(&r);
+    body.position_len = kvs_read_varint(&r);
+    return body;
+}
 
 /* Returns whether there is a further pair of sized fields. */
 static int pair_take(struct kvs_reader *r, struct result *ret)
@@ -74,10 +104,10 @@ int search_merge(struct step *s, const struct plan *plan)
 {
     struct kvs_reader partial = kvs_read_begin(s->call->partial);
     uint64_t match_count = kvs_read_u64(&partial), trimmed_size;
+    uint64_t top_score = plan->page.is_normalized ? kvs_read_u64(&partial) : 0;
     struct kvs_buf *merged = s->call->result;
 
-    if (merged->len == 0) {
-        kvs_buf_u64(merged, 0);
+    while (merged->len < HEAD_SIZE && !merged->failed) {
         kvs_buf_u64(merged, 0);
     }
     kvs_buf_append(merged, partial.rest.ptr, partial.rest.len);
@@ -85,6 +115,10 @@ int search_merge(struct step *s, const struct plan *plan)
         return step_fail(s); /* the host notices that */
     }
     kvs_put_u64(merged->ptr, kvs_get_u64(merged->ptr) + match_count);
+    /* The bits of scores sort as they do, since none is negative. */
+    if (top_score > kvs_get_u64(merged->ptr + 2 * sizeof top_score)) {
+        kvs_put_u64(merged->ptr + 2 * sizeof top_score, top_score);
+    }
     trimmed_size = kvs_get_u64(merged->ptr + sizeof match_count);
     if (merged->len > 2 * trimmed_size + SLACK_SIZE || merged->len > KVS_COMMAND_REPLY_SIZE_MAX) {
         return merged_trim(s, &plan->page);
@@ -93,18 +127,6 @@ int search_merge(struct step *s, const struct plan *plan)
 }
 
 /* ---- the reply ------------------------------------------------------------------------------- */
-
-/* For page.is_sorted_again. */
-static void results_reorder(struct result *all, size_t count)
-{
-    for (size_t i = 0; i < count; i++) {
-        struct kvs_reader body = kvs_read_begin(all[i].body);
-
-        (void)kvs_read_sized(&body);
-        all[i].order = kvs_read_sized(&body);
-    }
-    qsort(all, count, sizeof *all, slices_compare);
-}
 
 static void contents_reply(struct kvs_command_call *c, struct kvs_slice contents)
 {
@@ -130,29 +152,34 @@ static void label_reply(struct kvs_command_call *c, const char *name)
     }
 }
 
-static void result_reply(struct kvs_command_call *c, const struct page *page,
-                         struct kvs_reader body)
+static uint64_t optional_count(const struct page *page)
 {
-    struct kvs_slice key = kvs_read_sized(&body), sort_key;
+    return 0u + (page->has_scores != 0) + (page->has_sort_keys != 0) + (page->has_contents != 0);
+}
 
-    (void)kvs_read_sized(&body);
-    sort_key = kvs_read_sized(&body);
+static void result_reply(struct kvs_command_call *c, const struct page *page, struct body body,
+                         double top_score)
+{
     if (c->protocol != 2) {
-        kvs_resp_map(c, 2u + (page->has_sort_keys != 0) + (page->has_contents != 0));
+        kvs_resp_map(c, 2 + optional_count(page));
     }
     label_reply(c, "id");
-    kvs_resp_string(c, key);
+    kvs_resp_string(c, body.key);
+    if (page->has_scores) {
+        label_reply(c, "score");
+        kvs_resp_double(c, top_score > 0 ? body.score / top_score : body.score);
+    }
     if (page->has_sort_keys) {
         label_reply(c, "sortkey");
-        if (sort_key.len > 0) {
-            kvs_resp_string(c, sort_key);
+        if (body.sort_key.len > 0) {
+            kvs_resp_string(c, body.sort_key);
         } else {
             kvs_resp_null(c);
         }
     }
     if (page->has_contents) {
         label_reply(c, "extra_attributes");
-        contents_reply(c, kvs_read_sized(&body));
+        contents_reply(c, body.contents);
     }
     if (c->protocol != 2) {
         label_reply(c, "values");
@@ -164,8 +191,7 @@ static void head_reply(struct kvs_command_call *c, const struct page *page, uint
                        uint64_t count)
 {
     if (c->protocol == 2) {
-        kvs_resp_array(c,
-                       1 + count * (1u + (page->has_sort_keys != 0) + (page->has_contents != 0)));
+        kvs_resp_array(c, 1 + count * (1 + optional_count(page)));
         kvs_resp_integer(c, (int64_t)total);
         return;
     }
@@ -182,25 +208,115 @@ static void head_reply(struct kvs_command_call *c, const struct page *page, uint
     kvs_resp_array(c, count);
 }
 
+static int outcome_reply(struct kvs_command_call *c, const struct page *page,
+                         const struct outcome *o)
+{
+    head_reply(c, page, o->total < page->total_max ? o->total : page->total_max, o->count);
+    for (size_t i = 0; i < o->count; i++) {
+        result_reply(c, page, body_read(&o->all[i]), o->top_score);
+    }
+    return 1;
+}
+
+/* ---- the end of a round ---------------------------------------------------------------------- */
+
+static int outcome_read(struct step *s, const struct page *page, struct outcome *ret)
+{
+    struct kvs_reader merged = kvs_read_begin(kvs_buf_slice(s->call->result));
+
+    ret->total = kvs_read_u64(&merged);
+    (void)kvs_read_u64(&merged);
+    ret->top_score = double_take(&merged);
+    return best_choose(s, page, &ret->all, &ret->count);
+}
+
+static void outcome_sort_again(const struct page *page, struct outcome *o)
+{
+    if (!page->is_sorted_again) {
+        return;
+    }
+    for (size_t i = 0; i < o->count; i++) {
+        o->all[i].order = body_read(&o->all[i]).second_order;
+    }
+    qsort(o->all, o->count, sizeof *o->all, slices_compare);
+}
+
+static int partitions_compare(const void *a, const void *b)
+{
+    uint64_t of_a = body_read(a).partition, of_b = body_read(b).partition;
+
+    return of_a < of_b ? -1 : of_a > of_b;
+}
+
+/* Gives each partition that has a part of the page the positions of that part. */
+static int fetch_begin(struct step *s, struct plan plan, const struct outcome *o)
+{
+    struct kvs_buf *cursor = &s->row;
+
+    qsort(o->all, o->count, sizeof *o->all, partitions_compare);
+    for (size_t i = 0; i < o->count; i++) {
+        struct kvs_slice order = o->all[i].order;
+        struct body body = body_read(&o->all[i]);
+
+        if (body.position_len <= order.len) {
+            kvs_buf_sized(cursor, slice_from(order, order.len - body.position_len));
+        }
+        if (i + 1 < o->count && body_read(&o->all[i + 1]).partition == body.partition) {
+            continue;
+        }
+        if (!step_check(s, cursor) ||
+            !s->call->resume(s->call, (uint32_t)body.partition, kvs_buf_slice(cursor))) {
+            return step_fail(s);
+        }
+        kvs_buf_clear(cursor);
+    }
+    plan.action = ACTION_FETCH;
+    plan.fetch.total = o->total;
+    plan.fetch.count = o->count;
+    plan.fetch.top_score = o->top_score;
+    plan_append(s->call->next, &plan);
+    return 1;
+}
+
 int search_finish(struct step *s, const struct plan *plan)
 {
     const struct page *page = &plan->page;
-    struct kvs_reader merged = kvs_read_begin(kvs_buf_slice(s->call->result));
-    uint64_t total = kvs_read_u64(&merged), first;
-    struct result *all;
-    size_t count;
+    struct plan next = *plan;
+    struct outcome o;
+    uint64_t first;
 
-    if (!best_choose(s, page, &all, &count)) {
+    if (!outcome_read(s, page, &o)) {
         return 0;
     }
-    if (page->is_sorted_again) {
-        results_reorder(all, count);
+    next.fetch.bound =
+        o.count > 0 && o.total > o.count ? o.all[o.count - 1].order : kvs_slice("", 0);
+    outcome_sort_again(page, &o);
+    first = page->offset < o.count ? page->offset : o.count;
+    o.all += first;
+    o.count = o.count - first < page->limit ? o.count - first : page->limit;
+    return plan->defers && o.count > 0 ? fetch_begin(s, next, &o)
+                                       : outcome_reply(s->call, page, &o);
+}
+
+/* A page must not be short while there are further matches, so a gap makes the search start again.
+ * If the page has half of all matches anyway, deferring would not save much. */
+int fetch_finish(struct step *s, const struct plan *plan)
+{
+    struct plan next = *plan;
+    struct outcome o;
+
+    if (!outcome_read(s, &plan->page, &o)) {
+        return 0;
     }
-    first = page->offset < count ? page->offset : count;
-    count = count - first < page->limit ? count - first : page->limit;
-    head_reply(s->call, page, total < page->total_max ? total : page->total_max, count);
-    for (size_t i = 0; i < count; i++) {
-        result_reply(s->call, page, kvs_read_begin(all[first + i].body));
+    if (o.count == plan->fetch.count) {
+        o.total = plan->fetch.total;
+        o.top_score = o.top_score > plan->fetch.top_score ? o.top_score : plan->fetch.top_score;
+        outcome_sort_again(&plan->page, &o);
+        return outcome_reply(s->call, &plan->page, &o);
     }
+    next.action = ACTION_SEARCH;
+    next.attempt++;
+    next.defers = next.attempt < ATTEMPTS_MAX && plan->fetch.total / 2 > plan->fetch.count;
+    plan_append(s->call->next, &next);
     return 1;
 }

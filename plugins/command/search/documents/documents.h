@@ -16,11 +16,16 @@
 #define FIELD_COUNT_MAX  256u
 #define PREFIX_COUNT_MAX 64u
 #define DIMENSIONS_MAX   32768u
+#define WEIGHT_MAX       1e9 /* a higher one counts as this, so that sums stay finite */
 #define SCHEMA_SIZE_MAX  (64u << 10)
 
 /* ---- path.c ---------------------------------------------------------------------------------- */
 
 int path_take(struct step *s, struct kvs_slice text, const struct kvs_jsonpath **ret);
+/* The same, but *ret is NULL for an invalid path. */
+int path_try(struct step *s, struct kvs_slice text, const struct kvs_jsonpath **ret);
+/* Whether a string may be a JSON object or array, if it begins like this. */
+int json_may_begin(struct kvs_slice text);
 /* Gives a JSON object or array in its compact form, which is valid until the next call. For any
  * other text, ret->ptr is NULL. */
 int json_open(struct step *s, struct kvs_slice text, struct kvs_slice *ret);
@@ -60,10 +65,12 @@ struct field {
     struct kvs_slice name;           /* in queries */
     const struct kvs_jsonpath *path; /* see field_path */
     uint32_t number;                 /* in its schema */
+    uint32_t ordinal;                /* among the fields of its type */
     enum field_type type;
     uint32_t flags;
-    struct kvs_slice separator; /* of tags: one byte, or empty */
-    struct kvs_slice weight;    /* of a text; only FT.INFO shows it */
+    struct kvs_slice separator;   /* of tags: one byte, or empty */
+    struct kvs_slice weight_text; /* of a text, as FT.INFO shows it */
+    double weight;
     uint32_t dimensions;
     enum element_type element;
     enum metric metric;
@@ -79,11 +86,13 @@ struct schema {
     uint32_t is_json;
     struct arguments prefixes; /* at least one */
     const char *language;
-    struct kvs_slice score;
-    struct arguments stop_words;          /* `at` is NULL for the usual ones */
-    struct kvs_slice *lowered_stop_words; /* the same, in lower case and sorted */
+    struct kvs_slice score_text, score_field; /* SCORE and SCORE_FIELD; the second may be empty */
+    double score;
+    const struct kvs_jsonpath *score_path; /* NULL unless score_field is a path of a JSON index */
+    struct arguments stop_words;           /* `at` is NULL for the usual ones */
+    struct kvs_slice *lowered_stop_words;  /* the same, in lower case and sorted */
     struct field *fields;
-    uint32_t field_count;
+    uint32_t field_count, counts[FIELD_VECTOR + 1]; /* of all, and of each type */
 };
 
 void schema_store(struct kvs_buf *to, uint64_t id, struct arguments words);
@@ -134,7 +143,8 @@ double vector_distance(const struct field *f, const char *a, const char *b);
 
 /* ---- row.c ----------------------------------------------------------------------------------- */
 
-#define LATITUDE_MAX 85.05112878
+#define DOCUMENT_SIZE_MAX KVS_COMMAND_REPLY_SIZE_MAX /* of JSON; no reply could hold more */
+#define LATITUDE_MAX      85.05112878
 
 /* A document as an index sees it. Behind `ends` follow the position and the fields. A field that
  * the document lacks is empty, and one without a value, such as null, is a zero byte. Any other
@@ -145,16 +155,34 @@ double vector_distance(const struct field *f, const char *a, const char *b);
  *   GEO      pairs of doubles: longitude and latitude
  *   TEXT     a sized word and its sized stem, which is empty if it is the same. Each value ends
  *            with an empty word, whose stem is not empty if the value is
- *   VECTOR   decoded vectors */
+ *   VECTOR   decoded vectors
+ *
+ * The fields of a failed row are all empty, and a struct failure follows them. */
 struct row {
     struct kvs_slice position; /* must be first; see struct set */
     uint64_t expires_at_ms;    /* from then on, the key must be read again; 0: never */
     uint32_t size;             /* with all that follows */
+    float score;               /* of the document, by which its score for a query is multiplied */
     uint16_t field_count;
-    uint8_t is_failed;   /* a field has the wrong type, so no query finds the document */
-    uint8_t is_unlisted; /* it has too many terms for the posting lists; see index.c */
-    uint32_t ends[];     /* [field_count + 1]: offsets from the beginning of the row */
+    uint8_t is_failed; /* no query finds the document */
+    uint8_t is_listed; /* it is in the posting lists; see index/lists.c */
+    uint32_t ends[];   /* [field_count + 1]: offsets from the beginning of the row */
 };
+
+/* Why a document is left out. */
+struct failure {
+    uint64_t time_ns; /* of its write; 0 if that was before the build */
+    uint32_t field;   /* the first with a wrong value; or FIELD_COUNT_MAX if it is too long */
+    uint32_t reserved;
+};
+
+struct failure row_failure(const struct row *row);
+void row_failure_date(struct row *row, uint64_t time_ns);
+
+static inline int row_is_overdue(const struct row *row, uint64_t now_ms)
+{
+    return row->expires_at_ms != 0 && row->expires_at_ms <= now_ms;
+}
 
 /* Reads a key. *ret is NULL if it is no document, and otherwise valid until the next call. The row
  * has a text to sort by for fields that are SORTABLE, and for `sorted`, which may be NULL. */
@@ -188,6 +216,26 @@ static inline struct kvs_reader row_values(const struct row *row, const struct f
 
     (void)sort_text_take(&r);
     return r;
+}
+
+struct token {
+    struct kvs_slice word; /* empty at the end of a value */
+    struct kvs_slice stem; /* empty if it is the word */
+};
+
+static inline int token_take(struct kvs_reader *text, struct token *ret)
+{
+    ret->word = kvs_read_sized(text);
+    ret->stem = kvs_read_sized(text);
+    return !text->failed;
+}
+
+static inline void double_put(struct kvs_buf *b, double number)
+{
+    uint64_t bits;
+
+    memcpy(&bits, &number, sizeof bits);
+    kvs_buf_u64(b, bits);
 }
 
 static inline double double_take(struct kvs_reader *r)

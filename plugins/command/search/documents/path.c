@@ -35,18 +35,37 @@ static void *values_alloc(void *step, size_t size)
     return scratch_alloc(step, &((struct step *)step)->values, size);
 }
 
-int path_take(struct step *s, struct kvs_slice text, const struct kvs_jsonpath **ret)
+int path_try(struct step *s, struct kvs_slice text, const struct kvs_jsonpath **ret)
 {
     const struct kvs_jsonpath_owner owner = {s, path_alloc, work_spend};
     int rc = kvs_jsonpath_parse(&owner, text, ret);
 
-    if (rc == KVS_EINVAL) {
+    if (rc != 0) {
+        *ret = NULL;
+    }
+    return rc == 0 || rc == KVS_EINVAL;
+}
+
+int path_take(struct step *s, struct kvs_slice text, const struct kvs_jsonpath **ret)
+{
+    if (path_try(s, text, ret) && *ret == NULL) {
         return refuse(s,
                       "ERR the JSON path '%.*s' is invalid or not supported. It may have names, "
                       "indexes and [*], as in $.items[*].price",
                       SHOWN(text));
     }
-    return rc == 0;
+    return *ret != NULL;
+}
+
+int json_may_begin(struct kvs_slice text)
+{
+    text = blanks_trim(text);
+    for (size_t i = 0; i < text.len; i++) {
+        if ((unsigned char)text.ptr[i] < ' ' && !is_blank(text.ptr[i])) {
+            return 0;
+        }
+    }
+    return text.len == 0 || text.ptr[0] == '{' || text.ptr[0] == '[';
 }
 
 int json_open(struct step *s, struct kvs_slice text, struct kvs_slice *ret)

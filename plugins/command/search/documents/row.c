@@ -1,9 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Reads a key, and decodes its fields into a row; see documents.h.
- *
- * A document with a field of the wrong type still gets all its other fields. If the wrong one
- * expires, the posting lists of the others then lead to the document. */
+ * Reads a key, and decodes its fields into a row; see documents.h. */
 #include <math.h>
 
 #include "documents.h"
@@ -20,14 +17,6 @@ struct draft {
     const struct field *sorted;
     int is_failed;
 };
-
-static void double_put(struct kvs_buf *b, double number)
-{
-    uint64_t bits;
-
-    memcpy(&bits, &number, sizeof bits);
-    kvs_buf_u64(b, bits);
-}
 
 /* ---- one value ------------------------------------------------------------------------------- */
 
@@ -250,23 +239,44 @@ static int hash_field_add(struct draft *d, const struct field *f, struct kvs_sli
 
 /* ---- one key --------------------------------------------------------------------------------- */
 
-int document_open(struct step *s, struct kvs_slice key, struct kvs_slice *ret)
+/* A bitmap can be far longer than the memory that it takes, so the beginning is checked first. */
+static int string_open(struct step *s, struct kvs_slice key, struct kvs_slice *ret,
+                       int *ret_is_too_long)
 {
+    struct kvs_command_call *c = s->call;
     struct kvs_command_string found;
+    uint64_t len = 0;
 
-    if (!kvs_command_get(s->call, key, &found)) {
+    *ret = kvs_slice(NULL, 0);
+    *ret_is_too_long = 0;
+    if (c->peek != NULL ? !c->peek(c, key, &found, &len) : !kvs_command_get(c, key, &found)) {
         return step_fail(s);
     }
     if (found.error.len > 0) {
         return refuse(s, "%.*s", (int)found.error.len, found.error.ptr);
     }
+    if (len > found.bytes.len) {
+        if (!json_may_begin(found.bytes) || len > DOCUMENT_SIZE_MAX) {
+            *ret_is_too_long = json_may_begin(found.bytes);
+            return step_spend(s, (uint64_t)2 * WORK_PER_US);
+        }
+        if (!kvs_command_get(c, key, &found)) {
+            return step_fail(s);
+        }
+    }
     return json_open(s, found.bytes, ret) && step_spend(s, (uint64_t)2 * WORK_PER_US);
 }
 
+int document_open(struct step *s, struct kvs_slice key, struct kvs_slice *ret)
+{
+    return string_open(s, key, ret, &(int){0});
+}
+
+/* Yields the values of the fields, and then that of SCORE_FIELD. */
 static int hash_open(struct step *s, const struct schema *schema, struct kvs_slice key,
                      struct kvs_slice *ret_values)
 {
-    struct kvs_slice words[2 + FIELD_COUNT_MAX];
+    struct kvs_slice words[3 + FIELD_COUNT_MAX];
     struct kvs_resp reply;
 
     words[0] = kvs_slice_str("HMGET");
@@ -274,7 +284,8 @@ static int hash_open(struct step *s, const struct schema *schema, struct kvs_sli
     for (uint32_t i = 0; i < schema->field_count; i++) {
         words[2 + i] = schema->fields[i].identifier;
     }
-    if (!step_call(s, words, 2 + schema->field_count, &reply)) {
+    words[2 + schema->field_count] = schema->score_field;
+    if (!step_call(s, words, 2 + schema->field_count + (schema->score_field.len > 0), &reply)) {
         return 0;
     }
     *ret_values = reply.text;
@@ -298,22 +309,89 @@ static int end_note(struct step *s, uint32_t index)
     return 1;
 }
 
+struct failure row_failure(const struct row *row)
+{
+    struct failure failure;
+
+    memcpy(&failure, (const char *)row + row->ends[row->field_count], sizeof failure);
+    return failure;
+}
+
+void row_failure_date(struct row *row, uint64_t time_ns)
+{
+    memcpy((char *)row + row->ends[row->field_count], &time_ns, sizeof time_ns);
+}
+
+static int row_fail(struct step *s, uint32_t field)
+{
+    const struct failure failure = {.field = field};
+    struct row *row = row_of(s);
+
+    for (uint32_t i = 1; i <= row->field_count; i++) {
+        row->ends[i] = row->ends[0];
+    }
+    row->is_failed = 1;
+    row->size = row->ends[0] + (uint32_t)sizeof failure;
+    s->row.len = row->ends[0];
+    kvs_buf_append(&s->row, &failure, sizeof failure);
+    return step_check(s, &s->row);
+}
+
+/* Without a number in SCORE_FIELD, the score of the schema stays. */
+static int score_read(struct step *s, const struct schema *schema, struct kvs_slice contents)
+{
+    struct kvs_json_values values = {0};
+    struct kvs_resp value = {0};
+    double number;
+
+    if (!schema->is_json) {
+        (void)kvs_resp_next(&contents, 2, &value); /* or it stays empty */
+    } else if (schema->score_path != NULL &&
+               !path_follow(s, schema->score_path, contents, &values)) {
+        return 0;
+    }
+    if (number_parse(values.count > 0 ? values.all[0] : value.text, &number)) {
+        row_of(s)->score = (float)fmin(fmax(number, 0), WEIGHT_MAX);
+    }
+    return 1;
+}
+
+static int fields_add(struct draft *d, struct kvs_slice contents)
+{
+    const struct schema *schema = d->schema;
+
+    for (uint32_t i = 0; i < schema->field_count; i++) {
+        if (schema->is_json ? !json_field_add(d, &schema->fields[i], contents)
+                            : !hash_field_add(d, &schema->fields[i], &contents)) {
+            return 0;
+        }
+        if (!end_note(d->step, i + 1)) {
+            return 0;
+        }
+        if (d->is_failed) {
+            return row_fail(d->step, i);
+        }
+    }
+    return schema->score_field.len == 0 || score_read(d->step, schema, contents);
+}
+
 int row_read(struct step *s, const struct schema *schema, const struct kvs_command_key *key,
              const struct field *sorted, const struct row **ret)
 {
-    size_t head_size = sizeof(struct row) + (schema->field_count + 1) * sizeof(uint32_t);
+    size_t head_size = offsetof(struct row, ends) + (schema->field_count + 1) * sizeof(uint32_t);
     struct draft d = {s, schema, sorted, 0};
     struct kvs_slice contents = {0};
+    int is_too_long = 0;
 
     *ret = NULL;
     if (strcmp(key->type, schema->is_json ? "string" : "hash") != 0) {
         return step_spend(s, WORK_PER_US / 2);
     }
-    if (schema->is_json ? !document_open(s, key->name, &contents)
+    if (schema->is_json ? !string_open(s, key->name, &contents, &is_too_long)
                         : !hash_open(s, schema, key->name, &contents)) {
         return 0;
     }
-    if (contents.ptr == NULL) {
+    if (contents.ptr == NULL && !is_too_long) {
         return 1;
     }
     kvs_buf_clear(&s->row);
@@ -323,18 +401,13 @@ int row_read(struct step *s, const struct schema *schema, const struct kvs_comma
     s->row.len = head_size;
     *row_of(s) = (struct row){.position = key->position,
                               .expires_at_ms = key->expires_at_ms,
+                              .score = (float)schema->score,
                               .field_count = (uint16_t)schema->field_count};
     kvs_buf_append(&s->row, key->position.ptr, key->position.len);
-    for (uint32_t i = 0; end_note(s, i) && i < schema->field_count; i++) {
-        if (schema->is_json ? !json_field_add(&d, &schema->fields[i], contents)
-                            : !hash_field_add(&d, &schema->fields[i], &contents)) {
-            return 0;
-        }
-    }
-    if (s->has_failed) {
+    if (!end_note(s, 0) ||
+        !(is_too_long ? row_fail(s, FIELD_COUNT_MAX) : fields_add(&d, contents))) {
         return 0;
     }
-    row_of(s)->is_failed = (uint8_t)d.is_failed;
     *ret = row_of(s);
     return 1;
 }

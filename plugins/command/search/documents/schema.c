@@ -2,6 +2,8 @@
  *
  * Reads the words of FT.CREATE; see documents.h. Each step does so again, because nothing is kept
  * outside the leaders of partitions. Options that only tune the index of Redis have no effect. */
+#include <math.h>
+
 #include "documents.h"
 
 #define FORMAT 1u
@@ -58,8 +60,9 @@ static int choice_take(struct step *s, struct arguments *a, const char *option,
     return 1;
 }
 
+/* Yields the number as it is written, and as a weight. */
 static int number_take(struct step *s, struct arguments *a, const char *option,
-                       struct kvs_slice *ret)
+                       struct kvs_slice *ret, double *ret_weight)
 {
     double number;
 
@@ -69,6 +72,7 @@ static int number_take(struct step *s, struct arguments *a, const char *option,
     if (!number_parse(*ret, &number)) {
         return refuse(s, "ERR %s needs a number, not '%.*s'", option, SHOWN(*ret));
     }
+    *ret_weight = fmin(fmax(number, 0), WEIGHT_MAX);
     return 1;
 }
 
@@ -96,7 +100,7 @@ static int vector_option_take(struct step *s, struct arguments *a, struct field 
         return argument_count(s, a, "EF_CONSTRUCTION", &f->construction_count);
     }
     if (tuning >= 0) {
-        return number_take(s, a, TUNING[tuning], &value);
+        return number_take(s, a, TUNING[tuning], &value, &(double){0});
     }
     if (!word_is(option, "DIM")) {
         return refuse(s, "ERR kvs does not support '%.*s' for a vector", SHOWN(option));
@@ -173,7 +177,7 @@ static int field_options_take(struct step *s, struct arguments *a, struct field 
             f->flags |= 1u << flag;
             a->at++;
         } else if (f->type == FIELD_TEXT && valued_option_skip(a, "WEIGHT")) {
-            if (!number_take(s, a, "WEIGHT", &f->weight)) {
+            if (!number_take(s, a, "WEIGHT", &f->weight_text, &f->weight)) {
                 return 0;
             }
         } else if (f->type == FIELD_TEXT && valued_option_skip(a, "PHONETIC")) {
@@ -199,7 +203,8 @@ static int field_take(struct step *s, struct arguments *a, const struct schema *
 
     f->identifier = f->name = *a->at++;
     f->separator = kvs_slice_str(schema->is_json ? "" : ",");
-    f->weight = kvs_slice_str("1");
+    f->weight_text = kvs_slice_str("1");
+    f->weight = 1;
     if (argument_skip(a, "AS") && !argument_take(s, a, "AS", &f->name)) {
         return 0;
     }
@@ -240,14 +245,16 @@ static int fields_take(struct step *s, struct arguments *a, struct schema *schem
         return 0;
     }
     while (arguments_remain(a)) {
+        struct field *f = &schema->fields[schema->field_count];
+
         if (schema->field_count == FIELD_COUNT_MAX) {
             return refuse(s, "ERR an index may have %u fields", FIELD_COUNT_MAX);
         }
-        schema->fields[schema->field_count].number = schema->field_count;
-        if (!field_take(s, a, schema, &schema->fields[schema->field_count])) {
+        if (!field_take(s, a, schema, f)) {
             return 0;
         }
-        schema->field_count++;
+        f->number = schema->field_count++;
+        f->ordinal = schema->counts[f->type]++;
     }
     return 1;
 }
@@ -297,10 +304,10 @@ static int index_option_take(struct step *s, struct arguments *a, struct schema 
                stop_words_prepare(s, schema);
     }
     if (word_is(option, "SCORE")) {
-        return number_take(s, a, "SCORE", &schema->score);
+        return number_take(s, a, "SCORE", &schema->score_text, &schema->score);
     }
     if (word_is(option, "SCORE_FIELD")) {
-        return argument_take(s, a, "SCORE_FIELD", &value);
+        return argument_take(s, a, "SCORE_FIELD", &schema->score_field);
     }
     if (word_among(option, TUNING) >= 0) {
         return 1;
@@ -352,7 +359,8 @@ int schema_parse(struct step *s, struct kvs_slice stored, struct schema *ret)
     *ret = (struct schema){.stored = stored,
                            .prefixes = {ALL_KEYS, ALL_KEYS + 1},
                            .language = "english",
-                           .score = kvs_slice_str("1")};
+                           .score_text = kvs_slice_str("1"),
+                           .score = 1};
     if (stored.len > SCHEMA_SIZE_MAX) {
         return refuse(s, "ERR the definition of an index may have %u KiB", SCHEMA_SIZE_MAX >> 10);
     }
@@ -370,6 +378,10 @@ int schema_parse(struct step *s, struct kvs_slice stored, struct schema *ret)
         if (!index_option_take(s, &a, ret)) {
             return 0;
         }
+    }
+    if (ret->is_json && ret->score_field.len > 0 &&
+        !path_try(s, ret->score_field, &ret->score_path)) {
+        return 0;
     }
     return fields_take(s, &a, ret);
 }

@@ -8,7 +8,7 @@
 
 #include "documents.h"
 
-typedef float floats __attribute__((vector_size(16)));
+typedef float floats __attribute__((vector_size(32)));
 
 #define LANES     (sizeof(floats) / sizeof(float))
 #define SUM_COUNT 4u /* independent sums, so that the processor need not wait for each addition */
@@ -185,34 +185,61 @@ int vector_of_json(const struct field *f, struct kvs_slice array, char *to)
 
 /* ---- distances ------------------------------------------------------------------------------- */
 
-static inline floats lanes_multiply(const char *a, const char *b, size_t at, int subtracts)
+#define INLINED static inline __attribute__((always_inline))
+
+INLINED void lanes_add(floats *sum, const char *a, const char *b, size_t at, int subtracts)
 {
     floats x, y;
 
     memcpy(&x, a + at * sizeof(float), sizeof x);
     memcpy(&y, b + at * sizeof(float), sizeof y);
-    return subtracts ? (x - y) * (x - y) : x * y;
+    *sum += subtracts ? (x - y) * (x - y) : x * y;
 }
 
-/* For the first `count` floats, which fill all sums. */
-static inline double floats_sum(const char *a, const char *b, size_t count, int subtracts)
+/* For the first `count` floats, which fill all lanes. */
+INLINED double lanes_sum(const char *a, const char *b, size_t count, int subtracts)
 {
     floats first = {0}, second = {0}, third = {0}, fourth = {0};
+    size_t i = 0;
 
-    for (size_t i = 0; i < count; i += SUM_COUNT * LANES) {
-        first += lanes_multiply(a, b, i, subtracts);
-        second += lanes_multiply(a, b, i + LANES, subtracts);
-        third += lanes_multiply(a, b, i + 2 * LANES, subtracts);
-        fourth += lanes_multiply(a, b, i + 3 * LANES, subtracts);
+    for (; i + SUM_COUNT * LANES <= count; i += SUM_COUNT * LANES) {
+        lanes_add(&first, a, b, i, subtracts);
+        lanes_add(&second, a, b, i + LANES, subtracts);
+        lanes_add(&third, a, b, i + 2 * LANES, subtracts);
+        lanes_add(&fourth, a, b, i + 3 * LANES, subtracts);
+    }
+    for (; i < count; i += LANES) {
+        lanes_add(&first, a, b, i, subtracts);
     }
     first = (first + second) + (third + fourth);
-    return (double)first[0] + (double)first[1] + (double)first[2] + (double)first[3];
+    return (double)((first[0] + first[4]) + (first[1] + first[5])) +
+           (double)((first[2] + first[6]) + (first[3] + first[7]));
+}
+
+/* The same code is compiled for two kinds of processors. Both add in the same order, and neither
+ * fuses a product with its sum, so the servers of a cluster agree on every distance. */
+#ifdef __x86_64__
+__attribute__((target("avx2"))) static double floats_sum_avx2(const char *a, const char *b,
+                                                              size_t count, int subtracts)
+{
+    return subtracts ? lanes_sum(a, b, count, 1) : lanes_sum(a, b, count, 0);
+}
+#endif
+
+static double floats_sum(const char *a, const char *b, size_t count, int subtracts)
+{
+#ifdef __x86_64__
+    if (__builtin_cpu_supports("avx2")) {
+        return floats_sum_avx2(a, b, count, subtracts);
+    }
+#endif
+    return subtracts ? lanes_sum(a, b, count, 1) : lanes_sum(a, b, count, 0);
 }
 
 double vector_distance(const struct field *f, const char *a, const char *b)
 {
-    size_t done = f->element == FLOAT64 ? 0 : f->dimensions - f->dimensions % (SUM_COUNT * LANES);
-    double sum = f->metric == METRIC_L2 ? floats_sum(a, b, done, 1) : floats_sum(a, b, done, 0);
+    size_t done = f->element == FLOAT64 ? 0 : f->dimensions - f->dimensions % LANES;
+    double sum = floats_sum(a, b, done, f->metric == METRIC_L2);
 
     for (size_t i = done; i < f->dimensions; i++) {
         double x = decoded_get(f, a, i), y = decoded_get(f, b, i);

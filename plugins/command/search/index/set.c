@@ -7,30 +7,33 @@
 #define CHUNK_CAPACITY_MIN 3u
 #define CHUNK_CAPACITY_MAX 255u
 
-static size_t chunk_size(uint32_t capacity)
+static size_t cells_size(const struct set *set, uint32_t member_count)
 {
-    return sizeof(struct chunk) + capacity * sizeof(struct kvs_slice *);
+    return (sizeof(union cell) << set->has_keys) * member_count;
+}
+
+static size_t chunk_size(const struct set *set, uint32_t capacity)
+{
+    return sizeof(struct chunk) + cells_size(set, capacity);
+}
+
+static union cell *cell_at(const struct set *set, uint32_t chunk, uint32_t index)
+{
+    return &set->chunks[chunk]->cells[index << set->has_keys];
 }
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
-static void walk_settle(struct set_walk *w)
+static inline int cell_compare(const struct set *set, const union cell *cell, uint64_t key,
+                               struct kvs_slice name)
 {
-    const struct set *set = w->set;
-
-    if (w->chunk < set->chunk_count && w->index == set->chunks[w->chunk]->count) {
-        w->chunk++;
-        w->index = 0;
+    if (set->has_keys && cell[1].key != key) {
+        return cell[1].key < key ? -1 : 1;
     }
-    w->member = w->chunk < set->chunk_count ? set->chunks[w->chunk]->members[w->index] : NULL;
+    return kvs_slice_cmp(*cell->member, name);
 }
 
-static struct kvs_slice *chunk_last(const struct chunk *chunk)
-{
-    return chunk->members[chunk->count - 1];
-}
-
-struct set_walk set_from(const struct set *set, struct kvs_slice name)
+struct set_walk set_from(const struct set *set, uint64_t key, struct kvs_slice name)
 {
     struct set_walk w = {.set = set};
     uint32_t end = set->chunk_count;
@@ -39,83 +42,107 @@ struct set_walk set_from(const struct set *set, struct kvs_slice name)
         w.member = set->only != NULL && kvs_slice_cmp(*set->only, name) >= 0 ? set->only : NULL;
         return w;
     }
-    while (w.chunk < end) {
+    while (end - w.chunk > 1) {
         uint32_t middle = w.chunk + (end - w.chunk) / 2;
 
-        if (kvs_slice_cmp(*chunk_last(set->chunks[middle]), name) < 0) {
-            w.chunk = middle + 1;
+        if (cell_compare(set, cell_at(set, middle, 0), key, name) < 0) {
+            w.chunk = middle;
         } else {
             end = middle;
         }
     }
-    end = w.chunk < set->chunk_count ? set->chunks[w.chunk]->count : 0;
-    while (w.index < end) {
+    for (end = set->chunks[w.chunk]->count; w.index < end;) {
         uint32_t middle = w.index + (end - w.index) / 2;
 
-        if (kvs_slice_cmp(*set->chunks[w.chunk]->members[middle], name) < 0) {
+        if (cell_compare(set, cell_at(set, w.chunk, middle), key, name) < 0) {
             w.index = middle + 1;
         } else {
             end = middle;
         }
     }
-    walk_settle(&w);
+    set_settle(&w);
     return w;
 }
 
-static int is_at(const struct set_walk *w, struct kvs_slice name)
+static int is_at(const struct set_walk *w, uint64_t key, struct kvs_slice name)
 {
-    return w->member != NULL && kvs_slice_eq(*(const struct kvs_slice *)w->member, name);
+    return w->member != NULL && (!w->set->has_keys || set_key(w) == key) &&
+           kvs_slice_eq(*(const struct kvs_slice *)w->member, name);
 }
 
-struct set_walk set_after(const struct set *set, struct kvs_slice name)
+struct set_walk set_after(const struct set *set, uint64_t key, struct kvs_slice name)
 {
-    struct set_walk w = set_from(set, name);
+    struct set_walk w = set_from(set, key, name);
 
-    if (is_at(&w, name)) {
+    if (is_at(&w, key, name)) {
         set_next(&w);
     }
     return w;
 }
 
-void set_next(struct set_walk *w)
+int set_back(struct set_walk *w)
 {
-    w->index++;
-    walk_settle(w);
+    if (w->index == 0 && w->chunk == 0) {
+        return 0;
+    }
+    if (w->index == 0) {
+        w->index = w->set->chunks[--w->chunk]->count;
+    }
+    w->index--;
+    set_settle(w);
+    return 1;
 }
 
-void *set_find(const struct set *set, struct kvs_slice name)
+size_t set_distance(struct set_walk from, struct set_walk to, size_t most)
 {
-    struct set_walk w = set_from(set, name);
+    size_t count = to.index;
 
-    return is_at(&w, name) ? w.member : NULL;
+    for (; from.chunk < to.chunk && count <= most + from.index; from.chunk++) {
+        count += from.set->chunks[from.chunk]->count;
+    }
+    return count - from.index;
+}
+
+void *set_find(const struct set *set, uint64_t key, struct kvs_slice name)
+{
+    struct set_walk w = set_from(set, key, name);
+
+    return is_at(&w, key, name) ? w.member : NULL;
+}
+
+static union cell *cell_last(const struct set *set)
+{
+    return cell_at(set, set->chunk_count - 1, set->chunks[set->chunk_count - 1]->count - 1);
 }
 
 void *set_last(const struct set *set)
 {
-    return set->chunk_count == 0 ? set->only : chunk_last(set->chunks[set->chunk_count - 1]);
+    return set->chunk_count == 0 ? set->only : cell_last(set)->member;
 }
 
 /* ---- changing -------------------------------------------------------------------------------- */
 
-static int chunk_resize(const struct kvs_host *host, struct chunk **chunk, uint32_t capacity)
+static int chunk_resize(const struct kvs_host *host, struct set *set, uint32_t at,
+                        uint32_t capacity)
 {
-    struct chunk *moved = host->realloc(host->ctx, &search_memory, *chunk,
-                                        chunk_size((*chunk)->capacity), chunk_size(capacity));
+    struct chunk *moved =
+        host->realloc(host->ctx, &search_memory, set->chunks[at],
+                      chunk_size(set, set->chunks[at]->capacity), chunk_size(set, capacity));
 
     if (moved == NULL) {
         return 0;
     }
     moved->capacity = capacity;
-    *chunk = moved;
+    set->chunks[at] = moved;
     return 1;
 }
 
 static int chunks_reserve(const struct kvs_host *host, struct set *set)
 {
-    uint32_t capacity = set->chunk_capacity == 0 ? 1 : 2 * set->chunk_capacity;
+    uint32_t former = set->chunk_capacity, capacity = former == 0 ? 1 : 2 * former;
     struct chunk **chunks;
 
-    if (set->chunk_count < set->chunk_capacity) {
+    if (set->chunk_count < former) {
         return 1;
     }
     chunks = kvs_alloc(host, &search_memory, capacity * sizeof *chunks);
@@ -124,28 +151,28 @@ static int chunks_reserve(const struct kvs_host *host, struct set *set)
     }
     if (set->chunk_count > 0) {
         memcpy(chunks, set->chunks, set->chunk_count * sizeof *chunks);
-        kvs_free(host, &search_memory, set->chunks, set->chunk_capacity * sizeof *chunks);
+        kvs_free(host, &search_memory, set->chunks, former * sizeof *chunks);
     }
     set->chunks = chunks;
-    set->chunk_capacity = capacity;
+    set->chunk_capacity = capacity & INT32_MAX;
     return 1;
 }
 
-/* Inserts a chunk with these members. If out of memory, it changes nothing. */
+/* Inserts a chunk with so many members. If out of memory, it changes nothing. */
 static int chunk_insert(const struct kvs_host *host, struct set *set, uint32_t at,
-                        struct kvs_slice *const *members, uint32_t count)
+                        const union cell *cells, uint32_t count)
 {
     uint32_t capacity = count < CHUNK_CAPACITY_MIN ? CHUNK_CAPACITY_MIN : CHUNK_CAPACITY_MAX;
-    struct chunk *chunk = kvs_alloc(host, &search_memory, chunk_size(capacity));
+    struct chunk *chunk = kvs_alloc(host, &search_memory, chunk_size(set, capacity));
 
     if (chunk == NULL) {
         return 0;
     }
     chunk->count = count;
     chunk->capacity = capacity;
-    memcpy(chunk->members, members, count * sizeof *members);
+    memcpy(chunk->cells, cells, cells_size(set, count));
     if (!chunks_reserve(host, set)) {
-        kvs_free(host, &search_memory, chunk, chunk_size(capacity));
+        kvs_free(host, &search_memory, chunk, chunk_size(set, capacity));
         return 0;
     }
     memmove(set->chunks + at + 1, set->chunks + at, (set->chunk_count - at) * sizeof *set->chunks);
@@ -164,9 +191,9 @@ static int room_make(const struct kvs_host *host, struct set *set, struct set_wa
         return 1;
     }
     if (chunk->capacity < CHUNK_CAPACITY_MAX) {
-        return chunk_resize(host, &set->chunks[w->chunk], 2 * chunk->capacity + 1);
+        return chunk_resize(host, set, w->chunk, 2 * chunk->capacity + 1);
     }
-    if (!chunk_insert(host, set, w->chunk + 1, chunk->members + half, chunk->count - half)) {
+    if (!chunk_insert(host, set, w->chunk + 1, cell_at(set, w->chunk, half), chunk->count - half)) {
         return 0;
     }
     chunk->count = half;
@@ -178,14 +205,15 @@ static int room_make(const struct kvs_host *host, struct set *set, struct set_wa
 }
 
 static int member_insert(const struct kvs_host *host, struct set *set, struct set_walk w,
-                         struct kvs_slice *member)
+                         const union cell cells[2])
 {
     struct chunk *chunk;
+    union cell *at;
 
     if (w.chunk == set->chunk_count) {
         w.index = set->chunks[--w.chunk]->count;
         if (w.index == CHUNK_CAPACITY_MAX) {
-            return chunk_insert(host, set, set->chunk_count, &member, 1);
+            return chunk_insert(host, set, set->chunk_count, cells, 1);
         }
     }
     if (!room_make(host, set, &w)) {
@@ -193,38 +221,49 @@ static int member_insert(const struct kvs_host *host, struct set *set, struct se
     }
     chunk = set->chunks[w.chunk];
     KVS_ASSERT(host, w.index <= chunk->count);
-    memmove(chunk->members + w.index + 1, chunk->members + w.index,
-            (chunk->count - w.index) * sizeof member);
-    chunk->members[w.index] = member;
+    at = cell_at(set, w.chunk, w.index);
+    if (w.index < chunk->count) {
+        memmove(cell_at(set, w.chunk, w.index + 1), at, cells_size(set, chunk->count - w.index));
+    }
+    at[0] = cells[0];
+    at[set->has_keys] = cells[set->has_keys];
     chunk->count++;
     return 1;
 }
 
-int set_add(const struct kvs_host *host, struct set *set, struct kvs_slice *member)
+/* For a set without keys and chunks. */
+static int small_set_add(const struct kvs_host *host, struct set *set, struct kvs_slice *member)
 {
-    struct kvs_slice *last = set_last(set);
-    struct set_walk w = {.set = set, .chunk = set->chunk_count};
-    int order = last == NULL ? 1 : kvs_slice_cmp(*member, *last);
+    struct kvs_slice *only = set->only;
+    int order = only == NULL ? 0 : kvs_slice_cmp(*member, *only);
+    const union cell both[] = {{order < 0 ? member : only}, {order < 0 ? only : member}};
 
-    if (order == 0) {
+    if (only == NULL) {
+        set->only = member;
+    } else if (order != 0 && !chunk_insert(host, set, 0, both, KVS_ARRAY_COUNT(both))) {
+        return 0;
+    }
+    set->count += only == NULL || order != 0;
+    return 1;
+}
+
+int set_add(const struct kvs_host *host, struct set *set, uint64_t key, struct kvs_slice *member)
+{
+    const union cell cells[] = {{.member = member}, {.key = key}};
+    struct set_walk w = set_end(set);
+
+    if (set->chunk_count == 0 && !set->has_keys) {
+        return small_set_add(host, set, member);
+    }
+    if (set->chunk_count > 0 && cell_compare(set, cell_last(set), key, *member) >= 0) {
+        w = set_from(set, key, *member);
+    }
+    if (is_at(&w, key, *member)) {
         return 1;
     }
-    if (last == NULL) {
-        set->only = member;
-    } else if (set->chunk_count == 0) {
-        struct kvs_slice *both[] = {order < 0 ? member : last, order < 0 ? last : member};
-
-        if (!chunk_insert(host, set, 0, both, KVS_ARRAY_COUNT(both))) {
-            return 0;
-        }
-    } else {
-        w = order > 0 ? w : set_from(set, *member);
-        if (is_at(&w, *member)) {
-            return 1;
-        }
-        if (!member_insert(host, set, w, member)) {
-            return 0;
-        }
+    if (set->chunk_count == 0 ? !chunk_insert(host, set, 0, cells, 1)
+                              : !member_insert(host, set, w, cells)) {
+        return 0;
     }
     set->count++;
     return 1;
@@ -240,24 +279,24 @@ static void *member_remove(const struct kvs_host *host, struct set *set, struct 
     }
     chunk = set->chunks[w.chunk];
     chunk->count--;
-    memmove(chunk->members + w.index, chunk->members + w.index + 1,
-            (chunk->count - w.index) * sizeof *chunk->members);
+    memmove(cell_at(set, w.chunk, w.index), cell_at(set, w.chunk, w.index + 1),
+            cells_size(set, chunk->count - w.index));
     if (chunk->count == 0) {
-        kvs_free(host, &search_memory, chunk, chunk_size(chunk->capacity));
+        kvs_free(host, &search_memory, chunk, chunk_size(set, chunk->capacity));
         set->chunk_count--;
         memmove(set->chunks + w.chunk, set->chunks + w.chunk + 1,
                 (set->chunk_count - w.chunk) * sizeof *set->chunks);
     } else if (chunk->count < chunk->capacity / 4) {
-        (void)chunk_resize(host, &set->chunks[w.chunk], chunk->capacity / 2); /* or it stays */
+        (void)chunk_resize(host, set, w.chunk, chunk->capacity / 2); /* or it stays */
     }
     return w.member;
 }
 
-void *set_remove(const struct kvs_host *host, struct set *set, struct kvs_slice name)
+void *set_remove(const struct kvs_host *host, struct set *set, uint64_t key, struct kvs_slice name)
 {
-    struct set_walk w = set_from(set, name);
+    struct set_walk w = set_from(set, key, name);
 
-    return is_at(&w, name) ? member_remove(host, set, w) : NULL;
+    return is_at(&w, key, name) ? member_remove(host, set, w) : NULL;
 }
 
 void *set_pop(const struct kvs_host *host, struct set *set)
@@ -277,10 +316,10 @@ void *set_pop(const struct kvs_host *host, struct set *set)
 void set_fini(const struct kvs_host *host, struct set *set)
 {
     for (uint32_t i = 0; i < set->chunk_count; i++) {
-        kvs_free(host, &search_memory, set->chunks[i], chunk_size(set->chunks[i]->capacity));
+        kvs_free(host, &search_memory, set->chunks[i], chunk_size(set, set->chunks[i]->capacity));
     }
     if (set->chunk_capacity > 0) {
         kvs_free(host, &search_memory, set->chunks, set->chunk_capacity * sizeof *set->chunks);
     }
-    *set = (struct set){0};
+    *set = (struct set){.has_keys = set->has_keys};
 }

@@ -179,6 +179,33 @@ void state_follow(struct step *s, struct census census)
     }
 }
 
+int state_has_all(const struct step *s)
+{
+    const struct state *state = s->call->state;
+    size_t count = 0;
+
+    for (const struct index *index = state == NULL ? NULL : state->indexes; index != NULL;
+         index = index->next) {
+        count += !index->is_broken;
+    }
+    return state != NULL && count == state->ids.len / sizeof(uint64_t);
+}
+
+int state_wants(const struct step *s, uint64_t id)
+{
+    const struct state *state = s->call->state;
+
+    if (state == NULL) {
+        return 0;
+    }
+    for (const struct index *index = state->indexes; index != NULL; index = index->next) {
+        if (index->id == id && !index->is_broken) {
+            return 0;
+        }
+    }
+    return s->call->memory_percent(s->call) < BUILD_BELOW_PERCENT;
+}
+
 struct index *state_index(struct step *s, const struct schema *schema)
 {
     struct state *state = s->call->state;
@@ -205,13 +232,14 @@ struct index *state_index(struct step *s, const struct schema *schema)
     return index;
 }
 
-void state_changed(void *state, const struct kvs_command_key *key)
+void state_changed(void *changed, const struct kvs_command_key *key)
 {
-    for (struct index *index = ((struct state *)state)->indexes; index != NULL;
-         index = index->next) {
+    const struct state *state = changed;
+
+    for (struct index *index = state->indexes; index != NULL; index = index->next) {
         for (uint32_t i = 0; i < index->prefix_count; i++) {
             if (has_prefix(key->name, index->prefixes[i])) {
-                index_mark(index, key->position);
+                index_mark(index, key->position, search_time_ns(state->search));
                 break;
             }
         }
@@ -249,14 +277,14 @@ static int marks_clear(struct step *s, struct index *index, const struct schema 
     return 1;
 }
 
-static int build_continue(struct step *s, struct index *index, const struct schema *schema)
+int build_continue(struct step *s, struct index *index, const struct schema *schema)
 {
     const struct row *row;
     struct kvs_slice built;
     struct walk w;
 
     index->counted.len = index->counted_ms = 0;
-    if (!step_keep(s, position_slice(&index->built), &built)) {
+    if (!step_keep(s, kvs_buf_slice(&index->built), &built)) {
         return 0;
     }
     if (!walk_begin(s, schema, index, NULL, built, &w)) {
@@ -276,15 +304,15 @@ static int missing_count(struct step *s, struct index *index, const struct schem
     struct key_walk keys;
 
     if (index->counted.len == 0) {
-        index->counted = index->built;
+        index_position_set(index, &index->counted, kvs_buf_slice(&index->built));
         index->counted_so_far = 0;
     }
-    if (!keys_begin(s, schema, position_slice(&index->counted), &keys)) {
+    if (!keys_begin(s, schema, kvs_buf_slice(&index->counted), &keys)) {
         return 0;
     }
     while (keys.key.name.ptr != NULL) {
         index->counted_so_far++;
-        position_set(&index->counted, keys.key.position);
+        index_position_set(index, &index->counted, keys.key.position);
         if (s->is_late) {
             return 1;
         }
@@ -306,6 +334,9 @@ static work_fn *work_choose(const struct step *s, const struct index *index, uin
     uint64_t now_ms = s->call->now_ms;
     int is_in_use = now_ms - index->used_ms < IN_USE_MS;
 
+    if (index->is_broken) {
+        return NULL;
+    }
     if (percent >= SHED_FROM_PERCENT && index->rows.count + index->marks.count > 0) {
         return rows_shed;
     }
@@ -334,6 +365,8 @@ static int indexes_work(struct step *s, struct state *state, uint32_t percent)
 
         if (index->is_complete) {
             missing_set(s->search, index, 0);
+            /* Without documents, a search is as fast without it. */
+            index->is_broken |= work == NULL && percent >= SHED_FROM_PERCENT;
         }
         if (work == NULL) {
             continue;

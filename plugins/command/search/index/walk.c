@@ -19,7 +19,7 @@ static int keys_stage_begin(struct step *s, struct walk *w)
 
     w->stage = WALK_KEYS;
     w->builds = index != NULL && !index->is_broken &&
-                kvs_slice_eq(w->position, position_slice(&index->built)) &&
+                kvs_slice_eq(w->position, kvs_buf_slice(&index->built)) &&
                 s->call->memory_percent(s->call) < BUILD_BELOW_PERCENT;
     return keys_begin(s, w->schema, w->position, &w->keys);
 }
@@ -31,7 +31,7 @@ static int marks_refresh(struct step *s, struct walk *w)
             return 0;
         }
     } while (w->fresh.len > 0 && !w->index->is_broken && !s->is_late);
-    if (set_after(&w->index->marks, w->position).member == NULL) {
+    if (set_after(&w->index->marks, 0, w->position).member == NULL) {
         w->fresh.len = 0;
     }
     return 1;
@@ -67,7 +67,7 @@ int walk_begin(struct step *s, const struct schema *schema, struct index *index,
 /* No candidate is left in the part that is fresh. */
 static int rows_stage_end(struct step *s, struct walk *w)
 {
-    struct kvs_slice built = position_slice(&w->index->built);
+    struct kvs_slice built = kvs_buf_slice(&w->index->built);
 
     if (w->fresh.len > 0) {
         w->stage = WALK_PAUSED;
@@ -85,14 +85,14 @@ static int rows_stage_end(struct step *s, struct walk *w)
 
 static int row_next(struct step *s, struct walk *w, const struct row **ret)
 {
-    const struct row *row = candidates_take(&w->candidates);
+    const struct row *row = candidates_take(s, &w->candidates);
 
     if (row == NULL ||
         (w->fresh.len > 0 && kvs_slice_cmp(row->position, position_slice(&w->fresh)) > 0)) {
         return rows_stage_end(s, w);
     }
     w->position = row->position;
-    if (row->expires_at_ms != 0 && row->expires_at_ms <= s->call->now_ms) {
+    if (row_is_overdue(row, s->call->now_ms)) {
         return row_find(s, w->schema, row->position, NULL, ret);
     }
     *ret = row;
@@ -107,6 +107,8 @@ static int key_next(struct step *s, struct walk *w, const struct row **ret)
     if (key.name.ptr == NULL) {
         if (w->builds) {
             w->index->is_complete = 1;
+            kvs_buf_fini(&w->index->built);
+            kvs_buf_fini(&w->index->counted);
         }
         w->stage = WALK_DONE;
         return 1;

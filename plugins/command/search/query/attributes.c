@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * Parses what follows an arrow; see parser.h. Vector search is exact and there are no scores, so
- * the attributes that tune either have no effect. */
+ * Parses what follows an arrow; see parser.h. Vector search is exact, so the attributes that tune it have no effect. */
+#include <math.h>
+
 #include "parser.h"
 
 static const char *const TUNING[] = {"EF_RUNTIME", "EPSILON",       "HYBRID_POLICY",
@@ -49,6 +50,19 @@ static int nearness_set(struct parser *p, struct node *n, struct kvs_slice name,
     return 1;
 }
 
+static int weight_set(struct parser *p, struct node *n, struct kvs_slice value)
+{
+    double weight;
+
+    if (!number_parse(value, &weight) || weight < 0) {
+        return refuse(p->step, "ERR $weight needs a number of 0 or more, not '%.*s'", SHOWN(value));
+    }
+    if (n != NULL) {
+        n->weight = fmin(weight, WEIGHT_MAX);
+    }
+    return 1;
+}
+
 static int attribute_set(struct parser *p, struct node *n, struct kvs_slice name,
                          struct kvs_slice value)
 {
@@ -58,7 +72,10 @@ static int attribute_set(struct parser *p, struct node *n, struct kvs_slice name
     if (word_is(name, "slop") || word_is(name, "inorder")) {
         return nearness_set(p, n, name, value);
     }
-    if (word_is(name, "weight") || word_among(name, TUNING) >= 0) {
+    if (word_is(name, "weight")) {
+        return weight_set(p, n, value);
+    }
+    if (word_among(name, TUNING) >= 0) {
         return 1;
     }
     if (word_is(name, "phonetic") && word_is(value, "false")) {

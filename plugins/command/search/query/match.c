@@ -2,6 +2,7 @@
  *
  * Decides whether a row matches a query; see query.h. Posting lists only propose rows to this. */
 #include <math.h>
+#include <stdlib.h>
 
 #include "query.h"
 
@@ -65,7 +66,7 @@ static int text_contains(struct step *s, struct kvs_slice text, struct kvs_slice
     return has_prefix(text, part);
 }
 
-static int pattern_matches(struct step *s, const struct node *n, struct kvs_slice text)
+int pattern_matches(struct step *s, const struct node *n, struct kvs_slice text)
 {
     switch (n->pattern) {
     case EXACT:
@@ -84,25 +85,13 @@ static int pattern_matches(struct step *s, const struct node *n, struct kvs_slic
 
 /* ---- texts ----------------------------------------------------------------------------------- */
 
-struct token {
-    struct kvs_slice word; /* empty at the end of a value */
-    struct kvs_slice stem; /* empty if it is the word */
-};
-
-static int token_take(struct kvs_reader *text, struct token *ret)
-{
-    ret->word = kvs_read_sized(text);
-    ret->stem = kvs_read_sized(text);
-    return !text->failed;
-}
-
 static int word_matches(struct step *s, const struct node *n, const struct field *f,
                         const struct token *t)
 {
     if (t->word.len == 0) {
         return 0;
     }
-    if (pattern_matches(s, n, t->word)) {
+    if (n->pattern == EXACT ? kvs_slice_eq(t->word, n->text) : pattern_matches(s, n, t->word)) {
         return 1;
     }
     return n->stem.len > 0 && !field_has(f, NO_STEM) &&
@@ -245,6 +234,13 @@ static int value_matches(struct step *s, const struct node *n, struct kvs_reader
 {
     double number;
 
+    if (n->kind == NODE_TAGS) {
+        struct kvs_slice tag = kvs_read_sized(values);
+
+        return n->tag_count == 1
+                   ? kvs_slice_eq(tag, n->tags[0])
+                   : bsearch(&tag, n->tags, n->tag_count, sizeof tag, slices_compare) != NULL;
+    }
     if (n->kind == NODE_TAG) {
         return pattern_matches(s, n, kvs_read_sized(values));
     }
@@ -263,9 +259,11 @@ int row_distance(struct step *s, const struct node *n, const struct row *row, do
     *ret = (double)INFINITY;
     while (values.rest.len > 0 && step_spend(s, 1 + n->text.len / (4 * (size_t)BYTES_PER_WORK))) {
         const char *vector = kvs_read_bytes(&values, n->text.len).ptr;
+        double distance;
 
         KVS_ASSERT(s->search->host, !values.failed);
-        *ret = fmin(*ret, vector_distance(n->field, vector, n->text.ptr));
+        distance = vector_distance(n->field, vector, n->text.ptr);
+        *ret = distance < *ret ? distance : *ret;
     }
     return has_vector;
 }
@@ -302,28 +300,34 @@ static int leaf_matches(struct step *s, const struct schema *schema, const struc
 
 int query_matches(struct step *s, const struct query *q, const struct row *row)
 {
-    const struct node *n = q->root;
-
-    if (n == NULL || row->is_failed) {
+    if (q->root == NULL || row->is_failed) {
         return 0;
     }
+    return q->root->kind == NODE_ALL || node_matches(s, q->schema, q->root, row);
+}
+
+int node_matches(struct step *s, const struct schema *schema, const struct node *root,
+                 const struct row *row)
+{
+    const struct node *n = root;
+
     while (step_spend(s, 1)) {
         int is_match;
 
         while (n->kind == NODE_AND || n->kind == NODE_OR || n->kind == NODE_NOT) {
             n = n->first;
         }
-        is_match = leaf_matches(s, q->schema, n, row);
+        is_match = leaf_matches(s, schema, n, row);
         /* Go up for as long as this operand decides its parent. */
-        while (n != q->root && (n->next == NULL || is_match == (n->parent->kind == NODE_OR))) {
+        while (n != root && (n->next == NULL || is_match == (n->parent->kind == NODE_OR))) {
             n = n->parent;
             if (n->kind == NODE_NOT) {
                 is_match = !is_match;
             } else if (n->kind == NODE_AND && is_match) {
-                is_match = words_are_near(s, q->schema, n, row);
+                is_match = words_are_near(s, schema, n, row);
             }
         }
-        if (n == q->root) {
+        if (n == root) {
             return is_match;
         }
         n = n->next;

@@ -5,6 +5,8 @@
  * From dialect 2 on, a space binds more tightly than a bar, and a minus, a tilde or a field applies
  * to one operand. In dialect 1, a bar binds more tightly, plain words that follow each other are one
  * operand, and those three operators reach further; see frame_reaches. */
+#include <stdlib.h>
+
 #include "parser.h"
 
 #define DEPTH_MAX 256u
@@ -280,9 +282,30 @@ static int nearness_check(struct parser *p, struct node *n)
     return 1;
 }
 
+static void word_register(struct query *q, struct node *word)
+{
+    for (const struct node *n = word; n != NULL; n = n->parent) {
+        if (n->kind == NODE_NOT) {
+            return;
+        }
+    }
+    word->is_scored = 1;
+    word->word_number = q->word_count++;
+    word->next_word = q->words;
+    q->words = word;
+}
+
 static int tree_check(struct parser *p, struct node *root)
 {
     for (struct node *n = node_first(root); n != NULL; n = node_next(n, root)) {
+        if (n->kind == NODE_WORD) {
+            word_register(p->query, n);
+        } else if (n->kind == NODE_TAGS) {
+            qsort(n->tags, n->tag_count, sizeof *n->tags, slices_compare);
+        }
+        if (!step_spend(p->step, 1 + (uint64_t)4 * n->tag_count)) {
+            return 0;
+        }
         n->has_words = n->kind == NODE_WORD;
         n->is_positional = n->kind == NODE_WORD || n->kind == NODE_OR;
         for (const struct node *child = n->first; child != NULL; child = child->next) {

@@ -7,8 +7,6 @@
 
 #include "query.h"
 
-#define NODE_COUNT_MAX 32768u
-
 struct parser {
     struct step *step;
     const struct query_options *options;
@@ -45,8 +43,11 @@ int field_expect(struct parser *p, const struct field *f, enum field_type type);
 struct node *node_new(struct parser *p, enum node_kind kind); /* NULL if the step has to end */
 void node_adopt(struct node *parent, struct node *child);
 struct node *node_wrap(struct parser *p, enum node_kind kind, struct node *child); /* the same */
-/* Gives a word or a tag its text, which must not be in step.word. */
-int text_set(struct parser *p, struct node *n, struct kvs_slice text);
+int node_add_tag(struct parser *p, struct node *n, struct kvs_slice tag);
+int part_count(struct parser *p); /* against NODE_COUNT_MAX; node_new does that itself */
+/* Copies a tag of this field, or a word, as it is compared. It must not be in step.word. */
+int text_keep(struct parser *p, const struct field *f, struct kvs_slice text,
+              struct kvs_slice *ret);
 
 /* Operands that one operator joins. It is zero at first. */
 struct operands {

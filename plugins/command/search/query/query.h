@@ -8,6 +8,7 @@
  *   attributes.c  what follows an arrow: KNN, and attributes in braces
  *   tokens.c      what all of those need; parser.h has it
  *   match.c       the only place that decides whether a row matches
+ *   score.c       how well it matches
  *
  * A query is a tree, but its depth is the client's choice, so nothing here is recursive. */
 #ifndef SEARCH_QUERY_H
@@ -15,6 +16,7 @@
 
 #include "documents/documents.h"
 
+#define NODE_COUNT_MAX     32768u
 #define DISTANCE_COUNT_MAX 8u  /* that a query returns for each document */
 #define NEAR_COUNT_MAX     64u /* words to which SLOP or INORDER applies together */
 
@@ -28,7 +30,8 @@ enum node_kind {
     NODE_NONE,
     NODE_WORD,
     NODE_EMPTY_TEXT,
-    NODE_TAG,
+    NODE_TAG,  /* a pattern */
+    NODE_TAGS, /* any of some whole tags */
     NODE_NUMBER,
     NODE_CIRCLE,
     NODE_VECTOR,
@@ -36,6 +39,14 @@ enum node_kind {
 };
 
 enum pattern_kind { EXACT, BEGINS, ENDS, CONTAINS, WILDCARD };
+
+/* A word is looked for in these forms, and each of them is scored as a term of its own. */
+enum form {
+    FORM_WORD,      /* itself, or its pattern */
+    FORM_STEM,      /* longer words with its stem */
+    FORM_BARE_STEM, /* its stem, if that is another word */
+    FORM_COUNT
+};
 
 /* A bit for each TEXT field in which words are looked for. */
 struct scope {
@@ -72,10 +83,17 @@ struct node {
     struct nearness nearness;       /* of an AND */
     uint32_t is_positional;         /* it is a word, or an OR of such nodes */
     uint32_t has_words;             /* it is, or has, a word that a match must have */
+    struct kvs_slice *tags;         /* sorted once the query is parsed */
+    uint32_t tag_count, tag_capacity;
+    /* For score.c. */
+    uint32_t is_scored;   /* it is a word outside of any NOT */
+    uint32_t word_number; /* among those */
+    struct node *next_word;
+    double weight, score, rarities[FORM_COUNT];
     /* For candidates.c. */
     uint64_t cost;
     const struct node *cheapest; /* child */
-    size_t lists_begin, lists_end;
+    size_t sources_begin, sources_end;
 };
 
 /* What the options of FT.SEARCH say about the text of a query. */
@@ -95,6 +113,10 @@ struct query {
     uint64_t nearest_count;
     struct node *distances[DISTANCE_COUNT_MAX]; /* the vectors that have a distance_name */
     uint32_t distance_count;
+    uint32_t has_vectors;
+    struct node *words; /* those that are scored */
+    uint32_t word_count;
+    double average_length; /* see scores_prepare */
 };
 
 int query_parse(struct step *s, const struct schema *schema, const struct query_options *options,
@@ -104,8 +126,45 @@ int query_restrict(struct step *s, struct query *q, struct arguments filter);
 
 /* If the step fails meanwhile, the result is meaningless. */
 int query_matches(struct step *s, const struct query *q, const struct row *row);
+int node_matches(struct step *s, const struct schema *schema, const struct node *root,
+                 const struct row *row);
+int pattern_matches(struct step *s, const struct node *n, struct kvs_slice text);
 /* Returns whether the row has a vector for this node, and the distance of the nearest one. */
 int row_distance(struct step *s, const struct node *n, const struct row *row, double *ret);
+
+/* What a score needs to know of all documents of an index. */
+struct statistics {
+    uint64_t *all;         /* the number of documents, and then these two: */
+    uint64_t *word_counts; /* of each TEXT field */
+    uint64_t *form_counts; /* the documents with each form of each scored word */
+    size_t count;
+};
+
+/* `written` is from statistics_write, or empty for zeros. */
+int statistics_begin(struct step *s, const struct query *q, struct kvs_slice written,
+                     struct statistics *ret);
+void statistics_write(const struct statistics *statistics, struct kvs_buf *to);
+/* These count a row, or one word of the query in it. A `change` of UINT64_MAX subtracts. */
+void statistics_count_row(const struct schema *schema, const struct row *row, uint64_t change,
+                          struct statistics *to);
+void statistics_count_word(struct step *s, const struct schema *schema, const struct node *n,
+                           const struct row *row, uint64_t change, struct statistics *to);
+void scores_prepare(struct query *q, const struct statistics *statistics);
+double query_score(struct step *s, const struct query *q, const struct row *row); /* of a match */
+
+static inline uint64_t *form_counts_of(const struct statistics *statistics, const struct node *n)
+{
+    return statistics->form_counts + (size_t)FORM_COUNT * n->word_number;
+}
+
+/* It is empty if the word has no such form. */
+static inline struct kvs_slice form_text(const struct node *n, enum form form)
+{
+    if (form == FORM_BARE_STEM && kvs_slice_eq(n->stem, n->text)) {
+        return kvs_slice("", 0);
+    }
+    return form == FORM_WORD ? n->text : n->stem;
+}
 
 /* Visit all nodes of a tree, each after its children. */
 static inline struct node *node_first(struct node *n)

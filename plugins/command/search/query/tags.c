@@ -84,25 +84,30 @@ static int tag_take(struct parser *p, struct node *n)
         return refuse(p->step, "ERR to search for an empty tag, '%.*s' needs INDEXEMPTY",
                       SHOWN(n->field->name));
     }
-    return text_set(p, n, kvs_buf_slice(text));
+    return text_keep(p, n->field, kvs_buf_slice(text), &n->text);
 }
 
 int tags_take(struct parser *p, const struct field *f, struct node **ret)
 {
-    struct operands tags = {0};
+    struct node *whole = node_new(p, NODE_TAGS), *n = NULL;
+    struct operands all = {0};
 
     do {
-        struct node *n = node_new(p, NODE_TAG);
-
-        if (n == NULL) {
+        n = n != NULL && part_count(p) ? n : node_new(p, NODE_TAG);
+        if (whole == NULL || n == NULL) {
             return 0;
         }
-        n->field = f;
-        if (!tag_take(p, n) || !operands_add(p, &tags, NODE_OR, n)) {
+        n->field = whole->field = f;
+        if (!tag_take(p, n) || !(n->pattern == EXACT ? node_add_tag(p, whole, n->text)
+                                                     : operands_add(p, &all, NODE_OR, n))) {
             return 0;
         }
+        n = n->pattern == EXACT ? n : NULL; /* a whole tag leaves its node to the next one */
         blanks_skip(p);
     } while (text_skip(p, "|"));
-    *ret = tags.node;
+    if (whole->tag_count > 0 && !operands_add(p, &all, NODE_OR, whole)) {
+        return 0;
+    }
+    *ret = all.node;
     return text_expect(p, "}");
 }

@@ -28,7 +28,8 @@ static struct node *word_new(struct parser *p, const struct scope *scope, enum p
 
     kvs_buf_clear(text);
     unescape_append(text, escaped);
-    if (n == NULL || !step_check(p->step, text) || !text_set(p, n, kvs_buf_slice(text))) {
+    if (n == NULL || !step_check(p->step, text) ||
+        !text_keep(p, NULL, kvs_buf_slice(text), &n->text)) {
         return NULL;
     }
     n->pattern = pattern;

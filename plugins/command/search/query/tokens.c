@@ -124,7 +124,7 @@ int wildcard_take(struct parser *p, struct node *n)
         }
         p->rest = rest;
     }
-    return text_set(p, n, text);
+    return text_keep(p, n->field, text, &n->text);
 }
 
 int parameter_is_next(const struct parser *p)
@@ -213,20 +213,25 @@ int field_expect(struct parser *p, const struct field *f, enum field_type type)
 
 /* ---- nodes ----------------------------------------------------------------------------------- */
 
+int part_count(struct parser *p)
+{
+    if (p->node_count++ == NODE_COUNT_MAX) {
+        return refuse(p->step, "ERR a query may have %u parts", NODE_COUNT_MAX);
+    }
+    return step_spend(p->step, 8);
+}
+
 struct node *node_new(struct parser *p, enum node_kind kind)
 {
     struct node *n;
 
-    if (p->node_count++ == NODE_COUNT_MAX) {
-        (void)refuse(p->step, "ERR a query may have %u parts", NODE_COUNT_MAX);
-        return NULL;
-    }
-    if (!step_spend(p->step, 8)) {
+    if (!part_count(p)) {
         return NULL;
     }
     n = step_alloc(p->step, 1, sizeof *n);
     if (n != NULL) {
         n->kind = kind;
+        n->weight = 1;
         n->nearness = p->options->nearness;
     }
     return n;
@@ -253,22 +258,50 @@ struct node *node_wrap(struct parser *p, enum node_kind kind, struct node *child
     return n;
 }
 
-int text_set(struct parser *p, struct node *n, struct kvs_slice text)
+int text_keep(struct parser *p, const struct field *f, struct kvs_slice text, struct kvs_slice *ret)
 {
     struct step *s = p->step;
 
-    if (n->kind == NODE_WORD || !field_has(n->field, CASE_SENSITIVE)) {
+    if (f == NULL || !field_has(f, CASE_SENSITIVE)) {
         kvs_buf_clear(&s->word);
         lower_append(&s->word, text);
         text = kvs_buf_slice(&s->word);
     }
-    return step_check(s, &s->word) && step_spend(s, text.len / 16) && step_keep(s, text, &n->text);
+    return step_check(s, &s->word) && step_spend(s, text.len / 16) && step_keep(s, text, ret);
+}
+
+int node_add_tag(struct parser *p, struct node *n, struct kvs_slice tag)
+{
+    if (n->tag_count == n->tag_capacity) {
+        struct kvs_slice *all = step_alloc(p->step, 2 * n->tag_count + 1, sizeof *all);
+
+        if (all == NULL) {
+            return 0;
+        }
+        for (uint32_t i = 0; i < n->tag_count; i++) {
+            all[i] = n->tags[i];
+        }
+        n->tags = all;
+        n->tag_capacity = 2 * n->tag_count + 1;
+    }
+    n->tags[n->tag_count++] = tag;
+    return step_spend(p->step, 1);
 }
 
 int operands_add(struct parser *p, struct operands *list, enum node_kind kind, struct node *n)
 {
+    struct node *last = list->count > 1 ? list->node->last : list->node;
+
     if (n == NULL) {
         return 1;
+    }
+    /* Alternative tags become one node, which finds a tag among them by bisection. */
+    if (kind == NODE_OR && n->kind == NODE_TAGS && last != NULL && last->kind == NODE_TAGS &&
+        last->field == n->field) {
+        for (uint32_t i = 0; i < n->tag_count && node_add_tag(p, last, n->tags[i]);) {
+            i++;
+        }
+        return !p->step->has_failed;
     }
     if (list->count == 1) {
         struct node *parent = node_new(p, kind);

@@ -150,7 +150,7 @@ void reminders_upkeep(struct database *db, struct kvs_txn *txn)
     const char *name;
     void *self;
 
-    if (partition_own(txn) != 0 || kvs_mono_ns(host) < db->reminds_at_ns) {
+    if (partition_own(txn) != 0 || txn->table.len == 0 || kvs_mono_ns(host) < db->reminds_at_ns) {
         return;
     }
     db->reminds_at_ns = kvs_mono_ns(host) + PERIOD_NS;

@@ -94,7 +94,7 @@ int partition_answer(struct partition *p, struct procedure_call *call);
 /* Gives each procedure that has state here a turn, or frees the state if this replica no longer
  * leads. Returns the most urgent of their wishes. With `has_clients`, what they write at leisure
  * waits for the next request or upkeep to reach the journal, so the caller must call again soon. */
-enum kvs_upkeep partition_upkeep(struct partition *p, int has_clients);
+enum kvs_upkeep partition_upkeep(struct partition *p, struct kvs_slice table, int has_clients);
 /* The sum of what the procedures could save by packing; 0 if that is a small share. */
 uint64_t partition_packable_bytes(const struct partition *p);
 /* S5: call these functions of all procedures. The first returns whether all have finished. */

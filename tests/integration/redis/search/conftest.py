@@ -2,6 +2,7 @@
 """The search commands.
 
     test_queries.py  what each kind of query finds, its errors, and the page of the manual
+    test_scores.py   scores, beside a model
     test_servers.py  a full server, eviction, backups, splits and failovers
     test_copy.py     kvsctl redis check, copy and verify
 

@@ -33,9 +33,10 @@ def search(r, index, query, *options):
 
 
 def keys(r, query, *options):
-    """Those of the index i, as one string."""
-    reply = search(r, "i", query, "NOCONTENT", "DIALECT", 2, *options)
-    return b"".join(reply[1:]).decode()
+    """Those of the index i, as one string. They are sorted if only scores order them."""
+    reply = search(r, "i", query, "NOCONTENT", "DIALECT", 2, *options)[1:]
+    is_ordered = "SORTBY" in options or "KNN" in query
+    return b"".join(reply if is_ordered else sorted(reply)).decode()
 
 
 def refused(reply, text):

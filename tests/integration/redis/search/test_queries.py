@@ -161,6 +161,43 @@ def test_tags_numbers_and_places(r):
     assert (info[9], info[39]) == (3, 1), "node-redis reads them by their places"
 
 
+def test_what_libraries_ask_before_they_search(r):
+    def errors():
+        info = r("FT.INFO", "i")
+        info = dict(zip(info[::2], info[1::2]))
+        assert len(info[b"cursor_stats"]) == 8, "go-redis reads them by their places"
+        return info[b"Index Errors"][1:6:2]
+
+    assert [b"name", b"search", b"ver", 21005] in r("MODULE", "LIST")
+    assert r("FT.DROPINDEX", "i") == "Unknown Index name", "Redis OM compares it whole"
+    for words in "SEARCH_INDEX_NOT_FOUND Index not found: i", "i: no such index":
+        assert refused(r("FT.INFO", "i"), words)
+        assert refused(r("FT.SEARCH", "i", "*"), words)
+    assert r("FT.INFO", "i").startswith("Unknown index name")
+    assert r("FT.SEARCH", "i", "*").startswith("No such index i")
+    must(r, "FT.CREATE i SCHEMA n NUMERIC at GEO")
+    assert errors() == [0, b"N/A", b"N/A"]
+    for key in "zyxwb":
+        r("HSET", key, "at", "nowhere")
+    r("HSET", "c", "n", "many")
+    assert errors() == [6, b"the NUMERIC field 'n' needs a number", b"c"]
+    r("HSET", "c", "n", 1)
+    assert errors()[::2] == [5, b"b"] and b"GEO field 'at'" in errors()[1]
+
+
+def test_long_strings_beside_json_documents(server):
+    r = server.redis()  # database 0 has the default settings, which allow such strings
+    must(r, "FT.CREATE i ON JSON SCHEMA $.t AS t TAG")
+    r("SET", "a", '{"t": "x"}')
+    for key, beginning in ("b", ""), ("c", "{"), ("d", '["' + "x" * 2000):
+        r("SET", key, beginning)
+        assert r("SETBIT", key, 2_000_000_000, 1) == 0
+    r("SET", "e", '{"t": "x",')
+    r("SETRANGE", "e", 10, " " * 2_000_000 + '"more": 1}')
+    assert keys(r, "@t:{x}") == "ae"
+    assert r("FT.INFO", "i")[-1][1:6:2] == [1, b"the document is longer than 64 MiB", b"d"]
+
+
 def test_json_documents(r):
     must(
         r,
@@ -248,7 +285,7 @@ def test_vectors(r, kind, code):
 def test_errors_name_what_is_not_supported(r):
     must(r, "FT.CREATE i SCHEMA t TEXT k TAG")
     cases = {
-        "FT.SEARCH i a WITHSCORES": "WITHSCORES",
+        "FT.SEARCH i a SCORER TFIDF": "TFIDF",
         "FT.SEARCH i %word%": "fuzzy",
         "FT.SEARCH i a DIALECT 4": "DIALECT 4",
         "FT.SEARCH i a LIMIT 9999 2": "results_max",

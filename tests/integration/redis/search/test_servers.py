@@ -3,6 +3,7 @@
 import signal
 import subprocess
 
+import pytest
 import resp
 from harness import kvsctl, until
 from searching import SLOTS, cluster_of, must, refused, search
@@ -27,10 +28,11 @@ def found(r):
     return [int(key[2:]) for key in search(r, "i", "@kind:{1}", *options)[1:]]
 
 
-def test_a_full_server_gives_up_its_index_before_it_refuses_writes(source, build):
-    def index_size():
-        return server.metric("kvs_memory_bytes", 'tag="command.search"')
+def index_size(server):
+    return server.metric("kvs_memory_bytes", 'tag="command.search"')
 
+
+def test_a_full_server_gives_up_its_index_before_it_refuses_writes(source, build):
     def is_incomplete():
         return INCOMPLETE in {code for _, code in server.reasons()}
 
@@ -40,22 +42,50 @@ def test_a_full_server_gives_up_its_index_before_it_refuses_writes(source, build
         r = server.redis()
         must(r, INDEX)
         fill(r, range(3000), word_count=50)
-        assert found(r) == wanted and index_size() > 8_000_000
+        assert found(r) == wanted and index_size(server) > 8_000_000
         # So much fits only in the place of the index.
         for n in range(400):
             assert r("SET", f"ballast:{n}", "x" * 100_000) == "OK"
         until("the status tells of it", is_incomplete)
-        until("the index has shrunk", lambda: index_size() < 8_000_000)
+        until("the index has shrunk", lambda: index_size(server) < 8_000_000)
         assert found(r) == wanted
         r.pipeline([("DEL", f"ballast:{n}") for n in range(400)])
         until("the index is complete again", lambda: not is_incomplete())
-        assert index_size() > 8_000_000 and found(r) == wanted
+        assert index_size(server) > 8_000_000 and found(r) == wanted
         must(r, "FT.DROPINDEX i")
-        until("its memory is free", lambda: index_size() == 0)
+        until("its memory is free", lambda: index_size(server) == 0)
         must(r, INDEX)
-        assert found(r) == wanted and index_size() > 0
+        assert found(r) == wanted and index_size(server) > 0
         must(r, "FLUSHDB")
-        until("the closed state is free", lambda: index_size() == 0)
+        until("the closed state is free", lambda: index_size(server) == 0)
+
+
+def test_a_search_reads_only_the_documents_of_its_page(source, build):
+    """The skipped ones would exceed the 64 MiB that a reply may have."""
+    with cluster_of(source, build, 1) as c:
+        c.create("redis-0", **SLOTS)
+        r = c.servers[0].redis()
+        must(r, "FT.CREATE i SCHEMA n NUMERIC")
+        r.pipeline([("HSET", n, "n", n, "text", "x" * 1000) for n in range(800)])
+        returned = "RETURN", 100, *["text"] * 100
+        reply = search(r, "i", "*", "SORTBY", "n", "LIMIT", 798, 10, *returned)
+        assert reply[1::2] == [b"798", b"799"] and len(reply[2]) == 200
+
+
+@pytest.mark.parametrize("table", [{}, SLOTS], ids=["one", "slots"])
+def test_a_new_leader_builds_its_index_unasked(source, build, table):
+    with cluster_of(source, build, 1) as c:
+        c.create("redis-0", **table)
+        server = c.servers[0]
+        r = server.redis()
+        must(r, INDEX)
+        fill(r, range(2000))
+        must(r, "FT.INFO i")
+        whole = index_size(server)
+        server.stop()
+        server.start()
+        server.must("GET", "/readyz")
+        until("the index is built", lambda: index_size(server) > 0.9 * whole)
 
 
 def test_evicted_keys_leave_the_index_and_it_stays(source, build):

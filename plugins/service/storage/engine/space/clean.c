@@ -55,7 +55,7 @@ int partition_post_expired(struct partition *p)
     return 1;
 }
 
-static enum kvs_upkeep slice_run(struct partition *p, int has_clients)
+static enum kvs_upkeep slice_run(struct partition *p, struct kvs_slice table, int has_clients)
 {
     uint64_t leo = p->leo;
     int has_more = kvs_clock_is_judged(p->host) &&
@@ -63,7 +63,7 @@ static enum kvs_upkeep slice_run(struct partition *p, int has_clients)
     enum kvs_upkeep wish;
 
     has_more |= partition_evict(p, SLICE_ITEMS) >= SLICE_ITEMS;
-    wish = partition_upkeep(p, has_clients);
+    wish = partition_upkeep(p, table, has_clients);
     if (p->leo > leo || p->leo < p->cleaning.removed_end) {
         p->cleaning.removed_end = p->leo;
     }
@@ -73,15 +73,15 @@ static enum kvs_upkeep slice_run(struct partition *p, int has_clients)
     return has_more || (wish != KVS_UPKEEP_DONE && !has_clients) ? KVS_UPKEEP_AT_ONCE : wish;
 }
 
-enum kvs_upkeep partition_clean(struct partition *p, int has_clients)
+enum kvs_upkeep partition_clean(struct partition *p, struct kvs_slice table, int has_clients)
 {
     uint64_t written =
         p->cleaning.leo != 0 && p->leo > p->cleaning.leo ? p->leo - p->cleaning.leo : 0;
     uint64_t further = 2 * written / SLICE_ITEMS;
-    enum kvs_upkeep wish = slice_run(p, has_clients);
+    enum kvs_upkeep wish = slice_run(p, table, has_clients);
 
     for (uint32_t n = 0; wish == KVS_UPKEEP_AT_ONCE && n < further && n < SLICES_MAX; n++) {
-        wish = slice_run(p, has_clients);
+        wish = slice_run(p, table, has_clients);
     }
     p->cleaning.leo = wish == KVS_UPKEEP_AT_ONCE || p->round_end != 0 ? p->leo : 0;
     return wish;
@@ -99,7 +99,7 @@ void cleaning_catch_up(struct partition *p)
 
     if (!p->closing && !p->is_damaged && takes_writes(p)) {
         p->round_end = p->leo - p->hw < AHEAD_MAX ? 0 : p->round_end;
-        has_more = partition_clean(p, 0) != KVS_UPKEEP_DONE || p->purged < p->hw;
+        has_more = partition_clean(p, kvs_slice("", 0), 0) != KVS_UPKEEP_DONE || p->purged < p->hw;
     }
     if (!has_more || kvs_mono_ns(p->host) >= p->cleaning.until_ns) {
         p->cleaning.until_ns = 0;

@@ -21,7 +21,7 @@ struct cleaning {
 };
 
 /* Does the share of this round, and returns how soon it should be called again. */
-enum kvs_upkeep partition_clean(struct partition *p, int has_clients);
+enum kvs_upkeep partition_clean(struct partition *p, struct kvs_slice table, int has_clients);
 
 /* Tells the account what has expired since the last slice. Returns whether anything has. */
 int partition_post_expired(struct partition *p);
