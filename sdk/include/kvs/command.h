@@ -110,7 +110,8 @@ struct kvs_command_call {
     int (*find)(struct kvs_command_call *c, struct kvs_slice position, struct kvs_command_key *ret);
     /* Whether the slice or the upkeep has time for more. A result of 0 is not a failure. */
     int (*has_time)(struct kvs_command_call *c);
-    /* How much of its memory_limit the server uses, in percent; 0 if it has no limit. */
+    /* How much of its memory_limit the server uses, or needs for a write that waits, in percent; 0
+     * if it has no limit. */
     uint32_t (*memory_percent)(struct kvs_command_call *c);
 
     /* Finds the plugin's first definition whose name follows `after`, which is empty to start at

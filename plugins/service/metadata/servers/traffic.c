@@ -16,6 +16,7 @@
  *             "checkup","calls":[[table id, procedure_mark]..] (see checkups.h),
  *             "rewritten":[ids of the tables that need split_above_bytes],
  *             "loose":[table id * 2^32 + KiB that leaves would save in what one loop leads],
+ *             "derived_bytes" (of memory_bytes: search indexes, which give way),
  *             "diverged":[streams in which it keeps committed records that the leader lacks]} */
 #include <stdio.h>
 
@@ -82,7 +83,7 @@ struct point {
 struct traffic {
     /* Version of the program, and version of the configuration from the config server. */
     char version[32], configuration[64];
-    uint64_t value[FIGURE_COUNT];
+    uint64_t value[FIGURE_COUNT], derived_bytes;
     struct point points[POINT_COUNT]; /* a ring */
     uint32_t next, count;
     uint64_t diverged[DIVERGED_MAX], named[TABLE_NEEDS][NAMED_MAX], loose[NAMED_MAX];
@@ -154,6 +155,7 @@ void traffic_take(struct metadata *self, uint32_t slot, const json_t *stats)
 
         t->value[i] = v < 0 ? 0 : (uint64_t)v;
     }
+    t->derived_bytes = (uint64_t)json_integer_value(json_object_get(stats, "derived_bytes"));
     take_slots(&self->view->state, json_object_get(stats, "cut_from"), &t->links.cut_from);
     take_slots(&self->view->state, json_object_get(stats, "slow"), &t->links.slow);
     t->links.wait_us = (uint64_t)json_integer_value(json_object_get(stats, "wait_us"));
@@ -237,15 +239,15 @@ int traffic_knows_plugins(const struct metadata *self, uint32_t slot)
 struct node_memory traffic_memory(const struct metadata *self, uint32_t slot)
 {
     const struct traffic *t = self->leading ? self->traffic[slot] : NULL;
-    uint64_t used;
+    uint64_t used, needed;
 
     if (t == NULL || self->view->state.nodes[slot].state == NODE_FENCED) {
         return (struct node_memory){0};
     }
     used = t->value[FIGURE_POINT];
-    return (struct node_memory){
-        used, t->value[FIGURE_LIMIT],
-        used > t->value[FIGURE_EVICTABLE] ? used - t->value[FIGURE_EVICTABLE] : 0};
+    needed = used > t->value[FIGURE_EVICTABLE] ? used - t->value[FIGURE_EVICTABLE] : 0;
+    return (struct node_memory){used, t->value[FIGURE_LIMIT], needed,
+                                needed > t->derived_bytes ? needed - t->derived_bytes : 0};
 }
 
 uint32_t traffic_memory_percent(const struct metadata *self, uint32_t slot)

@@ -56,7 +56,7 @@ static struct balance balance_of(const struct account *a)
     b.staying = left_of(b.used, leaving + forgotten);
     b.evictable = left_of(cached, b.marks.cache_floor);
     b.yielding = left_of(cached + sum_read(&a->incoming), b.marks.cache_floor);
-    b.least = left_of(b.used, leaving + b.evictable);
+    b.least = left_of(b.used, leaving + b.evictable + sum_read(&a->derived));
     b.working = b.used + claimed + sum_read(&a->flight);
     b.lasting = left_of(b.marks.ceiling, b.working);
     b.room = larger(b.lasting, left_of(b.marks.reserve, claimed + procedures));
@@ -108,9 +108,15 @@ static void growth_note(struct account *a, uint64_t bytes)
     }
 }
 
+/* What falls while a write waits for room. */
+static uint64_t yielding_read(const struct account *a)
+{
+    return sum_read(&a->all) + sum_read(&a->derived);
+}
+
 static void progress_note(struct account *a)
 {
-    if (sum_read(&a->all) < sum_read(&a->progress_mark)) {
+    if (yielding_read(a) < sum_read(&a->progress_mark)) {
         atomic_store(&a->progress_mark, 0);
     }
 }
@@ -177,7 +183,7 @@ int account_can_free(const struct account *a, uint64_t bytes)
     struct balance b = balance_of(a);
     uint64_t freed =
         b.used + bytes > b.marks.refuse ? sum_read(&a->expired) + sum_read(&a->derived) : 0;
-    uint64_t least = left_of(b.least, freed);
+    uint64_t least = left_of(b.least, freed == 0 ? 0 : sum_read(&a->expired));
 
     return (has_caches(a) || freed != 0) && least <= b.marks.refuse &&
            least + bytes <= b.marks.ceiling;
@@ -214,11 +220,12 @@ void account_release(struct account *a, uint64_t bytes)
 
 void account_awaited(struct account *a, uint64_t since_ns, uint64_t now_ns)
 {
+    progress_note(a); /* derived data shrinks without a posting */
     if (account_stalls(a, now_ns)) {
         return;
     }
     if (atomic_load(&a->progress_mark) == 0 || atomic_load(&a->marked_ns) < since_ns) {
-        uint64_t mark = left_of(sum_read(&a->all), marks_of(account_limit(a), 0).step / 2);
+        uint64_t mark = left_of(yielding_read(a), marks_of(account_limit(a), 0).step / 2);
 
         atomic_store(&a->stalls_until_ns, 0);
         atomic_store(&a->marked_ns, now_ns);
@@ -227,6 +234,18 @@ void account_awaited(struct account *a, uint64_t since_ns, uint64_t now_ns)
     if (now_ns > atomic_load(&a->marked_ns) + STILL_NS_MAX || now_ns > since_ns + AWAITED_NS_MAX) {
         atomic_store(&a->stalls_until_ns, now_ns + STALL_NS);
     }
+}
+
+uint64_t account_wanted(const struct account *a)
+{
+    uint64_t wanted = sum_read(&a->wanted);
+    struct marks marks;
+
+    if (wanted == 0) {
+        return 0;
+    }
+    marks = marks_of(account_limit(a), 0);
+    return left_of(wanted, marks.ceiling - marks.refuse);
 }
 
 int account_stalls(const struct account *a, uint64_t now_ns)

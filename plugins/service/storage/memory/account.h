@@ -49,7 +49,7 @@ struct account {
     _Atomic uint64_t claimed, flight;
     /* Set aside for writes that have begun, and for the waiting one that has the turn. */
     _Atomic uint64_t reserved, wanted;
-    /* See account_awaited. `progress_mark` becomes 0 when `all` falls below it. */
+    /* See account_awaited. `progress_mark` becomes 0 when `all` and `derived` fall below it. */
     _Atomic uint64_t progress_mark, marked_ns, stalls_until_ns;
     /* Called on any thread; may be NULL. The first returns what procedures keep outside items. The
      * second is called when partitions have grown while caches have to give way. */
@@ -109,6 +109,8 @@ void account_release(struct account *a, uint64_t bytes);
  * ends as soon as memory is freed, or after a while. */
 void account_awaited(struct account *a, uint64_t since_ns, uint64_t now_ns);
 int account_stalls(const struct account *a, uint64_t now_ns);
+/* What the waiting write that has the turn needs below the limit. */
+uint64_t account_wanted(const struct account *a);
 
 /* What buffers that can be given up may take now: the room that items do not use, and a little. */
 uint64_t account_spare(const struct account *a);
@@ -122,7 +124,7 @@ struct balance {
     struct marks marks;
     uint64_t used;      /* what counts against the limit */
     uint64_t staying;   /* the part of it that is not being freed or forgotten */
-    uint64_t least;     /* what is used when caches have given way */
+    uint64_t least;     /* what is used when caches and derived data have given way */
     uint64_t evictable; /* what caches give up before writes are refused */
     uint64_t yielding;  /* the same, once their replicas have caught up */
     uint64_t working;   /* `used` and work in progress */

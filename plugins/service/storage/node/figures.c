@@ -327,7 +327,8 @@ static json_t *figures_now(struct storage *s)
     }
     return json_pack(
         "{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
-        "s:I, s:o*, s:o*, s:I, s:I, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:s*}",
+        "s:I, s:o*, s:o*, s:I, s:I, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:s*, "
+        "s:I}",
         "version", host->version, "configuration", s->figures->configuration, "items",
         (json_int_t)items, "bytes", (json_int_t)bytes, "memory_bytes", (json_int_t)memory.used,
         "memory_limit_bytes", (json_int_t)account_limit(&s->account), "evictable_bytes",
@@ -341,7 +342,8 @@ static json_t *figures_now(struct storage *s)
         (json_int_t)wait_us(s), "ping_us", (json_int_t)ping_us(s), "diverged", diverged, "crowded",
         crowded, "large", large, "busy", busy, "rewritten", rewritten, "large_groups", large_groups,
         "busy_groups", busy_groups, "loose", loose, "split", split_report(s), "redis_prefix",
-        s->figures->redis_prefix[0] == '\0' ? NULL : s->figures->redis_prefix);
+        s->figures->redis_prefix[0] == '\0' ? NULL : s->figures->redis_prefix, "derived_bytes",
+        (json_int_t)atomic_load_explicit(&s->account.derived, memory_order_relaxed));
 }
 
 /* A checkup with findings is in every heartbeat, so that a new metadata leader has it at once. */

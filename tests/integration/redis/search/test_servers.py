@@ -32,6 +32,10 @@ def index_size(server):
     return server.metric("kvs_memory_bytes", 'tag="command.search"')
 
 
+def reported_bytes(server):
+    return server.must("GET", "/v1/nodes")["nodes"][0].get("memory_bytes", 0)
+
+
 def test_a_full_server_gives_up_its_index_before_it_refuses_writes(source, build):
     def is_incomplete():
         return INCOMPLETE in {code for _, code in server.reasons()}
@@ -58,6 +62,39 @@ def test_a_full_server_gives_up_its_index_before_it_refuses_writes(source, build
         assert found(r) == wanted and index_size(server) > 0
         must(r, "FLUSHDB")
         until("the closed state is free", lambda: index_size(server) == 0)
+
+
+@pytest.mark.parametrize("need", ["split", "restore", "SET"])
+def test_an_index_gives_way_to_what_needs_its_room(source, build, tmp_path, need):
+    """The index fills most of the server, but stays below where it would shrink unasked."""
+    limit = "plugins.service.storage.memory_limit=64MiB"
+    with cluster_of(source, build, 1, limit) as c:
+        c.create("redis-0", **SLOTS, max_value_bytes=16 << 20)
+        server, count = c.servers[0], 0
+        r = server.redis()
+        must(r, INDEX)
+        while index_size(server) < 50 << 20:
+            fill(r, range(count, count := count + 200), word_count=50)
+            must(r, "FT.INFO i")
+        until("the planner knows", lambda: reported_bytes(server) > 54 << 20)
+        if need == "split":
+            kvsctl(server, "tables", "change", "redis-0", "--partitions", "8")
+            until("the split", lambda: len(c.partitions("redis-0")) == 8)
+        elif need == "restore":
+            kvsctl(server, "backup", str(tmp_path / "backup"), "redis-0")
+            kvsctl(server, "restore", str(tmp_path / "backup"), "redis-0", "--replace")
+        else:
+            assert r("SET", "large", "x" * (12 << 20)) == "OK"
+        assert found(r) == list(range(1, count, 3))
+
+
+def test_empty_indexes_take_little_memory(source, build):
+    with cluster_of(source, build, 1) as c:
+        c.create("redis-0", **SLOTS)
+        r = c.servers[0].redis()
+        for n in range(100):
+            must(r, f"FT.CREATE i{n} PREFIX 1 k{n}: SCHEMA kind TAG n NUMERIC text TEXT")
+        assert index_size(c.servers[0]) / 100 / SLOTS["partitions"] < 700
 
 
 def test_a_search_reads_only_the_documents_of_its_page(source, build):

@@ -103,6 +103,7 @@ void room_offer(struct transaction *t)
 {
     t->txn.hold = txn_hold;
     t->txn.memory = txn_memory;
+    t->txn.wanted_bytes = account_wanted(t->p->conf.account);
 }
 
 void room_settle(struct transaction *t, int has_ended)
