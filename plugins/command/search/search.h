@@ -55,6 +55,7 @@ struct step {
     uint32_t has_failed;
     uint32_t is_late; /* the slice has had its time */
     uint32_t is_slice;
+    const char *next_row;       /* that will be looked at, or NULL. It is only prefetched */
     struct sb_stemmer *stemmer; /* or NULL */
     const char *language;       /* of that */
     struct kvs_arena paths;     /* parsed JSON paths */

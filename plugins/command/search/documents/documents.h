@@ -139,7 +139,8 @@ size_t vector_size(const struct field *f);       /* decoded: as doubles or float
 /* These write vector_size bytes, and return whether the input is such a vector. */
 int vector_of_bytes(const struct field *f, struct kvs_slice bytes, char *to);
 int vector_of_json(const struct field *f, struct kvs_slice array, char *to);
-double vector_distance(const struct field *f, const char *a, const char *b);
+/* `next` is only a hint: where the vector probably is that will follow `a`. */
+double vector_distance(const struct field *f, const char *a, const char *b, const char *next);
 
 /* ---- row.c ----------------------------------------------------------------------------------- */
 

@@ -196,13 +196,17 @@ INLINED void lanes_add(floats *sum, const char *a, const char *b, size_t at, int
     *sum += subtracts ? (x - y) * (x - y) : x * y;
 }
 
-/* For the first `count` floats, which fill all lanes. */
-INLINED double lanes_sum(const char *a, const char *b, size_t count, int subtracts)
+/* For the first `count` floats, which fill all lanes. Reading memory takes longer than the sums, so
+ * the next vector is fetched at the pace of this one. */
+INLINED double lanes_sum(const char *a, const char *b, const char *next, size_t count,
+                         int subtracts)
 {
     floats first = {0}, second = {0}, third = {0}, fourth = {0};
     size_t i = 0;
 
     for (; i + SUM_COUNT * LANES <= count; i += SUM_COUNT * LANES) {
+        __builtin_prefetch(next + i * sizeof(float));
+        __builtin_prefetch(next + (i + 2 * LANES) * sizeof(float));
         lanes_add(&first, a, b, i, subtracts);
         lanes_add(&second, a, b, i + LANES, subtracts);
         lanes_add(&third, a, b, i + 2 * LANES, subtracts);
@@ -219,27 +223,28 @@ INLINED double lanes_sum(const char *a, const char *b, size_t count, int subtrac
 /* The same code is compiled for two kinds of processors. Both add in the same order, and neither
  * fuses a product with its sum, so the servers of a cluster agree on every distance. */
 #ifdef __x86_64__
-__attribute__((target("avx2"))) static double floats_sum_avx2(const char *a, const char *b,
-                                                              size_t count, int subtracts)
+__attribute__((target("avx2"))) static double
+floats_sum_avx2(const char *a, const char *b, const char *next, size_t count, int subtracts)
 {
-    return subtracts ? lanes_sum(a, b, count, 1) : lanes_sum(a, b, count, 0);
+    return subtracts ? lanes_sum(a, b, next, count, 1) : lanes_sum(a, b, next, count, 0);
 }
 #endif
 
-static double floats_sum(const char *a, const char *b, size_t count, int subtracts)
+static double floats_sum(const char *a, const char *b, const char *next, size_t count,
+                         int subtracts)
 {
 #ifdef __x86_64__
     if (__builtin_cpu_supports("avx2")) {
-        return floats_sum_avx2(a, b, count, subtracts);
+        return floats_sum_avx2(a, b, next, count, subtracts);
     }
 #endif
-    return subtracts ? lanes_sum(a, b, count, 1) : lanes_sum(a, b, count, 0);
+    return subtracts ? lanes_sum(a, b, next, count, 1) : lanes_sum(a, b, next, count, 0);
 }
 
-double vector_distance(const struct field *f, const char *a, const char *b)
+double vector_distance(const struct field *f, const char *a, const char *b, const char *next)
 {
     size_t done = f->element == FLOAT64 ? 0 : f->dimensions - f->dimensions % LANES;
-    double sum = floats_sum(a, b, done, f->metric == METRIC_L2);
+    double sum = floats_sum(a, b, next, done, f->metric == METRIC_L2);
 
     for (size_t i = done; i < f->dimensions; i++) {
         double x = decoded_get(f, a, i), y = decoded_get(f, b, i);

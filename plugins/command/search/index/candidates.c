@@ -293,7 +293,7 @@ int candidates_begin(struct step *s, const struct index *index, const struct que
     struct node *root = q == NULL ? NULL : q->root;
     int goes_on;
 
-    *ret = (struct candidates){.reads_vectors = q != NULL && q->has_vectors};
+    *ret = (struct candidates){0};
     step_buf_init(s, &c.sources);
     c.chosen = c.sources;
     goes_on = (root == NULL || (tree_weigh(&c, root) && operands_sieve(&c, root, ret))) &&

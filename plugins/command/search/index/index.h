@@ -177,7 +177,6 @@ struct candidates {
     uint32_t sieve_count, sifted_count;
     const struct row *queue[QUEUE_COUNT]; /* a ring of the next rows */
     uint32_t at;
-    uint32_t reads_vectors; /* so it pays to fetch whole rows ahead */
 };
 
 /* Without a query, these are all rows. */

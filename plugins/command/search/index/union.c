@@ -6,11 +6,10 @@
  * in twenty other rows pass, too. Rows wait in a queue, while the processor fetches them. */
 #include "index.h"
 
-#define BITS_PER_ROW     16u   /* at least */
-#define SIFTED_MAX       2048u /* then a row passes anyway, so that a slice can end */
-#define SIFTED_PER_WORK  16u
-#define HEAD_FETCH_SIZE  256u
-#define WHOLE_FETCH_SIZE 8192u
+#define BITS_PER_ROW    16u   /* at least */
+#define SIFTED_MAX      2048u /* then a row passes anyway, so that a slice can end */
+#define SIFTED_PER_WORK 16u
+#define FETCHED_SIZE    256u /* of each row in the queue */
 
 /* ---- sieves ---------------------------------------------------------------------------------- */
 
@@ -119,14 +118,6 @@ void candidates_add(struct candidates *all, const struct set *list, struct kvs_s
     all->count += stream->walk.member != NULL;
 }
 
-static inline void lines_fetch(const struct row *row, size_t from, size_t to)
-{
-    for (; from < to; from += CACHE_LINE_SIZE) {
-        /* This may point behind the row, which does no harm. */
-        __builtin_prefetch((const char *)row + from);
-    }
-}
-
 static inline const struct row *merged_take(struct candidates *all)
 {
     const struct row *row = all->count == 0 ? NULL : all->heap[0].walk.member;
@@ -139,8 +130,8 @@ static inline const struct row *merged_take(struct candidates *all)
         }
         heap_sink(all, 0);
     }
-    if (row != NULL) {
-        lines_fetch(row, 0, HEAD_FETCH_SIZE);
+    for (size_t at = 0; row != NULL && at < FETCHED_SIZE; at += CACHE_LINE_SIZE) {
+        __builtin_prefetch((const char *)row + at); /* behind the row, this does no harm */
     }
     return row;
 }
@@ -157,15 +148,11 @@ void candidates_start(struct candidates *all)
 
 const struct row *candidates_take(struct step *s, struct candidates *all)
 {
-    const struct row *row = all->queue[all->at], *next;
+    const struct row *row = all->queue[all->at];
 
     all->queue[all->at] = merged_take(all);
     all->at = (all->at + 1) % QUEUE_COUNT;
-    next = all->queue[all->at];
-    if (all->reads_vectors && next != NULL) {
-        lines_fetch(next, HEAD_FETCH_SIZE,
-                    next->size < WHOLE_FETCH_SIZE ? next->size : WHOLE_FETCH_SIZE);
-    }
+    s->next_row = (const char *)all->queue[all->at];
     s->work += all->sifted_count / SIFTED_PER_WORK;
     all->sifted_count %= SIFTED_PER_WORK;
     return row;

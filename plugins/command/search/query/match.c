@@ -262,7 +262,9 @@ int row_distance(struct step *s, const struct node *n, const struct row *row, do
         double distance;
 
         KVS_ASSERT(s->search->host, !values.failed);
-        distance = vector_distance(n->field, vector, n->text.ptr);
+        distance = vector_distance(
+            n->field, vector, n->text.ptr,
+            s->next_row == NULL ? vector : s->next_row + (vector - (const char *)row));
         *ret = distance < *ret ? distance : *ret;
     }
     return has_vector;

@@ -160,7 +160,6 @@ int vector_take(struct parser *p, struct node *n)
     if (!vector_of_bytes(f, given, decoded)) {
         return refuse(p->step, "ERR the vector of the query has a number that is not finite");
     }
-    p->query->has_vectors = 1;
     n->text = kvs_slice(decoded, vector_size(f));
     return step_spend(p->step, f->dimensions / 4);
 }

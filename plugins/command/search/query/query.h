@@ -113,7 +113,6 @@ struct query {
     uint64_t nearest_count;
     struct node *distances[DISTANCE_COUNT_MAX]; /* the vectors that have a distance_name */
     uint32_t distance_count;
-    uint32_t has_vectors;
     struct node *words; /* those that are scored */
     uint32_t word_count;
     double average_length; /* see scores_prepare */
