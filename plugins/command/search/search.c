@@ -105,7 +105,7 @@ static const struct kvs_command ROWS[] = {
     {"ft.search", -3, 0, 0, 0, KVS_COMMAND_READS, ft_search},
 };
 
-/* Some libraries refuse a version below 2.6. From 8 on, they would expect commands that kvs lacks. */
+/* Some libraries refuse a version below 2.6. From 8 on, they expect commands that kvs lacks. */
 static void names_tell(void *self, struct kvs_command_names *names)
 {
     (void)self;

@@ -149,7 +149,7 @@ int delete_finish(struct step *s, const struct plan *plan)
     return announce_finish(s, plan);
 }
 
-/* The plugin's reminder. If the schemas are too many for one plan, each has a random run of them. */
+/* The plugin's reminder. If the schemas are too many for a plan, it has a random run of them. */
 static int remind_run(struct step *s, const struct catalog *catalog)
 {
     const struct kvs_host *host = s->search->host;

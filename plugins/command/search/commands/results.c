@@ -3,7 +3,8 @@
  * Merges what the slices of FT.SEARCH have found, and replies; commands.h has the format.
  *
  * The merged result is the u64 number of matches, its own u64 size after it was last trimmed, the
- * highest score, and the hits in any order. It is trimmed only when it has doubled, so most merges only append. */
+ * highest score, and the hits in any order. It is trimmed only when it has doubled, so most merges
+ * only append. */
 #include "commands.h"
 
 #define HEAD_SIZE    (3 * sizeof(uint64_t))

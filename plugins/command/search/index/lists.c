@@ -3,8 +3,8 @@
  * The terms, posting lists and numbers of one index; see index.h.
  *
  * A change of the lists cannot be stopped halfway, so it must be short. A row with very many values
- * is therefore not listed. If memory runs out within a change, the sets are still sound enough to be
- * freed, but nothing else. */
+ * is therefore not listed. If memory runs out within a change, the sets are still sound enough to
+ * be freed, but nothing else. */
 #include "index.h"
 
 #define LISTED_VALUES_MAX 8192u

@@ -7,7 +7,8 @@
  * insertion moves only one chunk. Most posting lists have one member, which needs no chunk.
  *
  * A set may have a *key* beside each member, which is compared before the name. That orders rows by
- * a number. It also spares a search most of its cache misses, since each name is behind a pointer. */
+ * a number. It also spares a search most of its cache misses, since each name is behind a
+ * pointer. */
 #ifndef SEARCH_SET_H
 #define SEARCH_SET_H
 

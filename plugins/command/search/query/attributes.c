@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Parses what follows an arrow; see parser.h. Vector search is exact, so the attributes that tune it have no effect. */
+ * Parses what follows an arrow; see parser.h. Vector search is exact, so the attributes that tune
+ * it have no effect. */
 #include <math.h>
 
 #include "parser.h"

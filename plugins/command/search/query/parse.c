@@ -3,8 +3,8 @@
  * Parses the operators of a query; see parser.h. A stack of frames takes the place of recursion.
  *
  * From dialect 2 on, a space binds more tightly than a bar, and a minus, a tilde or a field applies
- * to one operand. In dialect 1, a bar binds more tightly, plain words that follow each other are one
- * operand, and those three operators reach further; see frame_reaches. */
+ * to one operand. In dialect 1, a bar binds more tightly, plain words that follow each other are
+ * one operand, and those three operators reach further; see frame_reaches. */
 #include <stdlib.h>
 
 #include "parser.h"

@@ -98,7 +98,7 @@ def test_a_parameter_may_come_from_a_search_box(r):
     cases |= {"e-mail": "b", r"e\-mail": "b", "the": "", "*": "", "": "", "a|use)": "a"}
     assert {p: keys(r, "@k:{x} @t:$p", "PARAMS", 2, "p", p) for p in cases} == cases
     assert keys(r, "$p*", "PARAMS", 2, "p", "running sho") == "a"
-    assert keys(r, "$p*", "PARAMS", 2, "p", "runn shoes") == ""
+    assert keys(r, "$p*", "PARAMS", 2, "p", "runni shoes") == ""
     assert refused(r(*"FT.SEARCH i $p PARAMS 4 p a p b".split()), "Duplicate")
 
 
@@ -195,7 +195,11 @@ def test_long_strings_beside_json_documents(server):
     r("SET", "e", '{"t": "x",')
     r("SETRANGE", "e", 10, " " * 2_000_000 + '"more": 1}')
     assert keys(r, "@t:{x}") == "ae"
-    assert r("FT.INFO", "i")[-1][1:6:2] == [1, b"the document is longer than 64 MiB", b"d"]
+    assert r("FT.INFO", "i")[-1][1:6:2] == [
+        1,
+        b"the document is longer than 64 MiB",
+        b"d",
+    ]
 
 
 def test_json_documents(r):

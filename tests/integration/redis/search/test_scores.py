@@ -147,7 +147,9 @@ def test_scorers_and_the_form_of_scores(r):
     }
     assert ranked(r, "@n:[0 1]") == [("a", 0), ("b", 0)]
     assert refused(r("FT.SEARCH", "i", "red", "SCORER", "DISMAX"), "DISMAX")
-    options = "WITHSCORES WITHSORTKEYS SORTBY n RETURN 1 n LIMIT 0 1 SCORER BM25STD.NORM"
+    options = (
+        "WITHSCORES WITHSORTKEYS SORTBY n RETURN 1 n LIMIT 0 1 SCORER BM25STD.NORM"
+    )
     reply = search(r, "i", "red", *options.split())
     assert float(reply.pop(2)) == pytest.approx(plain[1][1] / plain[0][1])
     assert reply == [3, b"a", b"#0", [b"n", b"0"]]

@@ -93,7 +93,9 @@ def test_empty_indexes_take_little_memory(source, build):
         c.create("redis-0", **SLOTS)
         r = c.servers[0].redis()
         for n in range(100):
-            must(r, f"FT.CREATE i{n} PREFIX 1 k{n}: SCHEMA kind TAG n NUMERIC text TEXT")
+            must(
+                r, f"FT.CREATE i{n} PREFIX 1 k{n}: SCHEMA kind TAG n NUMERIC text TEXT"
+            )
         assert index_size(c.servers[0]) / 100 / SLOTS["partitions"] < 700
 
 
