@@ -60,7 +60,8 @@ static void test_ask__each_purpose_at_each_mark(void **state)
         {{.all = MIB(1021)}, 0, FOR_GROWTH, REFUSED},
         /* What is being freed or forgotten does not refuse a write, within the overdraft. */
         {{.all = MIB(1000), .leaving = MIB(40)}, 100, FOR_WRITE, GRANTED},
-        {{.all = MIB(1081), .leaving = MIB(500)}, 100, FOR_WRITE, ONLY_SMALLER},
+        {{.all = MIB(1081), .leaving = MIB(500)}, 100, FOR_WRITE, WAIT},
+        {{.all = MIB(1081), .leaving = MIB(500)}, 100, FOR_URGENT_WRITE, REFUSED},
         {{.all = MIB(1000), .remembered = MIB(280)}, 100, FOR_WRITE, GRANTED},
         {{.all = MIB(1000), .remembered = MIB(279)}, 100, FOR_WRITE, ONLY_SMALLER},
         /* Beside a cache, a large write reserves, and a small one only if the server is full. */

@@ -8,6 +8,7 @@
 
 #define FILTER_COUNT_MAX   32u
 #define RETURNED_COUNT_MAX 1024u
+#define SORTED_COUNT_MAX   131072u /* arguments of PARAMS or INKEYS */
 
 /* The options that wait for the query. */
 struct pending {
@@ -42,6 +43,24 @@ static int sort_take(struct step *s, struct arguments *a, struct request *r, str
     return 1;
 }
 
+/* Redis has kept the name BM25 for an earlier formula, which it deprecates. */
+static int scorer_take(struct step *s, struct arguments *a, struct request *r)
+{
+    static const char *const NAMES[] = {"BM25STD", "BM25STD.TANH", "BM25STD.NORM", NULL};
+    struct kvs_slice name;
+    int scorer;
+
+    if (!argument_take(s, a, "SCORER", &name)) {
+        return 0;
+    }
+    scorer = word_is(name, "BM25") ? SCORER_PLAIN : word_among(name, NAMES);
+    if (scorer < 0) {
+        return refuse(s, "ERR kvs does not support the SCORER '%.*s'. Use BM25STD", SHOWN(name));
+    }
+    r->scorer = (enum scorer)scorer;
+    return 1;
+}
+
 /* Returns whether it was an option without arguments. */
 static int switch_take(struct arguments *a, struct request *r)
 {
@@ -49,6 +68,8 @@ static int switch_take(struct arguments *a, struct request *r)
         r->page.has_contents = 0;
     } else if (argument_skip(a, "WITHSORTKEYS")) {
         r->page.has_sort_keys = 1;
+    } else if (argument_skip(a, "WITHSCORES")) {
+        r->page.has_scores = 1;
     } else if (argument_skip(a, "VERBATIM")) {
         r->options.is_verbatim = 1;
     } else if (argument_skip(a, "NOSTOPWORDS")) {
@@ -63,19 +84,56 @@ static int switch_take(struct arguments *a, struct request *r)
     return 1;
 }
 
+/* Reads a list whose entries have so many words, and yields a copy that is sorted by the first. */
+static int sorted_take(struct step *s, struct arguments *a, const char *option, size_t width,
+                       struct arguments *ret)
+{
+    struct kvs_slice *copy;
+    size_t count;
+
+    if (!argument_list(s, a, option, ret)) {
+        return 0;
+    }
+    count = (size_t)(ret->end - ret->at);
+    if (count % width != 0) {
+        return refuse(s, "ERR %s needs pairs of a name and a value", option);
+    }
+    if (count > SORTED_COUNT_MAX) {
+        return refuse(s, "ERR %s may have %u arguments", option, SORTED_COUNT_MAX);
+    }
+    copy = step_alloc(s, count, sizeof *copy);
+    if (copy == NULL) {
+        return 0;
+    }
+    memcpy(copy, ret->at, count * sizeof *copy);
+    qsort(copy, count / width, width * sizeof *copy, slices_compare);
+    *ret = (struct arguments){copy, copy + count};
+    return step_spend(s, 4 * count);
+}
+
+static int parameters_take(struct step *s, struct arguments *a, struct query_options *o)
+{
+    if (o->parameters.at != NULL) {
+        return refuse(s, "ERR a search may have one PARAMS");
+    }
+    if (!sorted_take(s, a, "PARAMS", 2, &o->parameters)) {
+        return 0;
+    }
+    for (const struct kvs_slice *at = o->parameters.at; o->parameters.end - at > 2; at += 2) {
+        if (kvs_slice_eq(at[0], at[2])) {
+            return refuse(s, "ERR Duplicate parameter '%.*s'", SHOWN(at[0]));
+        }
+    }
+    return 1;
+}
+
 /* For the options about the text of the query. */
 static int query_option_take(struct step *s, struct arguments *a, struct query_options *o)
 {
     struct kvs_slice option = *a->at++, value;
 
     if (word_is(option, "PARAMS")) {
-        if (!argument_list(s, a, "PARAMS", &o->parameters)) {
-            return 0;
-        }
-        if ((o->parameters.end - o->parameters.at) % 2 != 0) {
-            return refuse(s, "ERR PARAMS needs pairs of a name and a value");
-        }
-        return 1;
+        return parameters_take(s, a, o);
     }
     if (word_is(option, "DIALECT")) {
         if (!argument_count(s, a, "DIALECT", &o->dialect)) {
@@ -116,6 +174,13 @@ static int option_take(struct step *s, struct arguments *a, struct request *r, s
     if (argument_skip(a, "SORTBY")) {
         return sort_take(s, a, r, p);
     }
+    if (argument_skip(a, "SCORER")) {
+        return scorer_take(s, a, r);
+    }
+    if (argument_skip(a, "BM25STD_TANH_FACTOR")) {
+        return argument_count(s, a, "BM25STD_TANH_FACTOR", &r->tanh_factor) &&
+               (r->tanh_factor > 0 || refuse(s, "ERR BM25STD_TANH_FACTOR must be at least 1"));
+    }
     if (argument_skip(a, "RETURN")) {
         return argument_list(s, a, "RETURN", &p->returned);
     }
@@ -123,7 +188,7 @@ static int option_take(struct step *s, struct arguments *a, struct request *r, s
         return argument_list(s, a, "INFIELDS", &p->fields);
     }
     if (argument_skip(a, "INKEYS")) {
-        return argument_list(s, a, "INKEYS", &r->keys);
+        return sorted_take(s, a, "INKEYS", 1, &r->keys);
     }
     if (argument_skip(a, "FILTER")) {
         return filter_take(s, a, p, "FILTER", 3);
@@ -243,6 +308,7 @@ static void page_resolve(struct request *r)
     const struct query *q = &r->query;
     struct page *page = &r->page;
 
+    page->is_normalized = page->has_scores && r->scorer == SCORER_NORM;
     page->total_max = q->nearest != NULL ? q->nearest_count : UINT64_MAX;
     page->kept_count = page->limit == 0 ? 0 : page->offset + page->limit;
     if (q->nearest != NULL && page->limit > 0) {
@@ -261,7 +327,8 @@ int request_parse(struct step *s, struct kvs_slice stored, struct request *ret)
     struct arguments a;
 
     *ret = (struct request){.options = {.dialect = 1, .nearness.slop = -1},
-                            .page = {.limit = 10, .has_contents = 1}};
+                            .page = {.limit = 10, .has_contents = 1},
+                            .tanh_factor = 4};
     if (c->argc < 3) {
         return refuse(s, "ERR FT.SEARCH needs an index and a query");
     }
@@ -297,10 +364,11 @@ int search_run(struct step *s, struct catalog *catalog)
 {
     const struct kvs_command_definition *found = catalog_find(s, catalog);
     uint64_t most = (uint64_t)s->search->settings->results_max;
+    struct plan plan = {.action = ACTION_SEARCH};
     struct request r;
 
     if (found == NULL) {
-        return refuse(s, "No such index %.*s", SHOWN(s->call->argv[1]));
+        return refuse_index(s, "No such index ", s->call->argv[1]);
     }
     if (!request_parse(s, found->value, &r)) {
         return 0;
@@ -311,7 +379,15 @@ int search_run(struct step *s, struct catalog *catalog)
                       "of the plugin command-search",
                       most);
     }
-    plan_write(s, catalog,
-               (struct plan){.action = ACTION_SEARCH, .stored = found->value, .page = r.page});
-    return 1;
+    if (r.page.has_scores && !s->call->has_rounds) {
+        return refuse(s, "ERR WITHSCORES works only once all servers are upgraded");
+    }
+    if (s->call->has_rounds && r.query.word_count > 0 && r.page.kept_count > 0 &&
+        (r.page.has_scores || !request_has_order(&r))) {
+        plan.action = ACTION_MEASURE;
+    }
+    plan.stored = found->value;
+    plan.page = r.page;
+    plan.defers = s->call->has_rounds && r.page.has_contents && contents_need_document(&r);
+    return plan_write(s, catalog, plan);
 }

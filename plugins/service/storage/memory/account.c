@@ -57,7 +57,7 @@ static struct balance balance_of(const struct account *a)
     b.staying = left_of(b.used, leaving + forgotten);
     b.evictable = left_of(cached, b.marks.cache_floor);
     b.yielding = left_of(cached + sum_read(&a->incoming), b.marks.cache_floor);
-    b.least = left_of(b.used, leaving + b.evictable);
+    b.least = left_of(b.used, leaving + b.evictable + sum_read(&a->derived));
     b.working = b.used + claimed + sum_read(&a->flight) + sum_read(&a->requests);
     b.writing = claimed + sum_read(&a->flight) + leaving;
     /* Caches shrink before the limit, which leaves room for what the allocator adds. */
@@ -134,9 +134,15 @@ static void growth_note(struct account *a, uint64_t bytes)
     }
 }
 
+/* What falls while a write waits for room. */
+static uint64_t yielding_read(const struct account *a)
+{
+    return sum_read(&a->all) + sum_read(&a->derived);
+}
+
 static void progress_note(struct account *a)
 {
-    if (sum_read(&a->all) < sum_read(&a->progress_mark)) {
+    if (yielding_read(a) < sum_read(&a->progress_mark)) {
         atomic_store(&a->progress_mark, 0);
     }
 }
@@ -204,7 +210,7 @@ int account_can_free(const struct account *a, uint64_t bytes)
     struct balance b = balance_of(a);
     uint64_t freed =
         b.used + bytes > b.marks.refuse ? sum_read(&a->expired) + sum_read(&a->derived) : 0;
-    uint64_t least = left_of(b.least, freed);
+    uint64_t least = left_of(b.least, freed == 0 ? 0 : sum_read(&a->expired));
     /* The request itself cannot have more than `bytes` in progress. */
     int is_crowded = bytes > 0 && b.marks.ceiling != MARK_NEVER &&
                      (b.working - b.used > bytes || is_behind_writes(a, &b, bytes));
@@ -245,11 +251,12 @@ void account_release(struct account *a, uint64_t bytes)
 
 void account_awaited(struct account *a, uint64_t since_ns, uint64_t now_ns)
 {
+    progress_note(a); /* derived data shrinks without a posting */
     if (account_stalls(a, now_ns)) {
         return;
     }
     if (atomic_load(&a->progress_mark) == 0 || atomic_load(&a->marked_ns) < since_ns) {
-        uint64_t mark = left_of(sum_read(&a->all), marks_of(account_limit(a), 0).step / 2);
+        uint64_t mark = left_of(yielding_read(a), marks_of(account_limit(a), 0).step / 2);
 
         atomic_store(&a->stalls_until_ns, 0);
         atomic_store(&a->marked_ns, now_ns);
@@ -258,6 +265,19 @@ void account_awaited(struct account *a, uint64_t since_ns, uint64_t now_ns)
     if (now_ns > atomic_load(&a->marked_ns) + STILL_NS_MAX || now_ns > since_ns + AWAITED_NS_MAX) {
         atomic_store(&a->stalls_until_ns, now_ns + STALL_NS);
     }
+}
+
+uint64_t account_wanted(const struct account *a)
+{
+    uint64_t wanted = sum_read(&a->wanted);
+    struct marks marks;
+
+    if (wanted == 0) {
+        return 0;
+    }
+    marks = marks_of(account_limit(a), 0);
+    wanted += sum_read(&a->bodies) + marks.refuse / ALLOCATOR_PART;
+    return left_of(wanted, marks.ceiling - marks.refuse);
 }
 
 int account_stalls(const struct account *a, uint64_t now_ns)
