@@ -156,9 +156,9 @@ static enum outcome list_run(struct ctl *ctl)
     for (size_t i = json_array_size(jobs); i > 0; i--) {
         j = json_array_get(jobs, i - 1);
         progress_of(j, &done, &total);
-        /* A job that has ended early has nothing left either. */
-        is_counted =
-            strcmp(s_of(j, "state"), "running") == 0 || strcmp(s_of(j, "state"), "done") == 0;
+        /* For a job that has ended early, the cluster does not always know what was left. */
+        is_counted = done < total || strcmp(s_of(j, "state"), "running") == 0 ||
+                     strcmp(s_of(j, "state"), "done") == 0;
         running += strcmp(s_of(j, "state"), "running") == 0;
         TABLE_ROW(&t, strcmp(s_of(j, "state"), "failed") == 0 || has(j, "waits_for") ? '!' : ' ',
                   textf(ctl, "%" PRIu64, u_of(j, "id")), kind_of(j), subject_of(ctl, j),

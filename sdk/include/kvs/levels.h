@@ -10,6 +10,7 @@
 #define KVS_LEVEL_SAME_DEFAULTS  11u /* no default depends on the cluster's first release */
 #define KVS_LEVEL_OWN_VERSIONS   11u /* a new table begins above the epochs of all others */
 #define KVS_LEVEL_INDEX_CHECKS   11u /* a new index is dropped if a stored item does not fit it */
+#define KVS_LEVEL_JOB_RESTS      11u /* a canceled job keeps how much it had left to move */
 #define KVS_LEVEL_TRACES         11u /* snapshots have the traces of dropped responses */
 #define KVS_LEVEL_FACTOR_FOLLOWS 11u /* a replication factor that was never chosen keeps growing */
 

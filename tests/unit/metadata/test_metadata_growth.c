@@ -220,6 +220,7 @@ static void test_balance__canceled__keeps_what_has_moved(void **state)
         moving++;
     }
     catch_up(w, moving);
+    w->rules = KVS_LEVEL_JOB_RESTS;
     assert_int_equal(metadata_run(w, "{\"op\":\"job.cancel\",\"id\":%d}", (int)w->s.jobs[0].id), 0);
     assert_int_equal(w->s.jobs[0].state, JOB_CANCELED);
     for (uint32_t i = 0; i < 32; i++) {
@@ -231,6 +232,7 @@ static void test_balance__canceled__keeps_what_has_moved(void **state)
         on_new += (uint32_t)state_slot_in(p->replicas, p->replica_count, 3);
     }
     assert_int_equal(on_new, 1);
+    assert_in_range(state_job_left(&w->s, &w->s.jobs[0]), 1, w->s.jobs[0].total);
     assert_int_equal(metadata_run(w, "{\"op\":\"cluster.balance\"}"), 0);
     complete(w);
     assert_even(w, 2);

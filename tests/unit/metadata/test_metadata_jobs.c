@@ -182,6 +182,7 @@ static void test_metadata__r12_cancel__restores_the_former_set(void **state)
     assert_shape(w, 0, "a|a,b,c|a,b,c||");
     assert_int_equal(metadata_partition(w, 0)->leader_epoch, 2);
     assert_int_equal(metadata_partition(w, 0)->target_count, 0);
+    assert_int_equal(state_job_left(&w->s, state_job(&w->s, job)), 1);
     assert_int_equal(metadata_run(w, "{\"op\":\"job.cancel\",\"id\":%d}", (int)job), KVS_ESTATE);
 
     assert_int_equal(reassign(w, "\"d\",\"e\",\"a\""), 0);
@@ -336,19 +337,25 @@ static void test_metadata__remove__refused_when_data_would_go(void **state)
     assert_int_equal(metadata_run(w, "{\"op\":\"node.remove\",\"id\":\"zz\"}"), KVS_ENOTFOUND);
 }
 
-/* After a removal is cancelled, the node is as before. */
+/* After a removal is cancelled, the node is as before, and the job still has its replica left. */
 static void test_metadata__remove_cancelled__node_is_active_again(void **state)
 {
     struct metadata_world *w = *state;
+    char *saved;
 
     metadata_nodes(w, 4);
     metadata_table(w, 3, 2, NULL);
     assert_int_equal(metadata_run(w, "{\"op\":\"node.remove\",\"id\":\"b\"}"), 0);
     assert_shape(w, 0, "a|a,b,c,d|a,b,c||");
+    w->rules = KVS_LEVEL_JOB_RESTS;
     assert_int_equal(metadata_run(w, "{\"op\":\"job.cancel\",\"id\":%d}", (int)w->value), 0);
     assert_shape(w, 0, "a|a,b,c|a,b,c||");
     assert_int_equal(state_node(&w->s, "b", NULL)->state, NODE_ACTIVE);
     assert_int_equal(w->s.jobs[0].state, JOB_CANCELED);
+    saved = state_save(&w->s);
+    assert_int_equal(state_load(&w->s, kvs_slice_str(saved), NULL), 0);
+    free(saved);
+    assert_int_equal(state_job_left(&w->s, &w->s.jobs[0]), 1);
     assert_int_equal(w->s.jobs_running, 0);
 }
 

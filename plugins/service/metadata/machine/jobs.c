@@ -103,12 +103,17 @@ static uint32_t replicas_on(const struct meta_state *s, uint32_t slot)
     return n;
 }
 
+static int is_all_or_nothing(const struct meta_job *job)
+{
+    return job->kind == JOB_REASSIGN || job->kind == JOB_SPLIT || job->kind == JOB_RESTORE;
+}
+
 uint32_t state_job_left(const struct meta_state *s, const struct meta_job *job)
 {
     uint32_t slot;
 
     if (job->state != JOB_RUNNING) {
-        return 0;
+        return job->state == JOB_DONE ? 0 : is_all_or_nothing(job) ? job->total : job->left;
     }
     if (job->kind == JOB_REASSIGN) {
         return 1;
@@ -436,6 +441,15 @@ int job_drain(struct meta_work *w, const json_t *cmd, uint64_t *ret_id)
     return 0;
 }
 
+/* `left` is what state_job_left has said before any move was undone. */
+static void job_end_canceled(struct meta_work *w, struct meta_job *job, uint32_t left)
+{
+    if (w->level >= KVS_LEVEL_JOB_RESTS) {
+        job->left = left;
+    }
+    job_end(w, job, JOB_CANCELED);
+}
+
 static void undrain(struct meta_work *w, const char *id)
 {
     struct meta_job *job = state_job_running(w->s, JOB_DRAIN, id);
@@ -443,7 +457,7 @@ static void undrain(struct meta_work *w, const char *id)
     struct meta_node *n = state_node(w->s, id, &slot);
 
     if (job != NULL) {
-        job_end(w, job, JOB_CANCELED);
+        job_end_canceled(w, job, state_job_left(w->s, job));
     }
     if (n != NULL) {
         node_drain_set(w, slot, n->drain & ~DRAIN_OPERATOR);
@@ -585,7 +599,7 @@ int job_reassign(struct meta_work *w, const json_t *cmd, uint64_t *ret_id)
 static void remove_cancel(struct meta_work *w, struct meta_job *job)
 {
     struct meta_state *s = w->s;
-    uint32_t slot;
+    uint32_t slot, left = state_job_left(s, job);
 
     for (uint32_t k = 0; state_node(s, job->node, &slot) != NULL && k < s->table_count; k++) {
         for (uint32_t i = 0; i < s->tables[k]->spec.partitions; i++) {
@@ -600,7 +614,7 @@ static void remove_cancel(struct meta_work *w, struct meta_job *job)
             }
         }
     }
-    job_end(w, job, JOB_CANCELED);
+    job_end_canceled(w, job, left);
     undrain(w, job->node);
 }
 
@@ -609,6 +623,7 @@ static void remove_cancel(struct meta_work *w, struct meta_job *job)
 static void growth_cancel(struct meta_work *w, struct meta_job *job)
 {
     struct meta_state *s = w->s;
+    uint32_t left = state_job_left(s, job);
 
     for (uint32_t k = 0; k < s->table_count; k++) {
         for (uint32_t i = 0; i < s->tables[k]->spec.partitions; i++) {
@@ -620,7 +635,7 @@ static void growth_cancel(struct meta_work *w, struct meta_job *job)
             }
         }
     }
-    job_end(w, job, JOB_CANCELED);
+    job_end_canceled(w, job, left);
 }
 
 /* {"op":"job.cancel","id":n}. KVS_ESTATE: the job has ended; KVS_ECONFLICT: its move cannot be

@@ -294,6 +294,10 @@ static int load_guidance(json_t *v, uint32_t node_count, struct meta_job *j)
     if (v == NULL) {
         return j->kind == JOB_REPAIR ? KVS_ECORRUPT : 0;
     }
+    if (j->state == JOB_CANCELED && j->kind != JOB_REPAIR && json_unpack(v, "I", &left) == 0) {
+        j->left = (uint32_t)left; /* it was not guided */
+        return left <= 0 || left > INT32_MAX ? KVS_ECORRUPT : 0;
+    }
     if (json_unpack(v, "[III]", &left, &slot, &bytes) != 0 || (uint64_t)left > INT32_MAX ||
         bytes < 0 || (uint64_t)slot >= node_count + (slot == 0 && bytes == 0)) {
         return KVS_ECORRUPT;

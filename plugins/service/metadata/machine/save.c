@@ -105,7 +105,7 @@ static json_t *job_json(const struct meta_job *j)
                      (json_int_t)j->begun, j->node, slots_json(j->target, j->target_count),
                      j->is_guided ? json_pack("[I, I, I]", (json_int_t)j->left,
                                               (json_int_t)j->lack_slot, (json_int_t)j->lack_bytes)
-                                  : NULL);
+                                  : unless_zero(j->state == JOB_CANCELED ? j->left : 0));
 }
 
 static char *put_number(char *at, uint64_t v)
