@@ -221,11 +221,20 @@ static enum outcome remove_run(struct ctl *ctl)
         act(ctl, "DELETE", option_set(ctl, "force") ? "/v1/nodes/%s?force=true" : "/v1/nodes/%s",
             "removed");
 
-    if (how == DONE && for_people(ctl) && !ctl->quiet && !option_set(ctl, "no-wait") &&
+    /* A script must hear of this, too: if it stops the server now, the quorum loses a member. */
+    if (how != DONE ||
         find_in(json_object_get(ctl_peek(ctl, NULL, "/v1/quorum", QUORUM_MS), "members"), "id",
-                id) != NULL) {
-        tell(ctl, "It is still a metadata server. To end that, too:");
+                id) == NULL) {
+        return how;
+    }
+    if (for_people(ctl) && !ctl->quiet && !option_set(ctl, "no-wait")) {
+        tell(ctl, "It is still a metadata server. Before you stop it, end that, too:");
         suggest(ctl, "kvsctl quorum remove %s", quoted(ctl, id));
+    } else {
+        ctl_warn(ctl, textf(ctl,
+                            "%s is still a metadata server. Once its replicas have moved, and "
+                            "before you stop it, run: kvsctl quorum remove %s",
+                            id, quoted(ctl, id)));
     }
     return how;
 }
