@@ -335,6 +335,8 @@ void turn_forget(struct archiver *a);
 
 /* outcome.c. Sets a->outcome at the end of a turn. */
 void outcome_sum_up(struct archiver *a);
+/* The first moment to which the table can be restored under its name; 0 without a backup. */
+uint64_t first_moment(const struct archiver *a, const struct table *t);
 
 /* changes.c. Writes at most one file with the new changes of a table. */
 int changes_collect(struct archiver *a, struct table *t, struct kvs_error *err) KVS_MUST_CHECK;

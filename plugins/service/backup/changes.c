@@ -397,8 +397,9 @@ static void note_progress(struct archiver *a, struct table *t, uint64_t until_ms
         note_set_back(a, before, now_ms);
     } else {
         (void)json_object_set_new(a->progress, name,
-                                  json_pack("{s:I, s:I, s:I, s:O*, s:O*, s:O*}", "next",
-                                            (json_int_t)t->file_count, "until",
+                                  json_pack("{s:I, s:I, s:I, s:I, s:O*, s:O*, s:O*}", "next",
+                                            (json_int_t)t->file_count, "from",
+                                            (json_int_t)first_moment(a, t), "until",
                                             (json_int_t)until_ms, "history", (json_int_t)t->history,
                                             "twice_from", json_object_get(before, "twice_from"),
                                             "twice_until", json_object_get(before, "twice_until"),

@@ -3,6 +3,8 @@
  * What a turn leaves for the report: the moments that can be restored, and what is wrong. */
 #include "backup.h"
 
+#define DELETED_MAX 100u /* tables in a report */
+
 static int has_namesake(const struct archiver *a, const struct table *t)
 {
     const char *name;
@@ -18,8 +20,7 @@ static int has_namesake(const struct archiver *a, const struct table *t)
     return 0;
 }
 
-/* The first moment to which the table can be restored under its name; 0 without a backup. */
-static uint64_t first_moment(const struct archiver *a, const struct table *t)
+uint64_t first_moment(const struct archiver *a, const struct table *t)
 {
     uint64_t from_ms = t->oldest.finished_ms, renamed_ms = archive_renamed_at(t->definition);
 
@@ -52,6 +53,85 @@ static json_t *table_status(const struct archiver *a, const struct table *t)
                        : NULL));
     }
     return o;
+}
+
+/* A shortcut for lives_on, which most series take. */
+static int is_archived(const struct archiver *a, const struct series *s)
+{
+    const struct table *t = a->tables;
+
+    while (t != NULL && t->series.table_id != s->table_id) {
+        t = t->next;
+    }
+    return t != NULL;
+}
+
+/* Whether the table of a series still exists, perhaps after a split or with another name. */
+static int lives_on(const struct archiver *a, const struct series *s)
+{
+    const json_t *definition;
+    size_t i;
+
+    json_array_foreach(json_object_get(a->map, "tables"), i, definition)
+    {
+        struct series own = *s;
+
+        own.table_id = (uint32_t)archive_number(definition, "id");
+        (void)snprintf(own.table, sizeof own.table, "%s", archive_text(definition, "name"));
+        if (own.table_id == s->table_id || series_precedes(s, &own, definition)) {
+            return 1;
+        }
+    }
+    return s->table_id >= archive_number(a->map, "next_table_id"); /* it is newer than the map */
+}
+
+/* Keeps the list short, at the expense of the table that was deleted first. */
+static void deleted_trim(json_t *by_name)
+{
+    const char *name, *first = NULL;
+    uint64_t first_ms = UINT64_MAX;
+    json_t *o;
+
+    json_object_foreach(json_object_size(by_name) > DELETED_MAX ? by_name : NULL, name, o)
+    {
+        first = archive_number(o, "until") < first_ms ? name : first;
+        first_ms = archive_number(json_object_get(by_name, first), "until");
+    }
+    if (first != NULL) {
+        (void)json_object_del(by_name, first);
+    }
+}
+
+/* The deleted tables that can be restored, and of each name the last one; NULL if there are none.
+ * An entry without `from` was written by release 0.10 or earlier. */
+static json_t *deleted_status(const struct archiver *a)
+{
+    json_t *by_name = json_object(), *list = NULL, *progress, *o;
+    const char *name;
+    struct series s;
+
+    json_object_foreach(a->map == NULL ? NULL : a->progress, name, progress)
+    {
+        uint64_t from_ms = archive_number(progress, "from");
+        uint64_t until_ms = archive_number(progress, "until");
+
+        if ((from_ms != 0 || json_object_get(progress, "from") == NULL) && from_ms <= until_ms &&
+            series_parse(name, &s) &&
+            until_ms > archive_number(json_object_get(by_name, s.table), "until") &&
+            !is_archived(a, &s) && !lives_on(a, &s)) {
+            (void)json_object_set_new(by_name, s.table,
+                                      json_pack("{s:s, s:o*, s:I}", "name", s.table, "from",
+                                                if_known(from_ms), "until", (json_int_t)until_ms));
+            deleted_trim(by_name);
+        }
+    }
+    json_object_foreach(by_name, name, o)
+    {
+        list = list != NULL ? list : json_array();
+        (void)json_array_append(list, o);
+    }
+    json_decref(by_name);
+    return list;
 }
 
 /* Whether another history went on after the table's own had begun. One that an unclean election has
@@ -144,8 +224,9 @@ void outcome_sum_up(struct archiver *a)
         (void)json_array_append_new(tables, table_status(a, t));
         (void)json_array_append_new(ids, json_integer(first_id_of(t)));
     }
-    members = json_pack("{s:o, s:o*, s:s*, s:o*}", "tables", tables, "first_ids", ids, "unmatched",
-                        pattern_unmatched(a), "incomplete", has_gap ? json_true() : NULL);
+    members = json_pack("{s:o, s:o*, s:o*, s:s*, s:o*}", "tables", tables, "deleted_tables",
+                        deleted_status(a), "first_ids", ids, "unmatched", pattern_unmatched(a),
+                        "incomplete", has_gap ? json_true() : NULL);
     o->tables = json_dumps(members, JSON_COMPACT | JSON_EMBED);
     json_decref(members);
 }
