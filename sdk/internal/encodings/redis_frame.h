@@ -114,7 +114,9 @@ enum frame_kind {
     FRAME_STEP = 19,
 };
 
-enum command_step { STEP_RUN = 1, STEP_SCAN = 2, STEP_FINISH = 3 };
+/* STEP_MERGE is for a caller that lacks the plugin, such as the dashboard's console. In place of
+ * the result it has all partial results, each sized, and it merges them before it finishes. */
+enum command_step { STEP_RUN = 1, STEP_SCAN = 2, STEP_FINISH = 3, STEP_MERGE = 4 };
 
 enum addition_kind {
     /* u64 id of a line; u32 number of the connection in it; u32 number of this frame, so that it

@@ -45,6 +45,26 @@ def fill(r, prefix, count):
         assert r("EVAL", FILL, 1, "%s{%d}" % (prefix, tag), count // 8) is None
 
 
+@pytest.mark.parametrize(
+    "partials, wanted",
+    [(b"", b"*0\r\n"), (b"\x00\x01x", b"*0\r\n"), (b"\x05ab", b"-ERR the step of")],
+)
+def test_a_partition_merges_for_a_caller_without_the_plugin(
+    cluster, r, partials, wanted
+):
+    """STEP_MERGE of redis_frame.h with an empty plan, also with partial results that are damaged."""
+    context = b"\x04\x00" + partials
+    frame = (
+        bytes([0, 2, 19, 2, 0, len(context)])
+        + context
+        + b"*1\r\n$12\r\nPREFIX.COUNT\r\n"
+    )
+    url = f"http://127.0.0.1:{cluster.servers[0].port}/v1/tables/{r.table}"
+    url += f"/procedures/redis/read?partition=0&of={len(cluster.partitions(r.table))}"
+    with urlopen(url, frame) as reply:
+        assert reply.read().startswith(wanted)
+
+
 def test_counts_follow_writes_of_every_kind(cluster, r):
     assert counts(r) == {}
     odd = b"a" + b"x" * 2000, b"b" * 2000, b"\xffa", b"\xffa" * 1000, b"", b"a"
