@@ -243,7 +243,16 @@ static void take_servers(struct cluster *c, const json_t *list, uint32_t part)
     }
 }
 
-static json_t *reply_json(const struct ask *a, int rc)
+void cluster_learn(struct dashboard *d, const json_t *map)
+{
+    (void)pthread_mutex_lock(&d->lock);
+    d->cluster->count = 0;
+    take_servers(d->cluster, json_object_get(map, "members"), ASK_CLUSTER);
+    take_servers(d->cluster, json_object_get(map, "nodes"), ASK_ITEMS);
+    (void)pthread_mutex_unlock(&d->lock);
+}
+
+json_t *ask_reply_json(const struct ask *a, int rc)
 {
     return rc != 0 || a->call.status != 200
                ? NULL
@@ -253,7 +262,7 @@ static json_t *reply_json(const struct ask *a, int rc)
 static void on_quorum(struct ask *a, int rc)
 {
     struct cluster *c = KVS_CONTAINER_OF(a, struct cluster, quorum);
-    json_t *root = reply_json(a, rc);
+    json_t *root = ask_reply_json(a, rc);
     const char *leader = json_string_value(json_object_get(root, "leader"));
 
     (void)pthread_mutex_lock(&c->d->lock);
@@ -266,15 +275,11 @@ static void on_quorum(struct ask *a, int rc)
 static void on_map(struct ask *a, int rc)
 {
     struct cluster *c = KVS_CONTAINER_OF(a, struct cluster, map);
-    json_t *root = reply_json(a, rc);
+    json_t *root = ask_reply_json(a, rc);
 
     if (root != NULL) {
         c->version = (uint64_t)json_integer_value(json_object_get(root, "version"));
-        (void)pthread_mutex_lock(&c->d->lock);
-        c->count = 0;
-        take_servers(c, json_object_get(root, "members"), ASK_CLUSTER);
-        take_servers(c, json_object_get(root, "nodes"), ASK_ITEMS);
-        (void)pthread_mutex_unlock(&c->d->lock);
+        cluster_learn(c->d, root);
         json_decref(root);
     }
     if (rc == KVS_ECANCELED || !is_remote(c->d) || ask_send(&c->quorum, NULL) != 0) {

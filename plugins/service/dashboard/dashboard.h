@@ -8,6 +8,7 @@
  *   guests.c     login of users whom a plugin of the cluster knows
  *   tokens.c     login with an API token
  *   users.c      management of users
+ *   others.c     finds other servers that have a dashboard
  *   cluster.c    chooses a server for each call, and sends it with the role of a user
  *   pass.c       forwards requests of browsers to the cluster
  *   runs.h       load tests and mock data
@@ -18,6 +19,7 @@
 #ifndef DASHBOARD_H
 #define DASHBOARD_H
 
+#include <jansson.h>
 #include <pthread.h>
 
 #include "download/download.h"
@@ -249,16 +251,36 @@ void ask_header(struct ask *a, const char *name, struct kvs_slice value);
  */
 int ask_send(struct ask *a, struct kvs_error *err);
 
+/* The body of a response with status 200, as a new reference; otherwise NULL. */
+json_t *ask_reply_json(const struct ask *a, int rc);
+
 /* Whether the call is for another server of the cluster that this process belongs to. The dashboard
  * has no token for that. */
 int ask_is_for_neighbour(const struct ask *a);
 
+/* Takes the addresses of the servers from a map. */
+void cluster_learn(struct dashboard *d, const json_t *map);
 /* Notes that a browser is there, which may soon ask for any server. */
 void cluster_want(struct dashboard *d);
 /* Starts to request the map of the cluster regularly. */
 int cluster_start(struct dashboard *d, struct kvs_error *err);
 void cluster_stop(struct dashboard *d);
 void cluster_free(struct dashboard *d);
+
+/* ---- others.c -------------------------------------------------------------------------------- */
+
+/* The caller clears it, and sets `arena` and `done`. */
+struct others {
+    struct ask ask; /* must be first */
+    struct kvs_arena *arena;
+    void (*done)(struct others *o);
+    const char *reason; /* the result: why a change of a user would not reach all; or NULL */
+    const char *ids[SERVER_MAX]; /* [count]: the servers that are still to be asked */
+    uint32_t count;
+};
+
+/* Calls `done`, possibly before it returns. */
+void others_find(struct dashboard *d, struct others *o);
 
 /* ---- pass.c ---------------------------------------------------------------------------------- */
 

@@ -269,7 +269,13 @@ static void on_made(struct ask *a, int rc)
         write_rows(f);
         return;
     }
-    wrong_text(f->wrong, &a->call, rc);
+    if (rc == 0 && a->call.status == 403 && f->run->user.role < KVS_ACCESS_OPERATOR) {
+        (void)snprintf(f->wrong, sizeof f->wrong,
+                       "there is no table '%s', and creating one needs the role operator",
+                       f->table);
+    } else {
+        wrong_text(f->wrong, &a->call, rc);
+    }
     f->done(f);
 }
 

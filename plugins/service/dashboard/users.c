@@ -3,7 +3,8 @@
  * Management of users by administrators: GET and POST of /users, DELETE of /users/NAME.
  *
  * Only a users file in the data directory is changed, with the same lock as `kvsd user`. Another
- * file may be a mounted secret, or shared by several machines, so it is read-only. Administrators
+ * file may be a mounted secret, or shared by several machines, so it is read-only. So is the file
+ * of a server whose cluster has other dashboards, which a change would not reach. Administrators
  * cannot delete themselves, so one always remains. */
 #include <stdio.h>
 
@@ -15,6 +16,7 @@
 
 struct change {
     struct kvs_work work;
+    struct others others;
     struct dashboard *d;
     struct kvs_request *req;
     struct user by, user;
@@ -66,8 +68,11 @@ static int list(struct change *c, struct kvs_slice text)
 
     kvs_buf_append_str(&c->text, "{\"file\":");
     kvs_json_str(&c->text, kvs_slice_str(c->d->users_file));
+    if (c->others.reason != NULL) {
+        kvs_json_text(&c->text, "reason", c->others.reason);
+    }
     kvs_buf_printf(&c->text, ",\"writable\":%s,\"users\":[",
-                   own_file(c->d) != NULL ? "true" : "false");
+                   c->others.reason == NULL ? "true" : "false");
     while ((rc = kvs_credential_next(&left, &line, &one, NULL)) != 0) {
         if (rc < 0) {
             continue;
@@ -151,7 +156,6 @@ static void users_run(struct kvs_work *work)
     if (rc == 0 && !reads) {
         session_check_all(c->d);
     }
-    sodium_memzero(c->password, sizeof c->password);
 }
 
 /* ---- on the event loop ----------------------------------------------------------------------- */
@@ -162,7 +166,13 @@ static void users_done(struct kvs_work *work)
     struct dashboard *d = c->d;
     struct kvs_request *req = c->req;
 
-    if (c->err.code != 0) {
+    if (req->verb != KVS_VERB_GET && c->others.reason != NULL) {
+        kvs_refuse(req, own_file(d) == NULL ? 400 : 409,
+                   own_file(d) == NULL ? "malformed" : "conflict",
+                   "%s. So change %s with `kvsd user`, and the same file on every server that has "
+                   "a dashboard. Or use an API token, which works on all of them",
+                   c->others.reason, d->users_file);
+    } else if (c->err.code != 0) {
         kvs_problem_code(req, c->err.code, c->err.msg);
     } else if (req->verb == KVS_VERB_GET) {
         respond_json(req, 200, &c->text);
@@ -175,8 +185,20 @@ static void users_done(struct kvs_work *work)
         report(d, req, c->by.name, c->user.name);
     }
     kvs_buf_fini(&c->text);
+    sodium_memzero(c->password, sizeof c->password);
     kvs_free(d->host, &dashboard_memory, c, sizeof *c);
     answer(d, req);
+}
+
+static void on_others(struct others *o)
+{
+    struct change *c = KVS_CONTAINER_OF(o, struct change, others);
+
+    if (o->reason != NULL && c->req->verb != KVS_VERB_GET) {
+        users_done(&c->work);
+    } else {
+        c->d->host->queue_submit(c->d->host->ctx, c->d->logins, &c->work);
+    }
 }
 
 int users_is(struct kvs_slice path)
@@ -190,9 +212,6 @@ static const char *users_read(struct change *c, struct kvs_slice name)
 {
     if (c->req->verb == KVS_VERB_GET) {
         return NULL;
-    }
-    if (own_file(c->d) == NULL) {
-        return "the users file is outside the data directory: manage it with `kvsd user`";
     }
     if (c->req->verb == KVS_VERB_POST) {
         return user_read(c->req, &c->user, c->password) != 0 || c->user.role == 0
@@ -243,5 +262,12 @@ void users_serve(struct dashboard *d, struct kvs_request *req, const struct user
     c->work.run = users_run;
     c->work.done = users_done;
     c->work.reply_loop = req->loop;
-    d->host->queue_submit(d->host->ctx, d->logins, &c->work);
+    c->others.arena = &req->arena;
+    c->others.done = on_others;
+    if (own_file(d) == NULL) {
+        c->others.reason = "the users file is outside the data directory";
+        on_others(&c->others);
+    } else {
+        others_find(d, &c->others);
+    }
 }
