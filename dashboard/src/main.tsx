@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 import { render } from 'preact';
 import { App } from './app.tsx';
+import { guardDoubleClicks } from './lib/clicks.ts';
 import { startClock } from './lib/connection.ts';
 import './style/tokens.css';
 import './style/base.css';
@@ -15,4 +16,5 @@ import './style/redis.css';
 import './style/narrow.css';
 
 startClock();
+guardDoubleClicks();
 render(<App />, document.body);

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: MIT
  *
- * Saves a table to a file and restores it, in the format of `POST /v1/tables/{table}/backup`. The
- * browser sends the file in one request, whose size is limited; larger files need `kvsctl`. */
+ * Saves a table to a file, in the format of `POST /v1/tables/{table}/backup`. */
 import { call, callJson, Problem } from './http.ts';
 import type { Table } from './types.ts';
 
-export const RESTORE_MAX = 16 * 1024 ** 2; // maximum size of the file, in bytes
+export const FORMAT = 'kvs-table-1';
 
+const LOST = ['backup_not_found', 'backup_running'];
+const TRIES_MAX = 60;
+const PAUSE_MS = 1000;
 const POLYNOMIAL = 0x82f63b78; // CRC-32C, reflected
 const REMAINDERS = Uint32Array.from({ length: 256 }, (_, n) => {
   for (let bit = 0; bit < 8; bit++) {
@@ -26,65 +28,69 @@ export function crc32c(bytes: Uint8Array, before = 0): number {
 
 const linesIn = (bytes: Uint8Array) => bytes.reduce((n, b) => n + Number(b === 0x0a), 0);
 
-/* Reads one partition after another, page by page. Each partition is copied as it was at one
- * moment. A restore checks the number of items and the checksum in the last line. */
-export async function backUp(table: Table): Promise<Blob> {
-  const path = `/v1/tables/${table.name}/backup?partition=`;
-  const of = 'roots' in table ? `&of=${table.partitions}` : ''; /* it was split */
-  const parts: Uint8Array<ArrayBuffer>[] = [];
-  let crc = 0;
-  let items = 0;
-  const add = (part: Uint8Array<ArrayBuffer>) => {
-    parts.push(part);
-    crc = crc32c(part, crc);
-  };
-  const line = (o: object) => new TextEncoder().encode(`${JSON.stringify(o)}\n`);
+/* The pages of the copy of a partition, which is as of one moment. */
+async function* pagesOf(path: string, query: string): AsyncGenerator<Response> {
+  let { cursor } = await callJson<{ cursor: string | null }>('POST', path + query);
 
-  add(line({ format: 'kvs-table-1', as_of: Date.now(), table }));
-  for (let partition = 0; partition < table.partitions; partition++) {
-    const begun = await callJson<{ cursor: string }>('POST', path + partition + of);
+  while (cursor) {
+    const page = await call('GET', `${path}&cursor=${cursor}`);
 
-    for (let cursor: string | null = begun.cursor; cursor;) {
-      const page = await call('GET', `${path}${partition}&cursor=${cursor}`);
-      const lines = new Uint8Array(await page.arrayBuffer());
+    yield page;
+    cursor = page.headers.get('KVS-Next');
+  }
+}
 
-      add(lines);
-      items += linesIn(lines); // counted here, because the server's count includes expired items
-      cursor = page.headers.get('KVS-Next');
+/* Lets `read` read the copy of each partition. A copy is lost with its leader, and `read` then
+ * gets a new one from the beginning. */
+export async function readCopies<T>(
+  table: Table,
+  query: string,
+  read: (pages: AsyncIterable<Response>) => Promise<T>,
+): Promise<T[]> {
+  const results: T[] = [];
+
+  for (let tries = 1; results.length < table.partitions;) {
+    const path = `/v1/tables/${table.name}/backup?partition=${results.length}`;
+
+    try {
+      results.push(await read(pagesOf(path, `&of=${table.partitions}${query}`)));
+    } catch (e) {
+      if (
+        !(e instanceof Problem && (LOST.includes(e.code) || e.status >= 502)) ||
+        tries++ === TRIES_MAX
+      ) {
+        throw e;
+      }
+      await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
     }
   }
-  parts.push(line({ end: true, items, crc32c: crc.toString(16).padStart(8, '0') }));
-  return new Blob(parts);
+  return results;
 }
 
-/* What the cluster would do with a file. */
-export interface Plan {
-  file: Blob;
-  source: string; // with it, a repeated request takes effect once
-  name: string;
-  keep_as?: string; // the name for the table that is replaced
-  memory_bytes: number;
-  warnings?: string[];
-}
+/* A restore checks the number of items and the checksum in the last line. */
+export async function backUp(table: Table): Promise<Blob> {
+  const line = (o: object) => new TextEncoder().encode(`${JSON.stringify(o)}\n`);
+  const head = line({ format: FORMAT, as_of: Date.now(), table });
+  let sums = { crc: crc32c(head), items: 0 };
+  const partitions = await readCopies(table, '', async (pages) => {
+    const parts: Blob[] = [];
+    let { crc, items } = sums;
 
-const send = (file: Blob, query: Record<string, string>) =>
-  callJson<Omit<Plan, 'file' | 'source'>>('POST', `/v1/restore?${new URLSearchParams(query)}`, {
-    body: file,
-    long: true,
-  });
+    for await (const page of pages) {
+      const lines = new Uint8Array(await page.arrayBuffer());
 
-/* An empty `table` means the name in the backup. */
-export async function planRestore(file: Blob, table: string): Promise<Plan> {
-  const query = { dry_run: 'true', ...(table && { table }) };
-  const plan = await send(file, query).catch((error: unknown) => {
-    if (error instanceof Problem && error.code === 'already_exists') {
-      return send(file, { ...query, replace: 'true' });
+      parts.push(new Blob([lines]));
+      crc = crc32c(lines, crc);
+      items += linesIn(lines); // counted here, because the server's count includes expired items
     }
-    throw error;
+    sums = { crc, items };
+    return parts;
   });
+  const crc = sums.crc.toString(16).padStart(8, '0');
 
-  return { ...plan, file, source: crypto.getRandomValues(new Uint32Array(2)).join('-') };
+  return new Blob([
+    head,
+    ...partitions.flat(),
+    line({ end: true, items: sums.items, crc32c: crc }),
+  ]);
 }
-
-export const restore = ({ file, name, source, keep_as }: Plan) =>
-  send(file, { table: name, source, replace: String(keep_as !== undefined) });

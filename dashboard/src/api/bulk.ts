@@ -7,7 +7,6 @@ import { stringifyExact } from '../lib/items/json.ts';
 import { unpercent } from '../lib/items/keys.ts';
 import type { Question } from '../lib/items/question.ts';
 import { isPart, withoutParts } from './redis/collections.ts';
-import { callJson } from './http.ts';
 import { itemName, listPath, nameMembers, readPage, type NameMembers, type Page } from './items.ts';
 import {
   binary,
@@ -20,6 +19,7 @@ import {
   type Layouts,
   type Selection,
 } from './large.ts';
+import { patiently, runBatch, throwIfFailed, type Result } from './patience.ts';
 import { longKeyOf } from './redis/procedure.ts';
 import type { Item, Table } from './types.ts';
 
@@ -43,7 +43,7 @@ export async function eachPage(
 
   while (cursor !== undefined) {
     const path = listPath(table, { ...raw, cursor, select: '' }, PAGE_SIZE);
-    const page: Page = sift(await readPage(`${path}&values=${values}`, seen));
+    const page: Page = sift(await patiently(() => readPage(`${path}&values=${values}`, seen)));
 
     take(page.items.slice(0, left));
     if (page.items.length > left) {
@@ -117,22 +117,28 @@ export async function exportItems(
   const take = (items: Item[]) => told(listed.push(...items));
   let hasParts = false;
 
+  const descends = raw['order'] === 'desc' && !raw['by'];
+
   /* Parts follow all keys, and may be millions. The copy has what comes after them. */
   function sift(page: Page): Page {
     const items = page.items.filter((item) => !isDependent(all, item));
 
-    hasParts = items.length < page.items.length;
-    return { items, next: hasParts ? undefined : page.next };
+    hasParts ||= items.length < page.items.length;
+    return { items, next: hasParts && !descends ? undefined : page.next };
   }
 
-  const question = raw['by'] ? raw : { ...raw, order: '' }; // `sift` needs the parts to come last
-  const whole = await eachPage(table.name, question, true, take, ITEMS_MAX, sift);
+  const whole = await eachPage(table.name, raw, true, take, ITEMS_MAX, sift);
   const prefix = binary(unpercent(raw['prefix'] ?? ''));
-  const items = await withLargeKeys(table, all, listed, {
+  const found = await withLargeKeys(table, all, listed, {
     prefix,
     whole: whole && !raw['by'] && !raw['where'],
     hasParts,
   });
+  /* A list with large keys has been sorted anew. Their parts stay at the end. */
+  const items =
+    descends && found !== listed
+      ? [...found.filter((i) => !isPart(i)).reverse(), ...found.filter(isPart)]
+      : found;
   const lines = items.map((item) => (format === 'csv' ? csvOf(item) : `${stringifyExact(item)}\n`));
 
   told(items.filter((item) => !isPart(item)).length);
@@ -163,16 +169,30 @@ export async function deletionsOf(
   return { deletions, whole };
 }
 
-/* Returns how many items were deleted. Items that have changed in the meantime are kept. */
-export async function deleteAll(table: string, all: Deletion[]): Promise<number> {
-  let deleted = 0;
+/* What has become of the items of a deletion, over all attempts. */
+export interface Tally {
+  deleted: number;
+  gone: number; // they no longer existed
+  changed: number; // in the meantime, so they are kept
+  open: Deletion[]; // they have no result yet
+}
 
-  for (let at = 0; at < all.length; at += PAGE_SIZE) {
-    const results = await callJson<{ status: number }[]>('POST', `/v1/tables/${table}/batch`, {
-      json: all.slice(at, at + PAGE_SIZE),
-    });
-
-    deleted += results.filter((r) => r.status < 400).length;
+function fateOf({ status, problem }: Result): 'deleted' | 'gone' | 'changed' | null {
+  if (status === 404 || problem?.reason === 'missing') {
+    return 'gone';
   }
-  return deleted;
+  return status < 400 ? 'deleted' : problem?.reason === 'version' ? 'changed' : null;
+}
+
+/* If this throws, the tally is up to date, and another call continues with it. */
+export async function deleteAll(table: string, tally: Tally): Promise<void> {
+  while (tally.open.length > 0) {
+    const page = tally.open.slice(0, PAGE_SIZE);
+    const results = await runBatch(`/v1/tables/${table}/batch`, JSON.stringify(page));
+    const fates = results.map(fateOf);
+
+    fates.forEach((fate) => fate && tally[fate]++);
+    tally.open.splice(0, page.length, ...page.filter((_, i) => !fates[i]));
+    results.filter((_, i) => !fates[i]).forEach(throwIfFailed);
+  }
 }

@@ -2,6 +2,7 @@
  *
  * Follows the changes of a table, so that a page shows them immediately instead of at its next
  * poll. */
+import { signal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import { callJson, Problem } from './http.ts';
 
@@ -51,6 +52,9 @@ export async function follow(table: string, f: Follower): Promise<void> {
   }
 }
 
+/* When this page last heard of a change of each table that it follows. */
+export const changedAt = signal<Record<string, number>>({});
+
 export function useChanges(table: string, onChange: () => void): void {
   useEffect(() => {
     let ended = false;
@@ -60,7 +64,10 @@ export function useChanges(table: string, onChange: () => void): void {
       pause: (ms) => new Promise((done) => setTimeout(done, ms)),
       hidden: () => document.hidden,
       ended: () => ended,
-      onChange,
+      onChange: () => {
+        changedAt.value = { ...changedAt.value, [table]: Date.now() };
+        onChange();
+      },
     });
     return () => {
       ended = true;

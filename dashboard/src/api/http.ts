@@ -9,7 +9,7 @@ import type { Session } from './types.ts';
 const TIMEOUT_MS = 20_000;
 const LONG_MS = 5 * 60_000;
 
-interface ProblemBody {
+export interface ProblemBody {
   status?: number;
   code?: string;
   detail?: string;
@@ -18,6 +18,7 @@ interface ProblemBody {
   retry_after_ms?: number;
   outcome?: string;
   reason?: string;
+  needs?: string; // the role that the request lacks
 }
 
 export class Problem extends Error {
@@ -29,7 +30,11 @@ export class Problem extends Error {
   readonly reason: string; // which condition failed
 
   constructor(body: ProblemBody, request = '') {
-    super(body.detail ?? 'The server gave no reason.');
+    super(
+      body.needs && body.needs !== 'peer'
+        ? `This needs the role ${body.needs}. Ask an administrator for it.`
+        : (body.detail ?? 'The server gave no reason.'),
+    );
     this.status = body.status ?? 0;
     this.code = body.code ?? 'unknown';
     this.request = request || (body.instance ?? '');

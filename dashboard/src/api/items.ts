@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * Items by name. A name is the percent-encoded key, with the partition key if that is different. */
-import { call, callJson, Problem } from './http.ts';
+import { call, Problem } from './http.ts';
+import { runBatch, throwIfFailed } from './patience.ts';
 import { decode, fromBase64, nameOf, toBase64, unpercent } from '../lib/items/keys.ts';
 import { faultOf, parseExact, parseJson, placeOf } from '../lib/items/json.ts';
 import { questionPath, type Question } from '../lib/items/question.ts';
@@ -32,6 +33,9 @@ export function itemName(item: Item): ItemName {
 
   return { key, partitionKey: partitionKey === key ? '' : partitionKey };
 }
+
+export const sameName = (a: ItemName, b: ItemName) =>
+  a.key === b.key && a.partitionKey === b.partitionKey;
 
 export function itemBytes(item: Item): Uint8Array {
   return item.value_base64 === undefined
@@ -99,18 +103,30 @@ export function turned(before: string[], cursor: string): string[] {
 }
 
 export async function loadItem(table: string, name: ItemName): Promise<Found> {
-  const answer = await call('GET', itemPath(table, name, { format: 'envelope' }));
+  try {
+    const answer = await call('GET', itemPath(table, name, { format: 'envelope' }));
 
-  return {
-    item: parseExact(await answer.text()) as Item,
-    partition: answer.headers.get('KVS-Partition') ?? '',
-  };
+    return {
+      item: parseExact(await answer.text()) as Item,
+      partition: answer.headers.get('KVS-Partition') ?? '',
+    };
+  } catch (e) {
+    /* A long string of Redis cannot be read as one item, but a list has its head. */
+    const isLong = e instanceof Problem && e.status === 409;
+    const [item] = isLong ? (await loadPage(listPath(table, { prefix: name.key }, 1))).items : [];
+
+    if (!item || !sameName(itemName(item), name)) {
+      throw e;
+    }
+    return { item, partition: '' };
+  }
 }
 
 export interface Put {
   value: Uint8Array;
   contentType: string; // empty: detected from the value
   ttl: string; // empty: the table's
+  expiresAt?: number; // in place of ttl
   version: string; // write only if the item still has this version; empty: any
   create: boolean; // write only if the item does not exist
   indexes: Record<string, string[]>; // values for indexes without a path
@@ -135,11 +151,6 @@ export function typeOf(value: Uint8Array): string {
   return /^\s*[[{]/.test(text) && parseJson(text) !== undefined ? 'application/json' : 'text/plain';
 }
 
-interface Result {
-  status: number;
-  problem?: Partial<Problem>;
-}
-
 export interface NameMembers {
   key_base64: string;
   partition_key_base64?: string;
@@ -155,14 +166,7 @@ export function nameMembers(name: ItemName): NameMembers {
 /* Writes an item with a batch of one operation, which can contain any key and several index values.
  * In a PUT or DELETE, browsers would resolve the key "..", and could not repeat a header. */
 async function write(table: string, operation: string): Promise<void> {
-  const [result] = await callJson<Result[]>('POST', `/v1/tables/${table}/batch`, {
-    body: `[${operation}]`,
-    headers: { 'Content-Type': 'application/json' },
-  });
-
-  if (result && result.status >= 400) {
-    throw new Problem({ ...result.problem, status: result.status });
-  }
+  (await runBatch(`/v1/tables/${table}/batch`, `[${operation}]`)).forEach(throwIfFailed);
 }
 
 export async function putItem(table: string, name: ItemName, put: Put): Promise<void> {
@@ -171,7 +175,7 @@ export async function putItem(table: string, name: ItemName, put: Put): Promise<
     ...nameMembers(name),
     value_base64: toBase64(put.value),
     content_type: put.contentType || typeOf(put.value),
-    ...(put.ttl ? { ttl: put.ttl } : {}),
+    ...(put.expiresAt ? { expires_at: put.expiresAt } : put.ttl ? { ttl: put.ttl } : {}),
     ...(put.version ? { if_version: put.version } : {}),
     ...(put.create ? { if_absent: true } : {}),
     ...(Object.keys(put.indexes).length > 0 ? { indexes: put.indexes } : {}),

@@ -5,15 +5,14 @@
  * strings with one character for each byte. */
 import { parseExact } from '../lib/items/json.ts';
 import { percent } from '../lib/items/keys.ts';
-import { call, callJson, Problem } from './http.ts';
+import { readCopies } from './backup.ts';
+import { callJson } from './http.ts';
 import { itemBytes, itemName, keyBytes } from './items.ts';
+import { patiently } from './patience.ts';
 import type { Item, Table } from './types.ts';
 
 const PART_TYPE = 'application/x.kvs-part';
 const TRANSIENT = /^\xff[vw]/; // these parts belong to unfinished imports
-const LOST = ['backup_not_found', 'backup_running'];
-const TRIES_MAX = 60;
-const PAUSE_MS = 1000;
 const DESCRIBED_MAX = 500;
 
 interface Layout {
@@ -43,7 +42,7 @@ export const encoded = (text: string) => percent(Uint8Array.from(text, (c) => c.
 export const keyOf = (item: Item) => binary(keyBytes(itemName(item)));
 
 export async function loadLayouts(table: string): Promise<Layouts> {
-  const told = await callJson<Layouts>('GET', `/v1/tables/${table}/keys/layouts`);
+  const told = await patiently(() => callJson<Layouts>('GET', `/v1/tables/${table}/keys/layouts`));
 
   return told.layouts.length ? told : { layouts: [REDIS], isAssumed: true };
 }
@@ -93,10 +92,12 @@ export async function headsAmong(table: string, all: Layouts, items: Item[]): Pr
         new TextEncoder().encode(i.content_type),
         itemBytes(i),
       ]);
-    const told = await callJson<{ heads: { index: number; id_at?: number }[] }>(
-      'POST',
-      `/v1/tables/${table}/keys/describe`,
-      { body: new Blob(fields.flatMap(sized) as BlobPart[]) },
+    const told = await patiently(() =>
+      callJson<{ heads: { index: number; id_at?: number }[] }>(
+        'POST',
+        `/v1/tables/${table}/keys/describe`,
+        { body: new Blob(fields.flatMap(sized) as BlobPart[]) },
+      ),
     );
 
     heads.push(...told.heads.filter((h) => 'id_at' in h).map((h) => asked[at + h.index]!));
@@ -104,16 +105,11 @@ export async function headsAmong(table: string, all: Layouts, items: Item[]): Pr
   return all.isAssumed ? asked : heads;
 }
 
-async function* copyOf(path: string, query: string): AsyncGenerator<Item> {
-  let { cursor } = await callJson<{ cursor: string | null }>('POST', path + query);
-
-  while (cursor) {
-    const page = await call('GET', `${path}&cursor=${cursor}`);
-
+async function* itemsOf(pages: AsyncIterable<Response>): AsyncGenerator<Item> {
+  for await (const page of pages) {
     for (const line of (await page.text()).split('\n').filter(Boolean)) {
       yield parseExact(line) as Item;
     }
-    cursor = page.headers.get('KVS-Next');
   }
 }
 
@@ -167,24 +163,8 @@ async function selectFrom(copy: AsyncIterable<Item>, all: Layouts, selection: Se
 /* Returns the selected items and their parts, those of each partition as of one moment. */
 export async function readCopy(table: Table, all: Layouts, selection: Selection): Promise<Item[]> {
   const prefix = selection.prefix && !all.isAssumed ? `&prefix=${encoded(selection.prefix)}` : '';
-  const partitions: Item[][] = [];
 
-  for (let tries = 1; partitions.length < table.partitions;) {
-    const path = `/v1/tables/${table.name}/backup?partition=${partitions.length}`;
-
-    try {
-      partitions.push(
-        await selectFrom(copyOf(path, `&of=${table.partitions}${prefix}`), all, selection),
-      );
-    } catch (e) {
-      if (
-        !(e instanceof Problem && (LOST.includes(e.code) || e.status >= 502)) ||
-        tries++ === TRIES_MAX
-      ) {
-        throw e;
-      }
-      await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
-    }
-  }
-  return partitions.flat();
+  return (
+    await readCopies(table, prefix, (pages) => selectFrom(itemsOf(pages), all, selection))
+  ).flat();
 }

@@ -2,14 +2,16 @@
  *
  * What an operation would change on each server, from a dry run. The address names the operation:
  * #overview?plan=balance, or #overview?plan=split&table=orders&partitions=16. */
+import { useEffect } from 'preact/hooks';
 import { may } from '../lib/access.ts';
+import { requireSame, type Facts } from '../lib/asSeen.ts';
 import { bytes, many } from '../lib/format.ts';
 import { route, text } from '../lib/route.ts';
 import { callJson } from './http.ts';
-import { usePoll, type Answer } from './poll.ts';
+import { refresh, usePoll, type Answer } from './poll.ts';
 import { isDatabase } from './redis/procedure.ts';
 import { relocateCollections } from './redis/relocate.ts';
-import type { Table } from './types.ts';
+import type { ClusterMap, Table } from './types.ts';
 
 /* Differences from now. */
 export interface Change {
@@ -40,9 +42,24 @@ interface Balance {
   }[];
 }
 
+const BALANCE = '/v1/cluster/balance';
+
+const askBalance = () => callJson<Balance>('POST', `${BALANCE}?dry_run=true`);
+
+/* The sizes are left out, because they change with every write. */
+const factsOf = (plan: Balance): Facts => ({
+  'The number of servers': String(plan.nodes.length),
+  'The number of partitions to change': String(plan.partitions),
+  'The number of replicas to copy': String(plan.copies),
+});
+
+async function startBalance(seen: Balance): Promise<void> {
+  requireSame(factsOf(seen), factsOf(await askBalance()));
+  await callJson('POST', BALANCE);
+}
+
 async function planBalance(): Promise<Plan> {
-  const path = '/v1/cluster/balance';
-  const plan = await callJson<Balance>('POST', `${path}?dry_run=true`);
+  const plan = await askBalance();
   const size = plan.bytes ? ` (${bytes(plan.bytes)})` : '';
   const copies = plan.copies ? `copies ${many(plan.copies, 'replica')}${size}` : 'copies no data';
 
@@ -61,7 +78,7 @@ async function planBalance(): Promise<Plan> {
         },
       ]),
     ),
-    start: { label: 'Start balancing', run: () => callJson('POST', path) },
+    start: { label: 'Start balancing', run: () => startBalance(plan) },
   };
 }
 
@@ -122,6 +139,8 @@ export function usePlan(): Answer<Plan> | null {
   const load = may('operator') && Object.hasOwn(PLANS, arg('plan')) && PLANS[arg('plan')];
   const key = `plan ${['plan', 'table', 'partitions'].map(arg).join(' ')}`;
   const answer = usePoll(load ? key : null, 0, load ? () => load(arg) : undefined);
+  const version = usePoll<ClusterMap>(load ? '/v1/metadata' : null).data?.version;
 
+  useEffect(() => refresh(key), [version]); // a plan is of the cluster as it is now
   return load ? answer : null;
 }

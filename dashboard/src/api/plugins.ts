@@ -2,7 +2,7 @@
  *
  * Plugins and their options on all servers, side by side, so that differences are visible. */
 import { callJson } from './http.ts';
-import { listed } from '../lib/format.ts';
+import { firstOf, listed } from '../lib/format.ts';
 import type { ClusterMap, OptionValue, Plugin, PluginOption } from './types.ts';
 
 export interface Server {
@@ -45,7 +45,18 @@ export async function loadServers(): Promise<Server[]> {
   );
 }
 
-/* "all 6 servers", "3 storage servers", or their names. */
+const NAMES_MAX = 3;
+
+/* The servers of the same kinds as these that have responded, but are not among them. */
+function othersOf(ids: string[], servers: Server[]): string[] {
+  const parts = new Set(servers.filter((s) => ids.includes(s.id)).map((s) => s.part));
+
+  return servers
+    .filter((s) => s.plugins && parts.has(s.part) && !ids.includes(s.id))
+    .map((s) => s.id);
+}
+
+/* "all 6 servers", "3 storage servers", "3 servers, not on kvs-4", or their names. */
 export function serversText(ids: string[], servers: Server[]): string {
   if (ids.length < 3) {
     return ids.join(', ');
@@ -54,8 +65,14 @@ export function serversText(ids: string[], servers: Server[]): string {
     return `all ${ids.length} servers`;
   }
   const parts = new Set(servers.filter((s) => ids.includes(s.id)).map((s) => s.part));
+  const others = othersOf(ids, servers);
 
-  return `${ids.length} ${parts.size === 1 && !parts.has('both') ? [...parts][0] + ' ' : ''}servers`;
+  if (others.length >= ids.length) {
+    return firstOf(ids, NAMES_MAX, 'server');
+  }
+  const not = others.length > 0 ? `, not on ${firstOf(others, NAMES_MAX, 'server')}` : '';
+
+  return `${ids.length} ${parts.size === 1 && !parts.has('both') ? [...parts][0] + ' ' : ''}servers${not}`;
 }
 
 /* The sentence about servers that did not respond, or "". They may be up, and still catching up. */
@@ -92,8 +109,8 @@ export function spreadOf(values: [server: string, value: string][]): Spread[] {
     .sort((a, b) => b.servers.length - a.servers.length);
 }
 
-/* Options that must be different on each server. */
-const OWN = /(^|[._])(listen|advertise|address|members|join|id|rack|data_dir)$/;
+/* Options that are meant to differ between servers. */
+const OWN = /(^|[._])(listen|advertise|address|members|join|id|rack|zone|data_dir)$/;
 
 export const differs = (row: OptionRow) => row.spread.length > 1 && !OWN.test(row.name);
 
@@ -126,6 +143,30 @@ export function optionRows(servers: Server[]): OptionRow[] {
       spread: spreadOf(r.values),
     }))
     .sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/* The sentence that names the servers whose values are not the most common ones, or "". */
+export function oddText(spreads: Spread[][]): string {
+  const ids = [...new Set(spreads.flatMap((all) => all.slice(1).flatMap((s) => s.servers)))].sort();
+
+  return ids.length > 0 ? ` Look at ${firstOf(ids, NAMES_MAX, 'server')}.` : '';
+}
+
+/* The sentences about plugins that most servers of a kind have, and others lack; or "". */
+export function lackingText(servers: Server[]): string {
+  const lacking = new Map<string, string[]>(); // by the names of the servers
+
+  for (const { plugin, servers: ids } of pluginRows(servers)) {
+    const others = othersOf(ids, servers);
+    const names = firstOf(others, NAMES_MAX, 'server');
+
+    if (others.length > 0 && others.length < ids.length) {
+      lacking.set(names, [...(lacking.get(names) ?? []), `${plugin.kind}-${plugin.name}`]);
+    }
+  }
+  return [...lacking]
+    .map(([names, plugins]) => ` Missing on ${names}: ${listed(plugins)}.`)
+    .join('');
 }
 
 export interface PluginRow {

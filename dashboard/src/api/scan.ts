@@ -7,10 +7,13 @@ import { signal } from '@preact/signals';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { Problem } from './http.ts';
 import { PAGE_SIZE, readPage, type Page } from './items.ts';
+import { patiently } from './patience.ts';
+import { refresh } from './poll.ts';
 
 export interface Progress extends Page {
   count: number;
   examined: number;
+  at: number; // when the scan began
 }
 
 export interface Scan {
@@ -23,20 +26,23 @@ export interface Scan {
 /* Yields the sums after each response, until there is a page of items or nothing is left. */
 export async function* scan(path: string): AsyncGenerator<Progress> {
   const seen = new Set<string>();
-  let sums: Progress = { items: [], count: 0, examined: 0 };
+  let sums: Progress = { items: [], count: 0, examined: 0, at: Date.now() };
 
   do {
     /* Not with URLSearchParams, because a prefix need not be UTF-8. */
     const rest = path
       .replace(/&cursor=[^&]*/, '')
       .replace(/\?limit=\d+/, `?limit=${PAGE_SIZE - sums.items.length}`);
-    const page = await readPage(sums.next ? `${rest}&cursor=${sums.next}` : path, seen);
+    const page = await patiently(() =>
+      readPage(sums.next ? `${rest}&cursor=${sums.next}` : path, seen),
+    );
 
     sums = {
       items: [...sums.items, ...page.items],
       count: sums.count + (page.count ?? 0),
       examined: sums.examined + (page.examined ?? 0),
       next: page.next,
+      at: sums.at,
     };
     yield sums;
   } while (sums.next && sums.items.length < PAGE_SIZE);
@@ -45,7 +51,11 @@ export async function* scan(path: string): AsyncGenerator<Progress> {
 const repeats = signal(0);
 
 /* Repeats the scans that the page shows: after a change, or because the user asks for it. */
-export const scanAgain = () => void repeats.value++;
+export function scanAgain(): void {
+  repeats.value++;
+  refresh('keys '); // of a Redis database
+  refresh('largest ');
+}
 
 /* If the path is null, requests nothing. Leaving the page ends the scan. */
 export function useScan(path: string | null): Scan {

@@ -18,6 +18,7 @@ export interface Session {
 export interface Users {
   file: string;
   writable: boolean;
+  reason?: string; // why it is not
   flaw?: string; // the first malformed line
   users: { name: string; role: Role; created: string }[];
 }
@@ -200,6 +201,13 @@ export interface Usage {
   evictions: number;
 }
 
+export interface ArchivedTable {
+  name: string;
+  from?: number;
+  until?: number;
+  backup_at?: number;
+}
+
 export interface Archive {
   server: string;
   to: string;
@@ -209,7 +217,8 @@ export interface Archive {
   keep_ms?: number;
   bytes?: number;
   error?: string; // of the last attempt
-  tables: { name: string; from?: number; until?: number; backup_at?: number }[];
+  tables: ArchivedTable[];
+  deleted_tables?: ArchivedTable[];
 }
 
 export interface Quorum {
@@ -277,6 +286,7 @@ export interface Outage {
   code: string; // of the reason
   subject: string;
   began_at: number;
+  began_earlier?: boolean; // nobody saw it begin, so began_at is too late
   ended_at: number;
   partitions?: number; // that refused requests because of it
   table_count?: number;
@@ -339,6 +349,7 @@ export interface LoadTest {
   state: 'running' | 'done' | 'stopped' | 'failed';
   detail?: string;
   written?: number; // number of items written so far; absent once the run has begun
+  unknown?: number; // further ones that may have been written
   settings: LoadSettings;
   started_at: number;
   elapsed_ms: number;

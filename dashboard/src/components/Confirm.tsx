@@ -12,6 +12,9 @@ interface Props {
   onKeep: () => void;
 }
 
+/* A number may be typed with or without its separators. */
+const plain = (text: string) => text.trim().replace(/(?<=\d),(?=\d{3})/g, '');
+
 /* Asks for confirmation in place. For actions that cannot be undone, the name must be typed. */
 export function Confirm({ name, act, keep, children, onAct, onKeep }: Props) {
   const [typed, setTyped] = useState('');
@@ -21,7 +24,7 @@ export function Confirm({ name, act, keep, children, onAct, onKeep }: Props) {
       kind="confirm"
       act={act}
       danger
-      barred={typed !== name}
+      barred={plain(typed) !== plain(name)}
       close={keep}
       onAct={onAct}
       onClose={onKeep}

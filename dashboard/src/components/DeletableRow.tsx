@@ -4,14 +4,24 @@
  * row. */
 import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
-import { call } from '../api/http.ts';
+import { call, callJson } from '../api/http.ts';
 import { refresh } from '../api/poll.ts';
+import { requireSame, type Facts } from '../lib/asSeen.ts';
 import { Confirm } from './Confirm.tsx';
+
+interface Entry {
+  name: string;
+  role: string;
+  created: string;
+}
+
+/* They tell an entry from a later one with the same name. */
+const factsOf = (e: Entry): Facts => ({ 'The role': e.role, 'The date of creation': e.created });
 
 interface Props {
   kind: string; // "user"
-  name: string;
-  list: string; // path of the list; DELETE is sent to LIST/NAME
+  entry: Entry;
+  list: string; // path of the list, whose member is the plural of `kind`; DELETE is sent to LIST/NAME
   columns: number;
   warning: string;
   fixed?: boolean; // it cannot be deleted
@@ -19,8 +29,9 @@ interface Props {
 }
 
 export function DeletableRow(props: Props) {
-  const { kind, name, list, columns, warning, fixed = false } = props;
-  const deleting = useSignal(false);
+  const { kind, entry, list, columns, warning, fixed = false } = props;
+  const { name } = entry;
+  const deleting = useSignal<Entry | null>(null);
 
   if (deleting.value) {
     return (
@@ -31,10 +42,14 @@ export function DeletableRow(props: Props) {
             act={`Delete ${kind}`}
             keep="Keep"
             onAct={async () => {
+              const all = await callJson<Record<string, Entry[]>>('GET', list);
+              const now = all[`${kind}s`]!.find((e) => e.name === name);
+
+              requireSame(factsOf(deleting.value!), factsOf(now ?? deleting.value!));
               await call('DELETE', `${list}/${name}`);
               refresh(list);
             }}
-            onKeep={() => (deleting.value = false)}
+            onKeep={() => (deleting.value = null)}
           >
             Delete <b>{name}</b>? {warning}
           </Confirm>
@@ -53,7 +68,7 @@ export function DeletableRow(props: Props) {
           <button
             class="btn bare danger"
             aria-label={`Delete ${name}`}
-            onClick={() => (deleting.value = true)}
+            onClick={() => (deleting.value = entry)}
           >
             Delete
           </button>

@@ -6,9 +6,10 @@ import { refresh, usePoll } from '../api/poll.ts';
 import { findTable } from '../api/tables.ts';
 import type { LoadTest, Table } from '../api/types.ts';
 import { useAction } from '../lib/action.ts';
-import { sizeOf } from '../lib/fields.ts';
+import { apiDuration, sizeOf, textOf } from '../lib/fields.ts';
 import { count, exactBytes } from '../lib/format.ts';
 import { go } from '../lib/route.ts';
+import { Act } from './Act.tsx';
 import { Trouble } from './State.tsx';
 import { InUse } from './tables/InUse.tsx';
 import { TableChoice } from './tables/TableChoice.tsx';
@@ -46,7 +47,7 @@ export function LoadForm({
       value_bytes: sizeOf(fields, 'value_bytes', 'value size'),
       keys: sizeOf(fields, 'keys', 'keys'),
       distribution: fields.get('distribution'),
-      duration: String(fields.get('duration')).trim(),
+      duration: apiDuration(textOf(fields, 'duration')),
       rate: fields.get('rate') ? sizeOf(fields, 'rate', 'rate') : 0,
     };
     const table = name ? await findTable(name) : null;
@@ -55,11 +56,6 @@ export function LoadForm({
     if (!table) {
       await send(json);
     }
-  }
-
-  async function stop(): Promise<void> {
-    await callJson('POST', `/loadtests/${running!.id}/stop`);
-    refresh('/loadtests');
   }
 
   const input = (name: string, label: string, value: string) => (
@@ -77,7 +73,7 @@ export function LoadForm({
         class="form"
         onSubmit={(e) => {
           e.preventDefault();
-          void action.run(running ? stop : start);
+          void action.run(start);
         }}
       >
         <TableChoice
@@ -129,9 +125,16 @@ export function LoadForm({
             defaultValue={settings?.rate ? count(settings.rate) : ''}
           />
         </label>
-        <button class="btn main" disabled={action.busy}>
-          {running ? `Stop run ${running.id}` : 'Start'}
-        </button>
+        <div class="acts">
+          <button class="btn main" disabled={action.busy || running !== undefined}>
+            Start
+          </button>
+          {running && (
+            <Act onAct={() => callJson('POST', `/loadtests/${running.id}/stop`)}>
+              Stop run {running.id}
+            </Act>
+          )}
+        </div>
         <Trouble error={action.error} />
       </form>
       {asked.value && (

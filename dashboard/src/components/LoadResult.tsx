@@ -4,6 +4,7 @@
 import { useSignal } from '@preact/signals';
 import { useMemo } from 'preact/hooks';
 import type { LoadTest } from '../api/types.ts';
+import { now } from '../lib/connection.ts';
 import { count, latency, many, sentence } from '../lib/format.ts';
 import {
   compared,
@@ -13,6 +14,7 @@ import {
   PERCENTILES,
   rateLine,
 } from '../lib/loadtest.ts';
+import { href } from '../lib/route.ts';
 import { Chart } from './charts/Chart.tsx';
 import { Icon } from './Icon.tsx';
 import { Segments } from './Segments.tsx';
@@ -40,6 +42,31 @@ function status(run: LoadTest): string {
   const ended = { done: 'Done', stopped: 'Stopped', failed: 'Failed' }[run.state];
 
   return `${ended} after ${lasting(run.elapsed_ms / 1000)}, ${count(run.operations)} operations, ${errors}`;
+}
+
+const KEPT_MS = 2 * 3_600_000; // the time to live of the items of a test
+const PREFIX = 'load-test:';
+
+/* The items that a test has written into a table of the user. Once the load has begun, that is all
+ * of its keys. */
+function Left({
+  run: { settings, written = settings.keys, unknown = 0, ...run },
+}: {
+  run: LoadTest;
+}) {
+  const { table } = settings;
+  const end = run.started_at + run.elapsed_ms + KEPT_MS;
+
+  return table && written + unknown > 0 && now.value < end ? (
+    <p>
+      It has left {unknown > 0 && 'up to '}
+      <a href={href('items', { table, prefix: PREFIX })}>
+        {many(written + unknown, 'item')} in {table}
+      </a>
+      . Their keys begin with <code>{PREFIX}</code>, and they expire two hours after they were
+      written.
+    </p>
+  ) : null;
 }
 
 /* Why a run missed its rate, and what to do. */
@@ -171,6 +198,7 @@ export function LoadResult({ run, other }: Props) {
           {run.state === 'failed' ? sentence(run.detail) : `The first error: “${run.detail}”.`}
         </p>
       )}
+      {run.state !== 'running' && <Left run={run} />}
       <div class="progress">
         <i style={{ width: `${Math.min(1, done) * 100}%` }} />
       </div>

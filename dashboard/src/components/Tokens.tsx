@@ -5,6 +5,8 @@ import { useSignal } from '@preact/signals';
 import { callJson } from '../api/http.ts';
 import { refresh, usePoll } from '../api/poll.ts';
 import type { Token, Tokens as List } from '../api/types.ts';
+import { useAsSeen, useFirst } from '../lib/asSeen.ts';
+import { apiDuration, optionalSizeOf } from '../lib/fields.ts';
 import { count, moment } from '../lib/format.ts';
 import { requireTokens } from '../lib/advice.ts';
 import { Command } from './Command.tsx';
@@ -26,30 +28,38 @@ const RateField = ({ rate }: { rate?: number | null }) => (
     <span>Requests per second on each server</span>
     <input
       name="rate"
-      type="number"
-      min={1}
-      max={1_000_000}
+      inputMode="numeric"
       placeholder="unlimited"
-      defaultValue={rate ? String(rate) : ''}
+      defaultValue={rate ? count(rate) : ''}
     />
   </label>
 );
 
+const rateOf = (fields: FormData) => optionalSizeOf(fields, 'rate', 'the rate');
+
+const findToken = async (name: string) =>
+  (await callJson<List>('GET', PATH)).tokens.find((t) => t.name === name);
+
 function Limit({ token, onClose }: { token: Token; onClose: () => void }) {
+  const seen = useFirst(token);
+  const asSeen = useAsSeen();
+
   return (
     <Form
       kind="table-form"
       act={`Set the limit of ${token.name}`}
       onAct={async (fields) => {
-        const rate = Number(fields.get('rate')) || null;
+        const rate = rateOf(fields) ?? null;
+        const facts = (t?: Token) => ({ 'The limit': t?.rate ? count(t.rate) : '' });
 
+        asSeen(facts(seen), facts(await findToken(token.name)));
         await callJson('PATCH', `${PATH}/${token.name}`, { json: { rate } });
         refresh(PATH);
         onClose();
       }}
       onClose={onClose}
     >
-      <RateField rate={token.rate} />
+      <RateField rate={seen.rate} />
     </Form>
   );
 }
@@ -65,9 +75,13 @@ function NewToken({ onMade, onClose }: NewProps) {
       onAct={async (fields) => {
         const given = [...fields]
           .filter(([, value]) => value !== '')
-          .map(([name, value]) => [name, name === 'rate' ? Number(value) : tight(value as string)]);
+          .map(([name, value]) => [
+            name,
+            (name === 'expires' ? apiDuration : tight)(value as string),
+          ]);
+        const json = { ...Object.fromEntries(given), rate: rateOf(fields) };
 
-        onMade(await callJson<Token>('POST', PATH, { json: Object.fromEntries(given) }));
+        onMade(await callJson<Token>('POST', PATH, { json }));
         refresh(PATH);
       }}
       onClose={onClose}
@@ -122,7 +136,7 @@ function Rows({ tokens, onLimit }: { tokens: Token[]; onLimit: (name: string) =>
           <DeletableRow
             key={name}
             kind="token"
-            name={name}
+            entry={{ name, role, created }}
             list={PATH}
             columns={7}
             warning="Programs and people that use it lose access immediately."

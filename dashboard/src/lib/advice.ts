@@ -6,7 +6,7 @@ import { session } from '../api/http.ts';
 const folder = () => session.value?.download;
 
 export const shellWord = (text: string) =>
-  /^[\w/.+@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+  /^[\w/.:+@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 
 export const etc = () => (folder() ? `${folder()}/etc` : '/etc/kvs');
 

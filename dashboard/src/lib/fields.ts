@@ -1,10 +1,15 @@
-/* SPDX-License-Identifier: MIT */
+/* SPDX-License-Identifier: MIT
+ *
+ * Reads numbers and durations from forms. A field takes them in any form in which a page shows
+ * them. */
 import { Problem } from '../api/http.ts';
-import { parseSize } from './format.ts';
+import { parseDuration, parseSize } from './format.ts';
+
+export const textOf = (fields: FormData, name: string) => String(fields.get(name) ?? '').trim();
 
 /* A number or size from a field of a form. */
 export function sizeOf(fields: FormData, name: string, label: string): number {
-  const value = parseSize(String(fields.get(name)));
+  const value = parseSize(textOf(fields, name).replace(/\/s$/, ''));
 
   if (value === null) {
     throw new Problem({
@@ -13,4 +18,18 @@ export function sizeOf(fields: FormData, name: string, label: string): number {
     });
   }
   return value;
+}
+
+/* The same for a field that may be empty. */
+export const optionalSizeOf = (fields: FormData, name: string, label: string) =>
+  textOf(fields, name) ? sizeOf(fields, name, label) : undefined;
+
+/* "2 h 15 min" in the form of the API. Any other text is left for the server to judge. */
+export function apiDuration(text: string): string {
+  const ms = /^\d+[a-z]{1,2}$/.test(text) ? null : parseDuration(text);
+
+  if (ms === null) {
+    return text === 'never' ? 'none' : text;
+  }
+  return ms % 1000 ? `${ms}ms` : `${ms / 1000}s`;
 }

@@ -16,7 +16,10 @@ export function useFocus(form: RefObject<HTMLElement | null>): void {
   useEffect(() => {
     const before = document.activeElement;
 
-    start(form.current!)?.focus();
+    /* On a busy machine, the user may already have chosen another field. */
+    if (!form.current!.contains(before)) {
+      start(form.current!)?.focus();
+    }
     return () => {
       /* Return the focus, unless the user has moved it. If the previous element is gone, the page
        * itself gets it. */

@@ -121,6 +121,25 @@ export function moment(at: number, now = Date.now()): string {
     : `${d.getFullYear()}-${pad(d.getMonth() + 1)}-${pad(d.getDate())} ${clock(at).slice(0, 5)}`;
 }
 
+/* "2026-03-02 15:02:10 +01:00": the local time with its zone, for a time that is passed on. */
+export function zoned(at: number): string {
+  const minutes = -new Date(at).getTimezoneOffset();
+  const local = new Date(at + minutes * 60_000).toISOString().slice(0, 19).replace('T', ' ');
+  const size = Math.abs(minutes);
+
+  return `${local} ${minutes < 0 ? '-' : '+'}${pad(Math.floor(size / 60))}:${pad(size % 60)}`;
+}
+
+/* Reads that form, and those of RFC 3339. A time without a zone is local. null: malformed. */
+export function parseZoned(text: string): number | null {
+  const [, day, time, zone = ''] =
+    /^(\d{4}-\d\d-\d\d)[ T](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) *(Z|UTC|[+-]\d\d:\d\d)?$/.exec(
+      text.trim(),
+    ) ?? [];
+
+  return Date.parse(`${day}T${time}${zone.replace('UTC', 'Z')}`) || null;
+}
+
 /* "21:23 to 21:27", with seconds if it was short, with the day unless that is today. */
 export function period(from: number, to: number, now = Date.now()): string {
   const digits = to - from < 120_000 ? 8 : 5;
@@ -149,10 +168,13 @@ export function parseSize(text: string): number | null {
 }
 
 const UNIT_MS: Record<string, number> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const DURATION_PART = /(\d{1,9}(?:\.\d+)?) *(ms|s|m(?:in)?|h|d(?:ays?)?) */g;
 
-/* "30m" in milliseconds, or null if it is malformed. */
+/* "30m" or "2 h 15 min" in milliseconds, or null if it is malformed. */
 export function parseDuration(text: string): number | null {
-  const [, number, unit = ''] = /^(\d{1,9}) *(ms|[smhd])$/.exec(text) ?? [];
+  const ms = [...text.matchAll(DURATION_PART)].map(
+    ([, n, unit]) => Number(n) * (UNIT_MS[unit!] ?? UNIT_MS[unit![0]!]!),
+  );
 
-  return number ? Number(number) * UNIT_MS[unit]! : null;
+  return text && !text.replace(DURATION_PART, '') ? Math.round(ms.reduce((a, b) => a + b)) : null;
 }

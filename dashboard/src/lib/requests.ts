@@ -19,9 +19,21 @@ const SHOWN = 15;
 const LEAST = 3; // fewer may be a coincidence
 export const HOT = 0.01; // share of all requests
 
-/* Whether the dashboard has made a request, for its charts or for a load test. */
-export const isOwn = (s: Told['slow'][number]) =>
-  ['host.history', 'host.requests'].includes(s.method) || s.table.startsWith('load-test-');
+/* With fewer samples, a key with that share would not be noticed. */
+export const isEnough = (servers: Told[]) =>
+  servers.reduce((n, t) => n + t.samples, 0) * HOT >= LEAST;
+
+/* Pages ask for the state of the cluster again and again, and for the items that they show. */
+const OF_STATE =
+  /^(host\.|(metadata|cluster|nodes|quorum|jobs|events|outages|configuration|tokens|tables)\.(get|list|archives|partitions)$)/;
+const OF_ITEMS = /^(items\.(get|list|query|changes)|procedures\.read)$/;
+
+/* Whether the dashboard has made a request, to keep a page up to date or for a load test. A caller
+ * is `user`, who has signed in here, or "TOKEN/USER" for a user of a separate dashboard. */
+export const isOwn = ({ method, table, caller = '' }: Told['slow'][number], user?: string) =>
+  OF_STATE.test(method) ||
+  (OF_ITEMS.test(method) && (caller === user || caller.includes('/'))) ||
+  table.startsWith('load-test-');
 
 /* Returns the keys with the most requests. Samples are converted to rates first: each server has
  * the same number of samples, which cover a shorter time if the server is busy. */

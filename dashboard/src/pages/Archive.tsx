@@ -2,14 +2,15 @@
  *
  * The archive of backups and changes: whether it keeps up, and which moments can be restored. */
 import { usePoll } from '../api/poll.ts';
-import type { Archive as Report } from '../api/types.ts';
+import type { Archive as Report, ArchivedTable } from '../api/types.ts';
 import { Command } from '../components/Command.tsx';
 import { Head } from '../components/Head.tsx';
 import { Icon } from '../components/Icon.tsx';
 import { Loaded } from '../components/State.tsx';
+import { firstText, RestorePoint } from '../components/tables/RestorePoint.tsx';
 import { etc } from '../lib/advice.ts';
 import { now } from '../lib/connection.ts';
-import { bytes as size, moment, sentence, span } from '../lib/format.ts';
+import { bytes as size, sentence, span, zoned } from '../lib/format.ts';
 import { href } from '../lib/route.ts';
 
 const settings = () => `plugins:
@@ -19,7 +20,7 @@ const settings = () => `plugins:
       endpoint: https://s3.example.org
       credentials_file: ${etc()}/s3`;
 
-function Rows({ tables }: { tables: Report['tables'] }) {
+function Rows({ tables, deleted }: { tables: ArchivedTable[]; deleted: ArchivedTable[] }) {
   return (
     <table>
       <thead>
@@ -31,16 +32,24 @@ function Rows({ tables }: { tables: Report['tables'] }) {
         </tr>
       </thead>
       <tbody>
-        {tables.map(({ name, from, until, backup_at }) => (
-          <tr key={name}>
+        {[...tables, ...deleted].map((t, i) => (
+          <tr key={`${t.name} ${i < tables.length}`}>
             <td>
-              <a href={href('tables', { table: name })}>{name}</a>
+              {i < tables.length ? (
+                <a href={href('tables', { table: t.name })}>{t.name}</a>
+              ) : (
+                <>
+                  {t.name} <small>deleted</small>
+                </>
+              )}
             </td>
-            <td data-l="Restorable from">{from ? moment(from, now.value) : 'not yet'}</td>
+            <td data-l="Restorable from">{firstText(t) || (t.until ? 'unknown' : 'not yet')}</td>
             <td data-l="Until">
-              {from && until && `${moment(until, now.value)}, ${span(now.value - until)} ago`}
+              {t.until && `${zoned(t.until)}, ${span(now.value - t.until)} ago`}
             </td>
-            <td data-l="Last backup">{backup_at ? moment(backup_at, now.value) : 'none'}</td>
+            <td data-l="Last backup">
+              {t.backup_at ? zoned(t.backup_at) : i < tables.length && 'none'}
+            </td>
           </tr>
         ))}
       </tbody>
@@ -48,7 +57,17 @@ function Rows({ tables }: { tables: Report['tables'] }) {
   );
 }
 
-function One({ server, to, late, forked, error, keep_ms, bytes, tables }: Report) {
+function One({
+  server,
+  to,
+  late,
+  forked,
+  error,
+  keep_ms,
+  bytes,
+  tables,
+  deleted_tables = [],
+}: Report) {
   return (
     <section>
       <h2>
@@ -69,36 +88,12 @@ function One({ server, to, late, forked, error, keep_ms, bytes, tables }: Report
           {error && `${forked ? '' : 'The last attempt failed. '}${sentence(error)}`}
         </p>
       )}
-      {tables.length > 0 ? <Rows tables={tables} /> : <p class="quiet">It has no tables yet.</p>}
+      {tables.length + deleted_tables.length > 0 ? (
+        <Rows tables={tables} deleted={deleted_tables} />
+      ) : (
+        <p class="quiet">It has no tables yet.</p>
+      )}
     </section>
-  );
-}
-
-/* As printed, the commands destroy nothing. */
-function Restore({ archives }: { archives: Report[] }) {
-  const [archive, table] =
-    archives.flatMap((a) => a.tables.filter((t) => t.from).map((t) => [a, t] as const))[0] ?? [];
-
-  if (!archive || !table) {
-    return null;
-  }
-  const key = archive.encrypted ? ` --key-file "$KEY_FILE"` : '';
-  const command = (what: string) =>
-    `kvsctl restore ${archive.to} ${what} --at ${new Date(table.from!).toISOString()}${key}`;
-
-  return (
-    <>
-      <Command title="Point-in-time recovery" text={command(`${table.name}=${table.name}_before`)}>
-        Run this where the archive can be read, with your table and time. It creates a new table.
-        {archive.to.startsWith('s3:') &&
-          ' For the bucket, set AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.'}
-        {key && ' The archive is encrypted: set KEY_FILE to a file with the keys of the servers.'}
-      </Command>
-      <Command title="Take a table back" text={`${command(table.name)} --replace --dry-run`}>
-        This shows what would happen, and how much memory it needs. Without <code>--dry-run</code>,
-        it replaces the table while programs use it, and keeps the former one under another name.
-      </Command>
-    </>
   );
 }
 
@@ -123,7 +118,7 @@ export function Archive() {
               {archives.map((a) => (
                 <One key={a.server} {...a} />
               ))}
-              <Restore archives={archives} />
+              <RestorePoint archives={archives} />
             </>
           )
         }

@@ -7,7 +7,9 @@ import { useMemo, useRef } from 'preact/hooks';
 import { callJson } from '../api/http.ts';
 import {
   differs,
+  lackingText,
   loadServers,
+  oddText,
   optionText,
   optionRows,
   serversText,
@@ -24,20 +26,27 @@ import { Segments } from '../components/Segments.tsx';
 import { Empty, Loaded, Trouble } from '../components/State.tsx';
 import { may } from '../lib/access.ts';
 import { useAction } from '../lib/action.ts';
+import { useAsSeen, useFirst } from '../lib/asSeen.ts';
+import { apiDuration } from '../lib/fields.ts';
 import { useFocus } from '../lib/focus.ts';
-import { bytes, count, many } from '../lib/format.ts';
+import { count, exactBytes, many, parseSize } from '../lib/format.ts';
 import { go, href, route, text } from '../lib/route.ts';
 
 function Editor({ setting, onDone }: { setting: Setting; onDone: () => void }) {
-  const value = useSignal(String(setting.value));
+  const seen = useFirst(setting);
+  const asSeen = useAsSeen();
+  const value = useSignal(shown(seen, seen.value));
   const action = useAction();
   const form = useRef<HTMLFormElement>(null);
 
   useFocus(form);
   const save = (to: string | null) =>
     void action.run(async () => {
-      const typed = to !== null && setting.unit === 'number' && /^\d+$/.test(to) ? Number(to) : to;
+      const all = await callJson<{ configuration: Setting[] }>('GET', '/v1/configuration');
+      const now = all.configuration.find((s) => s.name === seen.name)!;
+      const typed = to && (seen.unit === 'number' ? (parseSize(to) ?? to) : apiDuration(to));
 
+      asSeen({ 'The value': shown(seen, seen.value) }, { 'The value': shown(now, now.value) });
       await callJson('PATCH', '/v1/configuration', { json: { [setting.name]: typed } });
       refresh('/v1/');
       onDone();
@@ -64,7 +73,7 @@ function Editor({ setting, onDone }: { setting: Setting; onDone: () => void }) {
       </button>
       {setting.origin !== 'default' && (
         <button type="button" class="btn" onClick={() => save(null)}>
-          Reset to {setting.default}
+          Reset to {shown(setting, setting.default)}
         </button>
       )}
       <button type="button" class="btn" onClick={onDone}>
@@ -80,7 +89,7 @@ function shown(s: Setting, value: string | number): string {
   if (typeof value === 'string') {
     return value;
   }
-  return s.name.includes('bytes') ? bytes(value) : count(value);
+  return s.name.includes('bytes') ? exactBytes(value) : count(value);
 }
 
 function SettingRow({ setting: s }: { setting: Setting }) {
@@ -253,15 +262,17 @@ function Settings({ settings, servers }: { settings: Setting[]; servers: Server[
 export function Configuration() {
   const answer = usePoll<{ configuration: Setting[] }>('/v1/configuration', 5000);
   const servers = usePoll<Server[]>('/v1/plugins of all', 15_000, loadServers);
-  const different = useMemo(
-    () => optionRows(servers.data ?? []).filter(differs).length,
-    [servers.data],
-  );
+  const different = useMemo(() => optionRows(servers.data ?? []).filter(differs), [servers.data]);
   const down = silent(servers.data ?? []);
+  const lacking = lackingText(servers.data ?? []);
   const sentence =
-    (different > 0
-      ? `${many(different, 'setting')} ${different === 1 ? 'differs' : 'differ'} between servers.`
-      : `All servers ${down ? 'that respond ' : ''}have the same settings.`) + down;
+    (different.length > 0
+      ? `${many(different.length, 'setting')} ${different.length === 1 ? 'differs' : 'differ'} between servers.${oddText(different.map((r) => r.spread))}`
+      : lacking
+        ? 'The plugins that the servers share have the same settings.'
+        : `All servers ${down ? 'that respond ' : ''}have the same settings.`) +
+    lacking +
+    down;
 
   return (
     <>

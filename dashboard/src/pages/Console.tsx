@@ -5,9 +5,11 @@
 import { signal } from '@preact/signals';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { session, type Problem } from '../api/http.ts';
+import { patiently } from '../api/patience.ts';
 import { usePoll } from '../api/poll.ts';
 import { execute, isDatabase } from '../api/redis/procedure.ts';
 import { asksOthers, executeAsking } from '../api/redis/questions.ts';
+import { executeInSteps, hasSteps } from '../api/redis/steps.ts';
 import type { Table } from '../api/types.ts';
 import { Confirm } from '../components/Confirm.tsx';
 import { Head } from '../components/Head.tsx';
@@ -49,9 +51,15 @@ async function replyTo(
   }
   const database = databases.find((t) => t.name === table)!;
   const verb = may('writer') ? 'run' : 'read';
-  const reply = await (asksOthers(words)
-    ? executeAsking(database, words, verb, databases)
-    : execute(database, words, verb));
+  const attempt = () =>
+    asksOthers(words)
+      ? executeAsking(database, words, verb, databases)
+      : execute(database, words, verb);
+  const reply = await (hasSteps(words)
+    ? executeInSteps(database, words, verb)
+    : verb === 'read'
+      ? patiently(attempt)
+      : attempt());
 
   return nameOf(words) === 'INFO' && reply instanceof Uint8Array ? textOf(reply) : reply;
 }
@@ -86,7 +94,7 @@ function run(step: Step, entry: Entry): void {
   });
 }
 
-const wiped = (step: Step) => may('writer') && !step.refusal && wipes(step.words);
+const wiped = (step: Step) => (may('writer') && !step.refusal ? wipes(step.words) : null);
 
 function Transcript() {
   const box = useRef<HTMLDivElement>(null);
@@ -154,7 +162,7 @@ function Terminal({ table, databases }: { table: Table; databases: Table[] }) {
         >
           <b>
             Delete all {wiped(waiting.asked)} in{' '}
-            {wiped(waiting.asked) === 'keys' ? waiting.asked.table : 'all your databases'}?
+            {wiped(waiting.asked)?.endsWith('keys') ? waiting.asked.table : 'all your databases'}?
           </b>{' '}
           <code>{waiting.asked.line}</code> cannot be undone.
         </Confirm>

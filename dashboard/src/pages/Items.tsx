@@ -25,7 +25,7 @@ import { Keys } from '../components/redis/Keys.tsx';
 import { NewCollection } from '../components/redis/MemberForms.tsx';
 import { Empty, Loaded } from '../components/State.tsx';
 import { isSorted } from '../lib/items/indexes.ts';
-import { criteriaOf } from '../lib/items/question.ts';
+import { criteriaOf, searchOf } from '../lib/items/question.ts';
 import { may } from '../lib/access.ts';
 import { count, many } from '../lib/format.ts';
 import { go, here, href, hrefRaw, route } from '../lib/route.ts';
@@ -44,10 +44,6 @@ interface ContentsProps {
   table: Table;
   mode: Signal<Mode>;
 }
-
-/* Identifies the search in an address, whichever page of its results is shown. */
-const searchOf = (raw: Readonly<Record<string, string>>) =>
-  [raw['table'], raw['by'], raw['match'], raw['order'], ...criteriaOf(raw)].join(' ');
 
 /* If a search finds a single item, that item opens. This happens only once per search, so that later
  * writes by others do not change what is open. */
@@ -96,8 +92,7 @@ function Contents({ table, mode }: ContentsProps) {
   const reload = () => refresh(`/v1/tables/${table.name}/`);
   const changed = () => {
     reload();
-    refresh('keys '); // too costly to repeat for the changes of others
-    scanAgain();
+    scanAgain(); // too costly to repeat for the changes of others
   };
 
   function list() {

@@ -5,6 +5,7 @@ import { callJson } from '../api/http.ts';
 import { useQuorum } from '../api/servers.ts';
 import type { Quorum } from '../api/types.ts';
 import { Act } from '../components/Act.tsx';
+import { FinishRemoval, useHalfRemoved } from '../components/cluster/FinishRemoval.tsx';
 import { Head } from '../components/Head.tsx';
 import { Health } from '../components/Icon.tsx';
 import { Loaded } from '../components/State.tsx';
@@ -84,6 +85,7 @@ function summary(q: Quorum): string {
 export function Metadata() {
   const answer = useQuorum();
   const q = answer.data;
+  const halfRemoved = useHalfRemoved();
 
   return (
     <>
@@ -115,6 +117,9 @@ export function Metadata() {
           </table>
         )}
       </Loaded>
+      {halfRemoved?.map((id) => (
+        <FinishRemoval key={id} id={id} />
+      ))}
     </>
   );
 }

@@ -3,7 +3,7 @@
  * Realistic products, users and orders, written by the dashboard's server. */
 import { useSignal } from '@preact/signals';
 import { useRef } from 'preact/hooks';
-import { callJson } from '../api/http.ts';
+import { callJson, Problem } from '../api/http.ts';
 import { refresh, usePoll } from '../api/poll.ts';
 import { findTable } from '../api/tables.ts';
 import type { MockData, Table } from '../api/types.ts';
@@ -12,7 +12,7 @@ import { Head } from '../components/Head.tsx';
 import { Icon } from '../components/Icon.tsx';
 import { Empty, Loaded, Trouble } from '../components/State.tsx';
 import { InUse } from '../components/tables/InUse.tsx';
-import { mayManage } from '../lib/access.ts';
+import { may, mayManage } from '../lib/access.ts';
 import { useAction } from '../lib/action.ts';
 import { count, moment, parseSize, span } from '../lib/format.ts';
 import { href, route, text } from '../lib/route.ts';
@@ -69,6 +69,12 @@ function Maker() {
     const table = await findTable(settings.table);
 
     asked.value = table && { table, settings };
+    if (!table && !may('operator')) {
+      throw new Problem({
+        code: 'page',
+        detail: `there is no table ${settings.table}, and creating one needs the role operator. Enter a table that exists, or ask an operator to create this one`,
+      });
+    }
     if (!table) {
       await generate(settings, false);
     }
@@ -202,7 +208,9 @@ export function MockDataPage() {
         {({ mockdata }) =>
           mockdata.length === 0 ? (
             <Empty title="No rows generated yet">
-              The table is created if it does not exist, with indexes that fit the rows.
+              {may('operator')
+                ? 'The table is created if it does not exist, with indexes that fit the rows.'
+                : 'With the role writer, you can add rows to a table that exists.'}
             </Empty>
           ) : (
             <table>

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 import { useMemo } from 'preact/hooks';
 import {
+  lackingText,
   loadServers,
+  oddText,
   pluginRows,
   serversText,
   silent,
@@ -62,6 +64,8 @@ export function Plugins() {
   const sentence =
     `${many(rows.length, 'plugin')} on ${many(answering, 'server')}` +
     (mixed > 0 ? `, ${mixed} of them in different versions.` : ', no version differences.') +
+    oddText(rows.map((r) => r.versions)) +
+    lackingText(answer.data ?? []) +
     silent(answer.data ?? []);
 
   return (

@@ -2,7 +2,7 @@
  *
  * The slow requests and the most requested keys, over all servers that store items. */
 import { useMemo } from 'preact/hooks';
-import { callJson } from '../api/http.ts';
+import { callJson, session, type Problem } from '../api/http.ts';
 import { usePoll } from '../api/poll.ts';
 import { useMap } from '../api/servers.ts';
 import { Head } from '../components/Head.tsx';
@@ -11,7 +11,7 @@ import { Empty, Loaded } from '../components/State.tsx';
 import { now } from '../lib/connection.ts';
 import { latency, listed, moment } from '../lib/format.ts';
 import { nameOf, readable, unpercent } from '../lib/items/keys.ts';
-import { HOT, hottest, isOwn, type Sampled, type Told } from '../lib/requests.ts';
+import { HOT, hottest, isEnough, isOwn, type Sampled, type Told } from '../lib/requests.ts';
 import { hrefRaw } from '../lib/route.ts';
 
 const SLOW_SHOWN = 30;
@@ -19,7 +19,14 @@ const SLOW_SHOWN = 30;
 async function load(ids: string[]): Promise<Map<string, Told>> {
   const told = await Promise.all(
     ids.map(async (id) => {
-      const answer = await callJson<Told>('GET', `/v1/nodes/${id}/requests`).catch(() => null);
+      const answer = await callJson<Told>('GET', `/v1/nodes/${id}/requests`).catch(
+        (problem: Problem) => {
+          if (problem.status === 403) {
+            throw problem; // the server does respond
+          }
+          return null;
+        },
+      );
 
       return answer && ([id, answer] as const);
     }),
@@ -43,7 +50,7 @@ function Key({ of }: { of: Sampled }) {
 function Slow({ servers }: { servers: Map<string, Told> }) {
   const list = [...servers]
     .flatMap(([server, t]) => t.slow.map((s) => ({ server, ...s })))
-    .filter((s) => !isOwn(s))
+    .filter((s) => !isOwn(s, session.value?.guest ? undefined : session.value?.name))
     .sort((a, b) => b.ms - a.ms)
     .slice(0, SLOW_SHOWN);
   const named = list.some((s) => s.caller);
@@ -88,7 +95,13 @@ function Hot({ servers }: { servers: Map<string, Told> }) {
   const list = useMemo(() => hottest([...servers.values()]), [servers]);
 
   if (list.length === 0) {
-    return <p class="quiet">No key gets more than {HOT * 100} % of the requests.</p>;
+    return (
+      <p class="quiet">
+        {isEnough([...servers.values()])
+          ? `No key gets more than ${HOT * 100} % of the requests.`
+          : 'There have been too few requests to tell whether a key is hot.'}
+      </p>
+    );
   }
   return (
     <table>

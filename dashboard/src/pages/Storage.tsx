@@ -5,9 +5,11 @@
 import { Fragment } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { useHistory } from '../api/history.ts';
+import { usePoll } from '../api/poll.ts';
 import { useMap, useNodes } from '../api/servers.ts';
-import type { Node } from '../api/types.ts';
+import type { Node, Quorum } from '../api/types.ts';
 import { Share, held } from '../components/cluster/Balance.tsx';
+import { FinishRemoval, useHalfRemoved } from '../components/cluster/FinishRemoval.tsx';
 import { Head } from '../components/Head.tsx';
 import { Health } from '../components/Icon.tsx';
 import { ServerDetail } from '../components/cluster/ServerDetail.tsx';
@@ -258,6 +260,8 @@ export function Storage() {
     );
   }, [answer.data]);
   const chosen = text(route.value, 'server');
+  const members = usePoll<Quorum>('/v1/quorum').data?.members;
+  const halfRemoved = useHalfRemoved();
 
   return (
     <>
@@ -277,7 +281,10 @@ export function Storage() {
           ) : (
             <>
               <Servers nodes={nodes} loads={loads} chosen={chosen} past={past} />
-              {chosen && !nodes.some((n) => n.id === chosen) && (
+              {halfRemoved?.map((id) => (
+                <FinishRemoval key={id} id={id} />
+              ))}
+              {chosen && members && ![...nodes, ...members].some((n) => n.id === chosen) && (
                 <Empty title={`${chosen} is not part of the cluster`}>
                   If it was removed, it no longer holds any data, and you can stop its process.
                 </Empty>

@@ -56,10 +56,10 @@ function Rows({ list }: { list: List }) {
           <DeletableRow
             key={name}
             kind="user"
-            name={name}
+            entry={{ name, role, created }}
             list="/users"
             columns={4}
-            warning="This user will be signed out everywhere."
+            warning="This user is signed out of this dashboard at once."
             fixed={!list.writable || name === session.value?.name}
           >
             <td data-l="Role">{role}</td>
@@ -108,10 +108,10 @@ export function Users() {
                 title="How to manage users"
                 text={`${kvsd()} user new NAME --role viewer --file ${shellWord(data.file)}`}
               >
-                These users are in a file outside the data directory, so you manage them on the
-                server. If other servers have a copy of the file, update those, too; with kvsctl
-                setup, change the file in its folder. A token is simpler: it signs in on all
-                servers.
+                You cannot change users here, because {data.reason}. Change <code>{data.file}</code>{' '}
+                on the server, and the same file on every other server that has a dashboard; with
+                kvsctl setup, change the file in its folder. A token, below, is simpler: it signs in
+                on all servers.
               </Command>
             )}
           </>

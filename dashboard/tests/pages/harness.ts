@@ -38,6 +38,7 @@ export interface Kvsd extends Servers {
   disk: (state: keyof typeof FAULTS) => void;
   pause: () => void; // it is silent, but has lost nothing
   resume: () => void;
+  crash: () => Promise<void>; // killed, but it keeps its data
   restart: () => Promise<void>; // killed, then started with its data, on other ports
 }
 
@@ -101,6 +102,7 @@ export async function startKvsd(
     ...addresses(await ready(child)),
     pause: () => void child.kill('SIGSTOP'),
     resume: () => void child.kill('SIGCONT'),
+    crash: () => ended(child),
     restart: async () => {
       await ended(child);
       child = run();
@@ -192,8 +194,13 @@ export interface Joined extends Servers {
   all: Kvsd[];
 }
 
-/* As in sdk/manual/cluster.md, but without TLS: each server has both roles and a dashboard. */
-export async function startJoined(ids: string[], more: string[] = []): Promise<Joined> {
+/* As in sdk/manual/cluster.md, but without TLS: each server has both roles and a dashboard.
+ * `own` has further settings by server. */
+export async function startJoined(
+  ids: string[],
+  more: string[] = [],
+  own: Record<string, string[]> = {},
+): Promise<Joined> {
   const net = `127.${random()}.${random()}`;
   const etc = mkdtempSync(join(tmpdir(), 'kvs-pages-'));
   const words = ['token', 'new', '--role', 'admin', '--file', join(etc, 'tokens')];
@@ -209,6 +216,7 @@ export async function startJoined(ids: string[], more: string[] = []): Promise<J
       'plugins.service.storage.memory_limit=64MiB',
       ...(i > 0 ? [`plugins.service.metadata.join=${all[0]!.url}`] : []),
       ...more,
+      ...(own[id] ?? []),
     ];
 
     all.push(await startKvsd(id, i > 0 ? 'join.yaml' : 'standalone.yaml', settings));

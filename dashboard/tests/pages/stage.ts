@@ -33,7 +33,14 @@ export class Stage<T extends Servers> {
       this.servers = GIVEN ? (useGiven(GIVEN) as T) : await start();
       this.browser = await startBrowser();
     });
-    afterEach(() => closePages(this.browser));
+    afterEach(async ({ task }) => {
+      const pages = this.browser.contexts().flatMap((context) => context.pages());
+
+      for (const page of task.result?.state === 'fail' ? pages : []) {
+        console.log(`${page.url()} shows:\n${await page.locator('main').allInnerTexts()}`);
+      }
+      await closePages(this.browser);
+    });
     afterAll(async () => {
       await this.browser?.close();
       await this.servers?.kill();

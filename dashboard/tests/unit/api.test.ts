@@ -386,7 +386,7 @@ test('a backup counts the items it contains, not those that have expired since',
   const file = await backUp({ name: 'notes', partitions: 1 } as Table);
 
   expect(asked.map(([path]) => path.split('?')[1])).toEqual([
-    'partition=0',
+    'partition=0&of=1',
     'partition=0&cursor=a',
     'partition=0&cursor=b',
   ]);

@@ -7,6 +7,7 @@ import type { Word } from '../../lib/redis/resp.ts';
 import { slotOf } from '../../lib/redis/slots.ts';
 import { Problem } from '../http.ts';
 import type { ItemName } from '../items.ts';
+import { refresh } from '../poll.ts';
 import type { Table } from '../types.ts';
 import { execute, orThrow, redisKey } from './procedure.ts';
 
@@ -20,6 +21,12 @@ const REPLACE_FIELD = `local at = redis.pcall('HPEXPIRETIME', KEYS[1], 'FIELDS',
 ${CHECKED}
 if at > 0 then redis.call('HPEXPIREAT', KEYS[1], at, 'FIELDS', 1, ARGV[2]) end return 1`;
 const REMOVE = `${CHECKED} return redis.call('LREM', KEYS[1], 1, ARGV[6])`;
+/* ARGV: a command that reads a member, its name and the expected reply; then one that removes it. */
+const REMOVE_NAMED = `if redis.call(ARGV[1], KEYS[1], ARGV[2]) ~= ARGV[3] then return 0 end
+return redis.call(ARGV[4], KEYS[1], ARGV[2])`;
+/* ARGV: a command that adds a member, and its arguments after the key. */
+const CREATE = `if redis.call('EXISTS', KEYS[1]) == 1 then return 0 end
+redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2)) return 1`;
 
 /* `member` is Row.raw, or for `add` what was typed into `fields`. A reply of 0 is a conflict. */
 type Command = (key: Word, member: Word[]) => Word[];
@@ -46,7 +53,7 @@ export const EDITORS: Record<string, Editor> = {
   hash: {
     fields: ['Field', 'Value'],
     add: plain('HSETNX')(0),
-    remove: plain('HDEL')(0, 1),
+    remove: (key, [name, old]) => ['EVAL', REMOVE_NAMED, '1', key, 'HGET', name!, old!, 'HDEL'],
     change: { label: 'Value', at: 1, to: replace('HGET', 'HSET', REPLACE_FIELD) },
   },
   list: {
@@ -60,7 +67,7 @@ export const EDITORS: Record<string, Editor> = {
   'sorted set': {
     fields: ['Score', 'Member'],
     add: plain('ZADD', 'NX')(0),
-    remove: plain('ZREM')(1),
+    remove: (key, [old, name]) => ['EVAL', REMOVE_NAMED, '1', key, 'ZSCORE', name!, old!, 'ZREM'],
     change: {
       label: 'Score',
       at: 0,
@@ -83,6 +90,15 @@ export const EDITORS: Record<string, Editor> = {
   stream: { fields: ['Field', 'Value'], add: plain('XADD', '*')(0), remove: plain('XDEL')(0, 1) },
 };
 
+/* Like `add`, but only if the key does not exist. */
+export const creating =
+  (add: Command): Command =>
+  (key, member) => {
+    const [name, , ...rest] = add(key, member);
+
+    return ['EVAL', CREATE, '1', key, name!, ...rest];
+  };
+
 export async function edit(
   table: Table,
   name: ItemName,
@@ -93,6 +109,7 @@ export async function edit(
   const words = command(redisKey(name), member);
 
   if (orThrow(await execute(table, words, 'run', name.partitionKey)) === 0n) {
+    refresh(`/v1/tables/${table.name}/`); // shows what has changed
     throw new Problem({ status: 409, code: 'conflict', detail: conflict });
   }
 }
@@ -111,7 +128,7 @@ export async function rename(table: Table, name: ItemName, to: Uint8Array): Prom
 export async function expire(table: Table, name: ItemName, text: string): Promise<void> {
   const ms = parseDuration(text);
 
-  if (text === '') {
+  if (text === '' || text === 'never') {
     orThrow(await execute(table, ['PERSIST', redisKey(name)], 'run', name.partitionKey));
   } else if (ms) {
     await edit(table, name, plain('PEXPIRE')(0), [String(ms)], 'the key no longer exists');

@@ -5,6 +5,7 @@ import { compareNames, toBase64, unpercent } from '../../lib/items/keys.ts';
 import { textOf, type Reply } from '../../lib/redis/resp.ts';
 import type { Source } from '../../lib/redis/tree.ts';
 import { itemName, loadPage } from '../items.ts';
+import { patiently } from '../patience.ts';
 import type { Table } from '../types.ts';
 import { execute, nameOfKey, orThrow, readEach } from './procedure.ts';
 import { measure, type SizedItem, type SizedPage } from './sizes.ts';
@@ -18,20 +19,22 @@ const KEYS_END = '%FF%02'; // the items from here on are parts
 export interface Matches {
   keys: string[]; // in order
   isAll: boolean;
+  at: number; // when the search began
 }
 
 export async function loadMatches(table: Table, pattern: string): Promise<Matches> {
   const found = new Set<string>(); // a scan may repeat keys
+  const at = Date.now();
   let [cursor, scans] = ['0', 0];
 
   do {
     const words = ['SCAN', cursor, 'MATCH', unpercent(pattern), 'COUNT', String(SCAN_COUNT)];
-    const [next, keys] = orThrow(await execute(table, words, 'read')) as Reply[];
+    const [next, keys] = orThrow(await patiently(() => execute(table, words, 'read'))) as Reply[];
 
     (keys as Uint8Array[]).forEach((key) => found.add(nameOfKey(key)));
     cursor = textOf(next as Uint8Array);
   } while (cursor !== '0' && found.size < MATCHES_MAX && ++scans < SCANS_MAX);
-  return { keys: [...found].sort(compareNames), isAll: cursor === '0' };
+  return { keys: [...found].sort(compareNames), isAll: cursor === '0', at };
 }
 
 /* Items without values. Keys that are gone are left out. */

@@ -7,6 +7,7 @@ import { percent } from '../../lib/items/keys.ts';
 import { commandOf, repliesOf, type Reply, type Word } from '../../lib/redis/resp.ts';
 import { routed } from '../../lib/redis/routing.ts';
 import { partitionOf } from '../../lib/redis/slots.ts';
+import { callOnce } from '../patience.ts';
 import { usePoll } from '../poll.ts';
 import type { Item, Table } from '../types.ts';
 
@@ -64,11 +65,19 @@ export function pathOf(table: Table, verb: Verb, partition: number, partitionKey
 export const readPath = (table: Table, name: ItemName): string =>
   pathOf(table, 'read', partitionOf(redisKey(name), countOf(table)), name.partitionKey);
 
-async function post(path: string, body: BodyInit): Promise<Reply[]> {
-  const answer = await call('POST', path, { body });
+/* Calls the procedure, and returns its output. */
+export async function send(
+  path: string,
+  verb: Verb,
+  body: BodyInit,
+): Promise<Uint8Array<ArrayBuffer>> {
+  const answer = await (verb === 'run' ? callOnce : call)('POST', path, { body });
 
-  return repliesOf(new Uint8Array(await answer.arrayBuffer()));
+  return new Uint8Array(await answer.arrayBuffer());
 }
+
+const post = async (path: string, verb: Verb, body: BodyInit) =>
+  repliesOf(await send(path, verb, body));
 
 export function orThrow(reply: Reply): Reply {
   if (reply instanceof Error) {
@@ -92,7 +101,7 @@ export async function readEach(
   await Promise.all(
     [...new Set(asked.map((a) => a.path))].map(async (path) => {
       const group = asked.filter((a) => a.path === path);
-      const replies = await post(path, group.flatMap((a) => a.lines).join('\n'));
+      const replies = await post(path, 'read', group.flatMap((a) => a.lines).join('\n'));
 
       group.forEach((a) => (a.replies = replies.splice(0, a.lines.length).map(orThrow)));
     }),
@@ -109,7 +118,9 @@ export async function execute(
 ): Promise<Reply> {
   const { parts, join } = routed(words, countOf(table));
   const answers = await Promise.all(
-    parts.map((p) => post(pathOf(table, verb, p.partition, partitionKey), commandOf(p.words))),
+    parts.map((p) =>
+      post(pathOf(table, verb, p.partition, partitionKey), verb, commandOf(p.words)),
+    ),
   );
   const replies = answers.map(([reply]) => reply ?? null);
 

@@ -14,9 +14,9 @@ import {
 } from '../../lib/redis/frames.ts';
 import { bytesOf, commandOf, repliesOf, type Reply, type Word } from '../../lib/redis/resp.ts';
 import { routed } from '../../lib/redis/routing.ts';
-import { call, Problem } from '../http.ts';
+import { Problem } from '../http.ts';
 import type { Table } from '../types.ts';
-import { databaseOf, countOf, pathOf, type Verb } from './procedure.ts';
+import { databaseOf, countOf, pathOf, send, type Verb } from './procedure.ts';
 
 const ASKING = /^(INFO|CONFIG|SCRIPT|FUNCTION|(EVALSHA|FCALL)(_RO)?)$/;
 const ROUNDS_MAX = 8;
@@ -30,11 +30,8 @@ interface Place {
 
 export const asksOthers = (words: Word[]) => ASKING.test(nameOf(words));
 
-async function send({ table, partition }: Place, verb: Verb, body: BodyInit) {
-  const answer = await call('POST', pathOf(table, verb, partition, ''), { body });
-
-  return outputOf(new Uint8Array(await answer.arrayBuffer()));
-}
+const sendTo = async ({ table, partition }: Place, verb: Verb, body: BodyInit) =>
+  outputOf(await send(pathOf(table, verb, partition, ''), verb, body));
 
 /* Those of its own database come first. A database with several partitions needs slots. */
 function audienceOf(audience: number, asker: Place, databases: Table[]): Place[] {
@@ -61,7 +58,7 @@ async function hear(place: Place, { audience, command }: Question, verb: Verb): 
   const database = databaseOf(place.table);
 
   try {
-    const { replies } = await send(
+    const { replies } = await sendTo(
       place,
       isOrder ? verb : 'read',
       frameOf(FRAME.pipeline, command),
@@ -96,7 +93,7 @@ async function run(kind: number, place: Place, words: Word[], verb: Verb, databa
   const asker = { database: databaseOf(place.table), answers: [] as Uint8Array[] };
 
   for (let round = 0; round < ROUNDS_MAX; round++) {
-    const { replies, questions } = await send(place, verb, frameOf(kind, command, asker));
+    const { replies, questions } = await sendTo(place, verb, frameOf(kind, command, asker));
 
     if (replies.length > 0) {
       return repliesOf(replies)[0] ?? null;

@@ -9,6 +9,7 @@ import { now } from '../../lib/connection.ts';
 import { bytes, count, listed, many, span, stopped } from '../../lib/format.ts';
 import { href } from '../../lib/route.ts';
 import { Act } from '../Act.tsx';
+import { StillLeads } from './StillLeads.tsx';
 
 const countsPercent = (job: Job) => job.kind === 'split' || job.kind === 'restore';
 
@@ -103,6 +104,10 @@ export function JobProgress({ job }: { job: Job }) {
   if (job.failure) {
     return <span class="bad">Failed: {stopped(job.failure)}</span>;
   }
+  /* Earlier releases did not record how far a job had come, and a cancelled copy is deleted. */
+  if (job.state !== 'running' && job.state !== 'done' && (left === 0 || countsPercent(job))) {
+    return <>Ended before it was complete</>;
+  }
   return (
     <>
       {countsPercent(job)
@@ -111,6 +116,7 @@ export function JobProgress({ job }: { job: Job }) {
           ? `There was no ${unit} to move`
           : `${count(total - left)} of ${many(total, unit)} moved`}
       {job.state === 'running' && <Running job={job} />}
+      {job.kind === 'drain' && job.state === 'done' && <StillLeads id={job.node} />}
     </>
   );
 }

@@ -12,12 +12,13 @@ import { Icon } from '../Icon.tsx';
 const SHOWN = 3;
 const DAY = 86_400_000;
 
-const When = ({ names, text, from, to }: Cause) => (
+const When = ({ names, text, from, to, beganEarlier }: Cause) => (
   <p>
     <b>
       {names} {text}
     </b>{' '}
-    for {span(to - from).replace(' ', '\u00a0')}, {period(from, to, now.value)}.
+    for {beganEarlier && 'at least '}
+    {span(to - from).replace(' ', '\u00a0')}, {period(from, to, now.value)}.
   </p>
 );
 

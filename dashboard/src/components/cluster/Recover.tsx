@@ -4,10 +4,12 @@
 import { useSignal } from '@preact/signals';
 import { useState } from 'preact/hooks';
 import { callJson } from '../../api/http.ts';
+import type { Partitions } from '../../api/partitions.ts';
 import { refresh } from '../../api/poll.ts';
 import { useMap } from '../../api/servers.ts';
 import type { Node, ReplicaStatus } from '../../api/types.ts';
 import { may } from '../../lib/access.ts';
+import { useAsSeen, useFirst } from '../../lib/asSeen.ts';
 import type { Partition } from '../../lib/cluster/map.ts';
 import { count, listed } from '../../lib/format.ts';
 import { Confirm } from '../Confirm.tsx';
@@ -24,6 +26,8 @@ const NOTES = { active: '', draining: ', draining', fenced: ', down', removed: '
 
 function Move({ p, nodes, onDone }: { p: Partition; nodes: Node[]; onDone: () => void }) {
   const [chosen, setChosen] = useState(p.replicas);
+  const seen = useFirst(p.replicas);
+  const asSeen = useAsSeen();
   const twice = new Set(chosen).size < chosen.length;
   const same = chosen.join() === p.replicas.join();
 
@@ -33,6 +37,13 @@ function Move({ p, nodes, onDone }: { p: Partition; nodes: Node[]; onDone: () =>
       barred={twice || same}
       close="Cancel"
       onAct={async () => {
+        const { partitions } = await callJson<Partitions>(
+          'GET',
+          `/v1/tables/${p.table}/partitions`,
+        );
+        const facts = (ids: string[] = []) => ({ 'The list of replicas': ids.join(', ') });
+
+        asSeen(facts(seen), facts(partitions.find(({ id }) => id === p.index)?.replicas));
         await callJson('POST', path(p, 'reassign'), { json: { replicas: chosen } });
         refresh('/v1/');
         onDone();

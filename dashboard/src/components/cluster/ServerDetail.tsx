@@ -17,6 +17,7 @@ import { Act } from '../Act.tsx';
 import { Charts, type Figures } from '../charts/Charts.tsx';
 import { Confirm } from '../Confirm.tsx';
 import { CancelJob, JobProgress } from './Jobs.tsx';
+import { StillLeads } from './StillLeads.tsx';
 import { incidentsOf } from '../../lib/cluster/outages.ts';
 import { marksOf } from '../charts/marks.ts';
 import { resourcesOf } from '../charts/resources.ts';
@@ -135,6 +136,7 @@ export function ServerDetail({ node }: { node: Node }) {
     (j) => j.node === node.id && j.state === 'running',
   );
   const map = useMap().data;
+  const isMember = map?.members.some((m) => m.id === node.id) ?? false;
   const past = useHistory(undefined, node.id).data;
   const outages = useOutages(map, past);
   const marks = useMemo(() => marksOf(incidentsOf(outages)), [outages]);
@@ -155,9 +157,7 @@ export function ServerDetail({ node }: { node: Node }) {
           onRemove={() => (removing.value = true)}
         />
       </div>
-      {node.state === 'fenced' && !removing.value && (
-        <Lost id={node.id} isMember={map?.members.some((m) => m.id === node.id) ?? false} />
-      )}
+      {node.state === 'fenced' && !removing.value && <Lost id={node.id} isMember={isMember} />}
       {removing.value && (
         <Confirm
           name={node.id}
@@ -170,10 +170,13 @@ export function ServerDetail({ node }: { node: Node }) {
             refresh('/v1/');
           }}
         >
-          <b>Remove {node.id}?</b> Its replicas are moved to other servers first, then it leaves the
-          cluster.
+          <b>Remove {node.id}?</b> Its replicas are moved to other servers first
+          {isMember
+            ? '. It is also a metadata server, so this page then offers a last step.'
+            : ', then it leaves the cluster.'}
         </Confirm>
       )}
+      <StillLeads id={node.id} />
       {running.map((j) => (
         <JobLine key={j.id} job={j} />
       ))}

@@ -4,7 +4,7 @@
 import { useSignal } from '@preact/signals';
 import { useRef } from 'preact/hooks';
 import { operationsOf } from '../../api/batch.ts';
-import { callJson } from '../../api/http.ts';
+import { runBatch, type Result as Status } from '../../api/patience.ts';
 import { refresh } from '../../api/poll.ts';
 import { itemBytes, itemText } from '../../api/items.ts';
 import { scanAgain } from '../../api/scan.ts';
@@ -24,12 +24,10 @@ const EXAMPLE = `{"op":"put","key":"a","value":"1","content_type":"text/plain"}
 const GETS = `{"op":"get","key":"a"}
 {"op":"get","key":"b","select":"$.title"}`;
 
-interface Result {
-  status: number;
+interface Result extends Status {
   version?: string;
   item?: Item; // of a get
   json?: unknown; // what a patch has selected
-  problem?: { detail?: string };
 }
 
 const VALUE_SHOWN = 2000;
@@ -90,14 +88,9 @@ export function Batch({ table, onDone }: { table: Table; onDone: () => void }) {
 
   async function run(): Promise<void> {
     results.value = [];
-    results.value = await callJson<Result[]>(
-      'POST',
+    results.value = await runBatch<Result>(
       `/v1/tables/${table.name}/${writes ? 'batch' : 'batch/read'}?atomic=${atomic.value}`,
-      {
-        body: operationsOf(text.value),
-        headers: { 'Content-Type': 'application/json' },
-        exact: true,
-      },
+      operationsOf(text.value),
     );
     refresh(`/v1/tables/${table.name}/`);
     scanAgain();

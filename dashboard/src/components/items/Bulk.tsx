@@ -2,8 +2,15 @@
  *
  * Exports or deletes all items that the current query finds. */
 import { useSignal } from '@preact/signals';
-import { useEffect } from 'preact/hooks';
-import { deleteAll, deletionsOf, exportItems, ITEMS_MAX, type Format } from '../../api/bulk.ts';
+import { useEffect, useRef } from 'preact/hooks';
+import {
+  deleteAll,
+  deletionsOf,
+  exportItems,
+  ITEMS_MAX,
+  type Format,
+  type Tally,
+} from '../../api/bulk.ts';
 import { refresh } from '../../api/poll.ts';
 import { scanAgain } from '../../api/scan.ts';
 import type { Table } from '../../api/types.ts';
@@ -70,11 +77,20 @@ export function ExportForm({ table, onDone }: Props) {
   );
 }
 
+function tallyText({ deleted, gone, changed }: Tally): string {
+  const some = (n: number, fate: string) =>
+    n > 0 ? ` ${manyFirst(n, 'item')} ${verb(n, 'was', 'were')} ${fate}.` : '';
+
+  return `${many(deleted, 'item')} deleted.${some(gone, 'already gone')}${some(changed, 'changed in the meantime and not deleted')}`;
+}
+
 /* Counts the items first, because the user confirms by typing that number. */
 export function DeleteForm({ table, onDone }: Props) {
   const found = useSignal<Awaited<ReturnType<typeof deletionsOf>> | null>(null);
   const told = useSignal('');
   const counting = useAction();
+  const tally = useRef<Tally>(null);
+  const soFarText = useSignal(''); // after an interruption
   const soFar = useSignal(0);
   const n = found.value?.deletions.length ?? 0;
   const whole = found.value?.whole;
@@ -118,19 +134,20 @@ export function DeleteForm({ table, onDone }: Props) {
   }
   return (
     <Confirm
-      name={String(n)}
+      name={count(n)}
       act={`Delete ${many(n, 'item')}`}
       keep="Keep"
       onKeep={onDone}
       onAct={async () => {
-        const deleted = await deleteAll(table.name, found.value!.deletions);
-
-        refresh(`/v1/tables/${table.name}/`);
-        scanAgain();
-        told.value =
-          deleted === n
-            ? `${many(n, 'item')} deleted.`
-            : `${many(deleted, 'item')} deleted. ${manyFirst(n - deleted, 'item')} ${verb(n - deleted, 'was', 'were')} changed in the meantime and not deleted.`;
+        tally.current ??= { deleted: 0, gone: 0, changed: 0, open: [...found.value!.deletions] };
+        try {
+          await deleteAll(table.name, tally.current);
+          told.value = tallyText(tally.current);
+        } finally {
+          soFarText.value = tallyText(tally.current);
+          refresh(`/v1/tables/${table.name}/`);
+          scanAgain();
+        }
       }}
     >
       <b>
@@ -139,6 +156,7 @@ export function DeleteForm({ table, onDone }: Props) {
       This cannot be undone.
       <Filter />
       {!whole && ' More items match; they are not deleted.'}
+      {soFarText.value && ` So far: ${soFarText.value} Confirm again to continue.`}
     </Confirm>
   );
 }

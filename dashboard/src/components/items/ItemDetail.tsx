@@ -6,7 +6,6 @@ import { useEffect } from 'preact/hooks';
 import { curlOfCollection, isHead, isPart, kindOf } from '../../api/redis/collections.ts';
 import {
   curlTo,
-  deleteItem,
   itemBytes,
   itemPath,
   itemText,
@@ -16,9 +15,15 @@ import {
   type ItemName,
 } from '../../api/items.ts';
 import { isDatabase, isDigest } from '../../api/redis/procedure.ts';
+import {
+  curlOfLongString,
+  isLongString,
+  readLongString,
+  useLongString,
+} from '../../api/redis/strings.ts';
 import { usePoll } from '../../api/poll.ts';
 import { useNodes } from '../../api/servers.ts';
-import type { Table } from '../../api/types.ts';
+import type { Item, Table } from '../../api/types.ts';
 import { may } from '../../lib/access.ts';
 import { now } from '../../lib/connection.ts';
 import { bytes, count, span } from '../../lib/format.ts';
@@ -26,14 +31,15 @@ import { parseJson } from '../../lib/items/json.ts';
 import { hexRows, readable } from '../../lib/items/keys.ts';
 import { href } from '../../lib/route.ts';
 import { save } from '../../lib/save.ts';
-import { Confirm } from '../Confirm.tsx';
+import { Act } from '../Act.tsx';
 import { Copy } from '../Copy.tsx';
 import { Icon } from '../Icon.tsx';
+import { DeleteItem } from './DeleteItem.tsx';
 import { ItemForm } from './ItemForm.tsx';
 import { PatchForm } from './PatchForm.tsx';
 import { ExpireKey, RenameKey } from '../redis/KeyForms.tsx';
 import { Members } from '../redis/Members.tsx';
-import { Failed, Loading } from '../State.tsx';
+import { Failed, Loaded, Loading } from '../State.tsx';
 import { Tree } from './Tree.tsx';
 
 const TEXT_SHOWN = 100_000;
@@ -64,6 +70,7 @@ function Facts({ table, found }: { table: Table; found: Found }) {
   const { item, partition } = found;
   const type = item.content_type === 'application/json' ? 'JSON' : (item.content_type ?? 'bytes');
   const kind = kindOf(item);
+  const size = useLongString(table, item).data?.size;
 
   return (
     <dl class="facts">
@@ -91,7 +98,13 @@ function Facts({ table, found }: { table: Table; found: Found }) {
       )}
       <div>
         <dt>Value</dt>
-        <dd>{kind ? `Redis ${kind.name}` : `${type}, ${bytes(itemBytes(item).length)}`}</dd>
+        <dd>
+          {kind
+            ? `Redis ${kind.name}`
+            : isLongString(item)
+              ? `Redis string, ${size === undefined ? '…' : bytes(size)}`
+              : `${type}, ${bytes(itemBytes(item).length)}`}
+        </dd>
       </div>
     </dl>
   );
@@ -130,6 +143,24 @@ function Value({ table, found }: { table: Table; found: Found }) {
       {hexRows(value, HEX_ROWS).join('\n')}
       {value.length > HEX_ROWS * 16 && `\n… ${bytes(value.length - HEX_ROWS * 16)} more`}
     </pre>
+  );
+}
+
+/* Only the beginning of a string in pieces is loaded. */
+function LongValue({ table, item }: { table: Table; item: Item }) {
+  return (
+    <Loaded answer={useLongString(table, item)}>
+      {({ text, start, size }) => {
+        const shown = text === null ? Math.min(start.length, HEX_ROWS * 16) : start.length;
+
+        return (
+          <pre class="value" tabIndex={0}>
+            {text ?? hexRows(start, HEX_ROWS).join('\n')}
+            {size > shown && `\n… ${bytes(size - shown)} more`}
+          </pre>
+        );
+      }}
+    </Loaded>
   );
 }
 
@@ -179,13 +210,23 @@ export function ItemDetail({ table, name, onChange }: Props) {
   const kind = kindOf(found.item);
   const mayChange = may('writer') && !isPart(found.item); // a key changes as a whole
   const isKey = mayChange && isDatabase(table) && !isDigest(name);
-  const isDocument = !kind && !isDigest(name) && documentOf(found) !== undefined;
+  const isLong = isLongString(found.item);
+  const isDocument = !isHead(found.item) && !isDigest(name) && documentOf(found) !== undefined;
   const close = () => (mode.value = '');
+  const contents = kind ? (
+    <Members table={table} name={name} kind={kind} onChange={onChange} />
+  ) : isLong ? (
+    <LongValue table={table} item={found.item} />
+  ) : (
+    <Value table={table} found={found} />
+  );
   const curl = !endpoint
     ? ''
     : kind
       ? curlOfCollection(endpoint, table, name, kind)
-      : curlTo(endpoint, itemPath(table.name, name));
+      : isLong
+        ? curlOfLongString(endpoint, table, name)
+        : curlTo(endpoint, itemPath(table.name, name));
 
   return (
     <>
@@ -194,18 +235,9 @@ export function ItemDetail({ table, name, onChange }: Props) {
       </h2>
       <Facts table={table} found={found} />
       {mode.value === 'delete' && (
-        <Confirm
-          name=""
-          act="Delete"
-          keep="Keep"
-          onKeep={close}
-          onAct={async () => {
-            await deleteItem(table.name, name, found.item.version);
-            onChange();
-          }}
-        >
-          <b>Delete {label}?</b> This cannot be undone.
-        </Confirm>
+        <DeleteItem table={table} found={found} onClose={close} onChange={onChange}>
+          {contents}
+        </DeleteItem>
       )}
       {mode.value === 'patch' && (
         <>
@@ -244,15 +276,19 @@ export function ItemDetail({ table, name, onChange }: Props) {
               </>
             )}
             {curl && <Copy text={curl} label="Copy as curl" />}
-            {!kind && (
-              <button
-                class="btn"
-                onClick={() =>
-                  save(new Blob([itemBytes(found.item).slice()]), label.replace(/[^\w.-]+/g, '_'))
+            {(isLong || !isHead(found.item)) && (
+              <Act
+                onAct={async () =>
+                  save(
+                    isLong
+                      ? await readLongString(table, name)
+                      : new Blob([itemBytes(found.item).slice()]),
+                    label.replace(/[^\w.-]+/g, '_'),
+                  )
                 }
               >
                 Download
-              </button>
+              </Act>
             )}
             {mayChange && (
               <button class="btn danger" onClick={() => (mode.value = 'delete')}>
@@ -261,11 +297,7 @@ export function ItemDetail({ table, name, onChange }: Props) {
               </button>
             )}
           </div>
-          {kind ? (
-            <Members table={table} name={name} kind={kind} onChange={onChange} />
-          ) : (
-            <Value table={table} found={found} />
-          )}
+          {contents}
           {curl && <pre>{curl}</pre>}
         </>
       )}

@@ -4,11 +4,21 @@
  * not been changed in the meantime. */
 import { useSignal } from '@preact/signals';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { itemBytes, itemName, itemText, putItem, typeOf, type ItemName } from '../../api/items.ts';
+import {
+  itemBytes,
+  itemName,
+  itemText,
+  putItem,
+  typeOf,
+  type ItemName,
+  type Put,
+} from '../../api/items.ts';
 import { Problem } from '../../api/http.ts';
 import type { Item, Table } from '../../api/types.ts';
 import { useAction } from '../../lib/action.ts';
+import { useFirst } from '../../lib/asSeen.ts';
 import { useDraft } from '../../lib/draft.ts';
+import { apiDuration } from '../../lib/fields.ts';
 import { compact, faultOf, placeOf, pretty } from '../../lib/items/json.ts';
 import { decode, percent, typed } from '../../lib/items/keys.ts';
 import { breaksOf, CR_MARK, fromField, toField, type Breaks } from '../../lib/items/lines.ts';
@@ -41,8 +51,7 @@ function fromHex(text: string): Uint8Array {
   return Uint8Array.from(digits.match(/../g) ?? [], (d) => parseInt(d, 16));
 }
 
-/* The remaining time until the item expires. The form sends it back, so that editing an item does
- * not extend its life. */
+/* The remaining time until the item expires. */
 function lifeOf(item: Item | undefined): string {
   if (!item) {
     return '';
@@ -67,7 +76,7 @@ function editableText(item: Item | undefined): string | null {
 }
 
 export function ItemForm({ table, item: present, onDone }: Props) {
-  const [item] = useState(present); // as it was when the form opened; others may change it
+  const item = useFirst(present);
   const known = item && itemName(item);
   const form = useRef<HTMLFormElement>(null);
   const area = useRef<HTMLTextAreaElement>(null);
@@ -77,20 +86,20 @@ export function ItemForm({ table, item: present, onDone }: Props) {
   const [shown] = useState(() =>
     text === null ? hexOf(itemBytes(item!)) : toField(pretty(text), breaksOf(text)!),
   );
-  const breaks = useSignal(draft.of('breaks', breaksOf(text ?? '')!) as Breaks);
+  const breaks = useSignal(draft.whole('breaks', breaksOf(text ?? '')!) as Breaks);
   const as = useSignal<'text' | 'hex'>(
-    draft.of('as', text === null ? 'hex' : 'text') as 'text' | 'hex',
+    draft.whole('as', text === null ? 'hex' : 'text') as 'text' | 'hex',
   );
   const file = useSignal<File | null>(null); // if set, its bytes replace the typed value
   const fault = useSignal<string | null>(null); // where the value stops being JSON
   const action = useAction();
   const byHand = table.indexes.filter((i) => !i.path);
-  const version = draft.of('version', item?.version);
+  const version = draft.whole('version', item?.version);
   const taken = action.error?.code === 'precondition_failed';
 
   useLayoutEffect(() => {
     /* The text is set here, because as a child of the field it would be a part of the label. */
-    area.current!.value = draft.of('value', shown);
+    area.current!.value = draft.whole('value', shown);
   }, []);
   const field = (name: string) => String(new FormData(form.current!).get(name) ?? '');
   const nameNow = (): ItemName =>
@@ -121,6 +130,15 @@ export function ItemForm({ table, item: present, onDone }: Props) {
     return linesOf(before.join('\n')).join('\n') === now.join('\n') ? before.map(String) : now;
   }
 
+  /* Unless the user has changed the field, the item expires when it would have anyway. */
+  function expiry(): Pick<Put, 'ttl' | 'expiresAt'> {
+    const kept = draft.isChanged('ttl') ? undefined : (present ?? item);
+
+    return kept
+      ? { ttl: 'none', expiresAt: kept.expires_at ?? undefined }
+      : { ttl: apiDuration(field('ttl').trim()) };
+  }
+
   async function save(asText: boolean): Promise<void> {
     const typedValue = area.current!.value;
     const isIndented = text !== null && pretty(text) !== text;
@@ -140,7 +158,7 @@ export function ItemForm({ table, item: present, onDone }: Props) {
           ? fromHex(typedValue)
           : new TextEncoder().encode(written),
       contentType: asText ? 'text/plain' : field('type') || (file.value?.type ?? ''),
-      ttl: field('ttl'),
+      ...expiry(),
       version: field('same') ? version : '',
       create: !item,
       indexes: Object.fromEntries(byHand.map((i) => [i.name, indexValues(i.name)])),
@@ -207,7 +225,7 @@ export function ItemForm({ table, item: present, onDone }: Props) {
               required
               spellcheck={false}
               autocomplete="off"
-              defaultValue={draft.of('key')}
+              defaultValue={draft.whole('key')}
             />
           </label>
           <label>
@@ -218,7 +236,7 @@ export function ItemForm({ table, item: present, onDone }: Props) {
               placeholder="same as the key"
               spellcheck={false}
               autocomplete="off"
-              defaultValue={draft.of('partition_key')}
+              defaultValue={draft.whole('partition_key')}
             />
           </label>
         </div>
@@ -281,7 +299,7 @@ export function ItemForm({ table, item: present, onDone }: Props) {
           <span>Content type</span>
           <input
             name="type"
-            defaultValue={draft.of('type', type)}
+            defaultValue={draft.whole('type', type)}
             placeholder="detected from the value"
           />
         </label>
@@ -292,13 +310,16 @@ export function ItemForm({ table, item: present, onDone }: Props) {
           <textarea
             name={`index-${i.name}`}
             rows={2}
-            defaultValue={draft.of(`index-${i.name}`, (item?.indexes?.[i.name] ?? []).join('\n'))}
+            defaultValue={draft.whole(
+              `index-${i.name}`,
+              (item?.indexes?.[i.name] ?? []).join('\n'),
+            )}
           />
         </label>
       ))}
       {item && (
         <label>
-          <input type="checkbox" name="same" defaultChecked={draft.of('same', 'on') !== ''} />
+          <input type="checkbox" name="same" defaultChecked={draft.whole('same', 'on') !== ''} />
           Only if the version is still {version}
           <input type="hidden" name="version" value={version} />
           {present?.version !== version && (

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * A page of items, or why there is none. */
-import { useRef } from 'preact/hooks';
-import { itemName, turned, type ItemName } from '../../api/items.ts';
+import { itemName, sameName, turned, type ItemName } from '../../api/items.ts';
 import type { Answer } from '../../api/poll.ts';
 import { isPart, withoutParts } from '../../api/redis/collections.ts';
 import type { SizedPage } from '../../api/redis/sizes.ts';
@@ -11,12 +10,11 @@ import { mayManage } from '../../lib/access.ts';
 import { many } from '../../lib/format.ts';
 import { readable, unpercent } from '../../lib/items/keys.ts';
 import { isCompound } from '../../lib/items/members.ts';
+import { searchOf } from '../../lib/items/question.ts';
 import { go, href, hrefRaw, route } from '../../lib/route.ts';
 import { moveBetweenRows } from '../../lib/rows.ts';
 import { Empty, Loaded } from '../State.tsx';
 import { ItemRow, ItemsHead } from './ItemRow.tsx';
-
-const sameName = (a: ItemName, b: ItemName) => a.key === b.key && a.partitionKey === b.partitionKey;
 
 interface ListProps {
   page: SizedPage;
@@ -142,19 +140,24 @@ function None({ table }: { table: Table }) {
   );
 }
 
+/* The cursors of the previous pages. They outlast the list, which a search replaces while it runs. */
+let trail = { search: '', before: [] as string[] };
+
 export function ItemList({ table, answer }: { table: Table; answer: Answer<SizedPage> }) {
   const { raw } = route.value;
   const chosen = { key: raw['key'] ?? '', partitionKey: raw['pkey'] ?? '' };
-  const before = useRef<string[]>([]);
   const index = table.indexes.find((i) => i.name === raw['by']);
   const by = index && !isCompound(index) ? index.name : ''; // items omit compound indexes
 
-  before.current = turned(before.current, raw['cursor'] ?? '');
+  trail = {
+    search: searchOf(raw),
+    before: turned(trail.search === searchOf(raw) ? trail.before : [], raw['cursor'] ?? ''),
+  };
   return (
     <Loaded answer={answer}>
       {(page) =>
         page.items.length > 0 || page.next ? (
-          <List page={page} by={by} chosen={chosen} before={before.current} />
+          <List page={page} by={by} chosen={chosen} before={trail.before} />
         ) : (
           <None table={table} />
         )

@@ -2,8 +2,9 @@
  *
  * An item in a list or in the tree of keys, and the head above such rows. */
 import { itemBytes, itemName, itemText } from '../../api/items.ts';
-import { kindOf } from '../../api/redis/collections.ts';
+import { isHead, kindOf } from '../../api/redis/collections.ts';
 import type { SizedItem } from '../../api/redis/sizes.ts';
+import { isLongString } from '../../api/redis/strings.ts';
 import { now } from '../../lib/connection.ts';
 import { bytes, many, span } from '../../lib/format.ts';
 import { preview, stringifyExact } from '../../lib/items/json.ts';
@@ -75,8 +76,10 @@ export function ItemRow({ item, sized, by, within, chosen, stop }: RowProps) {
           </span>
           <span class="num">{item.memory !== undefined && bytes(item.memory)}</span>
         </>
-      ) : kind ? (
-        <span class="faint">{kind.name}</span>
+      ) : isHead(item) ? (
+        <span class="faint">
+          {kind?.name ?? (isLongString(item) ? 'string' : item.content_type)}
+        </span>
       ) : (
         <span class="mono faint">{text === null ? value : preview(value)}</span>
       )}

@@ -9,8 +9,8 @@ import type { Table } from '../../api/types.ts';
 import { isSorted } from '../../lib/items/indexes.ts';
 import { percent, readable, typed, unpercent } from '../../lib/items/keys.ts';
 import { isCompound, membersOf, type Member } from '../../lib/items/members.ts';
-import { EQUALS } from '../../lib/items/question.ts';
-import { encode, go, hrefRaw, route, text } from '../../lib/route.ts';
+import { EQUALS, searchOf } from '../../lib/items/question.ts';
+import { encode, go, hrefRaw, parse, route, text } from '../../lib/route.ts';
 import { TableChoice } from '../tables/TableChoice.tsx';
 
 const BYTES = ['prefix', 'key', 'pkey', ...EQUALS, 'from', 'to'] as const; // \x7f is a byte
@@ -104,7 +104,7 @@ export function Query({ tables, table }: { tables: Table[]; table: Table }) {
       }),
     });
 
-    if (address === location.hash) {
+    if (searchOf(parse(address).raw) === searchOf(raw)) {
       scanAgain();
     }
     go(address);

@@ -8,12 +8,14 @@ import { count, many } from '../../lib/format.ts';
 import { questionPath } from '../../lib/items/question.ts';
 import { route } from '../../lib/route.ts';
 import { Failed, Loading, Trouble } from '../State.tsx';
+import { AsOf } from './AsOf.tsx';
 import { ItemList } from './ItemList.tsx';
 
-function Status({ scan, text }: { scan: Scan; text: string }) {
+function Status({ table, scan, text }: { table: Table; scan: Scan; text: string }) {
   return (
     <p class="scan">
       <span role="status">{text}</span>
+      {!scan.running && scan.progress && <AsOf table={table.name} at={scan.progress.at} />}
       {scan.running && scan.progress && (
         <button class="btn" onClick={scan.stop}>
           Stop
@@ -39,11 +41,19 @@ export function Count({ table }: { table: Table }) {
   }
   if (scan.running) {
     return (
-      <Status scan={scan} text={`Counting: ${count(n)} so far, ${examinedText(examined)} …`} />
+      <Status
+        table={table}
+        scan={scan}
+        text={`Counting: ${count(n)} so far, ${examinedText(examined)} …`}
+      />
     );
   }
   return (
-    <Status scan={scan} text={next ? `Stopped at ${found}. There may be more.` : `${found}.`} />
+    <Status
+      table={table}
+      scan={scan}
+      text={next ? `Stopped at ${found}. There may be more.` : `${found}.`}
+    />
   );
 }
 
@@ -72,7 +82,7 @@ export function Filtered({ table, scan }: { table: Table; scan: Scan }) {
 
   return (
     <>
-      <Status scan={scan} text={running ? `Searching: ${sums} …` : `${sums}.`} />
+      <Status table={table} scan={scan} text={running ? `Searching: ${sums} …` : `${sums}.`} />
       <Trouble error={error} />
       {(!running || progress.items.length > 0) && (
         <ItemList table={table} answer={{ data: progress, at: 0 }} />

@@ -15,6 +15,7 @@ import type { SizedPage } from '../../api/redis/sizes.ts';
 import type { Table } from '../../api/types.ts';
 import { many } from '../../lib/format.ts';
 import { go, hrefRaw, route } from '../../lib/route.ts';
+import { AsOf } from '../items/AsOf.tsx';
 import { ItemList } from '../items/ItemList.tsx';
 import { Segments } from '../Segments.tsx';
 import { Loaded } from '../State.tsx';
@@ -78,6 +79,8 @@ export function Keys({ table, page }: { table: Table; page: Answer<SizedPage> })
             {found.data.isAll ? '.' : ' so far. To see others, begin the pattern with more text.'}
           </p>
         )}
+        {found.data && <AsOf table={table.name} at={found.data.at} />}
+        {page.data?.among && <AsOf table={table.name} at={page.at} />}
       </div>
       {match ? (
         <Loaded answer={found}>

@@ -4,7 +4,7 @@
 import { useState } from 'preact/hooks';
 import type { ItemName } from '../../api/items.ts';
 import type { Kind, Row } from '../../api/redis/collections.ts';
-import { edit, EDITORS } from '../../api/redis/edits.ts';
+import { creating, edit, EDITORS } from '../../api/redis/edits.ts';
 import { nameOfKey } from '../../api/redis/procedure.ts';
 import type { Table } from '../../api/types.ts';
 import { readable, typed } from '../../lib/items/keys.ts';
@@ -12,6 +12,8 @@ import { Confirm } from '../Confirm.tsx';
 import { Form } from '../Form.tsx';
 
 const CHANGED = 'it was changed or removed in the meantime. Close this form and look again';
+const TAKEN =
+  'this key already exists, so nothing was created. Choose another key, or open that one';
 
 function Field({ label, value }: { label: string; value?: Uint8Array }) {
   const text = value ? readable(value).replaceAll('\\x0a', '\n') : '';
@@ -31,10 +33,6 @@ function Field({ label, value }: { label: string; value?: Uint8Array }) {
 const memberOf = (fields: FormData) =>
   fields.getAll('member').map((text) => typed(String(text).replaceAll('\r\n', '\n')));
 
-function add(table: Table, name: ItemName, kind: string, fields: FormData): Promise<void> {
-  return edit(table, name, EDITORS[kind]!.add, memberOf(fields), `the ${kind} already has it`);
-}
-
 interface Props {
   table: Table;
   name: ItemName;
@@ -47,7 +45,15 @@ export function AddMember({ table, name, kind, onDone }: Props) {
     <Form
       act={kind.name === 'list' ? 'Add at the end' : 'Add'}
       onClose={onDone}
-      onAct={(fields) => add(table, name, kind.name, fields).then(onDone)}
+      onAct={(fields) =>
+        edit(
+          table,
+          name,
+          EDITORS[kind.name]!.add,
+          memberOf(fields),
+          `the ${kind.name} already has it`,
+        ).then(onDone)
+      }
     >
       {EDITORS[kind.name]!.fields.map((label) => (
         <Field key={label} label={label} />
@@ -97,7 +103,7 @@ export function NewCollection(props: { table: Table; onDone: (name?: ItemName) =
   async function create(fields: FormData): Promise<void> {
     const name = { key: nameOfKey(typed(String(fields.get('key')))), partitionKey: '' };
 
-    await add(props.table, name, kind, fields);
+    await edit(props.table, name, creating(EDITORS[kind]!.add), memberOf(fields), TAKEN);
     props.onDone(name);
   }
 

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
  * Saves a table to a file, and creates or replaces a table from such a file. */
-import { useState } from 'preact/hooks';
-import { backUp, planRestore, restore, RESTORE_MAX, type Plan } from '../../api/backup.ts';
-import { Problem } from '../../api/http.ts';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import { backUp } from '../../api/backup.ts';
 import { refresh } from '../../api/poll.ts';
+import { planRestore, restore, type Plan } from '../../api/restore.ts';
 import type { Table } from '../../api/types.ts';
 import { bytes } from '../../lib/format.ts';
 import { save } from '../../lib/save.ts';
@@ -54,25 +54,35 @@ const Ask = ({ plan, onAct, onKeep }: AskProps) => (
 
 export function RestoreForm({ onDone }: { onDone: (table?: string) => void }) {
   const [plan, setPlan] = useState<Plan | null>(null);
+  const [said, setSaid] = useState('');
+  const isClosed = useRef(false);
+
+  /* Shows the progress of some work, which ends when the form is closed. */
+  function shown<T>(
+    words: string,
+    work: (told: (share: number) => void) => Promise<T>,
+  ): Promise<T> {
+    return work((share) => {
+      if (isClosed.current) {
+        throw new Error('the form was closed');
+      }
+      setSaid(`${words}: ${Math.floor(share * 100)} %. Keep this page open.`);
+    }).finally(() => setSaid(''));
+  }
+
+  useEffect(() => () => void (isClosed.current = true), []);
 
   async function follow(chosen: Plan): Promise<void> {
-    await restore(chosen);
+    await shown('Restoring', (told) => restore(chosen, told));
     refresh('/v1/');
     onDone(chosen.name);
   }
 
   async function run(fields: FormData): Promise<void> {
-    const file = fields.get('file') as File;
+    const [file, name] = [fields.get('file') as File, String(fields.get('name')).trim()];
+    const found = await shown('Checking the file', (told) => planRestore(file, name, told));
 
-    if (file.size > RESTORE_MAX) {
-      throw new Problem({
-        code: 'too_large',
-        detail: `the file is larger than ${bytes(RESTORE_MAX)}: use kvsctl restore`,
-      });
-    }
-    const found = await planRestore(file, String(fields.get('name')).trim());
-
-    if (found.keep_as || found.warnings) {
+    if (found.keep_as || found.warnings?.length) {
       setPlan(found);
     } else {
       await follow(found);
@@ -84,6 +94,7 @@ export function RestoreForm({ onDone }: { onDone: (table?: string) => void }) {
       <Form
         act="Restore"
         barred={plan !== null}
+        said={said}
         onAct={run}
         onClose={onDone}
         onInput={() => setPlan(null)}

@@ -215,7 +215,7 @@ export function TableDetail({ table }: { table: Table }) {
           keep="Keep"
           onKeep={done}
           onAct={async () => {
-            await callJson('DELETE', `/v1/tables/${table.name}`);
+            await callJson('DELETE', `/v1/tables/${table.name}?id=${table.id}`);
             go('#tables');
             refresh('/v1/');
           }}

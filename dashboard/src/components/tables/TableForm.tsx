@@ -5,19 +5,24 @@ import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useRef } from 'preact/hooks';
 import { callJson } from '../../api/http.ts';
+import { patiently } from '../../api/patience.ts';
 import { refresh } from '../../api/poll.ts';
 import { isDatabase } from '../../api/redis/procedure.ts';
 import type { Index, Table } from '../../api/types.ts';
-import { indexChanges, plain } from '../../lib/items/indexes.ts';
-import { useDraft, type Draft } from '../../lib/draft.ts';
-import { sizeOf } from '../../lib/fields.ts';
-import { count, exactBytes } from '../../lib/format.ts';
+import { useAsSeen, useFirst } from '../../lib/asSeen.ts';
+import { useDraft } from '../../lib/draft.ts';
+import { optionalSizeOf, textOf } from '../../lib/fields.ts';
+import { indexChanges, indexesEdited, indexFacts, plain } from '../../lib/items/indexes.ts';
+import {
+  requestOf,
+  SETTING_LABELS,
+  SETTING_NAMES,
+  settingsOf,
+  type SettingName,
+} from '../../lib/items/settings.ts';
 import { Form } from '../Form.tsx';
 import { Indexes } from './Indexes.tsx';
 import { Kept } from '../Kept.tsx';
-
-/* The default for a new table. */
-const LARGEST_VALUE = 1024 ** 2;
 
 export const WAITS = { all: 'all in-sync replicas', leader: 'the leader', none: 'nothing' };
 export const WHEN_FULL = { refuse: 'refuse writes', evict: 'evict items that are rarely read' };
@@ -63,47 +68,6 @@ function Choice({ name, label, options, value }: ChoiceProps) {
   );
 }
 
-function Limits({ table, draft }: { table: Table | undefined; draft: Draft }) {
-  const limit = (name: string, label: string, value: string) => (
-    <label>
-      <span>{label}</span>
-      <input name={name} placeholder="no limit" defaultValue={draft.of(name, value)} />
-    </label>
-  );
-
-  return (
-    <>
-      <label>
-        <span>Maximum size of a value</span>
-        <input
-          name="max_value_bytes"
-          required
-          defaultValue={draft.of(
-            'max_value_bytes',
-            exactBytes(table?.max_value_bytes ?? LARGEST_VALUE),
-          )}
-        />
-      </label>
-      {limit(
-        'max_items',
-        'Maximum number of items',
-        table?.max_items ? count(table.max_items) : '',
-      )}
-      {limit(
-        'max_bytes',
-        'Maximum size of all items',
-        table?.max_bytes ? exactBytes(table.max_bytes) : '',
-      )}
-      <Choice
-        name="when_full"
-        label="When full"
-        options={WHEN_FULL}
-        value={draft.of('when_full', table?.when_full ?? 'refuse')}
-      />
-    </>
-  );
-}
-
 /* A new table needs only a name. The rest opens by itself if one of its fields is invalid. */
 function More({ folded, children }: { folded: boolean; children: ComponentChildren }) {
   const fields = <div class="form table-form">{children}</div>;
@@ -118,69 +82,82 @@ function More({ folded, children }: { folded: boolean; children: ComponentChildr
   );
 }
 
-/* With another number of replicas, the server chooses how many must be in sync, unless that was
- * changed, too. */
-function replication(table: Table, replicas?: number, needed?: number): object {
-  if (replicas === table.replication_factor) {
-    return {};
-  }
-  return {
-    replication_factor: replicas,
-    min_in_sync_replicas: needed === table.min_in_sync_replicas ? undefined : needed,
-  };
-}
-
-export function TableForm({ table, onDone }: Props) {
+export function TableForm({ table: live, onDone }: Props) {
+  const table = useFirst(live);
   const form = useRef<HTMLFormElement>(null);
   const draft = useDraft(`table ${table?.name ?? ''}`, form);
+  const asSeen = useAsSeen();
+  const settings = settingsOf(table);
   const indexes = useSignal<Index[]>(
     JSON.parse(draft.of('indexes', JSON.stringify(table?.indexes ?? []))) as Index[],
   );
 
+  /* Sends only what the user has changed, and only if nobody else has changed that, too. */
+  async function change(name: string, fields: FormData): Promise<void> {
+    const path = `/v1/tables/${name}`;
+    const names = SETTING_NAMES.filter(draft.isChanged);
+    const members = requestOf(fields, names);
+    const now = await patiently(() => callJson<Table>('GET', path));
+    const seen = JSON.parse(draft.base('indexes')) as Index[];
+    const { list, touched } = indexesEdited(seen, indexes.value, now.indexes);
+    const facts = (of: (name: SettingName) => string) =>
+      Object.fromEntries(names.map((n) => [SETTING_LABELS[n], of(n)]));
+    const json = { ...members, ...indexChanges(now.indexes, list) };
+
+    asSeen(
+      { ...facts(draft.base), ...touched },
+      { ...facts((n) => settingsOf(now)[n]), ...indexFacts(now.indexes) },
+    );
+    if (Object.keys(json).length > 0) {
+      await callJson('PATCH', path, { json });
+    }
+  }
+
   async function save(fields: FormData): Promise<void> {
-    const value = (name: string) => String(fields.get(name) ?? '').trim();
-    const number = (name: string) => (value(name) ? Number(value(name)) : undefined);
-    const whenFull = value('when_full');
-    const durability = value('durability');
-    const slots = value('slots') || (table?.slots ?? 'off'); // the field may be absent
-    const common = {
-      min_in_sync_replicas: number('needed'),
-      acks: value('acks'),
-      ttl: value('ttl') || 'none',
-      max_value_bytes: sizeOf(fields, 'max_value_bytes', 'the largest value'),
-      max_items: value('max_items') ? sizeOf(fields, 'max_items', 'the number of items') : 0,
-      max_bytes: value('max_bytes') ? sizeOf(fields, 'max_bytes', 'the size of the table') : 0,
-      when_full: whenFull,
-      durability,
-      slots: slots === (table?.slots ?? 'off') ? undefined : slots,
-      unclean_recovery: value('unclean_recovery'),
-    };
+    const name = table?.name ?? textOf(fields, 'name');
 
     if (table) {
-      await callJson('PATCH', `/v1/tables/${table.name}`, {
-        json: {
-          ...common,
-          ...replication(table, number('replicas'), common.min_in_sync_replicas),
-          ...indexChanges(table.indexes, indexes.value),
-        },
-      });
+      await change(name, fields);
     } else {
       await callJson('POST', '/v1/tables', {
         json: {
-          ...common,
-          name: value('name'),
-          partitions: number('partitions'),
-          replication_factor: number('replicas'),
-          index: value('index'),
-          compression: value('compression'),
+          ...requestOf(
+            fields,
+            SETTING_NAMES.filter((n) => n !== 'slots' || draft.isChanged(n)),
+          ),
+          name,
+          partitions: optionalSizeOf(fields, 'partitions', 'the number of partitions'),
+          index: textOf(fields, 'index'),
+          compression: textOf(fields, 'compression'),
           indexes: indexes.value.map(plain),
         },
       });
     }
     draft.end();
     refresh('/v1/');
-    onDone(table?.name ?? value('name'));
+    onDone(name);
   }
+
+  const input = (name: SettingName, placeholder: string, more = {}) => (
+    <label>
+      <span>{SETTING_LABELS[name]}</span>
+      <input
+        name={name}
+        placeholder={placeholder}
+        defaultValue={draft.of(name, settings[name])}
+        {...more}
+      />
+    </label>
+  );
+  const choice = (name: SettingName, options: Record<string, string>) => (
+    <Choice
+      name={name}
+      label={SETTING_LABELS[name]}
+      options={options}
+      value={draft.of(name, settings[name])}
+    />
+  );
+  const replicas = { type: 'number', min: 1, max: 9, required: table !== undefined };
 
   return (
     <Form
@@ -212,73 +189,23 @@ export function TableForm({ table, onDone }: Props) {
             <span>Partitions</span>
             <input
               name="partitions"
-              type="number"
-              min="1"
-              max="4096"
+              inputMode="numeric"
               placeholder="cluster default"
               defaultValue={draft.of('partitions')}
             />
           </label>
         )}
-        <label>
-          <span>Replicas</span>
-          <input
-            name="replicas"
-            type="number"
-            min="1"
-            max="9"
-            defaultValue={draft.of('replicas', String(table?.replication_factor ?? ''))}
-            placeholder="cluster default"
-            required={table !== undefined}
-          />
-        </label>
-        <label>
-          <span>Replicas that must be in sync for writes</span>
-          <input
-            name="needed"
-            type="number"
-            min="1"
-            max="9"
-            defaultValue={draft.of('needed', String(table?.min_in_sync_replicas ?? ''))}
-            placeholder="automatic"
-            required={table !== undefined}
-          />
-        </label>
-        <Choice
-          name="acks"
-          label="Writes wait for"
-          options={WAITS}
-          value={draft.of('acks', table?.acks ?? 'all')}
-        />
-        <Choice
-          name="durability"
-          label="Durability"
-          options={DURABILITIES}
-          value={draft.of('durability', table?.durability ?? 'always')}
-        />
-        <Choice
-          name="unclean_recovery"
-          label="If no replica is in sync"
-          options={RECOVERIES}
-          value={draft.of('unclean_recovery', table?.unclean_recovery ?? 'manual')}
-        />
-        <label>
-          <span>Items expire after</span>
-          <input
-            name="ttl"
-            placeholder="never"
-            defaultValue={draft.of('ttl', table?.ttl_ms ? (table.ttl ?? '') : '')}
-          />
-        </label>
-        {(!table || (isDatabase(table) && table.partitions === 1)) && (
-          <Choice
-            name="slots"
-            label="Redis slots"
-            options={SLOTS}
-            value={draft.of('slots', table?.slots ?? 'off')}
-          />
-        )}
-        <Limits table={table} draft={draft} />
+        {input('replication_factor', 'cluster default', replicas)}
+        {input('min_in_sync_replicas', 'automatic', replicas)}
+        {choice('acks', WAITS)}
+        {choice('durability', DURABILITIES)}
+        {choice('unclean_recovery', RECOVERIES)}
+        {input('ttl', 'never')}
+        {(!table || (isDatabase(table) && table.partitions === 1)) && choice('slots', SLOTS)}
+        {input('max_value_bytes', '', { required: true })}
+        {input('max_items', 'no limit')}
+        {input('max_bytes', 'no limit')}
+        {choice('when_full', WHEN_FULL)}
         {!table && (
           <>
             <Choice

@@ -12,6 +12,7 @@ export interface Cause {
   text: string; // continues where the names end
   from: number;
   to: number;
+  beganEarlier?: boolean; // than `from`; it is not known when
 }
 
 export interface Incident {
@@ -76,6 +77,7 @@ function causesOf(list: Outage[]): Cause[] {
       text: names.length > 1 ? many : one,
       from: earliest(group),
       to: latest(group),
+      ...(group.some((o) => o.began_earlier) && { beganEarlier: true }),
     };
   });
 }
@@ -196,6 +198,8 @@ const SETTLES_MS = 5000; // until requests that waited for the end of an outage 
 export const settledAt = (outages: Outage[]) =>
   SETTLES_MS + Math.max(0, ...outages.map((o) => o.ended_at || o.began_at));
 
+const isDown = (o: Outage) => o.code === 'crashed' || CAUSES[o.code] === DOWN;
+
 /* Adds times when a metadata server was down and no other could record it. They are found as gaps
  * in the server's own metrics. If the cluster has only one server, all requests failed at these
  * times. */
@@ -204,13 +208,19 @@ export function withGaps(outages: Outage[], gaps: Gap[], map: ClusterMap | undef
   const only = map?.nodes.length === 1 ? map.nodes[0]!.id : undefined;
 
   return gaps.reduce((all, { server, from, to }) => {
-    const known = all.some(
-      (o) => o.subject === server && o.began_at < to + SAME_MS && o.ended_at > from - SAME_MS,
-    );
+    const isSame = (o: Outage) =>
+      o.subject === server && o.began_at < to + SAME_MS && o.ended_at > from - SAME_MS;
+    const known = all.some(isSame);
     const partitions = server === only ? map?.partitions.length : 0;
 
+    /* Without a metadata leader, nobody saw the server go down. Its own metrics show when it did. */
+    const corrected = (o: Outage): Outage =>
+      isSame(o) && isDown(o) && from < o.began_at - (o.began_earlier ? 0 : SAME_MS)
+        ? { ...o, began_at: from, began_earlier: false }
+        : o;
+
     return known || !members.has(server)
-      ? all
+      ? all.map(corrected)
       : [
           ...all,
           { code: 'member_lost', subject: server, began_at: from, ended_at: to },

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 import type { Index, PartitionStatus, Table } from '../../api/types.ts';
+import type { Facts } from '../asSeen.ts';
 
 /* Whether the keys of the table are ordered, so that they can be listed and found by prefix. */
 export const isSorted = (table: Table) => table.index !== 'hash';
@@ -10,6 +11,25 @@ export const plain = (x: Index) => ({
   type: x.type,
   ...(x.path ? { path: x.path } : {}),
 });
+
+/* The definitions by the labels of the indexes, to compare them. */
+export const indexFacts = (list: Index[]): Facts =>
+  Object.fromEntries(list.map((x) => [indexLabel(x), `${x.path ?? ''} ${x.type}`.trim()]));
+
+const indexLabel = (x: Index) => `The index ${x.name}`;
+
+/* Applies what the user has done to the list `seen` to the present list. Returns the result, and
+ * what the user saw of the indexes that they have added, changed or removed. */
+export function indexesEdited(seen: Index[], edited: Index[], present: Index[]) {
+  const [before, after] = [indexFacts(seen), indexFacts(edited)];
+  const isTouched = (x: Index) => before[indexLabel(x)] !== after[indexLabel(x)];
+  const labels = [...seen, ...edited].filter(isTouched).map(indexLabel);
+
+  return {
+    list: [...present.filter((x) => !isTouched(x)), ...edited.filter(isTouched)],
+    touched: Object.fromEntries(labels.map((label) => [label, before[label] ?? ''])),
+  };
+}
 
 /* For PATCH. An index can change under its name only if the whole list is given. */
 export function indexChanges(before: Index[], after: Index[]) {

@@ -22,6 +22,10 @@ export function criteriaOf(raw: Question): string[] {
   return [...fixed, ...given('from', 'to', 'prefix', 'where')];
 }
 
+/* Identifies the search in an address, whichever page of its results is shown. */
+export const searchOf = (raw: Question) =>
+  [raw['table'], raw['by'], raw['match'], raw['order'], ...criteriaOf(raw)].join(' ');
+
 /* The path of a request for these items, with further parameters. */
 export function questionPath(table: string, raw: Question, ...more: string[]): string {
   const source = raw['by'] ? `indexes/${raw['by']}/items` : 'items';

@@ -1,0 +1,228 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Restores a table from a file of any size, with the same requests as kvsctl: it begins a restore,
+ * writes the items into the hidden copy in batches, and finishes it. The file is read twice, first
+ * to check and measure it, so only a batch is in memory at a time. */
+import { stopped } from '../lib/format.ts';
+import { parseExact } from '../lib/items/json.ts';
+import { joined } from '../lib/redis/frames.ts';
+import { encode } from '../lib/route.ts';
+import { crc32c, FORMAT } from './backup.ts';
+import { call, callJson, Problem } from './http.ts';
+import { itemBytes, itemName, itemPath, keyBytes } from './items.ts';
+import { callOnce, patiently, randomId, runBatch, throwIfFailed } from './patience.ts';
+import type { Item, Table } from './types.ts';
+
+const BATCH_LINES = 5000;
+const BATCH_BYTES = 1024 ** 2; // the item of a longer line is sent alone, without its escapes
+const LINE_MAX = 100 * 1024 ** 2; // the longest value, with every byte escaped
+const ALIVE_MS = 15_000; // the cluster deletes the copy if nobody asks for the restore
+const LIBRARY = '%FFl'; // begins the key of a library of Redis functions
+
+const utf8 = new TextDecoder();
+const invalid = () => new Problem({ status: 400, code: 'invalid_backup' });
+
+/* Each with its line break, which only the last one may lack. */
+async function* linesOf(file: Blob): AsyncGenerator<Uint8Array[]> {
+  const begun: Uint8Array[] = [];
+
+  for (let offset = 0; offset < file.size; offset += BATCH_BYTES) {
+    const piece = new Uint8Array(await file.slice(offset, offset + BATCH_BYTES).arrayBuffer());
+    const lines: Uint8Array[] = [];
+    let at = 0;
+
+    for (let end; (end = piece.indexOf(0x0a, at) + 1) > 0; at = end) {
+      lines.push(
+        at === 0 ? joined(...begun.splice(0), piece.subarray(0, end)) : piece.subarray(at, end),
+      );
+    }
+    if (begun.push(piece.subarray(at)) * BATCH_BYTES > LINE_MAX) {
+      throw invalid();
+    }
+    yield lines;
+  }
+  yield [joined(...begun)].filter((line) => line.length > 0);
+}
+
+function objectOf<T>(line: Uint8Array): T {
+  try {
+    return { ...JSON.parse(utf8.decode(line)) } as T;
+  } catch {
+    throw invalid();
+  }
+}
+
+interface Head {
+  format: string;
+  table: Table;
+  leader_epoch?: number;
+}
+
+interface End {
+  end: boolean;
+  items: number;
+  crc32c: string;
+}
+
+/* Checks the file. `content` lets the cluster say in advance whether there is room. */
+async function survey(file: Blob, told: (share: number) => void) {
+  const content = { items: 0, bytes: 0, libraries: {} as Record<string, number> };
+  let [crc, count, read] = [0, 0, 0];
+  let head: Head | undefined;
+  let end: End | undefined;
+
+  for await (const lines of linesOf(file)) {
+    for (const line of lines) {
+      const o = objectOf<Head & End & Item>(line);
+
+      read += line.length;
+      if (end || (!head && (o.format !== FORMAT || !o.table?.name))) {
+        throw invalid();
+      }
+      if (o.end) {
+        end = o;
+        continue;
+      }
+      crc = crc32c(line, crc);
+      if (!head) {
+        head = o;
+        continue;
+      }
+      const name = itemName(o);
+
+      count++;
+      if (!o.expires_at || o.expires_at > Date.now()) {
+        content.items++;
+        content.bytes += keyBytes(name).length + itemBytes(o).length;
+      }
+      if (name.key.startsWith(LIBRARY)) {
+        const value = new TextEncoder().encode(o.value ?? o.value_base64);
+
+        content.libraries[name.key.slice(LIBRARY.length)] = crc32c(value);
+      }
+    }
+    told(read / file.size);
+  }
+  if (!head || end?.items !== count || parseInt(end.crc32c, 16) !== crc) {
+    throw invalid();
+  }
+  return { table: head.table, leader_epoch: head.leader_epoch, content, count };
+}
+
+interface Begun {
+  id: number;
+  keep_as?: string; // the name for the table that is replaced
+  memory_bytes: number;
+  warnings?: string[];
+}
+
+/* What the cluster would do with a file. */
+export interface Plan extends Omit<Begun, 'id'> {
+  file: Blob;
+  name: string;
+  count: number; // of the lines with items
+  request: { table: Table; existing: 'refuse' | 'replace' };
+}
+
+const begin = (name: string, json: object, query = '') =>
+  patiently(() => callJson<Begun>('POST', `/v1/tables/${name}/restores${query}`, { json }));
+
+/* An empty `table` means the name in the backup. */
+export async function planRestore(
+  file: Blob,
+  table: string,
+  told: (share: number) => void,
+): Promise<Plan> {
+  const { count, ...saved } = await survey(file, told);
+  const name = table || saved.table.name;
+  const plan = async (existing: 'refuse' | 'replace'): Promise<Plan> => {
+    const request = { ...saved, existing };
+
+    return { ...(await begin(encode(name), request, '?dry_run=true')), file, name, count, request };
+  };
+
+  return plan('refuse').catch((error: unknown) => {
+    if (error instanceof Problem && error.code === 'already_exists') {
+      return plan('replace');
+    }
+    throw error;
+  });
+}
+
+/* In JSON, the longest values would exceed the size of a request. */
+async function putLong({ name, request }: Plan, query: Record<string, string>, line: Uint8Array) {
+  const item = parseExact(utf8.decode(line)) as Item;
+  const left = item.expires_at ? item.expires_at - Date.now() : undefined;
+  const indexes = request.table.indexes
+    .filter((x) => !x.path)
+    .flatMap((x) =>
+      (item.indexes?.[x.name] ?? []).map((v) => `${encode(x.name)}=${encode(String(v))}`),
+    );
+
+  if (left === undefined || left > 0) {
+    await callOnce(
+      'PUT',
+      itemPath(name, itemName(item), { ...query, ttl: left ? `${left}ms` : 'none' }),
+      {
+        body: new Blob([itemBytes(item) as BlobPart]),
+        long: true,
+        headers: {
+          ...(item.content_type && { 'Content-Type': item.content_type }),
+          ...(indexes.length > 0 && { 'KVS-Index': indexes.join(',') }),
+        },
+      },
+    );
+  }
+}
+
+async function fill(plan: Plan, id: number, told: (share: number) => void): Promise<void> {
+  const query = { restore: String(id), acks: 'all' };
+  const path = `/v1/tables/${plan.name}`;
+  let [at, heard] = [0, Date.now()];
+
+  for await (const all of linesOf(plan.file)) {
+    const lines = all.filter((_, i) => at + i > 0 && at + i <= plan.count);
+    const short = lines.filter((line) => line.length <= BATCH_BYTES);
+
+    while (short.length > 0) {
+      const puts = short
+        .splice(0, BATCH_LINES)
+        .map((l) => `{"op":"put",${utf8.decode(l).slice(1)}`);
+
+      (
+        await runBatch(`${path}/batch?${new URLSearchParams(query)}`, `[${puts.join(',')}]`)
+      ).forEach(throwIfFailed);
+    }
+    for (const line of lines.filter(({ length }) => length > BATCH_BYTES)) {
+      await putLong(plan, query, line);
+    }
+    if (Date.now() - heard > ALIVE_MS) {
+      heard = Date.now();
+      await patiently(() => call('GET', `${path}/restores/${id}`));
+    }
+    at += all.length;
+    told(at / (plan.count + 2));
+  }
+}
+
+/* `told` may throw to give up. Nothing is restored then. */
+export async function restore(plan: Plan, told: (share: number) => void): Promise<void> {
+  const { id, keep_as } = await begin(plan.name, {
+    ...plan.request,
+    source: randomId(),
+    once: true,
+  });
+  const path = `/v1/tables/${plan.name}/restores/${id}`;
+
+  try {
+    await fill(plan, id, told);
+  } catch (e) {
+    /* If the cluster has ended the restore, its refusal to cancel says why. */
+    const why = await call('DELETE', path).catch((problem: Problem) => problem);
+    const { status, code, message } =
+      why instanceof Problem && why.status === 409 ? why : (e as Problem);
+
+    throw new Problem({ status, code, detail: `${stopped(message)} Nothing was restored` });
+  }
+  await patiently(() => call('POST', path, { json: { keep_as, more: true }, long: true }));
+}
