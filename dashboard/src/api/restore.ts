@@ -111,15 +111,17 @@ async function survey(file: Blob, told: (share: number) => void) {
 
 interface Begun {
   id: number;
+  state: string; // a repeated request finds the copy 'verified' or 'done'
   keep_as?: string; // the name for the table that is replaced
   memory_bytes: number;
   warnings?: string[];
 }
 
 /* What the cluster would do with a file. */
-export interface Plan extends Omit<Begun, 'id'> {
+export interface Plan extends Omit<Begun, 'id' | 'state'> {
   file: Blob;
   name: string;
+  source: string; // with it, a repeated restore takes effect once
   count: number; // of the lines with items
   request: { table: Table; existing: 'refuse' | 'replace' };
 }
@@ -138,7 +140,14 @@ export async function planRestore(
   const plan = async (existing: 'refuse' | 'replace'): Promise<Plan> => {
     const request = { ...saved, existing };
 
-    return { ...(await begin(encode(name), request, '?dry_run=true')), file, name, count, request };
+    return {
+      ...(await begin(encode(name), request, '?dry_run=true')),
+      file,
+      name,
+      source: randomId(),
+      count,
+      request,
+    };
   };
 
   return plan('refuse').catch((error: unknown) => {
@@ -207,15 +216,17 @@ async function fill(plan: Plan, id: number, told: (share: number) => void): Prom
 
 /* `told` may throw to give up. Nothing is restored then. */
 export async function restore(plan: Plan, told: (share: number) => void): Promise<void> {
-  const { id, keep_as } = await begin(plan.name, {
+  const { id, state, keep_as } = await begin(plan.name, {
     ...plan.request,
-    source: randomId(),
+    source: plan.source,
     once: true,
   });
   const path = `/v1/tables/${plan.name}/restores/${id}`;
 
   try {
-    await fill(plan, id, told);
+    if (state === 'filling') {
+      await fill(plan, id, told);
+    }
   } catch (e) {
     /* If the cluster has ended the restore, its refusal to cancel says why. */
     const why = await call('DELETE', path).catch((problem: Problem) => problem);

@@ -6,6 +6,7 @@ import { AxeBuilder } from '@axe-core/playwright';
 import type { RunOptions } from 'axe-core';
 import type { Page } from 'playwright-core';
 import { expect, test } from 'vitest';
+import { KILLS_LEADERS } from './failover.ts';
 import { GIVEN, type Servers } from './harness.ts';
 import type { Stage } from './stage.ts';
 
@@ -115,7 +116,7 @@ export function testLooks(
   pages: readonly (readonly [string, string])[],
   prepare?: (page: Page) => Promise<void>,
 ): void {
-  test.each(GIVEN ? LOOKS.slice(0, 1) : LOOKS)(
+  test.each(GIVEN || KILLS_LEADERS ? LOOKS.slice(0, 1) : LOOKS)(
     `${name} in %s at %i pixels`,
     async (colorScheme, width) => {
       const { page, errors } = await stage.open('admin', 'plugins', {

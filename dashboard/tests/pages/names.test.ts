@@ -67,7 +67,9 @@ test('a replacement whose response is lost is repeated, and takes effect once', 
   await ask('/v1/tables', 'POST', { name: 'carts_replaced', partitions: 1 });
   const { page } = await offerReplacement('carts');
 
-  await page.route(/\/restore\?/, (route) => route.fetch().then(() => route.abort()), { times: 1 });
+  await page.route(/\/restores\/\d+$/, (route) => route.fetch().then(() => route.abort()), {
+    times: 1,
+  });
   await button(page, 'Replace the table').click();
   await page.getByText('The dashboard server is not responding').first().waitFor();
   await button(page, 'Replace the table').click();

@@ -3,6 +3,7 @@
  * What the tests of a file share: servers and a browser, which end with the last of them. */
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, vi } from 'vitest';
+import { Killer, KILLS_LEADERS } from './failover.ts';
 import {
   closePages,
   GIVEN,
@@ -27,10 +28,12 @@ function useGiven(given: Servers): Servers {
 export class Stage<T extends Servers> {
   servers!: T;
   browser!: Browser;
+  private killer?: Killer;
 
   constructor(start: () => Promise<T>) {
     beforeAll(async () => {
-      this.servers = GIVEN ? (useGiven(GIVEN) as T) : await start();
+      this.killer = KILLS_LEADERS ? await Killer.start() : undefined;
+      this.servers = (GIVEN ? useGiven(GIVEN) : (this.killer?.cluster ?? (await start()))) as T;
       this.browser = await startBrowser();
     });
     afterEach(async ({ task }) => {
@@ -40,6 +43,7 @@ export class Stage<T extends Servers> {
         console.log(`${page.url()} shows:\n${await page.locator('main').allInnerTexts()}`);
       }
       await closePages(this.browser);
+      await this.killer?.afterTest();
     });
     afterAll(async () => {
       await this.browser?.close();
@@ -51,6 +55,7 @@ export class Stage<T extends Servers> {
   async open(role: string, address: string, options?: BrowserContextOptions): Promise<Visit> {
     const seen = await visit(this.browser, this.address(address), options);
 
+    await this.killer?.watch(seen.page);
     await signIn(seen.page, role);
     return seen;
   }
