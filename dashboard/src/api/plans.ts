@@ -9,7 +9,7 @@ import { bytes, many } from '../lib/format.ts';
 import { route, text } from '../lib/route.ts';
 import { callJson } from './http.ts';
 import { refresh, usePoll, type Answer } from './poll.ts';
-import { isDatabase } from './redis/procedure.ts';
+import { isDatabase } from '../lib/redis/databases.ts';
 import { relocateCollections } from './redis/relocate.ts';
 import type { ClusterMap, Table } from './types.ts';
 

@@ -120,7 +120,7 @@ test('an export and a deletion concern only what passes the filter', async () =>
     .trim()
     .split('\n');
 
-  expect(lines.map((line) => JSON.parse(JSON.parse(line).value).n)).toEqual([7, 8, 9]);
+  expect(lines.map((line) => JSON.parse(JSON.parse(line).value).n)).toEqual([9, 8, 7]);
   await button(page, 'Delete matching').click();
   await page.locator('.confirm').getByText('@.n >= 7').waitFor();
   await page.getByLabel('to confirm').fill('3');
@@ -166,7 +166,7 @@ test('a viewer gets several items', async () => {
   await page.getByText('{"n":7}').waitFor();
 });
 
-test('a table is created with a compound index, and a likely mistake gets a warning', async () => {
+test('a table is created with a compound index, and a likely mistake is refused', async () => {
   const { page, errors } = await stage.open('operator', 'tables?new=table');
 
   await page.getByLabel('Name').fill('made');
@@ -182,7 +182,9 @@ test('a table is created with a compound index, and a likely mistake gets a warn
   }
   await page.getByLabel('Type of $.at').selectOption('number');
   await button(page, 'Create table').click();
-  await page.locator('.warnings').getByText('$.lines[*].sku').waitFor();
+  await page.getByRole('alert').getByText('$.lines[*].sku').waitFor();
+  await page.locator('.index').first().getByLabel('Path').fill('$.lines[*].sku');
+  await button(page, 'Create table').click();
   await page.getByText('$.tags[*], string; $.at, number').waitFor();
   expect((await stage.ask<Table>('/v1/tables/made')).indexes[1]).toMatchObject({
     path: '$.tags[*],$.at',

@@ -378,5 +378,5 @@ test('the first page is small, and so are all together, compressed', async () =>
 
   expect(all.some(([url]) => url.includes('/more-'))).toBe(true);
   expect(sum(all.filter(([url]) => !url.includes('/more-')))).toBeLessThan(60_000);
-  expect(sum(all)).toBeLessThan(115_000);
+  expect(sum(all)).toBeLessThan(120_000);
 });

@@ -4,6 +4,7 @@
 import { call, Problem } from '../http.ts';
 import { itemBytes, keyBytes, type ItemName } from '../items.ts';
 import { percent } from '../../lib/items/keys.ts';
+import { isDatabase } from '../../lib/redis/databases.ts';
 import { commandOf, repliesOf, type Reply, type Word } from '../../lib/redis/resp.ts';
 import { routed } from '../../lib/redis/routing.ts';
 import { partitionOf } from '../../lib/redis/slots.ts';
@@ -15,11 +16,6 @@ export type Verb = 'read' | 'run';
 
 const LONG_PREFIX = '%FF%01%01';
 const KEY_SIZE_MAX = 1024;
-
-/* Its number as a Redis database, or NaN. */
-export const databaseOf = (table: Table) => Number(table.serves?.as);
-
-export const isDatabase = (table: Table) => !Number.isNaN(databaseOf(table));
 
 /* For the name of a poll, which must not outlast the number of partitions that it has learnt. */
 export const idOf = (table: Table): string => `${table.name}/${table.partitions}`;

@@ -16,7 +16,8 @@ import { bytesOf, commandOf, repliesOf, type Reply, type Word } from '../../lib/
 import { routed } from '../../lib/redis/routing.ts';
 import { Problem } from '../http.ts';
 import type { Table } from '../types.ts';
-import { databaseOf, countOf, pathOf, send, type Verb } from './procedure.ts';
+import { countOf, pathOf, send, type Verb } from './procedure.ts';
+import { databaseOf } from '../../lib/redis/databases.ts';
 
 const ASKING = /^(INFO|CONFIG|SCRIPT|FUNCTION|(EVALSHA|FCALL)(_RO)?)$/;
 const ROUNDS_MAX = 8;

@@ -14,7 +14,8 @@ import {
   type Found,
   type ItemName,
 } from '../../api/items.ts';
-import { isDatabase, isDigest } from '../../api/redis/procedure.ts';
+import { isDigest } from '../../api/redis/procedure.ts';
+import { isDatabase } from '../../lib/redis/databases.ts';
 import {
   curlOfLongString,
   isLongString,

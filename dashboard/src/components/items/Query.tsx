@@ -3,7 +3,7 @@
  * Chooses items by key or by an index. In an ordered table, a key also finds the keys that
  * begin with it. A Redis database also takes a pattern. The values of other tables can be filtered. */
 import { useEffect, useState } from 'preact/hooks';
-import { isDatabase } from '../../api/redis/procedure.ts';
+import { isDatabase } from '../../lib/redis/databases.ts';
 import { scanAgain } from '../../api/scan.ts';
 import type { Table } from '../../api/types.ts';
 import { isSorted } from '../../lib/items/indexes.ts';

@@ -4,7 +4,8 @@
 import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { isDatabase, useKeyCount } from '../../api/redis/procedure.ts';
+import { useKeyCount } from '../../api/redis/procedure.ts';
+import { isDatabase } from '../../lib/redis/databases.ts';
 import { callJson } from '../../api/http.ts';
 import { refresh } from '../../api/poll.ts';
 import { figureText, useFigures, type Figures } from '../../api/tables.ts';

@@ -7,7 +7,7 @@ import { useRef } from 'preact/hooks';
 import { callJson } from '../../api/http.ts';
 import { patiently } from '../../api/patience.ts';
 import { refresh } from '../../api/poll.ts';
-import { isDatabase } from '../../api/redis/procedure.ts';
+import { isDatabase } from '../../lib/redis/databases.ts';
 import type { Index, Table } from '../../api/types.ts';
 import { useAsSeen, useFirst } from '../../lib/asSeen.ts';
 import { useDraft } from '../../lib/draft.ts';
@@ -190,6 +190,8 @@ export function TableForm({ table: live, onDone }: Props) {
             <input
               name="partitions"
               inputMode="numeric"
+              pattern="[1-9][\d,]*"
+              title="A number from 1 to 4,096"
               placeholder="cluster default"
               defaultValue={draft.of('partitions')}
             />
