@@ -7,7 +7,8 @@ import { useEffect, useRef } from 'preact/hooks';
 import { useChanges } from '../api/changes.ts';
 import { itemName, listPath, loadPage, type ItemName, type Page } from '../api/items.ts';
 import { refresh, usePoll } from '../api/poll.ts';
-import { isDatabase, useKeyCount } from '../api/redis/procedure.ts';
+import { useKeyCount } from '../api/redis/procedure.ts';
+import { isDatabase } from '../lib/redis/databases.ts';
 import { loadLargest, loadSized, type SizedPage } from '../api/redis/sizes.ts';
 import { scanAgain, useScan } from '../api/scan.ts';
 import { useFigures } from '../api/tables.ts';
@@ -25,7 +26,7 @@ import { Keys } from '../components/redis/Keys.tsx';
 import { NewCollection } from '../components/redis/MemberForms.tsx';
 import { Empty, Loaded } from '../components/State.tsx';
 import { isSorted } from '../lib/items/indexes.ts';
-import { criteriaOf } from '../lib/items/question.ts';
+import { criteriaOf, searchOf } from '../lib/items/question.ts';
 import { may } from '../lib/access.ts';
 import { count, many } from '../lib/format.ts';
 import { go, here, href, hrefRaw, route } from '../lib/route.ts';
@@ -44,10 +45,6 @@ interface ContentsProps {
   table: Table;
   mode: Signal<Mode>;
 }
-
-/* Identifies the search in an address, whichever page of its results is shown. */
-const searchOf = (raw: Readonly<Record<string, string>>) =>
-  [raw['table'], raw['by'], raw['match'], raw['order'], ...criteriaOf(raw)].join(' ');
 
 /* If a search finds a single item, that item opens. This happens only once per search, so that later
  * writes by others do not change what is open. */
@@ -96,8 +93,7 @@ function Contents({ table, mode }: ContentsProps) {
   const reload = () => refresh(`/v1/tables/${table.name}/`);
   const changed = () => {
     reload();
-    refresh('keys '); // too costly to repeat for the changes of others
-    scanAgain();
+    scanAgain(); // too costly to repeat for the changes of others
   };
 
   function list() {

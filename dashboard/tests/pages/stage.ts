@@ -3,6 +3,7 @@
  * What the tests of a file share: servers and a browser, which end with the last of them. */
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, vi } from 'vitest';
+import { Killer, KILLS_LEADERS } from './failover.ts';
 import {
   closePages,
   GIVEN,
@@ -27,13 +28,23 @@ function useGiven(given: Servers): Servers {
 export class Stage<T extends Servers> {
   servers!: T;
   browser!: Browser;
+  private killer?: Killer;
 
   constructor(start: () => Promise<T>) {
     beforeAll(async () => {
-      this.servers = GIVEN ? (useGiven(GIVEN) as T) : await start();
+      this.killer = KILLS_LEADERS ? await Killer.start() : undefined;
+      this.servers = (GIVEN ? useGiven(GIVEN) : (this.killer?.cluster ?? (await start()))) as T;
       this.browser = await startBrowser();
     });
-    afterEach(() => closePages(this.browser));
+    afterEach(async ({ task }) => {
+      const pages = this.browser.contexts().flatMap((context) => context.pages());
+
+      for (const page of task.result?.state === 'fail' ? pages : []) {
+        console.log(`${page.url()} shows:\n${await page.locator('main').allInnerTexts()}`);
+      }
+      await closePages(this.browser);
+      await this.killer?.afterTest();
+    });
     afterAll(async () => {
       await this.browser?.close();
       await this.servers?.kill();
@@ -44,6 +55,7 @@ export class Stage<T extends Servers> {
   async open(role: string, address: string, options?: BrowserContextOptions): Promise<Visit> {
     const seen = await visit(this.browser, this.address(address), options);
 
+    await this.killer?.watch(seen.page);
     await signIn(seen.page, role);
     return seen;
   }

@@ -4,7 +4,8 @@
 import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { isDatabase, useKeyCount } from '../../api/redis/procedure.ts';
+import { useKeyCount } from '../../api/redis/procedure.ts';
+import { isDatabase } from '../../lib/redis/databases.ts';
 import { callJson } from '../../api/http.ts';
 import { refresh } from '../../api/poll.ts';
 import { figureText, useFigures, type Figures } from '../../api/tables.ts';
@@ -215,7 +216,7 @@ export function TableDetail({ table }: { table: Table }) {
           keep="Keep"
           onKeep={done}
           onAct={async () => {
-            await callJson('DELETE', `/v1/tables/${table.name}`);
+            await callJson('DELETE', `/v1/tables/${table.name}?id=${table.id}`);
             go('#tables');
             refresh('/v1/');
           }}
