@@ -21,6 +21,7 @@ struct state {
     struct index *indexes, *dropped;
     uint64_t census_ms;      /* of the newest census */
     struct kvs_buf ids;      /* the same */
+    uint32_t is_settled;     /* all indexes are complete and fresh, and no slice has come since */
     struct kvs_work freeing; /* after it was closed */
 };
 
@@ -167,7 +168,11 @@ void state_follow(struct step *s, struct census census)
     struct state *state = s->call->state;
     uint64_t now_ms = s->call->now_ms;
 
-    if (state == NULL || census.ids.len > INDEX_COUNT_MAX * sizeof(uint64_t)) {
+    if (state == NULL) {
+        return;
+    }
+    state->is_settled = 0;
+    if (census.ids.len > INDEX_COUNT_MAX * sizeof(uint64_t)) {
         return;
     }
     if (census.time_ms < state->census_ms && state->census_ms <= now_ms + CLOCK_SKEW_MS) {
@@ -234,11 +239,12 @@ struct index *state_index(struct step *s, const struct schema *schema)
 
 void state_changed(void *changed, const struct kvs_command_key *key)
 {
-    const struct state *state = changed;
+    struct state *state = changed;
 
     for (struct index *index = state->indexes; index != NULL; index = index->next) {
         for (uint32_t i = 0; i < index->prefix_count; i++) {
             if (has_prefix(key->name, index->prefixes[i])) {
+                state->is_settled = 0;
                 index_mark(index, key->position, search_time_ns(state->search));
                 break;
             }
@@ -395,6 +401,10 @@ int state_upkeep(void *self, struct kvs_command_call *c)
     struct step s;
     int wish;
 
+    if (state->is_settled && percent < SHED_FROM_PERCENT) {
+        return KVS_COMMAND_IDLE;
+    }
+    state->is_settled = 0;
     indexes_sweep(state);
     if (state->dropped != NULL) {
         do {
@@ -409,5 +419,10 @@ int state_upkeep(void *self, struct kvs_command_call *c)
     s.is_slice = 1;
     wish = indexes_work(&s, state, percent);
     step_end(&s);
+    state->is_settled = wish == KVS_COMMAND_IDLE;
+    for (const struct index *index = state->indexes; index != NULL; index = index->next) {
+        state->is_settled &= index->is_complete && !index->is_broken && index->marks.count == 0 &&
+                             index->missing_count == 0;
+    }
     return wish;
 }

@@ -32,6 +32,10 @@ def index_size(server):
     return server.metric("kvs_memory_bytes", 'tag="command.search"')
 
 
+def is_in_sync(c):
+    return all(len(p["isr"]) == 3 for p in c.partitions("redis-0"))
+
+
 def reported_bytes(server):
     return server.must("GET", "/v1/nodes")["nodes"][0].get("memory_bytes", 0)
 
@@ -127,6 +131,25 @@ def test_a_new_leader_builds_its_index_unasked(source, build, table):
         until("the index is built", lambda: index_size(server) > 0.9 * whole)
 
 
+def test_the_successor_of_any_leader_builds_its_index_unasked(source, build):
+    def size_of(servers):
+        return sum(index_size(server) for server in servers)
+
+    with cluster_of(source, build, 3) as c:
+        c.create("redis-0", **SLOTS)
+        until("all are in sync", lambda: is_in_sync(c))
+        first = c.leader("redis-0")
+        r = first.redis()
+        must(r, INDEX)
+        fill(r, range(2000))
+        must(r, "FT.INFO i")
+        whole = size_of(c.servers)
+        victim = next(s for s in c.servers if s is not first and index_size(s) > 0)
+        victim.stop(signal.SIGKILL)
+        others = [server for server in c.servers if server is not victim]
+        until("the index is built", lambda: size_of(others) > 0.95 * whole)
+
+
 def test_evicted_keys_leave_the_index_and_it_stays(source, build):
     with cluster_of(source, build, 1) as c:
         c.create("redis-0", max_items=300, when_full="evict", partitions=1)
@@ -167,12 +190,9 @@ def test_answers_are_right_or_errors_through_a_failover_and_a_split(source, buil
         assert isinstance(reply, resp.Error) or reply == [len(wanted)]
         return isinstance(reply, list)
 
-    def is_in_sync():
-        return all(len(p["isr"]) == 3 for p in c.partitions("redis-0"))
-
     with cluster_of(source, build, 3) as c:
         c.create("redis-0", **SLOTS)
-        until("all are in sync", is_in_sync)
+        until("all are in sync", lambda: is_in_sync(c))
         leader, wanted = c.leader("redis-0"), list(range(1, 6000, 3))
         other = next(s for s in c.servers if s is not leader)
         r = other.redis()
@@ -183,7 +203,7 @@ def test_answers_are_right_or_errors_through_a_failover_and_a_split(source, buil
         until("an answer", is_answered)
         must(r, f"DEL k:{wanted.pop()}")
         leader.start()
-        until("all are in sync", is_in_sync)
+        until("all are in sync", lambda: is_in_sync(c))
         kvsctl(other, "tables", "change", "redis-0", "--partitions", "8")
         until("the split", lambda: is_answered() and len(c.partitions("redis-0")) == 8)
         assert found(r) == wanted
