@@ -9,6 +9,7 @@
 #define EARTH_RADIUS_M     6372797.560856
 #define RADIANS_PER_DEGREE 0.017453292519943295
 #define BYTES_PER_WORK     64u
+#define MANY_WORDS         6u  /* from which a query uses the vocabulary of a row */
 #define VALUE_GAP          100 /* in words, between the values of a JSON array */
 
 /* ---- patterns -------------------------------------------------------------------------------- */
@@ -84,6 +85,39 @@ int pattern_matches(struct step *s, const struct node *n, struct kvs_slice text)
 }
 
 /* ---- texts ----------------------------------------------------------------------------------- */
+
+/* By FNV-1a. A collision costs only time. */
+uint16_t word_digest(struct kvs_slice word)
+{
+    uint32_t hash = 2166136261u;
+
+    for (size_t i = 0; i < word.len; i++) {
+        hash = (hash ^ (uint8_t)word.ptr[i]) * 16777619u;
+    }
+    return (uint16_t)(1 + hash % (DIGEST_COUNT - 1));
+}
+
+const struct vocabulary *vocabulary_of(struct step *s, const struct query *q, const struct row *row,
+                                       struct vocabulary *room)
+{
+    if (q->word_count < MANY_WORDS) {
+        return NULL;
+    }
+    *room = (struct vocabulary){0};
+    for (uint32_t i = 0; i < q->schema->field_count; i++) {
+        const struct field *f = &q->schema->fields[i];
+        struct kvs_reader text = row_values(row, f);
+        struct token t;
+
+        while (f->type == FIELD_TEXT && token_take(&text, &t) && step_spend(s, 1)) {
+            uint16_t of_word = word_digest(t.word), of_stem = word_digest(t.stem);
+
+            room->bits[of_word / 64] |= UINT64_C(1) << of_word % 64;
+            room->bits[of_stem / 64] |= UINT64_C(1) << of_stem % 64;
+        }
+    }
+    return room;
+}
 
 static int word_matches(struct step *s, const struct node *n, const struct field *f,
                         const struct token *t)
@@ -302,14 +336,17 @@ static int leaf_matches(struct step *s, const struct schema *schema, const struc
 
 int query_matches(struct step *s, const struct query *q, const struct row *row)
 {
+    struct vocabulary room;
+
     if (q->root == NULL || row->is_failed) {
         return 0;
     }
-    return q->root->kind == NODE_ALL || node_matches(s, q->schema, q->root, row);
+    return q->root->kind == NODE_ALL ||
+           node_matches(s, q->schema, q->root, row, vocabulary_of(s, q, row, &room));
 }
 
 int node_matches(struct step *s, const struct schema *schema, const struct node *root,
-                 const struct row *row)
+                 const struct row *row, const struct vocabulary *vocabulary)
 {
     const struct node *n = root;
 
@@ -319,7 +356,7 @@ int node_matches(struct step *s, const struct schema *schema, const struct node 
         while (n->kind == NODE_AND || n->kind == NODE_OR || n->kind == NODE_NOT) {
             n = n->first;
         }
-        is_match = leaf_matches(s, schema, n, row);
+        is_match = !vocabulary_excludes(vocabulary, n) && leaf_matches(s, schema, n, row);
         /* Go up for as long as this operand decides its parent. */
         while (n != root && (n->next == NULL || is_match == (n->parent->kind == NODE_OR))) {
             n = n->parent;

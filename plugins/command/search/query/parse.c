@@ -284,6 +284,10 @@ static int nearness_check(struct parser *p, struct node *n)
 
 static void word_register(struct query *q, struct node *word)
 {
+    if (word->pattern == EXACT) {
+        word->digests[0] = word_digest(word->text);
+        word->digests[1] = word_digest(word->stem.len > 0 ? word->stem : word->text);
+    }
     for (const struct node *n = word; n != NULL; n = n->parent) {
         if (n->kind == NODE_NOT) {
             return;

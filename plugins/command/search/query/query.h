@@ -71,6 +71,7 @@ struct nearness {
 
 struct node {
     enum node_kind kind;
+    uint16_t digests[2]; /* of a whole word and of its stem; see struct vocabulary */
     struct node *parent, *first, *last, *next;
     const struct field *field; /* NULL for words, phrases and operators */
     const struct scope *scope; /* of words and phrases */
@@ -123,10 +124,30 @@ int query_parse(struct step *s, const struct schema *schema, const struct query_
 /* Adds FILTER or GEOFILTER, whose arguments begin with the name of the field. */
 int query_restrict(struct step *s, struct query *q, struct arguments filter);
 
+#define DIGEST_COUNT 4096u
+
+/* A bit for the digest of each word and stem of a row. A query with many words tests this, instead
+ * of reading the texts once for each of them. A digest of 0 stands for anything else. */
+struct vocabulary {
+    uint64_t bits[DIGEST_COUNT / 64];
+};
+
+uint16_t word_digest(struct kvs_slice word);
+/* Returns `room`, or NULL if that would not pay for this query. */
+const struct vocabulary *vocabulary_of(struct step *s, const struct query *q, const struct row *row,
+                                       struct vocabulary *room);
+
+static inline int vocabulary_excludes(const struct vocabulary *v, const struct node *n)
+{
+    return v != NULL && n->digests[0] != 0 &&
+           (v->bits[n->digests[0] / 64] >> n->digests[0] % 64 & 1) == 0 &&
+           (v->bits[n->digests[1] / 64] >> n->digests[1] % 64 & 1) == 0;
+}
+
 /* If the step fails meanwhile, the result is meaningless. */
 int query_matches(struct step *s, const struct query *q, const struct row *row);
 int node_matches(struct step *s, const struct schema *schema, const struct node *root,
-                 const struct row *row);
+                 const struct row *row, const struct vocabulary *vocabulary);
 int pattern_matches(struct step *s, const struct node *n, struct kvs_slice text);
 /* Returns whether the row has a vector for this node, and the distance of the nearest one. */
 int row_distance(struct step *s, const struct node *n, const struct row *row, double *ret);

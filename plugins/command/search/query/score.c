@@ -165,7 +165,9 @@ static double word_score(struct step *s, const struct query *q, const struct nod
 double query_score(struct step *s, const struct query *q, const struct row *row)
 {
     const struct schema *schema = q->schema;
+    const struct vocabulary *vocabulary;
     double length = 0, damping;
+    struct vocabulary room;
 
     if (q->word_count == 0) {
         return 0;
@@ -173,18 +175,22 @@ double query_score(struct step *s, const struct query *q, const struct row *row)
     for (const struct field *f = schema->fields; f < schema->fields + schema->field_count; f++) {
         length += is_scored(f) ? f->weight * (double)word_count_of(row, f) : 0;
     }
+    vocabulary = vocabulary_of(s, q, row, &room);
+    s->work += q->word_count / 4;
     damping = SATURATION * (1 - LENGTH_PART + LENGTH_PART * length / q->average_length);
     for (struct node *n = node_first(q->root); n != NULL; n = node_next(n, q->root)) {
-        double score = n->is_scored ? word_score(s, q, n, row, damping) : 0;
+        double score = n->is_scored && !vocabulary_excludes(vocabulary, n)
+                           ? word_score(s, q, n, row, damping)
+                           : 0;
 
         for (const struct node *child = n->first; child != NULL; child = child->next) {
             score += child->score;
         }
         if (score > 0 && n != q->root && (n->kind == NODE_AND || n->kind == NODE_PHRASE) &&
-            !node_matches(s, schema, n, row)) {
+            !node_matches(s, schema, n, row, vocabulary)) {
             score = 0;
         }
-        n->score = fmin(score * n->weight, DBL_MAX / NODE_COUNT_MAX);
+        n->score = score > 0 ? fmin(score * n->weight, DBL_MAX / NODE_COUNT_MAX) : 0;
     }
     return fmin(q->root->score * (double)row->score, DBL_MAX);
 }

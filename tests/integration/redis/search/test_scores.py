@@ -99,7 +99,7 @@ def test_scores_agree_with_the_model(r):
     model.write(r, 80)
     for _ in range(120):
         model.write(r, 1)
-        query, score = model.query(model.rng.randrange(3))
+        query, score = model.query(model.rng.randrange(4))
         scores = {k: (score(d), d["rank"]) for k, d in model.documents.items()}
         wanted = {k: s * rank for k, (s, rank) in scores.items() if s is not None}
         found = ranked(r, query)

@@ -188,7 +188,11 @@ def test_answers_are_right_or_errors_through_a_failover_and_a_split(source, buil
     def is_answered():
         reply = r("FT.SEARCH", "i", "@kind:{1}", "LIMIT", 0, 0)
         assert isinstance(reply, resp.Error) or reply == [len(wanted)]
-        return isinstance(reply, list)
+        page = r(
+            "FT.SEARCH", "i", "w1x0 | w7x0 | w4x0", "RETURN", 1, "n", "LIMIT", 1, 1
+        )
+        assert isinstance(page, resp.Error) or page == [3, b"k:4", [b"n", b"4"]]
+        return isinstance(reply, list) and isinstance(page, list)
 
     with cluster_of(source, build, 3) as c:
         c.create("redis-0", **SLOTS)
