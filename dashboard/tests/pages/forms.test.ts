@@ -4,7 +4,7 @@
  * SCREENSHOTS=folder the pictures are kept. */
 import type { Page } from 'playwright-core';
 import { beforeAll, expect, test } from 'vitest';
-import { startJoined, until, visit } from './harness.ts';
+import { startJoined, startKvsd, until, visit } from './harness.ts';
 import { cutFields, PICTURES } from './look.ts';
 import { Stage } from './stage.ts';
 
@@ -49,6 +49,10 @@ const FORMS: [string, ...(string | RegExp)[]][] = [
 ];
 
 const stage = new Stage(() => startJoined(['kvs-1', 'kvs-2'], ['plugins.procedure.redis={}']));
+
+/* Users can be changed only where no other server has a dashboard. */
+const alone = new Stage(() => startKvsd('standalone-1', 'standalone.yaml'));
+const OF_USERS = ['users New user', 'users Delete viewer'];
 
 beforeAll(async () => {
   const { url, token } = stage.servers;
@@ -103,7 +107,7 @@ test('the form for signing in', async () => {
 test.each(FORMS.map((steps) => [steps.join(' '), steps] as const))(
   '%s',
   async (name, [address, ...clicks]) => {
-    const { page, errors } = await stage.open('admin', address);
+    const { page, errors } = await (OF_USERS.includes(name) ? alone : stage).open('admin', address);
 
     for (const text of clicks) {
       const main = page.locator('main');
