@@ -365,6 +365,8 @@ describe.each([
     await reply('OK');
     await decisive(table, () => enter('FT.SEARCH items "@n:[501 1000]" SORTBY n DESC LIMIT 0 4'));
     await reply(/\(integer\) 2000([^]*item:\{.\}1000){4}/);
+    await enter('FT.SEARCH items "@n:[1000 1000]" WITHSCORES');
+    await reply(/\(integer\) 4([^]*item:\{.\}1000[^]*"1000"){4}/);
     await enter('FT.INFO items');
     await reply(/num_docs[^]*4000/);
     await enter('FT._LIST');

@@ -116,7 +116,9 @@ enum frame_kind {
 };
 
 /* STEP_MERGE is for a caller that lacks the plugin, such as the dashboard's console. In place of
- * the result it has all partial results, each sized, and it merges them before it finishes. */
+ * the result it has all partial results, each sized, and it merges them before it finishes. If a
+ * further round follows, it has a NOTE_PLAN, and a NOTE_SLICE whose result names the partitions to
+ * ask: a u32 and a sized cursor for each. If that is empty, all are asked. */
 enum command_step { STEP_RUN = 1, STEP_SCAN = 2, STEP_FINISH = 3, STEP_MERGE = 4 };
 
 enum addition_kind {

@@ -2,15 +2,24 @@
  *
  * Runs the search commands, which have no key and work on all partitions in steps: the first
  * partition makes a plan, each partition is scanned slice by slice, and the first one merges the
- * partial results. FRAME_STEP in sdk/internal/encodings/redis_frame.h has the format. */
+ * partial results. That may lead to a further round, as for scores. FRAME_STEP in
+ * sdk/internal/encodings/redis_frame.h has the format. */
 import { nameOf } from '../../lib/redis/commands.ts';
-import { outputOf, sized, STEP, stepFrameOf, type Output } from '../../lib/redis/frames.ts';
+import {
+  cursorsOf,
+  outputOf,
+  sized,
+  STEP,
+  stepFrameOf,
+  type Output,
+} from '../../lib/redis/frames.ts';
 import { commandOf, repliesOf, type Reply, type Word } from '../../lib/redis/resp.ts';
 import { patiently } from '../patience.ts';
 import type { Table } from '../types.ts';
 import { countOf, pathOf, send, type Verb } from './procedure.ts';
 
 const PARTIALS_SIZE_MAX = 16 * 1024 ** 2; // they are sent in one request
+const HAS_ROUNDS = Uint8Array.of(1);
 const TOO_LARGE =
   'ERR this search is too large for the console: ask for less, or use a Redis client';
 const TOO_SLOW = 'ERR the search was stopped, because it took too long';
@@ -37,8 +46,8 @@ export async function executeInSteps(table: Table, words: Word[], allowed: Verb)
   }
 
   /* `slice` is the first one, if the plan came with it. */
-  async function scan(partition: number, slice?: Output['slice']): Promise<void> {
-    slice ??= (await step(STEP.scan, partition)).slice;
+  async function scan(partition: number, from: Uint8Array[], slice?: Output['slice']) {
+    slice ??= (await step(STEP.scan, partition, from)).slice;
     while (slice && reply === undefined) {
       partials.push(sized(slice.partial));
       size += slice.partial.length;
@@ -53,15 +62,28 @@ export async function executeInSteps(table: Table, words: Word[], allowed: Verb)
     }
   }
 
-  const first = await step(STEP.run, 0);
+  const scanAll = (slice?: Output['slice']) =>
+    Array.from({ length: countOf(table) }, (_, i) => scan(i, [], slice));
+  const first = await step(STEP.run, 0, [HAS_ROUNDS]);
 
   if (reply === undefined && first.plan) {
     plan = first.plan.bytes;
     end = verb === 'read' ? Date.now() + first.plan.timeoutMs : end;
-    await Promise.all(Array.from({ length: countOf(table) }, (_, i) => scan(i, first.slice)));
+    await Promise.all(scanAll(first.slice));
   }
-  if (reply === undefined) {
-    await step(STEP.merge, 0, partials);
+  while (reply === undefined) {
+    const next = await step(STEP.merge, 0, partials.splice(0));
+
+    if (!next.plan || !next.slice) {
+      break;
+    }
+    const cursors = cursorsOf(next.slice.partial);
+
+    [plan, size] = [next.plan.bytes, 0];
+    if (Date.now() > end) {
+      return new Error(TOO_SLOW);
+    }
+    await Promise.all(cursors.length > 0 ? cursors.map(([i, from]) => scan(i, [from])) : scanAll());
   }
   return reply ?? null;
 }

@@ -25,6 +25,7 @@ struct run {
     uint64_t ends_ns;         /* see has_time of struct kvs_command_call */
     struct key_walk *walk;    /* the last one, or NULL; see keys.c */
     struct kvs_slice resumed; /* the first cursor of the next round; see steps.c */
+    struct kvs_buf *cursors;  /* all of them, in a STEP_MERGE */
 };
 
 static inline struct run *run_of(struct kvs_command_call *told)
