@@ -41,7 +41,7 @@ test('the archive shows what can be restored, and is loud when it is late', asyn
   await page.getByRole('row', { name: /orders.* ago/ }).waitFor();
   expect(await page.locator('.command pre').allTextContents()).toEqual([
     expect.stringContaining(`kvsctl restore ${archive} `),
-    expect.stringMatching(/^kvsctl restore \S+ [^=]+ --at \S+ --replace --dry-run$/),
+    expect.stringMatching(/^kvsctl restore \S+ [^= ]+ --replace --dry-run$/),
   ]);
   await page.getByText(/It keeps the last 14 d.*, and takes about \d/).waitFor();
   await page.goto(stage.address('tables'));
