@@ -238,6 +238,9 @@ test('a replica that is out of sync is elected, and the lost server is removed',
   await button(page, 'Remove').click();
   await page.getByLabel(`Type ${lost} to confirm`).fill(lost);
   await button(page, 'Remove the server').click();
+  await button(page, 'Finish the removal').click();
+  await page.getByLabel(`Type ${lost} to confirm`).fill(lost);
+  await button(page, 'Remove it from the quorum').click();
   await see(page, `${lost} is not part of the cluster`);
   expect(errors).toEqual([]);
 });
