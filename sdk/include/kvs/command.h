@@ -159,9 +159,9 @@ struct kvs_command_names {
  * One call of `scan` is a slice. It works until `has_time` returns 0, but always makes progress. It
  * may use any key of its partition, with the client's rights. That does not count as a use for
  * eviction. Its result is only passed on when all earlier writes to the partition are committed.
- * The next slice may run on another leader, so a cursor should hold a position. A plan, a cursor and
- * the results can come from any client that may read the database, so check them like other input.
- * For the dashboard's console, the first partition runs `merge` and `finish`.
+ * The next slice may run on another leader, so a cursor should hold a position. A plan, a cursor
+ * and the results can come from any client that may read the database, so check them like other
+ * input. For the dashboard's console, the first partition runs `merge` and `finish`.
  *
  * The command as a whole is neither atomic nor a snapshot. If a partition fails or commands.timeout
  * passes, the client gets an error. After a split, `result` is emptied, and all slices start again
