@@ -282,6 +282,7 @@ test('a server that was down without a quorum is not said to have crashed for a 
   const { page } = await stage.open('viewer', 'overview');
   const cause = page.locator('.past p', { hasText: down[0]!.id });
 
-  await cause.filter({ hasText: /for ([2-5]\d\ss|\d+\smin),/ }).waitFor();
+  /* The length is known only if the server had saved its metrics before the crash. */
+  await cause.filter({ hasText: /for ([2-5]\d\ss|\d+\smin),|at an unknown time/ }).waitFor();
   expect(await page.locator('.past').innerText()).not.toMatch(/(crashed|down) for \d\ss/);
 });

@@ -144,3 +144,23 @@ test('times are as exact as one needs them', () => {
     '2026-12-24 21:23 to 2026-12-25 07:23',
   );
 });
+
+test('a crash that nobody saw begins where the metrics of its server end', () => {
+  const crash = {
+    code: 'crashed',
+    subject: 'a',
+    began_at: 99_000,
+    ended_at: 100_000,
+    began_earlier: true,
+  };
+  const cause = (gaps: { server: string; from: number; to: number }[]) =>
+    incidentsOf(withGaps([crash], gaps, undefined))[0]!.causes[0]!;
+
+  expect(cause([]).beganEarlier).toBe(true);
+  expect(cause([{ server: 'a', from: 60_000, to: 100_000 }])).toEqual({
+    names: 'a',
+    text: 'crashed',
+    from: 60_000,
+    to: 100_000,
+  });
+});

@@ -3,7 +3,7 @@
  * Past outages, the latest first. */
 import { useSignal } from '@preact/signals';
 import { now } from '../../lib/connection.ts';
-import { period, span } from '../../lib/format.ts';
+import { moment, period, span } from '../../lib/format.ts';
 import type { Cause, Incident } from '../../lib/cluster/outages.ts';
 import { around, rangeNow, SPANS } from '../../lib/charts/range.ts';
 import { pointed } from '../charts/Chart.tsx';
@@ -17,8 +17,9 @@ const When = ({ names, text, from, to, beganEarlier }: Cause) => (
     <b>
       {names} {text}
     </b>{' '}
-    for {beganEarlier && 'at least '}
-    {span(to - from).replace(' ', '\u00a0')}, {period(from, to, now.value)}.
+    {beganEarlier
+      ? `at an unknown time. That outage ended at ${moment(to, now.value)}.`
+      : `for ${span(to - from).replace(' ', '\u00a0')}, ${period(from, to, now.value)}.`}
   </p>
 );
 
