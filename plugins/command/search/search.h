@@ -34,7 +34,14 @@ struct search {
     struct kvs_queue *queue;        /* frees large states that were closed */
     _Atomic int is_running;         /* the queue takes work */
     _Atomic uint64_t missing_count; /* keys that have no row for lack of memory; see state.c */
+    uint64_t zero_ns;               /* the Unix time at which the monotonic clock was 0 */
 };
+
+/* A Unix time that is fine enough to tell which of two writes came last. */
+static inline uint64_t search_time_ns(const struct search *search)
+{
+    return search->zero_ns + kvs_mono_ns(search->host);
+}
 
 /* ---- step.c ---------------------------------------------------------------------------------- */
 
@@ -48,6 +55,7 @@ struct step {
     uint32_t has_failed;
     uint32_t is_late; /* the slice has had its time */
     uint32_t is_slice;
+    const char *next_row;       /* that will be looked at, or NULL. It is only prefetched */
     struct sb_stemmer *stemmer; /* or NULL */
     const char *language;       /* of that */
     struct kvs_arena paths;     /* parsed JSON paths */
@@ -100,8 +108,20 @@ int argument_count(struct step *s, struct arguments *a, const char *option, uint
 int argument_list(struct step *s, struct arguments *a, const char *option, struct arguments *ret);
 /* Whether it is a number, which may be infinite. This never replies. */
 int number_parse(struct kvs_slice text, double *ret);
-/* Writes eight bytes that sort as the numbers do. */
-void number_order(double number, char to[8]);
+
+/* Keys sort as their numbers do. */
+static inline uint64_t number_key(double number)
+{
+    const uint64_t sign = UINT64_C(1) << 63;
+    uint64_t bits;
+
+    number += 0.0; /* -0 becomes 0 */
+    memcpy(&bits, &number, sizeof bits);
+    return (bits & sign) != 0 ? ~bits : bits | sign;
+}
+
+/* For qsort and bsearch, with anything that begins with a struct kvs_slice. */
+int slices_compare(const void *a, const void *b);
 
 static inline int has_prefix(struct kvs_slice text, struct kvs_slice prefix)
 {
@@ -111,6 +131,11 @@ static inline int has_prefix(struct kvs_slice text, struct kvs_slice prefix)
 static inline struct kvs_slice slice_from(struct kvs_slice text, size_t offset)
 {
     return kvs_slice(text.ptr + offset, text.len - offset);
+}
+
+static inline int is_among(char c, const char *all)
+{
+    return c != '\0' && strchr(all, c) != NULL;
 }
 
 static inline int is_blank(char c)

@@ -21,6 +21,7 @@ struct state {
     struct index *indexes, *dropped;
     uint64_t census_ms;      /* of the newest census */
     struct kvs_buf ids;      /* the same */
+    uint32_t is_settled;     /* all indexes are complete and fresh, and no slice has come since */
     struct kvs_work freeing; /* after it was closed */
 };
 
@@ -167,7 +168,11 @@ void state_follow(struct step *s, struct census census)
     struct state *state = s->call->state;
     uint64_t now_ms = s->call->now_ms;
 
-    if (state == NULL || census.ids.len > INDEX_COUNT_MAX * sizeof(uint64_t)) {
+    if (state == NULL) {
+        return;
+    }
+    state->is_settled = 0;
+    if (census.ids.len > INDEX_COUNT_MAX * sizeof(uint64_t)) {
         return;
     }
     if (census.time_ms < state->census_ms && state->census_ms <= now_ms + CLOCK_SKEW_MS) {
@@ -177,6 +182,33 @@ void state_follow(struct step *s, struct census census)
     if (!kvs_slice_eq(census.ids, kvs_buf_slice(&state->ids))) {
         ids_set(state, census.ids);
     }
+}
+
+int state_has_all(const struct step *s)
+{
+    const struct state *state = s->call->state;
+    size_t count = 0;
+
+    for (const struct index *index = state == NULL ? NULL : state->indexes; index != NULL;
+         index = index->next) {
+        count += !index->is_broken;
+    }
+    return state != NULL && count == state->ids.len / sizeof(uint64_t);
+}
+
+int state_wants(const struct step *s, uint64_t id)
+{
+    const struct state *state = s->call->state;
+
+    if (state == NULL) {
+        return 0;
+    }
+    for (const struct index *index = state->indexes; index != NULL; index = index->next) {
+        if (index->id == id && !index->is_broken) {
+            return 0;
+        }
+    }
+    return s->call->memory_percent(s->call) < BUILD_BELOW_PERCENT;
 }
 
 struct index *state_index(struct step *s, const struct schema *schema)
@@ -205,13 +237,15 @@ struct index *state_index(struct step *s, const struct schema *schema)
     return index;
 }
 
-void state_changed(void *state, const struct kvs_command_key *key)
+void state_changed(void *changed, const struct kvs_command_key *key)
 {
-    for (struct index *index = ((struct state *)state)->indexes; index != NULL;
-         index = index->next) {
+    struct state *state = changed;
+
+    for (struct index *index = state->indexes; index != NULL; index = index->next) {
         for (uint32_t i = 0; i < index->prefix_count; i++) {
             if (has_prefix(key->name, index->prefixes[i])) {
-                index_mark(index, key->position);
+                state->is_settled = 0;
+                index_mark(index, key->position, search_time_ns(state->search));
                 break;
             }
         }
@@ -249,14 +283,14 @@ static int marks_clear(struct step *s, struct index *index, const struct schema 
     return 1;
 }
 
-static int build_continue(struct step *s, struct index *index, const struct schema *schema)
+int build_continue(struct step *s, struct index *index, const struct schema *schema)
 {
     const struct row *row;
     struct kvs_slice built;
     struct walk w;
 
     index->counted.len = index->counted_ms = 0;
-    if (!step_keep(s, position_slice(&index->built), &built)) {
+    if (!step_keep(s, kvs_buf_slice(&index->built), &built)) {
         return 0;
     }
     if (!walk_begin(s, schema, index, NULL, built, &w)) {
@@ -276,15 +310,15 @@ static int missing_count(struct step *s, struct index *index, const struct schem
     struct key_walk keys;
 
     if (index->counted.len == 0) {
-        index->counted = index->built;
+        index_position_set(index, &index->counted, kvs_buf_slice(&index->built));
         index->counted_so_far = 0;
     }
-    if (!keys_begin(s, schema, position_slice(&index->counted), &keys)) {
+    if (!keys_begin(s, schema, kvs_buf_slice(&index->counted), &keys)) {
         return 0;
     }
     while (keys.key.name.ptr != NULL) {
         index->counted_so_far++;
-        position_set(&index->counted, keys.key.position);
+        index_position_set(index, &index->counted, keys.key.position);
         if (s->is_late) {
             return 1;
         }
@@ -306,6 +340,9 @@ static work_fn *work_choose(const struct step *s, const struct index *index, uin
     uint64_t now_ms = s->call->now_ms;
     int is_in_use = now_ms - index->used_ms < IN_USE_MS;
 
+    if (index->is_broken) {
+        return NULL;
+    }
     if (percent >= SHED_FROM_PERCENT && index->rows.count + index->marks.count > 0) {
         return rows_shed;
     }
@@ -334,6 +371,8 @@ static int indexes_work(struct step *s, struct state *state, uint32_t percent)
 
         if (index->is_complete) {
             missing_set(s->search, index, 0);
+            /* Without documents, a search is as fast without it. */
+            index->is_broken |= work == NULL && percent >= SHED_FROM_PERCENT;
         }
         if (work == NULL) {
             continue;
@@ -362,6 +401,10 @@ int state_upkeep(void *self, struct kvs_command_call *c)
     struct step s;
     int wish;
 
+    if (state->is_settled && percent < SHED_FROM_PERCENT) {
+        return KVS_COMMAND_IDLE;
+    }
+    state->is_settled = 0;
     indexes_sweep(state);
     if (state->dropped != NULL) {
         do {
@@ -376,5 +419,10 @@ int state_upkeep(void *self, struct kvs_command_call *c)
     s.is_slice = 1;
     wish = indexes_work(&s, state, percent);
     step_end(&s);
+    state->is_settled = wish == KVS_COMMAND_IDLE;
+    for (const struct index *index = state->indexes; index != NULL; index = index->next) {
+        state->is_settled &= index->is_complete && !index->is_broken && index->marks.count == 0 &&
+                             index->missing_count == 0;
+    }
     return wish;
 }

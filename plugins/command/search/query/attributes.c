@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * Parses what follows an arrow; see parser.h. Vector search is exact and there are no scores, so
- * the attributes that tune either have no effect. */
+ * Parses what follows an arrow; see parser.h. Vector search is exact, so the attributes that tune
+ * it have no effect. */
+#include <math.h>
+
 #include "parser.h"
 
 static const char *const TUNING[] = {"EF_RUNTIME", "EPSILON",       "HYBRID_POLICY",
@@ -49,6 +51,19 @@ static int nearness_set(struct parser *p, struct node *n, struct kvs_slice name,
     return 1;
 }
 
+static int weight_set(struct parser *p, struct node *n, struct kvs_slice value)
+{
+    double weight;
+
+    if (!number_parse(value, &weight) || weight < 0) {
+        return refuse(p->step, "ERR $weight needs a number of 0 or more, not '%.*s'", SHOWN(value));
+    }
+    if (n != NULL) {
+        n->weight = fmin(weight, WEIGHT_MAX);
+    }
+    return 1;
+}
+
 static int attribute_set(struct parser *p, struct node *n, struct kvs_slice name,
                          struct kvs_slice value)
 {
@@ -58,7 +73,10 @@ static int attribute_set(struct parser *p, struct node *n, struct kvs_slice name
     if (word_is(name, "slop") || word_is(name, "inorder")) {
         return nearness_set(p, n, name, value);
     }
-    if (word_is(name, "weight") || word_among(name, TUNING) >= 0) {
+    if (word_is(name, "weight")) {
+        return weight_set(p, n, value);
+    }
+    if (word_among(name, TUNING) >= 0) {
         return 1;
     }
     if (word_is(name, "phonetic") && word_is(value, "false")) {
@@ -75,7 +93,7 @@ int attributes_take(struct parser *p, struct node *n)
         if (!text_expect(p, "$")) {
             return 0;
         }
-        name = word_take(&p->rest);
+        name = name_take(&p->rest);
         if (!text_expect(p, ":") || !value_take(p, &value) || !attribute_set(p, n, name, value)) {
             return 0;
         }
@@ -94,7 +112,7 @@ int attributes_take(struct parser *p, struct node *n)
 static int nearest_options_take(struct parser *p, struct node *n)
 {
     for (blanks_skip(p); !text_skip(p, "]"); blanks_skip(p)) {
-        struct kvs_slice name = word_take(&p->rest), value;
+        struct kvs_slice name = name_take(&p->rest), value;
 
         if (name.len == 0) {
             return syntax_error(p, "']' was expected");
@@ -120,7 +138,7 @@ int nearest_take(struct parser *p)
     struct kvs_slice count, name;
 
     blanks_skip(p);
-    if (!word_is(word_take(&p->rest), "KNN")) {
+    if (!word_is(name_take(&p->rest), "KNN")) {
         return syntax_error(p, "KNN was expected");
     }
     if (n == NULL || !value_take(p, &count)) {

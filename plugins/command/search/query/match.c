@@ -2,12 +2,14 @@
  *
  * Decides whether a row matches a query; see query.h. Posting lists only propose rows to this. */
 #include <math.h>
+#include <stdlib.h>
 
 #include "query.h"
 
 #define EARTH_RADIUS_M     6372797.560856
 #define RADIANS_PER_DEGREE 0.017453292519943295
 #define BYTES_PER_WORK     64u
+#define MANY_WORDS         6u  /* from which a query uses the vocabulary of a row */
 #define VALUE_GAP          100 /* in words, between the values of a JSON array */
 
 /* ---- patterns -------------------------------------------------------------------------------- */
@@ -65,7 +67,7 @@ static int text_contains(struct step *s, struct kvs_slice text, struct kvs_slice
     return has_prefix(text, part);
 }
 
-static int pattern_matches(struct step *s, const struct node *n, struct kvs_slice text)
+int pattern_matches(struct step *s, const struct node *n, struct kvs_slice text)
 {
     switch (n->pattern) {
     case EXACT:
@@ -84,16 +86,37 @@ static int pattern_matches(struct step *s, const struct node *n, struct kvs_slic
 
 /* ---- texts ----------------------------------------------------------------------------------- */
 
-struct token {
-    struct kvs_slice word; /* empty at the end of a value */
-    struct kvs_slice stem; /* empty if it is the word */
-};
-
-static int token_take(struct kvs_reader *text, struct token *ret)
+/* By FNV-1a. A collision costs only time. */
+uint16_t word_digest(struct kvs_slice word)
 {
-    ret->word = kvs_read_sized(text);
-    ret->stem = kvs_read_sized(text);
-    return !text->failed;
+    uint32_t hash = 2166136261u;
+
+    for (size_t i = 0; i < word.len; i++) {
+        hash = (hash ^ (uint8_t)word.ptr[i]) * 16777619u;
+    }
+    return (uint16_t)(1 + hash % (DIGEST_COUNT - 1));
+}
+
+const struct vocabulary *vocabulary_of(struct step *s, const struct query *q, const struct row *row,
+                                       struct vocabulary *room)
+{
+    if (q->word_count < MANY_WORDS) {
+        return NULL;
+    }
+    *room = (struct vocabulary){0};
+    for (uint32_t i = 0; i < q->schema->field_count; i++) {
+        const struct field *f = &q->schema->fields[i];
+        struct kvs_reader text = row_values(row, f);
+        struct token t;
+
+        while (f->type == FIELD_TEXT && token_take(&text, &t) && step_spend(s, 1)) {
+            uint16_t of_word = word_digest(t.word), of_stem = word_digest(t.stem);
+
+            room->bits[of_word / 64] |= UINT64_C(1) << of_word % 64;
+            room->bits[of_stem / 64] |= UINT64_C(1) << of_stem % 64;
+        }
+    }
+    return room;
 }
 
 static int word_matches(struct step *s, const struct node *n, const struct field *f,
@@ -102,11 +125,11 @@ static int word_matches(struct step *s, const struct node *n, const struct field
     if (t->word.len == 0) {
         return 0;
     }
-    if (pattern_matches(s, n, t->word)) {
+    if (n->pattern == EXACT ? kvs_slice_eq(t->word, n->text) : pattern_matches(s, n, t->word)) {
         return 1;
     }
     return n->stem.len > 0 && !field_has(f, NO_STEM) &&
-           kvs_slice_eq(n->stem, t->stem.len > 0 ? t->stem : t->word);
+           (kvs_slice_eq(n->stem, t->stem) || kvs_slice_eq(n->stem, t->word));
 }
 
 /* Whether the text begins with these words. */
@@ -245,6 +268,13 @@ static int value_matches(struct step *s, const struct node *n, struct kvs_reader
 {
     double number;
 
+    if (n->kind == NODE_TAGS) {
+        struct kvs_slice tag = kvs_read_sized(values);
+
+        return n->tag_count == 1
+                   ? kvs_slice_eq(tag, n->tags[0])
+                   : bsearch(&tag, n->tags, n->tag_count, sizeof tag, slices_compare) != NULL;
+    }
     if (n->kind == NODE_TAG) {
         return pattern_matches(s, n, kvs_read_sized(values));
     }
@@ -263,9 +293,13 @@ int row_distance(struct step *s, const struct node *n, const struct row *row, do
     *ret = (double)INFINITY;
     while (values.rest.len > 0 && step_spend(s, 1 + n->text.len / (4 * (size_t)BYTES_PER_WORK))) {
         const char *vector = kvs_read_bytes(&values, n->text.len).ptr;
+        double distance;
 
         KVS_ASSERT(s->search->host, !values.failed);
-        *ret = fmin(*ret, vector_distance(n->field, vector, n->text.ptr));
+        distance = vector_distance(
+            n->field, vector, n->text.ptr,
+            s->next_row == NULL ? vector : s->next_row + (vector - (const char *)row));
+        *ret = distance < *ret ? distance : *ret;
     }
     return has_vector;
 }
@@ -276,8 +310,8 @@ static int leaf_matches(struct step *s, const struct schema *schema, const struc
     struct kvs_reader values;
     double distance;
 
-    if (n->kind == NODE_ALL) {
-        return 1;
+    if (n->kind == NODE_ALL || n->kind == NODE_OPTIONAL || n->kind == NODE_NONE) {
+        return n->kind != NODE_NONE;
     }
     if (n->field == NULL) {
         return text_matches(s, schema, n, row);
@@ -302,28 +336,37 @@ static int leaf_matches(struct step *s, const struct schema *schema, const struc
 
 int query_matches(struct step *s, const struct query *q, const struct row *row)
 {
-    const struct node *n = q->root;
+    struct vocabulary room;
 
-    if (n == NULL || row->is_failed) {
+    if (q->root == NULL || row->is_failed) {
         return 0;
     }
+    return q->root->kind == NODE_ALL ||
+           node_matches(s, q->schema, q->root, row, vocabulary_of(s, q, row, &room));
+}
+
+int node_matches(struct step *s, const struct schema *schema, const struct node *root,
+                 const struct row *row, const struct vocabulary *vocabulary)
+{
+    const struct node *n = root;
+
     while (step_spend(s, 1)) {
         int is_match;
 
         while (n->kind == NODE_AND || n->kind == NODE_OR || n->kind == NODE_NOT) {
             n = n->first;
         }
-        is_match = leaf_matches(s, q->schema, n, row);
+        is_match = !vocabulary_excludes(vocabulary, n) && leaf_matches(s, schema, n, row);
         /* Go up for as long as this operand decides its parent. */
-        while (n != q->root && (n->next == NULL || is_match == (n->parent->kind == NODE_OR))) {
+        while (n != root && (n->next == NULL || is_match == (n->parent->kind == NODE_OR))) {
             n = n->parent;
             if (n->kind == NODE_NOT) {
                 is_match = !is_match;
             } else if (n->kind == NODE_AND && is_match) {
-                is_match = words_are_near(s, q->schema, n, row);
+                is_match = words_are_near(s, schema, n, row);
             }
         }
-        if (n == q->root) {
+        if (n == root) {
             return is_match;
         }
         n = n->next;
