@@ -251,7 +251,7 @@ int hits_offer(struct step *s, struct hits *hits, const struct row *row, struct 
         return !s->has_failed;
     }
     order_write(&hits->order, &value, position, hits->is_descending);
-    if (!step_check(s, &hits->order)) {
+    if (!step_check(s, &hits->order) || hits->order.ptr == NULL) {
         return 0;
     }
     if (hits->bound.len > 0 && kvs_slice_cmp(kvs_buf_slice(&hits->order), hits->bound) > 0) {

@@ -70,7 +70,10 @@ static inline void position_set(struct position *p, struct kvs_slice bytes)
 
 static inline int index_covers(const struct index *index, struct kvs_slice position)
 {
-    return index->is_complete || kvs_slice_cmp(position, kvs_buf_slice(&index->built)) <= 0;
+    if (index->is_complete || position.len == 0) {
+        return 1;
+    }
+    return index->built.ptr != NULL && kvs_slice_cmp(position, kvs_buf_slice(&index->built)) <= 0;
 }
 
 /* Allocates a structure that begins with its name, which follows it. NULL if out of memory. */

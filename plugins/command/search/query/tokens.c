@@ -303,6 +303,10 @@ int operands_add(struct parser *p, struct operands *list, enum node_kind kind, s
         }
         return !p->step->has_failed;
     }
+    if (list->node == NULL) {
+        *list = (struct operands){.node = n, .count = 1};
+        return 1;
+    }
     if (list->count == 1) {
         struct node *parent = node_new(p, kind);
 
@@ -312,10 +316,7 @@ int operands_add(struct parser *p, struct operands *list, enum node_kind kind, s
         node_adopt(parent, list->node);
         list->node = parent;
     }
-    if (list->count++ == 0) {
-        list->node = n;
-    } else {
-        node_adopt(list->node, n);
-    }
+    list->count++;
+    node_adopt(list->node, n);
     return 1;
 }
