@@ -80,8 +80,8 @@ printf 'id,caf\xe9\na,4\n' | refuses 'a header in Latin-1' 'iconv -f WINDOWS-125
 kvsctl tables create towns --partitions 1 --index zip:string:/zip -q >said
 gzip <rows | kvsctl import towns --key id >said
 [ "$(kvsctl items get towns k1)" = '{"id":"k1","zip":"54321","n":1}' ] || fail "k1 is $(kvsctl items get towns k1)"
-head -n 3 rows | kvsctl import towns --key id >said 2>&1
-warned 'line 2 and 1 more: index zip cannot hold its value'
+! head -n 3 rows | kvsctl import towns --key id >said 2>&1 || fail 'numbers are accepted for an index of strings'
+warned "line 2 and 1 more: index 'zip' cannot hold the value"
 printf 'id,a,b,c\nx,1,"2",true\n' | takes types 'x {"id":"x","a":"1","b":2,"c":true}' --key id --types a=text,B=number,c=json
 printf 'id,a\nx,one\n' | refuses 'a word in numbers' "line 2: its 'a' is not a number" --key id --types a=number
 printf 'id,a\nx,1\ny,NA\nz,3\n' | takes 'a gap' $'x {"id":"x","a":1}\ny {"id":"y","a":"NA"}\nz {"id":"z","a":3}' --key id
