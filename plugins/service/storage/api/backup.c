@@ -54,7 +54,7 @@ struct backup {
     uint32_t waiting_count; /* of the items in `next` */
     uint32_t yields;
     struct selection *selection; /* NULL: all items */
-    uint32_t is_collecting, is_page_gone;
+    uint32_t is_collecting, is_page_sent, is_page_gone;
     uint32_t lost, ended; /* lost: an item was left out; ended: this page is the last one */
     /* Used only with `digest`, which summarizes this replica. */
     uint32_t digest, told;
@@ -93,12 +93,12 @@ static int takes_too_much(const struct part *part, uint32_t divisor)
                room / atomic_load_explicit(&s->backups, memory_order_relaxed);
 }
 
-/* Frees the current page, if no lines follow it. */
+/* Frees the current page, if it has been sent and no lines follow it. */
 static void page_release(const struct part *part)
 {
     struct backup *b = part->backup;
 
-    if (b->lines.len > 0 && b->page_end == b->lines.len) {
+    if (b->is_page_sent && b->lines.len > 0 && b->page_end == b->lines.len) {
         kvs_buf_fini(&b->lines);
         b->page_begin = b->page_end = 0;
         b->is_page_gone = 1;
@@ -467,19 +467,55 @@ static void turn_page(struct backup *b, const struct part *part)
 
         b->page_end = eol == NULL ? b->lines.len : (size_t)(eol + 1 - b->lines.ptr);
     }
+    b->is_page_sent = 0;
     b->number++;
 }
 
-static void answer_page(const struct route *r, const struct backup *b)
+/* Takes the current page out of the backup. No lines may follow it. */
+static struct kvs_buf page_take(const struct part *part)
 {
-    const char *next = b->ended ? NULL : cursor_text(r, b);
+    struct backup *b = part->backup;
+    struct kvs_buf page = b->lines;
+
+    page.len = b->page_end - b->page_begin;
+    memmove(page.ptr, page.ptr + b->page_begin, page.len);
+    kvs_buf_init(&b->lines, part->svc->host, &backup_memory);
+    b->page_begin = b->page_end = 0;
+    b->is_page_gone = 1;
+    bytes_post(part);
+    return page;
+}
+
+/* The client cannot ask for less, so if there is no room for a copy, it gets the page itself. */
+static struct kvs_buf page_for(const struct route *r, const struct part *part)
+{
+    const struct backup *b = part->backup;
+    size_t len = b->page_end - b->page_begin;
+    int may_take = len > 0 && b->page_end == b->lines.len;
     struct kvs_buf copy;
 
-    kvs_buf_init(&copy, kvs_output_memory(r->svc->host, r->req), &backup_memory);
-    if (b->page_end > b->page_begin) {
-        kvs_buf_append(&copy, b->lines.ptr + b->page_begin, b->page_end - b->page_begin);
+    if (may_take && takes_too_much(part, 2)) {
+        return page_take(part);
     }
-    kvs_respond_buf(r->req, 200, NDJSON, &copy);
+    kvs_buf_init(&copy, kvs_output_memory(r->svc->host, r->req), &backup_memory);
+    if (len > 0) {
+        kvs_buf_append(&copy, b->lines.ptr + b->page_begin, len);
+    }
+    if (copy.failed && may_take) {
+        kvs_buf_fini(&copy);
+        return page_take(part);
+    }
+    return copy;
+}
+
+static void answer_page(const struct route *r, const struct part *part)
+{
+    struct backup *b = part->backup;
+    const char *next = b->ended ? NULL : cursor_text(r, b);
+    struct kvs_buf page = page_for(r, part);
+
+    kvs_respond_buf(r->req, 200, NDJSON, &page);
+    b->is_page_sent |= r->req->response.status == 200;
     if (next != NULL && r->req->response.status == 200) {
         kvs_response_header(r->req, "KVS-Next", next);
     }
@@ -533,10 +569,7 @@ static void page(struct route *r, const struct table *t, struct partition *p)
     if (b == NULL) {
         answer_ended(r);
     } else {
-        answer_page(r, b);
-        if (r->req->response.status == 200 && takes_too_much(part, 2)) {
-            page_release(part);
-        }
+        answer_page(r, part);
     }
     kvs_complete(host, r->req);
 }
