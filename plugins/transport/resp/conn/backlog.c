@@ -3,13 +3,15 @@
  * Messages that clients have not read yet; see conn.h.
  *
  * A line cannot wait for one of its members. So messages pile up in the output of a client that
- * does not read. All such backlogs together get half of buffers_size_max, and at most three
- * quarters of the memory for responses, which leaves room for other clients. Beyond that, those
- * that hold the most are disconnected. */
+ * does not read. All such backlogs together get half of buffers_size_max. They get at most three
+ * quarters of the memory for responses, which leaves room for other clients, or else ROOM_MIN, so
+ * that a large message reaches many subscribers. Beyond that, those that hold the most are
+ * disconnected. */
 #include "conn.h"
 
 #define LARGE_SIZE (32u << 20) /* the limit of Redis */
 #define UNSENT_MAX (256u << 20)
+#define ROOM_MIN   (52u << 20) /* even a full server grants that to one request */
 
 static size_t unsent(const struct conn *c)
 {
@@ -41,6 +43,7 @@ uint64_t backlogs_share(const struct resp *r)
     uint64_t share = r->conf->buffers_size_max / 2;
     uint64_t room = budget == NULL ? share : budget->capacity(KVS_FOR_OUTPUT) / 4 * 3;
 
+    room = room > ROOM_MIN ? room : ROOM_MIN;
     return room < share ? room : share;
 }
 

@@ -31,14 +31,28 @@ void room_leave_first(struct conn *c)
     }
 }
 
-int room_is_awaited(const struct resp *r, struct patience *p)
+static uint64_t waited_ms(const struct resp *r, struct patience *p)
 {
     uint64_t now_ns = kvs_mono_ns(r->host), first_count = atomic_load(&r->first_count);
 
     if (p->since_ns == 0 || p->first_count != first_count) {
         *p = (struct patience){now_ns, first_count};
     }
-    return now_ns - p->since_ns < r->conf->retry_timeout_ms * 1000000;
+    return (now_ns - p->since_ns) / 1000000;
+}
+
+int room_is_awaited(const struct resp *r, struct patience *p)
+{
+    return waited_ms(r, p) < r->conf->retry_timeout_ms;
+}
+
+/* What the connection with precedence lacks may belong to those that wait for it, so it gives up
+ * before they do. */
+static int is_patient(struct conn *c)
+{
+    const struct resp *r = c->hub->resp;
+
+    return waited_ms(r, &c->room.patience) < r->conf->retry_timeout_ms / (c->room.is_first ? 2 : 1);
 }
 
 static void on_look(void *arg)
@@ -55,12 +69,11 @@ static void starving_end(struct conn *c)
     kvs_timer_end(c->hub->host, &c->room.look);
 }
 
-int room_for_command(struct conn *c, size_t queued)
+/* Reserves input without which the connection may be unable to go on. Returns 0 if it waits or is
+ * refused. may_shrink: it needs less once its client reads. */
+static int room_insist(struct conn *c, uint64_t bytes, int may_shrink)
 {
     const struct kvs_host *host = c->hub->host;
-    size_t arrived = c->in.len - c->in_at;
-    size_t size = queued + (c->scanner.awaited > arrived ? c->scanner.awaited : arrived);
-    uint64_t bytes = queued + arrived < READ_SIZE ? 0 : 2 * (uint64_t)size;
     uint32_t lack =
         kvs_reserve(host, &c->room.input, bytes, c->room.is_first ? KVS_RESERVE_FIRST : 0);
 
@@ -74,7 +87,7 @@ int room_for_command(struct conn *c, size_t queued)
         starving_end(c);
         return 1;
     }
-    if (lack == KVS_LACK_LASTING || !room_is_awaited(c->hub->resp, &c->room.patience)) {
+    if ((lack == KVS_LACK_LASTING && !may_shrink) || !is_patient(c)) {
         c->is_interrupted = 1;
         conn_refuse(c, NO_ROOM_LEFT);
     } else if (c->room.look == NULL) {
@@ -83,16 +96,30 @@ int room_for_command(struct conn *c, size_t queued)
     return 0;
 }
 
+int room_for_command(struct conn *c, size_t queued)
+{
+    size_t arrived = c->in.len - c->in_at;
+    size_t size = queued + (c->scanner.awaited > arrived ? c->scanner.awaited : arrived);
+
+    return room_insist(c, queued + arrived < READ_SIZE ? 0 : 2 * (uint64_t)size, 0);
+}
+
 int room_for_more(struct conn *c, size_t queued)
 {
     const struct kvs_host *host = c->hub->host;
     uint64_t size = queued + c->in.len - c->in_at;
 
-    /* No frame is sent while the client has to read. */
-    kvs_reserve_anyway(host, &c->room.input,
-                       size < READ_SIZE       ? 0
-                       : conn_is_congested(c) ? size
-                                              : 2 * size);
+    /* Many clients read only when they have sent their whole pipeline. Until then, no frame is
+     * sent, so the commands are in memory once. */
+    if (size >= READ_SIZE && conn_is_congested(c)) {
+        if (c->room.transmitted != c->transmitted) {
+            c->room.transmitted = c->transmitted;
+            starving_end(c);
+        }
+        return room_insist(c, size + READ_SIZE, 1);
+    }
+    starving_end(c);
+    kvs_reserve_anyway(host, &c->room.input, size < READ_SIZE ? 0 : 2 * size);
     return size < READ_SIZE ||
            (kvs_memory_is_spare(host, KVS_FOR_INPUT, READ_SIZE) && !kvs_memory_is_short(host));
 }
