@@ -11,6 +11,8 @@
  *   3. Its request has at least as much as all others together, and the process stays below its
  *      ceiling. The largest item can always be read in this way, however small the limit is.
  *
+ * If a request would fit by rule 3 once caches have given way, the data is asked to shrink.
+ *
  * A reservation is added before it is judged, so two threads cannot both take the last room. */
 #include "base/budget.h"
 
@@ -35,7 +37,8 @@ static struct {
     _Atomic uint64_t taken[USE_COUNT][SIZE_COUNT];
     _Alignas(64) _Atomic uint64_t limit;
     _Atomic uint64_t lacked_ms[KVS_LACK_LASTING + 1]; /* 0: never */
-    uint64_t (*held)(void *arg);
+    _Atomic uint64_t held_max, held_max_ms;
+    struct kvs_held (*held)(void *arg);
     void *arg;
 } budget;
 
@@ -98,7 +101,7 @@ static uint64_t share_of(uint32_t use, uint64_t limit)
  * program itself, and to the other use. */
 static uint64_t held_besides(uint32_t use)
 {
-    uint64_t held = budget.held(budget.arg);
+    uint64_t held = budget.held(budget.arg).now;
 
     return held + held / 16 + PROGRAM_SIZE +
            taken(use == KVS_FOR_INPUT ? KVS_FOR_OUTPUT : KVS_FOR_INPUT);
@@ -127,7 +130,14 @@ static uint32_t lack(void)
     return KVS_LACK_NONE;
 }
 
-static void limit_set(uint64_t bytes, uint64_t (*held)(void *arg), void *arg)
+static uint64_t held_max(void)
+{
+    uint64_t at_ms = atomic_load(&budget.held_max_ms);
+
+    return at_ms != 0 && now_ms() < at_ms + LACK_MS ? atomic_load(&budget.held_max) : 0;
+}
+
+static void limit_set(uint64_t bytes, struct kvs_held (*held)(void *arg), void *arg)
 {
     if (atomic_load(&budget.limit) == 0 && budget.arg != arg) {
         budget.held = held;
@@ -137,6 +147,23 @@ static void limit_set(uint64_t bytes, uint64_t (*held)(void *arg), void *arg)
 }
 
 /* ---- decisions ------------------------------------------------------------------------------- */
+
+/* Whether a request that has so much could be served, if it were alone. */
+static int can_fit(uint64_t own, uint64_t limit)
+{
+    struct kvs_held held = budget.held(budget.arg);
+    uint64_t most = left_of(limit + limit / 6, own + PROGRAM_SIZE) / 17 * 16;
+
+    if (own <= ALONE_MIN || held.now <= most) {
+        return 1;
+    }
+    if (held.least >= most) {
+        return 0;
+    }
+    atomic_store(&budget.held_max, most);
+    atomic_store(&budget.held_max_ms, now_ms());
+    return 1;
+}
 
 /* For a reservation of `bytes` that is counted already. */
 static enum kvs_lack judge(uint32_t use, uint64_t bytes, uint64_t other_bytes)
@@ -157,7 +184,10 @@ static enum kvs_lack judge(uint32_t use, uint64_t bytes, uint64_t other_bytes)
         all <= larger(left_of(limit + limit / 6, held_besides(use)), ALONE_MIN)) {
         return KVS_LACK_NONE;
     }
-    return others <= share_of(use, limit) / 2 ? KVS_LACK_LASTING : KVS_LACK_PASSING;
+    /* The others wait for a request with precedence, so it must not wait for them in vain. */
+    return can_fit(own, limit) || (!is_first && others > share_of(use, limit) / 2)
+               ? KVS_LACK_PASSING
+               : KVS_LACK_LASTING;
 }
 
 static uint32_t reserve(uint32_t use, uint64_t from, uint64_t to, uint64_t other_bytes)
@@ -249,6 +279,7 @@ const struct kvs_budget kvs__budget = {.size = sizeof kvs__budget,
                                        .capacity = capacity,
                                        .lack = lack,
                                        .limit_set = limit_set,
+                                       .held_max = held_max,
                                        .input = &input,
                                        .output = &output,
                                        .output_first = &output_first};

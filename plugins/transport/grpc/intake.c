@@ -132,18 +132,23 @@ static int link_is_full(const struct stream *st, size_t more)
 }
 
 /* Reserves the announced size of a message, as soon as that is known. A public one is unpacked into
- * a copy, and a batch becomes JSON besides. Returns 0 if there is no room. */
+ * a copy, and a batch becomes JSON besides. Returns 0, or a code for refuse_message. */
 static int message_reserve(struct stream *st)
 {
     const struct kvs_host *host = st->hub->grpc->host;
     int is_peer = st->rpc->serve == peer_serve;
     uint64_t bytes = (uint64_t)st->in.size * (is_peer ? 1 : st->rpc->list == NULL ? 2 : 3);
+    uint32_t lack;
 
     if (st->in.complete || bytes == st->for_message.bytes ||
         (is_peer && bytes <= KVS_PEER_BODY_SMALL)) {
-        return 1;
+        return 0;
     }
-    return kvs_reserve(host, &st->for_message, bytes, 0) == KVS_LACK_NONE;
+    lack = kvs_reserve(host, &st->for_message, bytes, 0);
+    if (lack == KVS_LACK_LASTING && !is_peer) {
+        return KVS_ENOSPC;
+    }
+    return lack == KVS_LACK_NONE ? 0 : KVS_ETOOMANY;
 }
 
 /* Takes the next bytes of a request. If the request has a single message, it is handled when the
@@ -172,7 +177,7 @@ static int take_messages(struct stream *st, struct kvs_slice bytes)
         }
     }
     stream_hold(st, st->in.len);
-    return rc == 0 && !message_reserve(st) ? KVS_ETOOMANY : rc;
+    return rc == 0 ? message_reserve(st) : rc;
 }
 
 static void refuse_message(struct stream *st, int rc)
@@ -186,6 +191,9 @@ static void refuse_message(struct stream *st, int rc)
         {KVS_EINVAL, GRPC_INTERNAL, "this method accepts one message at a time"},
         {KVS_ETOOBIG, GRPC_RESOURCE_EXHAUSTED, "the message is larger than this method accepts"},
         {KVS_ETOOMANY, GRPC_RESOURCE_EXHAUSTED, NO_ROOM_TEXT},
+        {KVS_ENOSPC, GRPC_RESOURCE_EXHAUSTED,
+         "this message needs more memory than the server has left: send less at a time, or raise "
+         "memory_limit"},
         {KVS_ENOMEM, GRPC_RESOURCE_EXHAUSTED, "out of memory"},
     };
 

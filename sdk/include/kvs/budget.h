@@ -46,13 +46,19 @@ enum kvs_use { KVS_FOR_INPUT = 0, KVS_FOR_OUTPUT = 1 };
 
 enum kvs_lack {
     KVS_LACK_NONE = 0,
-    KVS_LACK_PASSING = 1, /* other requests are in the way */
+    KVS_LACK_PASSING = 1, /* other requests are in the way, or data that is about to give way */
     KVS_LACK_LASTING = 2, /* the request does not fit, although it is nearly alone */
 };
 
 /* In place of other_bytes: the request may take all the room that is left; see
  * KVS_REQUEST_FIRST. */
 #define KVS_RESERVE_FIRST UINT64_MAX
+
+/* What the data of a server takes, in bytes. */
+struct kvs_held {
+    uint64_t now;   /* with the writes in progress */
+    uint64_t least; /* when those are committed, and caches and the like have given way */
+};
 
 /* host->budget. Use it through the functions below. */
 struct kvs_budget {
@@ -67,7 +73,9 @@ struct kvs_budget {
     uint32_t (*lack)(void);             /* an enum kvs_lack, for the last second */
     /* For the plugin that keeps the data: sets the memory limit (0: none), and the function that
      * says on any thread how much of it the data takes. Only the limit may change later. */
-    void (*limit_set)(uint64_t bytes, uint64_t (*held)(void *arg), void *arg);
+    void (*limit_set)(uint64_t bytes, struct kvs_held (*held)(void *arg), void *arg);
+    /* The size to which the data has to shrink for a request that has just been refused; or 0. */
+    uint64_t (*held_max)(void);
     /* Tables with only the functions for memory. The first counts, and the others reserve. */
     const struct kvs_host *input, *output, *output_first;
 };

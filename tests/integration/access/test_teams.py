@@ -85,7 +85,10 @@ def test_a_burst_cuts_only_its_own_subscribers(server: Server) -> None:
 
 def test_events_on_their_way_cut_nobody() -> None:
     """The test is the transport. The memory fills up before its next poll."""
-    server = Server(*tls(), *with_tokens(), SMALL)
+    limit = (
+        "plugins.service.storage.memory_limit=64MiB"  # for the request and its event
+    )
+    server = Server(*tls(), *with_tokens(), limit)
     server.create("redis-0", "redis-channels")
     line, writer = struct.pack("<Q", 77), server.redis(TOKENS["admin"])
 

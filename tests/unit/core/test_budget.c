@@ -18,18 +18,18 @@
 
 static const struct kvs_mem_tag tag = {"test"};
 static const struct kvs_host *host;
-static uint64_t held_bytes;
+static struct kvs_held held_bytes;
 
-static uint64_t held(void *bytes)
+static struct kvs_held held(void *bytes)
 {
-    return *(uint64_t *)bytes;
+    return *(struct kvs_held *)bytes;
 }
 
 static int setup(void **state)
 {
     (void)state;
     host = kvs__mem_host();
-    held_bytes = LIMIT;
+    held_bytes = (struct kvs_held){LIMIT, LIMIT};
     host->budget->limit_set(LIMIT, held, &held_bytes);
     return 0;
 }
@@ -64,7 +64,7 @@ static void test_reserve__many_requests__get_a_share_and_a_part_of_the_free_memo
     assert_int_equal(granted(KVS_FOR_OUTPUT, MIB(4)), 16);
     assert_int_equal(granted(KVS_FOR_INPUT, MIB(4)), 8);
     assert_true(kvs_memory_is_short(host));
-    held_bytes = 0; /* 1000 MiB are free */
+    held_bytes = (struct kvs_held){0}; /* 1000 MiB are free */
     assert_int_equal(granted(KVS_FOR_OUTPUT, MIB(4)), 16 + 125);
     assert_int_equal(granted(KVS_FOR_INPUT, MIB(2)), 16 + 125);
     host->budget->limit_set(0, held, &held_bytes);
@@ -101,6 +101,20 @@ static void test_reserve__too_much__says_whether_others_are_the_cause(void **sta
     kvs_reserve_anyway(host, &others, 0);
 }
 
+static void test_reserve__beside_a_cache__asks_it_to_shrink(void **state)
+{
+    struct kvs_reservation r = {.use = KVS_FOR_INPUT};
+
+    (void)state;
+    held_bytes.least = MIB(100);
+    assert_int_equal(kvs_reserve(host, &r, MIB(1100), 0), KVS_LACK_LASTING);
+    assert_int_equal(kvs_reserve(host, &r, MIB(300), 0), KVS_LACK_PASSING);
+    held_bytes.now = host->budget->held_max();
+    assert_in_range(held_bytes.now, MIB(800), MIB(850));
+    assert_int_equal(kvs_reserve(host, &r, MIB(300), 0), KVS_LACK_NONE);
+    kvs_reserve_anyway(host, &r, 0);
+}
+
 static void test_buffers_and_arenas__are_counted_until_they_are_freed(void **state)
 {
     struct kvs_request req = {0};
@@ -133,6 +147,7 @@ int main(void)
         TEST(test_reserve__many_requests__get_a_share_and_a_part_of_the_free_memory),
         TEST(test_reserve__beside_a_huge_response__serves_usual_ones_and_writes),
         TEST(test_reserve__too_much__says_whether_others_are_the_cause),
+        TEST(test_reserve__beside_a_cache__asks_it_to_shrink),
         TEST(test_buffers_and_arenas__are_counted_until_they_are_freed),
     };
 

@@ -71,6 +71,7 @@ static int answer_failure(struct list *l)
 {
     struct kvs_request *req = l->req;
     uint32_t building = 0, gone = 0, not_leader = 0, too_few = 0, no_memory = 0, undecided = 0;
+    uint32_t no_room = 0;
 
     for (uint32_t i = 0; i < l->share_count; i++) {
         building |= l->shares[i].building;
@@ -78,6 +79,7 @@ static int answer_failure(struct list *l)
         not_leader |= l->shares[i].not_leader;
         too_few |= l->shares[i].too_few;
         no_memory |= l->shares[i].no_memory;
+        no_room |= l->shares[i].no_room;
         undecided |= l->shares[i].undecided;
     }
     if (not_leader && !gone) {
@@ -104,6 +106,8 @@ static int answer_failure(struct list *l)
                      "is at its memory_limit");
     } else if (no_memory) {
         kvs_no_memory(req);
+    } else if (no_room) {
+        problem_no_room(req);
     } else {
         return 0;
     }

@@ -104,6 +104,7 @@ struct share {
     /* Why the request fails. `undecided`: the first entry may be an item that is being renewed; see
      * partition_undecided. */
     uint32_t building, gone, not_leader, too_few, no_memory, undecided;
+    uint32_t no_room; /* another server had no memory for it */
     struct kvs_buf json, positions, rows;
     struct kvs_buf after;   /* if not empty, the next round continues after this position */
     const struct row *next; /* for the merge */

@@ -104,7 +104,8 @@ static void on_answer(struct away *a, int rc)
          * there are none, it is treated like one that does not lead, so that the request is tried
          * again. */
         sh->more = sh->is_blocked = earlier_size > 0;
-        sh->not_leader = earlier_size == 0;
+        sh->no_room = earlier_size == 0 && rc == KVS_EUNREACHABLE && away_had_no_room(a);
+        sh->not_leader = earlier_size == 0 && !sh->no_room;
         sh->too_few = rc == KVS_ENOREPLICAS;
     }
     gather_answered(&sh->list->gather);

@@ -91,6 +91,11 @@ uint64_t account_held(const struct account *a)
            sum_read(&a->flight);
 }
 
+uint64_t account_least(const struct account *a)
+{
+    return left_of(balance_of(a).least, sum_read(&a->expired));
+}
+
 uint64_t account_spare(const struct account *a)
 {
     struct balance b = balance_of(a);
@@ -183,7 +188,7 @@ void account_claim(struct account *a, int64_t bytes)
 
 int account_shrink(const struct account *a)
 {
-    uint64_t wanted = atomic_load(&a->wanted), mark, percent;
+    uint64_t wanted = atomic_load(&a->wanted), held_max = sum_read(&a->held_max), mark, percent;
     struct balance b;
     int most;
 
@@ -193,13 +198,14 @@ int account_shrink(const struct account *a)
     b = balance_of(a);
     wanted += wanted == 0 ? 0 : sum_read(&a->bodies); /* those of the waiting writes */
     mark = smaller(b.marks.shrink, left_of(b.marks.ceiling, wanted + b.marks.step));
+    mark = held_max == 0 ? mark : smaller(mark, left_of(held_max, b.marks.step));
     if (b.marks.shrink == MARK_NEVER || b.staying <= mark || b.yielding == 0) {
         return SHRINK_NONE;
     }
     if (b.evictable == 0) {
         return 0;
     }
-    most = b.staying > b.marks.refuse || wanted != 0 ? URGENT_MAX : SHRINK_MAX;
+    most = b.staying > b.marks.refuse || wanted != 0 || held_max != 0 ? URGENT_MAX : SHRINK_MAX;
     /* Rounded up. If caches only held their sizes, a new one could never grow beside a full one. */
     percent = (b.staying - mark) * 100 / (b.evictable + b.marks.cache_floor) + 1;
     return percent < (uint64_t)most ? (int)percent : most;
@@ -269,11 +275,11 @@ void account_awaited(struct account *a, uint64_t since_ns, uint64_t now_ns)
 
 uint64_t account_wanted(const struct account *a)
 {
-    uint64_t wanted = sum_read(&a->wanted);
+    uint64_t wanted = sum_read(&a->wanted), held_max = sum_read(&a->held_max);
     struct marks marks;
 
     if (wanted == 0) {
-        return 0;
+        return held_max == 0 ? 0 : left_of(account_limit(a), held_max);
     }
     marks = marks_of(account_limit(a), 0);
     wanted += sum_read(&a->bodies) + marks.refuse / ALLOCATOR_PART;

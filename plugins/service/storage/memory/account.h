@@ -49,6 +49,7 @@ struct account {
     _Atomic uint64_t claimed, flight;
     /* The last result of count_requests, and the part of it that is for their bodies. */
     _Atomic uint64_t requests, bodies;
+    _Atomic uint64_t held_max; /* a request waits until `used` has shrunk to this; or 0 */
     /* Set aside for writes that have begun, and for the waiting one that has the turn. */
     _Atomic uint64_t reserved, wanted;
     /* See account_awaited. `progress_mark` becomes 0 when `all` and `derived` fall below it. */
@@ -119,6 +120,8 @@ uint64_t account_wanted(const struct account *a);
 
 /* What requests have to leave to the data and to the writes in progress. */
 uint64_t account_held(const struct account *a);
+/* What is left of that when they are committed, and all that can give way has. */
+uint64_t account_least(const struct account *a);
 
 /* What buffers that can be given up may take now: the room that items do not use, and a little. */
 uint64_t account_spare(const struct account *a);

@@ -47,20 +47,35 @@ void gather_here(struct gather *g, struct kvs_task *(*part_of)(struct gather *g,
 
 /* ---- other nodes ----------------------------------------------------------------------------- */
 
-/* The error code for a response with status 503. */
-static int refusal_of(const struct kvs_call *call)
+static int is_refused_as(const struct kvs_call *call, const char *code)
 {
     struct kvs_problem_seen problem;
 
+    if (call->status != 503) {
+        return 0;
+    }
     kvs_problem_read(call->reply, &problem);
-    return strcmp(problem.code, "not_enough_replicas") == 0 ? KVS_ENOREPLICAS : KVS_EUNREACHABLE;
+    return strcmp(problem.code, code) == 0;
+}
+
+int away_had_no_room(const struct away *a)
+{
+    return is_refused_as(&a->call, "busy");
+}
+
+/* The error code for a response with status 503. */
+static int refusal_of(const struct kvs_call *call)
+{
+    return is_refused_as(call, "not_enough_replicas") ? KVS_ENOREPLICAS : KVS_EUNREACHABLE;
 }
 
 static void on_reply(struct kvs_call *call, int rc)
 {
     struct away *a = KVS_CONTAINER_OF(call, struct away, call);
 
-    if (rc == 0 && call->status != 200) {
+    if (rc != 0) {
+        call->status = 0;
+    } else if (call->status != 200) {
         rc = call->status == 503   ? refusal_of(call)
              : call->status == 421 ? KVS_EUNREACHABLE
              : call->status == 422 ? KVS_EREUSED
@@ -77,6 +92,7 @@ void gather_away(struct storage *s, struct away *a)
     a->call.timeout_ms = a->call.timeout_ms != 0 ? a->call.timeout_ms : AWAY_MS;
     a->call.flags = KVS_CALL_FORWARDED;
     a->call.cb = on_reply;
+    a->call.status = 0;
     rc = s->host->call(s->host->ctx, &a->call, NULL);
     if (rc != 0) {
         a->answered(a, rc == KVS_ENOMEM ? rc : KVS_EUNREACHABLE);

@@ -141,6 +141,8 @@ int part_missing(const struct storage *s, uint32_t first_id);
 const char *why_not_led(const struct route *r, const char *otherwise);
 /* Sets the problem "this server is stopping". Does not complete the request. */
 void problem_stopping(struct kvs_request *req);
+/* The same for a part of the request for which another server had no memory. */
+void problem_no_room(struct kvs_request *req);
 /* Describes why a write failed with `rc`. begun: the write was not refused immediately, so its
  * outcome may be unknown. *ret_detail is a constant text. */
 struct kvs_problem write_problem(int rc, int begun, const char **ret_detail);
@@ -190,6 +192,8 @@ struct away {
     void (*answered)(struct away *a, int rc);
 };
 void gather_away(struct storage *s, struct away *a);
+/* After KVS_EUNREACHABLE: whether the server has responded, but had no memory for the call. */
+int away_had_no_room(const struct away *a);
 /* The address to use for this attempt, allocated in the request's arena. */
 const char *away_peer(struct kvs_request *req, const struct map_node *node);
 

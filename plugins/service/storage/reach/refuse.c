@@ -9,6 +9,11 @@ void problem_stopping(struct kvs_request *req)
                  "this server is stopping: try another server");
 }
 
+void problem_no_room(struct kvs_request *req)
+{
+    kvs_postpone(req, 503, "busy", 100, KVS_DETAIL_NO_ROOM);
+}
+
 struct kvs_problem write_problem(int rc, int begun, const char **ret_detail)
 {
     static const struct {

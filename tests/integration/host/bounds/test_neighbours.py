@@ -111,6 +111,30 @@ def test_full_server_reads_its_largest_item(start):
         assert sum(r["status"] == 204 for r in results) == count
 
 
+def fill(r, mib):
+    for i in range(mib * 4):
+        until("a write", lambda: r("SET", f"fill{i}", b"x" * (MIB // 4)) == "OK")
+
+
+def test_nearly_full_server_is_backed_up(start, tmp_path):
+    with start(1, 256) as cluster:
+        server, value = cluster.servers[0], bytes(range(256)) * (16 * MIB // 256)
+        create(server, "t", partitions=8)
+        for i in range(4):
+            path = f"/v1/tables/t/items/k{i}"
+            until("a put", lambda: ask(server, "PUT", path, value, RAW)[0] < 300)
+        fill(server.redis(), 136)
+        server.kvsctl("backup", tmp_path / "saved", "t")
+
+
+def test_nearly_full_server_serves_a_long_pipeline(start):
+    with start(1, 128) as cluster:
+        r, key = cluster.servers[0].redis(), "k" * 100
+        fill(r, 95)
+        assert r("SET", key, b"x" * 100) == "OK"
+        assert set(r.pipeline([("GET", key)] * 250_000)) == {b"x" * 100}
+
+
 def test_reply_that_can_never_fit_is_refused(start):
     with start(1, 64) as cluster:
         r = cluster.servers[0].redis()
@@ -121,6 +145,16 @@ def test_reply_that_can_never_fit_is_refused(start):
         assert isinstance(reply, resp.Error) and reply.startswith("OOM")
         assert "raise memory_limit" in reply
         assert len(r("GET", "large")) == 15 * MIB
+
+
+def test_full_cache_makes_room_for_a_long_value(start):
+    with start(1, 256) as cluster:
+        create(cluster.servers[0], "redis-0", when_full="evict")
+        r = cluster.servers[0].redis()
+        for i in range(300):
+            until("a write", lambda: r("SET", i, b"x" * MIB) == "OK")
+        assert r("SET", "long", b"y" * 40 * MIB) == "OK"
+        assert r("STRLEN", "long") == 40 * MIB
 
 
 @pytest.mark.parametrize("atomic", ["false", "true"])

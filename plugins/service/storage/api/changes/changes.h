@@ -117,6 +117,7 @@ struct feed {
     uint32_t first_id, root_count, partition_count; /* of the table */
     uint64_t naming;
     uint32_t table_id, values, is_away; /* is_away: the request comes from another server */
+    uint32_t lacks_room_away;           /* another server has reported FEED_NO_MEMORY */
     uint64_t max_bytes, share_bytes, query, until_ns;
     struct kvs_slice prefix;
     struct feed_part *parts; /* [part_count], sorted by number */

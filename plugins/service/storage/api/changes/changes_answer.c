@@ -102,7 +102,11 @@ void feed_refuse(struct feed *f, uint32_t fault)
         problem_too_many(f->svc, req);
         break;
     case FEED_NO_MEMORY:
-        kvs_no_memory(req);
+        if (f->lacks_room_away) {
+            problem_no_room(req);
+        } else {
+            kvs_no_memory(req);
+        }
         break;
     default:
         kvs_postpone(

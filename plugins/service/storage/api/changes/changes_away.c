@@ -85,6 +85,7 @@ static int take_answer(const struct feed_call *c, struct kvs_slice b)
         return KVS_EPEER;
     }
     sh->fault = fault;
+    sh->feed->lacks_room_away |= fault == FEED_NO_MEMORY;
     if (fault != FEED_OK) {
         return 0;
     }
