@@ -35,13 +35,19 @@ class Site:
         c.close()
         return None if reply == "OK" else reply
 
+    def ask(self, *request):
+        """Repeats a request whose body has found no room among those of the others."""
+        while b'"code":"busy"' in (answer := self.server.ask(*request)).body and answer.status == 503:
+            pass
+        return answer
+
     def batch(self, n, count, size):
         body = "\n".join(json.dumps({"op": "put", "key": f"{size}-{n}-{i}", "value": "v" * size}) for i in range(count))
-        answer = self.server.ask("POST", "/v1/tables/pages/batch", body, [("Content-Type", "application/x-ndjson")])
+        answer = self.ask("POST", "/v1/tables/pages/batch", body, [("Content-Type", "application/x-ndjson")])
         return None if answer.status == 200 and answer.body.count(b'"status":20') == count else answer.body[:300]
 
     def put(self, n, count, size):
-        answer = self.server.ask("PUT", f"/v1/tables/pages/items/{size}-{n}", b"v" * (count * size))
+        answer = self.ask("PUT", f"/v1/tables/pages/items/{size}-{n}", b"v" * (count * size))
         return None if answer.status < 300 else answer.body[:300]
 
     def mixed(self, n, count, size):

@@ -98,11 +98,7 @@ def buffers_are_limited():
     # Not the metric: that rises when a buffer grows, a moment before it counts towards the limit.
     shortly("the buffers are full", lambda: any(int(size) > (80 << 20) + 4096 for size in re.findall(rb"tot-mem=(\d+)", r("CLIENT", "LIST"))))
     greedy = server.client()
-    try:
-        greedy.send("SET", "more", b"x" * (1 << 20))
-        check(greedy.read().startswith("OOM"), "a large command is refused")
-    except ConnectionError:
-        pass  # it was closed while it was still sending
+    greedy.gives("OK", "SET", "more", b"x" * (1 << 20))  # unread replies keep out no write
     r.gives(b"1", "GET", "kept")
     check(server.metric('kvs_memory_bytes{tag="transport.resp"') < 200 << 20, "replies pile up")
     check(all(len(deaf.read()) == 16 << 20 for _ in range(12)), "the client gets its replies when it reads them")
